@@ -17,10 +17,10 @@ import (
 // nemesis makes faults.
 type nemesis struct {
 	cluster *cluster
-	out     io.Writer
 	began   time.Time
 
-	mu   sync.Mutex
+	mu   sync.Mutex // tracks are played side by side
+	out  io.Writer
 	made map[faultKind]int
 }
 
@@ -96,8 +96,7 @@ func (n *nemesis) strike(s step) (undo func() error, err error) {
 		undo = func() error { return c.net.cut(nil) }
 		err = c.net.cut(links)
 	}
-	n.note(s.kind)
-	say(n.out, n.began, "%-8s %s for %v", s.kind, text, s.hold.Round(time.Millisecond))
+	n.note(s, text)
 	return undo, err
 }
 
@@ -107,10 +106,12 @@ func (n *nemesis) killAll() error {
 	return errors.Join(err, n.cluster.each(n.cluster.start))
 }
 
-func (n *nemesis) note(k faultKind) {
+// note counts and prints a fault that was made.
+func (n *nemesis) note(s step, text string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.made[k]++
+	n.made[s.kind]++
+	say(n.out, n.began, "%-8s %s for %v", s.kind, text, s.hold.Round(time.Millisecond))
 }
 
 // describe lists links, "1→2 2→1".
