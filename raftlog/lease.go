@@ -92,10 +92,9 @@ func (n *Node) compareTimes(peer hello) {
 // it promises now.
 func (n *Node) keepPromise(fresh bool) error {
 	before := time.Duration(n.stable.get().PatienceMs) * time.Millisecond
-	if now := n.o.Heartbeat; before != now {
-		if err := n.stable.change(func(s *state) { s.PatienceMs = max(now, before).Milliseconds() }); err != nil {
-			return fmt.Errorf("raftlog: the promise to leaders: %w", err)
-		}
+	// Written even if it is the same: that mends a torn copy, and measures the disk before the first election.
+	if err := n.stable.change(func(s *state) { s.PatienceMs = max(n.o.Heartbeat, before).Milliseconds() }); err != nil {
+		return fmt.Errorf("raftlog: the promise to leaders: %w", err)
 	}
 	if !fresh {
 		time.Sleep(max(n.o.Heartbeat, before))

@@ -21,7 +21,7 @@ const (
 	entriesPerMessageMax = 64                     // entries in one AppendEntries; raft's queue of proposals is as long
 	appendsInFlight      = 4                      // AppendEntries to one peer that were sent and not answered
 	configurationsKept   = 64                     // committed configurations in raft.state
-	reserveBytes         = 64 << 10               // of disk, kept for raft.state: several times its size
+	stateBytesMin        = 32 << 10               // of each copy of raft.state: room to grow on a full disk
 
 	heartbeatDefault     = 300 * time.Millisecond
 	electionDefault      = 300 * time.Millisecond

@@ -77,7 +77,7 @@ func (d *simDisk) burn() func() {
 // Who may wait, see above, and who must not be told that a file is gone.
 const (
 	threadWrite  = "aof.(*Thread).write"
-	stateWrite   = "raftlog.(*stable).write"
+	stateWrite   = "raftlog.(*stateFile).write"
 	applyEntries = "raft.(*Raft).processLogs"
 )
 
@@ -168,20 +168,13 @@ type simMount struct{ aof.FS }
 func (o simMount) Open(path string, mode aof.Mode) (aof.File, error) {
 	f, err := o.FS.Open(path, mode)
 	endApplying(err)
-	if !isState(path) {
+	if !isState(path) || mode == aof.ReadOnly {
 		return simFile{f}, err
 	}
 	if errors.Is(err, testkit.ErrCrashed) {
 		return blackHole{}, nil
 	}
 	return simStateFile{f}, err
-}
-
-func (o simMount) Rename(from, to string) error {
-	if err := o.FS.Rename(from, to); !isState(to) || !errors.Is(err, testkit.ErrCrashed) {
-		return err
-	}
-	return nil
 }
 
 func (o simMount) SyncDir(dir string) error {
@@ -191,7 +184,9 @@ func (o simMount) SyncDir(dir string) error {
 	return nil
 }
 
-func isState(path string) bool { return strings.HasPrefix(filepath.Base(path), stateName) }
+func isState(path string) bool {
+	return filepath.Base(path) == stateName || filepath.Base(path) == reserveName
+}
 
 // simFile is a file of the log.
 type simFile struct{ aof.File }
@@ -226,6 +221,13 @@ func (f simStateFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
+func (f simStateFile) Size() (int64, error) {
+	if n, err := f.File.Size(); !errors.Is(err, testkit.ErrCrashed) {
+		return n, err
+	}
+	return 0, nil
+}
+
 func (f simStateFile) Sync() error {
 	if err := f.File.Sync(); !errors.Is(err, testkit.ErrCrashed) {
 		return err
@@ -239,3 +241,4 @@ type blackHole struct{ aof.File }
 func (blackHole) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 func (blackHole) Sync() error                            { return nil }
 func (blackHole) Close() error                           { return nil }
+func (blackHole) Size() (int64, error)                   { return 0, nil }

@@ -1,19 +1,14 @@
 package raftlog
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/hashicorp/raft"
 
@@ -21,21 +16,11 @@ import (
 )
 
 // What a node must remember besides the log: its term and vote, the configurations of the cluster, whose cluster it
-// belongs to, and which incarnation of each peer it has met. One small file, replaced as a whole: written under another
-// name, synced, renamed, the directory synced. It changes at elections and membership changes only, so its cost does not
-// matter and its text can be read: a checksum in hexadecimal, a newline, JSON.
+// belongs to, and which incarnation of each peer it has met. It changes at elections and membership changes only;
+// statefile.go says how it is stored.
 //
 // An election waits for this file on every node, so it is written once for it: with the vote, its term and the node's term. A term in
 // which a node neither votes nor stores anything may be forgotten; it is written before the first entry of that term (settle).
-//
-// A disk that is full must not keep a node from voting: without a leader nobody would ever delete anything. So some space is
-// held by a file that is removed when the state does not fit otherwise.
-
-const (
-	stateName    = "raft.state"
-	stateTmpName = "raft.state.tmp"
-	reserveName  = "raft.reserve"
-)
 
 // state is the file's content.
 type state struct {
@@ -68,8 +53,7 @@ type server struct {
 
 // stable is raft.StableStore and the rest of the state.
 type stable struct {
-	fsys aof.FS
-	dir  string
+	file stateFile
 
 	// turn is held by whoever changes the state, sync included; mu only while s is read or set, so that nobody who
 	// asks waits for the disk. turn is a channel because goroutines that wait for it must let virtual time go on.
@@ -85,28 +69,13 @@ type stable struct {
 	behind bool // the file has an older term than s
 }
 
-// HasState tells whether dir belongs to a node of a cluster.
-func HasState(fsys aof.FS, dir string) (bool, error) {
-	f, err := fsys.Open(filepath.Join(dir, stateName), aof.ReadOnly)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("raftlog: %w", err)
-	}
-	return true, f.Close()
-}
-
 // openStable reads the state in dir. A directory without one gets a new state, not yet written, and fresh is true.
 func openStable(fsys aof.FS, dir, node string) (st *stable, fresh bool, err error) {
-	st = &stable{fsys: fsys, dir: dir, turn: make(chan struct{}, 1)}
-	b, err := readWhole(fsys, filepath.Join(dir, stateName))
+	st = &stable{file: stateFile{fsys: fsys, dir: dir}, turn: make(chan struct{}, 1)}
+	st.s, err = st.file.read()
 	if errors.Is(err, fs.ErrNotExist) {
 		st.s = state{Format: 1, Node: node, Incarnation: randomID()}
 		return st, true, nil
-	}
-	if err == nil {
-		st.s, err = decodeState(b)
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("raftlog: %s: %w", filepath.Join(dir, stateName), err)
@@ -115,45 +84,6 @@ func openStable(fsys aof.FS, dir, node string) (st *stable, fresh bool, err erro
 		return nil, false, fmt.Errorf("raftlog: %s belongs to node %q, this is node %q", dir, st.s.Node, node)
 	}
 	return st, false, nil
-}
-
-func readWhole(fsys aof.FS, path string) ([]byte, error) {
-	f, err := fsys.Open(path, aof.ReadOnly)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, size)
-	if n, err := f.ReadAt(b, 0); n < len(b) && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	return b, nil
-}
-
-func decodeState(b []byte) (s state, err error) {
-	sum, body, ok := bytes.Cut(b, []byte("\n"))
-	if !ok || fmt.Sprintf("%08x", crc32.Checksum(body, castagnoli)) != string(sum) {
-		return s, errors.New("checksum mismatch")
-	}
-	if err := json.Unmarshal(body, &s); err != nil {
-		return s, err
-	}
-	if s.Format != 1 {
-		return s, fmt.Errorf("format %d, this program reads 1", s.Format)
-	}
-	return s, nil
-}
-
-func encodeState(s *state) ([]byte, error) {
-	body, err := json.MarshalIndent(s, "", "  ")
-	if err != nil {
-		return nil, err
-	}
-	return append(fmt.Appendf(nil, "%08x\n", crc32.Checksum(body, castagnoli)), body...), nil
 }
 
 // change applies fn to the state and makes it durable; after an error the state is as before.
@@ -168,11 +98,7 @@ func (st *stable) change(fn func(*state)) error {
 	}
 	s.Peers = peers
 	fn(&s)
-	b, err := encodeState(&s)
-	if err == nil {
-		err = st.write(b)
-	}
-	if err != nil {
+	if err := st.file.write(&s); err != nil {
 		err = fmt.Errorf("raftlog: state: %w", err)
 		if st.fatal != nil {
 			st.fatal(err)
@@ -182,62 +108,7 @@ func (st *stable) change(fn func(*state)) error {
 	st.mu.Lock()
 	st.s, st.behind = s, false
 	st.mu.Unlock()
-	st.reserve()
 	return nil
-}
-
-// write replaces the file, at the expense of the reserve if need be.
-func (st *stable) write(b []byte) error {
-	err := st.replace(b)
-	if errors.Is(err, syscall.ENOSPC) {
-		if err = st.fsys.Remove(filepath.Join(st.dir, reserveName)); err == nil {
-			err = st.replace(b)
-		}
-	}
-	return err
-}
-
-// reserve makes the reserve if there is none. Where that fails there is none, and the next change tries again: what it
-// protects against is rarer than what its own failure would stop.
-func (st *stable) reserve() {
-	path := filepath.Join(st.dir, reserveName)
-	if f, err := st.fsys.Open(path, aof.ReadOnly); err == nil {
-		size, err := f.Size()
-		if err = errors.Join(err, f.Close()); err == nil && size == reserveBytes {
-			return
-		}
-	}
-	if err := st.put(path, make([]byte, reserveBytes)); err != nil {
-		_ = st.fsys.Remove(path)
-	}
-}
-
-// replace is write on a disk that has space.
-func (st *stable) replace(b []byte) error {
-	tmp := filepath.Join(st.dir, stateTmpName)
-	if err := st.put(tmp, b); err != nil {
-		return err
-	}
-	if err := st.fsys.Rename(tmp, filepath.Join(st.dir, stateName)); err != nil {
-		return err
-	}
-	return st.fsys.SyncDir(st.dir)
-}
-
-// put writes a file and syncs it.
-func (st *stable) put(path string, b []byte) error {
-	f, err := st.fsys.Open(path, aof.Create)
-	if err != nil {
-		return err
-	}
-	n, err := f.WriteAt(b, 0)
-	if err == nil && n < len(b) {
-		err = io.ErrShortWrite
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
 }
 
 // get returns a copy of the state; its slices and map are not changed later.
@@ -375,8 +246,6 @@ func (c *configuration) raft() raft.Configuration {
 	}
 	return r
 }
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // randomID is 32 hexadecimal digits.
 func randomID() string {

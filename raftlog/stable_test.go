@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -103,8 +104,10 @@ func TestStateThatCannotBeRead(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(path, []byte(damage(string(b))), 0o644); err != nil {
-				t.Fatal(err)
+			for _, name := range []string{stateName, reserveName} {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(damage(string(b))), 0o644); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
 		if _, _, err := openStable(aof.OS(), dir, node); err == nil {
@@ -120,7 +123,8 @@ func TestStateThatCannotBeWritten(t *testing.T) {
 	if err := st.vote(7); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(filepath.Join(dir, stateTmpName), 0o755); err != nil {
+	reserve := filepath.Join(dir, reserveName)
+	if err := errors.Join(os.Remove(reserve), os.Mkdir(reserve, 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	if err := st.vote(8); err == nil {
@@ -134,7 +138,7 @@ func TestStateThatCannotBeWritten(t *testing.T) {
 	}
 }
 
-// A full disk keeps nobody from voting: the state has a reserve, and gets it back when there is space.
+// A full disk keeps nobody from voting, even if another program takes every byte that becomes free.
 func TestStateOnAFullDisk(t *testing.T) {
 	m := testkit.NewMemFS(1)
 	st, _, err := openStable(m, "/d", "n1")
@@ -144,8 +148,8 @@ func TestStateOnAFullDisk(t *testing.T) {
 	if err := st.vote(1); err != nil {
 		t.Fatal(err)
 	}
-	m.SetSpace(0)
 	for term := uint64(2); term < 100; term++ {
+		m.SetSpace(0)
 		if err := st.vote(term); err != nil {
 			t.Fatalf("term %d: %v", term, err)
 		}
@@ -155,30 +159,53 @@ func TestStateOnAFullDisk(t *testing.T) {
 	if err != nil || fresh || again.get().Term != 99 {
 		t.Fatal(again, fresh, err)
 	}
-	m.SetSpace(-1)
-	if err := again.vote(100); err != nil {
-		t.Fatal(err)
+}
+
+// Whenever the power fails, and again in the next write, no vote that was given is forgotten.
+func TestStateSurvivesPowerCuts(t *testing.T) {
+	m, rng := testkit.NewMemFS(1), rand.New(rand.NewPCG(1, 1))
+	given, torn := uint64(0), 0
+	for term := uint64(1); term < 500; term++ {
+		m.Pace(func(int) {})
+		st, _, err := openStable(m.Mount(), "/d", "n1")
+		if err != nil || st.get().VoteTerm < given {
+			t.Fatalf("after a vote in term %d: %+v, %v", given, st, err)
+		}
+		if st.file.torn {
+			torn++
+		}
+		m.Pace(func(int) {
+			if rng.IntN(3) == 0 {
+				m.Crash()
+			}
+		})
+		// Long enough to differ in several sectors, and at times to change the files' size.
+		if st.change(func(s *state) { s.VoteTerm, s.VoteFor = term, strings.Repeat("n", rng.IntN(stateBytesMin*5/4)) }) == nil {
+			given = term
+		}
 	}
-	if b, ok := m.Get("/d/" + reserveName); !ok || len(b) != reserveBytes {
-		t.Fatalf("%d bytes in reserve", len(b))
+	if given == 0 || torn == 0 {
+		t.Errorf("nothing was shown: last vote in term %d, torn %d times", given, torn)
 	}
 }
 
-// syncedDirs counts how often a file was replaced.
-type syncedDirs struct {
+// stateWrites counts how often the state was written.
+type stateWrites struct {
 	aof.FS
 	count int
 }
 
-func (f *syncedDirs) SyncDir(dir string) error {
-	f.count++
-	return f.FS.SyncDir(dir)
+func (f *stateWrites) Open(path string, mode aof.Mode) (aof.File, error) {
+	if filepath.Base(path) == stateName && mode == aof.WriteThrough {
+		f.count++
+	}
+	return f.FS.Open(path, mode)
 }
 
-// A vote costs one replacement of the file, and no crash leaves the old candidate beside the new term.
+// A vote costs one write of the state, and no crash leaves the old candidate beside the new term.
 func TestAVoteIsWrittenOnce(t *testing.T) {
 	dir := t.TempDir()
-	fs := &syncedDirs{FS: aof.OS()}
+	fs := &stateWrites{FS: aof.OS()}
 	st, _, err := openStable(fs, dir, "n1")
 	if err != nil {
 		t.Fatal(err)

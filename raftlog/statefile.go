@@ -1,0 +1,142 @@
+package raftlog
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"ayder/aof"
+)
+
+// The state on disk is text: a checksum in hexadecimal, a newline, JSON, blanks up to a fixed size.
+//
+// A full disk must not keep a node from voting: without a leader nobody could delete anything. So the state is stored twice, and the
+// two files are overwritten in place, one after the other. That needs no space, and a crash tears one of them at most.
+
+const (
+	stateName   = "raft.state"
+	reserveName = "raft.reserve" // the second copy
+
+	checksumLineBytes = 9
+)
+
+var (
+	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
+	errChecksum = errors.New("checksum mismatch")
+)
+
+// stateFile is the two copies. One goroutine writes at a time.
+type stateFile struct {
+	fsys aof.FS
+	dir  string
+	torn bool         // only the reserve is whole
+	took atomic.Int64 // nanoseconds that a write takes; read by whoever sets timeouts
+}
+
+// HasState tells whether dir belongs to a node of a cluster.
+func HasState(fsys aof.FS, dir string) (bool, error) {
+	f, err := fsys.Open(filepath.Join(dir, stateName), aof.ReadOnly)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("raftlog: %w", err)
+	}
+	return true, f.Close()
+}
+
+// read returns the state; the error wraps fs.ErrNotExist if there is none.
+func (f *stateFile) read() (state, error) {
+	s, err := f.readCopy(stateName)
+	if errors.Is(err, errChecksum) || errors.Is(err, aof.ErrDamaged) {
+		if reserve, err := f.readCopy(reserveName); err == nil {
+			f.torn = true
+			return reserve, nil
+		}
+	}
+	return s, err
+}
+
+func (f *stateFile) readCopy(name string) (state, error) {
+	b, err := readWhole(f.fsys, filepath.Join(f.dir, name))
+	if err != nil {
+		return state{}, err
+	}
+	return decodeState(b)
+}
+
+// write makes s durable. The copy that is known to be whole is overwritten last.
+func (f *stateFile) write(s *state) error {
+	b, err := encodeState(s)
+	if err != nil {
+		return err
+	}
+	names := [2]string{reserveName, stateName}
+	if f.torn {
+		names = [2]string{stateName, reserveName}
+	}
+	var took [2]time.Duration
+	for i, name := range names {
+		began := time.Now()
+		f.torn = name == stateName
+		if err := aof.Overwrite(f.fsys, filepath.Join(f.dir, name), b); err != nil {
+			return err
+		}
+		took[i] = time.Since(began)
+	}
+	f.torn = false
+	f.took.Store(int64(2 * min(took[0], took[1]))) // one slow sync does not make a slow disk
+	return nil
+}
+
+func readWhole(fsys aof.FS, path string) ([]byte, error) {
+	f, err := fsys.Open(path, aof.ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return nil, err
+	}
+	b := make([]byte, size)
+	if n, err := f.ReadAt(b, 0); n < len(b) && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	return b, nil
+}
+
+func decodeState(b []byte) (s state, err error) {
+	sum, body, ok := bytes.Cut(b, []byte("\n"))
+	if !ok || fmt.Sprintf("%08x", crc32.Checksum(body, castagnoli)) != string(sum) {
+		return s, errChecksum
+	}
+	if err := json.Unmarshal(body, &s); err != nil {
+		return s, err
+	}
+	if s.Format != 1 {
+		return s, fmt.Errorf("format %d, this program reads 1", s.Format)
+	}
+	return s, nil
+}
+
+func encodeState(s *state) ([]byte, error) {
+	body, err := json.MarshalIndent(s, "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	size := stateBytesMin
+	for size < checksumLineBytes+len(body) {
+		// Never 64 KiB: versions that keep one copy erase a reserve of any other size, so a downgrade leaves no stale vote in it.
+		size *= 4
+	}
+	body = append(body, bytes.Repeat([]byte{' '}, size-checksumLineBytes-len(body))...)
+	return append(fmt.Appendf(nil, "%08x\n", crc32.Checksum(body, castagnoli)), body...), nil
+}
