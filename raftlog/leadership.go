@@ -39,6 +39,7 @@ func (n *Node) followLeadership() {
 }
 
 func (n *Node) lead(won bool) {
+	n.adaptTimeouts()
 	if !won {
 		n.stopAccepting()
 		n.leading.Store(false)
@@ -47,6 +48,7 @@ func (n *Node) lead(won bool) {
 		n.o.Logger.Info("no longer leader", "node", n.o.NodeID, "term", n.raft.CurrentTerm())
 		return
 	}
+	n.raft.VerifyLeader() // a heartbeat at once: raft may have timed the first one by a follower's longer timeout
 	term := n.raft.CurrentTerm()
 	if !n.settled(term) {
 		return
@@ -189,13 +191,13 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 // long as an election may take each time.
 func (n *Node) handTo(ctx context.Context, to *Peer) error {
 	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
-	if !n.within(ctx, n.o.Election, func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
+	if !n.within(ctx, n.electionTimeout(), func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
 		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", n.raft.LastIndex()-min(n.transport.match.of(id), n.raft.LastIndex())))
 	}
 	if err := n.transport.mayLead(id, raft.ServerAddress(to.RaftAddr)); err != nil {
 		return err
 	}
-	if n.within(ctx, n.o.Election, func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }) {
+	if n.within(ctx, n.electionTimeout(), func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }) {
 		return nil
 	}
 	// A node whose raft waits for its disk does not hear of another leader: then this does not end before ctx.
@@ -278,7 +280,7 @@ func (n *Node) fit(m *MemberStatus) bool {
 	return m.Connected && time.Since(m.LastContact) < n.o.Heartbeat && m.Lag <= transferLagMax
 }
 
-// tend looks after what time brings: room for refused writers, a better leader, a disk that hangs.
+// tend looks after what time brings: timeouts, room for refused writers, a better leader, a disk that hangs.
 func (n *Node) tend() {
 	tick := time.NewTicker(tendEvery)
 	defer tick.Stop()
@@ -286,11 +288,14 @@ func (n *Node) tend() {
 	var disk diskWatch
 	var full fullDisk
 	for i := 0; ; i++ {
+		asleep := time.Now()
 		select {
 		case <-n.stop:
 			return
 		case <-tick.C:
 		}
+		n.timeouts.noteStall(time.Since(asleep) - tendEvery)
+		n.adaptTimeouts()
 		n.wakeRefused()
 		n.healed()
 		disk.look(n)
@@ -462,7 +467,7 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	select {
 	case <-n.stop:
 		return
-	case <-time.After(time.Duration(n.rankAmongOthers(string(id))) * candidacyStagger):
+	case <-time.After(time.Duration(n.rankAmongOthers(string(id))) * (candidacyStagger + n.voteTime())): // a candidate may store its own vote before it asks
 	}
 	if !n.refusedEverywhere(n.transport.places(id, raft.ServerAddress(n.peer(string(id)).RaftAddr))) {
 		return

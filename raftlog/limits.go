@@ -30,6 +30,11 @@ const (
 	priorityHoldDefault  = 10 * time.Second
 	rankShare            = 4 // the next in rank waits a fourth of the election timeout longer
 
+	stallMin    = 50 * time.Millisecond // a timer that is less late is no stall
+	stallFactor = 3                     // times the longest recent stall is added to raft's timeouts
+	stallPeriod = 5 * time.Minute       // a stall counts for one to two of these
+	slackMax    = 2 * time.Second       // added for stalls and a slow disk together
+
 	rpcTimeout        = 2 * time.Second
 	clockTolerance    = time.Second           // by which clocks may differ: more than a message takes
 	askTimeout        = time.Second           // for an answer to the question whether there is a cluster already

@@ -97,13 +97,14 @@ type Node struct {
 	identity  identity
 	leases    leases
 	clocks    clocks
+	timeouts  timeouts
 
 	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
 	gate       sync.RWMutex
 	accepting  atomic.Bool                     // this node leads and admits writes
 	handing    atomic.Bool                     // leadership is being handed over
 	correcting atomic.Bool                     // a member's address is being changed
-	term       atomic.Uint64                   // of this node\'s leadership
+	term       atomic.Uint64                   // of this node's leadership
 	leading    atomic.Bool                     // this node leads and has applied everything before its term
 	connected  atomic.Pointer[map[string]bool] // who was as this node began to lead; never changed once stored, set before leading
 	applied    atomic.Uint64
@@ -320,7 +321,7 @@ func (n *Node) startRaft() error {
 	n.applied.Store(b.index)
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(o.NodeID)
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.electionTimes()
+	n.setTimeouts(c, 0)
 	c.CommitTimeout = o.CommitTimeout
 	c.MaxAppendEntries = entriesPerMessageMax
 	c.BatchApplyCh = true
@@ -344,6 +345,7 @@ func (n *Node) newRaft(c *raft.Config, b base) (err error) {
 	if n.raft, err = raft.NewRaft(c, &fsm{n}, n.store, n.stable, &snapshots{n, b}, n.transport); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
+	n.timeouts.config = liveConfig(n.raft)
 	return nil
 }
 
@@ -364,14 +366,6 @@ func (n *Node) baseAt(index uint64) (base, error) {
 
 // Checkpointed tells the node that the program's state at index is in a file.
 func (n *Node) Checkpointed(index uint64) { n.checkpoint.Store(index) }
-
-// electionTimes are raft's timeouts for this node: the better its priority, the sooner it becomes a candidate. The lease
-// is shorter than any node's patience.
-func (n *Node) electionTimes() (heartbeat, election, lease time.Duration) {
-	o := &n.o
-	extra := time.Duration(n.rank()) * o.Election / rankShare
-	return o.Heartbeat + extra, o.Election + extra, o.Lease
-}
 
 // rank is this node's place in the order of priority, 0 for the best.
 func (n *Node) rank() int {

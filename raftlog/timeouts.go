@@ -1,0 +1,79 @@
+package raftlog
+
+import (
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Timeouts that follow the machine. The settings are the least that a node waits, and it adds what it measures:
+//
+//	a slow disk        a vote is synced by the candidate and then by each voter; an election must last long enough for both
+//	a stalled process  on an overloaded machine nobody runs for a while, and silence does not mean that a node is gone
+//
+// Waiting longer is always safe. The lease for reads (lease.go) counts on the settings alone.
+
+// timeouts are raft's, as they are now.
+type timeouts struct {
+	config *atomic.Value // holds the running raft's raft.Config
+
+	mu     sync.Mutex
+	stalls [2]time.Duration // the longest of this period and of the one before
+	period time.Time        // when this one began
+}
+
+// liveConfig finds the configuration that a running raft reads before each wait. Raft's ReloadConfig will not do: it cannot change
+// when a leader steps down, which is the first timeout that a stall runs into.
+func liveConfig(r *raft.Raft) *atomic.Value {
+	field := reflect.ValueOf(r).Elem().FieldByName("conf")
+	if !field.IsValid() || field.Type() != reflect.TypeFor[atomic.Value]() {
+		panic("bug: this version of hashicorp/raft keeps its configuration elsewhere")
+	}
+	return (*atomic.Value)(field.Addr().UnsafePointer())
+}
+
+// noteStall notes that a timer was late. A very long stall was a pause of the machine, and says nothing of its load.
+func (t *timeouts) noteStall(late time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Since(t.period) > stallPeriod {
+		t.stalls, t.period = [2]time.Duration{0, t.stalls[0]}, time.Now()
+	}
+	if late >= stallMin && late <= slackMax {
+		t.stalls[0] = max(t.stalls[0], late)
+	}
+}
+
+// voteTime is how long this node's disk takes for a vote.
+func (n *Node) voteTime() time.Duration {
+	return min(time.Duration(n.stable.file.took.Load()), slackMax)
+}
+
+// setTimeouts works them out for a process that has stalled for so long. The better a node's priority, the sooner it becomes a candidate.
+func (n *Node) setTimeouts(c *raft.Config, stall time.Duration) {
+	o, vote := &n.o, n.voteTime()
+	slack := min(vote+stallFactor*stall, slackMax)
+	turn := time.Duration(n.rank()) * (o.Election + vote) / rankShare
+	c.HeartbeatTimeout = o.Heartbeat + slack + turn
+	c.ElectionTimeout = o.Election + slack + turn + vote
+	c.LeaderLeaseTimeout = o.Lease + slack
+}
+
+// adaptTimeouts gives the running raft those that fit now.
+func (n *Node) adaptTimeouts() {
+	t := &n.timeouts
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.config.Load().(raft.Config)
+	n.setTimeouts(&c, max(t.stalls[0], t.stalls[1]))
+	if n.raft.State() == raft.Leader {
+		c.HeartbeatTimeout = n.o.Heartbeat // here it sets the pace of heartbeats, and the others may be less patient
+	}
+	t.config.Store(c)
+}
+
+// electionTimeout is how long an election may take.
+func (n *Node) electionTimeout() time.Duration { return n.raft.ReloadableConfig().ElectionTimeout }

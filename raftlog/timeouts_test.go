@@ -1,0 +1,72 @@
+package raftlog
+
+import (
+	"testing"
+	"time"
+)
+
+// On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all the same.
+func TestSimFailOverOnSlowDisks(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, _ *simMachine) {
+		const sync = 250 * time.Millisecond
+		for round := range 6 {
+			for _, m := range s.machines {
+				m.disk.slowDown(sync)
+				m.boot()
+			}
+			time.Sleep(15 * time.Second)
+			leader := s.leader()
+			if leader == nil {
+				s.ledger.reportHarm("round %d: nobody leads", round)
+				return
+			}
+			if round%2 == 0 {
+				leader.kill()
+			} else {
+				leader.powerOff()
+			}
+			gap := s.longestGap(30 * time.Second)
+			t.Log("without an acknowledgement:", gap)
+			if gap > 25*time.Second {
+				s.ledger.reportHarm("round %d: nothing was acknowledged for %v", round, gap)
+			}
+		}
+	})
+}
+
+// Nodes that have stalled lately sit out a silence that would end a term otherwise.
+func TestSimStallsChangeNoLeader(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, _ *simMachine) {
+		leader := s.machines[0] // which has the best priority, and so no reason to hand over
+		s.awaitLeading(leader)
+		term := leader.node().raft.CurrentTerm()
+		for _, m := range s.machines {
+			m.node().timeouts.noteStall(500 * time.Millisecond)
+		}
+		for range 3 {
+			time.Sleep(300 * time.Millisecond)
+			leader.current().pause()
+			time.Sleep(800 * time.Millisecond)
+			leader.current().resume()
+		}
+		if now := leader.node().raft.CurrentTerm(); now != term || !leader.node().Leading() {
+			s.ledger.reportHarm("term %d has ended; now it is %d", term, now)
+		}
+	})
+}
+
+func TestStallsAreForgotten(t *testing.T) {
+	var x timeouts
+	for _, late := range []time.Duration{time.Second, stallMin, time.Hour} {
+		x.noteStall(late)
+	}
+	for _, want := range []time.Duration{time.Second, time.Second, 0} {
+		if got := max(x.stalls[0], x.stalls[1]); got != want {
+			t.Errorf("the longest stall is %v, want %v", got, want)
+		}
+		x.period = x.period.Add(-2 * stallPeriod)
+		x.noteStall(stallMin - 1)
+	}
+}
