@@ -285,7 +285,12 @@ func (n *Node) ask(addr string) error {
 }
 
 // beforeStoring is called on raft's goroutine before entries are placed.
-func (n *Node) beforeStoring() error { return errors.Join(n.stable.settle(), n.join(), n.overtake()) }
+func (n *Node) beforeStoring(last uint64) error {
+	if n.transport != nil { // a founder stores its first entry without one
+		n.transport.noteStored(last)
+	}
+	return errors.Join(n.stable.settle(), n.join(), n.overtake())
+}
 
 // mayCut refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed; going on would lose it
 // here, too. The refusal is remembered, because a restart would not know what was committed.

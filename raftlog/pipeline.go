@@ -20,7 +20,7 @@ import (
 
 // Raft announces the commit index every few milliseconds, changed or not, which was most of what the nodes of an idle cluster did. What a
 // follower knows already is not sent, and brings no answer; raft misses none, because it does not count them, and heartbeats keep the
-// contact.
+// contact. When a follower knows everything, raft's goroutine is held until there is a new entry, so that its timer rests, too.
 
 // pipeline implements raft.AppendPipeline.
 type pipeline struct {
@@ -29,6 +29,7 @@ type pipeline struct {
 	c      *outbound
 	sent   chan *appendFuture
 	done   chan raft.AppendFuture
+	wake   chan struct{} // an entry was stored
 	broken chan struct{} // closed when there will be no more answers
 	closed chan struct{} // closed when nobody wants any
 	breaks sync.Once
@@ -66,7 +67,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	}
 	p := &pipeline{
 		t: t, id: id, c: c, sent: make(chan *appendFuture, t.o.InFlight-1), done: make(chan raft.AppendFuture, t.o.InFlight),
-		broken: make(chan struct{}), closed: make(chan struct{}),
+		wake: make(chan struct{}, 1), broken: make(chan struct{}), closed: make(chan struct{}),
 	}
 	if !t.enter(p) || !t.start(p.receive) {
 		_ = p.Close()
@@ -127,6 +128,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	commit := p.t.commitToSend(args)
 	says := announcement{args.Term, args.PrevLogEntry, commit}
 	if len(entries) == 0 && says == p.said && f.start.Sub(p.saidAt) < sayAgain {
+		p.sleep(commit)
 		return f, nil
 	}
 	p.said, p.saidAt = says, f.start
@@ -143,6 +145,31 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, err
 	}
 	return f, nil
+}
+
+// sleep waits for the next entry if the log ends at commit.
+func (p *pipeline) sleep(commit uint64) {
+	if commit == 0 || commit != p.t.stored.Load() {
+		return
+	}
+	select {
+	case <-p.wake:
+	case <-p.broken:
+	case <-time.After(time.Until(p.saidAt.Add(sayAgain))):
+	}
+}
+
+// noteStored: the log ends at last now. To be called before raft hears of it.
+func (t *transport) noteStored(last uint64) {
+	t.stored.Store(last)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for p := range t.pipes {
+		select {
+		case p.wake <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Consumer implements raft.AppendPipeline.

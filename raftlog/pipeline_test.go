@@ -414,3 +414,24 @@ func TestWhatIsKnownIsNotSaidAgain(t *testing.T) {
 		}
 	})
 }
+
+// A sender with nothing to announce is held, and goes on the moment that there is an entry.
+func TestAnIdlePipelineSleeps(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		b.raft(agree)
+		r := a.request(0)
+		r.LeaderCommitIndex = r.PrevLogEntry
+		a.disk.holds(r.PrevLogEntry)
+		a.noteStored(r.PrevLogEntry)
+		p := a.pipe()
+		defer p.Close()
+		time.AfterFunc(sayAgain/2, func() { a.noteStored(r.PrevLogEntry + 1) })
+		for i, want := range []time.Duration{0, sayAgain / 2, 0} {
+			began := time.Now()
+			if _, err := p.AppendEntries(r, new(raft.AppendEntriesResponse)); err != nil || time.Since(began) != want {
+				t.Errorf("announcement %d was held for %v, want %v; %v", i, time.Since(began), want, err)
+			}
+		}
+	})
+}

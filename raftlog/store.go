@@ -33,7 +33,7 @@ type store struct {
 	serial    bool // wait for every entry
 	unsafe    *unsafeOptions
 	fatal     func(error)
-	prepare   func() error             // called before entries are stored
+	prepare   func(last uint64) error  // called before entries up to an index are stored
 	mayCut    func(first uint64) error // refuses a truncation from an index on
 	early     func(*raft.Log)          // used with the tag ackearly only
 
@@ -62,7 +62,8 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	if next := s.log.LastIndex() + 1; ls[0].Index != next {
 		panic(fmt.Sprintf("bug: raft stores index %d, the log goes on at %d", ls[0].Index, next))
 	}
-	if err := s.prepare(); err != nil {
+	last := ls[len(ls)-1].Index
+	if err := s.prepare(last); err != nil {
 		s.fatal(err)
 		return err
 	}
@@ -85,7 +86,6 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 			s.early(l)
 		}
 	}
-	last := ls[len(ls)-1].Index
 	if !wait && last > s.log.Durable()+backlogEntriesMax {
 		last, wait = last-backlogEntriesMax, true
 	}

@@ -121,8 +121,9 @@ type transport struct {
 	ctx      context.Context                // ends with Close
 	cancel   context.CancelFunc
 
-	heard atomic.Uint64 // the highest commit index that a leader has told
-	told  atomic.Bool   // since this start a heartbeat has told it, or came from a leader whose version does not
+	stored atomic.Uint64 // the last index that this process has placed in the log
+	heard  atomic.Uint64 // the highest commit index that a leader has told
+	told   atomic.Bool   // since this start a heartbeat has told it, or came from a leader whose version does not
 
 	mu      sync.Mutex // never held while anything waits
 	closed  bool
