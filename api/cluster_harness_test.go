@@ -63,7 +63,7 @@ func (w *repWriter) Append(b *record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.accepting {
-		w.loop.Post(func() { b.Done(b, ErrLeadershipLost) })
+		w.loop.Post(func() { b.Done(b, ErrNotProposed) })
 		return
 	}
 	w.last++

@@ -94,7 +94,10 @@ func (s *Server) BeginTerm() {
 // until BeginTerm, without waiting for the Done of each batch. It does not wait.
 func (s *Server) Forget() {
 	if s.awaitStart() {
-		s.postAll(func(l *loop) { l.endTerm() })
+		s.postAll(func(l *loop) {
+			l.log.Deliver() // which knows what was never proposed
+			l.endTerm()
+		})
 	}
 }
 

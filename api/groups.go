@@ -65,7 +65,7 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	case res.Changed:
 		return l.park(c.batch, x, waiter{kind: owedOK, target: p, concern: l.commandConcern()}), nil
 	case res.Pending != nil:
-		return l.park(l.behind(res.Pending, x), x, waiter{kind: owedOK, target: p}), nil
+		return l.park(l.behind(res.Pending, x), x, waiter{kind: owedOK, target: p, duplicate: true}), nil
 	}
 	return l.asItWas(x, append(l.body[:0], `{"ok":true}`...))
 }

@@ -307,6 +307,7 @@ func TestKVRefusalsInACluster(t *testing.T) {
 	expect(t, ro, `409 "current":1`)
 
 	fmt.Fprint(c, post("/kv/ns/k", "c"))
+	f.await(1)
 	fmt.Fprint(other, "DELETE /kv/ns/none HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n\r\n")
 	waitFor(t, "both to be parked", func() bool { return f.parked() == 2 })
 	f.depose("n2")

@@ -208,7 +208,7 @@ func (l *loop) submit() bool {
 func (l *loop) done(b *record.Batch, err error) {
 	c := b.Tag.(*commit)
 	if errors.Is(err, ErrLeadershipLost) && c.term == l.term.number {
-		l.endTerm() // which answers for this batch and all after it
+		l.endTermAt(c, err) // which answers for this batch and all after it
 	}
 	l.land(c)
 	at, owed := now(), (*Error)(nil)

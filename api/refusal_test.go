@@ -38,6 +38,7 @@ func TestARefusalIsLostWithWhatItCountsOn(t *testing.T) {
 	f.manual()
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics/t/produce", "a")+post("/broker/topics/t/produce?expected_offset=7", "b"))
+	f.await(1)
 	waitFor(t, "both to be parked", func() bool { return f.parked() == 2 })
 	f.depose("n2")
 	expect(t, r, "503 leadership_lost", "503 leadership_lost")

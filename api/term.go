@@ -1,6 +1,9 @@
 package api
 
 import (
+	"errors"
+	"fmt"
+
 	"ayder/internal/record"
 )
 
@@ -14,6 +17,11 @@ import (
 //
 // Batches that are still with the log end later, one by one. They belong to a past term then and owe nothing; one that
 // was committed after all is applied like a frame of another node.
+
+// ErrNotProposed is the ErrLeadershipLost of a batch that reached no log, and never will. Neither did a later one of its term.
+var ErrNotProposed = fmt.Errorf("%w: nothing was proposed", ErrLeadershipLost)
+
+var errNotWritten = errNoLeader.with("This node stopped leading before the write was proposed: it was not stored, and is safe to send again")
 
 // term is a loop's part in the leadership of this node. On a single node the first term never ends.
 type term struct {
@@ -31,16 +39,23 @@ func (l *loop) beginTerm() {
 }
 
 // endTerm answers everything that is parked and takes back what is in flight.
-func (l *loop) endTerm() {
+func (l *loop) endTerm() { l.endTermAt(nil, nil) }
+
+// endTermAt is endTerm because a batch was lost with err.
+func (l *loop) endTermAt(lost *commit, err error) {
 	l.term.over = true
 	l.term.number++
 	l.endTrailing()
+	proposed := true
 	for _, c := range l.flight {
-		l.abandon(c)
+		if c == lost && errors.Is(err, ErrNotProposed) {
+			proposed = false
+		}
+		l.abandon(c, proposed)
 	}
 	if c := l.open; c != nil {
 		l.open = nil
-		l.abandon(c)
+		l.abandon(c, false)
 		l.recycle(c)
 	}
 	l.shard.Forget()
@@ -50,14 +65,23 @@ func (l *loop) endTerm() {
 	l.wakeSleepers(false)
 }
 
-// abandon answers what a batch owes: its outcome will not be known here.
-func (l *loop) abandon(c *commit) {
+// abandon answers what a batch owes. If it was proposed, its outcome will not be known here.
+func (l *loop) abandon(c *commit, proposed bool) {
 	at := now()
 	for i := range c.waiters {
-		if w := &c.waiters[i]; w.conn != nil {
+		switch w := &c.waiters[i]; {
+		case w.conn == nil:
+		case proposed || w.needsEarlierBatch():
 			l.settle(w, 0, at, errLeadershipLost)
+		default:
+			l.settle(w, 0, at, errNotWritten)
 		}
 	}
+}
+
+// needsEarlierBatch tells whether some of what w's request asks for may be in a batch before its own.
+func (w *waiter) needsEarlierBatch() bool {
+	return w.duplicate || w.flags&inParts != 0 || w.kind == owedExecute || w.kind == owedEvents || w.again.exchange != nil && w.again.tour.found
 }
 
 // applyCommitted takes committed frames in the order of the log.

@@ -46,6 +46,31 @@ func expect(t *testing.T, r *bufio.Reader, want ...string) {
 	}
 }
 
+// lostEitherWay is the answer to a write of which the test cannot know whether its batch was proposed already.
+const lostEitherWay = "503 This node stopped leading"
+
+// A write that never left this node is told so. One that repeats a write in flight is not: its message may be stored.
+func TestAWriteThatWasNeverProposed(t *testing.T) {
+	f := newLeader(t, readsOn(t), 1)
+	f.manual()
+	c, r := f.dial()
+	for i := range 2 {
+		fmt.Fprint(c, post(fmt.Sprint("/broker/topics/t/produce?idempotency_key=", i), "in flight"))
+		f.await(i + 1)
+	}
+	fmt.Fprint(c, post("/broker/topics/t/produce", "open")+post("/broker/topics/t/produce?idempotency_key=0", "in flight"))
+	waitFor(t, "all to be parked", func() bool { return f.parked() == 4 })
+	f.depose("n2")
+	expect(t, r, "503 leadership_lost", "503 leadership_lost", "503 it was not stored", "503 leadership_lost")
+
+	f.lead()
+	fmt.Fprint(c, post("/broker/topics/t/produce", "refused by the log"))
+	f.await(1)
+	p := f.rep.take(-1)[0]
+	p.loop.Post(func() { p.batch.Done(p.batch, ErrNotProposed) })
+	expect(t, r, "503 it was not stored")
+}
+
 // TestLostWithSeveralBatches: answers parked in batches in flight and in the open one, of several connections.
 func TestLostWithSeveralBatches(t *testing.T) {
 	f := newLeader(t, readsOn(t), 1)
@@ -65,7 +90,7 @@ func TestLostWithSeveralBatches(t *testing.T) {
 	f.depose("n2")
 	for _, r := range readers {
 		for range rounds {
-			expect(t, r, "503 leadership_lost")
+			expect(t, r, lostEitherWay)
 		}
 	}
 	for i, r := range readers { // the connections go on
@@ -90,9 +115,9 @@ func TestLostInOrder(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce", "b")+post("/broker/topics/t/produce-ndjson", "1\n2\n")+
 		post("/broker/topics/t/produce?partition=x", "refused")+
 		strings.Replace(post("/broker/topics/t/produce", "c"), "Host", "Connection: close\r\nHost", 1))
-	f.call("GET", "/health", "")
+	waitFor(t, "all to be parked", func() bool { return f.parked() == 6 })
 	f.depose("n2")
-	expect(t, r, "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "400 bad_parameter", "307 redirect_to_leader")
+	expect(t, r, "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 no_leader", "503 no_leader", "400 bad_parameter", "307 redirect_to_leader")
 	if _, err := r.ReadByte(); err == nil {
 		t.Fatal("the connection was not closed")
 	}
@@ -127,7 +152,7 @@ func TestLostOnSeveralLoops(t *testing.T) {
 	for _, r := range readers {
 		for i := range 6 { // a request that was not executed yet is redirected
 			status, body := answer(t, r, "POST")
-			if status != 307 && !strings.Contains(body, "leadership_lost") {
+			if status != 307 && !strings.Contains(body, "stopped leading") {
 				t.Fatalf("answer %d: %d %s", i, status, body)
 			}
 			lost += status / 503
@@ -300,7 +325,7 @@ func TestAutoCreateIsLost(t *testing.T) {
 				t.Fatalf("%d: %+v %v", i, resp, err)
 			}
 		}
-		expect(t, r, "503 leadership_lost")
+		expect(t, r, lostEitherWay)
 		f.rep.with(func() { f.rep.manual = false })
 		f.lead()
 		if status, m := f.call("POST", "/broker/topics", `{"name":"new","partitions":3}`); status != 201 {
@@ -410,7 +435,7 @@ func TestShutdownWithWritesParked(t *testing.T) {
 			f.commit(-1)
 		}
 		for i, r := range readers {
-			expect(t, r, map[string]string{"lost": "503 leadership_lost", "committed": "200 offset"}[outcome])
+			expect(t, r, map[string]string{"lost": lostEitherWay, "committed": "200 offset"}[outcome])
 			_ = clients[i].Close()
 		}
 		if err := <-stopped; err != nil {

@@ -144,6 +144,9 @@ func (p *proposals) lose(x *proposal, err error) {
 	if p.byIndex[x.index] == x {
 		delete(p.byIndex, x.index)
 	}
+	if x.state == proposed { // StoreLogs will not find it
+		err = ErrNotProposed
+	}
 	x.owner.lost(x.id, err)
 }
 

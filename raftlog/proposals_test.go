@@ -52,7 +52,7 @@ func TestALossWaitsForStoreLogs(t *testing.T) {
 		t.Fatal("given back while it is read")
 	}
 	ps.end(id)
-	if *wakes != 1 || !errors.Is(p.losses[id], ErrLeadershipLost) {
+	if *wakes != 1 || p.losses[id] != ErrLeadershipLost {
 		t.Fatal("not given back afterwards")
 	}
 }
@@ -89,7 +89,7 @@ func TestAProposalOfAnotherTermIsRefused(t *testing.T) {
 	ps := newProposals()
 	p, wakes := proposerAlone()
 	id := propose(p, ps, record.NewBatch())
-	if ps.begin(id, 10, 5) != nil || !errors.Is(p.losses[id], ErrLeadershipLost) || *wakes != 1 || ps.count() != 0 {
+	if ps.begin(id, 10, 5) != nil || !errors.Is(p.losses[id], ErrNotProposed) || *wakes != 1 || ps.count() != 0 {
 		t.Fatal("stored in a later term")
 	}
 }

@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"encoding/binary"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -83,7 +82,7 @@ func (p *Proposer) Append(b *record.Batch) {
 	n.gate.RLock()
 	defer n.gate.RUnlock()
 	if !n.accepting.Load() {
-		p.lost(f.id, fmt.Errorf("%w: nothing was proposed", ErrLeadershipLost))
+		p.lost(f.id, ErrNotProposed)
 		return
 	}
 	if f.synced {

@@ -201,6 +201,7 @@ func (cl *cluster) Transfer(ctx context.Context, id string) error {
 func faceError(err error) error {
 	for _, e := range [...]struct{ ours, face error }{
 		{raftlog.ErrNotLeader, api.ErrNotLeader},
+		{raftlog.ErrNotProposed, api.ErrNotProposed},
 		{raftlog.ErrLeadershipLost, api.ErrLeadershipLost},
 		{raftlog.ErrUnknownNode, api.ErrUnknownNode},
 		{raftlog.ErrConflict, api.ErrNodeConflict},
