@@ -104,7 +104,10 @@ func (n *Node) Leased() bool {
 	if !n.leading.Load() {
 		return false
 	}
-	return time.Now().Before(n.transport.leaseEnd())
+	// By the wall clock, too: the monotonic one stands still while a machine is suspended.
+	end := n.transport.leaseEnd()
+	now := time.Now()
+	return now.Before(end) && now.UnixNano() < end.UnixNano()
 }
 
 // ReadBarrier returns when a read of what is applied then is linearizable. Errors: ErrNotLeader, ErrStopped, ctx's.

@@ -15,8 +15,23 @@ import (
 //
 // Status is put together from raft, the transport and the log at every call; nothing of it is kept.
 
+// inTurn runs one change of the members at a time, so that what it has checked still holds when it is made.
+func (n *Node) inTurn(ctx context.Context, change func() error) error {
+	select {
+	case n.changing <- struct{}{}:
+		defer func() { <-n.changing }()
+		return change()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // Add makes p a member that receives everything and does not vote. Errors: ErrNotLeader, or why not.
 func (n *Node) Add(ctx context.Context, p Peer) error {
+	return n.inTurn(ctx, func() error { return n.add(ctx, p) })
+}
+
+func (n *Node) add(ctx context.Context, p Peer) error {
 	if p.ID == "" || p.RaftAddr == "" {
 		return fmt.Errorf("%w: a member needs an id and an address", ErrConflict)
 	}
@@ -40,6 +55,10 @@ func (n *Node) Add(ctx context.Context, p Peer) error {
 
 // Promote gives a member a vote.
 func (n *Node) Promote(ctx context.Context, id string) error {
+	return n.inTurn(ctx, func() error { return n.promote(ctx, id) })
+}
+
+func (n *Node) promote(ctx context.Context, id string) error {
 	m, err := n.member(id)
 	if err != nil {
 		return err
@@ -55,6 +74,10 @@ func (n *Node) Promote(ctx context.Context, id string) error {
 
 // Remove takes a member out. A leader that removes itself steps down.
 func (n *Node) Remove(ctx context.Context, id string) error {
+	return n.inTurn(ctx, func() error { return n.remove(ctx, id) })
+}
+
+func (n *Node) remove(ctx context.Context, id string) error {
 	if err := n.mayGo(id); err != nil {
 		return err
 	}

@@ -113,6 +113,7 @@ type Node struct {
 	fetched    atomic.Pointer[time.Time] // when another node was last given a file, by the monotonic clock
 	notify     chan bool                 // raft's word about this node
 	anew       chan struct{}             // leadership was not handed over
+	changing   chan struct{}             // held while the members are changed
 	offering   chan struct{}             // held while files for another node are prepared
 	rotten     chan struct{}             // the log was found to be damaged
 
@@ -135,7 +136,7 @@ func Start(o Options) (*Node, error) {
 	o.setDefaults()
 	n := &Node{
 		o: o, proposals: newProposals(), stop: make(chan struct{}), notify: make(chan bool, 64), anew: make(chan struct{}, 1),
-		known: make(map[string]Peer), started: make(chan struct{}),
+		known: make(map[string]Peer), started: make(chan struct{}), changing: make(chan struct{}, 1),
 	}
 	n.rotten, n.offering = n.o.Recovery.rotten, make(chan struct{}, 1)
 	n.identity.cluster.Store(new([16]byte))

@@ -2,9 +2,12 @@ package raftlog
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Schedules that are written out, for what random ones found once and might take long to find again.
@@ -188,4 +191,26 @@ func handOverTo(from, to *simMachine) error {
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
 	defer cancel()
 	return from.node().Transfer(ctx, to.name)
+}
+
+// A promotion that is asked for while its node's removal is being stored does not bring the node back.
+func TestSimPromotedWhileRemoved(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, leader *simMachine) {
+		n, ctx := leader.node(), context.Background()
+		p := n.peer(s.other(leader).name)
+		time.Sleep(time.Second)
+		leader.disk.slowDown(20 * time.Millisecond)
+		n.raft.DemoteVoter(raft.ServerID(p.ID), 0, 0)
+		time.Sleep(200 * time.Millisecond)
+		removed := make(chan error)
+		go func() { removed <- n.Remove(ctx, p.ID) }()
+		time.Sleep(time.Millisecond)
+		if err, removal := n.Promote(ctx, p.ID), <-removed; removal != nil || !errors.Is(err, ErrUnknownNode) {
+			s.ledger.reportHarm("removal: %v; promotion behind it: %v", removal, err)
+		}
+		if err := n.Add(ctx, p); err != nil {
+			s.ledger.reportHarm("added again: %v", err)
+		}
+	})
 }
