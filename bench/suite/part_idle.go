@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ayder/bench/peers"
 	"ayder/bench/proc"
 	"ayder/bench/result"
 )
@@ -19,6 +20,9 @@ const (
 	idleSettle  = 2 * time.Second // for what starting or the load has left to do
 	idleConns   = 64
 	idlePercent = 0.2 // the promise
+
+	idleClusterTime    = time.Minute
+	idleClusterPercent = 1.0 // for each node
 )
 
 func runIdle(l *lab) error {
@@ -54,24 +58,38 @@ func (l *lab) idle(server string) error {
 	return l.sampleIdle(server, "after a load")
 }
 
+// idlePercents is how much of one core each process uses during a time.
+func idlePercents(during time.Duration, processes ...*peers.Process) ([]float64, error) {
+	time.Sleep(idleSettle)
+	percents := make([]float64, len(processes))
+	add := func(sign float64) error {
+		for i, p := range processes {
+			used, err := proc.RunTime(p.PID())
+			if err != nil {
+				return err
+			}
+			percents[i] += sign * float64(used) / float64(during) * 100
+		}
+		return nil
+	}
+	if err := add(-1); err != nil {
+		return nil, err
+	}
+	time.Sleep(during)
+	return percents, add(+1)
+}
+
 // sampleIdle notes percent of one core, and memory.
 func (l *lab) sampleIdle(server, state string) error {
-	pid := l.servers[server].PID()
-	time.Sleep(idleSettle)
-	before, err := proc.RunTime(pid)
+	percents, err := idlePercents(idleTime, l.servers[server])
 	if err != nil {
 		return err
 	}
-	time.Sleep(idleTime)
-	after, err := proc.RunTime(pid)
+	rss, _, err := proc.Memory(l.servers[server].PID())
 	if err != nil {
 		return err
 	}
-	rss, _, err := proc.Memory(pid)
-	if err != nil {
-		return err
-	}
-	percent := float64(after-before) / float64(idleTime) * 100
+	percent := percents[0]
 	l.fact("idle percent "+server+" "+state, percent)
 	l.fact("idle rss "+server+" "+state, float64(rss)/(1<<20))
 	fmt.Fprintf(l.log, "%-12s idle, %s: %.3f %% of a core, %.1f MiB\n", server, state, percent, float64(rss)/(1<<20))
@@ -98,5 +116,41 @@ func reportIdle(l *lab, b *strings.Builder) {
 		}
 	}
 	table(b, []string{"server", "state", "of one core", "RSS MiB"}, rows)
+	targets(b, list)
+}
+
+// runIdleCluster measures each of three nodes, which keep in touch although nobody writes.
+func runIdleCluster(l *lab) error {
+	if err := l.start(threePlain); err != nil {
+		return err
+	}
+	g := l.groups[threePlain]
+	if err := l.settle(l.dirs[threePlain]); err != nil {
+		return err
+	}
+	percents, err := idlePercents(idleClusterTime, g.nodes...)
+	if err != nil {
+		return err
+	}
+	leader, _, err := g.leader(l.ctx)
+	if err != nil {
+		return err
+	}
+	for i, percent := range percents {
+		role := "follower"
+		if i == leader {
+			role = "leader"
+		}
+		l.fact("idle percent "+role, percent)
+		fmt.Fprintf(l.log, "idle %s: %.2f %% of a core\n", role, percent)
+	}
+	return nil
+}
+
+func reportIdleCluster(l *lab, b *strings.Builder) {
+	var list []target
+	for _, role := range []string{"leader", "follower"} {
+		list = append(list, target{text: role, value: l.most("idle percent " + role), limit: idleClusterPercent, atMost: true, unit: " %", decimal: 2})
+	}
 	targets(b, list)
 }

@@ -80,6 +80,7 @@ func parts() []part {
 			"SIGKILL, and a start on the same data: of a follower that misses messages meanwhile, then of all three nodes at once.",
 			runRejoin, reportRejoin,
 		},
+		{"idle3", "Idle cluster", "Processor time of each of three nodes with nothing to do, over a minute.", runIdleCluster, reportIdleCluster},
 	}
 }
 

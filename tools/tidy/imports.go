@@ -87,6 +87,7 @@ var modules = map[string][]string{
 	"github.com/yuin/goldmark":                {"docs"}, // the guide
 	"github.com/nats-io/nats.go":              {"bench/..."},
 	"github.com/redis/go-redis/v9":            {"bench/..."},
+	"github.com/hanwen/go-fuse/v2":            {"bench/slowdisk"},
 	"go.etcd.io/etcd/client/v3":               {"bench/..."},
 }
 
