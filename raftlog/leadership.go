@@ -48,7 +48,6 @@ func (n *Node) lead(won bool) {
 		n.o.Logger.Info("no longer leader", "node", n.o.NodeID, "term", n.raft.CurrentTerm())
 		return
 	}
-	n.raft.VerifyLeader() // a heartbeat at once: raft may have timed the first one by a follower's longer timeout
 	term := n.raft.CurrentTerm()
 	if !n.settled(term) {
 		return
@@ -132,13 +131,18 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 // alone counts answers to requests that were under way: while such an answer is late, another node can be elected.
 func (n *Node) confirm(ctx context.Context) error {
 	for asked := time.Now(); ; {
-		if err := n.wait(ctx, func() error { return n.raft.VerifyLeader().Error() }); err != nil {
+		if err := n.verify(ctx); err != nil {
 			return err
 		}
 		if !n.transport.agreedSince().Before(asked) {
 			return nil
 		}
 	}
+}
+
+// verify sends heartbeats and waits until a majority has answered.
+func (n *Node) verify(ctx context.Context) error {
+	return n.wait(ctx, func() error { return n.raft.VerifyLeader().Error() })
 }
 
 // wait is what raft answers, or gives up when the node stops or ctx ends.

@@ -154,6 +154,7 @@ func Start(o Options) (*Node, error) {
 	n.transport.noteLocal() // what was missed
 	n.tasks.Go(n.followLeadership)
 	n.tasks.Go(n.tend)
+	n.tasks.Go(n.sendHeartbeats)
 	n.tasks.Go(n.scrub)
 	return n, nil
 }

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"context"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -70,10 +71,31 @@ func (n *Node) adaptTimeouts() {
 	c := t.config.Load().(raft.Config)
 	n.setTimeouts(&c, max(t.stalls[0], t.stalls[1]))
 	if n.raft.State() == raft.Leader {
-		c.HeartbeatTimeout = n.o.Heartbeat // here it sets the pace of heartbeats, and the others may be less patient
+		// On a leader, raft sends a heartbeat of its own after one to two tenths of this: only if sendHeartbeats is late.
+		c.HeartbeatTimeout = 11 * n.heartbeatInterval()
 	}
 	t.config.Store(c)
 }
 
 // electionTimeout is how long an election may take.
 func (n *Node) electionTimeout() time.Duration { return n.raft.ReloadableConfig().ElectionTimeout }
+
+// heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's patience.
+func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat/4, n.o.Lease*3/8) }
+
+// sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the process is most of
+// what an idle node costs.
+func (n *Node) sendHeartbeats() {
+	tick := time.NewTicker(n.heartbeatInterval())
+	defer tick.Stop()
+	for {
+		select {
+		case <-n.stop:
+			return
+		case <-tick.C:
+		}
+		if n.raft.State() == raft.Leader {
+			_ = n.verify(context.Background()) // raft tells of a lost term by itself
+		}
+	}
+}
