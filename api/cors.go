@@ -24,7 +24,7 @@ type corsLines struct {
 const corsExposed = "Access-Control-Expose-Headers: Ayder-Next-Offset, ETag, Link, Location, Retry-After, Server-Timing\r\n"
 
 // corsRequest are the request's fields that a page may set; those that a message's headers come in besides.
-var corsRequest = []string{"Accept", "Authorization", "Content-Encoding", "Content-Type", "If-None-Match", "Last-Event-ID"}
+var corsRequest = []string{"Accept", "Authorization", "Content-Encoding", "Content-Type", "If-Match", "If-None-Match", "Last-Event-ID"}
 
 // newCORS reads a list of origins, joined by commas. An empty one means no CORS.
 func newCORS(list string) (c corsLines) {

@@ -45,7 +45,7 @@ func TestPreflightNamesWhatMayBeSent(t *testing.T) {
 	f := newFixture(t, "auto", func(o *Options) { o.CORSOrigin = "*" })
 	asked := "authorization,content-type, x-ayder-h-trace-id ,X-Ayder-H-B,x-ayder-h-,x-other,cookie,last-event-id,ce-id,CE-Comexampleext,ce-,certain"
 	_, _, h := f.raw("OPTIONS", "/broker/topics/t/produce", "", "Origin", "https://x", "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", asked)
-	want := "Accept, Authorization, Content-Encoding, Content-Type, If-None-Match, Last-Event-ID, x-ayder-h-trace-id, X-Ayder-H-B, ce-id, CE-Comexampleext"
+	want := "Accept, Authorization, Content-Encoding, Content-Type, If-Match, If-None-Match, Last-Event-ID, x-ayder-h-trace-id, X-Ayder-H-B, ce-id, CE-Comexampleext"
 	if got := h.Get("Access-Control-Allow-Headers"); got != want {
 		t.Errorf("allowed headers %q, want %q", got, want)
 	}

@@ -97,6 +97,7 @@ var (
 	errBelowFloor     = &Error{Status: 410, Code: "offset_gone", Message: "The offset is below the partition's floor"}
 	errPieceGone      = &Error{Status: 410, Code: "file_gone", Message: "The log has another file by now: ask for the list again"}
 	errExpected       = &Error{Status: 412, Code: "unexpected_offset", Message: "expected_offset is not the partition's next offset"}
+	errPrecondition   = &Error{Status: 412, Code: "precondition_failed", Message: "If-Match or If-None-Match does not hold for the key"}
 	errTooLarge       = &Error{Status: 413, Code: "body_too_large", Message: "The request body is too large"}
 	errAboveEnd       = &Error{Status: 416, Code: "offset_out_of_range", Message: "The offset is above the partition's end"}
 	errEncoding       = &Error{Status: 415, Code: "unsupported_encoding", Message: "The request body has a content coding that is not supported here"}
@@ -119,7 +120,7 @@ var (
 var errorList = []*Error{
 	errBadParameter, errUnknownParam, errRepeatedParam, errBadPath, errBadJSON, errUnknownField, errBadNDJSON, errEmptyNDJSON, errMissingTopic,
 	errBadTopic, errBadPartitions, errBadGroup, errBadKey, errBadHeader, errUnauthorized, errForbidden, errNotFound,
-	errBadNamespace, errUnknownKey, errCAS,
+	errBadNamespace, errUnknownKey, errCAS, errPrecondition,
 	errUnknownTopic, errPartition, errMethod, errHeadTimeout, errTopicExists, errShrink, errBelowFloor, errExpected, errTooLarge, errAboveEnd,
 	errEncoding, errStorage, errDamaged, errInternal, errOverloaded, errStarting, errNoLeader, errNodeRemoved, errLeadershipLost, errCommitTimeout, errNoSpace,
 	errRedirect, errNoHTTPS, errNotClustered, errNodeConflict, errBadMember, errUnknownNode, errChange, errRateLimited, errBadGzip, errNeedsSealed,

@@ -45,7 +45,10 @@ func kvPut(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	opt := x.args.kvOptions()
+	opt, err := l.kvOptions(x, c, &at)
+	if err != nil {
+		return reply{}, err
+	}
 	if opt.TTLMs > 0 {
 		opt.NowMs = l.server.clock.now()
 	}
@@ -70,7 +73,11 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.shard.KVDelete(c.batch, at.bucket, at.full, x.args.kvOptions())
+	opt, err := l.kvOptions(x, c, &at)
+	if err != nil {
+		return reply{}, err
+	}
+	got, err := l.shard.KVDelete(c.batch, at.bucket, at.full, opt)
 	switch {
 	case err != nil:
 		return reply{}, kvError(err, got.CAS)
@@ -80,8 +87,15 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	return l.kvChanged(x, c, got, owedKVDelete)
 }
 
-func (a *args) kvOptions() engine.KVOptions {
-	return engine.KVOptions{CAS: a.cas, HasCAS: a.has(pCAS), TTLMs: a.ttlMs}
+// kvOptions is what a change in c asks for, or an error if the conditions in its headers do not hold.
+func (l *loop) kvOptions(x *exchange, c *commit, at *kvPlace) (opt engine.KVOptions, err error) {
+	switch {
+	case x.req.Lookup("content-range") != nil: // RFC 9110 section 14.5: the part would replace the whole
+		err = errBadParameter.with("Content-Range is not supported: a value is written as a whole")
+	case hasPreconditions(x.req):
+		err = checkPreconditions(x.req, l.shard.KVCurrent(c.batch, at.bucket, at.full))
+	}
+	return engine.KVOptions{CAS: x.args.cas, HasCAS: x.args.has(pCAS), TTLMs: x.args.ttlMs}, err
 }
 
 func kvError(err error, current uint64) error {
@@ -106,7 +120,7 @@ func (e *Error) current(cas uint64) *Error {
 func (l *loop) kvChanged(x *exchange, c *commit, got engine.KVResult, k kind) (reply, error) {
 	c.messages++
 	w := waiter{kind: k, offset: got.CAS, concern: l.writeConcern(x)}
-	if w.concern == ConcernAsync && x.args.has(pCAS) {
+	if w.concern == ConcernAsync && (x.args.has(pCAS) || hasPreconditions(x.req)) {
 		w.concern = ConcernMajority
 	}
 	if x.args.has(pTimeout) && x.args.timeoutMs == 0 {
@@ -218,7 +232,7 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 	if !found {
 		return r, err
 	}
-	if x.args.raw && etagMatches(x.req.IfNoneMatch, e.CAS) {
+	if x.args.raw && x.req.IfNoneMatch != nil && tagMatches(x.req.IfNoneMatch, []byte(kvTag(e.CAS))) {
 		return reply{status: 304, header: etag(e.CAS)}, nil
 	}
 	if !l.mayKeep(int(e.Size)) {
@@ -345,46 +359,4 @@ func (v *kvValue) reply(body []byte) reply {
 		return reply{status: 200, body: body}
 	}
 	return reply{status: 200, contentType: "application/octet-stream", header: etag(v.entry.CAS), body: body}
-}
-
-// etag is the header line that names a value's version.
-func etag(cas uint64) string { return `ETag: "` + strconv.FormatUint(cas, 10) + "\"\r\n" }
-
-// etagMatches tells whether a field If-None-Match names the cas (RFC 9110 section 13.1.2; weak comparison).
-func etagMatches(field []byte, cas uint64) bool {
-	want := strconv.FormatUint(cas, 10)
-	for len(field) > 0 {
-		var tag []byte
-		tag, field = cutList(field)
-		if string(tag) == "*" {
-			return true
-		}
-		if len(tag) > 2 && tag[0] == 'W' && tag[1] == '/' {
-			tag = tag[2:]
-		}
-		if len(tag) == len(want)+2 && tag[0] == '"' && tag[len(tag)-1] == '"' && string(tag[1:len(tag)-1]) == want {
-			return true
-		}
-	}
-	return false
-}
-
-// cutList splits the first element off a comma-separated list.
-func cutList(b []byte) (first, rest []byte) {
-	end := len(b)
-	for i, c := range b {
-		if c == ',' {
-			end = i
-			rest = b[i+1:]
-			break
-		}
-	}
-	first = b[:end]
-	for len(first) > 0 && (first[0] == ' ' || first[0] == '\t') {
-		first = first[1:]
-	}
-	for len(first) > 0 && (first[len(first)-1] == ' ' || first[len(first)-1] == '\t') {
-		first = first[:len(first)-1]
-	}
-	return first, rest
 }

@@ -112,7 +112,7 @@ func (l *loop) catchUp(x *exchange, owner int) reply {
 func (e *Error) tellsState() bool {
 	switch e.Code {
 	case errUnknownTopic.Code, errPartition.Code, errTopicExists.Code, errShrink.Code, errExpected.Code, errAboveEnd.Code, errBelowFloor.Code, errCAS.Code,
-		errFenced.Code, errUnknownMember.Code, errGroupActive.Code, errUnknownGroup.Code, errNoPipeline.Code, errPipelineExists.Code:
+		errPrecondition.Code, errFenced.Code, errUnknownMember.Code, errGroupActive.Code, errUnknownGroup.Code, errNoPipeline.Code, errPipelineExists.Code:
 		return true
 	}
 	return false

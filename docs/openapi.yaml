@@ -752,12 +752,14 @@ paths:
       description: |
         Every change of a key has the next higher cas, its deletion and expiry included, and no number ever comes back for a key.
         The key is the rest of the path, percent-decoded, 1 to 1024 bytes; it may contain `/`. At its end `/meta` is another call and
-        `%2Fmeta` part of the key.
+        `%2Fmeta` part of the key. A value is written as a whole: `Content-Range` is 400.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - {name: cas, in: query, description: 'the key must have it, else 409 `cas_mismatch` with `current`; 0: the key must not exist', schema: {type: integer, minimum: 0}}
+        - $ref: '#/components/parameters/if_match'
+        - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
@@ -774,6 +776,8 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - {name: cas, in: query, description: 'the key must have it, else 409 `cas_mismatch` with `current`; 0: the key must not exist', schema: {type: integer, minimum: 0}}
+        - $ref: '#/components/parameters/if_match'
+        - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
@@ -805,6 +809,8 @@ paths:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
         - {name: cas, in: query, description: 'the key must have it, else 409 `cas_mismatch` with `current`; 0: the key must not exist', schema: {type: integer, minimum: 0}}
+        - $ref: '#/components/parameters/if_match'
+        - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
@@ -1147,6 +1153,8 @@ components:
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     partition: {name: partition, in: query, description: 'omitted: hash of `key`, else of `idempotency_key`, else partitions take turns (one per group commit)', schema: {type: integer, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
+    if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or with `*` exist; else 412 `precondition_failed` with `current`', schema: {type: string}}
+    if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or with `*` not exist; else 412 `precondition_failed` with `current`', schema: {type: string}}
     idempotency_key: {name: idempotency_key, in: query, description: 'the same key within the window returns the first answer''s offset. Each partition knows its own keys: without `partition` and `key` this one decides which it is, so a request that is sent again finds its first try as long as the topic has as many partitions', schema: {type: string, minLength: 1, maxLength: 512}}
     timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; then 200 with `synced:false` and `batch_id:0` (the write goes on). 0 answers at once. Omitted: wait, then 504. A write that the log has no room for in this time is refused with 503 and not stored', schema: {type: integer, minimum: 0, maximum: 600000}}
     timing: {name: timing, in: query, description: timing in the body, schema: {type: boolean, default: false}}
@@ -1750,6 +1758,7 @@ components:
             - body_too_large # 413
             - offset_out_of_range # 416
             - unsupported_encoding # 415
+            - precondition_failed # 412
             - rate_limited # 429
             - bad_gzip # 400
             - needs_sealed # 400
@@ -1793,7 +1802,7 @@ components:
         index: {type: integer, description: 'of `bad_cloudevent`: the event in the batch'}
         earliest_cursor: {type: string, description: 'of `cursor_gone`, unless the topic is another one'}
         next_offset: {type: integer, description: 'of 410, 412 and 416'}
-        current: {type: integer, description: 'of 409 `cas_mismatch`: the cas that the key has, 0 for none'}
+        current: {type: integer, description: 'of 409 `cas_mismatch` and 412 `precondition_failed`: the cas that the key has, 0 for none'}
         leader: {type: string, description: 'of 307: host:port'}
         committed: {const: true, description: 'of 504 with `sync-all`: a majority has the write'}
         rejoin: {const: true, description: 'of `unknown_member`: join again'}

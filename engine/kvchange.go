@@ -80,6 +80,13 @@ func (s *Shard) KVDelete(b *record.Batch, bucket uint32, full []byte, opt KVOpti
 	return KVResult{k.change(b, full, h, kvDelete, st.cas, 0, nil), true}, nil
 }
 
+// KVCurrent is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it counts
+// what is in flight, and logs the key's expiry in b if that is due.
+func (s *Shard) KVCurrent(b *record.Batch, bucket uint32, full []byte) uint64 {
+	st := s.kvBucket(bucket).current(b, full, hashKey(full))
+	return st.shown()
+}
+
 // KVExpire has a key that KVGet found due expired in b. It returns the batch whose end decides: b, or one in flight
 // that has changed the key already.
 func (s *Shard) KVExpire(b *record.Batch, bucket uint32, full []byte) *record.Batch {

@@ -67,13 +67,21 @@ func (k *keeper) put(key string) error {
 	if was.n == 0 {
 		current = 0
 	}
-	if k.one(4) { // somebody else's cas
-		q.target += fmt.Sprintf("?cas=%d", current+1+k.random.IntN(3))
+	switch other := current + 1 + k.random.IntN(3); k.random.IntN(8) {
+	case 0:
+		q.target += fmt.Sprintf("?cas=%d", other)
 		_, err := k.do(q, 409)
 		return err
-	}
-	if k.one(2) {
+	case 1:
+		q.header = fmt.Sprintf("If-Match: \"%d\"\r\n", other)
+		_, err := k.do(q, 412)
+		return err
+	case 2, 3:
 		q.target += fmt.Sprintf("?cas=%d", current)
+	case 4, 5:
+		if q.header = "If-None-Match: *\r\n"; current != 0 {
+			q.header = fmt.Sprintf("If-Match: \"%d\"\r\n", current)
+		}
 	}
 	return k.changed(q, key, held{n: k.n, cas: was.cas + 1})
 }
