@@ -24,7 +24,8 @@ import (
 //	heartbeat   names the generation of the last answer that its sender acts by: it has stopped handling what that one lacks
 //	poll        is a heartbeat that brings messages (poll.go)
 //
-// "assigned" is what the member may handle, "revoked" what it must stop handling before it names this generation.
+// "assigned" is what the member may handle, "revoked" what it must stop handling before it names this generation. A member that
+// names none acknowledges the last answer by asking again. A new leader does not know that answer, and tells the member once more.
 
 // grouped is what a request about groups remembers while it is executed again and again.
 type grouped struct {
@@ -42,7 +43,7 @@ type joinRequest struct {
 
 type heartbeatRequest struct {
 	Member     *string `json:"member"`
-	Generation uint64  `json:"generation"`
+	Generation *uint64 `json:"generation"`
 }
 
 type leaveRequest struct {
@@ -83,7 +84,7 @@ func joinGroup(l *loop, x *exchange) (reply, error) {
 	}
 	if notRefused(err) { // who comes back at once must not be out by the silence before he left
 		at := l.net.Now()
-		l.sessions.of(string(x.args.group), m.ID, at).heard = at
+		*l.sessions.of(string(x.args.group), m.ID, at) = session{heard: at}
 	}
 	if err != nil || c.Batch() != nil {
 		return l.afterChange(c, x, memberError(err))
@@ -141,23 +142,27 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 		return l.forward(engine.CatalogueShard, x)
 	}
 	member := []byte(*q.Member)
-	if wait, err := l.acknowledge(x, member, q.Generation); err != nil || wait != nil {
+	if _, wait, err := l.acknowledge(x, member, q.Generation, false); err != nil || wait != nil {
 		return l.after(wait, x, err)
 	}
 	return l.assignment(x, member)
 }
 
-// acknowledge takes a member's sign of life, and sees to it that it is known to act by generation. A batch: that is not so before
-// it is done.
-func (l *loop) acknowledge(x *exchange, member []byte, generation uint64) (*record.Batch, error) {
+// acknowledge takes a member's sign of life, and sees to it that it is known to act by the generation that its request names or
+// implies. A batch: that is not so before it is done.
+func (l *loop) acknowledge(x *exchange, member []byte, named *uint64, isPoll bool) (generation uint64, wait *record.Batch, err error) {
 	if err := l.reaches(x, x.args.group, member); err != nil {
-		return nil, err
+		return 0, nil, err
+	}
+	s := l.session(x.args.group, member) // without one its join may still be in flight
+	if s != nil {
+		generation = s.acknowledged(named, isPoll)
 	}
 	c, err := l.shard.Acknowledge(l.openBatch, x.args.group, member, generation)
-	if notRefused(err) && x.waited.until == 0 { // what wakes a poll that has slept is no sign of its client's life
-		l.heardOf(x.args.group, member)
+	if s != nil && notRefused(err) && x.waited.until == 0 { // what wakes a poll that has slept is no sign of its client's life
+		s.heard = l.net.Now()
 	}
-	return c.Batch(), memberError(err)
+	return generation, c.Batch(), memberError(err)
 }
 
 // notRefused tells whether a request is executed, now or once there is room for it.
@@ -250,6 +255,7 @@ func (l *loop) assignment(x *exchange, member []byte) (reply, error) {
 	if have == nil {
 		return reply{}, errUnknownMember
 	}
+	l.session(x.args.group, member).told = m.Generation()
 	b := append(l.body[:0], `{"ok":true,"group":`...)
 	b = jsonscan.AppendString(b, x.args.group)
 	b = append(b, `,"member":`...)
@@ -304,16 +310,23 @@ func appendPlace(b []byte, topic string, partition uint32) []byte {
 
 // fence tells whether a commit that names a member and its generation may be made, on the catalogue's loop. One that may is a
 // sign of life, too, if its token may give one.
+//
+// A member that polls without a generation acknowledges the one that it commits with, unless it is just finishing a partition that it
+// loses. Others may commit all their partitions, in any order, before they give some up.
 func (l *loop) fence(x *exchange, group, member []byte, generation uint64, s record.Stream) error {
 	m := l.shard.Membership(group)
 	switch err := m.Fence(member, generation, s); {
-	case err == nil:
-		if l.reaches(x, group, member) == nil {
-			l.heardOf(group, member)
-		}
-		return nil
 	case errors.Is(err, engine.ErrNoMember):
 		return errUnknownMember
+	case err != nil:
+		return errFenced
+	case l.reaches(x, group, member) != nil:
+		return nil
 	}
-	return errFenced
+	own := l.session(group, member)
+	own.heard = l.net.Now()
+	if own.style == ackByPoll && !m.Revoked(s) {
+		_, _ = l.shard.Acknowledge(l.openBatch, group, member, min(generation, own.told)) // if not now, then with its next poll
+	}
+	return nil
 }

@@ -51,7 +51,12 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if l.index != engine.CatalogueShard {
 		return l.forward(engine.CatalogueShard, x)
 	}
-	if wait, err := l.acknowledge(x, a.member, a.generation); err != nil || wait != nil {
+	var named *uint64
+	if a.has(pGeneration) {
+		named = &a.generation
+	}
+	known, wait, err := l.acknowledge(x, a.member, named, true)
+	if err != nil || wait != nil {
 		return l.after(wait, x, err)
 	}
 	m := l.shard.Membership(a.group)
@@ -64,7 +69,7 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	a.waitMs = min(a.waitMs, int64(member.SessionMs)/3)
 	until, mayWait := l.mayWait(x)
-	if mayWait && a.generation == m.Generation() && !x.positions.refresh(l) {
+	if mayWait && known == m.Generation() && !x.positions.refresh(l) {
 		return l.sleepIn(x, m, until), nil
 	}
 	x.positions.refresh(l)
@@ -227,8 +232,9 @@ func (l *loop) pollPage(x *exchange, m *engine.Membership, member int) *pollPage
 	a := &x.args
 	pp := &pollPage{page: &page{b64: a.b64}, limit: a.limit, bytes: a.maxBytes, last: l.server.options.CommitIsLast}
 	list := x.positions.list
+	s := l.session(a.group, a.member)
+	s.told = m.Generation()
 	if n := uint32(len(list)); n > 0 {
-		s := l.sessions.of(m.Name(), m.Members()[member].ID, l.net.Now())
 		start := s.polls % n
 		s.polls++
 		pp.list = append(append(pp.list, list[start:]...), list[:start]...)

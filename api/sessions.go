@@ -35,6 +35,31 @@ type sessions struct {
 type session struct {
 	heard int64  // when it was last heard of, monotonic nanoseconds
 	polls uint32 // so many of its polls were answered with messages
+	told  uint64 // generation of the last answer to it; 0: there was none in this term
+	style ackStyle
+}
+
+// ackStyle is how a member has last been seen to acknowledge that it lost partitions.
+type ackStyle uint8
+
+const (
+	ackByHeartbeat  ackStyle = iota // it has neither polled nor named a generation
+	ackByPoll                       // it polls without a generation
+	ackByGeneration                 // it names one when it is ready, so a heartbeat without one is only a sign of life
+)
+
+// acknowledged is the generation that a poll or heartbeat acknowledges: the one it names, else that of the last answer.
+func (s *session) acknowledged(named *uint64, isPoll bool) uint64 {
+	switch {
+	case named != nil:
+		s.style = ackByGeneration
+		return *named
+	case isPoll:
+		s.style = ackByPoll
+	case s.style == ackByGeneration:
+		return 0
+	}
+	return s.told
 }
 
 // of returns a member's session, begun if need be.
@@ -55,16 +80,14 @@ func (s *sessions) of(group, member string, at int64) *session {
 	return one
 }
 
-// heardOf notes that a member is alive, if it is one.
-func (l *loop) heardOf(group, member []byte) {
-	m := l.shard.Membership(group)
-	if m == nil {
-		return
+// session is that of a member, nil if the group has no such member.
+func (l *loop) session(group, member []byte) *session {
+	if m := l.shard.Membership(group); m != nil {
+		if _, have := m.Member(member); have != nil {
+			return l.sessions.of(m.Name(), have.ID, l.net.Now())
+		}
 	}
-	if _, have := m.Member(member); have != nil {
-		at := l.net.Now()
-		l.sessions.of(m.Name(), have.ID, at).heard = at
-	}
+	return nil
 }
 
 // watchSessions looks after sessions as long as there are groups with members.
@@ -87,7 +110,11 @@ func (sweeper) due(l *loop, at int64) {
 		return
 	}
 	if late > sessionsLate {
-		clear(l.sessions.groups)
+		for _, members := range l.sessions.groups {
+			for _, s := range members {
+				s.heard = at
+			}
+		}
 	}
 	groups := l.shard.Memberships()
 	for _, m := range groups {

@@ -167,6 +167,12 @@ func (m *Membership) Owner(s record.Stream) string {
 	return ""
 }
 
+// Revoked tells that a partition's owner is to give it up.
+func (m *Membership) Revoked(s record.Stream) bool {
+	at := m.share(s)
+	return at != nil && at.moved != 0
+}
+
 // Fence tells whether a member may commit an offset of s, knowing the group as it was in generation: nil, ErrNoMember
 // or ErrFenced. One that is to give the partition up and has not acknowledged that yet may.
 func (m *Membership) Fence(id []byte, generation uint64, s record.Stream) error {

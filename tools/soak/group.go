@@ -23,6 +23,7 @@ type handler struct {
 	generation int
 	handles    map[int]bool // partitions, until
 	until      time.Time    // here, unless it is heard of before
+	revoked    []int        // those of them that it is to give up
 }
 
 // assignment is what every answer to a member has.
@@ -100,6 +101,7 @@ func (g *grouper) hear(m *handler, q request, page *proc.Page) error {
 		m.handles[p.Partition] = true
 	}
 	for _, p := range a.Revoked {
+		m.revoked = append(m.revoked, p.Partition)
 		m.handles[p.Partition] = true
 	}
 	if page == nil {
@@ -111,9 +113,18 @@ func (g *grouper) hear(m *handler, q request, page *proc.Page) error {
 // poll reads as a member, and commits some of what came.
 func (g *grouper) poll(m *handler, i int) error {
 	var page proc.Page
-	q := get("/broker/groups/%s/poll?member=m%d&generation=%d&encoding=b64&limit=20&wait_ms=%d", g.name, i, m.generation, g.random.IntN(20))
+	q := get("/broker/groups/%s/poll?member=m%d&encoding=b64&limit=20&wait_ms=%d", g.name, i, g.random.IntN(20))
+	named := g.one(2)
+	if named {
+		q.target += fmt.Sprintf("&generation=%d", m.generation)
+	}
 	if err := g.hear(m, q, &page); err != nil {
 		return err
+	}
+	if !named && len(page.Messages) > 0 { // the commits below give up what was revoked
+		for _, p := range m.revoked {
+			delete(m.handles, p)
+		}
 	}
 	next := map[int]int{}
 	for _, message := range page.Messages {
