@@ -60,28 +60,24 @@ func listGroups(l *loop, x *exchange) (reply, error) {
 	args := listArgs{after: string(x.args.after), limit: x.args.limit}
 	found := make([]map[string]*summary, len(l.server.loops))
 	overflow := make([]bool, len(found)) // each loop's own
-	visitorOf := func(i int) visitor {
+	visitorOf := func(i int) groupVisitor {
 		found[i] = map[string]*summary{}
-		return func(t *engine.Topic, p *engine.Partition) (steps int) {
-			p.EachGroup(func(name string, committed uint64) {
-				steps++
-				if name <= args.after {
+		return func(t *engine.Topic, p *engine.Partition, name string, committed uint64) {
+			if name <= args.after {
+				return
+			}
+			s := found[i][name]
+			if s == nil {
+				if overflow[i] = overflow[i] || len(found[i]) >= groupsListedMax; overflow[i] {
 					return
 				}
-				s := found[i][name]
-				if s == nil {
-					if overflow[i] = overflow[i] || len(found[i]) >= groupsListedMax; overflow[i] {
-						return
-					}
-					s = &summary{}
-					found[i][name] = s
-				}
-				s.add(t.Name(), lag(p, committed))
-			})
-			return steps
+				s = &summary{}
+				found[i][name] = s
+			}
+			s.add(t.Name(), lag(p, committed))
 		}
 	}
-	l.walkAll(l.reachable(x), visitorOf, func() {
+	l.walkGroups(l.reachable(x), visitorOf, func() {
 		if slices.Contains(overflow, true) {
 			l.finishError(c.conn, &c.meta, errOverloaded.with("there are more than %d groups: ask for one by its name", groupsListedMax))
 			return

@@ -320,7 +320,7 @@ func TestListAndDescribeGroups(t *testing.T) {
 			`{"group":"g0","lag":3,"members":0,"partitions":2,"state":"empty","topics":["allowed.u","t"]},` +
 			`{"group":"g1","lag":2,"members":0,"partitions":1,"state":"empty","topics":["t"]},` +
 			`{"group":"g2","lag":1,"members":0,"partitions":1,"state":"empty","topics":["t"]},` +
-			`{"group":"h","lag":0,"members":1,"partitions":0,"state":"stable","topics":["t"]}],"ok":true,"truncated":false}`
+			`{"group":"h","lag":12,"members":1,"partitions":4,"state":"stable","topics":["t"]}],"ok":true,"truncated":false}`
 		if text, _ := json.Marshal(m); string(text) != want {
 			t.Fatalf("got  %s\nwant %s", text, want)
 		}

@@ -4,6 +4,8 @@ import "ayder/engine"
 
 // Walking all partitions: every loop visits its own, some at a time, so that a million of them hold up nobody, and
 // what the loops found comes together on the one that asked.
+//
+// A partition knows only the groups that have committed there, so a walk over groups first asks the catalogue's loop for their members.
 
 // visitor is called on the loop that owns p. It returns what the visit cost, in steps of which a turn has walkSteps.
 type visitor func(t *engine.Topic, p *engine.Partition) (steps int)
@@ -31,6 +33,41 @@ func (l *loop) walkAll(topics []*engine.Topic, visitorOf func(loop int) visitor,
 			})
 		}}
 		there.net.Post(w.step)
+	}
+}
+
+// groupVisitor is called on the loop that owns p, for a group that reads it. committed is 0 if the group has no commit there.
+type groupVisitor func(t *engine.Topic, p *engine.Partition, group string, committed uint64)
+
+// walkGroups is walkAll for the partitions that groups read: those where they have committed, and those that their members handle.
+func (l *loop) walkGroups(topics []*engine.Topic, visitorOf func(loop int) groupVisitor, done func()) {
+	catalogue := l.server.loops[engine.CatalogueShard]
+	catalogue.net.Post(func() {
+		byTopic := map[uint32][]*engine.Membership{} // which never change, so all loops may read them
+		for _, m := range catalogue.shard.Memberships() {
+			for id := range m.TopicIDs {
+				byTopic[id] = append(byTopic[id], m)
+			}
+		}
+		l.net.Post(func() {
+			l.walkAll(topics, func(loop int) visitor { return eachGroup(byTopic, visitorOf(loop)) }, done)
+		})
+	})
+}
+
+func eachGroup(byTopic map[uint32][]*engine.Membership, visit groupVisitor) visitor {
+	return func(t *engine.Topic, p *engine.Partition) (steps int) {
+		p.EachGroup(func(name string, committed uint64) {
+			steps++
+			visit(t, p, name, committed)
+		})
+		for _, m := range byTopic[t.ID()] {
+			steps++
+			if _, has := p.Committed([]byte(m.Name())); !has && m.Owner(p.Stream()) != "" {
+				visit(t, p, m.Name(), 0)
+			}
+		}
+		return steps
 	}
 }
 

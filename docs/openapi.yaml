@@ -1533,7 +1533,7 @@ components:
               state: {$ref: '#/components/schemas/GroupState'}
               topics: {type: array, items: {type: string}, description: the first 64}
               members: {type: integer}
-              partitions: {type: integer, description: in which it has committed}
+              partitions: {type: integer, description: 'in which it has committed, or which a member handles'}
               lag: {type: integer, description: messages that it has not read there}
         count: {type: integer}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}

@@ -167,6 +167,15 @@ func (m *Membership) Owner(s record.Stream) string {
 	return ""
 }
 
+// TopicIDs yields the topics that the members handle, of those that exist.
+func (m *Membership) TopicIDs(yield func(uint32) bool) {
+	for i := range m.topics {
+		if id := m.topics[i].id; id != 0 && !yield(id) {
+			return
+		}
+	}
+}
+
 // Revoked tells that a partition's owner is to give it up.
 func (m *Membership) Revoked(s record.Stream) bool {
 	at := m.share(s)
