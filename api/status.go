@@ -120,7 +120,7 @@ func metricsText(l *loop, x *exchange) (reply, error) {
 	l.exclude(x.conn)
 	s, scope, c := l.server, x.scope, x.keep()
 	lags := newGroupLags(len(s.loops))
-	l.walkAll(l.reachable(x), lags.visitorOf, func() {
+	l.walkGroups(l.reachable(x), lags.visitorOf, func() {
 		_, _ = l.later(c.exchange, func(all []snapshot) (reply, error) {
 			sample := s.sample(all, scope)
 			sample.GroupLags, sample.GroupLagsTotal = lags.all()
@@ -145,23 +145,19 @@ func newGroupLags(loops int) *groupLags {
 }
 
 // visitorOf looks at all places at which groups read, and keeps those that may be shown.
-func (g *groupLags) visitorOf(loop int) visitor {
+func (g *groupLags) visitorOf(loop int) groupVisitor {
 	var least *metrics.GroupLag // of those that are kept, once there are too many
-	return func(t *engine.Topic, p *engine.Partition) (steps int) {
-		p.EachGroup(func(name string, committed uint64) {
-			steps++
-			g.total[loop]++
-			at := metrics.GroupLag{Group: name, Topic: t.Name(), Partition: p.Stream().Partition, Messages: lag(p, committed)}
-			if least != nil && byLag(*least, at) < 0 {
-				return
-			}
-			if g.found[loop] = append(g.found[loop], at); len(g.found[loop]) == 2*metrics.GroupLagsMax {
-				g.found[loop] = largest(g.found[loop])
-				last := g.found[loop][metrics.GroupLagsMax-1]
-				least = &last
-			}
-		})
-		return steps
+	return func(t *engine.Topic, p *engine.Partition, name string, committed uint64) {
+		g.total[loop]++
+		at := metrics.GroupLag{Group: name, Topic: t.Name(), Partition: p.Stream().Partition, Messages: lag(p, committed)}
+		if least != nil && byLag(*least, at) < 0 {
+			return
+		}
+		if g.found[loop] = append(g.found[loop], at); len(g.found[loop]) == 2*metrics.GroupLagsMax {
+			g.found[loop] = largest(g.found[loop])
+			last := g.found[loop][metrics.GroupLagsMax-1]
+			least = &last
+		}
 	}
 }
 
