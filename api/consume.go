@@ -168,11 +168,11 @@ func (l *loop) page(x *exchange, p *engine.Partition, fm form) (*page, error) {
 	pg.limit, pg.bytes, pg.follower, pg.since = a.limit, a.maxBytes, x.follower, a.sinceMs
 	switch {
 	case fm != formPage && len(x.req.LastEventID) > 0:
-		last, ok := parseUint(x.req.LastEventID, 1<<63-2)
-		if !ok {
-			return nil, errBadParameter.with("Last-Event-ID %q is not an offset", x.req.LastEventID)
+		first, err := resumeAfter(x, p)
+		if err != nil {
+			return nil, err
 		}
-		pg.first, pg.since = last+1, 0
+		pg.first, pg.since = first, 0
 	case a.start == startOffset:
 		pg.first = a.offset
 	case a.start == startLatest:
@@ -265,7 +265,7 @@ func (pg *page) append(offset uint64, m *record.Record) bool {
 		return false // in any encoding; whether it fits in this one is known once it is rendered
 	}
 	b := pg.appendOne(pg.open(pg.out, offset), offset, m)
-	if b = pg.close(b); pg.count > 0 && pg.bytes < len(b)+pageEndBytes {
+	if b = pg.close(b, offset); pg.count > 0 && pg.bytes < len(b)+pageEndBytes {
 		return false
 	}
 	pg.out = b
@@ -291,10 +291,10 @@ func (pg *page) open(b []byte, offset uint64) []byte {
 }
 
 // close appends what stands behind a message.
-func (pg *page) close(b []byte) []byte {
+func (pg *page) close(b []byte, offset uint64) []byte {
 	switch pg.form {
 	case formEvents:
-		return append(b, '\n', '\n')
+		return appendResumeID(append(b, '\n', '\n'), cursor{pg.stream, offset + 1})
 	case formLines:
 		return append(b, '\n')
 	}

@@ -215,22 +215,28 @@ func appendCursor(b []byte, s record.Stream, offset uint64) []byte {
 	return strconv.AppendUint(b, offset, 10)
 }
 
-// readCursor is the offset that a cursor of partition s stands for.
-func readCursor(cursor []byte, s record.Stream) (offset uint64, err error) {
-	topic, rest, _ := bytes.Cut(cursor, []byte("-"))
+// parseCursor is the reverse of appendCursor.
+func parseCursor(text []byte) (cursor, bool) {
+	topic, rest, _ := bytes.Cut(text, []byte("-"))
 	partition, last, _ := bytes.Cut(rest, []byte("-"))
 	t, ok1 := parseUint(topic, 1<<32-1)
 	n, ok2 := parseUint(partition, 1<<32-1)
 	offset, ok3 := parseUint(last, 1<<63-1)
+	return cursor{record.Stream{Topic: uint32(t), Partition: uint32(n)}, offset}, ok1 && ok2 && ok3
+}
+
+// readCursor is the offset that a cursor of partition s stands for.
+func readCursor(text []byte, s record.Stream) (offset uint64, err error) {
+	at, ok := parseCursor(text)
 	switch {
-	case !ok1 || !ok2 || !ok3:
-		return 0, errBadCursor.with("%q is no cursor: take %s, %s or one that was in an answer", cursor, firstCursor, lastCursor)
-	case uint32(t) != s.Topic:
-		return 0, errCursorGone.with("the cursor %q is of a topic that is not this one; it may have had the same name and was deleted", cursor)
-	case uint32(n) != s.Partition:
-		return 0, errBadCursor.with("the cursor %q is of partition %d, not %d", cursor, n, s.Partition)
+	case !ok:
+		return 0, errBadCursor.with("%q is no cursor: take %s, %s or one that was in an answer", text, firstCursor, lastCursor)
+	case at.stream.Topic != s.Topic:
+		return 0, errCursorGone.with("the cursor %q is of a topic that is not this one; it may have had the same name and was deleted", text)
+	case at.stream.Partition != s.Partition:
+		return 0, errBadCursor.with("the cursor %q is of partition %d, not %d", text, at.stream.Partition, s.Partition)
 	}
-	return offset, nil
+	return at.offset, nil
 }
 
 // appendFeedEvent renders a message as an event.

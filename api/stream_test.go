@@ -440,7 +440,7 @@ func TestStreamHeartbeatAndStall(t *testing.T) {
 		f.put(0, "x")
 		s.message(0)
 		ring(16 * time.Second)
-		if got := line() + line(); got != ":\n\n" {
+		if got := line() + line() + line() + line(); got != "id:1-0-1\n\n:\n\n" {
 			t.Fatalf("%q instead of a comment", got)
 		}
 		ring(2 * time.Minute) // an idle stream that took everything lives

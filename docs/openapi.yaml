@@ -80,6 +80,9 @@ paths:
         no more. A stream that cannot go on ends with an `event: error`, or a line, that has the error's JSON: `offset_gone` for a reader that
         retention has overtaken. `wait_ms` and `max_bytes` are for pages. A client that closes its sending side has gone,
         for streams and waiting requests.
+
+        Each event is followed by an id without data, like `id:7-0-3`. It is no event, but what an `EventSource` resumes with:
+        unlike an offset it tells the topic from an earlier one of the same name.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -95,7 +98,7 @@ paths:
         - {name: from_ts_ms, in: query, description: 'begin with the first message, in the order of offsets, whose ts_ms is at least this; later ones may be older. Searched from offset on; without one from the floor', schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: 'if there is no message yet, wait so long for one; then the page is empty', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
-        - {name: Last-Event-ID, in: header, description: 'of a stream: go on behind this offset, whatever the query says', schema: {type: integer, minimum: 0}}
+        - {name: Last-Event-ID, in: header, description: 'of a stream: the last id that came, or an offset; go on behind it, whatever the query says. An id of a deleted topic of this name begins at the floor', schema: {type: string}}
       responses:
         '200':
           description: A page or a stream
@@ -912,7 +915,7 @@ paths:
         - {name: from_ts_ms, in: query, description: begin with the first message whose time is at least this, schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: 'if there is no event yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
-        - {name: Last-Event-ID, in: header, description: 'of a stream: go on behind this offset, whatever the query says', schema: {type: integer, minimum: 0}}
+        - {name: Last-Event-ID, in: header, description: 'of a stream: the last id that came, or an offset; go on behind it, whatever the query says. An id of a deleted topic of this name begins at the floor', schema: {type: string}}
       responses:
         '200':
           description: A batch or a stream

@@ -60,6 +60,26 @@ func TestTailBelowTheFloor(t *testing.T) {
 	p.mustBeClean()
 }
 
+// The topic is deleted and made anew during a pause: none of the new one's messages is skipped.
+func TestTailOfATopicMadeAnew(t *testing.T) {
+	s := server(t)
+	post(t, s, "/broker/topics/anew/produce?partition=0", "old")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/tail/anew/0")
+	p.sees("Following")
+	p.fill("From", "earliest")
+	p.sees("1 message. Following")
+	p.press("Pause")
+	p.sees("Paused.")
+	if r, err := s.Connect(t).Do("DELETE", "/broker/topics/anew", nil); err != nil || r.Status != 200 {
+		t.Fatal(r.Status, err)
+	}
+	post(t, s, "/broker/topics/anew/produce-ndjson?partition=0", "1\n2\n")
+	p.press("Resume")
+	p.until(`[...document.querySelectorAll(".messages .offset")].map((o) => o.textContent).join() === "1,0,0"`)
+	p.mustBeClean()
+}
+
 // Much more than fits comes at once: the newest rows stay, and the page goes on.
 func TestTailIsBounded(t *testing.T) {
 	s := server(t)

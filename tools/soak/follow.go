@@ -18,6 +18,8 @@ type follower struct {
 	read   int    // messages that streams have brought
 	fed    int    // and feeds,
 	cursor string // up to here
+
+	resume string // the id with which a stream goes on behind what was read, also in a topic made anew; empty: none
 }
 
 func newFollower(c *client) player { return &follower{client: c, owned: owned{topic: c.name}} }
@@ -48,9 +50,12 @@ func (f *follower) step() error {
 		return f.feed()
 	}
 	q := get("/broker/consume/%s/f/0?encoding=b64", f.topic)
-	if f.read == 0 || f.one(2) {
+	switch {
+	case f.resume != "" && f.one(2):
+		q.header = "Last-Event-ID: " + f.resume + "\r\n"
+	case f.read == 0 || f.one(2):
 		q.target += fmt.Sprintf("&offset=%d", f.read)
-	} else {
+	default:
 		q.header = fmt.Sprintf("Last-Event-ID: %d\r\n", f.read-1)
 	}
 	accept := "text/event-stream"
@@ -59,6 +64,10 @@ func (f *follower) step() error {
 	}
 	q.header += "Accept: " + accept + "\r\n"
 	return f.stream(q, func(line string) (bool, error) {
+		if id, ok := strings.CutPrefix(line, "id:"); ok && strings.Contains(id, "-") {
+			f.resume = id
+			return f.one(10), nil
+		}
 		line = strings.TrimPrefix(line, "data: ")
 		if !strings.HasPrefix(line, "{") {
 			return false, nil
@@ -95,6 +104,7 @@ func (f *follower) came(m proc.Message) (done bool, err error) {
 	if err := f.compare(0, f.read, []proc.Message{m}); err != nil {
 		return false, err
 	}
+	f.resume = ""
 	if f.read++; f.one(20) {
 		return true, nil
 	}

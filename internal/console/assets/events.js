@@ -1,7 +1,8 @@
 // Server-sent events over fetch, because EventSource cannot send the token: the event stream format of the HTML standard,
 // section 9.2, as far as this server uses it.
 
-// parse calls onEvent with {id, event, data} for every event in a stream of bytes, and returns when it ends.
+// parse calls onEvent with {id, event, data} for every event in a stream of bytes, and returns when it ends. An id that
+// stands alone, which says where to resume, comes without data.
 export async function parse(body, onEvent) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '', event = {}, lines = [];
@@ -13,6 +14,7 @@ export async function parse(body, onEvent) {
     for (const line of parts) {
       if (line === '') {
         if (lines.length) onEvent({ event: 'message', ...event, data: lines.join('\n') });
+        else if (event.id) onEvent(event);
         event = {};
         lines = [];
         continue;

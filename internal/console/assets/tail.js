@@ -120,6 +120,7 @@ class Tail {
     if (signal.aborted) return;
     if (event === 'error') throw failure({ status: 400 }, JSON.parse(data));
     this.last = id;
+    if (data === undefined) return;
     this.seen++;
     this.waiting.push(JSON.parse(data));
     if (this.waiting.length > rowsMax) this.waiting.shift();

@@ -1,0 +1,58 @@
+package api
+
+import (
+	"strings"
+	"testing"
+)
+
+// lastEventID reads a stream that ends, and returns the id that an EventSource would come back with.
+func (f *fixture) lastEventID(path string) (id string) {
+	f.t.Helper()
+	_, text, _ := f.raw("GET", path, "", "Accept", eventsType)
+	for line := range strings.Lines(string(text)) {
+		if value, ok := strings.CutPrefix(line, "id:"); ok {
+			id = strings.TrimSpace(value)
+		}
+	}
+	return id
+}
+
+func TestStreamResumesInATopicMadeAnew(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		for _, path := range []string{"/broker/consume/t/g/1?offset=0", "/cloudevents/t?partition=1"} {
+			resumes := func(id, want string) {
+				t.Helper()
+				if e, err := f.follow(path, eventsType, "Last-Event-ID", id).next(); err != nil || e.id != want {
+					t.Errorf("%s after %s: %+v, %v; want offset %s", path, id, e, err, want)
+				}
+			}
+			f.create(2)
+			f.put(1, strings.Split("0123456789", "")...)
+			third, tenth := f.lastEventID(path+"&limit=3"), f.lastEventID(path+"&limit=10")
+			resumes(third, "3")
+			f.call("DELETE", "/broker/topics/t", "")
+			f.create(2)
+			f.put(1, strings.Split("01234", "")...)
+			resumes(third, "0")
+			resumes(tenth, "0")
+			resumes("2", "3")
+			f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
+			resumes(tenth, "1")
+			for _, bad := range []string{"1-0-1", "99-1-1", "1-1", "1-1-x"} {
+				if s := f.tryFollow(path, eventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
+					t.Error(bad, s.resp.Status)
+				}
+			}
+			f.call("DELETE", "/broker/topics/t", "")
+		}
+	})
+}
+
+// A follower that has not heard of the new topic does not play the deleted one to a client that has.
+func TestStreamOfANewerTopicGoesToTheLeader(t *testing.T) {
+	f := newClusterFixture(t, "auto")
+	f.foreign(newOtherNode(1).create(t, "t", 1))
+	if s := f.tryFollow("/broker/consume/t/g/0", eventsType, "Last-Event-ID", "2-0-1"); s.resp.StatusCode != 307 {
+		t.Error(s.resp.Status)
+	}
+}
