@@ -72,7 +72,7 @@ func TestCloudEventsInEveryMode(t *testing.T) {
 	}
 	f.putOne("t", 0, `{"plain":true}`)
 	events, next := f.events("t")
-	if !slices.Equal(ids(events), []string{"1", "2", "3", "4", "t/0/4"}) || next != "5" {
+	if !slices.Equal(ids(events), []string{"1", "2", "3", "4", "t@1/0/4"}) || next != "5" {
 		t.Fatal(events, next)
 	}
 	want := []string{
@@ -416,7 +416,7 @@ func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
 	f.send("t", cloudEvent("2", ""), 200)
 	f.putOne("t", 0, "plain")
 	for _, stream := range []*live{s, other} {
-		for i, id := range []string{"1", "2", "t/0/2"} {
+		for i, id := range []string{"1", "2", "t@1/0/2"} {
 			e, err := stream.next()
 			var m map[string]any
 			if err != nil || json.Unmarshal([]byte(e.data), &m) != nil || e.id != strconv.Itoa(i) || m["id"] != id || m["specversion"] != "1.0" {

@@ -39,7 +39,7 @@ func (pg *page) appendOne(b []byte, offset uint64, m *record.Record) []byte {
 	case dialectFeed, dialectFeedV1:
 		return pg.appendFeedEvent(b, m)
 	case dialectEvents:
-		return cloudevent.Append(b, m, cloudevent.Place{Topic: pg.topic, Partition: pg.stream.Partition, Offset: offset}, pg.scan())
+		return cloudevent.Append(b, m, cloudevent.Place{Topic: pg.topic, TopicID: pg.stream.Topic, Partition: pg.stream.Partition, Offset: offset}, pg.scan())
 	}
 	return pg.appendMessage(b, offset, m)
 }

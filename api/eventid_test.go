@@ -56,3 +56,19 @@ func TestStreamOfANewerTopicGoesToTheLeader(t *testing.T) {
 		t.Error(s.resp.Status)
 	}
 }
+
+// Whoever drops repeated CloudEvents by source and id must not drop those of a topic that was made anew.
+func TestCloudEventIDsOfATopicMadeAnew(t *testing.T) {
+	f := newFixture(t, "auto")
+	var seen []string
+	for range 2 {
+		f.create(1)
+		f.put(0, "plain")
+		events, _ := f.events("t")
+		seen = append(seen, ids(events)...)
+		f.call("DELETE", "/broker/topics/t", "")
+	}
+	if len(seen) != 2 || seen[0] == seen[1] {
+		t.Error(seen)
+	}
+}

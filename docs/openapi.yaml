@@ -899,7 +899,7 @@ paths:
     get:
       summary: A partition's messages as CloudEvents, a batch at a time or as a stream
       description: |
-        Every message is an event: one that was produced as something else has `topic/partition/offset` for its id, `/broker/topics/{topic}` for its source, the type `ayder.message`,
+        Every message is an event: one that was produced as something else has `topic@number/partition/offset` for its id (the number tells the topic from deleted ones of its name), `/broker/topics/{topic}` for its source, the type `ayder.message`,
         and its key as `partitionkey`. Data is JSON where the media type says so, a string where it is text, else `data_base64`. Where to go on is in the answer's
         `Ayder-Next-Offset`, and `Link` is the next request. `Accept: text/event-stream` asks for server-sent events, whose `id` is the offset, as in consume.
       x-role: read

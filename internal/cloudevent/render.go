@@ -24,6 +24,7 @@ const MessageType = "ayder.message"
 // Place is where a message is.
 type Place struct {
 	Topic     string
+	TopicID   uint32 // tells it from deleted topics of that name
 	Partition uint32
 	Offset    uint64
 }
@@ -101,6 +102,7 @@ func isRepeated(headers, name []byte) bool {
 // appendPlace appends the attributes of a message that never was an event.
 func appendPlace(b []byte, m *record.Record, at Place) []byte {
 	b = append(append(b, `,"id":"`...), at.Topic...) // a topic's name needs no escapes, here and in a URI
+	b = strconv.AppendUint(append(b, '@'), uint64(at.TopicID), 10)
 	b = strconv.AppendUint(append(b, '/'), uint64(at.Partition), 10)
 	b = strconv.AppendUint(append(b, '/'), at.Offset, 10)
 	b = append(append(b, `","source":"/broker/topics/`...), at.Topic...)
