@@ -193,10 +193,11 @@ func FuzzNDJSON(f *testing.F) {
 		var want [][]byte
 		bad := 0
 		for i, line := range bytes.Split(body, []byte("\n")) {
+			line = bytes.TrimPrefix(line, []byte("\uFEFF"))
 			if line = bytes.TrimSuffix(line, []byte("\r")); len(line) == 0 {
 				continue
 			}
-			if want = append(want, line); !json.Valid(line) && bad == 0 {
+			if want = append(want, line); !(json.Valid(line) && utf8.Valid(line)) && bad == 0 {
 				bad = i + 1
 			}
 		}

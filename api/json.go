@@ -38,6 +38,8 @@ func decodeJSON(body []byte, v any, fields []string) error {
 	err := json.Unmarshal(body, v)
 	var wrong *json.UnmarshalTypeError
 	switch {
+	case err == nil && !utf8.Valid(body): // decoding has put U+FFFD in place of those bytes
+		return errBadJSON.with("the request body is not UTF-8")
 	case err == nil:
 		return nil
 	case errors.As(err, &wrong) && wrong.Field == "":

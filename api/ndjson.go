@@ -115,7 +115,8 @@ func readLines(body []byte, envelope bool) (found lines, err error) {
 	return found, err
 }
 
-// nextLine splits the first line off b, without its newline and without a carriage return before it.
+// nextLine splits the first line off b, without its newline and what Windows adds: a carriage return before that, and a byte
+// order mark, which any line may have where files were joined.
 func nextLine(b []byte) (line, rest []byte) {
 	line = b
 	if i := bytes.IndexByte(b, '\n'); i >= 0 {
@@ -124,10 +125,10 @@ func nextLine(b []byte) (line, rest []byte) {
 	if n := len(line); n > 0 && line[n-1] == '\r' {
 		line = line[:n-1]
 	}
-	return line, rest
+	return bytes.TrimPrefix(line, []byte("\uFEFF")), rest
 }
 
-// checkLines counts the lines of an NDJSON body and verifies that each is one JSON value.
+// checkLines counts the lines of an NDJSON body and verifies that each is one JSON value in UTF-8.
 func checkLines(body []byte) (n int, err error) {
 	var scanner jsonscan.Scanner
 	number := 0
@@ -137,6 +138,9 @@ func checkLines(body []byte) (n int, err error) {
 		number++
 		if len(line) == 0 {
 			continue
+		}
+		if !utf8.Valid(line) {
+			return 0, errBadNDJSON.with("line %d is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1; nothing was appended", number)
 		}
 		if !scanner.Valid(line) {
 			return 0, errBadNDJSON.with("line %d is not one JSON value; nothing was appended", number)
@@ -190,7 +194,7 @@ func readEnvelope(line []byte) (r record.Record, err error) {
 	switch err = decodeJSON(line, &e, envelopeFields); {
 	case err != nil:
 		return r, err
-	case !utf8.Valid(line) || jsonscan.HasHalfPair(line): // decoding has put U+FFFD in their place
+	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
 		return r, errBadJSON.with("it is not Unicode text; bytes can be sent as value_b64 and key_b64")
 	case (e.Value == nil) == (e.ValueB64 == nil):
 		return r, errBadJSON.with("exactly one of value and value_b64 is needed")

@@ -52,7 +52,7 @@ func TestNDJSONLines(t *testing.T) {
 		{"1\r\n2\r\n", []string{"1", "2"}},
 		{"\n\n1\n\r\n\n2\n\n", []string{"1", "2"}},
 		{`{"a": [1, 2]}` + "\n" + `"text"` + "\nnull\n true \n-1.5e3", []string{`{"a": [1, 2]}`, `"text"`, "null", " true ", "-1.5e3"}},
-		{"\"\xff\xfe\"\n", []string{"\"\xff\xfe\""}},
+		{"\uFEFF\"Käse\"\r\n\uFEFF2", []string{`"Käse"`, "2"}},
 		{"{}\r", []string{"{}"}},
 		{"1\n\r", []string{"1"}},
 		{strings.Repeat("[", 5000) + strings.Repeat("]", 5000) + "\n[]", []string{strings.Repeat("[", 5000) + strings.Repeat("]", 5000), "[]"}},
@@ -254,8 +254,8 @@ func TestBadEnvelopes(t *testing.T) {
 		{`{"value":1,"nope":2}`, `unknown field "nope"`},
 		{`{"Value":1}`, `unknown field "Value"`},
 		{`{"value":1,"value":2}`, `"value"`},
-		{"{\"value\":\"\xff\"}", "not Unicode text"},
-		{"{\"value\":\"a\",\"key\":\"\xff\"}", "not Unicode text"},
+		{"{\"value\":\"\xff\"}", "not UTF-8"},
+		{"{\"value\":\"a\",\"key\":\"\xff\"}", "not UTF-8"},
 		{`{"value":"\ud800"}`, "not Unicode text"},
 		{`{"value":"\ud800\u0041"}`, "not Unicode text"},
 		{`{"value":"\udc00\ud800"}`, "not Unicode text"},
@@ -284,4 +284,22 @@ func manyHeaders(n int) string {
 		all = append(all, fmt.Sprintf(`"h%d":""`, i))
 	}
 	return strings.Join(all, ",")
+}
+
+func TestJSONThatIsNotUTF8(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	const windows1252 = "{\"value\":\"K\xe4se\"}\n"
+	for body, want := range map[string]string{
+		"1\n\n" + windows1252: "line 3 is not UTF-8",
+		`"` + strings.Repeat("x", inlineLinesBytes) + "\"\n" + windows1252: "line 2 is not UTF-8",
+		"\xff\xfe1\x00\n\x00": "line 1 is not UTF-8",
+	} {
+		f.refused("POST", "/broker/topics/t/produce-ndjson", body).want(t, want, 400, "bad_ndjson", want)
+	}
+	if _, m := f.call("GET", "/broker/consume/t/g/0", ""); m["count"] != 0.0 {
+		t.Error("stored: ", m["count"])
+	}
+	schema := `{"type":"avro","schema_text":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"string\",\"default\":\"K` + "\xe4" + `se\"}]}"}`
+	f.refused("POST", "/broker/schemas", schema).want(t, "a schema", 400, "bad_json", "not UTF-8")
 }

@@ -62,7 +62,7 @@ paths:
           in: query
           description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request
           schema: {type: boolean, default: false}
-      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
+      requestBody: {description: 'one JSON value a line, in UTF-8; may be compressed, `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
         '307': {$ref: '#/components/responses/Redirect'}

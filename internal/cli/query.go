@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 )
@@ -70,6 +71,9 @@ func schemaAdd(f *pflag.FlagSet) func(*session, []string) error {
 		command := map[string]any{}
 		switch schemaType(*kind, args[0]) {
 		case "avro":
+			if !utf8.Valid(text) { // encoding it would put U+FFFD into its defaults
+				return fmt.Errorf("%s is not UTF-8", args[0])
+			}
 			command["type"], command["schema_text"] = "avro", string(text)
 		case "proto":
 			command["type"], command["schema_text"] = "proto", string(text)
