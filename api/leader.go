@@ -47,6 +47,9 @@ type reads struct {
 func (l *loop) enter(x *exchange) (waits bool, err error) {
 	cluster, asks, leads := l.server.options.Cluster, x.args.has(pConsistency), l.leading()
 	x.follower = false // as it may have been when x was run before
+	if l.removed {
+		l.checkMembership() // it may be back, as /ready says at once
+	}
 	switch at := x.route.where; {
 	case at == anywhere, x.made:
 	case l.removed:

@@ -361,3 +361,48 @@ func TestConnectionsThatAreGone(t *testing.T) {
 		t.Error(status, m)
 	}
 }
+
+// Loops look only now and then whether their node is a member. Here they never do, and the answers are right all the same.
+func TestARemovedNodeBetweenChecks(t *testing.T) {
+	rarely := func(o *Options) { o.RetentionNs = int64(time.Hour) }
+	remove := func(c *fakeCluster) { c.status.LeaderID, c.status.Removed = "", true }
+	t.Run("restarted", func(t *testing.T) {
+		cluster := &fakeCluster{}
+		cluster.set(remove)
+		f := newFixture(t, "auto", rarely, func(o *Options) { o.Cluster = cluster })
+		f.refuses(503, "node_removed", "GET", "/broker/topics", "")
+	})
+	t.Run("added again", func(t *testing.T) {
+		f := newClusterFixture(t, "auto", rarely)
+		f.cluster.set(remove)
+		f.server.loops[0].on(f.server.loops[0].checkMembership)
+		f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.Removed = "n2", false })
+		f.must("GET", "/ready", "")
+		f.must("GET", "/broker/topics", "")
+	})
+	t.Run("a stream that is with another loop", func(t *testing.T) {
+		f := newClusterFixture(t, "auto", rarely, func(o *Options) { o.Loops = 2 })
+		f.foreign(newOtherNode(1).create(t, "t", 1))
+		waitFor(t, "the topic", func() bool { return f.server.options.Engine.Topic([]byte("t")) != nil })
+		owner := f.server.loops[f.server.options.Engine.Topic([]byte("t")).Partition(0).Shard()]
+		c, r := f.dial()
+		for f.home(c) == owner {
+			c, r = f.dial()
+		}
+		home := f.home(c)
+		forwarded := home.counters.ForwardedOut.Load()
+		held := make(chan struct{})
+		owner.net.Post(func() { <-held })
+		fmt.Fprint(c, withHeader(get("/broker/consume/t/g/0"), "Accept: "+linesType))
+		waitFor(t, "the request to be forwarded", func() bool { return home.counters.ForwardedOut.Load() > forwarded })
+		f.cluster.set(remove)
+		home.on(home.checkMembership)
+		close(held)
+		readHead(t, r, "GET")
+		home.on(func() {
+			if home.counters.Streams.Load() != 0 {
+				t.Error("the stream stays open, though nothing will ever come")
+			}
+		})
+	})
+}

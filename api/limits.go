@@ -26,6 +26,7 @@ const (
 	unreadBytesMax    = 256 << 20        // large answers that one loop keeps for slow readers and in the making
 	unreadStallMax    = 30 * time.Second // a client that has taken nothing of one for so long is cut off where there is no room for others
 	readQueueMax      = 256              // pages that wait for them
+	selfCallsMax      = 64               // requests for /metrics_ha that wait for the file system, each on a thread
 	keyBytesMax       = 64 << 10         // a message's key
 	idemBytesMax      = 512              // an idempotency key
 	headersMax        = 32               // X-Ayder-H- headers of one message

@@ -18,9 +18,14 @@ type Self struct {
 
 // withSelf answers a status with what the node says of itself. A goroutine asks, because a file system may take its time.
 func (l *loop) withSelf(x *exchange, st *ClusterStatus) (reply, error) {
+	if l.server.selfCalls.Add(1) > selfCallsMax {
+		l.server.selfCalls.Add(-1)
+		return reply{}, errOverloaded.with("too many requests are waiting for the file system")
+	}
 	l.exclude(x.conn)
 	c, m := x.conn, x.meta
 	go func() {
+		defer l.server.selfCalls.Add(-1)
 		b := st.appendJSON(nil)
 		b = append(l.server.appendSelf(b[:len(b)-1]), '}')
 		l.net.Post(func() { l.finish(c, &m, 0, &reply{status: 200, body: b}) })

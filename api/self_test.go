@@ -1,6 +1,8 @@
 package api
 
 import (
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -25,4 +27,32 @@ func TestMetricsHASaysWhatOnlyTheNodeKnows(t *testing.T) {
 	if ms, _ := m["clock_ms"].(float64); time.Since(time.UnixMilli(int64(ms))).Abs() > time.Hour {
 		t.Errorf("clock_ms is %v", m["clock_ms"])
 	}
+}
+
+// A file system that hangs does not cost another thread with every request of a monitor.
+func TestMetricsHAWhileTheFileSystemHangs(t *testing.T) {
+	var calls atomic.Int32
+	hangs := make(chan struct{})
+	f := newFixture(t, "auto", func(o *Options) {
+		o.Self = func() Self {
+			if calls.Add(1) <= selfCallsMax {
+				<-hangs
+			}
+			return Self{}
+		}
+	})
+	ask := func() int {
+		status, _ := f.call("GET", "/metrics_ha", "", "Accept", "application/json")
+		return status
+	}
+	for range selfCallsMax {
+		c, _ := f.dial()
+		fmt.Fprint(c, withHeader(get("/metrics_ha"), "Accept: application/json"))
+	}
+	waitFor(t, "all to hang", func() bool { return calls.Load() == selfCallsMax })
+	if status := ask(); status != 503 {
+		t.Error("one more: ", status)
+	}
+	close(hangs)
+	waitFor(t, "answers again", func() bool { return ask() == 200 })
 }

@@ -117,6 +117,7 @@ type Server struct {
 	running atomic.Int32          // loops that have started
 
 	changing  atomic.Int32 // changes of the cluster that are under way
+	selfCalls atomic.Int32 // calls of Options.Self that are under way
 	unapplied int          // bytes of other nodes' frames posted since the loops were waited for; ApplyCommitted's own
 }
 
@@ -156,6 +157,7 @@ func (s *Server) Start(n *netpoll.Loop) {
 	s.clock.reached(l.shard.KVTime())
 	l.replicas, _ = log.(Replicated)
 	l.term.over = s.options.Cluster != nil // BeginTerm begins the first one
+	l.checkMembership()
 	l.beginRetention()
 	l.pipes = make(map[uint32]*pipe)
 	l.pipesBy(n.Now() + int64(pipeLeadEvery))

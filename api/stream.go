@@ -108,7 +108,7 @@ func (l *loop) openStream(s *stream, x *exchange, r *reply) {
 		return
 	}
 	s.source.more(l, s)
-	if l.draining || s.leader && !l.leading() { // which may have happened while another loop decided on this stream
+	if l.draining || l.removed || s.leader && !l.leading() { // which may have happened while another loop decided on this stream
 		s.end()
 	}
 }
