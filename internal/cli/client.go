@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -53,6 +54,7 @@ func (e *answerError) Error() string {
 // client sends requests to one of several servers, the one that answered last first.
 type client struct {
 	servers []*url.URL
+	current atomic.Int32 // which of them is asked; calls run concurrently
 	token   string
 	retry   time.Duration // how long to go on trying
 	http    *http.Client
@@ -90,9 +92,7 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 
 // of is a client of one server, which asks once.
 func (c *client) of(server *url.URL) *client {
-	one := *c
-	one.servers, one.retry = []*url.URL{server}, 0
-	return &one
+	return &client{servers: []*url.URL{server}, token: c.token, http: c.http, notice: c.notice}
 }
 
 // do sends a call, again and again if it must, and returns the body of a good answer.
@@ -115,13 +115,14 @@ func (c *client) do(ctx context.Context, q call) ([]byte, http.Header, error) {
 func (c *client) open(ctx context.Context, q call) (*http.Response, error) {
 	until, pause := time.Now().Add(c.retry), retryPauseMin
 	for {
-		resp, err := c.try(ctx, q)
+		asked := c.current.Load()
+		resp, err := c.try(ctx, q, *c.servers[asked])
 		again, wait := q.mayRepeat(err)
 		if err == nil || !again || time.Now().Add(max(wait, pause)).After(until) {
 			return resp, err
 		}
 		c.notice("trying again: %v", err)
-		c.servers = append(c.servers[1:], c.servers[0])
+		c.current.CompareAndSwap(asked, (asked+1)%int32(len(c.servers))) // unless another call has moved on already
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -158,8 +159,7 @@ func (q *call) mayRepeat(err error) (bool, time.Duration) {
 }
 
 // try sends a call once, to wherever redirects lead.
-func (c *client) try(ctx context.Context, q call) (*http.Response, error) {
-	target := *c.servers[0]
+func (c *client) try(ctx context.Context, q call, target url.URL) (*http.Response, error) {
 	target.Path, target.RawPath = "", ""
 	at := target.String() + q.path
 	if len(q.query) > 0 {
