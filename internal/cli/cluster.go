@@ -43,8 +43,10 @@ func clusterPromote(f *pflag.FlagSet) func(*session, []string) error {
 	wait := f.Bool("wait", false, "wait until it has caught up enough to vote")
 	timeout := f.Duration("timeout", catchUpWait, "how long to wait for that")
 	return func(s *session, args []string) error {
-		promote := func(context.Context) error {
-			return s.post("/ha/membership/promote", map[string]any{"node_id": args[0]})
+		promote := func(ctx context.Context) error {
+			limited := *s
+			limited.ctx = ctx
+			return limited.post("/ha/membership/promote", map[string]any{"node_id": args[0]})
 		}
 		if !*wait {
 			return promote(s.ctx)

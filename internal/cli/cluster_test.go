@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -42,7 +43,9 @@ func (n *staged) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"ready": true}
 	default:
 		if ahead, ok := n.says["ahead"].(time.Duration); ok {
-			n.says["clock_ms"] = time.Now().Add(ahead).UnixMilli()
+			says := maps.Clone(n.says) // it may be asked twice at a time
+			says["clock_ms"] = time.Now().Add(ahead).UnixMilli()
+			answer = says
 		}
 	}
 	_ = json.NewEncoder(w).Encode(answer)
@@ -74,6 +77,13 @@ func stage(t *testing.T) []*staged {
 		n.says["peers"] = members
 	}
 	return all
+}
+
+// downgrade makes it a node of the first release, which says nothing of itself.
+func (n *staged) downgrade() {
+	for _, name := range []string{"ahead", "advertise_addr", "version", "disk_free_bytes"} {
+		delete(n.says, name)
+	}
 }
 
 // run runs a command against a server; out is both of its outputs.
@@ -130,7 +140,19 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			unknown["http_addr"] = ""
 			a[1].says["peers"] = []any{a[0].self, a[1].self, unknown}
 		}, ask: 1},
-		"an old list": {func(a []*staged) { a[1].says["peers"] = []any{a[0].self, a[1].self}; a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "make space"}, 1},
+		"an older leader":   {change: func(a []*staged) { a[0].downgrade() }},
+		"an older follower": {func(a []*staged) { a[1].downgrade(); a[1].unready = "catching up" }, []string{"wait-ready"}, 0},
+		"an older node in no cluster": {func(a []*staged) {
+			a[2].downgrade()
+			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
+		}, []string{"ayder cluster add n3 RAFT_ADDR,"}, 2},
+		"an address that is out of date": {change: func(a []*staged) {
+			stale := maps.Clone(a[2].self)
+			stale["http_addr"] = a[0].self["http_addr"]
+			a[1].says["peers"] = []any{stale, a[0].self, a[1].self}
+		}, ask: 1},
+		"one node at two addresses": {func(a []*staged) { deposed(a); a[0].Close(); a[2].says["node_id"] = "n2" }, []string{"1 of 3 nodes with a vote, which is no majority"}, 1},
+		"an old list":               {func(a []*staged) { a[1].says["peers"] = []any{a[0].self, a[1].self}; a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "make space"}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all := stage(t)
@@ -181,6 +203,7 @@ func TestClusterStatusShowsASilentNode(t *testing.T) {
 
 func TestClusterStatusAsJSON(t *testing.T) {
 	all := stage(t)
+	all[0].downgrade()
 	all[2].Close()
 	var got struct {
 		OK    bool
@@ -192,7 +215,7 @@ func TestClusterStatusAsJSON(t *testing.T) {
 		t.Fatalf("exit status %d, %v:\n%s", code, err, out)
 	}
 	if len(got.Nodes) != 3 || *got.Nodes[1].Role != "follower" || *got.Nodes[1].DiskFree != 5<<30 || *got.Nodes[2].Lag != 2 || got.Nodes[2].Role != nil ||
-		len(got.Wrong) != 1 || got.Wrong[0].NodeID != "n3" || got.Wrong[0].Next == "" {
+		got.Nodes[0].DiskFree != nil || got.Nodes[0].Version != nil || len(got.Wrong) != 1 || got.Wrong[0].NodeID != "n3" || got.Wrong[0].Next == "" {
 		t.Errorf("%s", out)
 	}
 }
@@ -213,6 +236,20 @@ func TestPromoteWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 	}
 	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait"); code != 0 || !strings.Contains(out, `"voter":true`) || asked.Load() != 3 {
 		t.Errorf("exit status %d after %d attempts: %s", code, asked.Load(), out)
+	}
+}
+
+func TestPromoteEndsWithItsTimeout(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		select {
+		case <-r.Context().Done():
+		case <-time.After(time.Minute):
+		}
+	}))
+	defer s.Close()
+	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait", "--timeout", "50ms", "--retry", "5m"); code != 1 || !strings.Contains(out, "deadline") {
+		t.Errorf("exit status %d: %s", code, out)
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -28,7 +29,7 @@ func (v *survey) faults() (all []fault) {
 			add(v.silent(n))
 			continue
 		}
-		if n.says.NodeID != n.NodeID {
+		if !n.answered() {
 			add(fmt.Sprintf("at %s, its address, %s answers", n.at.Host, n.says.NodeID), "correct that address in RF_HA_NODES and restart the node")
 			continue
 		}
@@ -56,7 +57,7 @@ func (v *survey) leaderless() []fault {
 	for _, n := range v.nodes {
 		if n.Voter {
 			voters++
-			if n.says != nil {
+			if n.answered() {
 				answer++
 			}
 		}
@@ -102,16 +103,18 @@ const makeSpace = "make space, or have topics keep less (ayder topic retention);
 
 // next is what to do about a node that is not ready; empty: what is done about the cluster is enough.
 func (v *survey) next(n *node) string {
+	address := cmp.Or(n.says.AdvertiseAddr, n.RaftAddr) // an older version does not say
+	add := fmt.Sprintf("ayder cluster add %s %s, with --server of a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))
 	switch {
 	case n.says.DiskFull:
 		return makeSpace
 	case n.says.LostIndex > 0:
 		return "wait: it gets them by itself while a majority runs"
 	case len(n.says.Peers) == 0:
-		return "it is in no cluster yet: ayder cluster add " + n.NodeID + " " + n.says.AdvertiseAddr + ", with --server of a member"
+		return "it is in no cluster yet: " + add
 	case n == &v.first && n.says.Leader == nil:
-		return "stop it, or bring it in again: ayder cluster add " + n.NodeID + " " + n.says.AdvertiseAddr + ", with --server of a member"
-	case n.says.AdvertiseAddr != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
+		return "stop it, or bring it in again: " + add
+	case address != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
 		return fmt.Sprintf("its settings say that it is at %s, the cluster has it at %s: a leader corrects that; if it stays so, see whether RF_HA_NODES is right on all nodes",
 			n.says.AdvertiseAddr, n.RaftAddr)
 	case !v.led():

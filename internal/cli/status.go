@@ -39,6 +39,8 @@ type nodeStatus struct {
 	ClockCorrection int64    `json:"clock_correction_ms"`
 }
 
+func (s *nodeStatus) knowsDisk() bool { return s.DiskFree > 0 || s.DiskFull }
+
 // member is a node in the list that another one gives.
 type member struct {
 	NodeID    string `json:"node_id"`
@@ -60,6 +62,9 @@ type node struct {
 	ahead   time.Duration // its clock's lead over this machine's
 	blur    time.Duration // by which that may be wrong
 }
+
+// answered tells that the node itself has said how it is, not another one at its address.
+func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.NodeID }
 
 // survey is a cluster as its nodes describe it.
 type survey struct {
@@ -105,7 +110,7 @@ func (v *survey) begin(ctx context.Context) error {
 func (v *survey) ask(ctx context.Context) {
 	v.askAll(ctx, v.first.says.Peers)
 	for _, n := range v.nodes {
-		if n.says != nil && n.says.Role == "leader" && (v.leader == nil || n.says.Term > v.leader.says.Term) {
+		if n.answered() && n.says.Role == "leader" && (v.leader == nil || n.says.Term > v.leader.says.Term) {
 			v.leader = n
 		}
 	}
@@ -118,19 +123,22 @@ func (v *survey) ask(ctx context.Context) {
 	}
 }
 
-// askAll makes a list the survey's, and asks those who have not been asked. A follower may not know where a new node is.
+// askAll makes a list the survey's, and asks those who have not been asked. A follower may not know where a node is now.
 func (v *survey) askAll(ctx context.Context, list []member) {
 	var asked sync.WaitGroup
 	before := v.nodes
 	v.nodes = nil
 	for _, m := range list {
-		i := slices.IndexFunc(before, func(n *node) bool { return n.NodeID == m.NodeID && n.at != nil })
+		at := v.addressOf(&m)
+		i := slices.IndexFunc(before, func(n *node) bool {
+			return n.NodeID == m.NodeID && n.at != nil && (n.answered() || at == nil || at.Host == n.at.Host)
+		})
 		if i >= 0 {
 			before[i].member = m
 			v.nodes = append(v.nodes, before[i])
 			continue
 		}
-		n := &node{member: m, at: v.addressOf(&m)}
+		n := &node{member: m, at: at}
 		v.nodes = append(v.nodes, n)
 		asked.Go(func() { n.ask(ctx, v.client, v.patience) })
 	}
@@ -192,7 +200,7 @@ var errNoAddress = errors.New("its address is not known")
 // clock is by how much, at least, a node's clock is ahead of the leader's, corrected as the leader does it, or, where none leads, of this
 // machine's.
 func (v *survey) clock(n *node) (ahead time.Duration, known bool) {
-	if n.says == nil || n.says.ClockMs == 0 {
+	if n.says == nil || n.says.ClockMs == 0 || v.leader != nil && v.leader.says.ClockMs == 0 {
 		return 0, false
 	}
 	ahead, blur := n.ahead, n.blur
@@ -233,7 +241,7 @@ func (v *survey) show(s *session, wrong []fault) error {
 		}
 		if n.says != nil {
 			role, version = n.says.Role, cmp.Or(n.says.Version, "?")
-			if n.says.DiskFree > 0 || n.says.DiskFull {
+			if n.says.knowsDisk() {
 				disk = fmt.Sprintf("%.1f GiB", float64(n.says.DiskFree)/(1<<30))
 			}
 		}
@@ -284,7 +292,13 @@ func (v *survey) showJSON(s *session, wrong []fault) error {
 			line.Lag = &entries
 		}
 		if n.says != nil {
-			line.Role, line.Version, line.DiskFree = &n.says.Role, &n.says.Version, &n.says.DiskFree
+			line.Role = &n.says.Role
+			if n.says.Version != "" {
+				line.Version = &n.says.Version
+			}
+			if n.says.knowsDisk() {
+				line.DiskFree = &n.says.DiskFree
+			}
 		}
 		if ahead, known := v.clock(n); known {
 			ms := ahead.Milliseconds()
