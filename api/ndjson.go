@@ -143,7 +143,8 @@ func checkLines(body []byte) (n int, err error) {
 			return 0, errBadNDJSON.with("line %d is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1; nothing was appended", number)
 		}
 		if !scanner.Valid(line) {
-			return 0, errBadNDJSON.with("line %d is not one JSON value; nothing was appended", number)
+			why := json.Unmarshal(line, new(json.RawMessage)) // the scanner does not say
+			return 0, errBadNDJSON.with("line %d is not one JSON value: %v; nothing was appended", number, why)
 		}
 		if n++; n > ndjsonLinesMax {
 			return 0, errTooLarge.with("more than %d lines", ndjsonLinesMax)

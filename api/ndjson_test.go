@@ -303,3 +303,8 @@ func TestJSONThatIsNotUTF8(t *testing.T) {
 	schema := `{"type":"avro","schema_text":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"string\",\"default\":\"K` + "\xe4" + `se\"}]}"}`
 	f.refused("POST", "/broker/schemas", schema).want(t, "a schema", 400, "bad_json", "not UTF-8")
 }
+
+func TestNDJSONErrorNamesTheCause(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.refused("POST", "/broker/topics/t/produce-ndjson", "1\n{\"a\":NaN}").want(t, "NaN", 400, "bad_ndjson", "line 2 is not one JSON value: invalid character 'N'")
+}
