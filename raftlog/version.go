@@ -4,9 +4,7 @@ import "fmt"
 
 // The version of the messages between nodes. Nodes of the same major version make a cluster; a minor version adds what the
 // others need not understand. So a cluster goes from one release to the next by restarting its nodes one after the other.
-//
-// A binary built with the tag previouswire speaks as the last release but this one did: its hello ends a minor version earlier.
-// The tests roll a cluster from it to this one and back, which is the proof that both can be mixed.
+// TestUpgradeNodeByNode in cmd/ayder does that with the last release, and goes back to it.
 
 // The minor versions, by what each has added.
 const (
@@ -18,6 +16,7 @@ const (
 
 const (
 	protocolMajor   = 1
+	protocolMinor   = minorEnd - 1
 	protocolVersion = protocolMajor<<16 | protocolMinor
 )
 

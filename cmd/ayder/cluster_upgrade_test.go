@@ -1,85 +1,90 @@
 package main
 
 import (
-	"os"
+	"fmt"
 	"os/exec"
+	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"ayder/internal/testkit/proc"
 )
 
-// Nodes of two versions in one cluster. The older one is this program built with the tag previouswire: it speaks with other
-// nodes as the release before the newest change of the protocol did.
+// Nodes of this version and of the last release in one cluster. For a longer run:
+//
+//	go test ./cmd/ayder -run TestUpgradeNodeByNode -count 20 -timeout 1h
 
-// previous builds the older program.
-func previous(t *testing.T) string {
+const releasedCommit = "2e756b032f31c5b2e4392f1acbce275c024b9ef2"
+
+// released is the program of the last release, built from the repository's history.
+func released(t *testing.T) string {
 	t.Helper()
-	dir := t.TempDir()
-	t.Setenv("AYDER_BUILD_FLAGS", strings.TrimSpace(os.Getenv("AYDER_BUILD_FLAGS")+" -tags previouswire"))
-	bin, err := proc.Build(dir)
+	proc.NotEmulated(t, "the test runs what it builds itself")
+	if out, err := exec.Command("git", "cat-file", "-e", releasedCommit).CombinedOutput(); err != nil {
+		t.Skipf("needs git and a clone that has the released commit %.7s: %v %s", releasedCommit, err, out)
+	}
+	bin, err := buildReleased()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return bin
 }
 
-// speaks is the line of "ayder version" about the protocol between nodes.
-func speaks(t *testing.T, bin string) string {
-	t.Helper()
-	out, err := exec.Command(bin, "version").Output()
+// buildReleased ignores AYDER_BUILD_FLAGS: what the race detector finds in a release cannot be mended.
+var buildReleased = sync.OnceValues(func() (string, error) {
+	root, err := proc.ModuleRoot()
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
-	for line := range strings.Lines(string(out)) {
-		if strings.HasPrefix(line, "between nodes: ") {
-			return line
+	dir, err := proc.Scratch()
+	if err != nil {
+		return "", err
+	}
+	source := filepath.Join(dir, "released")
+	for _, words := range [][]string{
+		{"git", "-C", root, "archive", "--prefix", "released/", "-o", source + ".tar", releasedCommit},
+		{"tar", "-C", dir, "-xf", source + ".tar"},
+		{"go", "-C", source, "build", "./cmd/ayder"},
+	} {
+		if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, out)
 		}
 	}
-	t.Fatalf("%s version does not say what it speaks:\n%s", bin, out)
-	return ""
-}
+	return filepath.Join(source, "ayder"), nil
+})
 
-// A cluster is taken to another version node by node, under load, and back again. In between, nodes of both versions lead,
-// elect each other when the leader is killed, and take what the others send. Nothing is lost.
+// A cluster is upgraded node by node under load, and taken back again. In every mixture each node leads once, the status finds
+// nothing wrong, and a killed leader is replaced. Nothing is lost.
 func TestUpgradeNodeByNode(t *testing.T) {
-	newer, older := proc.Binary(t), previous(t) // in this order: what previous sets, Binary would use
-	if a, b := speaks(t, older), speaks(t, newer); a == b {
-		t.Fatalf("both are the same version: %s", a)
-	}
+	newer, older := proc.Binary(t), released(t)
+	t.Parallel() // only now: the build would starve the clusters of other tests
 	g := newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
 	for _, n := range g.nodes {
 		n.options.Bin = older
 	}
 	g.start(g.nodes...)
 	ks := g.keepWriting("upgrade", 4)
-	roll := func(n *groupNode, bin string) {
-		ks.more(20)
-		mustStop(t, n.Server)
-		n.options.Bin = bin
-		ks.more(20)
-		g.start(n)
-		if strings.Contains(n.Log(), "connection between nodes refused") {
-			t.Errorf("%s is refused, or refuses:\n%s", n.id, n.Log())
-		}
-	}
-	for i, n := range g.nodes {
-		roll(n, newer)
-		for _, next := range g.nodes { // of both versions, but at the end
-			g.lead(next)
-			ks.more(10)
-		}
-		if i == 1 { // two of three are new
+	for _, bin := range []string{newer, older} {
+		for _, n := range g.nodes {
+			ks.more(20)
+			mustStop(t, n.Server)
+			n.options.Bin = bin
+			ks.more(20)
+			g.start(n)
+			for _, next := range g.nodes {
+				g.lead(next)
+				ks.more(10)
+				g.told(n, 0, "nothing is wrong")
+			}
+			if strings.Contains(n.Log(), "connection between nodes refused") {
+				t.Errorf("%s is refused, or refuses", n.id)
+			}
 			leader := g.leader()
 			mustKill(t, leader.Server)
 			ks.more(20)
 			g.start(leader)
 		}
-	}
-	for _, n := range g.nodes[1:] { // and back: an upgrade may have to be given up
-		roll(n, older)
-		g.lead(n)
-		ks.more(10)
 	}
 	ks.stop("upgrade")
 }

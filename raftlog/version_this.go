@@ -1,5 +1,0 @@
-//go:build !previouswire
-
-package raftlog
-
-const protocolMinor = minorEnd - 1
