@@ -2,6 +2,7 @@ package proc
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -25,7 +26,8 @@ import (
 type Options struct {
 	Bin     string   // the program; see Binary and Build
 	Dir     string   // its data directory
-	Port    int      // on 127.0.0.1; 0: a free one
+	Host    string   // a loopback address; empty: 127.0.0.1
+	Port    int      // 0: a free one
 	Backend string   // "uring", "evio" or empty for the program's own choice
 	Args    []string // further flags
 	Env     []string // further variables, NAME=value
@@ -64,7 +66,7 @@ func Launch(o Options) (*Server, error) {
 		}
 		o.Port = port
 	}
-	s := &Server{Options: o, Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)), done: make(chan struct{})}
+	s := &Server{Options: o, Addr: net.JoinHostPort(cmp.Or(o.Host, "127.0.0.1"), strconv.Itoa(o.Port)), done: make(chan struct{})}
 	words := append(append([]string(nil), o.Wrap...), o.command(s.Addr)...)
 	s.cmd = exec.Command(words[0], words[1:]...)
 	s.cmd.Env = append(Environment(), o.Env...)
