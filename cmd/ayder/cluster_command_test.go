@@ -8,7 +8,7 @@ import (
 	"ayder/tools/certs/authority"
 )
 
-// An operator's week with the command ayder cluster, on real nodes.
+// The command ayder cluster, on real nodes.
 
 // told waits until the status that a node gives has all parts, and the exit code that belongs to it.
 func (g *group) told(n *groupNode, code int, parts ...string) {

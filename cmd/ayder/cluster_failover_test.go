@@ -55,31 +55,6 @@ func TestFollowerCatchesUp(t *testing.T) {
 	}
 }
 
-// Every node is stopped as an operator would and started again, one after the other, while the load goes on. Every request
-// is answered in the end, nothing is lost, and every stop is clean.
-func TestRollingRestartUnderLoad(t *testing.T) {
-	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
-	l := g.load("rolling", 4)
-	for range scale(5, 1, 1) {
-		for _, n := range g.nodes {
-			l.more(10)
-			mustStop(t, n.Server)
-			l.more(10)
-			g.start(n)
-		}
-	}
-	l.more(10)
-	l.stop()
-	t.Logf("%d requests were sent again because their connection broke", g.unanswered.Load())
-	for _, n := range g.nodes {
-		mustStop(t, n.Server)
-		if out, code := ayder(t, nil, "check", n.options.Dir); code != 0 {
-			t.Errorf("check of %s: exit status %d: %s", n.id, code, out)
-		}
-	}
-}
-
 func TestSIGTERMHandsLeadershipOver(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -26,10 +24,10 @@ import (
 
 // group is a cluster under test.
 type group struct {
-	t          *testing.T
-	nodes      []*groupNode
-	keys       atomic.Uint64 // idempotency keys
-	unanswered atomic.Int64  // requests whose connection broke before an answer came
+	t     *testing.T
+	mu    sync.Mutex // held by a test that changes nodes, or their addresses, under load
+	nodes []*groupNode
+	keys  atomic.Uint64 // idempotency keys
 }
 
 // groupNode is one node: its settings, and its process while it has one.
@@ -291,6 +289,13 @@ func (g *group) under(n *groupNode, check func() error) {
 	})
 }
 
+// addr is where a client makes its i-th attempt: the nodes take turns.
+func (g *group) addr(i int) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.nodes[i%len(g.nodes)].http
+}
+
 // any asks one node after the other, following redirects, until one answers with success or a refusal that is final.
 func (g *group) any(method, target string, body []byte) proc.Response {
 	g.t.Helper()
@@ -308,11 +313,8 @@ var errUnanswered = errors.New("no node has answered")
 // tryAny is any for goroutines. It begins with a node, and moves on from it where it gets no answer there.
 func (g *group) tryAny(method, target string, body []byte, node *int) (r proc.Response, err error) {
 	for began := time.Now(); time.Since(began) < proc.HangGuard; *node++ {
-		if r, err = follow(g.nodes[*node%len(g.nodes)].http, method, target, body); err == nil && final(&r) {
+		if r, err = follow(g.addr(*node), method, target, body); err == nil && final(&r) {
 			return r, nil
-		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
-			g.unanswered.Add(1)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}

@@ -97,7 +97,7 @@ func (k *keeper) close() {
 func (k *keeper) put(g *group, topic string, partition int, body []byte, node *int) error {
 	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d", topic, partition, g.keys.Add(1))
 	for began := time.Now(); time.Since(began) < proc.HangGuard; *node++ {
-		r, err := k.do(g.nodes[*node%len(g.nodes)].http, target, body)
+		r, err := k.do(g.addr(*node), target, body)
 		if err == nil && r.Status == 200 {
 			return nil
 		}

@@ -16,10 +16,16 @@ import (
 // TLS between the nodes. Who has no certificate of the cluster's authority, or one that has expired, or one of another
 // node, gets no further than the handshake or the hello, and the node that refuses says so in one line.
 
-// securedGroup has a certificate for each node, made by an authority in dir.
+// securedGroup is three nodes that speak TLS.
 func securedGroup(t *testing.T) (g *group, dir string) {
 	t.Helper()
 	g = newGroup(t, 3, proc.Options{})
+	return g, g.secure(t)
+}
+
+// secure gives each node a certificate, made by an authority in dir.
+func (g *group) secure(t *testing.T) (dir string) {
+	t.Helper()
 	dir = t.TempDir()
 	a := mustAuthority(t, dir)
 	for _, n := range g.nodes {
@@ -29,7 +35,7 @@ func securedGroup(t *testing.T) (g *group, dir string) {
 			"RF_HA_TLS_CERT="+authority.CertFile(dir, n.id), "RF_HA_TLS_KEY="+authority.KeyFile(dir, n.id),
 		)
 	}
-	return g, dir
+	return dir
 }
 
 func mustAuthority(t *testing.T, dir string) *authority.Authority {
