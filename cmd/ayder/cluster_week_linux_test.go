@@ -155,14 +155,15 @@ func (g *group) changeAddresses() {
 }
 
 // settled waits until every node finds nothing wrong and lists exactly the group's nodes, as voters at their current addresses.
+// The leader's own address is left to the next leader to correct: only others know where a node is reached.
 func (g *group) settled() {
 	g.t.Helper()
 	for _, n := range g.nodes {
 		g.told(n, 0, "nothing is wrong")
 		g.eventually(n.id+" knows the members", func() bool {
-			members := g.members(n)
+			members, leader := g.members(n), g.leader()
 			return len(members) == len(g.nodes) && !slices.ContainsFunc(g.nodes, func(m *groupNode) bool {
-				return !members[m.id].Voter || members[m.id].RaftAddr != m.raft
+				return !members[m.id].Voter || members[m.id].RaftAddr != m.raft && m != leader
 			})
 		})
 	}
