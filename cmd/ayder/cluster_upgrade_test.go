@@ -57,6 +57,9 @@ var buildReleased = sync.OnceValues(func() (string, error) {
 // A cluster is upgraded node by node under load, and taken back again. In every mixture each node leads once, the status finds
 // nothing wrong, and a killed leader is replaced. Nothing is lost.
 func TestUpgradeNodeByNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restarts many nodes under load")
+	}
 	newer, older := proc.Binary(t), released(t)
 	t.Parallel() // only now: the build would starve the clusters of other tests
 	g := newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})

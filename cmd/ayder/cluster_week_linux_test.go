@@ -16,6 +16,9 @@ import (
 // elsewhere loopback has a single address.
 
 func TestOperatorsWeek(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restarts many nodes under load")
+	}
 	t.Parallel()
 	g := newGroup(t, 5, proc.Options{})
 	g.secure(t)
