@@ -66,9 +66,14 @@ func bindPatiently(addr string) (net.Listener, error) {
 	}
 }
 
-// prepareListener copies the descriptor for the ring. Accepted sockets inherit TCP_NODELAY from it.
+// prepareListener copies the descriptor for the ring. Accepted sockets inherit its options.
 func prepareListener(own int) (fd int, err error) {
-	if err := unix.SetsockoptInt(own, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1); err != nil {
+	if err := errors.Join(
+		unix.SetsockoptInt(own, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
+		unix.SetsockoptInt(own, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
+		unix.SetsockoptInt(own, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepAliveSeconds),
+		unix.SetsockoptInt(own, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepAliveSeconds),
+	); err != nil {
 		return -1, err
 	}
 	if fd, err = unix.FcntlInt(uintptr(own), unix.F_DUPFD_CLOEXEC, 0); err != nil {

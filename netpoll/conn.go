@@ -34,6 +34,10 @@ type Conn struct {
 	holds     int // answers owed to the peer
 	discarded int // bytes thrown away since CloseWhenSent
 
+	// Closing: how much output the peer had yet to take at the last look, and when the wait for the peer ends.
+	untaken  int
+	giveUpAt int64
+
 	showing   bool // Data is running
 	paused    bool // by the handler
 	choked    bool // too much output queued
@@ -201,7 +205,8 @@ func (c *Conn) CloseWhenSent() {
 // limitClosing bounds the wait for a peer that does not take the output, from the moment that all of it is queued.
 func (c *Conn) limitClosing() {
 	if c.holds == 0 && !c.shut {
-		c.loop.setDeadline(c, c.loop.Now()+ms(CloseFlushMs))
+		c.untaken, c.giveUpAt = c.Queued(), c.loop.now+ms(CloseFlushMs)
+		c.loop.setDeadline(c, c.loop.now+ms(SweepMs))
 	}
 }
 

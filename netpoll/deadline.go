@@ -45,7 +45,7 @@ func (l *Loop) expired(c *Conn) {
 	case c.shut:
 		l.kill(c, nil) // drained long enough
 	case c.closing && c.holds == 0:
-		l.kill(c, ErrFlushTimeout)
+		l.checkProgress(c)
 	default:
 		l.handler.Timeout(c)
 	}

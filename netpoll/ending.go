@@ -15,16 +15,30 @@ func (l *Loop) settle(c *Conn) {
 	}
 }
 
+// checkProgress ends a closing connection whose peer has taken nothing for CloseFlushMs. The socket's own queue counts, because the
+// kernel asks for more only when a third of it is free, and that can be megabytes.
+func (l *Loop) checkProgress(c *Conn) {
+	if n := c.Queued() + socketQueued(c.fd); n != c.untaken {
+		c.untaken, c.giveUpAt = n, l.now+ms(CloseFlushMs)
+	}
+	if l.now >= c.giveUpAt {
+		l.kill(c, ErrFlushTimeout)
+		return
+	}
+	l.setDeadline(c, l.now+ms(SweepMs))
+}
+
 // hangUp is the end of CloseWhenSent: everything is sent.
 func (l *Loop) hangUp(c *Conn) {
 	c.dropInput()
-	if c.eof || c.discarded > DrainBytes {
+	if c.eof || c.discarded > l.discardMax() {
 		l.kill(c, nil)
 		return
 	}
 	if !c.shut {
 		c.shut = true
 		l.sys.hangUp(c)
+		c.giveUpAt = l.now + ms(drainTotalMs)
 		l.setDeadline(c, l.Now()+l.srv.lingerNs())
 	}
 }

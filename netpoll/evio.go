@@ -218,7 +218,7 @@ func (e *evioEngine) start() {
 
 func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) {
 	e.start()
-	opts := evio.Options{ReuseInputBuffer: true}
+	opts := evio.Options{ReuseInputBuffer: true, TCPKeepAlive: keepAliveSeconds * time.Second}
 	if e.stopping {
 		return nil, opts, evio.Close
 	}

@@ -53,13 +53,21 @@ func (l *Loop) showKept(c *Conn) {
 	}
 }
 
-// discard counts input that nobody wants any more.
+// discard counts input that nobody wants any more. A peer that is still sending gets more time: many clients read the answer only
+// after their upload.
 func (l *Loop) discard(c *Conn, n int) {
 	c.discarded += n
-	if c.shut && c.discarded > DrainBytes {
+	switch {
+	case !c.shut:
+	case c.discarded > l.discardMax():
 		l.kill(c, nil)
+	case !l.Draining():
+		l.setDeadline(c, min(l.now+ms(DrainMs), c.giveUpAt))
 	}
 }
+
+// discardMax is how much input a closing connection may still send: at least the largest request.
+func (l *Loop) discardMax() int { return max(DrainBytes, l.inputMax) }
 
 // ended notes that the peer will send no more.
 func (l *Loop) ended(c *Conn) {
@@ -71,7 +79,7 @@ func (l *Loop) ended(c *Conn) {
 func (l *Loop) wants(c *Conn) bool {
 	switch {
 	case c.closing:
-		return c.discarded <= DrainBytes && !(l.shy && c.owed())
+		return c.discarded <= l.discardMax() && !(l.shy && c.owed())
 	case l.shy && (c.owed() || c.resumed): // which has bytes to be shown
 		return false
 	case c.blocked():

@@ -19,9 +19,11 @@ const (
 	// it a pause costs nothing, which is right for the usual pause of one commit.
 	PausedInputBytes = 64 << 10
 	// DrainMs and DrainBytes bound what is read and thrown away after CloseWhenSent has sent everything, so that a
-	// peer which is still sending sees the answer and not a reset.
+	// peer which is still sending sees the answer and not a reset. DrainMs counts from the peer's last byte.
 	DrainMs    = 2000
 	DrainBytes = 16 << 20
+	// drainTotalMs bounds that wait as a whole: enough for the largest default request at 0.6 Mbit/s.
+	drainTotalMs = 120_000
 	// DrainLastMs is DrainMs while the server is going.
 	DrainLastMs = 1000
 	// LastAcceptMs is how long the TLS listener goes on accepting what has connected when the server begins to drain, and
@@ -29,7 +31,7 @@ const (
 	LastAcceptMs    = 10
 	LastBacklogMs   = 1000 // the same for evio, which accepts one by one, between other things
 	LastHandshakeMs = 1000
-	// CloseFlushMs bounds how long CloseWhenSent waits for a peer that does not take the output.
+	// CloseFlushMs bounds how long CloseWhenSent waits for a peer that takes none of the output.
 	CloseFlushMs = 30_000
 	// SweepMs is the granularity of SetDeadline.
 	SweepMs = 1000
@@ -43,6 +45,11 @@ const (
 	// was measured best with small requests; a flood that finds them all taken is continued in the next turn.
 	ReceiveBuffers     = 1024
 	ReceiveBufferBytes = 8192
+	// keepAliveSeconds is the silence after which the kernel probes a peer, and the time between probes. Package net does the same
+	// for the TLS listener.
+	keepAliveSeconds = 15
+	// tlsUnsentBytes is how much may wait unsent in the socket of a TLS connection.
+	tlsUnsentBytes = 256 << 10
 	// poolBytesMax is how much free buffer memory a loop keeps for reuse.
 	poolBytesMax = 32 << 20
 	// slowChunkBytes is how much of the output of a slow reader its goroutine writes in one go (evio only).

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -100,6 +101,10 @@ func (f *tlsFront) begin(c net.Conn) {
 // run is the life of one connection; the error is one of its beginning.
 func (f *tlsFront) run(c net.Conn) error {
 	defer c.Close()
+	if raw, err := c.(*net.TCPConn).SyscallConn(); err == nil {
+		// Otherwise a write waits until megabytes have left, and a slow reader looks like a stalled one.
+		_ = raw.Control(func(fd uintptr) { limitUnsent(int(fd), tlsUnsentBytes) })
+	}
 	outer := tls.Server(c, f.srv.opts.TLSConfig)
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeMs*time.Millisecond)
 	defer cancel()
@@ -126,18 +131,18 @@ type halfCloser interface {
 // splice copies in both directions until both have ended, then closes both sides.
 func (f *tlsFront) splice(outer *tls.Conn, innerConn net.Conn) {
 	inner := innerConn.(halfCloser) // a Unix socket in both engines
+	peer := &stallLimit{Conn: outer}
 	var in sync.WaitGroup
 	in.Go(func() {
-		if forward(inner, outer) != nil {
+		if forward(inner, peer) != nil {
 			_ = inner.Close() // the loop sees its peer gone
 		}
 	})
-	if forward(stallLimit{outer}, inner) != nil {
+	if forward(peer, inner) != nil {
 		_ = outer.Close()
 	}
-	// The loop has hung up, perhaps closed: it would discard input for DrainMs at most, so nothing is worth
-	// waiting for after that, least of all a peer that says nothing more.
-	_ = outer.SetReadDeadline(time.Now().Add(2 * time.Duration(f.srv.lingerNs())))
+	// The loop has hung up, perhaps closed. It bounds a peer that goes on sending; a silent one is ours to give up.
+	peer.limitSilence(2 * f.srv.lingerNs())
 	in.Wait()
 	_ = inner.Close()
 	_ = outer.Close()
@@ -164,9 +169,25 @@ func forward(dst, src halfCloser) error {
 
 // stallLimit gives up on a peer that does not take one record in CloseFlushMs, because a goroutine in Write would
 // not notice that the loop has given it up long ago.
-type stallLimit struct{ *tls.Conn }
+type stallLimit struct {
+	*tls.Conn
+	silenceNs atomic.Int64 // longest wait of a Read, 0: no limit; set by the writing goroutine
+}
 
-func (s stallLimit) Write(p []byte) (int, error) {
+// limitSilence bounds the Read that is under way and every later one.
+func (s *stallLimit) limitSilence(ns int64) {
+	s.silenceNs.Store(ns)
+	_ = s.SetReadDeadline(time.Now().Add(time.Duration(ns)))
+}
+
+func (s *stallLimit) Read(p []byte) (int, error) {
+	if ns := s.silenceNs.Load(); ns != 0 {
+		s.limitSilence(ns)
+	}
+	return s.Conn.Read(p)
+}
+
+func (s *stallLimit) Write(p []byte) (int, error) {
 	if err := s.SetWriteDeadline(time.Now().Add(CloseFlushMs * time.Millisecond)); err != nil {
 		return 0, err
 	}

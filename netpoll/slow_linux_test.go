@@ -1,0 +1,102 @@
+package netpoll
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// closingConn is a connection on a loop without sockets that was closed with so many bytes to send.
+func closingConn(t *testing.T, o Options, size int) (*Loop, *Conn) {
+	l, _ := newTestLoop(t, &funcs{}, o)
+	c := newTestConn(l)
+	c.Write(make([]byte, size))
+	c.CloseWhenSent()
+	l.endTurn()
+	return l, c
+}
+
+// pass lets time go by, a sweep at a time.
+func (l *Loop) pass(millis int64) {
+	for end := l.now + ms(millis); l.now < end; l.endTurn() {
+		l.now += ms(SweepMs)
+	}
+}
+
+func TestSteadyReaderIsWaitedFor(t *testing.T) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(pair[0])
+	defer unix.Close(pair[1])
+	l, c := closingConn(t, Options{}, 100)
+	c.fd = pair[0]
+	for i := range 20 { // first the kernel takes bytes from us, then only the peer from the kernel
+		if i < 10 {
+			l.sent(c, 1, nil)
+			_, err = unix.Write(pair[0], []byte{0})
+		} else {
+			_, err = unix.Read(pair[1], []byte{0})
+		}
+		if l.pass(CloseFlushMs / 2); err != nil || c.Closed() {
+			t.Fatalf("step %d: %v, %v", i, err, c.err)
+		}
+	}
+	if l.pass(CloseFlushMs); !errors.Is(c.err, ErrFlushTimeout) {
+		t.Errorf("a reader that has stopped: %v", c.err)
+	}
+}
+
+func TestRefusedUploadIsWaitedFor(t *testing.T) {
+	l, c := closingConn(t, Options{InputMax: 2 * DrainBytes}, 0)
+	began := l.now
+	l.received(c, make([]byte, DrainBytes))
+	for !c.Closed() && l.now < began+2*ms(drainTotalMs) {
+		l.received(c, []byte{0})
+		l.pass(SweepMs)
+	}
+	if waited := l.now - began; waited != ms(drainTotalMs) {
+		t.Errorf("input was taken for %v", time.Duration(waited))
+	}
+}
+
+func TestRefusedUploadOverTLS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes five seconds")
+	}
+	_, connect := startTLS(t, Options{}, &script{})
+	c := connect()
+	began := Now()
+	sendText(t, c, "bye 10\n")
+	for last := began; last < began+ms(2*DrainMs+500); {
+		time.Sleep(20 * time.Millisecond)
+		_, err := c.Write([]byte("more"))
+		now := Now()
+		if now-last > ms(DrainMs/4) {
+			t.Skip("the machine is too busy for a steady upload")
+		}
+		if last = now; err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantText(t, c, string(pattern(10)))
+}
+
+// Only keepalive finds a peer that vanished while nothing was being sent to it.
+func TestSilentPeersAreProbed(t *testing.T) {
+	backends(t, func(t *testing.T, backend string) {
+		got := make(chan [2]int, 1)
+		c := dial(t, start(t, Options{Backend: backend}, &script{onData: func(c *Conn, _ []byte) {
+			on, _ := unix.GetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE)
+			idle, _ := unix.GetsockoptInt(c.fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE)
+			got <- [2]int{on, idle}
+		}}))
+		c.send("\n")
+		if o := <-got; o != [2]int{1, keepAliveSeconds} {
+			t.Errorf("keepalive %d, after %d s", o[0], o[1])
+		}
+	})
+}
