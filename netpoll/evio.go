@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -20,8 +19,7 @@ import (
 //
 //   - it writes what Data returns, but a Wake while output is pending throws the pending bytes away. So Data never
 //     returns output. Our writes go to the descriptor itself, at once after Data, or at the end of the turn.
-//   - it has no way to wait for a full socket to become writable. Then a goroutine with a copy of the descriptor
-//     writes the next chunk and posts the result; only slow readers pay for it.
+//   - it has no way to wait for a full socket to become writable. A poll of our own does that (evio_writable.go).
 //   - it cannot stop reading a connection, and closes one as soon as its peer has sent the end of stream, although
 //     answers are owed. So a connection is taken off the poll (evio_poll_*.go) while it is paused or something is
 //     owed, before the callback returns that learned of it: evio then cannot see the end of stream. Loop.shy.
@@ -30,7 +28,7 @@ import (
 //     eventfd is read, and so reset, after the notes were taken, together with what was noted in between.)
 //   - its loop ends when accept fails for want of descriptors, so ConnsMax is fitted to the process's limit.
 //
-// A second, private listener on a Unix socket in a directory of mode 0700 takes the waker and bridged TLS
+// A second, private listener on a Unix socket that only this user may use takes the waker and bridged TLS
 // connections; each names itself by a random token of 16 bytes that was noted before it was dialled.
 
 const tokenBytes = 16
@@ -42,7 +40,7 @@ type evioEngine struct {
 	srv *Server
 	l   *Loop
 
-	dir      string // holds the private socket
+	dir      string // of the private socket, see privateDir
 	started  bool   // Handler.Start was called
 	stopping bool   // Handler.Stop was called, evio is to end; until it does, it goes on with what it has read
 
@@ -61,7 +59,8 @@ type evioEngine struct {
 	timer   *time.Timer // wakes at timerAt
 	timerAt int64
 
-	slow, slowMax int // connections with a goroutine that writes
+	writable *writePoll
+	full     map[int]*Conn // connections that wait for room in their socket, by descriptor
 
 	bound   chan error    // Listen waits for it: nil when evio has bound its addresses
 	stopped chan struct{} // evio was asked to end
@@ -71,20 +70,17 @@ type evioEngine struct {
 
 // evioConn is what this backend keeps in a connection.
 type evioConn struct {
-	poll    int      // the descriptor of evio's epoll or kqueue
-	closing bool     // evio shall close it
-	gone    bool     // evio has closed it
-	slow    net.Conn // a copy of the descriptor, for the goroutine that writes
-	writing bool     // that goroutine has not reported yet, it may still read the flight
+	poll    int  // the descriptor of evio's epoll or kqueue
+	closing bool // evio shall close it
+	gone    bool // evio has closed it
 }
 
 // privateConn is a connection of the private listener that has not named itself yet.
 type privateConn struct{ got []byte }
 
 func newEvioEngine(s *Server) (engine, error) {
-	slowMax := openFilesMax() / 16
-	s.fitConnsMax(2 * slowMax) // two copies for a moment
-	dir, err := os.MkdirTemp("", "ayder-")
+	s.fitConnsMax(0)
+	dir, err := privateDir()
 	if err != nil {
 		return nil, fmt.Errorf("netpoll: directory of the private socket: %w", err)
 	}
@@ -92,10 +88,14 @@ func newEvioEngine(s *Server) (engine, error) {
 		s.log.Warn("evio has one loop only", "asked_for", s.opts.Loops)
 	}
 	e := &evioEngine{
-		srv: s, l: newLoop(s, 0), dir: dir, slowMax: slowMax, expect: make(map[token]string),
+		srv: s, l: newLoop(s, 0), dir: dir, full: make(map[int]*Conn), expect: make(map[token]string),
 		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
 	e.l.sys, e.l.shy = e, true
+	if e.writable, err = newWritePoll(e.onWritable); err != nil {
+		removePrivateDir(dir)
+		return nil, err
+	}
 	e.timer = time.AfterFunc(time.Hour, e.wake)
 	go e.run()
 	if err := <-e.bound; err != nil {
@@ -136,7 +136,8 @@ func (e *evioEngine) cleanUp() {
 	if far := e.far.Load(); far != nil {
 		_ = far.Close()
 	}
-	_ = os.RemoveAll(e.dir)
+	e.writable.close()
+	removePrivateDir(e.dir)
 }
 
 // onServing is called when the addresses are bound, before the loop exists. It holds evio until Serve.
@@ -223,6 +224,9 @@ func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) 
 		return nil, opts, evio.Close
 	}
 	if ec.AddrIndex() == 1 {
+		if fd, _ := descriptors(ec); !sameUser(fd) {
+			return nil, opts, evio.Close
+		}
 		ec.SetContext(&privateConn{})
 		return nil, opts, evio.None
 	}
@@ -352,10 +356,10 @@ func (e *evioEngine) onClosed(ec evio.Conn, err error) evio.Action {
 	}
 	ev := c.io.evio
 	ev.gone, c.fdClosed = true, true
-	ev.endSlow()
+	delete(e.full, c.fd)
 	switch {
 	case ev.closing:
-		e.forgetIfQuiet(c)
+		e.l.forget(c)
 	case err != nil:
 		e.l.failed(c, fmt.Errorf("netpoll: receive: %w", err))
 	default:
@@ -363,13 +367,6 @@ func (e *evioEngine) onClosed(ec evio.Conn, err error) evio.Action {
 	}
 	e.wake()
 	return evio.None
-}
-
-// forgetIfQuiet forgets a dropped connection when evio has closed it and nobody reads its flight.
-func (e *evioEngine) forgetIfQuiet(c *Conn) {
-	if ev := c.io.evio; ev.closing && ev.gone && !ev.writing {
-		e.l.forget(c)
-	}
 }
 
 func (e *evioEngine) receive(c *Conn, on bool) {
@@ -391,7 +388,7 @@ func (e *evioEngine) send(c *Conn) {
 				return
 			}
 		case err == unix.EAGAIN:
-			e.sendSlowly(c)
+			e.awaitRoom(c)
 			return
 		case err != unix.EINTR:
 			e.l.sent(c, 0, fmt.Errorf("netpoll: send: %w", err))
@@ -400,58 +397,27 @@ func (e *evioEngine) send(c *Conn) {
 	}
 }
 
-// sendSlowly leaves the next chunk of the flight to a goroutine. The connection is off the poll meanwhile, because
-// something is owed. (net.FileConn makes the descriptor blocking for a moment, on this goroutine, the only one that
-// uses it.)
-func (e *evioEngine) sendSlowly(c *Conn) {
-	ev := c.io.evio
-	slow, err := e.duplicate(c.fd)
-	if err != nil {
-		e.l.sent(c, 0, err)
+// awaitRoom has the rest of the flight sent when the socket has room. The connection is off evio's poll meanwhile, because
+// something is owed.
+func (e *evioEngine) awaitRoom(c *Conn) {
+	if err := e.writable.watch(c.fd); err != nil {
+		e.l.sent(c, 0, fmt.Errorf("netpoll: wait for a slow reader: %w", err))
 		return
 	}
-	e.slow++
-	ev.slow, ev.writing = slow, true
-	rest := c.flight[c.flown:]
-	chunk := rest[:min(len(rest), slowChunkBytes)]
-	go func() {
-		n, err := slow.Write(chunk)
-		e.l.Post(func() {
-			e.slow--
-			ev.endSlow()
-			ev.writing = false
-			if e.l.sent(c, n, err) {
+	e.full[c.fd] = c
+}
+
+// onWritable is called on the goroutine of the write poll. A descriptor may be another connection's by the time the loop hears of
+// it; that costs one write that finds no room.
+func (e *evioEngine) onWritable(fds []int) {
+	e.l.Post(func() {
+		for _, fd := range fds {
+			if c := e.full[fd]; c != nil && !c.dying {
+				delete(e.full, fd)
 				e.send(c)
 			}
-			e.forgetIfQuiet(c)
-		})
-	}()
-}
-
-// duplicate makes a copy of the socket for the runtime's own poller.
-func (e *evioEngine) duplicate(fd int) (net.Conn, error) {
-	if e.slow == e.slowMax {
-		return nil, fmt.Errorf("netpoll: more than %d slow readers", e.slowMax)
-	}
-	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
-	if err != nil {
-		return nil, fmt.Errorf("netpoll: descriptor for a slow reader: %w", err)
-	}
-	f := os.NewFile(uintptr(own), "slow reader")
-	defer f.Close()
-	conn, err := net.FileConn(f)
-	if err != nil {
-		return nil, fmt.Errorf("netpoll: descriptor for a slow reader: %w", err)
-	}
-	return conn, nil
-}
-
-// endSlow closes the copy; a goroutine in the middle of a write then posts an error.
-func (ev *evioConn) endSlow() {
-	if ev.slow != nil {
-		_ = ev.slow.Close()
-		ev.slow = nil
-	}
+		}
+	})
 }
 
 func (e *evioEngine) hangUp(c *Conn) {
@@ -463,10 +429,9 @@ func (e *evioEngine) hangUp(c *Conn) {
 // drop has evio close the descriptor: back on the poll and shut down, it reads as ended.
 func (e *evioEngine) drop(c *Conn) {
 	ev := c.io.evio
-	ev.endSlow()
 	ev.closing = true
 	if ev.gone {
-		e.forgetIfQuiet(c)
+		e.l.forget(c)
 		return
 	}
 	_ = unix.Shutdown(c.fd, unix.SHUT_RDWR)

@@ -13,3 +13,32 @@ func setReading(poll, fd int, on bool) error {
 
 // replaceFd makes fd stand for what from does, and closes what it stood for.
 func replaceFd(from, fd int) error { return unix.Dup3(from, fd, unix.O_CLOEXEC) }
+
+// open makes the poll; it reports the descriptor stopped once that can be read.
+func (p *writePoll) open(stopped int) (err error) {
+	if p.fd, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+		return err
+	}
+	if err = unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, stopped, &unix.EpollEvent{Fd: int32(stopped), Events: unix.EPOLLIN}); err != nil {
+		_ = unix.Close(p.fd)
+	}
+	return err
+}
+
+// watch has fd reported once, when it has room or has failed.
+func (p *writePoll) watch(fd int) error {
+	event := unix.EpollEvent{Fd: int32(fd), Events: unix.EPOLLOUT | unix.EPOLLONESHOT}
+	if err := unix.EpollCtl(p.fd, unix.EPOLL_CTL_MOD, fd, &event); err != unix.ENOENT {
+		return err
+	}
+	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, fd, &event)
+}
+
+func (p *writePoll) wait() (fds []int, err error) {
+	var events [writableMax]unix.EpollEvent
+	n, err := unix.EpollWait(p.fd, events[:], -1)
+	for i := range n {
+		fds = append(fds, int(events[i].Fd))
+	}
+	return fds, err
+}

@@ -52,8 +52,8 @@ const (
 	tlsUnsentBytes = 256 << 10
 	// poolBytesMax is how much free buffer memory a loop keeps for reuse.
 	poolBytesMax = 32 << 20
-	// slowChunkBytes is how much of the output of a slow reader its goroutine writes in one go (evio only).
-	slowChunkBytes = 256 << 10
+	// writableMax is how many sockets with room one wait reports (evio only).
+	writableMax = 128
 	// descriptorsReserved stay free for files when ConnsMax is fitted to the process's limit.
 	descriptorsReserved = 128
 	// bindPatienceMs is how long Listen waits for a port that the kernel is still taking from a killed server (uring).
