@@ -2,6 +2,7 @@ package aof
 
 import (
 	"fmt"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -14,6 +15,7 @@ import (
 type RingSubmitter struct {
 	ring     *uring.Ring
 	kind     uring.Kind
+	paused   uring.Kind // the pause before another attempt is over
 	complete func(token uint64, n int, err error)
 	pending  [InFlightMaxLimit]ringWrite // by token, modulo: to submit again what the kernel did not take
 }
@@ -24,10 +26,11 @@ type ringWrite struct {
 	off int64
 }
 
-// NewRingSubmitter registers a kind of completion on the loop's ring. Call it on the loop's thread.
+// NewRingSubmitter registers its kinds of completion on the loop's ring. Call it on the loop's thread.
 func NewRingSubmitter(ring *uring.Ring) *RingSubmitter {
 	s := &RingSubmitter{ring: ring}
 	s.kind = ring.Handle(s.handle)
+	s.paused = ring.Handle(func(token uint64, _ int32, _ uint32) { s.submit(token) })
 	return s
 }
 
@@ -47,16 +50,23 @@ func (s *RingSubmitter) submit(token uint64) {
 	e.UserData = s.kind.UserData(token)
 }
 
-// handle takes a completion. EINTR and EAGAIN mean that nothing was begun: the same write is submitted again.
+// workerPause is the wait before a write that got no worker thread is submitted again.
+var workerPause = unix.NsecToTimespec(int64(10 * time.Millisecond))
+
+// handle takes a completion. EINTR and EAGAIN mean that nothing was begun: the same write is submitted again. So does ECANCELED:
+// we never cancel a write, and the kernel only does when it cannot start a worker for it (RLIMIT_NPROC, pids.max). A write that
+// has run reports its own result, so no failed sync is repeated here.
 func (s *RingSubmitter) handle(token uint64, res int32, _ uint32) {
-	errno := unix.Errno(-res)
-	if res < 0 && (errno == unix.EINTR || errno == unix.EAGAIN) {
+	switch errno := unix.Errno(-res); {
+	case res >= 0:
+		s.complete(token, int(res), nil)
+	case errno == unix.EINTR || errno == unix.EAGAIN:
 		s.submit(token)
-		return
-	}
-	if res < 0 {
+	case errno == unix.ECANCELED:
+		e := s.ring.SQE()
+		e.PrepTimeout(&workerPause)
+		e.UserData = s.paused.UserData(token)
+	default:
 		s.complete(token, 0, fmt.Errorf("io_uring write: %w", errno))
-		return
 	}
-	s.complete(token, int(res), nil)
 }

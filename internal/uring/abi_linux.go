@@ -36,6 +36,7 @@ const (
 	opReadFixed   = 4
 	opWriteFixed  = 5
 	opPollAdd     = 6
+	opTimeout     = 11
 	opAccept      = 13
 	opAsyncCancel = 14
 	opClose       = 19

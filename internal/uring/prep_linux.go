@@ -117,6 +117,12 @@ func (s *SQE) PrepPollMultishot(fd int, mask uint32) {
 	s.Len = pollMultishot
 }
 
+// PrepTimeout completes with -ETIME after the given time, which must stay where it is until the entry is submitted.
+func (s *SQE) PrepTimeout(after *unix.Timespec) {
+	s.Opcode, s.Fd = opTimeout, -1
+	s.Addr, s.Len = uint64(uintptr(unsafe.Pointer(after))), 1
+}
+
 // PrepMsgRing posts a completion (userData, res, no flags) on the ring with the descriptor ringFd. The user data is
 // that ring's: make it with a Kind of its own. Add SQESkipSuccess when nobody here cares about the sending.
 func (s *SQE) PrepMsgRing(ringFd int, userData uint64, res int32) {
