@@ -37,14 +37,15 @@ var arrows = map[string][]string{
 	"aof": {"internal/record", "internal/uring"},
 	// Raft around the same log.
 	"raftlog": {"aof", "internal/record"},
+	// Reads each limit and default from the package that enforces it.
+	"internal/config": {"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual", "internal/record"},
 
 	"internal/record":      {},
 	"internal/uring":       {},
 	"internal/mailbox":     {},
 	"internal/timing":      {},
 	"internal/metrics":     {"internal/timing"},                             // renders its snapshots
-	"internal/config":      {"internal/manual"},                             // describes its settings
-	"internal/cli":         {"internal/manual", "internal/backup", "aof"},   // and its commands
+	"internal/cli":         {"internal/manual", "internal/backup", "aof"},   // describes its commands
 	"internal/backup":      {"aof", "engine", "raftlog", "internal/record"}, // copies logs, and makes them again
 	"internal/manual":      {},
 	"internal/auth":        {},
