@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -55,6 +56,14 @@ func addMember(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	case m.RaftAddr == "":
 		return reply{}, errBadMember.with("advertise_addr is required: the new node's host:port for the other nodes")
+	}
+	if err := CheckNodeID(m.ID); err != nil {
+		return reply{}, errBadMember.with("%v", err)
+	}
+	for _, p := range l.server.status().Peers {
+		if p.ID != m.ID && strings.EqualFold(p.ID, m.ID) { // RF_HA_NODES could not list both
+			return reply{}, errNodeConflict.with("%q and the member %q differ only in case", m.ID, p.ID)
+		}
 	}
 	return l.change(x, func(ctx context.Context, c Cluster) ([]byte, error) {
 		return memberAnswer(m.ID, false), c.Add(ctx, m)
@@ -182,6 +191,7 @@ func readMember(body []byte) (m Member, err error) {
 	return m, nil
 }
 
+// validNodeID is wider than CheckNodeID, so that whatever an older version has added can be removed.
 func validNodeID(id string) bool {
 	return id != "" && len(id) <= nodeIDBytesMax && utf8.ValidString(id)
 }

@@ -41,10 +41,13 @@ type worker struct {
 	pages   [2]scanPage
 }
 
+// QueryWorkersFor is the Options.QueryWorkers that suits a process with so many cores.
+func QueryWorkersFor(cores int) int { return max(1, cores/2) }
+
 // newWorkers makes them; they start with the first job.
 func newWorkers(size, queued int, prepare func(), newReader func() Reader) *workers {
 	if size <= 0 {
-		size = max(1, runtime.NumCPU()/2)
+		size = QueryWorkersFor(runtime.GOMAXPROCS(0))
 	}
 	return &workers{jobs: make(chan func(*worker), queued), size: size, prepare: prepare, new: newReader, quit: make(chan struct{})}
 }

@@ -74,10 +74,10 @@ func newTestLoop(t *testing.T, h Handler, o Options) (*Loop, *fakeSystem) {
 	if err := o.complete(); err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{opts: o, handler: h, log: o.Logger}
+	s := &Server{opts: o, log: o.Logger}
 	l := newLoop(s, 0)
 	f := &fakeSystem{receiving: make(map[*Conn]bool), hungUp: make(map[*Conn]bool)}
-	l.sys = f
+	l.sys, l.handler = f, h
 	s.loops = []*Loop{l}
 	return l, f
 }

@@ -78,33 +78,38 @@ type evioConn struct {
 // privateConn is a connection of the private listener that has not named itself yet.
 type privateConn struct{ got []byte }
 
-func newEvioEngine(s *Server) (engine, error) {
-	s.fitConnsMax(0)
-	dir, err := privateDir()
-	if err != nil {
-		return nil, fmt.Errorf("netpoll: directory of the private socket: %w", err)
-	}
+func newEvioEngine(s *Server) engine {
 	if s.opts.Loops > 1 {
-		s.log.Warn("evio has one loop only", "asked_for", s.opts.Loops)
+		s.log.Info("one loop: the evio backend has no more", "asked_for", s.opts.Loops)
 	}
 	e := &evioEngine{
-		srv: s, l: newLoop(s, 0), dir: dir, full: make(map[int]*Conn), expect: make(map[token]string),
+		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]string),
 		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
 	e.l.sys, e.l.shy = e, true
+	s.loops = []*Loop{e.l}
+	return e
+}
+
+func (e *evioEngine) listen() (err error) {
+	if e.dir, err = privateDir(); err != nil {
+		return fmt.Errorf("netpoll: directory of the private socket: %w", err)
+	}
 	if e.writable, err = newWritePoll(e.onWritable); err != nil {
-		removePrivateDir(dir)
-		return nil, err
+		removePrivateDir(e.dir)
+		return err
 	}
 	e.timer = time.AfterFunc(time.Hour, e.wake)
 	go e.run()
 	if err := <-e.bound; err != nil {
 		<-e.ended
-		return nil, fmt.Errorf("netpoll: %w", err)
+		return fmt.Errorf("netpoll: %w", err)
 	}
-	s.loops = []*Loop{e.l}
-	return e, nil
+	return nil
 }
+
+// abandon has nothing to do: the engine holds nothing before it listens.
+func (e *evioEngine) abandon() {}
 
 // run is the goroutine in which evio is set up and torn down; its loop is another one.
 func (e *evioEngine) run() {

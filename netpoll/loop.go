@@ -57,7 +57,7 @@ type Loop struct {
 
 func newLoop(s *Server, index int) *Loop {
 	return &Loop{
-		srv: s, handler: s.handler, index: index,
+		srv: s, index: index,
 		outputMax: s.opts.OutputMax, inputMax: s.opts.InputMax,
 		posts: mailbox.New[func()](math.MaxInt32), now: Now(),
 	}

@@ -17,7 +17,7 @@ const (
 type Options struct {
 	Addr      string // host:port to listen on; port 0 lets the system choose, see Server.Addr
 	Backend   string // BackendAuto (also ""), BackendUring or BackendEvio
-	Loops     int    // how many loops, default 1; evio has one
+	Loops     int    // how many loops at most, default 1; evio has one
 	ConnsMax  int    // connections at a time, all loops and TLS together
 	OutputMax int    // bytes queued on a connection before it is not read any more
 	InputMax  int    // unconsumed bytes that a connection may hold; it is not read while it holds as many

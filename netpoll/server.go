@@ -7,11 +7,9 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-
-	"ayder/internal/uring"
 )
 
-// The server: chooses a backend, counts connections over all loops, and goes through four phases.
+// The server: counts connections over all loops and goes through four phases.
 //
 //	serving ──Drain──▶ draining ──Shutdown──▶ ending ──its context done──▶ aborting
 //
@@ -33,7 +31,6 @@ const (
 // Server listens and runs the loops.
 type Server struct {
 	opts    Options
-	handler Handler
 	log     *slog.Logger
 	backend string
 	reason  string
@@ -55,60 +52,6 @@ type Server struct {
 	served bool          // Serve was called; written before gate is closed, read after
 	done   chan struct{} // closed when all loops have ended
 	err    error         // the first failure of a loop; written before done is closed
-}
-
-// Listen binds the addresses and prepares the loops. It fails if a port is taken, or if the wanted backend cannot
-// work here; under BackendAuto evio takes the place of uring, which is logged with the reason. Every Server that was
-// listened must see Shutdown, also if Serve is never called.
-func Listen(o Options, h Handler) (*Server, error) {
-	if err := o.complete(); err != nil {
-		return nil, err
-	}
-	s := &Server{opts: o, handler: h, log: o.Logger, gate: make(chan struct{}), done: make(chan struct{}), empty: make(chan struct{})}
-	if err := s.listenTLS(); err != nil {
-		return nil, err
-	}
-	if err := s.choose(); err != nil {
-		s.front.close()
-		return nil, err
-	}
-	s.ears.Add(1)
-	s.log.Info("listening", "addr", s.addr.String(), "backend", s.backend, "reason", s.reason, "loops", len(s.loops))
-	go func() {
-		s.err = s.engine.wait()
-		close(s.done)
-	}()
-	return s, nil
-}
-
-// choose starts the engine that Options ask for.
-func (s *Server) choose() error {
-	if s.opts.Backend == BackendEvio {
-		return s.useEvio("asked for")
-	}
-	unusable := uring.Probe()
-	if unusable == nil {
-		var err error
-		if s.engine, err = newUringEngine(s); err == nil {
-			s.backend, s.reason = BackendUring, "io_uring works here"
-			return nil
-		}
-		if s.addr == nil {
-			return err // the address is the trouble, not the ring
-		}
-		s.addr, s.loops, unusable = nil, nil, err
-	}
-	if s.opts.Backend == BackendUring {
-		return fmt.Errorf("%w: %w", ErrUnsupported, unusable)
-	}
-	s.log.Warn("io_uring cannot be used, falling back to evio", "reason", unusable.Error())
-	return s.useEvio(unusable.Error())
-}
-
-func (s *Server) useEvio(reason string) (err error) {
-	s.backend, s.reason = BackendEvio, reason
-	s.engine, err = newEvioEngine(s)
-	return err
 }
 
 // Serve runs until Shutdown has ended, and returns why a loop failed, if one did. Call it once.

@@ -51,11 +51,11 @@ func openFilesMax() int {
 	return int(limit.Cur)
 }
 
-// fitConnsMax leaves room below the process's limit of descriptors for other files, and for so many copies of connections' own. A log
-// that cannot open its next file stops. A TLS connection has three descriptors.
-func (s *Server) fitConnsMax(copies int) {
+// fitConnsMax leaves room below the process's limit of descriptors for the loops and for files: a log that cannot open its next
+// file stops. Under a very low limit connections still get an eighth. A TLS connection has three descriptors.
+func (s *Server) fitConnsMax() {
 	open := openFilesMax()
-	room := max(open-copies-descriptorsReserved, 1)
+	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved, open/8, 1)
 	if s.front != nil {
 		room = max(room/3, 1)
 	}

@@ -22,6 +22,10 @@ type system interface {
 
 // engine is a backend as the server sees it: all its loops.
 type engine interface {
+	// listen binds the plain address and sets Server.addr.
+	listen() error
+	// abandon frees the loops of an engine that does not listen.
+	abandon()
 	// drain stops accepting. For any goroutine.
 	drain()
 	// bridge makes a new connection for the handler, as if it came from remote, and returns its far end. It is

@@ -53,40 +53,66 @@ type uringEngine struct {
 	err error // first failure of a loop; under mu
 }
 
-// newUringEngine binds the address and sets up every loop on its thread. s.addr is set once the address is bound.
+// newUringEngine sets up every loop on its thread. When locked memory runs out it goes on with smaller rings, and then makes do with
+// the loops that it has.
 func newUringEngine(s *Server) (engine, error) {
-	listener, addr, err := listenTCP(s.opts.Addr)
-	if err != nil {
-		return nil, err
-	}
-	s.addr = addr
 	e := &uringEngine{srv: s}
-	ready := make(chan error)
-	for i := range s.opts.Loops {
-		u := &uringLoop{l: newLoop(s, i), engine: e}
-		u.l.sys = u
-		s.loops = append(s.loops, u.l)
-		e.loops = append(e.loops, u)
+	want := s.fitLoops()
+	var err error
+	for entries := uring.FairEntries(want); len(e.loops) < want && entries >= uring.EntriesMin; {
+		if err = e.addLoop(entries); errors.Is(err, unix.ENOMEM) {
+			entries /= 2
+		} else if err != nil {
+			e.abandon()
+			return nil, uring.Explain(err)
+		}
 	}
-	e.loops[0].accept.listener = listener
-	for _, u := range e.loops {
-		e.wg.Go(func() { u.run(ready) })
-	}
-	for range e.loops {
-		err = errors.Join(err, <-ready)
+	if len(e.loops) == 0 {
+		return nil, uring.Explain(err)
 	}
 	if err != nil {
-		close(s.gate) // the others end without having begun
-		e.wg.Wait()
-		s.gate = make(chan struct{})
-		return nil, err
+		s.log.Warn("limit of locked memory (ulimit -l) bounds the loops", "asked_for", want, "loops", len(e.loops))
 	}
-	s.fitConnsMax(0)
 	return e, nil
 }
 
+// fitLoops is how many loops the server can have, if they may take half of the process's descriptors.
+func (s *Server) fitLoops() int {
+	open := openFilesMax()
+	loops := min(s.opts.Loops, max(open/2/descriptorsPerLoop, 1))
+	if loops < s.opts.Loops {
+		s.log.Warn("limit of open files bounds the loops", "open_files", open, "asked_for", s.opts.Loops, "loops", loops)
+	}
+	return loops
+}
+
+// addLoop starts one more loop, which waits at the server's gate.
+func (e *uringEngine) addLoop(entries uint32) error {
+	u := &uringLoop{l: newLoop(e.srv, len(e.loops)), engine: e}
+	u.l.sys = u
+	ready := make(chan error)
+	e.wg.Go(func() { u.run(entries, ready) })
+	if err := <-ready; err != nil {
+		return err
+	}
+	e.loops, e.srv.loops = append(e.loops, u), append(e.srv.loops, u.l)
+	return nil
+}
+
+func (e *uringEngine) listen() (err error) {
+	e.loops[0].accept.listener, e.srv.addr, err = listenTCP(e.srv.opts.Addr)
+	return err
+}
+
+// abandon lets the loops end without having begun, and leaves the server fit for another engine.
+func (e *uringEngine) abandon() {
+	close(e.srv.gate)
+	e.wg.Wait()
+	e.srv.gate, e.srv.loops = make(chan struct{}), nil
+}
+
 // run is the thread of a loop.
-func (u *uringLoop) run(ready chan<- error) {
+func (u *uringLoop) run(entries uint32, ready chan<- error) {
 	// Never unlocked: the thread ends with the goroutine, and takes the kernel's side of the ring along.
 	runtime.LockOSThread()
 	defer func() {
@@ -95,7 +121,7 @@ func (u *uringLoop) run(ready chan<- error) {
 			u.l.srv.deaf()
 		}
 	}()
-	err := u.setUp()
+	err := u.setUp(entries)
 	ready <- err
 	if err != nil {
 		return
@@ -108,8 +134,8 @@ func (u *uringLoop) run(ready chan<- error) {
 	u.engine.fail(u.serve())
 }
 
-func (u *uringLoop) setUp() (err error) {
-	if u.ring, err = uring.New(uring.Config{}); err != nil {
+func (u *uringLoop) setUp(entries uint32) (err error) {
+	if u.ring, err = uring.New(uring.Config{Entries: entries}); err != nil {
 		return err
 	}
 	if u.bufs, err = u.ring.NewBufRing(ReceiveBuffers, ReceiveBufferBytes, receiveGroup); err != nil {

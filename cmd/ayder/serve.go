@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -12,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/aof"
 	"ayder/api"
 	"ayder/engine"
 	"ayder/httpparse"
@@ -47,8 +45,6 @@ func serve(args []string) error {
 	for _, w := range c.Warnings() {
 		logger.Warn(w)
 	}
-	fitLoops(&c, logger)
-	tuneRuntime(&c)
 	tokens, err := loadTokens(&c)
 	if err != nil {
 		return usageError{err}
@@ -59,25 +55,34 @@ func serve(args []string) error {
 	return serveWith(&c, logger, auth.NewHolder(tokens))
 }
 
-// serveWith opens the store, then the listener, and closes them in the opposite order.
+// serveWith sets up the loops, opens the store, which is divided by their number, and then listens.
 func serveWith(c *config.Config, logger *slog.Logger, tokens *auth.Holder) error {
-	st, err := openStore(c, logger)
+	exposition, err := metrics.NewExposition(metrics.Build{Version: version, Revision: commit(), Ring: uring.Implementation()})
 	if err != nil {
 		return err
 	}
-	exposition, err := metrics.NewExposition(metrics.Build{Version: version, Revision: commit(), Ring: uring.Implementation()})
+	held := &secrets{c: c, logger: logger, tokens: tokens}
+	network, err := prepareNetwork(c, held)
 	if err != nil {
-		return errors.Join(err, st.close())
+		return err
+	}
+	c.Loops = network.Loops()
+	cores := runtime.GOMAXPROCS(0) // unlike NumCPU it respects a container's CPU limit, until tuneRuntime raises it
+	tuneRuntime(c, cores)
+	st, err := openStore(c, logger)
+	if err != nil {
+		network.Close()
+		return err
 	}
 	o := apiOptions(c, st, tokens, exposition, logger)
+	o.QueryWorkers = api.QueryWorkersFor(cores)
 	var listener *netpoll.Server
 	o.LogErr, o.Backup, o.Self = st.log.Err, st, func() api.Self { return st.self(c) }
 	o.Observe = func(s *metrics.Sample) { st.observe(s); observeNetwork(s, listener) }
 	face := api.NewServer(o)
 	checkpoint := face.Checkpoint
 	st.checkpointer.Store(&checkpoint)
-	held := &secrets{c: c, logger: logger, tokens: tokens}
-	listener, err = listen(c, held, face)
+	listener, err = network.Listen(face)
 	if err != nil {
 		return errors.Join(err, st.close())
 	}
@@ -87,19 +92,15 @@ func serveWith(c *config.Config, logger *slog.Logger, tokens *auth.Holder) error
 		}
 		held.nodes = st.cluster.tls
 	}
-	if len(listener.Loops()) != c.Loops {
-		return errors.Join(fmt.Errorf("the %s backend has %d loops, not %d: %s", listener.Backend(), len(listener.Loops()), c.Loops, listener.Reason()),
-			listener.Shutdown(context.Background()), st.close())
-	}
 	st.startReclaiming(face.KVSnapshots)
 	stopSignals := handleSignals(c, held, func() { stop(c, logger, st, listener) })
 	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(), "reason", listener.Reason(),
-		"io_uring", uring.Implementation(), "loops", c.Loops, "data", c.DataDir)
+		"io_uring", uring.Implementation(), "loops", c.Loops, "cores", cores, "data", c.DataDir)
 	defer stopSignals() // last: where nobody handles a signal it ends the process, perhaps while the log is being closed
 	return errors.Join(listener.Serve(), st.close())
 }
 
-func listen(c *config.Config, held *secrets, h netpoll.Handler) (_ *netpoll.Server, err error) {
+func prepareNetwork(c *config.Config, held *secrets) (_ *netpoll.Prepared, err error) {
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: held.logger,
@@ -110,7 +111,7 @@ func listen(c *config.Config, held *secrets, h netpoll.Handler) (_ *netpoll.Serv
 		}
 		o.TLSAddr, o.TLSConfig = c.TLSListen, held.https.config()
 	}
-	return netpoll.Listen(o, h)
+	return netpoll.Prepare(o)
 }
 
 func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exposition, logger *slog.Logger) api.Options {
@@ -185,29 +186,16 @@ func shutdown(c *config.Config, logger *slog.Logger, s *netpoll.Server) {
 	}
 }
 
-// fitLoops settles the number of loops before anything is divided by it: evio serves one, and the log has so many writers.
-func fitLoops(c *config.Config, logger *slog.Logger) {
-	if c.Loops > aof.WritersMaxLimit {
-		logger.Info("fewer loops: the log has no more writers", "asked_for", c.Loops, "loops", aof.WritersMaxLimit)
-		c.Loops = aof.WritersMaxLimit
-	}
-	evio := c.Backend == netpoll.BackendEvio || c.Backend == netpoll.BackendAuto && uring.Probe() != nil
-	if evio && c.Loops > 1 {
-		logger.Info("one loop: the evio backend has no more", "asked_for", c.Loops)
-		c.Loops = 1
-	}
-}
-
 // tuneRuntime gives every loop a processor of its own beside those for background work: a loop
 // that comes back from the kernel must find one free. A node of a cluster has one more that is in the kernel most of the time,
 // for the log's writes. One more is for the threads of queries and pipelines, which keep theirs while the kernel runs others. The collector has
 // next to nothing to do.
-func tuneRuntime(c *config.Config) {
+func tuneRuntime(c *config.Config, cores int) {
 	inKernel := c.Loops
 	if c.HA != nil {
 		inKernel++
 	}
-	runtime.GOMAXPROCS(inKernel + 1 + max(2, runtime.NumCPU()))
+	runtime.GOMAXPROCS(inKernel + 1 + max(2, cores))
 	debug.SetGCPercent(c.GCPercent)
 	go paceCollector(c.GCPercent)
 	if c.MemoryLimit > 0 {

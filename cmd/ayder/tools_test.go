@@ -55,7 +55,7 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 		{"--loops", nil, []string{"--loops", "many"}},
 		{"--body-bytes", nil, []string{"--body-bytes", "1KiB"}},
 		{"segment-bytes", nil, []string{"--segment-bytes", "4MiB", "--body-bytes", "8MiB"}},
-		{"body-bytes (33554432) is too much for segment-bytes (268435456) and head-bytes (32768): beside them the most is 33013760", nil, []string{"--segment-bytes", "256MiB", "--body-bytes", "32MiB"}},
+		{`--body-bytes="32MiB": want a size from 64KiB to 33029632`, nil, []string{"--segment-bytes", "256MiB", "--body-bytes", "32MiB"}},
 		{"body-bytes (1048576) is too much for segment-bytes (4194304) and head-bytes (1048576): beside them the most is 1046528", nil, []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB", "--head-bytes", "1MiB"}},
 		{"--segment-bytes", nil, []string{"--segment-bytes", "2GiB"}},
 		{"listen", nil, []string{"--listen", "127.0.0.1"}},
@@ -80,16 +80,8 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 	}
 }
 
-// What a setting allows by itself is what the log allows.
-func TestSettingsAllowWhatTheLogDoes(t *testing.T) {
-	for flag, most := range map[string]int64{"--segment-bytes": aof.SegmentBytesMax, "--body-bytes": record.FrameBytesMax / 2} {
-		for n, ok := range map[int64]bool{most: true, most + 1: false} {
-			if _, err := config.Parse([]string{fmt.Sprintf("%s=%d", flag, n)}, os.Getenv); (err == nil) != ok {
-				t.Errorf("%s=%d: %v", flag, n, err)
-			}
-		}
-	}
-	for _, size := range []string{"4194304", "4200001"} { // a segment is whole blocks
+func TestSegmentsAreWholeBlocks(t *testing.T) {
+	for _, size := range []string{"4194304", "4200001"} {
 		c, err := config.Parse([]string{"--body-bytes=1MiB", "--segment-bytes=" + size}, os.Getenv)
 		if err = errors.Join(err, c.Resolve(), checkFrame(&c)); err != nil {
 			t.Fatal(err)

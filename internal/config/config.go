@@ -48,7 +48,7 @@ type Config struct {
 	HANodes           string        // id:host:raft_port:priority[:http_port[:https_port]],…
 	HABootstrapLeader bool          // this node founds the cluster if there is none yet
 	HAWriteConcern    string        // on how many disks a write is before it is answered; empty: the majority
-	HADedicatedWorker bool          // replication has a thread of its own
+	HADedicatedWorker bool          // accepted and ignored
 	HATLS             bool          // mutual TLS between the nodes
 	HATLSCA           string        // file with the PEM certificate of the cluster's authority
 	HATLSCert         string        // file with the PEM certificate chain of this node
@@ -81,7 +81,7 @@ type Config struct {
 	GCPercent       int           // debug.SetGCPercent
 	MemoryLimit     int64         // debug.SetMemoryLimit, bytes; 0: none
 
-	missed       string // warnings that clients are sent where nobody listens, a line each
+	notes        string // warnings that came up in Resolve, a line each
 	clusterGiven string // the flags and variables of the cluster group but its switch that were given, joined by ", "
 }
 

@@ -23,7 +23,6 @@ type HA struct {
 	Nodes           []HANode // in the order given; distinct ids and addresses
 	BootstrapLeader bool     // found the cluster if there is none yet
 	WriteConcern    int      // disks that a write waits for, of as many nodes as there are by then; 0: a majority
-	DedicatedWorker bool     // replication has a thread of its own
 	TLS             *HATLS   // between the nodes; nil: plain TCP
 }
 
@@ -65,7 +64,7 @@ func (c *Config) resolveHA() error {
 	if !c.HAEnabled || c.HA != nil {
 		return nil
 	}
-	h := &HA{NodeID: c.HANodeID, BootstrapLeader: c.HABootstrapLeader, DedicatedWorker: c.HADedicatedWorker}
+	h := &HA{NodeID: c.HANodeID, BootstrapLeader: c.HABootstrapLeader}
 	if err := errors.Join(c.resolveNodes(h), c.resolveHATLS(h), c.checkRaftTimes()); err != nil {
 		return err
 	}

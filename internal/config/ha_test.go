@@ -45,7 +45,7 @@ func TestHA(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &HA{
-		NodeID: "node2", BootstrapLeader: true, WriteConcern: 3, DedicatedWorker: true, TLS: &HATLS{files[0], files[1], files[2]},
+		NodeID: "node2", BootstrapLeader: true, WriteConcern: 3, TLS: &HATLS{files[0], files[1], files[2]},
 		Nodes: []HANode{{"node1", "127.0.0.1", 7000, 100, 7001, 0}, {"node2", "127.0.0.1", 7010, 90, 7011, 0}, {"node3", "127.0.0.1", 7020, 80, 7021, 0}},
 	}
 	if !reflect.DeepEqual(c.HA, want) {

@@ -1,6 +1,15 @@
 package config
 
-import "time"
+import (
+	"sort"
+	"time"
+
+	"ayder/aof"
+	"ayder/api"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
 
 const (
 	kib = 1 << 10
@@ -13,8 +22,11 @@ const (
 	// tlsPortDefault is where TLS is served when only a certificate is configured.
 	tlsPortDefault = 1443
 
-	// blockBytes is what a segment is made of.
-	blockBytes = 4 * kib
+	// loopsMax is how many loops a server can have: each has a writer of the log and a shard.
+	loopsMax = min(netpoll.LoopsMax, aof.WritersMaxLimit, engine.ShardsMax)
+
+	// headBytesMin is the lowest limit for a request's head.
+	headBytesMin = kib
 
 	// bodiesPerSegmentMin relates two limits: a segment must hold a batch made of the longest body,
 	// whose records take more room than their text, and should hold several.
@@ -22,9 +34,6 @@ const (
 
 	// haNodesMax bounds the nodes of a cluster. Every node has a vote, so more than a few make it slower and no safer.
 	haNodesMax = 31
-
-	// nodeIDBytesMax keeps an id a label of a host name (RFC 1035 section 2.3.4): certificates carry it as one.
-	nodeIDBytesMax = 63
 
 	// hostBytesMax is that of a host name (RFC 1035 section 2.3.4, without the length bytes).
 	hostBytesMax = 253
@@ -47,3 +56,9 @@ const (
 	// suggestionDistanceMax is how many typing errors a suggestion forgives.
 	suggestionDistanceMax = 3
 )
+
+// bodyBytesMax is the longest body that fits a frame of the log, beside the shortest head.
+func bodyBytesMax() int64 {
+	tooLong := func(n int) bool { return api.FrameBytesMax(int64(n), headBytesMin) > record.FrameBytesMax }
+	return int64(sort.Search(record.FrameBytesMax, tooLong) - 1)
+}

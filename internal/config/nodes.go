@@ -16,6 +16,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"ayder/api"
 )
 
 // HANode is one node of a cluster, as RF_HA_NODES names it.
@@ -98,7 +100,7 @@ func parseNode(text string) (n HANode, err error) {
 		return HANode{}, errNodeShape
 	}
 	n = HANode{ID: id, Host: host}
-	faults := []error{checkNodeID(id), checkHost(host)}
+	faults := []error{api.CheckNodeID(id), checkHost(host)}
 	read := func(to *int, name, text string, least, most int) {
 		if err := number(to, least, most).set(text); err != nil {
 			faults = append(faults, fmt.Errorf("%s %q: %w", name, text, err))
@@ -151,14 +153,6 @@ func cutHost(text string) (host, rest string, ok bool) {
 	return host, rest, ok && err == nil && ip.Is6()
 }
 
-// checkNodeID takes what a host name's label may be made of, '_' and '.', because certificates carry the id.
-func checkNodeID(id string) error {
-	if id == "" || len(id) > nodeIDBytesMax || !isNameText(id) {
-		return fmt.Errorf("node id %q: want 1 to %d letters, digits, '-', '_' or '.', a letter or digit first", id, nodeIDBytesMax)
-	}
-	return nil
-}
-
 // checkHost takes an address or what may be a name; names are not looked up.
 func checkHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil {
@@ -167,22 +161,10 @@ func checkHost(host string) error {
 		}
 		return nil
 	}
-	if host == "" || len(host) > hostBytesMax || !isNameText(host) || isNumeric(host) {
+	if len(host) > hostBytesMax || !api.IsHostText(host) || isNumeric(host) {
 		return fmt.Errorf("host %q: want a host name or an address", host)
 	}
 	return nil
-}
-
-// isNameText reports whether text is letters, digits, '-', '_' and '.', and begins with a letter or digit.
-func isNameText(text string) bool {
-	for i := range len(text) {
-		c := text[i]
-		alphanumeric := c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
-		if !alphanumeric && (i == 0 || c != '-' && c != '_' && c != '.') {
-			return false
-		}
-	}
-	return true
 }
 
 // isNumeric reports whether text looks like an IPv4 address and so, not being one, is a mistyped one.

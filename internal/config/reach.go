@@ -6,7 +6,6 @@ package config
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -19,7 +18,7 @@ func (c *Config) checkReached(variable, host string, self *HANode, port int) {
 		return
 	}
 	p := strconv.Itoa(port)
-	c.missed += fmt.Sprintf("RF_HA_NODES: clients of %s are sent to %s, but %s is %s: unless a proxy takes them there, leave %[3]s out\n",
+	c.note("RF_HA_NODES: clients of %s are sent to %s, but %s is %s: unless a proxy takes them there, leave %[3]s out",
 		self.ID, net.JoinHostPort(self.Host, p), variable, net.JoinHostPort(host, p))
 }
 

@@ -13,6 +13,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+
+	"ayder/aof"
 )
 
 // DevMode reports whether no token is configured: the token is then "dev".
@@ -23,9 +25,13 @@ func (c *Config) DevMode() bool { return c.BearerTokens == "" && c.BearerTokensF
 // cluster's TLS can be read.
 func (c *Config) Resolve() error {
 	if c.Loops == 0 {
-		c.Loops = max(1, runtime.GOMAXPROCS(0)-1)
+		c.Loops = min(max(1, runtime.GOMAXPROCS(0)-1), loopsMax)
 	}
-	c.SegmentBytes -= c.SegmentBytes % blockBytes
+	if c.Loops > loopsMax {
+		c.note("loops is %d: a server has at most %d", c.Loops, loopsMax)
+		c.Loops = loopsMax
+	}
+	c.SegmentBytes -= c.SegmentBytes % aof.BlockBytes
 	return errors.Join(
 		c.resolveHA(), // first: it may say where HTTP is served
 		c.resolveListen(),

@@ -192,3 +192,11 @@ func parseDuration(text string) (time.Duration, error) {
 	}
 	return time.ParseDuration(text)
 }
+
+// formatDuration writes a time in hours if they divide it, else in milliseconds.
+func formatDuration(d time.Duration) string {
+	if d%hour == 0 {
+		return fmt.Sprintf("%dh", d/hour)
+	}
+	return strconv.FormatInt(d.Milliseconds(), 10)
+}

@@ -7,6 +7,25 @@ import (
 
 // Warnings returns what is allowed but hardly meant, a sentence each, for the caller to log. Call it after Resolve.
 func (c *Config) Warnings() []string {
+	warnings := c.clusterWarnings()
+	for note := range strings.Lines(c.notes) {
+		warnings = append(warnings, strings.TrimSpace(note))
+	}
+	zero := func(flag string, is bool) {
+		if is {
+			warnings = append(warnings, flag+" is 0, which means its default: it does not switch anything off")
+		}
+	}
+	zero("idempotency-window", c.IdempotencyWindow.Milliseconds() == 0)
+	zero("idempotency-keys", c.IdempotencyKeys == 0)
+	zero("raft-priority-hold-ms", c.RaftPriorityHold == 0)
+	return warnings
+}
+
+// note keeps a warning for Warnings.
+func (c *Config) note(format string, args ...any) { c.notes += fmt.Sprintf(format, args...) + "\n" }
+
+func (c *Config) clusterWarnings() []string {
 	if c.HA == nil {
 		return c.idleWarnings()
 	}
@@ -27,8 +46,8 @@ func (c *Config) Warnings() []string {
 	if ids := c.withoutHTTPS(); ids != "" {
 		warn("RF_HA_NODES has no https_port for %s: clients that come over TLS cannot be sent there when it leads", ids)
 	}
-	for missed := range strings.Lines(c.missed) {
-		warnings = append(warnings, strings.TrimSpace(missed))
+	if c.HADedicatedWorker {
+		warn("RF_HA_DEDICATED_WORKER is accepted and ignored: replication never runs on the event loops")
 	}
 	return warnings
 }

@@ -47,14 +47,14 @@ func Probe() error {
 	defer runtime.UnlockOSThread()
 	r, err := New(Config{Entries: 8, CQEntries: 16})
 	if err != nil {
-		return unsupported(err)
+		return Explain(err)
 	}
 	defer func() { _ = r.Close() }()
 	if err := r.probeOperations(); err != nil {
-		return unsupported(err)
+		return Explain(err)
 	}
 	if err := r.probeReceive([]byte{42}); err != nil {
-		return unsupported(err)
+		return Explain(err)
 	}
 	return nil
 }
@@ -118,8 +118,8 @@ func (r *Ring) probeReceive(message []byte) error {
 	return fmt.Errorf("uring: multishot receive: %d bytes of %d: %w", result, want, unix.EINVAL)
 }
 
-// unsupported explains err with what the system says about io_uring.
-func unsupported(err error) error {
+// Explain makes an ErrUnsupported of a failure to set up a ring, with its likely cause and what would help.
+func Explain(err error) error {
 	disabled, readErr := os.ReadFile(sysctlDisabled)
 	if readErr != nil {
 		disabled = nil // before Linux 6.6 there is no such switch

@@ -77,7 +77,7 @@ func TestExplain(t *testing.T) {
 }
 
 func TestUnsupportedKeepsTheCause(t *testing.T) {
-	err := unsupported(fmt.Errorf("uring: set up: %w", unix.EPERM))
+	err := Explain(fmt.Errorf("uring: set up: %w", unix.EPERM))
 	if !errors.Is(err, ErrUnsupported) || !errors.Is(err, unix.EPERM) {
 		t.Errorf("%v", err)
 	}

@@ -1,0 +1,40 @@
+package uring
+
+import (
+	"math/bits"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Recent kernels count rings against RLIMIT_MEMLOCK, summed over all processes of a user. The usual 8 MiB hold 14 rings of the
+// default size. A smaller ring loses nothing: a full queue is submitted, and the kernel keeps completions that overflow.
+
+const (
+	// lockedShare: a process takes one part in so many of the limit, which leaves room for the user's other servers.
+	lockedShare = 4
+	// fairEntriesMin is how small a ring becomes for the sake of others.
+	fairEntriesMin = 256
+	// entryBytes is what one entry costs: itself, its index and its completions.
+	entryBytes = uint64(unsafe.Sizeof(SQE{}) + 4 + CQEntriesPerEntry*unsafe.Sizeof(CQE{}))
+)
+
+// FairEntries is the size at which so many rings stay within this process's share of locked memory.
+func FairEntries(rings int) uint32 {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {
+		return EntriesDefault
+	}
+	fit := limit.Cur / lockedShare / uint64(rings) / entryBytes
+	if fit >= EntriesDefault || mayLockAnything() {
+		return EntriesDefault
+	}
+	return 1 << (bits.Len64(max(fit, fairEntriesMin)) - 1) // the kernel would round up
+}
+
+// mayLockAnything reports CAP_IPC_LOCK, which lifts the limit.
+func mayLockAnything() bool {
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	return err == nil && sets[0].Effective&(1<<unix.CAP_IPC_LOCK) != 0
+}
