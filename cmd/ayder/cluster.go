@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"sync"
 	"syscall"
 	"time"
@@ -28,6 +29,7 @@ type cluster struct {
 	node       *raftlog.Node
 	writeDisks int // api.Options has it, too
 	logger     *slog.Logger
+	flushLog   func()       // before the process ends or starts over
 	tls        *raftlog.TLS // nil: plain TCP between the nodes
 
 	face *api.Server
@@ -35,9 +37,9 @@ type cluster struct {
 }
 
 // startNode starts raft over the open log; face receives what is committed.
-func (st *store) startNode(c *config.Config, face *api.Server) error {
+func (st *store) startNode(c *config.Config, face *api.Server, flushLog func()) error {
 	h, cl := c.HA, st.cluster
-	cl.face = face
+	cl.face, cl.flushLog = face, flushLog
 	listener, dial, err := cl.peerNetwork(h)
 	if err != nil {
 		return err
@@ -51,7 +53,7 @@ func (st *store) startNode(c *config.Config, face *api.Server) error {
 		Listener: listener, Dial: dial,
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
-		Apply: cl.apply, Leading: cl.leading, Fatal: cl.fatal, Checkpoint: st.markSealed, Restart: restart, Logger: cl.logger,
+		Apply: cl.apply, Leading: cl.leading, Fatal: cl.fatal, Checkpoint: st.markSealed, Restart: cl.restart, Logger: cl.logger,
 	})
 	return err
 }
@@ -105,15 +107,19 @@ func (cl *cluster) leading(won bool) {
 // fatal ends the process: a node whose disk has failed must not go on as a member, and another one takes over at once.
 func (cl *cluster) fatal(err error) {
 	cl.logger.Error("this node leaves its cluster and ends", "error", err)
+	cl.flushLog()
 	os.Exit(1)
 }
 
 // restart starts the program over in its process.
-func restart() error {
+func (cl *cluster) restart() error {
 	path, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("start over: %w", err)
 	}
+	cl.flushLog()
+	signal.Ignore(syscall.SIGHUP) // unlike a handler, this lasts until the new program has its own
+	defer signal.Notify(hangups, syscall.SIGHUP)
 	return fmt.Errorf("start over: %w", syscall.Exec(path, os.Args, os.Environ()))
 }
 

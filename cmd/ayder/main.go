@@ -10,7 +10,7 @@
 //	ayder topic|produce|consume|group|kv …    the client; ayder client lists its commands
 //
 // This is the only place that reads flags and the environment. Exit status: 0 done, 1 failed,
-// 2 wrong usage, 3 (check) damage found; more of the client's in package cli.
+// 2 wrong usage, 3 (check) damage found, 78 (serve) wrong settings; more of the client's in package cli.
 package main
 
 import (
@@ -37,6 +37,9 @@ var (
 	revision = ""
 )
 
+// exitSettings is EX_CONFIG of sysexits.h. A supervisor must be able to tell wrong settings from a crash, after which Go exits with 2.
+const exitSettings = 78
+
 func main() { os.Exit(run(os.Args[1:])) }
 
 // run chooses the subcommand; the first argument that is not a flag names it.
@@ -53,7 +56,7 @@ func run(args []string) int {
 	}
 	switch command {
 	case "serve":
-		return report(serve(args))
+		return serve(args)
 	case "check":
 		return check(args)
 	case "dump":
@@ -87,7 +90,7 @@ func isTerminal(f *os.File) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// usageError is a mistake in the command line or the environment.
+// usageError is a mistake in the command line of a tool.
 type usageError struct{ error }
 
 func report(err error) int {

@@ -34,11 +34,12 @@ func program() *manual.Program {
 		Exit: []manual.Status{
 			{Code: 0, Meaning: "Done."},
 			{Code: 1, Meaning: "Failed."},
-			{Code: 2, Meaning: "Wrong usage, or settings that cannot be."},
+			{Code: 2, Meaning: "Wrong usage, or a crash."},
 			{Code: 3, Meaning: "Damage was found (check), or is left (repair)."},
 			{Code: 4, Meaning: "There is no such thing (client)."},
 			{Code: 5, Meaning: "A conflict with what is there (client)."},
 			{Code: 6, Meaning: "Not allowed (client)."},
+			{Code: exitSettings, Meaning: "The server's settings are wrong."},
 		},
 	}
 	p.Commands = append(append(p.Commands, describeTools()...), cli.Describe()...)

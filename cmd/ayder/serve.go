@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -25,38 +26,54 @@ import (
 // in the opposite one, so that a request never meets a part that is not there. SIGTERM and SIGINT drain,
 // SIGHUP reads tokens and certificates again (reload.go).
 
-// serve runs a server until SIGTERM or SIGINT.
-func serve(args []string) error {
+// hangups keeps a SIGHUP that comes during the start until there is something to read again.
+var hangups = make(chan os.Signal, 1)
+
+// serve runs a server until SIGTERM or SIGINT, and returns the exit status.
+func serve(args []string) int {
+	signal.Notify(hangups, syscall.SIGHUP)
 	signal.Ignore(syscall.SIGPIPE) // whoever read our log may be gone: that must not end the server
 	c, err := config.Parse(args, os.Getenv)
 	if errors.Is(err, config.ErrHelp) {
-		return config.Help(os.Stdout)
+		return report(config.Help(os.Stdout))
 	}
+	log := newLogQueue(&c, os.Stderr)
+	defer log.flush()
+	var tokens *auth.Tokens
 	if err == nil {
-		err = c.Resolve()
-	}
-	if err == nil {
-		err = checkFrame(&c)
+		tokens, err = settle(&c, log.logger)
 	}
 	if err != nil {
-		return usageError{err}
+		fmt.Fprintln(log, "ayder:", err)
+		return exitSettings
 	}
-	logger := newLogger(&c)
+	if err := serveWith(&c, log, auth.NewHolder(tokens)); err != nil {
+		fmt.Fprintln(log, "ayder:", err)
+		return 1
+	}
+	return 0
+}
+
+// settle checks the settings together, logs what is odd about them, and reads the tokens.
+func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+	if err := c.Resolve(); err != nil {
+		return nil, err
+	}
+	if err := checkFrame(c); err != nil {
+		return nil, err
+	}
 	for _, w := range c.Warnings() {
 		logger.Warn(w)
-	}
-	tokens, err := loadTokens(&c)
-	if err != nil {
-		return usageError{err}
 	}
 	if c.DevMode() {
 		logger.Warn("no tokens are configured: the token is \"dev\" and may do everything", "listen", c.Listen)
 	}
-	return serveWith(&c, logger, auth.NewHolder(tokens))
+	return loadTokens(c)
 }
 
 // serveWith sets up the loops, opens the store, which is divided by their number, and then listens.
-func serveWith(c *config.Config, logger *slog.Logger, tokens *auth.Holder) error {
+func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
+	logger := log.logger
 	exposition, err := metrics.NewExposition(metrics.Build{Version: version, Revision: commit(), Ring: uring.Implementation()})
 	if err != nil {
 		return err
@@ -87,16 +104,15 @@ func serveWith(c *config.Config, logger *slog.Logger, tokens *auth.Holder) error
 		return errors.Join(err, st.close())
 	}
 	if st.cluster != nil {
-		if err := st.startNode(c, face); err != nil {
+		if err := st.startNode(c, face, log.flush); err != nil {
 			return errors.Join(err, listener.Shutdown(context.Background()), st.close())
 		}
 		held.nodes = st.cluster.tls
 	}
 	st.startReclaiming(face.KVSnapshots)
-	stopSignals := handleSignals(c, held, func() { stop(c, logger, st, listener) })
+	handleSignals(c, held, func() { stop(c, logger, st, listener) })
 	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(), "reason", listener.Reason(),
 		"io_uring", uring.Implementation(), "loops", c.Loops, "cores", cores, "data", c.DataDir)
-	defer stopSignals() // last: where nobody handles a signal it ends the process, perhaps while the log is being closed
 	return errors.Join(listener.Serve(), st.close())
 }
 
@@ -135,32 +151,24 @@ func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exp
 }
 
 // handleSignals drains on the first SIGTERM or SIGINT and reads tokens and certificates again on SIGHUP. Further signals to stop change
-// nothing: a terminal and a supervisor may both send one, and who is in a hurry has SIGKILL. The result ends it.
-func handleSignals(c *config.Config, held *secrets, stop func()) func() {
-	ch := make(chan os.Signal, 4)
-	signal.Notify(ch, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
-	done := make(chan struct{})
+// nothing: a terminal and a supervisor may both send one, and who is in a hurry has SIGKILL. It does so until the process ends:
+// an unhandled signal could end that while the log is being closed.
+func handleSignals(c *config.Config, held *secrets, stop func()) {
+	stops := make(chan os.Signal, 4)
+	signal.Notify(stops, syscall.SIGTERM, syscall.SIGINT)
 	go func() {
-		stopping := false
-		for {
-			select {
-			case sig := <-ch:
-				switch {
-				case sig == syscall.SIGHUP:
-					held.reload()
-				case stopping:
-					held.logger.Info("already stopping: SIGKILL ends it at once, and loses nothing that was answered as durable", "signal", sig.String())
-				default:
-					held.logger.Info("stopping: open requests are finished first", "signal", sig.String(), "timeout", c.ShutdownTimeout)
-					stopping = true
-					go stop()
-				}
-			case <-done:
-				return
-			}
+		for range hangups {
+			held.reload()
 		}
 	}()
-	return func() { signal.Stop(ch); close(done) }
+	go func() {
+		sig := <-stops
+		held.logger.Info("stopping: open requests are finished first", "signal", sig.String(), "timeout", c.ShutdownTimeout)
+		go stop()
+		for sig := range stops {
+			held.logger.Info("already stopping: SIGKILL ends it at once, and loses nothing that was answered as durable", "signal", sig.String())
+		}
+	}()
 }
 
 // stop ends the server. A node of a cluster first gives leadership away and lets its clients go, all of whom it tells where to turn
@@ -201,18 +209,6 @@ func tuneRuntime(c *config.Config, cores int) {
 	if c.MemoryLimit > 0 {
 		debug.SetMemoryLimit(c.MemoryLimit)
 	}
-}
-
-func newLogger(c *config.Config) *slog.Logger {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(c.LogLevel)); err != nil {
-		level = slog.LevelInfo
-	}
-	o := &slog.HandlerOptions{Level: level}
-	if c.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(os.Stderr, o))
-	}
-	return slog.New(slog.NewTextHandler(os.Stderr, o))
 }
 
 func observeNetwork(s *metrics.Sample, n *netpoll.Server) {

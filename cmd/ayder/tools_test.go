@@ -40,7 +40,7 @@ func TestVersionSaysWhatWasBuilt(t *testing.T) {
 	}
 }
 
-// Every mistake ends with status 2 and a message that names it, before anything is opened.
+// Every mistake ends with status 78 (the server) or 2 and a message that names it, before anything is opened.
 func TestUsageErrorsNameTheMistake(t *testing.T) {
 	port := fmt.Sprintf("127.0.0.1:%d", freePort(t))
 	for _, c := range []struct {
@@ -71,8 +71,12 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 		{"no-such-dir", nil, []string{"dump", "no-such-dir"}},
 	} {
 		out, code := ayder(t, c.env, c.args...)
-		if code != 2 || !strings.Contains(out, c.want) {
-			t.Errorf("%v ayder %v: exit status %d and %q; want 2 and %s named", c.env, c.args, code, out, c.want)
+		want := 2
+		if c.args == nil || c.args[0] == "serve" || c.args[0][0] == '-' {
+			want = exitSettings
+		}
+		if code != want || !strings.Contains(out, c.want) {
+			t.Errorf("%v ayder %v: exit status %d and %q; want %d and %s named", c.env, c.args, code, out, want, c.want)
 		}
 		if strings.Contains(out, "goroutine ") {
 			t.Errorf("ayder %v: a stack trace:\n%s", c.args, out)
@@ -99,7 +103,7 @@ func TestSegmentsAreWholeBlocks(t *testing.T) {
 // A token in the environment must not come out again, whatever is wrong with it.
 func TestErrorsDoNotShowTokens(t *testing.T) {
 	out, code := ayder(t, []string{"RF_BEARER_TOKENS=hushhush@amdin"}, "--data-dir", t.TempDir())
-	if code != 2 || strings.Contains(out, "hushhush") {
+	if code != exitSettings || strings.Contains(out, "hushhush") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }
@@ -108,7 +112,7 @@ func TestErrorsDoNotShowTokens(t *testing.T) {
 func TestDevModeRefusesOtherAddresses(t *testing.T) {
 	for _, addr := range []string{"0.0.0.0:0", "[::]:0", ":0", "192.0.2.1:0"} {
 		out, code := ayder(t, nil, "--listen", addr, "--data-dir", t.TempDir())
-		if code != 2 || !strings.Contains(out, "--dev") || !strings.Contains(out, "RF_BEARER_TOKENS") {
+		if code != exitSettings || !strings.Contains(out, "--dev") || !strings.Contains(out, "RF_BEARER_TOKENS") {
 			t.Errorf("--listen %s: exit status %d: %s", addr, code, out)
 		}
 	}
