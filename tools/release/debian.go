@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -106,9 +107,17 @@ func (r *release) debianTree(t target, binary []byte) ([]file, error) {
 	return files, nil
 }
 
-// debianVersion is a version as Debian wants it: it begins with a digit, and a commit behind a tag sorts behind that.
+// afterTag matches what git describe appends to a tag, which may be nothing.
+var afterTag = regexp.MustCompile(`(-\d+-g[0-9a-f]+)?(-dirty)?$`)
+
+// debianVersion is a version as Debian wants it: it begins with a digit, a pre-release sorts before its release, and a commit after a
+// tag sorts after that.
 func debianVersion(v string) string {
-	v = strings.ReplaceAll(strings.TrimPrefix(v, "v"), "-", "+")
+	v = strings.TrimPrefix(v, "v")
+	if i := strings.IndexAny(v, "-+"); i >= 0 && v[i] == '-' && i < afterTag.FindStringIndex(v)[0] {
+		v = v[:i] + "~" + v[i+1:]
+	}
+	v = strings.ReplaceAll(v, "-", "+")
 	if v == "" || v[0] < '0' || v[0] > '9' {
 		v = "0~" + v
 	}

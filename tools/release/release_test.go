@@ -110,7 +110,10 @@ func lookInside(t *testing.T, out string) {
 }
 
 func TestVersionsSort(t *testing.T) {
-	for v, want := range map[string]string{"v1.2.3": "1.2.3", "v1.2.3-4-gabc": "1.2.3+4+gabc", "devel": "0~devel", "ab12-dirty": "0~ab12+dirty"} {
+	for v, want := range map[string]string{
+		"v1.0.0-rc1": "1.0.0~rc1", "v1.0.0-rc.1-4-gabc-dirty": "1.0.0~rc.1+4+gabc+dirty", "v1.0.0+my-build": "1.0.0+my+build",
+		"v1.2.3": "1.2.3", "v1.2.3-4-gabc": "1.2.3+4+gabc", "devel": "0~devel", "ab12-dirty": "0~ab12+dirty",
+	} {
 		if got := debianVersion(v); got != want {
 			t.Errorf("%s: %s, want %s", v, got, want)
 		}
