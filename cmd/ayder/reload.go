@@ -49,21 +49,29 @@ func (s *secrets) took(what string, err error) {
 }
 
 func (s *secrets) reloadTokens() error {
-	t, err := loadTokens(s.c)
+	t, err := loadTokens(s.c, s.logger)
 	if err == nil {
 		s.tokens.Swap(t)
 	}
 	return err
 }
 
-func loadTokens(c *config.Config) (*auth.Tokens, error) {
-	switch {
-	case c.BearerTokensFile != "":
-		return auth.ParseFile(c.BearerTokensFile)
-	case c.DevMode():
+func loadTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+	if c.DevMode() {
 		return auth.Dev(), nil
 	}
-	return auth.Parse(string(c.BearerTokens))
+	variable, separator, parse, from := "RF_BEARER_TOKENS", "colons", auth.Parse, string(c.BearerTokens)
+	if c.BearerTokensFile != "" {
+		variable, separator, parse, from = "RF_BEARER_TOKENS_FILE", "line breaks", auth.ParseFile, c.BearerTokensFile
+	}
+	t, err := parse(from)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", variable, err)
+	}
+	if at := t.ListLike(); at != 0 {
+		logger.Warn(variable+": a token looks like a list but counts as one token; separate tokens with "+separator, "position", at)
+	}
+	return t, nil
 }
 
 // keyPair is what clients are shown, from two files.

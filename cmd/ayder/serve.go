@@ -56,6 +56,13 @@ func serve(args []string) int {
 
 // settle checks the settings together, logs what is odd about them, and reads the tokens.
 func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
+	links, unknown := config.Unused(os.Environ()) // first: a mistyped variable may be why the rest does not fit
+	if len(links) > 0 {
+		logger.Info("variables that Kubernetes or Docker set for a service are ignored", "variables", links)
+	}
+	for _, w := range unknown {
+		logger.Warn(w)
+	}
 	if err := c.Resolve(); err != nil {
 		return nil, err
 	}
@@ -68,7 +75,7 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if c.DevMode() {
 		logger.Warn("no tokens are configured: the token is \"dev\" and may do everything", "listen", c.Listen)
 	}
-	return loadTokens(c)
+	return loadTokens(c, logger)
 }
 
 // serveWith sets up the loops, opens the store, which is divided by their number, and then listens.

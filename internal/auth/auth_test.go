@@ -102,7 +102,7 @@ func TestParseErrors(t *testing.T) {
 func TestErrorsRepeatNoSecret(t *testing.T) {
 	const mark = "S3cretMark"
 	for _, text := range []string{
-		mark + "@nope", mark + ":" + mark, "p@" + mark, "p@read+" + mark, mark + " ", "x@" + strings.Repeat("q", 20),
+		mark + "@nope", mark + ":" + mark, "p@" + mark, "p@read+" + mark, mark + " x", "x@" + strings.Repeat("q", 20),
 		mark + strings.Repeat("x", TokenBytesMax),
 	} {
 		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), mark) || strings.Contains(err.Error(), "qqqq") {

@@ -13,6 +13,8 @@
 //
 // For example secret@read+write/orders.;rate=1000/s;burst=2000;bytes=10M/s. A token without limits has none.
 //
+// White space and quotes around a token are not part of it.
+//
 // The scope starts at the last "@", so that a scoped secret may contain one. The prefix restricts
 // the names of topics and KV namespaces. Anything that is not understood refuses to start: a typing
 // error must never become a token with more rights than meant.

@@ -30,6 +30,8 @@ const saltBytes = 16
 type Tokens struct {
 	salt    [saltBytes]byte
 	entries map[uint64]*entry // by the first eight bytes of the digest
+
+	listLike int // see ListLike
 }
 
 // entry is one token. Two digests that begin alike hang in one chain, so that the map's key decides
@@ -116,16 +118,20 @@ var salt = sync.OnceValue(func() (s [saltBytes]byte) {
 
 // add parses "secret[@scope[;limits]]" and adds it.
 func (t *Tokens) add(text []byte, position int) error {
+	text = Unquote(text)
 	secret, scope := text, Scope{roles: allRoles}
 	if at := bytes.LastIndexByte(text, '@'); at >= 0 {
 		var err error
 		if scope, err = parseScope(text[at+1:]); err != nil {
 			return err
 		}
-		secret = text[:at]
+		secret = Unquote(text[:at])
 	}
 	if err := checkSecret(secret); err != nil {
 		return err
+	}
+	if t.listLike == 0 && bytes.ContainsAny(secret, ",;:") {
+		t.listLike = position
 	}
 	if len(t.entries) == TokensMax {
 		return fmt.Errorf("more than %d tokens", TokensMax)
@@ -149,6 +155,9 @@ func (t *Tokens) insert(e *entry) error {
 func (t *Tokens) find(secret []byte) *Scope {
 	if t == nil || len(secret) > TokenBytesMax {
 		return nil
+	}
+	if len(secret) > 0 && (secret[0] == '"' || secret[0] == '\'') {
+		secret = Unquote(secret) // the client may have it from the same file as the server
 	}
 	digest := t.hash(secret)
 	for e := t.entries[binary.LittleEndian.Uint64(digest[:])]; e != nil; e = e.next {
@@ -174,6 +183,10 @@ func (t *Tokens) Len() int {
 	}
 	return len(t.entries)
 }
+
+// ListLike is the position or line of the first token with a comma, semicolon or colon in its secret, 0 if there is none. It was
+// probably meant as several. It stays one, because the pieces of a generated password would be short tokens that may do everything.
+func (t *Tokens) ListLike() int { return t.listLike }
 
 // String tells how many tokens there are and nothing else, so that a set may reach a log by
 // accident.

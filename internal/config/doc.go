@@ -14,6 +14,7 @@
 //
 // # How values are written
 //
+// White space and one pair of quotes around a value are dropped, from flags and variables alike.
 // Sizes are bytes, or carry KiB, MiB or GiB (powers of 1024; KB, MB and GB are refused rather than
 // guessed at). Times are milliseconds, or carry ms, s, m or h.
 //
@@ -25,7 +26,7 @@
 // # Errors
 //
 // All faults are reported at once, each with the flag or variable that carried the value and what
-// would be right. An unknown flag comes with the nearest known one. Nothing is ever ignored.
+// would be right. An unknown flag comes with the nearest known one. [Unused] names the variables that are ignored.
 //
 // Only cmd/ayder calls this package: libraries get what they need in their own Options and read
 // neither flags nor environment.

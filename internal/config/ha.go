@@ -9,6 +9,7 @@ package config
 // which may be left out: then clients that speak TLS are told that this node cannot be reached so.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -169,15 +170,12 @@ func (c *Config) resolveHAListen(self *HANode) error {
 		c.Listen = listenAt(self.Host, self.HTTPPort)
 		return nil
 	}
-	host, port := "", strconv.Itoa(c.Port)
-	if c.Listen != "" {
-		h, p, err := splitAddress("listen", c.Listen)
-		if err != nil {
-			return nil // resolveListen reports it
-		}
-		if host = h; c.Port == 0 {
-			port = p
-		}
+	host, port, err := splitAddress("listen", cmp.Or(c.Listen, c.addressOf(c.Port)))
+	if err != nil {
+		return nil // resolveListen reports it
+	}
+	if c.Port != 0 {
+		port = strconv.Itoa(c.Port)
 	}
 	if port != strconv.Itoa(self.HTTPPort) {
 		return fmt.Errorf("RF_HA_NODES: %s has the http_port %d, where the other nodes send clients, but HTTP is to listen on port %s; "+
@@ -186,7 +184,11 @@ func (c *Config) resolveHAListen(self *HANode) error {
 	if self.HTTPSPort != 0 { // no HTTP for others is a choice then
 		return nil
 	}
-	c.checkReached("AYDER_LISTEN", host, self, self.HTTPPort)
+	variable := "AYDER_LISTEN"
+	if c.Listen == "" {
+		variable = "AYDER_PORT"
+	}
+	c.checkReached(variable, host, self, self.HTTPPort)
 	return nil
 }
 

@@ -39,7 +39,7 @@ func TestHAIsNilWithoutACluster(t *testing.T) {
 
 func TestHA(t *testing.T) {
 	files := makeFiles(t, "ca", "cert", "key")
-	c, err := resolve(nil, clusterOf("node2", threeNodes, "RF_HA_BOOTSTRAP_LEADER=1", "RF_HA_WRITE_CONCERN=3", "RF_HA_DEDICATED_WORKER=1",
+	c, err := resolve(nil, clusterOf("node2", threeNodes, "RF_HA_BOOTSTRAP_LEADER=1", "RF_HA_WRITE_CONCERN=3", "RF_HA_DEDICATED_WORKER=0",
 		"RF_HA_TLS=1", "RF_HA_TLS_CA="+files[0], "RF_HA_TLS_CERT="+files[1], "RF_HA_TLS_KEY="+files[2])...)
 	if err != nil {
 		t.Fatal(err)

@@ -5,11 +5,17 @@ package config
 // always name where the value came from.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/auth"
 )
 
 // ErrHelp is returned by Parse when --help or -h was given.
@@ -47,7 +53,7 @@ func Parse(args []string, env func(string) string) (Config, error) {
 // for the default.
 func (s *setting) fill(flags map[string]*rawFlag, env func(string) string) (source string, err error) {
 	if f := flags[s.flag]; f != nil && f.given {
-		return "--" + s.flag, s.store(f.text, "--"+s.flag)
+		return "--" + s.flag, s.store(s.clean(f.text), "--"+s.flag)
 	}
 	text, name, err := s.fromEnv(env)
 	if err != nil {
@@ -65,7 +71,13 @@ func (s *setting) fill(flags map[string]*rawFlag, env func(string) string) (sour
 // fromEnv reads the setting's variable under either prefix.
 func (s *setting) fromEnv(env func(string) string) (text, name string, err error) {
 	alias := s.alias()
-	text, other := env(s.env), env(alias)
+	read := func(name string) string {
+		if isServiceLink(name, env(name)) {
+			return ""
+		}
+		return s.clean(env(name))
+	}
+	text, other := read(s.env), read(alias)
 	switch {
 	case text == "":
 		return other, alias, nil
@@ -73,6 +85,18 @@ func (s *setting) fromEnv(env func(string) string) (text, name string, err error
 		return "", "", fmt.Errorf("%s and %s are both set and differ", s.env, alias)
 	}
 	return text, s.env, nil
+}
+
+// clean drops white space and quotes around a value, with two exceptions. It never leaves nothing, because blank tokens must not
+// mean dev mode. And a path that exists as it is written stays, or the server would open an empty log beside its own.
+func (s *setting) clean(text string) string {
+	bare := string(auth.Unquote([]byte(text)))
+	if _, isPath := s.to.(pathValue); isPath && bare != text {
+		if _, err := os.Lstat(text); err == nil {
+			return text
+		}
+	}
+	return cmp.Or(bare, text)
 }
 
 // alias is the variable's name under the other prefix.
@@ -127,7 +151,7 @@ func parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
 		}
 	}
 	if err := set.Parse(args); err != nil {
-		return nil, explain(err, groups)
+		return nil, explain(err, slices.Sorted(maps.Keys(raw)))
 	}
 	if set.NArg() > 0 {
 		return nil, fmt.Errorf("unexpected argument %q", set.Arg(0))
@@ -136,7 +160,7 @@ func parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
 }
 
 // explain turns pflag's error into ours, with the nearest flag for a name that does not exist.
-func explain(err error, groups []group) error {
+func explain(err error, flags []string) error {
 	if errors.Is(err, pflag.ErrHelp) {
 		return ErrHelp
 	}
@@ -145,7 +169,7 @@ func explain(err error, groups []group) error {
 		return err
 	}
 	name := unknown.GetSpecifiedName()
-	if near := nearest(name, groups); near != "" {
+	if near := nearest(name, flags); near != "" {
 		return fmt.Errorf("unknown flag --%s; did you mean --%s?", name, near)
 	}
 	return fmt.Errorf("unknown flag --%s; --help lists all flags", name)

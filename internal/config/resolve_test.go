@@ -88,7 +88,7 @@ func TestResolveFaults(t *testing.T) {
 }
 
 func TestResolveReportsAllFaultsAtOnce(t *testing.T) {
-	_, err := resolve(strings.Fields("--listen=:1 --tls-cert=c --request-line-bytes=64KiB --body-bytes=32MiB"))
+	_, err := resolve(strings.Fields("--listen=:1 --tls-cert=c --request-line-bytes=64KiB --body-bytes=24MiB"))
 	if err == nil || strings.Count(err.Error(), "\n") != 3 {
 		t.Errorf("want four lines, got %v", err)
 	}

@@ -1,19 +1,17 @@
 package config
 
-// nearest returns the flag that name was most probably meant to be, "" if none is close.
-func nearest(name string, groups []group) string {
+// nearest returns the known name that name was most probably meant to be, "" if none is close.
+func nearest(name string, known []string) string {
 	best, bestDistance := "", suggestionDistanceMax+1
-	for _, g := range groups {
-		for _, s := range g.settings {
-			if d := distance(name, s.flag); s.flag != "" && d < bestDistance && d < len(name) {
-				best, bestDistance = s.flag, d
-			}
+	for _, k := range known {
+		if d := distance(name, k); d < bestDistance && d < len(name) {
+			best, bestDistance = k, d
 		}
 	}
 	return best
 }
 
-// distance is the Levenshtein distance of two flag names (ASCII), with one row of the matrix at a
+// distance is the Levenshtein distance of two names (ASCII), with one row of the matrix at a
 // time.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)

@@ -55,8 +55,8 @@ func listening(c *Config) []setting {
 		{"listen", "AYDER_LISTEN", "", text(&c.Listen), "host:port of HTTP; without one :1109, or 127.0.0.1:1109 in dev mode"},
 		{"port", "AYDER_PORT", "0", number(&c.Port, 0, portMax), "port of HTTP, in place of the one in --listen; 0: as listen says"},
 		{"tls-listen", "AYDER_TLS_LISTEN", "", text(&c.TLSListen), "host:port of HTTPS; without one :1443 if there is a certificate"},
-		{"tls-cert", "RF_TLS_CERT", "", text(&c.TLSCert), "file with the PEM certificate chain"},
-		{"tls-key", "RF_TLS_KEY", "", text(&c.TLSKey), "file with the PEM private key"},
+		{"tls-cert", "RF_TLS_CERT", "", path(&c.TLSCert), "file with the PEM certificate chain"},
+		{"tls-key", "RF_TLS_KEY", "", path(&c.TLSKey), "file with the PEM private key"},
 		{"backend", "AYDER_BACKEND", netpoll.BackendAuto, choice(&c.Backend, netpoll.BackendAuto, netpoll.BackendUring, netpoll.BackendEvio), "how sockets are served; auto: io_uring where the kernel allows it"},
 		{"loops", "AYDER_LOOPS", "0", number(&c.Loops, 0, 1024), "event loops, of which at most " + strconv.Itoa(loopsMax) + " are used; 0: one less than the cores, at least one"},
 		{"cors-origin", "AYDER_CORS_ORIGIN", "", text(&c.CORSOrigin), "origins that web pages may call from, joined by commas, or *; without one no CORS"},
@@ -67,13 +67,13 @@ func access(c *Config) []setting {
 	return []setting{
 		{"dev", "AYDER_DEV", "false", boolean(&c.Dev), "without tokens, allow addresses other than loopback (token: dev)"},
 		{"", "RF_BEARER_TOKENS", "", secret(&c.BearerTokens), "tokens, t1@role[+role…][/prefix]:t2:…; roles read, write, admin"},
-		{"bearer-tokens-file", "RF_BEARER_TOKENS_FILE", "", text(&c.BearerTokensFile), "file with one token per line, read again on SIGHUP"},
+		{"bearer-tokens-file", "RF_BEARER_TOKENS_FILE", "", path(&c.BearerTokensFile), "file with one token per line, read again on SIGHUP"},
 	}
 }
 
 func storage(c *Config) []setting {
 	return []setting{
-		{"data-dir", "AYDER_DATA_DIR", "./data", text(&c.DataDir), "directory of the log, made if it is missing"},
+		{"data-dir", "AYDER_DATA_DIR", "./data", path(&c.DataDir), "directory of the log, made if it is missing"},
 		{"segment-bytes", "AYDER_SEGMENT_BYTES", formatSize(aof.SegmentBytesDefault), size(&c.SegmentBytes, 4*mib, aof.SegmentBytesMax), "size of one log segment, zero-filled ahead of use"},
 		{"tail-bytes", "AYDER_TAIL_BYTES", formatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib), "newest part of the log that is kept in memory"},
 		{"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64), "commits that one loop has at the disk at once"},
@@ -104,9 +104,9 @@ func cluster(c *Config) []setting {
 		{"ha-write-concern", "RF_HA_WRITE_CONCERN", "", text(&c.HAWriteConcern), "answer a write when so many have it: 1 leader, N all; default the majority"},
 		{"ha-dedicated-worker", "RF_HA_DEDICATED_WORKER", "false", boolean(&c.HADedicatedWorker), "accepted and ignored: replication never runs on the event loops"},
 		{"ha-tls", "RF_HA_TLS", "false", boolean(&c.HATLS), "mutual TLS between the nodes"},
-		{"ha-tls-ca", "RF_HA_TLS_CA", "", text(&c.HATLSCA), "file with the PEM certificate of the cluster's authority"},
-		{"ha-tls-cert", "RF_HA_TLS_CERT", "", text(&c.HATLSCert), "file with the PEM certificate chain of this node"},
-		{"ha-tls-key", "RF_HA_TLS_KEY", "", text(&c.HATLSKey), "file with the PEM private key of this node"},
+		{"ha-tls-ca", "RF_HA_TLS_CA", "", path(&c.HATLSCA), "file with the PEM certificate of the cluster's authority"},
+		{"ha-tls-cert", "RF_HA_TLS_CERT", "", path(&c.HATLSCert), "file with the PEM certificate chain of this node"},
+		{"ha-tls-key", "RF_HA_TLS_KEY", "", path(&c.HATLSKey), "file with the PEM private key of this node"},
 		{"raft-leader-sync", "AYDER_RAFT_LEADER_SYNC", "parallel", choice(&c.RaftLeaderSync, "parallel", "serial"), "the leader syncs while it replicates, or before"},
 		{"raft-heartbeat-ms", "AYDER_RAFT_HEARTBEAT_MS", formatDuration(d.Heartbeat), duration(&c.RaftHeartbeat, raftTimeoutMin, hour), "silence of the leader after which a follower stands"},
 		{"raft-election-ms", "AYDER_RAFT_ELECTION_MS", formatDuration(d.Election), duration(&c.RaftElection, raftTimeoutMin, hour), "longest time of one election"},

@@ -35,6 +35,11 @@ func (v textValue) set(text string) error {
 	return nil
 }
 
+// pathValue is a text that names a file or directory.
+type pathValue struct{ textValue }
+
+func path(to *string) value { return pathValue{textValue{to}} }
+
 // secretValue takes any text and never shows it.
 type secretValue struct{ to *Secret }
 

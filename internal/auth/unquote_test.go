@@ -1,0 +1,29 @@
+package auth
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestSpaceAndQuotesAroundTokens(t *testing.T) {
+	for _, text := range []string{"a\n", ` "a" `, `'a@read'`, `"a"@read`} {
+		file, err := parseLines(strings.NewReader(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, tokens := range []*Tokens{file, mustParse(t, `"b":`+text)} {
+			for sent, ok := range map[string]bool{"a": true, `"a"`: true, `"a`: false, `""`: false} {
+				if _, err := tokens.Check([]byte("Bearer " + sent)); (err == nil) != ok {
+					t.Errorf("%s against %q: %v", sent, text, err)
+				}
+			}
+		}
+	}
+}
+
+func TestListLikeTokenStaysOne(t *testing.T) {
+	tokens := mustParse(t, "a@read;rate=1/s:b,c")
+	if tokens.ListLike() != 2 || tokens.find([]byte("b")) != nil || tokens.find([]byte("b,c")) == nil {
+		t.Errorf("position %d of %v", tokens.ListLike(), tokens)
+	}
+}

@@ -1,0 +1,47 @@
+package config
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Variables with one of our prefixes that are no settings. For a Service named ayder (or ayder-something), Kubernetes puts
+// AYDER_PORT=tcp://host:port, AYDER_SERVICE_HOST and more into every pod of the namespace; Docker's links do much the same.
+
+var (
+	linkName = regexp.MustCompile(`_(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
+	linkURL  = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+
+	// clientVariables are read by the client's commands, which often share an environment with the server.
+	clientVariables = []string{"AYDER_SERVER", "AYDER_TOKEN", "AYDER_CA"}
+)
+
+func isServiceLink(name, text string) bool {
+	return linkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && linkURL.MatchString(text)
+}
+
+// Unused finds the variables of environ (os.Environ) that look like settings and that Parse ignores: the names of those that the
+// platform set, and a warning for each of the others. It shows no value, which may be a secret.
+func Unused(environ []string) (links, warnings []string) {
+	var known []string
+	for _, g := range table(new(Config)) {
+		for _, s := range g.settings {
+			known = append(known, s.env, s.alias())
+		}
+	}
+	for _, pair := range environ {
+		switch name, text, _ := strings.Cut(pair, "="); {
+		case !strings.HasPrefix(name, "AYDER_") && !strings.HasPrefix(name, "RF_"):
+		case isServiceLink(name, text):
+			links = append(links, name)
+		case !slices.Contains(known, name) && !slices.Contains(clientVariables, name):
+			warning := name + " is not a setting and is ignored"
+			if near := nearest(name, known); near != "" {
+				warning += "; did you mean " + near + "?"
+			}
+			warnings = append(warnings, warning)
+		}
+	}
+	return links, warnings
+}
