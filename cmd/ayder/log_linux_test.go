@@ -1,12 +1,18 @@
 package main
 
 import (
+	"encoding/json"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
+	"ayder/internal/config"
 	"ayder/internal/testkit/proc"
 )
 
@@ -46,4 +52,68 @@ func TestNobodyReadsTheLog(t *testing.T) {
 			t.Fatal("the server does not serve: ", err)
 		}
 	}
+}
+
+func namedPipe(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestFullStderrStopsNothing(t *testing.T) {
+	t.Parallel()
+	pipe := namedPipe(t)
+	fd, err := syscall.Open(pipe, syscall.O_RDWR|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(fd)
+	for err == nil {
+		_, err = syscall.Write(fd, make([]byte, 4096))
+	}
+	o := proc.Options{Args: tinyLog, Wrap: []string{"sh", "-c", `exec "$@" 2>"$0"`, pipe}}
+	g := runGroup(t, 3, o)
+	mustKill(t, g.leader().Server)
+	g.put("t", 0, []byte("x"))
+	s := proc.Run(t, o)
+	mustServe(t, s)
+	mustStop(t, s)
+}
+
+func TestDroppedLogLinesAreCounted(t *testing.T) {
+	r, w := io.Pipe()
+	defer r.Close()
+	q := newLogQueue(&config.Config{LogFormat: "json"}, w)
+	const lines = 2 * logLinesMax
+	for range lines {
+		q.logger.Info("one", "lines", 1)
+	}
+	defer time.AfterFunc(proc.HangGuard, func() { r.Close() }).Stop()
+	for in, seen := json.NewDecoder(r), 0; seen != lines; {
+		var line struct{ Lines int }
+		if err := in.Decode(&line); err != nil {
+			t.Fatalf("%d of %d lines were written or counted: %v", seen, lines, err)
+		}
+		seen += line.Lines
+	}
+}
+
+// The start is held up by a file of tokens that is a pipe.
+func TestSIGHUPDuringTheStart(t *testing.T) {
+	pipe := namedPipe(t)
+	s := launched(t, proc.Options{Args: tinyLog, Env: []string{"RF_BEARER_TOKENS_FILE=" + pipe}})
+	var w *os.File
+	deadline(t, "the server reads its tokens", func() bool {
+		w, _ = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		return w != nil
+	})
+	_, err := w.WriteString("old\n")
+	if err := errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600), s.Signal(syscall.SIGHUP), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	mustSay(t, s, "tokens read again")
+	mustServe(t, s)
 }
