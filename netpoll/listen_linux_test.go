@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/uring"
 )
 
 // Descriptors run out among the loops, after the probe has worked. A server that then counts no listener does not wait for its
@@ -33,6 +35,44 @@ func TestLoopsLeaveDescriptorsForFiles(t *testing.T) {
 			closeAll(free)
 			if conns := s.opts.ConnsMax; conns < 10 || len(free)-conns < descriptorsReserved/2 {
 				t.Errorf("%d loops leave %d descriptors, of which connections may take %d", len(s.Loops()), len(free), conns)
+			}
+		})
+	}
+}
+
+func TestRingsFitTheLockedMemory(t *testing.T) {
+	needUring(t)
+	defer func() { newRing = uring.New }()
+	for _, tt := range []struct {
+		entries uint32 // that there is memory for
+		backend string
+		loops   int
+	}{{0, BackendEvio, 1}, {uring.EntriesMin, BackendUring, 1}, {3 * uring.EntriesMin, BackendUring, 2}, {15 * uring.EntriesMin, BackendUring, 4}} {
+		t.Run("", func(t *testing.T) {
+			newRing = func(c uring.Config) (*uring.Ring, error) { // loops are set up one after the other
+				if c.Entries > tt.entries {
+					return nil, unix.ENOMEM
+				}
+				tt.entries -= c.Entries
+				return uring.New(c)
+			}
+			s := start(t, Options{Loops: 4}, &script{})
+			if s.Backend() != tt.backend || len(s.Loops()) != tt.loops {
+				t.Errorf("%s with %d loops, want %s with %d", s.Backend(), len(s.Loops()), tt.backend, tt.loops)
+			}
+			clients := make([]*client, 2*uring.EntriesMin*uring.CQEntriesPerEntry)
+			for i := range clients {
+				clients[i] = dial(t, s)
+			}
+			until(t, "all connections", func() bool { return s.Conns() == len(clients) })
+			stall := make(chan bool)
+			s.Loops()[0].Post(func() { <-stall }) // more gathers than the smallest ring holds
+			for _, c := range clients {
+				c.send("hello\n")
+			}
+			close(stall)
+			for _, c := range clients {
+				c.want("hello\n")
 			}
 		})
 	}

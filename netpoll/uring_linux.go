@@ -30,6 +30,9 @@ import (
 // receiveGroup numbers the provided buffers of a loop's ring.
 const receiveGroup = 1
 
+// newRing is replaced by tests, because not every kernel counts rings as locked memory.
+var newRing = uring.New
+
 // uringLoop is the system below one Loop.
 type uringLoop struct {
 	l      *Loop
@@ -135,7 +138,7 @@ func (u *uringLoop) run(entries uint32, ready chan<- error) {
 }
 
 func (u *uringLoop) setUp(entries uint32) (err error) {
-	if u.ring, err = uring.New(uring.Config{Entries: entries}); err != nil {
+	if u.ring, err = newRing(uring.Config{Entries: entries}); err != nil {
 		return err
 	}
 	if u.bufs, err = u.ring.NewBufRing(ReceiveBuffers, ReceiveBufferBytes, receiveGroup); err != nil {

@@ -145,9 +145,27 @@ func TestStartsWithLittleLockedMemory(t *testing.T) {
 	for i, kib := range []uint64{0, 32, 64, 512} {
 		machine{Cores: 16, User: ordinaryUser(150 + i), LockedKiB: kib}.serve(t)
 	}
+	locked := 0
 	for range 3 { // a local cluster
-		if _, backend, loops := (machine{Cores: 8, User: ordinaryUser(160), LockedKiB: 8192}).serve(t); loops != 7 {
-			t.Errorf("%s with %d loops", backend, loops)
+		s, backend, loops := machine{Cores: 8, User: ordinaryUser(160), LockedKiB: 8192}.serve(t)
+		if locked += ringBytes(t, s); loops != 7 || locked == 0 || locked > 8*mib {
+			t.Errorf("%s with %d loops; the rings of all servers take %d bytes", backend, loops, locked)
 		}
 	}
+	t.Logf("three servers have %d KiB of rings", locked>>10)
+}
+
+// ringBytes is the size of a server's rings, also on a kernel that does not count them as locked memory.
+func ringBytes(t *testing.T, s *proc.Server) (n int) {
+	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", s.Pid()))
+	if err != nil {
+		t.Skip(err)
+	}
+	for line := range strings.Lines(string(maps)) {
+		var from, to int
+		if _, err := fmt.Sscanf(line, "%x-%x", &from, &to); err == nil && strings.Contains(line, "[io_uring]") {
+			n += to - from
+		}
+	}
+	return n
 }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Recent kernels count rings against RLIMIT_MEMLOCK, summed over all processes of a user. The usual 8 MiB hold 14 rings of the
+// Some kernels (6.18 is one) count rings against RLIMIT_MEMLOCK, summed over all processes of a user. The usual 8 MiB hold 14 rings of the
 // default size. A smaller ring loses nothing: a full queue is submitted, and the kernel keeps completions that overflow.
 
 const (
