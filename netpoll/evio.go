@@ -218,7 +218,7 @@ var wakeByte = []byte{0}
 func (e *evioEngine) start() {
 	if !e.started {
 		e.started = true
-		e.l.handler.Start(e.l)
+		e.l.start()
 	}
 }
 

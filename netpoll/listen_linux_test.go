@@ -78,6 +78,33 @@ func TestRingsFitTheLockedMemory(t *testing.T) {
 	}
 }
 
+// startTimer notes the time that a loop starts with.
+type startTimer struct {
+	script
+	at chan int64
+}
+
+func (h *startTimer) Start(l *Loop) {
+	h.script.Start(l)
+	h.at <- l.Now()
+}
+
+func TestLoopStartsWithTheTimeOfServe(t *testing.T) {
+	backends(t, func(t *testing.T, backend string) {
+		h := &startTimer{at: make(chan int64, 1)}
+		s, err := listen(t, Options{Backend: backend}, h)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before := Now()
+		go func() { _ = s.Serve() }()
+		if at := <-h.at; at < before {
+			t.Errorf("its clock is %d ns behind", before-at)
+		}
+		_ = s.Shutdown(t.Context())
+	})
+}
+
 func closeAll(fds []int) {
 	for _, fd := range fds {
 		_ = unix.Close(fd)

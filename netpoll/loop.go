@@ -166,6 +166,12 @@ func (l *Loop) done() bool {
 	return l.Busy == nil || !l.Busy() || l.srv.graceOver(Now())
 }
 
+// start is the beginning of a loop, which may have been prepared long ago.
+func (l *Loop) start() {
+	l.now = Now()
+	l.handler.Start(l)
+}
+
 // stop is the end of a loop.
 func (l *Loop) stop() {
 	l.handler.Stop(l)

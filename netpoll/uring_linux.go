@@ -158,7 +158,7 @@ func (u *uringLoop) setUp(entries uint32) (err error) {
 // serve is the turns of a loop.
 func (u *uringLoop) serve() error {
 	l := u.l
-	l.handler.Start(l)
+	l.start()
 	u.accept.arm(u)
 	for {
 		u.ring.Dispatch()
