@@ -1,8 +1,11 @@
 package raftlog
 
 import (
+	"encoding/binary"
 	"errors"
 	"testing"
+
+	"github.com/hashicorp/raft"
 
 	"ayder/internal/record"
 )
@@ -91,5 +94,22 @@ func TestAProposalOfAnotherTermIsRefused(t *testing.T) {
 	id := propose(p, ps, record.NewBatch())
 	if ps.begin(id, 10, 5) != nil || !errors.Is(p.losses[id], ErrNotProposed) || *wakes != 1 || ps.count() != 0 {
 		t.Fatal("stored in a later term")
+	}
+}
+
+// Leadership can be lost in the middle of StoreLogs: an entry that was given up then follows some that were not.
+func TestALossInTheMiddleOfStoreLogs(t *testing.T) {
+	s := &store{proposals: newProposals()}
+	p, _ := proposerAlone()
+	for i := range 3 {
+		own, lost := record.NewBatch(), i == 2
+		id := propose(p, s.proposals, own)
+		if lost {
+			s.proposals.loseAll(ErrLeadershipLost)
+		}
+		b := s.batch(i, &raft.Log{Index: uint64(10 + i), Term: 3, Extensions: binary.LittleEndian.AppendUint64(nil, id)})
+		if stored := b == own; stored == lost {
+			t.Errorf("entry %d: lost %v, stored %v", i, lost, stored)
+		}
 	}
 }

@@ -114,7 +114,7 @@ func (s *store) batch(i int, l *raft.Log) *record.Batch {
 			return b
 		}
 	}
-	if i >= len(s.loaded) {
+	for i >= len(s.loaded) { // this node's own proposals have taken none
 		s.loaded = append(s.loaded, record.NewBatch())
 	}
 	b := s.loaded[i]
