@@ -15,12 +15,15 @@ import (
 //
 // Status is put together from raft, the transport and the log at every call; nothing of it is kept.
 
-// inTurn runs one change of the members at a time, so that what it has checked still holds when it is made.
+// inTurn runs one change of the members at a time, so that what it has checked still holds when it is made. A change keeps its turn
+// when ctx ends, because raft goes on with it.
 func (n *Node) inTurn(ctx context.Context, change func() error) error {
 	select {
 	case n.changing <- struct{}{}:
-		defer func() { <-n.changing }()
-		return change()
+		return n.wait(ctx, func() error {
+			defer func() { <-n.changing }()
+			return change()
+		})
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -28,10 +31,10 @@ func (n *Node) inTurn(ctx context.Context, change func() error) error {
 
 // Add makes p a member that receives everything and does not vote. Errors: ErrNotLeader, or why not.
 func (n *Node) Add(ctx context.Context, p Peer) error {
-	return n.inTurn(ctx, func() error { return n.add(ctx, p) })
+	return n.inTurn(ctx, func() error { return n.add(p) })
 }
 
-func (n *Node) add(ctx context.Context, p Peer) error {
+func (n *Node) add(p Peer) error {
 	if p.ID == "" || p.RaftAddr == "" {
 		return fmt.Errorf("%w: a member needs an id and an address", ErrConflict)
 	}
@@ -42,7 +45,7 @@ func (n *Node) add(ctx context.Context, p Peer) error {
 	case err != nil: // what an earlier disk of that name held is gone
 		n.transport.match.forget(raft.ServerID(p.ID))
 	}
-	if err := n.change(ctx, n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)); err != nil {
+	if err := n.change(n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -55,10 +58,10 @@ func (n *Node) add(ctx context.Context, p Peer) error {
 
 // Promote gives a member a vote.
 func (n *Node) Promote(ctx context.Context, id string) error {
-	return n.inTurn(ctx, func() error { return n.promote(ctx, id) })
+	return n.inTurn(ctx, func() error { return n.promote(id) })
 }
 
-func (n *Node) promote(ctx context.Context, id string) error {
+func (n *Node) promote(id string) error {
 	m, err := n.member(id)
 	if err != nil {
 		return err
@@ -69,19 +72,19 @@ func (n *Node) promote(ctx context.Context, id string) error {
 	if m.Lag > transferLagMax || !m.Connected {
 		return fmt.Errorf("%w: node %q is %d entries behind", ErrNotCurrent, id, m.Lag)
 	}
-	return n.change(ctx, n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(m.RaftAddr), 0, changeTimeout))
+	return n.change(n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(m.RaftAddr), 0, changeTimeout))
 }
 
 // Remove takes a member out. A leader that removes itself steps down.
 func (n *Node) Remove(ctx context.Context, id string) error {
-	return n.inTurn(ctx, func() error { return n.remove(ctx, id) })
+	return n.inTurn(ctx, func() error { return n.remove(id) })
 }
 
-func (n *Node) remove(ctx context.Context, id string) error {
+func (n *Node) remove(id string) error {
 	if err := n.mayGo(id); err != nil {
 		return err
 	}
-	if err := n.change(ctx, n.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout)); err != nil {
+	if err := n.change(n.raft.RemoveServer(raft.ServerID(id), 0, changeTimeout)); err != nil {
 		return err
 	}
 	return n.stable.change(func(s *state) { delete(s.Peers, id) })
@@ -125,7 +128,7 @@ func (n *Node) correct(m raft.Server, place string, at uint64) error {
 	if m.Suffrage != raft.Voter {
 		change = n.raft.AddNonvoter
 	}
-	return n.change(context.Background(), change(m.ID, raft.ServerAddress(place), at, changeTimeout))
+	return n.change(change(m.ID, raft.ServerAddress(place), at, changeTimeout))
 }
 
 // mayGo refuses a removal after which those that answer would be no majority: nothing could be written then, not even another change
@@ -155,7 +158,7 @@ func (n *Node) mayGo(id string) error {
 		"first start or remove %s", ErrConflict, id, answer, voters, strings.Join(silent, ", "))
 }
 
-func (n *Node) change(ctx context.Context, f raft.IndexFuture) error { return n.wait(ctx, f.Error) }
+func (n *Node) change(f raft.IndexFuture) error { return n.wait(context.Background(), f.Error) }
 
 func (n *Node) member(id string) (MemberStatus, error) {
 	for _, m := range n.Status().Members {

@@ -203,10 +203,10 @@ func TestSimPromotedWhileRemoved(t *testing.T) {
 		leader.disk.slowDown(20 * time.Millisecond)
 		n.raft.DemoteVoter(raft.ServerID(p.ID), 0, 0)
 		time.Sleep(200 * time.Millisecond)
-		removed := make(chan error)
-		go func() { removed <- n.Remove(ctx, p.ID) }()
-		time.Sleep(time.Millisecond)
-		if err, removal := n.Promote(ctx, p.ID), <-removed; removal != nil || !errors.Is(err, ErrUnknownNode) {
+		brief, cancel := context.WithTimeout(ctx, time.Millisecond)
+		defer cancel()
+		removal := n.Remove(brief, p.ID) // goes on without its caller
+		if err := n.Promote(ctx, p.ID); !errors.Is(removal, context.DeadlineExceeded) || !errors.Is(err, ErrUnknownNode) {
 			s.ledger.reportHarm("removal: %v; promotion behind it: %v", removal, err)
 		}
 		if err := n.Add(ctx, p); err != nil {
