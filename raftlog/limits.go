@@ -87,7 +87,7 @@ const (
 	handTimeouts       = 2                             // timeouts of a call, for which a request waits until raft takes it
 	sayAgain           = time.Second                   // what a follower knows already is said again after
 	awayPause          = 100 * time.Millisecond        // between attempts to send entries to a node that is away
-	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a vote: later it is of no use
+	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use
 	acceptRetryMin     = 5 * time.Millisecond          // after a failed accept; doubled each time
 	acceptRetryMax     = time.Second                   //
 	closeWait          = 5 * time.Second               // Close waits as long for answers that wait for the disk

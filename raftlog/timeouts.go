@@ -24,6 +24,7 @@ type timeouts struct {
 	mu     sync.Mutex
 	stalls [2]time.Duration // the longest of this period and of the one before
 	period time.Time        // when this one began
+	led    bool             // config has a leader's timeouts
 }
 
 // liveConfig finds the configuration that a running raft reads before each wait. Raft's ReloadConfig will not do: it cannot change
@@ -70,10 +71,18 @@ func (n *Node) adaptTimeouts() {
 	defer t.mu.Unlock()
 	c := t.config.Load().(raft.Config)
 	n.setTimeouts(&c, max(t.stalls[0], t.stalls[1]))
-	if n.raft.State() == raft.Leader {
+	leads := n.raft.State() == raft.Leader
+	if leads {
 		// On a leader, raft sends a heartbeat of its own after one to two tenths of this: only if sendHeartbeats is late.
-		c.HeartbeatTimeout = 11 * n.heartbeatInterval()
+		// It is also the node's patience just after it has stepped down, so it is never less than was promised.
+		c.HeartbeatTimeout = max(11*n.heartbeatInterval(), n.o.Heartbeat)
+	} else if t.led {
+		// Raft has set the follower's timer by the leader's long timeout. ReloadConfig sets it anew; if it refuses, one wait is longer.
+		rc := n.raft.ReloadableConfig()
+		rc.HeartbeatTimeout, rc.ElectionTimeout = c.HeartbeatTimeout, c.ElectionTimeout
+		_ = n.raft.ReloadConfig(rc)
 	}
+	t.led = leads
 	t.config.Store(c)
 }
 

@@ -3,6 +3,8 @@ package raftlog
 import (
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all the same.
@@ -69,4 +71,60 @@ func TestStallsAreForgotten(t *testing.T) {
 		x.period = x.period.Add(-2 * stallPeriod)
 		x.noteStall(stallMin - 1)
 	}
+}
+
+// A leader that steps down has its timeouts for a moment longer, and the next leader's lease counts on them.
+func TestSimALeaderKeepsItsPatience(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, leader *simMachine) {
+		live := leader.node()
+		n := &Node{o: Options{Heartbeat: time.Second, Election: time.Second, Lease: 50 * time.Millisecond}, raft: live.raft, stable: live.stable}
+		n.timeouts.config = live.timeouts.config
+		live.timeouts.mu.Lock()
+		defer live.timeouts.mu.Unlock()
+		defer n.timeouts.config.Store(n.timeouts.config.Load())
+		n.adaptTimeouts()
+		if got := n.raft.ReloadableConfig().HeartbeatTimeout; got < n.o.Heartbeat {
+			s.ledger.reportHarm("it waits for %v, and has promised %v", got, n.o.Heartbeat)
+		}
+	})
+}
+
+// A leader that stepped down may be the only node that can be elected, so it stands as soon as any follower would.
+func TestSimAFormerLeaderStandsInTime(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, _ *simMachine) {
+		leader := s.machines[0]
+		s.awaitLeading(leader)
+		n := leader.node()
+		for _, m := range s.machines[1:] {
+			m.powerOff()
+		}
+		for n.raft.State() == raft.Leader {
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(tendEvery)
+		most := 2 * n.raft.ReloadableConfig().HeartbeatTimeout
+		time.Sleep(most)
+		if state := n.raft.State(); state != raft.Candidate {
+			s.ledger.reportHarm("%v after its term it is a %v", most, state)
+		}
+	})
+}
+
+// A vote that takes a slow disk as long as elections allow for is waited for.
+func TestASlowVoteCounts(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		go func() {
+			rpc := <-b.Consumer()
+			time.Sleep(slackMax)
+			rpc.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
+		}()
+		var r raft.RequestVoteResponse
+		if err := a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, &r); err != nil || !r.Granted {
+			t.Errorf("granted %v, %v", r.Granted, err)
+		}
+		time.Sleep(slackMax)
+	})
 }

@@ -335,7 +335,7 @@ func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, args 
 	if err := t.mayStand(); err != nil {
 		return err
 	}
-	return t.call(id, addr, t.beatTimeout(), exchange{
+	return t.call(id, addr, t.beatTimeout()+slackMax, exchange{ // the voter writes to its disk first
 		request: func(b []byte) []byte { return encodeVote(b, args) },
 		answer:  kindVoted,
 		decode:  func(f *fields) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },

@@ -233,7 +233,7 @@ func TestDeadlines(t *testing.T) {
 			"heartbeat":     {func() error { _, err := a.appendTo("b", a.beats()); return err }, beatTimeoutMax},
 			"vote": {func() error {
 				return a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, new(raft.RequestVoteResponse))
-			}, beatTimeoutMax},
+			}, beatTimeoutMax + slackMax},
 			"pre-vote": {func() error {
 				return a.RequestPreVote("b", "b:1", &raft.RequestPreVoteRequest{RPCHeader: a.header()}, new(raft.RequestPreVoteResponse))
 			}, beatTimeoutMax},
