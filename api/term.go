@@ -81,7 +81,7 @@ func (l *loop) abandon(c *commit, proposed bool) {
 
 // needsEarlierBatch tells whether some of what w's request asks for may be in a batch before its own.
 func (w *waiter) needsEarlierBatch() bool {
-	return w.duplicate || w.flags&inParts != 0 || w.kind == owedExecute || w.kind == owedEvents || w.again.exchange != nil && w.again.tour.found
+	return w.duplicate || w.flags&inParts != 0 || w.kind == owedExecute || w.kind == owedEvents
 }
 
 // applyCommitted takes committed frames in the order of the log.
