@@ -27,6 +27,10 @@ type Options struct {
 	// was placed (Header.Staged). Any goroutine; must not block. Nil: there is no majority, what is durable is committed.
 	Committed func() uint64
 
+	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve.go). Any goroutine; must
+	// not block. Nil: no reserve is kept.
+	CheckpointBytes func() int64
+
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its
 	// sidecar: the moment for a checkpoint. lastIndex is the segment's last. It may block.
 	OnSealed func(lastIndex uint64)
