@@ -43,7 +43,9 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	l.checkpointing.Lock()
 	defer l.checkpointing.Unlock()
 	path := checkpointPath(l.dir, index)
-	if err := writeFile(l.fs, l.dir, path, encodeCheckpointHeader(index, l.Durable(), payload, l.id), payload); err != nil {
+	header := encodeCheckpointHeader(index, l.Durable(), payload, l.id)
+	defer l.keeper.kick() // the reserve follows the size of checkpoints
+	if err := l.WithReserve(func() error { return writeFile(l.fs, l.dir, path, header, payload) }); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
 	l.checkpoint.Store(max(index, l.checkpoint.Load()))

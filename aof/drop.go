@@ -36,13 +36,17 @@ func (l *Log) DropBefore(index uint64) error {
 	return nil
 }
 
-// covered is the index of the older checkpoint, or of the only one; 0 while fewer than least can be read.
+// covered is the index of the older checkpoint, or of the only one; 0 while fewer than least can be read. On a full disk, where no further frame
+// may come, the frame at the older one's index is covered as well: replay begins behind it.
 func (l *Log) covered(least int) (uint64, error) {
 	l.checkpointing.Lock()
 	defer l.checkpointing.Unlock()
 	newest, err := l.soundCheckpoints()
 	if err != nil || len(newest) < least {
 		return 0, err
+	}
+	if len(newest) > 1 && l.Full() {
+		return newest[0] + 1, nil
 	}
 	return newest[0], nil
 }

@@ -111,8 +111,8 @@ func forget(f File) {
 	}
 }
 
-// noSpace tells whether an error means that the disk, or our share of it, is full.
-func noSpace(err error) bool {
+// NoSpace tells whether an error means that the disk, or our share of it, is full.
+func NoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 

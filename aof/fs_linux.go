@@ -24,7 +24,22 @@ func openBlocks(path string, flags int, dsync bool) (File, error) {
 	if err != nil {
 		return nil, err
 	}
+	if flags&os.O_TRUNC != 0 {
+		overwriteInPlace(f.(*osFile))
+	}
 	return takesDirect(f.(*osFile), path, flags)
+}
+
+// noCOWFlag is FS_NOCOW_FL of linux/fs.h.
+const noCOWFlag = 0x00800000
+
+// overwriteInPlace turns copy-on-write off for an empty file, as chattr +C does: otherwise btrfs needs new space for each commit into
+// a segment, and a full disk fails the write. Other file systems refuse or ignore the flag.
+func overwriteInPlace(f *osFile) {
+	fd := int(f.Fd())
+	if flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS); err == nil {
+		_ = unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|noCOWFlag))
+	}
 }
 
 // takesDirect opens the file again without O_DIRECT if it turns out that a direct access to one block is
@@ -63,7 +78,7 @@ func (osFS) Settle(path string) error {
 	if err != nil || st.Size() == 0 {
 		return err
 	}
-	if err = allocate(f, st.Size()); noSpace(err) {
+	if err = allocate(f, st.Size()); NoSpace(err) {
 		return nil // the waiting is done
 	}
 	return err

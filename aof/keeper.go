@@ -3,6 +3,7 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ayder/internal/uring"
@@ -16,7 +17,7 @@ import (
 // everything is durable, so that a spare that is "ready" is complete. The writing is paced (it rests as long as it
 // writes) unless room is short, because it shares the disk with the commits.
 //
-// A disk that is full makes Admit refuse before room runs out; the keeper tries again every second until it has its
+// A disk that is full makes Admit refuse before room runs out (shortage.go); the keeper tries again every second until it has its
 // spare, and likewise when descriptors or memory are short. A disk that fails stops the log: one that cannot write zeros will not
 // keep data.
 
@@ -29,12 +30,37 @@ func (l *Log) keep() time.Duration {
 		return l.later("name a segment", err)
 	}
 	l.boundImages()
+	l.reserving.Lock()
+	defer l.reserving.Unlock()
+	err := l.fillReserve()
 	for l.spareWanted() {
-		if err := l.addSpare(); err != nil {
+		if err == nil {
+			err = l.addSpare()
+		}
+		if err != nil {
 			return l.later("prepare a segment", err)
 		}
 	}
+	l.supplied()
+	if err != nil {
+		return keeperRetry
+	}
 	return 0
+}
+
+// supplied notes that all spares are there.
+func (l *Log) supplied() {
+	l.mu.Lock()
+	relieved := l.full && !l.sparesDropped()
+	l.lacking = false
+	if relieved {
+		l.setFull(false)
+	}
+	l.mu.Unlock()
+	if relieved {
+		l.o.Logger.Info("the disk has space again", "dir", l.dir)
+		l.wakeRefused()
+	}
 }
 
 // later decides what an error of the keeper means: the end of the log, or another attempt.
@@ -47,9 +73,13 @@ func (l *Log) later(op string, err error) time.Duration {
 		return 0
 	}
 	l.mu.Lock()
-	first := !l.lacking
-	l.lacking, l.full = true, noSpace(err)
+	first, changed := !l.lacking, l.full != NoSpace(err)
+	l.lacking = true
+	l.setFull(NoSpace(err))
 	l.mu.Unlock()
+	if changed {
+		l.wakeRefused() // those that wait get another answer now
+	}
 	if first {
 		l.o.Logger.Warn("cannot "+op+"; trying again", "dir", l.dir, "every", keeperRetry, "err", err)
 	}
@@ -93,10 +123,10 @@ func (l *Log) nameAll() error {
 func (l *Log) spareWanted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.slimmed && l.room.Load() >= l.need.Load() {
+	if l.sparesDropped() || l.slimmed && l.room.Load() >= l.need.Load() {
 		return false
 	}
-	return len(l.ready) < l.sparesWanted() && l.failure.Load() == nil
+	return (len(l.ready) < l.sparesWanted() || l.oversized() > 0) && l.failure.Load() == nil
 }
 
 func (l *Log) sparesWanted() int {
@@ -106,7 +136,11 @@ func (l *Log) sparesWanted() int {
 
 // addSpare makes a spare and gives it to the writers.
 func (l *Log) addSpare() error {
-	s, err := l.makeSpare()
+	size, err := l.nextSpareBytes()
+	if err != nil {
+		return err
+	}
+	s, err := l.makeSpare(size)
 	if err != nil {
 		return err
 	}
@@ -118,8 +152,11 @@ func (l *Log) addSpare() error {
 func (l *Log) addReady(s *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ready = append(l.ready, s)
-	l.full, l.lacking = false, false
+	at := len(l.ready)
+	if s.size > l.o.SegmentBytes {
+		at = 0 // a frame waits for it
+	}
+	l.ready = slices.Insert(l.ready, at, s)
 	l.countRoom()
 	l.wakeThread()
 	l.stats.SparesReady.Store(int64(len(l.ready)))
@@ -146,11 +183,8 @@ func (l *Log) wakeRefused() {
 }
 
 // makeSpare makes one spare, complete and durable. What is left of a failed attempt is removed, best effort: it may
-// be what fills the disk, and Open removes it anyway.
-func (l *Log) makeSpare() (*segment, error) { return l.makeSpareOf(l.o.SegmentBytes) }
-
-// makeSpareOf makes one of a size. It takes the memory first: where that is short, nothing is written in vain.
-func (l *Log) makeSpareOf(size int64) (s *segment, err error) {
+// be what fills the disk, and Open removes it anyway. It takes the memory first: where that is short, nothing is written in vain.
+func (l *Log) makeSpare(size int64) (s *segment, err error) {
 	img, err := l.newImage(size)
 	if err != nil {
 		return nil, err

@@ -40,6 +40,8 @@ type Log struct {
 	room atomic.Int64
 	// need is the room that Admit keeps: every writer's open batches.
 	need atomic.Int64
+	// shortage is a Shortage. Written under mu, with room.
+	shortage atomic.Uint32
 
 	mu          sync.Mutex
 	segs        []*segment // in log order; the last one is active (if it is not sealed)
@@ -52,6 +54,7 @@ type Log struct {
 	ready       []*segment // spares
 	lacking     bool       // the keeper could not do its work at its last attempt
 	full        bool       // and that for want of space
+	awaited     int64      // bytes of the frame for which the Thread waits; 0: it does not
 	writers     []*Writer  // by id; the first writerCount are set, and constant from then on
 	writerCount int
 	truncations uint64          // how often the end was cut
@@ -68,6 +71,8 @@ type Log struct {
 	checkpoint    atomic.Uint64   // index of the newest: what it covers is never cut off the end
 	sound         map[uint64]bool // whether a checkpoint can be read, as far as that is known; under checkpointing
 
+	// reserving is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after checkpointing, before upkeep.
+	reserving sync.Mutex
 	// upkeep is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving its
 	// image up, cutting. Taken before mu, and before cuts.
 	upkeep sync.Mutex
@@ -129,6 +134,17 @@ func (l *Log) DiskBytes() (total int64) {
 		total += s.size
 	}
 	for _, s := range l.ready {
+		total += s.size
+	}
+	return total
+}
+
+// CopyBytes is the space that a copy of the segments needs to go on with one spare.
+func (l *Log) CopyBytes() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	total := l.o.SegmentBytes
+	for _, s := range l.segs {
 		total += s.size
 	}
 	return total

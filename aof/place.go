@@ -98,6 +98,7 @@ func (l *Log) countRoom() {
 		n += s.rest(BlockBytes) / largest
 	}
 	l.room.Store(n)
+	l.shortage.Store(uint32(l.judgeShortage()))
 }
 
 // committed marks index done and extends the durable prefix. It returns the writers, one bit each, that have batches

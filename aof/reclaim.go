@@ -58,11 +58,16 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 	l.reclaiming.Lock()
 	defer l.reclaiming.Unlock()
 	began, before := time.Now(), l.DiskBytes()
-	cs, waiting, err := l.candidates(live, &o)
+	full := l.Full()
+	defer l.keeper.kick() // it may be waiting for the space
+	cs, waiting, err := l.candidates(live, &o, full)
 	if err == nil {
 		cs, err = l.dropDead(cs, &done)
 	}
-	for groups := worthwhile(cs, l.o.SegmentBytes); err == nil && len(groups) > 0 && (o.Hold == nil || !o.Hold()); {
+	if err == nil && full {
+		cs, err = nil, l.relieve(cs, live, &done)
+	}
+	for groups := worthwhile(cs, l.o.SegmentBytes); err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()); {
 		var rest []candidate
 		rest, err = l.rewrite(groups[0], live, &done)
 		groups = append(worthwhile(rest, l.o.SegmentBytes), groups[1:]...)
@@ -100,7 +105,7 @@ func (l *Log) mayReclaim() error {
 }
 
 // candidates weighs the segments that may be touched, oldest first; waiting is what could be freed of sealed segments that may not, for want of a checkpoint.
-func (l *Log) candidates(live Liveness, o *ReclaimOptions) (cs []candidate, waiting int64, err error) {
+func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []candidate, waiting int64, err error) {
 	if err := l.mayReclaim(); err != nil {
 		return nil, 0, err
 	}
@@ -120,10 +125,13 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions) (cs []candidate, wait
 			return nil, 0, err
 		}
 		c := candidate{s, liveBytes(s, live)}
+		if full {
+			c.live = min(c.live, keptBytes(s, live))
+		}
 		switch {
 		case i < covered:
 			cs = append(cs, c)
-		case c.live == 0 || c.gain() >= s.size/deadShare:
+		case c.live == 0 || c.gain() >= s.size/deadShare || full && c.worthRelief():
 			waiting += c.gain()
 		}
 	}
@@ -202,16 +210,24 @@ func worthwhile(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 // Roll seals the active segment although it is not full: its owner wants a checkpoint at the end of a sealed one. What is left of
 // it stays zero until it is rewritten. False: there is nothing in it, or not enough room behind it. Any goroutine.
 func (l *Log) Roll() bool {
+	if l.Full() { // the usual room will not come, and a new node with a larger disk may be waiting for the files
+		return l.rollEarly(l.need.Load() / openBatchesMax)
+	}
+	return l.rollEarly(l.need.Load())
+}
+
+// rollEarly is Roll if the spares have room for so many of the largest frames.
+func (l *Log) rollEarly(need int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure.Load() != nil || l.active == nil || l.active.last == 0 {
+	if l.failure.Load() != nil || l.active == nil || l.active.last == 0 || l.awaited > 0 {
 		return false
 	}
 	room := int64(0)
 	for _, s := range l.ready {
 		room += s.rest(BlockBytes) / blockUp(int64(l.o.FrameBytesMax))
 	}
-	if room < max(1, l.need.Load()) {
+	if room < max(1, need) {
 		return false
 	}
 	l.roll()
@@ -234,7 +250,7 @@ func (p *pacer) rest() error {
 	if err := p.l.mayReclaim(); err != nil {
 		return err
 	}
-	if !p.l.o.manual {
+	if !p.l.o.manual && !p.l.Full() {
 		time.Sleep(min(restShare*time.Since(p.began), restMax))
 	}
 	p.began = time.Now()

@@ -393,7 +393,7 @@ func (r *recovery) resume() error {
 		return nil
 	}
 	err := l.addSpare()
-	if noSpace(err) {
+	if NoSpace(err) {
 		l.later("prepare a segment", err)
 		return nil
 	}

@@ -16,7 +16,7 @@ func (l *Log) slim() error {
 	var small *segment
 	if size > 0 {
 		var err error
-		if small, err = l.makeSpareOf(size); noSpace(err) {
+		if small, err = l.makeSpare(size); NoSpace(err) {
 			return nil
 		} else if err != nil {
 			return err
@@ -29,7 +29,7 @@ func (l *Log) slim() error {
 func (l *Log) slimWanted() (size int64, wanted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	quiet := l.last == l.slimLast && l.thread == nil && l.failure.Load() == nil
+	quiet := l.last == l.slimLast && l.thread == nil && !l.full && l.failure.Load() == nil
 	l.slimLast = l.last
 	if !quiet || l.slimmed || len(l.ready) == 0 {
 		return 0, false
@@ -64,6 +64,23 @@ func (l *Log) exchangeSpares(small *segment) (gone []*segment) {
 	l.stats.SparesReady.Store(int64(len(l.ready)))
 	return gone
 }
+
+// DropSpares gives up the spares of a Thread's log until the next Append, because files that are to replace the log found no space. The disk
+// counts as full meanwhile. Not at the same time as Append.
+func (l *Log) DropSpares() error {
+	l.reserving.Lock()
+	defer l.reserving.Unlock()
+	l.mu.Lock()
+	gone := l.ready
+	l.ready, l.slimmed = nil, true
+	l.setFull(true)
+	l.stats.SparesReady.Store(0)
+	l.mu.Unlock()
+	return l.removeSpares(gone)
+}
+
+// sparesDropped tells whether DropSpares is in effect. Under mu.
+func (l *Log) sparesDropped() bool { return l.slimmed && l.thread != nil }
 
 // removeSpares removes spares that nobody can take into use any more.
 func (l *Log) removeSpares(gone []*segment) error {

@@ -241,6 +241,7 @@ func TestSidecarOnAFullDisk(t *testing.T) {
 		r.put(5000)
 		r.log.Step()
 	}
+	r.log.Step() // the image goes after the sidecar was made
 	for _, p := range r.fs.Paths() {
 		if strings.HasSuffix(p, ".idx") || strings.HasSuffix(p, ".tmp") {
 			t.Errorf("%s was written without room", p)

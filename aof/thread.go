@@ -81,6 +81,7 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 	}
 	l.thread = t
 	l.need.Store(int64(o.OpenMax + threadReserve))
+	l.countRoom()
 	l.mu.Unlock()
 	l.keeper.kick()
 	if !l.o.manual {
@@ -139,8 +140,8 @@ func (t *Thread) place(bs []*record.Batch) (n int, err error) {
 // frameBytes is what the batch's frame occupies.
 func (t *Thread) frameBytes(b *record.Batch) int64 {
 	n := int64(record.AlignedSize(b.Size()))
-	if b.Empty() || n > t.log.o.SegmentBytes-BlockBytes {
-		panic(fmt.Sprintf("bug: batch of %d bytes appended to segments of %d", b.Size(), t.log.o.SegmentBytes))
+	if b.Empty() || n > record.FrameBytesMax {
+		panic(fmt.Sprintf("bug: batch of %d bytes appended", b.Size()))
 	}
 	return n
 }
@@ -148,7 +149,7 @@ func (t *Thread) frameBytes(b *record.Batch) int64 {
 // fits tells whether a frame of n bytes can be placed now.
 func (t *Thread) fits(n int64) bool {
 	l := t.log
-	if len(l.ready) > 0 {
+	if len(l.ready) > 0 && n <= l.ready[0].rest(BlockBytes) {
 		return true
 	}
 	pos := l.pos
@@ -161,7 +162,8 @@ func (t *Thread) fits(n int64) bool {
 // awaitRoom waits, under the lock, until a frame of n bytes fits.
 func (t *Thread) awaitRoom(n int64) error {
 	l := t.log
-	for told := false; ; {
+	defer func() { l.awaited = 0 }()
+	for {
 		switch err := l.Err(); {
 		case err != nil:
 			return err
@@ -170,15 +172,15 @@ func (t *Thread) awaitRoom(n int64) error {
 		case t.fits(n):
 			return nil
 		}
-		if told {
+		if l.awaited > 0 {
 			t.grown.Wait()
 			continue
 		}
-		told = true
+		l.awaited = n
+		l.fatten()
 		full := l.full
 		l.mu.Unlock()
 		l.o.Logger.Warn("append waits for the next segment", "dir", l.dir, "disk_full", full)
-		l.keeper.kick()
 		l.mu.Lock()
 	}
 }
@@ -385,11 +387,18 @@ func (t *Thread) Close() {
 
 // Room tells whether one of the largest frames can be given to Append without making it wait. It keeps room for those that
 // are on their way already, and for Raft's own. Any goroutine; cheap.
-func (l *Log) Room() bool { return l.room.Load() >= l.need.Load() && l.failure.Load() == nil }
+func (l *Log) Room() bool { return l.hasRoom() && l.failure.Load() == nil }
 
 // Full tells whether the disk has no space for another segment: then Room will not become true before space is made.
 func (l *Log) Full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.full
+}
+
+// Starved tells whether a full disk holds up the Thread's owner: an Append waits, or DropSpares was needed.
+func (l *Log) Starved() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.full && (l.awaited > 0 || l.sparesDropped())
 }

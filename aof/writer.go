@@ -68,6 +68,7 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	l.writers[w.id] = w
 	l.writerCount++
 	l.need.Store(int64(l.writerCount * openBatchesMax))
+	l.countRoom()
 	sub.Start(w.complete)
 	l.keeper.kick()
 	return w
@@ -83,12 +84,12 @@ func (w *Writer) Admit() error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	if l.room.Load() >= l.need.Load() {
+	if l.hasRoom() {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.room.Load() >= l.need.Load() {
+	if l.hasRoom() {
 		return nil
 	}
 	w.refused = true

@@ -1,0 +1,32 @@
+package aof
+
+import "slices"
+
+// A follower may be sent a frame that is larger than its segments, by a leader with other settings. The keeper then makes one segment
+// that is large enough.
+
+// oversized is the size of the segment that the Thread waits for, 0 if a usual spare will do or it is there. Under mu.
+func (l *Log) oversized() int64 {
+	size := BlockBytes + blockUp(l.awaited)
+	if size <= l.o.SegmentBytes || len(l.ready) > 0 && size <= l.ready[0].size {
+		return 0
+	}
+	return size
+}
+
+// nextSpareBytes is the size of the spare to make. If an oversized one is to follow an empty active segment, which cannot be sealed, that is removed.
+func (l *Log) nextSpareBytes() (int64, error) {
+	l.upkeep.Lock()
+	defer l.upkeep.Unlock()
+	l.mu.Lock()
+	size, s := l.oversized(), l.active
+	var gone []*segment
+	if size > 0 && s != nil && s.last == 0 {
+		gone = append(gone, s)
+		l.segs, l.active, l.pos = slices.Clone(l.segs[:len(l.segs)-1]), nil, 0
+		l.unnamed = slices.DeleteFunc(l.unnamed, func(u *segment) bool { return u == s })
+		l.countRoom()
+	}
+	l.mu.Unlock()
+	return max(size, l.o.SegmentBytes), l.removeSpares(gone)
+}

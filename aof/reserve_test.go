@@ -1,0 +1,77 @@
+package aof_test
+
+import (
+	"testing"
+
+	"ayder/aof"
+	"ayder/internal/record"
+)
+
+// fullRig has filled its disk with two streams in turn. Another program has taken what was left.
+func fullRig(t *testing.T, loops int) *rig {
+	r := newRig(t, func(o *aof.Options) {
+		o.SegmentBytes = 1 << 20
+		o.CheckpointBytes = func() int64 { return 100 }
+	})
+	for range loops - 1 {
+		r.addLoop()
+	}
+	r.mixed(5, 4000)
+	r.fs.SetSpace(0)
+	r.mixed(6, 4000)
+	mustBe(t, r.loops[0].w.Admit(), aof.ErrNoSpace)
+	mustEqual(t, r.log.Shortage(), aof.NoData)
+	r.unasked = true
+	return r
+}
+
+// command appends a frame of size bytes that has no message.
+func (r *rig) command(l *rigLoop, size int) {
+	b := record.NewBatch()
+	b.AppendCommand(record.SectionTopicCreate, one, 0, make([]byte, size-record.FrameHeaderBytes-record.SectionHeaderBytes))
+	b.Done = func(_ *record.Batch, err error) { mustBe(r.t, err, nil) }
+	l.w.Append(b)
+	l.sub.CompleteAll()
+}
+
+func TestReserveLetsSpaceComeBack(t *testing.T) {
+	r := fullRig(t, 1)
+	r.cover()
+	r.log.Step()
+	r.reclaim(floors{two: aof.AllDead}.live())
+	r.log.Step()
+	mustBe(t, r.loops[0].w.Admit(), nil)
+	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one])})
+}
+
+// Each level leaves room for the next, and a batch of any size that was opened before the last one still fits.
+func TestShortageRisesByLevels(t *testing.T) {
+	for loops := 1; loops <= 3; loops++ {
+		r := fullRig(t, loops)
+		for level := aof.NoData; level < aof.NoRoom; level++ {
+			mustEqual(t, r.log.Shortage(), level)
+			for r.log.Shortage() == level {
+				for _, l := range r.loops {
+					r.command(l, rigFrame)
+				}
+			}
+		}
+		mustEqual(t, r.log.Durable(), r.log.LastIndex())
+	}
+}
+
+func TestRenewKeepsCommandsFlowing(t *testing.T) {
+	r := fullRig(t, 1)
+	for range 5 {
+		for r.log.Shortage() == aof.NoData {
+			r.command(r.loops[0], 4000)
+		}
+		mustBe(t, r.log.Renew(floors{}.live()), nil)
+		r.log.Step()
+		r.cover()
+		mustEqual(t, r.reclaim(floors{}.live()).Rewritten, 1)
+		r.log.Step()
+		mustEqual(t, r.log.Shortage(), aof.NoData)
+	}
+	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
+}

@@ -1,0 +1,77 @@
+package aof
+
+// The disk counts as full when the keeper cannot make a spare. That is noticed just after a roll, so the active segment is nearly
+// empty. Its room is kept for the small commands that lead out of the situation, and shared out so that the less urgent ones
+// cannot use up what the more urgent ones need.
+
+// Shortage says what must be refused for lack of space. Each level includes those before it. The numbers travel between nodes.
+type Shortage uint8
+
+// The levels.
+const (
+	NoShortage   Shortage = iota
+	NoData                // messages, values, and whatever else makes the store grow
+	NoCommits             // what consumer groups write
+	NoKeyDeletes          // there may be millions of them, each freeing little
+	NoRoom                // even floors and deletions of topics
+)
+
+const (
+	// ShortBatchBytes is the size at which a batch should be closed during a shortage.
+	ShortBatchBytes = 16 << 10
+
+	levelShare = 16 // one level keeps this fraction of a segment for the next
+)
+
+// Shortage is the present level. Where Admit answers ErrNoSpace, a writer that has no batch open may still open one for what the level
+// allows. Any goroutine; cheap.
+func (l *Log) Shortage() Shortage { return Shortage(l.shortage.Load()) }
+
+// hasRoom tells whether batches of any kind may be opened.
+func (l *Log) hasRoom() bool { return l.room.Load() >= l.need.Load() && l.Shortage() == NoShortage }
+
+// setFull notes whether the disk has space for the next spare. Under mu.
+func (l *Log) setFull(full bool) {
+	l.full = full
+	l.countRoom()
+}
+
+// judgeShortage computes the level. Under mu.
+func (l *Log) judgeShortage() Shortage {
+	// A disk too small for all spares of a new log would otherwise never take a message.
+	if !l.full || len(l.segs) <= 1 && l.room.Load() >= max(1, l.need.Load()) {
+		return NoShortage
+	}
+	open := int64(max(1, l.writerCount))
+	step := l.o.SegmentBytes/levelShare + (open-1)*ShortBatchBytes
+	switch slack := l.slack(open); {
+	case slack >= 2*step:
+		return NoData
+	case slack >= step:
+		return NoCommits
+	case slack >= 0:
+		return NoKeyDeletes
+	}
+	return NoRoom
+}
+
+// slack is how many bytes can be appended with room still left for so many of the largest frames; negative if there is none now. Under mu.
+func (l *Log) slack(frames int64) (bytes int64) {
+	largest := blockUp(int64(l.o.FrameBytesMax))
+	add := func(rest int64) {
+		n := min(frames, rest/largest)
+		if frames -= n; frames == 0 {
+			bytes += rest - n*largest
+		}
+	}
+	for i := len(l.ready) - 1; i >= 0; i-- {
+		add(l.ready[i].rest(BlockBytes))
+	}
+	if l.active != nil {
+		add(l.active.rest(l.pos))
+	}
+	if frames > 0 {
+		return -1
+	}
+	return bytes
+}
