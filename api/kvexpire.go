@@ -37,7 +37,7 @@ func (l *loop) expireKeys() {
 }
 
 func (l *loop) logExpiries(at int64, now uint64) {
-	c, err := l.batch(kvExpireTurn * kvRecordsBytes)
+	c, err := l.batchUnless(NoKeyDeletes, kvExpireTurn*kvRecordsBytes)
 	if err != nil {
 		l.checkKeysBy(at + int64(kvExpireIdle))
 		return

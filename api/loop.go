@@ -97,18 +97,19 @@ type commit struct {
 	messages  int
 	wallMs    uint64 // when it was opened: the time of messages that have none
 	loop      *loop
-	term      uint32 // term.number when it was opened
-	synced    bool   // on this node's disk
-	pipes     bool   // it creates or deletes pipelines
+	term      uint32   // term.number when it was opened
+	shortage  Shortage // when it was opened
+	synced    bool     // on this node's disk
+	pipes     bool     // it creates or deletes pipelines
 	onSynced  func(*record.Batch)
 }
 
 // now is the monotonic clock in nanoseconds that every stamp is taken from.
 func now() int64 { return netpoll.Now() }
 
-// batch returns the open batch with room for size more bytes, opening one if the log admits it.
+// batchUnless returns the open batch with room for size more bytes, opening one if the log admits it and space is less short than refused.
 // errStall means that the caller must try again after the next BeforeWait.
-func (l *loop) batch(size int) (*commit, error) {
+func (l *loop) batchUnless(refused Shortage, size int) (*commit, error) {
 	if o := &l.server.options; size > FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)-batchOverheadMax {
 		return nil, errTooLarge.with("the lines with their keys and headers are too large for one batch; split them")
 	}
@@ -116,6 +117,9 @@ func (l *loop) batch(size int) (*commit, error) {
 		return nil, errStorage
 	}
 	c := l.open
+	if c != nil && c.shortage >= refused {
+		return nil, errNoSpace
+	}
 	if c != nil && !l.takes(c, size) {
 		if !l.submit() {
 			return nil, errStall
@@ -125,10 +129,15 @@ func (l *loop) batch(size int) (*commit, error) {
 	if c != nil {
 		return c, nil
 	}
-	if err := l.admit(); err != nil {
+	shortage, err := l.admit()
+	if err != nil {
 		return nil, err
 	}
+	if shortage >= refused {
+		return nil, errNoSpace
+	}
 	c = l.newCommit()
+	c.shortage = shortage
 	c.wallMs, c.batch.TimeMs = l.server.clock.wall(), l.server.clock.now()
 	l.server.clock.reached(c.batch.TimeMs)
 	c.term = l.term.number
@@ -142,27 +151,37 @@ func (l *loop) takes(c *commit, size int) bool {
 	if c.batch.Empty() && len(c.waiters) == 0 {
 		return true
 	}
-	return c.batch.Fits(size, batchBytesSoft) && len(c.waiters) < waitersMax
+	most := batchBytesSoft
+	if c.shortage != NoShortage {
+		most = l.server.options.ShortBatchBytes
+	}
+	return c.batch.Fits(size, most) && len(c.waiters) < waitersMax
 }
 
-// admit asks the log whether another batch may be opened.
-func (l *loop) admit() error {
+// admit asks the log whether another batch may be opened, and during what shortage.
+func (l *loop) admit() (Shortage, error) {
 	if l.term.over {
-		return ErrNotLeader
+		return NoShortage, ErrNotLeader
 	}
 	err := l.log.Admit()
 	switch {
 	case err == nil:
-		return nil
+		return NoShortage, nil
 	case errors.Is(err, ErrNotLeader):
-		return ErrNotLeader
+		return NoShortage, ErrNotLeader
 	case errors.Is(err, ErrBusy):
-		return errStall
+		return NoShortage, errStall
 	case errors.Is(err, ErrNoSpace):
-		return errNoSpace
+		if shortage := l.server.shortage(); shortage != NoShortage {
+			return shortage, nil
+		}
+		if l.server.options.Shortage != nil {
+			return NoShortage, errStall // space has just come back
+		}
+		return NoRoom, nil
 	}
 	l.fail(err)
-	return errStorage.with("%v", err)
+	return NoShortage, errStorage.with("%v", err)
 }
 
 func (l *loop) newCommit() *commit {

@@ -70,7 +70,7 @@ func deleteBefore(l *loop, x *exchange) (reply, error) {
 
 // cutBefore proposes the floor.
 func (l *loop) cutBefore(x *exchange, p *engine.Partition, at engine.Mark) (reply, error) {
-	c, err := l.batch(len(x.body) + len(x.head))
+	c, err := l.batchUnless(NoRoom, len(x.body)+len(x.head))
 	if err != nil {
 		return reply{}, err
 	}
@@ -183,7 +183,7 @@ func setRetention(l *loop, x *exchange) (reply, error) {
 	if l.index != engine.CatalogueShard {
 		return l.forward(engine.CatalogueShard, x)
 	}
-	c, err := l.batch(len(x.body) + len(x.head))
+	c, err := l.batchUnless(NoRoom, len(x.body)+len(x.head))
 	if err != nil {
 		return reply{}, err
 	}
@@ -296,7 +296,7 @@ func (l *loop) retainSome() (done bool) {
 	if !e.Retains() || !l.leading() || l.failed != nil || l.draining {
 		return true
 	}
-	c, err := l.batch(0)
+	c, err := l.batchUnless(NoRoom, 0)
 	if err != nil {
 		return err != errStall
 	}

@@ -183,7 +183,7 @@ func deleteTopic(l *loop, x *exchange) (reply, error) {
 	if l.index != engine.CatalogueShard {
 		return l.forward(engine.CatalogueShard, x)
 	}
-	c, err := l.batch(len(x.head))
+	c, err := l.batchUnless(NoRoom, len(x.head))
 	if err != nil {
 		return reply{}, err
 	}
