@@ -113,7 +113,7 @@ var (
 	errLeadershipLost = &Error{Status: 503, Code: "leadership_lost", Message: "This node stopped leading before the commit was known: the write may or may not have been committed; retry with the same idempotency_key", RetryAfter: 1}
 	errChange         = &Error{Status: 503, Code: "change_failed", Message: "The cluster could not be changed; try again", RetryAfter: 1}
 	errCommitTimeout  = &Error{Status: 504, Code: "commit_timeout", Message: "The commit did not finish in time; it may still take effect"}
-	errNoSpace        = &Error{Status: 507, Code: "disk_full", Message: "There is no space for another segment; writes resume when there is", RetryAfter: 5}
+	errNoSpace        = &Error{Status: 507, Code: "disk_full", Message: "The disk is full; writes resume when data is deleted or space is added", RetryAfter: 5}
 )
 
 // errorList has the errors for /docs/errors and for the test that compares it with the documentation.

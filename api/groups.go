@@ -49,7 +49,7 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 	if owner != l.index {
 		return l.forward(owner, x)
 	}
-	c, err := l.batch(len(x.body) + len(x.head))
+	c, err := l.batchUnless(NoCommits, len(x.body)+len(x.head))
 	if err != nil {
 		return reply{}, err
 	}

@@ -69,7 +69,7 @@ func kvDelete(l *loop, x *exchange) (reply, error) {
 	if at.owner != l.index {
 		return l.forward(at.owner, x)
 	}
-	c, err := l.batch(len(x.head) + kvRecordsBytes)
+	c, err := l.batchUnless(NoKeyDeletes, len(x.head)+kvRecordsBytes)
 	if err != nil {
 		return reply{}, err
 	}
@@ -193,7 +193,7 @@ func (l *loop) kvDue(x *exchange, at *kvPlace) (reply, error) {
 	if x.follower || l.failed != nil {
 		return reply{}, errUnknownKey
 	}
-	c, err := l.batch(len(x.head) + kvRecordsBytes)
+	c, err := l.batchUnless(NoKeyDeletes, len(x.head)+kvRecordsBytes)
 	switch {
 	case err == errStall || err == ErrNotLeader:
 		return reply{}, err

@@ -194,7 +194,7 @@ func leaveGroup(l *loop, x *exchange) (reply, error) {
 
 // openBatch is the open batch with room for a command.
 func (l *loop) openBatch(size int) (*record.Batch, error) {
-	c, err := l.batch(size)
+	c, err := l.batchUnless(NoCommits, size)
 	if err != nil {
 		return nil, err
 	}

@@ -181,7 +181,7 @@ func createPipeline(l *loop, x *exchange) (reply, error) {
 		b = jsonscan.AppendString(append(b, `{"ok":true,"name":`...), []byte(c.name))
 		return append(appendMember(b, "id", uint64(l.server.options.Engine.Pipeline([]byte(c.name)).ID())), '}')
 	}
-	change, err := l.shard.CreatePipeline(l.openBatch, c.spec(into))
+	change, err := l.shard.CreatePipeline(l.openData, c.spec(into))
 	if err != nil || change.Batch() != nil {
 		return l.piped(change, x, pipelineError(err, c.name), true, created)
 	}

@@ -33,7 +33,7 @@ func checkRocket(a *args) error {
 // takeRange has the shard take a range of offsets for p; the produce is executed again when that is durable.
 func (l *loop) takeRange(x *exchange, p *engine.Partition) (reply, error) {
 	x.pin = p.Stream()
-	c, err := l.batch(len(x.head))
+	c, err := l.batchUnless(NoCommits, len(x.head))
 	if err != nil {
 		return reply{}, err
 	}

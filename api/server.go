@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -59,6 +60,10 @@ type Options struct {
 	// ClockCorrection is what is to be added to this machine's clock. It is called often. Nil: nothing.
 	ClockCorrection func() time.Duration
 	Self            func() Self // for /metrics_ha; may block. Nil: it says nothing of itself
+
+	// Shortage tells what may still be written while Admit answers ErrNoSpace, in batches of about ShortBatchBytes. It must not block. Nil: nothing.
+	Shortage        func() Shortage
+	ShortBatchBytes int
 
 	QueryWorkers int    // goroutines that evaluate queries, 0: half as many as there are processors
 	Background   func() // makes the calling thread, which it locked, one that others do not wait for; may be nil
@@ -262,9 +267,10 @@ func (s *Server) unready() string {
 		}
 	}
 	if s.options.Cluster != nil {
-		return s.status().unready()
+		st := s.status()
+		return cmp.Or(st.unready(), s.spaceUnready(st))
 	}
-	return ""
+	return s.spaceUnready(nil)
 }
 
 // Checkpoint collects the state of every shard as of at least index durable, which the caller must
