@@ -64,11 +64,12 @@ func (p *Proposer) Admit() error {
 	if !n.accepting.Load() {
 		return ErrNotLeader
 	}
-	if n.room() {
+	short := n.Shortage() != aof.NoShortage
+	if !short && n.room() {
 		return nil
 	}
 	p.refused.Store(true)
-	if n.o.Log.Full() {
+	if short {
 		return aof.ErrNoSpace
 	}
 	return aof.ErrBusy

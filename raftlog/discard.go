@@ -1,0 +1,110 @@
+package raftlog
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"ayder/aof"
+)
+
+// A follower whose disk alone is full falls behind, and cannot store the entries that lie between it and the deletion that would free
+// its disk. Once the leader's log is small enough to fit in the place of its own, it discards its own and fetches the leader's files.
+//
+// It does so only when an entry beyond its last is committed: a majority without this node then holds every committed entry that it has. Until
+// it has caught up it votes as if it still had its log, like a node whose log was damaged (heal.go).
+
+const (
+	discardName  = "raft.discard"  // an empty file: the next start removes the log
+	discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
+)
+
+// offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a node would be sent entries
+// instead, which take as much space as they did before.
+func (n *Node) offerBytes() int64 {
+	if n.o.Log.FirstIndex() <= 1 {
+		return 0
+	}
+	return n.o.Log.CopyBytes()
+}
+
+// stuckFollower notices that discarding the log is the way out.
+type stuckFollower struct {
+	last  uint64 // index
+	bytes int64  // of the log and of what was fetched
+	since time.Time
+}
+
+func (s *stuckFollower) look(n *Node) {
+	log := n.o.Log
+	last := log.LastIndex()
+	if n.o.Restart == nil || !log.Starved() || last == 0 || n.transport.heard.Load() <= last || time.Since(n.raft.LastContact()) > n.o.Heartbeat {
+		*s = stuckFollower{}
+		return
+	}
+	bytes := log.DiskBytes() + bytesIn(filepath.Join(n.o.Dir, installDir))
+	if last != s.last || bytes > s.bytes {
+		*s = stuckFollower{last, bytes, time.Now()}
+	}
+	needed := n.space.leaderBytes.Load()
+	if time.Since(s.since) < discardAfter || needed <= 0 || needed > bytes {
+		return
+	}
+	n.o.Logger.Warn("the disk is full and the leader's log is smaller: this node discards its log and fetches the leader's",
+		"node", n.o.NodeID, "last_index", last, "bytes", bytes, "leader_bytes", needed)
+	if err := n.discard(); err != nil {
+		n.o.Logger.Warn("the log was not discarded", "error", err)
+	}
+	n.fatal(n.o.Restart())
+}
+
+// bytesIn adds up the files of a directory, as far as they can be seen.
+func bytesIn(dir string) (bytes int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			bytes += info.Size()
+		}
+	}
+	return bytes
+}
+
+// discard has the next start remove the log. The node stores nothing more.
+func (n *Node) discard() error {
+	n.thread.Close()
+	index, term, err := n.lastEntry()
+	if err != nil {
+		return err
+	}
+	if n.transport.heard.Load() <= index {
+		return errors.New("the node has caught up meanwhile")
+	}
+	return n.o.Log.WithReserve(func() error {
+		if err := n.stable.change(func(s *state) { s.Lost = further(s.Lost, logEnd{index, term}) }); err != nil {
+			return err
+		}
+		if err := aof.WriteSynced(filepath.Join(n.o.Dir, discardName), nil); err != nil {
+			return err
+		}
+		return aof.OS().SyncDir(n.o.Dir)
+	})
+}
+
+// FinishDiscard removes the log in dir if the node had decided to. To be called before FinishInstall. It can be interrupted and called again.
+func FinishDiscard(dir string) error {
+	mark := filepath.Join(dir, discardName)
+	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if err := replaceLog(dir, filepath.Join(dir, installDir), &offer{}); err != nil {
+		return err
+	}
+	if err := os.Remove(mark); err != nil {
+		return err
+	}
+	return aof.OS().SyncDir(dir)
+}

@@ -1,0 +1,99 @@
+package raftlog
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/aof"
+)
+
+// A deletion must be stored by a majority before it frees anything, so the leader has to stop taking data while a majority still has room
+// for commands. Followers report their shortage in their answers to heartbeats.
+
+// space is what this node has heard of the others' disks.
+type space struct {
+	majority    atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
+	leaderBytes atomic.Int64  // offerBytes of the leader
+
+	mu    sync.Mutex
+	peers map[raft.ServerID]aof.Shortage // only those that are short
+}
+
+func (s *space) heard(id raft.ServerID, level aof.Shortage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if level == aof.NoShortage {
+		delete(s.peers, id)
+		return
+	}
+	if s.peers == nil {
+		s.peers = make(map[raft.ServerID]aof.Shortage)
+	}
+	s.peers[id] = level
+}
+
+func (s *space) of(id string) aof.Shortage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.peers[raft.ServerID(id)]
+}
+
+func (s *space) anyShort() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.peers) > 0
+}
+
+// Shortage is what this node refuses for lack of space: on its own disk or, as the leader, on those of a majority. Any goroutine; cheap.
+func (n *Node) Shortage() aof.Shortage {
+	return max(n.o.Log.Shortage(), aof.Shortage(n.space.majority.Load()))
+}
+
+// majorityShortage counts only the voters that answer. It never refuses deletions: trying one costs nothing.
+func (n *Node) majorityShortage() aof.Shortage {
+	if !n.leading.Load() || !n.space.anyShort() {
+		return aof.NoShortage
+	}
+	var levels []aof.Shortage
+	for _, m := range n.Status().Members {
+		if m.Voter && (m.ID == n.o.NodeID || m.Connected && time.Since(m.LastContact) < rpcTimeout) {
+			levels = append(levels, n.space.of(m.ID))
+		}
+	}
+	slices.Sort(levels)
+	if i := len(n.voters()) / 2; i < len(levels) {
+		return min(levels[i], aof.NoKeyDeletes)
+	}
+	return aof.NoShortage
+}
+
+// fullDisk is the leader's look at the disks. It gives leadership away when its own is all that keeps writes from going on.
+type fullDisk struct{ since, tried time.Time }
+
+// fullDiskPatience is the time for space to come back here, and for disks of the same size to report that they are full as well.
+const fullDiskPatience = 500 * time.Millisecond
+
+func (f *fullDisk) look(n *Node) {
+	own := n.o.Log.Shortage()
+	n.space.heard(raft.ServerID(n.o.NodeID), own)
+	majority := n.majorityShortage()
+	n.space.majority.Store(uint32(majority))
+	if !n.leading.Load() || own <= majority {
+		f.since = time.Now()
+	}
+	if time.Since(f.since) < fullDiskPatience || time.Since(f.tried) < fullDiskRetry {
+		return
+	}
+	for _, m := range n.Status().Members {
+		if m.Voter && n.fit(&m) && n.space.of(m.ID) <= majority {
+			f.tried = time.Now()
+			n.o.Logger.Warn("the disk is full: leadership goes to another node", "node", n.o.NodeID)
+			n.handOver(m.ID)
+			return
+		}
+	}
+}
