@@ -170,7 +170,7 @@ func (n *Node) Offering() bool {
 }
 
 // bulk serves a pull: a file of the log.
-func (n *Node) bulk(_ hello, name string, offset int64) (io.ReadCloser, int64, error) {
+func (n *Node) bulk(peer hello, name string, offset int64) (io.ReadCloser, int64, error) {
 	name, id, _ := strings.Cut(name, "@")
 	if name != filepath.Base(name) || !offered(name) {
 		return nil, 0, fmt.Errorf("no file %q", name)
@@ -189,8 +189,10 @@ func (n *Node) bulk(_ hello, name string, offset int64) (io.ReadCloser, int64, e
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}
-	now := time.Now()
-	n.fetched.Store(&now)
+	if n.space.of(peer.NodeID) == aof.NoShortage { // else it may be waiting for this log to shrink
+		now := time.Now()
+		n.fetched.Store(&now)
+	}
 	return f, info.Size(), nil
 }
 
@@ -292,7 +294,7 @@ func (n *Node) overtake() error {
 
 // fetch brings every file of a node's offer into dir and syncs it. What is there already is kept, if the offer is the same.
 func (n *Node) fetch(dir string, from Peer, o *offer) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := n.o.Log.WithReserve(func() error { return os.MkdirAll(dir, 0o755) }); err != nil {
 		return err
 	}
 	if err := removeOthers(dir, o); err != nil {
@@ -306,6 +308,9 @@ func (n *Node) fetch(dir string, from Peer, o *offer) error {
 			err := n.fetchFile(filepath.Join(dir, f.request()), from, f)
 			if err == nil {
 				break
+			}
+			if aof.NoSpace(err) {
+				err = errors.Join(err, n.o.Log.DropSpares())
 			}
 			var remote remoteError
 			if tries == fetchTries || errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy) {

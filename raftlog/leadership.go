@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/aof"
 )
 
 // Leadership: what is done when it is won and lost, handed over, or missing.
@@ -294,6 +296,7 @@ func (n *Node) tend() {
 	var better betterLeader
 	var disk diskWatch
 	var full fullDisk
+	var stuck stuckFollower
 	for i := 0; ; i++ {
 		asleep := time.Now()
 		select {
@@ -307,6 +310,7 @@ func (n *Node) tend() {
 		n.healed()
 		disk.look(n)
 		full.look(n)
+		stuck.look(n)
 		if i%priorityTicks == 0 {
 			better.look(n)
 			n.correctAddress()
@@ -322,7 +326,7 @@ func (n *Node) room() bool {
 
 // wakeRefused wakes the loops that had no room.
 func (n *Node) wakeRefused() {
-	if !n.room() {
+	if !n.room() && n.Shortage() == aof.NoShortage {
 		return
 	}
 	n.mu.Lock()
@@ -357,7 +361,7 @@ func (b *betterLeader) look(n *Node) {
 	b.spare(s, *n.connected.Load())
 	mine, best := n.peer(n.o.NodeID), Peer{}
 	for _, m := range s.Members {
-		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.fit(&m) && b.spared[m.ID].IsZero() {
+		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.fit(&m) && b.spared[m.ID].IsZero() && n.space.of(m.ID) == aof.NoShortage {
 			best = m.Peer
 		}
 	}
@@ -416,18 +420,6 @@ func (n *Node) handOver(id string) bool {
 		n.o.Logger.Warn("leadership was not handed over", "to", id, "error", err)
 	}
 	return err == nil
-}
-
-// fullDisk gives leadership away when there is no space for another segment here: another node may have some.
-type fullDisk struct{ tried time.Time }
-
-func (f *fullDisk) look(n *Node) {
-	if !n.leading.Load() || n.o.Log.Room() || !n.o.Log.Full() || time.Since(f.tried) < fullDiskRetry {
-		return
-	}
-	f.tried = time.Now()
-	n.o.Logger.Warn("the disk is full: leadership goes to another node", "node", n.o.NodeID)
-	n.handOver("")
 }
 
 // diskWatch notices a disk that neither writes nor fails. The leader's own sync is not waited for where others make a

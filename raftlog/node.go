@@ -98,6 +98,7 @@ type Node struct {
 	leases    leases
 	clocks    clocks
 	timeouts  timeouts
+	space     space
 
 	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
 	gate       sync.RWMutex
@@ -407,6 +408,7 @@ func (n *Node) transportOptions() transportOptions {
 		LocalDurable: o.Log.Durable, WaitDurable: wait, ParallelSync: !o.SerialSync && !o.unsafe.noR2,
 		Voters: n.voters, OnPeerGone: n.peerGone, OnProgress: func() { n.progress(false) }, Bulk: n.bulk, Lease: n.leaseOn, MayElect: n.mayElect, MayStand: n.mayStand, MaySucceed: n.maySucceed,
 		Member: n.isMemberAt, Places: n.places, Committed: n.committed, Clock: n.clocks.heard, Leader: n.led,
+		Shortage: o.Log.Shortage, OnShortage: n.space.heard, OfferBytes: n.offerBytes, OnOfferBytes: n.space.leaderBytes.Store,
 		Entry:   n.entryToGoOnFrom,
 		Have:    func(index uint64) bool { return n.Applied() >= index },
 		Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,

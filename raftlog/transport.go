@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/aof"
 )
 
 // The transport: how raft speaks to other nodes, and where three of the cluster's promises are kept.
@@ -75,6 +77,12 @@ type transportOptions struct {
 	Leader func(h *hello)
 	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. Nil: nobody asks.
 	Clock func(id raft.ServerID, ms uint64)
+	// Shortage goes with answers to heartbeats, to the leader's OnShortage; OfferBytes with heartbeats, to the followers' OnOfferBytes.
+	// An older version says nothing, which counts as 0. None may block; each may be nil.
+	Shortage     func() aof.Shortage
+	OnShortage   func(id raft.ServerID, level aof.Shortage)
+	OfferBytes   func() int64
+	OnOfferBytes func(bytes int64)
 	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
 	Committed func() uint64
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft offers a snapshot is
@@ -275,6 +283,9 @@ func (t *transport) appendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 			b = encodeAppend(b, args, t.commitToSend(args))
 			if beat && t.o.Committed != nil {
 				b = binary.LittleEndian.AppendUint64(b, t.o.Committed())
+				if t.o.OfferBytes != nil {
+					b = binary.LittleEndian.AppendUint64(b, uint64(t.o.OfferBytes()))
+				}
 			}
 			return b
 		},
@@ -283,6 +294,9 @@ func (t *transport) appendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 			decodeAppended(f, resp)
 			if beat && len(f.b) >= 8 && t.o.Clock != nil {
 				t.o.Clock(id, f.u64())
+				if t.o.OnShortage != nil {
+					t.o.OnShortage(id, aof.Shortage(f.optional()))
+				}
 			}
 		},
 	})

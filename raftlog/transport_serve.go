@@ -196,8 +196,9 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 	c.t.match.observe(a.Term)
 	c.t.hear(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
-		if len(f.b) >= 8 {
-			c.t.hear(f.u64())
+		c.t.hear(f.optional())
+		if c.t.o.OnOfferBytes != nil {
+			c.t.o.OnOfferBytes(int64(f.optional()))
 		}
 		c.t.told.Store(true)
 		if c.t.o.Leader != nil {
@@ -375,6 +376,9 @@ func (c *inbound) answer(p pending) error {
 	c.out = encodeAnswer(c.out, p.kind, said)
 	if appended && p.last == 0 {
 		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(time.Now().UnixMilli()))
+		if c.t.o.Shortage != nil {
+			c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.o.Shortage()))
+		}
 	}
 	return c.wire.send(c.out, time.Now().Add(c.t.o.Timeout))
 }
