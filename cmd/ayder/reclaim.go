@@ -63,12 +63,18 @@ func (st *store) startReclaiming(snapshots func(done func([]engine.KVSnapshot)))
 
 // look makes a pass if there is a reason for one.
 func (r *reclaimer) look() {
+	if r.st.log.Full() {
+		r.report(r.relieve())
+		return
+	}
 	freed := r.st.engine.Freed()
 	if (freed == r.freed && time.Since(r.passed) < reclaimEvery) || r.held() {
 		return
 	}
 	r.freed = freed
-	r.listKeys()
+	if r.keys == nil && time.Since(r.keysMade) >= reclaimKeys {
+		r.listKeys()
+	}
 	waiting, err := r.pass()
 	if err == nil && waiting >= max(r.st.segmentBytes/2, r.st.weight.Load()) && r.checkpoint() {
 		_, err = r.pass()
@@ -80,11 +86,31 @@ func (r *reclaimer) look() {
 	r.report(err)
 }
 
-// listKeys makes a new list of the keys' values, if there is none at hand, something has happened since the last one and that is long enough ago.
-func (r *reclaimer) listKeys() {
-	if r.keys != nil || time.Since(r.keysMade) < reclaimKeys {
-		return
+// relieve is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help, in a cluster too, and nothing
+// is kept for other nodes.
+func (r *reclaimer) relieve() error {
+	r.passed = time.Time{} // a usual pass follows as soon as there is space
+	if r.keys == nil {
+		r.keysEnd = 0 // the last list may have been given up before checkpoints let all of it be used
 	}
+	r.listKeys()
+	if r.keys != nil && !r.keysUsable() {
+		r.st.mark(r.applied())
+	}
+	done, err := r.st.log.Reclaim(r.alive(), aof.ReclaimOptions{})
+	if index := r.applied(); done.Waiting > 0 && index > r.st.marked.Load() {
+		r.st.mark(index - 1) // it takes two, and no further frame may come
+		r.st.mark(index)
+		done, err = r.st.log.Reclaim(r.alive(), aof.ReclaimOptions{})
+	}
+	if err != nil || done.Dropped+done.Rewritten > 0 {
+		return err
+	}
+	return r.st.log.Renew(r.alive())
+}
+
+// listKeys makes a new list of the keys' values, if something has happened since the last one.
+func (r *reclaimer) listKeys() {
 	taken := make(chan []engine.KVSnapshot, 1)
 	r.snapshots(func(all []engine.KVSnapshot) { taken <- all })
 	select {
@@ -121,12 +147,16 @@ func (r *reclaimer) pass() (waiting int64, err error) {
 	if r.st.cluster != nil {
 		o.KeepBytes = reclaimLagging * r.st.segmentBytes
 	}
+	done, err := r.st.log.Reclaim(r.alive(), o)
+	return done.Waiting, err
+}
+
+func (r *reclaimer) alive() aliveNow {
 	live := aliveNow{Floors: floorsOf(r.st.engine)}
 	if r.keysUsable() {
 		live.keys = r.keys
 	}
-	done, err := r.st.log.Reclaim(live, o)
-	return done.Waiting, err
+	return live
 }
 
 // held tells that files must stay as they are, because another node fetches them, or that it is the end.

@@ -41,7 +41,7 @@ type store struct {
 	checkpointer atomic.Pointer[func(done func(payload []byte))]
 	marked       atomic.Uint64 // index of the newest checkpoint
 	writing      sync.Mutex    // one checkpoint after the other
-	weight       atomic.Int64  // bytes of the newest checkpoint
+	weight       atomic.Int64  // bytes of the newest checkpoint, written or not
 	since        int64         // bytes of segments completed since sealed made one; the log's goroutine's
 	closing      chan struct{} // closed when no loop will answer any more
 	tasks        sync.WaitGroup
@@ -86,6 +86,7 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 	o := aof.Options{
 		Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger, ReplayAfter: index,
 		WritersMax: c.Loops, InFlightMax: c.CommitsInFlight, FrameBytesMax: frameBytesMax(c), OnSealed: st.sealed,
+		CheckpointBytes: st.weight.Load,
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {
@@ -108,6 +109,9 @@ func (st *store) prepare(c *config.Config) error {
 		return fmt.Errorf("%s: a restore into it has not come to its end: empty it and restore again", c.DataDir)
 	}
 	if c.HA != nil {
+		if err := raftlog.FinishDiscard(c.DataDir); err != nil {
+			return fmt.Errorf("discard the log: %w", err)
+		}
 		installed, err := raftlog.FinishInstall(c.DataDir)
 		if installed {
 			st.logger.Info("the log was replaced by the leader's", "dir", c.DataDir)
@@ -176,7 +180,7 @@ func (st *store) markSealed(last uint64) {
 // mark makes a checkpoint at index, which the loops have applied.
 func (st *store) mark(index uint64) {
 	checkpoint := st.checkpointer.Load()
-	if checkpoint == nil {
+	if checkpoint == nil || index <= st.marked.Load() {
 		return
 	}
 	written := make(chan struct{})
@@ -199,12 +203,12 @@ func (st *store) write(index uint64, payload []byte) {
 	if index <= st.marked.Load() {
 		return
 	}
+	st.weight.Store(int64(len(payload)))
 	if err := st.log.WriteCheckpoint(index, payload); err != nil {
 		st.logger.Warn("no checkpoint was made", "index", index, "error", err)
 		return
 	}
 	st.marked.Store(index)
-	st.weight.Store(int64(len(payload)))
 	if st.cluster != nil {
 		st.cluster.node.Checkpointed(index)
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -37,6 +38,30 @@ func NewMemoryDisk(dir string, bytes int64) (*Disk, error) {
 // NewDisk makes a file of the given size in dir, with an ext4 on it, and mounts it. It needs root;
 // see DiskTools.
 func NewDisk(dir string, bytes int64) (*Disk, error) {
+	return newDisk(dir, bytes, "mkfs.ext4", "-q", "-F")
+}
+
+// NewBtrfsDisk is NewDisk with a btrfs that has about so many bytes for data.
+func NewBtrfsDisk(dir string, bytes int64) (*Disk, error) {
+	const metadataBytes = 80 << 20
+	return newDisk(dir, bytes+metadataBytes, "mkfs.btrfs", "-q", "-f")
+}
+
+// NewQuotaDisk is a large btrfs of which a quota allows so many bytes: writes beyond them fail with EDQUOT.
+func NewQuotaDisk(dir string, bytes int64) (*Disk, error) {
+	d, err := NewBtrfsDisk(dir, 8*bytes)
+	if err != nil {
+		return nil, err
+	}
+	for _, args := range [][]string{{"quota", "enable"}, {"quota", "rescan", "-w"}, {"qgroup", "limit", fmt.Sprint(bytes)}} {
+		if err := command(slices.Concat([]string{"btrfs"}, args, []string{d.Mount})...); err != nil {
+			return nil, errors.Join(err, d.Remove())
+		}
+	}
+	return d, nil
+}
+
+func newDisk(dir string, bytes int64, mkfs ...string) (*Disk, error) {
 	d := &Disk{Mount: filepath.Join(dir, "mount"), image: filepath.Join(dir, "disk.img")}
 	if err := os.Mkdir(d.Mount, 0o755); err != nil {
 		return nil, err
@@ -48,7 +73,7 @@ func NewDisk(dir string, bytes int64) (*Disk, error) {
 	if err := errors.Join(f.Truncate(bytes), f.Close()); err != nil {
 		return nil, err
 	}
-	if err := command("mkfs.ext4", "-q", "-F", d.image); err != nil {
+	if err := command(append(mkfs, d.image)...); err != nil {
 		return nil, err
 	}
 	return d, d.mount()

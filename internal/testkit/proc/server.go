@@ -108,23 +108,27 @@ func (s *Server) reap() {
 // ErrEnded is in the error of everything that needs a server that has ended.
 var ErrEnded = errors.New("the server has ended")
 
-// WaitReady waits until /ready answers 200.
+// WaitReady waits until /ready answers 200, or says that all the server lacks is disk space.
 func (s *Server) WaitReady(timeout time.Duration) error {
 	return s.poll(timeout, "is not ready", func() bool {
-		status, err := s.Ready()
-		return err == nil && status == 200
+		r, err := s.askReady()
+		return err == nil && (r.Status == 200 || strings.Contains(string(r.Body), "space is added"))
 	})
 }
 
 // Ready asks /ready over a connection of its own and returns the status.
 func (s *Server) Ready() (int, error) {
+	r, err := s.askReady()
+	return r.Status, err
+}
+
+func (s *Server) askReady() (Response, error) {
 	c, err := Dial(s.Addr)
 	if err != nil {
-		return 0, err
+		return Response{}, err
 	}
 	defer c.Close()
-	r, err := c.Get("/ready")
-	return r.Status, err
+	return c.Get("/ready")
 }
 
 func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error {
