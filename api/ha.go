@@ -95,7 +95,7 @@ func (st *ClusterStatus) healing() string {
 	if st.LostIndex == math.MaxUint64 {
 		until = "which end with the next term (POST /ha/transfer begins one)"
 	}
-	s := fmt.Sprintf("entries of this node's log were damaged: it has index %d and gets those %s from the other nodes", st.LastIndex, until)
+	s := fmt.Sprintf("entries of this node's log were damaged, or discarded for lack of space: it has index %d and gets those %s from the other nodes", st.LastIndex, until)
 	if st.LeaderID == "" {
 		s += "; no leader is known"
 	}
