@@ -7,6 +7,7 @@ import (
 
 // Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that holds that
 // space, against other programs and against the log's own spares, none of which is made while the reserve is incomplete.
+// Its content means nothing, so it is never synced: after a crash the keeper makes it again.
 
 const (
 	reserveName  = "log.reserve"

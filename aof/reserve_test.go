@@ -1,16 +1,39 @@
 package aof_test
 
 import (
+	"errors"
+	"syscall"
 	"testing"
 
 	"ayder/aof"
 	"ayder/internal/record"
 )
 
-// fullRig has filled its disk with two streams in turn. Another program has taken what was left.
+// quotaFS reports a lack of space as an exceeded quota.
+type quotaFS struct{ aof.FS }
+
+type quotaFile struct{ aof.File }
+
+func (q quotaFS) Open(path string, mode aof.Mode) (aof.File, error) {
+	f, err := q.FS.Open(path, mode)
+	if err != nil || mode != aof.Create && mode != aof.CreateBlocks {
+		return f, err
+	}
+	return quotaFile{f}, nil
+}
+
+func (q quotaFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := q.File.WriteAt(p, off)
+	if errors.Is(err, syscall.ENOSPC) {
+		err = syscall.EDQUOT
+	}
+	return n, err
+}
+
+// fullRig has filled its quota with two streams in turn. Another program has taken what was left.
 func fullRig(t *testing.T, loops int) *rig {
 	r := newRig(t, func(o *aof.Options) {
-		o.SegmentBytes = 1 << 20
+		o.FS, o.SegmentBytes = quotaFS{o.FS}, 1<<20
 		o.CheckpointBytes = func() int64 { return 100 }
 	})
 	for range loops - 1 {

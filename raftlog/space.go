@@ -12,7 +12,8 @@ import (
 )
 
 // A deletion must be stored by a majority before it frees anything, so the leader has to stop taking data while a majority still has room
-// for commands. Followers report their shortage in their answers to heartbeats.
+// for commands. Followers report their shortage in their answers to heartbeats. A minority that is full holds nobody up:
+// it falls behind, and has its own way out (discard.go).
 
 // space is what this node has heard of the others' disks.
 type space struct {

@@ -179,14 +179,9 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 		{"tmpfs", "auto", "4", nil, proc.NewMemoryDisk},
 		{"ext4", "evio", "1", nil, proc.NewDisk},
 		{"btrfs", "auto", "1", []string{"mkfs.btrfs"}, proc.NewBtrfsDisk},
-		{"quota", "auto", "4", []string{"mkfs.btrfs", "btrfs"}, proc.NewQuotaDisk},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			t.Parallel()
-			quota := k.name == "quota"
-			if quota && !full() {
-				t.Skip("only with AYDER_BIG=1: btrfs fails even a write in place if a quota happens to be used to its last block")
-			}
 			if err := proc.DiskTools(k.tools...); err != nil {
 				t.Skip("no disk to fill here: ", err)
 			}
@@ -203,9 +198,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 			u := &tenant{t: t, addr: s.Addr}
 			u.fillTopic("a")
 			u.mustBeUnready(s.Addr)
-			if !quota {
-				takeTheRest(d)
-			}
+			takeTheRest(d)
 			u.commit(func() string { return s.Addr }, 8<<20) // more than the log of one loop has room for
 			mustKill(t, s)
 			s = s.Again(t)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 )
@@ -45,20 +44,6 @@ func NewDisk(dir string, bytes int64) (*Disk, error) {
 func NewBtrfsDisk(dir string, bytes int64) (*Disk, error) {
 	const metadataBytes = 80 << 20
 	return newDisk(dir, bytes+metadataBytes, "mkfs.btrfs", "-q", "-f")
-}
-
-// NewQuotaDisk is a large btrfs of which a quota allows so many bytes: writes beyond them fail with EDQUOT.
-func NewQuotaDisk(dir string, bytes int64) (*Disk, error) {
-	d, err := NewBtrfsDisk(dir, 8*bytes)
-	if err != nil {
-		return nil, err
-	}
-	for _, args := range [][]string{{"quota", "enable"}, {"quota", "rescan", "-w"}, {"qgroup", "limit", fmt.Sprint(bytes)}} {
-		if err := command(slices.Concat([]string{"btrfs"}, args, []string{d.Mount})...); err != nil {
-			return nil, errors.Join(err, d.Remove())
-		}
-	}
-	return d, nil
 }
 
 func newDisk(dir string, bytes int64, mkfs ...string) (*Disk, error) {
