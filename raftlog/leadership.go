@@ -200,13 +200,13 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 // long as an election may take each time.
 func (n *Node) handTo(ctx context.Context, to *Peer) error {
 	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
-	if !n.within(ctx, n.electionTimeout(), func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
+	if !n.within(ctx, n.electionTime(), func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
 		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", n.raft.LastIndex()-min(n.transport.match.of(id), n.raft.LastIndex())))
 	}
 	if err := n.transport.mayLead(id, raft.ServerAddress(to.RaftAddr)); err != nil {
 		return err
 	}
-	if n.within(ctx, n.electionTimeout(), func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }) {
+	if n.within(ctx, n.electionTime(), func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }) {
 		return nil
 	}
 	// A node whose raft waits for its disk does not hear of another leader: then this does not end before ctx.
@@ -372,7 +372,7 @@ func (b *betterLeader) look(n *Node) {
 		b.id, b.since = best.ID, now
 	case now.Sub(b.since) >= n.o.PriorityHold:
 		b.id = ""
-		if !n.handOver(best.ID) {
+		if n.handOver(best.ID) != nil {
 			b.leaveAlone(best.ID, refusedHolds*n.o.PriorityHold)
 		}
 	}
@@ -411,15 +411,15 @@ func (b *betterLeader) spare(s *Status, connected map[string]bool) {
 	b.term = s.Term
 }
 
-// handOver is Transfer for this node's own reasons. It tells whether that succeeded.
-func (n *Node) handOver(id string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
+// handOver is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
+func (n *Node) handOver(id string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*n.voteTime())
 	defer cancel()
 	err := n.Transfer(ctx, id)
 	if err != nil {
 		n.o.Logger.Warn("leadership was not handed over", "to", id, "error", err)
 	}
-	return err == nil
+	return err
 }
 
 // diskWatch notices a disk that neither writes nor fails. The leader's own sync is not waited for where others make a
@@ -442,13 +442,8 @@ func (d *diskWatch) look(n *Node) {
 	case stuck > diskHangsTransfer && !d.moved && n.leading.Load():
 		d.moved = true
 		n.o.Logger.Warn("the disk hangs: leadership goes to another node", "for", stuck.Round(time.Millisecond))
-		ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
-		defer cancel()
-		switch err := n.Transfer(ctx, ""); {
-		case errors.Is(err, context.DeadlineExceeded): // raft itself waits for the disk; without this process the others elect
+		if err := n.handOver(""); errors.Is(err, context.DeadlineExceeded) { // raft itself waits for the disk; without this process the others elect
 			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be handed over: %w", stuck.Round(time.Second), err))
-		case err != nil:
-			n.o.Logger.Warn("leadership was not handed over", "error", err)
 		}
 	}
 }

@@ -247,6 +247,7 @@ func (s *sim) stop() {
 		m.kill()
 	}
 	s.running.Wait()
+	time.Sleep(time.Millisecond) // until every goroutine that is left has blocked
 	for _, r := range s.buried { // some futures were asked for while raft stopped
 		answerStuck(r)
 	}

@@ -93,7 +93,7 @@ func (f *fullDisk) look(n *Node) {
 		if m.Voter && n.fit(&m) && n.space.of(m.ID) <= majority {
 			f.tried = time.Now()
 			n.o.Logger.Warn("the disk is full: leadership goes to another node", "node", n.o.NodeID)
-			n.handOver(m.ID)
+			_ = n.handOver(m.ID)
 			return
 		}
 	}

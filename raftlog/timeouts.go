@@ -86,8 +86,8 @@ func (n *Node) adaptTimeouts() {
 	t.config.Store(c)
 }
 
-// electionTimeout is how long an election may take.
-func (n *Node) electionTimeout() time.Duration { return n.raft.ReloadableConfig().ElectionTimeout }
+// electionTime is how long an election may take that a hand-over waits for. Stalls do not count: writes wait meanwhile.
+func (n *Node) electionTime() time.Duration { return n.o.Election + 2*n.voteTime() }
 
 // heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's patience.
 func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat/4, n.o.Lease*3/8) }

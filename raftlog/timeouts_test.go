@@ -128,3 +128,21 @@ func TestASlowVoteCounts(t *testing.T) {
 		time.Sleep(slackMax)
 	})
 }
+
+// When all disks hang for a few seconds, a leader that has stalled lately does not take the failed hand-over for a reason to end.
+func TestSimAllDisksHangAfterAStall(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, leader *simMachine) {
+		leader.node().timeouts.noteStall(time.Second)
+		time.Sleep(200 * time.Millisecond)
+		for _, m := range s.machines {
+			m.disk.stick()
+		}
+		time.Sleep(diskHangsExit - 2*time.Second)
+		if s.crashes.Load() > 0 {
+			s.ledger.reportHarm("a node has ended")
+		}
+		s.heal()
+		time.Sleep(3 * time.Second)
+	})
+}
