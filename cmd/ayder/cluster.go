@@ -118,6 +118,9 @@ func (cl *cluster) restart() error {
 		return fmt.Errorf("start over: %w", err)
 	}
 	cl.flushLog()
+	if stopping.Load() { // the new program would not know, and go on serving
+		return errors.New("start over: the server is stopping")
+	}
 	signal.Ignore(syscall.SIGHUP) // unlike a handler, this lasts until the new program has its own
 	defer signal.Notify(hangups, syscall.SIGHUP)
 	return fmt.Errorf("start over: %w", syscall.Exec(path, os.Args, os.Environ()))

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,9 @@ import (
 
 // hangups keeps a SIGHUP that comes during the start until there is something to read again.
 var hangups = make(chan os.Signal, 1)
+
+// stopping is set by the first SIGTERM or SIGINT.
+var stopping atomic.Bool
 
 // serve runs a server until SIGTERM or SIGINT, and returns the exit status.
 func serve(args []string) int {
@@ -171,6 +175,7 @@ func handleSignals(c *config.Config, held *secrets, stop func()) {
 	}()
 	go func() {
 		sig := <-stops
+		stopping.Store(true)
 		held.logger.Info("stopping: open requests are finished first", "signal", sig.String(), "timeout", c.ShutdownTimeout)
 		go stop()
 		for sig := range stops {

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"ayder/internal/testkit/proc"
+)
+
+// A node starts over when it meets damage or has fetched the leader's files. The new program would know nothing of a SIGTERM.
+func TestStoppingNodeDoesNotStartOver(t *testing.T) {
+	volume(t)
+	t.Parallel()
+	g := runGroup(t, 3, proc.Options{Args: []string{"--tail-bytes=1MiB", "--head-timeout=1h", "--shutdown-timeout=1h"}})
+	g.putForRot("slabs", 0, damagedSlabs)
+	n := g.follower()
+	g.eventually("the follower has everything", func() bool {
+		r, err := n.get("/broker/consume/slabs/g/0?offset=99")
+		return err == nil && strings.Contains(string(r.Body), `"count":1`)
+	})
+	reader, holder := n.Connect(t), n.Connect(t) // unfinished requests hold up the stop
+	read := reader.AppendRequest(nil, "GET", "/broker/consume/slabs/g/0?offset=6&limit=6", nil)
+	if err := errors.Join(reader.Send(read[:1]), holder.Send(read[:1]), n.Signal(syscall.SIGTERM)); err != nil {
+		t.Fatal(err)
+	}
+	mustSay(t, n.Server, "open requests are finished first")
+	g.rot(n, 0)
+	if err := reader.Send(read[1:]); err != nil {
+		t.Fatal(err)
+	}
+	mustSay(t, n.Server, "the damage stays until the next start")
+	reader.Close()
+	holder.Close()
+	if code, err := n.Exit(proc.HangGuard); err != nil || code != 0 {
+		t.Fatalf("exit status %d, %v", code, err)
+	}
+	g.launch(n)
+	g.mustHeal(n)
+}
