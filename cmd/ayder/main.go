@@ -81,7 +81,8 @@ func run(args []string) int {
 func client(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return cli.Run(ctx, args, os.Getenv, cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: isTerminal(os.Stderr)})
+	getenv := func(name string) string { return config.Clean(os.Getenv(name)) }
+	return cli.Run(ctx, args, getenv, cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: isTerminal(os.Stderr)})
 }
 
 // isTerminal tells whether somebody may be looking at f.

@@ -79,6 +79,9 @@ func TestEnvironmentOfAContainer(t *testing.T) {
 	}})
 	mustServe(t, s)
 	mustSay(t, s, "variables=[AYDER_PORT]", "did you mean AYDER_LOOPS?", "RF_BEARER_TOKENS: a token looks like a list")
+	if out, code := ayder(t, []string{"AYDER_TOKEN=dev\n", `AYDER_SERVER="http://` + s.Addr + `"`}, "topic", "list"); code != 0 {
+		t.Errorf("the client in that environment: exit status %d: %s", code, out)
+	}
 }
 
 func TestBlankTokensAreNotDevMode(t *testing.T) {

@@ -87,16 +87,18 @@ func (s *setting) fromEnv(env func(string) string) (text, name string, err error
 	return text, s.env, nil
 }
 
-// clean drops white space and quotes around a value, with two exceptions. It never leaves nothing, because blank tokens must not
-// mean dev mode. And a path that exists as it is written stays, or the server would open an empty log beside its own.
+// Clean drops white space and quotes around a value. It never leaves nothing, because blank tokens must not mean dev mode.
+func Clean(text string) string { return cmp.Or(string(auth.Unquote([]byte(text))), text) }
+
+// clean is Clean, but a path that exists as it is written stays, or the server would open an empty log beside its own.
 func (s *setting) clean(text string) string {
-	bare := string(auth.Unquote([]byte(text)))
+	bare := Clean(text)
 	if _, isPath := s.to.(pathValue); isPath && bare != text {
 		if _, err := os.Lstat(text); err == nil {
 			return text
 		}
 	}
-	return cmp.Or(bare, text)
+	return bare
 }
 
 // alias is the variable's name under the other prefix.
