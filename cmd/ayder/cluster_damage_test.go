@@ -65,9 +65,7 @@ func (g *group) mustHeal(n *groupNode) {
 	if r, err := n.get("/metrics"); err != nil || !strings.Contains(string(r.Body), "ayder_log_quarantine_bytes ") || strings.Contains(string(r.Body), "ayder_log_quarantine_bytes 0\n") {
 		g.t.Errorf("%s does not say how much it has put aside: %v", n.id, err)
 	}
-	if !strings.Contains(n.Log(), "the damaged log is whole again") {
-		g.t.Errorf("%s does not say that it is whole", n.id)
-	}
+	mustSay(g.t, n.Server, "the damaged log is whole again")
 }
 
 func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {

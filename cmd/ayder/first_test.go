@@ -43,9 +43,7 @@ func TestFirstMessageWithCurl(t *testing.T) {
 				t.Errorf("consume answers %s, without %s", consumed, want)
 			}
 		}
-		if !strings.Contains(s.Log(), `the token is \"dev\"`) {
-			t.Errorf("no warning about dev mode: %s", s.Log())
-		}
+		mustSay(t, s, `the token is \"dev\"`)
 	})
 }
 
