@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -285,6 +286,23 @@ func TestWaitReadyEndsWithTheLastReason(t *testing.T) {
 		return err
 	}, func(error) bool { return true })
 	if err == nil || err.Error() != "not ready: "+n.unready {
+		t.Error(err)
+	}
+}
+
+// promote --wait waits out conflicts only, yet an attempt that is cut off must not hide the last of them.
+func TestWaitingKeepsTheReasonWhenAnAttemptIsCutOff(t *testing.T) {
+	ctx, cutOff := context.WithCancel(t.Context())
+	defer cutOff()
+	behind, tried := errors.New("7 entries behind"), 0
+	err := until(ctx, time.Hour, func(ctx context.Context) error {
+		if tried++; tried == 1 {
+			return behind
+		}
+		cutOff()
+		return ctx.Err()
+	}, func(err error) bool { return err == behind })
+	if err != behind {
 		t.Error(err)
 	}
 }
