@@ -17,9 +17,11 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 		f.create(4)
 		for n, steps := range [][]string{
 			{"poll", "poll"},
-			{"beat", "beat"},
+			{"beat", "beat", "named beat"},
+			{"poll", "beat", "beat", "poll"},
 			{"commit 0", "poll", "commit 2", "commit 3", "commit 0"},
-			{"beat", "commit 0", "commit 2", "commit 3", "beat"},
+			{"beat", "commit 0", "commit 2", "commit 3", "named beat"},
+			{"named poll", "new leader", "beat", "beat", "named poll"},
 			{"named poll", "beat", "beat", "commit 0", "commit 2", "named poll"},
 			{"named poll", "poll"},
 			{"poll", "new leader", "poll", "poll"},
@@ -36,6 +38,8 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 					a = f.poll(group, "a", a.Generation, "")
 				case "beat":
 					a = f.must("POST", "/broker/groups/"+group+"/heartbeat", `{"member":"a"}`)
+				case "named beat":
+					a = f.beat(group, "a", a.Generation)
 				case "new leader":
 					l.on(func() { clear(l.sessions.groups) })
 				default:
@@ -48,16 +52,34 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 	})
 }
 
-// The rebalance that wakes such a poll is told to the member, and not taken for acknowledged.
+// A heartbeat hears of the rebalance while the member is still working on a page that has messages of the revoked partition.
+func TestCommitAcknowledgesOnlyWhatAPollHasTold(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(2)
+	f.joinForLong("g", "a")
+	f.must("GET", "/broker/groups/g/poll?member=a", "")
+	f.joinForLong("g", "b")
+	a := f.must("POST", "/broker/groups/g/heartbeat", `{"member":"a"}`)
+	f.must("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":0,"offset":0,"member":"a","generation":%d}`, a.Generation))
+	wantPlaces(t, "b's", f.beat("g", "b", 0).Assigned)
+}
+
+// The rebalance that wakes such a poll is told to the member, and not taken for acknowledged, even if an earlier try of the poll
+// is still waiting and is answered first.
 func TestPollWithoutAGenerationWaits(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(2)
 		f.joinForLong("g", "a")
-		woken := make(chan assignmentAnswer, 1)
-		go func() { woken <- f.must("GET", "/broker/groups/g/poll?member=a&wait_ms=30000", "") }()
-		f.awaitWaiting(1)
+		const tries = 2
+		woken := make(chan assignmentAnswer, tries)
+		for range tries {
+			go func() { woken <- f.must("GET", "/broker/groups/g/poll?member=a&wait_ms=30000", "") }()
+		}
+		f.awaitWaiting(tries)
 		f.joinForLong("g", "b")
-		wantPlaces(t, "a's revoked", (<-woken).Revoked, "t/1")
+		for range tries {
+			wantPlaces(t, "a's revoked", (<-woken).Revoked, "t/1")
+		}
 		wantPlaces(t, "b's", f.beat("g", "b", 0).Assigned)
 	})
 }

@@ -140,6 +140,9 @@ func (l *loop) rise(s *sleeper) {
 func (l *loop) wake(s *sleeper, finished bool) {
 	x := kept{&exchange{meta: s.meta, conn: s.conn, head: s.head, owned: true, confirmed: true}}
 	x.waited = waited{at: s.at, until: s.alarm.at, finished: finished}
+	if s.group != nil {
+		x.implied = &s.group.generation // a poll sleeps only in a generation that it knows
+	}
 	l.rise(s)
 	slept := now() - s.began
 	x.first, x.complete = x.first+slept, x.complete+slept

@@ -24,12 +24,14 @@ import (
 //	heartbeat   names the generation of the last answer that its sender acts by: it has stopped handling what that one lacks
 //	poll        is a heartbeat that brings messages (poll.go)
 //
-// "assigned" is what the member may handle, "revoked" what it must stop handling before it names this generation. A member that
-// names none acknowledges the last answer by asking again. A new leader does not know that answer, and tells the member once more.
+// "assigned" is what the member may handle, "revoked" what it must stop handling before it names this generation. A poll that
+// names none acknowledges the answer to the poll or join before it. A new leader does not know that answer, and tells the member once more.
+// A heartbeat that names none acknowledges nothing: its sender may be in the middle of its work, or have missed the last answer.
 
 // grouped is what a request about groups remembers while it is executed again and again.
 type grouped struct {
 	member    string        // the ID that a joining member was given
+	implied   *uint64       // the generation that a poll without one acknowledges
 	positions *positions    // of a member's partitions, once they are known
 	tour      tour          // over the loops, of a request that changes something on each
 	fenced    record.Stream // the partition that it commits for, once it is known that its member handles that
@@ -43,7 +45,7 @@ type joinRequest struct {
 
 type heartbeatRequest struct {
 	Member     *string `json:"member"`
-	Generation *uint64 `json:"generation"`
+	Generation uint64  `json:"generation"`
 }
 
 type leaveRequest struct {
@@ -88,6 +90,9 @@ func joinGroup(l *loop, x *exchange) (reply, error) {
 	}
 	if err != nil || c.Batch() != nil {
 		return l.afterChange(c, x, memberError(err))
+	}
+	if s := l.session(x.args.group, []byte(m.ID)); s != nil {
+		s.told = l.shard.Membership(x.args.group).Generation()
 	}
 	return l.assignment(x, []byte(m.ID))
 }
@@ -142,27 +147,23 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 		return l.forward(engine.CatalogueShard, x)
 	}
 	member := []byte(*q.Member)
-	if _, wait, err := l.acknowledge(x, member, q.Generation, false); err != nil || wait != nil {
+	if wait, err := l.acknowledge(x, member, q.Generation); err != nil || wait != nil {
 		return l.after(wait, x, err)
 	}
 	return l.assignment(x, member)
 }
 
-// acknowledge takes a member's sign of life, and sees to it that it is known to act by the generation that its request names or
-// implies. A batch: that is not so before it is done.
-func (l *loop) acknowledge(x *exchange, member []byte, named *uint64, isPoll bool) (generation uint64, wait *record.Batch, err error) {
+// acknowledge takes a member's sign of life, and sees to it that it is known to act by generation. A batch: that is not so before it is done.
+func (l *loop) acknowledge(x *exchange, member []byte, generation uint64) (*record.Batch, error) {
 	if err := l.reaches(x, x.args.group, member); err != nil {
-		return 0, nil, err
-	}
-	s := l.session(x.args.group, member) // without one its join may still be in flight
-	if s != nil {
-		generation = s.acknowledged(named, isPoll)
+		return nil, err
 	}
 	c, err := l.shard.Acknowledge(l.openBatch, x.args.group, member, generation)
+	s := l.session(x.args.group, member)                    // without one its join may still be in flight
 	if s != nil && notRefused(err) && x.waited.until == 0 { // what wakes a poll that has slept is no sign of its client's life
 		s.heard = l.net.Now()
 	}
-	return generation, c.Batch(), memberError(err)
+	return c.Batch(), memberError(err)
 }
 
 // notRefused tells whether a request is executed, now or once there is room for it.
@@ -255,7 +256,6 @@ func (l *loop) assignment(x *exchange, member []byte) (reply, error) {
 	if have == nil {
 		return reply{}, errUnknownMember
 	}
-	l.session(x.args.group, member).told = m.Generation()
 	b := append(l.body[:0], `{"ok":true,"group":`...)
 	b = jsonscan.AppendString(b, x.args.group)
 	b = append(b, `,"member":`...)
@@ -325,7 +325,7 @@ func (l *loop) fence(x *exchange, group, member []byte, generation uint64, s rec
 	}
 	own := l.session(group, member)
 	own.heard = l.net.Now()
-	if own.style == ackByPoll && !m.Revoked(s) {
+	if own.implicit && !m.Revoked(s) {
 		_, _ = l.shard.Acknowledge(l.openBatch, group, member, min(generation, own.told)) // if not now, then with its next poll
 	}
 	return nil

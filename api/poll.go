@@ -51,12 +51,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if l.index != engine.CatalogueShard {
 		return l.forward(engine.CatalogueShard, x)
 	}
-	var named *uint64
-	if a.has(pGeneration) {
-		named = &a.generation
-	}
-	known, wait, err := l.acknowledge(x, a.member, named, true)
-	if err != nil || wait != nil {
+	known := l.knownGeneration(x)
+	if wait, err := l.acknowledge(x, a.member, known); err != nil || wait != nil {
 		return l.after(wait, x, err)
 	}
 	m := l.shard.Membership(a.group)
@@ -74,6 +70,20 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	x.positions.refresh(l)
 	return l.makePoll(x, m, i)
+}
+
+// knownGeneration is the one that a poll names, else the one that its member had been told when the poll arrived.
+func (l *loop) knownGeneration(x *exchange) uint64 {
+	if x.args.has(pGeneration) {
+		return x.args.generation
+	}
+	if x.implied == nil {
+		x.implied = new(uint64)
+		if s := l.sessions.groups[string(x.args.group)][string(x.args.member)]; s != nil { // begins none: the poll may be refused
+			*x.implied = s.told
+		}
+	}
+	return *x.implied
 }
 
 // positionsOf are the partitions that member i of m is to handle.
@@ -233,7 +243,7 @@ func (l *loop) pollPage(x *exchange, m *engine.Membership, member int) *pollPage
 	pp := &pollPage{page: &page{b64: a.b64}, limit: a.limit, bytes: a.maxBytes, last: l.server.options.CommitIsLast}
 	list := x.positions.list
 	s := l.session(a.group, a.member)
-	s.told = m.Generation()
+	s.told, s.implicit = m.Generation(), !a.has(pGeneration)
 	if n := uint32(len(list)); n > 0 {
 		start := s.polls % n
 		s.polls++

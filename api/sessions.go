@@ -35,31 +35,9 @@ type sessions struct {
 type session struct {
 	heard int64  // when it was last heard of, monotonic nanoseconds
 	polls uint32 // so many of its polls were answered with messages
-	told  uint64 // generation of the last answer to it; 0: there was none in this term
-	style ackStyle
-}
 
-// ackStyle is how a member has last been seen to acknowledge that it lost partitions.
-type ackStyle uint8
-
-const (
-	ackByHeartbeat  ackStyle = iota // it has neither polled nor named a generation
-	ackByPoll                       // it polls without a generation
-	ackByGeneration                 // it names one when it is ready, so a heartbeat without one is only a sign of life
-)
-
-// acknowledged is the generation that a poll or heartbeat acknowledges: the one it names, else that of the last answer.
-func (s *session) acknowledged(named *uint64, isPoll bool) uint64 {
-	switch {
-	case named != nil:
-		s.style = ackByGeneration
-		return *named
-	case isPoll:
-		s.style = ackByPoll
-	case s.style == ackByGeneration:
-		return 0
-	}
-	return s.told
+	told     uint64 // generation of the last answer to its join or poll; 0: there was none in this term
+	implicit bool   // its last poll named no generation
 }
 
 // of returns a member's session, begun if need be.

@@ -460,8 +460,8 @@ paths:
         stopped handling the partition, and only then does another member get it. A member whose last answered request
         was sent more than `session_ms` ago must consider itself out; it is, a little later.
 
-        A member need not name generations. Then its next poll or heartbeat acknowledges the last answer, and after a poll so does
-        its commit for a partition that it keeps. Name them if messages are still being handled while the next request is sent.
+        A member that polls need not name generations. Then its next poll acknowledges the answer to the last one, and so does
+        its commit for a partition that it keeps. Name them if messages are still being handled while the next poll is sent.
 
         With the same `member` a call may be repeated. An id belongs to one process at a time.
       x-role: read
@@ -500,7 +500,7 @@ paths:
               required: [member]
               properties:
                 member: {$ref: '#/components/schemas/Name'}
-                generation: {type: integer, minimum: 0, description: 'of the answer that it acts by. Omitted: of the last answer, but none for a member whose other requests name one'}
+                generation: {type: integer, minimum: 0, default: 0, description: 'of the answer that it acts by. Without it no revoked partition is handed over'}
       responses:
         '200': {description: Still a member, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -535,7 +535,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/group'
         - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
-        - {name: generation, in: query, description: 'of the answer that it acts by. Omitted: of the last answer', schema: {type: integer, minimum: 0}}
+        - {name: generation, in: query, description: 'of the answer that it acts by. Omitted: of the answer to its last poll or join', schema: {type: integer, minimum: 0}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of the messages; one is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
