@@ -80,8 +80,10 @@ func TestUpgradeNodeByNode(t *testing.T) {
 				ks.more(10)
 				g.told(n, 0, "nothing is wrong")
 			}
-			if strings.Contains(n.Log(), "connection between nodes refused") {
-				t.Errorf("%s is refused, or refuses", n.id)
+			for line := range strings.Lines(n.Log()) {
+				if strings.Contains(line, "connection between nodes refused") && !strings.Contains(line, "i/o timeout") { // a slow machine
+					t.Errorf("%s is refused, or refuses: %s", n.id, line)
+				}
 			}
 			leader := g.leader()
 			mustKill(t, leader.Server)

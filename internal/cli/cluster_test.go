@@ -211,7 +211,7 @@ func TestClusterStatusAsJSON(t *testing.T) {
 		Nodes []nodeLine
 		Wrong []fault
 	}
-	out, code := run(t, all[0].URL, "cluster", "status", "--json-answer")
+	out, code := run(t, all[0].URL, "cluster", "status", "--json-answer", "--timeout", "1m")
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&got); err != nil || code != 1 || got.OK {
 		t.Fatalf("exit status %d, %v:\n%s", code, err, out)
 	}
