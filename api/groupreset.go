@@ -29,6 +29,9 @@ type tour struct {
 	found   bool   // there was something to delete
 	offsets map[uint32]uint64
 	times   map[uint32]uint64 // by partition: the first offset of the time that is asked for
+
+	// A reset that had to wait for room goes on at this partition, unless the term has ended and taken its earlier batches along.
+	stalledAt, stalledTerm uint32
 }
 
 // deleteGroup forgets everything that a group has committed.
@@ -173,13 +176,18 @@ func resetGroup(l *loop, x *exchange) (reply, error) {
 		if to.timed && l.search(x, t, q.Partition, to.timeMs) {
 			return errSearching
 		}
-		for i := range t.Partitions() {
+		if x.tour.stalledTerm != l.term.number {
+			x.tour.stalledAt = 0
+		}
+		for i := x.tour.stalledAt; i < t.Partitions(); i++ {
 			if p := t.Partition(i); p.Shard() == l.index && (q.Partition == nil || *q.Partition == i) {
 				if err := l.resetPartition(c, x, p, to, q.Partition != nil); err != nil {
+					x.tour.stalledAt, x.tour.stalledTerm = i, l.term.number
 					return err
 				}
 			}
 		}
+		x.tour.stalledAt = 0
 		return nil
 	}, func() (reply, error) { return l.resetDone(x, *q.Topic, t.Partitions()) })
 }
