@@ -129,12 +129,12 @@ func diskFailed(err error) bool {
 
 // reserver is a File that can take the space for its size in one go, so that a disk without room says so before
 // megabytes were written in vain.
-type reserver interface{ Reserve(size int64) error }
+type reserver interface{ Reserve(off, size int64) error }
 
 // reserve takes the space for f, where that can be done ahead.
-func reserve(f File, size int64) error {
+func reserve(f File, off, size int64) error {
 	if r, ok := f.(reserver); ok {
-		return r.Reserve(size)
+		return r.Reserve(off, size)
 	}
 	return nil
 }

@@ -78,17 +78,17 @@ func (osFS) Settle(path string) error {
 	if err != nil || st.Size() == 0 {
 		return err
 	}
-	if err = allocate(f, st.Size()); NoSpace(err) {
+	if err = allocate(f, 0, st.Size()); NoSpace(err) {
 		return nil // the waiting is done
 	}
 	return err
 }
 
 // Reserve allocates the file's blocks. File systems that cannot allocate ahead do it while writing.
-func (f *osFile) Reserve(size int64) error { return allocate(f.File, size) }
+func (f *osFile) Reserve(off, size int64) error { return allocate(f.File, off, size) }
 
-func allocate(f *os.File, size int64) error {
-	err := unix.Fallocate(int(f.Fd()), 0, 0, size)
+func allocate(f *os.File, off, size int64) error {
+	err := unix.Fallocate(int(f.Fd()), 0, off, size)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		return nil
 	}

@@ -243,7 +243,7 @@ func (l *Log) writeSpare(path string, h *segmentHeader) (err error) {
 		return err
 	}
 	defer mustFree(chunk)
-	if err := reserve(f, h.size); err != nil {
+	if err := reserve(f, 0, h.size); err != nil {
 		return err
 	}
 	h.put(chunk)

@@ -3,11 +3,13 @@ package aof
 import (
 	"errors"
 	"path/filepath"
+
+	"ayder/internal/uring"
 )
 
 // Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that holds that
 // space, against other programs and against the log's own spares, none of which is made while the reserve is incomplete.
-// Its content means nothing, so it is never synced: after a crash the keeper makes it again.
+// Its content means nothing, so it need not be synced: after a crash the keeper makes it again.
 
 const (
 	reserveName  = "log.reserve"
@@ -30,21 +32,13 @@ func (l *Log) reserveWanted() (whole, checkpoints int64) {
 	return checkpoints + min(sealed, l.o.SegmentBytes)*5/4/step*step, checkpoints
 }
 
-// fillReserve gives the reserve its size. If that fails it holds at least what checkpoints need, where it can. Under reserving.
+// fillReserve gives the reserve its size. Under reserving.
 func (l *Log) fillReserve() error {
 	if l.o.CheckpointBytes == nil {
 		return nil
 	}
-	whole, checkpoints := l.reserveWanted()
-	had := l.reserved()
-	if had == whole {
-		return nil
-	}
-	err := l.setReserve(whole)
-	if err != nil && (had <= checkpoints || l.setReserve(had) != nil) {
-		_ = l.setReserve(checkpoints)
-	}
-	return err
+	whole, _ := l.reserveWanted()
+	return l.setReserve(whole)
 }
 
 func (l *Log) reservePath() string { return filepath.Join(l.dir, reserveName) }
@@ -60,28 +54,48 @@ func (l *Log) reserved() int64 {
 	return size
 }
 
-// setReserve makes the reserve anew. A failed attempt is removed, because it may have taken the disk's last block.
+// setReserve gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a moment, could be
+// taken by whatever else fills the disk.
 func (l *Log) setReserve(size int64) error {
-	f, err := l.fs.Open(l.reservePath(), Create)
+	had, mode := blockDown(l.reserved()), WriteThrough
+	if had == size {
+		return nil
+	}
+	if had == 0 || had > size {
+		had, mode = 0, Create
+	}
+	f, err := l.fs.Open(l.reservePath(), mode)
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(occupy(f, size), f.Close()); err != nil {
-		_ = l.fs.Remove(l.reservePath())
+	end, err := occupy(f, had, size)
+	if t, ok := f.(interface{ Truncate(int64) error }); ok && err != nil {
+		_ = t.Truncate(max(had, end-zeroChunkBytes)) // the disk's last blocks are left for small files
 	}
-	return err
+	return errors.Join(err, f.Close())
 }
 
-// occupy makes an empty file take size bytes, by writing them where the file system cannot allocate ahead.
-func occupy(f File, size int64) error {
-	if err := reserve(f, size); err != nil {
-		return err
+// occupy extends a file from end to size, by writing where the file system cannot allocate ahead, and returns how far it came.
+func occupy(f File, end, size int64) (int64, error) {
+	zeros, err := uring.Anon(zeroChunkBytes)
+	if err != nil {
+		return end, err
 	}
-	at, err := f.Size()
-	for zeros := make([]byte, zeroChunkBytes); err == nil && at < size; at += zeroChunkBytes {
-		err = writeAll(f, zeros[:min(zeroChunkBytes, size-at)], at)
+	defer mustFree(zeros)
+	for ; end < size; end += zeroChunkBytes {
+		n := min(zeroChunkBytes, size-end)
+		if err := reserve(f, end, n); err != nil {
+			return end, err
+		}
+		has, err := f.Size()
+		if err == nil && has < end+n {
+			err = writeAll(f, zeros[:n], end)
+		}
+		if err != nil {
+			return end, err
+		}
 	}
-	return err
+	return size, nil
 }
 
 // WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for what leads to space being
@@ -107,13 +121,13 @@ func (l *Log) Renew(live Liveness) error {
 	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.Starved() {
 		return nil
 	}
-	whole, checkpoints := l.reserveWanted()
+	_, checkpoints := l.reserveWanted()
 	keep := checkpoints + blockUp(l.activeKeptBytes(live))
-	if keep+l.o.SegmentBytes > whole {
-		return nil
-	}
 	l.reserving.Lock()
 	defer l.reserving.Unlock()
+	if keep+l.o.SegmentBytes > l.reserved() {
+		return nil
+	}
 	defer l.keeper.kick()
 	if err := l.setReserve(keep); err != nil {
 		return err

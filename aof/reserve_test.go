@@ -98,3 +98,20 @@ func TestRenewKeepsCommandsFlowing(t *testing.T) {
 	}
 	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: from(0, r.next[two])})
 }
+
+// What stays of a renewed segment is missing from the reserve. The rest must be held all the same.
+func TestIncompleteReserveIsHeld(t *testing.T) {
+	r := fullRig(t, 1)
+	for r.log.Shortage() == aof.NoData {
+		r.command(r.loops[0], 4000)
+	}
+	mustBe(t, r.log.Renew(floors{}.live()), nil)
+	r.log.Step()
+	r.cover()
+	r.reclaim(floors{}.live())
+	r.log.Step()
+	r.fs.SetSpace(0) // the other program goes on writing
+	r.reclaim(floors{two: aof.AllDead}.live())
+	r.log.Step()
+	mustBe(t, r.loops[0].w.Admit(), nil)
+}
