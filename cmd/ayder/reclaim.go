@@ -98,7 +98,7 @@ func (r *reclaimer) relieve() error {
 		r.st.mark(r.applied())
 	}
 	done, err := r.st.log.Reclaim(r.alive(), aof.ReclaimOptions{})
-	if index := r.applied(); done.Waiting > 0 && index > r.st.marked.Load() {
+	if index := r.applied(); done.Waiting > 0 && index > 0 {
 		r.st.mark(index - 1) // it takes two, and no further frame may come
 		r.st.mark(index)
 		done, err = r.st.log.Reclaim(r.alive(), aof.ReclaimOptions{})

@@ -40,6 +40,7 @@ type store struct {
 	// goroutine reads it.
 	checkpointer atomic.Pointer[func(done func(payload []byte))]
 	marked       atomic.Uint64 // index of the newest checkpoint
+	older        atomic.Uint64 // and of the one before it; 0: unknown
 	writing      sync.Mutex    // one checkpoint after the other
 	weight       atomic.Int64  // bytes of the newest checkpoint, written or not
 	since        int64         // bytes of segments completed since sealed made one; the log's goroutine's
@@ -177,10 +178,17 @@ func (st *store) markSealed(last uint64) {
 	st.mark(index)
 }
 
+// advances tells whether a checkpoint at index is worth making. On a full disk that includes one that only replaces the older of the two,
+// which decides what may be reclaimed.
+func (st *store) advances(index uint64) bool {
+	newest := st.marked.Load()
+	return index > newest || index+1 == newest && index > st.older.Load() && st.log.Full()
+}
+
 // mark makes a checkpoint at index, which the loops have applied.
 func (st *store) mark(index uint64) {
 	checkpoint := st.checkpointer.Load()
-	if checkpoint == nil || index <= st.marked.Load() {
+	if checkpoint == nil || !st.advances(index) {
 		return
 	}
 	written := make(chan struct{})
@@ -200,12 +208,17 @@ func (st *store) mark(index uint64) {
 func (st *store) write(index uint64, payload []byte) {
 	st.writing.Lock()
 	defer st.writing.Unlock()
-	if index <= st.marked.Load() {
+	if !st.advances(index) {
 		return
 	}
 	st.weight.Store(int64(len(payload)))
 	if err := st.log.WriteCheckpoint(index, payload); err != nil {
 		st.logger.Warn("no checkpoint was made", "index", index, "error", err)
+		return
+	}
+	newest := st.marked.Load()
+	st.older.Store(min(index, newest))
+	if index < newest {
 		return
 	}
 	st.marked.Store(index)
