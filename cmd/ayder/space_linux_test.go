@@ -83,6 +83,9 @@ func (u *tenant) fill(target string) (count int) {
 func (u *tenant) fillTopic(name string) int {
 	target := "/broker/topics/" + name + "/produce?partition=0&idempotency_key="
 	u.until("the topic is there", func() bool { return u.write(target+"first", []byte("x")) })
+	u.until("groups have something to commit", func() bool {
+		return u.write("/broker/topics/read/produce-ndjson?partition=0", bytes.Repeat([]byte("{}\n"), 256))
+	})
 	return 1 + u.fill(target)
 }
 
@@ -105,29 +108,31 @@ func (u *tenant) mustBeUnready(addr string) {
 	u.must("GET", "/health", "")
 }
 
-// commit has a group write at least so many bytes of commits.
+// commit has groups write about so many bytes of commits. Offsets rise, because a commit that changes nothing is not logged.
 func (u *tenant) commit(leader func() string, size int) {
 	const pipelined = 200
-	name := strings.Repeat("g", 200)
+	name, offset := strings.Repeat("g", 200), 1
 	u.until("the commits are taken", func() bool {
 		c, err := proc.Dial(leader())
 		if err != nil {
 			return false
 		}
 		defer c.Close()
-		var requests []byte
-		for i := range pipelined {
-			requests = c.AppendRequest(requests, "POST", "/broker/commit", fmt.Appendf(nil, `{"topic":"fill","group":%q,"partition":0,"offset":%d}`, name, i%2))
-		}
-		for size > 0 && c.Send(requests) == nil {
+		for ; offset*pipelined*len(name) <= size; offset++ {
+			var requests []byte
+			for i := range pipelined {
+				requests = c.AppendRequest(requests, "POST", "/broker/commit", fmt.Appendf(nil, `{"topic":"read","group":"%s%d","partition":0,"offset":%d}`, name, i, offset))
+			}
+			if c.Send(requests) != nil {
+				return false
+			}
 			for range pipelined {
 				if r, err := c.Receive("POST"); err != nil || r.Status != 200 {
 					return false
 				}
-				size -= len(name)
 			}
 		}
-		return size <= 0
+		return true
 	})
 }
 
@@ -199,7 +204,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 			u.fillTopic("a")
 			u.mustBeUnready(s.Addr)
 			takeTheRest(d)
-			u.commit(func() string { return s.Addr }, 8<<20) // more than the log of one loop has room for
+			u.commit(func() string { return s.Addr }, 4<<20) // more than the log of one loop has room for
 			mustKill(t, s)
 			s = s.Again(t)
 			u.everyWayOut()
