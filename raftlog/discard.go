@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -15,16 +14,15 @@ import (
 //
 // It does so only when an entry beyond its last is committed: a majority without this node then holds every committed entry that it has. Until
 // it has caught up it votes as if it still had its log, like a node whose log was damaged (heal.go).
+//
+// Discarding is an install of no files (install.go), so whichever version starts next carries it out.
 
-const (
-	discardName  = "raft.discard"  // an empty file: the next start removes the log
-	discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
-)
+const discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
 
 // offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a node would be sent entries
-// instead, which take as much space as they did before.
+// instead, which take as much space as they did before, and on a simulated disk, whose files cannot be fetched.
 func (n *Node) offerBytes() int64 {
-	if n.o.Log.FirstIndex() <= 1 {
+	if n.o.Log.FirstIndex() <= 1 || n.o.FS != aof.OS() {
 		return 0
 	}
 	return n.o.Log.CopyBytes()
@@ -40,7 +38,7 @@ type stuckFollower struct {
 func (s *stuckFollower) look(n *Node) {
 	log := n.o.Log
 	last := log.LastIndex()
-	if n.o.Restart == nil || !log.Starved() || last == 0 || n.transport.heard.Load() <= last || time.Since(n.raft.LastContact()) > n.o.Heartbeat {
+	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last || time.Since(n.raft.LastContact()) > n.o.Heartbeat {
 		*s = stuckFollower{}
 		return
 	}
@@ -52,10 +50,11 @@ func (s *stuckFollower) look(n *Node) {
 	if time.Since(s.since) < discardAfter || needed <= 0 || needed > bytes {
 		return
 	}
-	n.o.Logger.Warn("the disk is full and the leader's log is smaller: this node discards its log and fetches the leader's",
-		"node", n.o.NodeID, "last_index", last, "bytes", bytes, "leader_bytes", needed)
 	if err := n.discard(); err != nil {
 		n.o.Logger.Warn("the log was not discarded", "error", err)
+	} else {
+		n.o.Logger.Warn("the disk is full and the leader's log is smaller: this node discards its log and fetches the leader's",
+			"node", n.o.NodeID, "last_index", last, "bytes", bytes, "leader_bytes", needed)
 	}
 	n.fatal(n.o.Restart())
 }
@@ -73,38 +72,28 @@ func bytesIn(dir string) (bytes int64) {
 
 // discard has the next start remove the log. The node stores nothing more.
 func (n *Node) discard() error {
+	if n.space.storingTerm.Load() != n.raft.CurrentTerm() { // its log may contradict this one (mayCut)
+		return errors.New("there is a new leader: the node starts over to compare their logs first")
+	}
 	n.thread.Close()
 	index, term, err := n.lastEntry()
 	if err != nil {
 		return err
 	}
-	if n.transport.heard.Load() <= index {
+	if n.space.leaderCommit.Load() <= index {
 		return errors.New("the node has caught up meanwhile")
 	}
-	return n.o.Log.WithReserve(func() error {
-		if err := n.stable.change(func(s *state) { s.Lost = further(s.Lost, logEnd{index, term}) }); err != nil {
+	if err := n.stable.change(func(s *state) { s.Lost = further(s.Lost, logEnd{index, term}) }); err != nil {
+		return err
+	}
+	return n.changeIncoming(func(dir string) error {
+		n.incoming.discarded = true
+		if _, err := os.Stat(filepath.Join(dir, installList)); err == nil {
+			return nil // the leader's files have just arrived, and replace the log anyway
+		}
+		if err := removeOthers(dir, &offer{}); err != nil { // which makes space for the list
 			return err
 		}
-		if err := aof.WriteSynced(filepath.Join(n.o.Dir, discardName), nil); err != nil {
-			return err
-		}
-		return aof.OS().SyncDir(n.o.Dir)
+		return writeList(dir, []byte("{}"))
 	})
-}
-
-// FinishDiscard removes the log in dir if the node had decided to. To be called before FinishInstall. It can be interrupted and called again.
-func FinishDiscard(dir string) error {
-	mark := filepath.Join(dir, discardName)
-	if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	if err := replaceLog(dir, filepath.Join(dir, installDir), &offer{}); err != nil {
-		return err
-	}
-	if err := os.Remove(mark); err != nil {
-		return err
-	}
-	return aof.OS().SyncDir(dir)
 }

@@ -148,7 +148,7 @@ func (e logEnd) String() string {
 // healed forgets the bound when the log on disk reaches it.
 func (n *Node) healed() {
 	bound := n.lost()
-	if bound == nil {
+	if bound == nil || n.failed.Load() { // a failed node's log may be waiting to be discarded
 		return
 	}
 	index := n.o.Log.Durable()

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -253,18 +254,14 @@ func (s *sink) Close() error {
 		return errors.New("raftlog: an offer from nobody")
 	}
 	n.o.Logger.Info("too far behind: the leader's files are fetched", "node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
-	dir := filepath.Join(n.o.Dir, installDir)
-	if err := n.fetch(dir, leader, &o); err != nil {
+	n.space.storingTerm.Store(n.raft.CurrentTerm())
+	if err := n.fetch(leader, &o); err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
 	if err := errors.Join(n.stable.settle(), n.stable.configured(s.configIndex, s.configuration)); err != nil {
 		return err
 	}
-	err := aof.WriteSynced(filepath.Join(dir, installList), s.body)
-	if err == nil {
-		err = aof.OS().SyncDir(dir)
-	}
-	if err != nil {
+	if err := n.changeIncoming(func(dir string) error { return writeList(dir, s.body) }); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	n.installable = true
@@ -272,6 +269,40 @@ func (s *sink) Close() error {
 		return errors.New("raftlog: the files are there; start the node again to use them")
 	}
 	return n.o.Restart()
+}
+
+// incoming guards installDir, which raft's goroutine fetches into and a discard empties.
+type incoming struct {
+	sync.Mutex
+	discarded bool // no other install may begin or end
+}
+
+// changeIncoming makes installDir and runs change on it, with the log's reserve if the disk is full.
+func (n *Node) changeIncoming(change func(dir string) error) error {
+	n.incoming.Lock()
+	defer n.incoming.Unlock()
+	if n.incoming.discarded {
+		return ErrStopped
+	}
+	dir := filepath.Join(n.o.Dir, installDir)
+	return n.o.Log.WithReserve(func() error {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		return change(dir)
+	})
+}
+
+// writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the node from starting.
+func writeList(dir string, list []byte) error {
+	path := filepath.Join(dir, installList)
+	if err := aof.WriteSynced(path+".tmp", list); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return errors.Join(aof.OS().SyncDir(dir), aof.OS().SyncDir(filepath.Dir(dir)))
 }
 
 // overtake gives up an install that was to begin with a start that did not happen: what is stored from now on, and confirmed, is not
@@ -292,14 +323,12 @@ func (n *Node) overtake() error {
 	return nil
 }
 
-// fetch brings every file of a node's offer into dir and syncs it. What is there already is kept, if the offer is the same.
-func (n *Node) fetch(dir string, from Peer, o *offer) error {
-	if err := n.o.Log.WithReserve(func() error { return os.MkdirAll(dir, 0o755) }); err != nil {
+// fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer is the same.
+func (n *Node) fetch(from Peer, o *offer) error {
+	if err := n.changeIncoming(func(dir string) error { return removeOthers(dir, o) }); err != nil {
 		return err
 	}
-	if err := removeOthers(dir, o); err != nil {
-		return err
-	}
+	dir := filepath.Join(n.o.Dir, installDir)
 	for _, f := range slices.Backward(o.Files) { // the checkpoint first: the leader makes new ones and drops the old
 		if f.Name != filepath.Base(f.Name) || !offered(f.Name) || strings.Trim(f.ID, "0123456789abcdef") != "" {
 			return fmt.Errorf("the offer names %q", f.request())
@@ -382,9 +411,17 @@ func (n *Node) fetchFile(path string, from Peer, f offerFile) (err error) {
 }
 
 // FinishInstall puts files that were fetched completely in the place of the log in dir. To be called before anything in dir
-// is opened. It can be interrupted and called again.
+// is opened. It can be interrupted and called again. After a discard it removes the log and installs nothing.
 func FinishInstall(dir string) (installed bool, err error) {
 	from := filepath.Join(dir, installDir)
+	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	lock, err := aof.OS().Lock(dir)
+	if err != nil {
+		return false, fmt.Errorf("raftlog: install: %w", err)
+	}
+	defer lock.Close()
 	body, err := os.ReadFile(filepath.Join(from, installList))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -399,7 +436,7 @@ func FinishInstall(dir string) (installed bool, err error) {
 	if err := replaceLog(dir, from, &o); err != nil {
 		return false, fmt.Errorf("raftlog: install: %w", err)
 	}
-	return true, nil
+	return len(o.Files) > 0, nil
 }
 
 func replaceLog(dir, from string, o *offer) error {

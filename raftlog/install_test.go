@@ -350,7 +350,9 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 		entries, _ := os.ReadDir(dir)
 		var names []string
 		for _, e := range entries {
-			names = append(names, e.Name())
+			if e.Name() != "LOCK" {
+				names = append(names, e.Name())
+			}
 		}
 		if got := strings.Join(names, " "); got != strings.Join(append(files, stateName), " ") {
 			t.Fatal(got)
@@ -402,11 +404,11 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 		if _, _, err := n.bulk(hello{}, name, 0); err == nil {
 			t.Error(name, "was given away")
 		}
-		if err := n.fetch(filepath.Join(t.TempDir(), "in"), Peer{}, &offer{Files: []offerFile{{Name: name, Size: 1}}}); err == nil {
+		if err := n.fetch(Peer{}, &offer{Files: []offerFile{{Name: name, Size: 1}}}); err == nil {
 			t.Error(name, "was taken")
 		}
 	}
-	if err := n.fetch(filepath.Join(t.TempDir(), "in"), Peer{}, &offer{Files: []offerFile{{"1.aof", 1, "/../../x"}}}); err == nil {
+	if err := n.fetch(Peer{}, &offer{Files: []offerFile{{"1.aof", 1, "/../../x"}}}); err == nil {
 		t.Error("a path was taken for an id")
 	}
 }

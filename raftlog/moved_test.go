@@ -398,7 +398,7 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, _ := follower.node.Leader()
-	if err := follower.node.fetch(t.TempDir(), leader, &o); err != nil || len(o.Files) == 0 {
+	if err := follower.node.fetch(leader, &o); err != nil || len(o.Files) == 0 {
 		t.Errorf("%d files: %v", len(o.Files), err)
 	}
 }

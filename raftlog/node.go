@@ -99,6 +99,7 @@ type Node struct {
 	clocks    clocks
 	timeouts  timeouts
 	space     space
+	incoming  incoming
 
 	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
 	gate       sync.RWMutex
@@ -292,6 +293,7 @@ func (n *Node) beforeStoring(last uint64) error {
 	if n.transport != nil { // a founder stores its first entry without one
 		n.transport.noteStored(last)
 	}
+	n.space.storingTerm.Store(n.stable.get().Term)
 	return errors.Join(n.stable.settle(), n.join(), n.overtake())
 }
 
@@ -408,7 +410,7 @@ func (n *Node) transportOptions() transportOptions {
 		LocalDurable: o.Log.Durable, WaitDurable: wait, ParallelSync: !o.SerialSync && !o.unsafe.noR2,
 		Voters: n.voters, OnPeerGone: n.peerGone, OnProgress: func() { n.progress(false) }, Bulk: n.bulk, Lease: n.leaseOn, MayElect: n.mayElect, MayStand: n.mayStand, MaySucceed: n.maySucceed,
 		Member: n.isMemberAt, Places: n.places, Committed: n.committed, Clock: n.clocks.heard, Leader: n.led,
-		Shortage: o.Log.Shortage, OnShortage: n.space.heard, OfferBytes: n.offerBytes, OnOfferBytes: n.space.leaderBytes.Store,
+		Shortage: o.Log.Shortage, OnShortage: n.space.heard, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
 		Entry:   n.entryToGoOnFrom,
 		Have:    func(index uint64) bool { return n.Applied() >= index },
 		Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,

@@ -26,6 +26,7 @@ type member struct {
 	addr string
 	c    *testCluster
 	opts func(*Options)
+	fs   aof.FS // of the log; nil: the operating system's
 
 	log  *aof.Log
 	node *Node
@@ -90,7 +91,7 @@ func (m *member) start(bootstrap bool) {
 		t.Fatal(err)
 	}
 	rec := NewRecovery(mark, func(f record.Frame) error { m.apply(f); return nil })
-	log, err := aof.Open(aof.Options{Dir: m.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10, Logger: testLogger(t, m.id), ReplayAfter: mark, OnSealed: m.sealed.Store}, rec.Frame)
+	log, err := aof.Open(aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10, Logger: testLogger(t, m.id), ReplayAfter: mark, OnSealed: m.sealed.Store}, rec.Frame)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,7 +348,7 @@ func TestTransfer(t *testing.T) {
 func TestASingleNodeBecomesTheFirst(t *testing.T) {
 	c := newCluster(t, 3)
 	m := c.members[0]
-	log, err := aof.Open(aof.Options{Dir: m.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
+	log, err := aof.Open(aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -375,7 +376,7 @@ func TestASingleNodeBecomesTheFirst(t *testing.T) {
 func TestASingleNodesLogDoesNotJoin(t *testing.T) {
 	c := newCluster(t, 1)
 	m := c.members[0]
-	log, err := aof.Open(aof.Options{Dir: m.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
+	log, err := aof.Open(aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,8 +17,10 @@ import (
 
 // space is what this node has heard of the others' disks.
 type space struct {
-	majority    atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
-	leaderBytes atomic.Int64  // offerBytes of the leader
+	majority     atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
+	leaderBytes  atomic.Int64  // offerBytes of the leader
+	leaderCommit atomic.Uint64 // in the newest heartbeat; it goes back if the others were put back to an earlier state
+	storingTerm  atomic.Uint64 // in which raft last agreed to store entries or files
 
 	mu    sync.Mutex
 	peers map[raft.ServerID]aof.Shortage // only those that are short
@@ -35,6 +37,11 @@ func (s *space) heard(id raft.ServerID, level aof.Shortage) {
 		s.peers = make(map[raft.ServerID]aof.Shortage)
 	}
 	s.peers[id] = level
+}
+
+func (s *space) offered(commit uint64, bytes int64) {
+	s.leaderCommit.Store(commit)
+	s.leaderBytes.Store(bytes)
 }
 
 func (s *space) of(id string) aof.Shortage {

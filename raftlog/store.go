@@ -37,6 +37,7 @@ type store struct {
 	mayCut    func(first uint64) error // refuses a truncation from an index on
 	early     func(*raft.Log)          // used with the tag ackearly only
 
+	stopped bool            // the thread was closed, perhaps in the middle of a call: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
 	batches []*record.Batch // of the call that is going on
 	loaded  []*record.Batch // hold foreign entries during a call
@@ -59,6 +60,9 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	if len(ls) == 0 {
 		return nil
 	}
+	if s.stopped {
+		return ErrStopped
+	}
 	if next := s.log.LastIndex() + 1; ls[0].Index != next {
 		panic(fmt.Sprintf("bug: raft stores index %d, the log goes on at %d", ls[0].Index, next))
 	}
@@ -75,6 +79,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	}
 	switch err := s.append(ls[0], s.batches); {
 	case errors.Is(err, aof.ErrClosed): // the node is being stopped
+		s.stopped = true
 		return ErrStopped
 	case err != nil:
 		s.fatal(fmt.Errorf("store index %d: %w", ls[0].Index, err))
@@ -152,6 +157,9 @@ func (s *store) stored(l *raft.Log, b *record.Batch) {
 
 // GetLog implements raft.LogStore. Recent entries come from memory without copying.
 func (s *store) GetLog(index uint64, l *raft.Log) error {
+	if index == 1 && s.log.FirstIndex() > 1 {
+		return raft.ErrLogNotFound // an empty node is offered files at once: entries up to the gap would only take their space
+	}
 	if s.cache.get(index, l) {
 		return nil
 	}
@@ -188,6 +196,9 @@ func entryOf(h *record.Header, payload []byte, l *raft.Log) error {
 // DeleteRange implements raft.LogStore: of a suffix, when a leader's log differs from ours. Of a prefix, when raft has a
 // snapshot instead, nothing is to be done: messages are in those frames, and space comes back by aof.Log.Reclaim.
 func (s *store) DeleteRange(first, last uint64) error {
+	if s.stopped {
+		return ErrStopped
+	}
 	if last < s.log.LastIndex() {
 		return nil
 	}

@@ -82,7 +82,7 @@ type transportOptions struct {
 	Shortage     func() aof.Shortage
 	OnShortage   func(id raft.ServerID, level aof.Shortage)
 	OfferBytes   func() int64
-	OnOfferBytes func(bytes int64)
+	OnOfferBytes func(commit uint64, bytes int64)
 	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
 	Committed func() uint64
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft offers a snapshot is

@@ -196,9 +196,10 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 	c.t.match.observe(a.Term)
 	c.t.hear(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
-		c.t.hear(f.optional())
+		commit := f.optional()
+		c.t.hear(commit)
 		if c.t.o.OnOfferBytes != nil {
-			c.t.o.OnOfferBytes(int64(f.optional()))
+			c.t.o.OnOfferBytes(commit, int64(f.optional()))
 		}
 		c.t.told.Store(true)
 		if c.t.o.Leader != nil {

@@ -281,7 +281,7 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 				return err == nil && status == 200
 			})
 			t.Logf("ready %v after the deletion", time.Since(began).Round(100*time.Millisecond))
-			if !restart { // which shows that it voted by its old log meanwhile
+			if strings.Contains(small.Log(), "discards") { // after a restart or a change of leader the files may fit without that
 				u.until("the follower has what it discarded", func() bool { return strings.Contains(small.Log(), "whole again") })
 			}
 			g.mustAllHold("fill", 0, u.messages())

@@ -110,9 +110,6 @@ func (st *store) prepare(c *config.Config) error {
 		return fmt.Errorf("%s: a restore into it has not come to its end: empty it and restore again", c.DataDir)
 	}
 	if c.HA != nil {
-		if err := raftlog.FinishDiscard(c.DataDir); err != nil {
-			return fmt.Errorf("discard the log: %w", err)
-		}
 		installed, err := raftlog.FinishInstall(c.DataDir)
 		if installed {
 			st.logger.Info("the log was replaced by the leader's", "dir", c.DataDir)

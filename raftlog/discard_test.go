@@ -1,0 +1,150 @@
+package raftlog
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/aof"
+)
+
+// fullFS has no space for new segments once it is full.
+type fullFS struct {
+	aof.FS
+	full atomic.Bool
+}
+
+func (f *fullFS) Open(path string, mode aof.Mode) (aof.File, error) {
+	if _, err := os.Stat(path); err != nil && f.full.Load() && strings.HasPrefix(filepath.Base(path), "spare") {
+		return nil, syscall.ENOSPC
+	}
+	return f.FS.Open(path, mode)
+}
+
+// starved is a follower whose disk ran full in the middle of a request of term 1. The test plays its leader.
+type starved struct {
+	*member
+	entries   []*raft.Log
+	restarted atomic.Bool
+}
+
+func newStarved(t *testing.T) *starved {
+	t.Parallel()
+	s, disk := &starved{member: newCluster(t, 1).members[0]}, &fullFS{FS: aof.OS()}
+	s.fs = disk
+	s.opts = func(o *Options) {
+		o.Heartbeat, o.Election = time.Minute, time.Minute
+		o.Restart = func() error { s.restarted.Store(true); return errors.New("the test starts it over") }
+	}
+	s.start(false)
+	until(t, "room", s.log.Room)
+	disk.full.Store(true)
+	data := make([]byte, 40<<10)
+	for i := range uint64(300) {
+		s.entries = append(s.entries, &raft.Log{Index: i + 1, Term: 1, Type: raft.LogNoop, Data: data})
+	}
+	s.node.transport.consume <- leaderRPC(1, s.entries, make(chan raft.RPCResponse, 1))
+	until(t, "a full disk", s.log.Starved)
+	return s
+}
+
+func leaderRPC(term uint64, entries []*raft.Log, answer chan raft.RPCResponse) raft.RPC {
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
+	return raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: entries}, RespChan: answer}
+}
+
+// heartbeat comes from a leader with a tiny log.
+func (s *starved) heartbeat(term, commit uint64) {
+	tr := s.node.transport
+	tr.hear(commit)
+	tr.o.OnOfferBytes(commit, 1)
+	(*tr.beat.Load())(leaderRPC(term, nil, make(chan raft.RPCResponse, 1)))
+}
+
+// nextStart tells whether the log is still there after what every version does at its start.
+func (s *starved) nextStart() (kept bool) {
+	s.stop()
+	if _, err := FinishInstall(s.dir); err != nil {
+		s.t.Fatal(err)
+	}
+	segments, _ := filepath.Glob(filepath.Join(s.dir, "*.aof"))
+	return len(segments) > 0
+}
+
+func TestDiscard(t *testing.T) {
+	s := newStarved(t)
+	s.heartbeat(1, 1000)
+	until(t, "a restart that fails", s.node.failed.Load)
+	s.node.healed()
+	if bound := s.node.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
+		t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
+	}
+	if _, err := FinishInstall(s.dir); !errors.Is(err, aof.ErrLocked) {
+		t.Errorf("a second process on the directory: %v", err)
+	}
+	if s.nextStart() {
+		t.Error("the log is still there")
+	}
+}
+
+// The leader repeats the request of which a part was stored, before the program has started over.
+func TestDiscardWhileEntriesArrive(t *testing.T) {
+	s := newStarved(t)
+	s.heartbeat(1, 1000)
+	until(t, "a restart", s.restarted.Load)
+	answer := make(chan raft.RPCResponse, 1)
+	s.node.transport.consume <- leaderRPC(1, s.entries, answer)
+	if (<-answer).Response.(*raft.AppendEntriesResponse).Success {
+		t.Error("the entries were confirmed")
+	}
+}
+
+// The others were put back to an earlier state, so this log may be the only one with the newest entries.
+func TestNoDiscardForAnotherHistory(t *testing.T) {
+	t.Parallel()
+	for name, leader := range map[string]logEnd{"shorter": {Index: 1, Term: 1}, "longer": {Index: 2000, Term: 2}} {
+		t.Run(name, func(t *testing.T) {
+			s := newStarved(t)
+			s.node.transport.hear(1000)
+			s.heartbeat(leader.Term, leader.Index)
+			if leader.Term > 1 {
+				until(t, "a restart, after which raft compares the logs", s.restarted.Load)
+			} else {
+				time.Sleep(discardAfter + time.Second)
+			}
+			if !s.nextStart() {
+				t.Error("the log was discarded")
+			}
+		})
+	}
+}
+
+// Entries from before a gap would take the space that the files need, and the node would discard its log again and again.
+func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
+	c := newCluster(t, 1)
+	c.startAll()
+	c.dropFront(c.write(0, 3), rewriteMiddle)
+	n := c.leader().node
+	if err := n.store.GetLog(1, new(raft.Log)); n.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
+		t.Errorf("%d bytes are offered; the first entry: %v", n.offerBytes(), err)
+	}
+}
+
+// Files do not travel between simulated disks, so a node that discarded its log there would never get another.
+func TestSimOffersNoFiles(t *testing.T) {
+	t.Parallel()
+	direct(t, func(s *sim, leader *simMachine) {
+		n := leader.node()
+		until(t, "a log without its beginning", func() bool { return n.o.Log.FirstIndex() > 1 })
+		if bytes := n.offerBytes(); bytes != 0 {
+			s.ledger.reportHarm("%d bytes are offered", bytes)
+		}
+	})
+}
