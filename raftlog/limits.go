@@ -57,13 +57,13 @@ const (
 	scrubEvery        = 24 * time.Hour        // all sealed segments are read again
 	scrubRest         = 9                     // times as long as reading one took, before the next
 	appliedPoll       = 20 * time.Millisecond
-	tendEvery         = heartbeatDefault / 4 // with the heartbeats, so that an idle process wakes once for both
-	priorityTicks     = 7                    // looks at priorities every half second
-	spareTime         = 5 * time.Minute      // for which a node that gave leadership away is not given it back
-	refusedHolds      = 6                    // times the hold, before a better node is tried again that did not take over
-	fullDiskRetry     = 30 * time.Second     // between attempts to give it away for want of space
-	diskHangsTransfer = 2 * time.Second      // leadership is given away
-	diskHangsExit     = 10 * time.Second     // the process ends
+	tendEvery         = heartbeatDefault * 3 / 10 // with the heartbeats, so that an idle process wakes once for both
+	priorityTicks     = 6                         // looks at priorities every half second
+	spareTime         = 5 * time.Minute           // for which a node that gave leadership away is not given it back
+	refusedHolds      = 6                         // times the hold, before a better node is tried again that did not take over
+	fullDiskRetry     = 30 * time.Second          // between attempts to give it away for want of space
+	diskHangsTransfer = 2 * time.Second           // leadership is given away
+	diskHangsExit     = 10 * time.Second          // the process ends
 )
 
 // Limits of the transport.

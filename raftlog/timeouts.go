@@ -61,7 +61,7 @@ func (n *Node) setTimeouts(c *raft.Config, stall time.Duration) {
 	turn := time.Duration(n.rank()) * (o.Election + vote) / rankShare
 	c.HeartbeatTimeout = o.Heartbeat + slack + turn
 	c.ElectionTimeout = o.Election + slack + turn + vote
-	c.LeaderLeaseTimeout = o.Lease + slack
+	c.LeaderLeaseTimeout = min(o.Lease+n.heartbeatInterval(), o.Heartbeat) + slack // silence begins when the next answer is due
 }
 
 // adaptTimeouts gives the running raft those that fit now.
@@ -90,7 +90,7 @@ func (n *Node) adaptTimeouts() {
 func (n *Node) electionTime() time.Duration { return n.o.Election + 2*n.voteTime() }
 
 // heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's patience.
-func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat/4, n.o.Lease*3/8) }
+func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat*3/10, n.o.Lease*9/20) }
 
 // sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the process is most of
 // what an idle node costs.
