@@ -1,12 +1,14 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"ayder/aof"
 	"ayder/internal/testkit/proc"
 )
 
@@ -158,4 +160,46 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	if err != nil || r.Status != 503 || r.ErrorCode() != "no_leader" {
 		t.Errorf("a write: %s, %v", &r, err)
 	}
+}
+
+// On a full disk the segment that ends at the older checkpoint may be reclaimed when only one entry follows. If the newer checkpoint
+// is lost then, the log opens, but lacks the entry that raft starts from.
+func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
+	volume(t)
+	t.Parallel()
+	g := runGroup(t, 3, proc.Options{})
+	want := g.putForRot("slabs", 0, damagedSlabs/2)
+	g.mustAllHold("slabs", 0, want)
+	n := g.follower()
+	dir := n.options.Dir
+	files := func(pattern string) []string {
+		paths, _ := filepath.Glob(filepath.Join(dir, pattern))
+		return paths
+	}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	g.eventually("a checkpoint at the end of a segment", func() bool { return len(files("*.ckp")) > 0 })
+	mustStop(t, n.Server)
+	for _, newer := range files("*.ckp")[1:] {
+		must(os.Remove(newer))
+	}
+	index, _, err := aof.LoadCheckpoint(nil, dir, nil)
+	must(err)
+	log, err := aof.Open(aof.Options{Dir: dir, SegmentBytes: 4 << 20, FrameBytesMax: 1 << 20, ReplayAfter: index}, nil)
+	must(err)
+	must(errors.Join(log.Truncate(index+1), log.Close()))
+	segments := files("0*.aof")
+	for _, path := range files("0*") {
+		if path < segments[len(segments)-1] {
+			must(os.Remove(path))
+		}
+	}
+	g.launch(n)
+	g.waitReady(n)
+	g.mustHeal(n)
+	g.mustAllHold("slabs", 0, want)
 }

@@ -100,6 +100,10 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.HA != nil && index > 0 && st.replay.Applied() < st.log.FirstIndex() { // raft needs that entry's term
+		damage := fmt.Errorf("%w: entry %d was reclaimed, and no newer checkpoint can be read", aof.ErrDamaged, index)
+		return nil, errors.Join(damage, st.log.Close())
+	}
 	logger.Info("log opened", "checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
 }
