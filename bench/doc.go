@@ -11,6 +11,7 @@
 //	plot/          .hgrm files to one SVG picture
 //	wrk/           scripts for wrk and wrk2, to check ayder-bench against another client
 //	run.sh         builds and runs suite; `make bench` calls it
+//	slowdisk/      a file system whose syncs take a set time
 //	publish.sh     puts reports and their pictures into BENCHMARKS.md
 //	results/       raw figures of what BENCHMARKS.md shows
 //
