@@ -428,8 +428,8 @@ func TestAnIdlePipelineSleeps(t *testing.T) {
 		defer p.Close()
 		time.AfterFunc(sayAgain/2, func() { a.noteStored(r.PrevLogEntry + 1) })
 		for i, want := range []time.Duration{0, sayAgain / 2, 0} {
-			began := time.Now()
-			if _, err := p.AppendEntries(r, new(raft.AppendEntriesResponse)); err != nil || time.Since(began) != want {
+			began, own := time.Now(), *r // the pipeline keeps each request
+			if _, err := p.AppendEntries(&own, new(raft.AppendEntriesResponse)); err != nil || time.Since(began) != want {
 				t.Errorf("announcement %d was held for %v, want %v; %v", i, time.Since(began), want, err)
 			}
 		}
