@@ -52,6 +52,9 @@ type Conn struct {
 	secure    bool // it came over TLS; then the front has admitted it and releases it
 	relieved  bool // on Loop.relieved
 
+	movesTo *Loop     // by Move
+	moved   *handover // it has ended here, and its socket stays open
+
 	io ioState
 }
 
@@ -217,7 +220,7 @@ func (c *Conn) Abort() { c.loop.kill(c, ErrAborted) }
 func (c *Conn) held() int { return len(c.in) - c.inStart }
 
 // blocked reports that Data must not be called.
-func (c *Conn) blocked() bool { return c.paused || c.choked }
+func (c *Conn) blocked() bool { return c.paused || c.choked || c.moving() }
 
 // owed reports that the peer waits for something.
 func (c *Conn) owed() bool { return c.holds > 0 || c.paused || c.Queued() > 0 }

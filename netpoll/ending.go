@@ -7,7 +7,7 @@ package netpoll
 // settle ends c when there is nothing left to wait for.
 func (l *Loop) settle(c *Conn) {
 	switch {
-	case c.dying || c.Queued() > 0:
+	case c.dying || c.Queued() > 0 || c.moving():
 	case c.closing && c.holds == 0:
 		l.hangUp(c)
 	case c.eof && !c.closing && !c.owed() && !c.resumed:
@@ -76,12 +76,15 @@ func (l *Loop) reap() {
 	l.dying = l.dying[:0]
 }
 
-// forget frees the slot of c: its socket is closed and no completion will name it.
+// forget frees the slot of c: its socket is closed or handed over, and no completion will name it.
 func (l *Loop) forget(c *Conn) {
 	c.land()
 	l.slots.remove(c)
-	l.stats.Closed++
 	l.stats.Conns--
+	if c.moved != nil {
+		return
+	}
+	l.stats.Closed++
 	if !c.secure {
 		l.srv.release()
 	}

@@ -80,6 +80,8 @@ func (l *Loop) wants(c *Conn) bool {
 	switch {
 	case c.closing:
 		return c.discarded <= l.discardMax() && !(l.shy && c.owed())
+	case c.moving():
+		return false
 	case l.shy && (c.owed() || c.resumed): // which has bytes to be shown
 		return false
 	case c.blocked():

@@ -28,6 +28,10 @@ func (l *Loop) flushConn(c *Conn) {
 	if c.dying {
 		return
 	}
+	if c.moving() {
+		l.depart(c)
+		return
+	}
 	if c.flight == nil && len(c.out) > 0 {
 		c.launch()
 		l.stats.Sends++

@@ -258,6 +258,9 @@ func (u *uringLoop) recvOver(c *Conn, res int32) {
 	if c.receiving && !c.eof && !c.dying {
 		u.arm(c)
 	}
+	if c.moving() {
+		u.l.touch(c)
+	}
 	u.closeIfQuiet(c)
 }
 
@@ -312,9 +315,26 @@ func (u *uringLoop) closeIfQuiet(c *Conn) {
 		return
 	}
 	c.fdClosed = true
+	if c.moved != nil {
+		u.handOver(c)
+		return
+	}
 	s := u.ring.SQE()
 	s.PrepClose(c.fd)
 	s.UserData = u.kindClose.UserData(c.id)
+}
+
+// handOver gives the socket of c to the loop that it moves to.
+func (u *uringLoop) handOver(c *Conn) {
+	u.l.forget(c)
+	to, fd, remote, secure, with := c.movesTo.sys.(*uringLoop), c.fd, c.remote, c.secure, c.moved
+	to.l.Post(func() {
+		if next := to.l.open(fd, remote, secure); next != nil {
+			to.l.arrive(next, with)
+		} else {
+			to.refuse(fd, !secure)
+		}
+	})
 }
 
 func (u *uringLoop) onClose(id uint64, res int32, _ uint32) {

@@ -1,0 +1,43 @@
+package netpoll
+
+// Move hands the socket of c over to another loop of the same server. Data is not called for c any more, and soon Close is,
+// with ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends what was queued, and shows the
+// input that was not used. Nothing happens if an answer is owed, a send is under way, or c is closed meanwhile.
+func (c *Conn) Move(to *Loop) {
+	if c.dying || c.closing || c.holds > 0 || c.flight != nil || to == c.loop {
+		return
+	}
+	c.movesTo = to
+	c.loop.touch(c)
+}
+
+// moving reports that c waits for its receive to end, to be handed over then.
+func (c *Conn) moving() bool { return c.movesTo != nil && !c.closing }
+
+// handover is what a connection takes to another loop.
+type handover struct {
+	context any
+	in, out []byte
+	inStart int
+}
+
+// depart stops receiving for c, and ends it on this loop once the kernel has let go of it.
+func (l *Loop) depart(c *Conn) {
+	l.steer(c)
+	if c.io.outstanding > 0 {
+		return
+	}
+	c.moved = &handover{c.Context, c.in, c.out, c.inStart}
+	c.in, c.out, c.inStart = nil, nil, 0
+	l.kill(c, ErrMoved)
+}
+
+// arrive goes on with a connection that has left another loop.
+func (l *Loop) arrive(c *Conn, with *handover) {
+	l.stats.Accepted-- // it was counted there
+	c.Context, c.in, c.inStart = with.context, with.in, with.inStart
+	c.SetBuffer(with.out)
+	l.handler.Open(c)
+	l.unblocked(c)
+	l.steer(c)
+}
