@@ -270,6 +270,7 @@ func (r *crashRun) step() error {
 		l.woken = false
 		l.w.Deliver()
 	}
+	l.w.Flush()
 	switch n := r.rng.IntN(100); {
 	case r.power != nil && n < 6:
 		return r.reclaim()
@@ -324,6 +325,9 @@ func (r *crashRun) appendBatch(l *crashLoop) error {
 		return nil
 	case err != nil:
 		return fmt.Errorf("admit: %w", err)
+	}
+	if !l.w.Claim(r.frameMax) {
+		return nil
 	}
 	b := r.fill(l)
 	var fault error

@@ -130,7 +130,7 @@ func (l *Log) spareWanted() bool {
 }
 
 func (l *Log) sparesWanted() int {
-	perSegment := (l.o.SegmentBytes - BlockBytes) / blockUp(int64(l.o.FrameBytesMax))
+	perSegment := (l.o.SegmentBytes - BlockBytes) / l.largest()
 	return int(max(1, (l.need.Load()+perSegment-1)/perSegment))
 }
 
@@ -165,21 +165,14 @@ func (l *Log) addReady(s *segment) {
 // wakeRefused tells the writers that Admit turned away, or the thread's owner, to ask again.
 func (l *Log) wakeRefused() {
 	l.mu.Lock()
-	var wake []*Writer
-	for _, w := range l.writers[:l.writerCount] {
-		if w.refused {
-			w.refused = false
-			wake = append(wake, w)
-		}
-	}
+	refused := l.refused
+	l.refused = 0
 	thread := l.thread
 	l.mu.Unlock()
 	if thread != nil && thread.o.OnRoom != nil {
 		thread.o.OnRoom()
 	}
-	for _, w := range wake {
-		w.wake()
-	}
+	l.wakeWriters(refused)
 }
 
 // makeSpare makes one spare, complete and durable. What is left of a failed attempt is removed, best effort: it may

@@ -26,10 +26,10 @@ const (
 
 // Inner limits.
 const (
-	openBatchesMax   = 2               // batches that a writer may have open on the strength of one Admit
+	writersRoom      = 2               // room, in largest frames, that Admit keeps for all writers together
 	threadOpenMax    = 8               // largest frames on their way to a Thread on the strength of one Room, if not told otherwise
 	threadReserve    = 1               // room, in largest frames, that Room keeps for Raft's own entries
-	groupBytesMax    = 1 << 20         // frames that a Thread merges into one write
+	commitBytesMax   = 1 << 20         // of frames that are merged into one write, for each writer
 	hintSlots        = 64              // frames of which the log remembers where the one behind begins
 	keeperRetry      = time.Second     // between attempts to make a spare while the disk is full
 	zeroChunkBytes   = 128 << 10       // one write of zeros into a spare: longer ones make commits wait behind them

@@ -13,7 +13,7 @@ import (
 	"ayder/internal/record"
 )
 
-// The Log joins the parts: writers, or a thread, place frames and extend the durable prefix (place.go, writer.go, thread.go), the keeper and the
+// The Log joins the parts: writers, or a thread, place frames and extend the durable prefix (place.go, commit.go, writer.go, thread.go), the keeper and the
 // indexer do what is slow (keeper.go, indexer.go), readers go by the index (reader.go). Its state is small: which segment is
 // active and where it ends, which commits are in flight, which spares are ready. One mutex guards it; what readers
 // and Admit need at every call is atomic beside it.
@@ -38,10 +38,15 @@ type Log struct {
 	kernelWrites atomic.Int64
 	// room is how many frames of the largest size can still be placed. Written under mu; Admit reads it without.
 	room atomic.Int64
-	// need is the room that Admit keeps: every writer's open batches.
+	// need is the room that Admit keeps.
 	need atomic.Int64
+	// prepared: room has reached need at some time. Written under mu.
+	prepared atomic.Bool
 	// shortage is a Shortage. Written under mu, with room.
 	shortage atomic.Uint32
+	// expected are the writers, one bit each, whose batches have just become durable. The next commit waits for what they
+	// have gathered meanwhile. Written under mu; Flush reads it without.
+	expected atomic.Uint64
 
 	mu          sync.Mutex
 	segs        []*segment // in log order; the last one is active (if it is not sealed)
@@ -50,7 +55,9 @@ type Log struct {
 	last        uint64     // index of the last frame placed
 	copied      uint64     // a Thread's frames up to this index are in their images: Entry may read them
 	timeMs      uint64     // its time
-	slots       []slot     // commits in flight, by index modulo length
+	queue       commitQueue
+	claimed     int64      // bytes that open batches may still take
+	refused     uint64     // writers that wait for room, one bit each
 	ready       []*segment // spares
 	lacking     bool       // the keeper could not do its work at its last attempt
 	full        bool       // and that for want of space
@@ -92,12 +99,6 @@ type Log struct {
 	frames  frameReader // ReadFrame's and Entry's own
 	keeper  worker
 	indexer worker
-}
-
-// slot is one commit in flight.
-type slot struct {
-	writer *Writer
-	done   bool
 }
 
 // Durable is the highest index for which it and all before it are on disk.

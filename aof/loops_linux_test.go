@@ -60,6 +60,7 @@ func newRingLoop(t testing.TB, log *aof.Log) *testLoop {
 			for _, fn := range take() {
 				fn()
 			}
+			l.w.Flush()
 		}
 	}()
 	if err := <-ready; err != nil {

@@ -43,6 +43,7 @@ func newPoolLoop(t testing.TB, log *aof.Log) *testLoop {
 		defer done.Done()
 		for fn := range posts {
 			fn()
+			l.w.Flush()
 		}
 	}()
 	l.stop = func() {
@@ -71,7 +72,7 @@ func (l *testLoop) produce(t testing.TB, s record.Stream, n, size int) {
 		pump()
 	}
 	pump = func() {
-		for sent < n && l.w.InFlight() < 4 && l.w.Admit() == nil {
+		for sent < n && l.w.InFlight() < 4 && l.w.Admit() == nil && l.w.Claim(size+aof.BlockBytes) {
 			b := record.NewBatch()
 			b.TimeMs = uint64(sent)
 			value := make([]byte, size)

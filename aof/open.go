@@ -24,7 +24,6 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l := &Log{
 		o: o, fs: o.FS, dir: o.Dir, lock: lock, index: newIndex(), readers: make(map[*Reader]struct{}),
 		sound:   map[uint64]bool{o.ReplayAfter: true}, // the caller has loaded it
-		slots:   make([]slot, o.WritersMax*o.InFlightMax),
 		writers: make([]*Writer, o.WritersMax),
 		keeper:  worker{kicks: make(chan struct{}, 1)},
 		indexer: worker{kicks: make(chan struct{}, 1)},

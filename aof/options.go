@@ -20,7 +20,7 @@ type Options struct {
 	Logger        *slog.Logger // nil: silent
 	ReplayAfter   uint64       // the index of the checkpoint that the caller has loaded
 	WritersMax    int
-	InFlightMax   int // commits of one writer that were appended and not yet delivered
+	InFlightMax   int // writes at the disk at a time; also the batches of one writer that were appended and not yet delivered
 	FrameBytesMax int // the largest frame that will be appended, header included
 
 	// Committed is the highest index known to be committed by a majority: every frame carries it as it was when the frame

@@ -1,47 +1,43 @@
 package aof
 
-import "ayder/internal/record"
+import (
+	"fmt"
+
+	"ayder/internal/record"
+)
 
 // Placement decides, under one short lock, where each frame goes; everything costly (checksum, copy, index, the
 // write itself) happens outside it. The rules, whose proof is in docs/FORMAT.md:
 //
-//  1. A frame starts directly behind the last one if no write in flight covers the tail block: where it was written
-//     before it is then rewritten with its old bytes unchanged.
-//  2. Otherwise the tail block is in flight and must not be touched. The frame starts at the next block boundary, and
-//     the rest of the tail block stays zero for ever. No pad is written; the scanner knows both places to look at.
+//  1. A frame starts directly behind the last one if it joins that one's commit, or if that commit is done: the tail block
+//     is then written again with its old bytes unchanged.
+//  2. Otherwise the tail block belongs to another write and must not be touched. The frame starts at the next block boundary,
+//     and the rest of the tail block stays zero for ever. No pad is written; the scanner knows both places to look at.
 //  3. A frame that does not fit the rest of the segment starts the next one: a spare that is ready, so that rolling is
 //     an assignment. The spare's name is changed later, in the background; recovery goes by content.
-//
-// With Writers only the last frame placed can have the tail block in flight, because an earlier one shares that block only if it was
-// complete when the last one was placed (rule 1). So "is the last commit done?" is all there is to ask. A Thread
-// has one write in flight and knows where it ends.
 
 // place is where a frame goes.
 type place struct {
 	seg     *segment
-	pos     int64 // of the frame
-	end     int64 // behind it
+	pos     int64  // of the frame
+	commit  uint64 // by number
 	index   uint64
 	timeMs  uint64
 	durable uint64 // when it was placed
 	skipped int64  // bytes left zero before it
 }
 
-// place reserves room for a frame of n bytes (a multiple of 8) of writer w.
-func (l *Log) place(w *Writer, n int64, timeMs uint64) place {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.reserve(n, timeMs, l.tailIdle())
-	l.slots[p.index%uint64(len(l.slots))] = slot{writer: w}
-	return p
+// nextPos is where a frame of n bytes would begin in the active segment. Under mu.
+func (l *Log) nextPos(n int64) int64 {
+	if l.queue.tailWritten() || l.gathering(l.active, l.pos+n) != nil {
+		return l.pos
+	}
+	return blockUp(l.pos)
 }
 
-// reserve gives a frame of n bytes the next index and its place. idle tells that no write in flight covers the tail block.
-func (l *Log) reserve(n int64, timeMs uint64, idle bool) place {
-	pos := l.pos
-	if !idle {
-		pos = blockUp(pos)
-	}
+// place gives a frame of n bytes (a multiple of 8) the next index, its place and its commit. Under mu.
+func (l *Log) place(n int64, timeMs uint64) place {
+	pos := l.nextPos(n)
 	skipped := pos - l.pos
 	if l.active == nil || pos+n > l.active.size {
 		skipped = l.roll()
@@ -55,12 +51,22 @@ func (l *Log) reserve(n int64, timeMs uint64, idle bool) place {
 	l.pos = pos + n
 	l.active.note(l.last, pos, l.pos, l.timeMs)
 	l.countRoom()
-	return place{l.active, pos, l.pos, l.last, l.timeMs, l.durable.Load(), skipped}
+	clear(l.active.img.Load().mem[l.pos:blockUp(l.pos)]) // under the lock: the next frame may be copied there before this one
+	return place{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}
 }
 
-// tailIdle tells that no write in flight covers the block that l.pos is in.
-func (l *Log) tailIdle() bool {
-	return l.last <= l.durable.Load() || l.slots[l.last%uint64(len(l.slots))].done
+// fill seals a frame, copies it to its place in the image and indexes it.
+func (l *Log) fill(b *record.Batch, p *place) {
+	frame := b.Seal(l.header(p, b), p.seg.seed)
+	size := record.AlignedSize(len(frame))
+	mem := p.seg.img.Load().mem[p.pos:][:size]
+	clear(mem[copy(mem, frame):])
+	view := b.Frame()
+	if sec, ok := l.index.addFrame(p.seg, &view, p.pos); !ok {
+		panic(fmt.Sprintf("bug: offset %d of %v appended again", sec.Base, sec.Stream))
+	}
+	l.stats.AppendedBytes.Add(uint64(size))
+	l.stats.PaddingBytes.Add(uint64(p.skipped))
 }
 
 // roll seals the active segment and makes a spare the active one. It returns the bytes that stay unused.
@@ -89,7 +95,7 @@ func (l *Log) roll() (unused int64) {
 // a segment is left only when less than one largest frame is free in it, so each holds at least
 // its free blocks divided by the largest frame's.
 func (l *Log) countRoom() {
-	largest := blockUp(int64(l.o.FrameBytesMax))
+	largest := l.largest()
 	n := int64(0)
 	if l.active != nil {
 		n = l.active.rest(l.pos) / largest
@@ -98,31 +104,11 @@ func (l *Log) countRoom() {
 		n += s.rest(BlockBytes) / largest
 	}
 	l.room.Store(n)
+	if need := l.need.Load(); need > 0 && n >= need && !l.prepared.Load() {
+		l.prepared.Store(true)
+	}
 	l.shortage.Store(uint32(l.judgeShortage()))
 }
-
-// committed marks index done and extends the durable prefix. It returns the writers, one bit each, that have batches
-// in the extension.
-func (l *Log) committed(index uint64) (owners uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.failure.Load() != nil {
-		return 0
-	}
-	l.slot(index).done = true
-	d := l.durable.Load()
-	for d < l.last && l.slot(d+1).done {
-		d++
-		owners |= 1 << l.slot(d).writer.id
-	}
-	l.durable.Store(d)
-	if len(l.sealed) > 0 && d >= l.sealed[0].last {
-		l.indexer.kick()
-	}
-	return owners
-}
-
-func (l *Log) slot(index uint64) *slot { return &l.slots[index%uint64(len(l.slots))] }
 
 // header is the frame header of b at p; size, sections and flags come from the batch.
 func (l *Log) header(p *place, b *record.Batch) record.Header {

@@ -211,7 +211,7 @@ func worthwhile(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 // it stays zero until it is rewritten. False: there is nothing in it, or not enough room behind it. Any goroutine.
 func (l *Log) Roll() bool {
 	if l.Full() { // the usual room will not come, and a new node with a larger disk may be waiting for the files
-		return l.rollEarly(l.need.Load() / openBatchesMax)
+		return l.rollEarly(l.need.Load() / 2)
 	}
 	return l.rollEarly(l.need.Load())
 }
@@ -225,9 +225,9 @@ func (l *Log) rollEarly(need int64) bool {
 	}
 	room := int64(0)
 	for _, s := range l.ready {
-		room += s.rest(BlockBytes) / blockUp(int64(l.o.FrameBytesMax))
+		room += s.rest(BlockBytes) / l.largest()
 	}
-	if room < max(1, need) {
+	if room < max(1, need) || l.capacity(nil, l.ready) < l.claimed {
 		return false
 	}
 	l.roll()

@@ -486,13 +486,9 @@ func TestSegmentSizeMayChange(t *testing.T) {
 
 // With its sidecar a segment may lose its image; readers then open it by name, so it must have its own.
 func TestNoSidecarBeforeTheName(t *testing.T) {
-	r := newRig(t)
-	for range 3 {
-		r.addLoop() // more writers, more spares
-	}
-	r.log.Step()
+	r := newRig(t, func(o *aof.Options) { o.FrameBytesMax = rigSegment / 2 }) // two spares
 	r.unasked = true
-	for r.log.Stats().Rolls.Load() < 3 {
+	for r.log.Stats().Rolls.Load() < 2 {
 		r.put(5000)
 	}
 	r.log.StepIndexer()
@@ -503,7 +499,6 @@ func TestNoSidecarBeforeTheName(t *testing.T) {
 	}
 	r.log.Step()
 	r.path("01.idx", 0)
-	r.path("06.idx", 0)
 }
 
 // All that is left of the proof is a sidecar behind the end: the frames there were placed before index 3 was durable, and what

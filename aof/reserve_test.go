@@ -54,7 +54,7 @@ func (r *rig) command(l *rigLoop, size int) {
 	b.AppendCommand(record.SectionTopicCreate, one, 0, make([]byte, size-record.FrameHeaderBytes-record.SectionHeaderBytes))
 	b.Done = func(_ *record.Batch, err error) { mustBe(r.t, err, nil) }
 	l.w.Append(b)
-	l.sub.CompleteAll()
+	r.finishAll()
 }
 
 func TestReserveLetsSpaceComeBack(t *testing.T) {
@@ -75,7 +75,9 @@ func TestShortageRisesByLevels(t *testing.T) {
 			mustEqual(t, r.log.Shortage(), level)
 			for r.log.Shortage() == level {
 				for _, l := range r.loops {
-					r.command(l, rigFrame)
+					if r.log.Shortage() == level && l.w.Claim(rigFrame) {
+						r.command(l, rigFrame)
+					}
 				}
 			}
 		}

@@ -30,6 +30,9 @@ func (l *Log) Shortage() Shortage { return Shortage(l.shortage.Load()) }
 // hasRoom tells whether batches of any kind may be opened.
 func (l *Log) hasRoom() bool { return l.room.Load() >= l.need.Load() && l.Shortage() == NoShortage }
 
+// Prepared tells whether the spares that the first write needs have been made. It stays true. Any goroutine.
+func (l *Log) Prepared() bool { return l.prepared.Load() }
+
 // setFull notes whether the disk has space for the next spare. Under mu.
 func (l *Log) setFull(full bool) {
 	l.full = full
@@ -42,9 +45,8 @@ func (l *Log) judgeShortage() Shortage {
 	if !l.full || len(l.segs) <= 1 && l.room.Load() >= max(1, l.need.Load()) {
 		return NoShortage
 	}
-	open := int64(max(1, l.writerCount))
-	step := l.o.SegmentBytes/levelShare + (open-1)*ShortBatchBytes
-	switch slack := l.slack(open); {
+	step := l.o.SegmentBytes / levelShare
+	switch slack := l.slack(); {
 	case slack >= 2*step:
 		return NoData
 	case slack >= step:
@@ -55,23 +57,17 @@ func (l *Log) judgeShortage() Shortage {
 	return NoRoom
 }
 
-// slack is how many bytes can be appended with room still left for so many of the largest frames; negative if there is none now. Under mu.
-func (l *Log) slack(frames int64) (bytes int64) {
-	largest := blockUp(int64(l.o.FrameBytesMax))
-	add := func(rest int64) {
-		n := min(frames, rest/largest)
-		if frames -= n; frames == 0 {
-			bytes += rest - n*largest
-		}
-	}
-	for i := len(l.ready) - 1; i >= 0; i-- {
-		add(l.ready[i].rest(BlockBytes))
-	}
-	if l.active != nil {
-		add(l.active.rest(l.pos))
-	}
-	if frames > 0 {
+// slack is how many bytes can be appended with room still left for the largest frame; negative if there is none now. Under mu.
+func (l *Log) slack() int64 {
+	if l.room.Load() == 0 {
 		return -1
+	}
+	bytes := -l.largest()
+	if l.active != nil {
+		bytes += l.active.rest(l.pos)
+	}
+	for _, s := range l.ready {
+		bytes += s.rest(BlockBytes)
 	}
 	return bytes
 }

@@ -37,7 +37,7 @@ func (l *Log) slimWanted() (size int64, wanted bool) {
 	if l.activeRoom() >= l.need.Load() {
 		return 0, true
 	}
-	size = BlockBytes + l.need.Load()*blockUp(int64(l.o.FrameBytesMax))
+	size = BlockBytes + l.need.Load()*l.largest()
 	return size, size >= SegmentBytesMin && size <= l.o.SegmentBytes*3/4
 }
 
@@ -46,14 +46,14 @@ func (l *Log) activeRoom() int64 {
 	if l.active == nil {
 		return 0
 	}
-	return l.active.rest(l.pos) / blockUp(int64(l.o.FrameBytesMax))
+	return l.active.rest(l.pos) / l.largest()
 }
 
 // exchangeSpares puts a spare, or none, in the place of all others, and returns those, unless something was appended meanwhile.
 func (l *Log) exchangeSpares(small *segment) (gone []*segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slimmed = l.last == l.slimLast && (small != nil || l.activeRoom() >= l.need.Load())
+	l.slimmed = l.last == l.slimLast && l.claimed == 0 && (small != nil || l.activeRoom() >= l.need.Load())
 	if l.slimmed {
 		gone, l.ready = l.ready, nil
 	}

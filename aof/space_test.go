@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
 
@@ -47,42 +46,6 @@ func TestFullDiskRefusesAndRecovers(t *testing.T) {
 	mustEqual(t, r.log.LastIndex(), last+1)
 	r.reopen()
 	mustEqual(t, r.log.LastIndex(), last+1)
-}
-
-// What Admit let in has its room: with every writer's batches open and as large as can be, nothing fails.
-func TestAdmittedBatchesAlwaysFit(t *testing.T) {
-	for first := range 60 {
-		r := newRig(t)
-		for range 2 {
-			r.addLoop()
-		}
-		r.log.Step()
-		for range first % 7 {
-			r.put(4096)
-		}
-		r.put(200 + 8*first)
-		r.fs.SetSpace(0)
-		for i := 0; r.loops[i%3].w.Admit() == nil; i++ {
-			for n, l := range r.loops { // all three open two, then append them
-				for range 2 {
-					b := record.NewBatch()
-					b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: uint32(n)}, 0, make([]byte, rigFrame-record.FrameHeaderBytes-record.SectionHeaderBytes))
-					b.Done = func(_ *record.Batch, err error) {
-						if err != nil {
-							t.Fatal(err)
-						}
-					}
-					l.w.Append(b)
-				}
-			}
-			for _, l := range r.loops {
-				l.sub.CompleteAll()
-				l.w.Deliver()
-			}
-		}
-		mustEqual(t, r.log.Durable(), r.log.LastIndex())
-		r.log.Abandon()
-	}
 }
 
 func TestBusyWhileTheSpareIsMade(t *testing.T) {

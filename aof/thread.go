@@ -11,23 +11,14 @@ import (
 
 // A Thread appends for a replicated log: one goroutine (Raft's) gives it frames, one of its own makes them durable.
 //
-//	Append: place all under one lock ─► seal, copy, index ─► publish: into the queue, Entry sees them
+//	Append: place all under one lock ─► seal, copy, index ─► publish: Entry sees them
 //	                                                             │
-//	WaitDurable, OnDurable ◄── durable ◄── one write per group ◄──┘
+//	WaitDurable, OnDurable ◄── durable ◄── one write per commit ◄─┘
 //
-// While a write is under way, what is appended gathers behind it, and all of it becomes the next write: the disk sets the
-// pace of the grouping, as with a Writer, but frames of a group lie one behind the other and share blocks. Only
-// the blocks of the write under way must not be touched.
-//
-// A group is cut from the queue under the lock, at a moment when no Append is copying: by the goroutine when its
-// write is done, or, if an Append is copying just then or nothing was queued, by that Append when it publishes. So the memory of a
-// write never changes under it, and neither side ever waits for the other's copying.
+// One write is under way at a time; what is appended meanwhile becomes the next (commit.go).
 //
 // A caller that has nothing better to do than to wait may lend its own goroutine to a write that would start at once
 // (AppendHere): handing it over costs two wake-ups, a fifth of the whole when the log is quiet.
-//
-// Rejected: one Writer per group with several writes in flight. Raft's appends are in order anyway, and two small writes side by
-// side cost a skipped block each, where one merged write costs none.
 
 // ThreadOptions of a Thread. Each function may be nil.
 type ThreadOptions struct {
@@ -51,21 +42,12 @@ type Thread struct {
 	places []place // of the Append under way, its caller's
 
 	// Guarded by Log.mu.
-	work    sync.Cond // the goroutine: a group is cut, or it is the end
+	work    sync.Cond // the goroutine: a commit has begun, or it is the end
 	grown   sync.Cond // everybody else: durable, room, idle or closed
-	queue   []group   // waits to be written, oldest first
-	current group     // is being written; seg nil: nothing is
-	lent    bool      // by the Append that cut it
-	copying bool      // an Append is between placing and publishing
+	current commit    // is being written; seg nil: nothing is
+	lent    bool      // by the Append that began it
 	closing bool
 	closed  bool // the goroutine writes no more
-}
-
-// group is frames that lie one behind the other in a segment: one write.
-type group struct {
-	seg      *segment
-	from, to int64  // whole blocks
-	last     uint64 // index of its last frame
 }
 
 // NewThread makes the log's Thread and starts its goroutine. A log has either one Thread or Writers.
@@ -107,11 +89,11 @@ func (t *Thread) append(bs []*record.Batch, here bool) error {
 			return err
 		}
 		for i, b := range bs[:n] {
-			t.fill(b, &t.places[i])
+			t.log.fill(b, &t.places[i])
 		}
 		bs = bs[n:]
-		if g, lent := t.publish(here && len(bs) == 0); lent {
-			t.write(&g)
+		if c, lent := t.publish(here && len(bs) == 0); lent {
+			t.write(&c)
 		}
 	}
 	return nil
@@ -131,9 +113,8 @@ func (t *Thread) place(bs []*record.Batch) (n int, err error) {
 		if !t.fits(size) {
 			break
 		}
-		t.places = append(t.places, l.reserve(size, b.TimeMs, t.tailIdle()))
+		t.places = append(t.places, l.place(size, b.TimeMs))
 	}
-	t.copying = true
 	return len(t.places), nil
 }
 
@@ -152,11 +133,7 @@ func (t *Thread) fits(n int64) bool {
 	if len(l.ready) > 0 && n <= l.ready[0].rest(BlockBytes) {
 		return true
 	}
-	pos := l.pos
-	if !t.tailIdle() {
-		pos = blockUp(pos)
-	}
-	return l.active != nil && pos+n <= l.active.size
+	return l.active != nil && l.nextPos(n)+n <= l.active.size
 }
 
 // awaitRoom waits, under the lock, until a frame of n bytes fits.
@@ -185,80 +162,48 @@ func (t *Thread) awaitRoom(n int64) error {
 	}
 }
 
-// tailIdle tells that the block that Log.pos is in is not being written.
-func (t *Thread) tailIdle() bool {
-	c := &t.current
-	return c.seg != t.log.active || blockDown(t.log.pos) >= c.to
-}
-
-// fill seals a frame, copies it to its place in the image and indexes it.
-func (t *Thread) fill(b *record.Batch, p *place) {
-	l := t.log
-	frame := b.Seal(l.header(p, b), p.seg.seed)
-	p.seg.fill(frame, p.pos)
-	view := b.Frame()
-	l.mustIndex(p.seg, &view, p.pos)
-	l.stats.AppendedBytes.Add(uint64(record.AlignedSize(len(frame))))
-	l.stats.PaddingBytes.Add(uint64(p.skipped))
-}
-
-// publish queues what was placed and has it written if nothing is: by the goroutine, or, where here says so, by the caller,
-// who is given the group then.
-func (t *Thread) publish(here bool) (g group, lent bool) {
+// publish shows what was copied and has it written if nothing is: by the goroutine, or, where here says so, by the caller,
+// who is given the commit then.
+func (t *Thread) publish(here bool) (c commit, lent bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.copying = false
-	for i := range t.places {
-		t.enqueue(&t.places[i])
+	for _, p := range t.places {
+		l.queue.at(p.commit).copying--
 	}
 	l.copied = l.last
-	if t.current.seg == nil {
-		t.lent = here && l.failure.Load() == nil
-		t.cut()
-		return t.current, t.lent
-	}
-	return group{}, false
+	here = here && l.failure.Load() == nil
+	lent = t.begin(here) && here
+	return t.current, lent
 }
 
-// enqueue adds a frame to the last group that waits, or makes it a new one.
-func (t *Thread) enqueue(p *place) {
-	from, to := blockDown(p.pos), blockUp(p.end)
-	if n := len(t.queue); n > 0 {
-		if g := &t.queue[n-1]; g.seg == p.seg && to-g.from <= groupBytesMax {
-			g.to, g.last = to, p.index
-			return
-		}
+// begin makes the next commit the one that is being written, if one is ready and none is.
+func (t *Thread) begin(lent bool) bool {
+	c, ok := t.log.queue.begin(1)
+	if !ok {
+		return false
 	}
-	t.queue = append(t.queue, group{p.seg, from, to, p.index})
-}
-
-// cut makes the oldest group the one that is being written.
-func (t *Thread) cut() {
-	if len(t.queue) == 0 {
-		return
-	}
-	t.current = t.queue[0]
-	t.queue = append(t.queue[:0], t.queue[1:]...)
-	if !t.lent {
+	t.current, t.lent = c, lent
+	if !lent {
 		t.work.Signal()
 	}
+	return true
 }
 
 // run is the goroutine.
 func (t *Thread) run() {
 	for {
-		g, ok := t.next()
+		c, ok := t.next()
 		if !ok {
 			break
 		}
-		t.write(&g)
+		t.write(&c)
 	}
 	t.end()
 }
 
-// next waits for a group to write; false at the end: the log has failed, or Close was called and all is written.
-func (t *Thread) next() (group, bool) {
+// next waits for a commit to write; false at the end: the log has failed, or Close was called and all is written.
+func (t *Thread) next() (commit, bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -266,50 +211,38 @@ func (t *Thread) next() (group, bool) {
 		switch {
 		case t.current.seg != nil && !t.lent:
 			return t.current, true
-		case t.current.seg == nil && t.closing && !t.copying:
-			return group{}, false
+		case t.closing && len(l.queue.commits) == 0:
+			return commit{}, false
 		}
 		t.work.Wait()
 	}
-	return group{}, false
+	return commit{}, false
 }
 
-// blocks is what a group's write writes.
-func (g *group) blocks() []byte { return g.seg.img.Load().mem[g.from:g.to:g.to] }
-
-// write makes a group durable.
-func (t *Thread) write(g *group) {
+// write makes a commit durable.
+func (t *Thread) write(c *commit) {
 	l := t.log
 	started := time.Now()
 	l.kernelWrites.Add(1)
-	err := writeAll(g.seg.file, g.blocks(), g.from)
+	err := writeAll(c.seg.file, c.blocks(), c.from)
 	l.kernelWrites.Add(-1)
-	t.written(g, time.Since(started), err)
+	t.written(c, time.Since(started), err)
 }
 
 // written takes the outcome of a write.
-func (t *Thread) written(g *group, took time.Duration, err error) {
-	l := t.log
-	if err != nil {
-		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", g.last, g.seg.name(), g.from), err)
-	} else {
-		l.stats.Commits.Add(1)
-		l.stats.WrittenBytes.Add(uint64(g.to - g.from))
-		if l.o.OnCommit != nil {
-			l.o.OnCommit(took.Nanoseconds(), int(g.to-g.from))
-		}
-	}
-	if t.advance(g) && t.o.OnDurable != nil {
-		t.o.OnDurable(g.last)
+func (t *Thread) written(c *commit, took time.Duration, err error) {
+	t.log.wrote(c, took, err)
+	if t.advance(c) && t.o.OnDurable != nil {
+		t.o.OnDurable(c.last)
 	}
 }
 
-// advance extends the durable prefix by a group that was written, unless the log has failed, and cuts the next one.
-func (t *Thread) advance(g *group) bool {
+// advance extends the durable prefix by a commit that was written, unless the log has failed, and begins the next one.
+func (t *Thread) advance(c *commit) bool {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.current, t.lent = group{}, false
+	t.current, t.lent = commit{}, false
 	t.grown.Broadcast()
 	if t.closing {
 		t.work.Signal()
@@ -317,13 +250,8 @@ func (t *Thread) advance(g *group) bool {
 	if l.failure.Load() != nil {
 		return false
 	}
-	l.durable.Store(g.last)
-	if len(l.sealed) > 0 && g.last >= l.sealed[0].last {
-		l.indexer.kick()
-	}
-	if !t.copying {
-		t.cut()
-	}
+	l.committed(c.number)
+	t.begin(false)
 	return true
 }
 

@@ -5,19 +5,20 @@ import (
 	"math/bits"
 	"time"
 
+	"ayder/internal/invariant"
 	"ayder/internal/record"
 )
 
 // A Writer appends batches for one loop; all its methods belong to that loop. The life of a batch:
 //
-//	Admit ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index, submit
-//	                                            │ the submitter's completion, on this loop
-//	                                            ▼
-//	       Done, in log order  ◄── Deliver ◄── committed: mark, extend the durable prefix
+//	Admit, Claim ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index
+//	                                                   │ one write with the frames of other loops (commit.go)
+//	                                                   ▼
+//	              Done, in log order  ◄── Deliver ◄── the durable prefix grows
 //
-// A completion may make batches of other writers durable: those are woken and deliver on their own loops. Each writer
-// keeps its batches in a ring in log order, so delivering is popping while the head is durable, and needs no lock.
-// A place in the ring is also the token of the write.
+// No thread stands between a loop and the disk: whichever loop finds a commit ready writes it through its own submitter. The
+// completion wakes the other loops with frames in it. They deliver, and append what they have gathered meanwhile; the last
+// of them begins the next write. Each writer keeps its batches in a ring in log order, so delivering needs no lock.
 
 // Submitter starts the durable writes of one writer. Two kinds exist: RingSubmitter and PoolSubmitter (and the tests').
 type Submitter interface {
@@ -35,24 +36,29 @@ const soloTerm = 1
 // Writer is one loop's access to the log.
 type Writer struct {
 	log  *Log
-	id   int
+	bit  uint64 // in sets of writers
 	sub  Submitter
 	wake func() // any thread
 
-	ring       []flight // by token: position modulo length
+	ring       []flight // by position modulo length
 	head, tail uint64   // parked batches are [head, tail)
 	delivering bool
-	refused    bool // Admit said no; guarded by Log.mu
+	claim      int64 // bytes; written under Log.mu
+
+	writes  []write // by the commit's number, which is the submitter's token, modulo length
+	writing int     // how many are at the disk
 }
 
 // flight is one batch from Append to Done.
 type flight struct {
-	batch   *record.Batch
-	index   uint64 // 0: was never placed, the log had failed
-	seg     *segment
-	data    []byte // not yet durable
-	off     int64
-	written int
+	batch *record.Batch
+	index uint64 // 0: was never placed, the log had failed
+}
+
+// write is a commit at the disk.
+type write struct {
+	commit
+	written int // bytes
 	started time.Time
 }
 
@@ -64,10 +70,13 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	if l.writerCount == l.o.WritersMax {
 		panic(fmt.Sprintf("bug: more than %d writers", l.o.WritersMax))
 	}
-	w := &Writer{log: l, id: l.writerCount, sub: sub, wake: wake, ring: make([]flight, l.o.InFlightMax)}
-	l.writers[w.id] = w
+	w := &Writer{
+		log: l, bit: 1 << l.writerCount, sub: sub, wake: wake,
+		ring: make([]flight, l.o.InFlightMax), writes: make([]write, l.o.InFlightMax),
+	}
+	l.writers[l.writerCount] = w
 	l.writerCount++
-	l.need.Store(int64(l.writerCount * openBatchesMax))
+	l.need.Store(writersRoom)
 	l.countRoom()
 	sub.Start(w.complete)
 	l.keeper.kick()
@@ -77,31 +86,11 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 // InFlight is how many batches were appended and not delivered.
 func (w *Writer) InFlight() int { return int(w.tail - w.head) }
 
-// Admit tells whether a batch may be opened: nil, or ErrNoSpace, ErrBusy (wake is called when it is worth asking
-// again), or the log's failure. One nil covers at most openBatchesMax (2) batches that are open at a time.
-func (w *Writer) Admit() error {
-	l := w.log
-	if err := l.Err(); err != nil {
-		return err
-	}
-	if l.hasRoom() {
-		return nil
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.hasRoom() {
-		return nil
-	}
-	w.refused = true
-	l.stats.Refused.Add(1)
-	if l.full {
-		return ErrNoSpace
-	}
-	return ErrBusy
-}
+// Writing tells whether a write is at the disk through this writer's submitter. It may hold only other writers' frames.
+func (w *Writer) Writing() bool { return w.writing > 0 }
 
-// Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, if Admit
-// was asked before the batch was opened, never fails for space. More than InFlightMax undelivered batches are a bug.
+// Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after Admit
+// and Claim, never fails for space. More than InFlightMax undelivered batches are a bug.
 func (w *Writer) Append(b *record.Batch) {
 	l := w.log
 	f := w.park(b)
@@ -112,25 +101,57 @@ func (w *Writer) Append(b *record.Batch) {
 	if b.Empty() || b.Size() > l.o.FrameBytesMax {
 		panic(fmt.Sprintf("bug: batch of %d bytes appended, the most is %d", b.Size(), l.o.FrameBytesMax))
 	}
-	n := int64(record.AlignedSize(b.Size()))
-	p := l.place(w, n, b.TimeMs)
-	frame := b.Seal(l.header(&p, b), p.seg.seed)
-	f.index, f.seg, f.started = p.index, p.seg, time.Now()
-	f.off, f.data, f.written = blockDown(p.pos), p.seg.fill(frame, p.pos), 0
-	view := b.Frame()
-	l.mustIndex(p.seg, &view, p.pos)
-	l.stats.AppendedBytes.Add(uint64(n))
-	l.stats.PaddingBytes.Add(uint64(p.skipped))
-	w.submit(w.tail-1, f)
-	if l.o.ackEarly {
-		w.acknowledge(f.index)
+	if invariant.Enabled && w.claim > 0 && int64(b.Size()) > w.claim {
+		panic(fmt.Sprintf("bug: batch of %d bytes appended, %d were claimed", b.Size(), w.claim))
+	}
+	p, refused := w.place(b)
+	f.index = p.index
+	l.fill(b, &p)
+	l.mu.Lock()
+	l.queue.at(p.commit).copying--
+	w.beginWrites()
+	l.mu.Unlock()
+	l.wakeWriters(refused)
+}
+
+// place exchanges w's claim for a place. refused are the writers to wake.
+func (w *Writer) place(b *record.Batch) (p place, refused uint64) {
+	l := w.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p = l.place(int64(record.AlignedSize(b.Size())), b.TimeMs)
+	l.queue.at(p.commit).writers |= w.bit
+	return p, w.release()
+}
+
+// Flush says that the loop has appended what it has. It must be called at the end of every turn: the frames of other writers
+// may wait for it.
+func (w *Writer) Flush() {
+	if l := w.log; l.expected.Load()&w.bit != 0 {
+		l.mu.Lock()
+		w.beginWrites()
+		l.mu.Unlock()
 	}
 }
 
-// mustIndex puts an appended frame into the index.
-func (l *Log) mustIndex(s *segment, f *record.Frame, pos int64) {
-	if sec, ok := l.index.addFrame(s, f, pos); !ok {
-		panic(fmt.Sprintf("bug: offset %d of %v appended again", sec.Base, sec.Stream))
+// beginWrites submits the commits that are ready, unless another writer is about to add to them. It is called under Log.mu,
+// and lets go of it around each submission.
+func (w *Writer) beginWrites() {
+	l := w.log
+	l.expected.And(^w.bit)
+	for l.expected.Load() == 0 && l.failure.Load() == nil {
+		c, ok := l.queue.begin(l.o.InFlightMax)
+		if !ok {
+			return
+		}
+		l.mu.Unlock()
+		x := w.write(c.number)
+		*x = write{commit: c, started: time.Now()}
+		w.submit(x)
+		if l.o.ackEarly {
+			w.acknowledge(c.number)
+		}
+		l.mu.Lock()
 	}
 }
 
@@ -145,60 +166,55 @@ func (w *Writer) park(b *record.Batch) *flight {
 	return f
 }
 
-func (w *Writer) at(token uint64) *flight { return &w.ring[token%uint64(len(w.ring))] }
+func (w *Writer) at(position uint64) *flight { return &w.ring[position%uint64(len(w.ring))] }
 
-// fill copies a frame to its place and clears the rest of its last block; it returns the blocks to write.
-func (s *segment) fill(frame []byte, pos int64) []byte {
-	mem := s.img.Load().mem
-	end := pos + int64(copy(mem[pos:], frame))
-	clear(mem[end:blockUp(end)])
-	return mem[blockDown(pos):blockUp(end):blockUp(end)]
-}
+func (w *Writer) write(number uint64) *write { return &w.writes[number%uint64(len(w.writes))] }
 
-func (w *Writer) submit(token uint64, f *flight) {
+func (w *Writer) submit(x *write) {
+	w.writing++
 	w.log.kernelWrites.Add(1)
-	w.log.stats.WrittenBytes.Add(uint64(len(f.data)))
-	w.sub.Write(token, f.seg.file, f.data, f.off)
+	w.sub.Write(x.number, x.seg.file, x.blocks()[x.written:], x.from+int64(x.written))
 }
 
-// complete takes a completion. A write that moved forward by whole blocks is continued: nothing was claimed for it
+// complete takes a completion. A write that moved forward by whole blocks is continued: nothing was acknowledged for it
 // yet. Any other shortfall stops the log.
 func (w *Writer) complete(token uint64, n int, err error) {
 	l := w.log
+	w.writing--
 	l.kernelWrites.Add(-1)
 	if l.Err() != nil || l.o.ackEarly {
 		w.Deliver()
 		return
 	}
-	f := w.at(token)
-	if err == nil && n > 0 && n < len(f.data) && n%BlockBytes == 0 {
-		f.data, f.off, f.written = f.data[n:], f.off+int64(n), f.written+n
-		w.submit(token, f)
+	x := w.write(token)
+	left := int(x.to-x.from) - x.written
+	if err == nil && n > 0 && n < left && n%BlockBytes == 0 {
+		x.written += n
+		w.submit(x)
 		return
 	}
-	if err == nil && n != len(f.data) {
-		err = fmt.Errorf("%w: %d of %d bytes", errShort, n, len(f.data))
+	if err == nil && n != left {
+		err = fmt.Errorf("%w: %d of %d bytes", errShort, n, left)
 	}
-	if err != nil {
-		l.fail(fmt.Sprintf("write index %d to %s at byte %d", f.index, f.seg.name(), f.off), err)
-		w.Deliver()
-		return
-	}
-	l.stats.Commits.Add(1)
-	if l.o.OnCommit != nil {
-		l.o.OnCommit(time.Since(f.started).Nanoseconds(), f.written+n)
-	}
-	w.acknowledge(f.index)
+	l.wrote(&x.commit, time.Since(x.started), err)
+	w.acknowledge(token)
 }
 
 // acknowledge extends the durable prefix and has everybody deliver.
-func (w *Writer) acknowledge(index uint64) {
+func (w *Writer) acknowledge(number uint64) {
 	l := w.log
-	others := l.committed(index) &^ (1 << w.id)
-	for ; others != 0; others &= others - 1 {
-		l.writers[bits.TrailingZeros64(others)].wake()
-	}
+	l.mu.Lock()
+	writers := l.committed(number)
+	l.mu.Unlock()
+	l.wakeWriters(writers &^ w.bit)
 	w.Deliver()
+}
+
+// wakeWriters wakes a set of writers.
+func (l *Log) wakeWriters(set uint64) {
+	for ; set != 0; set &= set - 1 {
+		l.writers[bits.TrailingZeros64(set)].wake()
+	}
 }
 
 // Deliver runs Done for every batch whose outcome is known. Done may append again.

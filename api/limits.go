@@ -15,6 +15,8 @@ const (
 	batchOverheadMax  = 64 << 10         // what a frame holds besides one request's body: headers, key, record headers
 	waitersMax        = 16 << 10         // answers owed by one batch
 	owedPerConnMax    = 256              // pipelined answers that one connection may be owed
+	moveAfterWrites   = 8                // in a row for one other loop, after which a connection moves there,
+	moveConnsMax      = 1024             // unless that has so many: then the other loops had better share the work on sockets
 	retriesMax        = 4096             // requests held back per loop until a batch can be opened
 	consumeLimit      = 100              // messages in a page unless asked otherwise
 	consumeLimitMax   = 1000             // messages in a page at most
@@ -47,6 +49,7 @@ const (
 	retentionEvery    = 2 * time.Second       // between looks for what may go by age or size
 	retentionStep     = 20 * time.Millisecond // where there are so many topics that a look is taken in steps
 	retentionCommands = 1000                  // floors that one step moves, besides those of one more topic
+	retentionBytes    = 128 << 10             // that the commands of one step take at most
 	dateEvery         = int64(250 * time.Millisecond)
 	waitMsMax         = 30_000                 // wait_ms
 	earsPerTurn       = 64                     // listeners that are told of news in one turn

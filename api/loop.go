@@ -28,6 +28,7 @@ type loop struct {
 	index  int
 	shard  *engine.Shard
 	log    Log
+	shared Shared // log, if it is one
 	reader Reader
 
 	open     *commit   // being filled; nil until a request needs it
@@ -127,6 +128,9 @@ func (l *loop) batchUnless(refused Shortage, size int) (*commit, error) {
 		c = nil
 	}
 	if c != nil {
+		if !l.claim(c.batch.Size() + size) {
+			return nil, errStall
+		}
 		return c, nil
 	}
 	shortage, err := l.admit()
@@ -136,6 +140,9 @@ func (l *loop) batchUnless(refused Shortage, size int) (*commit, error) {
 	if shortage >= refused {
 		return nil, errNoSpace
 	}
+	if !l.claim(size) {
+		return nil, errStall
+	}
 	c = l.newCommit()
 	c.shortage = shortage
 	c.wallMs, c.batch.TimeMs = l.server.clock.wall(), l.server.clock.now()
@@ -144,6 +151,11 @@ func (l *loop) batchUnless(refused Shortage, size int) (*commit, error) {
 	l.settleConcern()
 	l.open = c
 	return c, nil
+}
+
+// claim makes sure that the log has room for an open batch of size bytes. It asks in steps, so that most requests take no lock.
+func (l *loop) claim(size int) bool {
+	return l.shared == nil || l.shared.Claim((size/batchOverheadMax+2)*batchOverheadMax)
 }
 
 // takes tells whether a request of size bytes may still go into c.
@@ -214,6 +226,9 @@ func (l *loop) submit() bool {
 	}
 	l.open = nil
 	if c.batch.Empty() { // every request that wanted it was refused
+		if l.shared != nil {
+			l.shared.Release()
+		}
 		l.idle = append(l.idle, c)
 		return true
 	}
@@ -307,6 +322,9 @@ func (l *loop) beforeWait() {
 	l.submit()
 	l.retry()
 	l.submit()
+	if l.shared != nil {
+		l.shared.Flush()
+	}
 	if cap(l.body) > answerBytesKept {
 		l.body = nil
 	}
@@ -364,7 +382,7 @@ func (l *loop) drain() {
 
 // busy tells that the loop must not end: durable answers are still owed.
 func (l *loop) busy() bool {
-	return len(l.flight) > 0 || l.open != nil || len(l.retries) > 0
+	return len(l.flight) > 0 || l.open != nil || len(l.retries) > 0 || l.shared != nil && l.shared.Writing()
 }
 
 // refreshDate renews the Date field when it may have gone stale.

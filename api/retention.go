@@ -296,7 +296,7 @@ func (l *loop) retainSome() (done bool) {
 	if !e.Retains() || !l.leading() || l.failed != nil || l.draining {
 		return true
 	}
-	c, err := l.batchUnless(NoRoom, 0)
+	c, err := l.batchUnless(NoRoom, retentionBytes)
 	if err != nil {
 		return err != errStall
 	}

@@ -36,6 +36,17 @@ type Log interface {
 	Deliver()
 }
 
+// Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.
+type Shared interface {
+	// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false wake follows.
+	Claim(bytes int) bool
+	Release()
+	// Flush ends a turn: the loop has appended what it has, and the next write need not wait for it.
+	Flush()
+	// Writing tells that this loop is making a write, perhaps for others, and must not end.
+	Writing() bool
+}
+
 // Reader finds stored records. One belongs to one goroutine.
 type Reader interface {
 	// Read visits the sections of s that hold offsets of [offset, end), in order, until visit returns
@@ -55,6 +66,7 @@ type Options struct {
 	Exposition *metrics.Exposition
 	Observe    func(*metrics.Sample) // adds what only the program knows: log, network, backend
 	LogErr     func() error          // why the log has stopped, nil while it works; nil itself: only what commits meet counts
+	Prepared   func() bool           // whether the log has had room for writes since the start; nil: always
 	Backup     Backup                // the log as files; nil: nobody can copy it
 	Logger     *slog.Logger
 	// ClockCorrection is what is to be added to this machine's clock. It is called often. Nil: nothing.
@@ -160,6 +172,7 @@ func (s *Server) Start(n *netpoll.Loop) {
 	}
 	l.log = log
 	s.clock.reached(l.shard.KVTime())
+	l.shared, _ = log.(Shared)
 	l.replicas, _ = log.(Replicated)
 	l.term.over = s.options.Cluster != nil // BeginTerm begins the first one
 	l.checkMembership()
@@ -186,8 +199,8 @@ func (b brokenLog) Deliver()             {}
 // Open greets a connection.
 func (s *Server) Open(n *netpoll.Conn) {
 	l := n.Loop().Context.(*loop)
-	c := &conn{net: n, loop: l}
-	if l.draining { // it was waiting to be accepted
+	c := &conn{net: n, loop: l, served: n.Context != nil} // it has a context if it moves here
+	if l.draining {                                       // it was waiting to be accepted
 		l.lastCall = max(l.lastCall, l.net.Now()+s.options.LastCallNs)
 	}
 	n.Context = c

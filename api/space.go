@@ -38,6 +38,8 @@ func (l *loop) openData(size int) (*record.Batch, error) {
 // spaceUnready says that writes are refused for lack of space, or nothing.
 func (s *Server) spaceUnready(st *ClusterStatus) string {
 	switch {
+	case s.shortage() == NoShortage && s.options.Prepared != nil && !s.options.Prepared():
+		return "starting: the log is preparing its first segments"
 	case s.shortage() == NoShortage:
 		return ""
 	case st != nil && !st.DiskFull:

@@ -106,7 +106,7 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 	o.QueryWorkers = api.QueryWorkersFor(cores)
 	var listener *netpoll.Server
 	o.LogErr, o.Backup, o.Self = st.log.Err, st, func() api.Self { return st.self(c) }
-	o.Shortage, o.ShortBatchBytes = st.shortage, shortBatchBytes
+	o.Shortage, o.ShortBatchBytes, o.Prepared = st.shortage, shortBatchBytes, st.log.Prepared
 	o.Observe = func(s *metrics.Sample) { st.observe(s); observeNetwork(s, listener) }
 	face := api.NewServer(o)
 	checkpoint := face.Checkpoint

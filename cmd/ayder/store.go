@@ -254,6 +254,8 @@ func (st *store) observe(s *metrics.Sample) {
 	s.Log = metrics.Log{
 		LastIndex: st.log.LastIndex(), DurableIndex: st.log.Durable(), DiskBytes: uint64(st.log.DiskBytes()), Failed: st.log.Err() != nil,
 	}
+	stats := st.log.Stats()
+	s.Log.Writes, s.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
 	s.Log.FreeBytes, s.Log.SizeBytes = diskSpace(st.dir)
 	if _, bytes, err := aof.Aside(aof.OS(), st.dir); err == nil { // else what is known is less
 		s.Log.AsideBytes = uint64(bytes)

@@ -28,7 +28,7 @@ type Config struct {
 	DataDir         string        // directory of the log, made if it is missing
 	SegmentBytes    int64         // size of one log segment, bytes
 	TailBytes       int64         // newest part of the log kept in memory, bytes
-	CommitsInFlight int           // commits that one loop has at the disk at the same time
+	CommitsInFlight int           // commits that are at the disk at the same time
 	CommitTimeout   time.Duration // longest wait for a commit before 504, and for room in one before 503
 
 	// Topics.

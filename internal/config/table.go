@@ -76,7 +76,7 @@ func storage(c *Config) []setting {
 		{"data-dir", "AYDER_DATA_DIR", "./data", path(&c.DataDir), "directory of the log, made if it is missing"},
 		{"segment-bytes", "AYDER_SEGMENT_BYTES", formatSize(aof.SegmentBytesDefault), size(&c.SegmentBytes, 4*mib, aof.SegmentBytesMax), "size of one log segment, zero-filled ahead of use"},
 		{"tail-bytes", "AYDER_TAIL_BYTES", formatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib), "newest part of the log that is kept in memory"},
-		{"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64), "commits that one loop has at the disk at once"},
+		{"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64), "commits that are at the disk at once; in a cluster, that one loop has under way"},
 		{"commit-timeout", "RF_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour), "longest wait for a commit before 504, and for room in one before 503"},
 	}
 }

@@ -63,13 +63,15 @@ type Network struct {
 
 // Log is the state of the write-ahead log.
 type Log struct {
-	LastIndex    uint64 // last frame handed to the log
-	DurableIndex uint64 // Invariant: DurableIndex <= LastIndex
-	DiskBytes    uint64 // size of all segments
-	FreeBytes    uint64 // what the file system has left for it
-	SizeBytes    uint64 // the file system's size; 0: not known
-	AsideBytes   uint64 // size of the files in quarantine
-	Failed       bool   // a sync failed: the log has stopped for good
+	LastIndex     uint64 // last frame handed to the log
+	DurableIndex  uint64 // Invariant: DurableIndex <= LastIndex
+	Writes        uint64
+	AppendedBytes uint64 // with padding
+	DiskBytes     uint64 // size of all segments
+	FreeBytes     uint64 // what the file system has left for it
+	SizeBytes     uint64 // the file system's size; 0: not known
+	AsideBytes    uint64 // size of the files in quarantine
+	Failed        bool   // a sync failed: the log has stopped for good
 }
 
 // Queries are the evaluations of queries and joins.

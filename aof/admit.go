@@ -1,0 +1,86 @@
+package aof
+
+// A batch must never meet a full disk, so its room is set aside before it is filled. Admit keeps room for two of the largest
+// frames, however many writers there are. Several writers share that room: each claims what its open batch needs.
+
+// Admit tells whether a batch may be opened: nil, or ErrNoSpace, ErrBusy (wake is called when it is worth asking
+// again), or the log's failure.
+func (w *Writer) Admit() error {
+	l := w.log
+	if err := l.Err(); err != nil {
+		return err
+	}
+	if l.hasRoom() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.hasRoom() {
+		return nil
+	}
+	l.refused |= w.bit
+	l.stats.Refused.Add(1)
+	if l.full {
+		return ErrNoSpace
+	}
+	return ErrBusy
+}
+
+// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false the earlier
+// claim stands, and wake is called when it is worth asking again. A log's only writer need not ask.
+func (w *Writer) Claim(bytes int) bool {
+	l := w.log
+	want := blockUp(int64(min(bytes, l.o.FrameBytesMax)))
+	if want <= w.claim {
+		return true
+	}
+	l.mu.Lock()
+	others, free := l.claimed-w.claim, l.capacity(l.active, l.ready)
+	if others > 0 || l.Shortage() == NoShortage {
+		free -= l.largest() // stays for deletions, should the disk turn out to be full
+	}
+	ok := others+want <= free || others == 0 && l.hasRoom()
+	if ok {
+		l.claimed, w.claim = others+want, want
+	} else {
+		l.refused |= w.bit
+	}
+	l.mu.Unlock()
+	return ok
+}
+
+// Release gives up the claim of a batch that will not be appended.
+func (w *Writer) Release() {
+	l := w.log
+	l.mu.Lock()
+	refused := w.release()
+	l.mu.Unlock()
+	l.wakeWriters(refused)
+}
+
+// release ends w's claim, and returns the writers that may have waited for that. Under mu.
+func (w *Writer) release() (refused uint64) {
+	l := w.log
+	if w.claim > 0 {
+		l.claimed, w.claim = l.claimed-w.claim, 0
+		refused, l.refused = l.refused, 0
+	}
+	return refused
+}
+
+// largest is the room that the largest frame takes.
+func (l *Log) largest() int64 { return blockUp(int64(l.o.FrameBytesMax)) }
+
+// capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these spares.
+// A roll leaves less than the largest frame unused. Under mu.
+func (l *Log) capacity(active *segment, spares []*segment) (bytes int64) {
+	last := int64(0)
+	if active != nil {
+		last = active.rest(l.pos)
+	}
+	for _, s := range spares {
+		bytes += max(0, last-l.largest())
+		last = s.rest(BlockBytes)
+	}
+	return bytes + last
+}

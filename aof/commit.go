@@ -1,0 +1,117 @@
+package aof
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+	"time"
+)
+
+// Group commit. Frames that are placed while the disk is busy gather in the last commit of a queue, whoever appends them, and
+// become one write. Writers and the Thread share this queue; they differ only in who makes the write.
+//
+// A commit begins when none of its frames is being copied, and takes no frame after that. So the memory of a write never
+// changes under it, and nobody waits for another's copying.
+
+// commit is one durable write: frames that lie one behind the other in a segment.
+type commit struct {
+	number   uint64 // counts the commits since the log was opened
+	seg      *segment
+	from, to int64  // whole blocks
+	last     uint64 // index of its last frame
+	writers  uint64 // that have frames in it, one bit each
+	copying  int    // frames that are placed and not in the image yet
+	done     bool
+}
+
+// blocks is what the commit writes.
+func (c *commit) blocks() []byte { return c.seg.img.Load().mem[c.from:c.to:c.to] }
+
+// commitQueue holds the commits behind the durable prefix. Guarded by Log.mu.
+type commitQueue struct {
+	commits []commit // in log order
+	first   uint64   // number of commits[0]
+	begun   int      // so many of them have gone to the disk
+}
+
+func (q *commitQueue) at(number uint64) *commit { return &q.commits[number-q.first] }
+
+// gathering is the commit that a frame ending at end of s can join, nil if there is none.
+func (l *Log) gathering(s *segment, end int64) *commit {
+	q := &l.queue
+	if len(q.commits) == q.begun {
+		return nil
+	}
+	c := &q.commits[len(q.commits)-1]
+	if c.seg != s || end-c.from > commitBytesMax*int64(max(1, l.writerCount)) {
+		return nil
+	}
+	return c
+}
+
+// tailWritten tells that no write that is in flight, or to come, covers the last block in use.
+func (q *commitQueue) tailWritten() bool {
+	return len(q.commits) == 0 || q.commits[len(q.commits)-1].done
+}
+
+// enqueue makes the last frame, which begins at pos, part of a commit. The commit waits until the frame is copied.
+func (l *Log) enqueue(pos int64) *commit {
+	q := &l.queue
+	c := l.gathering(l.active, l.pos)
+	if c == nil {
+		number := q.first + uint64(len(q.commits))
+		q.commits = append(q.commits, commit{number: number, seg: l.active, from: blockDown(pos)})
+		c = q.at(number)
+	}
+	c.to, c.last = blockUp(l.pos), l.last
+	c.copying++
+	return c
+}
+
+// begin returns the next commit to write, if one is ready and fewer than inFlightMax are at the disk.
+func (q *commitQueue) begin(inFlightMax int) (c commit, ok bool) {
+	if q.begun == len(q.commits) || q.begun >= inFlightMax || q.commits[q.begun].copying > 0 {
+		return c, false
+	}
+	// Beside a write for many loops, one for a few would spend the disk on a handful of messages: it goes on gathering.
+	if q.begun > 0 && bits.OnesCount64(q.commits[q.begun].writers) < bits.OnesCount64(q.commits[q.begun-1].writers) {
+		return c, false
+	}
+	q.begun++
+	return q.commits[q.begun-1], true
+}
+
+// wrote counts a write that has ended, or stops the log if it failed.
+func (l *Log) wrote(c *commit, took time.Duration, err error) {
+	if err != nil {
+		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", c.last, c.seg.name(), c.from), err)
+		return
+	}
+	l.stats.Commits.Add(1)
+	l.stats.WrittenBytes.Add(uint64(c.to - c.from))
+	if l.o.OnCommit != nil {
+		l.o.OnCommit(took.Nanoseconds(), int(c.to-c.from))
+	}
+}
+
+// committed marks a commit done and extends the durable prefix, unless the log has failed. It returns the writers that have
+// frames in the extension. Under mu.
+func (l *Log) committed(number uint64) (writers uint64) {
+	if l.failure.Load() != nil {
+		return 0
+	}
+	q := &l.queue
+	q.at(number).done = true
+	for len(q.commits) > 0 && q.commits[0].done {
+		writers |= q.commits[0].writers
+		l.expected.Or(writers) // first: a loop that sees its last batch durable may flush once more and end
+		l.durable.Store(q.commits[0].last)
+		q.commits = slices.Delete(q.commits, 0, 1)
+		q.first++
+		q.begun--
+	}
+	if len(l.sealed) > 0 && l.durable.Load() >= l.sealed[0].last {
+		l.indexer.kick()
+	}
+	return writers
+}
