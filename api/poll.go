@@ -11,8 +11,8 @@ import (
 
 // Polling: a member's heartbeat that brings messages of whatever it is to handle.
 //
-// The catalogue's loop answers. It asks the loops that own the partitions how far the group has committed there, because
-// that is theirs alone, and reads the messages itself, or has a readers goroutine do it. What is polled and not committed
+// The catalogue's loop decides. It asks the loops that own the partitions how far the group has committed there, because
+// that is theirs alone. The connection's loop reads the messages, or has a readers goroutine do it. What is polled and not committed
 // comes again: the server remembers no position but the committed one.
 //
 // Fair means: the page is shared out among the partitions that have something, and the one that begins, which may take what
@@ -69,7 +69,13 @@ func poll(l *loop, x *exchange) (reply, error) {
 		return l.sleepIn(x, m, until), nil
 	}
 	x.positions.refresh(l)
-	return l.makePoll(x, m, i)
+	l.exclude(x.conn)
+	if pp := l.pollPage(x, m, i); pp.conn.loop == l {
+		pp.make()
+	} else {
+		pp.conn.loop.net.Post(pp.make)
+	}
+	return reply{later: true}, nil
 }
 
 // knownGeneration is the one that a poll names, else the one that its member had been told when the poll arrived.
@@ -208,28 +214,10 @@ func (w *groupWait) over(l *loop) bool {
 	return false
 }
 
-// makePoll makes a page of several partitions' messages, here or elsewhere.
-func (l *loop) makePoll(x *exchange, m *engine.Membership, member int) (reply, error) {
-	pp := l.pollPage(x, m, member)
-	pp.bytes = l.pageBytes(pp.bytes)
-	pp.page.out = l.body[:0]
-	err := pp.read(l.reader, false)
-	if errors.Is(err, ErrCold) {
-		return l.pollElsewhere(x, pp)
-	}
-	if err != nil {
-		return reply{}, errDamaged.with("%v", err)
-	}
-	if len(pp.page.out) > pp.bytes && !l.mayKeep(len(pp.page.out)) {
-		return reply{}, errUnread
-	}
-	l.consumed(pp.page)
-	l.body = pp.finish()
-	return reply{status: 200, body: l.body}, nil
-}
-
 // pollPage is an answer to a poll while it is being made. It is self-contained, as page is.
 type pollPage struct {
+	conn   *conn
+	meta   meta
 	page   *page
 	list   []position // in the order in which they are read
 	limit  int
@@ -240,7 +228,10 @@ type pollPage struct {
 
 func (l *loop) pollPage(x *exchange, m *engine.Membership, member int) *pollPage {
 	a := &x.args
-	pp := &pollPage{page: &page{b64: a.b64}, limit: a.limit, bytes: a.maxBytes, last: l.server.options.CommitIsLast}
+	pp := &pollPage{
+		conn: x.conn, meta: x.meta,
+		page: &page{b64: a.b64}, limit: a.limit, bytes: a.maxBytes, last: l.server.options.CommitIsLast,
+	}
 	list := x.positions.list
 	s := l.session(a.group, a.member)
 	s.told, s.implicit = m.Generation(), !a.has(pGeneration)
@@ -314,10 +305,20 @@ func appendCommitted(b []byte, committed uint64, has, last bool) []byte {
 	return appendMember(b, "committed_offset", committed)
 }
 
-// pollElsewhere makes the page on a goroutine that may wait for the disk.
-func (l *loop) pollElsewhere(x *exchange, pp *pollPage) (reply, error) {
-	l.exclude(x.conn)
-	c, m := x.conn, x.meta
+// make reads the messages and answers, on the connection's loop.
+func (pp *pollPage) make() {
+	l := pp.conn.loop
+	pp.bytes = l.pageBytes(pp.bytes)
+	pp.page.out = l.body[:0]
+	if err := pp.read(l.reader, false); errors.Is(err, ErrCold) {
+		pp.makeElsewhere(l)
+	} else {
+		pp.answer(l, err)
+	}
+}
+
+// makeElsewhere makes the page on a goroutine that may wait for the disk.
+func (pp *pollPage) makeElsewhere(l *loop) {
 	pp.page.out, pp.page.count, pp.page.payload = nil, 0, 0
 	for i := range pp.list {
 		pp.list[i].next = pp.list[i].first
@@ -326,21 +327,26 @@ func (l *loop) pollElsewhere(x *exchange, pp *pollPage) (reply, error) {
 		err := pp.read(r, true)
 		l.net.Post(func() {
 			l.making -= pp.bytes
-			if err != nil {
-				l.finishError(c, &m, errDamaged.with("%v", err))
-				return
-			}
-			if len(pp.page.out) > pp.bytes && !l.mayKeep(len(pp.page.out)) {
-				l.finishError(c, &m, errUnread)
-				return
-			}
-			l.consumed(pp.page)
-			l.finish(c, &m, 0, &reply{status: 200, body: pp.finish()})
+			pp.answer(l, err)
 		})
 	}
 	if !l.server.readers.add(job) {
-		return reply{}, errOverloaded
+		l.finishError(pp.conn, &pp.meta, errOverloaded)
+		return
 	}
 	l.making += pp.bytes
-	return reply{later: true}, nil
+}
+
+// answer sends the page, whose reading ended with err.
+func (pp *pollPage) answer(l *loop, err error) {
+	switch {
+	case err != nil:
+		l.finishError(pp.conn, &pp.meta, errDamaged.with("%v", err))
+	case len(pp.page.out) > pp.bytes && !l.mayKeep(len(pp.page.out)):
+		l.finishError(pp.conn, &pp.meta, errUnread)
+	default:
+		l.consumed(pp.page)
+		l.body = pp.finish()
+		l.finish(pp.conn, &pp.meta, 0, &reply{status: 200, body: l.body})
+	}
 }
