@@ -19,8 +19,9 @@ import (
 // ones are owed (a duplicate, a refused produce) is held until they are out, and nothing more is
 // executed until then.
 type conn struct {
-	net  *netpoll.Conn
-	loop *loop
+	net      *netpoll.Conn
+	loop     *loop
+	affinity affinity
 
 	owed      int    // answers not yet given to net
 	scan      uint64 // the last scan that saw an owed answer of this connection and kept it
@@ -312,6 +313,9 @@ func (c *conn) answered(closes bool) {
 		c.closing = true
 		c.net.CloseWhenSent()
 		return
+	}
+	if c.owed == 0 {
+		c.followWrites(c.paused)
 	}
 	if c.paused && !c.exclusive && c.owed <= owedPerConnMax/2 {
 		c.paused = false

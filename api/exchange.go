@@ -67,6 +67,7 @@ func (x *exchange) keep() kept {
 // execute runs a request for the first time; its answer is owed from here on.
 func (l *loop) execute(x *exchange) {
 	x.conn.owe()
+	x.conn.affinity.next()
 	l.serve(x)
 	if invariant.Enabled {
 		l.x = exchange{}
@@ -157,8 +158,12 @@ func (l *loop) forward(owner int, x *exchange) (reply, error) {
 	l.exclude(x.conn)
 	c := x.keep()
 	there := l.server.loops[owner]
+	conn, writes := x.conn, x.route.pipelines // once posted, x may be the other loop's
 	if !there.net.TryPost(func() { there.resume(c) }) {
 		return reply{}, errOverloaded
+	}
+	if writes && conn.loop == l {
+		conn.affinity.forwarded(there)
 	}
 	l.counters.ForwardedOut.Add(1)
 	return reply{later: true}, nil

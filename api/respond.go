@@ -43,7 +43,7 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 		c.answered(m.flags&wantsClose != 0)
 		return
 	}
-	out := l.render(nil, m, durable, r)
+	out := l.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
 	closes := m.flags&wantsClose != 0
 	home := c.loop
 	home.net.Post(func() { c.deliver(out, closes) })
