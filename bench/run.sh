@@ -3,7 +3,7 @@
 #
 #   ROUNDS=3 DUR=5s PARTS="produce open" bench/run.sh
 #
-#   PARTS     produce async open ndjson consume live query idle restart, and with three nodes cluster leader failover rejoin idle3
+#   PARTS     produce async open ndjson consume loops live query idle restart, and with three nodes cluster leader failover rejoin idle3
 #             (default: all)
 #   ROUNDS    interleaved rounds (3), DUR of one measurement (5s), MESSAGES of the parts restart and rejoin (8000000)
 #   QUERY_MESSAGES  of the part query (1000000)

@@ -44,6 +44,7 @@ func parts() []part {
 				"by net/http and encoding/json.",
 			runConsume, reportConsume,
 		},
+		{"loops", "Many loops", loopsAbout, runLoops, reportLoops},
 		{"live", "Live reads", liveAbout, runLive, reportLive},
 		{"query", "Queries", queryAbout, runQuery, reportQuery},
 		{

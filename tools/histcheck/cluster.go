@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit/throttle"
 )
 
 // A cluster is the real program, one process per node, with its settings in the environment as an operator would
@@ -23,7 +24,7 @@ import (
 // cluster is the nodes under test.
 type cluster struct {
 	net    network
-	slow   *disks // nil: disks cannot be slowed here
+	slow   *throttle.Disks // nil: disks cannot be slowed here
 	nodes  []*node
 	faults *shared
 }
@@ -53,7 +54,7 @@ func (s *shared) addf(format string, args ...any) {
 }
 
 // newCluster prepares nodes that are not started yet.
-func newCluster(o *options, n network, slow *disks, f *shared) *cluster {
+func newCluster(o *options, n network, slow *throttle.Disks, f *shared) *cluster {
 	c := &cluster{net: n, slow: slow, faults: f}
 	for i := range o.nodes {
 		e := n.endpoint(i)
@@ -122,7 +123,7 @@ func (c *cluster) start(number int) error {
 	s.Addr = n.address
 	n.server, n.down = s, false
 	if c.slow != nil {
-		return c.slow.join(number, s.Pid())
+		return c.slow.Join(number, s.Pid())
 	}
 	return nil
 }

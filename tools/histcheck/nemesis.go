@@ -88,8 +88,8 @@ func (n *nemesis) strike(s step) (undo func() error, err error) {
 	case faultSlow:
 		writes := slowWrites[s.pick%uint64(len(slowWrites))]
 		text = fmt.Sprintf("%s, %d writes a second", text, writes)
-		undo = func() error { return c.slow.limit(node, 0) }
-		err = c.slow.limit(node, writes)
+		undo = func() error { return c.slow.Limit(node, 0) }
+		err = c.slow.Limit(node, writes)
 	default:
 		links := s.cut(node, len(c.nodes))
 		text += " " + describe(links)
@@ -131,7 +131,7 @@ func (n *nemesis) mend() error {
 	errs := []error{c.net.cut(nil)}
 	errs = append(errs, c.each(func(node int) error {
 		if c.slow != nil {
-			if err := c.slow.limit(node, 0); err != nil {
+			if err := c.slow.Limit(node, 0); err != nil {
 				return err
 			}
 		}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ayder/internal/testkit/throttle"
 )
 
 // A trial is one run from an empty directory to the verdict:
@@ -25,7 +27,7 @@ type trial struct {
 	options
 	out     io.Writer
 	network network
-	disks   *disks
+	disks   *throttle.Disks
 	cluster *cluster
 	world   *world
 	keys    *kvWorld
@@ -57,7 +59,7 @@ func newTrial(o options, out io.Writer) (r *trial, err error) {
 	}
 	processes := choose(processFaults, o.faults)
 	if wantedSlow {
-		if r.disks, err = newDisks(o.dir, o.nodes); err != nil {
+		if r.disks, err = throttle.New(o.dir, o.nodes); err != nil {
 			fmt.Fprintln(out, "no slow disks:", err)
 			processes = drop(processes, faultSlow)
 		}
@@ -243,7 +245,7 @@ func (r *trial) evidence() error {
 func (r *trial) close() error {
 	err := r.cluster.close()
 	if r.disks != nil {
-		err = errors.Join(err, r.disks.close())
+		err = errors.Join(err, r.disks.Close())
 	}
 	return errors.Join(err, r.network.close())
 }

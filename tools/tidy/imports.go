@@ -57,7 +57,7 @@ var arrows = map[string][]string{
 	"internal/invariant":   {},
 	"internal/testkit/...": {"aof", "internal/record", "internal/uring"}, // for tests: implements aof.FS, runs real servers
 
-	"bench/...":  {"internal/timing", "bench/..."},
+	"bench/...":  {"internal/timing", "internal/testkit/throttle", "bench/..."},
 	"tools/...":  {"aof", "internal/record", "internal/testkit/...", "tools/..."}, // crashtest drives servers as tests do
 	"tools/tidy": {},
 }

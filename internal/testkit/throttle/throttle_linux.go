@@ -1,4 +1,4 @@
-package main
+package throttle
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 )
 
 // A slow disk is a real one: every node is in a control group of its own, and the kernel lets a group do only so
@@ -15,24 +16,24 @@ import (
 // groups (blkio.throttle) and version 2 (io.max) are known; see cgroup-v1/blkio-controller and cgroup-v2 in the
 // kernel's documentation.
 
-// disks slows the nodes' disks.
-type disks struct {
+// Disks slows the nodes' disks.
+type Disks struct {
 	groups []string // directory of each node's group
 	device string   // major:minor
 	v2     bool
 }
 
-// newDisks makes a group for each node. dir is where the data will be.
-func newDisks(dir string, nodes int) (*disks, error) {
-	return newDisksBelow("/sys/fs/cgroup", dir, nodes)
+// New makes a group for each node. dir is where the data will be.
+func New(dir string, nodes int) (*Disks, error) {
+	return newBelow("/sys/fs/cgroup", dir, nodes)
 }
 
-func newDisksBelow(root, dir string, nodes int) (*disks, error) {
+func newBelow(root, dir string, nodes int) (*Disks, error) {
 	device, err := deviceOf(dir)
 	if err != nil {
 		return nil, err
 	}
-	d := &disks{device: device}
+	d := &Disks{device: device}
 	parent := filepath.Join(root, "blkio")
 	if _, err := os.Stat(filepath.Join(parent, "blkio.throttle.write_iops_device")); err != nil {
 		parent, d.v2 = root, true
@@ -41,9 +42,9 @@ func newDisksBelow(root, dir string, nodes int) (*disks, error) {
 		}
 	}
 	for i := range nodes {
-		group := filepath.Join(parent, fmt.Sprintf("histcheck-%d-%d", os.Getpid(), i+1))
+		group := filepath.Join(parent, fmt.Sprintf("ayder-%d-%d", os.Getpid(), i+1))
 		if err := os.Mkdir(group, 0o755); err != nil {
-			return nil, errors.Join(err, d.close())
+			return nil, errors.Join(err, d.Close())
 		}
 		d.groups = append(d.groups, group)
 	}
@@ -72,13 +73,13 @@ func deviceOf(dir string) (string, error) {
 	return string(text[:len(text)-1]), nil
 }
 
-// join puts a process into a node's group.
-func (d *disks) join(node, pid int) error {
+// Join puts a process into a node's group.
+func (d *Disks) Join(node, pid int) error {
 	return os.WriteFile(filepath.Join(d.groups[node], "cgroup.procs"), []byte(strconv.Itoa(pid)), 0o644)
 }
 
-// limit sets how many writes a second a node's disk takes; 0: as many as it can.
-func (d *disks) limit(node, writes int) error {
+// Limit sets how many writes a second a node's disk takes; 0: as many as it can.
+func (d *Disks) Limit(node, writes int) error {
 	name, text := "blkio.throttle.write_iops_device", fmt.Sprintf("%s %d", d.device, writes)
 	if d.v2 {
 		name, text = "io.max", d.device+" wiops=max"
@@ -89,11 +90,20 @@ func (d *disks) limit(node, writes int) error {
 	return os.WriteFile(filepath.Join(d.groups[node], name), []byte(text), 0o644)
 }
 
-// close removes the groups; their processes have ended.
-func (d *disks) close() error {
+// Close removes the groups; their processes have ended.
+func (d *Disks) Close() error {
 	var errs []error
 	for _, g := range d.groups {
-		errs = append(errs, retry(func() error { return os.Remove(g) }))
+		errs = append(errs, remove(g))
 	}
 	return errors.Join(errs...)
+}
+
+// remove waits for the kernel, which counts a process in its group for a moment after its end.
+func remove(group string) error {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		if err := os.Remove(group); !errors.Is(err, syscall.EBUSY) || time.Now().After(end) {
+			return err
+		}
+	}
 }

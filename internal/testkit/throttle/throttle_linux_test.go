@@ -1,4 +1,4 @@
-package main
+package throttle
 
 import (
 	"fmt"
@@ -36,7 +36,7 @@ func TestLimitsAreWrittenAsTheKernelWantsThem(t *testing.T) {
 		{"blkio/blkio.throttle.write_iops_device", device + " 7", device + " 0"},
 		{"cgroup.subtree_control", device + " wiops=7", device + " wiops=max"},
 	} {
-		d, err := newDisksBelow(groupsBelow(t, c.file), dir, 2)
+		d, err := newBelow(groupsBelow(t, c.file), dir, 2)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestLimitsAreWrittenAsTheKernelWantsThem(t *testing.T) {
 			name = filepath.Join(d.groups[1], filepath.Base(c.file))
 		}
 		for writes, want := range map[int]string{7: c.limited, 0: c.free} {
-			if err := d.limit(1, writes); err != nil {
+			if err := d.Limit(1, writes); err != nil {
 				t.Fatal(err)
 			}
 			if got, err := os.ReadFile(name); string(got) != want || err != nil {
@@ -53,7 +53,7 @@ func TestLimitsAreWrittenAsTheKernelWantsThem(t *testing.T) {
 			}
 		}
 	}
-	if _, err := newDisksBelow(t.TempDir()+"/none", dir, 1); err == nil {
+	if _, err := newBelow(t.TempDir()+"/none", dir, 1); err == nil {
 		t.Error("no control groups, and no error")
 	}
 	if _, err := deviceOf("/proc"); err == nil {
@@ -64,11 +64,11 @@ func TestLimitsAreWrittenAsTheKernelWantsThem(t *testing.T) {
 // The real kernel slows a real process: the writes are counted by the time that they must take at least.
 func TestADiskIsSlowed(t *testing.T) {
 	dir := t.TempDir()
-	d, err := newDisks(dir, 1)
+	d, err := New(dir, 1)
 	if err != nil {
 		t.Skip("no disk can be slowed here: ", err)
 	}
-	if err := d.limit(0, 50); err != nil {
+	if err := d.Limit(0, 50); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("sh", "-c", fmt.Sprintf("read go; exec dd if=/dev/zero of=%s/x bs=4k count=50 oflag=direct,dsync", dir))
@@ -81,7 +81,7 @@ func TestADiskIsSlowed(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.join(0, cmd.Process.Pid); err != nil {
+	if err := d.Join(0, cmd.Process.Pid); err != nil {
 		t.Error(err)
 	}
 	fmt.Fprintln(in, "go")
@@ -92,7 +92,7 @@ func TestADiskIsSlowed(t *testing.T) {
 	if took := time.Since(began); took < 500*time.Millisecond {
 		t.Errorf("50 writes at 50 a second took %v", took)
 	}
-	if err := d.close(); err != nil {
+	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
 }
