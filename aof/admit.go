@@ -2,6 +2,7 @@ package aof
 
 // A batch must never meet a full disk, so its room is set aside before it is filled. Admit keeps room for two of the largest
 // frames, however many writers there are. Several writers share that room: each claims what its open batch needs.
+// A claim ends when the batch gets its place.
 
 // Admit tells whether a batch may be opened: nil, or ErrNoSpace, ErrBusy (wake is called when it is worth asking
 // again), or the log's failure.
