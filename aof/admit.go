@@ -37,8 +37,9 @@ func (w *Writer) Claim(bytes int) bool {
 	}
 	l.mu.Lock()
 	others, free := l.claimed-w.claim, l.capacity(l.active, l.ready)
-	if others > 0 || l.Shortage() == NoShortage {
-		free -= l.largest() // stays for deletions, should the disk turn out to be full
+	// The last room is for deletions on a full disk. Only a new batch may have it: one that is open may still take data.
+	if l.claimed > 0 || l.Shortage() == NoShortage {
+		free -= l.largest()
 	}
 	ok := others+want <= free || others == 0 && l.hasRoom()
 	if ok {

@@ -139,3 +139,20 @@ func TestRefusedClaimIsWoken(t *testing.T) {
 	r.loops[0].w.Release()
 	mustEqual(t, []any{r.loops[n].wakes, r.loops[n].w.Claim(rigFrame)}, []any{1, true})
 }
+
+// A batch that was opened before the disk was found full takes data, so it must not grow into the room of deletions.
+func TestOpenBatchLeavesTheRoomOfDeletions(t *testing.T) {
+	r := rigOfLoops(t, 2, 2)
+	r.fs.SetSpace(0)
+	r.unasked = true
+	early, other := r.loops[0].w, r.loops[1].w
+	mustEqual(t, early.Claim(200), true)
+	for other.Claim(aof.BlockBytes) {
+		r.addOwn(1, aof.BlockBytes)
+		r.finishAll()
+	}
+	r.log.Step()
+	mustEqual(t, []bool{r.log.Full(), early.Claim(rigFrame)}, []bool{true, false})
+	early.Release()
+	mustEqual(t, early.Claim(rigFrame), true) // for deletions
+}
