@@ -3,6 +3,7 @@ package aof
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 	"time"
 
 	"ayder/internal/invariant"
@@ -85,6 +86,13 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 
 // InFlight is how many batches were appended and not delivered.
 func (w *Writer) InFlight() int { return int(w.tail - w.head) }
+
+// Delivered tells whether the writers, whose loops must have ended, have run Done for all their batches.
+func (l *Log) Delivered() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !slices.ContainsFunc(l.writers[:l.writerCount], func(w *Writer) bool { return w.InFlight() > 0 })
+}
 
 // Writing tells whether a write is at the disk through this writer's submitter. It may hold only other writers' frames.
 func (w *Writer) Writing() bool { return w.writing > 0 }

@@ -234,7 +234,8 @@ func (st *store) close() error {
 	close(st.closing)
 	st.log.EndReclaim()
 	st.tasks.Wait()
-	if st.log.Err() == nil && st.cluster == nil {
+	// A loop that gave up waiting has not applied what other loops wrote for it later. The next start replays that.
+	if st.log.Err() == nil && st.cluster == nil && st.log.Delivered() {
 		captures := make([]*engine.Capture, st.engine.Config().Shards)
 		for i := range captures {
 			captures[i] = st.engine.Shard(i).Capture()

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/engine"
 	"ayder/internal/config"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -59,5 +61,55 @@ func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 		}
 	case <-time.After(proc.HangGuard):
 		t.Fatal("never closed")
+	}
+}
+
+// A loop that has given up on a slow disk, or lost its ring, does not learn that another loop's write made its batch durable.
+func TestLastCheckpointSkipsNoBatch(t *testing.T) {
+	args := []string{"--data-dir", t.TempDir(), "--segment-bytes", "4MiB", "--body-bytes", "64KiB", "--loops", "2"}
+	c, err := config.Parse(args, func(string) string { return "" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := func() *store {
+		st, err := openStore(&c, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return st
+	}
+	st := open()
+	var disk [2]testkit.Submitter
+	woken := make(chan struct{}, 16)
+	staying := st.log.NewWriter(&disk[0], func() { woken <- struct{}{} })
+	ended := st.log.NewWriter(&disk[1], func() {})
+	for staying.Admit() != nil {
+		<-woken
+	}
+	shard := st.engine.Shard(engine.CatalogueShard)
+	create := func(w *aof.Writer, name string) {
+		b := record.NewBatch()
+		if _, err := shard.CreateTopic(b, engine.TopicSpec{Name: name, Partitions: 1}); err != nil {
+			t.Fatal(err)
+		}
+		b.Done = func(b *record.Batch, err error) {
+			if err := errors.Join(err, shard.Apply(b.Frame())); err != nil {
+				t.Error(err)
+			}
+		}
+		w.Append(b)
+	}
+	create(staying, "a")
+	disk[0].CompleteAll()
+	create(ended, "b")
+	staying.Flush()
+	disk[0].CompleteAll()
+	if err := st.close(); err != nil {
+		t.Fatal(err)
+	}
+	st = open()
+	defer st.close()
+	if st.engine.Topic([]byte("b")) == nil {
+		t.Errorf("the log has %d batches, and the second one's topic is missing", st.log.LastIndex())
 	}
 }
