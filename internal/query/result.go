@@ -22,6 +22,8 @@ type Result struct {
 	TruncatedBy string            // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
 	Next        map[uint32]uint64 // partition -> offset behind the last message that was looked at; only of partitions that had one
 
+	FirstSkipped Skip
+
 	rows       []byte // joined by commas
 	rowCount   int
 	aggregates []byte // the same

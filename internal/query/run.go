@@ -40,6 +40,7 @@ type evaluator struct {
 	matcher matcher
 	time    instant // of the message at hand
 	timed   bool    // there is such a time
+	why     error   // the message at hand is skipped
 }
 
 // verdict is what a message is to a query.
@@ -57,7 +58,7 @@ func newEvaluator(q *Query) *evaluator {
 
 // look decodes and judges a message.
 func (e *evaluator) look(m *Message) verdict {
-	if e.decoder.Decode(m.Value, e.values) != nil {
+	if e.why = e.decoder.Decode(m.Value, e.values); e.why != nil {
 		return skipped
 	}
 	e.q.fields.resolve(e.values)
@@ -66,6 +67,7 @@ func (e *evaluator) look(m *Message) verdict {
 	}
 	e.timeOf(m)
 	if !e.timed && !e.q.window.none() && len(e.q.measures) > 0 {
+		e.why = whyNoTime(e.values, e.q.window.tsField)
 		return skipped
 	}
 	return matched
@@ -249,6 +251,7 @@ func (r *run) count(m *Message, what verdict) {
 	switch what {
 	case skipped:
 		r.result.Skipped++
+		r.result.FirstSkipped.Note(m, r.why)
 	case matched:
 		r.result.Matched++
 	}

@@ -1,0 +1,53 @@
+package query
+
+import (
+	"errors"
+	"strconv"
+
+	"ayder/internal/jsonscan"
+)
+
+// reasonBytesMax bounds the text of a Skip: a decoder's error may quote the message.
+const reasonBytesMax = 512
+
+// Why a message that decodes has no time.
+var (
+	errTimeMissing = errors.New("the message has no value for ts_field")
+	errNotATime    = errors.New("the message's time is not a timestamp, or is out of range")
+)
+
+// Skip says which message was the first to be skipped, and why. In the zero value none was.
+type Skip struct {
+	Partition uint32
+	Offset    uint64
+	Reason    string
+}
+
+// Note records that m was skipped, unless an earlier message was.
+func (s *Skip) Note(m *Message, why error) {
+	if s.Reason == "" {
+		reason := why.Error()
+		*s = Skip{m.Partition, m.Offset, reason[:min(len(reason), reasonBytesMax)]}
+	}
+}
+
+// AppendMember appends `,"name":{"partition":…,"offset":…,"reason":"…"}`, or nothing if no message was skipped.
+func (s Skip) AppendMember(b []byte, name string) []byte {
+	if s.Reason == "" {
+		return b
+	}
+	b = append(append(b, ','), memberLabel(name)...)
+	b = strconv.AppendUint(append(b, `{"partition":`...), uint64(s.Partition), 10)
+	b = strconv.AppendUint(append(b, `,"offset":`...), s.Offset, 10)
+	b = jsonscan.AppendString(append(b, `,"reason":`...), validUTF8([]byte(s.Reason)))
+	return append(b, '}')
+}
+
+// whyNoTime is the reason to skip a message without a usable time. tsField is a place in values, or negative for the
+// log's time.
+func whyNoTime(values []Value, tsField int) error {
+	if tsField >= 0 && values[tsField].kind <= Null {
+		return errTimeMissing
+	}
+	return errNotATime
+}
