@@ -17,8 +17,7 @@ const (
 	nameBytesMax     = 256           // bytes of a field's or measure's name
 	keyFieldsMax     = 16            // fields of a join's key
 	offsetsMax       = 1024          // partitions in source.offsets: as many as a topic has
-	scanDefault      = 200           // messages that a query looks at
-	scanMax          = 100_000       // the same, when asked for
+	scanMax          = 1 << 53       // messages that a query looks at: all there are
 	rowBytesMax      = 16 << 20      // bytes of a row that a query that runs for good gives out
 	openBytesMax     = 256 << 20     // memory of its open windows. Pipelines allow much less when these are put away, but a burst may be over by then
 	closingKept      = 1024          // entries of windows that are gone, which are kept until their time comes

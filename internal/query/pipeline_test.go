@@ -127,7 +127,7 @@ func TestForGoodIsAsBatch(t *testing.T) {
 			"measures":[{"op":"count"},{"op":"count","field":"n"},{"op":"sum","field":"n"},{"op":"avg","field":"n"},{"op":"min","field":"s"},{"op":"max","field":"n"}]}`,
 			window, lateness, pick(rng, ``, `"g"`, `"g","s"`)))
 		messages := disordered(rng, 1+rng.IntN(300), lateness)
-		batch, err := q.Run(Limits{}, slices.Values(messages[:min(len(messages), scanDefault)]))
+		batch, err := q.Run(Limits{}, slices.Values(messages))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -136,7 +136,7 @@ func TestForGoodIsAsBatch(t *testing.T) {
 			slices.SortStableFunc(want, func(a, b string) int { return int(endOf(t, a) - endOf(t, b)) })
 		}
 		plain, broken := runForGood(t, q), runForGood(t, q)
-		for _, m := range append(messages[:min(len(messages), scanDefault)], &Message{Offset: 1e9, Value: []byte(`{"ts":1000000000,"s":"c"}`)}) {
+		for _, m := range append(messages, &Message{Offset: 1e9, Value: []byte(`{"ts":1000000000,"s":"c"}`)}) {
 			plain.push(m)
 			broken.push(m)
 			if rng.IntN(10) == 0 {

@@ -101,7 +101,7 @@ func ParseQuery(body []byte) (*QueryRequest, error) {
 	if err := decodeStrict(body, r); err != nil {
 		return nil, err
 	}
-	if err := r.Source.check("source", scanDefault); err != nil {
+	if err := r.Source.check("source", scanMax); err != nil {
 		return nil, err
 	}
 	if _, err := r.compile(); err != nil { // everything but the format
