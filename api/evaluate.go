@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"errors"
 	"runtime/debug"
 	"strconv"
@@ -39,16 +40,18 @@ type task struct {
 	follower bool
 	inputs   []input // by source
 	deadline int64
-	paused   int64       // when the last pause ended, 0: there was none
-	produced uint64      // messages that producers had brought by then
-	told     bool        // the connection was told that the answer takes its time
+	pace     pace
+	reportAt int64       // when progress is due
 	gone     atomic.Bool // the client has; set by its loop
+
+	watched   *exchange // the request, if it asks for progress (progress.go)
+	streaming bool      // progress has been sent; the loop's own
 }
 
 // evaluate runs what parse makes of the request's body.
 func (l *loop) evaluate(x *exchange, parse func(body []byte) (evaluation, error)) (reply, error) {
 	if len(x.body) > queryBodyMax {
-		return reply{}, errTooLarge.with("the body of this call is at most %d bytes", queryBodyMax)
+		return reply{}, errQueryBody(x)
 	}
 	if x.evaluation == nil {
 		if len(x.body) > queryInlineBytes {
@@ -59,12 +62,18 @@ func (l *loop) evaluate(x *exchange, parse func(body []byte) (evaluation, error)
 			return reply{}, queryError(err)
 		}
 	}
-	t := &task{evaluation: x.evaluation, home: l, conn: x.conn, meta: x.meta, follower: x.follower, deadline: x.complete + int64(queryTimeMax)}
+	t := &task{
+		evaluation: x.evaluation, home: l, conn: x.conn, meta: x.meta, follower: x.follower,
+		deadline: x.complete + int64(queryTimeDefault), reportAt: x.complete + int64(queryPatience),
+	}
 	if ms := x.args.timeoutMs; x.args.has(pTimeout) {
-		if ms == 0 || ms > queryTimeMax.Milliseconds() {
-			return reply{}, errBadParameter.with("timeout_ms is 1 to %d here", queryTimeMax.Milliseconds())
+		if ms == 0 {
+			return reply{}, errBadParameter.with("timeout_ms is 1 to %d here", timeoutMsMax)
 		}
 		t.deadline = x.complete + ms*1e6
+	}
+	if acceptedForm(x.req.Accept) == formLines {
+		t.watched = &exchange{meta: x.meta, conn: x.conn, head: bytes.Clone(x.head), owned: true}
 	}
 	var err error
 	if t.inputs, err = l.inputs(x); err != nil {
@@ -80,6 +89,11 @@ func (l *loop) evaluate(x *exchange, parse func(body []byte) (evaluation, error)
 		}
 	})
 	return reply{later: true}, nil
+}
+
+func errQueryBody(x *exchange) error {
+	return errTooLarge.with("the body has %d bytes; this call takes at most %d, and no setting changes that",
+		len(x.body), queryBodyMax)
 }
 
 // parseElsewhere has a readers goroutine read the body; the request goes on here when that is done.
@@ -118,6 +132,7 @@ func (t *task) run(w *worker) {
 		t.home.server.workers.refused.Add(1)
 		err = errOverloaded.with("the query's turn did not come in time; try again")
 	} else {
+		t.pace = pace{w, now(), t.home.server.produced()}
 		body, err = t.tryAnswer(w)
 	}
 	t.home.net.Post(func() { t.finish(body, err) })
@@ -136,7 +151,21 @@ func (t *task) tryAnswer(w *worker) (body []byte, err error) {
 			err = errInternal
 		}
 	}()
-	return t.answer(t, w)
+	if body, err = t.answer(t, w); err != nil {
+		return nil, err
+	}
+	if body = t.withLimits(body); t.watched != nil {
+		body = asLine(body)
+	}
+	return body, nil
+}
+
+// withLimits adds to an answer the limits that the evaluation had.
+func (t *task) withLimits(answer []byte) []byte {
+	b := append(answer[:len(answer)-len("}")], `,"limits":{"timeout_ms":`...)
+	b = strconv.AppendInt(b, (t.deadline-t.meta.complete)/1e6, 10)
+	b = appendMember(b, "memory_bytes", queryStateBytesMax)
+	return append(appendMember(b, "output_bytes", queryOutputMax), "}}"...)
 }
 
 // finish answers, on the loop.
@@ -146,30 +175,30 @@ func (t *task) finish(body []byte, err error) {
 	if err == nil && !l.mayKeep(len(body)-headBytesMax) {
 		err = errUnread
 	}
-	if err != nil {
+	switch {
+	case t.streaming:
+		t.finishStream(body, err)
+	case err != nil:
 		l.finishError(t.conn, &t.meta, asError(queryError(err)))
-		return
+	default:
+		l.finishWhole(t.conn, &t.meta, body)
 	}
-	l.finishWhole(t.conn, &t.meta, body)
 }
 
-// expired tells that the evaluation has to end. Workers only.
+// expired tells that the evaluation has to end.
 func (t *task) expired() bool {
-	at := now()
-	if !t.told && at >= t.meta.complete+int64(queryPatience) {
-		t.told = true
-		t.home.net.Post(func() {
-			if t.conn.task == t {
-				t.conn.drowse()
-			}
-		})
-	}
-	return t.gone.Load() || at >= t.deadline || t.home.server.lifetime.Err() != nil
+	return t.gone.Load() || now() >= t.deadline || t.home.server.lifetime.Err() != nil
+}
+
+// check is expired for an evaluation at work, which pauses here too: a page may take long to decode.
+func (t *task) check() bool {
+	t.pause()
+	return t.expired()
 }
 
 // limits are those of an evaluation.
 func (t *task) limits() query.Limits {
-	return query.Limits{StateBytes: queryStateBytesMax, OutputBytes: queryOutputMax, Expired: t.expired}
+	return query.Limits{StateBytes: queryStateBytesMax, OutputBytes: queryOutputMax, Expired: t.check}
 }
 
 // scan is the way through the messages of a source.

@@ -95,7 +95,10 @@ const (
 	queriesQueuedMax   = 32                     // queries that wait for a worker
 	queryBodyMax       = 1 << 20                // the body of a request, with its schemas, in bytes
 	queryInlineBytes   = 4 << 10                // a larger body is read by a worker
-	queryTimeMax       = 30 * time.Second       // from the request's arrival to its answer
+	queryTimeDefault   = 30 * time.Second       // from the request's arrival to its answer
+	queryProgressEvery = time.Second            // between two lines of progress
+	queriesPerWorker   = 4                      // evaluations under way that share a processor,
+	queryTurn          = 20 * time.Millisecond  // each for this long at a time
 	queryPatience      = time.Second            // after which whoever has ended its sending side is taken to have gone
 	queryStateBytesMax = 64 << 20               // what an evaluation remembers
 	queryOutputMax     = 16 << 20               // bytes of rows, and of aggregates, in an answer

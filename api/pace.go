@@ -5,20 +5,35 @@ import "time"
 // Pace: while producers are at work, an evaluation rests between pages, and a worker between steps of pipelines, several times as long as
 // it has worked: a pipeline less, because it must not fall behind for good.
 //
-// Being the least urgent is not enough where the log is on a disk: a processor that never rests makes the disk's completions late, by up to
-// tens of milliseconds, whoever it works for (docs/decisions/0015-queries-beside-producers.md). Rests as short as a page's work put
-// that right, and nobody rests who is alone.
+// The rests are what protects producers: the workers' threads have the same weight as any other, or they would starve
+// beside busy programs (docs/decisions/0015-queries-beside-producers.md). Without producers nobody rests.
 
-// pause is called before a page is read, on the worker.
+// pace is what an evaluation remembers between pauses.
+type pace struct {
+	worker   *worker
+	resumed  int64  // when the last pause ended
+	produced uint64 // producers are at work if they have brought more messages than this
+}
+
+// pause is called on the worker every few hundred messages. It reports progress, rests, and lets other evaluations run.
 func (t *task) pause() {
-	at := now()
-	if t.paused != 0 && at-t.paused < int64(paceEvery) {
+	s, p, at := t.home.server, &t.pace, now()
+	if at-p.resumed < int64(paceEvery) {
 		return
 	}
-	if t.paused != 0 {
-		t.home.server.rest(queryRest*(at-t.paused), t.produced)
+	if at >= t.reportAt {
+		t.reportAt = at + int64(queryProgressEvery)
+		t.report(at)
 	}
-	t.paused, t.produced = now(), t.home.server.produced()
+	before := s.produced()
+	s.rest(queryRest*(at-p.resumed), p.produced)
+	// Producers who were busy during this rest get the next one in any case: if they bring nothing while we work, it may
+	// be because we have their processor.
+	if p.produced = s.produced(); p.produced >= before+queryRest {
+		p.produced = before
+	}
+	s.workers.share(p.worker)
+	p.resumed = now()
 }
 
 // rest has a worker rest if producers have brought anything since they had brought so many messages.

@@ -82,6 +82,11 @@ func (in *input) appendSource(b []byte, next map[uint32]uint64, consumed int) []
 		b = append(b, `,"partition":null,"next_offsets":`...)
 		b = in.appendNext(b, next)
 	}
+	var remaining uint64
+	for i := range in.extents {
+		remaining += in.extents[i].end - in.extents[i].behind(next)
+	}
+	b = appendMember(b, "remaining", remaining)
 	return append(appendMember(b, "consumed", uint64(consumed)), '}')
 }
 

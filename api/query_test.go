@@ -253,7 +253,11 @@ func TestQueryQueue(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "two wait", func() bool { return len(f.server.workers.jobs) == 2 })
+	waitFor(t, "two wait", func() bool { return f.server.workers.running.Load() == 3 })
+	for range queriesPerWorker - 3 {
+		f.server.workers.add(func(*worker) {})
+	}
+	waitFor(t, "all workers have a job", func() bool { return f.server.workers.running.Load() == queriesPerWorker })
 	for len(f.server.workers.jobs) < queriesQueuedMax {
 		f.server.workers.add(func(*worker) {})
 	}
@@ -420,13 +424,13 @@ func TestBadQueries(t *testing.T) {
 		}
 		f.refused("POST", path, strings.Repeat(" ", queryBodyMax+1)).want(t, path, 413, "body_too_large", "1048576")
 		f.refused("POST", path, "x", "Content-Encoding", "gzip").want(t, path, 415, "unsupported_encoding", "gzip")
-		for _, ms := range []string{"0", "30001", "600000"} {
-			f.refused("POST", path+"?timeout_ms="+ms, goodBodies[path]).want(t, path, 400, "bad_parameter", "30000")
+		for _, ms := range []string{"0", "600001"} {
+			f.refused("POST", path+"?timeout_ms="+ms, goodBodies[path]).want(t, path, 400, "bad_parameter", "timeout_ms")
 		}
 	}
 	for body, part := range map[string]string{
 		`{"source":{"topic":"t","limit":0}}`:                                           "source.limit",
-		`{"source":{"topic":"t","limit":100001}}`:                                      "source.limit",
+		`{"source":{"topic":"t","limit":-1}}`:                                          "source.limit",
 		`{"source":{"topic":"t"},"filter":[{"field":"a","op":"like","value":1}]}`:      "filter[0]",
 		`{"source":{"topic":"t"},"filter":[{"any":[{"field":"a","op":"eq"}]}]}`:        "filter[0].any[0]",
 		`{"source":{"topic":"t"},"window":{"type":"sliding","size_ms":1}}`:             "window.type",

@@ -30,7 +30,7 @@ var schemaFields = fieldsOf(schemaRequest{})
 // registerSchema gives a schema an id: 201 when that is durable, 200 if it has one already.
 func registerSchema(l *loop, x *exchange) (reply, error) {
 	if len(x.body) > queryBodyMax {
-		return reply{}, errTooLarge.with("the body of this call is at most %d bytes", queryBodyMax)
+		return reply{}, errQueryBody(x)
 	}
 	if x.schema == nil {
 		return l.readSchemaElsewhere(x)
@@ -73,7 +73,7 @@ func appendSchemaID(b []byte, id uint32) []byte {
 // readSchemaElsewhere has a worker read and check the body; the request goes on here when that is done.
 func (l *loop) readSchemaElsewhere(x *exchange) (reply, error) {
 	c := x.keep()
-	late := x.complete + int64(queryTimeMax)
+	late := x.complete + int64(queryTimeDefault)
 	ok := l.server.workers.add(func(*worker) {
 		var err error
 		if now() > late {

@@ -78,7 +78,7 @@ type Options struct {
 	ShortBatchBytes int
 
 	QueryWorkers int    // goroutines that evaluate queries, 0: half as many as there are processors
-	Background   func() // makes the calling thread, which it locked, one that others do not wait for; may be nil
+	Background   func() // makes the calling thread, which it locked, one that interrupts no other; may be nil
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // on which a write is that does not say, before it is answered; 0: a majority of the voters
@@ -146,8 +146,8 @@ func NewServer(o Options) *Server {
 	s.lifetime, s.end = context.WithCancel(context.Background())
 	s.starting.Add(o.Loops)
 	s.readers = newReaders(o.NewReader)
-	s.workers = newWorkers(o.QueryWorkers, queriesQueuedMax, o.Background, o.NewReader)
-	s.pipers = newWorkers(o.QueryWorkers, pipersQueuedMax, o.Background, o.NewReader)
+	s.workers = newWorkers(o.QueryWorkers, queriesPerWorker, queriesQueuedMax, o.Background, o.NewReader)
+	s.pipers = newWorkers(o.QueryWorkers, 1, pipersQueuedMax, o.Background, o.NewReader)
 	s.cors = newCORS(o.CORSOrigin)
 	s.clock.correction = o.ClockCorrection
 	return s

@@ -4,16 +4,16 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"ayder/internal/metrics"
 )
 
 // Workers: the goroutines that evaluate queries and joins, which take long.
 //
-// They are few, each on a thread of its own that the program makes the least urgent there is (Options.Background), and each reads
-// with Readers of its own. What waits for them is bounded; a full queue is an answer to the client. The loops never wait for
-// them: a task leaves its loop as a function and comes back as a posted one.
+// Each has a thread (Options.Background) and Readers of its own. Only a few work at a time, and they take turns, so that
+// a short query need not wait for the end of one over a whole topic. What waits for them is bounded; a full queue is an
+// answer to the client. The loops never wait for them: a task leaves its loop as a function and comes back as a posted
+// one.
 //
 // Rejected: evaluating on the readers, because a consumer of old messages would wait behind a query.
 // docs/decisions/0015-queries-beside-producers.md has what producers notice of it, measured.
@@ -21,6 +21,7 @@ import (
 // workers are the goroutines, and what they have done so far.
 type workers struct {
 	jobs    chan func(*worker)
+	turns   chan struct{} // holds a token for each goroutine that works now
 	size    int
 	prepare func() // called once on each thread, may be nil
 	new     func() Reader
@@ -39,17 +40,21 @@ type workers struct {
 type worker struct {
 	readers [2]Reader
 	pages   [2]scanPage
+	began   int64 // its turn
 }
 
 // QueryWorkersFor is the Options.QueryWorkers that suits a process with so many cores.
 func QueryWorkersFor(cores int) int { return max(1, cores/2) }
 
-// newWorkers makes them; they start with the first job.
-func newWorkers(size, queued int, prepare func(), newReader func() Reader) *workers {
+// newWorkers makes them; they start with the first job. size of them work at a time, of size*sharing in all.
+func newWorkers(size, sharing, queued int, prepare func(), newReader func() Reader) *workers {
 	if size <= 0 {
 		size = QueryWorkersFor(runtime.GOMAXPROCS(0))
 	}
-	return &workers{jobs: make(chan func(*worker), queued), size: size, prepare: prepare, new: newReader, quit: make(chan struct{})}
+	return &workers{
+		jobs: make(chan func(*worker), queued), turns: make(chan struct{}, size), size: size * sharing,
+		prepare: prepare, new: newReader, quit: make(chan struct{}),
+	}
 }
 
 // add queues a job; false means that the queue is full.
@@ -86,12 +91,31 @@ func (w *workers) work() {
 }
 
 func (w *workers) run(me *worker, job func(*worker)) {
-	began := time.Now()
 	w.running.Add(1)
+	w.beginTurn(me)
 	job(me)
 	w.running.Add(-1)
 	w.ended.Add(1)
-	w.workedNs.Add(uint64(time.Since(began)))
+	w.endTurn(me)
+}
+
+// beginTurn waits behind those who came first.
+func (w *workers) beginTurn(me *worker) {
+	w.turns <- struct{}{}
+	me.began = now()
+}
+
+func (w *workers) endTurn(me *worker) {
+	w.workedNs.Add(uint64(now() - me.began))
+	<-w.turns
+}
+
+// share lets the others have their turns if that of me is over.
+func (w *workers) share(me *worker) {
+	if now()-me.began >= int64(queryTurn) {
+		w.endTurn(me)
+		w.beginTurn(me)
+	}
 }
 
 // sample is what /metrics shows of them.
