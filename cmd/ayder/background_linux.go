@@ -1,18 +1,13 @@
 package main
 
-import (
-	"syscall"
+import "golang.org/x/sys/unix"
 
-	"golang.org/x/sys/unix"
-)
-
-// schedIdle is SCHED_IDLE of sched(7): below every nice value, and no privilege is needed for it.
-const schedIdle = 5
-
-// background makes the calling thread one that runs where nothing else wants to (docs/decisions/0015-queries-beside-producers.md).
-// Where the kernel refuses that, being as nice as can be is most of it; where it refuses that, too, queries run all the same.
+// background makes the calling thread SCHED_BATCH: it gets its fair share of a busy machine, but does not take the
+// processor from a loop when it wakes from a rest (docs/decisions/0015-queries-beside-producers.md). Where the kernel
+// refuses that, or the operator has chosen another policy, queries run all the same.
 func background() {
-	if unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: schedIdle}, 0) != nil {
-		_ = syscall.Setpriority(syscall.PRIO_PROCESS, unix.Gettid(), 19)
+	if attr, err := unix.SchedGetAttr(0, 0); err == nil && attr.Policy == unix.SCHED_NORMAL {
+		attr.Policy = unix.SCHED_BATCH
+		_ = unix.SchedSetAttr(0, attr, 0)
 	}
 }

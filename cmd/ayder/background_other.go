@@ -2,5 +2,5 @@
 
 package main
 
-// background does nothing: only Linux has threads that run where nothing else wants to.
+// background does nothing: only Linux has SCHED_BATCH.
 func background() {}
