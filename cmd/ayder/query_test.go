@@ -331,7 +331,7 @@ func TestClientQueries(t *testing.T) {
 		t.Errorf("list: %s", out)
 	}
 	for id, want := range map[string]string{"1": avro, "2": proto} {
-		if out := mustAsk(t, s.Addr, "", "schema", "get", id); out != want+"\n" {
+		if out := mustAsk(t, s.Addr, "", "schema", "get", id); out != want {
 			t.Errorf("schema %s: %s", id, out)
 		}
 	}

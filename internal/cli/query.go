@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"bufio"
+	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
@@ -45,7 +49,7 @@ func (s *session) readFile(name string) ([]byte, error) {
 
 func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 	return func(f *pflag.FlagSet) func(*session, []string) error {
-		timeout := f.Duration("timeout", 0, "how long the server may take (default as long as it allows)")
+		timeout := f.Duration("timeout", 0, "how long the server may take, up to 10m (default 30s)")
 		return func(s *session, args []string) error {
 			body, err := s.readFile(args[0])
 			if err != nil {
@@ -55,7 +59,60 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 			if *timeout > 0 {
 				q.query = url.Values{"timeout_ms": {strconv.FormatInt(max(1, timeout.Milliseconds()), 10)}}
 			}
-			return s.printAnswer(q)
+			return s.evaluate(q, max(*timeout, requestTimeout))
+		}
+	}
+}
+
+// evaluate prints the answer to a query or join, for which the server may take this long. A terminal shows progress.
+func (s *session) evaluate(q call, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(s.ctx, s.client.retry+timeout+requestTimeout)
+	defer cancel()
+	if s.Terminal && !s.quiet {
+		q.header = map[string]string{"Accept": "application/x-ndjson"}
+	}
+	resp, err := s.client.open(ctx, q)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(s.showProgress(bufio.NewReader(io.LimitReader(resp.Body, answerBytesMax))))
+	var answer struct {
+		answerError
+		TruncatedBy string `json:"truncated_by"`
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("read the answer: %w", err)
+	case len(body) == 0:
+		return errors.New("the server ended the query without an answer")
+	}
+	_ = json.Unmarshal(body, &answer) // rows may nest too deep for it, and are printed all the same
+	switch {
+	case answer.Code != "":
+		return fmt.Errorf("%s (%s)", answer.Message, answer.Code)
+	case answer.TruncatedBy == "time":
+		s.notice("time ran out before all messages were read; --timeout allows more")
+	}
+	return s.printJSON(body)
+}
+
+// showProgress shows the lines of progress that come before an answer, and returns the rest.
+func (s *session) showProgress(r *bufio.Reader) io.Reader {
+	const prefix = `{"progress":`
+	for shown := false; ; shown = true {
+		next, _ := r.Peek(len(prefix))
+		if shown {
+			fmt.Fprint(s.Err, "\r\x1b[K")
+		}
+		if string(next) != prefix {
+			return r
+		}
+		var line struct {
+			Progress struct{ Scanned, Total uint64 }
+		}
+		if text, _ := r.ReadBytes('\n'); json.Unmarshal(text, &line) == nil {
+			fmt.Fprintf(s.Err, "scanned %d of %d messages", line.Progress.Scanned, line.Progress.Total)
 		}
 	}
 }
@@ -123,7 +180,7 @@ func schemaGet(*pflag.FlagSet) func(*session, []string) error {
 			_, err := s.Out.Write(sc.Descriptors)
 			return err
 		}
-		_, err := fmt.Fprintln(s.Out, sc.Text)
+		_, err := io.WriteString(s.Out, sc.Text) // byte for byte, or it would register under another id
 		return err
 	}
 }

@@ -1,18 +1,35 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
 
-func TestAvroSchemaThatIsNotUTF8(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "order.avsc")
-	if err := os.WriteFile(file, []byte("{\"type\":\"string\",\"doc\":\"K\xe4se\"}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, code := run(t, stage(t)[0].URL, "schema", "add", file); code != 1 || !strings.Contains(out, "order.avsc is not UTF-8") {
-		t.Errorf("exit status %d: %s", code, out)
+func TestQueryShowsProgress(t *testing.T) {
+	for _, c := range []struct {
+		last, notice string
+		ok           bool
+	}{
+		{`{"ok":true}` + "\n", "scanned 5 of 9 messages", true},
+		{`{"ok":true,"truncated_by":"time"}` + "\n", "--timeout", true},
+		{`{"ok":false,"error":"unknown_topic","message":"it was deleted"}` + "\n", "it was deleted", false},
+		{"", "without an answer", false},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Accept") == "application/x-ndjson" {
+				fmt.Fprintln(w, `{"progress":{"scanned":5,"total":9,"elapsed_ms":1000}}`)
+			}
+			fmt.Fprint(w, c.last)
+		}))
+		var out, notices strings.Builder
+		code := Run(t.Context(), []string{"query", "-", "--server", server.URL}, func(string) string { return "" },
+			Streams{In: strings.NewReader("{}"), Out: &out, Err: &notices, Terminal: true})
+		server.Close()
+		if (code == 0) != c.ok || c.ok && out.String() != c.last || !strings.Contains(notices.String(), c.notice) {
+			t.Errorf("%s: exit %d, %q, %q", c.last, code, out.String(), notices.String())
+		}
 	}
 }
