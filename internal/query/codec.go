@@ -14,6 +14,14 @@ import (
 
 // appendValue encodes v as it is.
 func appendValue(b []byte, v Value) []byte {
+	switch ns, fits := v.nanoseconds(); {
+	case v.kind == Time && fits:
+		v.bits = uint64(ns)
+	case v.kind == Time, v.kind == Duration:
+		v = StringValue(v.appendText(nil))
+	case v.kind == Decimal:
+		v = FloatValue(v.Float())
+	}
 	b = append(b, byte(v.kind))
 	switch v.kind {
 	case Bool:
@@ -32,13 +40,13 @@ func appendKey(b []byte, v Value) []byte {
 	case Missing:
 		v.kind = Null
 	case Float:
-		v = canonicalNumber(v)
+		v = wholeFloat(v)
 	}
 	return appendValue(b, v)
 }
 
-// canonicalNumber makes a float a whole number if it is one of 64 bits.
-func canonicalNumber(v Value) Value {
+// wholeFloat makes a float a whole number if it is one of 64 bits.
+func wholeFloat(v Value) Value {
 	f := v.Float()
 	switch {
 	case f != math.Trunc(f) || f < -1<<63 || f >= 1<<64:
@@ -124,7 +132,9 @@ func (r *stateReader) value() Value {
 	case Bool:
 		v.bits = uint64(r.u8())
 		r.failed = r.failed || v.bits > 1
-	case Int, Time:
+	case Time:
+		v = TimeValue(int64(r.u64()))
+	case Int:
 		v.bits = r.u64()
 	case Uint:
 		v.bits = r.u64()

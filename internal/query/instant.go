@@ -29,14 +29,17 @@ func instantOf(v Value) (t instant, ok bool) {
 	switch v.kind {
 	case Int:
 		t.ms = v.Int()
-	case Float:
+	case Float, Decimal:
 		f := math.Trunc(v.Float())
 		if math.Abs(f) > timeMsMax {
 			return t, false
 		}
 		t.ms = int64(f)
 	case Time:
-		return splitNanoseconds(v.Nanoseconds()), true
+		if v.Int() < -timeMsMax || v.Int() > timeMsMax {
+			return t, false
+		}
+		t = instant{v.Int()*1000 + int64(v.nanos/1e6), v.nanos % 1e6}
 	case String:
 		var at time.Time
 		if len(v.text) > len("2006-01-02T15:04:05.999999999+00:00")+32 || at.UnmarshalText(v.text) != nil {
@@ -47,11 +50,6 @@ func instantOf(v Value) (t instant, ok bool) {
 		return t, false
 	}
 	return t, t.ms >= -timeMsMax && t.ms <= timeMsMax
-}
-
-func splitNanoseconds(ns int64) instant {
-	ms := floorDiv(ns, 1e6)
-	return instant{ms, int32(ns - ms*1e6)}
 }
 
 // floorDiv is a/b rounded down, for b > 0.

@@ -80,7 +80,7 @@ func (a *accumulator) addNumber(v Value) {
 		a.addWhole(int64(v.bits)>>63, v.bits)
 	case Uint:
 		a.addWhole(0, v.bits)
-	case Float:
+	case Float, Decimal:
 		a.floats = true
 		a.addFloat(v.Float())
 	default:

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"math"
 	"strconv"
-	"time"
 	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
@@ -20,7 +19,7 @@ import (
 // Kind is what a Value is.
 type Kind uint8
 
-// The kinds of values, in the order in which Order sorts them.
+// The kinds of values. The numbers of those up to JSON are stored in the state of pipelines.
 const (
 	Missing Kind = iota // the message has no such field
 	Null
@@ -30,15 +29,30 @@ const (
 	Float // finite
 	Time  // an instant, of formats that have such a type
 	String
-	Bytes // of formats that tell them from text
-	JSON  // an array or object, as JSON text
+	Bytes    // of formats that tell them from text
+	JSON     // an array or object, as JSON text
+	Decimal  // any number, exactly
+	Duration // a length of time
+)
+
+// natures is where Order puts each kind.
+var natures = [...]uint8{
+	Null: 1, Bool: 2, Int: 3, Uint: 3, Float: 3, Decimal: 3, Time: 4, Duration: 5, String: 6, Bytes: 7, JSON: 8,
+}
+
+// Variants of kinds, which do not matter to comparisons.
+const (
+	localTime   = 1 + iota // a Time without a zone
+	narrowFloat            // a Float that had 32 bits
 )
 
 // Value is one field of a message. The zero value is Missing.
 type Value struct {
-	kind Kind
-	bits uint64
-	text []byte
+	kind    Kind
+	variant uint8
+	nanos   int32 // of a Time or Duration, whose seconds are in bits
+	bits    uint64
+	text    []byte
 }
 
 // NullValue is JSON's null.
@@ -71,8 +85,17 @@ func FloatValue(f float64) Value {
 	return Value{kind: Float, bits: math.Float64bits(f)}
 }
 
-// TimeValue is an instant, in nanoseconds since 1970 (1677 to 2262).
-func TimeValue(ns int64) Value { return Value{kind: Time, bits: uint64(ns)} }
+// Float32Value is the number with the fewest digits that rounds to f: 19.99, not 19.989999771118164.
+// Finding them takes a while, so call it only for values that are wanted.
+func Float32Value(f float32) Value {
+	var text [24]byte
+	wide, _ := strconv.ParseFloat(string(strconv.AppendFloat(text[:0], float64(f), 'e', -1, 32)), 64)
+	v := FloatValue(wide)
+	if v.kind == Float {
+		v.variant = narrowFloat
+	}
+	return v
+}
 
 // StringValue is text. It keeps s.
 func StringValue(s []byte) Value { return Value{kind: String, text: s} }
@@ -98,11 +121,8 @@ func (v Value) Int() int64 { return int64(v.bits) }
 // Uint is what an Int that is not negative, or a Uint, holds.
 func (v Value) Uint() uint64 { return v.bits }
 
-// Nanoseconds is what a Time holds.
-func (v Value) Nanoseconds() int64 { return int64(v.bits) }
-
 // IsNumber tells whether v is a number.
-func (v Value) IsNumber() bool { return v.kind >= Int && v.kind <= Float }
+func (v Value) IsNumber() bool { return v.kind >= Int && v.kind <= Float || v.kind == Decimal }
 
 // Float is a number as float64, rounded if need be.
 func (v Value) Float() float64 {
@@ -133,8 +153,8 @@ func (v Value) Compare(w Value) (order int, ok bool) {
 	switch v.kind {
 	case Bool:
 		return cmp.Compare(v.bits, w.bits), true
-	case Time:
-		return cmp.Compare(int64(v.bits), int64(w.bits)), true
+	case Time, Duration:
+		return cmp.Or(cmp.Compare(v.Int(), w.Int()), cmp.Compare(v.nanos, w.nanos)), true
 	case String, Bytes:
 		return bytes.Compare(v.text, w.text), true
 	}
@@ -148,13 +168,15 @@ func (v Value) Order(w Value) int {
 		return order
 	}
 	if v.kind != w.kind {
-		return cmp.Compare(v.kind, w.kind)
+		return cmp.Compare(natures[v.kind], natures[w.kind])
 	}
 	return bytes.Compare(v.text, w.text)
 }
 
 func compareNumbers(v, w Value) int {
 	switch {
+	case v.kind == Decimal || w.kind == Decimal:
+		return compareDecimals(v, w)
 	case v.kind == Float && w.kind == Float:
 		return cmp.Compare(v.Float(), w.Float())
 	case v.kind == Float:
@@ -202,8 +224,11 @@ func (v Value) AppendJSON(b []byte) []byte {
 	case Float:
 		return appendFloat(b, v.Float())
 	case Time:
-		b = time.Unix(0, v.Nanoseconds()).UTC().AppendFormat(append(b, '"'), time.RFC3339Nano)
-		return append(b, '"')
+		return append(v.appendTime(append(b, '"')), '"')
+	case Duration:
+		return append(v.appendDuration(append(b, '"')), '"')
+	case Decimal:
+		return v.appendDigits(b)
 	case String:
 		return jsonscan.AppendString(b, validUTF8(v.text))
 	case Bytes:

@@ -1,0 +1,203 @@
+package query
+
+// Decimals: numbers that are exactly what their digits say.
+//
+// A Decimal keeps its text and the nearest float64. Rounding keeps order, so the floats decide nearly every comparison,
+// and the digits are looked at only when the floats are equal. A Float that meets a Decimal counts as the shortest
+// digits that read back as it: the double 0.1 equals the decimal 0.1.
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"strconv"
+)
+
+const (
+	decimalBytesMax = 1000 // a longer number is rounded to a float64
+	exponentMax     = 9999 // and so is one with a larger exponent
+	plainDigitsMax  = 80   // digits before the point that are shown without an exponent: 256 bits have 78
+	floatDigits     = 15   // so many digits always survive a float64
+)
+
+// NumberValue is exactly what a well-formed JSON number says, such as 7, 19.99 or 1999e-2. It keeps text.
+func NumberValue(text []byte) Value {
+	unsigned, sign := text, int64(1)
+	if text[0] == '-' {
+		unsigned, sign = text[1:], -1
+	}
+	var n int64
+	places := 0
+	for i, c := range unsigned {
+		switch {
+		case c-'0' <= 9 && i < 18:
+			n = n*10 + int64(c-'0')
+		case c == '.' && len(unsigned) <= floatDigits+1:
+			places = len(unsigned) - i - 1
+		default:
+			return longNumber(text)
+		}
+	}
+	if places == 0 {
+		return IntValue(sign * n)
+	}
+	// Both are exact as floats, so the quotient is rounded once.
+	return Value{kind: Decimal, bits: math.Float64bits(float64(sign*n) / float64(powersOfTen[places])), text: text}
+}
+
+// longNumber is NumberValue for many digits or an exponent.
+func longNumber(text []byte) Value {
+	exact := len(text) <= decimalBytesMax
+	if exact {
+		var room digitRoom
+		d := readDigits(room[:0], text)
+		if v, ok := d.integer(); ok {
+			return v
+		}
+		exact = max(d.point, -d.point) <= exponentMax
+	}
+	f, _ := strconv.ParseFloat(string(text), 64) // out of range it is infinite, which still orders correctly
+	if !exact {
+		return FloatValue(f)
+	}
+	return Value{kind: Decimal, bits: math.Float64bits(f), text: text}
+}
+
+var powersOfTen = [...]int64{
+	1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18,
+}
+
+// digits is the number sign · 0.text · 10^point. Equal numbers have equal digits.
+type digits struct {
+	sign  int    // -1, 0 or 1
+	text  []byte // no zero at either end
+	point int
+}
+
+// digitRoom keeps the digits of all usual numbers on the stack.
+type digitRoom [plainDigitsMax]byte
+
+// readDigits takes a well-formed number apart, into room.
+func readDigits(room, number []byte) digits {
+	sign, point, fraction := 1, 0, false
+	for i, c := range number {
+		if c == 'e' || c == 'E' {
+			point += readExponent(number[i+1:])
+			break
+		}
+		switch {
+		case c == '-':
+			sign = -1
+		case c == '.':
+			fraction = true
+		case c != '0' || len(room) > 0:
+			room = append(room, c)
+			if !fraction {
+				point++
+			}
+		case fraction:
+			point--
+		}
+	}
+	if len(room) == 0 {
+		return digits{}
+	}
+	return digits{sign, bytes.TrimRight(room, "0"), point}
+}
+
+func readExponent(text []byte) int {
+	n := 0
+	for _, c := range text {
+		if c >= '0' {
+			n = min(n*10+int(c-'0'), 10*exponentMax)
+		}
+	}
+	if text[0] == '-' {
+		return -n
+	}
+	return n
+}
+
+// digits takes any number apart, into room.
+func (v Value) digits(room []byte) digits {
+	var text [32]byte
+	if v.kind == Float {
+		v = wholeFloat(v)
+	}
+	switch v.kind {
+	case Int:
+		return readDigits(room, strconv.AppendInt(text[:0], v.Int(), 10))
+	case Uint:
+		return readDigits(room, strconv.AppendUint(text[:0], v.bits, 10))
+	case Float:
+		return readDigits(room, strconv.AppendFloat(text[:0], v.Float(), 'e', -1, 64))
+	}
+	return readDigits(room, v.text)
+}
+
+// at is the i-th digit; there are zeros on both sides of the text.
+func (d digits) at(i int) uint64 {
+	if i < 0 || i >= len(d.text) {
+		return 0
+	}
+	return uint64(d.text[i] - '0')
+}
+
+// integer is d as an Int or Uint, if it is one.
+func (d digits) integer() (Value, bool) {
+	if d.point < len(d.text) {
+		return Value{}, false
+	}
+	var n uint64
+	for i := range d.point {
+		if n > (math.MaxUint64-d.at(i))/10 {
+			return Value{}, false
+		}
+		n = n*10 + d.at(i)
+	}
+	if d.sign < 0 {
+		return IntValue(-int64(n)), n <= 1<<63
+	}
+	return UintValue(n), true
+}
+
+// compareDecimals orders two numbers of which one or both are Decimals.
+func compareDecimals(v, w Value) int {
+	if order := cmp.Compare(v.Float(), w.Float()); order != 0 || bytes.Equal(v.text, w.text) {
+		return order
+	}
+	var room [2]digitRoom
+	a, b := v.digits(room[0][:0]), w.digits(room[1][:0])
+	if a.sign != b.sign {
+		return cmp.Compare(a.sign, b.sign)
+	}
+	return a.sign * cmp.Or(cmp.Compare(a.point, b.point), bytes.Compare(a.text, b.text))
+}
+
+// appendDigits appends a number with all its digits, and an exponent only where it is very large or small.
+func (v Value) appendDigits(b []byte) []byte {
+	var room digitRoom
+	d := v.digits(room[:0])
+	if d.sign < 0 {
+		b = append(b, '-')
+	}
+	exponent := 0
+	if d.point < -5 || d.point > max(plainDigitsMax, len(d.text)) {
+		exponent, d.point = d.point-1, 1
+	}
+	for i := min(0, d.point-1); i < max(d.point, len(d.text)); i++ {
+		if i == d.point {
+			b = append(b, '.')
+		}
+		b = append(b, '0'+byte(d.at(i)))
+	}
+	switch { // as appendFloat writes it
+	case exponent > 0:
+		return strconv.AppendInt(append(b, "e+"...), int64(exponent), 10)
+	case exponent < -9:
+		return strconv.AppendInt(append(b, 'e'), int64(exponent), 10)
+	case exponent < 0:
+		return strconv.AppendInt(append(b, "e-0"...), int64(-exponent), 10)
+	}
+	return b
+}
