@@ -38,7 +38,7 @@ type Source struct {
 // Decode says what the messages' bytes are.
 type Decode struct {
 	Type             string              `json:"type"`     // "json" (also ""), "avro", "proto"
-	Encoding         string              `json:"encoding"` // "json", "binary", "confluent"; "" as the type has it
+	Encoding         string              `json:"encoding"` // "json", "binary", "confluent", "container"; "" as the type has it
 	SchemaText       string              `json:"schema_text"`
 	DescriptorSetB64 string              `json:"descriptor_set_b64"`
 	SchemaID         *uint32             `json:"schema_id"`
@@ -145,8 +145,8 @@ func (d *Decode) check(path string) error {
 	if !slices.Contains([]string{"", "json", "avro", "proto"}, d.Type) {
 		return badQuery(path+".type", "is %q: it can be json, avro or proto", d.Type)
 	}
-	if !slices.Contains([]string{"", "json", "binary", "confluent"}, d.Encoding) {
-		return badQuery(path+".encoding", "is %q: it can be json, binary or confluent", d.Encoding)
+	if !slices.Contains([]string{"", "json", "binary", "confluent", "container"}, d.Encoding) {
+		return badQuery(path+".encoding", "is %q: it can be json, binary, confluent or container", d.Encoding)
 	}
 	_, err := newFieldSet(d, path)
 	return err
