@@ -107,6 +107,7 @@ type run struct {
 	*evaluator
 	limits Limits
 	groups *aggregation // nil: nothing is measured
+	files  FileDecoder  // nil: a message is one record
 	result Result
 
 	partition uint32 // of the last message that was looked at
@@ -118,6 +119,7 @@ type run struct {
 // Run evaluates the query over messages. An error is a *RequestError: the query cannot be answered for these messages.
 func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &run{evaluator: newEvaluator(q), limits: l.within(q)}
+	r.files, _ = r.decoder.(FileDecoder)
 	r.result.Next = make(map[uint32]uint64)
 	// So every run gets on by a message, unless its filter is made to take long.
 	r.matcher.expired, r.matcher.looked = l.Expired, -firstLookedBytes
@@ -161,28 +163,37 @@ func (r *run) take(m *Message) (more bool, err error) {
 	if r.result.TruncatedBy = r.full(m); r.result.TruncatedBy != "" {
 		return false, nil
 	}
+	if r.files != nil {
+		return true, r.takeFile(m)
+	}
+	r.result.TruncatedBy, err = r.takeRecord(m, r.result.rowCount < r.limits.Rows)
+	if r.result.TruncatedBy == "time" && r.result.Scanned == 0 {
+		err = badQuery("filter", "takes more time for the message at offset %d of partition %d than a query has",
+			m.Offset, m.Partition)
+	}
+	if err != nil || r.result.TruncatedBy != "" {
+		return false, err
+	}
+	r.count(m)
+	return true, nil
+}
+
+// takeRecord adds a message, or one record of it, to the result, or names the limit that leaves no room for it.
+func (r *run) takeRecord(m *Message, shown bool) (limit string, err error) {
 	what := r.look(m)
 	if r.matcher.stopped {
-		if r.result.TruncatedBy = "time"; r.result.Scanned == 0 {
-			return false, badQuery("filter", "takes more time for the message at offset %d of partition %d than a query has", m.Offset, m.Partition)
-		}
-		return false, nil
+		return "time", nil
 	}
-	if what == matched && r.result.rowCount < r.limits.Rows {
-		fits, err := r.addRow(m)
-		if err != nil {
-			return false, err
-		}
-		if !fits {
-			r.result.TruncatedBy = "output"
-			return false, nil
+	if what == matched && shown {
+		if fits, err := r.addRow(m); !fits {
+			return "output", err
 		}
 	}
-	r.count(m, what)
+	r.tally(m, what)
 	if what == matched && r.groups != nil {
 		r.groups.add(r.values, r.time.ms)
 	}
-	return true, nil
+	return "", nil
 }
 
 // full tells which limit is reached, "" if none is.
@@ -246,8 +257,8 @@ func (r *run) addRow(m *Message) (fits bool, err error) {
 	return true, nil
 }
 
-// count notes that a message was looked at.
-func (r *run) count(m *Message, what verdict) {
+// tally notes what a record was to the query.
+func (r *run) tally(m *Message, what verdict) {
 	switch what {
 	case skipped:
 		r.result.Skipped++
@@ -255,6 +266,10 @@ func (r *run) count(m *Message, what verdict) {
 	case matched:
 		r.result.Matched++
 	}
+}
+
+// count notes that a message was looked at.
+func (r *run) count(m *Message) {
 	if r.result.Scanned > 0 && m.Partition != r.partition {
 		r.result.Next[r.partition] = r.next
 	}
@@ -291,8 +306,11 @@ func (r *run) finish() (*Result, error) {
 }
 
 // errAggregatesTooLarge: one message can be in a thousand windows, and of each the largest.
-var errAggregatesTooLarge = &RequestError{"output_too_large", "the aggregates are larger than a result may be"}
+var errAggregatesTooLarge = &RequestError{"output_too_large", fmt.Sprintf(
+	"the aggregates are larger than a result may be (%d bytes, which no setting changes)", rowBytesMax)}
 
 func errRowTooLarge(m *Message) error {
-	return &RequestError{"output_too_large", fmt.Sprintf("the row of offset %d of partition %d is larger than a result may be", m.Offset, m.Partition)}
+	return &RequestError{"output_too_large", fmt.Sprintf(
+		"the row of offset %d of partition %d is larger than a result may be (%d bytes); name fewer fields",
+		m.Offset, m.Partition, rowBytesMax)}
 }

@@ -1,0 +1,61 @@
+package query
+
+// Messages that are files of records. A query looks at every record. An offset cannot point into a file, so a file is
+// taken whole or not at all: a run may pass its limits to finish one, and fails if it would pass them by far.
+
+import "time"
+
+// fileOvertime is how long a run goes on with a file after its time is up.
+const fileOvertime = 5 * time.Second
+
+// FileDecoder is the Decoder of a format whose messages hold any number of records. Its Decode takes those with one.
+type FileDecoder interface {
+	Decoder
+	// Split returns a message's records and their decoder, valid until the next call. The error wraps ErrUndecodable.
+	Split(b []byte) (records [][]byte, d Decoder, err error)
+}
+
+// takeFile looks at all records of a message.
+func (r *run) takeFile(m *Message) error {
+	r.count(m)
+	records, decoder, err := r.files.Split(m.Value)
+	if err != nil {
+		r.why = err
+		r.tally(m, skipped)
+		return nil
+	}
+	limits := r.limits
+	defer func() { r.decoder, r.limits = r.files, limits }()
+	r.decoder, r.limits = decoder, limits.forFile()
+	r.matcher.expired = r.limits.Expired
+	shown, record := r.result.rowCount < limits.Rows, *m
+	for _, record.Value = range records {
+		passed := r.full(&record)
+		if passed == "" {
+			if passed, err = r.takeRecord(&record, shown); err != nil {
+				return err
+			}
+		}
+		if passed != "" {
+			return badQuery("source", "has a file at offset %d of partition %d whose records need more %s than a query has",
+				m.Offset, m.Partition, passed)
+		}
+		shown = shown && (r.groups == nil || r.result.rowCount < limits.Rows)
+	}
+	r.unread = expiryBytes // the run's own time is looked at before the next file
+	return nil
+}
+
+// forFile are the limits within a file.
+func (l Limits) forFile() Limits {
+	var until time.Time
+	return Limits{StateBytes: 2 * l.StateBytes, OutputBytes: 2 * l.OutputBytes, Expired: func() bool {
+		if l.Expired == nil || !l.Expired() {
+			return false
+		}
+		if until.IsZero() {
+			until = time.Now().Add(fileOvertime)
+		}
+		return time.Now().After(until)
+	}}
+}
