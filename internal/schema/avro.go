@@ -7,7 +7,6 @@ package schema
 
 import (
 	"fmt"
-	"math/big"
 	"slices"
 	"strings"
 	"sync"
@@ -49,6 +48,7 @@ type avroLogical uint8
 const (
 	plain avroLogical = iota
 	timestamp
+	localTimestamp
 	date
 	timeOfDay
 	decimal
@@ -64,10 +64,10 @@ var avroMeanings = map[[2]string]struct {
 	{"long", "timestamp-millis"}:       {timestamp, 1e6},
 	{"long", "timestamp-micros"}:       {timestamp, 1e3},
 	{"long", "timestamp-nanos"}:        {timestamp, 1},
-	{"long", "local-timestamp-millis"}: {timestamp, 1e6},
-	{"long", "local-timestamp-micros"}: {timestamp, 1e3},
-	{"long", "local-timestamp-nanos"}:  {timestamp, 1},
-	{"int", "date"}:                    {date, 0},
+	{"long", "local-timestamp-millis"}: {localTimestamp, 1e6},
+	{"long", "local-timestamp-micros"}: {localTimestamp, 1e3},
+	{"long", "local-timestamp-nanos"}:  {localTimestamp, 1},
+	{"int", "date"}:                    {date, nanosecondsPerDay},
 	{"int", "time-millis"}:             {timeOfDay, 1e6},
 	{"long", "time-micros"}:            {timeOfDay, 1e3},
 	{"bytes", "decimal"}:               {decimal, 0},
@@ -80,23 +80,27 @@ var avroMeanings = map[[2]string]struct {
 type avroType struct {
 	kind     avroKind
 	logical  avroLogical
-	unit     int64    // of a timestamp or time: nanoseconds
-	scale    *big.Int // of a decimal: ten to the power of its scale
-	digits   int      // of a decimal: its scale
-	size     int      // of a fixed: bytes
+	unit     int64 // of a timestamp, date or time: nanoseconds
+	scale    int   // of a decimal: digits behind the point
+	size     int   // of a fixed: bytes
 	fields   []avroField
 	items    *avroType // of an array or map
 	branches []*avroType
 	symbols  [][]byte
-	names    []string // of a record: its name and its other names, without namespaces
+	numbers  map[string]int // of the symbols
+	fallback int            // the symbol that stands for unknown ones, -1 if none does
+	fullName string         // of a record, enum or fixed
+	names    []string       // of the same: its name and its aliases, without namespaces
+	label    string         // what errors call it
 }
 
 type avroField struct {
-	name    string
-	aliases []string
-	quoted  []byte // the name as JSON has it, with the colon
-	t       *avroType
-	preset  any // its default; nil is null, or none
+	name      string
+	aliases   []string
+	quoted    []byte // the name as JSON has it, with the colon
+	t         *avroType
+	preset    any // its default; nil is null, or none
+	hasPreset bool
 }
 
 // avroSchema is a schema that messages are written or read with.
@@ -111,9 +115,9 @@ type avroSchema struct {
 func parseAvro(text []byte) (s *avroSchema, err error) {
 	defer guard(&err)
 	if len(text) > textBytesMax {
-		return nil, fmt.Errorf("the Avro schema is over %d bytes", textBytesMax)
+		return nil, errSchemaSize(len(text))
 	}
-	source := string(text)
+	source := lenient(string(text))
 	if err := checkDefaults(source); err != nil {
 		return nil, err
 	}
@@ -159,29 +163,38 @@ func (m avroTypes) of(n *avro.SchemaNode, namespace string) (*avroType, error) {
 	if !ok {
 		return m.named[m.resolve(n.Type, namespace)], m.missing(n.Type, namespace)
 	}
-	t := &avroType{kind: kind, size: n.Size}
-	meaning := avroMeanings[[2]string{n.Type, n.LogicalType}]
-	t.logical, t.unit = meaning.logical, meaning.unit
-	if t.logical == decimal && n.Scale > decimalScaleMax {
-		t.logical = plain
-	}
-	if t.logical == decimal {
-		t.digits = n.Scale
-		t.scale = new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n.Scale)), nil)
-	}
-	for _, symbol := range n.Symbols {
-		t.symbols = append(t.symbols, []byte(symbol))
-	}
+	t := newAvroType(kind, n)
 	if kind == avroRecord || kind == avroEnum || kind == avroFixed {
 		full := fullName(n)
 		namespace, _, _ = cutLast(full)
-		m.named[full] = t
+		m.named[full], t.fullName, t.label = t, full, t.label+" "+full
 		for _, name := range append([]string{full}, n.Aliases...) {
 			_, name, _ = cutLast(name)
 			t.names = append(t.names, name)
 		}
 	}
 	return t, m.inside(t, n, namespace)
+}
+
+// newAvroType makes a type without its names and the types inside it.
+func newAvroType(kind avroKind, n *avro.SchemaNode) *avroType {
+	t := &avroType{kind: kind, label: n.Type}
+	if meaning, ok := avroMeanings[[2]string{n.Type, n.LogicalType}]; ok && n.Scale <= decimalScaleMax {
+		t.logical, t.unit, t.scale, t.label = meaning.logical, meaning.unit, n.Scale, n.LogicalType
+	}
+	if t.logical == decimal {
+		t.label = fmt.Sprintf("decimal(%d,%d)", n.Precision, n.Scale)
+	}
+	switch kind {
+	case avroFixed:
+		t.size = n.Size
+	case avroEnum:
+		t.numbers, t.fallback = map[string]int{}, slices.Index(n.Symbols, n.EnumDefault)
+		for i, symbol := range n.Symbols {
+			t.symbols, t.numbers[symbol] = append(t.symbols, []byte(symbol)), i
+		}
+	}
+	return t
 }
 
 // inside makes the types that t is made of.
@@ -203,7 +216,7 @@ func (m avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (er
 		for i := range n.Fields {
 			f := &t.fields[i]
 			f.name, f.aliases, f.preset = n.Fields[i].Name, n.Fields[i].Aliases, n.Fields[i].Default
-			if f.preset == nil {
+			if f.hasPreset = n.Fields[i].HasDefault; f.preset == nil {
 				f.preset = n.Fields[i].Props[setAside]
 			}
 			f.quoted = append(jsonscan.AppendString(nil, []byte(f.name)), ':')

@@ -106,7 +106,7 @@ func TestAvroByAnotherImplementation(t *testing.T) {
 				seven := uint32(7)
 				for _, f := range []query.Format{
 					compile(t, &query.Decode{Type: "avro", SchemaText: r.Schema, SchemaID: &seven}, registry),
-					compile(t, &query.Decode{Type: "avro", SchemaText: r.Schema, Encoding: "confluent"}, registry),
+					compile(t, &query.Decode{Type: "avro", SchemaText: r.Schema, SchemaID: &seven, Encoding: "confluent"}, registry),
 				} {
 					for i, m := range c.Messages {
 						b := m.Binary
@@ -162,9 +162,9 @@ func TestAvroPaths(t *testing.T) {
 		{3, 0, "next.next.v", query.Int, "3"},
 		{3, 0, "next.next.next.v", query.Missing, "null"},
 		{4, 0, "ms", query.Time, `"2024-04-05T19:34:38.901Z"`},
-		{4, 0, "lms", query.Time, `"1970-01-01T00:00:00Z"`},
+		{4, 0, "lms", query.Time, `"1970-01-01T00:00:00"`},
 		{4, 0, "d", query.String, `"2024-04-05"`},
-		{4, 0, "dec", query.Float, "12.34"},
+		{4, 0, "dec", query.Decimal, "12.34"},
 		{4, 0, "fdec", query.Int, "-123"},
 		{5, 0, "2", query.String, `"x"`},
 	} {
@@ -309,7 +309,7 @@ func TestAvroConfluentIDs(t *testing.T) {
 		{strict, "\x00\x00\x00\x00\x01\x04", `{"a":2}`},
 		{strict, "\x00\x00\x00\x00\x02\x02x\x04", `{"a":2}`},
 		{strict, "\x00\x00\x00\x00\x09\x04", ""},
-		{lenient, "\x00\x00\x00\x00\x02\x02x\x04", `{"a":2}`},
+		{lenient, "\x00\x00\x00\x00\x02\x04", `{"a":2}`}, // not our schema 2
 		{lenient, "\x00\x00\x00\x00\x09\x04", `{"a":2}`}, // of a registry that is not ours
 		{lenient, "\x00\x00\x00\x00\x09\x04\x04", ""},
 	} {
@@ -351,7 +351,7 @@ func TestAvroDecimals(t *testing.T) {
 		{2, "", "0"},
 		{0, "\x80\x00\x00\x00\x00\x00\x00\x00", "-9223372036854775808"},
 		{0, "\x00\x80\x00\x00\x00\x00\x00\x00\x00", "9223372036854775808"},
-		{1, "\x7f\xff\xff\xff\xff\xff\xff\xff", "922337203685477600"},
+		{1, "\x7f\xff\xff\xff\xff\xff\xff\xff", "922337203685477580.7"},
 		{20, "\x01", "1e-20"},
 		{2, strings.Repeat("\x00", 5000) + "\x04\xd2", "12.34"},
 		{2, strings.Repeat("\xff", 5000), "-0.01"},

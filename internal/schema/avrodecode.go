@@ -3,8 +3,8 @@ package schema
 // How Avro messages are decoded: which schema a message was written with, which it is read with, and whether the walk can read it
 // as it is.
 //
-// Two schemas are resolved by the library, which decodes by both and writes anew by the reader's; a text in Avro's JSON encoding goes
-// the same way. Both cost memory for every value, so those are counted before.
+// With two schemas a message is rewritten by the reader's (avroresolve.go). A text in Avro's JSON encoding is turned into
+// binary by the library, which costs memory for every value, so those are counted before.
 
 import (
 	"bytes"
@@ -18,9 +18,10 @@ import (
 type avroFormat struct {
 	encoding string
 	lookup   Lookup
-	strict   bool        // only messages of registered schemas are taken
-	reader   *avroSchema // nil: messages are read with the schema that they were written with
-	writer   *avroSchema // of messages whose id is not registered, or that have none; nil: there is none
+	foreign  bool         // the ids in messages are those of another registry
+	reader   *avroSchema  // nil: messages are read with the schema that they were written with
+	writer   *avroSchema  // of messages that do not name theirs; nil: there is none
+	usual    *avroProgram // of the same
 }
 
 // compileAvro makes a format. With two schemas the registered one is the writer's.
@@ -28,7 +29,7 @@ func compileAvro(d *query.Decode, s schemas, lookup Lookup) (query.Format, error
 	if d.Message != "" || d.DescriptorSetB64 != "" {
 		return nil, fmt.Errorf("decode: message and descriptor_set_b64 are for proto")
 	}
-	f := &avroFormat{encoding: d.Encoding, lookup: lookup, strict: s.registered != nil}
+	f := &avroFormat{encoding: d.Encoding, lookup: lookup, foreign: s.foreign()}
 	for _, given := range []struct {
 		schema *Schema
 		to     **avroSchema
@@ -54,45 +55,49 @@ func compileAvro(d *query.Decode, s schemas, lookup Lookup) (query.Format, error
 	if f.writer == nil {
 		return f, nil
 	}
-	_, err := f.program(f.writer)
+	var err error
+	f.usual, err = f.program(f.writer)
 	return f, err
 }
 
 // avroProgram is what is done with the messages of one writer.
 type avroProgram struct {
-	writer   *avroSchema
-	reader   *avroSchema  // what the walk reads
-	resolved *avro.Schema // nil if that is what the writer wrote
-	added    *avroAdded   // nil likewise
-	wide     bool         // it has no plan: what is asked for leads to too many places
+	writer *avroSchema
+	reader *avroSchema // what the walk reads
+	wide   bool        // it has no plan: what is asked for leads to too many places
 }
 
-func (f *avroFormat) program(writer *avroSchema) (p *avroProgram, err error) {
-	defer guard(&err)
-	p = &avroProgram{writer: writer, reader: writer}
+func (f *avroFormat) program(writer *avroSchema) (*avroProgram, error) {
 	if f.reader == nil || f.reader == writer || f.reader.lib.String() == writer.lib.String() {
-		return p, nil
+		return &avroProgram{writer: writer, reader: writer}, nil
 	}
-	p.reader = f.reader
-	if p.added, err = newAvroAdded(writer, f.reader); err != nil {
-		return nil, err
+	if err := new(avroMatches).check(writer.root, f.reader.root); err != nil {
+		return nil, fmt.Errorf("the reader's schema cannot read the writer's: %w", shortened(err))
 	}
-	if p.resolved, err = avro.Resolve(writer.lib, f.reader.lib); err != nil {
-		return nil, fmt.Errorf("the reader's schema cannot read the writer's: %w", err)
-	}
-	return p, nil
+	return &avroProgram{writer: writer, reader: f.reader}, nil
 }
 
 // NewDecoder implements query.Format.
 func (f *avroFormat) NewDecoder(paths []query.Path) query.Decoder {
-	d := &avroDecoder{avroFormat: f, paths: query.NewPathTree(paths), plans: newAvroPlans(), writers: map[uint32]avroWriter{}}
-	if f.writer != nil {
-		d.given, _ = f.program(f.writer) // it was made before, without an error
+	d := &avroDecoder{
+		avroFormat: f, paths: query.NewPathTree(paths), plans: newAvroPlans(), writers: map[writerKey]avroWriter{},
+	}
+	if f.encoding == "container" {
+		return &avroFileDecoder{avroDecoder: d}
+	}
+	if f.usual != nil {
+		d.given = new(*f.usual)
 	}
 	return d
 }
 
-// avroWriter is what became of a registered schema.
+// writerKey is how a message names its schema: by an id, or by having its text.
+type writerKey struct {
+	id   uint32
+	text string
+}
+
+// avroWriter is what became of such a schema.
 type avroWriter struct {
 	program *avroProgram
 	err     error
@@ -103,12 +108,11 @@ type avroDecoder struct {
 	paths       *query.PathTree
 	plans       avroPlans
 	given       *avroProgram
-	writers     map[uint32]avroWriter
+	writers     map[writerKey]avroWriter
 	writerBytes int // of the texts of those
 	walk        avroWalk
-	counter     avroWalk
-	binary      []byte    // what a text was,
-	anew        []byte    // and what it, or any message, is by the reader's schema
+	resolver    avroResolver
+	binary      []byte    // what a text was
 	taken       *avroType // of the message that was decoded last
 	work        int       // on schemas and trees, for the same
 }
@@ -128,8 +132,9 @@ func (d *avroDecoder) Decode(b []byte, dst []query.Value) (err error) {
 	if d.encoding == "json" {
 		b, err = d.fromJSON(p.writer, b)
 	}
-	if err == nil && p.resolved != nil {
-		b, err = d.resolve(p, b)
+	if err == nil && p.reader != p.writer {
+		b, err = d.resolver.resolve(p.writer.root, p.reader.root, b)
+		d.work += d.resolver.work
 	}
 	if err != nil {
 		return err
@@ -140,7 +145,7 @@ func (d *avroDecoder) Decode(b []byte, dst []query.Value) (err error) {
 		return err
 	}
 	if !d.walk.run(d.taken, plan, b, dst) {
-		return undecodable("not one value of the Avro schema, of %d bytes, from byte %d on", len(b), d.walk.pos)
+		return d.walk.failure()
 	}
 	return nil
 }
@@ -169,61 +174,37 @@ func (d *avroDecoder) AppendJSON(dst []byte, most int) []byte {
 // confluent finds the schema that a message's header names.
 func (d *avroDecoder) confluent(b []byte) (*avroProgram, []byte, error) {
 	id, rest, err := confluentID(b)
-	if err != nil {
-		return nil, nil, err
+	if err != nil || d.foreign {
+		return d.given, rest, err
 	}
-	w, ok := d.writers[id]
+	w, ok := d.writers[writerKey{id: id}]
 	if !ok {
 		s, found := d.lookup(id)
 		if !found || s.Type != Avro {
-			if d.strict || d.given == nil {
-				return nil, nil, undecodable("there is no Avro schema %d", id)
-			}
-			return d.given, rest, nil
+			return nil, nil, errUnknownID("Avro", id)
 		}
-		w = d.registered(s)
+		w = d.remember(writerKey{id: id}, s.Text)
 	}
-	return w.program, rest, w.err
+	if w.err != nil {
+		return nil, nil, undecodable("schema %d: %v", id, w.err)
+	}
+	return w.program, rest, nil
 }
 
-func (d *avroDecoder) registered(s Schema) (w avroWriter) {
-	d.work += workPerByte * len(s.Text)
-	parsed, err := parseAvro(s.Text)
-	if err == nil {
-		w.program, err = d.program(parsed)
+// remember compiles the schema of a writer.
+func (d *avroDecoder) remember(key writerKey, text []byte) (w avroWriter) {
+	d.work += workPerByte * len(text)
+	var parsed *avroSchema
+	if parsed, w.err = parseAvro(text); w.err == nil {
+		w.program, w.err = d.program(parsed)
 	}
-	if err != nil {
-		w.err = undecodable("schema %d: %v", s.ID, err)
-	}
-	if d.writerBytes += len(s.Text); d.writerBytes > writersBytesMax {
+	if d.writerBytes += len(text); d.writerBytes > writersBytesMax {
 		clear(d.writers)
-		d.plans = newAvroPlans()
-		d.writerBytes = len(s.Text)
+		d.plans, d.resolver.matches = newAvroPlans(), avroMatches{}
+		d.writerBytes = len(text)
 	}
-	d.writers[s.ID] = w
+	d.writers[key] = w
 	return w
-}
-
-// resolve writes a message anew, by the reader's schema.
-func (d *avroDecoder) resolve(p *avroProgram, b []byte) (anew []byte, err error) {
-	defer guard(&err)
-	d.counter.added, d.counter.more = p.added.to, weight{}
-	if !d.counter.run(p.writer.root, nil, b, nil) {
-		return nil, undecodable("not one value of the writer's Avro schema")
-	}
-	d.work += workPerValue * (d.counter.visited() + d.counter.more.values)
-	if d.counter.visited()+d.counter.more.values > treeValuesMax {
-		return nil, undecodable("over %d values", treeValuesMax)
-	}
-	if d.counter.more.bytes > shownMax(b) {
-		return nil, undecodable("its records lack over %d bytes, which are defaults of the reader's schema", shownMax(b))
-	}
-	var tree any
-	if _, err = p.resolved.Decode(b, &tree, avro.TaggedUnions(), avro.AliasInput()); err != nil {
-		return nil, undecodable("%v", err)
-	}
-	d.anew, err = write(d.anew[:0], p.reader, tree)
-	return d.anew, err
 }
 
 // fromJSON writes a text in Avro's JSON encoding as binary.
@@ -246,14 +227,8 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 	case err != nil:
 		return nil, undecodable("%v", err)
 	}
-	d.binary, err = write(d.binary[:0], s, tree)
-	return d.binary, err
-}
-
-func write(dst []byte, s *avroSchema, tree any) ([]byte, error) {
-	b, err := s.lib.AppendEncode(dst, tree)
-	if err != nil {
-		return dst, undecodable("%v", err)
+	if d.binary, err = s.lib.AppendEncode(d.binary[:0], tree); err != nil {
+		return nil, undecodable("%v", err)
 	}
-	return b, nil
+	return d.binary, nil
 }

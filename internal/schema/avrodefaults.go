@@ -6,10 +6,7 @@ package schema
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/twmb/avro"
 )
@@ -34,10 +31,8 @@ const setAside = "ayder default"
 
 // parseBare has the library read a schema without the defaults of its fields: always, or if one of them has an object in it. Else lib is nil.
 func parseBare(text string, always bool) (lib *avro.Schema, err error) {
-	d := json.NewDecoder(strings.NewReader(text))
-	d.UseNumber() // others do not fit every number that the library takes
-	var tree any
-	if err := d.Decode(&tree); err != nil {
+	tree, err := jsonTree(text)
+	if err != nil {
 		return nil, fmt.Errorf("the Avro schema: %w", err)
 	}
 	if !setDefaultsAside(tree, false) && !always {
@@ -219,80 +214,4 @@ func newAvroAbsent(root *avroType) (a avroAbsent) {
 // tooMuch tells whether a text with so many objects, which may show so many bytes, may lack more than that.
 func (a *avroAbsent) tooMuch(objects, shown int) bool {
 	return a.once.values+objects*a.each.values > absentValuesMax || a.once.bytes+objects*a.each.bytes > defaultsMax+shown
-}
-
-// avroAdded is what a reader adds to the records that a writer wrote.
-type avroAdded struct {
-	sums  defaultSums
-	tried int                   // pairs of types of the writer and the reader
-	pairs map[[2]*avroType]bool // of them, those that may be resolved
-	names map[*avroType]map[string]*avroField
-	to    map[*avroType]weight // the most that may be added to one record of the writer
-	all   weight               // what the library writes out to resolve the schemas
-}
-
-var errIntricate = errors.New("the reader's schema and the writer's are too large to be resolved")
-
-func newAvroAdded(writer, reader *avroSchema) (*avroAdded, error) {
-	a := &avroAdded{
-		sums:  defaultSums{known: map[*avroField]weight{}},
-		pairs: map[[2]*avroType]bool{}, names: map[*avroType]map[string]*avroField{}, to: map[*avroType]weight{},
-	}
-	a.readAs(writer.root, reader.root)
-	if a.tried > triedPairsMax || len(a.pairs) > resolvedPairsMax || a.all.tooLarge() {
-		return nil, errIntricate
-	}
-	return a, nil
-}
-
-// readAs notes that values of the writer's type w may be read as r.
-func (a *avroAdded) readAs(w, r *avroType) {
-	pair := [2]*avroType{w, r}
-	if a.tried++; w.kind < avroArray || r.kind < avroArray || a.tried > triedPairsMax || len(a.pairs) > resolvedPairsMax {
-		return
-	}
-	if w.kind == avroRecord && r.kind == avroRecord && !slices.Contains(r.names, w.names[0]) || a.pairs[pair] {
-		return
-	}
-	a.pairs[pair] = true
-	switch {
-	case w.kind == avroUnion:
-		for _, b := range w.branches {
-			a.readAs(b, r)
-		}
-	case r.kind == avroUnion:
-		for _, b := range r.branches {
-			a.readAs(w, b)
-		}
-	case w.kind != r.kind:
-	case w.kind == avroRecord:
-		a.records(w, r)
-	default:
-		a.readAs(w.items, r.items)
-	}
-}
-
-func (a *avroAdded) records(w, r *avroType) {
-	names := a.names[w]
-	if names == nil {
-		names = make(map[string]*avroField, len(w.fields))
-		for i := range w.fields {
-			names[w.fields[i].name] = &w.fields[i]
-		}
-		a.names[w] = names
-	}
-	var sum weight
-fields:
-	for i := range r.fields {
-		f := &r.fields[i]
-		for _, name := range append([]string{f.name}, f.aliases...) {
-			if from := names[name]; from != nil {
-				a.readAs(from.t, f.t)
-				continue fields
-			}
-		}
-		sum.add(a.sums.field(f))
-	}
-	a.all.add(sum)
-	a.to[w] = a.to[w].max(sum)
 }

@@ -136,18 +136,19 @@ func TestFieldsWithoutBytesAreBounded(t *testing.T) {
 	}
 }
 
-// TestIntricateSchemasAreNotResolved: two schemas of 50 KB have a million pairs of records that have each other's names.
+// TestIntricateSchemasAreNotResolved: a message with every branch of a wide union has millions of pairs to compare.
 func TestIntricateSchemasAreNotResolved(t *testing.T) {
 	var kinds []string
-	for i := range 1000 {
+	all := varints(2000)
+	for i := range int64(2000) {
 		kinds = append(kinds, fmt.Sprintf(`{"type":"record","name":"n%d.R","fields":[]}`, i))
+		all = append(all, varints(i)...)
 	}
-	union := "[" + strings.Join(kinds, ",") + "]"
-	one := uint32(1)
-	registry := func(uint32) (Schema, bool) { return Schema{ID: 1, Type: Avro, Text: []byte(union)}, true }
-	if _, err := Compile(&query.Decode{Type: Avro, SchemaID: &one, SchemaText: "[" + `"null",` + union[1:]}, registry); err == nil || !strings.Contains(err.Error(), "too large") {
-		t.Error(err)
-	}
+	writer := `{"type":"array","items":[` + strings.Join(kinds, ",") + "]}"
+	d := query.Decode{Type: Avro, SchemaID: new(uint32(1)), SchemaText: strings.Replace(writer, "[", `["null",`, 1)}
+	found := ask(t, d, only(Avro, writer), allRows, append(all, 0), varints(1, 1999, 0))
+	wantPart(t, found, "too large")
+	wantPart(t, found, `"rows":[[{}]]`)
 }
 
 // TestWideTextsAreRead: an array of wide rows in Avro's JSON has an object for each value that may be null, and lacks nothing.

@@ -2,14 +2,15 @@ package schema
 
 // Logical types: what numbers and bytes mean.
 //
-// Timestamps are instants, local ones as if they were of UTC. Dates, times of day, durations and UUIDs are text that sorts as they do, or
-// that everybody knows. Decimals are numbers. What does not fit (an instant before 1677 or after 2262, a time of day of more than a
-// day) stays the number that it is.
+// Timestamps are times. Dates, times of day, durations and UUIDs are text that sorts as they do, or that everybody knows.
+// Decimals are exact numbers. A time of day of more than a day stays the number that it is.
 
 import (
 	"encoding/hex"
 	"math"
 	"math/big"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/avro"
@@ -26,9 +27,9 @@ const (
 func (w *avroWalk) meant(t *avroType, i int64) query.Value {
 	switch t.logical {
 	case timestamp:
-		if ns := i * t.unit; ns/t.unit == i {
-			return query.TimeValue(ns)
-		}
+		return query.TimeAt(t.seconds(i))
+	case localTimestamp:
+		return query.LocalTimeAt(t.seconds(i))
 	case date:
 		return w.textOf(time.Unix(i*secondsPerDay, 0).UTC().AppendFormat(w.text, "2006-01-02"))
 	case timeOfDay:
@@ -44,11 +45,17 @@ func (w *avroWalk) meant(t *avroType, i int64) query.Value {
 	return query.IntValue(i)
 }
 
+// seconds splits a timestamp of type t.
+func (t *avroType) seconds(i int64) (seconds, nanos int64) {
+	perSecond := 1e9 / t.unit
+	return i / perSecond, i % perSecond * t.unit
+}
+
 // meantBytes is what bytes of type t mean.
 func (w *avroWalk) meantBytes(t *avroType, b []byte) query.Value {
 	switch {
 	case t.logical == decimal:
-		return decimalValue(b, t)
+		return w.decimal(b, t.scale)
 	case t.logical == uuid && len(b) == 16:
 		text := w.text
 		for i, end := range [...]int{4, 6, 8, 10, 16} {
@@ -71,37 +78,35 @@ func (w *avroWalk) textOf(text []byte) query.Value {
 	return query.StringValue(text[start:])
 }
 
-// decimalValue is a number of which b has the digits, big-endian in two's complement, as near as a float64 can be; a whole one that
-// fits 64 bits is exact.
-func decimalValue(b []byte, t *avroType) query.Value {
+var zeros = slices.Repeat([]byte{'0'}, decimalScaleMax)
+
+// decimal is the number of which b has the digits, big-endian in two's complement.
+func (w *avroWalk) decimal(b []byte, scale int) query.Value {
 	for len(b) > 8 && (b[0] == 0 && b[1] < 0x80 || b[0] == 0xff && b[1] >= 0x80) {
 		b = b[1:] // it only says the sign
 	}
 	if len(b) > decimalBytesMax {
 		return query.NullValue()
 	}
-	const exactMax = 1 << 53 // whole numbers and powers of ten below are exact as float64, so their quotient is rounded once
+	start := len(w.text)
 	if len(b) <= 8 {
-		i := int64Of(b)
-		if t.digits == 0 {
-			return query.IntValue(i)
+		w.text = strconv.AppendInt(w.text, int64Of(b), 10)
+	} else {
+		unscaled := new(big.Int).SetBytes(b)
+		if b[0] >= 0x80 {
+			unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
 		}
-		if i > -exactMax && i < exactMax && t.digits <= 15 {
-			return query.FloatValue(float64(i) / math.Pow10(t.digits))
+		w.text = unscaled.Append(w.text, 10)
+	}
+	if scale > 0 {
+		first := start
+		if w.text[first] == '-' {
+			first++
 		}
+		w.text = slices.Insert(w.text, first, zeros[:max(0, scale+1-len(w.text[first:]))]...)
+		w.text = slices.Insert(w.text, len(w.text)-scale, '.')
 	}
-	unscaled := new(big.Int).SetBytes(b)
-	if len(b) > 0 && b[0] >= 0x80 {
-		unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
-	}
-	if t.digits == 0 && unscaled.IsInt64() {
-		return query.IntValue(unscaled.Int64())
-	}
-	if t.digits == 0 && unscaled.IsUint64() {
-		return query.UintValue(unscaled.Uint64())
-	}
-	f, _ := new(big.Rat).SetFrac(unscaled, t.scale).Float64()
-	return query.FloatValue(f)
+	return query.NumberValue(w.text[start:])
 }
 
 // int64Of reads up to eight bytes, big-endian in two's complement.

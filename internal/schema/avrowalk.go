@@ -5,6 +5,7 @@ package schema
 // time. Nothing is reserved by a number that the message claims.
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 
@@ -21,20 +22,34 @@ type avroWalk struct {
 	finds  query.Finds
 	text   []byte // what values refer to that is not in the message
 	shower avroShower
-
-	added map[*avroType]weight // what a reader adds to each record; nil: nobody asks
-	more  weight               // that was added to the message
 }
 
 // run reads all of b. It reports whether that is a value of type t and nothing more.
 func (w *avroWalk) run(t *avroType, p *avroPlan, b []byte, dst []query.Value) bool {
+	w.begin(b, dst)
+	return w.value(t, p) && w.pos == len(b)
+}
+
+func (w *avroWalk) begin(b []byte, dst []query.Value) {
 	w.b, w.pos, w.depth = b, 0, 0
 	w.finds.Begin(dst)
 	w.visits = visitsPerByte*len(b) + visitsMin
 	w.shower.most = shownMax(b)
 	invariant.Spoil(w.text)
 	w.text = w.text[:0]
-	return w.value(t, p) && w.pos == len(b)
+}
+
+// failure says why the last run failed.
+func (w *avroWalk) failure() error {
+	switch {
+	case w.shower.full(w.text):
+		return undecodable("what is asked of it is over %d bytes of text", w.shower.most)
+	case w.depth > depthMax:
+		return undecodable("it nests over %d levels", depthMax)
+	case bytes.HasPrefix(w.b, []byte(avroFileMagic)):
+		return undecodable(`it is an Avro file: use the encoding "container"`)
+	}
+	return undecodable("it does not fit the Avro schema at byte %d of %d%s", w.pos, len(w.b), confluentHint(w.b))
 }
 
 // visited is how many values the last run has read.
@@ -73,11 +88,6 @@ func (w *avroWalk) inside(t *avroType, p *avroPlan) bool {
 		return w.array(t, p)
 	case avroMap:
 		return w.pairs(t, p)
-	}
-	if w.added != nil {
-		more := w.added[t]
-		w.more.values += more.values
-		w.more.bytes += more.bytes
 	}
 	for i := range t.fields {
 		if !w.value(t.fields[i].t, p.field(i)) {
@@ -207,7 +217,7 @@ func (w *avroWalk) read(t *avroType) (query.Value, bool) {
 		if !ok {
 			return query.Value{}, false
 		}
-		return query.FloatValue(float64(math.Float32frombits(binary.LittleEndian.Uint32(b)))), true
+		return query.Float32Value(math.Float32frombits(binary.LittleEndian.Uint32(b))), true
 	case avroDouble:
 		b, ok := w.take(8)
 		if !ok {

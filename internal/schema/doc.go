@@ -6,8 +6,7 @@
 // it: the walk allocates nothing, checks all of the message, and cannot be made to reserve memory by a length that a message claims.
 //
 //	binary, written with the schema that it is read with  ──────────────────────────► walk ──► values
-//	JSON text; another writer's schema; unusual binary ──library──► usual binary ──┘
+//	JSON text; another writer's schema; unusual binary ─rewritten─► usual binary ──┘
 //
-// So there is one walk per format, and what needs more than that (Avro's resolution of two schemas, texts in
-// Avro's and Protobuf's JSON) is done by the library, which writes the message anew in the form that the walk reads.
+// So there is one walk per format. Texts in Avro's and Protobuf's JSON go through the libraries.
 package schema

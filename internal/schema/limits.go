@@ -31,9 +31,15 @@ const (
 	workPerValue = 50   // that a library makes
 
 	// defaultsMax bounds the values that the defaults of an Avro schema stand for, and the bytes, all of them together.
-	defaultsMax      = 1 << 20
-	resolvedPairsMax = 1 << 17 // pairs of types where a writer's schema is resolved to a reader's
-	triedPairsMax    = 1 << 24 // the same with those that have different names
+	defaultsMax = 1 << 20
+
+	// matchStepsMax bounds the names and types that are compared to resolve one message, and the matches that are kept.
+	matchStepsMax = 1 << 21
+	stepsPerMatch = 16
+
+	fileBytesMax   = 32 << 20 // of the records of an Avro file, unpacked
+	fileRecordsMax = 1 << 20
+	anyDepthMax    = 16 // levels of Any inside Any that are unpacked
 
 	decimalScaleMax    = 1000    // digits behind the point of an Avro decimal, beyond which it is bytes
 	decimalBytesMax    = 1024    // of an Avro decimal without leading bytes that only say its sign: what is larger is no float64 with any such scale

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -43,14 +44,14 @@ type protoSchema struct {
 	main    protoreflect.FileDescriptor // whose messages message indexes count
 	files   []protoreflect.FileDescriptor
 	message protoreflect.MessageDescriptor // nil if none is named and there are several
-	types   *dynamicpb.Types
+	types   protoTypes
 }
 
 // parseProto reads a schema. It is an error if a message is named that it does not have.
 func parseProto(s Schema) (p *protoSchema, err error) {
 	defer guard(&err)
 	if len(s.Text)+len(s.DescriptorSet) > textBytesMax {
-		return nil, fmt.Errorf("the Protobuf schema is over %d bytes", textBytesMax)
+		return nil, errSchemaSize(len(s.Text) + len(s.DescriptorSet))
 	}
 	set := &descriptorpb.FileDescriptorSet{}
 	if len(s.DescriptorSet) > 0 {
@@ -73,7 +74,12 @@ func compileProtoText(text string) ([]*descriptorpb.FileDescriptorProto, error) 
 	}
 	compiler := protocompile.Compiler{
 		Resolver: protocompile.WithStandardImports(&protocompile.SourceResolver{
-			Accessor: protocompile.SourceAccessorFromMap(map[string]string{protoFileName: text}),
+			Accessor: func(path string) (io.ReadCloser, error) {
+				if path != protoFileName {
+					return nil, errImport(path)
+				}
+				return io.NopCloser(strings.NewReader(text)), nil
+			},
 		}),
 		MaxParallelism: 1,
 		Reporter:       reporter.NewReporter(nil, func(reporter.ErrorWithPos) {}), // the first error ends it
@@ -83,6 +89,11 @@ func compileProtoText(text string) ([]*descriptorpb.FileDescriptorProto, error) 
 		return nil, fmt.Errorf("the Protobuf schema: %w", shortened(err))
 	}
 	return []*descriptorpb.FileDescriptorProto{protoutil.ProtoFromFileDescriptor(files[0])}, nil
+}
+
+func errImport(path string) error {
+	return fmt.Errorf("the import %.100q is missing: compile the schema with protoc --include_imports "+
+		"--descriptor_set_out=FILE, and give that file as descriptor_set_b64", path)
 }
 
 // checkProtoShape refuses texts whose braces and brackets nest deeper than any schema's, because compilers recurse, and those with very
@@ -136,7 +147,7 @@ func linkProto(set *descriptorpb.FileDescriptorSet, message string) (*protoSchem
 			files[path] = true
 			bundled, err := protoregistry.GlobalFiles.FindFileByPath(path)
 			if err != nil || !strings.HasPrefix(path, protoBundled) {
-				return nil, fmt.Errorf("the Protobuf schema imports %q, which is not in it", path)
+				return nil, errImport(path)
 			}
 			set.File = append(set.File, protodesc.ToFileDescriptorProto(bundled))
 		}
@@ -145,7 +156,7 @@ func linkProto(set *descriptorpb.FileDescriptorSet, message string) (*protoSchem
 	if err != nil {
 		return nil, fmt.Errorf("the Protobuf schema: %w", shortened(err))
 	}
-	p := &protoSchema{types: dynamicpb.NewTypes(linked)}
+	p := &protoSchema{types: protoTypes{dynamicpb.NewTypes(linked)}}
 	for _, f := range set.File[:own] {
 		file, err := linked.FindFileByPath(f.GetName())
 		if err != nil {

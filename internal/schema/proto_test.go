@@ -132,12 +132,12 @@ func TestProtoPaths(t *testing.T) {
 		{"nested", 0, "kinds", query.JSON, `["B","A",9]`},
 		{"proto2", 1, "name", query.String, `"anon"`},
 		{"proto2", 1, "count", query.Int, "0"},
-		{"proto2", 0, "count", query.Missing, "null"},
+		{"proto2", 0, "count", query.Int, "0"},
 		{"well-known types", 0, "at", query.Time, `"2024-04-05T19:34:38.901Z"`},
 		{"well-known types", 0, "at.seconds", query.Int, "1712345678"},
 		{"well-known types", 0, "n", query.Int, "0"},
 		{"well-known types", 1, "n", query.Missing, "null"},
-		{"well-known types", 0, "took", query.String, `"-1.5s"`},
+		{"well-known types", 0, "took", query.Duration, `"-1.5s"`},
 		{"well-known types", 0, "data.c.d", query.String, `"deep"`},
 		{"well-known types", 0, "data.a.0", query.Bool, "true"},
 		{"well-known types", 0, "data.a.1", query.Null, "null"},
@@ -457,7 +457,7 @@ func FuzzProto(f *testing.F) {
 		dst, again := make([]query.Value, 5), make([]query.Value, 6)
 		err := d.Decode(b, dst)
 		d.message, d.taken = b, d.usual
-		_, libErr := d.make()
+		_, libErr := makeTree(d.taken.table.desc, d.message)
 		if (err == nil) != (libErr == nil) && !d.walk.foreign {
 			t.Fatalf("%x: %v, the library says %v", b, err, libErr)
 		}

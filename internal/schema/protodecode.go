@@ -22,18 +22,24 @@ import (
 
 type protoFormat struct {
 	encoding string
-	defaults bool
+	defaults protoDefaults
+	aliases  []protoAlias
 	lookup   Lookup
 	wanted   string       // the message that a request named
 	reader   *protoSchema // nil: messages are read with the schemas that they were written with
 	given    *protoType   // the message of the reader that is meant; nil if only messages say that
-	strict   bool         // only messages of registered schemas are taken
+	foreign  bool         // the ids in messages are those of another registry
 }
 
-// compileProto makes a format. Defaults are applied unless that is declined.
+// compileProto makes a format.
 func compileProto(d *query.Decode, s schemas, lookup Lookup) (_ query.Format, err error) {
 	f := &protoFormat{
-		encoding: d.Encoding, defaults: d.ApplyDefaults == nil || *d.ApplyDefaults, lookup: lookup, wanted: d.Message, strict: s.registered != nil,
+		encoding: d.Encoding, aliases: protoAliases(d.FieldAliases), lookup: lookup, wanted: d.Message, foreign: s.foreign(),
+	}
+	if d.ApplyDefaults == nil {
+		f.defaults = declaredDefaults
+	} else if *d.ApplyDefaults {
+		f.defaults = allDefaults
 	}
 	given := s.inline
 	if given == nil {
@@ -57,7 +63,7 @@ func compileProto(d *query.Decode, s schemas, lookup Lookup) (_ query.Format, er
 type protoType struct {
 	table  *protoMessage
 	tables protoTables
-	types  *dynamicpb.Types
+	types  protoTypes
 	widest int // fields of a oneof, if it was made by newProtoType
 }
 
@@ -74,8 +80,8 @@ func newProtoType(s *protoSchema, desc protoreflect.MessageDescriptor) *protoTyp
 
 // NewDecoder implements query.Format.
 func (f *protoFormat) NewDecoder(paths []query.Path) query.Decoder {
-	d := &protoDecoder{protoFormat: f, paths: query.NewPathTree(paths), programs: map[protoKey]protoProgram{}, writers: map[uint32]*protoSchema{}, tables: map[*protoSchema]protoTables{}}
-	d.walk.defaults = f.defaults
+	d := &protoDecoder{protoFormat: f, paths: query.NewPathTree(paths), programs: map[protoreflect.MessageDescriptor]protoProgram{}, writers: map[uint32]*protoSchema{}, tables: map[*protoSchema]protoTables{}}
+	d.asked, d.packed, d.walk.defaults = paths, protoTables{}, f.defaults
 	if f.given != nil {
 		d.usual = d.program(f.given)
 	}
@@ -87,24 +93,21 @@ var errChoices = undecodable("too many fields of oneofs that have too many field
 // protoProgram is what is done with messages of one type.
 type protoProgram struct {
 	*protoType
-	plan *protoPlan // nil if the library has to make a tree
-}
-
-// protoKey is what Confluent's header says.
-type protoKey struct {
-	id   uint32
-	name protoreflect.FullName
+	plan      *protoPlan // nil if the library has to make a tree
+	fallbacks []protoFallback
 }
 
 type protoDecoder struct {
 	*protoFormat
+	asked       []query.Path
 	paths       *query.PathTree
 	usual       protoProgram
-	programs    map[protoKey]protoProgram
+	programs    map[protoreflect.MessageDescriptor]protoProgram
 	planned     int                     // places that their plans have
 	writers     map[uint32]*protoSchema // registered ones, also those of which no message is wanted: compiling takes long
 	writerBytes int                     // of those
 	tables      map[*protoSchema]protoTables
+	packed      protoTables
 	walk        protoWalk
 	tree        protoTree
 	taken       protoProgram
@@ -124,11 +127,21 @@ func (d *protoDecoder) program(t *protoType) protoProgram {
 	if ok {
 		d.planned = plansMax - left
 	}
-	return protoProgram{t, plan}
+	return protoProgram{t, plan, fallbacks(t.table, d.aliases, d.asked)}
 }
 
 // Decode implements query.Decoder.
-func (d *protoDecoder) Decode(b []byte, dst []query.Value) (err error) {
+func (d *protoDecoder) Decode(b []byte, dst []query.Value) error {
+	if err := d.decode(b, dst); err != nil {
+		return err
+	}
+	for i := range d.taken.fallbacks {
+		d.taken.fallbacks[i].apply(dst)
+	}
+	return nil
+}
+
+func (d *protoDecoder) decode(b []byte, dst []query.Value) (err error) {
 	clear(dst)
 	d.work = 0
 	p := d.usual
@@ -138,15 +151,15 @@ func (d *protoDecoder) Decode(b []byte, dst []query.Value) (err error) {
 		}
 	}
 	d.taken, d.message, d.made = p, b, nil
-	d.tree = protoTree{tables: p.tables, defaults: d.defaults, dst: dst}
+	d.tree = protoTree{protoType: p.protoType, packed: d.packed, defaults: d.defaults, dst: dst}
 	if d.encoding == "json" {
-		if d.made, err = fromProtoJSON(p, b); err == nil {
+		if d.made, err = d.fromJSON(p, b); err == nil {
 			err = d.pick()
 		}
 		return err
 	}
 	if !d.walk.run(p.table, p.plan, b, dst) {
-		return undecodable("not a Protobuf message %s", p.table.desc.FullName())
+		return undecodable("not a Protobuf message %s%s", p.table.desc.FullName(), confluentHint(b))
 	}
 	if d.walk.values > treeValuesMax {
 		return undecodable("over %d values", treeValuesMax)
@@ -158,7 +171,7 @@ func (d *protoDecoder) Decode(b []byte, dst []query.Value) (err error) {
 		return nil
 	}
 	clear(dst)
-	if d.made, err = d.make(); err == nil {
+	if d.made, err = makeTree(d.taken.table.desc, d.message); err == nil {
 		err = d.pick()
 	}
 	return err
@@ -169,7 +182,7 @@ func (d *protoDecoder) pick() (err error) {
 	defer guard(&err)
 	d.tree.from, d.tree.most = 0, shownMax(d.message)
 	d.tree.message(d.made, d.paths)
-	d.work += shownMax(d.message) - d.tree.most + workPerValue*max(d.walk.values, len(d.message)/8)
+	d.work += shownMax(d.message) - d.tree.most + workPerValue*max(d.walk.values+d.tree.values, len(d.message)/8)
 	if d.tree.most < 0 {
 		return undecodable("what is asked of it is over %d bytes of text", shownMax(d.message))
 	}
@@ -179,7 +192,7 @@ func (d *protoDecoder) pick() (err error) {
 // AppendJSON implements query.Decoder.
 func (d *protoDecoder) AppendJSON(dst []byte, most int) []byte {
 	if d.made == nil {
-		made, err := d.make()
+		made, err := makeTree(d.taken.table.desc, d.message)
 		if err != nil {
 			return append(dst, "null"...) // the library does not take what the walk took, which no fuzzing has found
 		}
@@ -189,19 +202,19 @@ func (d *protoDecoder) AppendJSON(dst []byte, most int) []byte {
 	return d.tree.show(dst, d.made)
 }
 
-// make has the library make a tree of the message, which the walk has checked.
-func (d *protoDecoder) make() (_ protoreflect.Message, err error) {
+// makeTree has the library make a tree of a message that the walk has checked.
+func makeTree(desc protoreflect.MessageDescriptor, b []byte) (_ protoreflect.Message, err error) {
 	defer guard(&err)
-	m := dynamicpb.NewMessage(d.taken.table.desc)
+	m := dynamicpb.NewMessage(desc)
 	options := proto.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax + 1, Resolver: (*protoregistry.Types)(nil)}
-	if err := options.Unmarshal(d.message, m); err != nil {
+	if err := options.Unmarshal(b, m); err != nil {
 		return nil, undecodable("%v", err)
 	}
 	return m, nil
 }
 
-// fromProtoJSON reads a text in Protobuf's JSON.
-func fromProtoJSON(p protoProgram, b []byte) (_ protoreflect.Message, err error) {
+// fromJSON reads a text in Protobuf's JSON.
+func (d *protoDecoder) fromJSON(p protoProgram, b []byte) (_ protoreflect.Message, err error) {
 	defer guard(&err)
 	if bytes.Count(b, []byte{','})+bytes.Count(b, []byte{'['})+bytes.Count(b, []byte{'{'}) > treeValuesMax {
 		return nil, undecodable("over %d values", treeValuesMax)
@@ -211,7 +224,7 @@ func fromProtoJSON(p protoProgram, b []byte) (_ protoreflect.Message, err error)
 	}
 	m := dynamicpb.NewMessage(p.table.desc)
 	options := protojson.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax, Resolver: p.types}
-	if err := options.Unmarshal(b, m); err != nil {
+	if err := options.Unmarshal(renamed(b, p.table, d.aliases), m); err != nil {
 		return nil, undecodable("%v", err)
 	}
 	return m, nil
@@ -235,12 +248,11 @@ func (d *protoDecoder) confluent(b []byte) (p protoProgram, rest []byte, err err
 	if !ok {
 		return p, nil, undecodable("schema %d has no message %v", id, indexes)
 	}
-	key := protoKey{id, written.FullName()}
-	if p, ok = d.programs[key]; !ok {
+	if p, ok = d.programs[written]; !ok {
 		if p, err = d.readAs(writer, written); err != nil {
 			return p, nil, err
 		}
-		d.programs[key] = p
+		d.programs[written] = p
 	}
 	return p, rest[n:], nil
 }
@@ -255,18 +267,17 @@ func (d *protoDecoder) typeOf(s *protoSchema, desc protoreflect.MessageDescripto
 	return &protoType{table: tables.of(desc), tables: tables, types: s.types}
 }
 
-// writer is the schema with that id, or the reader's where messages of other registries are taken.
+// writer is the schema with that id, or the request's if the id is another registry's.
 func (d *protoDecoder) writer(id uint32) (*protoSchema, error) {
+	if d.foreign {
+		return d.reader, nil
+	}
 	if w := d.writers[id]; w != nil {
 		return w, nil
 	}
 	s, found := d.lookup(id)
-	switch {
-	case found && s.Type == Proto:
-	case d.strict || d.reader == nil:
-		return nil, undecodable("there is no Protobuf schema %d", id)
-	default:
-		return d.reader, nil
+	if !found || s.Type != Proto {
+		return nil, errUnknownID("Protobuf", id)
 	}
 	s.Message = ""
 	d.work += workPerByte * (len(s.Text) + len(s.DescriptorSet))
@@ -278,6 +289,7 @@ func (d *protoDecoder) writer(id uint32) (*protoSchema, error) {
 		clear(d.programs)
 		clear(d.writers)
 		clear(d.tables)
+		clear(d.packed)
 		d.planned = 0
 		d.writerBytes = len(s.Text) + len(s.DescriptorSet)
 	}

@@ -25,10 +25,13 @@ const (
 	protoStruct
 	protoValue
 	protoList
+	protoAny
+	protoFieldMask
 )
 
 var protoWellKnowns = map[protoreflect.FullName]protoWellKnown{
 	"google.protobuf.Timestamp": protoTimestamp, "google.protobuf.Duration": protoDuration,
+	"google.protobuf.Any": protoAny, "google.protobuf.FieldMask": protoFieldMask,
 	"google.protobuf.Struct": protoStruct, "google.protobuf.Value": protoValue, "google.protobuf.ListValue": protoList,
 	"google.protobuf.DoubleValue": protoWrapper, "google.protobuf.FloatValue": protoWrapper, "google.protobuf.Int64Value": protoWrapper,
 	"google.protobuf.UInt64Value": protoWrapper, "google.protobuf.Int32Value": protoWrapper, "google.protobuf.UInt32Value": protoWrapper,
@@ -76,22 +79,31 @@ type protoField struct {
 	choices int            // fields of that oneof
 	message *protoMessage
 	quoted  []byte // the name as JSON has it, with the colon
-	// unset is what a query sees where a message does not have the field, if defaults are applied.
-	unset query.Value
+	// unset is what a query sees where a message does not have the field.
+	unset [allDefaults + 1]query.Value
 }
 
-// protoTables are the tables of one schema, by full name.
-type protoTables map[protoreflect.FullName]*protoMessage
+// protoDefaults says which fields have a value although a message does not have them.
+type protoDefaults uint8
+
+const (
+	noDefaults       protoDefaults = iota // apply_defaults is false
+	declaredDefaults                      // it is not given: fields without presence, and those with [default = …]
+	allDefaults                           // it is true: proto2's other scalars too, as their getters have it
+)
+
+// protoTables are the tables of one schema.
+type protoTables map[protoreflect.MessageDescriptor]*protoMessage
 
 func (t protoTables) of(desc protoreflect.MessageDescriptor) *protoMessage {
-	if m := t[desc.FullName()]; m != nil {
+	if m := t[desc]; m != nil {
 		return m
 	}
 	m := &protoMessage{
 		desc: desc, known: wellKnown(desc), pair: desc.IsMapEntry(), fields: make([]protoField, desc.Fields().Len()),
 		high: map[protowire.Number]*protoField{}, named: map[string]*protoField{}, byDesc: map[protoreflect.Name]*protoField{},
 	}
-	t[desc.FullName()] = m
+	t[desc] = m
 	for i := range m.fields {
 		f := &m.fields[i]
 		t.field(f, desc.Fields().Get(i))
@@ -124,16 +136,18 @@ func (t protoTables) field(f *protoField, desc protoreflect.FieldDescriptor) {
 	if desc.Message() != nil {
 		f.message = t.of(desc.Message())
 	}
+	var unset query.Value
 	switch {
 	case desc.IsMap():
-		f.unset = query.JSONValue([]byte("{}"))
+		unset = query.JSONValue([]byte("{}"))
 	case f.list:
-		f.unset = query.JSONValue([]byte("[]"))
-	case !desc.HasPresence():
-		f.zero = true
-		f.unset = protoScalar(desc, desc.Default())
-	case f.message == nil && f.oneof < 0 && desc.HasDefault():
-		f.unset = protoScalar(desc, desc.Default())
+		unset = query.JSONValue([]byte("[]"))
+	case f.message == nil && desc.ContainingOneof() == nil:
+		f.zero, unset = !desc.HasPresence(), protoScalar(desc, desc.Default())
+	}
+	f.unset[allDefaults] = unset
+	if !desc.HasPresence() || desc.HasDefault() {
+		f.unset[declaredDefaults] = unset
 	}
 }
 

@@ -6,10 +6,8 @@ package schema
 // numbers as numbers. The well-known types that mean something else are what they mean.
 
 import (
-	"math"
 	"slices"
 	"strconv"
-	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -18,11 +16,23 @@ import (
 
 // protoTree reads one tree.
 type protoTree struct {
-	tables   protoTables
-	defaults bool
+	*protoType
+	packed   protoTables // the decoder's own, for types that only an Any names
+	defaults protoDefaults
 	dst      []query.Value
 
 	from, most int // what is shown begins at from, and has at most so many bytes
+
+	unpacked        map[protoreflect.Message]protoreflect.Message // by the Any that has it
+	values, choices int                                           // of those, as protoWalk counts them
+	anyDepth        int
+}
+
+func (t *protoTree) tableOf(desc protoreflect.MessageDescriptor) *protoMessage {
+	if m := t.tables[desc]; m != nil {
+		return m
+	}
+	return t.packed.of(desc)
 }
 
 // full tells whether b has more than it may. It is not finished then, and of no use.
@@ -39,10 +49,13 @@ func (t *protoTree) message(m protoreflect.Message, paths *query.PathTree) {
 	if len(paths.Here) > 0 {
 		t.set(paths, t.valueOf(m))
 	}
-	table := t.tables.of(m.Descriptor())
+	table := t.tableOf(m.Descriptor())
 	switch table.known {
 	case protoStruct, protoValue, protoList:
 		t.free(m, table.known, paths)
+		return
+	case protoAny:
+		t.inAny(m, paths)
 		return
 	}
 	for _, child := range paths.Children {
@@ -55,9 +68,7 @@ func (t *protoTree) message(m protoreflect.Message, paths *query.PathTree) {
 // field sets what paths lead to that begin at a field of m.
 func (t *protoTree) field(m protoreflect.Message, f *protoField, paths *query.PathTree) {
 	if !m.Has(f.desc) {
-		if t.defaults {
-			t.set(paths, f.unset)
-		}
+		t.set(paths, f.unset[t.defaults])
 		return
 	}
 	v := m.Get(f.desc)
@@ -109,7 +120,7 @@ func (t *protoTree) free(m protoreflect.Message, known protoWellKnown, paths *qu
 	case protoValue:
 		if f := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); f != nil && f.Message() != nil {
 			inner := m.Get(f).Message()
-			t.free(inner, t.tables.of(inner.Descriptor()).known, paths)
+			t.free(inner, t.tableOf(inner.Descriptor()).known, paths)
 		}
 		return
 	case protoStruct:
@@ -157,11 +168,11 @@ func mapKey(desc protoreflect.FieldDescriptor, name string) (protoreflect.MapKey
 // valueOf is a message as a value.
 func (t *protoTree) valueOf(m protoreflect.Message) query.Value {
 	fields := m.Descriptor().Fields()
-	switch t.tables.of(m.Descriptor()).known {
-	case protoTimestamp:
-		return instant(m.Get(fields.ByNumber(1)).Int(), int32(m.Get(fields.ByNumber(2)).Int()))
-	case protoDuration:
-		return query.StringValue(appendDuration(nil, m.Get(fields.ByNumber(1)).Int(), int32(m.Get(fields.ByNumber(2)).Int())))
+	switch known := t.tableOf(m.Descriptor()).known; known {
+	case protoTimestamp, protoDuration:
+		return known.time(m.Get(fields.ByNumber(1)).Int(), m.Get(fields.ByNumber(2)).Int())
+	case protoFieldMask:
+		return fieldMask(m.Get(fields.ByNumber(1)).List())
 	case protoWrapper:
 		return protoScalar(fields.ByNumber(1), m.Get(fields.ByNumber(1)))
 	case protoValue:
@@ -179,8 +190,8 @@ func (t *protoTree) valueOf(m protoreflect.Message) query.Value {
 
 // show appends a message.
 func (t *protoTree) show(b []byte, m protoreflect.Message) []byte {
-	switch t.tables.of(m.Descriptor()).known {
-	case protoTimestamp, protoDuration, protoWrapper:
+	switch t.tableOf(m.Descriptor()).known {
+	case protoTimestamp, protoDuration, protoWrapper, protoFieldMask:
 		return t.valueOf(m).AppendJSON(b)
 	case protoValue:
 		if f := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); f != nil && f.Message() != nil {
@@ -193,28 +204,36 @@ func (t *protoTree) show(b []byte, m protoreflect.Message) []byte {
 
 // showMessage appends a message that is an array or object.
 func (t *protoTree) showMessage(b []byte, m protoreflect.Message) []byte {
-	table := t.tables.of(m.Descriptor())
+	table := t.tableOf(m.Descriptor())
 	if table.known == protoStruct || table.known == protoList {
 		return t.showField(b, &table.fields[0], m.Get(table.fields[0].desc))
 	}
-	b = append(b, '{')
+	if table.known == protoAny {
+		return t.showAny(b, m)
+	}
+	return closed(t.showFields(append(b, '{'), m), '}')
+}
+
+// showFields appends the members of a message, each with a comma.
+func (t *protoTree) showFields(b []byte, m protoreflect.Message) []byte {
+	table := t.tableOf(m.Descriptor())
 	for i := range table.fields {
 		if t.full(b) {
 			return b
 		}
 		f := &table.fields[i]
 		has := m.Has(f.desc)
-		if !has && (!t.defaults || f.unset.Kind() == query.Missing) {
+		if !has && f.unset[t.defaults].Kind() == query.Missing {
 			continue
 		}
 		if b = append(b, f.quoted...); has {
 			b = t.showField(b, f, m.Get(f.desc))
 		} else {
-			b = f.unset.AppendJSON(b)
+			b = f.unset[t.defaults].AppendJSON(b)
 		}
 		b = append(b, ',')
 	}
-	return closed(b, '}')
+	return b
 }
 
 // showField appends a field: a value, an array, or an object of a map.
@@ -271,7 +290,9 @@ func protoScalar(desc protoreflect.FieldDescriptor, v protoreflect.Value) query.
 		return query.StringValue([]byte(v.String()))
 	case protoreflect.BytesKind:
 		return query.BytesValue(v.Bytes())
-	case protoreflect.FloatKind, protoreflect.DoubleKind:
+	case protoreflect.FloatKind:
+		return query.Float32Value(float32(v.Float()))
+	case protoreflect.DoubleKind:
 		return query.FloatValue(v.Float())
 	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind, protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return query.UintValue(v.Uint())
@@ -279,28 +300,30 @@ func protoScalar(desc protoreflect.FieldDescriptor, v protoreflect.Value) query.
 	return query.IntValue(v.Int())
 }
 
-// instant is a time; one that does not fit is text.
-func instant(seconds int64, nanos int32) query.Value {
-	const secondsMax = math.MaxInt64/1_000_000_000 - 3
-	if seconds > -secondsMax && seconds < secondsMax {
-		return query.TimeValue(seconds*1e9 + int64(nanos))
+func (k protoWellKnown) isTime() bool { return k == protoTimestamp || k == protoDuration }
+
+// time is the value of a Timestamp or Duration.
+func (k protoWellKnown) time(seconds, nanos int64) query.Value {
+	if k == protoDuration {
+		return query.DurationValue(seconds, nanos)
 	}
-	return query.StringValue(time.Unix(seconds, int64(nanos)).UTC().AppendFormat(nil, time.RFC3339Nano))
+	return query.TimeAt(seconds, nanos)
 }
 
-// appendDuration appends seconds as Protobuf's JSON has them: "1.5s".
-func appendDuration(b []byte, seconds int64, nanos int32) []byte {
-	if seconds < 0 || nanos < 0 {
-		b = append(b, '-')
-		seconds, nanos = -seconds, -nanos
-	}
-	b = strconv.AppendUint(b, uint64(seconds), 10)
-	if nanos != 0 {
-		fraction := strconv.AppendUint(nil, 1e9+uint64(uint32(nanos)), 10)[1:]
-		for fraction[len(fraction)-1] == '0' {
-			fraction = fraction[:len(fraction)-1]
+// fieldMask is the paths in lowerCamelCase, joined by commas.
+func fieldMask(paths protoreflect.List) query.Value {
+	var b []byte
+	for i := range paths.Len() {
+		if i > 0 {
+			b = append(b, ',')
 		}
-		b = append(append(b, '.'), fraction...)
+		for _, c := range []byte(paths.Get(i).String()) {
+			if last := len(b) - 1; last >= 0 && b[last] == '_' && c >= 'a' && c <= 'z' {
+				b[last] = c - 'a' + 'A'
+			} else {
+				b = append(b, c)
+			}
+		}
 	}
-	return append(b, 's')
+	return query.StringValue(b)
 }

@@ -1,7 +1,7 @@
 package schema
 
 // The walk over Protobuf binary: it checks all of a message as the library would, counts its values, and picks up what is wanted, where
-// that are scalars and timestamps in messages inside messages.
+// that are scalars, timestamps and durations in messages inside messages.
 //
 // A message may be unusual: one message in it is there in two pieces, which have to be put together, or it has two fields of a oneof, of which
 // the last counts. Then, and where more is wanted (elements, maps, whole messages), the library makes a tree of it.
@@ -52,7 +52,7 @@ func newProtoPlan(m *protoMessage, paths *query.PathTree, left *int) (p *protoPl
 		plan := &protoFieldPlan{field: f, paths: child}
 		switch {
 		case f.message == nil:
-		case f.message.known == protoTimestamp && f.kind == protoreflect.MessageKind && len(child.Children) == 0:
+		case f.message.known.isTime() && f.kind == protoreflect.MessageKind && len(child.Children) == 0:
 		default:
 			if plan.inside, ok = newProtoPlan(f.message, child, left); !ok {
 				return nil, false
@@ -74,7 +74,7 @@ func (p *protoPlan) field(f *protoField) *protoFieldPlan {
 // protoWalk reads one message.
 type protoWalk struct {
 	dst      []query.Value
-	defaults bool   // they are applied
+	defaults protoDefaults
 	number   uint64 // of this walk
 	values   int    // that were read
 	choices  int    // that there were for those in oneofs
@@ -124,9 +124,7 @@ func (w *protoWalk) begin(p *protoPlan) *protoPlan {
 	p.seen = w.number
 	clear(p.chosen)
 	for _, plan := range p.wanted {
-		if w.defaults {
-			w.set(plan, plan.field.unset)
-		}
+		w.set(plan, plan.field.unset[w.defaults])
 	}
 	return p
 }
@@ -139,7 +137,7 @@ func (w *protoWalk) set(plan *protoFieldPlan, v query.Value) {
 
 // found sets what is wanted of a field to what the message has.
 func (w *protoWalk) found(plan *protoFieldPlan, v query.Value, zero bool) {
-	if zero && plan.field.zero && !w.defaults {
+	if zero && plan.field.zero && w.defaults == noDefaults {
 		v = query.Value{}
 	}
 	w.set(plan, v)
@@ -205,7 +203,7 @@ func (w *protoWalk) content(f *protoField, plan *protoFieldPlan, b []byte) bool 
 		if plan != nil && plan.inside == nil {
 			w.unusual = w.unusual || plan.seen == w.number
 			plan.seen = w.number
-			w.set(plan, timestampOf(b))
+			w.set(plan, f.message.known.time(secondsOf(b)))
 		}
 	case f.text && !utf8.Valid(b):
 		return false
@@ -266,21 +264,24 @@ func protoNumber(desc protoreflect.FieldDescriptor, bits uint64) query.Value {
 	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return query.UintValue(bits)
 	case protoreflect.FloatKind:
-		return query.FloatValue(float64(math.Float32frombits(uint32(bits))))
+		return query.Float32Value(math.Float32frombits(uint32(bits)))
 	}
 	return query.FloatValue(math.Float64frombits(bits))
 }
 
 // protoEnum is a name, or the number where the schema has none for it.
 func protoEnum(desc protoreflect.FieldDescriptor, number protoreflect.EnumNumber) query.Value {
+	if desc.Enum().FullName() == "google.protobuf.NullValue" {
+		return query.NullValue()
+	}
 	if v := desc.Enum().Values().ByNumber(number); v != nil {
 		return query.StringValue([]byte(v.Name()))
 	}
 	return query.IntValue(int64(number))
 }
 
-// timestampOf reads a google.protobuf.Timestamp that was checked.
-func timestampOf(b []byte) query.Value {
+// secondsOf reads the seconds and nanoseconds of a Timestamp or Duration that was checked.
+func secondsOf(b []byte) (int64, int64) {
 	var seconds, nanos uint64
 	for len(b) > 0 {
 		number, wire, n := protowire.ConsumeTag(b)
@@ -295,5 +296,5 @@ func timestampOf(b []byte) query.Value {
 		}
 		b = b[n:]
 	}
-	return instant(int64(seconds), int32(nanos))
+	return int64(seconds), int64(int32(nanos))
 }

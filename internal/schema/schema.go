@@ -1,10 +1,11 @@
 package schema
 
 // Which schema is meant, and is it one? A request gives it as text or descriptor set, by the id of a registered schema, or leaves it to
-// the ids that messages have. With both a schema of its own and registered ones the latter are what messages were written with
-// and the former is what they are read with.
+// the messages. A schema in the request is the writer's, unless the writer's is known otherwise: from schema_id, or from
+// an Avro file. Then it is the reader's.
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 
@@ -60,8 +61,12 @@ func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 	}
 	switch d.Encoding {
 	case "", "binary", "json", "confluent":
+	case "container":
+		if d.Type != Avro {
+			return nil, errors.New(`decode.encoding "container" is for avro`)
+		}
 	default:
-		return nil, fmt.Errorf("decode.encoding %q: want binary, json or confluent", d.Encoding)
+		return nil, fmt.Errorf("decode.encoding %q: want binary, json, confluent or container", d.Encoding)
 	}
 	w, err := wanted(d, lookup)
 	if err != nil {
@@ -74,11 +79,14 @@ func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 }
 
 func compileJSON(d *query.Decode) (query.Format, error) {
-	if d.Encoding != "" && d.Encoding != "json" {
-		return nil, fmt.Errorf("decode.encoding %q: JSON has the encoding json", d.Encoding)
+	if d.Encoding != "" && d.Encoding != "json" && d.Encoding != "confluent" {
+		return nil, fmt.Errorf("decode.encoding %q: JSON has the encoding json or confluent", d.Encoding)
 	}
 	if d.SchemaText != "" || d.DescriptorSetB64 != "" || d.SchemaID != nil || d.Message != "" {
 		return nil, errors.New("decode: JSON has no schema")
+	}
+	if d.Encoding == "confluent" {
+		return confluentJSON{}, nil
 	}
 	return query.JSONFormat(), nil
 }
@@ -89,13 +97,20 @@ type schemas struct {
 	registered *Schema // by id
 }
 
+// foreign tells that the ids in messages are not to be looked up here, where they would name unrelated schemas.
+func (s schemas) foreign() bool { return s.inline != nil && s.registered == nil }
+
+func errSchemaSize(size int) error {
+	return fmt.Errorf("the schema has %d bytes; the limit is %d, and no setting changes that", size, textBytesMax)
+}
+
 // wanted finds the schemas that d names.
 func wanted(d *query.Decode, lookup Lookup) (w schemas, err error) {
 	if d.SchemaText != "" && d.DescriptorSetB64 != "" {
 		return w, errors.New("decode: schema_text and descriptor_set_b64 exclude each other")
 	}
 	if d.SchemaText != "" || d.DescriptorSetB64 != "" {
-		set, err := decodeBase64(d.DescriptorSetB64)
+		set, err := base64.StdEncoding.DecodeString(d.DescriptorSetB64)
 		if err != nil {
 			return w, fmt.Errorf("decode.descriptor_set_b64: %w", err)
 		}
@@ -114,8 +129,9 @@ func wanted(d *query.Decode, lookup Lookup) (w schemas, err error) {
 		}
 		w.registered = &s
 	}
-	if w.inline == nil && w.registered == nil && d.Encoding != "confluent" {
-		return w, errors.New("decode: want schema_text, descriptor_set_b64 or schema_id")
+	if w.inline == nil && w.registered == nil && d.Encoding != "confluent" && d.Encoding != "container" {
+		return w, errors.New("decode: want schema_text, descriptor_set_b64 or schema_id, " +
+			"or an encoding in which messages name their schema: confluent, or container for .avro files")
 	}
 	return w, nil
 }

@@ -82,7 +82,7 @@ message Item {
   repeated int32 loose = 5; optional Level level = 6 [default = HIGH]; optional bytes raw = 7 [default = "\\001x"];
   enum Level { LOW = 1; HIGH = 2; }
 }`, 'Item', [
-  [{ id: 1, list: [1, 2], loose: [3, 4], level: 1, name: '' }, '{"id":1,"name":"","list":[1,2],"loose":[3,4],"level":"LOW","raw":"AXg="}'],
+  [{ id: 1, list: [1, 2], loose: [3, 4], level: 1, name: '' }, '{"id":1,"name":"","count":0,"list":[1,2],"loose":[3,4],"level":"LOW","raw":"AXg="}'],
   [{ id: 0, count: 0 }, '{"id":0,"name":"anon","count":0,"list":[],"loose":[],"level":"HIGH","raw":"AXg="}', '{"id":0,"count":0}'],
 ]);
 add('well-known types', `syntax = "proto3";

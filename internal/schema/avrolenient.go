@@ -1,0 +1,91 @@
+package schema
+
+// What the Avro specification allows and the library refuses is taken out of a schema before the library sees it: an
+// impossible decimal, which is to be ignored, and an alias that is already a name or alias in its record.
+
+import (
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+)
+
+// lenient returns the schema for the library. A text that is not JSON is left for the library to complain about.
+func lenient(text string) string {
+	tree, err := jsonTree(text)
+	if err != nil || !relax(tree) {
+		return text
+	}
+	relaxed, _ := json.Marshal(tree) // it came from JSON
+	return string(relaxed)
+}
+
+// jsonTree parses one JSON value and keeps its numbers as they are written.
+func jsonTree(text string) (tree any, err error) {
+	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	err = d.Decode(&tree)
+	return tree, err
+}
+
+// relax goes through a type, a field, or a list of either.
+func relax(v any) (changed bool) {
+	switch v := v.(type) {
+	case []any:
+		for _, item := range v {
+			changed = relax(item) || changed
+		}
+	case map[string]any:
+		fields, _ := v["fields"].([]any)
+		changed = dropRepeatedAliases(fields)
+		if v["logicalType"] == "decimal" && !possibleDecimal(v) {
+			delete(v, "logicalType")
+			changed = true
+		}
+		for _, inside := range []string{"type", "fields", "items", "values"} {
+			changed = relax(v[inside]) || changed
+		}
+	}
+	return changed
+}
+
+func possibleDecimal(t map[string]any) bool {
+	number := func(name string) float64 {
+		text, _ := t[name].(json.Number)
+		n, err := text.Int64()
+		if err != nil && t[name] != nil {
+			return -1
+		}
+		return float64(n)
+	}
+	precision, scale, size := number("precision"), number("scale"), number("size")
+	if t["type"] == "fixed" && size >= 0 && precision > (8*size-1)*math.Log10(2) {
+		return false
+	}
+	return precision > 0 && scale >= 0 && scale <= precision
+}
+
+func dropRepeatedAliases(fields []any) (changed bool) {
+	taken := map[string]bool{}
+	repeated := func(v any) bool {
+		name, is := v.(string)
+		was := taken[name]
+		taken[name] = true
+		return is && was
+	}
+	for _, f := range fields {
+		field, _ := f.(map[string]any)
+		repeated(field["name"])
+	}
+	for _, f := range fields {
+		field, _ := f.(map[string]any)
+		aliases, _ := field["aliases"].([]any)
+		if kept := slices.DeleteFunc(aliases, repeated); len(kept) < len(aliases) {
+			field["aliases"], changed = kept, true
+		}
+	}
+	return changed
+}
