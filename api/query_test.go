@@ -452,7 +452,7 @@ func TestBadQueries(t *testing.T) {
 	}
 }
 
-// TestQuerySumThatFitsNothing answers 422 and names the group.
+// TestQuerySumThatFitsNothing costs only that sum.
 func TestQuerySumThatFitsNothing(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
@@ -462,6 +462,13 @@ func TestQuerySumThatFitsNothing(t *testing.T) {
 	if !strings.Contains(string(text), `"total":18446744073709551615}`) || !strings.Contains(string(text), `"total":9223372036854775808}`) {
 		t.Errorf("sums are not exact: %s", text)
 	}
-	f.produceTo("t", 0, `{"g":"a","n":1}`)
-	f.refused("POST", "/broker/query", q).want(t, "overflow", 422, "sum_overflow", `g=a`)
+	f.produceTo("t", 0, `{"g":"a","n":1}`, `{"g":"b","n":1e308}`, `{"g":"b","n":1e308}`, `{"g":"b","n":"7"}`)
+	_, text, _ = f.raw("POST", "/broker/query", q)
+	for _, want := range []string{
+		`"total":18446744073709551616}`, `"total":null,"overflowed":["total"]}`, `"fields":{"g":7,"n":7},"unusable":{"n":1}`,
+	} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("no %s in %s", want, text)
+		}
+	}
 }

@@ -2,7 +2,7 @@ package query
 
 // Groups and windows while messages come in.
 //
-// A group is the canonical encoding of its values (codec.go), looked up in a map by a buffer that is used again for each message, so
+// A group is the canonical encoding of its values (key.go), looked up in a map by a buffer that is used again for each message, so
 // that a message of a known group allocates nothing. A *cell* is one group in one window; its accumulators, one per measure, lie
 // side by side in one slice. Cells refer to groups by number, so that hopping windows do not repeat long keys.
 //
@@ -57,6 +57,10 @@ type aggregation struct {
 	key    []byte  // of the group at hand
 	clones []Value // per measure: the value at hand in memory of its own, shared by windows and by the measures of one field
 
+	formerKey []byte
+	digits    []byte // of the decimal at hand
+	canonical canonicalizer
+
 	textMax   int // bytes of an aggregate, and of all of a batch run
 	cellShown int // bytes of an aggregate without its group, about
 
@@ -95,7 +99,12 @@ func (a *aggregation) add(values []Value, ts int64) (late bool) {
 	clear(a.clones)
 	a.key = a.key[:0]
 	for i := range a.q.groups {
-		a.key = appendKey(a.key, values[a.q.groups[i].place])
+		v := &values[a.q.groups[i].place]
+		if v.kind == JSON {
+			a.key = appendBytes(a.key, JSON, a.canonical.of(v.text))
+		} else {
+			a.key = appendGroupKey(a.key, *v)
+		}
 	}
 	w := &a.q.window
 	switch {
@@ -112,11 +121,38 @@ func (a *aggregation) add(values []Value, ts int64) (late bool) {
 	if start+w.size <= a.horizon {
 		return true
 	}
-	g := a.groupOf()
+	former, g := a.formerGroup(values), noGroup
 	for ; w.covers(start, ts) && start+w.size > a.horizon; start -= w.advance {
+		if former != noGroup {
+			if c, open := a.names[cellName{former, start}]; open {
+				a.accumulate(c, values)
+				continue
+			}
+		}
+		if g == noGroup {
+			g = a.groupOf()
+		}
 		a.accumulate(a.cellOf(g, start), values)
 	}
 	return false
+}
+
+const noGroup uint32 = math.MaxUint32
+
+// formerGroup is the group that an earlier version made for these values under another key (see appendFormerKey), or
+// noGroup. Its open windows go on taking their messages, so that an upgrade does not split them.
+func (a *aggregation) formerGroup(values []Value) uint32 {
+	if a.closing == nil || !slices.ContainsFunc(a.q.groups, func(g named) bool { return values[g.place].hasFormerKey() }) {
+		return noGroup
+	}
+	a.formerKey = a.formerKey[:0]
+	for i := range a.q.groups {
+		a.formerKey = appendFormerKey(a.formerKey, values[a.q.groups[i].place])
+	}
+	if id, ok := a.ids[string(a.formerKey)]; ok {
+		return id
+	}
+	return noGroup
 }
 
 // groupOf is the group whose key is at hand.
@@ -242,6 +278,12 @@ func (a *aggregation) accumulate(c uint32, values []Value) {
 
 // keep makes v the best of a measure, in memory that the next message does not change.
 func (a *aggregation) keep(best *Value, v Value, measure int) {
+	if v.kind == Decimal { // as it will be stored, so that it takes the same memory after a restart
+		if v = v.simplest(); v.kind == Decimal {
+			a.digits = v.appendDigits(a.digits[:0])
+			v.text = a.digits
+		}
+	}
 	a.grow(len(v.text) - len(best.text))
 	if v.text == nil {
 		*best = v
@@ -268,6 +310,11 @@ func (a *aggregation) keep(best *Value, v Value, measure int) {
 func (a *aggregation) addToSession(values []Value, ts int64) (late bool) {
 	gap := a.q.window.size
 	id, known := a.ids[string(a.key)]
+	if former := a.formerGroup(values); former != noGroup {
+		if open := a.groups[former].sessions; ts < a.end(open[len(open)-1]) {
+			id, known = former, true
+		}
+	}
 	var list []uint32
 	if known {
 		list = a.groups[id].sessions

@@ -29,7 +29,7 @@ var benchmarks = []struct {
 	fixed         []Value
 }{
 	{
-		"filter", `"filter":[{"field":"amount","op":"gt","value":10},{"field":"country","op":"ne","value":"C07"}]`,
+		"filter", `"filter":[{"field":"amount","op":"gt","value":10},{"field":"country","op":"ne","value":"C07"}],"transform":{"emit_rows":0}`,
 		[]Value{FloatValue(50), StringValue([]byte("C08"))},
 	},
 	{
@@ -93,6 +93,7 @@ func TestMessagesAllocateNothing(t *testing.T) {
 		q := compiled(t, c.request)
 		r := &run{evaluator: newEvaluator(q), limits: Limits{}}
 		r.result.Next = make(map[uint32]uint64)
+		r.result.Fields = newFieldCounts(q.fields, q.measures)
 		if len(q.measures) > 0 {
 			r.groups = newAggregation(q)
 		}

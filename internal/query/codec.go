@@ -4,57 +4,98 @@ package query
 //
 //	kind u8 | Bool u8 / Int, Uint, Float, Time u64 little endian / String, Bytes, JSON uvarint length, bytes
 //
-// As a key the value is canonical, so that equal values are equal bytes: what is missing is null, a float that is whole and fits 64 bits
-// is that whole number. So a group of 1 and 1.0 is shown as 1.
+// A Time is in nanoseconds. Every node of a cluster has to be able to read this, whatever its version, so the values
+// that have no place above are *tagged* Strings: their text, then 0xFF and a tag, neither of which occurs in UTF-8.
 
 import (
 	"encoding/binary"
 	"math"
+	"slices"
+
+	"ayder/internal/jsonscan"
+)
+
+const (
+	tagString = 0xF8 + iota // one that would be read as tagged otherwise
+	tagDecimal
+	tagDuration
+	tagTime
+	tagLocalTime
+	tagMark = 0xFF
 )
 
 // appendValue encodes v as it is.
 func appendValue(b []byte, v Value) []byte {
-	switch ns, fits := v.nanoseconds(); {
-	case v.kind == Time && fits:
-		v.bits = uint64(ns)
-	case v.kind == Time, v.kind == Duration:
-		v = StringValue(v.appendText(nil))
-	case v.kind == Decimal:
-		v = FloatValue(v.Float())
-	}
-	b = append(b, byte(v.kind))
 	switch v.kind {
+	case Missing, Null:
+		return append(b, byte(v.kind))
 	case Bool:
-		return append(b, byte(v.bits))
-	case Int, Uint, Float, Time:
-		return binary.LittleEndian.AppendUint64(b, v.bits)
+		return append(b, byte(Bool), byte(v.bits))
+	case Int, Uint, Float:
+		return binary.LittleEndian.AppendUint64(append(b, byte(v.kind)), v.bits)
+	case Time:
+		if ns, fits := v.nanoseconds(); fits && v.variant != localTime {
+			return binary.LittleEndian.AppendUint64(append(b, byte(Time)), uint64(ns))
+		}
 	case String, Bytes, JSON:
-		return append(binary.AppendUvarint(b, uint64(len(v.text))), v.text...)
+		if v.kind != String || !hasMark(v.text) || !isTagged(v.text) {
+			return appendBytes(b, v.kind, v.text)
+		}
 	}
-	return b
+	return appendTagged(b, v)
 }
 
-// appendKey encodes v so that equal values give equal bytes.
-func appendKey(b []byte, v Value) []byte {
-	switch v.kind {
-	case Missing:
-		v.kind = Null
-	case Float:
-		v = wholeFloat(v)
-	}
-	return appendValue(b, v)
+func appendBytes(b []byte, kind Kind, text []byte) []byte {
+	return append(binary.AppendUvarint(append(b, byte(kind)), uint64(len(text))), text...)
 }
 
-// wholeFloat makes a float a whole number if it is one of 64 bits.
-func wholeFloat(v Value) Value {
-	f := v.Float()
+func appendTagged(b []byte, v Value) []byte {
+	from := len(b)
 	switch {
-	case f != math.Trunc(f) || f < -1<<63 || f >= 1<<64:
-		return v
-	case f < 1<<63:
-		return IntValue(int64(f))
+	case v.kind == String:
+		b = append(append(b, v.text...), tagMark, tagString)
+	case v.IsNumber():
+		b = append(v.appendDigits(b), tagMark, tagDecimal)
+	case v.kind == Duration:
+		b = append(v.appendDuration(b), tagMark, tagDuration)
+	case v.variant == localTime:
+		b = append(v.appendTime(b), tagMark, tagLocalTime)
+	default:
+		b = append(v.appendTime(b), tagMark, tagTime)
 	}
-	return UintValue(uint64(f))
+	head := [1 + binary.MaxVarintLen64]byte{byte(String)}
+	return slices.Insert(b, from, binary.AppendUvarint(head[:1], uint64(len(b)-from))...)
+}
+
+func hasMark(text []byte) bool { return len(text) > 2 && text[len(text)-2] == tagMark }
+
+func isTagged(text []byte) bool {
+	_, tagged := untag(text)
+	return tagged
+}
+
+// untag reads the text of a String that appendTagged wrote.
+func untag(text []byte) (v Value, tagged bool) {
+	if !hasMark(text) {
+		return v, false
+	}
+	text, tag := text[:len(text)-2], text[len(text)-1]
+	switch tag {
+	case tagString:
+		return StringValue(text), hasMark(text)
+	case tagDecimal:
+		if (text[0] == '-' || text[0]-'0' <= 9) && new(jsonscan.Scanner).Skip(text, 0) == len(text) {
+			return decimalValue(text), true
+		}
+	case tagDuration:
+		return parseDuration(text)
+	case tagTime:
+		return parseShownTime(text)
+	case tagLocalTime:
+		v, tagged = parseShownTime(text)
+		v.variant = localTime
+	}
+	return v, tagged
 }
 
 func appendBool(b []byte, v bool) []byte {
@@ -144,6 +185,9 @@ func (r *stateReader) value() Value {
 		r.failed = r.failed || FloatValue(v.Float()).kind != Float
 	case String, Bytes, JSON:
 		v.text = r.text()
+		if inner, tagged := untag(v.text); tagged && v.kind == String {
+			v = inner
+		}
 	default:
 		r.failed = true
 	}

@@ -42,24 +42,27 @@ func NumberValue(text []byte) Value {
 		return IntValue(sign * n)
 	}
 	// Both are exact as floats, so the quotient is rounded once.
-	return Value{kind: Decimal, bits: math.Float64bits(float64(sign*n) / float64(powersOfTen[places])), text: text}
+	f := float64(sign*n) / float64(powersOfTen[places])
+	return Value{kind: Decimal, places: uint8(places), bits: math.Float64bits(f), text: text}
 }
 
 // longNumber is NumberValue for many digits or an exponent.
 func longNumber(text []byte) Value {
-	exact := len(text) <= decimalBytesMax
-	if exact {
+	if len(text) <= decimalBytesMax {
 		var room digitRoom
 		d := readDigits(room[:0], text)
 		if v, ok := d.integer(); ok {
 			return v
 		}
-		exact = max(d.point, -d.point) <= exponentMax
+		if max(d.point, -d.point) <= exponentMax {
+			return decimalValue(text)
+		}
 	}
+	return FloatValue(decimalValue(text).Float())
+}
+
+func decimalValue(text []byte) Value {
 	f, _ := strconv.ParseFloat(string(text), 64) // out of range it is infinite, which still orders correctly
-	if !exact {
-		return FloatValue(f)
-	}
 	return Value{kind: Decimal, bits: math.Float64bits(f), text: text}
 }
 
@@ -159,6 +162,17 @@ func (d digits) integer() (Value, bool) {
 		return IntValue(-int64(n)), n <= 1<<63
 	}
 	return UintValue(n), true
+}
+
+// simplest is a Float in place of a Decimal, where that is the same number and is shown the same.
+func (v Value) simplest() Value {
+	if v.kind != Decimal || math.Abs(v.Float()) >= 1<<53 {
+		return v
+	}
+	if f := FloatValue(v.Float()); v.places > 0 || compareDecimals(v, f) == 0 {
+		return f
+	}
+	return v
 }
 
 // compareDecimals orders two numbers of which one or both are Decimals.

@@ -14,10 +14,13 @@ import (
 
 // fieldSet collects the fields of one source.
 type fieldSet struct {
-	paths    []Path
-	places   map[string]int // of a path, by pathKey
-	aliases  []alias        // longer names first
-	resolved []alternatives
+	paths     []Path
+	places    map[string]int // of a path, by pathKey
+	aliases   []alias        // longer names first
+	resolved  []alternatives
+	names     []named // the fields as the request has them
+	times     []int   // places of those that are declared times
+	spellings int     // paths that are only other spellings
 }
 
 // alias is another name of a field, or of what leads to one.
@@ -60,7 +63,11 @@ func newFieldSet(d *Decode, path string) (*fieldSet, error) {
 		f.aliases = append(f.aliases, a)
 	}
 	slices.SortStableFunc(f.aliases, func(a, b alias) int { return len(b.of) - len(a.of) })
-	return f, nil
+	times, err := nameFields(f, path+".time_fields", d.TimeFields, projectedMax)
+	for _, field := range times {
+		f.times = append(f.times, field.place)
+	}
+	return f, err
 }
 
 // add returns the place where the field's value will be; path is where in the request it is named.
@@ -70,25 +77,52 @@ func (f *fieldSet) add(path, name string) (int, error) {
 		return 0, err
 	}
 	place := f.place(p)
-	if slices.ContainsFunc(f.resolved, func(a alternatives) bool { return a.place == place }) {
+	if slices.ContainsFunc(f.names, func(n named) bool { return n.place == place }) {
 		return place, nil
 	}
+	f.names = append(f.names, named{place, name, memberLabel(name)})
 	var others []int
 	for _, a := range f.aliases {
-		if !hasPrefix(p, a.of) {
+		whole := p
+		if !hasPrefix(whole, a.of) {
+			whole = p.indexed()
+		}
+		if !hasPrefix(whole, a.of) {
 			continue
 		}
-		if len(f.paths)+len(a.other) > placesMax {
+		if len(f.paths)-f.spellings+len(a.other) > placesMax {
 			return 0, badQuery(path, "brings the fields and their other names to more than %d", placesMax)
 		}
 		for _, other := range a.other {
-			others = append(others, f.place(slices.Concat(other, p[len(a.of):])))
+			others = append(others, f.place(slices.Concat(other, whole[len(a.of):])))
 		}
 	}
+	others = f.withSpellings(append([]int{place}, others...))[1:]
 	if len(others) > 0 {
 		f.resolved = append(f.resolved, alternatives{place, others})
 	}
 	return place, nil
+}
+
+// withSpellings follows each of the places by those of its other spellings.
+func (f *fieldSet) withSpellings(places []int) (all []int) {
+	for _, place := range places {
+		all = append(all, place)
+		before, p := len(f.paths), f.paths[place].indexed()
+		if len(p) > pathNamesMax {
+			continue
+		}
+		if !slices.Equal(p, f.paths[place]) {
+			all = append(all, f.place(p))
+		}
+		if f.spellings < spellingsMax {
+			for _, other := range p.dotted() {
+				all = append(all, f.place(other))
+			}
+		}
+		f.spellings += len(f.paths) - before
+	}
+	return all
 }
 
 // place is where the value at exactly this path will be.
@@ -103,7 +137,8 @@ func (f *fieldSet) place(p Path) int {
 	return place
 }
 
-// resolve gives fields that are missing the value of their other names. values are what a decoder found at paths.
+// resolve gives fields that are missing the value of their other names, and reads declared times. values are
+// what a decoder found at paths.
 func (f *fieldSet) resolve(values []Value) {
 	for _, a := range f.resolved {
 		for _, other := range a.others {
@@ -112,6 +147,9 @@ func (f *fieldSet) resolve(values []Value) {
 			}
 			values[a.place] = values[other]
 		}
+	}
+	for _, place := range f.times {
+		values[place] = asTime(values[place])
 	}
 }
 

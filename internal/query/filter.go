@@ -3,8 +3,9 @@ package query
 // Filters: a tree of conditions, compiled so that a message is judged without allocation.
 //
 // A field that is missing matches nothing but exists:false; what `not` is given decides first, so {"not":{…}} of a missing field
-// matches. Values of two natures are not equal and have no order. Two natures meet all the same: text stands for an instant where
-// the field is a time (the ts_field, or by its format), and for bytes as it shows them, in base64.
+// matches. Values of two natures are not equal and have no order. Text stands for a time, a duration or bytes (in
+// base64) where the field holds those, and two strings that are both times compare as times. A number stands for a time
+// only where the field is known to be one: the ts_field, one of time_fields, or by its format.
 
 import (
 	"bytes"
@@ -43,6 +44,7 @@ type condition struct {
 	isTime bool // the field is the ts_field
 	value  constant
 	items  []constant // of in, sorted by Order
+	times  []instant  // the strings among them that are times, sorted
 	exists bool
 	inner  []condition
 }
@@ -147,6 +149,11 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 	node.value = l.value
 	node.items = slices.Clone(l.items)
 	slices.SortFunc(node.items, func(a, b constant) int { return a.value.Order(b.value) })
+	for _, item := range node.items {
+		if item.isTime && item.value.kind == String {
+			node.times = append(node.times, item.instant)
+		}
+	}
 	return nil
 }
 
@@ -215,13 +222,15 @@ func (m *matcher) compares(c *condition, v Value) bool {
 	return order >= 0
 }
 
-// compare is Value.Compare, and of times and bytes with the text that stands for them.
+// compare is Value.Compare, and of times, durations and bytes with the text that stands for them.
 func (c *condition) compare(v Value, w *constant) (order int, ok bool) {
 	switch {
-	case w.isTime && (c.isTime || v.kind == Time):
+	case w.isTime && (c.isTime || v.kind == Time || v.kind == String && w.value.kind == String):
 		if t, ok := instantOf(v); ok {
 			return t.compare(w.instant), true
 		}
+	case v.kind == Duration:
+		return v.Compare(w.duration)
 	case v.kind == Bytes && w.bytes != nil:
 		return bytes.Compare(v.text, w.bytes), true
 	}
@@ -237,11 +246,17 @@ func (c *condition) equal(v Value, w *constant) bool {
 }
 
 func (c *condition) in(v Value) bool {
-	if c.isTime || v.kind == Time || v.kind == Bytes { // which the list is not sorted by
+	if c.isTime || v.kind == Time || v.kind == Duration || v.kind == Bytes { // which the list is not sorted by
 		return slices.ContainsFunc(c.items, func(w constant) bool { return c.equal(v, &w) })
 	}
 	if v.kind == JSON {
 		return false
+	}
+	if v.kind == String && c.times != nil {
+		if t, ok := instantOf(v); ok {
+			_, found := slices.BinarySearchFunc(c.times, t, instant.compare)
+			return found
+		}
 	}
 	_, found := slices.BinarySearchFunc(c.items, v, func(w constant, v Value) int { return w.value.Order(v) })
 	return found

@@ -51,7 +51,7 @@ func TestFilters(t *testing.T) {
 		{`{"field":"at","op":"in","value":["1970-01-01T00:00:01Z",7,"soon"]}`, `@1000 @7 @"1970-01-01T00:00:00.007Z" @"soon"`, `@8 @"1970-01-01T00:00:02Z"`},
 		{`{"field":"at","op":"ne","value":1000}`, `@1 @"soon" @null`, `@1000 @"1970-01-01T00:00:01Z" -`},
 		// Elsewhere text is text.
-		{`{"field":"a","op":"eq","value":"1970-01-01T00:00:01Z"}`, `"1970-01-01T00:00:01Z"`, `1000 "1970-01-01T00:00:01.0Z"`},
+		{`{"field":"a","op":"eq","value":"1970-01-01T00:00:01Z"}`, `"1970-01-01T00:00:01Z" "1970-01-01T00:00:01.0Z"`, `1000`},
 	} {
 		for want, list := range map[bool]string{true: c.yes, false: c.no} {
 			for _, value := range strings.Fields(list) {

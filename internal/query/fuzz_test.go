@@ -62,7 +62,7 @@ func FuzzQuery(f *testing.F) {
 			}
 		})
 		if err != nil {
-			if !errors.As(err, &bad) || bad.Code != "sum_overflow" && bad.Code != "output_too_large" {
+			if !errors.As(err, &bad) || bad.Code != "output_too_large" {
 				t.Fatalf("%q: %v", request, err)
 			}
 			return

@@ -2,13 +2,12 @@ package query
 
 // Instants: what a ts_field holds, however it is written.
 //
-// Numbers are Unix milliseconds, strings RFC 3339, and formats with times of their own give those in nanoseconds. An int64 of
-// nanoseconds would end in 2262, one of milliseconds would make two times of one millisecond equal; so it is both parts.
+// Numbers are Unix milliseconds, strings what parseTime reads. Windows are cut by milliseconds, but two times of one
+// millisecond are not equal; so an instant has both parts.
 
 import (
 	"cmp"
 	"math"
-	"time"
 )
 
 // instant is a point in time that windows can be cut around.
@@ -41,15 +40,26 @@ func instantOf(v Value) (t instant, ok bool) {
 		}
 		t = instant{v.Int()*1000 + int64(v.nanos/1e6), v.nanos % 1e6}
 	case String:
-		var at time.Time
-		if len(v.text) > len("2006-01-02T15:04:05.999999999+00:00")+32 || at.UnmarshalText(v.text) != nil {
-			return t, false
+		if at, ok := parseTime(v.text); ok {
+			return instantOf(at)
 		}
-		t = instant{at.UnixMilli(), int32(at.Nanosecond() % 1e6)}
+		return t, false
 	default:
 		return t, false
 	}
 	return t, t.ms >= -timeMsMax && t.ms <= timeMsMax
+}
+
+// asTime is the value of a field that is declared a time.
+func asTime(v Value) Value {
+	if v.kind <= Null || v.kind == Time {
+		return v
+	}
+	t, ok := instantOf(v)
+	if !ok {
+		return Value{kind: Null, variant: notATime}
+	}
+	return TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns))
 }
 
 // floorDiv is a/b rounded down, for b > 0.

@@ -19,8 +19,6 @@ package query
 
 import (
 	"fmt"
-	"math"
-	"strconv"
 
 	"ayder/internal/invariant"
 	"ayder/internal/jsonscan"
@@ -174,37 +172,5 @@ func jsonValue(b []byte) Value {
 	case 'n':
 		return NullValue()
 	}
-	return jsonNumber(b)
-}
-
-// jsonNumber is what a well-formed number says: exact if it is written as a whole number and fits 64 bits, else the nearest float64. One
-// too large for that is null.
-func jsonNumber(b []byte) Value {
-	digits := b
-	if b[0] == '-' {
-		digits = b[1:]
-	}
-	var whole uint64
-	for i, c := range digits {
-		c -= '0'
-		if c > 9 || i == wholeDigitsMax {
-			return jsonFloat(b)
-		}
-		if i == wholeDigitsMax-1 && (whole > math.MaxUint64/10 || whole == math.MaxUint64/10 && c > math.MaxUint64%10) {
-			return jsonFloat(b)
-		}
-		whole = whole*10 + uint64(c)
-	}
-	switch {
-	case len(digits) == len(b):
-		return UintValue(whole)
-	case whole <= 1<<63:
-		return IntValue(-int64(whole))
-	}
-	return jsonFloat(b)
-}
-
-func jsonFloat(b []byte) Value {
-	f, _ := strconv.ParseFloat(string(b), 64) // the error is that of a number too large, which is infinite
-	return FloatValue(f)
+	return NumberValue(b)
 }

@@ -2,8 +2,9 @@ package query
 
 // Limits that no setting changes.
 const (
-	pathNamesMax   = 32 // names in a path
-	wholeDigitsMax = 20 // digits of the largest number of 64 bits
+	pathNamesMax   = 32   // names in a path
+	dottedNamesMax = 6    // names in a path of which any may be joined by dots
+	spellingsMax   = 4096 // paths that are looked for because a name may have dots, of one source
 
 	requestDepthMax  = 64            // levels of nesting in a request
 	requestItemsMax  = 20_000        // elements of arrays and maps in a request

@@ -2,7 +2,7 @@ package query
 
 // Literals: the values in a request, and single JSON values in general.
 //
-// Numbers are read as those of messages are: exactly if they are whole and fit 64 bits. What a literal may stand for besides (a time,
+// Numbers are read as those of messages are: exactly. What a literal may stand for besides (a time, a duration,
 // bytes) is worked out once, not for each message.
 
 import (
@@ -23,10 +23,11 @@ type literal struct {
 
 // constant is a scalar that values of messages are compared with.
 type constant struct {
-	value   Value
-	instant instant // what it is as a time
-	isTime  bool
-	bytes   []byte // what it is as base64, nil if it is not
+	value    Value
+	instant  instant // what it is as a time
+	isTime   bool
+	duration Value  // what it is as a duration, Missing if it is none
+	bytes    []byte // what it is as base64, nil if it is not
 }
 
 // readStrict takes scalars and arrays of scalars.
@@ -65,6 +66,9 @@ func readConstant(text []byte, path string) (constant, error) {
 	}
 	c.instant, c.isTime = instantOf(c.value)
 	if c.value.kind == String {
+		if d, ok := parseDuration(c.value.text); ok {
+			c.duration = d
+		}
 		if b, err := base64.StdEncoding.DecodeString(string(c.value.text)); err == nil {
 			c.bytes = b
 		}

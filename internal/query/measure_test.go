@@ -1,7 +1,6 @@
 package query
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"math/big"
@@ -19,16 +18,16 @@ func measured(op measureOp, values ...Value) string {
 			a.best = v
 		}
 	}
-	b, err := a.appendJSON(nil, op)
-	if err != nil {
-		return err.Error()
+	b, fits := a.appendJSON(nil, op)
+	if !fits {
+		return "overflow"
 	}
 	return string(b)
 }
 
 func TestMeasures(t *testing.T) {
 	low, high, top := IntValue(math.MinInt64), IntValue(math.MaxInt64), UintValue(math.MaxUint64)
-	none := errOverflow.Error()
+	none := "overflow"
 	text, null, array := StringValue([]byte("7")), NullValue(), JSONValue([]byte("[9]"))
 	for _, c := range []struct {
 		op     measureOp
@@ -36,14 +35,14 @@ func TestMeasures(t *testing.T) {
 		want   string
 	}{
 		{measureCount, []Value{IntValue(1), null, {}, text, array, BoolValue(false)}, "4"},
-		{measureSum, nil, "0"},
-		{measureSum, []Value{text, null, array, BoolValue(true), {}}, "0"},
+		{measureSum, nil, "null"},
+		{measureSum, []Value{text, null, array, BoolValue(true), {}}, "null"},
 		{measureSum, []Value{high, low}, "-1"},
 		{measureSum, []Value{high, high}, "18446744073709551614"},
 		{measureSum, []Value{high, high, IntValue(1)}, "18446744073709551615"},
-		{measureSum, []Value{high, high, IntValue(2)}, none},
+		{measureSum, []Value{high, high, IntValue(2)}, "18446744073709551616"},
 		{measureSum, []Value{high, high, IntValue(2), IntValue(-1)}, "18446744073709551615"},
-		{measureSum, []Value{low, IntValue(-1)}, none},
+		{measureSum, []Value{low, IntValue(-1)}, "-9223372036854775809"},
 		{measureSum, []Value{low, low, high, high}, "-2"},
 		{measureSum, []Value{top, top, IntValue(-1), low, low, IntValue(1)}, "18446744073709551614"},
 		{measureSum, []Value{IntValue(1 << 53), IntValue(1)}, "9007199254740993"},
@@ -61,6 +60,15 @@ func TestMeasures(t *testing.T) {
 		{measureAvg, []Value{top, top, top, low, low}, "7378697629483821000"},
 		{measureAvg, []Value{IntValue(1), IntValue(0), IntValue(0)}, "0.3333333333333333"},
 		{measureAvg, []Value{IntValue(3), FloatValue(0.5)}, "1.75"},
+		{measureSum, numbersOf("0.1 0.2"), "0.3"},
+		{measureSum, numbersOf("9e37 9e37 9e37 1"), "2.7e+38"},
+		{measureSum, numbersOf("1e-30 2e-30 0.5 -0.5"), "3.0000000000000003e-30"},
+		{measureSum, numbersOf("1e400"), none},
+		{measureMax, []Value{DurationValue(9, 0), DurationValue(10, 5e8)}, `"10.5s"`},
+		{measureSum, []Value{DurationValue(9, 0), DurationValue(-10, -5e8)}, `"-1.5s"`},
+		{measureAvg, []Value{DurationValue(9, 0), DurationValue(10, 5e8)}, `"9.75s"`},
+		{measureMin, []Value{TimeAt(0, 0), TimeAt(-62135596800, 0)}, `"0001-01-01T00:00:00Z"`},
+		{measureMax, []Value{LocalTimeAt(253402214400, 0), LocalTimeAt(0, 0)}, `"9999-12-31T00:00:00"`},
 		{measureMin, nil, "null"},
 		{measureMin, []Value{null, {}}, "null"},
 		{measureMin, []Value{text, IntValue(3), FloatValue(2.5)}, "2.5"},
@@ -76,12 +84,12 @@ func TestMeasures(t *testing.T) {
 	}
 }
 
-// Sums and averages of random whole numbers are those of arbitrary precision, in any order and merged in any way.
+// Sums and averages of random integers and decimals are those of math/big, however they are merged and stored.
 func TestSumsAreExact(t *testing.T) {
 	seed := rand.Uint64()
 	for n := range 500 {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
-		sum := new(big.Int)
+		sum := new(big.Rat)
 		parts := make([]accumulator, 3)
 		count := 1 + rng.IntN(50)
 		for range count {
@@ -89,18 +97,24 @@ func TestSumsAreExact(t *testing.T) {
 			if rng.IntN(2) == 0 {
 				v = IntValue(int64(rng.Uint64()) >> rng.IntN(64))
 			}
-			sum.Add(sum, exact(v).Num())
+			want := exact(v)
+			if n%2 == 0 {
+				text := randomNumber(rng)
+				v, want = NumberValue([]byte(text)), rational(text)
+			}
+			sum.Add(sum, want)
 			parts[rng.IntN(3)].add(measureSum, v)
 		}
 		parts[1].merge(measureSum, &parts[2])
 		parts[0].merge(measureSum, &parts[1])
-		got, err := parts[0].appendJSON(nil, measureSum)
-		if fits := sum.IsInt64() || sum.IsUint64(); fits != (err == nil) || fits && string(got) != sum.String() {
-			t.Fatalf("seed %d case %d: %s %v, want %s", seed, n, got, err, sum)
+		var a accumulator
+		a.restore(&stateReader{left: parts[0].appendState(nil, measureSum)}, nil, measureSum)
+		if got, _ := a.appendJSON(nil, measureSum); rational(string(got)).Cmp(sum) != 0 {
+			t.Fatalf("seed %d case %d: %s, want %s", seed, n, got, sum.FloatString(sumPlaces))
 		}
-		average, _ := new(big.Rat).SetFrac(sum, big.NewInt(int64(count))).Float64()
-		if got, err = parts[0].appendJSON(nil, measureAvg); err != nil || string(got) != string(appendFloat(nil, average)) {
-			t.Fatalf("seed %d case %d: average %s %v, want %v", seed, n, got, err, average)
+		average, _ := sum.Quo(sum, big.NewRat(int64(count), 1)).Float64()
+		if got, _ := a.appendJSON(nil, measureAvg); NumberValue(got).Float() != average {
+			t.Fatalf("seed %d case %d: average %s, want %v", seed, n, got, average)
 		}
 	}
 }
@@ -121,16 +135,6 @@ func TestSumsOfFractionsAreCompensated(t *testing.T) {
 		if got := a.float(); math.Abs(got-want) > math.Nextafter(want, math.Inf(1))-want {
 			t.Fatalf("seed %d case %d: %v, want %v", seed, n, got, want)
 		}
-	}
-}
-
-// An overflow names the measure and the group.
-func TestOverflowsSayWhere(t *testing.T) {
-	_, err := compiled(t, `"aggregate":{"group_by":["g"],"measures":[{"op":"count"},{"op":"sum","field":"n","as":"total"}]}`).Run(Limits{}, stream(
-		`{"g":"a","n":1}`, `{"g":"b","n":18446744073709551615}`, `{"g":"b","n":1}`))
-	var bad *RequestError
-	if !errors.As(err, &bad) || bad.Code != "sum_overflow" || !strings.Contains(bad.Message, "total") || !strings.Contains(bad.Message, `"g=b"`) {
-		t.Errorf("%v", err)
 	}
 }
 

@@ -24,14 +24,43 @@ func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 		return appendValue(b, a.best)
 	}
 	b = binary.AppendUvarint(b, a.count)
+	a.align()
 	b = binary.AppendVarint(b, a.high)
 	b = binary.LittleEndian.AppendUint64(b, a.low)
-	b = appendBool(b, a.floats)
-	if a.floats {
-		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(a.sum))
-		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(a.rest))
+	sum, rest := a.sum, a.rest
+	if !a.floats {
+		if a.fraction == 0 && !a.seconds {
+			return appendBool(b, false)
+		}
+		sum, rest = packFraction(a.fraction, a.seconds)
 	}
-	return b
+	b = binary.LittleEndian.AppendUint64(appendBool(b, true), math.Float64bits(sum))
+	return binary.LittleEndian.AppendUint64(b, math.Float64bits(rest))
+}
+
+// secondsBit is above every fraction.
+const secondsBit = 1 << 60
+
+// packFraction stores an exact fraction so that a version that knows only floats reads it as one: sum is the fraction
+// rounded, and the bits of rest are its digits, which as a float is less than 10^-150.
+func packFraction(fraction int64, seconds bool) (sum, rest float64) {
+	bits := uint64(max(fraction, -fraction))
+	if seconds {
+		bits |= secondsBit
+	}
+	return float64(fraction) / fractionOne, math.Float64frombits(bits)
+}
+
+// unpackFraction makes the sum exact again if its floats are what packFraction gives.
+func (t *total) unpackFraction() {
+	bits := math.Float64bits(t.rest)
+	fraction, seconds := int64(bits%secondsBit%fractionOne), bits&secondsBit != 0
+	if t.sum < 0 {
+		fraction = -fraction
+	}
+	if sum, rest := packFraction(fraction, seconds); bits != 0 && sum == t.sum && rest == t.rest {
+		*t = total{high: t.high, low: t.low, fraction: fraction, seconds: seconds}
+	}
 }
 
 // restore reads what appendState wrote.
@@ -48,6 +77,7 @@ func (a *accumulator) restore(r *stateReader, scan *jsonscan.Scanner, op measure
 	a.count, a.high, a.low, a.floats = r.uvarint(), r.varint(), r.u64(), r.bool()
 	if a.floats {
 		a.sum, a.rest = math.Float64frombits(r.u64()), math.Float64frombits(r.u64())
+		a.unpackFraction()
 	}
 }
 

@@ -76,6 +76,8 @@ func (r *QueryRequest) compile() (*Query, error) {
 	}
 	if r.Transform.EmitRows != nil {
 		q.emitRows = *r.Transform.EmitRows
+	} else if len(q.measures) == 0 {
+		q.emitRows = rowsMax
 	}
 	return q, nil
 }

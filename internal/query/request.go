@@ -11,7 +11,7 @@ import (
 	"strconv"
 )
 
-// RequestError is what is wrong with a request. Codes: "bad_json", "unknown_field", "bad_query"; of a run "sum_overflow" and "output_too_large".
+// RequestError is what is wrong with a request. Codes: "bad_json", "unknown_field", "bad_query"; of a run "output_too_large".
 type RequestError struct{ Code, Message string }
 
 func (e *RequestError) Error() string { return e.Message }
@@ -45,6 +45,7 @@ type Decode struct {
 	Message          string              `json:"message"`
 	ApplyDefaults    *bool               `json:"apply_defaults"`
 	FieldAliases     map[string][]string `json:"field_aliases"` // name -> other names under which messages have it
+	TimeFields       []string            `json:"time_fields"`   // fields whose strings and numbers are times
 }
 
 // QueryRequest is the body of POST /broker/query.

@@ -47,7 +47,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{` + base + `,"filter":[{"field":"a","op":"like","value":1}]}`, "bad_query", `filter[0].op is "like"`},
 		{`{` + base + `,"filter":[{"field":"a","op":"eq","value":{}}]}`, "bad_query", "filter[0].value"},
 		{`{` + base + `,"filter":[{"field":"a","op":"eq","value":[1]}]}`, "bad_query", "filter[0].value can be an array"},
-		{`{` + base + `,"filter":[{"field":"a","op":"eq","value":1e999}]}`, "bad_query", "filter[0].value"},
+		{`{` + base + `,"filter":[{"field":"a","op":"eq","value":1e99999}]}`, "bad_query", "filter[0].value"},
 		{`{` + base + `,"filter":[{"field":"a","op":"lt","value":null}]}`, "bad_query", "filter[0].value is null"},
 		{`{` + base + `,"filter":[{"field":"a","op":"in","value":1}]}`, "bad_query", "filter[0].value has to be an array"},
 		{`{` + base + `,"filter":[{"field":"a","op":"in","value":[1,[2]]}]}`, "bad_query", "filter[0].value[1]"},

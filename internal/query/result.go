@@ -2,10 +2,11 @@ package query
 
 // Results, as text.
 //
-// Rows and aggregates are rendered while the run knows their values, so that a result holds nothing of the messages, and an aggregate that cannot be shown (a sum that fits no number) is an error of the run and not of whoever writes the answer.
+// Rows and aggregates are rendered while the run knows their values, so that a result holds nothing of the messages.
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 
@@ -23,6 +24,8 @@ type Result struct {
 	Next        map[uint32]uint64 // partition -> offset behind the last message that was looked at; only of partitions that had one
 
 	FirstSkipped Skip
+
+	Fields FieldCounts // of the messages that were looked at
 
 	rows       []byte // joined by commas
 	rowCount   int
@@ -50,18 +53,21 @@ func (a *aggregation) appendAggregate(b []byte, c uint32) ([]byte, error) {
 		b = append(b, `,"window_end_ms":`...)
 		b = strconv.AppendInt(b, a.end(c), 10)
 	}
+	var overflowed []byte
 	sums := a.sumsOf(c)
 	for i := range a.q.measures {
 		m := &a.q.measures[i]
 		b = append(append(b, ','), m.label...)
-		var err error
-		if b, err = sums[i].appendJSON(b, m.op); err != nil {
-			return b, &RequestError{"sum_overflow", "the " + m.name + " of the group " +
-				strconv.Quote(string(a.q.appendKeyText(nil, key))) + " is in range of neither 64-bit integers nor float64"}
+		var fits bool
+		if b, fits = sums[i].appendJSON(b, m.op); !fits {
+			overflowed = jsonscan.AppendString(append(overflowed, ','), []byte(m.name))
 		}
 		if len(b)-from > a.textMax {
 			return b, errAggregatesTooLarge
 		}
+	}
+	if overflowed != nil && !slices.ContainsFunc(a.q.measures, func(m measure) bool { return m.name == "overflowed" }) {
+		b = append(append(append(b, `,"overflowed":[`...), overflowed[1:]...), ']')
 	}
 	return append(b, '}'), nil
 }
@@ -81,14 +87,20 @@ func (q *Query) appendGroup(b []byte, key string) []byte {
 	return append(b, '}')
 }
 
-// appendKeyText appends a group as `f1=v1|f2=v2`.
+// appendKeyText appends a group as `f1=v1|f2=v2`. That is the message key of a pipeline's row, so no two groups may
+// share it: a string is quoted if it could be taken for another value, or for the end of one.
 func (q *Query) appendKeyText(b []byte, key string) []byte {
+	var scan jsonscan.Scanner
 	for i, v := range q.groupValues(key) {
 		if i > 0 {
 			b = append(b, '|')
 		}
 		b = append(append(b, q.groups[i].name...), '=')
-		b = v.appendText(b)
+		if v.kind == String && (scan.Valid(v.text) || len(q.groups) > 1 && bytes.ContainsAny(v.text, `|"`)) {
+			b = jsonscan.AppendString(b, v.text)
+		} else {
+			b = v.appendText(b)
+		}
 	}
 	return b
 }

@@ -113,7 +113,7 @@ func TestLimits(t *testing.T) {
 		{"just the rows", `"transform":{"emit_rows":120}`, Limits{}, 120, "", 120},
 		{"fewer rows than asked for", `"transform":{"emit_rows":120}`, Limits{Rows: 10}, 400, "rows", 10},
 		{"more rows than asked for", `"transform":{"emit_rows":10}`, Limits{Rows: 120}, 400, "rows", 10},
-		{"no rows asked for", `"filter":[]`, Limits{Rows: 120}, 400, "", 400},
+		{"no rows asked for", `"transform":{"emit_rows":0}`, Limits{Rows: 120}, 400, "", 400},
 		{"rows beside measures", `"transform":{"emit_rows":10},` + sum, Limits{}, 400, "", 400},
 		{"memory", sum, Limits{StateBytes: 100 * (groupBytes + cellBytes + sumBytes)}, 400, "memory", 0},
 		{"output by rows", `"transform":{"emit_rows":1000}`, Limits{OutputBytes: 1000}, 400, "output", 0},
@@ -179,7 +179,7 @@ func TestRowsThatAreTooLarge(t *testing.T) {
 func TestTheGlobalGroup(t *testing.T) {
 	const request = `"aggregate":{"group_by":[],"measures":[{"op":"count"},{"op":"sum","field":"a"},{"op":"avg","field":"a"},{"op":"min","field":"a"}]}`
 	for want, messages := range map[string]iter.Seq[*Message]{
-		`"rows":[],"aggregates":[{"key":"","group":{},"count":0,"sum_a":0,"avg_a":null,"min_a":null}]`: stream(),
+		`"rows":[],"aggregates":[{"key":"","group":{},"count":0,"sum_a":null,"avg_a":null,"min_a":null}]`: stream(),
 		`"rows":[],"aggregates":[{"key":"","group":{},"count":2,"sum_a":3,"avg_a":3,"min_a":3}]`:       stream(`{"a":3}`, `{}`),
 	} {
 		if got := string(run1(t, request, messages).AppendJSON(nil)); got != want {
@@ -199,12 +199,12 @@ func TestGroups(t *testing.T) {
 		`{"key":"a=true|b=null","group":{"a":true,"b":null},"count":1}`,
 		`{"key":"a=0|b=null","group":{"a":0,"b":null},"count":2}`,
 		`{"key":"a=1|b=null","group":{"a":1,"b":null},"count":2}`,
-		`{"key":"a=1.5|b=q\"\u0001","group":{"a":1.5,"b":"q\"\u0001"},"count":1}`,
+		`{"key":"a=1.5|b=\"q\\\"\\u0001\"","group":{"a":1.5,"b":"q\"\u0001"},"count":1}`,
 		`{"key":"a=10000000000000000000|b=null","group":{"a":10000000000000000000,"b":null},"count":2}`,
 		`{"key":"a=1e+300|b=null","group":{"a":1e+300,"b":null},"count":1}`,
-		`{"key":"a=x|y=z|b=null","group":{"a":"x|y=z","b":null},"count":1}`,
+		`{"key":"a=\"x|y=z\"|b=null","group":{"a":"x|y=z","b":null},"count":1}`,
 		"{\"key\":\"a=\uFFFD|b=null\",\"group\":{\"a\":\"\uFFFD\",\"b\":null},\"count\":1}",
-		`{"key":"a=[1, 2]|b=null","group":{"a":[1, 2],"b":null},"count":1}`,
+		`{"key":"a=[1,2]|b=null","group":{"a":[1,2],"b":null},"count":1}`,
 		`{"key":"a={\"é\":1}|b=null","group":{"a":{"é":1},"b":null},"count":1}`,
 	}
 	if got := aggregatesOf(t, r); !slices.Equal(got, want) {
@@ -220,7 +220,7 @@ func TestWindows(t *testing.T) {
 		skipped       int
 	}{
 		{`"size_ms":10`, `0 9 10 -1 -10 -11 9.9 -0.5`, `-20--10:1 -10-0:2 0-10:4 10-20:1`, 0},
-		{`"size_ms":10`, `null "soon" true 1e300 8640000000000001 -8640000000000001 "1970-01-01" 18446744073709551615`, ``, 8},
+		{`"size_ms":10`, `null "soon" true 1e300 8640000000000001 -8640000000000001 "1970-01" 18446744073709551615`, ``, 8},
 		{`"size_ms":10`, `8640000000000000 -8640000000000000`, `-8640000000000000--8639999999999990:1 8640000000000000-8640000000000010:1`, 0},
 		{`"type":"hopping","size_ms":10,"advance_ms":5`, `0 4 -1`, `-10-0:1 -5-5:3 0-10:2`, 0},
 		{`"type":"hopping","size_ms":10,"advance_ms":4`, `8`, `0-10:1 4-14:1 8-18:1`, 0},
@@ -321,7 +321,7 @@ func TestGroupsOfTimesAndBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := `{"key":"at=1970-01-01T00:00:01.5Z|raw=AAE=","group":{"at":"1970-01-01T00:00:01.5Z","raw":"AAE="},"max_at":"1970-01-01T00:00:01.5Z","min_raw":"AAE=","sum_at":0}`
+	want := `{"key":"at=1970-01-01T00:00:01.5Z|raw=AAE=","group":{"at":"1970-01-01T00:00:01.5Z","raw":"AAE="},"max_at":"1970-01-01T00:00:01.5Z","min_raw":"AAE=","sum_at":null}`
 	if got := aggregatesOf(t, found); len(got) != 1 || got[0] != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

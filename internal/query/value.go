@@ -44,14 +44,16 @@ var natures = [...]uint8{
 const (
 	localTime   = 1 + iota // a Time without a zone
 	narrowFloat            // a Float that had 32 bits
+	notATime               // a Null in place of something else in a field that is declared a time
 )
 
 // Value is one field of a message. The zero value is Missing.
 type Value struct {
 	kind    Kind
 	variant uint8
-	nanos   int32 // of a Time or Duration, whose seconds are in bits
-	bits    uint64
+	places  uint8  // after the point of a Decimal, if it is known to have at most floatDigits digits
+	nanos   int32  // of a Time or Duration
+	bits    uint64 // of those, the seconds; of a Decimal, the nearest float64
 	text    []byte
 }
 
@@ -161,9 +163,12 @@ func (v Value) Compare(w Value) (order int, ok bool) {
 	return 0, false
 }
 
-// Order is a total order: by nature first (null, truth values, numbers, times, text, bytes, JSON text), then as Compare does. Numbers of
-// the same value are the same.
+// Order is a total order: by nature first (null, truth values, numbers, times, durations, text, bytes, JSON text), then
+// as Compare does, but strings that are times by time. Numbers of the same value are the same.
 func (v Value) Order(w Value) int {
+	if v.kind == String && w.kind == String {
+		return orderTexts(v.text, w.text)
+	}
 	if order, ok := v.Compare(w); ok {
 		return order
 	}

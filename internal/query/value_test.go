@@ -167,8 +167,6 @@ func TestInstants(t *testing.T) {
 		{StringValue([]byte("9999-12-31T23:59:59.999999999Z")), 253402300799999, 999_999, true},
 		{StringValue([]byte("2026-11-22T14:00:00+02:00")), 1795348800000, 0, true},
 		{StringValue([]byte("1969-12-31T23:59:59.9999Z")), -1, 900_000, true},
-		{StringValue([]byte("2026-11-22 14:00:00Z")), 0, 0, false},
-		{StringValue([]byte("2026-11-22")), 0, 0, false},
 		{StringValue([]byte("2026-02-30T00:00:00Z")), 0, 0, false},
 		{StringValue(nil), 0, 0, false},
 		{StringValue(bytes.Repeat([]byte("2"), 1<<20)), 0, 0, false},

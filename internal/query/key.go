@@ -1,0 +1,81 @@
+package query
+
+// Keys of groups and joins: values encoded (codec.go) so that equal values are equal bytes.
+//
+// What is missing is null. A number is the first of these that says it exactly: an integer of 64 bits, a float64 (but
+// not a large one, see appendFormerKey), its digits. So a group of 1 and 1.0 is shown as 1.
+
+import "math"
+
+// appendGroupKey encodes v, of which an array or object is canonical.
+func appendGroupKey(b []byte, v Value) []byte {
+	switch v.kind {
+	case Missing:
+		v.kind = Null
+	case Float, Decimal:
+		if v = v.simplest(); v.kind == Float {
+			v = wholeFloat(v)
+		}
+		if v.isLarge() {
+			return appendTagged(b, v)
+		}
+	}
+	return appendValue(b, v)
+}
+
+// appendKey encodes v for a join, whose sides may have different formats: a local time meets the same time in UTC, and
+// a duration meets its text.
+func appendKey(b []byte, v Value) []byte {
+	if v.kind == Time || v.kind == Duration {
+		return appendFormerKey(b, v)
+	}
+	return appendGroupKey(b, v)
+}
+
+// appendFormerKey encodes v as versions without tags did, which rounded large numbers, widened 32-bit floats, and took
+// arrays and objects by their text. A pipeline that was upgraded may still have open windows and waiting messages under
+// such keys. Today no key is a large Float, so one that is rounded cannot be taken for one that is exact.
+func appendFormerKey(b []byte, v Value) []byte {
+	var room [timeBytesMax]byte
+	switch _, fits := v.nanoseconds(); {
+	case v.kind == Time && fits:
+		v.variant = 0
+	case v.kind == Time:
+		return appendBytes(b, String, TimeAt(v.Int(), int64(v.nanos)).appendTime(room[:0]))
+	case v.kind == Duration:
+		return appendBytes(b, String, v.appendDuration(room[:0]))
+	case v.variant == narrowFloat:
+		return appendValue(b, wholeFloat(FloatValue(float64(float32(v.Float())))))
+	case v.isLarge() && !math.IsInf(v.Float(), 0):
+		return appendValue(b, FloatValue(v.Float()))
+	}
+	return appendGroupKey(b, v)
+}
+
+// hasFormerKey is false where appendFormerKey is sure to give today's key.
+func (v *Value) hasFormerKey() bool { return v.kind >= Float && v.kind != String }
+
+// isLarge tells whether v is a number that is beyond 64-bit integers, even when rounded.
+func (v Value) isLarge() bool {
+	return (v.kind == Float || v.kind == Decimal) && (v.Float() < -1<<63 || v.Float() >= 1<<64)
+}
+
+// wholeFloat makes a Float a whole number if it is one of 64 bits.
+func wholeFloat(v Value) Value {
+	f := v.Float()
+	switch {
+	case f != math.Trunc(f) || v.isLarge():
+		return v
+	case f < 1<<63:
+		return IntValue(int64(f))
+	}
+	return UintValue(uint64(f))
+}
+
+// appendStoredKey encodes a value that was read from a key again. It gives other bytes if no version wrote that key.
+func appendStoredKey(b []byte, v Value) []byte {
+	if v.kind == Float {
+		return appendFormerKey(b, v)
+	}
+	return appendGroupKey(b, v)
+}

@@ -1,0 +1,185 @@
+package query
+
+// Times and durations, read from text: RFC 3339 and the forms that SQL, Java and Python write.
+//
+//	2024-03-10   2024-03-10 08:00   2024-03-10t08:00:00.5z   2024-03-10 08:00:00,123 +0100
+//	2024-03-10 08:00:00+01   2024-03-10 08:00:00 UTC   2024-03-10T08:00+01:00[Europe/Paris]
+//
+// Package time would need a layout for each, and allocates an error for every string that is not a time.
+
+import (
+	"bytes"
+	"time"
+)
+
+const timeBytesMax = 80
+
+// mayBeTime rules out most text at once.
+func mayBeTime(text []byte) bool {
+	return len(text) >= len(time.DateOnly) && text[4] == '-' && text[7] == '-' && len(text) <= timeBytesMax
+}
+
+// parseTime reads a time. Without a zone it is UTC.
+func parseTime(text []byte) (Value, bool) {
+	if !mayBeTime(text) {
+		return Value{}, false
+	}
+	r := timeReader{left: text}
+	return r.afterYear(r.number("", 4, 9999))
+}
+
+func (r *timeReader) afterYear(year int64) (Value, bool) {
+	month, day := r.number("-", 2, 12), r.number("-", 2, 31)
+	date := time.Date(int(year), time.Month(month), int(day), 0, 0, 0, 0, time.UTC)
+	if month == 0 || day == 0 || day > 28 && date.Day() != int(day) {
+		return Value{}, false
+	}
+	var nanos int64
+	if r.take("T") || r.take(" ") || r.take("t") {
+		nanos = r.clock() - r.zone()*1e9
+	}
+	return TimeAt(date.Unix(), nanos), r.done()
+}
+
+// parseShownTime reads what appendTime wrote, whose year may be negative or have more than four digits.
+func parseShownTime(text []byte) (Value, bool) {
+	r := timeReader{left: text}
+	year := r.sign() * r.number("", min(r.digits(), 12), 1e12)
+	return r.afterYear(year)
+}
+
+// parseDuration reads seconds as Protobuf's JSON has them: "-1.5s".
+func parseDuration(text []byte) (Value, bool) {
+	r := timeReader{left: text}
+	sign, seconds, nanos := r.sign(), r.number("", min(r.digits(), 18), 1e18), r.fraction()
+	return DurationValue(sign*seconds, sign*nanos), r.take("s") && r.done()
+}
+
+// timeReader takes text apart from the front.
+type timeReader struct {
+	left   []byte
+	failed bool
+}
+
+func (r *timeReader) done() bool { return !r.failed && len(r.left) == 0 }
+
+// take skips s if that comes next.
+func (r *timeReader) take(s string) bool {
+	if len(r.left) < len(s) || string(r.left[:len(s)]) != s {
+		return false
+	}
+	r.left = r.left[len(s):]
+	return true
+}
+
+func (r *timeReader) sign() int64 {
+	if r.take("-") {
+		return -1
+	}
+	return 1
+}
+
+// digits counts those that come next.
+func (r *timeReader) digits() (n int) {
+	for n < len(r.left) && r.left[n]-'0' <= 9 {
+		n++
+	}
+	return n
+}
+
+// number reads a separator, which may be empty, and so many digits.
+func (r *timeReader) number(separator string, width int, most int64) (n int64) {
+	end := len(separator) + width
+	if width == 0 || len(r.left) < end || separator != "" && r.left[0] != separator[0] {
+		r.failed = true
+		return 0
+	}
+	for _, c := range r.left[len(separator):end] {
+		if n = n*10 + int64(c-'0'); c-'0' > 9 || n > most {
+			r.failed = true
+		}
+	}
+	r.left = r.left[end:]
+	return n
+}
+
+// fraction reads the nanoseconds, if there are any. Further digits are dropped.
+func (r *timeReader) fraction() int64 {
+	if !r.take(".") && !r.take(",") {
+		return 0
+	}
+	width := min(r.digits(), 9)
+	nanos := r.number("", width, 1e9) * powersOfTen[9-width]
+	r.left = r.left[r.digits():]
+	return nanos
+}
+
+// clock reads a time of day, as nanoseconds. A leap second is the last instant of its minute, so it stays in its day.
+func (r *timeReader) clock() int64 {
+	nanos := (r.number("", min(r.digits(), 2), 23)*60 + r.number(":", 2, 59)) * 60e9
+	if r.take(":") {
+		nanos += min(r.number("", 2, 60)*1e9+r.fraction(), 60e9-1)
+	}
+	return nanos
+}
+
+// zone reads the offset from UTC, in seconds.
+func (r *timeReader) zone() (seconds int64) {
+	switch {
+	case r.take("Z"), r.take("z"), r.take(" UTC"):
+	case r.take("+"), r.take(" +"):
+		seconds = r.offset()
+	case r.take("-"), r.take(" -"):
+		seconds = -r.offset()
+	default:
+		return 0
+	}
+	if bytes.HasSuffix(r.left, []byte("]")) && r.take("[") { // the zone's name adds nothing to its offset
+		r.left = nil
+	}
+	return seconds
+}
+
+func (r *timeReader) offset() int64 {
+	seconds := r.number("", 2, 24) * 3600
+	if r.take(":") || r.digits() > 0 {
+		seconds += r.number("", 2, 60) * 60
+	}
+	return seconds
+}
+
+// orderTexts orders strings by their bytes, except that a time stands where its spelling in UTC would. So times are in
+// the order of time, and the order is still total where a field holds other text as well.
+func orderTexts(a, b []byte) int {
+	if !mayBeTime(a) && !mayBeTime(b) {
+		return bytes.Compare(a, b)
+	}
+	s, aIsTime := parseTime(a)
+	t, bIsTime := parseTime(b)
+	var room [timeBytesMax]byte
+	order := 0
+	switch {
+	case aIsTime && bIsTime:
+		order, _ = s.Compare(t)
+	case aIsTime:
+		order = bytes.Compare(s.sortable(room[:0]), b)
+	case bIsTime:
+		order = bytes.Compare(a, t.sortable(room[:0]))
+	}
+	if order == 0 {
+		return bytes.Compare(a, b)
+	}
+	return order
+}
+
+// sortable appends a Time as text of fixed width. An offset can carry a time past 9999, which has no such text.
+func (v Value) sortable(b []byte) []byte {
+	const first, last = -62167219200, 253402300799 // seconds of the years 0 to 9999
+	at := time.Unix(v.Int(), int64(v.nanos))
+	if v.Int() < first {
+		at = time.Unix(first, 0)
+	} else if v.Int() > last {
+		at = time.Unix(last, 1e9-1)
+	}
+	return at.UTC().AppendFormat(b, "2006-01-02T15:04:05.000000000Z")
+}
