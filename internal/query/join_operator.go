@@ -210,7 +210,7 @@ func (o *joinOperator) isKey(side uint8, key []byte) bool {
 		if !joins(v) {
 			return false
 		}
-		again = appendKey(again, v)
+		again = appendStoredKey(again, v)
 	}
 	return !values.failed && string(again) == string(key)
 }

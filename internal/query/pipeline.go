@@ -256,13 +256,13 @@ func (o *queryOperator) placeCell(id uint32, start, last int64) (c uint32, ok bo
 	return c, true
 }
 
-// checkKey tells whether b is a group's key as appendKey makes it.
+// checkKey tells whether b is a group's key.
 func (o *queryOperator) checkKey(b []byte) bool {
 	r := stateReader{left: b}
 	var again []byte
 	for range o.q.groups {
 		v := r.checked(&o.scan)
-		again = appendKey(again, v)
+		again = appendStoredKey(again, v)
 	}
 	return !r.failed && string(again) == string(b)
 }
