@@ -52,6 +52,7 @@ func (q queryEvaluation) answer(t *task, w *worker) ([]byte, error) {
 	b = strconv.AppendInt(b, int64(found.Scanned), 10)
 	b = appendMember(b, "matched", uint64(found.Matched))
 	b = appendMember(b, "skipped", uint64(found.Skipped))
+	b = found.Fields.AppendMembers(b, "")
 	b = append(found.FirstSkipped.AppendMember(b, "first_skipped"), '}')
 	b = appendTruncated(b, found.Truncated, found.TruncatedBy)
 	return append(appendFollower(b, t.follower), '}'), nil

@@ -59,6 +59,7 @@ func newEvaluator(q *Query) *evaluator {
 // look decodes and judges a message.
 func (e *evaluator) look(m *Message) verdict {
 	if e.why = e.decoder.Decode(m.Value, e.values); e.why != nil {
+		clear(e.values)
 		return skipped
 	}
 	e.q.fields.resolve(e.values)
@@ -121,6 +122,7 @@ func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &run{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
 	r.result.Next = make(map[uint32]uint64)
+	r.result.Fields = newFieldCounts(q.fields, q.measures)
 	// So every run gets on by a message, unless its filter is made to take long.
 	r.matcher.expired, r.matcher.looked = l.Expired, -firstLookedBytes
 	if len(q.measures) > 0 {
@@ -259,6 +261,7 @@ func (r *run) addRow(m *Message) (fits bool, err error) {
 
 // tally notes what a record was to the query.
 func (r *run) tally(m *Message, what verdict) {
+	r.result.Fields.note(r.values, what == matched)
 	switch what {
 	case skipped:
 		r.result.Skipped++
