@@ -21,6 +21,7 @@ func (r *run) takeFile(m *Message) error {
 	records, decoder, err := r.files.Split(m.Value)
 	if err != nil {
 		r.why = err
+		clear(r.values)
 		r.tally(m, skipped)
 		return nil
 	}
@@ -37,7 +38,7 @@ func (r *run) takeFile(m *Message) error {
 			}
 		}
 		if passed != "" {
-			return badQuery("source", "has a file at offset %d of partition %d whose records need more %s than a query has",
+			return badQuery("source", "has a file at offset %d of partition %d that needs more %s than a query has",
 				m.Offset, m.Partition, passed)
 		}
 		shown = shown && (r.groups == nil || r.result.rowCount < limits.Rows)

@@ -3,8 +3,8 @@ package schema
 // How Avro messages are decoded: which schema a message was written with, which it is read with, and whether the walk can read it
 // as it is.
 //
-// With two schemas a message is rewritten by the reader's (avroresolve.go). A text in Avro's JSON encoding is turned into
-// binary by the library, which costs memory for every value, so those are counted before.
+// With two schemas a message is rewritten by the reader's (avroresolve.go). A text in Avro's JSON encoding is turned
+// into binary by the library, which costs memory for every value, so those are counted before.
 
 import (
 	"bytes"

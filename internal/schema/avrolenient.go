@@ -2,6 +2,7 @@ package schema
 
 // What the Avro specification allows and the library refuses is taken out of a schema before the library sees it: an
 // impossible decimal, which is to be ignored, and an alias that is already a name or alias in its record.
+// The registry keeps the text as it was given.
 
 import (
 	"encoding/json"

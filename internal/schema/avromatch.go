@@ -107,7 +107,7 @@ func (ms *avroMatches) fields(w, r *avroType) ([]int, error) {
 		case f.hasPreset:
 			index[i] = -1
 		default:
-			return nil, fmt.Errorf("the writer's %s has no field %s, and the reader has no default for it", w.label, f.name)
+			return nil, fmt.Errorf("the writer's %s has no field %s, which has no default", w.label, f.name)
 		}
 	}
 	return index, nil

@@ -2,8 +2,8 @@ package schema
 
 // Logical types: what numbers and bytes mean.
 //
-// Timestamps are times. Dates, times of day, durations and UUIDs are text that sorts as they do, or that everybody knows.
-// Decimals are exact numbers. A time of day of more than a day stays the number that it is.
+// Timestamps are times. Dates, times of day, durations and UUIDs are text that sorts as they do, or that everybody
+// knows. Decimals are exact numbers. A time of day of more than a day stays the number that it is.
 
 import (
 	"encoding/hex"

@@ -2,6 +2,7 @@ package schema
 
 // field_aliases for Protobuf. Package query tries a field's other names where the field is missing, which is not enough
 // here: a name that the schema lacks is dropped when JSON is parsed, and a field that is not set has its default.
+// So JSON is renamed before it is parsed, and a default gives way to another name that is set.
 
 import (
 	"bytes"
@@ -105,8 +106,8 @@ func fillIn(object map[string]any, m *protoMessage, path query.Path, v any) {
 
 // protoFallback is the places of a field whose default cannot be told from absence, and of another name of it.
 type protoFallback struct {
-	place, other int
-	unset        query.Value
+	place, other      int
+	unset, otherUnset query.Value
 }
 
 // fallbacks finds those among the paths that are wanted.
@@ -116,15 +117,21 @@ func fallbacks(m *protoMessage, aliases []protoAlias, paths []query.Path) (all [
 	}
 	for _, a := range aliases {
 		f, to, from := m.at(a.name), place(a.name), place(a.other)
-		if f != nil && (f.zero || f.list) && to >= 0 && from >= 0 {
-			all = append(all, protoFallback{to, from, f.unset[declaredDefaults]})
+		if f == nil || !f.zero && !f.list || to < 0 || from < 0 {
+			continue
 		}
+		fallback := protoFallback{place: to, other: from, unset: f.unset[declaredDefaults]}
+		if other := m.at(a.other); other != nil {
+			fallback.otherUnset = other.unset[declaredDefaults]
+		}
+		all = append(all, fallback)
 	}
 	return all
 }
 
 func (f *protoFallback) apply(values []query.Value) {
-	if values[f.other].Kind() != query.Missing && values[f.place].Order(f.unset) == 0 {
-		values[f.place] = values[f.other]
+	other := values[f.other]
+	if other.Kind() != query.Missing && other.Order(f.otherUnset) != 0 && values[f.place].Order(f.unset) == 0 {
+		values[f.place] = other
 	}
 }

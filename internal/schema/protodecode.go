@@ -34,7 +34,8 @@ type protoFormat struct {
 // compileProto makes a format.
 func compileProto(d *query.Decode, s schemas, lookup Lookup) (_ query.Format, err error) {
 	f := &protoFormat{
-		encoding: d.Encoding, aliases: protoAliases(d.FieldAliases), lookup: lookup, wanted: d.Message, foreign: s.foreign(),
+		encoding: d.Encoding, aliases: protoAliases(d.FieldAliases), lookup: lookup, wanted: d.Message,
+		foreign: s.foreign(),
 	}
 	if d.ApplyDefaults == nil {
 		f.defaults = declaredDefaults
@@ -80,8 +81,12 @@ func newProtoType(s *protoSchema, desc protoreflect.MessageDescriptor) *protoTyp
 
 // NewDecoder implements query.Format.
 func (f *protoFormat) NewDecoder(paths []query.Path) query.Decoder {
-	d := &protoDecoder{protoFormat: f, paths: query.NewPathTree(paths), programs: map[protoreflect.MessageDescriptor]protoProgram{}, writers: map[uint32]*protoSchema{}, tables: map[*protoSchema]protoTables{}}
-	d.asked, d.packed, d.walk.defaults = paths, protoTables{}, f.defaults
+	d := &protoDecoder{
+		protoFormat: f, asked: paths, paths: query.NewPathTree(paths),
+		programs: map[protoreflect.MessageDescriptor]protoProgram{}, writers: map[uint32]*protoSchema{},
+		tables: map[*protoSchema]protoTables{}, packed: protoTables{},
+	}
+	d.walk.defaults = f.defaults
 	if f.given != nil {
 		d.usual = d.program(f.given)
 	}

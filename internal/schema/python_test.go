@@ -142,6 +142,7 @@ func TestTimesAndNumbersCompareByValue(t *testing.T) {
 	wantPart(t, ask(t, c.Decode, none, last+fields("at"), c.Message), "9999-12-31")
 	nine, ten := []byte("\x12\x02\x08\x09"), []byte("\x12\x08\x08\x0a\x10\x80\xca\xb5\xee\x01")
 	wantPart(t, ask(t, c.Decode, none, most, nine, ten), `"10.5s"`)
+	wantPart(t, ask(t, c.Decode, none, strings.Replace(most, "max", "sum", 1), nine, ten), `"19.5s"`)
 	d := query.Decode{Type: Avro, SchemaText: `{"type":"record","name":"R","fields":[
 		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},{"name":"price","type":"float"}]}`}
 	wantPart(t, ask(t, d, none, last+allRows, append(varints(253402214400000), 0x85, 0xeb, 0x9f, 0x41)),
@@ -182,14 +183,14 @@ func TestSchemaInTheRequestIsTheWriters(t *testing.T) {
 func TestProtobufFieldAliases(t *testing.T) {
 	d := query.Decode{
 		Type: Proto, Encoding: "json", Message: "M",
-		SchemaText:   `syntax="proto3"; message M { int64 user_id=1; int64 legacy=2; M sent_by=3; }`,
+		SchemaText:   `syntax="proto3"; message M { int64 user_id=1; string legacy=2; M sent_by=3; }`,
 		FieldAliases: map[string][]string{"user_id": {"uid", "legacy"}, "sent_by.user_id": {"sent_by.uid", "from.id"}},
 	}
 	for message, want := range map[string]string{
 		`{"uid":9007199254740993}`: `{"user_id":9007199254740993,`,
 		`{"uid":"7"}`:              `{"user_id":7,`,
 		`{"uid":7,"userId":8}`:     `{"user_id":8,`,
-		`{"legacy":6}`:             `{"user_id":6,`,
+		`{"legacy":"6"}`:           `{"user_id":"6",`,
 		`{}`:                       `{"user_id":0,`,
 		`{"sentBy":{"uid":5}}`:     `"sent_by.user_id":5}`,
 		`{"from":{"id":4}}`:        `"sent_by.user_id":4}`,
@@ -198,7 +199,7 @@ func TestProtobufFieldAliases(t *testing.T) {
 		wantPart(t, ask(t, d, none, fields("user_id", "sent_by.user_id"), []byte(message)), want)
 	}
 	d.Encoding = "binary"
-	wantPart(t, ask(t, d, none, fields("user_id"), []byte{0x10, 6}), `{"user_id":6}`)
+	wantPart(t, ask(t, d, none, fields("user_id"), []byte{0x12, 1, '6'}), `{"user_id":"6"}`)
 }
 
 func TestImpossibleLogicalTypesAreIgnored(t *testing.T) {
