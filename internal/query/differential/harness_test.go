@@ -32,12 +32,7 @@ const casesDefault = 300
 // eachCase runs test with the random numbers of one seed after the other, inside of a transaction that leaves nothing behind.
 func eachCase(t *testing.T, test func(t testing.TB, rng *rand.Rand, db *sql.Tx)) {
 	t.Helper()
-	db, err := sql.Open("sqlite", ":memory:")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	db.SetMaxOpenConns(1)
+	db := openSQLite(t)
 	first, n := uint64(0), setting(t, "AYDER_QUERY_CASES", casesDefault)
 	if text := os.Getenv("AYDER_QUERY_SEED"); text != "" {
 		first, n = setting(t, "AYDER_QUERY_SEED", 0), 1
@@ -58,6 +53,17 @@ func eachCase(t *testing.T, test func(t testing.TB, rng *rand.Rand, db *sql.Tx))
 		}
 	}
 	t.Logf("%d cases, seeds %d to %d", n, first, first+n-1)
+}
+
+func openSQLite(t *testing.T) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("sqlite", ":memory:")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	db.SetMaxOpenConns(1)
+	return db
 }
 
 func setting(t *testing.T, name string, otherwise uint64) uint64 {

@@ -5,7 +5,6 @@ package differential
 import (
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/big"
 	"math/rand/v2"
@@ -81,7 +80,7 @@ func sampleValue(rng *rand.Rand) string {
 	return fmt.Sprint(rng.IntN(4) - 1)
 }
 
-// largeValue is mostly one whose sums do not fit.
+// largeValue is mostly one whose sums do not fit 64 bits.
 func largeValue(rng *rand.Rand) string {
 	if rng.IntN(4) == 0 {
 		return sampleValue(rng)
@@ -311,8 +310,8 @@ func (s *sampleQuery) relation() string {
 // timed tells whether a message has to have a time.
 func (s *sampleQuery) timed() bool { return s.window != "" && len(s.ops) > 0 }
 
-// aggregates asks SQLite for the groups: start, stop, values of the fields, measures. overflows tells that a sum has no answer.
-func (s *sampleQuery) aggregates(o *oracle) (lines []string, overflows bool) {
+// aggregates asks SQLite for the groups: start, stop, values of the fields, measures.
+func (s *sampleQuery) aggregates(o *oracle) (lines []string) {
 	columns, by := []string{"start", "stop"}, []string{"start", "stop"}
 	for _, f := range s.groupBy {
 		kind, value := sqlField("body", f)
@@ -333,18 +332,16 @@ func (s *sampleQuery) aggregates(o *oracle) (lines []string, overflows bool) {
 		}
 		row = row[2:]
 		for range s.groupBy {
-			line += " " + sameGroup(row[0], row[1])
+			line += " " + sqlText(row[0], row[1])
 			row = row[2:]
 		}
 		for _, op := range s.ops {
-			measure, ok := measureOf(op, row[:10])
-			overflows = overflows || !ok
-			line += " " + measure
+			line += " " + measureOf(op, row[:10])
 			row = row[10:]
 		}
 		lines = append(lines, line)
 	}
-	return lines, overflows
+	return lines
 }
 
 // sqlMeasure is ten columns: what all the measures need. Sums are of parts, so that none of them overflows or is rounded.
@@ -374,11 +371,11 @@ func (s *sampleQuery) sqlMeasure(op, field string) []string {
 }
 
 // measureOf computes a measure from what sqlMeasure selects: count, two halves of the sum of whole numbers, the lower half of that of the others, the
-// count of numbers, the best of each rank, the upper half of the others. ok is false where a sum has no answer.
-func measureOf(op string, c []any) (text string, ok bool) {
+// count of numbers, the best of each rank, the upper half of the others.
+func measureOf(op string, c []any) string {
 	switch op {
 	case "count":
-		return fmt.Sprint(c[0]), true
+		return fmt.Sprint(c[0])
 	case "min", "max":
 		ranks := []int{1, 2, 3, 4}
 		if op == "max" {
@@ -386,30 +383,26 @@ func measureOf(op string, c []any) (text string, ok bool) {
 		}
 		for _, rank := range ranks {
 			if v := c[4+rank]; v != nil {
-				return sqlText([]any{nil, map[any]any{int64(0): "false", int64(1): "true"}[v], "number", "text", "object"}[rank], v), true
+				return sqlText([]any{nil, map[any]any{int64(0): "false", int64(1): "true"}[v], "number", "text", "object"}[rank], v)
 			}
 		}
-		return "null", true
+		return "null"
 	}
 	count := c[4].(int64)
 	if count == 0 {
-		return map[string]string{"sum": "0", "avg": "null"}[op], true
+		return "null"
 	}
 	whole := new(big.Int).Lsh(big.NewInt(c[1].(int64)), 32)
 	sum := new(big.Rat).SetInt(whole.Add(whole, big.NewInt(c[2].(int64))))
-	if c[3] == nil {
-		if op == "sum" {
-			return whole.String(), whole.IsInt64() || whole.IsUint64()
-		}
+	if c[3] != nil {
+		sum.Add(sum, new(big.Rat).SetFloat64(c[3].(float64)))
+		sum.Add(sum, new(big.Rat).SetInt(new(big.Int).Lsh(big.NewInt(c[9].(int64)), 32)))
+	}
+	if op == "avg" && count > 1 {
 		f, _ := sum.Quo(sum, big.NewRat(count, 1)).Float64()
-		return sameFloat(f), true
+		sum.SetString(fmt.Sprint(f))
 	}
-	sum.Add(sum, new(big.Rat).SetFloat64(c[3].(float64)))
-	f, _ := sum.Add(sum, new(big.Rat).SetInt(new(big.Int).Lsh(big.NewInt(c[9].(int64)), 32))).Float64()
-	if op == "avg" {
-		f /= float64(count)
-	}
-	return sameFloat(f), true
+	return sum.RatString()
 }
 
 // rowsOf asks SQLite for the projected matches.
@@ -498,26 +491,17 @@ func (o *oracle) rows(statement string) [][]any {
 }
 
 func TestQueriesAreThoseOfSQLite(t *testing.T) {
-	overflows, rowCount, groupCount := 0, 0, 0
+	rowCount, groupCount := 0, 0
 	eachCase(t, func(t testing.TB, rng *rand.Rand, tx *sql.Tx) {
 		all := sampleMessages(rng)
 		o := newOracle(t, tx, all)
 		s := newSampleQuery(rng)
 		wantRows, wantSkipped := s.rowsOf(o), s.skipped(o)
 		var wantAggregates []string
-		overflow := false
 		if len(s.ops) > 0 {
-			wantAggregates, overflow = s.aggregates(o)
+			wantAggregates = s.aggregates(o)
 		}
 		result, err := s.run(t, all)
-		if overflow {
-			overflows++
-			var bad *query.RequestError
-			if !errors.As(err, &bad) || bad.Code != "sum_overflow" {
-				t.Errorf("%s\na sum does not fit, but the error is %v", s.request, err)
-			}
-			return
-		}
 		if err != nil {
 			t.Errorf("%s\n%v", s.request, err)
 			return
@@ -533,7 +517,7 @@ func TestQueriesAreThoseOfSQLite(t *testing.T) {
 			t.Logf("%s", all[i].Value)
 		}
 	})
-	t.Logf("%d rows, %d groups; %d cases had a sum that does not fit", rowCount, groupCount, overflows)
+	t.Logf("%d rows, %d groups", rowCount, groupCount)
 }
 
 func (s *sampleQuery) run(t testing.TB, all []query.Message) (*query.Result, error) {

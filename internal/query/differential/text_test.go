@@ -5,19 +5,15 @@ package differential
 // Values and fields, as SQLite has them and as we show them.
 //
 // What both give is compared as typed values: sameText of our JSON, sqlText of what json_type and json_extract gave. Numbers are the same
-// however they are written, but whole numbers stay whole.
+// however they are written.
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"math"
 	"math/big"
 	"strconv"
 	"strings"
 	"testing"
-
-	"ayder/internal/query"
 )
 
 // quoted is a string as SQL writes it.
@@ -50,25 +46,11 @@ func sameText(t testing.TB, raw json.RawMessage) string {
 	case '{', '[', 't', 'f', 'n':
 		return string(raw)
 	}
-	if !bytes.ContainsAny(raw, ".eE") {
-		return string(raw)
+	number, ok := new(big.Rat).SetString(string(raw))
+	if !ok {
+		t.Fatalf("%s is not a number", raw)
 	}
-	f, err := strconv.ParseFloat(string(raw), 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return sameFloat(f)
-}
-
-func sameFloat(f float64) string { return string(query.FloatValue(f).AppendJSON(nil)) }
-
-// sameGroup is sameFloat where whole numbers of 64 bits and floats of their value are one group.
-func sameGroup(kind, value any) string {
-	if f, ok := value.(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<64 {
-		i, _ := big.NewFloat(f).Int(nil)
-		return i.String()
-	}
-	return sqlText(kind, value)
+	return number.RatString()
 }
 
 // sqlText is sameText of what json_type and json_extract gave.
@@ -82,7 +64,7 @@ func sqlText(kind, value any) string {
 		}
 		return strconv.FormatInt(v, 10)
 	case float64:
-		return sameFloat(v)
+		return new(big.Rat).SetFloat64(v).RatString()
 	case string:
 		if kind == "array" || kind == "object" {
 			return v
