@@ -5,6 +5,7 @@ package query
 // Each case names the parts of the answer that matter to it.
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -77,6 +78,15 @@ func TestAnswers(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s: no %s in\n%s", c.name, want, got)
 			}
+		}
+	}
+}
+
+func TestRowsWithoutMeasures(t *testing.T) {
+	for source, want := range map[string]int{``: rowsDefault, `,"limit":1000`: 300} {
+		r := run1(t, `{"source":{"topic":"t"`+source+`}}`, stream(slices.Repeat([]string{`{}`}, 300)...))
+		if r.rowCount != want || r.Truncated != (want < 300) {
+			t.Errorf("%q: %d rows, truncated %v", source, r.rowCount, r.Truncated)
 		}
 	}
 }

@@ -35,6 +35,9 @@ type named struct {
 	label []byte
 }
 
+// rowsDefault is how many rows a query has that asks for no measures and names no limit.
+const rowsDefault = 200
+
 // reservedNames are members of an aggregate that measures must not be called.
 var reservedNames = []string{"key", "group", "window_start_ms", "window_end_ms"}
 
@@ -76,7 +79,9 @@ func (r *QueryRequest) compile() (*Query, error) {
 	}
 	if r.Transform.EmitRows != nil {
 		q.emitRows = *r.Transform.EmitRows
-	} else if len(q.measures) == 0 {
+	} else if len(q.measures) == 0 && q.limit == scanMax {
+		q.emitRows = rowsDefault
+	} else if len(q.measures) == 0 { // as many as the source's limit lets match
 		q.emitRows = rowsMax
 	}
 	return q, nil

@@ -180,7 +180,7 @@ func TestTheGlobalGroup(t *testing.T) {
 	const request = `"aggregate":{"group_by":[],"measures":[{"op":"count"},{"op":"sum","field":"a"},{"op":"avg","field":"a"},{"op":"min","field":"a"}]}`
 	for want, messages := range map[string]iter.Seq[*Message]{
 		`"rows":[],"aggregates":[{"key":"","group":{},"count":0,"sum_a":null,"avg_a":null,"min_a":null}]`: stream(),
-		`"rows":[],"aggregates":[{"key":"","group":{},"count":2,"sum_a":3,"avg_a":3,"min_a":3}]`:       stream(`{"a":3}`, `{}`),
+		`"rows":[],"aggregates":[{"key":"","group":{},"count":2,"sum_a":3,"avg_a":3,"min_a":3}]`:          stream(`{"a":3}`, `{}`),
 	} {
 		if got := string(run1(t, request, messages).AppendJSON(nil)); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
