@@ -123,14 +123,18 @@ paths:
         (of the latter 16 MiB count, or eight times the message if that is more). So does a text in Avro's JSON that lacks fields, if their defaults could be over 8,388,608 values.
         A row or aggregates that no answer has room for are 422 `output_too_large`. Fields, with their other names (`field_aliases`), are at most 10,000.
 
-        Values of two kinds are not equal and have no order; `null` is a value that only `eq`, `ne`, `in` and `contains` know. The `ts_field`, and times of
-        formats that have such, compare as times with RFC 3339 text or milliseconds. Groups are by value, so 1 and 1.0 are one; a field that is
+        Values of two kinds are not equal and have no order; `null` is a value that only `eq`, `ne`, `in` and `contains` know. Two strings that are times
+        compare as times. The `ts_field`, `time_fields`, and the timestamps of Avro and Protobuf also compare with Unix milliseconds. A time is
+        RFC 3339, or a form such as `2024-03-10`, `2024-03-10 08:00:00` or `2024-03-10T08:00+0100`; without a zone it is UTC.
+        A field is a path such as `user.name` or `items[0].sku`; `log.level` also finds a member that has the dot in its name.
+        Groups are by value, so 1 and 1.0 are one, and so are objects that differ only in spacing or in the order of their members; a field that is
         missing groups as `null`. Windows are [start, end), aligned to 1970; two messages less than `gap_ms` apart are in one session, and
         `window_end_ms` of a session is `gap_ms` behind its last. A match without a usable time is `skipped` where windows are measured. Without
         `group_by` and `window` there is one group, also of no messages.
 
         Without `partition` all of the topic's are read. Reading begins at `offset`, else at what the group has committed, else at
-        the floor. A number that is whole and fits 64 bits is exact; a sum of such that does not is 422 `sum_overflow`. A missing field matches nothing but
+        the floor. Numbers keep all their digits. Sums of integers and decimals are exact up to 38 digits before the point and 18 after it, and
+        64-bit floats beyond that. A measure other than `count` is `null` if it found no value to use. A missing field matches nothing but
         `exists: false`. On a cluster's leader linearizable; another node reads what it has and says `"role":"follower"`.
       x-role: read
       parameters:
@@ -1256,6 +1260,15 @@ components:
         message: {type: string, description: 'the name of the Protobuf message'}
         apply_defaults: {type: boolean, description: fields that are not there have their defaults}
         field_aliases: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'other names of a field, in the order in which they are tried'}
+        time_fields: {type: array, items: {type: string}, maxItems: 256, description: 'fields whose strings and numbers (Unix milliseconds) are times: they group and join by instant and are shown in UTC. Any other value becomes null'}
+    FieldCounts:
+      type: object
+      additionalProperties: {type: integer}
+      description: for each field that the request names, how many scanned messages had it (null counts). Absent if it names none
+    UnusableCounts:
+      type: object
+      additionalProperties: {type: integer}
+      description: by field, how many values were not numbers in a sum or average, or not times in one of `time_fields`. Absent if there were none
     Condition:
       type: object
       description: 'a field, its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
@@ -1305,7 +1318,7 @@ components:
           additionalProperties: false
           properties:
             left_fields: {type: array, items: {type: string}, description: 'empty: the whole message'}
-            emit_rows: {type: integer, minimum: 0, maximum: 100000, default: 0}
+            emit_rows: {type: integer, minimum: 0, maximum: 100000, description: 'omitted: 0 with measures; without them 200, or every match within `source.limit` if that is given'}
     Join:
       type: object
       additionalProperties: false
@@ -1408,7 +1421,8 @@ components:
             required: [key, group]
             additionalProperties: true
             properties:
-              key: {type: string, description: '`f1=v1|f2=v2`'}
+              key: {type: string, description: '`f1=v1|f2=v2`. A string is quoted if it is valid JSON itself or, among several fields, contains a bar or a quote'}
+              overflowed: {type: array, items: {type: string}, description: measures that are null because their sum is beyond a 64-bit float}
               group: {type: object, additionalProperties: true}
               window_start_ms: {type: integer}
               window_end_ms: {type: integer, description: exclusive}
@@ -1425,7 +1439,12 @@ components:
         stats:
           type: object
           required: [scanned, matched, skipped]
-          properties: {scanned: {type: integer}, matched: {type: integer}, skipped: {type: integer, description: 'that do not decode, or have no time where one is needed'}}
+          properties:
+            scanned: {type: integer}
+            matched: {type: integer}
+            skipped: {type: integer, description: 'that do not decode, or have no time where one is needed'}
+            fields: {$ref: '#/components/schemas/FieldCounts'}
+            unusable: {$ref: '#/components/schemas/UnusableCounts'}
         truncated: {type: boolean}
         truncated_by: {enum: [limit, rows, memory, time, output]}
         role: {const: follower}
