@@ -65,7 +65,6 @@ var (
 	errPipelineExists = &Error{Status: 409, Code: "pipeline_exists", Message: "The pipeline exists and does something else"}
 	errPipelineLimit  = &Error{Status: 409, Code: "pipeline_limit", Message: "No more pipelines can be created"}
 	errBadQuery       = &Error{Status: 400, Code: "bad_query", Message: "The query or join is not one that can be evaluated"}
-	errSumOverflow    = &Error{Status: 422, Code: "sum_overflow", Message: "A sum does not fit 64 bits, or not a float64"}
 	errTooMuchOutput  = &Error{Status: 422, Code: "output_too_large", Message: "A row alone is larger than an answer may be"}
 	errBadGzip        = &Error{Status: 400, Code: "bad_gzip", Message: "The request body is not what its Content-Encoding says"}
 	errNeedsSealed    = &Error{Status: 400, Code: "needs_sealed", Message: "A rocket topic keeps its messages in memory only and cannot promise that"}
@@ -124,7 +123,7 @@ var errorList = []*Error{
 	errUnknownTopic, errPartition, errMethod, errHeadTimeout, errTopicExists, errShrink, errBelowFloor, errExpected, errTooLarge, errAboveEnd,
 	errEncoding, errStorage, errDamaged, errInternal, errOverloaded, errStarting, errNoLeader, errNodeRemoved, errLeadershipLost, errCommitTimeout, errNoSpace,
 	errRedirect, errNoHTTPS, errNotClustered, errNodeConflict, errBadMember, errUnknownNode, errChange, errRateLimited, errBadGzip, errNeedsSealed,
-	errBadMemberID, errUnknownGroup, errUnknownMember, errFenced, errGroupActive, errBadQuery, errBadSchema, errUnknownSchema, errSchemaLimit, errSumOverflow, errTooMuchOutput,
+	errBadMemberID, errUnknownGroup, errUnknownMember, errFenced, errGroupActive, errBadQuery, errBadSchema, errUnknownSchema, errSchemaLimit, errTooMuchOutput,
 	errStaleToken, errBadCursor, errCursorGone, errBadEvent, errMedia,
 	errPieceGone, errBadPipeline, errNoPipeline, errPipelineExists, errPipelineLimit,
 }

@@ -353,7 +353,7 @@ func queryError(err error) error {
 	if !errors.As(err, &q) {
 		return err
 	}
-	for _, e := range []*Error{errUnknownField, errBadJSON, errSumOverflow, errTooMuchOutput} {
+	for _, e := range []*Error{errUnknownField, errBadJSON, errTooMuchOutput} {
 		if q.Code == e.Code {
 			return e.with("%s", q.Message)
 		}

@@ -1743,7 +1743,6 @@ components:
             - unknown_pipeline # 404
             - pipeline_exists # 409
             - pipeline_limit # 409
-            - sum_overflow # 422
             - output_too_large # 422
             - bad_ndjson # 400
             - empty_ndjson # 400
