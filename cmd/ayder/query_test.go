@@ -65,8 +65,10 @@ func mustMatchQueryExample(t *testing.T, answer []byte) {
 		{"key":"country=FR","group":{"country":"FR"},"window_start_ms":1699999980000,"window_end_ms":1700000040000,"count":1,"total":11},
 		{"key":"country=null","group":{"country":null},"window_start_ms":1700000040000,"window_end_ms":1700000100000,"count":1,"total":12},
 		{"key":"country=DE","group":{"country":"DE"},"window_start_ms":1700000040000,"window_end_ms":1700000100000,"count":1,"total":21}]`)
-	wantJSON(t, "query", answer, "source", `{"topic":"orders","group":"g1","partition":0,"next_offset":8,"consumed":8}`)
-	wantJSON(t, "query", answer, "stats", `{"scanned":8,"matched":4,"skipped":2}`)
+	wantJSON(t, "query", answer, "source",
+		`{"topic":"orders","group":"g1","partition":0,"next_offset":8,"remaining":0,"consumed":8}`)
+	wantJSON(t, "query", answer, "stats", `{"scanned":8,"matched":4,"skipped":2,`+
+		`"fields":{"ts":6,"amount":7,"country":6,"id":7},`+firstSkipped(3, "not one JSON value")+`}`)
 	wantJSON(t, "query", answer, "truncated", `false`)
 }
 
@@ -285,12 +287,14 @@ func TestPoisonedStream(t *testing.T) {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
 		wantJSON(t, "poison", r.Body, "aggregates", fmt.Sprintf(`[{"key":"","group":{},"count":%d,"sum_n":%d}]`, good+2, good+1))
-		wantJSON(t, "poison", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":%d,"skipped":%d}`, 2*good+2, good+2, len(bad)))
+		wantJSON(t, "poison", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":%d,"skipped":%d,"fields":{"n":%d},%s}`,
+			2*good+2, good+2, len(bad), good+1, firstSkipped(0, "not one JSON value")))
 		r, err = c.Post("/broker/query", []byte(`{"source":{"topic":"p","partition":0,"decode":{"type":"avro","encoding":"confluent"}}}`))
 		if err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
-		wantJSON(t, "of no schema", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":0,"skipped":%d}`, 2*good+2, 2*good+2))
+		wantJSON(t, "of no schema", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":0,"skipped":%d,%s}`,
+			2*good+2, 2*good+2, firstSkipped(0, "it has no Confluent header: a zero byte and a schema id")))
 		r, err = c.Post("/broker/join", []byte(`{"left":{"topic":"p","partition":0},"right":{"topic":"p","partition":0},"on":{"left_key":"n","right_key":"n"},"emit":{"left_fields":["n"],"right_fields":["n"]},"dedupe_once":true}`))
 		if err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err, string(r.Body))
@@ -365,4 +369,10 @@ func TestClientQueries(t *testing.T) {
 			t.Errorf("ayder %v: exit status %d: %s", c.args, code, out)
 		}
 	}
+}
+
+// firstSkipped is the member of stats for a message of partition 0 that does not decode.
+func firstSkipped(offset int, why string) string {
+	const member = `"first_skipped":{"partition":0,"offset":%d,"reason":"the message does not decode: %s"}`
+	return fmt.Sprintf(member, offset, why)
 }

@@ -124,7 +124,7 @@ func TestMergedSessionsAreForgotten(t *testing.T) {
 	for i := range 10_000 {
 		values = append(values, fmt.Sprintf(`{"t":%d}`, latest-18*i-18), fmt.Sprintf(`{"t":%d}`, latest-18*i-9)) // apart from the session, then between
 	}
-	if r, err := q.Run(Limits{OutputBytes: 1000}, stream(values...)); err != nil || r.TruncatedBy != "limit" {
+	if r, err := q.Run(Limits{OutputBytes: 1000}, stream(values...)); err != nil || r.Truncated {
 		t.Errorf("an answer of one session was truncated by %q (%v)", r.TruncatedBy, err)
 	}
 	f := runForGood(t, q)

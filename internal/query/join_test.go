@@ -273,7 +273,7 @@ func TestParseJoinRefuses(t *testing.T) {
 		{`{` + joinSources + `,` + on + `,"dedupe":{"mode":"twice"}}`, "bad_query", "dedupe.mode"},
 		{`{` + joinSources + `,` + on + `,"dedupe":{"mode":"none"},"dedupe_once":true}`, "bad_query", "dedupe.mode"},
 		{`{` + joinSources + `,` + on + `,"dedupe_once":1}`, "bad_query", "dedupe_once"},
-		{`{"left":{"topic":"l","limit":100001},"right":{"topic":"r"},` + on + `}`, "bad_query", "left.limit"},
+		{`{"left":{"topic":"l","limit":-1},"right":{"topic":"r"},` + on + `}`, "bad_query", "left.limit"},
 		{`{"left":{"topic":"l"},"right":{"topic":"r","decode":{"type":"xml"}},` + on + `}`, "bad_query", "right.decode.type"},
 		{`{"left":{"topic":"l"},"right":{"topic":"r","decode":{"field_aliases":{"a":["."]}}},` + on + `}`, "bad_query", "right.decode.field_aliases.a[0]"},
 	} {

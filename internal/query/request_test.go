@@ -27,7 +27,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{"source":{"topic":"t","offset":1.5}}`, "bad_query", "source.offset"},
 		{`{"source":{"topic":"t","offset":18446744073709551616}}`, "bad_query", "source.offset"},
 		{`{"source":{"topic":"t","limit":0}}`, "bad_query", "source.limit is 0"},
-		{`{"source":{"topic":"t","limit":100001}}`, "bad_query", "source.limit"},
+		{`{"source":{"topic":"t","limit":-1}}`, "bad_query", "source.limit"},
 		{`{"source":{"topic":"t","offsets":{"x":1}}}`, "bad_query", "source.offsets"},
 		{`{"source":{"topic":"t","offsets":{"0":1,"0":2}}}`, "bad_json", `"source.offsets.0" occurs twice`},
 		{`{"source":{"topic":"t","offsets":{"0":1},"offset":2}}`, "bad_query", "source.offsets"},
