@@ -113,8 +113,8 @@ paths:
     post:
       summary: Filter, aggregate and project stored messages
       description: |
-        Reads the messages that are visible when the request comes, from disk where they are old, and evaluates them on a thread of the lowest
-        priority. Messages that do not decode are counted in `skipped`. It stops at `limit` messages, at `emit_rows` rows if nothing is measured,
+        Reads the messages that are visible when the request comes, from disk where they are old, and evaluates them in the
+        background. Messages that do not decode are counted in `skipped`. It stops at `limit` messages, at `emit_rows` rows if nothing is measured,
         at 64 MiB of groups, at 16 MiB of output, and when its time is up; `truncated` then tells that a message was not looked at,
         `truncated_by` why, and `next_offset` (over all partitions `next_offsets`, which go into `source.offsets` as they are) where to go on.
         Partitions are read in turns, in the same order whenever the same is asked.
@@ -142,7 +142,11 @@ paths:
         - $ref: '#/components/parameters/consistency'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Query'}}}}
       responses:
-        '200': {description: What was found, content: {application/json: {schema: {$ref: '#/components/schemas/QueryResult'}}}}
+        '200':
+          description: What was found
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/QueryResult'}}
+            application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/join:
@@ -165,7 +169,11 @@ paths:
         - $ref: '#/components/parameters/consistency'
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Join'}}}}
       responses:
-        '200': {description: What was found, content: {application/json: {schema: {$ref: '#/components/schemas/JoinResult'}}}}
+        '200':
+          description: What was found
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/JoinResult'}}
+            application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/schemas:
@@ -1170,7 +1178,7 @@ components:
     timing: {name: timing, in: query, description: timing in the body, schema: {type: boolean, default: false}}
     ts_ms: {name: ts_ms, in: query, description: "event time; omitted, the server's", schema: {type: integer, minimum: 0}}
     concern: {name: concern, in: query, description: 'what to wait for: `async`, the leader''s disk (with idempotency_key: the majority all the same); `sync-majority`, the commit; `sync-all`, the disks of all voters, and past the deadline a 504 that says how many have it. Omitted: the cluster''s. All the same on a single node', schema: {enum: [async, sync-majority, sync-all]}}
-    query_timeout_ms: {name: timeout_ms, in: query, description: 'how long the evaluation may take, from the arrival of the request; then it answers with what it has', schema: {type: integer, minimum: 1, maximum: 30000, default: 30000}}
+    query_timeout_ms: {name: timeout_ms, in: query, description: 'how long the evaluation may take, from the arrival of the request; then it answers with what it has', schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: '`leader`: as the leader sees it; another node redirects instead of showing what it has', schema: {enum: [leader]}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if it is the next offset, else 412', schema: {type: integer, minimum: 0}}
   responses:
@@ -1246,19 +1254,19 @@ components:
         group: {$ref: '#/components/schemas/Name', description: whose committed offsets are where reading begins}
         offset: {type: integer, minimum: 0, description: inclusive}
         offsets: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'the same for each partition, by its number; not with partition'}
-        limit: {type: integer, minimum: 1, maximum: 100000, description: 'messages that are looked at: 200, of a join 500'}
+        limit: {type: integer, minimum: 1, description: 'messages that are looked at; omitted: all'}
         decode: {$ref: '#/components/schemas/Decode'}
     Decode:
       type: object
       additionalProperties: false
       properties:
         type: {enum: [json, avro, proto], default: json}
-        encoding: {enum: [json, binary, confluent], description: 'how the type is written; `confluent` has a magic byte and a schema id before it'}
-        schema_text: {type: string, description: 'an Avro schema, or a .proto file'}
+        encoding: {enum: [json, binary, confluent, container], description: 'how the type is written; `confluent` has a magic byte and a schema id before it, `container` is a whole Avro file'}
+        schema_text: {type: string, description: 'an Avro schema, or a .proto file: the writer''s, but with `schema_id` or `container` the reader''s'}
         descriptor_set_b64: {type: string, contentEncoding: base64, description: 'a FileDescriptorSet, instead of a .proto file'}
         schema_id: {type: integer, description: of a registered schema}
         message: {type: string, description: 'the name of the Protobuf message'}
-        apply_defaults: {type: boolean, description: fields that are not there have their defaults}
+        apply_defaults: {type: boolean, description: 'fields that are not there have their defaults; omitted: all but proto2 fields that declare none'}
         field_aliases: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'other names of a field, in the order in which they are tried'}
         time_fields: {type: array, items: {type: string}, maxItems: 256, description: 'fields whose strings and numbers (Unix milliseconds) are times: they group and join by instant and are shown in UTC. Any other value becomes null'}
     FieldCounts:
@@ -1398,6 +1406,7 @@ components:
             dedupe_once: {type: boolean}
         truncated: {type: boolean}
         truncated_by: {enum: [limit, rows, memory, time, output]}
+        limits: {$ref: '#/components/schemas/QueryLimits'}
         role: {const: follower}
     JoinOffsets:
       type: object
@@ -1435,6 +1444,7 @@ components:
             partition: {type: [integer, 'null']}
             next_offset: {type: integer, description: of a single partition}
             next_offsets: {type: object, additionalProperties: {type: integer}, description: of all partitions}
+            remaining: {type: integer, description: messages that were not looked at}
             consumed: {type: integer}
         stats:
           type: object
@@ -1445,9 +1455,26 @@ components:
             skipped: {type: integer, description: 'that do not decode, or have no time where one is needed'}
             fields: {$ref: '#/components/schemas/FieldCounts'}
             unusable: {$ref: '#/components/schemas/UnusableCounts'}
+            first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         truncated: {type: boolean}
         truncated_by: {enum: [limit, rows, memory, time, output]}
+        limits: {$ref: '#/components/schemas/QueryLimits'}
         role: {const: follower}
+    FirstSkipped:
+      type: object
+      description: the first message that was skipped, if any was
+      required: [partition, offset, reason]
+      properties: {partition: {type: integer}, offset: {type: integer}, reason: {type: string}}
+    QueryLimits:
+      type: object
+      description: what the query or join was allowed
+      required: [timeout_ms, memory_bytes, output_bytes]
+      properties: {timeout_ms: {type: integer}, memory_bytes: {type: integer}, output_bytes: {type: integer}}
+    Progress:
+      type: string
+      description: |
+        If `Accept` asks for JSON lines and the evaluation takes over a second: a line
+        `{"progress":{"scanned":1,"total":9,"elapsed_ms":1000}}` every second, then the result or an error as the last line.
     KVChanged:
       type: object
       required: [ok]
