@@ -98,9 +98,10 @@ func (e *Engine) Freed() uint64 { return e.freed.Load() }
 
 // FloorOf returns the first offset of a stream that is kept, and false where nothing of it is and never will be again. What is
 // below stays so, for good and on every node. A stream that is not known yet is kept whole. Any goroutine may ask.
+// It is below the partition's floor while a pipeline would have to read messages there again after a restart.
 func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
 	if p := e.catalogue.partition(s); p != nil {
-		return p.Floor(), true
+		return e.pipelines.needed(s, p.Floor()), true
 	}
 	return 0, !e.catalogue.deleted(s.Topic)
 }

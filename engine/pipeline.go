@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"ayder/internal/record"
@@ -52,6 +53,11 @@ type PipelineSpec struct {
 	Text   []byte // what it does, for those who run it
 	Into   record.Stream
 	Inputs []PipelineInput // one, or two of a join
+}
+
+// Reads tells whether s is part of an input.
+func (p *PipelineSpec) Reads(s record.Stream) bool {
+	return slices.ContainsFunc(p.Inputs, func(in PipelineInput) bool { return in.Topic == s.Topic && in.reads(s.Partition) })
 }
 
 // same tells whether two specifications ask for the same, wherever they begin.
@@ -141,6 +147,8 @@ type pipelines struct {
 	flying pipelinesFlying
 	asOf   uint64 // index of the last frame that changed the list
 	skipTo uint64 // asOf when it was restored: replay leaves frames up to here out
+
+	journals sync.Map // pipeline id to []PipelineRead, where not empty: written by its shard, for FloorOf
 }
 
 // pipelinesFlying are the changes in flight.

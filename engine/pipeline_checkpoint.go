@@ -163,6 +163,7 @@ func restoreProgress(e *Engine, d *decoder) error {
 			return fmt.Errorf("pipeline %d into %v: no such partition, or is there already", c.id, c.into)
 		}
 		p.owner.setPipeline(c.id, &stepped{partition: p, applied: c.PipelineProgress})
+		p.owner.engine.pipelines.noteJournal(c.id, c.Journal)
 		p.owner.dig = true // it may be deleted
 		e.pipelines.states.Add(int64(len(c.State)))
 	}

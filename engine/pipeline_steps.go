@@ -48,7 +48,7 @@ type PipelinePosition struct {
 // PipelineRead is what one step has read.
 type PipelineRead struct {
 	Schemas uint32         // how many were registered
-	Pages   []PipelinePage // by source and partition, each once; at least one
+	Pages   []PipelinePage // by source and partition, each once; none in a step that only has rows and a state
 }
 
 // PipelineStep is one step of a pipeline.
@@ -93,6 +93,11 @@ func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 		}
 	}
 	return len(pages) > 0
+}
+
+// allows tells whether a step reads the pipeline's inputs. One that reads nothing cannot be replayed, so it needs a state.
+func (p *PipelineSpec) allows(step *PipelineStep) bool {
+	return p.reads(step.Pages) || len(step.Pages) == 0 && step.HasState
 }
 
 // compare orders pages by what they are of.
@@ -191,7 +196,7 @@ func (s *Shard) setPipeline(id uint32, st *stepped) {
 
 // admits tells whether a step may be next.
 func (st *stepped) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
-	if !pipe.spec.reads(step.Pages) || len(step.Pages) > PipelinePagesMax {
+	if !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax {
 		panic("bug: step of a pipeline that reads something else than its inputs")
 	}
 	journal := len(st.applied.Journal)
@@ -248,7 +253,7 @@ func (p *Partition) applyStep(sec *record.Section) error {
 		st = &stepped{partition: p}
 	}
 	g := &st.applied
-	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.reads(step.Pages) || !(&stepped{applied: *g}).follows(&pipe.spec, step.Pages) {
+	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.allows(&step) || !(&stepped{applied: *g}).follows(&pipe.spec, step.Pages) {
 		return fmt.Errorf("step %d of pipeline %d, expected step %d, reads something else: %w", step.Number, step.Pipeline, g.Steps, ErrDiverged)
 	}
 	s.setPipeline(step.Pipeline, st)
@@ -260,7 +265,40 @@ func (p *Partition) applyStep(sec *record.Section) error {
 		e.pipelines.states.Add(int64(len(step.State)) - int64(len(g.State)))
 		g.State, g.Journal = bytes.Clone(step.State), nil
 	}
+	e.pipelines.noteJournal(step.Pipeline, g.Journal)
 	return nil
+}
+
+func (ps *pipelines) noteJournal(id uint32, journal []PipelineRead) {
+	if len(journal) == 0 {
+		ps.journals.Delete(id)
+	} else {
+		ps.journals.Store(id, journal)
+	}
+}
+
+// needed is the first offset of a stream that a journal needs for its replay, or floor if that is lower. A pipeline that
+// the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
+func (ps *pipelines) needed(s record.Stream, floor uint64) uint64 {
+	first := floor
+	for id, journal := range ps.journals.Range {
+		p := ps.now().get(id.(uint32))
+		for source := 0; p != nil && source < len(p.spec.Inputs); source++ {
+			if p.spec.Inputs[source].Topic != s.Topic {
+				continue
+			}
+			from, to := floor, uint64(0)
+			for _, read := range journal.([]PipelineRead) {
+				if page, ok := read.of(uint8(source), s.Partition); ok {
+					from, to = min(from, page.From), page.To
+				}
+			}
+			if floor <= to {
+				first = min(first, from)
+			}
+		}
+	}
+	return first
 }
 
 // apply notes a step; of its state nothing.
@@ -293,6 +331,7 @@ func (s *Shard) buryPipelines() {
 	for id, st := range s.pipelines {
 		if st.dead(s.engine.pipelines.now(), id) {
 			s.engine.pipelines.states.Add(-int64(len(st.applied.State)))
+			s.engine.pipelines.noteJournal(id, nil)
 			delete(s.pipelines, id)
 		}
 	}
@@ -363,7 +402,7 @@ func readStep(sec *record.Section) (t PipelineStep, rows uint32, err error) {
 	ok := false
 	t.Pages, ok = readPages(&d, int(count))
 	t.HasState, t.State = has == 1, d.left
-	if !ok || d.failed || count == 0 || has > 1 || zero != 0 || !t.HasState && len(t.State) > 0 {
+	if !ok || d.failed || count == 0 && !t.HasState || has > 1 || zero != 0 || !t.HasState && len(t.State) > 0 {
 		return t, 0, fmt.Errorf("step of a pipeline in %d bytes: %w", len(sec.Body), record.ErrMalformed)
 	}
 	return t, rows, nil
