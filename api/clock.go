@@ -12,6 +12,7 @@ import (
 type logClock struct {
 	ahead      atomic.Int64         // of the monotonic clock, in milliseconds, at least
 	correction func() time.Duration // of this machine's clock, where most nodes of the cluster show another time; nil: none
+	stamped    atomic.Uint64        // the last time given to messages
 }
 
 // wall is the wall clock in Unix milliseconds.
@@ -31,4 +32,54 @@ func (c *logClock) reached(ms uint64) {
 	ahead := int64(ms) - now()/1e6
 	for was := c.ahead.Load(); ahead > was && !c.ahead.CompareAndSwap(was, ahead); was = c.ahead.Load() {
 	}
+}
+
+// stamp is the time for messages that bring none. When the wall clock is set back a little it waits for it, or they would
+// fall into windows that are closed. A clock that is set back far was wrong before, and is followed.
+func (c *logClock) stamp() uint64 {
+	for {
+		last := c.stamped.Load()
+		at := c.wall()
+		if at <= last && last-at <= clockBackMsMax {
+			return last
+		}
+		if c.stamped.CompareAndSwap(last, at) {
+			return at
+		}
+	}
+}
+
+// resume has stamps go on from the log's time, after a restart or another leader.
+func (c *logClock) resume() { c.stamped.Store(c.now()) }
+
+// stamp is the time for the messages of a batch that is being opened.
+func (l *loop) stamp() uint64 {
+	if l.unseenMs.Load() == 0 { // before the stamp is taken, so that settled is never later than it
+		l.unseenMs.Store(l.server.clock.stamped.Load())
+	}
+	return l.server.clock.stamp()
+}
+
+// noteUnseen publishes the stamp of this loop's oldest batch that is not visible yet, 0 if there is none.
+func (l *loop) noteUnseen() {
+	switch {
+	case len(l.flight) > 0:
+		l.unseenMs.Store(l.flight[0].wallMs)
+	case l.open != nil:
+		l.unseenMs.Store(l.open.wallMs)
+	default:
+		l.unseenMs.Store(0)
+	}
+}
+
+// settled is a time before which every message that the server has stamped is visible. One loop's batch may still wait
+// for the disk when a newer one of another loop can be read.
+func (s *Server) settled() uint64 {
+	at := s.clock.stamp()
+	for _, l := range s.loops {
+		if ms := l.unseenMs.Load(); ms != 0 {
+			at = min(at, ms)
+		}
+	}
+	return at
 }

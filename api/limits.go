@@ -133,6 +133,8 @@ const (
 	pipeFlightMax    = 2                        // steps of a pipeline that are made durable at the same time
 	pipeTendEvery    = time.Second              // between looks at what should run
 	pipeLeadEvery    = 20 * time.Millisecond    // the same, of a node that is about to lead
+
+	clockBackMsMax = 60e3
 )
 
 // Limits of what stands before the handlers.

@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ayder/engine"
@@ -61,6 +62,7 @@ type loop struct {
 	pipes     map[uint32]*pipe // pipelines that run here, by id
 	writing   []*pipe          // those whose step waits for a batch
 	pipeAlarm alarm            // of the next look at them
+	unseenMs  atomic.Uint64    // read by their workers: see settled
 
 	parser    httpparse.Parser
 	x         exchange // the request being executed
@@ -145,7 +147,7 @@ func (l *loop) batchUnless(refused Shortage, size int) (*commit, error) {
 	}
 	c = l.newCommit()
 	c.shortage = shortage
-	c.wallMs, c.batch.TimeMs = l.server.clock.wall(), l.server.clock.now()
+	c.wallMs, c.batch.TimeMs = l.stamp(), l.server.clock.now()
 	l.server.clock.reached(c.batch.TimeMs)
 	c.term = l.term.number
 	l.settleConcern()
@@ -331,6 +333,7 @@ func (l *loop) beforeWait() {
 	if l.deadline != 0 && l.net.Now() >= l.deadline || l.wanted != 0 && l.replicas.Everywhere() >= l.wanted {
 		l.scanOwed(now())
 	}
+	l.noteUnseen()
 	l.watchSessions()
 	l.ring(l.net.Now())
 	l.tellNews()

@@ -69,6 +69,8 @@ type Options struct {
 	Prepared   func() bool           // whether the log has had room for writes since the start; nil: always
 	Backup     Backup                // the log as files; nil: nobody can copy it
 	Logger     *slog.Logger
+	// AllKnowPieces tells whether every member can apply steps of pipelines that read nothing. Nil: there are no others.
+	AllKnowPieces func() bool
 	// ClockCorrection is what is to be added to this machine's clock. It is called often. Nil: nothing.
 	ClockCorrection func() time.Duration
 	Self            func() Self // for /metrics_ha; may block. Nil: it says nothing of itself
@@ -173,6 +175,7 @@ func (s *Server) Start(n *netpoll.Loop) {
 	l.log = log
 	s.clock.reached(l.shard.KVTime())
 	l.shared, _ = log.(Shared)
+	s.clock.resume()
 	l.replicas, _ = log.(Replicated)
 	l.term.over = s.options.Cluster != nil // BeginTerm begins the first one
 	l.checkMembership()

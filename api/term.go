@@ -34,6 +34,7 @@ func (l *loop) beginTerm() {
 	l.log.Deliver() // what was lost and not yet told of
 	l.endTerm()
 	l.term.over = false
+	l.server.clock.resume()
 	l.checkKeysBy(l.net.Now())
 	l.pipesBy(l.net.Now() + int64(pipeLeadEvery))
 }

@@ -116,6 +116,7 @@ func (n *Node) learn(h *hello) {
 		p.HTTPSAddr = n.known[p.ID].HTTPSAddr
 	}
 	n.known[p.ID] = p
+	n.minors.Store(p.ID, int(h.minor()))
 }
 
 // recognize compares a peer's incarnation with the one that is known, and remembers what is new.

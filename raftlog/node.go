@@ -97,6 +97,7 @@ type Node struct {
 	identity  identity
 	leases    leases
 	clocks    clocks
+	minors    sync.Map // node id to the minor version of its last hello
 	timeouts  timeouts
 	space     space
 	incoming  incoming

@@ -1,6 +1,10 @@
 package raftlog
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
 
 // The version of the messages between nodes. Nodes of the same major version make a cluster; a minor version adds what the
 // others need not understand. So a cluster goes from one release to the next by restarting its nodes one after the other.
@@ -11,6 +15,7 @@ const (
 	minorHTTPS   = 1 + iota // the HTTPS address in the hello
 	minorTimes              // patience and lease in the hello
 	minorMembers            // the clock, and what the node knows of the members, in the hello
+	minorPieces             // steps of pipelines that read nothing, and states with pending rows
 	minorEnd
 )
 
@@ -22,3 +27,14 @@ const (
 
 // ProtocolVersion is the version of the messages between nodes, as major.minor.
 func ProtocolVersion() string { return fmt.Sprintf("%d.%d", protocolMajor, protocolMinor) }
+
+// AllKnowPieces tells whether a pipeline may write the rows of a window in several steps.
+func (n *Node) AllKnowPieces() bool { return n.allKnow(minorPieces) }
+
+// allKnow tells whether the last hello of every other member had at least that minor version.
+func (n *Node) allKnow(minor int) bool {
+	return n.running() && !n.names(func(s raft.Server) bool {
+		said, ok := n.minors.Load(string(s.ID))
+		return string(s.ID) != n.o.NodeID && (!ok || said.(int) < minor)
+	})
+}

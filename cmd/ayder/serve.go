@@ -158,6 +158,7 @@ func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exp
 	}
 	if st.cluster != nil {
 		o.Cluster, o.WriteDisks, o.ClockCorrection = st.cluster, c.HA.WriteConcern, st.cluster.clockCorrection
+		o.AllKnowPieces = func() bool { return st.cluster.node.AllKnowPieces() }
 	}
 	return o
 }
