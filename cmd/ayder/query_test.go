@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -136,6 +137,7 @@ func mustMatchJoinExample(t *testing.T, answer []byte) {
 		{"key":"7","keys":["7"],"left_ts_ms":1000000,"right_ts_ms":1001000,"left":{"id":1,"amount":20.5},"right":{"status":"paid"}},
 		{"key":"7","keys":["7"],"left_ts_ms":1003000,"right_ts_ms":1003500,"left":{"id":3,"amount":5},"right":{"status":"again"}}]`)
 	wantJSON(t, "join", answer, "next_offsets", `{"left":4,"right":4}`)
+	answer = regexp.MustCompile(`"(left|right)_first_skipped":\{.*?"\},`).ReplaceAll(answer, nil) // the decoders' words
 	wantJSON(t, "join", answer, "stats", `{"left_scanned":4,"right_scanned":4,"left_skipped":1,"right_skipped":1,"rows":2,
 		"outer_left":0,"outer_right":0,"late_left":0,"late_right":0,"watermark_ms":1002000,"dedupe_once":true}`)
 	wantJSON(t, "join", answer, "truncated", `false`)

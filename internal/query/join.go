@@ -11,9 +11,8 @@ package query
 // message near the end may have its partner behind it. So there are two places to go on from. Next is behind the last message that was
 // looked at. Resume is the first message that may still lack a row, and so is never behind Next: a join that goes on from there misses no
 // pair of messages that come within the allowed lateness, but gives some rows again. Where one side's limit is what ended it, the other is read on as
-// far as messages can reach, so that every message of the limited side has all its partners; an inner or outer join of that side then goes on
-// from Next on that side and Resume on the other, and gives no row twice. The message during which there was no more room for rows
-// counts as not looked at.
+// far as messages can reach, so that every message of the limited side has all its partners (join_page.go). The message
+// during which there was no more room for rows counts as not looked at.
 
 import (
 	"cmp"
@@ -32,12 +31,14 @@ type Join struct {
 	once         bool // each message is in one row at most
 	missingEmpty bool // what is missing is left out, and not null
 	rows         int
+	driverFirst  bool // the driver is read up to its limit first, so that the other side need not be remembered
 }
 
 // JoinResult is what a run found.
 type JoinResult struct {
 	Truncated   bool   // there was a message that was not looked at, or a row that had no room
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
+	Resume      string // what going on from the sides' Resume gives; "" if it is not truncated
 	Left, Right JoinSideResult
 	WatermarkMs *int64 // nil: one of the sides had no message with a time
 	Once        bool
@@ -50,8 +51,10 @@ type JoinResult struct {
 type JoinSideResult struct {
 	Scanned int // messages that were looked at
 	Skipped int // of them, those that do not decode or have no time
-	Late    int // of them, those that were dropped because they are older than the watermark and a window
+	Late    int // of them, those that a pass dropped: none in what Run returns
 	Outer   int // rows without a partner
+
+	FirstSkipped Skip
 
 	// Next is, per partition, the offset behind the last message that was looked at; Resume the offset to go on from so that no pair is missed.
 	// Only partitions that had a message.
@@ -71,21 +74,19 @@ type rowPlace struct {
 	offset    uint64
 }
 
-// Run evaluates the join. An error is a *RequestError: the join cannot be answered for these messages.
-func (j *Join) Run(l Limits, left, right iter.Seq[*Message]) (*JoinResult, error) {
-	return newJoinRun(j, l).run(left, right)
-}
-
 func (r *joinRun) run(sides ...iter.Seq[*Message]) (*JoinResult, error) {
 	for side, messages := range sides {
 		next, stop := iter.Pull(messages)
 		defer stop()
 		r.feeds[side].next = next
 	}
-	for r.stoppedBy == "" && r.step() {
+	for r.stoppedBy == "" && !r.dropped() && r.step() {
 	}
 	return r.finish()
 }
+
+// dropped tells whether a message was late.
+func (r *joinRun) dropped() bool { return r.tallies[leftSide].late+r.tallies[rightSide].late > 0 }
 
 // joinRun is a join under way.
 type joinRun struct {
@@ -101,6 +102,10 @@ type joinRun struct {
 	unasked   int // of them, those since then
 	unread    int // bytes of messages since then
 	work      int // besides reading the last message
+	finishing bool
+
+	disordered bool // a side is out of order by more than the request allows
+	lastDriver int  // highest ordinal of the driver's messages in rows, the row that had no room included
 }
 
 // joinFeed is where the messages of a side come from.
@@ -108,6 +113,7 @@ type joinFeed struct {
 	next    func() (*Message, bool)
 	ended   bool // there is none left
 	limited bool // there are, but no more may be looked at
+	first   map[uint32]uint64
 	after   map[uint32]uint64
 	resume  map[uint32]uint64
 }
@@ -116,6 +122,7 @@ func newJoinRun(j *Join, l Limits) *joinRun {
 	r := &joinRun{joiner: newJoiner(j, l.outputMax()), limits: l, render: newRowRenderer(j), patience: expiryMessages}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
+		r.feeds[side].first = make(map[uint32]uint64)
 		r.feeds[side].after, r.feeds[side].resume = make(map[uint32]uint64), make(map[uint32]uint64)
 	}
 	r.emit = r.addRow
@@ -138,7 +145,9 @@ func (r *joinRun) step() bool {
 		f.limited, r.closed[side] = true, true
 	case r.full(m):
 	case r.push(side, m):
-		f.after[m.Partition] = m.Offset + 1
+		if f.after[m.Partition] = m.Offset + 1; len(f.first) < len(f.after) {
+			f.first[m.Partition] = m.Offset
+		}
 		r.work = r.readers[side].work()
 	default:
 		r.tallies[side].scanned--
@@ -152,6 +161,8 @@ func (r *joinRun) step() bool {
 func (r *joinRun) pick() (side uint8, ok bool) {
 	open := [2]bool{!r.closed[leftSide], !r.closed[rightSide]}
 	switch {
+	case r.driverFirst && open[r.driver()]:
+		return r.driver(), true
 	case open[leftSide] && open[rightSide]:
 		return r.lagging(), true
 	case open[leftSide]:
@@ -222,7 +233,7 @@ func (r *joinRun) full(m *Message) bool {
 
 // expired asks now and then whether time is up. It is called for every message and every row.
 func (r *joinRun) expired() bool {
-	if r.unasked++; r.limits.Expired == nil || r.unasked <= r.patience && r.unread <= expiryBytes {
+	if r.unasked++; r.limits.Expired == nil || r.finishing || r.unasked <= r.patience && r.unread <= expiryBytes {
 		return false
 	}
 	r.unasked, r.unread = 0, 0
@@ -231,6 +242,7 @@ func (r *joinRun) expired() bool {
 
 // addRow takes a row, if there is room.
 func (r *joinRun) addRow(p *pair) bool {
+	r.lastDriver = max(r.lastDriver, int(p.sides[r.driver()].ordinal))
 	if r.limits.Rows > 0 && len(r.found.order) >= r.limits.Rows {
 		r.stoppedBy = "rows"
 		return false
@@ -254,11 +266,9 @@ func (r *joinRun) addRow(p *pair) bool {
 
 // finish settles what waits and makes the result complete.
 func (r *joinRun) finish() (*JoinResult, error) {
-	r.limits.Expired = nil // this is not long
+	r.finishing = true // which is not long
+	r.disordered = r.disorderMs > r.latenessMs
 	found := &r.found
-	if w, ok := r.watermark(); ok {
-		found.WatermarkMs = &w
-	}
 	r.unfinished(r.cut)
 	if !r.cut && !r.joiner.finish() {
 		r.unfinished(true)
@@ -272,6 +282,9 @@ func (r *joinRun) finish() (*JoinResult, error) {
 	}
 	found.Truncated, found.Once = found.TruncatedBy != "", r.once
 	found.Left, found.Right = r.sideResult(leftSide), r.sideResult(rightSide)
+	if found.Truncated {
+		found.Resume = r.resume()
+	}
 	slices.SortFunc(found.order, placedRow.compare)
 	return found, nil
 }
@@ -281,7 +294,10 @@ func (r *joinRun) sideResult(side uint8) JoinSideResult {
 	for partition, after := range f.after {
 		lower(f.resume, partition, after)
 	}
-	return JoinSideResult{Scanned: t.scanned, Skipped: t.skipped, Late: t.late, Outer: t.outer, Next: f.after, Resume: f.resume}
+	return JoinSideResult{
+		Scanned: t.scanned, Skipped: t.skipped, Late: t.late, Outer: t.outer,
+		FirstSkipped: t.firstSkipped, Next: f.after, Resume: f.resume,
+	}
 }
 
 // lower makes the partition's offset the lesser of what it is and this.
@@ -356,6 +372,8 @@ func (r *JoinResult) AppendStats(b []byte) []byte {
 	} {
 		b = strconv.AppendInt(append(b, member.name...), int64(member.count), 10)
 	}
+	b = r.Left.FirstSkipped.AppendMember(b, "left_first_skipped")
+	b = r.Right.FirstSkipped.AppendMember(b, "right_first_skipped")
 	b = append(b, `,"watermark_ms":`...)
 	if r.WatermarkMs == nil {
 		b = append(b, "null"...)

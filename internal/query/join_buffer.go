@@ -31,6 +31,7 @@ type joinEntry struct {
 	child     [2]int32  // what is before it in its part of the tree, and behind it
 	data      arenaSpan // its key, then what a row shows of it
 	keyBytes  uint32
+	ordinal   int32 // among the messages of its side; not put away
 	side      uint8
 	matched   bool // is in a row already
 }

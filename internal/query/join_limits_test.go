@@ -166,3 +166,46 @@ func TestJoinGoesOnExactly(t *testing.T) {
 		}
 	})
 }
+
+// TestJoinInPages goes on from Resume on both sides, with windows that hold more rows than a page.
+func TestJoinInPages(t *testing.T) {
+	paged := 0
+	seeds(t, 300, func(t *testing.T, rng *rand.Rand) {
+		j := randomJoin(t, rng)
+		j.once, j.outer[1-j.driver()] = false, false
+		all := joinData(rng, 60, rng.Int64N(j.latenessMs+1), 1+rng.Int64N(6))
+		j.rows = 45 // room for the rows of any one message
+		var got []string
+		for rest := slices.Clone(all); ; paged++ {
+			result, err := j.Run(Limits{}, sideOf(rest, leftSide), sideOf(rest, rightSide))
+			if err != nil || len(result.order) > j.rows || result.Truncated && result.Resume != resumeExact {
+				t.Fatalf("%v %+v", err, result)
+			}
+			if got = append(got, placesOf(result)...); !result.Truncated {
+				break
+			}
+			rest = slices.DeleteFunc(rest, func(r *joinRecord) bool { return !resumed(r, result) })
+		}
+		if slices.Sort(got); !slices.Equal(got, modelJoin(all, j)) {
+			t.Errorf("rows are %v, want %v", got, modelJoin(all, j))
+		}
+	})
+	if paged < 300 {
+		t.Errorf("only %d answers were truncated", paged)
+	}
+}
+
+// An answer that cannot be resumed exactly says so.
+func TestJoinSaysHowItResumes(t *testing.T) {
+	near, far := joinStream(`{"k":1}`, `{"k":2}`), joinStream(`{"k":1}`, `{"k":2,"ts":1e6}`, `{"k":3,"ts":2e6}`)
+	for more, want := range map[string][2]string{
+		`"join":{"type":"left"}`: {resumeExact, resumeExact},
+		`"join":{"type":"full"}`: {resumeStalled, resumeOverlapping},
+		`"dedupe_once":true`:     {resumeStalled, resumeOverlapping},
+	} {
+		request := `{` + joinSources + `,"on":{"left_key":"k","right_key":"k"},"emit":{"max_rows":1},` + more + `}`
+		if got := [2]string{runJoin(t, request, near, near).Resume, runJoin(t, request, far, far).Resume}; got != want {
+			t.Errorf("%s: %v, want %v", more, got, want)
+		}
+	}
+}

@@ -36,6 +36,7 @@ type half struct {
 	partition uint32
 	offset    uint64
 	shown     []byte // its fields, rendered
+	ordinal   int32
 }
 
 // tally is what happened on one side.
@@ -44,6 +45,7 @@ type tally struct {
 	seen                          bool  // a message that has a time
 	latestMs                      int64 // of those
 	progress                      joinProgress
+	firstSkipped                  Skip
 }
 
 type joiner struct {
@@ -56,6 +58,9 @@ type joiner struct {
 	chain   []int32
 	asked   int  // messages that were asked for their nearest, until somebody sets it back
 	row     pair // that is made
+
+	disorderMs int64 // the most that a message was behind the latest of its side
+	stray      bool  // the message at hand does not move the watermark
 
 	// emit takes a row, which it must copy. False: it has no room, and the row is as good as not made; the joiner stops where it is and is
 	// asked only for unfinished afterwards.
@@ -79,11 +84,15 @@ func newJoiner(j *Join, rowMax int) *joiner {
 func (j *joiner) push(side uint8, m *Message) bool {
 	t, r := &j.tallies[side], j.readers[side]
 	t.scanned++
-	if !r.read(m) {
+	if why := r.read(m); why != nil {
+		t.firstSkipped.Note(m, why)
 		t.skipped++
 		return true
 	}
 	t.progress.note(r.timeMs)
+	if t.seen {
+		j.disorderMs = max(j.disorderMs, t.latestMs-r.timeMs)
+	}
 	if r.timeMs < j.horizon {
 		t.late++
 		return true
@@ -91,7 +100,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	if j.advance(side, r.timeMs); !j.settle() {
 		return false
 	}
-	e := joinEntry{timeMs: r.timeMs, offset: m.Offset, partition: m.Partition, side: side}
+	e := joinEntry{timeMs: r.timeMs, offset: m.Offset, partition: m.Partition, side: side, ordinal: t.ordinal()}
 	switch {
 	case !r.keyed && !j.outer[side]:
 		return true
@@ -106,7 +115,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 // advance moves the horizon. Times and windows are limited so that nothing overflows.
 func (j *joiner) advance(side uint8, timeMs int64) {
 	t := &j.tallies[side]
-	if t.seen && timeMs <= t.latestMs {
+	if j.stray || t.seen && timeMs <= t.latestMs {
 		return
 	}
 	t.seen, t.latestMs = true, timeMs
@@ -290,7 +299,7 @@ func (j *joiner) alone(e *joinEntry, key, shown []byte) bool {
 }
 
 func (e *joinEntry) half(shown []byte) half {
-	return half{true, e.timeMs, e.partition, e.offset, shown}
+	return half{true, e.timeMs, e.partition, e.offset, shown, e.ordinal}
 }
 
 // finish settles everything: no message will come.

@@ -281,12 +281,11 @@ func sideOf(all []*joinRecord, side uint8) iter.Seq[*Message] {
 	}
 }
 
-// TestJoinRunReadsBothSidesByTime compares a whole run with the model, in the order in which it is said to read.
-func TestJoinRunReadsBothSidesByTime(t *testing.T) {
+// TestJoinRunDropsNothing compares a whole run with the model, with more disorder than the request allows.
+func TestJoinRunDropsNothing(t *testing.T) {
 	seeds(t, 1000, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)
 		all := joinData(rng, 1+rng.IntN(80), rng.Int64N(80), 1+rng.Int64N(20))
-		lateness(inReadingOrder(all), j)
 		result, err := j.Run(Limits{}, sideOf(all, leftSide), sideOf(all, rightSide))
 		if err != nil {
 			t.Fatal(err)
@@ -300,35 +299,6 @@ func TestJoinRunReadsBothSidesByTime(t *testing.T) {
 			t.Errorf("truncated %v, or not in order", result.Truncated)
 		}
 	})
-}
-
-// inReadingOrder is how Run takes them: the side whose last few messages lag, of equals the one that was read less, then what is left.
-func inReadingOrder(all []*joinRecord) (order []*joinRecord) {
-	var queue [2][]*joinRecord
-	for _, r := range all {
-		queue[r.side] = append(queue[r.side], r)
-	}
-	var recent [2][]int64
-	var read [2]int
-	for len(queue[0])+len(queue[1]) > 0 {
-		side := 0
-		switch {
-		case len(queue[0]) == 0:
-			side = 1
-		case len(queue[1]) == 0, read[0] == 0:
-		case read[1] == 0, slices.Min(recent[1]) < slices.Min(recent[0]):
-			side = 1
-		case slices.Min(recent[1]) == slices.Min(recent[0]) && read[1] < read[0]:
-			side = 1
-		}
-		r := queue[side][0]
-		queue[side] = queue[side][1:]
-		recent[side] = append(recent[side], r.timeMs())
-		recent[side] = recent[side][max(0, len(recent[side])-joinProgressMessages):]
-		read[side]++
-		order = append(order, r)
-	}
-	return order
 }
 
 func placesOf(result *JoinResult) []string {

@@ -84,6 +84,26 @@ func (o *joinOperator) Counts() (c Counts) {
 	return c
 }
 
+// FirstSkipped implements Counted.
+func (o *joinOperator) FirstSkipped() [2]Skip {
+	return [2]Skip{o.tallies[leftSide].firstSkipped, o.tallies[rightSide].firstSkipped}
+}
+
+// Latest implements Windowed.
+func (o *joinOperator) Latest(source int) (int64, bool) {
+	return o.tallies[source].latestMs, o.tallies[source].seen
+}
+
+// Reach implements Windowed.
+func (o *joinOperator) Reach(ms int64) int64 { return ms + o.sizeMs + o.latenessMs }
+
+// PushStray implements Windowed.
+func (o *joinOperator) PushStray(source int, m *Message, emit func(Row)) error {
+	o.stray = true
+	defer func() { o.stray = false }()
+	return o.Push(source, m, emit)
+}
+
 // Order implements Paced.
 func (o *joinOperator) Order() (first int, both bool) {
 	l, r := &o.tallies[leftSide], &o.tallies[rightSide]

@@ -59,10 +59,10 @@ func ParseJoin(body []byte) (*JoinRequest, error) {
 	if err := decodeStrict(body, r); err != nil {
 		return nil, err
 	}
-	if err := r.Left.check("left", joinScanDefault); err != nil {
+	if err := r.Left.check("left", scanMax); err != nil {
 		return nil, err
 	}
-	if err := r.Right.check("right", joinScanDefault); err != nil {
+	if err := r.Right.check("right", scanMax); err != nil {
 		return nil, err
 	}
 	if _, err := r.compile(); err != nil { // everything but the formats

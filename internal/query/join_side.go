@@ -81,15 +81,15 @@ func newSideReader(s *joinSide, rowMax int) *sideReader {
 	return &sideReader{joinSide: s, rowMax: rowMax, decoder: s.format.NewDecoder(s.fields.paths), values: make([]Value, len(s.fields.paths))}
 }
 
-// read takes a message. False: it does not decode, or has no time.
-func (r *sideReader) read(m *Message) bool {
-	if r.decoder.Decode(m.Value, r.values) != nil {
-		return false
+// read takes a message, or says why it is skipped.
+func (r *sideReader) read(m *Message) error {
+	if err := r.decoder.Decode(m.Value, r.values); err != nil {
+		return err
 	}
 	r.fields.resolve(r.values)
 	r.row = r.row[:0]
 	if !r.readTime(m) {
-		return false
+		return whyNoTime(r.values, r.ts)
 	}
 	r.key, r.keyed = r.key[:0], true
 	for _, place := range r.keys {
@@ -97,7 +97,19 @@ func (r *sideReader) read(m *Message) bool {
 		r.keyed = r.keyed && joins(v)
 		r.key = appendKey(r.key, v)
 	}
-	return true
+	return nil
+}
+
+// Clock returns the clock of a source: 0 is left, 1 is right.
+func (j *Join) Clock(source int) Clock {
+	if j.sides[source].ts < 0 {
+		return nil
+	}
+	r := newSideReader(&j.sides[source], 0)
+	return func(m *Message) (int64, bool) {
+		ok := r.read(m) == nil
+		return r.timeMs, ok
+	}
 }
 
 // work is what was done for the last message besides reading its bytes.

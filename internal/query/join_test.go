@@ -91,7 +91,9 @@ func TestJoinAnswers(t *testing.T) {
 			[]string{`{"k":1,"when":2009.9}`, `{"k":1,"when":-5}`, `{"k":1,"when":9e15}`},
 			`{"key":"1","keys":["1"],"left_ts_ms":null,"right_ts_ms":-5,"left":null,"right":{"k":1}}` + "\n" +
 				`{"key":"1","keys":["1"],"left_ts_ms":2000,"right_ts_ms":2009,"left":{"k":1},"right":{"k":1}}`,
-			`"left_scanned":5,"right_scanned":3,"left_skipped":4,"right_skipped":1,"rows":2,"outer_left":0,"outer_right":1,"late_left":0,"late_right":0,"watermark_ms":-1000,"dedupe_once":false`,
+			`"left_scanned":5,"right_scanned":3,"left_skipped":4,"right_skipped":1,"rows":2,"outer_left":0,"outer_right":1,"late_left":0,"late_right":0,` +
+				`"left_first_skipped":{"partition":0,"offset":1,"reason":"` + errNotATime.Error() + `"},` +
+				`"right_first_skipped":{"partition":0,"offset":2,"reason":"` + errNotATime.Error() + `"},"watermark_ms":-1000,"dedupe_once":false`,
 		},
 	} {
 		right := runJoin(t, "{"+joinSources+","+c.settings+"}", joinStream(c.left...), joinStream(c.right...))
@@ -141,7 +143,7 @@ func TestJoinOfOneHotKey(t *testing.T) {
 	j := mustJoin(t, fmt.Sprintf(request, ""))
 	j.sides[0].limit, j.sides[1].limit = n, n
 	result, err := j.Run(Limits{}, hot, hot)
-	if err != nil || result.TruncatedBy != "rows" || len(result.order) != 100_000 || result.Left.Scanned > 1000 {
+	if err != nil || result.TruncatedBy != "rows" || len(result.order) != n*result.Left.Scanned || result.Left.Scanned < 5 {
 		t.Errorf("%v, %s after %d messages, %d rows", err, result.TruncatedBy, result.Left.Scanned, len(result.order))
 	}
 	asked := 0
@@ -241,7 +243,7 @@ func TestJoinMemory(t *testing.T) {
 		if err != nil || result.TruncatedBy != by {
 			t.Errorf("%v, a window of %d is truncated by %q", err, size, result.TruncatedBy)
 		}
-		if by != "" && (result.Left.Next[0] < 1000 || result.Left.Resume[0] != 0) {
+		if by != "" && (result.Left.Next[0] < 500 || result.Resume != resumeExact) {
 			t.Errorf("next %v, resume %v", result.Left.Next, result.Left.Resume)
 		}
 	}
@@ -288,7 +290,7 @@ func TestParseJoinRefuses(t *testing.T) {
 // TestParseJoinDefaults is what a request says that says as little as it may.
 func TestParseJoinDefaults(t *testing.T) {
 	j := mustJoin(t, `{`+joinSources+`,"on":{"left_key":"a","right_key":"b"}}`)
-	if j.sizeMs != 60_000 || j.latenessMs != 0 || j.rows != 200 || j.once || j.outer != [2]bool{} || j.sides[0].limit != 500 || j.sides[1].limit != 500 {
+	if j.sizeMs != 60_000 || j.latenessMs != 0 || j.rows != 200 || j.once || j.outer != [2]bool{} || j.sides[0].limit != scanMax || j.sides[1].limit != scanMax {
 		t.Errorf("%+v", j)
 	}
 	if j := mustJoin(t, `{`+joinSources+`,"on":{"left_key":"a","right_key":"b"},"dedupe":{"mode":"once"}}`); !j.once {

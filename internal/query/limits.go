@@ -36,7 +36,6 @@ const (
 
 // Limits of joins.
 const (
-	joinScanDefault   = 500    // messages of each side that are looked at
 	joinSizeMsDefault = 60_000 // window.size_ms
 	joinRowsDefault   = 200    // emit.max_rows
 

@@ -19,8 +19,44 @@ type Paced interface {
 	Order() (first int, both bool)
 }
 
+// Clock finds a message's event time, if it has one. It belongs to one goroutine. A nil Clock stands for the log's time.
+type Clock func(*Message) (ms int64, ok bool)
+
+// Windowed is an Operator that drops messages which come too late. Whoever feeds it learns here how to avoid that.
+type Windowed interface {
+	Clock(source int) Clock
+	// Latest is the event time that a source has reached, if any.
+	Latest(source int) (ms int64, ok bool)
+	// Reach is the latest event time that can be pushed without harm to a message of ms that is still to come.
+	Reach(ms int64) int64
+	// PushStray is Push for a message whose time is not trusted: it does not move the watermark.
+	PushStray(source int, m *Message, emit func(Row)) error
+}
+
+// AsWindowed returns nil if event time does not matter to op.
+func AsWindowed(op Operator) Windowed {
+	if o, ok := op.(*queryOperator); ok && o.groups == nil {
+		return nil
+	}
+	w, _ := op.(Windowed)
+	return w
+}
+
+// Flusher is an Operator that can give the rows of one message in pieces.
+type Flusher interface {
+	// PauseWhen has full asked before each row; once it says yes, the remaining rows are pending.
+	PauseWhen(full func() bool)
+	// Pending tells whether there are such rows. They are part of the state, and must be flushed before the next Push.
+	Pending() bool
+	Flush(emit func(Row)) error
+}
+
 // Counted is an Operator that counts what it was given, over all its life.
-type Counted interface{ Counts() Counts }
+type Counted interface {
+	Counts() Counts
+	// FirstSkipped is by source. It is not part of the state, so it starts anew with Restore.
+	FirstSkipped() [2]Skip
+}
 
 // Counts are numbers of messages.
 type Counts struct {

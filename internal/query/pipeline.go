@@ -27,7 +27,10 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-const queryStateVersion = 1
+const (
+	queryStateVersion = 1
+	queryStatePending = 0x80 // added to the version: some cells are closed, and their rows are still to be given
+)
 
 // errState: what is to be restored was not written by this operator.
 var errState = errors.New("the state is damaged, or of another query")
@@ -41,6 +44,11 @@ type queryOperator struct {
 	counts  Counts
 	row     []byte
 	scan    jsonscan.Scanner
+
+	firstSkipped Skip
+	stray        bool        // the message at hand does not move the watermark
+	pending      []rank      // closed cells, in the order of their rows
+	full         func() bool // may be nil
 }
 
 // Operator makes what runs the query for good. The error is a *RequestError: the query has no end to wait for.
@@ -59,6 +67,50 @@ func (q *Query) Operator() (Operator, error) {
 // Counts implements Counted.
 func (o *queryOperator) Counts() Counts { return o.counts }
 
+// FirstSkipped implements Counted.
+func (o *queryOperator) FirstSkipped() [2]Skip { return [2]Skip{o.firstSkipped} }
+
+// Clock implements Windowed.
+func (o *queryOperator) Clock(int) Clock {
+	if o.q.window.tsField < 0 {
+		return nil
+	}
+	e := newEvaluator(o.q)
+	return func(m *Message) (int64, bool) {
+		if e.decoder.Decode(m.Value, e.values) != nil {
+			return 0, false
+		}
+		e.q.fields.resolve(e.values)
+		e.timeOf(m)
+		return e.time.ms, e.timed
+	}
+}
+
+// Latest implements Windowed.
+func (o *queryOperator) Latest(int) (int64, bool) {
+	return o.newest, o.started && o.newest > -timeMsMax
+}
+
+// Reach implements Windowed.
+func (o *queryOperator) Reach(ms int64) int64 {
+	w := &o.q.window
+	if w.sessions() {
+		return ms + w.lateness
+	}
+	nextEnd := w.lastStart(ms-w.size) + w.advance + w.size
+	return nextEnd - 1 + w.lateness
+}
+
+// PushStray implements Windowed.
+func (o *queryOperator) PushStray(source int, m *Message, emit func(Row)) error {
+	if !o.started { // a state with cells must have a time
+		o.started, o.newest = true, -timeMsMax
+	}
+	o.stray = true
+	defer func() { o.stray = false }()
+	return o.Push(source, m, emit)
+}
+
 // Push implements Operator.
 func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	o.counts.Scanned++
@@ -66,6 +118,7 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	switch {
 	case what == skipped:
 		o.counts.Skipped++
+		o.firstSkipped.Note(m, o.why)
 		return nil
 	case what == unmatched:
 		o.timeOf(m)
@@ -103,20 +156,40 @@ func (o *queryOperator) pass(m *Message, emit func(Row)) error {
 // advance moves the watermark by the message at hand, and closes what ends there.
 func (o *queryOperator) advance(emit func(Row)) error {
 	a := o.groups
-	if a == nil || !o.timed || o.started && o.time.ms <= o.newest {
+	if a == nil || !o.timed || o.stray || o.started && o.time.ms <= o.newest {
 		return nil
 	}
 	o.started, o.newest = true, o.time.ms
+	o.findDue()
+	return o.Flush(emit)
+}
+
+// findDue makes the cells pending that end at the watermark or before.
+func (o *queryOperator) findDue() {
+	a := o.groups
 	a.horizon = o.newest - o.q.window.lateness
-	due := a.due()
-	if due == nil {
-		return nil
+	if due := a.due(); due != nil {
+		o.pending = a.sorted(due, true)
 	}
-	for _, r := range a.sorted(due, true) {
-		if err := o.close(r, emit); err != nil {
+}
+
+// PauseWhen implements Flusher.
+func (o *queryOperator) PauseWhen(full func() bool) { o.full = full }
+
+// Pending implements Flusher.
+func (o *queryOperator) Pending() bool { return len(o.pending) > 0 }
+
+// Flush implements Flusher.
+func (o *queryOperator) Flush(emit func(Row)) error {
+	for ; o.Pending(); o.pending = o.pending[1:] {
+		if o.full != nil && o.full() {
+			return nil
+		}
+		if err := o.close(o.pending[0], emit); err != nil {
 			return err
 		}
 	}
+	o.pending = nil
 	return nil
 }
 
@@ -146,6 +219,9 @@ func (o *queryOperator) AppendState(b []byte) []byte {
 		return b
 	}
 	b = append(b, queryStateVersion)
+	if o.Pending() {
+		b[len(b)-1] |= queryStatePending
+	}
 	b = binary.LittleEndian.AppendUint64(b, o.q.fingerprint())
 	b = appendBool(b, o.started)
 	b = binary.AppendVarint(b, o.newest)
@@ -186,7 +262,8 @@ func (o *queryOperator) Restore(state []byte) error {
 		return nil
 	}
 	r := stateReader{left: state}
-	if version := r.u8(); version != queryStateVersion {
+	version := r.u8()
+	if version&^queryStatePending != queryStateVersion {
 		return fmt.Errorf("%w: version %d", errState, version)
 	}
 	if r.u64() != o.q.fingerprint() {
@@ -199,9 +276,6 @@ func (o *queryOperator) Restore(state []byte) error {
 	if o.newest < -timeMsMax || o.newest > timeMsMax || o.counts == (Counts{}) {
 		return errState
 	}
-	if o.groups != nil && o.started {
-		o.groups.horizon = o.newest - o.q.window.lateness
-	}
 	count := r.uvarint()
 	if count > 0 && (o.groups == nil || !o.started) {
 		return errState
@@ -210,6 +284,12 @@ func (o *queryOperator) Restore(state []byte) error {
 		o.restoreCell(&r)
 	}
 	if r.failed || len(r.left) > 0 {
+		return errState
+	}
+	if o.groups != nil && o.started {
+		o.findDue()
+	}
+	if o.Pending() != (version&queryStatePending != 0) {
 		return errState
 	}
 	return nil
@@ -237,17 +317,17 @@ func (o *queryOperator) restoreCell(r *stateReader) {
 	}
 }
 
-// placeCell makes a cell, if there can be one: aligned, open, not twice, sessions by rising start and a gap apart.
+// placeCell makes a cell, if there can be one: aligned, not twice, sessions by rising start and a gap apart.
 func (o *queryOperator) placeCell(id uint32, start, last int64) (c uint32, ok bool) {
 	a, w := o.groups, &o.q.window
 	g := &a.groups[id]
 	if !w.sessions() {
-		if _, twice := a.names[cellName{id, start}]; twice || last != start || start%w.advance != 0 || start+w.size <= a.horizon {
+		if _, twice := a.names[cellName{id, start}]; twice || last != start || start%w.advance != 0 {
 			return 0, false
 		}
 		return a.cellOf(id, start), true
 	}
-	if n := len(g.sessions); n > 0 && start-a.cells[g.sessions[n-1]].last < w.size || last+w.size <= a.horizon || last > timeMsMax {
+	if n := len(g.sessions); n > 0 && start-a.cells[g.sessions[n-1]].last < w.size || last > timeMsMax {
 		return 0, false
 	}
 	c = a.newCell(id, start)
