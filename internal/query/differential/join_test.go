@@ -16,7 +16,8 @@ import (
 	"ayder/internal/query"
 )
 
-// joinCase is two streams and a question. Both streams are out of order, but not by more than is allowed, so that nothing is late.
+// joinCase is two streams and a question. Each stream has up to four partitions that cover the same time and come one
+// after the other, as after an import.
 type joinCase struct {
 	kind       string
 	keys       [2][]string // names of the key's fields, on either side
@@ -55,7 +56,11 @@ func (c *joinCase) fill(t testing.TB, rng *rand.Rand, db *sql.Tx, side int, tabl
 	exec(t, db, fmt.Sprintf("CREATE TABLE %s (id, ts, a, b, c)", table))
 	step := 1 + rng.IntN(12)
 	clock := 1000 + rng.IntN(100)
+	partition := uint32(0)
 	for id := range rng.IntN(40) {
+		if partition < 3 && rng.IntN(15) == 0 {
+			partition, clock = partition+1, 1000
+		}
 		clock += rng.IntN(step + 1)
 		ts := int64(clock - rng.IntN(c.latenessMs+1))
 		values := []datum{int64(id), ts, randomDatum(rng), randomDatum(rng), randomDatum(rng)}
@@ -64,7 +69,7 @@ func (c *joinCase) fill(t testing.TB, rng *rand.Rand, db *sql.Tx, side int, tabl
 			args[i] = sqlOf(values[i])
 		}
 		exec(t, db, fmt.Sprintf("INSERT INTO %s VALUES (?,?,?,?,?)", table), args...)
-		m := query.Message{Offset: uint64(id), TimeMs: uint64(ts), Value: []byte(document(joinColumns, values))}
+		m := query.Message{Partition: partition, Offset: uint64(id), TimeMs: uint64(ts), Value: []byte(document(joinColumns, values))}
 		if c.tsField {
 			m.TimeMs = uint64(rng.IntN(5000))
 		}
