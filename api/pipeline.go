@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
 	"ayder/engine"
@@ -177,15 +178,60 @@ func createPipeline(l *loop, x *exchange) (reply, error) {
 	if l.index != engine.CatalogueShard {
 		return l.forward(engine.CatalogueShard, x)
 	}
+	if b := l.pipelineChange(); b != nil { // it may be the other half of a cycle
+		return l.after(b, x, nil)
+	}
+	e, spec := l.server.options.Engine, c.spec(into)
+	switch have := e.Pipeline([]byte(c.name)); {
+	case have != nil && !c.replaces(e, have): // the engine tells whether it is the same
+	case closesCycle(e.Pipelines(), spec):
+		return reply{}, errBadQuery.with("into is %q, from where other pipelines lead back to what this one reads", c.plan.Into)
+	case have != nil:
+		change, err := l.shard.DeletePipeline(l.openBatch, []byte(c.name))
+		return l.after(change.Batch(), x, pipelineError(err, c.name))
+	}
 	created := func(b []byte) []byte {
 		b = jsonscan.AppendString(append(b, `{"ok":true,"name":`...), []byte(c.name))
 		return append(appendMember(b, "id", uint64(l.server.options.Engine.Pipeline([]byte(c.name)).ID())), '}')
 	}
-	change, err := l.shard.CreatePipeline(l.openData, c.spec(into))
+	change, err := l.shard.CreatePipeline(l.openData, spec)
 	if err != nil || change.Batch() != nil {
 		return l.piped(change, x, pipelineError(err, c.name), true, created)
 	}
 	return l.asItWas(x, created(l.body[:0]))
+}
+
+// pipelineChange is a batch under way that creates or deletes a pipeline, nil if there is none.
+func (l *loop) pipelineChange() *record.Batch {
+	for _, c := range append(slices.Clip(l.flight), l.open) {
+		if c != nil && c.pipes && c.term == l.term.number {
+			return c.batch
+		}
+	}
+	return nil
+}
+
+// replaces tells whether have is what c asks for, but has failed for good because one of its topics was deleted.
+func (c *pipelineCall) replaces(e *engine.Engine, have *engine.Pipeline) bool {
+	spec := have.Spec()
+	gone := func(in engine.PipelineInput) bool { return e.TopicByID(in.Topic) == nil }
+	return bytes.Equal(spec.Text, c.text) && (e.TopicByID(spec.Into.Topic) == nil || slices.ContainsFunc(spec.Inputs, gone))
+}
+
+// closesCycle tells whether the rows of spec would come back to it through other pipelines.
+func closesCycle(others []*engine.Pipeline, spec *engine.PipelineSpec) bool {
+	seen := map[record.Stream]bool{spec.Into: true}
+	for todo := []record.Stream{spec.Into}; len(todo) > 0; todo = todo[1:] {
+		if spec.Reads(todo[0]) {
+			return true
+		}
+		for _, p := range others {
+			if into := p.Spec().Into; p.Spec().Reads(todo[0]) && !seen[into] {
+				seen[into], todo = true, append(todo, into)
+			}
+		}
+	}
+	return false
 }
 
 // piped parks the answer to a change of the pipelines, or x itself where something else is under way that concerns the same one.
@@ -253,10 +299,10 @@ func (c *pipelineCall) find(l *loop, x *exchange) (into *engine.Topic, err error
 
 // refused tells why the pipeline cannot be created whatever topic is made for it to write into.
 func (c *pipelineCall) refused(e *engine.Engine) error {
-	switch {
-	case e.Pipeline([]byte(c.name)) != nil: // which writes into another one
+	switch have := e.Pipeline([]byte(c.name)); {
+	case have != nil && !c.replaces(e, have): // which writes into another one
 		return pipelineError(engine.ErrPipelineExists, c.name)
-	case len(e.Pipelines()) >= engine.PipelinesMax:
+	case have == nil && len(e.Pipelines()) >= engine.PipelinesMax:
 		return pipelineError(engine.ErrPipelineLimit, c.name)
 	}
 	return nil
