@@ -42,7 +42,7 @@ func (q joinEvaluation) answer(t *task, w *worker) ([]byte, error) {
 		return nil, err
 	}
 	scans := [2]*scan{t.scan(0, w), t.scan(1, w)}
-	found, err := compiled.Run(t.limits(), scans[0].byTime(), scans[1].byTime())
+	found, err := compiled.Run(t.limits(), scans[0].byTime(compiled.Clock(0)), scans[1].byTime(compiled.Clock(1)))
 	for _, s := range scans {
 		if s.err != nil {
 			return nil, s.err
@@ -57,6 +57,9 @@ func (q joinEvaluation) answer(t *task, w *worker) ([]byte, error) {
 	b = t.appendPlaces(append(b, `,"resume_offsets":`...), found.Left.Resume, found.Right.Resume)
 	b = found.AppendStats(append(b, ','))
 	b = appendTruncated(b, found.Truncated, found.TruncatedBy)
+	if found.Truncated {
+		b = strconv.AppendQuote(append(b, `,"resume":`...), found.Resume)
+	}
 	return append(appendFollower(b, t.follower), '}'), nil
 }
 

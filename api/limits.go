@@ -125,16 +125,24 @@ const (
 	pipeStepRows     = 4 * pipeStepMessages     // rows, likewise
 	pipeMessageRows  = 8 << 20                  // bytes of rows that may come of one message
 	pipeArenaKept    = 4 << 20                  // memory for rows that a pipeline at work keeps
-	pipeHeldBytes    = 8 << 20                  // of messages at hand after which no further partition is looked at in a step
-	pipePageMin      = 16                       // messages of a partition that are read at a time, however many partitions there are
-	pipePageBytesMin = 16 << 10                 // the same in bytes, unless one message is larger
+	pipeHeldBytes    = 8 << 20                  // of messages at hand; one that is larger than its partition's share is read when its turn comes
+	pipePageBytesMin = 16 << 10                 // bytes of a partition that are read at a time, however many partitions there are
 	pipePageEncoded  = 24                       // bytes of a page in a step
 	pipeStateSmall   = 4 << 10                  // what a query remembers is logged with every step up to this size
 	pipeFlightMax    = 2                        // steps of a pipeline that are made durable at the same time
 	pipeTendEvery    = time.Second              // between looks at what should run
 	pipeLeadEvery    = 20 * time.Millisecond    // the same, of a node that is about to lead
 
-	clockBackMsMax = 60e3
+	pipeStateEvery   = 200 * time.Millisecond // between steps that have to log a large state, unless there is a backlog
+	pipeStatePerStep = 64 << 10               // bytes of such a state for which a step takes as much again
+	pipeSettleEvery  = 2 * time.Millisecond   // between looks at whether older batches have become visible
+	pipeIdleAfter    = 2 * time.Second        // without a message, after which a partition holds no other back
+	pipeHoldMax      = 30 * time.Second       // that one message waits for partitions which are behind
+	strayFutureMs    = 3600e3                 // ahead of the clock, beyond which an event time is suspect
+	strayJumpMs      = 366 * 864e5            // beyond which a jump into the future is never believed
+	strayRun         = 16                     // suspect times in a row, each later than the last, after which they are believed
+	strayRunFirst    = 2                      // the same, where there never was another time
+	clockBackMsMax   = 60e3                   // by which the clock may be set back without the times of messages falling
 )
 
 // Limits of what stands before the handlers.

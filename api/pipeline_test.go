@@ -104,6 +104,7 @@ func TestPipelineFilters(t *testing.T) {
 
 // Several partitions, written side by side: windows see them in the order of time, so nothing is late when there is no disorder in time.
 func TestPipelineWindowsOverPartitions(t *testing.T) {
+	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":5}`)
 	rng := rand.New(rand.NewPCG(5, 5))
@@ -355,6 +356,7 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 
 // What ends a pipeline is said, and costs nothing else.
 func TestPipelinesThatFail(t *testing.T) {
+	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
 	for _, name := range []string{"in", "in2", "out", "out2", "big", "sums"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":2}`, name))
@@ -435,6 +437,7 @@ func TestPipelineWaitsForSpace(t *testing.T) {
 // A run that is thrown away at any time is followed by one that goes on exactly there: steps are refused, workers come back to nothing, and the
 // rows are those of one that was left alone.
 func TestPipelineIsTakenUpAgain(t *testing.T) {
+	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":3}`)
 	window := `"window":{"type":"session","gap_ms":40,"ts_field":"ts","allowed_lateness_ms":200000},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},{"op":"avg","field":"n"}]}`
@@ -494,6 +497,7 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 // Terms of leadership end in the middle, again and again: whatever of the steps in flight was committed in the end, the next term goes on where the
 // log says, and no row is missing or there twice.
 func TestPipelinesOverTerms(t *testing.T) {
+	t.Parallel() // it waits for idle partitions
 	f := newLeader(t, "auto", 3, func(o *Options) { o.Loops = 2 })
 	f.pipeline("p", `"query":{"source":{"topic":"t"},"filter":[{"field":"n","op":"ge","value":0}]}`, "out")
 	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n","allowed_lateness_ms":1000000},"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
@@ -659,5 +663,42 @@ func TestPipelineIsDescribedWhileItRuns(t *testing.T) {
 		for _, name := range names {
 			f.describePipe(name)
 		}
+	}
+}
+
+func TestPipelineOfADeletedTopicIsReplaced(t *testing.T) {
+	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	for _, deleted := range []string{"none", "in", "out"} {
+		f.call("DELETE", "/broker/topics/"+deleted, "")
+		if deleted != "out" {
+			f.topicsOf(1, "in")
+			f.produceTo("in", 0, `{}`)
+		}
+		f.pipeline("copy", `"query":{"source":{"topic":"in"}}`, "out")
+		f.wantRows("copy", 1)
+	}
+}
+
+func TestPipelinesMakeNoCycle(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.topicsOf(2, "a", "b", "c", "x", "y")
+	create := func(from, into string) int {
+		body := fmt.Sprintf(`{"name":"%s%s","query":{"source":{"topic":%[1]q}},"into":%[2]q}`, from, into)
+		status, _ := f.call("POST", "/broker/pipelines", body)
+		return status
+	}
+	got := []int{create("a", "b"), create("b", "c"), create("a", "c"), create("c", "a"), create("b", "a")}
+	if !slices.Equal(got, []int{201, 201, 201, 400, 400}) {
+		t.Error(got)
+	}
+	f.pipeline("apart", `"query":{"source":{"topic":"c","partition":1}}`, "a")
+	f.log.set(func(m *memLog) { m.hold = true })
+	statuses := make(chan int)
+	go func() { statuses <- create("x", "y") }()
+	go func() { statuses <- create("y", "x") }()
+	time.Sleep(50 * time.Millisecond) // so that both are under way, most times
+	f.log.release()
+	if a, b := <-statuses, <-statuses; a+b != 201+400 {
+		t.Errorf("both halves at once: %d and %d", a, b)
 	}
 }

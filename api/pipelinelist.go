@@ -7,7 +7,6 @@ import (
 	"ayder/engine"
 	"ayder/internal/jsonscan"
 	"ayder/internal/metrics"
-	"ayder/internal/query"
 )
 
 // Listing and describing pipelines. How far one has come is known to the loop that it writes on, so every loop is asked for its own,
@@ -21,7 +20,7 @@ type pipeStatus struct {
 	state    pipeState
 	reason   string
 	progress engine.PipelineProgress
-	counts   *query.Counts // nil: not known here
+	counts   *pipeCounts // nil: not known here
 	inputs   []pipeInput
 	lag      uint64
 }
@@ -158,19 +157,23 @@ func (s *pipeStatus) appendTo(b []byte) []byte {
 	b = appendMember(b, "lag", s.lag)
 	b = appendMember(b, "rows", s.progress.Rows)
 	b = appendMember(b, "steps", s.progress.Steps)
-	return appendMember(b, "lost", s.progress.Lost)
+	b = appendMember(b, "lost", s.progress.Lost)
+	if s.counts == nil {
+		return append(b, `,"scanned":null,"skipped":null,"late":null`...)
+	}
+	b = appendMember(b, "scanned", s.counts.Scanned)
+	b = appendMember(b, "skipped", s.counts.Skipped)
+	b = appendMember(b, "late", s.counts.Late)
+	first := &s.counts.firstSkipped
+	if len(spec.Inputs) == 1 {
+		return first[0].AppendMember(b, "first_skipped")
+	}
+	return first[1].AppendMember(first[0].AppendMember(b, "left_first_skipped"), "right_first_skipped")
 }
 
 // appendDetails renders what only a description has.
 func (s *pipeStatus) appendDetails(b []byte) []byte {
 	b = appendMember(b, "state_bytes", uint64(len(s.progress.State)))
-	if s.counts == nil {
-		b = append(b, `,"scanned":null,"skipped":null,"late":null`...)
-	} else {
-		b = appendMember(b, "scanned", s.counts.Scanned)
-		b = appendMember(b, "skipped", s.counts.Skipped)
-		b = appendMember(b, "late", s.counts.Late)
-	}
 	sides := []string{"source"}
 	if len(s.of.Spec().Inputs) > 1 {
 		sides = []string{"left", "right"}

@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"math"
 	"runtime/debug"
 
 	"ayder/engine"
@@ -13,23 +14,21 @@ import (
 
 // A pipeline at work: reading and evaluating, on a worker, a step at a time.
 //
-// A step takes messages of all its partitions in the order of their times in the log: what was written together is read together,
-// also by a pipeline that has a million messages to catch up with, so nothing looks late that was not. Of a join's two sides the
-// one that is behind in event time is read first, and the other not further ahead than a pair may reach; so what waits for a partner is
-// bounded by the window.
-//
-// Which message is next depends on nothing but the messages and the query. So the pages of a step, read again, give the same messages in the
-// same order: the choice among those that a step took was never influenced by one that it did not take. That is how a pipeline
-// goes on after a restart (engine/pipeline_steps.go): state, then the journal's steps without writing, then on.
+// After a restart a pipeline restores its state and replays the steps since then (engine/pipeline_steps.go). A replay knows
+// only their pages, and takes the messages in a fixed order: by their times in the log, and of a join's sides the one that
+// is behind first. That order is part of the format. A new step is free to choose a better one (pipeorder.go); if a replay
+// would then come to something else, the step logs its state and is never replayed.
 //
 // What a step costs is bounded: messages, their bytes, its rows. The worker takes another pipeline's step in between.
 
 // pipeRun is a pipeline's query, what it remembers, and how far it has read. It belongs to a worker while one has it, else to the loop.
 type pipeRun struct {
-	server *Server
-	pipe   *engine.Pipeline
-	op     query.Operator
-	paced  query.Paced // of a join
+	server  *Server
+	pipe    *engine.Pipeline
+	op      query.Operator
+	paced   query.Paced    // of a join
+	windows query.Windowed // nil: event time does not matter
+	flusher query.Flusher  // of a query
 
 	schemas   uint32                  // how many its formats may know
 	from      engine.PipelineProgress // where it was taken up
@@ -40,13 +39,19 @@ type pipeRun struct {
 	state     int // bytes of that
 	lost      uint64
 
-	cursors [engine.PipelineInputsMax]map[uint32]*pipeCursor
-	heaps   [engine.PipelineInputsMax][]*pipeCursor // those with a message at hand, the earliest first
+	mustSave           bool   // the step cannot be replayed
+	restUntil          int64  // no step is made before, so that a large state is not logged all the time
+	retryAt            int64  // when to try again without news; 0: nothing is held back
+	settledMs, clockMs uint64 // messages stamped between these may have older ones still to come
+
+	reader  Reader // of the worker that has the run
+	sources [engine.PipelineInputsMax]pipeSource
 	message query.Message
 
-	arena []byte // the rows being made
-	rows  []pipeRow
-	room  int // bytes of rows that one message may still make
+	arena   []byte // the rows being made
+	rows    []pipeRow
+	room    int // bytes of rows that one message may still make
+	rowsMax int // bytes of rows at which the step is full
 }
 
 // pipeRow is a row in the arena: its key, then its value.
@@ -56,24 +61,12 @@ type pipeRow struct {
 	hasKey          bool
 }
 
-// pipeCursor is a place in an input partition, with some messages from there on.
-type pipeCursor struct {
-	source uint8
-	extent
-	page scanPage
-	i    int    // in page: the message at hand
-	from uint64 // where the step began
-	read uint64 // the first offset that was not taken
-}
-
-// head is the message at hand.
-func (c *pipeCursor) head() *pageMessage { return &c.page.messages[c.i] }
-
 // pipeStep is a step that is ready to be written.
 type pipeStep struct {
 	engine.PipelineStep
-	rows []record.Record
-	size int // in a batch, at most
+	rows  []record.Record
+	size  int  // in a batch, at most
+	piece bool // it has only some of the rows that one message made
 }
 
 // pipeFailure is why a pipeline cannot go on, whoever runs it.
@@ -92,17 +85,18 @@ func (r *pipeRun) work(w *worker) (step *pipeStep, more bool, err error) {
 			step, more, err = nil, false, failPipe("it met a bug of this server, which is in its log")
 		}
 	}()
+	r.reader = w.readers[0]
 	if r.op == nil {
 		if err := r.build(); err != nil {
 			return nil, false, err
 		}
 	}
 	if r.again < len(r.from.Journal) {
-		err := r.replay(w.readers[0], &r.from.Journal[r.again])
+		err := r.replay(&r.from.Journal[r.again])
 		r.again++
 		return nil, true, err
 	}
-	step, err = r.next(w.readers[0])
+	step, err = r.next()
 	return step, step != nil, err
 }
 
@@ -127,8 +121,16 @@ func (r *pipeRun) build() error {
 	if len(r.pipe.Spec().Inputs) > 1 {
 		r.paced, _ = op.(query.Paced)
 	}
-	for i := range r.cursors {
-		r.cursors[i] = make(map[uint32]*pipeCursor)
+	r.windows = query.AsWindowed(op)
+	if r.flusher, _ = op.(query.Flusher); r.flusher != nil {
+		r.flusher.PauseWhen(r.full)
+	}
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		s.index, s.cursors, s.fill = i, make(map[uint32]*pipeCursor), r.fill
+		if r.windows != nil {
+			s.clock = r.windows.Clock(i)
+		}
 	}
 	return nil
 }
@@ -142,62 +144,99 @@ func (r *pipeRun) schema(id uint32) (schema.Schema, bool) {
 }
 
 // replay has the query read the messages of a step again.
-func (r *pipeRun) replay(reader Reader, step *engine.PipelineRead) error {
+func (r *pipeRun) replay(step *engine.PipelineRead) error {
 	r.schemas, r.replaying = step.Schemas, true
 	defer func() { r.replaying = false }()
 	r.begin()
-	expected, taken := uint64(0), 0
-	for i := range step.Pages {
-		page := &step.Pages[i]
+	var cursors []*pipeCursor
+	for _, page := range step.Pages {
 		c := r.cursor(page.Source, page.Partition)
-		c.from, c.read, c.next, c.end = page.From, page.From, page.From, page.To
-		c.page.reset()
-		c.i = 0
-		expected += page.To - page.From
-		if err := r.offer(c, reader, len(step.Pages)); err != nil {
-			return err
-		}
+		c.next, c.end, c.saved = page.From, page.To, min(c.saved, page.From)
+		r.lost += page.To - page.From
+		cursors = append(cursors, c)
+	}
+	if err := r.offer(cursors); err != nil {
+		return err
 	}
 	for c := r.pick(); c != nil; c = r.pick() {
-		if err := r.push(c); err != nil {
+		there, err := r.take(c)
+		if err != nil {
 			return err
 		}
-		taken++
+		if there {
+			r.lost--
+		}
 		r.arena, r.rows = r.arena[:0], r.rows[:0] // written already
-		if err := r.advance(c, reader, len(step.Pages)); err != nil {
-			return err
-		}
 	}
-	for i := range step.Pages {
-		c := r.cursor(step.Pages[i].Source, step.Pages[i].Partition)
-		c.read, c.next, c.i = c.end, c.end, 0
-		c.page.reset()
+	for _, c := range cursors {
+		c.mergeCursor = mergeCursor{extent: c.extent}
+		c.read, c.next = c.end, c.end
 	}
-	r.lost += expected - uint64(taken)
 	return nil
 }
 
-// next makes a step of messages that were not read yet; nil: there are none.
-func (r *pipeRun) next(reader Reader) (*pipeStep, error) {
+// next makes a step of messages that were not read yet; nil: there are none to be taken now.
+func (r *pipeRun) next() (*pipeStep, error) {
 	r.schemas = uint32(len(r.server.options.Engine.Schemas()))
 	r.begin()
-	cursors, err := r.offerAll(reader)
+	if r.pending() {
+		return r.finish(nil, 0)
+	}
+	if now() < r.restUntil {
+		r.retryAt = r.restUntil
+		return nil, nil
+	}
+	r.settledMs = r.server.settled()
+	cursors, err := r.unread()
 	if err != nil {
 		return nil, err
 	}
+	r.clockMs = r.server.clock.stamp()
+	if err := r.offer(cursors); err != nil {
+		return nil, err
+	}
 	taken, size := 0, 0
-	for c := r.pick(); c != nil && taken < pipeStepMessages && size < pipeStepBytes && len(r.arena) < pipeRowsBytes && len(r.rows) < pipeStepRows; c = r.pick() {
-		m := c.head()
-		size += m.end - m.key
-		if err := r.push(c); err != nil {
+	for r.hasRoom(taken, size) {
+		c := r.pick()
+		if c == nil {
+			if r.mustSave && taken > 0 && r.state > pipeStateSmall {
+				r.restUntil = now() + int64(pipeStateEvery)
+			}
+			break
+		}
+		there, err := r.take(c)
+		if err != nil {
 			return nil, err
 		}
-		taken++
-		if err := r.advance(c, reader, len(cursors)); err != nil {
-			return nil, err
+		if there {
+			taken++
+			size += len(r.message.Key) + len(r.message.Value)
 		}
 	}
 	return r.finish(cursors, taken)
+}
+
+// hasRoom tells whether the step may take another message. One that logs a large state takes more, to be worth it.
+func (r *pipeRun) hasRoom(taken, size int) bool {
+	n := 1
+	if r.mustSave {
+		n += r.state / pipeStatePerStep
+	}
+	return taken < n*pipeStepMessages && size < n*pipeStepBytes && len(r.rows) < pipeStepRows && !r.full()
+}
+
+// full tells whether the step has all the rows that it may have.
+func (r *pipeRun) full() bool {
+	return !r.replaying && len(r.arena)+len(r.rows)*record.RecordHeaderBytes >= r.rowsMax
+}
+
+// pending tells whether closed windows have rows that are in no step yet.
+func (r *pipeRun) pending() bool { return r.flusher != nil && r.flusher.Pending() }
+
+// frameBytes is the room that a batch has for rows and state.
+func (r *pipeRun) frameBytes() int {
+	h := &r.server.options.HTTP
+	return FrameBytesMax(h.BodyMax, h.HeadMax) - 2*batchOverheadMax - engine.PipelinePagesMax*pipePageEncoded
 }
 
 // begin starts a step.
@@ -205,27 +244,28 @@ func (r *pipeRun) begin() {
 	if cap(r.arena) > pipeArenaKept {
 		r.arena = nil
 	}
-	r.arena, r.rows = r.arena[:0], r.rows[:0]
-	for i := range r.heaps {
-		r.heaps[i] = r.heaps[i][:0]
+	r.arena, r.rows, r.rowsMax = r.arena[:0], r.rows[:0], min(pipeRowsBytes, r.frameBytes()/8)
+	r.mustSave, r.retryAt = false, 0
+	for i := range r.sources {
+		r.sources[i].pipeTurn = pipeTurn{freeMs: math.MinInt64}
 	}
 }
 
 // cursor is that of an input partition.
 func (r *pipeRun) cursor(source uint8, partition uint32) *pipeCursor {
-	c := r.cursors[source][partition]
+	c := r.sources[source].cursors[partition]
 	if c == nil {
 		at := r.pipe.Position(&r.from, source, partition)
 		stream := record.Stream{Topic: r.pipe.Spec().Inputs[source].Topic, Partition: partition}
-		c = &pipeCursor{source: source, extent: extent{stream: stream, first: at, next: at}, read: at}
-		r.cursors[source][partition] = c
+		c = &pipeCursor{source: source, read: at, saved: at, latestMs: noTime}
+		c.extent = &extent{stream: stream, first: at, next: at}
+		r.sources[source].cursors[partition] = c
 	}
 	return c
 }
 
-// offerAll puts all partitions that have something into the heaps, as far as there is memory for what they have, and returns them by source and
-// partition.
-func (r *pipeRun) offerAll(reader Reader) (cursors []*pipeCursor, err error) {
+// unread returns the cursors that have something to read, by source and partition.
+func (r *pipeRun) unread() (cursors []*pipeCursor, err error) {
 	for source := range r.pipe.Spec().Inputs {
 		streams := r.server.streams(&r.pipe.Spec().Inputs[source])
 		if len(streams) == 0 {
@@ -236,77 +276,83 @@ func (r *pipeRun) offerAll(reader Reader) (cursors []*pipeCursor, err error) {
 			if at == nil {
 				return nil, failPipe("a topic that it reads was deleted")
 			}
-			c := r.cursor(uint8(source), s.Partition)
-			c.end = max(c.end, at.Stats().Next)
+			c, st := r.cursor(uint8(source), s.Partition), at.Stats()
+			if st.Next > c.end {
+				c.end = st.Next
+				r.hear(c)
+			}
+			if c.saved < min(c.read, st.Floor) { // the journal keeps deleted messages on the disk
+				r.mustSave = true
+			}
 			if c.from = c.read; c.read < c.end {
 				cursors = append(cursors, c)
 			}
 		}
 	}
-	held := 0
-	for i := range cursors { // another one begins each time, so that none is left out for good
-		c := cursors[(i+int(r.steps%uint64(len(cursors))))%len(cursors)]
-		if held < pipeHeldBytes {
-			if err := r.offer(c, reader, len(cursors)); err != nil {
-				return nil, err
-			}
-			held += len(c.page.bytes)
-		}
-	}
 	return cursors, nil
 }
 
-// offer puts a cursor into its heap, if it has a message.
-func (r *pipeRun) offer(c *pipeCursor, reader Reader, others int) error {
-	if c.i >= len(c.page.messages) {
-		if err := r.fill(c, reader, others); err != nil {
+// offer shares the memory among cursors, and puts those that have a message into their heaps.
+func (r *pipeRun) offer(cursors []*pipeCursor) error {
+	n := len(cursors)
+	for _, c := range cursors {
+		s := &r.sources[c.source]
+		s.most, s.bytes = max(mergePageMessages, scanPageMessages/n), max(pipePageBytesMin, scanPageBytes/n)
+		c.page.large = max(s.bytes, pipeHeldBytes/n)
+		there, err := r.place(c)
+		if err != nil {
 			return err
 		}
-	}
-	if len(c.page.messages) > 0 {
-		h := append(r.heaps[c.source], c)
-		for i := len(h) - 1; i > 0 && c.before(h[(i-1)/2]); i = (i - 1) / 2 {
-			h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
+		if there {
+			s.heap.push(c.rank(), c)
 		}
-		r.heaps[c.source] = h
 	}
 	return nil
 }
 
-// before orders cursors by the times of their messages.
-func (c *pipeCursor) before(d *pipeCursor) bool {
-	if a, b := c.head().timeMs, d.head().timeMs; a != b {
-		return a < b
+// take gives the query the message of c, which is the first of its heap, and moves on. False: it has gone meanwhile.
+func (r *pipeRun) take(c *pipeCursor) (there bool, err error) {
+	s := &r.sources[c.source]
+	if there, err = s.get(&c.mergeCursor, c.i, &r.message); there {
+		err = r.push(c)
 	}
-	return c.stream.Partition < d.stream.Partition
-}
-
-// pick is the cursor whose message is next, nil if there is none to be taken now.
-func (r *pipeRun) pick() *pipeCursor {
-	first, both := 0, false
-	if r.paced != nil {
-		first, both = r.paced.Order()
+	if err != nil {
+		return false, err
 	}
-	if h := r.heaps[first]; len(h) > 0 {
-		return h[0]
+	r.took(c)
+	c.read = c.head().offset + 1
+	c.i++
+	more, err := r.place(c)
+	if s.heap.moved(c.rank(), more); !more {
+		s.freeMs = math.MinInt64 // it may hold the others back now
 	}
-	if h := r.heaps[1-first]; both && len(h) > 0 {
-		return h[0]
-	}
-	return nil
+	return there, err
 }
 
 // push gives the query the message at hand.
-func (r *pipeRun) push(c *pipeCursor) error {
-	m, at := &r.message, c.head()
-	m.Partition, m.Offset, m.TimeMs, m.HasKey = c.stream.Partition, at.offset, at.timeMs, at.hasKey
-	m.Key, m.Value = c.page.bytes[at.key:at.value:at.value], c.page.bytes[at.value:at.end:at.end]
-	r.room = pipeMessageRows
-	if err := r.op.Push(int(c.source), m, r.emit); err != nil {
+func (r *pipeRun) push(c *pipeCursor) (err error) {
+	m := &r.message
+	if r.room = pipeMessageRows; c.stray {
+		err = r.windows.PushStray(int(c.source), m, r.emit)
+	} else {
+		err = r.op.Push(int(c.source), m, r.emit)
+	}
+	if err != nil {
 		return failPipe("message at offset %d of partition %d: %v", m.Offset, m.Partition, err)
 	}
 	if r.room < 0 {
 		return failPipe("message at offset %d of partition %d: more than %d bytes of rows come of it", m.Offset, m.Partition, pipeMessageRows)
+	}
+	return nil
+}
+
+// flush adds as many pending rows as fit a batch beside the state, which only shrinks by that.
+func (r *pipeRun) flush() error {
+	room := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
+	r.rowsMax = max(1, room-room/8) // the last row goes beyond it
+	r.room, r.mustSave = math.MaxInt, true
+	if err := r.flusher.Flush(r.emit); err != nil {
+		return failPipe("%v", err)
 	}
 	return nil
 }
@@ -326,55 +372,16 @@ func (r *pipeRun) emit(row query.Row) {
 	r.rows = append(r.rows, at)
 }
 
-// advance moves c, which is the first of its heap, to its next message.
-func (r *pipeRun) advance(c *pipeCursor, reader Reader, others int) error {
-	c.read = c.head().offset + 1
-	if c.i++; c.i >= len(c.page.messages) {
-		if err := r.fill(c, reader, others); err != nil {
-			return err
-		}
-	}
-	h := r.heaps[c.source]
-	if c.i >= len(c.page.messages) {
-		h[0] = h[len(h)-1]
-		h = h[:len(h)-1]
-		r.heaps[c.source] = h
-	}
-	for i := 0; ; {
-		least := i
-		for _, down := range [...]int{2*i + 1, 2*i + 2} {
-			if down < len(h) && h[down].before(h[least]) {
-				least = down
-			}
-		}
-		if least == i {
-			return nil
-		}
-		h[i], h[least] = h[least], h[i]
-		i = least
-	}
-}
-
-// fill reads the next messages of a cursor's partition, none at its end. What is gone is passed over.
-func (r *pipeRun) fill(c *pipeCursor, reader Reader, others int) error {
-	p := &c.page
-	p.reset()
-	c.i = 0
-	most, bytes := max(pipePageMin, scanPageMessages/others), max(pipePageBytesMin, scanPageBytes/others)
+// fill adds the next messages of a partition to a page, none at its end. What is gone is passed over.
+func (r *pipeRun) fill(p *scanPage, at *extent, most, bytes int) error {
 	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
-		c.next = min(max(c.next, r.floor(c)), c.end)
+		at.next = min(max(at.next, r.floor(at)), at.end)
 	}
-	if err := p.fill(reader, &c.extent, most, bytes, func() error { return r.pass(c) }); err != nil {
-		return err
-	}
-	if len(p.messages) == 0 {
-		c.read = c.next
-	}
-	return nil
+	return p.fill(r.reader, at, most, bytes, func() error { return r.pass(at) })
 }
 
 // pass goes on where messages are, if those that come next are not kept any more.
-func (r *pipeRun) pass(c *pipeCursor) error {
+func (r *pipeRun) pass(c *extent) error {
 	if r.server.options.Engine.TopicByID(c.stream.Topic) == nil {
 		return failPipe("a topic that it reads was deleted")
 	}
@@ -386,8 +393,8 @@ func (r *pipeRun) pass(c *pipeCursor) error {
 	return nil
 }
 
-// floor is the first offset that the cursor's partition keeps.
-func (r *pipeRun) floor(c *pipeCursor) uint64 {
+// floor is the first offset that the partition keeps.
+func (r *pipeRun) floor(c *extent) uint64 {
 	if p := r.server.lookup(c.stream); p != nil {
 		return p.Stats().Floor
 	}
@@ -405,18 +412,28 @@ func (r *pipeRun) finish(cursors []*pipeCursor, taken int) (*pipeStep, error) {
 			span += c.read - c.from
 		}
 	}
-	if len(s.Pages) == 0 {
+	if r.pending() {
+		if err := r.flush(); err != nil {
+			return nil, err
+		}
+		s.piece = r.pending() || len(s.Pages) == 0
+	} else if len(s.Pages) == 0 {
 		return nil, nil
 	}
 	s.Lost = r.lost + span - uint64(taken)
 	r.lost = 0
 	// A step that lacks messages is not read again: they would be counted once more each time.
-	if r.since++; r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
+	if r.since++; r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
 		s.HasState, s.State = true, r.op.AppendState(nil)
 		if len(s.State) > engine.PipelineStateMax {
 			return nil, failPipe("state too large: it remembers %d bytes, %d are allowed", len(s.State), engine.PipelineStateMax)
 		}
 		r.since, r.state = 0, len(s.State)
+		for i := range r.sources {
+			for _, c := range r.sources[i].cursors {
+				c.saved = c.read
+			}
+		}
 	}
 	r.steps++
 	s.take(r)
@@ -436,21 +453,28 @@ func (s *pipeStep) take(r *pipeRun) {
 // relax gives memory back that is not needed until there is something to read.
 func (r *pipeRun) relax() {
 	r.arena, r.rows = nil, nil
-	for i := range r.cursors {
-		for _, c := range r.cursors[i] {
+	for i := range r.sources {
+		r.sources[i].alone = scanPage{}
+		for _, c := range r.sources[i].cursors {
 			if c.i >= len(c.page.messages) {
-				c.page, c.i = scanPage{}, 0
+				c.mergeCursor = mergeCursor{extent: c.extent}
 			}
 		}
 	}
 }
 
+// pipeCounts is what became of the messages that a pipeline has read.
+type pipeCounts struct {
+	query.Counts
+	firstSkipped [engine.PipelineInputsMax]query.Skip
+}
+
 // counts are numbers of the messages that the query was given, those before a restart included; false: not known yet.
-func (r *pipeRun) counts() (query.Counts, bool) {
+func (r *pipeRun) counts() (pipeCounts, bool) {
 	if c, ok := r.op.(query.Counted); ok {
-		return c.Counts(), true
+		return pipeCounts{c.Counts(), c.FirstSkipped()}, true
 	}
-	return query.Counts{}, false
+	return pipeCounts{}, false
 }
 
 // isFinal tells whether an error is why a pipeline cannot go on, and not why it could not just now.

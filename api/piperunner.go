@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"ayder/engine"
-	"ayder/internal/query"
 	"ayder/internal/record"
 )
 
@@ -44,9 +43,10 @@ type pipe struct {
 	woken  bool     // there was news since the worker began
 	step   *pipeStep
 	state  pipeState
-	reason string       // why it waits or has failed
-	counts query.Counts // as of the last piece of work that was done here
+	reason string     // why it waits or has failed
+	counts pipeCounts // as of the last piece of work that was done here
 	ears   map[record.Stream]*ear
+	alarm  alarm // of the next try, while messages are held back
 }
 
 // tendPipelines has every loop look after its pipelines: one was created or deleted.
@@ -120,6 +120,7 @@ func (p *pipe) rest() {
 		p.loop.unlisten(e)
 	}
 	clear(p.ears)
+	p.loop.alarms.cancel(&p.alarm)
 }
 
 // fail ends the pipeline here, for good.
@@ -168,6 +169,9 @@ func (p *pipe) heard(*loop, *feed) {
 	p.woken = true
 	p.start()
 }
+
+// due implements alarmed.
+func (p *pipe) due(*loop, int64) { p.start() }
 
 // start gives the run to a worker, unless one has it or its step has yet to be written.
 func (p *pipe) start() {
@@ -230,6 +234,10 @@ func (p *pipe) worked(run *pipeRun, step *pipeStep, more bool, err error) {
 		p.loop.writing = append(p.loop.writing, p)
 	case more || p.woken:
 		p.start()
+	case run.retryAt != 0:
+		p.alarm.who = p
+		p.loop.alarms.set(&p.alarm, run.retryAt)
+		p.loop.net.WakeAt(run.retryAt)
 	default:
 		run.relax()
 	}
@@ -256,6 +264,10 @@ func (p *pipe) write() (done bool) {
 		return true
 	}
 	if _, inFlight := l.shard.PipelineSteps(at, p.id); inFlight >= pipeFlightMax {
+		return false
+	}
+	if known := l.server.options.AllKnowPieces; step.piece && known != nil && !known() {
+		p.state, p.reason = pipeWaiting, "a window has more rows than fit one batch: all members must be up, and upgraded"
 		return false
 	}
 	c, err := l.batch(step.size)

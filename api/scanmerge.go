@@ -2,154 +2,200 @@ package api
 
 import (
 	"iter"
+	"math"
+	"slices"
 
 	"ayder/internal/query"
 )
 
-// A scan of several partitions by time: for joins, to which a message counts as late once later ones of both sides have been seen. Read in turns,
-// a partition with few messages would be hours ahead of the others, and all of theirs would be dropped.
+// Merging partitions by event time, for joins and pipelines. Read in turns, or in the order of an import, one partition
+// would be days ahead of the others.
 //
-// Every partition has a page of its own, and the one whose next message is the earliest is shown next; of equal ones that of the lower
-// partition. A client may give messages times of its own (ts_ms), so a single one may lie in the far future. It must not hold up its partition
-// until all others are read: a message belongs where the earliest of it and the few behind it does. Pages are filled before fewer
-// than these few are left.
+// Every partition has a page of its own, and the one whose next message is the earliest is shown next. A single message
+// may have a wrong time, which must not hold up its partition, so the times of the next few are known too.
 //
-// A thousand partitions may each have a message of 8 MiB next. So a page has its share of a few MiB only; of a larger message it knows
-// no more than the time, and the message is read once more when it is shown.
+// A thousand partitions may each have a message of 8 MiB next. So a page has its share of a few MiB only; of a larger
+// message it knows no more than the time, and the message is read once more when it is shown.
 
-// merge is a scan by time.
-type merge struct {
-	scan  *scan
-	share int          // bytes of a page
-	heads []*mergeHead // a heap, the earliest first
+// noTime is the event time of a message that has none. It sorts first: such a message has nothing to wait for.
+const noTime = math.MinInt64
+
+// mergeCursor is a place in a partition, with some messages from there on.
+type mergeCursor struct {
+	*extent
+	page    scanPage
+	times   []int64 // event times of the page's first messages
+	i       int     // in page: the message at hand
+	placeMs int64   // where that belongs among those of other partitions
 }
 
-// mergeHead is a partition, at its next message.
-type mergeHead struct {
-	at     *extent
-	page   scanPage
-	index  int    // of the next message in the page
-	timeMs uint64 // where it belongs
+func (c *mergeCursor) head() *pageMessage { return &c.page.messages[c.i] }
+
+func (c *mergeCursor) rank() mergeRank { return mergeRank{c.placeMs, c.stream.Partition} }
+
+// pager reads for the cursors of one source.
+type pager struct {
+	fill        func(p *scanPage, at *extent, most, bytes int) error
+	clock       query.Clock
+	most, bytes int      // of a page
+	alone       scanPage // a message that was left out of its page
+	peeked      query.Message
 }
 
-// byTime yields the messages of all partitions, merged by the log's times. Each is valid until the next is asked for.
-func (s *scan) byTime() iter.Seq[*query.Message] {
-	if len(s.extents) == 1 {
-		return s.all()
+// ahead returns the event times of the message at hand and of a few after it; none at the end of the extent.
+func (g *pager) ahead(c *mergeCursor) ([]int64, error) {
+	p := &c.page
+	if len(p.messages)-c.i < mergeAheadMessages && c.next < c.end && p.bytesFrom(c.i) < g.bytes {
+		p.drop(c.i)
+		c.times, c.i = slices.Delete(c.times, 0, c.i), 0
+		if err := g.fill(p, c.extent, g.most, g.bytes); err != nil {
+			return nil, err
+		}
 	}
+	for i := len(c.times); i < min(c.i+mergeAheadMessages, len(p.messages)); i++ {
+		ms, err := g.timeOf(c, i)
+		if err != nil {
+			return nil, err
+		}
+		c.times = append(c.times, ms)
+	}
+	return c.times[c.i:], nil
+}
+
+// timeOf is the event time of the i-th message of c's page.
+func (g *pager) timeOf(c *mergeCursor, i int) (int64, error) {
+	if g.clock == nil {
+		return int64(c.page.messages[i].timeMs), nil
+	}
+	there, err := g.get(c, i, &g.peeked)
+	if there {
+		if ms, ok := g.clock(&g.peeked); ok {
+			return ms, nil
+		}
+	}
+	return noTime, err
+}
+
+// get sets m to the i-th message of c's page, until the pager's next call. False: it was left out, and has gone since.
+func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err error) {
+	m.Partition = c.stream.Partition
+	e := &c.page.messages[i]
+	if !e.absent {
+		c.page.get(i, m)
+		return true, nil
+	}
+	g.alone.reset()
+	err = g.fill(&g.alone, &extent{stream: c.stream, next: e.offset, end: e.offset + 1}, 1, 1)
+	if err != nil || len(g.alone.messages) == 0 {
+		return false, err
+	}
+	g.alone.get(0, m)
+	return true, nil
+}
+
+// byTime yields the messages of all partitions by event time, from the start whenever it is ranged over. Each is valid
+// until the next is asked for.
+func (s *scan) byTime(clock query.Clock) iter.Seq[*query.Message] {
 	return func(yield func(*query.Message) bool) {
-		g := &merge{scan: s, share: mergePagesBytes / len(s.extents)}
 		for i := range s.extents {
-			if s.err = g.begin(&s.extents[i]); s.err != nil {
-				return
-			}
+			s.extents[i].next = s.extents[i].first
 		}
-		g.run(yield)
+		switch {
+		case s.err != nil:
+		case len(s.extents) == 1:
+			s.all()(yield)
+		default:
+			s.err = s.merge(clock, yield)
+		}
 	}
 }
 
-// begin puts a partition into the heap, if it has messages.
-func (g *merge) begin(at *extent) error {
-	h := &mergeHead{at: at, page: scanPage{large: g.share}}
-	there, err := g.ready(h)
-	if err != nil || !there {
-		return err
-	}
-	g.heads = append(g.heads, h)
-	for i := len(g.heads) - 1; i > 0; {
-		up := (i - 1) / 2
-		if !g.heads[i].before(g.heads[up]) {
-			break
+// merge shows messages until there is none left, or nobody wants one.
+func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
+	g := &pager{fill: s.fill, clock: clock, most: max(s.turn, mergePageMessages), bytes: mergePagesBytes / len(s.extents)}
+	var heap mergeHeap[*mergeCursor]
+	for i := range s.extents {
+		c := &mergeCursor{extent: &s.extents[i], page: scanPage{large: g.bytes}}
+		there, err := g.placeEarliest(c)
+		if err != nil {
+			return err
 		}
-		g.heads[i], g.heads[up] = g.heads[up], g.heads[i]
-		i = up
+		if there {
+			heap.push(c.rank(), c)
+		}
+	}
+	var m query.Message
+	for len(heap) > 0 {
+		c := heap[0].of
+		there, err := g.get(c, c.i, &m)
+		if err != nil || there && !yield(&m) {
+			return err
+		}
+		c.i++
+		if there, err = g.placeEarliest(c); err != nil {
+			return err
+		}
+		heap.moved(c.rank(), there)
 	}
 	return nil
 }
 
-// run shows messages until there is none left, or nobody wants one.
-func (g *merge) run(yield func(*query.Message) bool) {
-	var m query.Message
-	for len(g.heads) > 0 {
-		h := g.heads[0]
-		there, err := g.show(h, &m)
-		if err != nil || there && !yield(&m) {
-			g.scan.err = err
-			return
+// placeEarliest puts the message at hand where the earliest of it and the next few belongs. False: there is none.
+func (g *pager) placeEarliest(c *mergeCursor) (there bool, err error) {
+	times, err := g.ahead(c)
+	for i, ms := range times {
+		if i == 0 || ms != noTime && ms < c.placeMs {
+			c.placeMs = ms
 		}
-		h.index++
-		if there, err = g.ready(h); err != nil {
-			g.scan.err = err
-			return
-		}
-		if !there {
-			last := len(g.heads) - 1
-			g.heads[0] = g.heads[last]
-			g.heads = g.heads[:last]
-		}
-		g.sink()
 	}
+	return len(times) > 0, err
 }
 
-// show sets m to the next message of a partition. False: it was left out, and has gone since.
-func (g *merge) show(h *mergeHead, m *query.Message) (there bool, err error) {
-	m.Partition = h.at.stream.Partition
-	e := &h.page.messages[h.index]
-	if !e.absent {
-		h.page.get(h.index, m)
-		return true, nil
-	}
-	p := g.scan.page
-	p.reset()
-	alone := extent{stream: h.at.stream, next: e.offset, end: e.offset + 1}
-	if err := g.scan.fill(p, &alone, 1, 1); err != nil || len(p.messages) == 0 {
-		return false, err
-	}
-	p.get(0, m)
-	return true, nil
+// mergeRank orders the messages of different partitions.
+type mergeRank struct {
+	ms        int64
+	partition uint32
 }
 
-// ready sees to it that the next message of a partition is there, and those that say where it belongs. False: there is none.
-func (g *merge) ready(h *mergeHead) (there bool, err error) {
-	p := &h.page
-	if left := len(p.messages) - h.index; left == 0 || left < mergeAheadMessages && h.at.next < h.at.end && p.bytesFrom(h.index) < g.share {
-		p.drop(h.index)
-		h.index = 0
-		if err := g.scan.fill(p, h.at, max(g.scan.turn, mergePageMessages), g.share); err != nil {
-			return false, err
-		}
-	}
-	if h.index == len(p.messages) {
-		return false, nil
-	}
-	ahead := p.messages[h.index:min(h.index+mergeAheadMessages, len(p.messages))]
-	h.timeMs = ahead[0].timeMs
-	for i := range ahead {
-		h.timeMs = min(h.timeMs, ahead[i].timeMs)
-	}
-	return true, nil
+func (a mergeRank) before(b mergeRank) bool {
+	return a.ms < b.ms || a.ms == b.ms && a.partition < b.partition
 }
 
-// sink moves the first partition to where it belongs.
-func (g *merge) sink() {
+// mergeHeap has the cursors with a message at hand, the earliest first.
+type mergeHeap[C any] []mergeEntry[C]
+
+type mergeEntry[C any] struct {
+	rank mergeRank
+	of   C
+}
+
+func (heap *mergeHeap[C]) push(rank mergeRank, c C) {
+	h := append(*heap, mergeEntry[C]{rank, c})
+	for i := len(h) - 1; i > 0 && rank.before(h[(i-1)/2].rank); i = (i - 1) / 2 {
+		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
+	}
+	*heap = h
+}
+
+// moved gives the first cursor a new rank, or takes it out if it has no more messages.
+func (heap *mergeHeap[C]) moved(rank mergeRank, more bool) {
+	h := *heap
+	if h[0].rank = rank; !more {
+		h[0] = h[len(h)-1]
+		h = h[:len(h)-1]
+		*heap = h
+	}
 	for i := 0; ; {
 		least := i
 		for _, down := range [...]int{2*i + 1, 2*i + 2} {
-			if down < len(g.heads) && g.heads[down].before(g.heads[least]) {
+			if down < len(h) && h[down].rank.before(h[least].rank) {
 				least = down
 			}
 		}
 		if least == i {
 			return
 		}
-		g.heads[i], g.heads[least] = g.heads[least], g.heads[i]
+		h[i], h[least] = h[least], h[i]
 		i = least
 	}
-}
-
-func (h *mergeHead) before(o *mergeHead) bool {
-	if h.timeMs != o.timeMs {
-		return h.timeMs < o.timeMs
-	}
-	return h.at.stream.Partition < o.at.stream.Partition
 }
