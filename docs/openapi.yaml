@@ -154,15 +154,14 @@ paths:
       summary: Join the messages of two streams
       description: |
         A pair joins when its keys are equal (1 and 1.0 are; null joins nothing) and its times, those of the log or of `ts_field`, differ by at most
-        `window.size_ms`. The side that lags is read next, so memory is bounded by the window. A message older than the
-        watermark less `size_ms` is dropped and counted as late; the watermark is the lesser of the two sides' latest times, less `allowed_lateness_ms`. With
-        `dedupe_once` each message is in one row at most, with its nearest match.
+        `window.size_ms`. The side that lags is read next, so memory is bounded by the window. No message is dropped: where
+        one is further out of order than `allowed_lateness_ms`, the join starts over and remembers more. With
+        `dedupe_once` each message is in one row of an answer at most, with its nearest match.
 
-        Reading begins and ends as with `/broker/query`, but partitions are read by the log's times. An answer is the join of the messages that were looked
-        at, none of which is behind `next_offsets`. Those from `resume_offsets` on may still have partners there: a join that goes on from them
-        misses no pair within the allowed lateness, and gives some rows again (an outer join may give a row without a partner first, and its pair
-        then). If nothing but the limit of the left side ended an inner or left join, it goes on exactly from the left `next_offsets` and the right
-        `resume_offsets`; a right join likewise from its side.
+        Reading begins and ends as with `/broker/query`; partitions are merged by event time. An answer is the join of the
+        messages before `next_offsets`. A join that goes on from `resume_offsets` misses no pair of stored messages within
+        the allowed lateness; `resume` says whether it repeats rows. Inner, left and right joins without `dedupe_once` are
+        cut between two messages of the left side (the right side of a right join), so a page may have fewer rows than `max_rows`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -255,15 +254,16 @@ paths:
       description: |
         Each row is written once, whatever is killed or fails over in between: it is in one batch with the position of what was read for it. Rows are messages of one
         partition; their key is the group's `key`, the join's key, or without groups that of the message (none if it is longer than 64 KiB), their time the end of
-        the window less a millisecond, or the message's. A window's rows are written when the watermark, the latest event time less `allowed_lateness_ms`,
+        the window less a millisecond, or the message's. A window's rows are written when the watermark, the event time of the slowest partition that is not idle less `allowed_lateness_ms`,
         has passed its end; what comes later is dropped. Messages that do not decode are passed over.
 
         Reading begins where that of `/broker/query` would; `limit`, `emit_rows` and `max_rows` have no meaning here. A query with measures needs a window. Partitions are read in the
-        order of the log's times. Topics are sealed ones, and are meant by their identity: when one of them is deleted the pipeline has failed. `into` is
+        order of event time. Topics are sealed ones, and are meant by their identity: when one of them is deleted the pipeline has failed. `into` is
         created if need be. The token needs the roles read and write besides.
 
-        What a pipeline remembers is at most 4 MiB whenever it is put away, which is now and then, and its open windows take at most 256 MiB of memory in between; what one message makes of rows is at most 8 MiB. Else it has failed. The same name with the same text again is 200, with another
-        one 409 `pipeline_exists`.
+        What a pipeline remembers is at most 4 MiB whenever it is put away, which is now and then, and its open windows take at most 256 MiB of memory in between; a row, and the rows that one message makes in a join, are at most 8 MiB. Else it has failed. The same name with the same text again is 200, with another
+        one 409 `pipeline_exists`. If one of its topics was deleted, the same text replaces it by a new pipeline: 201.
+        A pipeline whose rows would come back to it through other pipelines is 400 `bad_query`.
       x-role: read+write+admin
       requestBody:
         required: true
@@ -321,13 +321,10 @@ paths:
                 allOf:
                   - $ref: '#/components/schemas/Pipeline'
                   - type: object
-                    required: [ok, state_bytes, scanned, skipped, late, positions, spec]
+                    required: [ok, state_bytes, positions, spec]
                     properties:
                       ok: {const: true}
                       state_bytes: {type: integer, description: what it remembered when it was last logged}
-                      scanned: {type: [integer, 'null'], description: 'messages that it was given, those that it read again after a restart counted once; null where it does not run'}
-                      skipped: {type: [integer, 'null'], description: 'of those, the ones that do not decode or have no time'}
-                      late: {type: [integer, 'null'], description: 'of those, the ones that came when their windows were closed: they are in no row'}
                       positions:
                         type: array
                         items:
@@ -1233,7 +1230,7 @@ components:
       properties: {ok: {const: true}, name: {type: string}, id: {type: integer, description: 'another one if it is deleted and created again'}}
     Pipeline:
       type: object
-      required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost]
+      required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
       properties:
         name: {type: string}
         id: {type: integer}
@@ -1244,6 +1241,12 @@ components:
         rows: {type: integer, description: that it has written}
         steps: {type: integer}
         lost: {type: integer, description: 'messages that were not kept long enough for it, those included that had to be read again'}
+        scanned: {type: [integer, 'null'], description: 'messages that it was given, those that it read again after a restart counted once; null where it does not run'}
+        skipped: {type: [integer, 'null'], description: 'of those, the ones that do not decode or have no time'}
+        late: {type: [integer, 'null'], description: 'of those, the ones that came when their windows were closed: they are in no row'}
+        first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
+        left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
+        right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
     Source:
       type: object
       additionalProperties: false
@@ -1389,6 +1392,11 @@ components:
               right: {description: the same}
         next_offsets: {$ref: '#/components/schemas/JoinOffsets'}
         resume_offsets: {$ref: '#/components/schemas/JoinOffsets'}
+        resume:
+          enum: [exact, overlapping, stalled]
+          description: |
+            Of a truncated answer, what going on from `resume_offsets` gives. `exact`: the following rows, each once.
+            `overlapping`: some messages are joined again, and may come with another partner or none. `stalled`: the same answer.
         stats:
           type: object
           required: [left_scanned, right_scanned, rows, watermark_ms, outer_left, outer_right, late_left, late_right, dedupe_once]
@@ -1397,12 +1405,14 @@ components:
             right_scanned: {type: integer}
             left_skipped: {type: integer, description: 'that do not decode, or have no time'}
             right_skipped: {type: integer}
+            left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
+            right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
             rows: {type: integer}
             watermark_ms: {type: [integer, 'null'], description: 'null: a side had no message'}
             outer_left: {type: integer}
             outer_right: {type: integer}
-            late_left: {type: integer}
-            late_right: {type: integer}
+            late_left: {type: integer, description: always 0}
+            late_right: {type: integer, description: always 0}
             dedupe_once: {type: boolean}
         truncated: {type: boolean}
         truncated_by: {enum: [limit, rows, memory, time, output]}
@@ -1462,7 +1472,7 @@ components:
         role: {const: follower}
     FirstSkipped:
       type: object
-      description: the first message that was skipped, if any was
+      description: the first message that was skipped, if any was; of a pipeline, the first since this node took it up
       required: [partition, offset, reason]
       properties: {partition: {type: integer}, offset: {type: integer}, reason: {type: string}}
     QueryLimits:
