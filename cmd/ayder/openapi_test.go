@@ -190,9 +190,28 @@ func TestOpenAPIDocument(t *testing.T) {
 	for _, call := range singleCalls {
 		d.call(call)
 	}
+	d.skips()
 	d.backup()
 	d.refusals()
 	d.complete()
+}
+
+// skips describes pipelines once they have skipped a message of each source.
+func (d *documentTest) skips() {
+	d.call(documentCall{200, "POST", "/broker/topics/bad/produce?partition=0", "{", ""})
+	for member, what := range map[string]string{
+		"first_skipped":       `"query":{"source":{"topic":"bad"}}`,
+		"right_first_skipped": `"join":{"left":{"topic":"bad"},"right":{"topic":"bad"},"on":{"left_key":"n","right_key":"n"}}`,
+	} {
+		d.call(documentCall{201, "POST", "/broker/pipelines", `{"name":"s","into":"skips",` + what + `}`, ""})
+		deadline(d.T, member, func() bool {
+			body := string(d.send("GET", "/broker/pipelines/s", "", "").Body)
+			return strings.Contains(body, member) && strings.Contains(body, `"lag":0`)
+		})
+		d.call(documentCall{200, "GET", "/broker/pipelines", "", ""})
+		d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
+		d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
+	}
 }
 
 // backup asks for a file of the log, whose name only the server knows.
