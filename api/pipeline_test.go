@@ -358,24 +358,22 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 func TestPipelinesThatFail(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
-	for _, name := range []string{"in", "in2", "out", "out2", "big", "sums"} {
+	for _, name := range []string{"in", "in2", "out", "out2", "big"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":2}`, name))
 	}
 	f.produceTo("in", 0, numbered(0, 10)...)
 	f.pipeline("output", `"query":{"source":{"topic":"in"}}`, "out")
 	f.pipeline("input", `"query":{"source":{"topic":"in2"}}`, "out2")
-	f.pipeline("overflow", `"query":{"source":{"topic":"sums"},"window":{"size_ms":1000,"ts_field":"ts"},"aggregate":{"measures":[{"op":"sum","field":"n"}]}}`, "out2")
 	f.pipeline("large", `"query":{"source":{"topic":"big"},"window":{"size_ms":1000,"ts_field":"ts"},"aggregate":{"group_by":["g"],"measures":[{"op":"count"}]}}`, "out2")
 	f.caughtUp("output")
 	f.call("DELETE", "/broker/topics/out", "")
 	f.call("DELETE", "/broker/topics/in2", "")
-	f.produceTo("sums", 0, `{"ts":1,"n":9223372036854775807}`, `{"ts":1,"n":9223372036854775807}`, `{"ts":1,"n":9223372036854775807}`, `{"ts":5000,"n":1}`)
 	var lines []string
 	for i := range 700 {
 		lines = append(lines, fmt.Sprintf(`{"ts":1,"g":"%d%s"}`, i, strings.Repeat("x", 8000)))
 	}
 	f.produceTo("big", 0, lines...)
-	for name, reason := range map[string]string{"output": "writes to was deleted", "input": "reads was deleted", "overflow": "sum_n", "large": "state too large"} {
+	for name, reason := range map[string]string{"output": "writes to was deleted", "input": "reads was deleted", "large": "state too large"} {
 		var m map[string]any
 		waitFor(t, name+" fails", func() bool {
 			f.produceTo("big", 0, lines[0]) // more steps

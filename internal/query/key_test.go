@@ -7,6 +7,7 @@ package query
 import (
 	"encoding/hex"
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"testing"
@@ -84,6 +85,20 @@ func TestUpgradesSplitNoGroup(t *testing.T) {
 			if len(rows) != 2 || !strings.Contains(rows[0], `"count":2`) || !strings.Contains(rows[1], `"v":`+c.shown) {
 				t.Errorf("%s/%s: %s", name, kind, rows)
 			}
+		}
+	}
+}
+
+// An older node that takes a pipeline over fails on a whole sum beyond 64 bits, unless the state says it has fractions.
+func TestOlderNodesReadExactSumsAsFloats(t *testing.T) {
+	for _, v := range numbersOf("12345678901234567890123 -1e30 -19.5 1e-18") {
+		var a accumulator
+		a.add(measureSum, v)
+		r := stateReader{left: a.appendState(nil, measureSum)[1:]}
+		old := total{high: r.varint(), low: r.u64(), floats: r.bool()}
+		old.sum, old.rest = math.Float64frombits(r.u64()), math.Float64frombits(r.u64())
+		if !old.floats || old.float() != v.Float() {
+			t.Errorf("%s is read as %+v", v.text, old)
 		}
 	}
 }

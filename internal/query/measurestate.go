@@ -29,7 +29,7 @@ func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 	b = binary.LittleEndian.AppendUint64(b, a.low)
 	sum, rest := a.sum, a.rest
 	if !a.floats {
-		if a.fraction == 0 && !a.seconds {
+		if fits := a.high == 0 || a.high == int64(a.low)>>63; fits && a.fraction == 0 && !a.seconds {
 			return appendBool(b, false)
 		}
 		sum, rest = packFraction(a.fraction, a.seconds)
@@ -42,13 +42,14 @@ func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 const secondsBit = 1 << 60
 
 // packFraction stores an exact fraction so that a version that knows only floats reads it as one: sum is the fraction
-// rounded, and the bits of rest are its digits, which as a float is less than 10^-150.
+// rounded, and the bits of rest are its digits, which as a float is next to nothing: under 10^-150. Its sign is set,
+// so that it is never a plain 0. Whole sums beyond 64 bits are stored with a fraction too, or such a version would fail.
 func packFraction(fraction int64, seconds bool) (sum, rest float64) {
 	bits := uint64(max(fraction, -fraction))
 	if seconds {
 		bits |= secondsBit
 	}
-	return float64(fraction) / fractionOne, math.Float64frombits(bits)
+	return float64(fraction) / fractionOne, -math.Float64frombits(bits)
 }
 
 // unpackFraction makes the sum exact again if its floats are what packFraction gives.
@@ -58,7 +59,7 @@ func (t *total) unpackFraction() {
 	if t.sum < 0 {
 		fraction = -fraction
 	}
-	if sum, rest := packFraction(fraction, seconds); bits != 0 && sum == t.sum && rest == t.rest {
+	if sum, rest := packFraction(fraction, seconds); sum == t.sum && math.Float64bits(rest) == bits {
 		*t = total{high: t.high, low: t.low, fraction: fraction, seconds: seconds}
 	}
 }
