@@ -62,6 +62,8 @@ type joiner struct {
 	disorderMs int64 // the most that a message was behind the latest of its side
 	stray      bool  // the message at hand does not move the watermark
 
+	roundedKeys bool // messages were restored whose keys an earlier version rounded
+
 	// emit takes a row, which it must copy. False: it has no room, and the row is as good as not made; the joiner stops where it is and is
 	// asked only for unfinished afterwards.
 	emit func(*pair) bool
@@ -133,16 +135,12 @@ func (j *joiner) watermark() (ms int64, ok bool) {
 func (j *joiner) meet(e *joinEntry, r *sideReader) bool {
 	opposite := 1 - e.side
 	key, shown := r.key, r.show(j.missingEmpty)
-	if g := j.buf.find(j.buf.hash(key), key); g != none {
-		for slot := j.buf.from(g, opposite, e.timeMs-j.sizeMs); slot != none; slot = j.buf.after(slot) {
-			o := &j.buf.entries[slot]
-			if o.timeMs > e.timeMs+j.sizeMs {
-				break
-			}
-			if !j.joined(e, shown, slot) {
-				return false
-			}
-			e.matched, o.matched = true, true
+	if !j.joinWaiting(e, key, shown) {
+		return false
+	}
+	if j.roundedKeys {
+		if former := r.formerKey(); string(former) != string(key) && !j.joinWaiting(e, former, shown) {
+			return false
 		}
 	}
 	if !j.closed[opposite] {
@@ -153,6 +151,25 @@ func (j *joiner) meet(e *joinEntry, r *sideReader) bool {
 		j.opened(e)
 	}
 	return e.matched || !j.outer[e.side] || j.alone(e, key, shown)
+}
+
+// joinWaiting makes a row with each message that waits under key, within the window.
+func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
+	g := j.buf.find(j.buf.hash(key), key)
+	if g == none {
+		return true
+	}
+	for slot := j.buf.from(g, 1-e.side, e.timeMs-j.sizeMs); slot != none; slot = j.buf.after(slot) {
+		o := &j.buf.entries[slot]
+		if o.timeMs > e.timeMs+j.sizeMs {
+			break
+		}
+		if !j.joined(e, shown, slot) {
+			return false
+		}
+		e.matched, o.matched = true, true
+	}
+	return true
 }
 
 // wait has a message wait for being settled, where each joins once. If none of the other side will come, that is only needed for those

@@ -221,7 +221,7 @@ func (o *joinOperator) restoreWaiting(r *stateReader) (joinDue, bool) {
 	return joinDue{dueMs, o.buf.add(e, key, shown, dueMs)}, true
 }
 
-// isKey tells whether key is one that messages of the side can have.
+// isKey tells whether key is one that messages of the side can have, and notes whether it is rounded.
 func (o *joinOperator) isKey(side uint8, key []byte) bool {
 	values := stateReader{left: key}
 	var again []byte
@@ -230,6 +230,7 @@ func (o *joinOperator) isKey(side uint8, key []byte) bool {
 		if !joins(v) {
 			return false
 		}
+		o.roundedKeys = o.roundedKeys || v.kind == Float && v.isLarge()
 		again = appendStoredKey(again, v)
 	}
 	return !values.failed && string(again) == string(key)

@@ -112,6 +112,14 @@ func (j *Join) Clock(source int) Clock {
 	}
 }
 
+// formerKey is the key of the last message as appendFormerKey makes it.
+func (r *sideReader) formerKey() (key []byte) {
+	for _, place := range r.keys {
+		key = appendFormerKey(key, r.values[place])
+	}
+	return key
+}
+
 // work is what was done for the last message besides reading its bytes.
 func (r *sideReader) work() int { return r.decoder.Work() + len(r.row) }
 

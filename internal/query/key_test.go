@@ -113,3 +113,24 @@ func TestAnOverflowStopsNoPipeline(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// A message that waited under a rounded key finds its partner. Those that come later join by all their digits.
+func TestUpgradedJoinsFindWhatWaits(t *testing.T) {
+	r, err := ParseJoin([]byte(`{` + joinSources + `,"on":{"left_key":"n","right_key":"n"}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, _ := r.Compile(JSONFormat(), JSONFormat())
+	op, _ := j.Operator()
+	restoreReleased(t, op, "join")
+	var rows []string
+	for side, n := range []string{"12345678901234567890124", "12345678901234567890123"} {
+		m := &Message{Offset: 1, Value: []byte(`{"n":` + n + `}`)}
+		if err := op.Push(side, m, func(r Row) { rows = append(rows, string(r.JSON)) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(rows) != 1 || strings.Count(rows[0], "890123}") != 2 {
+		t.Error(rows)
+	}
+}
