@@ -1403,6 +1403,10 @@ components:
           properties:
             left_scanned: {type: integer}
             right_scanned: {type: integer}
+            left_fields: {$ref: '#/components/schemas/FieldCounts'}
+            right_fields: {$ref: '#/components/schemas/FieldCounts'}
+            left_unusable: {$ref: '#/components/schemas/UnusableCounts'}
+            right_unusable: {$ref: '#/components/schemas/UnusableCounts'}
             left_skipped: {type: integer, description: 'that do not decode, or have no time'}
             right_skipped: {type: integer}
             left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}

@@ -55,6 +55,7 @@ type JoinSideResult struct {
 	Outer   int // rows without a partner
 
 	FirstSkipped Skip
+	Fields       FieldCounts
 
 	// Next is, per partition, the offset behind the last message that was looked at; Resume the offset to go on from so that no pair is missed.
 	// Only partitions that had a message.
@@ -116,12 +117,14 @@ type joinFeed struct {
 	first   map[uint32]uint64
 	after   map[uint32]uint64
 	resume  map[uint32]uint64
+	fields  FieldCounts
 }
 
 func newJoinRun(j *Join, l Limits) *joinRun {
 	r := &joinRun{joiner: newJoiner(j, l.outputMax()), limits: l, render: newRowRenderer(j), patience: expiryMessages}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
+		r.feeds[side].fields = newFieldCounts(j.sides[side].fields, nil)
 		r.feeds[side].first = make(map[uint32]uint64)
 		r.feeds[side].after, r.feeds[side].resume = make(map[uint32]uint64), make(map[uint32]uint64)
 	}
@@ -148,6 +151,7 @@ func (r *joinRun) step() bool {
 		if f.after[m.Partition] = m.Offset + 1; len(f.first) < len(f.after) {
 			f.first[m.Partition] = m.Offset
 		}
+		f.fields.note(r.readers[side].values, false)
 		r.work = r.readers[side].work()
 	default:
 		r.tallies[side].scanned--
@@ -296,7 +300,7 @@ func (r *joinRun) sideResult(side uint8) JoinSideResult {
 	}
 	return JoinSideResult{
 		Scanned: t.scanned, Skipped: t.skipped, Late: t.late, Outer: t.outer,
-		FirstSkipped: t.firstSkipped, Next: f.after, Resume: f.resume,
+		FirstSkipped: t.firstSkipped, Fields: f.fields, Next: f.after, Resume: f.resume,
 	}
 }
 
@@ -374,6 +378,8 @@ func (r *JoinResult) AppendStats(b []byte) []byte {
 	}
 	b = r.Left.FirstSkipped.AppendMember(b, "left_first_skipped")
 	b = r.Right.FirstSkipped.AppendMember(b, "right_first_skipped")
+	b = r.Left.Fields.AppendMembers(b, "left_")
+	b = r.Right.Fields.AppendMembers(b, "right_")
 	b = append(b, `,"watermark_ms":`...)
 	if r.WatermarkMs == nil {
 		b = append(b, "null"...)

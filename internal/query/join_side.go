@@ -84,6 +84,7 @@ func newSideReader(s *joinSide, rowMax int) *sideReader {
 // read takes a message, or says why it is skipped.
 func (r *sideReader) read(m *Message) error {
 	if err := r.decoder.Decode(m.Value, r.values); err != nil {
+		clear(r.values)
 		return err
 	}
 	r.fields.resolve(r.values)

@@ -101,6 +101,7 @@ func TestJoinAnswers(t *testing.T) {
 		if got := string(right.AppendRows(nil)); got != want {
 			t.Errorf("%s: rows are\n%s\nwant\n%s", c.name, got, want)
 		}
+		right.Left.Fields, right.Right.Fields = nil, nil
 		if got := string(right.AppendStats(nil)); c.stats != "" && got != `"stats":{`+c.stats+`}` {
 			t.Errorf("%s: stats are\n%s\nwant\n%s", c.name, got, c.stats)
 		}
