@@ -94,6 +94,12 @@ func (p *plan) sources() []*query.Source {
 	return []*query.Source{&p.join.Left, &p.join.Right}
 }
 
+func (p *plan) hasTimeFields() bool {
+	return slices.ContainsFunc(p.sources(), func(s *query.Source) bool {
+		return s.Decode != nil && s.Decode.TimeFields != nil
+	})
+}
+
 // operator makes what runs it.
 func (p *plan) operator(lookup schema.Lookup) (query.Operator, error) {
 	var formats [2]query.Format
@@ -161,6 +167,10 @@ func createPipeline(l *loop, x *exchange) (reply, error) {
 		return l.readPipelineElsewhere(x)
 	}
 	c := x.pipeline
+	// time_fields came with the same version as pieces. An older leader could not read the pipeline.
+	if known := l.server.options.AllKnowPieces; c.plan.hasTimeFields() && known != nil && !known() {
+		return reply{}, errNodeConflict.with("to create a pipeline with time_fields, all members must be up, and upgraded")
+	}
 	into, err := c.find(l, x)
 	if err != nil {
 		return reply{}, err

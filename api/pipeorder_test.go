@@ -323,3 +323,14 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 		t.Errorf("%d rows when it is taken up after each piece, else %d", len(got), len(want))
 	}
 }
+
+func TestPipelineWithTimeFieldsNeedsUpgradedMembers(t *testing.T) {
+	var upgraded atomic.Bool
+	f := newFixture(t, "auto", func(o *Options) { o.AllKnowPieces = upgraded.Load })
+	f.topicsOf(1, "l")
+	const text = `"query":{"source":{"topic":"l","decode":{"time_fields":["at"]}}}`
+	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"out",`+text+`}`).
+		want(t, "beside an older member", 409, "node_conflict", "time_fields")
+	upgraded.Store(true)
+	f.pipeline("p", text, "out")
+}
