@@ -56,6 +56,9 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/query?timeout_ms=30000&consistency=leader", `{"source":{"topic":"t","partition":0,"limit":1},"transform":{"emit_rows":5}}`, ""},
 	{200, "POST", "/broker/query", `{"source":{"topic":"t","group":"g"},"window":{"size_ms":1000},"aggregate":{"group_by":["f"],"measures":[{"op":"count"}]}}`, ""},
 	{200, "POST", "/broker/join?timeout_ms=30000&consistency=leader", `{"left":{"topic":"t","partition":0},"right":{"topic":"t","limit":1},"on":{"left_key":"n","right_key":"n"},"join":{"type":"full"}}`, ""},
+	{200, "POST", "/broker/topics/odd/produce?partition=0", `{"n":1e999,"at":"soon"}`, ""},
+	{200, "POST", "/broker/query", `{"source":` + oddSource + `,"aggregate":{"measures":[{"op":"sum","field":"n"}]}}`, ""},
+	{200, "POST", "/broker/join", `{"left":` + oddSource + `,"right":` + oddSource + `,"on":{"left_key":"at","right_key":"at"}}`, ""},
 	{201, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`, ""},
 	{200, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`, ""},
 	{400, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"strings\""}`, ""},
@@ -593,3 +596,6 @@ func badValue(parameter map[string]any) string {
 	}
 	return ""
 }
+
+// oddSource has a number that no sum holds, and a time that is none.
+const oddSource = `{"topic":"odd","decode":{"time_fields":["at"]}}`

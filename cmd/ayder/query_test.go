@@ -139,7 +139,8 @@ func mustMatchJoinExample(t *testing.T, answer []byte) {
 	wantJSON(t, "join", answer, "next_offsets", `{"left":4,"right":4}`)
 	answer = regexp.MustCompile(`"(left|right)_first_skipped":\{.*?"\},`).ReplaceAll(answer, nil) // the decoders' words
 	wantJSON(t, "join", answer, "stats", `{"left_scanned":4,"right_scanned":4,"left_skipped":1,"right_skipped":1,"rows":2,
-		"outer_left":0,"outer_right":0,"late_left":0,"late_right":0,"watermark_ms":1002000,"dedupe_once":true}`)
+		"outer_left":0,"outer_right":0,"late_left":0,"late_right":0,"left_fields":{"user_id":3,"ts":3,"id":3,"amount":3},
+		"right_fields":{"user_id":3,"ts":3,"status":3},"watermark_ms":1002000,"dedupe_once":true}`)
 	wantJSON(t, "join", answer, "truncated", `false`)
 }
 
