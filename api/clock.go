@@ -34,8 +34,8 @@ func (c *logClock) reached(ms uint64) {
 	}
 }
 
-// stamp is the time for messages that bring none. When the wall clock is set back a little it waits for it, or they would
-// fall into windows that are closed. A clock that is set back far was wrong before, and is followed.
+// stamp is the time for messages that bring none. When the wall clock is set back a little it waits, or they
+// would fall into closed windows. A clock that is set back far was wrong before, and is followed.
 func (c *logClock) stamp() uint64 {
 	for {
 		last := c.stamped.Load()

@@ -125,8 +125,8 @@ const (
 	pipeStepRows     = 4 * pipeStepMessages     // rows, likewise
 	pipeMessageRows  = 8 << 20                  // bytes of rows that may come of one message
 	pipeArenaKept    = 4 << 20                  // memory for rows that a pipeline at work keeps
-	pipeHeldBytes    = 8 << 20                  // of messages at hand; one that is larger than its partition's share is read when its turn comes
-	pipePageBytesMin = 16 << 10                 // bytes of a partition that are read at a time, however many partitions there are
+	pipeHeldBytes    = 8 << 20                  // of messages at hand, shared among the partitions
+	pipePageBytesMin = 16 << 10                 // bytes of a partition that are read at a time, at least
 	pipePageEncoded  = 24                       // bytes of a page in a step
 	pipeStateSmall   = 4 << 10                  // what a query remembers is logged with every step up to this size
 	pipeFlightMax    = 2                        // steps of a pipeline that are made durable at the same time
@@ -140,7 +140,7 @@ const (
 	pipeHoldMax      = 30 * time.Second       // that one message waits for partitions which are behind
 	strayFutureMs    = 3600e3                 // ahead of the clock, beyond which an event time is suspect
 	strayJumpMs      = 366 * 864e5            // beyond which a jump into the future is never believed
-	strayRun         = 16                     // suspect times in a row, each later than the last, after which they are believed
+	strayRun         = 16                     // rising suspect times in a row, after which they are believed
 	strayRunFirst    = 2                      // the same, where there never was another time
 	clockBackMsMax   = 60e3                   // by which the clock may be set back without the times of messages falling
 )

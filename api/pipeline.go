@@ -195,7 +195,7 @@ func createPipeline(l *loop, x *exchange) (reply, error) {
 	switch have := e.Pipeline([]byte(c.name)); {
 	case have != nil && !c.replaces(e, have): // the engine tells whether it is the same
 	case closesCycle(e.Pipelines(), spec):
-		return reply{}, errBadQuery.with("into is %q, from where other pipelines lead back to what this one reads", c.plan.Into)
+		return reply{}, errBadQuery.with("into is %q, from where pipelines lead back to this one", c.plan.Into)
 	case have != nil:
 		change, err := l.shard.DeletePipeline(l.openBatch, []byte(c.name))
 		return l.after(change.Batch(), x, pipelineError(err, c.name))
@@ -225,7 +225,8 @@ func (l *loop) pipelineChange() *record.Batch {
 func (c *pipelineCall) replaces(e *engine.Engine, have *engine.Pipeline) bool {
 	spec := have.Spec()
 	gone := func(in engine.PipelineInput) bool { return e.TopicByID(in.Topic) == nil }
-	return bytes.Equal(spec.Text, c.text) && (e.TopicByID(spec.Into.Topic) == nil || slices.ContainsFunc(spec.Inputs, gone))
+	return bytes.Equal(spec.Text, c.text) &&
+		(e.TopicByID(spec.Into.Topic) == nil || slices.ContainsFunc(spec.Inputs, gone))
 }
 
 // closesCycle tells whether the rows of spec would come back to it through other pipelines.

@@ -125,6 +125,18 @@ func TestPipelinesOutliveAWrongClock(t *testing.T) {
 	}
 }
 
+// A wrong time in the past cannot be told when it comes. Its side then seems far ahead, and must be read all the same.
+func TestJoinPipelineReadsASideThatFellBack(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.topicsOf(1, "l", "r")
+	f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
+	f.produceTo("r", 0, `{"ts":1700000000000}`)
+	f.caughtUp("pairs")
+	f.produceTo("r", 0, timed(0, 100, 10)...)
+	f.produceTo("l", 0, timed(0, 100, 10)...)
+	f.wantRows("pairs", 10)
+}
+
 // stepper makes a pipeline's steps by hand, and keeps of them what the engine would.
 type stepper struct {
 	*pipeRun
@@ -222,7 +234,8 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 	for n := range uint32(8) {
 		of[e.ShardOf(record.Stream{Topic: e.Topic([]byte("l")).ID(), Partition: n})] = n
 	}
-	f.pipeline("p", `"query":{"source":{"topic":"l"},"window":{"size_ms":1},"aggregate":{"measures":[{"op":"count"}]}}`, "p")
+	f.pipeline("p", `"query":{"source":{"topic":"l"},"window":{"size_ms":1},
+		"aggregate":{"measures":[{"op":"count"}]}}`, "p")
 	f.log.set(func(m *memLog) { m.hold = true })
 	answered := make(chan struct{}, 3)
 	for i, loop := range []int{0, 0, 1} {

@@ -14,10 +14,10 @@ import (
 
 // A pipeline at work: reading and evaluating, on a worker, a step at a time.
 //
-// After a restart a pipeline restores its state and replays the steps since then (engine/pipeline_steps.go). A replay knows
-// only their pages, and takes the messages in a fixed order: by their times in the log, and of a join's sides the one that
-// is behind first. That order is part of the format. A new step is free to choose a better one (pipeorder.go); if a replay
-// would then come to something else, the step logs its state and is never replayed.
+// After a restart a pipeline restores its state and replays the steps since then (engine/pipeline_steps.go). A replay
+// knows only their pages, and takes the messages in a fixed order: by their times in the log, and of a join's sides the
+// one that is behind first. That order is part of the format. A new step is free to choose a better one (pipeorder.go);
+// if a replay would then come to something else, the step logs its state and is never replayed.
 //
 // What a step costs is bounded: messages, their bytes, its rows. The worker takes another pipeline's step in between.
 

@@ -57,7 +57,9 @@ type PipelineSpec struct {
 
 // Reads tells whether s is part of an input.
 func (p *PipelineSpec) Reads(s record.Stream) bool {
-	return slices.ContainsFunc(p.Inputs, func(in PipelineInput) bool { return in.Topic == s.Topic && in.reads(s.Partition) })
+	return slices.ContainsFunc(p.Inputs, func(in PipelineInput) bool {
+		return in.Topic == s.Topic && in.reads(s.Partition)
+	})
 }
 
 // same tells whether two specifications ask for the same, wherever they begin.

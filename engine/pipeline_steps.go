@@ -95,7 +95,7 @@ func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 	return len(pages) > 0
 }
 
-// allows tells whether a step reads the pipeline's inputs. One that reads nothing cannot be replayed, so it needs a state.
+// allows tells whether a step reads the pipeline's inputs. One that reads nothing needs a state.
 func (p *PipelineSpec) allows(step *PipelineStep) bool {
 	return p.reads(step.Pages) || len(step.Pages) == 0 && step.HasState
 }
@@ -277,7 +277,7 @@ func (ps *pipelines) noteJournal(id uint32, journal []PipelineRead) {
 	}
 }
 
-// needed is the first offset of a stream that a journal needs for its replay, or floor if that is lower. A pipeline that
+// needed is the first offset of a stream that a journal needs, or floor if that is lower. A pipeline that
 // the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
 func (ps *pipelines) needed(s record.Stream, floor uint64) uint64 {
 	first := floor

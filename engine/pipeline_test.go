@@ -685,3 +685,22 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 		t.Fatal("a capture changed after it was made")
 	}
 }
+
+// A journal keeps its messages until the floor overtakes the pipeline, or a state takes its place.
+func TestJournalKeepsItsMessages(t *testing.T) {
+	var ps pipelines
+	ps.list.Store(noPipelines.with(&Pipeline{id: 1, spec: PipelineSpec{Inputs: []PipelineInput{{Topic: 1, All: true}}}}))
+	ps.noteJournal(1, []PipelineRead{
+		{Pages: []PipelinePage{{From: 10, To: 20}}},
+		{Pages: []PipelinePage{{From: 20, To: 30}}},
+	})
+	read, other := record.Stream{Topic: 1}, record.Stream{Topic: 1, Partition: 1}
+	for floor, want := range map[uint64]uint64{5: 5, 15: 10, 30: 10, 31: 31} {
+		if got := ps.needed(read, floor); got != want || ps.needed(other, floor) != floor {
+			t.Errorf("floor %d: kept from %d, want %d", floor, got, want)
+		}
+	}
+	if ps.noteJournal(1, nil); ps.needed(read, 30) != 30 {
+		t.Error("messages are kept without a journal")
+	}
+}

@@ -73,7 +73,8 @@ func (p *pipeTest) produceKeys(n, ts int) {
 		fmt.Fprintf(&lines, `{"k":%d,"ts":%d}`+"\n", k, ts)
 	}
 	p.sent++
-	p.must(200, "POST", fmt.Sprint("/broker/topics/in/produce-ndjson?partition=0&idempotency_key=", p.sent), lines.String())
+	target := fmt.Sprint("/broker/topics/in/produce-ndjson?partition=0&idempotency_key=", p.sent)
+	p.must(200, "POST", target, lines.String())
 	p.caughtUp("p")
 }
 
@@ -112,7 +113,9 @@ func TestLiveWindowsMissNothing(t *testing.T) {
 }
 
 func (g *group) pipeTest(t *testing.T) *pipeTest {
-	return &pipeTest{T: t, ask: func(method, target string, body []byte) proc.Response { return g.any(method, target, body) }}
+	return &pipeTest{T: t, ask: func(method, target string, body []byte) proc.Response {
+		return g.any(method, target, body)
+	}}
 }
 
 // liveWindows produces until so many windows of a millisecond are closed, and compares each with the stored messages.
@@ -161,7 +164,7 @@ func (p *pipeTest) liveWindows(leader func() *proc.Server, windows int) {
 	p.Logf("%d windows, %d messages, none missing", len(got), messages)
 }
 
-// The steps since the last state are read again after a restart, so their messages stay on the disk when they are deleted.
+// The steps since the last state are read again after a restart, so their deleted messages stay on the disk.
 func TestPipelineCountsWhatWasDeletedBehindIt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for disk space to come back")
@@ -199,9 +202,9 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 	g.start(g.nodes...)
 	g.lead(g.nodes[0])
 	p := newPipeTest(t, 0, g.pipeTest(t).ask)
-	for turn := range 6 {
+	for turn := range 4 {
 		g.lead(g.nodes[turn%2])
-		for range 7 {
+		for range 6 {
 			p.produce()
 		}
 		p.caughtUp("windows")

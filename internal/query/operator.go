@@ -19,7 +19,7 @@ type Paced interface {
 	Order() (first int, both bool)
 }
 
-// Clock finds a message's event time, if it has one. It belongs to one goroutine. A nil Clock stands for the log's time.
+// Clock finds a message's event time, if it has one. It belongs to one goroutine. Nil stands for the log's time.
 type Clock func(*Message) (ms int64, ok bool)
 
 // Windowed is an Operator that drops messages which come too late. Whoever feeds it learns here how to avoid that.
