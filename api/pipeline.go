@@ -94,10 +94,19 @@ func (p *plan) sources() []*query.Source {
 	return []*query.Source{&p.join.Left, &p.join.Right}
 }
 
-func (p *plan) hasTimeFields() bool {
-	return slices.ContainsFunc(p.sources(), func(s *query.Source) bool {
-		return s.Decode != nil && s.Decode.TimeFields != nil
-	})
+// newOption names an option of the plan that came with the same version as pieces, "" if it has none. An older leader
+// could not run such a pipeline.
+func (p *plan) newOption() string {
+	for _, s := range p.sources() {
+		switch d := s.Decode; {
+		case d == nil:
+		case d.TimeFields != nil:
+			return "time_fields"
+		case d.Encoding == "container", d.Encoding == "confluent" && (d.Type == "" || d.Type == "json"):
+			return "this encoding"
+		}
+	}
+	return ""
 }
 
 // operator makes what runs it.
@@ -167,9 +176,8 @@ func createPipeline(l *loop, x *exchange) (reply, error) {
 		return l.readPipelineElsewhere(x)
 	}
 	c := x.pipeline
-	// time_fields came with the same version as pieces. An older leader could not read the pipeline.
-	if known := l.server.options.AllKnowPieces; c.plan.hasTimeFields() && known != nil && !known() {
-		return reply{}, errNodeConflict.with("to create a pipeline with time_fields, all members must be up, and upgraded")
+	if option, known := c.plan.newOption(), l.server.options.AllKnowPieces; option != "" && known != nil && !known() {
+		return reply{}, errNodeConflict.with("to create a pipeline with %s, all members must be up, and upgraded", option)
 	}
 	into, err := c.find(l, x)
 	if err != nil {

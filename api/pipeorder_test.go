@@ -337,13 +337,17 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	}
 }
 
-func TestPipelineWithTimeFieldsNeedsUpgradedMembers(t *testing.T) {
+func TestPipelineWithNewOptionsNeedsUpgradedMembers(t *testing.T) {
 	var upgraded atomic.Bool
 	f := newFixture(t, "auto", func(o *Options) { o.AllKnowPieces = upgraded.Load })
 	f.topicsOf(1, "l")
 	const text = `"query":{"source":{"topic":"l","decode":{"time_fields":["at"]}}}`
 	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"out",`+text+`}`).
 		want(t, "beside an older member", 409, "node_conflict", "time_fields")
+	for _, decode := range []string{`{"type":"avro","encoding":"container"}`, `{"encoding":"confluent"}`} {
+		body := `{"name":"p","into":"out","query":{"source":{"topic":"l","decode":` + decode + `}}}`
+		f.refused("POST", "/broker/pipelines", body).want(t, decode, 409, "node_conflict", "encoding")
+	}
 	upgraded.Store(true)
 	f.pipeline("p", text, "out")
 }
