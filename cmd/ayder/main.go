@@ -24,6 +24,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"ayder/internal/cli"
 	"ayder/internal/config"
@@ -77,10 +78,16 @@ func run(args []string) int {
 	return 2
 }
 
-// client runs a command of the client; SIGINT and SIGTERM end it.
+// client runs a command of the client. SIGINT and SIGTERM end it once it has stored what it read and committed what it
+// printed. A second signal ends it at once, but not within a second of the first: timeout(1) sends two.
 func client(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	defer context.AfterFunc(ctx, func() {
+		time.Sleep(time.Second)
+		stop()
+		fmt.Fprintln(os.Stderr, "ayder: finishing what is under way; interrupt again to quit at once")
+	})()
 	getenv := func(name string) string { return config.Clean(os.Getenv(name)) }
 	return cli.Run(ctx, args, getenv, cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: isTerminal(os.Stderr)})
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -16,16 +17,29 @@ import (
 
 // get asks for path and decodes the answer into v, unless it is to be printed as it is.
 func (s *session) get(path string, query url.Values, v any) (done bool, err error) {
-	return s.ask(call{method: http.MethodGet, path: path, query: query, repeat: true}, v)
+	return s.ask(getCall(path, query), v)
+}
+
+func getCall(path string, query url.Values) call {
+	return call{method: http.MethodGet, path: path, query: query, repeat: true}
 }
 
 // post sends a command as JSON and prints the answer.
 func (s *session) post(path string, command any) error {
-	body, err := json.Marshal(command)
-	if err != nil {
+	return s.postJSON(call{path: path}, command)
+}
+
+// set is post for a command that changes nothing the second time.
+func (s *session) set(path string, command any) error {
+	return s.postJSON(call{path: path, repeat: true}, command)
+}
+
+func (s *session) postJSON(q call, command any) (err error) {
+	q.method = http.MethodPost
+	if q.body, err = json.Marshal(command); err != nil {
 		return err
 	}
-	return s.printAnswer(call{method: http.MethodPost, path: path, body: body})
+	return s.printAnswer(q)
 }
 
 // ask makes a call. done tells that the answer was printed already.
@@ -37,10 +51,23 @@ func (s *session) ask(q call, v any) (done bool, err error) {
 	if s.json {
 		return true, s.printJSON(body)
 	}
-	if err := json.Unmarshal(body, v); err != nil {
-		return false, fmt.Errorf("the answer does not decode: %w", err)
+	return false, decode(body, v)
+}
+
+// fetch makes a call and decodes the answer into v.
+func (c *client) fetch(ctx context.Context, q call, v any) error {
+	body, _, err := c.do(ctx, q)
+	if err != nil {
+		return err
 	}
-	return false, nil
+	return decode(body, v)
+}
+
+func decode(body []byte, v any) error {
+	if err := json.Unmarshal(body, v); err != nil {
+		return fmt.Errorf("the answer does not decode: %w", err)
+	}
+	return nil
 }
 
 // printAnswer makes a call and prints what the server says.

@@ -72,6 +72,7 @@ type session struct {
 // Run runs a command; args starts with its first word. getenv gives the environment (AYDER_SERVER, AYDER_TOKEN,
 // AYDER_CA). The result is the exit code that the package's documentation lists.
 func Run(ctx context.Context, args []string, getenv func(string) string, streams Streams) int {
+	streams.In = newInterruptible(ctx, streams.In)
 	s := &session{ctx: ctx, Streams: streams, getenv: getenv}
 	err := s.run(args)
 	var usage usageError
@@ -82,7 +83,7 @@ func Run(ctx context.Context, args []string, getenv func(string) string, streams
 		fmt.Fprintln(streams.Err, "ayder:", err)
 		return exitUsage
 	}
-	if ctx.Err() == nil {
+	if !errors.Is(err, context.Canceled) || errors.Is(err, errUncertain) {
 		fmt.Fprintln(streams.Err, "ayder:", err)
 	}
 	return exitCode(err)

@@ -8,9 +8,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"strconv"
@@ -19,9 +19,9 @@ import (
 	"time"
 )
 
-// The HTTP side: one request with its redirects and repetitions. net/http's own redirects are off, because they drop the
-// token when the host changes, which between the nodes of a cluster it does; a redirect from https to http is not
-// followed, because that would show the token.
+// The HTTP side: one request with its redirects; retry.go repeats it. net/http's own redirects are off, because they
+// drop the token when the host changes, which between the nodes of a cluster it does; a redirect from https to http is
+// not followed, because that would show the token.
 
 // call is one request.
 type call struct {
@@ -30,7 +30,8 @@ type call struct {
 	query  url.Values
 	body   []byte
 	header map[string]string
-	repeat bool // a second time would change nothing
+	repeat bool          // a second time would change nothing
+	wait   time.Duration // how long the server may be silent on purpose
 }
 
 // answerError is an answer that is not a success.
@@ -51,19 +52,29 @@ func (e *answerError) Error() string {
 	return fmt.Sprintf("%s (%d %s)", e.Message, e.Status, e.Code)
 }
 
+// refusal is the answer that err stands for, or an empty one.
+func refusal(err error) answerError {
+	if e, ok := errors.AsType[*answerError](err); ok {
+		return *e
+	}
+	return answerError{}
+}
+
 // client sends requests to one of several servers, the one that answered last first.
 type client struct {
-	servers []*url.URL
-	current atomic.Int32 // which of them is asked; calls run concurrently
-	token   string
-	retry   time.Duration // how long to go on trying
-	http    *http.Client
-	notice  func(format string, args ...any) // told of repetitions
+	servers  []*url.URL
+	current  atomic.Int32            // which of them is asked; calls run concurrently
+	alive    atomic.Pointer[url.URL] // the one that has answered last, unless it was silent since
+	patience time.Duration           // with a silent server
+	token    string
+	retry    time.Duration // how long to go on trying
+	http     *http.Client
+	notice   func(format string, args ...any) // told of repetitions
 }
 
 // newClient returns a client for comma-separated server URLs; caFile may be empty.
 func newClient(servers, token, caFile string, retry time.Duration, notice func(string, ...any)) (*client, error) {
-	c := &client{token: token, retry: retry, notice: notice}
+	c := &client{token: token, retry: retry, patience: answerPatience, notice: notice}
 	for s := range strings.SplitSeq(servers, ",") {
 		if !strings.Contains(s, "://") {
 			s = "http://" + s
@@ -74,7 +85,7 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 		}
 		c.servers = append(c.servers, u)
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: keyWorkers, DialContext: (&net.Dialer{Timeout: requestTimeout}).DialContext}
+	transport := &http.Transport{MaxIdleConnsPerHost: keyWorkers, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext}
 	if caFile != "" {
 		pem, err := os.ReadFile(caFile)
 		if err != nil {
@@ -92,81 +103,17 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 
 // of is a client of one server, which asks once.
 func (c *client) of(server *url.URL) *client {
-	return &client{servers: []*url.URL{server}, token: c.token, http: c.http, notice: c.notice}
+	return &client{servers: []*url.URL{server}, token: c.token, patience: c.patience, http: c.http, notice: c.notice}
 }
 
-// do sends a call, again and again if it must, and returns the body of a good answer.
-func (c *client) do(ctx context.Context, q call) ([]byte, http.Header, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.retry+requestTimeout)
-	defer cancel()
-	resp, err := c.open(ctx, q)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
-	if err != nil {
-		return nil, nil, fmt.Errorf("read the answer: %w", err)
-	}
-	return body, resp.Header, nil
-}
-
-// open is do for an answer that is read as it comes; the caller closes its body.
-func (c *client) open(ctx context.Context, q call) (*http.Response, error) {
-	until, pause := time.Now().Add(c.retry), retryPauseMin
-	for {
-		asked := c.current.Load()
-		resp, err := c.try(ctx, q, *c.servers[asked])
-		again, wait := q.mayRepeat(err)
-		if err == nil || !again || time.Now().Add(max(wait, pause)).After(until) {
-			return resp, err
-		}
-		c.notice("trying again: %v", err)
-		c.current.CompareAndSwap(asked, (asked+1)%int32(len(c.servers))) // unless another call has moved on already
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(max(wait, pause)):
-		}
-		pause = min(2*pause, retryPauseMax)
-	}
-}
-
-// retryable is an error with the time that the server wants to be left alone.
-type retryable struct {
-	error
-	after time.Duration
-}
-
-func (r retryable) Unwrap() error { return r.error }
-
-// mayRepeat tells whether a failed call may be made again, and how long to wait at least.
-func (q *call) mayRepeat(err error) (bool, time.Duration) {
-	var r retryable
-	var op *net.OpError
-	var answer *answerError
-	switch {
-	case err == nil || errors.Is(err, context.Canceled):
-		return false, 0
-	case errors.As(err, &r):
-		return true, r.after
-	case errors.As(err, &op) && op.Op == "dial":
-		return true, 0 // nothing was sent
-	case errors.As(err, &answer):
-		return q.repeat && (answer.Status == 503 || answer.Status == 504), 0
-	}
-	return q.repeat, 0
-}
-
-// try sends a call once, to wherever redirects lead.
-func (c *client) try(ctx context.Context, q call, target url.URL) (*http.Response, error) {
-	target.Path, target.RawPath = "", ""
-	at := target.String() + q.path
+// follow sends a call once, to wherever redirects lead.
+func (c *client) follow(ctx context.Context, q call, server string, patience time.Duration) (*http.Response, error) {
+	at := server + q.path
 	if len(q.query) > 0 {
 		at += "?" + q.query.Encode()
 	}
 	for range redirectsMax {
-		resp, err := c.send(ctx, q, at)
+		resp, err := c.send(ctx, q, at, patience)
 		if err != nil {
 			return nil, err
 		}
@@ -186,8 +133,10 @@ func (c *client) try(ctx context.Context, q call, target url.URL) (*http.Respons
 	return nil, fmt.Errorf("more than %d redirects", redirectsMax)
 }
 
-func (c *client) send(ctx context.Context, q call, at string) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, q.method, at, bytes.NewReader(q.body))
+func (c *client) send(ctx context.Context, q call, at string, patience time.Duration) (*http.Response, error) {
+	var connected atomic.Bool // the transport may say so from another goroutine
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), q.method, at, bytes.NewReader(q.body))
 	if err != nil {
 		return nil, err
 	}
@@ -195,13 +144,22 @@ func (c *client) send(ctx context.Context, q call, at string) (*http.Response, e
 	for name, value := range q.header {
 		req.Header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}
-	return c.http.Do(req)
+	resp, err := c.roundTrip(req, patience)
+	switch {
+	case err != nil && connected.Load():
+		return nil, unanswered{err}
+	case errors.As(err, new(*net.OpError)) || errors.Is(err, errSilent):
+		return nil, retryable{error: err}
+	}
+	return resp, err
 }
 
 // answerOf makes an error of an answer that is not a success.
 func answerOf(resp *http.Response) error {
-	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
+	body, err := readAnswer(resp)
+	if err != nil {
+		return err
+	}
 	e := &answerError{Status: resp.StatusCode}
 	if json.Unmarshal(body, e) != nil || e.Code == "" {
 		e.Message = string(body[:min(len(body), errorBytesMax)])

@@ -13,7 +13,10 @@ import (
 func TestCallsThatFailTogetherMoveOnOnce(t *testing.T) {
 	var asked atomic.Int32
 	both := make(chan struct{})
-	removed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	removed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/health" {
+			return
+		}
 		if asked.Add(1) == 2 {
 			close(both)
 		}
@@ -25,6 +28,7 @@ func TestCallsThatFailTogetherMoveOnOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.patience = time.Hour
 	var readers sync.WaitGroup
 	for range 2 {
 		readers.Go(func() {

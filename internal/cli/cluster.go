@@ -108,10 +108,8 @@ func until(ctx context.Context, timeout time.Duration, try func(context.Context)
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, pause) {
 			return last
-		case <-time.After(pause):
 		}
 	}
 }

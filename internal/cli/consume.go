@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -18,6 +20,7 @@ import (
 // Consuming: every partition has a reader that asks for page after page, a long poll each once it is at the end and the
 // user wants more; one printer writes what they bring. A group's offset is moved on when messages were printed. Pages
 // instead of a stream: a page that failed is asked for again, at any node, and nothing has to be resumed.
+// However the run ends, every reader first commits what it has printed.
 
 var consumeCommands = []command{
 	{name: "consume", args: "TOPIC", count: [2]int{1, 1}, help: "Print messages, of one partition or of all", build: consume},
@@ -45,6 +48,8 @@ type consumer struct {
 	format string
 	left   atomic.Int64 // messages that may still be printed
 	print  sync.Mutex
+
+	commitIsNext atomic.Bool // the server is known to want the next offset to read; any reader may find out
 }
 
 // errEnough ends a reader because the limit is reached.
@@ -70,7 +75,7 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		defer c.p.end()
 		if f.Changed("partition") {
-			return enough(c.read(*partition))
+			return enough(c.read(s.ctx, *partition, maps.Clone(c.query)))
 		}
 		return c.all()
 	}
@@ -99,29 +104,54 @@ func (c *consumer) prepare(from, since string) error {
 	if c.group == "" {
 		c.group = consumeGroup
 	}
+	if c.commit { // a follower may not have the last run's commit yet
+		c.query.Set("consistency", "leader")
+	}
+	c.query.Set("encoding", "b64")
+	c.query.Set("limit", strconv.Itoa(pageMessages))
+	c.query.Set("max_bytes", strconv.Itoa(pageBytes))
 	return nil
 }
 
-// all reads every partition at once.
+// all reads every partition at once. The first reader that fails, or reaches the limit, stops the others.
 func (c *consumer) all() error {
-	var t topic
-	body, _, err := c.s.client.do(c.s.ctx, call{method: http.MethodGet, path: "/broker/topics/" + segment(c.topic), repeat: true})
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(body, &t); err != nil {
-		return fmt.Errorf("the answer does not decode: %w", err)
-	}
-	ended := make(chan error, t.Partitions)
-	for i := range t.Partitions {
-		go func() { ended <- c.read(i) }()
-	}
-	for range t.Partitions {
-		if err := <-ended; err != nil {
-			return enough(err)
+	ctx, stop := context.WithCancel(c.s.ctx)
+	defer stop()
+	var readers sync.WaitGroup
+	var first sync.Once
+	var failure error
+	ended := func(err error) {
+		if enough(err) != nil && !errors.Is(err, context.Canceled) {
+			first.Do(func() { failure = err })
+		}
+		if err != nil {
+			stop()
 		}
 	}
-	return nil
+	ended(c.eachPartition(ctx, func(partition uint32, query url.Values) {
+		readers.Go(func() { ended(c.read(ctx, partition, query)) })
+	}))
+	readers.Wait()
+	return cmp.Or(failure, c.s.ctx.Err())
+}
+
+// eachPartition calls start for the topic's partitions, and with --follow for those that it gets later.
+func (c *consumer) eachPartition(ctx context.Context, start func(partition uint32, query url.Values)) error {
+	for known := uint32(0); ; {
+		var t topic
+		if err := c.s.client.fetch(ctx, getCall("/broker/topics/"+segment(c.topic), nil), &t); err != nil {
+			return err
+		}
+		for ; known < t.Partitions; known++ {
+			start(known, maps.Clone(c.query))
+		}
+		if !c.follow || !sleep(ctx, growthEvery) {
+			return nil
+		}
+		if c.query.Has("offset") { // all messages of a new partition are new
+			c.query.Set("offset", "earliest")
+		}
+	}
 }
 
 func enough(err error) error {
@@ -137,22 +167,20 @@ type page struct {
 	Next     uint64    `json:"next_offset"`
 }
 
-// read prints a partition's messages until its end, the limit, or for ever.
-func (c *consumer) read(partition uint32) error {
-	query := url.Values{"encoding": {"b64"}, "limit": {strconv.Itoa(pageMessages)}, "max_bytes": {strconv.Itoa(pageBytes)}}
-	maps.Copy(query, c.query)
-	path := fmt.Sprintf("/broker/consume/%s/%s/%d", segment(c.topic), segment(c.group), partition)
-	for {
+// read prints a partition's messages until its end, the limit, or for ever. query is its own.
+func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) error {
+	for q := c.pageCall(partition, query); ; {
 		var pg page
-		body, _, err := c.s.client.do(c.s.ctx, call{method: http.MethodGet, path: path, query: query, repeat: true})
+		err := c.s.client.fetch(ctx, q, &pg)
+		if refusal(err).Status == http.StatusRequestedRangeNotSatisfiable && !query.Has("consistency") {
+			query.Set("consistency", "leader") // this node may be behind the one that gave the last page
+			continue
+		}
+		if err == nil {
+			err = c.show(ctx, pg.Messages)
+		}
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", partition, err)
-		}
-		if err := json.Unmarshal(body, &pg); err != nil {
-			return fmt.Errorf("partition %d: the answer does not decode: %w", partition, err)
-		}
-		if err := c.show(pg.Messages); err != nil {
-			return err
 		}
 		query.Del("from_ts_ms")
 		query.Set("offset", strconv.FormatUint(pg.Next, 10))
@@ -160,35 +188,66 @@ func (c *consumer) read(partition uint32) error {
 			if !c.follow {
 				return nil
 			}
-			query.Set("wait_ms", strconv.Itoa(followWaitMs))
+			q.wait = followWait
+			query.Set("wait_ms", strconv.FormatInt(followWait.Milliseconds(), 10))
 		}
 	}
 }
 
+func (c *consumer) pageCall(partition uint32, query url.Values) call {
+	return getCall(fmt.Sprintf("/broker/consume/%s/%s/%d", segment(c.topic), segment(c.group), partition), query)
+}
+
 // show prints messages and moves the group on behind the last one printed.
-func (c *consumer) show(messages []message) error {
+func (c *consumer) show(ctx context.Context, messages []message) error {
 	if len(messages) == 0 {
 		return nil
 	}
-	printed, err := c.write(messages)
+	printed, err := c.write(ctx, messages)
 	if n := len(printed); n > 0 && c.commit {
-		last := printed[n-1]
-		q, err := commitCall(c.group, c.topic, last.Partition, last.Offset+1)
-		if err == nil {
-			_, _, err = c.s.client.do(c.s.ctx, q)
-		}
-		if err != nil {
-			return fmt.Errorf("commit: %w", err)
+		if err := c.commitBehind(&printed[n-1]); err != nil {
+			return fmt.Errorf("offsets %d to %d were printed; commit: %w", printed[0].Offset, printed[n-1].Offset, err)
 		}
 	}
 	return err
 }
 
+// commitBehind moves the group behind m. A server wants the next offset or, with RF_COMMIT_IS=last, that of m, and
+// does not say which. The lower one skips nothing either way; where the group then stands shows if it was enough.
+func (c *consumer) commitBehind(m *message) error {
+	if !c.commitIsNext.Load() {
+		if err := c.commitOffset(m.Partition, m.Offset); err != nil {
+			return err
+		}
+		var pg page
+		body, err := c.s.finish(c.pageCall(m.Partition, url.Values{"limit": {"1"}, "consistency": {"leader"}}))
+		if err == nil {
+			err = decode(body, &pg)
+		}
+		if err != nil || len(pg.Messages) == 0 || pg.Messages[0].Offset != m.Offset {
+			return err
+		}
+		c.commitIsNext.Store(true)
+	}
+	return c.commitOffset(m.Partition, m.Offset+1)
+}
+
+func (c *consumer) commitOffset(partition uint32, offset uint64) error {
+	q, err := commitCall(c.group, c.topic, partition, offset)
+	if err == nil {
+		_, err = c.s.finish(q)
+	}
+	return err
+}
+
 // write prints as many messages as the limit allows.
-func (c *consumer) write(messages []message) (printed []message, err error) {
+func (c *consumer) write(ctx context.Context, messages []message) (printed []message, err error) {
 	c.print.Lock()
 	defer c.print.Unlock()
 	for i := range messages {
+		if err := ctx.Err(); err != nil {
+			return messages[:i], err
+		}
 		if c.left.Add(-1) < 0 {
 			return messages[:i], errEnough
 		}

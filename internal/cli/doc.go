@@ -10,7 +10,8 @@
 //
 // What has certainly not happened is tried again: a connection that was refused, an answer that says so (429, 503).
 // What may have happened is tried again only where a second time changes nothing: reads, writes with an
-// idempotency key (produce makes one for every batch), writes with a condition excepted.
+// idempotency key (produce makes one for every batch), commits, and the settings of topics. Any other write then
+// fails, and says that it may have taken effect.
 //
 // # Exit codes
 //

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,7 +10,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -113,6 +113,7 @@ type kvPage struct {
 	Truncated bool   `json:"truncated"`
 	After     string `json:"next_after"`
 	AfterB64  []byte `json:"next_after_b64"`
+	LastEvent string `json:"last_event_id"`
 }
 
 func kvList(f *pflag.FlagSet) func(*session, []string) error {
@@ -123,11 +124,20 @@ func kvList(f *pflag.FlagSet) func(*session, []string) error {
 			query.Set("prefix", *prefix)
 		}
 		for {
-			var page kvPage
-			if done, err := s.get("/kv/"+segment(args[0]), query, &page); done || err != nil {
+			body, _, err := s.client.do(s.ctx, getCall("/kv/"+segment(args[0]), query))
+			if err != nil {
 				return err
 			}
-			if err := s.printKeys(&page); err != nil || !page.Truncated {
+			var page kvPage
+			if err := decode(body, &page); err != nil {
+				return err
+			}
+			if s.json {
+				err = s.printJSON(body)
+			} else {
+				err = s.printKeys(&page)
+			}
+			if err != nil || !page.Truncated {
 				return err
 			}
 			query.Set("after", page.After+string(page.AfterB64)) // there is one of the two
@@ -147,10 +157,7 @@ func (s *session) printKeys(page *kvPage) error {
 
 // watchOnce prints the data of a stream of events until it ends; last is the id of the last one.
 func (s *session) watchOnce(q call, last *string) error {
-	q.header = map[string]string{"Accept": "text/event-stream"}
-	if *last != "" {
-		q.header["Last-Event-ID"] = *last
-	}
+	q.header = map[string]string{"Accept": "text/event-stream", "Last-Event-ID": *last}
 	resp, err := s.client.open(s.ctx, q)
 	if err != nil {
 		return err
@@ -158,28 +165,23 @@ func (s *session) watchOnce(q call, last *string) error {
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(make([]byte, 64<<10), lineBytesMax)
-	id, kind := "", ""
+	event := map[string]string{}
 	for lines.Scan() {
-		name, value, _ := strings.Cut(lines.Text(), ":")
-		value = strings.TrimPrefix(value, " ")
-		switch name {
-		case "id":
-			id = value
-		case "event":
-			kind = value
-		case "data":
-			if kind == "error" {
-				return fmt.Errorf("the server ended the stream: %s", value)
-			}
-			if err := s.printJSON([]byte(value)); err != nil {
+		if line := lines.Text(); line != "" { // an event counts only when it is whole: the stream may break anywhere
+			name, value, _ := strings.Cut(line, ":")
+			event[name] = strings.TrimPrefix(value, " ")
+			continue
+		}
+		if event["event"] == "error" {
+			return fmt.Errorf("the server ended the stream: %s", event["data"])
+		}
+		if data, ok := event["data"]; ok {
+			if err := s.printJSON([]byte(data)); err != nil {
 				return err
 			}
-		case "":
-			kind = ""
-			if id != "" {
-				*last = id
-			}
 		}
+		*last = cmp.Or(event["id"], *last)
+		clear(event)
 	}
 	return nil // however it ended: the caller asks again
 }
@@ -187,25 +189,21 @@ func (s *session) watchOnce(q call, last *string) error {
 func kvWatch(f *pflag.FlagSet) func(*session, []string) error {
 	prefix := f.String("prefix", "", "of keys that begin so")
 	return func(s *session, args []string) error {
-		q := call{method: http.MethodGet, path: "/kv/" + segment(args[0]), query: url.Values{"watch": {"1"}}, repeat: true}
+		q := getCall("/kv/"+segment(args[0]), url.Values{"limit": {"1"}})
 		if *prefix != "" {
 			q.query.Set("prefix", *prefix)
 		}
-		return s.again(func(last *string) error { return s.watchOnce(q, last) })
-	}
-}
-
-// again repeats a stream that broke, from where it was, until the user has enough.
-func (s *session) again(stream func(last *string) error) error {
-	last := ""
-	for {
-		if err := stream(&last); err != nil || s.ctx.Err() != nil {
+		var now kvPage // where to resume if the stream breaks before its first event
+		if err := s.client.fetch(s.ctx, q, &now); err != nil {
 			return err
 		}
-		select {
-		case <-s.ctx.Done():
-			return nil
-		case <-time.After(followPause):
+		q.query.Del("limit")
+		q.query.Set("watch", "1")
+		q.wait = heartbeatEvery
+		for last := now.LastEvent; ; {
+			if err := s.watchOnce(q, &last); err != nil || !sleep(s.ctx, followPause) {
+				return err
+			}
 		}
 	}
 }

@@ -6,8 +6,15 @@ import "time"
 const (
 	serverDefault  = "http://127.0.0.1:1109"
 	tokenDefault   = "dev"
-	redirectsMax   = 5                      // of one request
-	requestTimeout = 30 * time.Second       // of one try, besides what the server was asked to wait
+	redirectsMax   = 5 // of one request
+	dialTimeout    = 10 * time.Second
+	answerPatience = 10 * time.Second       // silence that ends a try: twice the server's default wait for a commit
+	healthShare    = 5                      // GET /health gets a fifth of that
+	uploadRateMin  = 256 << 10              // bytes a second; a large request gets that much more time
+	requestTimeout = 30 * time.Second       // what a server may take for a query or a change of the cluster
+	heartbeatEvery = 15 * time.Second       // of a server's stream of events
+	recountEvery   = time.Minute            // produce asks whether the topic has grown
+	growthEvery    = 2 * time.Second        // and so does consume --follow
 	retryDefault   = 30 * time.Second       // how long to go on trying
 	retryPauseMin  = 50 * time.Millisecond  // before the second try
 	retryPauseMax  = 2 * time.Second        // before any
@@ -19,7 +26,7 @@ const (
 	keyWorkers     = 16                     // messages with keys of their own that are under way
 	pageMessages   = 1000                   // messages asked for at once
 	pageBytes      = 4 << 20                // bytes asked for at once
-	followWaitMs   = 20_000                 // a long poll
+	followWait     = 5 * time.Second        // a long poll
 	followPause    = 250 * time.Millisecond // before a stream that broke is opened again
 	progressEvery  = time.Second
 	listLimit      = 1000 // keys asked for at once

@@ -1,13 +1,12 @@
 package cli
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"maps"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
@@ -28,9 +28,10 @@ import (
 //	--key-separator  the same with a key in front; a key decides the partition, so each message is a request of its own
 //	--whole        each file is one message
 //
-// Every request has an idempotency key, made of a prefix that is random for each run and the request's number, so trying
-// again never appends twice. (A topic that is in memory only takes no such key; there what may have happened is not tried again.) With a prefix of the user's own a whole run can be repeated: then batches are always filled,
-// because the same lines must get into the same batch.
+// Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so trying
+// again never appends twice. (A rocket topic takes no such key; there, what may have happened is not tried again.) With
+// a prefix of the user's own a whole run can be repeated: then batches are always filled, because the same lines must
+// get into the same batch.
 
 var produceCommands = []command{
 	{name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, help: "Append messages: the lines of the files, or of standard input", build: produce},
@@ -50,6 +51,9 @@ type producer struct {
 	full      bool        // batches wait until they are full
 	rocket    atomic.Bool // the topic takes no idempotency keys; several workers find out
 	print     sync.Mutex  // one answer at a time
+
+	partitions uint64    // of the topic; 0: the server has not said
+	counted    time.Time // when it was asked
 }
 
 func produce(f *pflag.FlagSet) func(*session, []string) error {
@@ -112,7 +116,7 @@ func (p *producer) prepare(headers []string) error {
 // inputs calls use with every file, or with standard input where there is none.
 func (p *producer) inputs(files []string, use func(name string, r io.Reader) error) error {
 	if len(files) == 0 {
-		return use("-", p.s.In)
+		return use("standard input", p.s.In)
 	}
 	for _, name := range files {
 		if name == "-" {
@@ -125,7 +129,7 @@ func (p *producer) inputs(files []string, use func(name string, r io.Reader) err
 		if err != nil {
 			return err
 		}
-		err = use(name, file)
+		err = use(name, newInterruptible(p.s.ctx, file))
 		file.Close()
 		if err != nil {
 			return err
@@ -143,35 +147,86 @@ func (p *producer) whole(files []string) error {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
 		n++
-		return p.one(body, n, nil)
+		where, err := p.place(n)
+		if err == nil {
+			err = p.one(body, strconv.Itoa(n), where)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		return nil
 	})
 }
 
 // lines sends the inputs line by line.
 func (p *producer) lines(files []string) error {
-	source := newLineSource(p.s.ctx)
+	source := newLineSource()
 	defer source.stop()
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })
 	if p.separator != "" {
 		return p.keyed(source)
 	}
-	for n := 1; ; n++ {
-		lines, first := source.batch(p.batch, p.full)
+	for n, total := 1, 0; ; n++ {
+		lines := source.batch(p.batch, p.full)
 		if len(lines) == 0 {
-			return source.err()
+			return stoppedAfter(total, source.err())
 		}
-		if err := p.send(lines, n); err != nil {
-			return fmt.Errorf("from line %d of the input: %w", first, err)
+		done, err := p.sendBatch(lines, n)
+		if total += done; err != nil {
+			return stoppedAfter(total, fmt.Errorf("from line %d of the input: %w", total+1, err))
 		}
 	}
 }
 
-// send appends lines in one request.
-func (p *producer) send(lines [][]byte, n int) error {
+// stoppedAfter adds to an error where the user has to go on.
+func stoppedAfter(lines int, err error) error {
+	if err == nil || lines == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; lines 1 to %d were appended", err, lines)
+}
+
+// sendBatch appends the n-th batch, in pieces if it is too large for the server, and returns how many lines are done.
+// A piece's idempotency key says where it begins, and the answer says how many messages are stored under that key. So
+// an earlier run may have cut the batch elsewhere, or ended in the middle of it.
+func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
+	where, err := p.place(n)
+	if err != nil {
+		return 0, err
+	}
+	id, stored, most := strconv.Itoa(n), 0, len(lines)
+	for i, line := range lines {
+		if p.blank(line) {
+			continue
+		}
+		for stored == 0 {
+			piece := lines[i:min(i+most, len(lines))]
+			stored, err = p.sendPiece(piece, id, where)
+			if tooLarge(err) && len(piece) > 1 {
+				most = (len(piece) + 1) / 2
+			} else if err != nil {
+				return i, err
+			}
+		}
+		p.p.add(1, len(line))
+		if stored--; stored == 0 {
+			id = fmt.Sprintf("%d+%d", n, i+1)
+		}
+	}
+	return len(lines), nil
+}
+
+// blank tells that the server makes no message of a line.
+func (p *producer) blank(line []byte) bool {
+	return p.json && len(bytes.TrimPrefix(bytes.TrimSuffix(line, []byte("\r")), []byte("\uFEFF"))) == 0
+}
+
+func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequestEntityTooLarge }
+
+// sendPiece appends lines in one request.
+func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (stored int, err error) {
 	var body []byte
-	size := 0
 	for _, line := range lines {
-		size += len(line)
 		if p.json {
 			body = append(body, line...)
 		} else {
@@ -179,46 +234,52 @@ func (p *producer) send(lines [][]byte, n int) error {
 		}
 		body = append(body, '\n')
 	}
-	more := url.Values{}
+	q := p.call("/produce-ndjson", body, where)
 	if !p.json {
-		more.Set("envelope", "1")
+		q.query.Set("envelope", "1")
 	}
-	if err := p.request("/produce-ndjson", n, body, more); err != nil {
-		return err
+	stored, err = p.request(q, id)
+	if tooLarge(err) && len(lines) == 1 && !p.json { // it may fit without its envelope
+		return p.request(p.call("/produce", lines[0], where), id)
 	}
-	p.p.add(len(lines), size)
-	return nil
+	return stored, err
 }
 
-// request makes the n-th request of the run, and prints the answer if the user wants them.
-func (p *producer) request(action string, n int, body []byte, more url.Values) error {
-	maps.Copy(more, p.query)
-	q := call{method: http.MethodPost, path: "/broker/topics/" + segment(p.topic) + action, query: more, body: body, header: p.header}
-	answer, err := p.once(q, n)
-	if err != nil || !p.s.json {
-		return err
+func (p *producer) call(action string, body []byte, where url.Values) call {
+	query := maps.Clone(p.query)
+	maps.Copy(query, where)
+	path := "/broker/topics/" + segment(p.topic) + action
+	return call{method: http.MethodPost, path: path, query: query, body: body, header: p.header}
+}
+
+// request returns how many messages are stored under id, and prints the answer if the user wants them.
+func (p *producer) request(q call, id string) (stored int, err error) {
+	body, err := p.once(q, id)
+	if err != nil {
+		return 0, err
 	}
-	p.print.Lock()
-	defer p.print.Unlock()
-	return p.s.printJSON(answer)
+	var answer struct{ Count int } // that of a single message has none
+	if err = decode(body, &answer); err == nil && p.s.json {
+		p.print.Lock()
+		defer p.print.Unlock()
+		err = p.s.printJSON(body)
+	}
+	return max(answer.Count, 1), err
 }
 
 // once sends q with an idempotency key, or, to a topic that is in memory only and takes none, without.
-func (p *producer) once(q call, n int) (answer []byte, err error) {
+func (p *producer) once(q call, id string) ([]byte, error) {
 	if !p.rocket.Load() {
-		q.query.Set("idempotency_key", p.prefix+"-"+strconv.Itoa(n))
+		q.query.Set("idempotency_key", p.prefix+"-"+id)
 		q.repeat = true
-		answer, _, err = p.s.client.do(p.s.ctx, q)
-		var refused *answerError
-		if p.full || !errors.As(err, &refused) || refused.Code != "needs_sealed" {
+		if answer, err := p.s.finish(q); p.full || refusal(err).Code != "needs_sealed" {
 			return answer, err
 		}
 		p.rocket.Store(true)
 		q.query.Del("idempotency_key")
 		q.repeat = false
 	}
-	answer, _, err = p.s.client.do(p.s.ctx, q)
-	return answer, err
+	return p.s.finish(q)
 }
 
 // appendEnvelope wraps any bytes as a line of produce-ndjson with envelope=1.
@@ -235,70 +296,10 @@ func appendEnvelope(b, value []byte) []byte {
 }
 
 // one appends one message.
-func (p *producer) one(body []byte, n int, key []byte) error {
-	more := url.Values{}
-	if key != nil {
-		more.Set("key", string(key))
-	}
-	if err := p.request("/produce", n, body, more); err != nil {
+func (p *producer) one(body []byte, id string, where url.Values) error {
+	if _, err := p.request(p.call("/produce", body, where), id); err != nil {
 		return err
 	}
 	p.p.add(1, len(body))
 	return nil
-}
-
-// keyed sends lines with keys. Several are under way, but those with the same key one after the other.
-func (p *producer) keyed(source *lineSource) error {
-	var workers sync.WaitGroup
-	var once sync.Once
-	var failure error
-	lanes := make([]chan keyedLine, keyWorkers)
-	failed := make(chan struct{})
-	for i := range lanes {
-		lanes[i] = make(chan keyedLine)
-		workers.Go(func() {
-			for m := range lanes[i] {
-				if err := p.one(m.value, m.number, m.key); err != nil {
-					once.Do(func() { failure = fmt.Errorf("line %d of the input: %w", m.number, err); close(failed) })
-				}
-			}
-		})
-	}
-	err := p.deal(source, lanes, failed)
-	for _, lane := range lanes {
-		close(lane)
-	}
-	workers.Wait()
-	if failure != nil {
-		return failure
-	}
-	return err
-}
-
-type keyedLine struct {
-	number     int
-	key, value []byte
-}
-
-// deal gives every line to the lane of its key, until one has failed.
-func (p *producer) deal(source *lineSource, lanes []chan keyedLine, failed chan struct{}) error {
-	for {
-		lines, first := source.batch(p.batch, false)
-		if len(lines) == 0 {
-			return source.err()
-		}
-		for i, line := range lines {
-			key, value, ok := strings.Cut(string(line), p.separator)
-			if !ok {
-				return fmt.Errorf("line %d of the input has no %q", first+i, p.separator)
-			}
-			h := fnv.New32a()
-			h.Write([]byte(key))
-			select {
-			case lanes[h.Sum32()%uint32(len(lanes))] <- keyedLine{first + i, []byte(key), []byte(value)}:
-			case <-failed:
-				return nil
-			}
-		}
-	}
 }

@@ -78,7 +78,7 @@ func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 		if most > 0 {
 			command["max_bytes"] = most
 		}
-		return s.post("/broker/topics", command)
+		return s.set("/broker/topics", command)
 	}
 }
 
@@ -109,7 +109,7 @@ func topicGrow(*pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return usagef("PARTITIONS: %v", err)
 		}
-		return s.post("/broker/topics/"+segment(args[0])+"/partitions", map[string]any{"partitions": n})
+		return s.set("/broker/topics/"+segment(args[0])+"/partitions", map[string]any{"partitions": n})
 	}
 }
 
@@ -123,7 +123,7 @@ func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return usagef("OFFSET: %v", err)
 		}
-		return s.post("/broker/delete-before", map[string]any{"topic": args[0], "partition": partition, "before_offset": offset})
+		return s.set("/broker/delete-before", map[string]any{"topic": args[0], "partition": partition, "before_offset": offset})
 	}
 }
 
@@ -146,7 +146,7 @@ func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 			}
 			command["max_bytes"] = most
 		}
-		return s.post("/broker/retention", command)
+		return s.set("/broker/retention", command)
 	}
 }
 

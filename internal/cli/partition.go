@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"hash/fnv"
+	"math"
+	"net/url"
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// place chooses the partition of the n-th batch, unless the user has. A partition remembers only its
+// own idempotency keys, so every try must reach the same one. Left to the server, it would not after
+// the topic has grown, nor ever with the first release.
+func (p *producer) place(n int) (url.Values, error) {
+	where := url.Values{}
+	if p.query.Has("partition") || p.query.Has("key") {
+		return where, nil
+	}
+	if p.counted.IsZero() || !p.full && time.Since(p.counted) > recountEvery {
+		if err := p.countPartitions(); err != nil {
+			return nil, err
+		}
+	}
+	if p.partitions > 0 {
+		where.Set("partition", strconv.FormatUint((uint64(hash([]byte(p.prefix)))+uint64(n))%p.partitions, 10))
+	}
+	return where, nil
+}
+
+var partitionCount = regexp.MustCompile(`(\d+) partitions$`)
+
+// countPartitions reads their number from the refusal of a partition that cannot exist. Unlike the
+// topic's description, that works with a token that may only write, and before the topic is created.
+func (p *producer) countPartitions() error {
+	q := p.call("/produce", []byte("?"), url.Values{"partition": {strconv.FormatUint(math.MaxUint32, 10)}})
+	q.repeat = true
+	_, err := p.s.finish(q)
+	refused := refusal(err)
+	if refused.Code != "unknown_partition" {
+		return err
+	}
+	if m := partitionCount.FindStringSubmatch(refused.Message); m != nil {
+		p.partitions, _ = strconv.ParseUint(m[1], 10, 32)
+	}
+	p.counted = time.Now()
+	return nil
+}
+
+func hash(b []byte) uint32 {
+	h := fnv.New32a()
+	h.Write(b)
+	return h.Sum32()
+}

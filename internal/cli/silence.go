@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+var errSilent = errors.New("the server was silent")
+
+// roundTrip makes a request that fails when the server is silent for longer than limit, before the
+// answer or in the middle of it. An answer that keeps coming may take any time.
+func (c *client) roundTrip(req *http.Request, limit time.Duration) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(req.Context())
+	timer := time.AfterFunc(limit, func() {
+		c.alive.Store(nil)
+		c.http.CloseIdleConnections() // they are probably dead too
+		cancel(fmt.Errorf("%w for %v", errSilent, limit))
+	})
+	defer timer.Stop()
+	resp, err := c.http.Do(req.WithContext(ctx))
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	resp.Body = &timedBody{resp.Body, timer, limit, cancel}
+	return resp, nil
+}
+
+// timedBody runs the timer only during Read: time spent on printing is not the server's.
+type timedBody struct {
+	body   io.ReadCloser
+	timer  *time.Timer
+	limit  time.Duration
+	cancel context.CancelCauseFunc
+}
+
+func (b *timedBody) Read(p []byte) (int, error) {
+	b.timer.Reset(b.limit)
+	defer b.timer.Stop()
+	n, err := b.body.Read(p)
+	if err != nil && err != io.EOF {
+		err = unanswered{err}
+	}
+	return n, err
+}
+
+func (b *timedBody) Close() error {
+	defer b.cancel(nil)
+	return b.body.Close()
+}
