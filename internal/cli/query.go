@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -66,24 +65,23 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 
 // evaluate prints the answer to a query or join, for which the server may take this long. A terminal shows progress.
 func (s *session) evaluate(q call, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.client.retry+timeout+requestTimeout)
-	defer cancel()
+	q.wait = timeout
 	if s.Terminal && !s.quiet {
 		q.header = map[string]string{"Accept": "application/x-ndjson"}
 	}
-	resp, err := s.client.open(ctx, q)
-	if err != nil {
+	var body []byte
+	err := s.client.exchange(s.ctx, q, func(resp *http.Response) (err error) {
+		defer resp.Body.Close()
+		body, err = io.ReadAll(s.showProgress(bufio.NewReader(io.LimitReader(resp.Body, answerBytesMax))))
 		return err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(s.showProgress(bufio.NewReader(io.LimitReader(resp.Body, answerBytesMax))))
+	})
 	var answer struct {
 		answerError
 		TruncatedBy string `json:"truncated_by"`
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("read the answer: %w", err)
+		return err
 	case len(body) == 0:
 		return errors.New("the server ended the query without an answer")
 	}

@@ -26,7 +26,7 @@ func (c *client) roundTrip(req *http.Request, limit time.Duration) (*http.Respon
 		cancel(nil)
 		return nil, err
 	}
-	resp.Body = &timedBody{resp.Body, timer, limit, cancel}
+	resp.Body = &timedBody{body: resp.Body, timer: timer, limit: limit, cancel: cancel}
 	return resp, nil
 }
 
@@ -36,14 +36,19 @@ type timedBody struct {
 	timer  *time.Timer
 	limit  time.Duration
 	cancel context.CancelCauseFunc
+	broken error // every later Read fails too; net/http would say io.EOF
 }
 
 func (b *timedBody) Read(p []byte) (int, error) {
+	if b.broken != nil {
+		return 0, b.broken
+	}
 	b.timer.Reset(b.limit)
 	defer b.timer.Stop()
 	n, err := b.body.Read(p)
 	if err != nil && err != io.EOF {
-		err = unanswered{err}
+		b.broken = unanswered{err}
+		return n, b.broken
 	}
 	return n, err
 }
