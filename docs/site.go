@@ -63,6 +63,7 @@ func table() []section {
 			{name: "", label: "Quick start", file: "docs/guide/quickstart.md"},
 			guide("concepts", "Concepts"),
 			guide("api", "API, with curl"),
+			guide("client", "Command line client"),
 			guide("operations", "Operations"),
 			guide("cluster", "Running a cluster"),
 			guide("benchmarks", "Benchmarks"),

@@ -244,6 +244,9 @@ func TestClientKeepsKeysAndValues(t *testing.T) {
 	if got := mustAsk(t, s.Addr, "", "kv", "list", "n", "--prefix", "many/"); strings.Count(got, "\n") != 1500 || !strings.HasPrefix(got, "1\tmany/\xff0000\n1\tmany/\xff0001\n") {
 		t.Errorf("%d keys: %.100q", strings.Count(got, "\n"), got)
 	}
+	if got := mustAsk(t, s.Addr, "", "kv", "list", "n", "--json-answer"); strings.Count(got, `"cas"`) != 1501 {
+		t.Errorf("%d keys as JSON", strings.Count(got, `"cas"`))
+	}
 	if out, code := ask(t, s.Addr, "", "kv", "put", "n", "many/\xff0001", "w", "--cas", "7"); code != 5 || !strings.Contains(out, "cas_mismatch") {
 		t.Errorf("another version: exit status %d: %s", code, out)
 	}

@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -70,6 +71,7 @@ type client struct {
 	retry    time.Duration // how long to go on trying
 	http     *http.Client
 	notice   func(format string, args ...any) // told of repetitions
+	noticing sync.Mutex                       // one at a time
 }
 
 // newClient returns a client for comma-separated server URLs; caFile may be empty.

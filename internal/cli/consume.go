@@ -137,9 +137,13 @@ func (c *consumer) all() error {
 
 // eachPartition calls start for the topic's partitions, and with --follow for those that it gets later.
 func (c *consumer) eachPartition(ctx context.Context, start func(partition uint32, query url.Values)) error {
+	describe := getCall("/broker/topics/"+segment(c.topic), nil)
+	if c.commit {
+		describe.query = url.Values{"consistency": {"leader"}}
+	}
 	for known := uint32(0); ; {
 		var t topic
-		if err := c.s.client.fetch(ctx, getCall("/broker/topics/"+segment(c.topic), nil), &t); err != nil {
+		if err := c.s.client.fetch(ctx, describe, &t); err != nil {
 			return err
 		}
 		for ; known < t.Partitions; known++ {

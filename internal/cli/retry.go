@@ -79,7 +79,9 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 		uncertain = uncertain || q.method != http.MethodGet && mayBeDone(err)
 		again, wait := q.mayRepeat(err)
 		if wait = max(wait, pause); again && ctx.Err() == nil && time.Until(until) > wait {
+			c.noticing.Lock()
 			c.notice("trying again: %v", err)
+			c.noticing.Unlock()
 			c.current.CompareAndSwap(asked, (asked+1)%int32(len(c.servers))) // unless another call has moved on
 			if sleep(ctx, wait) {
 				continue
