@@ -10,7 +10,10 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Client TLS. crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two
@@ -30,6 +33,7 @@ import (
 type tlsFront struct {
 	srv      *Server
 	listener *net.TCPListener
+	stall    time.Duration // see stallLimit
 
 	mu     sync.Mutex
 	conns  map[net.Conn]bool // true while shaking hands; under mu
@@ -47,6 +51,7 @@ func (s *Server) listenTLS() error {
 		return fmt.Errorf("netpoll: TLS: %w", err)
 	}
 	s.front = &tlsFront{srv: s, listener: ln.(*net.TCPListener), conns: make(map[net.Conn]bool)}
+	s.front.stall = CloseFlushMs * time.Millisecond
 	return nil
 }
 
@@ -131,7 +136,9 @@ type halfCloser interface {
 // splice copies in both directions until both have ended, then closes both sides.
 func (f *tlsFront) splice(outer *tls.Conn, innerConn net.Conn) {
 	inner := innerConn.(halfCloser) // a Unix socket in both engines
-	peer := &stallLimit{Conn: outer}
+	peer := &stallLimit{Conn: outer, inner: innerConn.(syscall.Conn), stall: f.stall}
+	peer.timer = time.AfterFunc(f.stall, peer.stalled)
+	defer peer.timer.Stop()
 	var in sync.WaitGroup
 	in.Go(func() {
 		if forward(inner, peer) != nil {
@@ -167,10 +174,14 @@ func forward(dst, src halfCloser) error {
 	}
 }
 
-// stallLimit gives up on a peer that does not take one record in CloseFlushMs, because a goroutine in Write would
-// not notice that the loop has given it up long ago.
+// stallLimit bounds the waits for a peer after the loop has closed its side, which a goroutine in Read or Write would
+// not notice. Until then it is for the loop to say how long a peer may pause, as on a plain connection.
 type stallLimit struct {
 	*tls.Conn
+	inner     syscall.Conn
+	stall     time.Duration
+	timer     *time.Timer  // calls stalled
+	writing   atomic.Bool  // read by the timer's function
 	silenceNs atomic.Int64 // longest wait of a Read, 0: no limit; set by the writing goroutine
 }
 
@@ -188,10 +199,34 @@ func (s *stallLimit) Read(p []byte) (int, error) {
 }
 
 func (s *stallLimit) Write(p []byte) (int, error) {
-	if err := s.SetWriteDeadline(time.Now().Add(CloseFlushMs * time.Millisecond)); err != nil {
-		return 0, err
-	}
+	s.writing.Store(true)
+	defer s.writing.Store(false)
+	s.timer.Reset(s.stall)
 	return s.Conn.Write(p)
+}
+
+// stalled ends a Write that has taken too long, or looks again later if the loop still holds the connection.
+func (s *stallLimit) stalled() {
+	switch {
+	case !s.writing.Load():
+	case hungUp(s.inner):
+		_ = s.NetConn().Close() // close_notify would only wait for the peer again
+	default:
+		s.timer.Reset(s.stall)
+	}
+}
+
+// hungUp tells that a local socket is closed at either end, even if there is still something to read.
+func hungUp(c syscall.Conn) bool {
+	fds := []unix.PollFd{{Events: unix.POLLIN}}
+	raw, err := c.SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) {
+			fds[0].Fd = int32(fd)
+			_, _ = unix.Poll(fds, 0)
+		})
+	}
+	return err != nil || fds[0].Revents&unix.POLLHUP != 0
 }
 
 func (f *tlsFront) track(c net.Conn) bool {
