@@ -9,7 +9,8 @@
 //
 // The authority in DIR is used if there is one, so that nodes can be added later; it is never replaced unless -new-ca
 // says so.
-// Certificates of nodes are replaced only with -renew. Exit status: 0 done, 1 failed, 2 wrong usage.
+// Certificates of nodes are replaced only with -renew, or with -keep if they will not last another 30 days.
+// Exit status: 0 done, 1 failed, 2 wrong usage.
 package main
 
 import (
@@ -48,6 +49,7 @@ type options struct {
 	dir     string
 	newCA   bool
 	renew   bool
+	keep    bool
 	caValid time.Duration
 	nodes   []authority.Node
 }
@@ -60,6 +62,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f.StringVar(&o.dir, "dir", "", "directory of the certificates, made if it is missing")
 	f.BoolVar(&o.newCA, "new-ca", false, "make a new authority even if there is one; certificates that it signed are worthless then, and those of the given nodes are renewed")
 	f.BoolVar(&o.renew, "renew", false, "replace the certificates and keys that nodes have already")
+	f.BoolVar(&o.keep, "keep", false, "keep certificates that are good for another 30 days, and replace the others")
 	caDays := f.Int("ca-days", 3650, "validity of a new authority")
 	days := f.Int("days", 825, "validity of the nodes' certificates")
 	from := f.String("from", "", "when it begins, as 2006-01-02; default an hour ago")
@@ -81,7 +84,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		if err != nil {
 			return o, err
 		}
-		n.From, n.Valid, n.Replace = begin, time.Duration(*days)*day, o.renew || o.newCA
+		n.From, n.Valid, n.Replace = begin, time.Duration(*days)*day, o.renew || o.newCA || o.keep
 		o.nodes = append(o.nodes, n)
 	}
 	return o, checkDistinct(o.nodes)
@@ -124,6 +127,10 @@ func (o *options) make(stdout io.Writer) error {
 	}
 	fmt.Fprintf(stdout, "%s %q, %s\n", verb, a.Name(), authority.CAFile(o.dir))
 	for _, n := range o.nodes {
+		if o.keep && !o.renew && a.Holds(n, time.Now().Add(30*day)) {
+			fmt.Fprintf(stdout, "%s: %s is kept\n", n.ID, authority.CertFile(o.dir, n.ID))
+			continue
+		}
 		expires, err := a.Issue(n)
 		if errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("%w; -renew replaces it", err)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"os"
 	"slices"
 	"strings"
@@ -127,5 +128,39 @@ func TestWrongUsage(t *testing.T) {
 	}
 	if code, _, said := certs("-dir", "/dev/null/x", "node1"); code != 1 || !strings.Contains(said, "/dev/null/x") {
 		t.Errorf("%d %s", code, said)
+	}
+}
+
+// Compose runs the command at every start of the cluster.
+func TestTheComposeCommandCanBeRepeated(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/compose-cluster.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var args []string
+	_, command, _ := strings.Cut(string(text), "command:")
+	if err := json.NewDecoder(strings.NewReader(command)).Decode(&args); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	up := func(args ...string) string {
+		t.Helper()
+		if code, _, said := certs(append([]string{"-dir", dir}, args...)...); code != 0 {
+			t.Fatalf("%v: exit status %d: %s", args, code, said)
+		}
+		return leaf(t, dir, "node1").Leaf.SerialNumber.String()
+	}
+	if first := up(args...); up(args...) != first {
+		t.Error("a good certificate was replaced")
+	}
+	up("-keep", "node1=10.0.0.1")
+	for name, spoil := range map[string][]string{
+		"that expires soon":    {"-renew", "-days", "20", "node1=10.0.0.1"},
+		"for another host":     {"-renew", "node1=elsewhere"},
+		"of another authority": {"-new-ca", "node2"},
+	} {
+		if bad := up(spoil...); up("-keep", "node1=10.0.0.1") == bad {
+			t.Errorf("a certificate %s was kept", name)
+		}
 	}
 }

@@ -5,11 +5,13 @@ package authority
 // addresses, as curl does. It is good for both roles, since every node is server and client of every other.
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -42,6 +44,17 @@ func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 		return expires, err
 	}
 	return cert.NotAfter, writePair(a.dir, n.ID, cert, key, n.Replace)
+}
+
+// Holds tells whether the node has a key and a certificate of this authority, for all its hosts, from now until then.
+func (a *Authority) Holds(n Node, until time.Time) bool {
+	pair, err := tls.LoadX509KeyPair(CertFile(a.dir, n.ID), KeyFile(a.dir, n.ID))
+	if err != nil {
+		return false
+	}
+	c := pair.Leaf
+	return c.CheckSignatureFrom(a.cert) == nil && c.NotBefore.Before(time.Now()) && c.NotAfter.After(until) &&
+		!slices.ContainsFunc(n.Hosts, func(host string) bool { return c.VerifyHostname(host) != nil })
 }
 
 // Check reports what is wrong with the description.
