@@ -30,9 +30,12 @@ type TLS struct {
 	now atomic.Pointer[tlsConfigs] // swapped by Reload; read by every handshake
 }
 
-type tlsConfigs struct{ server, client *tls.Config }
+type tlsConfigs struct {
+	server, client *tls.Config
+	chains         [][]*x509.Certificate // from this node's certificate to a CA; at least one
+}
 
-// LoadTLS reads PEM files, see TLSConfigs.
+// LoadTLS reads PEM files, see loadConfigs.
 func LoadTLS(caFile, certFile, keyFile, nodeID string) (*TLS, error) {
 	t := &TLS{caFile: caFile, certFile: certFile, keyFile: keyFile, nodeID: nodeID}
 	return t, t.Reload()
@@ -40,9 +43,9 @@ func LoadTLS(caFile, certFile, keyFile, nodeID string) (*TLS, error) {
 
 // Reload reads the files again. After an error what was read before stays in force.
 func (t *TLS) Reload() error {
-	server, client, err := TLSConfigs(t.caFile, t.certFile, t.keyFile, t.nodeID)
+	configs, err := loadConfigs(t.caFile, t.certFile, t.keyFile, t.nodeID)
 	if err == nil {
-		t.now.Store(&tlsConfigs{server, client})
+		t.now.Store(configs)
 	}
 	return err
 }
@@ -58,35 +61,50 @@ func (t *TLS) Server() *tls.Config {
 // Client is for the next connection that is dialed.
 func (t *TLS) Client() *tls.Config { return t.now.Load().client }
 
-// TLSConfigs reads PEM files: the CA's certificate, this node's certificate, with those between it and the CA behind it if
+// NotAfter tells when this node's certificate expires, and when the first of those that vouch for it does.
+func (t *TLS) NotAfter() (node, authority time.Time) {
+	chains := t.now.Load().chains
+	for _, chain := range chains { // several where a CA was renewed; the one that lasts longest counts
+		issuers := chain[min(1, len(chain)-1):] // a self-signed certificate is its own
+		first := slices.MinFunc(issuers, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first.NotAfter.After(authority) {
+			authority = first.NotAfter
+		}
+	}
+	return chains[0][0].NotAfter, authority
+}
+
+// loadConfigs reads PEM files: the CA's certificate, this node's certificate, with those between it and the CA behind it if
 // there are any, and its key. server is for the listener,
 // client for the dialer. A certificate of this node's own that the others would refuse is an error.
-func TLSConfigs(caFile, certFile, keyFile, nodeID string) (server, client *tls.Config, err error) {
+func loadConfigs(caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) {
 	pool, err := loadCA(caFile)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	own, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
-		return nil, nil, fmt.Errorf("raftlog: certificate %s, key %s: %w", certFile, keyFile, err)
+		return nil, fmt.Errorf("raftlog: certificate %s, key %s: %w", certFile, keyFile, err)
 	}
-	if err := checkOwn(&own, pool, nodeID); err != nil {
-		return nil, nil, fmt.Errorf("raftlog: certificate %s: %w", certFile, err)
+	chains, err := checkOwn(&own, pool, nodeID)
+	if err != nil {
+		return nil, fmt.Errorf("raftlog: certificate %s: %w", certFile, err)
 	}
-	server = &tls.Config{
+	server := &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{own},
 		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool, SessionTicketsDisabled: true,
 	}
-	client = &tls.Config{
+	client := &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: pool,
 		// Shown even to a server that names another CA, so that its refusal says what is wrong.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
 		InsecureSkipVerify:   true, // of the host's name alone: VerifyConnection does the rest, checkIdentity the name
 		VerifyConnection: func(s tls.ConnectionState) error {
-			return verifyChain(s.PeerCertificates, pool, x509.ExtKeyUsageServerAuth)
+			_, err := verifyChain(s.PeerCertificates, pool, x509.ExtKeyUsageServerAuth)
+			return err
 		},
 	}
-	return server, client, nil
+	return &tlsConfigs{server, client, chains}, nil
 }
 
 func loadCA(file string) (*x509.CertPool, error) {
@@ -102,37 +120,37 @@ func loadCA(file string) (*x509.CertPool, error) {
 }
 
 // checkOwn looks at this node's certificate as the others will, from both ends of a connection.
-func checkOwn(own *tls.Certificate, pool *x509.CertPool, nodeID string) error {
+func checkOwn(own *tls.Certificate, pool *x509.CertPool, nodeID string) (chains [][]*x509.Certificate, err error) {
 	var chain []*x509.Certificate
 	for _, der := range own.Certificate {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		chain = append(chain, c)
 	}
 	for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		if err := verifyChain(chain, pool, use); err != nil {
-			return errors.New(refusalText(err))
+		if chains, err = verifyChain(chain, pool, use); err != nil {
+			return nil, errors.New(refusalText(err))
 		}
 	}
-	return checkName(chain[0], nodeID)
+	return chains, checkName(chain[0], nodeID)
 }
 
 // verifyChain verifies the first of certs, with the others as what may lie between it and the CA.
-func verifyChain(certs []*x509.Certificate, pool *x509.CertPool, use x509.ExtKeyUsage) error {
+func verifyChain(certs []*x509.Certificate, pool *x509.CertPool, use x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	if len(certs) == 0 {
-		return errNoCertificate
+		return nil, errNoCertificate
 	}
 	between := x509.NewCertPool()
 	for _, c := range certs[1:] {
 		between.AddCert(c)
 	}
-	_, err := certs[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}})
+	chains, err := certs[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}})
 	if err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: certs, Err: err}
+		return nil, &tls.CertificateVerificationError{UnverifiedCertificates: certs, Err: err}
 	}
-	return nil
+	return chains, nil
 }
 
 var errNoCertificate = errors.New("it shows no certificate")

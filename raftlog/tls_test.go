@@ -98,7 +98,7 @@ func (ca *testCA) node(id string, change func(c *x509.Certificate)) (cert, key s
 func (ca *testCA) configs(id string) (server, client *tls.Config) {
 	ca.t.Helper()
 	cert, key := ca.node(id, nil)
-	server, client, err := TLSConfigs(ca.file, cert, key, id)
+	server, client, err := bothSides(ca.file, cert, key, id)
 	if err != nil {
 		ca.t.Fatal(err)
 	}
@@ -219,14 +219,14 @@ func TestIntermediateCA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := TLSConfigs(ca.file, cert, key, id); err == nil {
+		if _, _, err := bothSides(ca.file, cert, key, id); err == nil {
 			t.Error("a chain with a link missing")
 		}
 		chain := append(leaf, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 		if err := os.WriteFile(cert, chain, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return TLSConfigs(ca.file, cert, key, id)
+		return bothSides(ca.file, cert, key, id)
 	}
 	aServer, aClient, errA := configs("a")
 	bServer, bClient, errB := configs("b")
@@ -362,7 +362,7 @@ func TestOwnCertificate(t *testing.T) {
 		{"for clients alone", ca.file, make(ca, func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[1:] }), "key usage"},
 		{"for servers alone", ca.file, make(ca, func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }), "key usage"},
 	} {
-		if _, _, err := TLSConfigs(c.ca, c.files[0], c.files[1], "a"); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, _, err := bothSides(c.ca, c.files[0], c.files[1], "a"); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
@@ -453,4 +453,12 @@ func TestCloseDoesNotSayGoodbye(t *testing.T) {
 	if _, err := here.Write([]byte("x")); err == nil {
 		t.Error("the connection below is open")
 	}
+}
+
+func bothSides(caFile, certFile, keyFile, nodeID string) (server, client *tls.Config, err error) {
+	c, err := loadConfigs(caFile, certFile, keyFile, nodeID)
+	if err != nil {
+		return nil, nil, err
+	}
+	return c.server, c.client, nil
 }

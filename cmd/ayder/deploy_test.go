@@ -59,7 +59,9 @@ var (
 // metricsThatThereAre are those of a server that has something to tell.
 func metricsThatThereAre(t *testing.T) map[string]bool {
 	t.Helper()
-	s := proc.Run(t, proc.Options{})
+	dir := t.TempDir()
+	expired(t, mustAuthority(t, dir), "server")
+	s := proc.Run(t, proc.Options{Args: httpsArgs(t, dir)})
 	c := s.Connect(t)
 	mustProduce(t, c, "t", 0, []byte("v"))
 	if r, err := c.Post("/broker/commit", []byte(`{"topic":"t","group":"g","partition":0,"offset":1}`)); err != nil || r.Status != 200 {

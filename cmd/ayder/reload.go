@@ -37,6 +37,7 @@ func (s *secrets) reload() {
 	if s.nodes != nil {
 		s.took("certificates between nodes", s.nodes.Reload())
 	}
+	s.warnOfExpiry()
 }
 
 // took logs what became of one.

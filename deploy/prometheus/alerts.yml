@@ -73,3 +73,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answers {{ $labels.route }} with {{ $labels.status }}, {{ $value }} times a second"
           description: 503 without a leader or under overload, 504 while a disk or a follower is slow, 507 without space.
+
+      - alert: AyderCertificateExpires
+        expr: ayder_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
+          description: Renew it and send SIGHUP. Once it has expired, new connections fail.

@@ -162,3 +162,17 @@ tests:
             exp_annotations:
               summary: a answers POST /x with 503, 2 times a second
               description: 503 without a leader or under overload, 504 while a disk or a follower is slow, 507 without space.
+
+  - name: a certificate enters its last thirty days
+    interval: 15s
+    input_series:
+      - {series: 'ayder_certificate_expiry_timestamp_seconds{instance="a",use="node"}', values: '2592300x80'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: AyderCertificateExpires}
+      - eval_time: 6m
+        alertname: AyderCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, use: node}
+            exp_annotations:
+              summary: The node certificate of a has 29d 23h 59m 0s left
+              description: Renew it and send SIGHUP. Once it has expired, new connections fail.

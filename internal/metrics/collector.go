@@ -23,6 +23,7 @@ var families = []family{
 	gauge("ready", "Whether the server is ready to serve (1) or not (0).",
 		func(s *Sample) float64 { return flag(s.Ready) }),
 	labelled("backend_info", "How sockets are served and why; always 1.", collectBackend, "backend", "reason"),
+	labelled("certificate_expiry_timestamp_seconds", "When a certificate in use expires.", collectCertificates, "use"),
 
 	labelled("http_requests_total", "Answers by route and status.", collectRequests, "route", "status"),
 	labelled("http_stage_duration_seconds", "Time that requests spent in each stage of their life.", collectStages, "route", "stage"),
@@ -214,6 +215,12 @@ func collectDisk(read func(*Log) uint64) func(*prometheus.Desc, *Sample, chan<- 
 		if s.Log.SizeBytes > 0 {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(&s.Log)))
 		}
+	}
+}
+
+func collectCertificates(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+	for _, c := range s.Certificates {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Use)
 	}
 }
 

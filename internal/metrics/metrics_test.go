@@ -39,9 +39,11 @@ func fullSample() *Sample {
 		GroupLags:   []GroupLag{{"g", "orders", 1, 7}}, GroupLagsTotal: 4,
 		Queries:   Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
 		Pipelines: []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
-		Network:   Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
-		Log:       Log{LastIndex: 20, DurableIndex: 18, DiskBytes: 64 << 20, FreeBytes: 3 << 20, SizeBytes: 4 << 20, AsideBytes: 5 << 20},
-		Backend:   "uring", BackendReason: "io_uring works here", Ready: true,
+
+		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
+		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
+		Log:          Log{LastIndex: 20, DurableIndex: 18, DiskBytes: 64 << 20, FreeBytes: 3 << 20, SizeBytes: 4 << 20, AsideBytes: 5 << 20},
+		Backend:      "uring", BackendReason: "io_uring works here", Ready: true,
 	}
 	for i, c := range s.Counters {
 		c.CountRequest(0, 200)
@@ -125,6 +127,7 @@ func TestRenderedSeries(t *testing.T) {
 		"ayder_query_messages_scanned_total 5\n",
 		"ayder_query_seconds_total 6.5\n",
 		`ayder_pipeline_lag_messages{pipeline="p"} 8`,
+		`ayder_certificate_expiry_timestamp_seconds{use="https"} 1234`,
 		`ayder_pipeline_rows{pipeline="p"} 9`,
 		`ayder_pipeline_failed{pipeline="p"} 0`,
 		`ayder_pipeline_failed{pipeline="q"} 1`,

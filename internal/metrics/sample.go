@@ -1,6 +1,10 @@
 package metrics
 
-import "ayder/internal/timing"
+import (
+	"time"
+
+	"ayder/internal/timing"
+)
 
 // What a scrape shows, as plain data: the loops fill in what they own, the program what only it knows.
 //
@@ -44,6 +48,8 @@ type Sample struct {
 	Queries Queries
 
 	Pipelines []Pipeline // those that are shown
+
+	Certificates []Certificate
 
 	Backend       string // netpoll.Server.Backend()
 	BackendReason string // netpoll.Server.Reason()
@@ -90,6 +96,12 @@ type Pipeline struct {
 	State string // waiting, running or failed
 	Lag   uint64 // messages that it has not read
 	Rows  uint64 // that it has written
+}
+
+// Certificate is one that the server depends on.
+type Certificate struct {
+	Use      string // https, node or authority
+	NotAfter time.Time
 }
 
 // Queue is the depth of one bounded queue of one loop, "mailbox" for example.
