@@ -107,7 +107,11 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 	var listener *netpoll.Server
 	o.LogErr, o.Backup, o.Self = st.log.Err, st, func() api.Self { return st.self(c) }
 	o.Shortage, o.ShortBatchBytes, o.Prepared = st.shortage, shortBatchBytes, st.log.Prepared
-	o.Observe = func(s *metrics.Sample) { st.observe(s); observeNetwork(s, listener) }
+	o.Observe = func(s *metrics.Sample) {
+		st.observe(s)
+		observeNetwork(s, listener)
+		s.Certificates = held.certificates()
+	}
 	face := api.NewServer(o)
 	checkpoint := face.Checkpoint
 	st.checkpointer.Store(&checkpoint)
@@ -121,6 +125,7 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 		}
 		held.nodes = st.cluster.tls
 	}
+	held.warnOfExpiry()
 	st.startReclaiming(face.KVSnapshots)
 	handleSignals(c, held, func() { stop(c, logger, st, listener) })
 	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(), "reason", listener.Reason(),
