@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 )
 
 var errInterrupted = errors.New("interrupted")
@@ -33,13 +34,26 @@ func (in *interruptible) Read(p []byte) (int, error) {
 	}()
 	select {
 	case err := <-done:
-		if in.ctx.Err() != nil { // ^C also ends the program that writes to us: that is not the end of its data
+		// ^C also ends the program that writes to our pipe, and we may notice that before the signal.
+		if err == io.EOF && isPipe(in.r) {
+			sleep(in.ctx, signalLag)
+		}
+		if in.ctx.Err() != nil {
 			err = errInterrupted
 		}
 		return copy(p, in.buf[:n]), err
 	case <-in.ctx.Done():
 		return 0, errInterrupted
 	}
+}
+
+func isPipe(r io.Reader) bool {
+	f, ok := r.(fs.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&fs.ModeNamedPipe != 0
 }
 
 // finish makes a call that an interrupt does not end: it stores what was read, or commits what was printed.

@@ -28,6 +28,7 @@ const (
 	pageBytes      = 4 << 20                // bytes asked for at once
 	followWait     = 5 * time.Second        // a long poll
 	followPause    = 250 * time.Millisecond // before a stream that broke is opened again
+	signalLag      = 25 * time.Millisecond  // by which a signal may trail the end of a pipe
 	progressEvery  = time.Second
 	listLimit      = 1000 // keys asked for at once
 	consumeGroup   = "ayder-cli"

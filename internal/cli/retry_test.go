@@ -8,11 +8,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
+	"testing/synctest"
 	"time"
 )
 
@@ -154,4 +157,18 @@ func TestAnInterruptEndsTheWaitForInput(t *testing.T) {
 			t.Errorf("%s: exit status %d: %s", command, code, &said)
 		}
 	}
+}
+
+func TestAPipeThatEndsJustBeforeTheSignalIsInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pipe, err := fstest.MapFS{"pipe": {Data: []byte("half"), Mode: fs.ModeNamedPipe}}.Open("pipe")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if _, err := io.ReadAll(newInterruptible(ctx, pipe)); err != errInterrupted {
+			t.Errorf("the input ended with %v", err)
+		}
+	})
 }
