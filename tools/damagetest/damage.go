@@ -1,0 +1,76 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// badBlock is what an unreadable block holds. It is known by its content, so it follows its file
+// through renaming and is healed by a write, as on a real disk. The tools get EIO for it (see
+// withBadBlocks); servers, and whatever does not use pread, get these bytes.
+var badBlock = bytes.Repeat([]byte("BAD BLOCK ------"), blockBytes/16)
+
+// damage strikes a directory a few times and returns what is left.
+func (r *round) damage(dir string) *survey {
+	s := surveyOf(r.path(dir))
+	if s.rewritten {
+		r.did("target with rewritten segments", "%s", dir)
+	}
+	for range 1 + r.rand.IntN(blowsMax) {
+		if f, at, ok := r.aim(s); ok {
+			r.strike(dir, f.name, at)
+			s = surveyOf(r.path(dir))
+		}
+	}
+	return s
+}
+
+// aim picks a byte, mostly in a frame: a segment can be nearly all zeros.
+func (r *round) aim(s *survey) (f file, at int, ok bool) {
+	inFrame := !r.oneIn(4)
+	files := slices.DeleteFunc(slices.Clone(s.files), func(f file) bool {
+		return f.size == 0 || inFrame && len(f.frames) == 0
+	})
+	if len(files) == 0 {
+		return f, 0, false
+	}
+	f = files[r.rand.IntN(len(files))]
+	e := extent{0, f.size}
+	if inFrame {
+		e = f.frames[r.rand.IntN(len(f.frames))]
+	}
+	if r.oneIn(3) {
+		e.size = min(e.size, 64) // the header
+	}
+	return f, e.at + r.rand.IntN(e.size), true
+}
+
+func (r *round) strike(dir, name string, at int) {
+	path := filepath.Join(r.path(dir), name)
+	b, err := os.ReadFile(path)
+	must(err)
+	old, noOld := os.ReadFile(filepath.Join(r.path(dirSnapshot), name))
+	switch n := r.rand.IntN(10); {
+	case n == 0:
+		r.did("damage, lost file", "%s", path)
+		must(os.Remove(path))
+		return
+	case n == 1:
+		r.did("damage, truncated file", "%s at byte %d", path, at)
+		b = b[:at]
+	case n < 4 && r.noEIO == nil:
+		at -= at % blockBytes
+		r.did("damage, unreadable block", "%s at byte %d", path, at)
+		copy(b[at:], badBlock)
+		r.badBlocks = append(r.badBlocks, int64(at))
+	case n < 7 && noOld == nil && !bytes.Equal(old, b):
+		r.did("damage, old copy", "%s", path)
+		b = old
+	default:
+		r.did("damage, flipped bit", "%s at byte %d", path, at)
+		b[at] ^= 1 << r.rand.IntN(8)
+	}
+	must(os.WriteFile(path, b, 0o600))
+}

@@ -1,0 +1,188 @@
+package main
+
+// What happens to a log between two accidents. Requests go out one at a time, so the ledger is
+// exact at every crash; crashes under load are crashtest's job. Small messages and keys stay, and
+// large ones fill segments and are deleted, which leaves the server segments to drop and to rewrite.
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ayder/internal/testkit/proc"
+)
+
+func (r *round) live() {
+	steps := []func(){r.write, r.write, r.trim, r.reclaim, r.restart, r.backUp, r.backUp, r.snapshot, r.rollBack}
+	r.write()
+	for range 1 + r.rand.IntN(stepsMax) {
+		steps[r.rand.IntN(len(steps))]()
+	}
+	if r.setBack { // only a backup run can notice: a repair would take the other history's frames for good
+		r.backUp()
+	}
+	if !r.oneIn(4) {
+		r.write()
+	}
+}
+
+// value is a JSON string of random letters, enough of them to be unique.
+func (r *round) value(bytesMax int) []byte {
+	size := 20 + r.rand.IntN(bytesMax)
+	b := make([]byte, 0, size+8)
+	for len(b) < size {
+		b = binary.LittleEndian.AppendUint64(b, r.rand.Uint64()&0x0f0f0f0f0f0f0f0f+0x6161616161616161)
+	}
+	b[0], b[size-1] = '"', '"'
+	return b[:size]
+}
+
+func (r *round) bulkTopic() string { return fmt.Sprint("bulk", r.bulk) }
+
+func (r *round) write() {
+	requests, bulky := 5+r.rand.IntN(30), !r.oneIn(3)
+	var index uint64
+	for range requests {
+		switch n := r.rand.IntN(10); {
+		case n == 0:
+			index = r.put(place{offset: r.rand.Uint64N(keys)}, r.value(2000))
+		case n == 1:
+			index = r.produce("events", r.value(100), r.value(3000), r.value(100))
+		case n < 6 && bulky:
+			index = r.produce(r.bulkTopic(), r.value(bulkBytesMax))
+		default:
+			index = r.produce("orders", r.value(5000))
+		}
+	}
+	r.did("write", "%d requests, up to index %d", requests, index)
+}
+
+func (r *round) produce(topic string, values ...[]byte) (index uint64) {
+	partition := r.rand.IntN(partitions)
+	a, err := r.server.ProduceLines(topic, partition, bytes.Join(values, []byte("\n")))
+	r.need(err, "server", "refuses a write")
+	for i, v := range values {
+		p := place{topic, partition, a.First + uint64(i)}
+		if _, taken := r.ledger.live[p]; taken {
+			r.find("server", "gives out an offset that has a message", p)
+		}
+		r.ledger.add(write{p, sumOf(v), a.BatchID})
+	}
+	return a.BatchID
+}
+
+func (r *round) put(key place, value []byte) (index uint64) {
+	index = r.change("PUT", key.String(), value)
+	r.ledger.add(write{key, sumOf(value), index})
+	return index
+}
+
+func (r *round) change(method, target string, body []byte) (index uint64) {
+	var a proc.Append
+	r.need(r.server.call(method, target, body, &a), "server", "refuses a write")
+	return a.BatchID
+}
+
+// trim deletes the front of every partition, and a key.
+func (r *round) trim() {
+	for _, topic := range slices.Sorted(maps.Keys(r.ledger.created)) {
+		if topic == "" {
+			continue
+		}
+		spans, err := r.server.spans(topic)
+		r.need(err, "server", "has lost a topic")
+		for i, s := range spans {
+			floor := s.First + r.rand.Uint64N(s.Next-s.First+1)
+			r.change("POST", "/broker/delete-before",
+				fmt.Appendf(nil, `{"topic":%q,"partition":%d,"before_offset":%d}`, topic, i, floor))
+			r.ledger.drop(func(p place) bool { return p.topic == topic && p.partition == i && p.offset < floor })
+			r.did("delete", "before %v", place{topic, i, floor})
+		}
+	}
+	if w, ok := r.ledger.live[place{offset: r.rand.Uint64N(keys)}]; ok {
+		r.change("DELETE", w.String(), nil)
+		delete(r.ledger.live, w.place)
+		r.did("delete", "%v", w)
+	}
+}
+
+// reclaim deletes the large messages, and gives the server the time to rewrite their segments.
+func (r *round) reclaim() {
+	topic := r.bulkTopic()
+	if r.ledger.created[topic] == 0 {
+		return
+	}
+	r.change("DELETE", "/broker/topics/"+topic, nil)
+	r.ledger.drop(func(p place) bool { return p.topic == topic })
+	delete(r.ledger.created, topic)
+	r.bulk++
+	r.did("delete", "topic %s", topic)
+	r.write()
+	time.Sleep(reclaimWait)
+}
+
+func (r *round) restart() {
+	r.stop()
+	r.checkSound("restart", dirData)
+	r.server = r.start("restart", dirData)
+}
+
+func (r *round) snapshot() {
+	r.stop()
+	r.copy(dirData, dirSnapshot)
+	r.snapped = r.ledger.clone()
+	r.did("snapshot", "of the data directory")
+	r.server = r.start("restart", dirData)
+}
+
+// rollBack sets the disk back to before the last backup, and writes another history.
+func (r *round) rollBack() {
+	if r.snapped == nil {
+		r.snapshot()
+		r.write()
+	}
+	r.backUp()
+	r.stop()
+	r.copy(dirSnapshot, dirData)
+	r.ledger, r.forked, r.setBack = r.snapped.clone(), true, true
+	r.did("roll-back", "to the snapshot")
+	r.server = r.start("roll-back", dirData)
+	r.write()
+	r.write()
+}
+
+// backUp is the nightly backup, always into the same directory until that is refused.
+func (r *round) backUp() {
+	who := "backup"
+	o := r.backUpServer(r.server, dirBackup)
+	if r.forked && r.backedUp != nil {
+		who = "backup after a cut or a roll-back"
+		if o.status == exitRefused {
+			r.restore(who, dirBackup, r.backedUp, nil, "") // the refusal has harmed nothing
+			r.remove(dirBackup)
+			o = r.backUpServer(r.server, dirBackup)
+		}
+	}
+	if o.status != exitFine {
+		r.need(fmt.Errorf("%v", o), who, "fails on a sound log")
+	}
+	found := r.findings()
+	r.backedUp, r.forked, r.setBack = r.ledger.clone(), false, false
+	if r.restore(who, dirBackup, r.backedUp, nil, ""); r.findings() > found {
+		must(errFound) // whatever used this backup would be blamed for it
+	}
+}
+
+func (r *round) backUpServer(n *node, dir string) outcome {
+	return r.tool("backup", r.path(dir), "--server", "http://"+n.Addr, "--token", "dev")
+}
+
+func (r *round) findings() (n int) {
+	for _, count := range r.found {
+		n += count
+	}
+	return n
+}

@@ -1,0 +1,96 @@
+package main
+
+// The rules by which the tools are judged, as functions of the ledger, the survey and what the
+// tools printed. Naming a loss does not excuse it if the message could have been kept, and being
+// unreadable does not excuse a loss that nobody named.
+
+import (
+	"fmt"
+	"math"
+	"strings"
+)
+
+// The ways to break the promise.
+const (
+	foreign     = "a message of another history is served"
+	resurrected = "a deleted message is back"
+	missing     = "an acknowledged message is missing"
+	givenUp     = "a readable message is given up"
+	unnamed     = "a lost message is not named"
+	notMended   = "a message that the backup has is not brought back"
+)
+
+// verdict has, for each broken rule, the oldest write that shows it.
+type verdict map[string]write
+
+func (v verdict) add(rule string, w write) {
+	if first, ok := v[rule]; !ok || w.index < first.index {
+		v[rule] = w
+	}
+}
+
+// judge compares what a server has with the ledger. left is what damage had left to the tools, nil
+// if there was none, and said is their output.
+func (l *ledger) judge(got contents, left *survey, said string) verdict {
+	v := verdict{}
+	for p, s := range got.values {
+		switch w, known := l.past[s]; {
+		case l.live[p].sum == s:
+		case !known || w.place != p:
+			v.add(foreign, write{place: p})
+		case left == nil:
+			v.add(resurrected, w)
+		}
+	}
+	for p, w := range l.live {
+		switch {
+		case got.values[p] == w.sum:
+		case left == nil:
+			v.add(missing, w)
+		case left.owes(w):
+			v.add(givenUp, w)
+		case !left.untold(w) && !l.named(w, left, said):
+			v.add(unnamed, w)
+		}
+	}
+	return v
+}
+
+// named tells whether a "lost:" line covers w. One that has no topic and offsets will do for a key,
+// and for a topic whose name may be lost too.
+func (l *ledger) named(w write, left *survey, said string) bool {
+	for line := range strings.Lines(said) {
+		var from place
+		last := uint64(math.MaxUint64)
+		n, _ := fmt.Sscanf(line, "lost: topic %s partition %d offsets %d to %d",
+			&from.topic, &from.partition, &from.offset, &last)
+		if n == 4 || n == 3 && strings.Contains(line, " and later") {
+			if from.topic == w.topic && from.partition == w.partition && from.offset <= w.offset && w.offset <= last {
+				return true
+			}
+		} else if strings.HasPrefix(line, "lost: ") && (w.isKey() || l.created[w.topic] >= left.gap()) {
+			return true
+		}
+	}
+	return false
+}
+
+// destroyed lists the writes that cannot be read, and of which the files show that they are missing.
+func (l *ledger) destroyed(left *survey) (all []write) {
+	for _, w := range l.live {
+		if !left.values[w.sum] && !left.untold(w) {
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+// owed tells whether there is anything that the tools must keep.
+func (l *ledger) owed(left *survey) bool {
+	for _, w := range l.live {
+		if left.owes(w) {
+			return true
+		}
+	}
+	return false
+}
