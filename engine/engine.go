@@ -62,6 +62,7 @@ type Engine struct {
 	memberships memberships // coordinated groups; the catalogue's shard's
 	schemas     schemas
 	pipelines   pipelines
+	gaps        map[record.Stream][]Gap // constant while loops run
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start

@@ -30,6 +30,7 @@ func extensionTable() []extension {
 		{schemasTag, captureSchemas, restoreSchemas},
 		{pipelinesTag, capturePipelines, restorePipelines},
 		{progressTag, captureProgress, restoreProgress},
+		{gapsTag, captureGaps, restoreGaps},
 	}
 }
 

@@ -1,0 +1,44 @@
+package engine
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"ayder/internal/record"
+)
+
+// The model's logs have every kind of command. With any frames left out, a Salvager takes all records that are left
+// and ends in a state that a server can start from. With none left out it is a plain replay.
+func TestSalvageOfRandomLogs(t *testing.T) {
+	for seed := range uint64(40) {
+		m, random := run(t, seed, 600).w, rand.New(rand.NewPCG(seed, 0))
+		for _, percent := range []int{0, 2, 10, 50} {
+			v := NewSalvager(New(m.e.Config()))
+			for index := 1; index <= len(m.frames); index++ {
+				if random.IntN(100) < percent {
+					continue
+				}
+				if err := v.Apply(m.frame(index)); err != nil {
+					t.Fatalf("seed %d, %d%% missing: %v", seed, percent, err)
+				}
+			}
+			if percent == 0 {
+				sameState(t, v.Engine, m.recovered(m.e.Config(), nil, 0))
+			}
+			for _, topic := range v.Topics() {
+				if p := topic.Partition(0); topic.Mode() == Sealed {
+					g := Gap{p.Next(), p.Next() + 5}
+					if err := v.Reserve(record.Stream{Topic: topic.ID()}, g.Next, uint64(len(m.frames)+1)); err != nil {
+						t.Fatal(err)
+					}
+					v.GiveUp(p, g)
+				}
+			}
+			again := New(m.e.Config())
+			if err := again.Restore(checkpointOf(v.Engine)); err != nil {
+				t.Fatalf("seed %d, %d%% missing: %v", seed, percent, err)
+			}
+			sameState(t, again, v.Engine)
+		}
+	}
+}
