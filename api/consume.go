@@ -240,6 +240,9 @@ func (pg *page) seek(r Reader) error {
 
 // section appends the section's messages from pg.next on; false when the page is full.
 func (pg *page) section(s record.Section) bool {
+	if isGap(&s) && !pg.marked {
+		pg.next = s.Base
+	}
 	it := s.Records()
 	offset := s.Base
 	if offset < pg.next {

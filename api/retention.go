@@ -138,6 +138,9 @@ func (l *loop) measure(x *exchange, p *engine.Partition, from engine.Mark, offse
 func measure(r Reader, s record.Stream, from, to uint64) (size uint64, whole bool, err error) {
 	at := from
 	_, err = r.Read(s, from, to, true, func(sec record.Section) bool {
+		if isGap(&sec) {
+			at = sec.Base
+		}
 		if sec.Base > at {
 			return false
 		}

@@ -79,7 +79,7 @@ func (r memoryReader) Read(s record.Stream, offset, end uint64, block bool, visi
 	if p := r.rocket(s); p != nil {
 		return p.ReadRocket(offset, end, visit), nil
 	}
-	return r.log.Read(s, offset, end, block, visit)
+	return r.readLog(s, offset, end, block, visit)
 }
 
 // ReadSince is Reader's. Of what goes while it looks, it looks at what is left.

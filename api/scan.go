@@ -134,7 +134,7 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 		if err != nil {
 			return errDamaged.with("%v", err)
 		}
-		if len(p.messages) == had {
+		if len(p.messages) == had && at.next < at.end {
 			if err := pass(); err != nil {
 				return err
 			}
@@ -145,6 +145,9 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 
 // add copies a section's messages from at.next on; false when the page is full, or messages are missing before the section.
 func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) bool {
+	if isGap(sec) {
+		at.next = sec.Base
+	}
 	if sec.Base > at.next {
 		return false
 	}
