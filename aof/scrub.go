@@ -3,6 +3,8 @@ package aof
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 )
 
 // Scrubbing: a start believes the sidecars of segments that a checkpoint covers and does not read them, and nobody reads an
@@ -24,6 +26,13 @@ func (l *Log) Verify(from uint64) (next uint64, err error) {
 	}
 	if err != nil && l.changed(s, cuts) {
 		return next, nil // cut or dropped meanwhile
+	}
+	var d *Damage
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = &Damage{File: s.name(), Reason: err.Error()}
+	}
+	if errors.As(err, &d) && d.Index == 0 { // Distrust finds the segment by it
+		d.Index = s.first
 	}
 	if err != nil {
 		return next, fmt.Errorf("aof: %w", err)
