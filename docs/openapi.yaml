@@ -1212,6 +1212,7 @@ components:
         index: {type: integer, description: of the last frame that the files have}
         time_ms: {type: integer, description: when that was written}
         whole_from: {type: integer, description: 'of states from this index on nothing is missing that was alive then'}
+        incomplete: {type: boolean, description: present if the server found messages missing at its start}
         pieces: {type: array, items: {$ref: '#/components/schemas/BackupPiece'}}
     BackupPiece:
       type: object

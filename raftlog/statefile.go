@@ -52,6 +52,12 @@ func HasState(fsys aof.FS, dir string) (bool, error) {
 	return true, f.Close()
 }
 
+// VerifyState tells why the node of dir cannot read its state, nil if it can.
+func VerifyState(fsys aof.FS, dir string) error {
+	_, err := (&stateFile{fsys: fsys, dir: dir}).read()
+	return err
+}
+
 // read returns the state; the error wraps fs.ErrNotExist if there is none.
 func (f *stateFile) read() (state, error) {
 	s, err := f.readCopy(stateName)
@@ -60,6 +66,7 @@ func (f *stateFile) read() (state, error) {
 			f.torn = true
 			return reserve, nil
 		}
+		err = fmt.Errorf("%w; remove this node from the cluster and add it again with an empty directory", err)
 	}
 	return s, err
 }

@@ -10,7 +10,7 @@
 //	ayder topic|produce|consume|group|kv …    the client; ayder client lists its commands
 //
 // This is the only place that reads flags and the environment. Exit status: 0 done, 1 failed,
-// 2 wrong usage, 3 (check) damage found, 78 (serve) wrong settings; more of the client's in package cli.
+// 2 wrong usage, 3 damage found, 78 (serve) wrong settings; more of the client's in package cli.
 package main
 
 import (

@@ -32,6 +32,7 @@ type store struct {
 
 	dir          string
 	segmentBytes int64
+	incomplete   bool // messages were missing at the start
 
 	cluster *cluster          // nil: a single node
 	replay  *raftlog.Recovery // what of the log is known to be committed; nil: a single node
@@ -104,6 +105,7 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 		damage := fmt.Errorf("%w: entry %d was reclaimed, and no newer checkpoint can be read", aof.ErrDamaged, index)
 		return nil, errors.Join(damage, st.log.Close())
 	}
+	st.noteMissing()
 	logger.Info("log opened", "checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
 }

@@ -23,6 +23,8 @@ var backupCommands = []command{
 	{name: "backup", args: "DEST", count: [2]int{1, 1}, help: "Copy a server's log into a directory, or what is new of it: run it again and again (messages of rocket topics are in no log)", build: backupRun},
 }
 
+var errIncomplete = errors.New("the log is damaged; the backup has all that can be read of it")
+
 func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 	dir := f.String("data-dir", "", "copy this directory of a stopped server, instead of asking one that runs")
 	keep := f.Int("keep", 0, "how many points to keep that can be gone back to: the newest; 0: all")
@@ -45,6 +47,9 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, %d bytes of what was there; removed %d files\n",
 			r.Point.Index, backup.ShowTime(r.Point.TimeMs), r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
+		if !r.OK() {
+			return errors.Join(errIncomplete, err, r.Print(s.Out))
+		}
 		return err
 	}
 }

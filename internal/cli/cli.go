@@ -93,12 +93,16 @@ func Run(ctx context.Context, args []string, getenv func(string) string, streams
 const (
 	exitFailed   = 1
 	exitUsage    = 2
+	exitDamaged  = 3
 	exitNotFound = 4
 	exitConflict = 5
 	exitDenied   = 6
 )
 
 func exitCode(err error) int {
+	if errors.Is(err, errIncomplete) {
+		return exitDamaged
+	}
 	var e *answerError
 	if !errors.As(err, &e) {
 		return exitFailed

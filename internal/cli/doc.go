@@ -15,7 +15,8 @@
 //
 // # Exit codes
 //
-//	0 done | 1 failed | 2 wrong usage | 4 there is no such thing (404, 410) | 5 conflict (409, 412) | 6 not allowed (401, 403)
+//	0 done | 1 failed | 2 wrong usage | 3 the log is damaged (backup)
+//	4 there is no such thing (404, 410) | 5 conflict (409, 412) | 6 not allowed (401, 403)
 //
 // 3 is left to ayder check.
 package cli
