@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"ayder/internal/record"
 )
@@ -33,6 +35,8 @@ type Contents struct {
 	TimeMs    uint64  `json:"time_ms"`    // of that frame
 	WholeFrom uint64  `json:"whole_from"` // the first state of which nothing is missing that was alive
 	Pieces    []Piece `json:"pieces"`     // checkpoints, then segments, by index
+
+	Incomplete bool `json:"incomplete,omitempty"` // set by the owner: messages may be missing that are alive
 }
 
 // Piece is one of them.
@@ -90,9 +94,9 @@ func (l *Log) checkpointPieces() ([]Piece, error) {
 		return nil, err
 	}
 	for _, index := range indexes {
-		p, err := l.checkpointPiece(index)
+		p, err := checkpointPiece(l.fs, l.dir, index)
 		switch {
-		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged): // replaced meanwhile, or of no use
+		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion): // replaced meanwhile, or of no use
 			continue
 		case err != nil:
 			return nil, err
@@ -105,9 +109,9 @@ func (l *Log) checkpointPieces() ([]Piece, error) {
 	return all, nil
 }
 
-func (l *Log) checkpointPiece(index uint64) (p Piece, err error) {
-	path := checkpointPath(l.dir, index)
-	f, err := l.fs.Open(path, ReadOnly)
+func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
+	path := checkpointPath(dir, index)
+	f, err := fsys.Open(path, ReadOnly)
 	if err != nil {
 		return p, err
 	}
@@ -175,6 +179,10 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 		return nil
 	}
 	f, end, err := l.frame(c.Index, nil, false)
+	if errors.Is(err, ErrDamaged) && at.last == c.Index { // it was read from a file, so the segment is sealed
+		c.TimeMs = at.maxTime
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("aof: the last frame: %w", err)
 	}
@@ -215,7 +223,7 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 }
 
 func (l *Log) readCheckpointPiece(index uint64, id string, p []byte, off int64) (int, error) {
-	f, err := l.fs.Open(checkpointPath(l.dir, index), ReadOnly)
+	f, err := (&sparing{FS: l.fs}).Open(checkpointPath(l.dir, index), ReadOnly)
 	if err != nil {
 		return 0, fmt.Errorf("%w: checkpoint at index %d has gone", ErrNotFound, index)
 	}
@@ -245,9 +253,7 @@ func (l *Log) pieceOf(first uint64, id string) (*segment, mark) {
 // have been read or written.
 func (l *Log) readSegmentAt(s *segment, p []byte, off int64) (int, error) {
 	if off < BlockBytes {
-		var head [BlockBytes]byte
-		s.put(head[:])
-		return copy(p, head[off:]), nil
+		return copy(p, s.block()[off:]), nil
 	}
 	if img := s.acquireImage(); img != nil {
 		defer img.release()
@@ -258,11 +264,79 @@ func (l *Log) readSegmentAt(s *segment, p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.Close()
-	n, err := f.ReadAt(p, off)
-	if n == len(p) {
-		err = nil
+	return readAround(f, p, off)
+}
+
+// readAround fills p, with zeros where the file cannot be read or is too short. Checksums show them to be damage.
+func readAround(f File, p []byte, off int64) (int, error) {
+	n, err := (&sparingFile{f, &sparing{}}).ReadAt(p, off)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return n, err
 	}
-	return n, err
+	clear(p[n:])
+	return len(p), nil
+}
+
+// Contents lists what is left of a log that does not open, for a backup. The salvage has no donors.
+func (s *Salvage) Contents() (*Contents, error) {
+	timeMs, err := s.lastTime()
+	c := &Contents{Log: fmt.Sprintf("%x", s.id), Index: s.End, TimeMs: timeMs, WholeFrom: s.End, Incomplete: true}
+	if err == nil && s.Checkpoint > 0 {
+		var p Piece
+		p, err = checkpointPiece(s.o.FS, s.o.Dir, s.Checkpoint)
+		p.Reach = s.Reach
+		c.Pieces = append(c.Pieces, p)
+	}
+	for _, p := range s.parts() {
+		src := p[0].src
+		c.Pieces = append(c.Pieces, Piece{
+			Name: segmentPath("", src.first), ID: seedID(src.seed), Size: p[len(p)-1].end,
+			First: src.first, Last: p.last(), Rewritten: src.rewritten(),
+		})
+	}
+	return c, err
+}
+
+// ReadPiece reads bytes of a piece that Contents has listed.
+func (s *Salvage) ReadPiece(id string, p []byte, off int64) (int, error) {
+	path := s.stateFrom.path
+	if i := slices.IndexFunc(s.chosen, func(t stretch) bool { return seedID(t.src.seed) == id }); i >= 0 {
+		c := s.chosen[i].src
+		if path = c.path; off < BlockBytes {
+			return copy(p, c.block()[off:]), nil
+		}
+	}
+	f, err := s.o.FS.Open(path, ReadOnly)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return readAround(f, p, off)
+}
+
+// block is the encoded header.
+func (h *segmentHeader) block() []byte {
+	b := make([]byte, BlockBytes)
+	h.put(b)
+	return b
+}
+
+// SweepPiece visits the good frames in the first size bytes of a segment's copy, also those behind damage. The error
+// wraps ErrDamaged if the header cannot be read.
+func SweepPiece(fsys FS, path string, size int64, visit func(f *record.Frame, pos, end int64)) error {
+	c, err := openSource(fsys, path, 0, size)
+	if err != nil || c == nil || c.headless {
+		return cmp.Or[error](err, &Damage{File: path, Reason: "no segment header"})
+	}
+	return c.read(fsys, func(sweep *sweeper, _ *sparing) error {
+		for {
+			f, ok, err := sweep.next()
+			if !ok {
+				return err
+			}
+			visit(&f.Frame, f.pos, f.end())
+		}
+	})
 }
 
 // PieceInfo is what a copy of a segment holds.

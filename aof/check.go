@@ -30,7 +30,8 @@ type Report struct {
 	Aside            int   // files in quarantine, which nothing reads
 	AsideBytes       int64 //
 	Damage           []*Damage
-	Warnings         []string // derived files that will be made again, leftovers
+	PassedOver       []*Damage // checkpoints; the log opens without them unless Damage says otherwise
+	Warnings         []string  // derived files that will be made again, leftovers
 }
 
 // OK tells that nothing acknowledged is unreadable.
@@ -44,7 +45,7 @@ func (r *Report) Print(w io.Writer) error {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%d frames behind a hole were never acknowledged and will be cut", r.Unacknowledged))
 	}
 	if r.Aside > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("%d files of %d bytes are in %s: nothing reads them; remove them when the other nodes have all they held", r.Aside, r.AsideBytes, quarantineName))
+		r.Warnings = append(r.Warnings, fmt.Sprintf("%d files of %d bytes are in %s: nothing reads them; remove them when you no longer need them", r.Aside, r.AsideBytes, quarantineName))
 	}
 	for _, s := range r.Warnings {
 		if err == nil {
@@ -53,7 +54,7 @@ func (r *Report) Print(w io.Writer) error {
 	}
 	for _, d := range r.Damage {
 		if err == nil {
-			_, err = fmt.Fprintln(w, "damage:", d)
+			_, err = fmt.Fprintln(w, "damage:", d.describe())
 		}
 	}
 	if err == nil && r.OK() {
@@ -75,9 +76,16 @@ func Check(fsys FS, dir string) (*Report, error) {
 	if err != nil {
 		return nil, fmt.Errorf("aof: check: %w", err)
 	}
+	r, err := Audit(fsys, dir, func(record.Frame) {})
+	return r, errors.Join(err, lock.Close())
+}
+
+// Audit is Check of a directory that the caller has locked. If it finds no damage, visit has seen the frames that Open
+// would keep, in order.
+func Audit(fsys FS, dir string, visit func(record.Frame)) (*Report, error) {
 	around := &sparing{FS: fsys}
-	a := &audit{fs: around, dir: dir, r: &Report{}}
-	if err := errors.Join(a.run(), lock.Close()); err != nil {
+	a := &audit{fs: around, dir: dir, r: &Report{}, visit: visit}
+	if err := a.run(); err != nil {
 		return nil, fmt.Errorf("aof: check %s: %w", dir, err)
 	}
 	a.r.Damage = append(a.r.Damage, around.blocks...)
@@ -89,6 +97,7 @@ type audit struct {
 	fs     FS
 	dir    string
 	r      *Report
+	visit  func(record.Frame)
 	expect uint64  // next index
 	hole   *Damage // a gap that nothing has proven to be damage yet
 	tail   uint64  // frames behind the hole
@@ -123,6 +132,11 @@ func (a *audit) run() error {
 		}
 	}
 	a.finish(newest)
+	for _, h := range v.orphans {
+		if h.last > a.r.Last {
+			a.add(&Damage{File: segmentPath(a.dir, h.first), Index: h.first, Lost: h.last, Reason: "the file is missing"})
+		}
+	}
 	for _, s := range v.superseded {
 		a.warn(s, "a rewritten segment stands for it, will be removed")
 	}
@@ -274,10 +288,10 @@ func (a *audit) sidecar(s, twin *segment, whole bool) error {
 	}
 	if c.last > twin.last {
 		a.gap(s, twin.end, twin.last+1, errors.New("the segment ends here"))
-		a.prove(c.last)
 		a.expect = max(a.expect, c.last+1)
 	}
-	if whole && c.last == twin.last && !bytes.Equal(c.data, encodeSidecar(twin).data) {
+	a.prove(c.last)
+	if whole && c.last <= twin.last && !bytes.Equal(c.data, encodeSidecar(twin).data) {
 		a.add(&Damage{File: sidecarPath(a.dir, s.first), Index: s.first, Reason: "the sidecar does not say what the segment holds; remove it"})
 		return nil
 	}
@@ -337,6 +351,9 @@ func (a *audit) count(s *segment, f *frameAt) {
 		a.add(&Damage{File: s.name(), Pos: f.pos, Index: f.Index, Reason: err.Error()})
 		return
 	}
+	if a.hole == nil {
+		a.visit(f.Frame)
+	}
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if sec.Type == record.SectionRecords {
@@ -374,6 +391,7 @@ func (a *audit) checkpoints(all []uint64) (newest uint64, err error) {
 		err := verifyCheckpoint(a.fs, path, index)
 		if errors.Is(err, ErrDamaged) {
 			a.r.Warnings = append(a.r.Warnings, fmt.Sprintf("%s: %v; recovery passes it over", path, err))
+			a.r.PassedOver = append(a.r.PassedOver, &Damage{File: path, Reason: "the checkpoint cannot be used"})
 			continue
 		}
 		if err != nil {

@@ -173,8 +173,8 @@ func TestCheckpointLargerThanAGigabyte(t *testing.T) {
 	if err := l.WriteCheckpoint(0, make([]byte, 1<<30+1)); err != nil {
 		t.Fatal(err)
 	}
-	if paths, err := aof.Checkpoints(o.FS, o.Dir); err != nil || len(paths) != 1 {
-		t.Error("it cannot be read:", paths, err)
+	if _, err := aof.VerifyCheckpoint(o.FS, o.Dir+"/checkpoint-00000000000000000000.ckp"); err != nil {
+		t.Error("it cannot be read:", err)
 	}
 }
 

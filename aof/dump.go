@@ -29,6 +29,7 @@ func Dump(w io.Writer, fsys FS, dir string, o DumpOptions) error {
 	if fsys == nil {
 		fsys = OS()
 	}
+	fsys = &sparing{FS: fsys}
 	if o.To == 0 {
 		o.To = math.MaxUint64
 	}

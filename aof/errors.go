@@ -32,7 +32,11 @@ type Damage struct {
 
 // Error names file, position and index, and where to read on.
 func (d *Damage) Error() string {
-	s := fmt.Sprintf("%v: %s at byte %d", ErrDamaged, d.File, d.Pos)
+	return fmt.Sprintf("%v: %s (`ayder check` reports all of it)", ErrDamaged, d.describe())
+}
+
+func (d *Damage) describe() string {
+	s := fmt.Sprintf("%s at byte %d", d.File, d.Pos)
 	if d.Index != 0 {
 		s += fmt.Sprintf(", index %d", d.Index)
 	}
@@ -40,7 +44,7 @@ func (d *Damage) Error() string {
 	if d.Lost != 0 {
 		s += fmt.Sprintf("; indexes up to %d were acknowledged", d.Lost)
 	}
-	return s + " (`ayder check` reports all of it)"
+	return s
 }
 
 // Unwrap makes errors.Is(err, ErrDamaged) true.

@@ -1,7 +1,7 @@
 package aof
 
 import (
-	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -10,447 +10,311 @@ import (
 	"ayder/internal/record"
 )
 
-// Mending: frames of a damaged log are taken from copies of its files. A copy has the segment's seed, and so the same bytes in the same places
-// as far as it goes; at every place that the log puts a frame in, the file's own counts if it is good, else the copy's. Nothing is believed
-// but checksums, so neither need be good as a whole.
-//
-// The mended file is written beside, synced, and renamed over the damaged one, of which a copy went to the directory quarantine before: every moment's
-// disk has the one or the other under the segment's name. What a start makes again by itself (sidecars) is left to it.
-//
-// A segment that is missing comes whole from a copy, if it begins where the one before it ends. What is in front of the first segment was
-// dropped, and stays so.
+// Writing what a salvage found. Files that are sound stay. A segment whose frames are all there, in its own file or a
+// copy, is written as it was. Any other becomes a rewritten segment (rewrite.go), the one kind that may lack frames,
+// and then needs a checkpoint behind it. New files are made beside the old ones and put in place together (swap.go).
 
-// Donor is a copy of a file of the log.
-type Donor struct {
-	Path string
-	Piece
-}
-
-// Mended is what was, or would be, taken from a copy.
+// Mended is what is taken from copies for one file.
 type Mended struct {
-	File   string // of the log
-	Donor  string
-	Frames uint64 // taken from there; of a checkpoint 0
-	Last   uint64 // the last index that the file has then
+	File        string // its name
+	First, Last uint64 // indexes
 }
 
-// mender is Mend at work.
+// part is neighbouring stretches of one segment, from its own file or copies. It becomes one file.
+type part []stretch
+
+func (p part) first() uint64 { return p[0].first }
+func (p part) last() uint64  { return p[len(p)-1].last }
+
+func (p part) donated() bool {
+	return slices.ContainsFunc(p, func(t stretch) bool { return !t.src.own })
+}
+
+// covers tells whether p has every index from first to last.
+func (p part) covers(first, last uint64) bool {
+	for _, t := range p {
+		if t.first <= first {
+			first = max(first, t.last+1)
+		}
+	}
+	return first > last
+}
+
+func (s *Salvage) parts() (all []part) {
+	for i, t := range s.chosen {
+		if i == 0 || t.src.seed != s.chosen[i-1].src.seed {
+			all = append(all, nil)
+		}
+		all[len(all)-1] = append(all[len(all)-1], t)
+	}
+	return all
+}
+
+// replaced lists the directory's files that stand for indexes of p.
+func (s *Salvage) replaced(p part) []*source {
+	return slices.DeleteFunc(slices.Clone(s.sources), func(c *source) bool {
+		return !c.own || c.seed != p[0].src.seed && (c.first > p.last() || c.last() < p.first())
+	})
+}
+
+// until is the index before the part that follows p.
+func (s *Salvage) until(p part) uint64 {
+	if i := slices.IndexFunc(s.chosen, func(t stretch) bool { return t.first > p.last() }); i >= 0 {
+		return s.chosen[i].first - 1
+	}
+	return s.End
+}
+
+// exact tells whether p is a whole segment, and no hole follows it.
+func (s *Salvage) exact(p part) bool {
+	c := p[len(p)-1].src
+	return p[0].pos == BlockBytes && p.covers(p[0].src.first, s.until(p)) && s.replayable(c) &&
+		p.last() >= max(min(c.last(), s.End), c.extent.last) && !(c.guessed && p.last() < s.Checkpoint)
+}
+
+// Exact tells whether every segment can be made as it was, so that Rebuild needs no new state.
+func (s *Salvage) Exact() bool {
+	return len(s.Holes()) == 0 && (len(s.chosen) > 0 || s.End == 0) &&
+		!slices.ContainsFunc(s.parts(), func(p part) bool { return !s.exact(p) })
+}
+
+// Donated lists the frames that come from copies.
+func (s *Salvage) Donated() (all []Mended) {
+	for _, t := range s.chosen {
+		if !t.src.own {
+			all = append(all, Mended{segmentPath("", t.src.first), t.first, t.last})
+		}
+	}
+	return all
+}
+
+// Rebuilding says how a log is made whole.
+type Rebuilding struct {
+	NewState []byte                // the owner's state after End; needed unless the salvage is Exact
+	Another  bool                  // the result is another log, with an id of its own
+	Change   func(f *record.Frame) // as for NewCopier
+	Damaged  []*Damage             // what Check found: derived files that it names are not kept
+}
+
+// mender writes the new files.
 type mender struct {
-	fs     FS
-	dir    string
-	log    string // the log's id; empty if no header is readable
-	apply  bool
-	v      *survey
-	broken []string // names of files whose header cannot be read
-	done   []Mended
+	*Salvage
+	Rebuilding
+	swap swap
+	log  logID
+	kept map[string]bool // names of files that stay
 }
 
-// Mend looks for what copies can put in the place of damage in the log in dir, which must not be in use, and does it if apply is set. Copies
-// of another log are left out.
-func Mend(fsys FS, dir string, donors []Donor, apply bool) (done []Mended, err error) {
-	if fsys == nil {
-		fsys = OS()
+func (s *Salvage) newMender(r Rebuilding) *mender {
+	m := &mender{Salvage: s, Rebuilding: r, log: s.id, kept: make(map[string]bool)}
+	m.swap = swap{fs: s.o.FS, dir: s.o.Dir, Headers: make(map[string][]byte)}
+	if r.Another || m.log == (logID{}) {
+		rand.Read(m.log[:])
 	}
-	lock, err := fsys.Lock(dir)
-	if err != nil {
-		return nil, fmt.Errorf("aof: %w", err)
-	}
-	m := &mender{fs: fsys, dir: dir, apply: apply}
-	if err := errors.Join(m.run(donors), lock.Close()); err != nil {
-		return m.done, fmt.Errorf("aof: mend %s: %w", dir, err)
-	}
-	return m.done, nil
+	return m
 }
 
-func (m *mender) run(donors []Donor) error {
-	var err error
-	m.v, err = take(m.fs, m.dir, func(err error) error {
-		var d *Damage
-		if !errors.As(err, &d) {
-			return err
-		}
-		m.broken = append(m.broken, filepath.Base(d.File))
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if m.v.id != (logID{}) {
-		m.log = fmt.Sprintf("%x", m.v.id)
-	}
-	donors = slices.Clone(donors)
-	slices.SortStableFunc(donors, func(a, b Donor) int { return cmp.Compare(a.First, b.First) })
-	if err := m.checkpoints(donors); err != nil {
-		return err
-	}
-	for i := range donors {
-		if d := &donors[i]; !d.IsCheckpoint() {
-			if err := m.segment(d); err != nil {
-				return fmt.Errorf("%s: %w", d.Path, err)
-			}
-		}
-	}
-	return m.putAside()
+// Rebuild makes the directory a sound log of all that was found. What it replaces goes to quarantine.
+func (s *Salvage) Rebuild(r Rebuilding) error {
+	m := s.newMender(r)
+	return m.swap.commit(m.rebuild())
 }
 
-// checkpoints replaces damaged ones, and brings the newest that there is where none is left.
-func (m *mender) checkpoints(donors []Donor) error {
-	good := 0
-	for _, index := range m.v.checkpoints {
-		path := checkpointPath(m.dir, index)
-		err := verifyCheckpoint(m.fs, path, index)
-		if err != nil && !errors.Is(err, ErrDamaged) {
-			return err
+func (m *mender) rebuild() error {
+	for _, p := range m.parts() {
+		var err error
+		switch c := p[0].src; {
+		case !m.exact(p):
+			err = m.rewrite(p, m.until(p))
+		case p.donated() || c.faulty || c.last() != p.last() || c.remains:
+			err = m.inPlace(p, c.size)
+		default:
+			m.keep(c)
 		}
-		if err == nil {
-			good++
-			continue
-		}
-		for i := range donors {
-			if donors[i].IsCheckpoint() && donors[i].Last == index {
-				good++
-				if err := m.replaceCheckpoint(&donors[i], path, true); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	for i := len(donors) - 1; i >= 0 && good == 0; i-- {
-		if d := &donors[i]; d.IsCheckpoint() && !slices.Contains(m.v.checkpoints, d.Last) {
-			good++
-			if err := m.replaceCheckpoint(d, checkpointPath(m.dir, d.Last), false); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (m *mender) replaceCheckpoint(d *Donor, path string, there bool) error {
-	f, err := m.fs.Open(d.Path, ReadOnly)
-	if err != nil {
-		return err
-	}
-	b, err := readWhole(f)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if _, _, err := decodeCheckpoint(b); err != nil {
-		return fmt.Errorf("%s: %w", d.Path, err)
-	}
-	if m.log != "" && fmt.Sprintf("%x", b[40:56]) != m.log {
-		return nil
-	}
-	m.done = append(m.done, Mended{File: path, Donor: d.Path, Last: d.Last})
-	if !m.apply {
-		return nil
-	}
-	if there {
-		if err := m.keepCopy(path); err != nil {
-			return err
-		}
-	}
-	return writeFile(m.fs, m.dir, path, b)
-}
-
-// segment mends the segment that d is a copy of, if it can be and there is anything to mend.
-func (m *mender) segment(d *Donor) error {
-	in, err := m.fs.Open(d.Path, ReadOnly)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	h, err := headerOf(in, d.Path)
-	if err != nil {
-		return err
-	}
-	if m.log != "" && fmt.Sprintf("%x", h.log) != m.log {
-		return nil
-	}
-	path := segmentPath(m.dir, d.First)
-	own := m.own(&h, filepath.Base(path))
-	if own == "" && !m.missing(d) {
-		return nil
-	}
-	merge := &merge{h: h, copy: window{file: in, size: min(d.Size, h.size), ahead: scanAheadBytes}, first: d.First}
-	around := &sparing{FS: m.fs}
-	if own != "" {
-		f, err := openSettled(around, own)
 		if err != nil {
 			return err
 		}
-		defer f.Close()
-		size, err := f.Size()
-		if err != nil {
-			return err
-		}
-		merge.own = window{file: f, size: min(size, h.size), ahead: scanAheadBytes}
 	}
-	if err := merge.run(nil); err != nil {
+	if err := m.writeState(); err != nil {
 		return err
 	}
-	whole := own != "" && !slices.Contains(m.broken, filepath.Base(own))
-	if whole && merge.taken == 0 && len(around.blocks) == 0 {
-		return m.know(d, merge.last, false)
-	}
-	m.done = append(m.done, Mended{File: path, Donor: d.Path, Frames: merge.taken, Last: merge.last})
-	m.broken = slices.DeleteFunc(m.broken, func(name string) bool { return own != "" && name == filepath.Base(own) })
-	if err := m.know(d, merge.last, true); err != nil || !m.apply {
-		return err
-	}
-	return m.write(merge, own, path)
-}
-
-// own is the path of the file that has the donor's header, or should have it; empty if there is none.
-func (m *mender) own(h *segmentHeader, name string) string {
-	for _, s := range slices.Concat(m.v.segments, m.v.spares) {
-		if s.seed == h.seed {
-			return s.name()
+	for _, d := range m.Damaged {
+		if filepath.Ext(d.File) == sidecarSuffix {
+			delete(m.kept, filepath.Base(d.File))
 		}
 	}
-	if slices.Contains(m.broken, name) {
-		return filepath.Join(m.dir, name)
-	}
-	return ""
-}
-
-// missing tells whether a segment that is not there is one that should be: it begins where another ends, and nothing of the log stands for
-// its beginning.
-func (m *mender) missing(d *Donor) bool {
-	follows := false
-	for _, s := range m.v.segments {
-		switch {
-		case s.first == d.First || s.rewritten() && s.first < d.First && d.First <= s.last:
-			return false
-		case s.last+1 == d.First && s.last != 0:
-			follows = true
-		}
-	}
-	return follows
-}
-
-// know notes where a segment ends, so that a missing one behind it is known to be.
-func (m *mender) know(d *Donor, last uint64, fresh bool) error {
-	for _, s := range slices.Concat(m.v.segments, m.v.spares) {
-		if s.first == d.First && !s.rewritten() {
-			s.last = last
-			return nil
-		}
-	}
-	if fresh {
-		s := &segment{first: d.First, last: last}
-		s.setName(segmentPath(m.dir, d.First))
-		m.v.segments = append(m.v.segments, s)
-	}
-	return nil
-}
-
-// write puts the merged file in the place of the segment's.
-func (m *mender) write(w *merge, own, path string) error {
-	tmp := path + tmpSuffix
-	out := &zeroFiller{at: BlockBytes}
-	var err error
-	if out.file, err = m.fs.Open(tmp, Create); err != nil {
-		return err
-	}
-	err = w.run(out)
-	if err == nil {
-		err = out.zeros(w.h.size)
-	}
-	if err == nil {
-		head := make([]byte, BlockBytes)
-		w.h.put(head)
-		err = out.writeAt(head, 0)
-	}
-	if err == nil {
-		err = out.file.Sync()
-	}
-	if err = errors.Join(err, out.file.Close()); err != nil {
-		return err
-	}
-	if own != "" {
-		if err := m.keepCopy(own); err != nil {
-			return err
-		}
-	}
-	if err := m.fs.Rename(tmp, path); err != nil {
-		return err
-	}
-	if own != "" && own != path { // it had a spare's name
-		if err := m.fs.Remove(own); err != nil {
-			return err
-		}
-	}
-	return m.fs.SyncDir(m.dir)
-}
-
-// putAside moves spares whose header cannot be read: if they held anything, it came from a copy, or is nowhere.
-func (m *mender) putAside() error {
-	var spares []string
-	for _, name := range m.broken {
-		if _, ok := numberIn(name, "", segmentSuffix); !ok {
-			spares = append(spares, name)
-		}
-	}
-	if !m.apply || len(spares) == 0 || len(m.done) == 0 {
-		return nil
-	}
-	return moveAside(m.fs, m.dir, spares)
-}
-
-// keepCopy copies a file into the directory quarantine.
-func (m *mender) keepCopy(path string) error {
-	aside := filepath.Join(m.dir, quarantineName)
-	if d, ok := m.fs.(directoryMaker); ok {
-		if err := d.MakeDir(aside); err != nil {
-			return err
-		}
-	}
-	there, err := m.fs.List(aside)
-	if err != nil {
-		return err
-	}
-	in, err := (&sparing{FS: m.fs}).Open(path, ReadOnly)
-	if err != nil {
-		return err
-	}
-	b, err := readWhole(in)
-	if err = errors.Join(err, in.Close()); err != nil {
-		return err
-	}
-	return writeFile(m.fs, aside, filepath.Join(aside, freeName(there, filepath.Base(path))), b)
-}
-
-// merge reads a segment's frames from its own file where they are good there, else from a copy.
-type merge struct {
-	h     segmentHeader
-	own   window // no file: there is none
-	copy  window
-	first uint64
-	end   uint64 // the index to end before; 0: none
-
-	last  uint64 // the last index found
-	taken uint64 // frames of the copy
-}
-
-// run walks the places of frames, and writes them to out if that is not nil.
-func (w *merge) run(out *zeroFiller) error {
-	w.last, w.taken = w.first-1, 0
-	for pos, frames := int64(BlockBytes), uint64(0); ; frames++ {
-		f, ok, err := w.next(pos)
-		if err != nil {
-			return err
-		}
-		if !ok || w.end != 0 && f.Index >= w.end {
-			if w.h.rewritten() && frames == w.h.extent.frames {
-				w.last = w.h.extent.last
-			}
-			return nil
-		}
-		if out != nil {
-			b := make([]byte, int(f.Size))
-			copy(b[record.FrameHeaderBytes:], f.Payload)
-			record.PutHeader(b, &f.Header, w.h.seed)
-			if err := errors.Join(out.zeros(f.pos), out.write(b)); err != nil {
-				return err
-			}
-		}
-		w.last, pos = f.Index, f.end()
-	}
-}
-
-// next finds the frame behind the last one.
-func (w *merge) next(pos int64) (f frameAt, ok bool, err error) {
-	for _, at := range [...]int64{pos, blockUp(pos)} {
-		for i, from := range [...]*window{&w.own, &w.copy} {
-			if from.file == nil || at >= from.size || w.h.rewritten() && at >= w.h.extent.end {
-				continue
-			}
-			frame, bad, err := from.frame(at, w.h.seed)
-			if err != nil {
-				return f, false, err
-			}
-			if bad != nil || frame.Index <= w.last || !w.h.rewritten() && frame.Index != w.last+1 {
-				continue
-			}
-			if i == 1 {
-				w.taken++
-			}
-			return frameAt{frame, at}, true, nil
-		}
-	}
-	return f, false, nil
-}
-
-// freeName is a name, with a number behind it if it is taken.
-func freeName(there []string, name string) string {
-	to := name
-	for n := 1; slices.Contains(there, to); n++ {
-		to = fmt.Sprintf("%s.%d", name, n)
-	}
-	return to
-}
-
-// Known finds the ends of streams, by what can be read of the log in dir: the highest next offset that frames from index first to
-// before index end, sidecars of segments that begin there, say. frames is called with every good frame in that range, in the order of
-// files; it may be nil.
-func Known(fsys FS, dir string, first, end uint64, frames func(record.Frame)) (map[record.Stream]uint64, error) {
-	if fsys == nil {
-		fsys = OS()
-	}
-	v, err := take(fsys, dir, func(err error) error {
-		if errors.Is(err, ErrDamaged) {
-			return nil
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	next := make(map[record.Stream]uint64)
-	a := &audit{fs: fsys, dir: dir}
-	for _, s := range append(slices.Clone(v.segments), v.spares...) {
-		if h, runs, err := goodSidecar(fsys, dir, s); err == nil && s.first >= first && h.last < end {
-			for i := range runs {
-				next[runs[i].stream] = max(next[runs[i].stream], runs[i].next)
-			}
-		}
-		err := a.sweep(s, func(f *frameAt, _ *sweeper) bool {
-			if f.Index < first || f.Index >= end {
-				return true
-			}
-			it := f.Iter()
-			for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-				if sec.Type == record.SectionRecords {
-					next[sec.Stream] = max(next[sec.Stream], sec.Base+uint64(sec.Count))
-				}
-			}
-			if frames != nil {
-				frames(f.Frame)
-			}
-			return true
+	for _, name := range m.names {
+		empty := slices.ContainsFunc(m.sources, func(c *source) bool {
+			return c.own && c.first == 0 && !c.faulty && !c.remains && filepath.Base(c.path) == name
 		})
-		if err != nil {
-			return nil, err
+		switch ext := filepath.Ext(name); {
+		case m.kept[name] || !Owns(name):
+		case empty || ext == sidecarSuffix || ext == tmpSuffix:
+			m.swap.Remove = append(m.swap.Remove, name)
+		default:
+			m.swap.Aside = append(m.swap.Aside, name)
 		}
 	}
-	return next, nil
+	return nil
 }
 
-// Checkpoints lists the checkpoints in dir that can be read, with their payloads' paths, by growing index.
-func Checkpoints(fsys FS, dir string) (paths []string, err error) {
-	if fsys == nil {
-		fsys = OS()
+// keep leaves a sound segment where it is. In another log only its header changes.
+func (m *mender) keep(c *source) {
+	name := filepath.Base(c.path)
+	m.kept[name], m.kept[sidecarPath("", c.first)] = true, !m.Another
+	if m.Another {
+		m.swap.Headers[name] = m.header(c.segmentHeader)
 	}
-	all, err := listCheckpoints(fsys, dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, index := range all {
-		path := checkpointPath(dir, index)
-		if err := verifyCheckpoint(fsys, path, index); err == nil {
-			paths = append(paths, path)
+}
+
+func (m *mender) header(h segmentHeader) []byte {
+	h.log = m.log
+	return h.block()
+}
+
+// writeState makes the checkpoints. A new state is written twice, behind two empty frames in a segment of their own: a
+// log keeps two checkpoints, and a cluster that is founded on it needs the entry at a checkpoint.
+func (m *mender) writeState() error {
+	if m.NewState == nil {
+		for _, c := range m.states {
+			m.kept[filepath.Base(c.path)] = c.own
 		}
+		return m.copyState()
 	}
-	return paths, nil
+	h := segmentHeader{size: SegmentBytesMin, seed: randomSeed()}
+	f := record.Frame{Header: record.Header{Size: record.FrameHeaderBytes, Term: 1, Kind: record.KindBatch}}
+	var err error
+	if f.TimeMs, err = m.lastTime(); err != nil {
+		return err
+	}
+	return m.writeSegment(m.End+1, &h, func(out *zeroFiller) error {
+		for f.Index = m.End + 1; f.Index <= m.End+checkpointsKept; f.Index++ {
+			f.Staged, f.Durable = f.Index-1, f.Index-1
+			err := errors.Join(out.frame(f, out.at, h.seed, nil), m.checkpoint(f.Index, f.Index, m.NewState))
+			if err != nil {
+				return err
+			}
+		}
+		return out.zeros(h.size)
+	})
+}
+
+// copyState brings the checkpoint if it is a donor's.
+func (m *mender) copyState() error {
+	if m.Checkpoint == 0 || m.stateFrom.own {
+		return nil
+	}
+	return m.checkpoint(m.Checkpoint, m.Reach, m.State)
+}
+
+func (m *mender) checkpoint(index, reach uint64, payload []byte) error {
+	header := encodeCheckpointHeader(index, reach, payload, m.log)
+	return writeParts(m.o.FS, m.swap.stage(checkpointPath("", index)), [][]byte{header, payload})
+}
+
+// writeSegment makes a file of what body writes, and of h as body leaves it.
+func (m *mender) writeSegment(first uint64, h *segmentHeader, body func(*zeroFiller) error) error {
+	f, err := m.o.FS.Open(m.swap.stage(segmentPath("", first)), Create)
+	if err != nil {
+		return err
+	}
+	out := &zeroFiller{file: f, at: BlockBytes}
+	if err = body(out); err == nil {
+		err = errors.Join(out.writeAt(m.header(*h), 0), f.Sync())
+	}
+	return errors.Join(err, f.Close())
+}
+
+// inPlace writes the frames of p where they were, and zeros up to size.
+func (m *mender) inPlace(p part, size int64) error {
+	h := p[0].src.segmentHeader
+	return m.writeSegment(p[0].src.first, &h, func(out *zeroFiller) error {
+		for _, t := range p {
+			err := t.frames(m.o.FS, func(f *frameAt) error {
+				if f.pos < out.at {
+					return fmt.Errorf("%w: frame %d overlaps the one before it", ErrForeign, f.Index)
+				}
+				return out.frame(f.Frame, f.pos, h.seed, m.Change)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return out.zeros(size)
+	})
+}
+
+// rewrite makes p a rewritten segment that stands for the indexes up to last.
+func (m *mender) rewrite(p part, last uint64) error {
+	h := segmentHeader{seed: randomSeed(), createdMs: p[0].src.createdMs, extent: extent{p.first(), last, BlockBytes, 0}}
+	return m.writeSegment(p.first(), &h, func(out *zeroFiller) error {
+		for _, t := range p {
+			err := t.frames(m.o.FS, func(f *frameAt) error {
+				pos := h.extent.end
+				h.extent.end += f.end() - f.pos
+				h.extent.frames++
+				return out.frame(f.Frame, pos, h.seed, m.Change)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		h.size = blockUp(h.extent.end)
+		return out.zeros(h.size)
+	})
+}
+
+// Mend takes from the copies what it can without closing a hole: what no file has remains damage that Check finds.
+func (s *Salvage) Mend() error {
+	m := s.newMender(Rebuilding{})
+	err := m.copyState()
+	for parts := s.parts(); len(parts) > 0 && err == nil; {
+		n := 1 // parts that share a damaged file can only replace it together
+		for n < len(parts) && slices.ContainsFunc(s.replaced(parts[n]), func(c *source) bool {
+			return c.first != 0 && c.first <= parts[n-1].last()
+		}) {
+			n++
+		}
+		err, parts = m.mend(parts[:n]), parts[n:]
+	}
+	return m.swap.commit(err)
+}
+
+func (m *mender) mend(parts []part) (err error) {
+	all := slices.Concat(parts...)
+	old, c := m.replaced(all), all[0].src
+	hidesEnd := m.Blind && m.until(all) == m.End
+	first, last := all.first(), all.last()
+	for _, o := range old {
+		last = max(last, o.last())
+	}
+	switch {
+	case !all.donated():
+		return nil
+	case len(parts) == 1 && m.alone(all):
+		size := c.size
+		if hidesEnd {
+			size = all[len(all)-1].end // the file stays too short: zeros would say that nothing followed
+		}
+		err = m.inPlace(all, size)
+	case last <= m.Checkpoint && !hidesEnd && all.covers(first, last):
+		for _, p := range parts {
+			err = errors.Join(err, m.rewrite(p, p.last()))
+		}
+	default:
+		return nil
+	}
+	for _, o := range old {
+		m.swap.Aside = append(m.swap.Aside, filepath.Base(o.path))
+	}
+	return err
+}
+
+// alone tells whether no other part has indexes of p's segment.
+func (s *Salvage) alone(p part) bool {
+	c := p[0].src
+	return !slices.ContainsFunc(s.chosen, func(t stretch) bool {
+		_, overlaps := t.within(c.first, max(c.extent.last, p.last()))
+		return overlaps && t.src.seed != c.seed
+	})
 }

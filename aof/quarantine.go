@@ -1,7 +1,6 @@
 package aof
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -35,8 +34,6 @@ type Loss struct {
 	Blind  bool   // something cannot be read that may have held frames behind Seen: a file without a header, a block
 	Files  []string
 	Reason string
-
-	partial string // of a cut: the last segment, of which the part before the damage stays
 }
 
 // loss is DiagnoseLoss at work.
@@ -51,9 +48,6 @@ type loss struct {
 	first uint64             // of the log
 
 	hidden []uint64 // first indexes of what blocks that cannot be read may have held, behind the last frame of their file
-
-	cut     bool     // the good part of the first damaged segment stays, too
-	partial *segment // it
 }
 
 // DiagnoseLoss reads the whole log in dir, which must not be in use, and says what has to go for the rest to be opened: all of it
@@ -66,20 +60,6 @@ func DiagnoseLoss(fsys FS, dir string, everything bool) (*Loss, error) {
 	x := &loss{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*Damage)}
 	if err := errors.Join(x.run(everything), lock.Close()); err != nil {
 		return nil, fmt.Errorf("aof: what %s has lost: %w", dir, err)
-	}
-	return x.r, nil
-}
-
-// DiagnoseCut is DiagnoseLoss for a log whose owner has no other copy: of the first damaged segment what is in front of the damage stays, and no
-// checkpoint stays that has anything of what is behind it, since other frames will get those indexes.
-func DiagnoseCut(fsys FS, dir string) (*Loss, error) {
-	lock, err := fsys.Lock(dir)
-	if err != nil {
-		return nil, fmt.Errorf("aof: %w", err)
-	}
-	x := &loss{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*Damage), cut: true}
-	if err := errors.Join(x.run(false), lock.Close()); err != nil {
-		return nil, fmt.Errorf("aof: what a cut of %s would lose: %w", dir, err)
 	}
 	return x.r, nil
 }
@@ -100,10 +80,7 @@ func (x *loss) run(everything bool) error {
 		return err
 	}
 	if everything || !base {
-		x.kept, x.end, x.partial = 0, 0, nil
-	}
-	if x.partial != nil {
-		x.r.partial = filepath.Base(x.partial.name())
+		x.kept, x.end = 0, 0
 	}
 	x.r.From = max(x.end, 1)
 	x.r.Blind = x.blind()
@@ -146,9 +123,6 @@ func (x *loss) walk() error {
 			return nil
 		}
 		end, whole, err := x.whole(s, segments[i+1:])
-		if err == nil && !whole && x.cut && !s.rewritten() && end > s.first {
-			x.partial, x.end = s, end
-		}
 		if err != nil || !whole {
 			return err
 		}
@@ -199,6 +173,9 @@ func (x *loss) whole(s *segment, behind []*segment) (end uint64, ok bool, err er
 
 // measure finds what the log is known to have had.
 func (x *loss) measure() error {
+	for _, h := range x.v.orphans {
+		x.r.Index = max(x.r.Index, h.last)
+	}
 	for _, index := range x.v.checkpoints {
 		x.r.Index = max(x.r.Index, index)
 	}
@@ -229,7 +206,7 @@ func (x *loss) measure() error {
 // base tells whether what would stay is a log that can be opened: it begins at the beginning, whole, or there is a checkpoint in it
 // that covers what is missing before it or was taken out of it (rewrite.go).
 func (x *loss) base() (bool, error) {
-	if x.kept == 0 && x.partial == nil {
+	if x.kept == 0 {
 		return false, nil
 	}
 	covered := x.first - 1
@@ -240,10 +217,7 @@ func (x *loss) base() (bool, error) {
 		return true, nil
 	}
 	for _, index := range x.v.checkpoints {
-		if stays, err := x.stays(index); err != nil || index <= covered || !stays {
-			if err != nil {
-				return false, err
-			}
+		if index <= covered || index >= x.end {
 			continue
 		}
 		switch err := verifyCheckpoint(x.fs, checkpointPath(x.dir, index), index); {
@@ -254,22 +228,6 @@ func (x *loss) base() (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// stays tells whether a checkpoint may stay beside a log that ends before x.end.
-func (x *loss) stays(index uint64) (bool, error) {
-	if index >= x.end || !x.cut {
-		return index < x.end, nil
-	}
-	header, err := scanCheckpoint(x.fs, checkpointPath(x.dir, index))
-	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	reach := binary.LittleEndian.Uint64(header[56:])
-	return reach != 0 && reach < x.end, nil
 }
 
 // blind tells whether a file without a readable header, or blocks that cannot be read, may have had the newest frames.
@@ -291,13 +249,12 @@ func (x *loss) blind() bool {
 func (x *loss) list() error {
 	var front, back []string
 	for _, index := range slices.Backward(x.v.checkpoints) {
-		stays, err := x.stays(index)
-		if err != nil {
-			return err
-		}
-		if !stays {
+		if index >= x.end {
 			front = append(front, filepath.Base(checkpointPath(x.dir, index)))
 		}
+	}
+	for _, h := range x.v.orphans {
+		front = append(front, sidecarPath("", h.first))
 	}
 	spares, err := x.used()
 	if err != nil {
@@ -334,49 +291,6 @@ func (x *loss) list() error {
 		x.r.Files = append(x.r.Files, name)
 	}
 	return nil
-}
-
-// Cut moves aside what DiagnoseCut says, but for the part of the last segment that stays. It can be interrupted; then DiagnoseCut finds what is left
-// to do, or nothing is.
-func Cut(fsys FS, dir string, r *Loss) error {
-	lock, err := fsys.Lock(dir)
-	if err != nil {
-		return fmt.Errorf("aof: %w", err)
-	}
-	files := slices.DeleteFunc(slices.Clone(r.Files), func(name string) bool { return name == r.partial })
-	err = moveAside(fsys, dir, files)
-	if err == nil && r.partial != "" {
-		err = cutSegment(fsys, dir, r.partial, r.From)
-	}
-	if err = errors.Join(err, lock.Close()); err != nil {
-		return fmt.Errorf("aof: cut in %s: %w", dir, err)
-	}
-	return nil
-}
-
-// cutSegment makes a segment end before index end; as it was it goes to quarantine.
-func cutSegment(fsys FS, dir, name string, end uint64) error {
-	m := &mender{fs: fsys, dir: dir}
-	path := filepath.Join(dir, name)
-	around := &sparing{FS: fsys}
-	f, err := around.Open(path, ReadOnly)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	h, err := headerOf(f, path)
-	if err != nil {
-		return err
-	}
-	size, err := f.Size()
-	if err != nil {
-		return err
-	}
-	w := &merge{h: h, own: window{file: f, size: min(size, h.size), ahead: scanAheadBytes}, end: end}
-	if w.first, err = firstIndexOf(around, path, size); err != nil {
-		return err
-	}
-	return m.write(w, path, segmentPath(dir, w.first))
 }
 
 // used names the spares that are not empty.
@@ -464,4 +378,13 @@ func moveAside(fsys FS, dir string, files []string) error {
 		}
 	}
 	return errors.Join(fsys.SyncDir(aside), fsys.SyncDir(dir))
+}
+
+// freeName is a name, with a number behind it if it is taken.
+func freeName(there []string, name string) string {
+	to := name
+	for n := 1; slices.Contains(there, to); n++ {
+		to = fmt.Sprintf("%s.%d", name, n)
+	}
+	return to
 }

@@ -188,6 +188,11 @@ func (r *recovery) searchWitness() error {
 		}
 		r.empty[s] = rest.to == 0
 	}
+	for _, h := range r.v.orphans {
+		if h.last >= missing {
+			return r.damage(h.last, segmentPath(r.l.dir, h.first)+" is missing, and its sidecar says that it was durable")
+		}
+	}
 	return nil
 }
 

@@ -76,7 +76,6 @@ func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err
 // frames copies the frames.
 func (c *Copier) frames(out *zeroFiller, h *segmentHeader, from string, size int64, upTo uint64) (PieceInfo, error) {
 	var failed error
-	var b []byte
 	info, err := ScanPiece(c.fs, from, size, func(f *record.Frame, pos int64) bool {
 		if f.Index > upTo {
 			return false
@@ -84,16 +83,8 @@ func (c *Copier) frames(out *zeroFiller, h *segmentHeader, from string, size int
 		if failed = f.Validate(); failed != nil {
 			return false
 		}
-		b = append(append(b[:0], zeroBlock[:record.FrameHeaderBytes]...), f.Payload...)
-		copied := record.Frame{Header: f.Header, Payload: b[record.FrameHeaderBytes:]}
-		if c.change != nil {
-			c.change(&copied)
-		}
-		copied.Staged, copied.Durable = f.Index-1, f.Index-1
-		record.PutHeader(b, &copied.Header, h.seed)
-		if failed = out.zeros(pos); failed == nil {
-			failed = out.write(b)
-		}
+		f.Staged, f.Durable = f.Index-1, f.Index-1
+		failed = out.frame(*f, pos, h.seed, c.change)
 		return failed == nil && f.Index < upTo
 	})
 	switch {
@@ -125,6 +116,20 @@ func firstIndexOf(fsys FS, path string, size int64) (index uint64, err error) {
 type zeroFiller struct {
 	file File
 	at   int64
+	buf  []byte
+}
+
+// frame writes a frame at pos, sealed with seed. change may be nil.
+func (z *zeroFiller) frame(f record.Frame, pos int64, seed uint64, change func(*record.Frame)) error {
+	z.buf = append(append(z.buf[:0], zeroBlock[:record.FrameHeaderBytes]...), f.Payload...)
+	if f.Payload = z.buf[record.FrameHeaderBytes:]; change != nil {
+		change(&f)
+	}
+	record.PutHeader(z.buf, &f.Header, seed)
+	if err := z.zeros(pos); err != nil {
+		return err
+	}
+	return z.write(z.buf)
 }
 
 func (z *zeroFiller) zeros(to int64) error {

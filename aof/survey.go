@@ -15,13 +15,14 @@ import (
 // whose first frame is missing stays a spare, whatever else it holds: nothing in it can have been acknowledged, unless a
 // witness says so (scan.go).
 type survey struct {
-	segments    []*segment // hold frames, or have a segment's name; by first index
-	spares      []*segment // ready spares without a first frame
-	superseded  []*segment // what a rewritten segment of segments stands for
-	leftovers   []string   // paths of half-made files
-	checkpoints []uint64   // indexes, growing
-	id          logID      // zero if there is no segment
-	sequence    uint64     // highest of a spare
+	segments    []*segment      // hold frames, or have a segment's name; by first index
+	spares      []*segment      // ready spares without a first frame
+	superseded  []*segment      // what a rewritten segment of segments stands for
+	leftovers   []string        // paths of half-made files
+	orphans     []sidecarHeader // sidecars whose segment is missing: they prove that it was durable
+	checkpoints []uint64        // indexes, growing
+	id          logID           // zero if there is no segment
+	sequence    uint64          // highest of a spare
 }
 
 // take lists dir. What is wrong with one file goes to bad: a *Damage when a header block is unreadable, or an error that
@@ -32,6 +33,9 @@ func take(fsys FS, dir string, bad func(error) error) (*survey, error) {
 		return nil, err
 	}
 	slices.Sort(names)
+	if slices.Contains(names, swapName) {
+		return nil, ErrRepairing
+	}
 	v := &survey{}
 	for _, name := range names {
 		if err := v.add(fsys, dir, name); err != nil {
@@ -44,6 +48,7 @@ func take(fsys FS, dir string, bad func(error) error) (*survey, error) {
 	slices.SortFunc(v.spares, func(a, b *segment) int { return cmp.Compare(a.sequence, b.sequence) })
 	slices.Sort(v.checkpoints)
 	v.supersede()
+	v.findOrphans(fsys, dir, names)
 	for i, s := range v.segments {
 		if i > 0 && s.first == v.segments[i-1].first {
 			d := &Damage{File: s.name(), Pos: BlockBytes, Index: s.first, Reason: "two segments start with this index; the other is " + v.segments[i-1].name()}
@@ -53,6 +58,18 @@ func take(fsys FS, dir string, bad func(error) error) (*survey, error) {
 		}
 	}
 	return v, nil
+}
+
+func (v *survey) findOrphans(fsys FS, dir string, sorted []string) {
+	for _, name := range sorted {
+		first, ok := numberIn(name, "", sidecarSuffix)
+		if _, there := slices.BinarySearch(sorted, segmentPath("", first)); !ok || there {
+			continue
+		}
+		if h, _, err := readHead(fsys, filepath.Join(dir, name)); err == nil && h.first == first && h.log == cmp.Or(v.id, h.log) {
+			v.orphans = append(v.orphans, h)
+		}
+	}
 }
 
 // supersede sets apart the segments that a rewritten one stands for: what was alive in them is in that one. They are left when the power goes

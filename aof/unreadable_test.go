@@ -97,27 +97,14 @@ func TestUnreadableBlocksAreMended(t *testing.T) {
 	}{{2, 3 * block, 4 * block}, {1, 0, block}, {3, block, 1 << 30}, {4, block + 2*5000, 1 << 30}, {4, block, 1 << 30}, {4, 0, block}, {0, 0, 1 << 30}} {
 		r := damageRig(t)
 		want := strings.Join(r.positions(), "\n")
-		listed, err := r.log.Contents(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		donors := r.donors()
 		r.mustClose()
-		var donors []aof.Donor
-		for _, p := range listed.Pieces {
-			d := aof.Donor{Path: "/copies/" + p.Name + ".copy", Piece: p}
-			b, _ := r.fs.Get(filepath.Join(rigDir, p.Name))
-			r.fs.Put(d.Path, b)
-			donors = append(donors, d)
-		}
 		name := filepath.Base(r.path(".aof", c.segment))
 		disk := &deadBlocks{r.fs, map[string][2]int64{name: {c.from, c.to}}}
-		mended, err := aof.Mend(disk, rigDir, donors, false)
-		if err != nil || len(mended) != 1 || filepath.Base(mended[0].File) != name {
-			t.Fatalf("%+v: %+v, %v", c, mended, err)
-		}
-		if again, err := aof.Mend(disk, rigDir, donors, true); err != nil || len(again) != 1 || again[0] != mended[0] {
-			t.Fatalf("%+v: %+v, %v", c, again, err)
-		}
+		s := mustSalvage(t, disk, donors)
+		mustEqual(t, s.Exact(), true)
+		mustEqual(t, s.Blind, c.segment == 4 && c.to > block) // more may have followed what the copy has
+		mustBe(t, s.Rebuild(aof.Rebuilding{}), nil)
 		disk.dead = nil // other blocks hold the file now
 		if report, err := aof.Check(disk, rigDir); err != nil || !report.OK() {
 			t.Errorf("%+v: %v", c, err)

@@ -24,7 +24,23 @@ func (st *store) Contents() (any, error) {
 	if errors.Is(err, aof.ErrBusy) {
 		err = fmt.Errorf("%w: %w", api.ErrBusy, err)
 	}
+	if err == nil {
+		c.Incomplete = st.incomplete
+	}
 	return c, err
+}
+
+// noteMissing says so if the log that was just opened lacks its oldest messages.
+func (st *store) noteMissing() {
+	what := backup.Missing(st.engine, st.log)
+	if st.incomplete = what != ""; !st.incomplete {
+		return
+	}
+	if st.cluster != nil {
+		st.logger.Warn("messages are missing, unless entries yet to be applied delete them; see ayder check", "first", what)
+		return
+	}
+	st.logger.Error("messages are missing from the log; stop the server and run ayder repair", "first", what)
 }
 
 // ReadPiece implements api.Backup.
@@ -131,7 +147,7 @@ func restoreTool() *dirTool {
 		}
 		_, err = fmt.Printf("restored into %s: index %d, written %s; topics %d, messages %d, keys %d\n",
 			args[1], r.Index, backup.ShowTime(r.TimeMs), r.Topics, r.Messages, r.Keys)
-		return 0, err
+		return statusOf(r.OK()), errors.Join(err, r.Print(os.Stdout))
 	}
 	return t
 }
@@ -155,30 +171,21 @@ func describeBackup(dir string) error {
 func repairTool() *dirTool {
 	t := newTool("repair", "DIR", "Say what is damaged in a stopped server's data and what it would cost to mend it; with --yes, do it")
 	from := t.flags.String("from", "", "put good frames from this `backup` in the place of damaged ones")
-	cut := t.flags.Bool("cut", false, "end the log before the damage")
-	yes := t.flags.Bool("yes", false, "do it; what is replaced or cut off goes to DIR/quarantine")
+	cut := t.flags.Bool("cut", false, "give up what cannot be read and keep the rest; the result is another log")
+	yes := t.flags.Bool("yes", false, "do it; files that are replaced go to DIR/quarantine")
 	t.run = func(args []string) (int, error) {
-		if *yes && !*cut && *from == "" {
-			return 0, usageError{errors.New("--yes: say how, by --from or --cut")}
-		}
 		dir, err := oneDir("repair", args)
-		if err != nil {
-			return 0, err
-		}
-		d, err := backup.Diagnose(dir, *from)
-		if err == nil && !d.Report.OK() && *yes {
-			d, err = backup.Repair{From: *from, Cut: *cut}.Apply(dir)
+		if err == nil {
+			err = mustHoldLog(dir)
 		}
 		if err != nil {
 			return 0, err
 		}
-		if err := d.Print(os.Stdout); err != nil || d.Report.OK() {
-			return 0, err
-		}
-		if !*yes && (*cut || *from != "") {
+		sound, err := backup.Repair{From: *from, Cut: *cut, Apply: *yes}.Run(dir, os.Stdout)
+		if err == nil && !sound && !*yes && (*cut || *from != "") {
 			fmt.Println("nothing was changed: add --yes")
 		}
-		return exitDamaged, nil
+		return statusOf(sound), err
 	}
 	return t
 }

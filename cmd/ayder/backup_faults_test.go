@@ -189,8 +189,8 @@ func flipBit(t *testing.T, path string, at int64) {
 	}
 }
 
-// A bit that has changed in any file of a backup is found, by that file's name, before anything is written.
-func TestRestoreRefusesDamage(t *testing.T) {
+// A bit that has changed in any file of a backup is found, by that file's name.
+func TestRestoreNamesDamage(t *testing.T) {
 	t.Parallel()
 	b := stocked(t)
 	b.backup()
@@ -218,11 +218,9 @@ func TestRestoreRefusesDamage(t *testing.T) {
 		}
 		flipBit(t, path, info.Size()/2)
 		dir := filepath.Join(t.TempDir(), "x")
-		if _, err := backup.Restore(b.dest, dir, backup.Target{}); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), filepath.Base(path)) {
-			t.Errorf("%s: %v", filepath.Base(path), err)
-		}
-		if _, err := os.Stat(dir); err == nil {
-			t.Errorf("%s: the directory was made", filepath.Base(path))
+		r, err := backup.Restore(b.dest, dir, backup.Target{})
+		if err != nil || !strings.Contains(fmt.Sprint(r.Damage), filepath.Base(path)) || r.Messages == 0 {
+			t.Errorf("%s: %+v, %v", filepath.Base(path), r, err)
 		}
 		flipBit(t, path, info.Size()/2)
 	}
@@ -345,6 +343,7 @@ func TestRepairFromABackup(t *testing.T) {
 		{"a header", func() { flipBit(t, sealed, 30) }},
 		{"the last header", func() { flipBit(t, last, 30) }},
 		{"a missing segment", func() { must(t, os.Remove(sealed)) }},
+		{"the oldest segment", func() { must(t, os.Remove(all[0])) }},
 		{"a short one", func() { must(t, os.Truncate(sealed, 1_000_000)) }},
 		{"all checkpoints", func() {
 			cs, _ := filepath.Glob(filepath.Join(dir, "*.ckp"))
@@ -358,7 +357,7 @@ func TestRepairFromABackup(t *testing.T) {
 			c.damage()
 			mustRepair(t, 3, "nothing was changed", dir, "--from", b.dest)
 			mustRepair(t, 3, "damage", dir)
-			mustRepair(t, 0, "from the backup: ", dir, "--from", b.dest, "--yes")
+			mustRepair(t, 0, "nothing is lost", dir, "--from", b.dest, "--yes")
 			mustRepair(t, 0, "\nok\n", dir)
 			if !bytes.Equal(digest(t, dir), want) {
 				t.Error("the state is another one")
@@ -370,48 +369,13 @@ func TestRepairFromABackup(t *testing.T) {
 		t.Errorf("%v %v", aside, err)
 	}
 	mustRepair(t, 2, "usage", dir, dir)
-	mustRepair(t, 2, "say how", dir, "--yes")
+	mustRepair(t, 1, "holds no log", t.TempDir())
 }
 
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// A cut says what it loses, loses that, and keeps the files.
-func TestRepairByACut(t *testing.T) {
-	t.Parallel()
-	b := stocked(t)
-	b.stopped()
-	dir := b.server.Dir
-	all := segmentsOf(t, dir)
-	flipBit(t, all[2], 400_000)
-	told := mustRepair(t, 3, "a cut loses: churn partition 0, offsets ", dir, "--cut")
-	for _, want := range []string{"a cut: the log ends before index", "churn partition 1", "kept partition 0", "nothing was changed"} {
-		if !strings.Contains(told, want) {
-			t.Errorf("%q is not in\n%s", want, told)
-		}
-	}
-	mustRepair(t, 0, "\nok\n", dir, "--cut", "--yes")
-	s := b.server.Again(t)
-	for p := range 2 {
-		var lost, end uint64
-		_, line, _ := strings.Cut(told, fmt.Sprintf("churn partition %d, offsets ", p))
-		if _, err := fmt.Sscanf(line, "%d to %d", &lost, &end); err != nil {
-			t.Fatal(err, line)
-		}
-		c := s.Connect(t)
-		n, err := c.Each("churn", p, 0, func(*proc.Message) error { return nil })
-		if err != nil || n != lost {
-			t.Errorf("partition %d ends with %d, said was %d: %v", p, n, lost, err)
-		}
-	}
-	for _, path := range all[2:] {
-		if _, err := os.Stat(filepath.Join(dir, "quarantine", filepath.Base(path))); err != nil {
-			t.Error(err)
-		}
 	}
 }
 

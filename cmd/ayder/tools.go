@@ -5,31 +5,62 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"ayder/aof"
+	"ayder/internal/backup"
 )
 
-// check verifies a data directory and prints what it found.
+// check verifies a data directory or a backup and prints what it found.
 func check(args []string) int {
 	dir, err := oneDir("check", args)
 	if err != nil {
 		return report(err)
 	}
-	r, err := aof.Check(nil, dir)
+	sound, err := checkDir(dir)
 	if err != nil {
 		return report(err)
 	}
-	if err := r.Print(os.Stdout); err != nil {
-		return report(err)
-	}
-	if !r.OK() {
-		return exitDamaged
-	}
-	return 0
+	return statusOf(sound)
 }
 
-// exitDamaged is check's status when acknowledged data cannot be read.
+func checkDir(dir string) (sound bool, err error) {
+	found, err := backup.Verify(dir)
+	switch {
+	case errors.Is(err, backup.ErrNotOne):
+		if err := mustHoldLog(dir); err != nil {
+			return false, err
+		}
+		return backup.Repair{}.Run(dir, os.Stdout)
+	case err != nil:
+		return false, err
+	case !found.OK():
+		return false, found.Print(os.Stdout)
+	}
+	_, err = fmt.Println("ok")
+	return true, err
+}
+
+// mustHoldLog keeps a mistyped path, or a disk that is not mounted, from passing for a sound log.
+func mustHoldLog(dir string) error {
+	names, err := aof.OS().List(dir)
+	if err == nil && !backup.Unfinished(dir) && !slices.ContainsFunc(names, func(name string) bool {
+		return aof.Owns(name) || name == "log.reserve" || name == "quarantine"
+	}) {
+		return fmt.Errorf("%s holds no log", dir)
+	}
+	return err
+}
+
+// exitDamaged is the status of check, repair and restore when something is damaged or missing.
 const exitDamaged = 3
+
+func statusOf(sound bool) int {
+	if sound {
+		return 0
+	}
+	return exitDamaged
+}
 
 // dump prints a data directory's frames, their sections and records.
 func dump(args []string) error {

@@ -11,7 +11,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 
 	"ayder/aof"
 )
@@ -40,6 +42,8 @@ type Point struct {
 	Index     uint64 `json:"index"`
 	TimeMs    uint64 `json:"time_ms"`    // of the frame with that index
 	WholeFrom uint64 `json:"whole_from"` // see aof.Contents
+
+	Incomplete bool `json:"incomplete,omitempty"` // the log was damaged
 }
 
 // File is a piece.
@@ -50,6 +54,8 @@ type File struct {
 	LastMs uint64 `json:"last_ms,omitempty"` // of the last one
 	From   uint64 `json:"from"`              // the first point that it belongs to
 	To     uint64 `json:"to"`                // the last
+
+	Damaged bool `json:"damaged,omitempty"` // it came so from the source
 }
 
 // name is the file's name in the backup.
@@ -67,10 +73,16 @@ func Load(dir string) (*List, error) {
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, listBytesMax))
+	if errors.Is(err, syscall.EIO) {
+		err = fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	l, err := decodeList(b)
+	if errors.Is(err, aof.ErrVersion) {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", path, ErrDamaged, err)
 	}
@@ -87,7 +99,7 @@ func decodeList(b []byte) (*List, error) {
 		return nil, err
 	}
 	if l.Format != 1 {
-		return nil, fmt.Errorf("format %d, this program knows 1", l.Format)
+		return nil, fmt.Errorf("%w: format %d, this program knows 1", aof.ErrVersion, l.Format)
 	}
 	for i := range l.Files {
 		if err := checkPiece(&l.Files[i].Piece); err != nil {
@@ -148,12 +160,22 @@ func (l *List) newest() *Point {
 
 // find returns the file of a piece, nil if it is not listed.
 func (l *List) find(p *aof.Piece) *File {
-	for i := range l.Files {
+	for i := range slices.Backward(l.Files) {
 		if f := &l.Files[i]; f.ID == p.ID && f.Name == p.Name {
 			return f
 		}
 	}
 	return nil
+}
+
+// filesOf lists the files of a point.
+func (l *List) filesOf(p *Point) (files []*File) {
+	for i := range l.Files {
+		if f := &l.Files[i]; f.From <= p.Seq && p.Seq <= f.To {
+			files = append(files, f)
+		}
+	}
+	return files
 }
 
 // keep forgets all but the newest n points, and the files that only they have.
@@ -179,10 +201,14 @@ func (f *File) verify(dir string) error {
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("%w: %s is shorter than %d bytes", ErrDamaged, path, f.Size)
+	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO):
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	case err != nil:
 		return err
 	case sum != f.SHA256:
 		return fmt.Errorf("%w: %s is not what %s says: its SHA-256 is %s", ErrDamaged, path, listName, sum)
+	case f.Damaged:
+		return fmt.Errorf("%w: %s was damaged when it was copied", ErrDamaged, path)
 	}
 	return nil
 }

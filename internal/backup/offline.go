@@ -6,52 +6,100 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"os"
 
 	"ayder/aof"
-	"ayder/internal/record"
+	"ayder/engine"
 	"ayder/raftlog"
 )
 
 // Offline is the log of a server that does not run, as a Source. It is opened as a start opens it, so what a crash left at its end is cut. Of
-// a node of a cluster what is known to be committed counts.
+// a node of a cluster what is known to be committed counts. Of a log that is too damaged to open, all that can
+// be read does.
 type Offline struct {
 	log       *aof.Log
 	committed func() uint64
+	state     *engine.Engine
+	missing   string // see Missing
+	dir       string
+	lock      io.Closer // the log, if it is open
+
+	salvage *aof.Salvage // instead of log
+	found   Findings
 }
 
 // OpenOffline opens the log in dir; the error wraps aof.ErrLocked if a server has it.
 func OpenOffline(dir string) (*Offline, error) {
-	member, err := raftlog.HasState(aof.OS(), dir)
-	if err != nil {
+	if _, err := os.Stat(dir); err != nil {
 		return nil, err
 	}
 	if Unfinished(dir) {
 		return nil, fmt.Errorf("%s: a restore into it has not come to its end", dir)
 	}
-	index, _, err := aof.LoadCheckpoint(nil, dir, nil)
-	if err != nil {
-		return nil, err
+	o := &Offline{dir: dir}
+	err := o.open()
+	if unsound(err) {
+		err = o.openDamaged(err)
 	}
-	o := &Offline{}
-	apply := func(record.Frame) error { return nil }
+	return o, err
+}
+
+func (o *Offline) open() error {
+	member, err := raftlog.HasState(aof.OS(), o.dir)
+	if err != nil {
+		return err
+	}
+	index, payload, err := aof.LoadCheckpoint(nil, o.dir, nil)
+	if err != nil {
+		return err
+	}
+	e, err := restoreEngine(engine.Config{IdemKeysMax: 1}, payload)
+	if err != nil {
+		return err
+	}
+	apply := e.ApplyReplay
 	if member {
 		known := raftlog.NewRecovery(index, apply)
 		apply, o.committed = known.Frame, known.Applied
 	}
-	o.log, err = aof.OpenQuiet(aof.Options{Dir: dir, ReplayAfter: index}, apply)
-	return o, err
+	if o.log, err = aof.OpenQuiet(aof.Options{Dir: o.dir, ReplayAfter: index}, apply); err == nil {
+		o.lock, o.state, o.missing = o.log, e, Missing(e, o.log)
+	}
+	return err
+}
+
+func (o *Offline) openDamaged(damage error) (err error) {
+	if o.lock, err = aof.OS().Lock(o.dir); err != nil {
+		return err
+	}
+	s, t, err := salvage(aof.SalvageOptions{FS: aof.OS(), Dir: o.dir})
+	if err != nil {
+		return errors.Join(err, o.Close())
+	}
+	o.salvage, o.found = s, Findings{[]string{damage.Error()}, t.lost}
+	return nil
 }
 
 // Close closes the log.
-func (o *Offline) Close() error { return o.log.Close() }
+func (o *Offline) Close() error { return errors.Join(o.lock.Close(), handOver(o.dir)) }
 
 // Contents implements Source.
 func (o *Offline) Contents(context.Context) (*aof.Contents, error) {
-	return o.log.Contents(o.committed)
+	if o.salvage != nil {
+		return o.salvage.Contents()
+	}
+	c, err := o.log.Contents(o.committed)
+	if err == nil {
+		c.Incomplete = o.missing != ""
+	}
+	return c, err
 }
 
 // Read implements Source.
 func (o *Offline) Read(_ context.Context, p *aof.Piece, b []byte, off int64) (int, error) {
+	if o.salvage != nil {
+		return o.salvage.ReadPiece(p.ID, b, off)
+	}
 	n, err := o.log.ReadPiece(p.Name, p.ID, b, off, math.MaxUint64)
 	if errors.Is(err, aof.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", ErrGone, err)

@@ -74,11 +74,7 @@ func (l *List) rangeOf(p *Point) (r Range, ok bool) {
 
 // chain lists the segments from a point on up to the one that has index, as far as they follow each other.
 func (l *List) chain(p *Point, index uint64) (chain []*File) {
-	for i := range l.Files {
-		if f := &l.Files[i]; !f.IsCheckpoint() && f.From <= p.Seq && p.Seq <= f.To {
-			chain = append(chain, f)
-		}
-	}
+	chain = slices.DeleteFunc(l.filesOf(p), (*File).IsCheckpoint)
 	slices.SortFunc(chain, func(a, b *File) int { return cmp.Compare(a.First, b.First) })
 	for i := 1; i < len(chain); i++ {
 		if chain[i].First != chain[i-1].Last+1 {
@@ -172,26 +168,32 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 	if newest.TimeMs <= ms {
 		return newest.Index, nil
 	}
-	var in *File // the last segment that begins by then
+	var in *File // the last segment that begins by then; a rewritten one lacks frames, so it cannot tell
 	for i := range l.Files {
-		if f := &l.Files[i]; !f.IsCheckpoint() && f.TimeMs <= ms && (in == nil || f.First > in.First || f.First == in.First && f.Last > in.Last) {
+		f := &l.Files[i]
+		if f.IsCheckpoint() || f.Rewritten || f.TimeMs == 0 || f.TimeMs > ms {
+			continue
+		}
+		if in == nil || f.First > in.First || f.First == in.First && f.Last > in.Last {
 			in = f
 		}
 	}
 	if in == nil {
 		return 0, l.noTime(dir, ms)
 	}
-	index := in.First - 1
-	if !in.Rewritten {
-		_, err := aof.ScanPiece(nil, in.path(dir), in.Size, func(f *record.Frame, _ int64) bool {
-			if f.TimeMs <= ms {
-				index = f.Index
-			}
-			return f.TimeMs <= ms
-		})
-		if err != nil {
-			return 0, err
+	index, later := in.First-1, in.Last+1
+	err := aof.SweepPiece(aof.OS(), in.path(dir), in.Size, func(f *record.Frame, _, _ int64) {
+		if f.TimeMs <= ms {
+			index = f.Index
+		} else {
+			later = min(later, f.Index)
 		}
+	})
+	if err != nil {
+		return 0, err
+	}
+	if later != index+1 {
+		return 0, fmt.Errorf("%w: the times of indexes %d to %d cannot be read: use --index", ErrDamaged, index+1, later-1)
 	}
 	if index < in.First || index == in.Last && l.behind(index) == nil { // nobody knows whether there were later ones by then
 		return 0, l.noTime(dir, ms)

@@ -5,226 +5,257 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
-	"sort"
+	"strings"
 
 	"ayder/aof"
-	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
 
-// Repairing a directory of which no server is running. What is damaged is aof.Check's to say; here is what it means to each partition, and what either
-// way out would lose:
-//
-//	from a backup   good frames take the place of damaged ones (aof.Mend); what the backup does not have stays damaged
-//	by a cut        the log ends before the damage, whatever is good behind it (aof.Cut)
-//
-// What is lost is told by offsets: from where a partition ends before the damage to the highest offset that anything, before or behind, says it had. A damaged
-// part that nothing behind speaks of can only be told by its indexes.
+// Checking and repairing the directory of a stopped server. A repair keeps every frame that can be read there or in a
+// backup. If nothing is lost then, the result is the same log. Otherwise it stays damaged until the operator gives
+// the rest up with a cut, and what comes of that is another log.
 
-// Diagnosis is what is wrong with a log and what can be done.
-type Diagnosis struct {
-	Report *aof.Report
-	Cut    *aof.Loss // what goes for the log to end before the damage
-	Lost   []Lost    // by a cut
-	Mended []aof.Mended
+// Findings are what is wrong with a log or a backup.
+type Findings struct {
+	Damage []string
+	Lost   []string // what the damage costs
 }
 
-// Lost is what a partition loses.
-type Lost struct {
-	What        string // "orders partition 3"
-	First, Last uint64 // offsets
+// OK tells that nothing was found.
+func (f *Findings) OK() bool { return len(f.Damage)+len(f.Lost) == 0 }
+
+// note keeps an error that tells of damage, and returns any other.
+func (f *Findings) note(err error) error {
+	if errors.Is(err, ErrDamaged) || errors.Is(err, aof.ErrDamaged) {
+		f.Damage = append(f.Damage, err.Error())
+		return nil
+	}
+	return err
 }
 
-// Repair is how.
+// Print writes one line for each finding.
+func (f *Findings) Print(w io.Writer) error {
+	var b strings.Builder
+	for _, s := range f.Damage {
+		fmt.Fprintln(&b, "damage:", s)
+	}
+	for _, s := range f.Lost {
+		fmt.Fprintln(&b, "lost:", s)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Repair says what to do about damage. The zero value only checks.
 type Repair struct {
-	From string // a backup; empty: none
-	Cut  bool
+	From  string // a backup; empty: none
+	Cut   bool   // give up what cannot be read
+	Apply bool   // else only say what would happen
+	FS    aof.FS // nil: the operating system's
 }
 
-// Diagnose says what is damaged in dir and what the two ways would come to. It changes nothing.
-func Diagnose(dir, from string) (*Diagnosis, error) {
-	if Unfinished(dir) {
-		return nil, fmt.Errorf("%s: a restore into it has not come to its end: empty it and restore again", dir)
-	}
-	d := &Diagnosis{}
-	var err error
-	if d.Report, err = aof.Check(nil, dir); err != nil || d.Report.OK() {
-		return d, err
-	}
-	if d.Cut, err = aof.DiagnoseCut(aof.OS(), dir); err != nil {
-		return d, err
-	}
-	if d.Lost, err = lostBehind(dir, d.Cut.From); err != nil || from == "" {
-		return d, err
-	}
-	donors, err := donorsOf(from)
-	if err == nil {
-		d.Mended, err = aof.Mend(nil, dir, donors, false)
-	}
-	return d, err
+// repairing is a Repair at work.
+type repairing struct {
+	Repair
+	dir    string
+	out    io.Writer
+	member bool // of a cluster
 }
 
-// Apply repairs dir in one of the ways, or the first and then the other, and returns what is left to say of it.
-func (r Repair) Apply(dir string) (*Diagnosis, error) {
-	var mended []aof.Mended
+// Run writes what it finds and does to out, and tells whether the log in dir is sound in the end.
+func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
+	r.FS = cmp.Or(r.FS, aof.OS())
+	lock, err := r.FS.Lock(dir)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, handOver(dir), lock.Close()) }()
 	if r.From != "" {
-		donors, err := donorsOf(r.From)
-		if err != nil {
-			return nil, err
+		defer pin(r.From)()
+	}
+	w := &repairing{Repair: r, dir: dir, out: out}
+	if Unfinished(dir) {
+		return false, w.say("damage: a restore into %s was interrupted: empty it and restore again", dir)
+	}
+	if w.member, err = raftlog.HasState(r.FS, dir); err != nil {
+		return false, err
+	}
+	if r.Apply {
+		switch finished, err := aof.FinishRepair(r.FS, dir); {
+		case err != nil:
+			return false, err
+		case finished:
+			w.From, w.Apply = "", false // after a cut the backup is another log's
 		}
-		if mended, err = aof.Mend(nil, dir, donors, true); err != nil {
-			return nil, err
-		}
 	}
-	d, err := Diagnose(dir, "")
-	if err != nil {
-		return d, err
+	if sound, err = w.run(); errors.Is(err, aof.ErrRepairing) {
+		return false, w.say("damage: %v", err)
 	}
-	d.Mended = mended
-	if !r.Cut || d.Report.OK() {
-		return d, nil
-	}
-	if member, err := raftlog.HasState(aof.OS(), dir); err != nil || member {
-		return d, errors.Join(err, fmt.Errorf("%s belongs to a node of a cluster: it gets what is damaged again from the others when it starts, and must not give up by itself what it confirmed", dir))
-	}
-	if err := aof.Cut(aof.OS(), dir, d.Cut); err != nil {
-		return d, err
-	}
-	after, err := Diagnose(dir, "")
-	if err == nil {
-		d.Report = after.Report
-	}
-	return d, err
+	return sound, err
 }
 
-// donorsOf lists the files of a backup, those of newer points first.
-func donorsOf(dir string) ([]aof.Donor, error) {
-	l, err := Load(dir)
+func (w *repairing) say(format string, args ...any) error {
+	_, err := fmt.Fprintf(w.out, format+"\n", args...)
+	return err
+}
+
+func (w *repairing) run() (sound bool, err error) {
+	report, err := w.check()
+	if err != nil {
+		return false, err
+	}
+	if report.OK() && w.From == "" {
+		return true, report.Print(w.out)
+	}
+	s, t, err := w.salvage()
+	if err != nil {
+		return false, err
+	}
+	if report.OK() && s.End <= report.Last {
+		return true, report.Print(w.out)
+	}
+	if report.OK() {
+		report.Damage = []*aof.Damage{{File: w.dir, Index: report.Last + 1, Lost: s.End, Reason: "the backup goes further"}}
+	}
+	if err := errors.Join(report.Print(w.out), w.print(s, t)); err != nil || !w.Apply {
+		return false, err
+	}
+	return w.apply(s, t, report)
+}
+
+// check reads the log once, and compares it with the state that it gives.
+func (w *repairing) check() (*aof.Report, error) {
+	report, err := w.audit()
+	if unsound(err) {
+		report, err = &aof.Report{Damage: []*aof.Damage{{File: w.dir, Reason: err.Error()}}}, nil
+	}
+	if err == nil && w.member {
+		if bad := raftlog.VerifyState(w.FS, w.dir); bad != nil {
+			report.Damage = append(report.Damage, &aof.Damage{File: filepath.Join(w.dir, "raft.state"), Reason: bad.Error()})
+		}
+	}
+	return report, err
+}
+
+// unsound tells an error that damage can cause from one of the machine.
+func unsound(err error) bool {
+	return errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrForeign) || errors.Is(err, aof.ErrVersion)
+}
+
+func (w *repairing) audit() (*aof.Report, error) {
+	index, payload, err := aof.LoadCheckpoint(w.FS, w.dir, nil)
 	if err != nil {
 		return nil, err
 	}
-	files := slices.Clone(l.Files)
-	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(b.To, a.To) })
-	donors := make([]aof.Donor, len(files))
-	for i := range files {
-		donors[i] = aof.Donor{Path: files[i].path(dir), Piece: files[i].Piece}
-	}
-	return donors, nil
-}
-
-// lostBehind tells what is lost if the log ends before index from.
-func lostBehind(dir string, from uint64) ([]Lost, error) {
-	names, before, all, err := ends(dir, from)
+	t, err := newTally(index, payload)
 	if err != nil {
 		return nil, err
 	}
-	var lost []Lost
-	for s, next := range all {
-		if next > before[s] {
-			lost = append(lost, Lost{names.of(s), before[s], next - 1})
-		}
-	}
-	sort.Slice(lost, func(i, j int) bool { return lost[i].What < lost[j].What })
-	return lost, nil
-}
-
-// ends finds where every stream ends, in front of an index and at all.
-func ends(dir string, from uint64) (names namer, before, all map[record.Stream]uint64, err error) {
-	if before, err = aof.Known(nil, dir, 0, from, nil); err != nil {
-		return names, nil, nil, err
-	}
-	names.engine = engine.New(engine.Config{})
-	checkpoints, err := aof.Checkpoints(nil, dir)
-	if err != nil {
-		return names, nil, nil, err
-	}
-	all = make(map[record.Stream]uint64)
-	index := uint64(0)
-	for _, path := range checkpoints {
-		e := engine.New(engine.Config{})
-		var payload []byte
-		if index, payload, err = aof.ReadCheckpoint(nil, path); err == nil {
-			err = e.Restore(payload)
-		}
-		if err != nil {
-			return names, nil, nil, err
-		}
-		names.engine = e
-		if index < from {
-			merge(before, e)
-		}
-		merge(all, e)
-	}
-	follows := true
-	behind, err := aof.Known(nil, dir, 0, ^uint64(0), func(f record.Frame) {
-		if follows && f.Index == index+1 { // names that are not in a checkpoint yet
-			follows, index = names.engine.ApplyReplay(f) == nil, f.Index
+	var replay error
+	report, err := aof.Audit(w.FS, w.dir, func(f record.Frame) {
+		if replay == nil {
+			replay = t.frame(f)
 		}
 	})
-	for s, next := range behind {
-		all[s] = max(all[s], next)
+	if err != nil || !report.OK() {
+		return report, err
 	}
-	return names, before, all, err
+	if err = cmp.Or(replay, t.finish(nil, report.Last, false)); len(t.lost) > 0 {
+		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: no segment has some of the messages"}}
+	}
+	report.Damage = append(report.Damage, report.PassedOver...)
+	return report, err
 }
 
-// merge adds what an engine knows of the ends of partitions.
-func merge(ends map[record.Stream]uint64, e *engine.Engine) {
-	for _, t := range e.Topics() {
-		for n := range t.Partitions() {
-			if t.Mode() == engine.Rocket {
-				continue
-			}
-			if p := t.Partition(n); p.Next() > 0 {
-				ends[p.Stream()] = max(ends[p.Stream()], p.Next())
-			}
+func (w *repairing) salvage() (s *aof.Salvage, t *tally, err error) {
+	o := aof.SalvageOptions{FS: w.FS, Dir: w.dir}
+	if w.From != "" {
+		if o.Donors, err = donorsIn(w.From); err != nil {
+			return nil, nil, err
 		}
 	}
+	return salvage(o)
 }
 
-// namer says what a stream is.
-type namer struct{ engine *engine.Engine }
-
-func (n namer) of(s record.Stream) string {
-	if engine.IsKVStream(s) {
-		return fmt.Sprintf("changes of keys, bucket %d", s.Partition)
+func (w *repairing) print(s *aof.Salvage, t *tally) (err error) {
+	if s.Diverged {
+		err = w.say("note: the directory was set back since the backup; only the history that they share is used")
 	}
-	if t := n.engine.TopicByID(s.Topic); t != nil {
-		return fmt.Sprintf("%s partition %d", t.Name(), s.Partition)
+	for _, m := range s.Donated() {
+		err = cmp.Or(err, w.say("from the backup: indexes %d to %d of %s", m.First, m.Last, m.File))
 	}
-	return fmt.Sprintf("the topic with id %d, partition %d", s.Topic, s.Partition)
+	if len(t.lost) == 0 && !w.Apply {
+		return cmp.Or(err, w.say("note: a repair would lose nothing"))
+	}
+	return cmp.Or(err, (&Findings{Lost: t.lost}).Print(w.out))
 }
 
-// Print says it for people.
-func (d *Diagnosis) Print(w io.Writer) error {
-	p := &printer{w: w}
-	p.err = d.Report.Print(w)
-	for _, m := range d.Mended {
-		p.line("from the backup: %d frames of %s, which goes to index %d then", m.Frames, filepath.Base(m.File), m.Last)
+func (w *repairing) apply(s *aof.Salvage, t *tally, report *aof.Report) (sound bool, err error) {
+	loses := len(t.lost) > 0
+	done := "repaired: nothing is lost"
+	switch healed := !loses && s.Exact(); {
+	case w.member && !healed && w.Cut:
+		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up what it has confirmed: "+
+			"it gets that from the others when it starts", w.dir)
+	case w.member && !healed:
+		return false, w.say("nothing was changed: start the node, and it gets what is damaged from the others")
+	case loses && !w.Cut:
+		if err := s.Mend(); err != nil {
+			return false, err
+		}
+		return false, w.say("the log is still damaged: add --cut to give up what is lost")
+	case loses:
+		done = "cut: this is another log now; back it up into an empty directory"
 	}
-	if d.Cut == nil {
-		return p.err
+	if err := t.rebuild(s, aof.Rebuilding{Another: loses, Damaged: report.Damage}); err != nil {
+		return false, err
 	}
-	p.line("a cut: the log ends before index %d, of %d that it is known to have had; %d files go to quarantine", d.Cut.From, d.Cut.Index, len(d.Cut.Files))
-	for _, l := range d.Lost {
-		p.line("a cut loses: %s, offsets %d to %d", l.What, l.First, l.Last)
+	if report, err = w.check(); err != nil {
+		return false, w.say("damage: the repaired log cannot be checked: %v", err)
 	}
-	if d.Cut.Blind {
-		p.line("a cut loses: what a file held whose header cannot be read")
+	if !report.OK() {
+		return false, report.Print(w.out)
 	}
-	return p.err
+	return true, w.say("%s\nok", done)
 }
 
-// printer keeps the first error.
-type printer struct {
-	w   io.Writer
-	err error
+// donorsIn lists the files of a backup. If its list is damaged their names must do.
+func donorsIn(dir string) (donors []aof.Donor, err error) {
+	l, err := Load(dir)
+	if err == nil {
+		return l.donors(dir, nil), nil
+	}
+	if !errors.Is(err, ErrDamaged) {
+		return nil, err
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if piece, _, ok := strings.Cut(e.Name(), "@"); ok {
+			donors = append(donors, aof.Donor{Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece}})
+		}
+	}
+	return donors, err
 }
 
-func (p *printer) line(format string, args ...any) {
-	if p.err == nil {
-		_, p.err = fmt.Fprintf(p.w, format+"\n", args...)
+// donors lists the files: the preferred ones, then those of newer points.
+func (l *List) donors(dir string, preferred []*File) []aof.Donor {
+	var rest []*File
+	for i := range l.Files {
+		if !slices.Contains(preferred, &l.Files[i]) {
+			rest = append(rest, &l.Files[i])
+		}
 	}
+	slices.SortStableFunc(rest, func(a, b *File) int { return cmp.Compare(b.To, a.To) })
+	return donorsOf(dir, slices.Concat(preferred, rest))
+}
+
+func donorsOf(dir string, files []*File) (donors []aof.Donor) {
+	for _, f := range files {
+		donors = append(donors, aof.Donor{Path: f.path(dir), Piece: f.Piece})
+	}
+	return donors
 }

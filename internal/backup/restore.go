@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
 
 // Restoring: what is needed is verified first, then a log is made of it in a directory that has none, and that log is opened and replayed, which
 // is what the next start will do. Until that has gone well a file in the directory says that it is not a whole log, and a server
-// does not start from it.
+// does not start from it. If the backup is damaged, all that can be read of it is restored, and the rest is named.
 //
 // The log is a single node's, whatever it was: terms are 1, and entries in which a cluster wrote down its members say nothing any more. Who is
 // whom, and who voted for whom, is in no segment and no checkpoint.
@@ -32,6 +31,7 @@ type Target struct {
 
 // Restored is what came of it.
 type Restored struct {
+	Findings
 	Index    uint64
 	TimeMs   uint64
 	Topics   int
@@ -41,18 +41,11 @@ type Restored struct {
 
 // Restore makes a data directory of the backup in from.
 func Restore(from, dir string, t Target) (*Restored, error) {
-	l, err := Load(from)
+	defer pin(from)()
+	r := &Restored{}
+	w, donors, err := r.plan(from, t)
 	if err != nil {
 		return nil, err
-	}
-	w, err := l.planTo(from, t)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range w.files() {
-		if err := f.verify(from); err != nil {
-			return nil, err
-		}
 	}
 	if err := mustBeEmpty(dir); err != nil {
 		return nil, err
@@ -61,14 +54,93 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	if err := aof.WriteSynced(marker, []byte("A log is being restored into this directory. If that was interrupted, empty it and begin again.\n")); err != nil {
 		return nil, err
 	}
-	r, err := w.make(from, dir)
-	if err != nil {
+	if r.OK() {
+		err = r.note(r.copy(w, from, dir))
+	}
+	if err == nil && !r.OK() {
+		err = r.salvage(donors, w.index, dir)
+	}
+	if err = errors.Join(err, handOver(dir)); err != nil {
 		return nil, fmt.Errorf("restore into %s: %w", dir, err)
 	}
 	if err := os.Remove(marker); err != nil {
 		return nil, err
 	}
 	return r, aof.OS().SyncDir(dir)
+}
+
+// plan chooses the files and verifies them. donors are all files, for the case that the chosen ones are not enough.
+func (r *Restored) plan(from string, t Target) (w *plan, donors []aof.Donor, err error) {
+	l, err := Load(from)
+	if errors.Is(err, ErrDamaged) && t == (Target{}) {
+		r.Damage = append(r.Damage, err.Error())
+		donors, err = donorsIn(from)
+		return &plan{}, donors, err
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if p := l.newest(); p != nil && p.Incomplete && t == (Target{}) {
+		r.Damage = append(r.Damage, incompletePoint)
+		return &plan{index: p.Index}, l.donors(from, nil), nil
+	}
+	if w, err = l.planTo(from, t); err != nil {
+		return nil, nil, err
+	}
+	for _, f := range w.files() {
+		if err := r.note(f.verify(from)); err != nil {
+			return nil, nil, err
+		}
+	}
+	return w, l.donors(from, w.files()), nil
+}
+
+const incompletePoint = "the newest point is of a damaged log"
+
+// Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNotOne: dir
+// is no backup.
+func Verify(dir string) (*Findings, error) {
+	defer pin(dir)()
+	found := &Findings{}
+	l, err := Load(dir)
+	if err != nil {
+		return found, found.note(err)
+	}
+	for i := range l.Files {
+		if err := found.note(l.Files[i].verify(dir)); err != nil {
+			return nil, err
+		}
+	}
+	p := l.newest()
+	if p != nil && p.Incomplete {
+		found.Damage = append(found.Damage, incompletePoint)
+	}
+	if p != nil && !found.OK() {
+		found.Lost, err = lostOf(l.donors(dir, nil), p.Index)
+	}
+	return found, err
+}
+
+// salvage makes the log of what can be read. An index of 0 is as far as the files go.
+func (r *Restored) salvage(donors []aof.Donor, index uint64, dir string) error {
+	names, err := aof.OS().List(dir)
+	for _, name := range names {
+		if aof.Owns(name) { // of a copy that has met damage
+			err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s, t, err := salvage(aof.SalvageOptions{FS: aof.OS(), Dir: dir, Donors: donors, End: index})
+	if err != nil {
+		return err
+	}
+	if err := t.rebuild(s, aof.Rebuilding{Another: true, Change: forget}); err != nil {
+		return err
+	}
+	r.Lost = t.lost
+	return r.open(dir, s.End)
 }
 
 // Unfinished tells whether a restore into dir has not come to its end.
@@ -123,33 +195,31 @@ func mustBeEmpty(dir string) error {
 	return err
 }
 
-// make writes the log and opens it.
-func (w *plan) make(from, dir string) (*Restored, error) {
+// copy writes the log and opens it.
+func (r *Restored) copy(w *plan, from, dir string) error {
 	c := aof.NewCopier(nil, dir, forget)
 	for _, f := range w.segments {
 		last, err := c.Segment(f.path(from), f.Size, w.index)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if last != min(f.Last, w.index) {
-			return nil, fmt.Errorf("%w: %s ends with index %d", ErrDamaged, f.path(from), last)
+			return fmt.Errorf("%w: %s ends with index %d", ErrDamaged, f.path(from), last)
 		}
 	}
-	var state []byte
 	if w.checkpoint != nil {
 		index, payload, err := aof.ReadCheckpoint(nil, w.checkpoint.path(from))
 		if err == nil {
 			err = c.Checkpoint(index, payload)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
-		state = payload
 	}
 	if err := aof.OS().SyncDir(dir); err != nil {
-		return nil, err
+		return err
 	}
-	return w.open(dir, state)
+	return r.open(dir, w.index)
 }
 
 // forget makes a frame one of a single node's.
@@ -158,50 +228,24 @@ func forget(f *record.Frame) {
 	raftlog.Forget(f)
 }
 
-// open replays the log and tells what is in it.
-func (w *plan) open(dir string, state []byte) (*Restored, error) {
-	e, l, err := openLog(dir, w.checkpoint, state)
-	if err != nil {
-		return nil, err
+// open replays the log, which must reach index, and notes what is in it.
+func (r *Restored) open(dir string, index uint64) (err error) {
+	o := &Offline{dir: dir}
+	if err := o.open(); err != nil {
+		return err
 	}
-	r := &Restored{Index: l.LastIndex(), TimeMs: l.LastTimeMs(), Keys: e.KVKeys()}
-	if r.Index != w.index {
-		err = fmt.Errorf("%w: the log ends with index %d, not %d", ErrDamaged, r.Index, w.index)
+	defer func() { err = errors.Join(err, o.Close()) }()
+	if last := o.log.LastIndex(); last < index {
+		return fmt.Errorf("%w: the log ends with index %d, not %d", ErrDamaged, last, index)
 	}
-	for _, t := range e.Topics() {
-		r.Topics++
-		for n := range t.Partitions() {
-			err = errors.Join(err, r.count(t, n, l))
+	if o.missing != "" {
+		return fmt.Errorf("%w: it lacks %s", ErrDamaged, o.missing)
+	}
+	r.Index, r.TimeMs, r.Keys, r.Topics = index, o.log.LastTimeMs(), o.state.KVKeys(), len(o.state.Topics())
+	for _, p := range partitions(o.state) {
+		for _, g := range missing(o.state, p, nil) { // all but its gaps
+			r.Messages += g.Next - g.First
 		}
-	}
-	return r, errors.Join(err, l.Close())
-}
-
-// openLog opens a log that nobody writes to.
-func openLog(dir string, checkpoint *File, state []byte) (*engine.Engine, *aof.Log, error) {
-	e := engine.New(engine.Config{Shards: 1, IdemKeysMax: 1})
-	after := uint64(0)
-	if checkpoint != nil {
-		after = checkpoint.Last
-		if err := e.Restore(state); err != nil {
-			return nil, nil, fmt.Errorf("%w: the checkpoint at index %d: %w", ErrDamaged, after, err)
-		}
-	}
-	l, err := aof.OpenQuiet(aof.Options{Dir: dir, ReplayAfter: after}, e.ApplyReplay)
-	return e, l, err
-}
-
-// count adds a partition's messages, all of which must be there.
-func (r *Restored) count(t *engine.Topic, n uint32, l *aof.Log) error {
-	p := t.Partition(n)
-	floor, next := p.Floor(), p.Next()
-	if t.Mode() == engine.Rocket || floor == next {
-		return nil
-	}
-	r.Messages += next - floor
-	u, ok := l.Stream(p.Stream())
-	if !ok || u.First > floor || u.Next < next {
-		return fmt.Errorf("%w: of %s partition %d messages %d to %d are wanted, %d to %d are there", ErrDamaged, t.Name(), n, floor, next-1, u.First, u.Next)
 	}
 	return nil
 }

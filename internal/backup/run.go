@@ -1,7 +1,7 @@
 package backup
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"ayder/aof"
+	"ayder/internal/record"
 )
 
 // A run: ask the source for a list of pieces, copy what is not there, verify it, replace backup.json. A piece that is
@@ -22,6 +23,8 @@ import (
 //
 // What has gone at the source before it was copied was rewritten or dropped there; then the source's present list counts, most of which has come
 // already.
+//
+// A piece that is damaged at the source is kept as it came, for its good frames. Every run asks for the others again.
 
 // Source is a log that is to be copied.
 type Source interface {
@@ -34,6 +37,7 @@ type Source interface {
 
 // Result is what a run did.
 type Result struct {
+	Findings                // of the point
 	Point                   Point
 	Fetched, Kept           int   // files; one that grew was fetched
 	FetchedBytes, KeptBytes int64 // that were copied; that were there
@@ -113,11 +117,16 @@ func (r *run) copy() error {
 		if err := r.accept(c); err != nil {
 			return err
 		}
-		err = r.pieces(c)
+		if err = r.sameHistory(c); err == nil {
+			err = r.pieces(c)
+		}
 		if errors.Is(err, ErrGone) {
 			continue
 		}
 		if err != nil {
+			return err
+		}
+		if err := r.assess(c); err != nil {
 			return err
 		}
 		return r.finish(c)
@@ -131,7 +140,8 @@ func (r *run) accept(c *aof.Contents) error {
 		return fmt.Errorf("%w (%s, the server's is %s): choose an empty directory", ErrForeign, r.list.Log, c.Log)
 	}
 	if p := r.list.newest(); p != nil && c.Index < p.Index {
-		return fmt.Errorf("the log ends at index %d, the backup goes to %d already", c.Index, p.Index)
+		return fmt.Errorf("the log ends at index %d, the backup goes to %d already: "+
+			"if the log was set back, choose an empty directory", c.Index, p.Index)
 	}
 	for i := range c.Pieces {
 		if err := checkPiece(&c.Pieces[i]); err != nil {
@@ -163,7 +173,7 @@ func (r *run) have(p *aof.Piece) *File {
 		}
 	}
 	f := r.list.find(p)
-	if f == nil || f.Size < p.Size {
+	if f == nil || f.Size < p.Size || f.Damaged {
 		return nil
 	}
 	if info, err := os.Stat(filepath.Join(r.dir, name(p))); err != nil || info.Size() < f.Size {
@@ -172,59 +182,86 @@ func (r *run) have(p *aof.Piece) *File {
 	return f
 }
 
-// piece copies one, or the rest of it.
-func (r *run) piece(c *aof.Contents, p *aof.Piece) error {
+// copyOf is the path at which a piece is, or is begun.
+func (r *run) copyOf(p *aof.Piece) string {
 	path := filepath.Join(r.dir, name(p))
-	at := path
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		at += partSuffix
+		return path + partSuffix
 	}
-	from, err := r.begun(c, p, at)
+	return path
+}
+
+// piece copies what is not there of one.
+func (r *run) piece(c *aof.Contents, p *aof.Piece) error {
+	at := r.copyOf(p)
+	_, lacking, err := r.examine(p, at)
 	if err != nil {
 		return err
 	}
-	if at == path && from == 0 { // of no use: it makes place only for one that is
-		at += partSuffix
-	}
-	if err := r.fetch(p, at, from); err != nil {
+	if err := r.fetch(p, at, lacking); err != nil {
 		return err
 	}
-	f, err := r.examine(c, p, at)
+	if !isCopy(c, p, at) {
+		return errors.Join(fmt.Errorf("%w: another file came", aof.ErrDamaged), os.Remove(at))
+	}
+	f, _, err := r.examine(p, at)
 	if err != nil {
 		return err
 	}
-	if at != path {
-		if err := os.Rename(at, path); err != nil {
-			return err
-		}
+	if f.SHA256, err = hashFile(at, p.Size); err != nil {
+		return err
+	}
+	if err := os.Rename(at, f.path(r.dir)); err != nil {
+		return err
 	}
 	r.fresh = append(r.fresh, f)
 	r.result.Fetched++
-	r.result.FetchedBytes += p.Size - from
-	r.result.KeptBytes += from
+	r.result.KeptBytes += p.Size
+	for _, e := range lacking {
+		r.result.FetchedBytes += e.to - e.from
+		r.result.KeptBytes -= e.to - e.from
+	}
 	return nil
 }
 
-// begun is how much of a piece is there and good.
-func (r *run) begun(c *aof.Contents, p *aof.Piece, path string) (int64, error) {
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
+// isCopy tells whether a copy has the header of the piece.
+func isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
 	if p.IsCheckpoint() {
-		if index, err := aof.VerifyCheckpoint(nil, path); err == nil && index == p.Last && info.Size() == p.Size && idOf(path) == p.ID {
-			return p.Size, nil
-		}
-		return 0, nil
+		return idOf(path) == p.ID
 	}
-	i, err := aof.ScanPiece(nil, path, min(info.Size(), p.Size), nil)
-	if err != nil || i.ID != p.ID || i.Log != c.Log || i.Frames == 0 {
-		return 0, nil
+	i, err := aof.ScanPiece(nil, path, aof.BlockBytes, nil)
+	return err == nil && i.Log == c.Log && i.ID == p.ID && i.Rewritten == p.Rewritten
+}
+
+// extent is a range of bytes.
+type extent struct{ from, to int64 }
+
+// examine describes the copy of a piece, which need not exist, and lists where it is not good.
+func (r *run) examine(p *aof.Piece, path string) (f File, lacking []extent, err error) {
+	f = File{Piece: *p}
+	at, next, fits := int64(aof.BlockBytes), p.First, true
+	if p.IsCheckpoint() {
+		at = p.Size
+		_, err = aof.VerifyCheckpoint(nil, path)
+	} else {
+		err = aof.SweepPiece(aof.OS(), path, p.Size, func(frame *record.Frame, pos, end int64) {
+			if pos != at && (p.Rewritten || frame.Index != next) {
+				lacking = append(lacking, extent{at, pos})
+			}
+			at, next, fits = end, frame.Index+1, fits && r.list.newest().fits(frame)
+			f.TimeMs, f.LastMs = cmp.Or(f.TimeMs, frame.TimeMs), frame.TimeMs
+		})
 	}
-	return i.End, nil
+	switch {
+	case !fits:
+		return f, nil, errDiverged
+	case err != nil || idOf(path) != p.ID:
+		lacking = []extent{{0, p.Size}}
+	case at < p.Size:
+		lacking = append(lacking, extent{at, p.Size})
+	}
+	f.Damaged = len(lacking) > 0
+	return f, lacking, nil
 }
 
 // idOf is the id of a copy, empty if it cannot be read.
@@ -241,36 +278,30 @@ func idOf(path string) string {
 	return id
 }
 
-// fetch copies the bytes of a piece from an offset on, behind what is there, and syncs.
-func (r *run) fetch(p *aof.Piece, path string, from int64) (err error) {
+// fetch copies extents of a piece into their places, and syncs.
+func (r *run) fetch(p *aof.Piece, path string, extents []extent) (err error) {
 	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	if from < p.Size {
-		if err := r.compare(p, out, from); err != nil {
-			return err
-		}
-	}
-	if err := out.Truncate(from); err != nil {
-		return err
-	}
 	b := make([]byte, readBytes)
-	for from < p.Size {
-		n, err := r.read(p, b[:min(int64(len(b)), p.Size-from)], from)
-		if err != nil {
-			return err
-		}
-		if _, err := out.WriteAt(b[:n], from); err != nil {
-			return err
-		}
-		from += int64(n)
-		if r.o.Progress != nil {
-			r.o.Progress(name(p), int64(n))
+	for _, e := range extents {
+		for e.from < e.to {
+			n, err := r.read(p, b[:min(int64(len(b)), e.to-e.from)], e.from)
+			if err != nil {
+				return err
+			}
+			if _, err := out.WriteAt(b[:n], e.from); err != nil {
+				return err
+			}
+			e.from += int64(n)
+			if r.o.Progress != nil {
+				r.o.Progress(name(p), int64(n))
+			}
 		}
 	}
-	return out.Sync()
+	return errors.Join(out.Truncate(p.Size), out.Sync())
 }
 
 func (r *run) read(p *aof.Piece, b []byte, off int64) (int, error) {
@@ -284,51 +315,23 @@ func (r *run) read(p *aof.Piece, b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// compare makes sure that what is there is of the same log: a copy of a data directory that went its own way has the same names and ids.
-func (r *run) compare(p *aof.Piece, out *os.File, end int64) error {
-	from := max(0, end-overlapBytes)
-	ours := make([]byte, end-from)
-	if _, err := out.ReadAt(ours, from); err != nil {
-		return err
+// assess finds out what the copy of a damaged log lacks.
+func (r *run) assess(c *aof.Contents) (err error) {
+	if o, ok := r.src.(*Offline); ok && !o.found.OK() { // it knows more: it has the sidecars and the log's end
+		r.result.Findings = o.found
+		return nil
 	}
-	for theirs := make([]byte, len(ours)); len(ours) > 0; {
-		n, err := r.read(p, theirs[:len(ours)], from)
-		if err != nil {
-			return err
+	var files []*File
+	for i := range c.Pieces {
+		f := r.have(&c.Pieces[i])
+		if files = append(files, f); f.Damaged {
+			r.result.Damage = append(r.result.Damage, f.Name+" is damaged at the source; its good parts were copied")
 		}
-		if !bytes.Equal(theirs[:n], ours[:n]) {
-			return fmt.Errorf("%w: it has the same id, but went another way since: choose an empty directory", ErrForeign)
-		}
-		ours, from = ours[n:], from+int64(n)
 	}
-	return nil
-}
-
-// examine verifies what has come.
-func (r *run) examine(c *aof.Contents, p *aof.Piece, path string) (f File, err error) {
-	f.Piece = *p
-	if p.IsCheckpoint() {
-		index, err := aof.VerifyCheckpoint(nil, path)
-		if err == nil && index != p.Last {
-			err = fmt.Errorf("%w: made at index %d", aof.ErrDamaged, index)
-		}
-		if err != nil {
-			return f, errors.Join(err, os.Remove(path))
-		}
-	} else {
-		i, err := aof.ScanPiece(nil, path, p.Size, nil)
-		switch {
-		case err != nil:
-			return f, errors.Join(err, os.Remove(path))
-		case i.Log != c.Log || i.ID != p.ID || i.Rewritten != p.Rewritten || i.First != p.First:
-			return f, errors.Join(fmt.Errorf("%w: another file came", aof.ErrDamaged), os.Remove(path))
-		case i.End != p.Size || i.Last != p.Last:
-			return f, fmt.Errorf("%w at the source: byte %d, index %d: %v (stop the server; ayder check and ayder repair say more)", aof.ErrDamaged, i.End, i.Last+1, i.Reason)
-		}
-		f.TimeMs, f.LastMs = i.TimeMs, i.LastMs
+	if c.Incomplete || !r.result.OK() {
+		r.result.Lost, err = lostOf(donorsOf(r.dir, files), c.Index)
 	}
-	f.SHA256, err = hashFile(path, p.Size)
-	return f, err
+	return err
 }
 
 // finish makes the list that was copied the newest point.
@@ -336,9 +339,9 @@ func (r *run) finish(c *aof.Contents) error {
 	if err := aof.OS().SyncDir(r.dir); err != nil {
 		return err
 	}
-	point := Point{Seq: 1, Index: c.Index, TimeMs: c.TimeMs, WholeFrom: c.WholeFrom}
+	point := Point{Seq: 1, Index: c.Index, TimeMs: c.TimeMs, WholeFrom: c.WholeFrom, Incomplete: !r.result.OK()}
 	if last := r.list.newest(); last != nil {
-		if len(r.fresh) == 0 && last.Index == point.Index {
+		if len(r.fresh) == 0 && last.Index == point.Index && last.Incomplete == point.Incomplete {
 			return r.unchanged(c, last)
 		}
 		point.Seq = last.Seq + 1
@@ -349,9 +352,10 @@ func (r *run) finish(c *aof.Contents) error {
 		f := r.list.find(p)
 		came := r.have(p)
 		switch {
-		case f == nil:
-			came.From, came.To = point.Seq, point.Seq
-			r.list.Files = append(r.list.Files, *came)
+		case f == nil || f.To+1 < point.Seq: // a repair may bring back a file that the points between do not have
+			entry := *came
+			entry.From, entry.To = point.Seq, point.Seq
+			r.list.Files = append(r.list.Files, entry)
 			continue
 		case f != came:
 			from := f.From
@@ -390,6 +394,9 @@ func (r *run) unchanged(c *aof.Contents, last *Point) error {
 
 // clean removes pieces that the list does not name.
 func (r *run) clean() error {
+	if pinned(r.dir) {
+		return nil // the next run does it
+	}
 	named := make(map[string]bool, len(r.list.Files))
 	for i := range r.list.Files {
 		named[name(&r.list.Files[i].Piece)] = true

@@ -1,0 +1,141 @@
+package aof
+
+import (
+	"cmp"
+	"hash/crc32"
+	"math"
+	"slices"
+)
+
+// A directory that was set back to a snapshot goes on with the same log id, file names and seeds, so checksums cannot
+// tell its frames from those of the history that was left. Only comparing can. Two histories that have parted never
+// meet again: if they have the same frame at one index, they agree on everything before it.
+
+// fingerprint identifies a frame. Rewriting changes the payload, so there the time must do.
+type fingerprint struct {
+	timeMs uint64
+	crc    uint32
+}
+
+// agreement is the result of comparing two sets of files.
+type agreement struct {
+	upTo    uint64 // the highest index at which both have the same frame
+	differs bool   // at a later one they do not
+}
+
+// compareSources compares from the back, so that it mostly reads a single segment of each side.
+func compareSources(fsys FS, ours, theirs []*source) (a agreement, err error) {
+	var pairs [][2]stretch
+	others := stretchesOf(theirs)
+	for _, t := range stretchesOf(ours) {
+		for _, u := range others {
+			if u, ok := u.within(t.first, t.last); ok {
+				pairs = append(pairs, [2]stretch{t, u})
+			}
+		}
+	}
+	slices.SortFunc(pairs, func(p, q [2]stretch) int { return cmp.Compare(q[1].last, p[1].last) })
+	for i := 0; err == nil && i < len(pairs) && pairs[i][1].last > a.upTo; i++ {
+		err = a.compare(fsys, pairs[i][0], pairs[i][1])
+	}
+	return a, err
+}
+
+func stretchesOf(sources []*source) (all []stretch) {
+	for _, c := range sources {
+		all = append(all, c.stretches...)
+	}
+	return all
+}
+
+func (a *agreement) compare(fsys FS, t, u stretch) error {
+	of := func(f *frameAt) fingerprint {
+		if t.src.seed != u.src.seed {
+			return fingerprint{timeMs: f.TimeMs}
+		}
+		return fingerprint{f.TimeMs, crc32.Checksum(f.Payload, castagnoli)}
+	}
+	known := make(map[uint64]fingerprint)
+	if err := u.frames(fsys, func(f *frameAt) error { known[f.Index] = of(f); return nil }); err != nil {
+		return err
+	}
+	return t.frames(fsys, func(f *frameAt) error {
+		if other, ok := known[f.Index]; ok && other == of(f) {
+			a.upTo = max(a.upTo, f.Index)
+		} else if ok {
+			a.differs = true
+		}
+		return nil
+	})
+}
+
+// compare stops using the donors where they part from the directory's history.
+func (s *Salvage) compare() error {
+	n := slices.IndexFunc(s.sources, func(c *source) bool { return !c.own })
+	if n < 0 {
+		return nil
+	}
+	own, donors := s.sources[:n], s.sources[n:]
+	a, err := compareSources(s.o.FS, own, donors)
+	for _, t := range stretchesOf(donors) {
+		if t, ok := t.within(a.upTo+1, math.MaxUint64); ok && err == nil && !a.differs && n+len(s.seals) > 0 {
+			a.differs, err = s.misfits(t, stretchesOf(own))
+		}
+	}
+	if s.Diverged = a.differs; !s.Diverged {
+		return err
+	}
+	for _, c := range donors {
+		c.acked = 0
+		c.stretches = slices.DeleteFunc(c.stretches, func(t stretch) bool { return t.first > a.upTo })
+		for i := range c.stretches {
+			c.stretches[i].last = min(c.stretches[i].last, a.upTo)
+		}
+	}
+	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return !c.own && c.reach > a.upTo })
+	return err
+}
+
+// misfits tells whether frames that the directory lacks contradict its sidecars, or the places of its later frames.
+func (s *Salvage) misfits(t stretch, own []stretch) (bad bool, err error) {
+	other := func(seed uint64) bool { return seed != t.src.seed || t.src.rewritten() }
+	own = slices.DeleteFunc(own, func(u stretch) bool { return other(u.src.seed) })
+	seals := slices.DeleteFunc(slices.Clone(s.seals), func(h seal) bool { return other(h.seed) })
+	err = t.frames(s.o.FS, func(f *frameAt) error {
+		for _, h := range seals {
+			bad = bad || f.Index < h.first || f.Index > h.last || f.end() > h.end ||
+				f.Index == h.first && f.TimeMs != h.minTime || f.Index == h.last && f.TimeMs != h.maxTime
+		}
+		for _, u := range own {
+			bad = bad || f.Index < u.first && f.end() > u.pos ||
+				f.Index+1 == u.first && u.pos != f.end() && u.pos != blockUp(f.end())
+		}
+		return nil
+	})
+	return bad, err
+}
+
+// Diverge tells whether two copies of the segment that begins at first are of different histories.
+func Diverge(fsys FS, first uint64, a, b string) (bool, error) {
+	var both []*source
+	for _, path := range []string{a, b} {
+		c, err := openSource(fsys, path, first, 0)
+		if err != nil || c == nil {
+			return false, err
+		}
+		if err := c.scan(fsys); err != nil {
+			return false, err
+		}
+		both = append(both, c)
+	}
+	found, err := compareSources(fsys, both[:1], both[1:])
+	return found.differs, err
+}
+
+// Grafted tells whether the frame at index is a donor's while the checkpoint is the directory's. Only the owner of the
+// log can tell whether the two belong together.
+func (s *Salvage) Grafted(index uint64) bool {
+	return s.stateFrom.own && slices.ContainsFunc(s.chosen, func(t stretch) bool {
+		return !t.src.own && t.first <= index && index <= t.last
+	})
+}

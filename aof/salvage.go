@@ -1,0 +1,378 @@
+package aof
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"sort"
+
+	"ayder/internal/record"
+)
+
+// A salvage finds all that can be read of a damaged log, in its directory and in copies of its files. For every index
+// it picks one file that has it; what no file has is a hole. Finding this out changes nothing. What the holes cost is
+// for the log's owner to say, who then has the result written (mend.go).
+
+// Donor is a copy of a file of the log.
+type Donor struct {
+	Path string
+	Piece
+}
+
+// SalvageOptions say where to look.
+type SalvageOptions struct {
+	FS     FS
+	Dir    string  // locked by the caller; empty: there are only donors
+	Donors []Donor // the better ones first
+	End    uint64  // the last index, where that is known; what is behind it is left out
+}
+
+// Salvage is what was found.
+type Salvage struct {
+	Checkpoint uint64 // index of the newest checkpoint that can be read, 0: none
+	Reach      uint64 // nothing in it is of a later index
+	State      []byte // its payload
+	End        uint64 // the last index that the log is known to have had
+	Blind      bool   // it may have had more
+	Diverged   bool   // the donors went another way from some index on, and are not used from there
+
+	o         SalvageOptions
+	id        logID
+	names     []string // in Dir
+	sources   []*source
+	seals     []seal
+	states    []savedState
+	stateFrom savedState
+	chosen    []stretch // by index, apart from each other
+}
+
+// seal is a sound sidecar of the directory. It tells what its segment held, also if that is gone.
+type seal struct {
+	sidecarHeader
+	runs []run
+}
+
+// savedState is a sound checkpoint.
+type savedState struct {
+	path         string
+	own          bool
+	index, reach uint64
+	log          logID
+}
+
+// Hole is indexes whose frames cannot be replayed.
+type Hole struct {
+	First, Last uint64
+	BytesMax    uint64                   // that they can have taken
+	Ends        map[record.Stream]uint64 // where streams ended after them, if sidecars say so; else nil
+}
+
+// NewSalvage reads everything. The error wraps ErrForeign if the donors are of another log.
+func NewSalvage(o SalvageOptions) (*Salvage, error) {
+	s := &Salvage{o: o}
+	for _, step := range []func() error{s.list, s.identify, s.scan, s.compare, s.loadState} {
+		if err := step(); err != nil {
+			return nil, fmt.Errorf("aof: %w", err)
+		}
+	}
+	s.choose()
+	s.findEnd()
+	return s, nil
+}
+
+func (s *Salvage) list() (err error) {
+	if s.o.Dir != "" {
+		if s.names, err = s.o.FS.List(s.o.Dir); err != nil {
+			return err
+		}
+	}
+	slices.Sort(s.names)
+	for _, name := range s.names {
+		if err := s.add(Donor{filepath.Join(s.o.Dir, name), Piece{Name: name}}, true); err != nil {
+			return err
+		}
+	}
+	for _, d := range s.o.Donors {
+		if err := s.add(d, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Salvage) add(d Donor, own bool) error {
+	if index, ok := numberIn(d.Name, checkpointPrefix, checkpointSuffix); ok {
+		return s.addState(d, index, own)
+	}
+	if _, ok := numberIn(d.Name, "", sidecarSuffix); ok {
+		h, runs, err := readHead(&sparing{FS: s.o.FS}, d.Path)
+		if err == nil {
+			s.seals = append(s.seals, seal{h, runs})
+		}
+		return nil
+	}
+	first, named := numberIn(d.Name, "", segmentSuffix)
+	if _, spare := numberIn(d.Name, sparePrefix, readySuffix); !named && !spare {
+		return nil
+	}
+	if own {
+		if err := settle(s.o.FS, d.Path); err != nil {
+			return err
+		}
+	}
+	c, err := openSource(s.o.FS, d.Path, first, d.Size)
+	if c != nil {
+		c.own = own
+		s.sources = append(s.sources, c)
+	}
+	return err
+}
+
+func (s *Salvage) addState(d Donor, index uint64, own bool) error {
+	header, err := scanCheckpoint(s.o.FS, d.Path)
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion) || errors.Is(err, fs.ErrNotExist) {
+		return nil // no checksum covers the version, so a wrong one may be damage
+	}
+	if le := binary.LittleEndian; err == nil && le.Uint64(header[16:]) == index {
+		reach := cmp.Or(d.Reach, le.Uint64(header[56:]), index)
+		s.states = append(s.states, savedState{d.Path, own, index, reach, logID(header[40:56])})
+	}
+	return err
+}
+
+// identify takes the log id that most files of the directory have, and forgets the files that have another.
+func (s *Salvage) identify() error {
+	votes, donors := make(map[logID]int), logID{}
+	vote := func(id logID, own bool) {
+		if !own || id == (logID{}) {
+			donors = cmp.Or(donors, id)
+		} else if votes[id]++; votes[id] >= votes[s.id] {
+			s.id = id
+		}
+	}
+	for _, c := range s.sources {
+		vote(c.log, c.own)
+	}
+	for _, c := range s.states {
+		vote(c.log, c.own)
+	}
+	for _, h := range s.seals {
+		vote(h.log, true)
+	}
+	if s.id = cmp.Or(s.id, donors); donors != (logID{}) && donors != s.id {
+		return fmt.Errorf("%w: the backup is of log %x, the directory has log %x", ErrForeign, donors, s.id)
+	}
+	s.sources = slices.DeleteFunc(s.sources, func(c *source) bool { return !c.headless && c.log != s.id })
+	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return c.log != s.id })
+	s.seals = slices.DeleteFunc(s.seals, func(c seal) bool { return c.log != s.id })
+	return nil
+}
+
+func (s *Salvage) scan() error {
+	for _, c := range s.sources {
+		if c.headless {
+			if err := s.guessHeader(c); err != nil {
+				return err
+			}
+		}
+		if err := c.scan(s.o.FS); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Salvage) guessHeader(c *source) error {
+	var seeds []uint64
+	for _, o := range s.sources {
+		if !o.headless && o.first == c.first {
+			seeds = append(seeds, o.seed)
+		}
+	}
+	for _, h := range s.seals {
+		if h.first == c.first {
+			seeds = append(seeds, h.seed)
+		}
+	}
+	c.seed, c.log, c.size, c.guessed = randomSeed(), s.id, max(blockUp(c.length), SegmentBytesMin), true
+	err := c.findSeed(s.o.FS, seeds)
+	for _, o := range s.sources {
+		if !o.headless && o.seed == c.seed {
+			c.segmentHeader, c.guessed = o.segmentHeader, false
+		}
+	}
+	return err
+}
+
+func (s *Salvage) loadState() (err error) {
+	for _, c := range s.states {
+		if c.index > s.Checkpoint && c.reach <= cmp.Or(s.o.End, math.MaxUint64) {
+			s.Checkpoint, s.Reach, s.stateFrom = c.index, c.reach, c
+		}
+	}
+	if s.Checkpoint > 0 {
+		s.State, err = readCheckpoint(s.o.FS, s.stateFrom.path, s.Checkpoint)
+	}
+	return err
+}
+
+// replayable tells whether a source has all that the checkpoint needs of it. A rewritten one has no commands.
+func (s *Salvage) replayable(c *source) bool { return c.extent.last <= s.Checkpoint }
+
+// choose gives every index to the first source that has it, and to one that cannot be replayed only as a last resort.
+func (s *Salvage) choose() {
+	for _, replayable := range []bool{true, false} {
+		for _, c := range s.sources {
+			for _, t := range c.stretches {
+				if t, ok := t.within(1, cmp.Or(s.o.End, math.MaxUint64)); ok && s.replayable(c) == replayable {
+					s.fill(t)
+				}
+			}
+		}
+	}
+}
+
+// fill chooses the parts of t that nothing was chosen for yet.
+func (s *Salvage) fill(t stretch) {
+	i := sort.Search(len(s.chosen), func(i int) bool { return s.chosen[i].last >= t.first })
+	for ; t.first <= t.last; i++ {
+		free := t
+		if i < len(s.chosen) {
+			free.last = min(t.last, s.chosen[i].first-1)
+		}
+		if free.first <= free.last {
+			s.chosen = slices.Insert(s.chosen, i, free)
+		}
+		t.first = s.chosen[i].last + 1
+	}
+}
+
+// findEnd ends the log as recovery does: at the first hole that nothing proves to have been durable.
+func (s *Salvage) findEnd() {
+	if s.End = s.o.End; s.End != 0 {
+		return
+	}
+	s.End = s.Reach
+	for _, c := range s.sources {
+		if s.End = max(s.End, c.acked); !c.own && len(c.stretches) > 0 {
+			s.End = max(s.End, c.stretches[len(c.stretches)-1].last)
+		}
+	}
+	for _, h := range s.seals {
+		s.End = max(s.End, h.last)
+	}
+	for i, t := range s.chosen {
+		if t.first > s.End+1 {
+			s.chosen = s.chosen[:i]
+			break
+		}
+		s.End = max(s.End, t.last)
+	}
+	s.Blind = s.blind()
+}
+
+// blind tells whether the directory fails to show that nothing came after End.
+func (s *Salvage) blind() bool {
+	var tail *source // the file in which the log ends
+	for _, c := range s.sources {
+		switch {
+		case !c.own:
+		case c.first != 0 && c.first <= s.End:
+			if tail == nil || c.last() >= tail.last() {
+				tail = c
+			}
+		case c.hidden:
+			return true
+		}
+	}
+	if tail == nil {
+		return s.End > 0
+	}
+	if slices.ContainsFunc(s.seals, func(h seal) bool { return h.seed == tail.seed && h.last < s.End }) {
+		return true
+	}
+	return tail.hidden || !tail.remains && (tail.last() < s.End || len(tail.stretches) == 0)
+}
+
+// Frames visits the frames that were chosen, in order.
+func (s *Salvage) Frames(visit func(record.Frame) error) error {
+	for _, t := range s.chosen {
+		if err := t.frames(s.o.FS, func(f *frameAt) error { return visit(f.Frame) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastTime is the time of the last frame, 0 if there is none.
+func (s *Salvage) lastTime() (ms uint64, err error) {
+	for i := len(s.chosen) - 1; i >= 0 && ms == 0 && err == nil; i-- {
+		err = s.chosen[i].frames(s.o.FS, func(f *frameAt) error { ms = f.TimeMs; return nil })
+	}
+	return ms, err
+}
+
+// Holes lists what is missing behind the checkpoint.
+func (s *Salvage) Holes() (holes []Hole) {
+	before := stretch{last: s.Checkpoint}
+	for _, t := range append(slices.Clone(s.chosen), stretch{src: &source{}, first: s.End + 1, last: s.End + 1}) {
+		if t.last < s.Checkpoint || !s.replayable(t.src) {
+			continue
+		}
+		if h := (Hole{First: before.last + 1, Last: t.first - 1}); h.First <= h.Last {
+			h.BytesMax, h.Ends = (h.Last-h.First+1)*record.FrameBytesMax, s.endsAfter(h)
+			if before.src != nil && before.src.seed == t.src.seed {
+				h.BytesMax = uint64(t.pos - before.end)
+			}
+			holes = append(holes, h)
+		}
+		before = t
+	}
+	return holes
+}
+
+func (s *Salvage) endsAfter(hole Hole) map[record.Stream]uint64 {
+	ends := make(map[record.Stream]uint64)
+	for _, h := range s.seals {
+		rewritten := func(c *source) bool { return c.seed == h.seed && c.rewritten() }
+		if h.first > hole.First || h.last < hole.First || slices.ContainsFunc(s.sources, rewritten) {
+			continue
+		}
+		for i := range h.runs {
+			ends[h.runs[i].stream] = h.runs[i].next
+		}
+		if hole.First = h.last + 1; hole.First > hole.Last {
+			return ends
+		}
+	}
+	return nil
+}
+
+// DropFront forgets the donors' segments in front of the log of which nothing is wanted: the log had dropped them.
+func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
+	for _, p := range s.parts() {
+		keep := p.last() >= s.Checkpoint || len(s.replaced(p)) > 0
+		for i := 0; i < len(p) && !keep; i++ {
+			err := p[i].frames(s.o.FS, func(f *frameAt) error {
+				it := f.Iter()
+				for sec, ok := it.Next(); ok && !keep; sec, ok = it.Next() {
+					keep = sec.Type == record.SectionRecords && wanted(&sec)
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if keep {
+			break
+		}
+		s.chosen = s.chosen[len(p):]
+	}
+	return nil
+}

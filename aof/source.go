@@ -1,0 +1,200 @@
+package aof
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"ayder/internal/record"
+)
+
+// One file as a salvage reads it. Nothing about it need be sound: it may be too short, have blocks that cannot be read,
+// or lack its header. Reading it once yields its stretches, the runs of good frames, which is all that is kept in
+// memory.
+
+// source is a segment or spare of the damaged directory, or a copy from a backup.
+type source struct {
+	segmentHeader
+	path     string
+	own      bool
+	length   int64  // bytes that count
+	first    uint64 // 0: a spare without frames
+	headless bool   // the header cannot be read
+	guessed  bool   // and no copy has it, so nobody knows whether the segment was rewritten
+	faulty   bool   // the file must be replaced even if it has all its frames
+
+	stretches []stretch
+	acked     uint64 // the highest index that it proves to have been durable
+	remains   bool   // something that is no frame follows the last one
+	hidden    bool   // bytes that cannot be read may hold further frames
+}
+
+// stretch is indexes of which a source has all that is needed. In a rewritten segment that may be no frame at all.
+type stretch struct {
+	src         *source
+	first, last uint64
+	pos, end    int64 // its frames lie between these bytes
+}
+
+// last is the highest index that the source is known to stand for.
+func (c *source) last() uint64 {
+	if n := len(c.stretches); n > 0 {
+		return max(c.extent.last, c.stretches[n-1].last)
+	}
+	return max(c.extent.last, c.first)
+}
+
+// openSource reads a file's header. A length of 0 is all of it. A file that is missing gives nil.
+func openSource(fsys FS, path string, first uint64, length int64) (*source, error) {
+	f, err := (&sparing{FS: fsys}).Open(path, ReadOnly)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	c := &source{path: path, first: first}
+	if c.length, err = f.Size(); err != nil {
+		return nil, err
+	}
+	if length > 0 {
+		c.length = min(c.length, length)
+	}
+	c.segmentHeader, err = headerOf(f, path)
+	if errors.Is(err, ErrDamaged) && !errors.Is(err, ErrVersion) {
+		c.segmentHeader, c.headless, err = segmentHeader{}, true, nil
+	}
+	return c, err
+}
+
+// read calls fn with a sweeper over the file. A block that cannot be read is zeros to it, and is noted in around.
+func (c *source) read(fsys FS, fn func(sweep *sweeper, around *sparing) error) error {
+	around := &sparing{FS: fsys}
+	f, err := around.Open(c.path, ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	sweep := newSweeper(f, &segmentHeader{size: c.length, seed: c.seed})
+	if err := fn(&sweep, around); err != nil {
+		return fmt.Errorf("%s: %w", c.path, err)
+	}
+	return nil
+}
+
+// findSeed looks for the seed of a file without a header: among those given, in what is left of the header, and by
+// computing it from the first frame.
+func (c *source) findSeed(fsys FS, seeds []uint64) error {
+	return c.read(fsys, func(sweep *sweeper, _ *sparing) error {
+		b, err := sweep.w.view(0, BlockBytes+record.FrameHeaderBytes)
+		if len(b) < BlockBytes+record.FrameHeaderBytes {
+			return err
+		}
+		h, bad := record.ReadHeader(b[BlockBytes:])
+		fits := func(seed uint64, from int64) (ok bool, err error) {
+			sweep.seed, sweep.pos, sweep.budget = seed, from, searchSegments*c.length
+			if _, ok, err = sweep.next(); ok {
+				c.seed = seed
+			}
+			return ok, err
+		}
+		for _, seed := range append(seeds, binary.LittleEndian.Uint64(b[24:])) {
+			if ok, err := fits(seed, BlockBytes); ok || err != nil {
+				return err
+			}
+		}
+		if b, err = sweep.w.view(BlockBytes, int(h.Size)); err == nil && bad == nil {
+			_, err = fits(record.SeedOf(b), BlockBytes+int64(record.AlignedSize(len(b))))
+		}
+		return err
+	})
+}
+
+// scan finds the stretches.
+func (c *source) scan(fsys FS) error {
+	return c.read(fsys, func(sweep *sweeper, around *sparing) error {
+		if c.rewritten() {
+			c.stretches = []stretch{{c, c.first, c.first - 1, BlockBytes, BlockBytes}}
+		}
+		for {
+			f, ok, err := sweep.next()
+			if err != nil {
+				return err
+			}
+			if !ok {
+				break
+			}
+			if f.Validate() == nil {
+				c.note(&f)
+			}
+		}
+		short := c.length < c.size
+		c.faulty = c.headless || short || len(around.blocks) > 0
+		if c.rewritten() {
+			if t := &c.stretches[len(c.stretches)-1]; t.end == c.extent.end {
+				t.last = c.extent.last
+			}
+			c.acked = c.extent.last
+			return nil
+		}
+		_, to, err := nonZero(&sweep.w, sweep.pos)
+		next := blockUp(sweep.pos) + record.FrameHeaderBytes // zeros up to here show that no frame follows
+		c.remains = to != 0
+		c.hidden = c.remains && c.guessed || short && (c.remains || c.length < next)
+		for _, d := range around.blocks {
+			c.hidden = c.hidden || d.Pos+BlockBytes > sweep.pos && (c.remains || d.Pos < next)
+		}
+		return err
+	})
+}
+
+func (c *source) note(f *frameAt) {
+	c.acked = max(c.acked, f.Durable)
+	if c.first == 0 {
+		c.first = f.Index
+	}
+	if n := len(c.stretches); n > 0 {
+		t := &c.stretches[n-1]
+		if f.Index <= t.last {
+			return
+		}
+		if f.Index == t.last+1 || c.rewritten() && f.pos == t.end {
+			t.last, t.end = f.Index, f.end()
+			return
+		}
+	}
+	c.stretches = append(c.stretches, stretch{c, f.Index, f.Index, f.pos, f.end()})
+}
+
+// frames visits the frames of a stretch.
+func (t stretch) frames(fsys FS, visit func(*frameAt) error) error {
+	return t.src.read(fsys, func(sweep *sweeper, _ *sparing) error {
+		sweep.pos = t.pos
+		for before := uint64(0); sweep.pos < t.end; {
+			f, ok, err := sweep.next()
+			follows := ok && (f.pos == sweep.gapAt || f.Index == before+1)
+			before = f.Index
+			switch {
+			case err != nil:
+				return err
+			case !follows:
+				return fmt.Errorf("the frame at byte %d could be read a moment ago, and now cannot", sweep.gapAt)
+			case f.Index > t.last:
+				return nil
+			case f.Index >= t.first:
+				if err := visit(&f); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// within is the part of t from first to last; ok is false if there is none.
+func (t stretch) within(first, last uint64) (part stretch, ok bool) {
+	t.first, t.last = max(t.first, first), min(t.last, last)
+	return t, t.first <= t.last
+}

@@ -1,0 +1,124 @@
+package aof
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A repair changes many files, and a log with half of the changes is worse than the damaged one. So the new files are
+// written under other names first, then a list of all steps. Until the list is durable nothing has changed. From then
+// on the log does not open before FinishRepair has taken the steps, each of which can be repeated.
+
+const (
+	swapName     = "REPAIRING"
+	stagedSuffix = ".new"
+)
+
+// ErrRepairing says that FinishRepair must run first.
+var ErrRepairing = errors.New("a repair was interrupted: run the same `ayder repair` again")
+
+// swap is the list. All names are of files in dir.
+type swap struct {
+	fs  FS
+	dir string
+
+	Remove  []string          `json:"remove"`
+	Aside   []string          `json:"aside"`
+	Headers map[string][]byte `json:"headers"` // new header blocks of segments that stay
+	Install []string          `json:"install"`
+}
+
+// stage returns the path at which the file that is to get a name is made.
+func (w *swap) stage(name string) string {
+	w.Install = append(w.Install, name)
+	return filepath.Join(w.dir, name+stagedSuffix)
+}
+
+// commit takes the steps, unless staging has failed.
+func (w *swap) commit(staging error) error {
+	list, err := json.Marshal(w)
+	if err = errors.Join(staging, err, w.fs.SyncDir(w.dir)); err != nil {
+		for _, name := range w.Install {
+			_ = w.fs.Remove(filepath.Join(w.dir, name+stagedSuffix)) // else the next repair does
+		}
+		return fmt.Errorf("aof: repair %s: %w", w.dir, err)
+	}
+	if err := writeFile(w.fs, w.dir, filepath.Join(w.dir, swapName), list); err != nil {
+		return fmt.Errorf("aof: repair %s: %w", w.dir, err)
+	}
+	_, err = FinishRepair(w.fs, w.dir)
+	return err
+}
+
+// FinishRepair completes a repair of dir, which the caller has locked, if there is one under way.
+func FinishRepair(fsys FS, dir string) (finished bool, err error) {
+	path := filepath.Join(dir, swapName)
+	f, err := fsys.Open(path, ReadOnly)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("aof: %w", err)
+	}
+	w := &swap{fs: fsys, dir: dir}
+	list, err := readWhole(f)
+	if err = errors.Join(err, f.Close(), json.Unmarshal(list, w)); err == nil {
+		err = w.run()
+	}
+	if err == nil {
+		err = errors.Join(fsys.Remove(path), fsys.SyncDir(dir))
+	}
+	if err != nil {
+		return false, fmt.Errorf("aof: %s: %w: %w", path, err, ErrRepairing)
+	}
+	return true, nil
+}
+
+// run goes by the names in the directory, so nothing in the list becomes a path.
+func (w *swap) run() error {
+	names, err := w.fs.List(w.dir)
+	if err != nil {
+		return err
+	}
+	aside := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		if slices.Contains(w.Install, name) {
+			return !slices.Contains(names, name+stagedSuffix) // it is the new file already
+		}
+		return !slices.Contains(w.Aside, name)
+	})
+	if len(aside) > 0 {
+		err = moveAside(w.fs, w.dir, aside)
+	}
+	for i := 0; i < len(names) && err == nil; i++ {
+		path := filepath.Join(w.dir, names[i])
+		switch name, staged := strings.CutSuffix(names[i], stagedSuffix); {
+		case !Owns(name):
+		case staged && slices.Contains(w.Install, name):
+			err = w.fs.Rename(path, filepath.Join(w.dir, name))
+		case staged || slices.Contains(w.Remove, name):
+			err = w.fs.Remove(path)
+		case w.Headers[name] != nil:
+			err = w.stamp(path, w.Headers[name])
+		}
+	}
+	return errors.Join(err, w.fs.SyncDir(w.dir))
+}
+
+func (w *swap) stamp(path string, header []byte) error {
+	block, free, err := anonBlocks(1)
+	if err != nil {
+		return err
+	}
+	defer free()
+	copy(block, header)
+	f, err := w.fs.Open(path, WriteThrough)
+	if err != nil {
+		return err
+	}
+	return errors.Join(writeAll(f, block, 0), f.Close())
+}

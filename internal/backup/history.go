@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"ayder/aof"
+	"ayder/internal/record"
+)
+
+// A disk that was set back to a snapshot has the same log id, names and seeds as before, and other frames. Two checks
+// keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in the same
+// file is compared. Since that file may have been rewritten, every frame that comes must also fit the newest point.
+
+var errDiverged = fmt.Errorf("%w: it has the same id, but was set back since: choose an empty directory", ErrForeign)
+
+func (r *run) sameHistory(c *aof.Contents) error {
+	for _, p := range slices.Backward(c.Pieces) {
+		if p.IsCheckpoint() || p.Rewritten {
+			continue
+		}
+		var last extent
+		path := r.copyOf(&p)
+		err := aof.SweepPiece(aof.OS(), path, 0, func(_ *record.Frame, pos, end int64) { last = extent{pos, end} })
+		switch {
+		case err != nil && !errors.Is(err, aof.ErrDamaged):
+			return err
+		case last.to > p.Size:
+			return errDiverged
+		case last.to > 0:
+			return r.compare(&p, path, last.from)
+		}
+	}
+	return nil
+}
+
+// compare compares the header of the frame at pos, which has its checksum and time.
+func (r *run) compare(p *aof.Piece, path string, pos int64) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var ours, theirs [record.FrameHeaderBytes]byte
+	if _, err := f.ReadAt(ours[:], pos); err != nil {
+		return err
+	}
+	if n, err := r.read(p, theirs[:], pos); err != nil || bytes.Equal(ours[:], theirs[:n]) {
+		return err
+	}
+	// It may only have rotted at the source. The whole piece tells.
+	other := path + tmpSuffix
+	defer os.Remove(other)
+	if err := r.fetch(p, other, []extent{{0, p.Size}}); err != nil {
+		return err
+	}
+	diverge, err := aof.Diverge(aof.OS(), p.First, path, other)
+	if diverge {
+		return errDiverged
+	}
+	return err
+}
+
+// fits tells whether a frame can be of the history that has the point, which may be nil. Time never falls in a log.
+func (p *Point) fits(f *record.Frame) bool {
+	if p == nil || p.TimeMs == 0 || p.Incomplete || f.Index > p.Index {
+		return true
+	}
+	return f.TimeMs == p.TimeMs || f.TimeMs < p.TimeMs && f.Index < p.Index
+}

@@ -1,0 +1,50 @@
+package backup
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"ayder/aof"
+)
+
+// handOver gives what root has made in a data directory to the directory's owner, as whom the server runs. That user
+// can put links there, so none is followed, and a file with a second name is left alone.
+func handOver(dir string) error {
+	info, err := os.Stat(dir)
+	if os.Geteuid() != 0 || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil || statOf(info).Uid == 0 {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	entries, err := fs.ReadDir(root.FS(), ".")
+	for _, e := range entries {
+		ours := aof.Owns(e.Name()) || e.Name() == "LOCK" || e.Name() == "quarantine"
+		if ours && (e.IsDir() || e.Type().IsRegular()) {
+			err = errors.Join(err, give(root, e.Name(), statOf(info)))
+		}
+	}
+	return err
+}
+
+func give(root *os.Root, name string, to *syscall.Stat_t) error {
+	f, err := root.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || statOf(info).Uid != 0 || !info.IsDir() && statOf(info).Nlink > 1 {
+		return err
+	}
+	return f.Chown(int(to.Uid), int(to.Gid))
+}
+
+func statOf(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }

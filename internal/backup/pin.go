@@ -1,0 +1,35 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"syscall"
+)
+
+// A restore may take hours. Backups go on meanwhile, but must not remove its files. So readers share a lock on the
+// directory itself, which needs no right to write, and a run removes files only if it can have that lock alone. Where
+// the file system has no such locks, both go ahead.
+
+// pin keeps the files of the backup in dir until release is called.
+func pin(dir string) (release func()) {
+	release, _ = lockDir(dir, syscall.LOCK_SH)
+	return release
+}
+
+// pinned tells whether somebody reads the backup in dir. Who begins later has the present list.
+func pinned(dir string) bool {
+	release, err := lockDir(dir, syscall.LOCK_EX|syscall.LOCK_NB)
+	release()
+	return errors.Is(err, syscall.EWOULDBLOCK)
+}
+
+func lockDir(dir string, how int) (release func(), err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return func() {}, err
+	}
+	return func() {
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child that is being started shares the descriptor
+		f.Close()
+	}, syscall.Flock(int(f.Fd()), how)
+}

@@ -1,0 +1,270 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"sort"
+
+	"ayder/aof"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// What is lost is the difference between two things: what the state says a log has, and what its frames hold. The state
+// is the newest checkpoint and a replay of the frames behind it. So damage that a checkpoint covers is known to the
+// offset, and costs nothing if its messages were deleted. Of a hole behind it only later frames and sidecars can tell.
+
+// tally is told a log's frames and says what is lost.
+type tally struct {
+	state *engine.Salvager
+	after uint64 // index of the checkpoint
+	held  map[record.Stream]*holding
+	lost  []string // for people, one loss each
+}
+
+// holding is the records of one stream that were seen.
+type holding struct {
+	ranges []aof.Range
+	index  uint64 // of the last frame with any
+}
+
+func newTally(checkpoint uint64, payload []byte) (*tally, error) {
+	// The server's settings are not known here, so no idempotency key is forgotten: its next start does that.
+	e, err := restoreEngine(engine.Config{IdemWindowMs: 1 << 60, IdemKeysMax: engine.IdemKeysTotalMax}, payload)
+	return &tally{state: engine.NewSalvager(e), after: checkpoint, held: make(map[record.Stream]*holding)}, err
+}
+
+func restoreEngine(c engine.Config, payload []byte) (*engine.Engine, error) {
+	e := engine.New(c)
+	if payload == nil {
+		return e, nil
+	}
+	return e, e.Restore(payload)
+}
+
+// salvage finds what can be read and tallies it. The tally's state is then that of the log without what is lost.
+func salvage(o aof.SalvageOptions) (*aof.Salvage, *tally, error) {
+	s, err := aof.NewSalvage(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := newTally(s.Checkpoint, s.State)
+	if err != nil {
+		return nil, nil, err
+	}
+	stateMs := t.state.Shard(0).KVTime()
+	err = s.Frames(func(f record.Frame) error {
+		if f.Index == s.Reach && f.TimeMs < stateMs && s.Grafted(f.Index) {
+			return fmt.Errorf("%w: its index %d is older than the directory's checkpoint says", ErrForeign, f.Index)
+		}
+		return t.frame(f)
+	})
+	if err == nil {
+		err = t.finish(s.Holes(), s.End, s.Blind)
+	}
+	if err == nil && len(s.Donated()) > 0 {
+		err = s.DropFront(t.wanted())
+	}
+	return s, t, err
+}
+
+// lostOf names what files of a backup lack of the log up to index.
+func lostOf(donors []aof.Donor, index uint64) ([]string, error) {
+	_, t, err := salvage(aof.SalvageOptions{FS: aof.OS(), Donors: donors, End: index})
+	if err != nil {
+		return nil, err
+	}
+	return t.lost, nil
+}
+
+func (t *tally) of(s record.Stream) *holding {
+	if t.held[s] == nil {
+		t.held[s] = &holding{}
+	}
+	return t.held[s]
+}
+
+func (t *tally) frame(f record.Frame) error {
+	it := f.Iter()
+	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+		if sec.Type != record.SectionRecords {
+			continue
+		}
+		h, next := t.of(sec.Stream), sec.Base+uint64(sec.Count)
+		switch n := len(h.ranges); {
+		case n == 0 || h.ranges[n-1].Next < sec.Base:
+			h.ranges = append(h.ranges, aof.Range{First: sec.Base, Next: next})
+		case h.ranges[n-1].Next == sec.Base:
+			h.ranges[n-1].Next = next
+		default:
+			return fmt.Errorf("the files are of two histories: index %d has offset %d again", f.Index, sec.Base)
+		}
+		h.index = f.Index
+	}
+	if f.Index <= t.after {
+		return nil
+	}
+	return t.state.Apply(f)
+}
+
+func (t *tally) lose(format string, args ...any) {
+	t.lost = append(t.lost, fmt.Sprintf(format, args...))
+}
+
+// finish names what is lost and gives it up in the state. end and blind are as in aof.Salvage.
+func (t *tally) finish(holes []aof.Hole, end uint64, blind bool) error {
+	for _, h := range holes {
+		t.lose("log indexes %d to %d, with any commands and changes of keys in them", h.First, h.Last)
+		for s, next := range h.Ends {
+			if err := t.state.Reserve(s, next, end+1); err != nil {
+				return err
+			}
+		}
+	}
+	if blind {
+		t.lose("log indexes %d and later, if there were any", end+1)
+	}
+	for _, index := range slices.Compact(t.state.Dropped) {
+		t.lose("a command at log index %d, which depends on a lost one", index)
+	}
+	for _, id := range t.state.Unnamed {
+		if topic := t.state.TopicByID(id); topic != nil {
+			t.lose("the name and settings of a topic; its messages are kept in %s", topic.Name())
+		}
+	}
+	for name, p := range partitions(t.state.Engine) {
+		for _, g := range missing(t.state.Engine, p, t.of(p.Stream()).ranges) {
+			t.lose("%s offsets %d to %d", name, g.First, g.Next-1)
+			t.state.GiveUp(p, g)
+		}
+		open, room := t.unknownEnd(p, holes, end)
+		if open || blind {
+			t.lose("%s offsets %d and later", name, p.Next())
+		}
+		if g := (engine.Gap{First: p.Next(), Next: p.Next() + room}); room > 0 {
+			if err := t.state.Reserve(p.Stream(), g.Next, end+1); err != nil {
+				return err
+			}
+			t.state.GiveUp(p, g)
+		}
+	}
+	t.finishKeys(end)
+	return nil
+}
+
+// unknownEnd tells whether holes may have held a partition's last messages, and how many fit those in the log's middle.
+func (t *tally) unknownEnd(p *engine.Partition, holes []aof.Hole, end uint64) (open bool, room uint64) {
+	known := max(t.of(p.Stream()).index, t.state.TopicByID(p.Stream().Topic).Created())
+	for _, h := range holes {
+		if h.Last > known && h.Ends == nil {
+			if open = true; h.Last < end {
+				room += h.BytesMax / record.RecordHeaderBytes
+			}
+		}
+	}
+	return open, room
+}
+
+func (t *tally) finishKeys(end uint64) {
+	for bucket := range uint32(engine.KVBuckets) {
+		gone := missingKeys(t.state.Engine, bucket, t.of(engine.KVStream(bucket)).ranges)
+		for _, full := range slices.Sorted(maps.Keys(gone)) {
+			namespace, key, _ := engine.SplitKVKey([]byte(full))
+			t.lose("key %q of namespace %s, written up to log index %d", key, namespace, cmp.Or(t.after, end))
+			t.state.GiveUpKey(bucket, []byte(full), gone[full])
+		}
+	}
+}
+
+// wanted tells whether a section has records that are alive.
+func (t *tally) wanted() func(*record.Section) bool {
+	keys := engine.NewKVAlive(t.state.Shard(0).KVSnapshots())
+	return func(sec *record.Section) bool {
+		next := sec.Base + uint64(sec.Count)
+		if engine.IsKVStream(sec.Stream) {
+			return keys.Count(sec.Stream, sec.Base, next) > 0
+		}
+		floor, kept := t.state.FloorOf(sec.Stream)
+		return kept && floor < next
+	}
+}
+
+// rebuild writes the salvage, with the tally's state if the checkpoint that it has will not do.
+func (t *tally) rebuild(s *aof.Salvage, r aof.Rebuilding) error {
+	if len(t.lost) > 0 || !s.Exact() {
+		r.NewState = engine.EncodeCaptures([]*engine.Capture{t.state.Shard(0).Capture()})
+		if _, err := restoreEngine(engine.Config{}, r.NewState); err != nil {
+			return fmt.Errorf("a server could not start from what is left: %w", err)
+		}
+	}
+	return s.Rebuild(r)
+}
+
+// partitions walks those whose messages are in the log, each with its name for people.
+func partitions(e *engine.Engine) iter.Seq2[string, *engine.Partition] {
+	return func(yield func(string, *engine.Partition) bool) {
+		for _, t := range e.Topics() {
+			for n := range t.Partitions() {
+				if t.Mode() != engine.Rocket && !yield(fmt.Sprintf("topic %s partition %d", t.Name(), n), t.Partition(n)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// missing lists the offsets of a partition that are neither held nor were given up earlier.
+func missing(e *engine.Engine, p *engine.Partition, held []aof.Range) (gaps []engine.Gap) {
+	at := p.Floor()
+	held = append(slices.Clone(held), aof.Range{First: p.Next(), Next: p.Next()})
+	for _, g := range e.Gaps(p.Stream(), at) {
+		held = append(held, aof.Range(g))
+	}
+	slices.SortFunc(held, func(a, b aof.Range) int { return cmp.Compare(a.First, b.First) })
+	for _, r := range held {
+		if at < r.First && at < p.Next() {
+			gaps = append(gaps, engine.Gap{First: at, Next: r.First})
+		}
+		at = max(at, r.Next)
+	}
+	return gaps
+}
+
+// missingKeys finds the keys of a bucket whose values are not held.
+func missingKeys(e *engine.Engine, bucket uint32, held []aof.Range) map[string]engine.KVEntry {
+	gone := make(map[string]engine.KVEntry)
+	keys := e.Shard(e.ShardOf(engine.KVStream(bucket))).KVSnapshotOf(bucket)
+	keys.Ascend(nil, func(full []byte, at engine.KVEntry) bool {
+		i := sort.Search(len(held), func(i int) bool { return held[i].Next > at.Offset })
+		if i == len(held) || held[i].First > at.Offset {
+			gone[string(full)] = at
+		}
+		return true
+	})
+	return gone
+}
+
+// Missing names something that the state has and the open log does not, judging by the ends of each stream; it is
+// empty if there is nothing. Opening does not notice a lost oldest segment: it looks like one that was dropped. No
+// loop may run.
+func Missing(e *engine.Engine, l *aof.Log) string {
+	held := func(s record.Stream) []aof.Range {
+		u, _ := l.Stream(s)
+		return []aof.Range{{First: u.First, Next: u.Next}}
+	}
+	for name, p := range partitions(e) {
+		if gaps := missing(e, p, held(p.Stream())); len(gaps) > 0 {
+			return fmt.Sprintf("%s offsets %d to %d", name, gaps[0].First, gaps[0].Next-1)
+		}
+	}
+	for bucket := range uint32(engine.KVBuckets) {
+		h := held(engine.KVStream(bucket))
+		if (h[0].First > 0 || h[0].Next == 0) && len(missingKeys(e, bucket, h)) > 0 {
+			return "values of keys"
+		}
+	}
+	return ""
+}
