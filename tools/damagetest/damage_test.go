@@ -23,9 +23,9 @@ func TestJudge(t *testing.T) {
 		want   string
 	}{
 		"mended in pieces":       {"+-+++-+++", 9, two + lost + "6 to 6\n", ""},
-		"cut at the gap":         {"+-+++----", 9, two + lost + "6 and later\n", ""},
+		"cut at the gap":         {"+-+++----", 9, two + lost + "6 and later\n", givenUp},
 		"cut at covered damage":  {"+--------", 9, lost + "2 and later\n", givenUp},
-		"range too short":        {"+-+++----", 9, two + lost + "6 to 8\n", unnamed},
+		"range too short":        {"+-+++-+++", 9, two + lost + "5 to 5\n", unnamed},
 		"another partition":      {"+-+++-+++", 9, two + "lost: topic t partition 1 offsets 6 to 6\n", unnamed},
 		"named by indexes alone": {"+-+++-+++", 9, two + "lost: indexes 6 to 6\n", unnamed},
 		"an end without proof":   {"+-+++----", 5, two, ""},
@@ -76,6 +76,16 @@ func TestOnlyBadBlocksCannotBeRead(t *testing.T) {
 func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 	var out bytes.Buffer
 	if code := run([]string{"-bin", "false", "-dir", t.TempDir()}, &out, &out); code != 1 {
+		t.Errorf("exit status %d:\n%s", code, &out)
+	}
+}
+
+func TestAMinuteOfDamage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes a minute")
+	}
+	var out bytes.Buffer
+	if code := run([]string{"-seed", "1", "-dir", t.TempDir()}, &out, &out); code != 0 {
 		t.Errorf("exit status %d:\n%s", code, &out)
 	}
 }

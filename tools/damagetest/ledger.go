@@ -74,6 +74,7 @@ func (l *ledger) adopt(c contents) {
 	clear(l.live)
 	for p, s := range c.values {
 		l.live[p] = write{p, s, l.past[s].index}
+		l.past[s] = l.live[p] // its topic may have a new name
 	}
 	maps.DeleteFunc(l.created, func(topic string, _ uint64) bool { return !c.topics[topic] })
 }

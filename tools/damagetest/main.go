@@ -56,6 +56,7 @@ type options struct {
 	args      []string
 	duration  time.Duration
 	seed      uint64
+	drills    int
 	keepGoing bool
 	verbose   bool
 }
@@ -67,6 +68,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f.StringVar(&o.dir, "dir", "", "where the working directory is made; /dev/shm is fastest")
 	f.DurationVar(&o.duration, "duration", time.Minute, "no round begins after this time; 0: one round")
 	f.Uint64Var(&o.seed, "seed", 0, "of the first round; 0: a new one")
+	f.IntVar(&o.drills, "drills", 2, "copies that are damaged and repaired before each accident")
 	f.BoolVar(&o.keepGoing, "keep-going", false, "go on after a finding, and count the findings by kind")
 	f.BoolVar(&o.verbose, "v", false, "print every step, and what the tools say")
 	words := f.String("args", "", "further flags of the server")

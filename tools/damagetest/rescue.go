@@ -19,6 +19,9 @@ func (r *round) accident() {
 		r.copy(dirBackup, dirCopy)
 		r.restore("restore of a damaged backup", dirCopy, r.backedUp, r.damage(dirCopy), "")
 	}
+	for range r.drills {
+		r.drill()
+	}
 	whole := surveyOf(r.path(dirData))
 	left := r.damage(dirData)
 	r.tell("oracle: checkpoints cover %d, first gap at %d, proven up to %d", left.covered, left.gap(), left.proven)
@@ -47,6 +50,27 @@ func (r *round) accident() {
 	r.ledger.adopt(r.audit(who, r.server, r.ledger, left, said))
 	r.remove(dirSnapshot)
 	r.snapped = nil
+}
+
+// drill damages a copy and repairs it with one command. That is cheap beside writing a history.
+func (r *round) drill() {
+	const who = "repair in one step"
+	r.copy(dirData, dirCopy)
+	left := r.damage(dirCopy)
+	args := []string{"repair", r.path(dirCopy), "--cut", "--yes"}
+	if r.backedUp != nil && !r.forked && r.oneIn(2) {
+		args = append(args, "--from", r.path(dirBackup))
+		for _, w := range r.backedUp.live {
+			left.values[w.sum] = true
+		}
+	}
+	o := r.tool(args...)
+	if o.status != exitFine {
+		r.need(errors.New(o.String()), who, "fails")
+	}
+	n := r.start(who, dirCopy)
+	r.audit(who, n, r.ledger, left, o.stdout)
+	must(n.Kill())
 }
 
 // check runs the commands that only look. They must notice and name what is destroyed.

@@ -7,6 +7,7 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 type survey struct {
 	files     []file
 	values    map[sum]bool
+	unsure    map[sum]bool    // values in segments without a header: the tools may keep them, or name them
 	frames    map[uint64]bool // indexes that can be replayed
 	rewritten bool            // some segment is
 
@@ -45,7 +47,7 @@ var (
 func sound(b, crc []byte) bool { return crc32.Checksum(b, castagnoli) == u32(crc) }
 
 func surveyOf(dir string) *survey {
-	s := &survey{values: map[sum]bool{}, frames: map[uint64]bool{}}
+	s := &survey{values: map[sum]bool{}, unsure: map[sum]bool{}, frames: map[uint64]bool{}}
 	entries, err := os.ReadDir(dir)
 	must(err)
 	for _, e := range entries {
@@ -66,9 +68,10 @@ func surveyOf(dir string) *survey {
 }
 
 func (s *survey) segment(f *file, b []byte) {
-	if len(b) < blockBytes || !sound(b[:blockBytes-4], b[blockBytes-4:]) {
+	if len(b) < blockBytes {
 		return
 	}
+	headed := sound(b[:blockBytes-4], b[blockBytes-4:])
 	seed, rewritten := u64(b[24:]), u32(b[8:]) > 1
 	s.rewritten = s.rewritten || rewritten
 	for at := blockBytes; ; at++ {
@@ -77,16 +80,20 @@ func (s *survey) segment(f *file, b []byte) {
 			return
 		}
 		at += skip
-		if frame, err := record.ReadFrame(b[at:], seed); err == nil {
+		switch frame, err := record.ReadFrame(b[at:], seed); {
+		case !headed && (err == nil || errors.Is(err, record.ErrChecksum)):
+			frame.Payload = b[at+record.FrameHeaderBytes : at+int(frame.Size)]
+			addValues(s.unsure, &frame)
+		case err == nil:
 			f.frames = append(f.frames, extent{at, int(frame.Size)})
 			s.frames[frame.Index] = s.frames[frame.Index] || !rewritten
-			s.frame(&frame)
+			s.proven = max(s.proven, frame.Durable)
+			addValues(s.values, &frame)
 		}
 	}
 }
 
-func (s *survey) frame(f *record.Frame) {
-	s.proven = max(s.proven, f.Durable)
+func addValues(to map[sum]bool, f *record.Frame) {
 	sections := f.Iter()
 	for section, ok := sections.Next(); ok; section, ok = sections.Next() {
 		if section.Type != record.SectionRecords {
@@ -94,7 +101,7 @@ func (s *survey) frame(f *record.Frame) {
 		}
 		records := section.Records()
 		for r, ok := records.Next(); ok; r, ok = records.Next() {
-			s.values[sumOf(r.Value)] = true
+			to[sumOf(r.Value)] = true
 		}
 	}
 }
@@ -120,8 +127,7 @@ func (s *survey) checkpoint(_ *file, b []byte) {
 	}
 }
 
-// gap is the first index that a replay needs and cannot have. Damage before it is covered by the
-// checkpoints and may cost only its own messages. From it on, a cut may give up good frames.
+// gap is the first index that a replay needs and cannot have. From it on, commands may be lost.
 func (s *survey) gap() uint64 {
 	if gap := s.gapAfter(s.covered); gap > s.reach {
 		return gap
@@ -142,4 +148,4 @@ func (s *survey) untold(w write) bool {
 }
 
 // owes tells that not even a cut may give up w.
-func (s *survey) owes(w write) bool { return s.values[w.sum] && w.index < s.gap() }
+func (s *survey) owes(w write) bool { return s.values[w.sum] && !s.untold(w) }

@@ -33,9 +33,13 @@ func (v verdict) add(rule string, w write) {
 // if there was none, and said is their output.
 func (l *ledger) judge(got contents, left *survey, said string) verdict {
 	v := verdict{}
+	renamed := map[sum]bool{} // kept in a topic whose name was lost
 	for p, s := range got.values {
 		switch w, known := l.past[s]; {
 		case l.live[p].sum == s:
+		case known && p.topic != w.topic && p.partition == w.partition && p.offset == w.offset &&
+			strings.Contains(said, "are kept in "+p.topic+"\n"):
+			renamed[s] = true
 		case !known || w.place != p:
 			v.add(foreign, write{place: p})
 		case left == nil:
@@ -44,7 +48,7 @@ func (l *ledger) judge(got contents, left *survey, said string) verdict {
 	}
 	for p, w := range l.live {
 		switch {
-		case got.values[p] == w.sum:
+		case got.values[p] == w.sum || renamed[w.sum] && l.created[w.topic] >= left.gap():
 		case left == nil:
 			v.add(missing, w)
 		case left.owes(w):
@@ -78,7 +82,7 @@ func (l *ledger) named(w write, left *survey, said string) bool {
 // destroyed lists the writes that cannot be read, and of which the files show that they are missing.
 func (l *ledger) destroyed(left *survey) (all []write) {
 	for _, w := range l.live {
-		if !left.values[w.sum] && !left.untold(w) {
+		if !left.values[w.sum] && !left.unsure[w.sum] && !left.untold(w) {
 			all = append(all, w)
 		}
 	}
