@@ -65,6 +65,7 @@ func table() []section {
 			guide("api", "API, with curl"),
 			guide("client", "Command line client"),
 			guide("operations", "Operations"),
+			guide("broken-disk", "The disk is broken"),
 			guide("cluster", "Running a cluster"),
 			guide("benchmarks", "Benchmarks"),
 			guide("comparison", "Comparison"),
