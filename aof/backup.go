@@ -96,8 +96,8 @@ func (l *Log) checkpointPieces() ([]Piece, error) {
 	for _, index := range indexes {
 		p, err := checkpointPiece(l.fs, l.dir, index)
 		switch {
-		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion): // replaced meanwhile, or of no use
-			continue
+		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion):
+			continue // replaced meanwhile, or of no use
 		case err != nil:
 			return nil, err
 		}

@@ -45,7 +45,9 @@ func (r *Report) Print(w io.Writer) error {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("%d frames behind a hole were never acknowledged and will be cut", r.Unacknowledged))
 	}
 	if r.Aside > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("%d files of %d bytes are in %s: nothing reads them; remove them when you no longer need them", r.Aside, r.AsideBytes, quarantineName))
+		r.Warnings = append(r.Warnings, fmt.Sprintf(
+			"%d files of %d bytes are in %s: nothing reads them; remove them when you no longer need them",
+			r.Aside, r.AsideBytes, quarantineName))
 	}
 	for _, s := range r.Warnings {
 		if err == nil {

@@ -142,3 +142,18 @@ func TestAllDamageThatVerifyFindsCanBeDistrusted(t *testing.T) {
 		mustBe(t, r.log.Distrust(d.Index), nil)
 	}
 }
+
+func TestABackupReadsAroundABadBlock(t *testing.T) {
+	disk := &deadBlocks{dead: map[string][2]int64{}}
+	r := newRig(t, func(o *aof.Options) { disk.FS, o.FS = o.FS, disk })
+	r.fill(4, 5000)
+	r.reopen() // so that old segments are not in memory
+	d := r.donors()[0]
+	disk.dead[d.Name] = [2]int64{3 * aof.BlockBytes, 4 * aof.BlockBytes}
+	want, _ := r.fs.Get(d.Path)
+	clear(want[3*aof.BlockBytes : 4*aof.BlockBytes])
+	got := make([]byte, d.Size)
+	n, err := r.log.ReadPiece(d.Name, d.ID, got, aof.BlockBytes, d.Last)
+	mustBe(t, err, nil)
+	mustEqual(t, string(got[:n]) == string(want[aof.BlockBytes:d.Size]), true)
+}

@@ -66,7 +66,8 @@ func (v *survey) findOrphans(fsys FS, dir string, sorted []string) {
 		if _, there := slices.BinarySearch(sorted, segmentPath("", first)); !ok || there {
 			continue
 		}
-		if h, _, err := readHead(fsys, filepath.Join(dir, name)); err == nil && h.first == first && h.log == cmp.Or(v.id, h.log) {
+		h, _, err := readHead(fsys, filepath.Join(dir, name))
+		if err == nil && h.first == first && h.log == cmp.Or(v.id, h.log) {
 			v.orphans = append(v.orphans, h)
 		}
 	}

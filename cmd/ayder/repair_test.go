@@ -157,7 +157,7 @@ func TestOffsetsLostInTheMiddleAreNotGivenAgain(t *testing.T) {
 	must(t, r.server.Kill())
 	r.rot("b")
 	r.repair(0, "lost: topic t partition 0 offsets 1 and later\n", "--cut")
-	g := newGroup(t, 3, proc.Options{})
+	g := newGroup(t, 2, proc.Options{})
 	must(t, os.CopyFS(g.nodes[0].options.Dir, os.DirFS(r.server.Dir)))
 	r.start()
 	if a, err := r.c.ProduceLines("t", 0, []byte("1")); err != nil || a.First < 2 {
@@ -166,13 +166,17 @@ func TestOffsetsLostInTheMiddleAreNotGivenAgain(t *testing.T) {
 	if testing.Short() {
 		return
 	}
-	g.start(g.nodes...)
-	for _, n := range g.nodes {
-		g.eventually("every node has the log", func() bool {
-			s, err := n.status()
-			return err == nil && s.Applied > 8
-		})
-	}
+	first, second := g.nodes[0], g.nodes[1]
+	g.nodes = g.nodes[:1]
+	first.options.Env = append(g.environment(first, g.nodes), first.options.Env[3:]...)
+	g.start(first)
+	g.launch(second)
+	g.change("add", addition(second))
+	g.nodes = append(g.nodes, second)
+	g.eventually("the second node has the log, with its gap", func() bool {
+		a, err := second.get("/broker/consume/t/g/0?offset=1")
+		return err == nil && a.Status == 200
+	})
 }
 
 func TestHistoriesAreNotMixedAfterARollBack(t *testing.T) {
@@ -222,7 +226,8 @@ func TestBackupOfADamagedLog(t *testing.T) {
 	const all = "lost: topic t partition 0 offsets 0 to 2\n"
 	r.tool(3, all, "check", r.server.Dir)
 	r.start()
-	r.tool(3, all, "backup", r.dest)
+	r.tool(3, all, "backup", r.dest, "--keep", "1")
+	r.tool(3, lost, "check", r.dest) // the older point is kept, and has the rest
 }
 
 func TestCheckReadsTheFilesBesideTheLog(t *testing.T) {

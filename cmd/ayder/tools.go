@@ -11,6 +11,10 @@ import (
 	"ayder/internal/backup"
 )
 
+// The commands that only look at a directory. Their findings go to standard output, and an error to standard error
+// means that they could not look. So a script can tell a damaged log, status 3, from a wrong path or a running server,
+// status 1.
+
 // check verifies a data directory or a backup and prints what it found.
 func check(args []string) int {
 	dir, err := oneDir("check", args)

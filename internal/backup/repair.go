@@ -199,7 +199,7 @@ func (w *repairing) apply(s *aof.Salvage, t *tally, report *aof.Report) (sound b
 	done := "repaired: nothing is lost"
 	switch healed := !loses && s.Exact(); {
 	case w.member && !healed && w.Cut:
-		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up what it has confirmed: "+
+		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up by itself what it confirmed: "+
 			"it gets that from the others when it starts", w.dir)
 	case w.member && !healed:
 		return false, w.say("nothing was changed: start the node, and it gets what is damaged from the others")

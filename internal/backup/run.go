@@ -173,7 +173,7 @@ func (r *run) have(p *aof.Piece) *File {
 		}
 	}
 	f := r.list.find(p)
-	if f == nil || f.Size < p.Size || f.Damaged {
+	if f == nil || f.Size < p.Size || f.Size == p.Size && f.Damaged {
 		return nil
 	}
 	if info, err := os.Stat(filepath.Join(r.dir, name(p))); err != nil || info.Size() < f.Size {
@@ -340,6 +340,9 @@ func (r *run) finish(c *aof.Contents) error {
 		return err
 	}
 	point := Point{Seq: 1, Index: c.Index, TimeMs: c.TimeMs, WholeFrom: c.WholeFrom, Incomplete: !r.result.OK()}
+	if point.Incomplete {
+		r.o.Keep = 0 // older points may have what this one lacks
+	}
 	if last := r.list.newest(); last != nil {
 		if len(r.fresh) == 0 && last.Index == point.Index && last.Incomplete == point.Incomplete {
 			return r.unchanged(c, last)
