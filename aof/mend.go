@@ -289,7 +289,7 @@ func (m *mender) mend(parts []part) (err error) {
 		last = max(last, o.last())
 	}
 	switch {
-	case !all.donated():
+	case !all.donated() && (!c.headless || c.guessed): // the copies have neither a frame nor the header for it
 		return nil
 	case len(parts) == 1 && m.alone(all):
 		size := c.size

@@ -157,3 +157,12 @@ func TestABackupReadsAroundABadBlock(t *testing.T) {
 	mustBe(t, err, nil)
 	mustEqual(t, string(got[:n]) == string(want[aof.BlockBytes:d.Size]), true)
 }
+
+func TestMendTakesAHeaderFromACopy(t *testing.T) {
+	r := damageRig(t)
+	donors := r.donors()
+	r.mustClose()
+	r.edit(r.path(".aof", 1), flip(30))
+	mustBe(t, mustSalvage(t, r.fs, donors).Mend(), nil)
+	r.mustOpen()
+}
