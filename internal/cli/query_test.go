@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -30,6 +32,25 @@ func TestQueryShowsProgress(t *testing.T) {
 		server.Close()
 		if (code == 0) != c.ok || c.ok && out.String() != c.last || !strings.Contains(notices.String(), c.notice) {
 			t.Errorf("%s: exit %d, %q, %q", c.last, code, out.String(), notices.String())
+		}
+	}
+}
+
+func TestAvroSchemaThatIsNotUTF8(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "order.avsc")
+	if err := os.WriteFile(file, []byte("{\"type\":\"string\",\"doc\":\"K\xe4se\"}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, code := run(t, stage(t)[0].URL, "schema", "add", file)
+	if code != 1 || !strings.Contains(out, "order.avsc is not UTF-8") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+func TestSchemaTypeIgnoresCase(t *testing.T) {
+	for file, want := range map[string]string{"A.AVSC": "avro", "a.Proto": "proto", "A.PB": "descriptors"} {
+		if got := schemaType("", file); got != want {
+			t.Errorf("%s is taken for %s", file, got)
 		}
 	}
 }
