@@ -119,6 +119,20 @@ func TestClientOutlivesLostAnswers(t *testing.T) {
 	})
 }
 
+// produce reads the number of partitions from two of the server's error messages: this pins their wording.
+func TestClientSendsBatchesToPartitionsInTurn(t *testing.T) {
+	eachRelease(t, "--partitions 7", func(t *testing.T, addr string) {
+		for _, topic := range []string{"new", "existing"} {
+			out := mustAsk(t, addr, countedLines(0, 14), "produce", "t", "--batch", "1", "--json-answer")
+			for p := range 7 {
+				if strings.Count(out, fmt.Sprintf(`"partition":%d,`, p)) != 2 {
+					t.Fatalf("%s topic: partition %d did not get two batches:\n%s", topic, p, out)
+				}
+			}
+		}
+	})
+}
+
 // The first runs end within a batch, and the later ones have to split it.
 func TestClientCompletesARunThatEndedEarly(t *testing.T) {
 	eachRelease(t, "", func(t *testing.T, addr string) {

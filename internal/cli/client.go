@@ -32,6 +32,7 @@ type call struct {
 	body   []byte
 	header map[string]string
 	repeat bool          // a second time would change nothing
+	asks   bool          // a POST that changes nothing the first time either
 	wait   time.Duration // how long the server may be silent on purpose
 }
 
@@ -67,6 +68,7 @@ type client struct {
 	current  atomic.Int32            // which of them is asked; calls run concurrently
 	alive    atomic.Pointer[url.URL] // the one that has answered last, unless it was silent since
 	patience time.Duration           // with a silent server
+	lag      atomic.Int64            // how long the last good answer took to begin, as a time.Duration
 	token    string
 	retry    time.Duration // how long to go on trying
 	http     *http.Client

@@ -34,7 +34,7 @@ var partitionCount = regexp.MustCompile(`(\d+) partitions$`)
 // topic's description, that works with a token that may only write, and before the topic is created.
 func (p *producer) countPartitions() error {
 	q := p.call("/produce", []byte("?"), url.Values{"partition": {strconv.FormatUint(math.MaxUint32, 10)}})
-	q.repeat = true
+	q.repeat, q.asks = true, true
 	_, err := p.s.finish(q)
 	refused := refusal(err)
 	if refused.Code != "unknown_partition" {

@@ -55,7 +55,7 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 			if err != nil {
 				return err
 			}
-			q := call{method: http.MethodPost, path: path, body: body, repeat: true}
+			q := call{method: http.MethodPost, path: path, body: body, repeat: true, asks: true}
 			if *timeout > 0 {
 				q.query = url.Values{"timeout_ms": {strconv.FormatInt(max(1, timeout.Milliseconds()), 10)}}
 			}

@@ -4,6 +4,9 @@ package cli
 // may have done the work (mayBeDone), or it refused. The first is always tried again, at the next
 // server; the second only if the call can be repeated without harm. --retry counts from the first
 // failure, so that a long wait for one server does not use up the time for the others.
+//
+// A silent server may just be slow, or behind a slow link. So the limit of silence grows with every
+// round and with the time that the last answer took, and a try that none can follow is not cut short.
 
 import (
 	"context"
@@ -62,8 +65,13 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 	silences, uncertain := 0, false
 	for pause := retryPauseMin; ; pause = min(2*pause, retryPauseMax) {
 		asked := c.current.Load()
-		// If all servers were silent, they may just be slow.
-		resp, err := c.try(ctx, q, c.servers[asked], c.patience*time.Duration(1+silences/len(c.servers)))
+		resp, err := c.try(ctx, q, c.servers[asked], func(patience, more time.Duration) time.Duration {
+			limit := patience*time.Duration(1+silences/len(c.servers)) + 2*time.Duration(c.lag.Load()) + more
+			if c.retry <= pause || !until.IsZero() && time.Until(until) <= limit+pause {
+				return max(limit, c.retry+requestTimeout)
+			}
+			return limit
+		})
 		if err == nil {
 			err = take(resp)
 		}
@@ -76,7 +84,7 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 		if errors.Is(err, errSilent) {
 			silences++
 		}
-		uncertain = uncertain || q.method != http.MethodGet && mayBeDone(err)
+		uncertain = uncertain || q.method != http.MethodGet && !q.asks && mayBeDone(err)
 		again, wait := q.mayRepeat(err)
 		if wait = max(wait, pause); again && ctx.Err() == nil && time.Until(until) > wait {
 			c.noticing.Lock()
@@ -97,13 +105,16 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 	}
 }
 
+// limiter says how long a try may be silent, given the usual patience and what the request needs beyond it.
+type limiter func(patience, more time.Duration) time.Duration
+
 // try sends a call to one server. Where there is a choice, a server first has to show that it is
 // alive: a frozen one accepts connections, and a write that was sent to it cannot be taken back.
-func (c *client) try(ctx context.Context, q call, server *url.URL, patience time.Duration) (*http.Response, error) {
+func (c *client) try(ctx context.Context, q call, server *url.URL, limit limiter) (*http.Response, error) {
 	base := *server
 	base.Path, base.RawPath = "", ""
 	if len(c.servers) > 1 && c.alive.Load() != server {
-		resp, err := c.send(ctx, call{method: http.MethodGet}, base.String()+"/health", patience/healthShare)
+		resp, err := c.send(ctx, call{method: http.MethodGet}, base.String()+"/health", limit(c.patience/healthShare, 0))
 		if err == nil {
 			_, err = readAnswer(resp)
 		}
@@ -112,10 +123,17 @@ func (c *client) try(ctx context.Context, q call, server *url.URL, patience time
 		}
 		c.alive.Store(server)
 	}
+	more := q.wait + time.Duration(len(q.body)/uploadRateMin)*time.Second
+	patience := limit(c.patience, more)
 	if !q.repeat { // there is only this try
-		patience = c.retry + requestTimeout
+		patience = c.retry + requestTimeout + more
 	}
-	return c.follow(ctx, q, base.String(), patience+q.wait+time.Duration(len(q.body)/uploadRateMin)*time.Second)
+	start := time.Now()
+	resp, err := c.follow(ctx, q, base.String(), patience)
+	if err == nil {
+		c.lag.Store(int64(max(0, time.Since(start)-q.wait)))
+	}
+	return resp, err
 }
 
 // mayRepeat tells whether a failed call may be made again, and how long to wait at least.

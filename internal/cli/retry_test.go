@@ -57,15 +57,49 @@ func TestASilentServerIsLeft(t *testing.T) {
 	}
 }
 
-func TestASlowServerGetsMoreTime(t *testing.T) {
-	slow := serve(t, func(http.ResponseWriter, *http.Request) { time.Sleep(75 * time.Millisecond) })
-	c, err := newClient(slow, "", "", time.Minute, t.Logf)
-	if err != nil {
-		t.Fatal(err)
+// slowLink delivers every answer after the same delay.
+type slowLink time.Duration
+
+func (d slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !sleep(r.Context(), time.Duration(d)) {
+		return nil, context.Cause(r.Context())
 	}
-	c.patience = 50 * time.Millisecond
-	if _, _, err := c.do(t.Context(), getCall("/x", nil)); err != nil {
-		t.Error(err)
+	return httptest.NewRecorder().Result(), nil
+}
+
+// An answer may take --retry plus 30 s, and only the first request has to find out that it does.
+func TestASlowServerGetsMoreTime(t *testing.T) {
+	for _, servers := range []string{"a", "a,b,c"} {
+		for _, retry := range []time.Duration{0, 5 * time.Second, retryDefault} {
+			for delay := 2500 * time.Millisecond; delay < retry+requestTimeout; delay += 3 * time.Second {
+				synctest.Test(t, func(t *testing.T) {
+					c, err := newClient(servers, "", "", retry, func(string, ...any) {})
+					if err != nil {
+						t.Fatal(err)
+					}
+					c.http.Transport = slowLink(delay)
+					for i := range 2 {
+						start := time.Now()
+						_, _, err := c.do(t.Context(), getCall("/x", nil))
+						if took := time.Since(start); err != nil || i > 0 && took != delay {
+							t.Fatalf("%s, retry %v, delay %v: call %d took %v: %v", servers, retry, delay, i, took, err)
+						}
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestWhatStoresNothingIsNotUncertain(t *testing.T) {
+	server := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for _, command := range []string{"query -", "produce t"} { // produce only gets to count the partitions
+		var said strings.Builder
+		code := Run(t.Context(), append(strings.Fields(command), "--retry=0s", "--server", server), noEnv,
+			Streams{In: strings.NewReader("{}"), Err: &said})
+		if code != 1 || strings.Contains(said.String(), errUncertain.Error()) {
+			t.Errorf("%s: exit status %d: %s", command, code, &said)
+		}
 	}
 }
 
