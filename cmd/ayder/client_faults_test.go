@@ -133,6 +133,22 @@ func TestClientSendsBatchesToPartitionsInTurn(t *testing.T) {
 	})
 }
 
+func TestClientProducesToATopicThatIsMadeAnew(t *testing.T) {
+	t.Parallel()
+	s := proc.Run(t, proc.Options{Args: []string{"--partitions", "1"}})
+	mustAsk(t, s.Addr, "", "topic", "create", "t", "--partitions", "4")
+	c := startClient(t, s.Addr, "produce t --batch 1 --json-answer")
+	fmt.Fprintln(c.in, "old")
+	c.line()
+	mustAsk(t, s.Addr, "", "topic", "delete", "t")
+	fmt.Fprint(c.in, countedLines(0, 4))
+	c.in.Close()
+	if c.rest(); c.code != 0 {
+		t.Fatal(&c.said)
+	}
+	mustBeSameLines(t, mustAsk(t, s.Addr, "", "consume", "t"), countedLines(0, 4))
+}
+
 // The first runs end within a batch, and the later ones have to split it.
 func TestClientCompletesARunThatEndedEarly(t *testing.T) {
 	eachRelease(t, "", func(t *testing.T, addr string) {

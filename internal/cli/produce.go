@@ -255,6 +255,11 @@ func (p *producer) call(action string, body []byte, where url.Values) call {
 // request returns how many messages are stored under id, and prints the answer if the user wants them.
 func (p *producer) request(q call, id string) (stored int, err error) {
 	body, err := p.once(q, id)
+	if p.partitions > 0 && refusal(err).Code == "unknown_partition" { // the topic was made anew, with fewer
+		p.counted = time.Time{}
+		q.query.Del("partition")
+		body, err = p.once(q, id)
+	}
 	if err != nil {
 		return 0, err
 	}
