@@ -9,6 +9,7 @@ package query
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"math"
 	"strconv"
 )
@@ -62,7 +63,15 @@ func longNumber(text []byte) Value {
 }
 
 func decimalValue(text []byte) Value {
-	f, _ := strconv.ParseFloat(string(text), 64) // out of range it is infinite, which still orders correctly
+	number := text
+	if len(text) > plainDigitsMax { // ParseFloat misplaces a point that follows 800 digits, and cuts long exponents short
+		d := readDigits(nil, text)
+		number = fmt.Appendf(nil, "-0.%se%d", d.text, d.point)
+		if d.sign >= 0 {
+			number = number[1:]
+		}
+	}
+	f, _ := strconv.ParseFloat(string(number), 64) // out of range it is infinite, which still orders correctly
 	return Value{kind: Decimal, bits: math.Float64bits(f), text: text}
 }
 
@@ -112,7 +121,7 @@ func readExponent(text []byte) int {
 	n := 0
 	for _, c := range text {
 		if c >= '0' {
-			n = min(n*10+int(c-'0'), 10*exponentMax)
+			n = min(n*10+int(c-'0'), math.MaxInt32) // more than the digits of any message make up for
 		}
 	}
 	if text[0] == '-' {

@@ -56,6 +56,19 @@ func TestNumbersAreShownExactly(t *testing.T) {
 	}
 }
 
+func TestVeryLongNumbersKeepTheirSize(t *testing.T) {
+	for _, n := range []int{700, 900, 2400, 200_000} {
+		for _, text := range []string{
+			fmt.Sprintf("-15%s1e-%d", strings.Repeat("0", n), n+2),
+			fmt.Sprintf("-0.%s15e%d", strings.Repeat("0", n), n+1),
+		} {
+			if f := NumberValue([]byte(text)).Float(); f != -1.5 {
+				t.Errorf("%.9s… with %d zeros is %v", text, n, f)
+			}
+		}
+	}
+}
+
 // Order, keys and text of numbers agree with math/big, also for neighbours that are one float64.
 func TestNumbersAgreeWithBig(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
