@@ -15,6 +15,9 @@ import (
 // canonicalDepthMax bounds the work: every level of objects copies what is inside. Deeper values keep their text.
 const canonicalDepthMax = 32
 
+// canonicalZerosMax bounds how much longer than its message a key gets: more zeros are written as an exponent.
+const canonicalZerosMax = 20
+
 // canonicalizer has buffers that are used again, so that a message of a known group allocates nothing.
 type canonicalizer struct {
 	scan    jsonscan.Scanner
@@ -43,13 +46,26 @@ func (c *canonicalizer) value(b []byte, i, depth int) int {
 		return jsonscan.SkipSpace(b, c.object(b, i, depth+1))
 	}
 	end := c.scan.Skip(b, i)
-	if b[i] == '"' {
+	switch b[i] {
+	case '"':
 		c.spare = jsonscan.AppendText(c.spare[:0], b[i+1:end-1])
 		c.out = jsonscan.AppendString(c.out, c.spare)
-	} else {
-		c.out = jsonValue(b[i:end]).AppendJSON(c.out)
+	case '[', '{', 't', 'f', 'n':
+		c.out = appendText(c.out, b[i:end])
+	default:
+		c.number(b[i:end])
 	}
 	return jsonscan.SkipSpace(b, end)
+}
+
+// number goes by the digits alone: finding the float64 of one such as 1e-320 takes a hundred times as long.
+func (c *canonicalizer) number(text []byte) {
+	var room digitRoom
+	if d := readDigits(room[:0], text); max(d.point, -d.point) <= exponentMax {
+		c.out = d.appendTo(c.out, len(d.text)+canonicalZerosMax)
+	} else {
+		c.out = NumberValue(text).AppendJSON(c.out)
+	}
 }
 
 func (c *canonicalizer) array(b []byte, i, depth int) (end int) {

@@ -200,12 +200,16 @@ func compareDecimals(v, w Value) int {
 // appendDigits appends a number with all its digits, and an exponent only where it is very large or small.
 func (v Value) appendDigits(b []byte) []byte {
 	var room digitRoom
-	d := v.digits(room[:0])
+	return v.digits(room[:0]).appendTo(b, plainDigitsMax)
+}
+
+// appendTo uses an exponent where zeros would have to fill up more than plainMax digits before the point.
+func (d digits) appendTo(b []byte, plainMax int) []byte {
 	if d.sign < 0 {
 		b = append(b, '-')
 	}
 	exponent := 0
-	if d.point < -5 || d.point > max(plainDigitsMax, len(d.text)) {
+	if d.point < -5 || d.point > max(plainMax, len(d.text)) {
 		exponent, d.point = d.point-1, 1
 	}
 	for i := min(0, d.point-1); i < max(d.point, len(d.text)); i++ {

@@ -91,6 +91,14 @@ func TestNumbersAgreeWithBig(t *testing.T) {
 	}
 }
 
+func TestNumbersInGroupsStayShort(t *testing.T) {
+	const text, want = `[1e79,10e78,-0.0,1.50e2,1e-320,12345678901234567890120,1e99999]`,
+		`[1e+79,1e+79,0,150,1e-320,12345678901234567890120,null]`
+	if got := new(canonicalizer).of([]byte(text)); string(got) != want {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestFloatsEqualTheirDigits(t *testing.T) {
 	for text, v := range map[string]Value{
 		"19.99": Float32Value(19.99), "0.1": FloatValue(0.1), "1e23": FloatValue(1e23),
