@@ -45,6 +45,7 @@ type condition struct {
 	value  constant
 	items  []constant // of in, sorted by Order
 	times  []instant  // the strings among them that are times, sorted
+	floats []Value    // the numbers among them as a Float meets them, sorted
 	exists bool
 	inner  []condition
 }
@@ -153,7 +154,11 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 		if item.isTime && item.value.kind == String {
 			node.times = append(node.times, item.instant)
 		}
+		if item.value.IsNumber() {
+			node.floats = append(node.floats, item.float)
+		}
 	}
+	slices.SortFunc(node.floats, compareNumbers)
 	return nil
 }
 
@@ -229,6 +234,11 @@ func (c *condition) compare(v Value, w *constant) (order int, ok bool) {
 		if t, ok := instantOf(v); ok {
 			return t.compare(w.instant), true
 		}
+		if v.kind == Time { // beyond every instant, such as the largest long for "never"
+			return v.Compare(TimeAt(0, 0))
+		}
+	case v.kind == Float:
+		return v.Compare(w.float)
 	case v.kind == Duration:
 		return v.Compare(w.duration)
 	case v.kind == Bytes && w.bytes != nil:
@@ -251,6 +261,10 @@ func (c *condition) in(v Value) bool {
 	}
 	if v.kind == JSON {
 		return false
+	}
+	if v.kind == Float {
+		_, found := slices.BinarySearchFunc(c.floats, v, compareNumbers)
+		return found
 	}
 	if v.kind == String && c.times != nil {
 		if t, ok := instantOf(v); ok {

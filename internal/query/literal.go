@@ -27,6 +27,7 @@ type constant struct {
 	instant  instant // what it is as a time
 	isTime   bool
 	duration Value  // what it is as a duration, Missing if it is none
+	float    Value  // what a Float is compared with
 	bytes    []byte // what it is as base64, nil if it is not
 }
 
@@ -63,6 +64,13 @@ func readConstant(text []byte, path string) (constant, error) {
 	c := constant{value: scalarValue(text).Clone()} // a body's memory is the connection's, which reads on
 	if c.value.kind == Null && text[0] != 'n' {
 		return c, badQuery(path, "is a number that is too large")
+	}
+	// 0.1 and 0.10000000000000001 name the same double. Only a plain integer of 64 bits is not rounded.
+	c.float = c.value
+	if c.value.kind == Decimal || c.value.IsNumber() && bytes.ContainsAny(text, ".eE") {
+		if f := FloatValue(c.value.Float()); f.kind == Float {
+			c.float = f
+		}
 	}
 	c.instant, c.isTime = instantOf(c.value)
 	if c.value.kind == String {
