@@ -82,6 +82,14 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
+func TestABadDeclaredTimeIsNotCalledMissing(t *testing.T) {
+	r := run1(t, `{"source":{"topic":"t","decode":{"time_fields":["n"]}},"window":{"size_ms":10,"ts_field":"n"},`+
+		countByN+`}`, stream(`{"n":"soon"}`))
+	if r.FirstSkipped.Reason != errNotATime.Error() {
+		t.Error(r.FirstSkipped)
+	}
+}
+
 func TestRowsWithoutMeasures(t *testing.T) {
 	for source, want := range map[string]int{``: rowsDefault, `,"limit":1000`: 300} {
 		r := run1(t, `{"source":{"topic":"t"`+source+`}}`, stream(slices.Repeat([]string{`{}`}, 300)...))

@@ -46,7 +46,7 @@ func (s Skip) AppendMember(b []byte, name string) []byte {
 // whyNoTime is the reason to skip a message without a usable time. tsField is a place in values, or negative for the
 // log's time.
 func whyNoTime(values []Value, tsField int) error {
-	if tsField >= 0 && values[tsField].kind <= Null {
+	if tsField >= 0 && values[tsField].kind <= Null && values[tsField].variant != notATime {
 		return errTimeMissing
 	}
 	return errNotATime
