@@ -103,6 +103,11 @@ type avroField struct {
 	hasPreset bool
 }
 
+// optional tells whether a writer may lack the field. As in the library, a union that begins with null needs no default.
+func (f *avroField) optional() bool {
+	return f.hasPreset || len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull
+}
+
 // avroSchema is a schema that messages are written or read with.
 type avroSchema struct {
 	lib    *avro.Schema

@@ -104,7 +104,7 @@ func (ms *avroMatches) fields(w, r *avroType) ([]int, error) {
 		switch {
 		case ok:
 			index[i] = from
-		case f.hasPreset:
+		case f.optional():
 			index[i] = -1
 		default:
 			return nil, fmt.Errorf("the writer's %s has no field %s, which has no default", w.label, f.name)

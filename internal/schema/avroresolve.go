@@ -194,7 +194,7 @@ func (x *avroResolver) preset(t *avroType, v any) bool {
 			if member, has := members[f.name]; has {
 				ok = x.preset(f.t, member)
 			} else {
-				ok = f.hasPreset && x.preset(f.t, f.preset)
+				ok = f.optional() && x.preset(f.t, f.preset)
 			}
 		}
 		return ok

@@ -228,7 +228,7 @@ func TestDefaultsOfEveryType(t *testing.T) {
 		`{"type":"long","logicalType":"timestamp-millis"},"default":5`, `{"type":"int","logicalType":"date"},"default":5`,
 		`{"type":"bytes","logicalType":"decimal","precision":4,"scale":2},"default":"\u0001"`,
 		`{"type":"record","name":"I","fields":[{"name":"n","type":"long","default":3}]},"default":{}`,
-		`{"type":"array","items":"R"},"default":[{"a":[]}]`, `["string","null"],"default":null`,
+		`{"type":"array","items":"R"},"default":[{"a":[]}]`, `["string","null"],"default":null`, `["null","int"]`,
 	} {
 		reader := `{"type":"record","name":"R","fields":[{"name":"a","type":` + field + `}]}`
 		want := ask(t, query.Decode{Type: Avro, Encoding: "json", SchemaText: reader}, none, allRows, []byte("{}"))
