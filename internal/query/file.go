@@ -51,12 +51,9 @@ func (r *run) takeFile(m *Message) error {
 func (l Limits) forFile() Limits {
 	var until time.Time
 	return Limits{StateBytes: 2 * l.StateBytes, OutputBytes: 2 * l.OutputBytes, Expired: func() bool {
-		if l.Expired == nil || !l.Expired() {
-			return false
-		}
-		if until.IsZero() {
+		if until.IsZero() && l.Expired != nil && l.Expired() { // which may rest, so it is not asked in overtime
 			until = time.Now().Add(fileOvertime)
 		}
-		return time.Now().After(until)
+		return !until.IsZero() && time.Now().After(until)
 	}}
 }

@@ -140,7 +140,7 @@ func (d *avroFileDecoder) unpack(codec string, block []byte) error {
 		}
 		r = d.zstd
 	case "snappy":
-		content, err := unsnap(block, room)
+		content, err := d.unsnap(block, room)
 		if err != nil {
 			return err
 		}
@@ -156,11 +156,13 @@ func (d *avroFileDecoder) unpack(codec string, block []byte) error {
 }
 
 // unsnap unpacks a Snappy block, which ends with the CRC-32 of its content.
-func unsnap(block []byte, room int) ([]byte, error) {
+func (d *avroFileDecoder) unsnap(block []byte, room int) ([]byte, error) {
 	end := max(0, len(block)-crc32.Size)
-	if size, _ := snappy.DecodedLen(block[:end]); size > room {
+	size, _ := snappy.DecodedLen(block[:end])
+	if size > room {
 		return nil, errFileTooLarge
 	}
+	d.work += size // it is allocated even if the block is damaged
 	content, err := snappy.Decode(nil, block[:end])
 	if err == nil && crc32.ChecksumIEEE(content) != binary.BigEndian.Uint32(block[end:]) {
 		err = errors.New("a block has a wrong checksum")

@@ -313,6 +313,24 @@ func TestAvroFiles(t *testing.T) {
 	}
 }
 
+// The server rests whenever it is asked for the time, which would use up what is left for the file.
+func TestALateFileIsFinishedWithoutRests(t *testing.T) {
+	asked := 0
+	late := query.Limits{Expired: func() bool { asked++; return true }}
+	d := query.Decode{Type: Avro, Encoding: "container"}
+	if _, err := tryQuery(t, d, none, late, allRows, avroFile(`"null"`, 1000, nil)); err != nil || asked != 1 {
+		t.Errorf("asked %d times: %v", asked, err)
+	}
+}
+
+func TestADamagedBlockCountsAsWork(t *testing.T) {
+	d := &avroFileDecoder{avroDecoder: new(avroDecoder)}
+	block := append(protowire.AppendVarint(nil, 1<<20), "damaged"...)
+	if err := d.unpack("snappy", block); err == nil || d.Work() < 1<<20 {
+		t.Errorf("work %d: %v", d.Work(), err)
+	}
+}
+
 // FuzzPythonCases damages files, messages that are resolved, and packed messages: rows stay JSON.
 func FuzzPythonCases(f *testing.F) {
 	cases := pythonCases(f, "")
