@@ -103,7 +103,7 @@ type avroField struct {
 	hasPreset bool
 }
 
-// optional tells whether a writer may lack the field. As in the library, a union that begins with null needs no default.
+// optional tells whether a writer may lack the field. As in the library, a union with null first needs no default.
 func (f *avroField) optional() bool {
 	return f.hasPreset || len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull
 }
