@@ -1445,7 +1445,7 @@ components:
             required: [key, group]
             additionalProperties: true
             properties:
-              key: {type: string, description: '`f1=v1|f2=v2`. A string is quoted if it is valid JSON itself or, among several fields, contains a bar or a quote'}
+              key: {type: string, description: '`f1=v1|f2=v2`. 7 and "7" look the same here; `group` tells them apart'}
               overflowed: {type: array, items: {type: string}, description: measures that are null because their sum is beyond a 64-bit float}
               group: {type: object, additionalProperties: true}
               window_start_ms: {type: integer}

@@ -202,7 +202,7 @@ func (o *queryOperator) close(r rank, emit func(Row)) (err error) {
 	g := &a.groups[a.cells[r.cell].group]
 	row := Row{TimeMs: uint64(max(r.end-1, 0)), JSON: o.row}
 	if len(o.q.groups) > 0 {
-		row.Key = o.q.appendKeyText(nil, g.key)
+		row.Key = o.q.appendKeyText(nil, g.key, true)
 	}
 	emit(row)
 	if o.q.window.sessions() {

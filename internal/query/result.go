@@ -75,7 +75,7 @@ func (a *aggregation) appendAggregate(b []byte, c uint32) ([]byte, error) {
 // appendGroup appends `"key":"…","group":{…}`.
 func (q *Query) appendGroup(b []byte, key string) []byte {
 	b = append(b, `"key":`...)
-	b = jsonscan.AppendString(b, validUTF8(q.appendKeyText(nil, key)))
+	b = jsonscan.AppendString(b, validUTF8(q.appendKeyText(nil, key, false)))
 	b = append(b, `,"group":{`...)
 	for i, v := range q.groupValues(key) {
 		if i > 0 {
@@ -87,16 +87,16 @@ func (q *Query) appendGroup(b []byte, key string) []byte {
 	return append(b, '}')
 }
 
-// appendKeyText appends a group as `f1=v1|f2=v2`. That is the message key of a pipeline's row, so no two groups may
-// share it: a string is quoted if it could be taken for another value, or for the end of one.
-func (q *Query) appendKeyText(b []byte, key string) []byte {
+// appendKeyText appends a group as `f1=v1|f2=v2`. The message key of a pipeline's row must be unique: there a string is
+// quoted if it could be taken for another value, or for the end of one.
+func (q *Query) appendKeyText(b []byte, key string, unique bool) []byte {
 	var scan jsonscan.Scanner
 	for i, v := range q.groupValues(key) {
 		if i > 0 {
 			b = append(b, '|')
 		}
 		b = append(append(b, q.groups[i].name...), '=')
-		if v.kind == String && (scan.Valid(v.text) || len(q.groups) > 1 && bytes.ContainsAny(v.text, `|"`)) {
+		if unique && v.kind == String && (scan.Valid(v.text) || len(q.groups) > 1 && bytes.ContainsAny(v.text, `|"`)) {
 			b = jsonscan.AppendString(b, v.text)
 		} else {
 			b = v.appendText(b)
