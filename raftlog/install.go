@@ -121,10 +121,23 @@ func (s *snapshots) Create(_ raft.SnapshotVersion, index, _ uint64, c raft.Confi
 	return &sink{node: s.node, index: index, configuration: c, configIndex: configIndex}, nil
 }
 
+// sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries are
+// gone, the others need its files before they can commit anything.
+func (n *Node) sealForOffer(index uint64) error {
+	for end := time.Now().Add(offerWait); n.o.Log.Sealed() < index && !n.o.Log.Roll(); time.Sleep(offerPoll) {
+		if time.Now().After(end) {
+			return errors.New("raftlog: no spare segments could be made to found the cluster: is the disk full?")
+		}
+	}
+	n.o.Recovery.committed = index
+	return n.o.Recovery.passCommitted()
+}
+
 // prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, which began at index from if
 // there was none since, is at the end of a sealed segment.
 func (n *Node) prepareOffer(from uint64) error {
-	if !n.running() || !n.leading.Load() || n.o.Checkpoint == nil {
+	founding := n.stable.get().Founding // it will lead once another node has the files
+	if !n.running() || !n.leading.Load() && !founding || n.o.Checkpoint == nil {
 		return nil
 	}
 	select { // a turn: several peers may be far behind
@@ -133,8 +146,8 @@ func (n *Node) prepareOffer(from uint64) error {
 	case <-n.stop:
 		return ErrStopped
 	}
-	sealed := false
-	for end := time.Now().Add(offerWait); n.leading.Load() && time.Now().Before(end); {
+	sealed := founding
+	for end := time.Now().Add(offerWait); (founding || n.leading.Load()) && time.Now().Before(end); {
 		_, err := n.o.Log.Files(max(from, n.checkpoint.Load()))
 		if !isNotFound(err) {
 			return err

@@ -237,6 +237,11 @@ func (n *Node) found(fresh bool) error {
 	if err != nil {
 		return err
 	}
+	if len(o.Peers) > 1 && o.Log.FirstIndex() > 1 {
+		if err := n.sealForOffer(index); err != nil {
+			return err
+		}
+	}
 	term = max(term, 1)
 	entry := &raft.Log{Index: index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
 	if err := n.store.StoreLogs([]*raft.Log{entry}); err != nil {

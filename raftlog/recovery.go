@@ -42,6 +42,11 @@ func (r *Recovery) Frame(f record.Frame) error {
 	r.committed = max(r.committed, min(f.Staged, f.Index-1))
 	f.Payload = bytes.Clone(f.Payload)
 	r.held = append(r.held, f)
+	return r.passCommitted()
+}
+
+// passCommitted passes on the held frames that are known to be committed.
+func (r *Recovery) passCommitted() error {
 	n := 0
 	for ; n < len(r.held) && r.held[n].Index <= r.committed; n++ {
 		if err := r.pass(&r.held[n]); err != nil {

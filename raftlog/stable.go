@@ -189,7 +189,7 @@ func (st *stable) settle() error {
 // configured remembers a committed configuration. The newest few are kept: one of them holds at any index that a
 // restart may begin from.
 func (st *stable) configured(index uint64, c raft.Configuration) error {
-	if all := st.get().Configurations; len(all) > 0 && all[len(all)-1].Index >= index {
+	if s := st.get(); index <= s.newestConfiguration() { // 0: a founder's files, from before the first configuration
 		return nil
 	}
 	x := configuration{Index: index}

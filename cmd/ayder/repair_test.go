@@ -157,7 +157,7 @@ func TestOffsetsLostInTheMiddleAreNotGivenAgain(t *testing.T) {
 	must(t, r.server.Kill())
 	r.rot("b")
 	r.repair(0, "lost: topic t partition 0 offsets 1 and later\n", "--cut")
-	g := newGroup(t, 2, proc.Options{})
+	g := newGroup(t, 3, proc.Options{})
 	must(t, os.CopyFS(g.nodes[0].options.Dir, os.DirFS(r.server.Dir)))
 	r.start()
 	if a, err := r.c.ProduceLines("t", 0, []byte("1")); err != nil || a.First < 2 {
@@ -166,13 +166,8 @@ func TestOffsetsLostInTheMiddleAreNotGivenAgain(t *testing.T) {
 	if testing.Short() {
 		return
 	}
-	first, second := g.nodes[0], g.nodes[1]
-	g.nodes = g.nodes[:1]
-	first.options.Env = append(g.environment(first, g.nodes), first.options.Env[3:]...)
-	g.start(first)
-	g.launch(second)
-	g.change("add", addition(second))
-	g.nodes = append(g.nodes, second)
+	g.start(g.nodes...)
+	second := g.others(g.leader())[0]
 	g.eventually("the second node has the log, with its gap", func() bool {
 		a, err := second.get("/broker/consume/t/g/0?offset=1")
 		return err == nil && a.Status == 200

@@ -113,8 +113,6 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 		s.Certificates = held.certificates()
 	}
 	face := api.NewServer(o)
-	checkpoint := face.Checkpoint
-	st.checkpointer.Store(&checkpoint)
 	listener, err = network.Listen(face)
 	if err != nil {
 		return errors.Join(err, st.close())
@@ -126,6 +124,8 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 		held.nodes = st.cluster.tls
 	}
 	held.warnOfExpiry()
+	checkpoint := face.Checkpoint
+	st.checkpointer.Store(&checkpoint)
 	st.startReclaiming(face.KVSnapshots)
 	handleSignals(c, held, func() { stop(c, logger, st, listener) })
 	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(), "reason", listener.Reason(),

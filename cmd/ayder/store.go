@@ -37,8 +37,8 @@ type store struct {
 	cluster *cluster          // nil: a single node
 	replay  *raftlog.Recovery // what of the log is known to be committed; nil: a single node
 
-	// checkpointer has every loop encode its part of the state; nil until there are loops. The log's
-	// goroutine reads it.
+	// checkpointer has every loop encode its part of the state; nil until there are loops and, in a cluster,
+	// the node. The log's goroutine reads it.
 	checkpointer atomic.Pointer[func(done func(payload []byte))]
 	marked       atomic.Uint64 // index of the newest checkpoint
 	older        atomic.Uint64 // and of the one before it; 0: unknown
@@ -171,6 +171,9 @@ func (st *store) sealed(last uint64) {
 
 // markSealed makes a checkpoint at the end of a sealed segment, or, on a single node, behind it. Any goroutine.
 func (st *store) markSealed(last uint64) {
+	if st.checkpointer.Load() == nil {
+		return
+	}
 	index := st.log.Durable() // read before the shards are asked: what they encode includes all of it
 	if st.cluster != nil {
 		if !st.cluster.node.AwaitApplied(last, st.closing) {
