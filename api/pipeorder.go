@@ -20,7 +20,7 @@ type pipeSource struct {
 	woke    int64                  // when one did after all had been idle
 
 	future   int   // rising times ahead of the clock, since the last time that was not
-	futureMs int64 // the latest of them
+	futureMs int64 // the last time ahead of the clock; not the highest, or nothing would rise after a wrong one
 }
 
 // pipeTurn is a source's part in the step being made.
@@ -84,7 +84,7 @@ func (r *pipeRun) believes(s *pipeSource, ms int64) bool {
 	case r.inFuture(latest):
 		return ms-latest <= max(strayJumpMs, latest-int64(r.clockMs))
 	}
-	return s.future >= strayRun && ms-latest <= strayJumpMs
+	return s.future >= strayRun && ms-int64(r.clockMs) <= strayJumpMs
 }
 
 // outruns tells whether a message would make most of the next ones in its partition late.
@@ -206,10 +206,14 @@ func (r *pipeRun) took(c *pipeCursor) {
 	if s.last, c.held = c, 0; s.highest.before(rank) {
 		s.highest = rank
 	}
-	if !r.inFuture(ms) {
+	switch {
+	case ms == noTime:
+	case !r.inFuture(ms):
 		s.future, s.futureMs = 0, 0
-	} else if ms > s.futureMs {
+	case ms > s.futureMs:
 		s.future, s.futureMs = s.future+1, ms
+	default:
+		s.futureMs = ms
 	}
 	if c.late = c.placeMs == noTime; !c.late {
 		latest, _ := r.windows.Latest(s.index)

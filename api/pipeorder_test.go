@@ -113,7 +113,7 @@ func TestPipelinesOutliveAWrongClock(t *testing.T) {
 		f.pipeline("counts", countByTs, "counts")
 		f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
 		for i, line := range timed(from, from+100, 10) {
-			if i == 5 || i == 0 && from == 0 {
+			if i == 0 || i == 5 {
 				f.produceTo("l", 0, year9999)
 				f.caughtUp("counts")
 			}
@@ -122,6 +122,25 @@ func TestPipelinesOutliveAWrongClock(t *testing.T) {
 			f.wantRows("pairs", i+1)
 		}
 		f.wantRows("counts", 9)
+	}
+}
+
+// Local times without a zone may be hours ahead. Neither an old history nor skipped messages keep them from counting.
+func TestPipelineComesToBelieveFutureTimes(t *testing.T) {
+	present := int(time.Now().UnixMilli())
+	for name, c := range map[string]struct {
+		first   int
+		between []string
+	}{"history": {0, nil}, "skipped": {present, []string{`{}`}}} {
+		f := newFixture(t, "auto")
+		f.topicsOf(1, "l")
+		lines := timed(c.first, c.first+1, 1)
+		for _, line := range timed(present+9*3600e3, present+9*3600e3+300, 10) {
+			lines = append(append(lines, line), c.between...)
+		}
+		f.produceTo("l", 0, lines...)
+		f.pipeline(name, countByTs, "counts")
+		f.wantRows(name, 30)
 	}
 }
 
@@ -187,6 +206,8 @@ func TestPipelineWaitsForAPartitionThatIsBehind(t *testing.T) {
 	for _, c := range []struct{ partition, from, to, read int }{{0, 0, 100, 0}, {1, 0, 45, 95}, {1, 45, 100, 200}} {
 		s.neverIdle()
 		f.produceTo("l", c.partition, timed(c.from, c.to, 1)...)
+		stamp := f.server.clock.stamp()
+		waitFor(t, "older batches are visible", func() bool { return f.server.settled() >= stamp })
 		if read := s.drain(); read != uint64(c.read) {
 			t.Fatalf("%+v: %d were read", c, read)
 		}
@@ -278,7 +299,7 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 	next := logClock{correction: c.correction}
 	next.reached(before)
 	if next.resume(); next.stamp() < before {
-		t.Error("it fell with the next leader")
+		t.Error("it fell with a restart")
 	}
 	if by = -time.Hour; c.stamp() >= before {
 		t.Error("a clock that was an hour ahead is waited for")
