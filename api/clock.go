@@ -3,6 +3,9 @@ package api
 import (
 	"sync/atomic"
 	"time"
+
+	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // logClock is the time by which things expire: keys, messages, idempotency keys. It is the wall clock, unless the log has seen a
@@ -49,8 +52,28 @@ func (c *logClock) stamp() uint64 {
 	}
 }
 
-// resume has stamps go on from the log's time, after a restart or another leader.
+// resume has stamps go on from the log's time, after a restart.
 func (c *logClock) resume() { c.stamped.Store(c.now()) }
+
+// follow has stamps go on from those in another leader's frame. The frame's own time is only a bound: once a clock was
+// ahead it stays ahead, long after the stamps have gone back to the wall clock.
+func (c *logClock) follow(f *record.Frame) {
+	last := min(f.TimeMs, c.wall())
+	it := f.Iter()
+	for sec, ok := it.Next(); ok && last < f.TimeMs; sec, ok = it.Next() {
+		if sec.Type != record.SectionRecords || engine.IsKVStream(sec.Stream) {
+			continue
+		}
+		var m record.Record
+		for records := sec.Records(); last < f.TimeMs && records.Read(&m); {
+			if m.TimeMs <= f.TimeMs { // a later one is the producer's own
+				last = max(last, m.TimeMs)
+			}
+		}
+	}
+	for was := c.stamped.Load(); last > was && !c.stamped.CompareAndSwap(was, last); was = c.stamped.Load() {
+	}
+}
 
 // stamp is the time for the messages of a batch that is being opened.
 func (l *loop) stamp() uint64 {

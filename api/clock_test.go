@@ -71,3 +71,21 @@ func TestACorrectedClock(t *testing.T) {
 		}
 	})
 }
+
+// The log's time stays ahead for good once a clock was. A new leader goes on from the messages' times, not from that.
+func TestANewLeaderGoesOnFromTheLastStamp(t *testing.T) {
+	for _, stampAhead := range []uint64{0, 20e3} {
+		f := newClusterFixture(t, "auto")
+		other, began := newOtherNode(1), uint64(time.Now().UnixMilli())
+		f.foreign(other.create(t, "t", 1), other.seal(t, func(b *record.Batch) {
+			b.TimeMs = began + 50e3
+			b.AppendRecord(other.engine.Topic([]byte("t")).Partition(0).Stream(), 0, &record.Record{TimeMs: began + stampAhead})
+		}))
+		f.lead()
+		f.produceTo("t", 0, "1")
+		_, _, times := f.stored("t", 0)
+		if times[1] < times[0] || times[1] > max(times[0], float64(time.Now().UnixMilli())) {
+			t.Errorf("after a stamp %d ms ahead, the next is %v ms later", stampAhead, times[1]-times[0])
+		}
+	}
+}

@@ -34,7 +34,6 @@ func (l *loop) beginTerm() {
 	l.log.Deliver() // what was lost and not yet told of
 	l.endTerm()
 	l.term.over = false
-	l.server.clock.resume()
 	l.checkKeysBy(l.net.Now())
 	l.pipesBy(l.net.Now() + int64(pipeLeadEvery))
 }
@@ -102,5 +101,6 @@ func (l *loop) applyForeign(f record.Frame) {
 		panic("bug: " + err.Error())
 	}
 	l.server.clock.reached(f.TimeMs)
+	l.server.clock.follow(&f)
 	l.applied(&f)
 }
