@@ -98,10 +98,15 @@ func (e *Engine) Freed() uint64 { return e.freed.Load() }
 
 // FloorOf returns the first offset of a stream that is kept, and false where nothing of it is and never will be again. What is
 // below stays so, for good and on every node. A stream that is not known yet is kept whole. Any goroutine may ask.
-// It is below the partition's floor while a pipeline would have to read messages there again after a restart.
 func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
 	if p := e.catalogue.partition(s); p != nil {
-		return e.pipelines.needed(s, p.Floor()), true
+		return p.Floor(), true
 	}
 	return 0, !e.catalogue.deleted(s.Topic)
+}
+
+// NeededFrom is FloorOf, or less while a pipeline would have to read messages below the floor again after a restart.
+func (e *Engine) NeededFrom(s record.Stream) (offset uint64, kept bool) {
+	floor, kept := e.FloorOf(s)
+	return e.pipelines.needed(s, floor), kept
 }

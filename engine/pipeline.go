@@ -150,7 +150,7 @@ type pipelines struct {
 	asOf   uint64 // index of the last frame that changed the list
 	skipTo uint64 // asOf when it was restored: replay leaves frames up to here out
 
-	journals sync.Map // pipeline id to []PipelineRead, where not empty: written by its shard, for FloorOf
+	journals sync.Map // pipeline id to []PipelineRead, where not empty: written by its shard, for NeededFrom
 }
 
 // pipelinesFlying are the changes in flight.

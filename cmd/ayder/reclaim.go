@@ -97,16 +97,27 @@ func (r *reclaimer) relieve() error {
 	if r.keys != nil && !r.keysUsable() {
 		r.st.mark(r.applied())
 	}
-	done, err := r.st.log.Reclaim(r.alive(), aof.ReclaimOptions{})
+	e := r.st.engine
+	freed, err := r.reclaimAll(e.NeededFrom)
+	if err == nil && !freed && len(e.Pipelines()) > 0 && r.st.log.Full() {
+		// The last resort: a pipeline lets go of deleted messages with its next step, which needs space.
+		freed, err = r.reclaimAll(e.FloorOf)
+	}
+	if err != nil || freed {
+		return err
+	}
+	return r.st.log.Renew(r.alive(e.FloorOf))
+}
+
+// reclaimAll gives back what is not alive, and makes the checkpoints that this takes.
+func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
+	done, err := r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
 	if index := r.applied(); done.Waiting > 0 && index > 0 {
 		r.st.mark(index - 1) // it takes two, and no further frame may come
 		r.st.mark(index)
-		done, err = r.st.log.Reclaim(r.alive(), aof.ReclaimOptions{})
+		done, err = r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
 	}
-	if err != nil || done.Dropped+done.Rewritten > 0 {
-		return err
-	}
-	return r.st.log.Renew(r.alive())
+	return done.Dropped+done.Rewritten > 0, err
 }
 
 // listKeys makes a new list of the keys' values, if something has happened since the last one.
@@ -147,12 +158,12 @@ func (r *reclaimer) pass() (waiting int64, err error) {
 	if r.st.cluster != nil {
 		o.KeepBytes = reclaimLagging * r.st.segmentBytes
 	}
-	done, err := r.st.log.Reclaim(r.alive(), o)
+	done, err := r.st.log.Reclaim(r.alive(r.st.engine.NeededFrom), o)
 	return done.Waiting, err
 }
 
-func (r *reclaimer) alive() aliveNow {
-	live := aliveNow{Floors: floorsOf(r.st.engine)}
+func (r *reclaimer) alive(first firstKept) aliveNow {
+	live := aliveNow{Floors: floorsOf(first)}
 	if r.keysUsable() {
 		live.keys = r.keys
 	}
@@ -215,10 +226,13 @@ func (a aliveNow) Alive(dst []aof.Range, s record.Stream, first, next uint64) []
 	return dst
 }
 
+// firstKept is the engine's FloorOf or NeededFrom.
+type firstKept func(record.Stream) (offset uint64, kept bool)
+
 // floorsOf is what is alive of partitions. It reads atomics.
-func floorsOf(e *engine.Engine) aof.Floors {
+func floorsOf(first firstKept) aof.Floors {
 	return aof.Floors(func(s record.Stream) uint64 {
-		floor, kept := e.FloorOf(s)
+		floor, kept := first(s)
 		if !kept {
 			return aof.AllDead
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"ayder/internal/testkit/proc"
@@ -29,4 +30,23 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 	}
 	s.Again(t)
 	u.until("the value is taken", put)
+}
+
+// A pipeline lets go of deleted messages with its next step, and on a full disk there is none.
+func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
+	volume(t)
+	t.Parallel()
+	dir := filepath.Join(memoryDisk(t, 48<<20).Mount, "data")
+	s := proc.Run(t, proc.Options{Dir: dir, Args: append([]string{"--loops", "1"}, smallSegments...)})
+	u := &tenant{t: t, addr: s.Addr}
+	p := &pipeTest{T: t, ask: u.ask}
+	p.countByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
+	p.produceKeys(500, 1) // a state too large to be logged with every step
+	for range 25 {
+		u.must("POST", "/broker/topics/in/produce?partition=0", `{"k":0,"ts":1,"x":"`+strings.Repeat("x", slabBytes)+`"}`)
+	}
+	p.caughtUp("p")
+	u.fillTopic("other")
+	u.must("POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":525}`)
+	u.resumes("delete-before")
 }
