@@ -170,7 +170,7 @@ func readPipeline(body []byte, lookup schema.Lookup) (*pipelineCall, error) {
 // createPipeline brings a pipeline into being: 201 when that is durable, 200 if it was there already.
 func createPipeline(l *loop, x *exchange) (reply, error) {
 	if len(x.body) > queryBodyMax {
-		return reply{}, errTooLarge.with("the body of this call is at most %d bytes", queryBodyMax)
+		return reply{}, errQueryBody(x)
 	}
 	if x.pipeline == nil {
 		return l.readPipelineElsewhere(x)
