@@ -57,8 +57,8 @@ func (l *loop) consume(x *exchange, fm form, d dialect) (reply, error) {
 		return reply{}, errAboveEnd.offsets(p.Floor(), pg.end)
 	case fm != formPage:
 		return l.follow(x, pg)
-	case pg.first >= pg.end && mayWait:
-		return l.sleep(x, cursor{pg.stream, pg.first}, until), nil
+	case mayWait && l.awaited(pg).offset >= pg.end:
+		return l.sleep(x, l.awaited(pg), until), nil
 	}
 	return l.makePage(x, pg)
 }

@@ -191,8 +191,8 @@ func (l *loop) feedAnswer(x *exchange, p *engine.Partition, pg *page) (reply, er
 		return reply{}, &unseen{cursorGone(p, "the cursor points behind the partition's end: what was there is lost"), l.index}
 	case x.args.has(pStream):
 		return l.follow(x, pg)
-	case pg.first >= pg.end && mayWait:
-		return l.sleep(x, cursor{pg.stream, pg.first}, until), nil
+	case mayWait && l.awaited(pg).offset >= pg.end:
+		return l.sleep(x, l.awaited(pg), until), nil
 	case pg.first >= pg.end:
 		return l.pageReply(pg), nil
 	}

@@ -26,4 +26,9 @@ func (r memoryReader) readLog(
 	return r.log.Read(s, offset, end, block, visit)
 }
 
+// awaited is where a page's first message is or will be. A gap is no reason to end a long poll.
+func (l *loop) awaited(pg *page) cursor {
+	return cursor{pg.stream, l.server.options.Engine.SkipGaps(pg.stream, pg.first)}
+}
+
 func isGap(sec *record.Section) bool { return sec.Count == 0 }

@@ -165,6 +165,7 @@ func (ps *positions) refresh(l *loop) (some bool) {
 		if p.first, p.end = floor, at.Next(); p.has && p.committed > floor {
 			p.first = p.committed
 		}
+		p.first = l.server.options.Engine.SkipGaps(p.stream, p.first)
 		p.next = p.first
 		some = some || p.first < p.end
 	}

@@ -27,6 +27,17 @@ func (e *Engine) Gaps(s record.Stream, offset uint64) []Gap {
 	return all[sort.Search(len(all), func(i int) bool { return all[i].Next > offset }):]
 }
 
+// SkipGaps returns the first offset from offset on that is in no gap. Any goroutine may ask.
+func (e *Engine) SkipGaps(s record.Stream, offset uint64) uint64 {
+	for _, g := range e.Gaps(s, offset) {
+		if g.First > offset {
+			break
+		}
+		offset = g.Next
+	}
+	return offset
+}
+
 func (e *Engine) addGap(s record.Stream, g Gap) {
 	if e.gaps == nil {
 		e.gaps = make(map[record.Stream][]Gap)
