@@ -15,6 +15,7 @@ import (
 type Salvager struct {
 	*Engine
 	Unnamed []uint32 // ids of topics whose creation is missing; they are called recovered-ID
+	Blank   []uint64 // ids of missing schemas; they have no fields now
 	Dropped []uint64 // indexes of frames with a command that depended on a missing one
 
 	index   uint64
@@ -55,7 +56,7 @@ func (v *Salvager) prepare(sec *record.Section) error {
 	case sec.Type == record.SectionSchema:
 		return v.prepareSchema(sec.Base)
 	case sec.Type == record.SectionPipelineCreate:
-		v.preparePipeline(sec)
+		return v.preparePipeline(sec)
 	case sec.Stream.Topic != kvTopic:
 		return v.preparePartition(sec)
 	case sec.Type == record.SectionRecords && sec.Stream.Partition < KVBuckets:
@@ -104,19 +105,30 @@ func (v *Salvager) prepareSchema(id uint64) error {
 		if err != nil {
 			return err
 		}
+		v.Blank = append(v.Blank, next)
 	}
 	return nil
 }
 
-func (v *Salvager) preparePipeline(sec *record.Section) {
+// preparePipeline also creates the topics that the pipeline names, or their ids would go to the next new topics.
+func (v *Salvager) preparePipeline(sec *record.Section) error {
 	list := v.pipelines.now()
-	if p, err := readPipeline(sec.Base, v.index, sec.Body); err == nil && p.id > list.last {
-		if old := list.named(p.spec.Name); old != nil { // its deletion is missing
-			list = list.without(old)
-			v.deletions.Add(1)
-		}
-		v.pipelines.list.Store(&pipelineList{all: list.all, last: p.id - 1, bytes: list.bytes})
+	p, err := readPipeline(sec.Base, v.index, sec.Body)
+	if err != nil || p.id <= list.last {
+		return err
 	}
+	if old := list.named(p.spec.Name); old != nil { // its deletion is missing
+		list = list.without(old)
+		v.deletions.Add(1)
+	}
+	v.pipelines.list.Store(&pipelineList{all: list.all, last: p.id - 1, bytes: list.bytes})
+	for _, in := range p.spec.Inputs {
+		if _, err := v.partition(record.Stream{Topic: in.Topic, Partition: in.Partition}, Sealed); err != nil {
+			return err
+		}
+	}
+	_, err = v.partition(p.spec.Into, Sealed)
+	return err
 }
 
 // partition returns the partition of a stream, made if need be; nil if its topic was deleted.
@@ -204,6 +216,15 @@ func (v *Salvager) Reserve(s record.Stream, next, index uint64) error {
 
 // GiveUp records that messages of a partition are gone for good. g overlaps none of its gaps.
 func (v *Salvager) GiveUp(p *Partition, g Gap) { v.addGap(p.stream, g) }
+
+// ResetWatchers leaves a hole at the end of a bucket's stream, wider than any number of lost changes. A watcher that
+// resumes runs into it and gets the present state. index is above all that was applied.
+func (v *Salvager) ResetWatchers(bucket uint32, index uint64) {
+	k := &v.kv[bucket]
+	k.next += 1 << 32
+	k.assigned, k.asOf = k.next, index
+	k.end.Store(k.next)
+}
 
 // GiveUpKey deletes a live key whose value is gone. full is as AppendKVKey has it.
 func (v *Salvager) GiveUpKey(bucket uint32, full []byte, e KVEntry) {

@@ -130,6 +130,9 @@ func (t *tally) finish(holes []aof.Hole, end uint64, blind bool) error {
 	for _, index := range slices.Compact(t.state.Dropped) {
 		t.lose("a command at log index %d, which depends on a lost one", index)
 	}
+	for _, id := range t.state.Blank {
+		t.lose("schema %d; its id stands for a record without fields", id)
+	}
 	for _, id := range t.state.Unnamed {
 		if topic := t.state.TopicByID(id); topic != nil {
 			t.lose("the name and settings of a topic; its messages are kept in %s", topic.Name())
@@ -151,7 +154,7 @@ func (t *tally) finish(holes []aof.Hole, end uint64, blind bool) error {
 			t.state.GiveUp(p, g)
 		}
 	}
-	t.finishKeys(end)
+	t.finishKeys(end, len(holes) > 0 || blind)
 	return nil
 }
 
@@ -168,13 +171,17 @@ func (t *tally) unknownEnd(p *engine.Partition, holes []aof.Hole, end uint64) (o
 	return open, room
 }
 
-func (t *tally) finishKeys(end uint64) {
+// finishKeys gives up the keys whose values are gone. unknown tells that any bucket may have lost changes.
+func (t *tally) finishKeys(end uint64, unknown bool) {
 	for bucket := range uint32(engine.KVBuckets) {
 		gone := missingKeys(t.state.Engine, bucket, t.of(engine.KVStream(bucket)).ranges)
 		for _, full := range slices.Sorted(maps.Keys(gone)) {
 			namespace, key, _ := engine.SplitKVKey([]byte(full))
 			t.lose("key %q of namespace %s, written up to log index %d", key, namespace, cmp.Or(t.after, end))
 			t.state.GiveUpKey(bucket, []byte(full), gone[full])
+		}
+		if unknown || len(gone) > 0 {
+			t.state.ResetWatchers(bucket, end+1)
 		}
 	}
 }
