@@ -44,7 +44,11 @@ func give(root *os.Root, name string, to *syscall.Stat_t) error {
 	if err != nil || statOf(info).Uid != 0 || !info.IsDir() && statOf(info).Nlink > 1 {
 		return err
 	}
-	return f.Chown(int(to.Uid), int(to.Gid))
+	err = f.Chown(int(to.Uid), int(to.Gid))
+	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) {
+		return nil // a container's root may lack the right, or not know the user; the log is sound all the same
+	}
+	return err
 }
 
 func statOf(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
