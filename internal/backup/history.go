@@ -22,9 +22,15 @@ func (r *run) sameHistory(c *aof.Contents) error {
 		if p.IsCheckpoint() || p.Rewritten {
 			continue
 		}
+		// The copy may go further than a piece that has lost its end, or whose end is not yet known to be committed.
+		whole := p.Last < c.Index && !c.Incomplete
 		var last extent
 		path := r.copyOf(&p)
-		err := aof.SweepPiece(aof.OS(), path, 0, func(_ *record.Frame, pos, end int64) { last = extent{pos, end} })
+		err := aof.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
+			if whole || f.Index <= p.Last {
+				last = extent{pos, end}
+			}
+		})
 		switch {
 		case err != nil && !errors.Is(err, aof.ErrDamaged):
 			return err
