@@ -2,15 +2,39 @@ package main
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 )
 
 // badBlock is what an unreadable block holds. It is known by its content, so it follows its file
 // through renaming and is healed by a write, as on a real disk. The tools get EIO for it (see
 // withBadBlocks); servers, and whatever does not use pread, get these bytes.
 var badBlock = bytes.Repeat([]byte("BAD BLOCK ------"), blockBytes/16)
+
+// tryBadBlocks says why blocks cannot be made unreadable here. That the kernel takes the filter is
+// not enough: before Linux 5.5 it cannot let a call go ahead, and /proc may be another namespace's.
+func tryBadBlocks(dir string) error {
+	f, err := os.CreateTemp(dir, "blocks-")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err := f.Write(append(make([]byte, blockBytes), badBlock...)); err != nil {
+		return err
+	}
+	return withBadBlocks([]int64{0, blockBytes}, func() error {
+		_, good := f.ReadAt(make([]byte, blockBytes), 0)
+		_, bad := f.ReadAt(make([]byte, blockBytes), 1)
+		if good != nil || !errors.Is(bad, syscall.EIO) {
+			return fmt.Errorf("reading a good block gives %v, and a bad one %v", good, bad)
+		}
+		return nil
+	})
+}
 
 // damage strikes a directory a few times and returns what is left.
 func (r *round) damage(dir string) *survey {
@@ -60,9 +84,9 @@ func (r *round) strike(dir, name string, at int) {
 	case n == 1:
 		r.did("damage, truncated file", "%s at byte %d", path, at)
 		b = b[:at]
-	case n < 4 && r.noEIO == nil:
+	case n < 4:
 		at -= at % blockBytes
-		r.did("damage, unreadable block", "%s at byte %d", path, at)
+		r.did("damage, bad block", "%s at byte %d", path, at)
 		copy(b[at:], badBlock)
 		r.badBlocks = append(r.badBlocks, int64(at))
 	case n < 7 && noOld == nil && !bytes.Equal(old, b):

@@ -2,13 +2,9 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -51,28 +47,6 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestOnlyBadBlocksCannotBeRead(t *testing.T) {
-	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.Write(append(make([]byte, blockBytes), badBlock...)); err != nil {
-		t.Fatal(err)
-	}
-	var good, bad error
-	if err := withBadBlocks([]int64{0, blockBytes}, func() error {
-		_, good = f.ReadAt(make([]byte, blockBytes), 0)
-		_, bad = f.ReadAt(make([]byte, blockBytes), 1)
-		return nil
-	}); err != nil {
-		t.Skip(err)
-	}
-	if good != nil || !errors.Is(bad, syscall.EIO) {
-		t.Errorf("the good block: %v; the bad one: %v", good, bad)
-	}
-}
-
 func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 	var out bytes.Buffer
 	if code := run([]string{"-bin", "false", "-dir", t.TempDir()}, &out, &out); code != 1 {
@@ -80,12 +54,13 @@ func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 	}
 }
 
+// The rounds are limited so that a fast machine does not reach seeds that nobody has tried.
 func TestAMinuteOfDamage(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it takes a minute")
+		t.Skip("it takes up to a minute")
 	}
 	var out bytes.Buffer
-	if code := run([]string{"-seed", "1", "-dir", t.TempDir()}, &out, &out); code != 0 {
+	if code := run([]string{"-seed", "1", "-rounds", "20", "-dir", t.TempDir()}, &out, &out); code != 0 {
 		t.Errorf("exit status %d:\n%s", code, &out)
 	}
 }

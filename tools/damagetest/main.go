@@ -56,6 +56,7 @@ type options struct {
 	args      []string
 	duration  time.Duration
 	seed      uint64
+	rounds    int
 	drills    int
 	keepGoing bool
 	verbose   bool
@@ -68,6 +69,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f.StringVar(&o.dir, "dir", "", "where the working directory is made; /dev/shm is fastest")
 	f.DurationVar(&o.duration, "duration", time.Minute, "no round begins after this time; 0: one round")
 	f.Uint64Var(&o.seed, "seed", 0, "of the first round; 0: a new one")
+	f.IntVar(&o.rounds, "rounds", 0, "stop after this many, even if there is time left; 0: no limit")
 	f.IntVar(&o.drills, "drills", 2, "copies that are damaged and repaired before each accident")
 	f.BoolVar(&o.keepGoing, "keep-going", false, "go on after a finding, and count the findings by kind")
 	f.BoolVar(&o.verbose, "v", false, "print every step, and what the tools say")
@@ -106,11 +108,11 @@ func (t *trial) run() error {
 		}
 	}
 	fmt.Fprintf(t.out, "damagetest: %v, seed %d\n", t.duration, t.seed)
-	if t.noEIO = withBadBlocks(nil, func() error { return nil }); t.noEIO != nil {
-		fmt.Fprintln(t.out, "unreadable blocks are left out:", t.noEIO)
+	if t.noEIO = tryBadBlocks(work); t.noEIO != nil {
+		fmt.Fprintln(t.out, "bad blocks give wrong bytes instead of EIO:", t.noEIO)
 	}
 	end := time.Now().Add(t.duration)
-	for seed := t.seed; seed == t.seed || time.Now().Before(end); seed++ {
+	for seed := t.seed; seed == t.seed || time.Now().Before(end) && seed != t.seed+uint64(t.rounds); seed++ {
 		r := newRound(t, seed, filepath.Join(work, "round"))
 		if err := r.play(); err != nil && (!t.keepGoing || !errors.Is(err, errFound)) {
 			fmt.Fprint(t.out, r.story.String())

@@ -191,7 +191,7 @@ func (r *round) tool(args ...string) outcome {
 	cmd := exec.CommandContext(ctx, r.bin, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = proc.Environment(), &stdout, &stderr
 	var err error
-	if len(r.badBlocks) > 0 {
+	if len(r.badBlocks) > 0 && r.noEIO == nil {
 		err = withBadBlocks(r.badBlocks, cmd.Run)
 	} else {
 		err = cmd.Run()
