@@ -529,6 +529,7 @@ func elsewhere(what string) bool {
 // clusterOnly is what a single healthy node does not show.
 var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed", "Error.leader", "Page.role", ".role", "Readiness.reason",
+	"BackupList.incomplete",
 }
 
 // refusals makes every operation's bad calls: a parameter that there is not, values that a parameter cannot have, no token, one
