@@ -21,7 +21,8 @@ import (
 
 const loopsAbout = "Synced produce of 64 bytes on one node. With eight partitions every connection goes round all of them, so " +
 	"it cannot move to one loop and most requests are forwarded. Disks are limited by a control group, which lets a tenth of a " +
-	"second's writes through at once and then stalls. A cell is messages a second · p99 · bytes of log for a message · " +
+	"second's writes through at once and then stalls. Segments are 256 MiB, so that few cells meet the making of a " +
+	"spare, which takes eight writes for each MiB. A cell is messages a second · p99 · bytes of log for a message · " +
 	"µs of the server's processor time for a message."
 
 var loopCounts = []int{1, 2, 4, 7, 15}
@@ -95,12 +96,18 @@ func (l *lab) startLoops(n int, disks *throttle.Disks) error {
 		return err
 	}
 	l.dirs[name] = filepath.Join(l.work, name)
-	spec := peers.Ayder(name, l.ayder, addr, l.dirs[name], "--backend", "uring", "--loops", strconv.Itoa(n))
+	spec := peers.Ayder(name, l.ayder, addr, l.dirs[name], "--backend", "uring", "--loops", strconv.Itoa(n),
+		"--segment-bytes", "256MiB")
 	p, err := peers.Start(l.ctx, spec, l.out)
 	if err != nil {
 		return err
 	}
-	if l.servers[name] = p; disks != nil {
+	l.servers[name] = p
+	// The first write has the next spare made.
+	if _, err := l.generate(append(l.target(name), "-c", "1", "-n", "1")); err != nil {
+		return err
+	}
+	if disks != nil {
 		return disks.Join(0, p.PID())
 	}
 	return nil
