@@ -329,15 +329,6 @@ func until(wait time.Duration, ok func() bool) bool {
 	}
 }
 
-// retry repeats f until it has no error, for a while, and returns the last one.
-func retry(f func() error) (err error) {
-	until(retryWait, func() bool {
-		err = f()
-		return err == nil
-	})
-	return err
-}
-
 // say prints a line with the time since the beginning.
 func say(out io.Writer, began time.Time, format string, args ...any) {
 	fmt.Fprintf(out, "%7.2fs "+format+"\n", append([]any{time.Since(began).Seconds()}, args...)...)

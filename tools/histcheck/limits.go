@@ -60,7 +60,6 @@ const (
 	searchWait    = 60 * time.Second       // for porcupine, per history; a search cut off is no pass
 	pollEvery     = 20 * time.Millisecond
 	restartGap    = 200 * time.Millisecond // between killing all nodes and starting them again
-	retryWait     = 5 * time.Second        // for the kernel to let go of what a process held
 )
 
 // Of what is told.
