@@ -174,7 +174,7 @@ func (n *Node) mayVote(candidate string) error {
 	return fmt.Errorf("raftlog: no vote for %s: this node has not heard from a leader yet", candidate)
 }
 
-// join makes this node one of the cluster whose leader has sent it entries.
+// join makes this node one of the cluster whose leader has sent it entries or files.
 func (n *Node) join() error {
 	offered := n.identity.offered.Load()
 	if offered == nil || *n.identity.cluster.Load() != [16]byte{} {

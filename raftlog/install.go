@@ -122,7 +122,7 @@ func (s *snapshots) Create(_ raft.SnapshotVersion, index, _ uint64, c raft.Confi
 }
 
 // sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries are
-// gone, the others need its files before they can commit anything.
+// gone, or go while the founder waits, the others need its files before they can commit anything.
 func (n *Node) sealForOffer(index uint64) error {
 	for end := time.Now().Add(offerWait); n.o.Log.Sealed() < index && !n.o.Log.Roll(); time.Sleep(offerPoll) {
 		if time.Now().After(end) {
@@ -271,7 +271,7 @@ func (s *sink) Close() error {
 	if err := n.fetch(leader, &o); err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
-	if err := errors.Join(n.stable.settle(), n.stable.configured(s.configIndex, s.configuration)); err != nil {
+	if err := errors.Join(n.stable.settle(), n.join(), n.stable.configured(s.configIndex, s.configuration)); err != nil {
 		return err
 	}
 	if err := n.changeIncoming(func(dir string) error { return writeList(dir, s.body) }); err != nil {

@@ -431,3 +431,21 @@ func TestFilesComeBehindTheirTerm(t *testing.T) {
 		t.Errorf("the term is %d, %v", st.get().Term, err)
 	}
 }
+
+// Otherwise the founder of another cluster could take the files for the beginning of its own log.
+func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
+	c := newCluster(t, 3)
+	c.members[0].start(true)
+	c.members[1].start(false)
+	c.dropFront(nil, (*aof.Log).DropBefore)
+	var fetched atomic.Bool
+	late := c.members[2]
+	late.opts = func(o *Options) {
+		o.Restart = func() error { fetched.Store(true); return errors.New("the test does not start it over") }
+	}
+	late.start(false)
+	until(t, "the files", func() bool { return fetched.Load() || late.log.LastIndex() > 0 }) // a new leader has entries
+	if late.node.stable.get().Cluster == "" {
+		t.Error("it has a cluster's log, and belongs to none")
+	}
+}

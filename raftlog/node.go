@@ -190,6 +190,9 @@ func (n *Node) prepare() error {
 	if index := n.stable.get().Contradicted; index != 0 {
 		return contradicted(index)
 	}
+	if n.stable.get().Founding {
+		o.Recovery.configs = nil // this cluster has committed none yet: they are of an attempt that a crash ended
+	}
 	for _, c := range o.Recovery.configs {
 		if err := n.stable.configured(c.index, c.configuration); err != nil {
 			return err
@@ -237,7 +240,7 @@ func (n *Node) found(fresh bool) error {
 	if err != nil {
 		return err
 	}
-	if len(o.Peers) > 1 && o.Log.FirstIndex() > 1 {
+	if len(o.Peers) > 1 && index > 0 {
 		if err := n.sealForOffer(index); err != nil {
 			return err
 		}
