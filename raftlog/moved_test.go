@@ -312,6 +312,9 @@ func TestWhatWasCommittedIsNotCut(t *testing.T) {
 	if err != nil || st.get().Contradicted != last-1 {
 		t.Errorf("%+v, %v", st.get(), err)
 	}
+	if VerifyState(aof.OS(), m.dir) == nil {
+		t.Error("a state that no start accepts is found sound")
+	}
 }
 
 // TestAResetIsNoDeath: a firewall resets connections and refuses new ones, too, and its leader lives on.

@@ -52,9 +52,12 @@ func HasState(fsys aof.FS, dir string) (bool, error) {
 	return true, f.Close()
 }
 
-// VerifyState tells why the node of dir cannot read its state, nil if it can.
+// VerifyState tells why the node of dir cannot start from its state, nil if it can.
 func VerifyState(fsys aof.FS, dir string) error {
-	_, err := (&stateFile{fsys: fsys, dir: dir}).read()
+	s, err := (&stateFile{fsys: fsys, dir: dir}).read()
+	if err == nil && s.Contradicted != 0 {
+		return contradicted(s.Contradicted)
+	}
 	return err
 }
 

@@ -176,7 +176,7 @@ func repairTool() *dirTool {
 	t.run = func(args []string) (int, error) {
 		dir, err := oneDir("repair", args)
 		if err == nil {
-			err = mustHoldLog(dir)
+			err = backup.MustHoldLog(dir)
 		}
 		if err != nil {
 			return 0, err

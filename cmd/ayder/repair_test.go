@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/aof"
 	"ayder/internal/testkit/proc"
 )
 
@@ -261,4 +262,57 @@ func TestRootLeavesFilesToTheDirectorysOwner(t *testing.T) {
 		}
 		flipBit(t, filepath.Join(dir, "00000000000000000001.aof"), 4300)
 	}
+}
+
+func TestBackupOfADiskThatIsNotMounted(t *testing.T) {
+	dir := t.TempDir()
+	out, code := ayder(t, nil, "backup", t.TempDir(), "--data-dir", dir)
+	if made, _ := os.ReadDir(dir); code != 1 || !strings.Contains(out, "holds no log") || len(made) > 0 {
+		t.Errorf("status %d, files %v: %s", code, made, out)
+	}
+}
+
+// All checksums are right, but the checkpoint lacks a change that it stands for.
+func TestCheckReplaysAsAStartDoes(t *testing.T) {
+	r := newRepairTest(t)
+	r.stopped()
+	r.start()
+	r.must("PUT", "/kv/n/a", "1")
+	r.must("PUT", "/kv/n/b", "2")
+	must(t, r.server.Kill())
+	index, state, err := aof.LoadCheckpoint(nil, r.server.Dir, nil)
+	must(t, err)
+	log, err := aof.OpenQuiet(aof.Options{Dir: r.server.Dir}, nil)
+	must(t, err)
+	must(t, log.WriteCheckpoint(index+1, state))
+	must(t, log.Close())
+	r.tool(3, "replay index", "check", r.server.Dir)
+	r.repair(0, "lost:", "--cut")
+	r.start()
+	r.must("GET", "/kv/n/b", "")
+}
+
+func TestSalvageKeepsWhatAPipelineReadsAgain(t *testing.T) {
+	volume(t)
+	r := newRepairTest(t)
+	p := &pipeTest{T: t, ask: func(method, target string, body []byte) proc.Response {
+		a, err := r.c.Do(method, target, body)
+		must(t, err)
+		return a
+	}}
+	p.countByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
+	p.produceKeys(500, 1) // a state too large to be logged with every step
+	for k := range 6 {
+		mustProduce(t, r.c, "in", 0, fmt.Appendf(nil, `{"k":%d,"ts":1,"x":%q}`, 500+k, strings.Repeat("x", 800_000)))
+	}
+	p.caughtUp("p")
+	r.must("POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":506}`)
+	r.stopped()
+	r.backup("--data-dir", r.server.Dir)
+	must(t, os.Truncate(filepath.Join(r.dest, "backup.json"), 10))
+	dir := filepath.Join(t.TempDir(), "restored")
+	r.tool(3, "restored into", "restore", r.dest, dir)
+	r.c = proc.Run(t, proc.Options{Dir: dir, Args: smallSegments}).Connect(t)
+	p.produceKeys(1, 5000)
+	p.wantCounts(506, 1)
 }

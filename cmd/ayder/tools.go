@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"ayder/aof"
 	"ayder/internal/backup"
@@ -32,7 +31,7 @@ func checkDir(dir string) (sound bool, err error) {
 	found, err := backup.Verify(dir)
 	switch {
 	case errors.Is(err, backup.ErrNotOne):
-		if err := mustHoldLog(dir); err != nil {
+		if err := backup.MustHoldLog(dir); err != nil {
 			return false, err
 		}
 		return backup.Repair{}.Run(dir, os.Stdout)
@@ -43,17 +42,6 @@ func checkDir(dir string) (sound bool, err error) {
 	}
 	_, err = fmt.Println("ok")
 	return true, err
-}
-
-// mustHoldLog keeps a mistyped path, or a disk that is not mounted, from passing for a sound log.
-func mustHoldLog(dir string) error {
-	names, err := aof.OS().List(dir)
-	if err == nil && !backup.Unfinished(dir) && !slices.ContainsFunc(names, func(name string) bool {
-		return aof.Owns(name) || name == "log.reserve" || name == "quarantine"
-	}) {
-		return fmt.Errorf("%s holds no log", dir)
-	}
-	return err
 }
 
 // exitDamaged is the status of check, repair and restore when something is damaged or missing.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
+	"slices"
 
 	"ayder/aof"
 	"ayder/engine"
@@ -28,9 +28,20 @@ type Offline struct {
 	found   Findings
 }
 
+// MustHoldLog keeps a mistyped path, or a disk that is not mounted, from passing for a sound log.
+func MustHoldLog(dir string) error {
+	names, err := aof.OS().List(dir)
+	if err == nil && !Unfinished(dir) && !slices.ContainsFunc(names, func(name string) bool {
+		return aof.Owns(name) || name == "log.reserve" || name == "quarantine"
+	}) {
+		return fmt.Errorf("%s holds no log", dir)
+	}
+	return err
+}
+
 // OpenOffline opens the log in dir; the error wraps aof.ErrLocked if a server has it.
 func OpenOffline(dir string) (*Offline, error) {
-	if _, err := os.Stat(dir); err != nil {
+	if err := MustHoldLog(dir); err != nil {
 		return nil, err
 	}
 	if Unfinished(dir) {

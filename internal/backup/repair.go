@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ayder/aof"
+	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
@@ -64,6 +65,7 @@ type repairing struct {
 	dir    string
 	out    io.Writer
 	member bool // of a cluster
+	misfit bool // the files are sound, but the frames do not follow from the checkpoint
 }
 
 // Run writes what it finds and does to out, and tells whether the log in dir is sound in the end.
@@ -155,6 +157,7 @@ func (w *repairing) audit() (*aof.Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.strict = true
 	var replay error
 	report, err := aof.Audit(w.FS, w.dir, func(f record.Frame) {
 		if replay == nil {
@@ -163,6 +166,10 @@ func (w *repairing) audit() (*aof.Report, error) {
 	})
 	if err != nil || !report.OK() {
 		return report, err
+	}
+	if w.misfit = errors.Is(replay, engine.ErrDiverged); w.misfit {
+		report.Damage = []*aof.Damage{{File: w.dir, Reason: replay.Error()}}
+		return report, nil
 	}
 	if err = cmp.Or(replay, t.finish(nil, report.Last, false)); len(t.lost) > 0 {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: no segment has some of the messages"}}
@@ -178,7 +185,10 @@ func (w *repairing) salvage() (s *aof.Salvage, t *tally, err error) {
 			return nil, nil, err
 		}
 	}
-	return salvage(o)
+	if s, t, err = salvage(o); err == nil && w.misfit && len(t.lost) == 0 {
+		t.lose("any commands and changes of keys that the checkpoint at log index %d lacks", s.Checkpoint)
+	}
+	return s, t, err
 }
 
 func (w *repairing) print(s *aof.Salvage, t *tally) (err error) {

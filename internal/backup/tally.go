@@ -23,6 +23,8 @@ type tally struct {
 	after uint64 // index of the checkpoint
 	held  map[record.Stream]*holding
 	lost  []string // for people, one loss each
+
+	strict bool // replay as a start does, which makes up for nothing that is missing
 }
 
 // holding is the records of one stream that were seen.
@@ -106,6 +108,9 @@ func (t *tally) frame(f record.Frame) error {
 	}
 	if f.Index <= t.after {
 		return nil
+	}
+	if t.strict {
+		return t.state.ApplyReplay(f)
 	}
 	return t.state.Apply(f)
 }
@@ -194,7 +199,7 @@ func (t *tally) wanted() func(*record.Section) bool {
 		if engine.IsKVStream(sec.Stream) {
 			return keys.Count(sec.Stream, sec.Base, next) > 0
 		}
-		floor, kept := t.state.FloorOf(sec.Stream)
+		floor, kept := t.state.NeededFrom(sec.Stream)
 		return kept && floor < next
 	}
 }
