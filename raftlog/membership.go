@@ -243,7 +243,9 @@ func (n *Node) Status() *Status {
 		s.FreshQuorum = !asked.IsZero() && time.Since(asked) < n.o.Heartbeat
 	}
 	s.LeaderCommit = max(s.CommitIndex, n.transport.heard.Load())
-	if s.Leader != "" && s.FreshQuorum && (s.Role == RoleLeader || n.transport.told.Load()) && s.AppliedIndex >= s.LeaderCommit {
+	// A leader that has committed nothing yet, like a founder whose files are being fetched, gives no measure.
+	known := s.LeaderCommit > 0 && (s.Role == RoleLeader || n.transport.told.Load())
+	if s.Leader != "" && s.FreshQuorum && known && s.AppliedIndex >= s.LeaderCommit {
 		n.caughtUp.Store(true)
 	}
 	s.CaughtUp = n.caughtUp.Load()

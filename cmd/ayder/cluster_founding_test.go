@@ -22,6 +22,16 @@ func (r repairTest) founding() (g *group, founder *groupNode) {
 	return g, g.nodes[0]
 }
 
+// deadSegments fills segments that can go: their topic is deleted, and two checkpoints are behind them.
+func (r repairTest) deadSegments() {
+	for range 2 {
+		r.bulk(10, 900_000)
+		r.stopped()
+		r.start()
+	}
+	r.must("DELETE", "/broker/topics/bulk", "")
+}
+
 func awaitFirstSegmentGone(t *testing.T, dir string) {
 	deadline(t, "the first segment is gone", func() bool {
 		info, err := os.Stat(filepath.Join(dir, "00000000000000000001.aof"))
@@ -39,8 +49,7 @@ func (g *group) crashAfter(n *groupNode, text string) {
 func TestClusterIsFoundedOnALogWithoutItsStart(t *testing.T) {
 	volume(t)
 	r := newRepairTest(t)
-	r.bulk(40, 200_000)
-	r.must("DELETE", "/broker/topics/bulk", "")
+	r.deadSegments()
 	awaitFirstSegmentGone(t, r.server.Dir)
 	g, founder := r.founding()
 	g.crashAfter(founder, "serving")
@@ -56,17 +65,12 @@ func TestClusterIsFoundedOnALogWithoutItsStart(t *testing.T) {
 func TestFounderGivesSpaceBackWhileItWaits(t *testing.T) {
 	volume(t)
 	r := newRepairTest(t)
-	for range 2 { // checkpoints
-		r.bulk(10, 900_000)
-		r.stopped()
-		r.start()
-	}
-	r.must("DELETE", "/broker/topics/bulk", "")
+	r.deadSegments()
 	g, founder := r.founding()
 	g.launch(founder)
 	awaitFirstSegmentGone(t, founder.options.Dir)
-	g.start(g.nodes[1:]...)
-	r.has(g.leader().Connect(t), "0a 1b")
+	g.start(g.nodes[1])
+	r.has(g.nodes[1].Connect(t), "0a 1b") // it has said that it is ready
 }
 
 func TestFounderCrashesBeforeItsStateIsWritten(t *testing.T) {
