@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"ayder/engine"
 	"ayder/internal/query"
@@ -117,7 +118,13 @@ func (t *task) queue() error {
 		return nil
 	}
 	t.conn.task = t
-	if !t.home.server.workers.add(t.run) {
+	waiting := time.AfterFunc(time.Duration(t.deadline-now()), t.turnAway) // whoever stops it has to answer
+	queued := t.home.server.workers.add(func(w *worker) {
+		if waiting.Stop() {
+			t.run(w)
+		}
+	})
+	if !queued && waiting.Stop() {
 		t.conn.task = nil
 		return errOverloaded.with("too many queries are waiting; try again")
 	}
@@ -126,16 +133,19 @@ func (t *task) queue() error {
 
 // run is a worker's part.
 func (t *task) run(w *worker) {
-	var body []byte
-	var err error
 	if t.expired() {
-		t.home.server.workers.refused.Add(1)
-		err = errOverloaded.with("the query's turn did not come in time; try again")
-	} else {
-		t.pace = pace{w, now(), t.home.server.produced()}
-		body, err = t.tryAnswer(w)
+		t.turnAway()
+		return
 	}
+	t.pace = pace{w, now(), t.home.server.produced()}
+	body, err := t.tryAnswer(w)
 	t.home.net.Post(func() { t.finish(body, err) })
+}
+
+// turnAway answers a task that has not begun in time. Any goroutine may call it.
+func (t *task) turnAway() {
+	t.home.server.workers.refused.Add(1)
+	t.home.net.Post(func() { t.finish(nil, errOverloaded.with("the query's turn did not come in time; try again")) })
 }
 
 // beginAnswer is the beginning of an answer, with room for its head.

@@ -265,12 +265,13 @@ func TestQueryQueue(t *testing.T) {
 	if status != 503 || !strings.Contains(string(text), `"overloaded"`) || head.Get("Retry-After") == "" {
 		t.Error(status, string(text), head)
 	}
-	time.Sleep(10 * time.Millisecond) // longer than the hasty one waits, however quick all this was
-	close(leave)
+	func() {
+		defer close(leave) // the hasty one is answered while every worker is busy
+		if status, text := answer(t, fromHasty, "POST"); status != 503 || !strings.Contains(text, `"overloaded"`) {
+			t.Error(status, text)
+		}
+	}()
 	if status, text := answer(t, fromPatient, "POST"); status != 200 || !strings.Contains(text, `"scanned":3`) {
-		t.Error(status, text)
-	}
-	if status, text := answer(t, fromHasty, "POST"); status != 503 || !strings.Contains(text, `"overloaded"`) {
 		t.Error(status, text)
 	}
 }
