@@ -27,7 +27,7 @@ func (r *run) takeFile(m *Message) error {
 	}
 	limits := r.limits
 	defer func() { r.decoder, r.limits = r.files, limits }()
-	r.decoder, r.limits = decoder, limits.forFile()
+	r.decoder, r.limits = decoder, r.fileLimits()
 	r.matcher.expired = r.limits.Expired
 	shown, record := r.result.rowCount < limits.Rows, *m
 	for _, record.Value = range records {
@@ -47,10 +47,17 @@ func (r *run) takeFile(m *Message) error {
 	return nil
 }
 
-// forFile are the limits within a file.
-func (l Limits) forFile() Limits {
+// fileLimits are the limits within a file. It has the same room however full the page is.
+func (r *run) fileLimits() Limits {
+	l := r.limits
+	if l.OutputBytes > 0 {
+		l.OutputBytes = 2*l.OutputBytes + r.outputBytes()
+	}
+	if l.StateBytes > 0 && r.groups != nil {
+		l.StateBytes = 2*l.StateBytes + r.groups.memory
+	}
 	var until time.Time
-	return Limits{StateBytes: 2 * l.StateBytes, OutputBytes: 2 * l.OutputBytes, Expired: func() bool {
+	return Limits{StateBytes: l.StateBytes, OutputBytes: l.OutputBytes, Expired: func() bool {
 		if until.IsZero() && l.Expired != nil && l.Expired() { // which may rest, so it is not asked in overtime
 			until = time.Now().Add(fileOvertime)
 		}

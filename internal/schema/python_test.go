@@ -313,6 +313,17 @@ func TestAvroFiles(t *testing.T) {
 	}
 }
 
+func TestAFileHasTheSameRoomOnAFullPage(t *testing.T) {
+	d := query.Decode{Type: Avro, Encoding: "container"}
+	small, large := avroFile(`"null"`, 19, nil), avroFile(`"null"`, 30, nil)
+	for _, files := range [][][]byte{{large, small}, {small, large, small}} {
+		page, err := tryQuery(t, d, none, query.Limits{OutputBytes: 100}, allRows, files...)
+		if err != nil || page.TruncatedBy != "output" || page.Scanned != len(files)-1 {
+			t.Errorf("%d files: %+v, %v", len(files), page, err)
+		}
+	}
+}
+
 // The server rests whenever it is asked for the time, which would use up what is left for the file.
 func TestALateFileIsFinishedWithoutRests(t *testing.T) {
 	asked := 0
