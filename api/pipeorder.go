@@ -43,6 +43,7 @@ type pipeCursor struct {
 	heard    int64 // when it last grew
 	late     bool  // its last message was behind the watermark: waiting for more of them helps nobody
 	stray    bool  // the message at hand is
+	strays   int   // taken since the last message that was believed and not late
 	held     int64 // since when that waits for other partitions; 0: it does not
 }
 
@@ -65,7 +66,7 @@ func (r *pipeRun) place(c *pipeCursor) (there bool, err error) {
 		return false, err
 	case r.replaying || r.windows == nil:
 		c.placeMs = int64(c.head().timeMs)
-	case r.inFuture(times[0]) && !r.believes(s, times[0]) || r.outruns(times[0], times[1:]):
+	case r.inFuture(times[0]) && !r.believes(s, times[0]) || !r.unordered(c) && r.outruns(times[0], times[1:]):
 		c.placeMs, c.stray = noTime, true
 	default:
 		c.placeMs, c.stray = times[0], false
@@ -85,6 +86,12 @@ func (r *pipeRun) believes(s *pipeSource, ms int64) bool {
 		return ms-latest <= max(strayJumpMs, latest-int64(r.clockMs))
 	}
 	return s.future >= strayRun && ms-int64(r.clockMs) <= strayJumpMs
+}
+
+// unordered tells whether strays are the rule in c's partition, as in a history stored newest first. They close no
+// window, so the state would grow until the pipeline fails.
+func (r *pipeRun) unordered(c *pipeCursor) bool {
+	return c.strays >= strayRun && r.state >= pipeStatePerStep
 }
 
 // outruns tells whether a message would make most of the next ones in its partition late.
@@ -218,5 +225,10 @@ func (r *pipeRun) took(c *pipeCursor) {
 	if c.late = c.placeMs == noTime; !c.late {
 		latest, _ := r.windows.Latest(s.index)
 		c.latestMs, c.late = max(c.latestMs, ms), ms < latest && r.windows.Reach(ms) < latest
+	}
+	if c.stray {
+		c.strays++
+	} else if !c.late {
+		c.strays = 0
 	}
 }

@@ -73,6 +73,29 @@ func TestImportedHistoryIsNotLate(t *testing.T) {
 	}
 }
 
+// Most of such a history is late, but the pipelines must live to see what follows it.
+func TestPipelinesOutliveAHistoryStoredNewestFirst(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.topicsOf(1, "l", "r")
+	var history []string
+	for i := 1200; i > 0; i-- {
+		history = append(history, fmt.Sprintf(`{"id":%d,"ts":%[1]d,"pad":%q}`, 10*i, strings.Repeat("x", 4000)))
+	}
+	for lines := range slices.Chunk(append(history, timed(2e4, 2e4+20, 10)...), 200) {
+		f.produceTo("l", 0, lines...)
+		f.produceTo("r", 0, lines...)
+	}
+	f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":10,"ts_field":"ts"},
+		"aggregate":{"group_by":["pad"],"measures":[{"op":"count"}]}}`, "counts")
+	f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
+	for _, name := range []string{"counts", "pairs"} {
+		if m := f.caughtUp(name); m["rows"] == 0.0 || m["late"] == 0.0 {
+			t.Error(m)
+		}
+	}
+}
+
 func TestJoinPagesOverPartitions(t *testing.T) {
 	for _, shuffled := range []bool{false, true} {
 		f := newFixture(t, "auto")
