@@ -1398,6 +1398,7 @@ components:
           description: |
             Of a truncated answer, what going on from `resume_offsets` gives. `exact`: the following rows, each once.
             `overlapping`: some messages are joined again, and may come with another partner or none. `stalled`: the same answer.
+            Pages can miss the pairs of a message that is out of order by more than `allowed_lateness_ms`.
         stats:
           type: object
           required: [left_scanned, right_scanned, rows, watermark_ms, outer_left, outer_right, late_left, late_right, dedupe_once]

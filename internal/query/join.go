@@ -146,6 +146,10 @@ func (r *joinRun) step() bool {
 		f.ended, r.closed[side] = true, true
 	case r.tallies[side].scanned >= r.sides[side].limit || r.exhausted():
 		f.limited, r.closed[side] = true, true
+		// Only this message can show that the last one had a wrong time, by which the other side would resume too far on.
+		if t, next := &r.tallies[side], r.readers[side]; t.seen && next.read(m) == nil {
+			r.disorderMs = max(r.disorderMs, t.latestMs-next.timeMs)
+		}
 	case r.full(m):
 	case r.push(side, m):
 		if f.after[m.Partition] = m.Offset + 1; len(f.first) < len(f.after) {

@@ -195,6 +195,16 @@ func TestJoinInPages(t *testing.T) {
 	}
 }
 
+func TestJoinPageThatEndsWithAWrongTime(t *testing.T) {
+	j := mustJoin(t, `{`+joinSources+`,"on":{"left_key":"k","right_key":"k"},"window":{"ts_field":"ts"}}`)
+	j.sides[leftSide].limit = 2
+	first, second := `{"k":1,"ts":1}`, `{"k":2,"ts":2}`
+	page, err := j.Run(Limits{}, joinStream(first, `{"k":9,"ts":1e12}`, second), joinStream(first, second))
+	if err != nil || page.Resume != resumeExact || page.Right.Resume[0] > 1 {
+		t.Errorf("the next page misses a pair: %v, %+v", err, page)
+	}
+}
+
 // An answer that cannot be resumed exactly says so.
 func TestJoinSaysHowItResumes(t *testing.T) {
 	near, far := joinStream(`{"k":1}`, `{"k":2}`), joinStream(`{"k":1}`, `{"k":2,"ts":1e6}`, `{"k":3,"ts":2e6}`)
