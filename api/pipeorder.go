@@ -118,7 +118,8 @@ func (r *pipeRun) pick() *pipeCursor {
 			return c
 		}
 	}
-	if c := r.first(behind); c != nil || !both {
+	// A replay takes all that its step took, also if the messages that let the other side go on are lost.
+	if c := r.first(behind); c != nil || !both && !r.replaying {
 		return c
 	}
 	return r.first(1 - behind)

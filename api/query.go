@@ -47,7 +47,7 @@ func (q queryEvaluation) answer(t *task, w *worker) ([]byte, error) {
 	t.home.server.workers.scanned.Add(uint64(found.Scanned))
 	b := found.AppendJSON(beginAnswer())
 	b = append(b, `,"source":`...)
-	b = t.inputs[0].appendSource(b, found.Next, found.Scanned)
+	b = t.inputs[0].appendSource(b, found)
 	b = append(b, `,"stats":{"scanned":`...)
 	b = strconv.AppendInt(b, int64(found.Scanned), 10)
 	b = appendMember(b, "matched", uint64(found.Matched))
@@ -67,8 +67,8 @@ func appendTruncated(b []byte, truncated bool, by string) []byte {
 	return jsonscan.AppendString(b, []byte(by))
 }
 
-// appendSource appends what was read, and where to go on: next has the partitions of which messages were looked at.
-func (in *input) appendSource(b []byte, next map[uint32]uint64, consumed int) []byte {
+// appendSource appends what was read, and where to go on.
+func (in *input) appendSource(b []byte, found *query.Result) []byte {
 	b = jsonscan.AppendString(append(b, `{"topic":`...), []byte(in.source.Topic))
 	b = append(b, `,"group":`...)
 	if in.source.Group == "" {
@@ -78,17 +78,19 @@ func (in *input) appendSource(b []byte, next map[uint32]uint64, consumed int) []
 	}
 	if in.source.Partition != nil {
 		b = appendMember(b, "partition", uint64(*in.source.Partition))
-		b = appendMember(b, "next_offset", in.extents[0].behind(next))
+		b = appendMember(b, "next_offset", in.extents[0].behind(found.Next))
 	} else {
 		b = append(b, `,"partition":null,"next_offsets":`...)
-		b = in.appendNext(b, next)
+		b = in.appendNext(b, found.Next)
 	}
 	var remaining uint64
-	for i := range in.extents {
-		remaining += in.extents[i].end - in.extents[i].behind(next)
+	if found.Truncated { // else the offsets that are left have no messages
+		for _, e := range in.extents {
+			remaining += e.end - e.behind(found.Next)
+		}
 	}
 	b = appendMember(b, "remaining", remaining)
-	return append(appendMember(b, "consumed", uint64(consumed)), '}')
+	return append(appendMember(b, "consumed", uint64(found.Scanned)), '}')
 }
 
 // appendNext appends where to go on in each partition, in the form that a source takes as offsets.
