@@ -18,7 +18,6 @@ const (
 	retryDefault   = 30 * time.Second       // how long to go on trying
 	retryPauseMin  = 50 * time.Millisecond  // before the second try
 	retryPauseMax  = 2 * time.Second        // before any
-	answerBytesMax = 64 << 20               // an answer that is read whole
 	lineBytesMax   = 8 << 20                // a line of input, or of a stream
 	batchLines     = 1000                   // lines of one request, unless asked otherwise
 	batchBytes     = 1 << 20                // bytes of one request's lines, unless one line is larger

@@ -54,3 +54,17 @@ func TestSchemaTypeIgnoresCase(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeAnswersArePrintedWhole(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads 130 MiB")
+	}
+	answer := `{"rows":["` + strings.Repeat("x", 65<<20) + `"]}` + "\n"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer) }))
+	defer server.Close()
+	for _, args := range [][]string{{"query", os.DevNull}, {"pipeline", "list"}} {
+		if out, code := run(t, server.URL, args...); code != 0 || out != answer {
+			t.Errorf("%v: exit status %d, %d of %d bytes", args, code, len(out), len(answer))
+		}
+	}
+}

@@ -46,7 +46,7 @@ func (c *client) do(ctx context.Context, q call) (body []byte, header http.Heade
 
 func readAnswer(resp *http.Response) ([]byte, error) {
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax))
+	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, fmt.Errorf("read the answer: %w", err)
 	}
