@@ -215,12 +215,22 @@ func (t *tally) rebuild(s *aof.Salvage, r aof.Rebuilding) error {
 	return s.Rebuild(r)
 }
 
+// partitionName is formatted only when it is shown: every start walks all partitions.
+type partitionName struct {
+	topic  string
+	number uint32
+}
+
+func (n partitionName) String() string {
+	return fmt.Sprintf("topic %s partition %d", n.topic, n.number)
+}
+
 // partitions walks those whose messages are in the log, each with its name for people.
-func partitions(e *engine.Engine) iter.Seq2[string, *engine.Partition] {
-	return func(yield func(string, *engine.Partition) bool) {
+func partitions(e *engine.Engine) iter.Seq2[partitionName, *engine.Partition] {
+	return func(yield func(partitionName, *engine.Partition) bool) {
 		for _, t := range e.Topics() {
 			for n := range t.Partitions() {
-				if t.Mode() != engine.Rocket && !yield(fmt.Sprintf("topic %s partition %d", t.Name(), n), t.Partition(n)) {
+				if t.Mode() != engine.Rocket && !yield(partitionName{t.Name(), n}, t.Partition(n)) {
 					return
 				}
 			}
