@@ -176,7 +176,7 @@ func createPipeline(l *loop, x *exchange) (reply, error) {
 		return l.readPipelineElsewhere(x)
 	}
 	c := x.pipeline
-	if option, known := c.plan.newOption(), l.server.options.AllKnowPieces; option != "" && known != nil && !known() {
+	if option := c.plan.newOption(); option != "" && !l.server.options.allKnowPieces() {
 		return reply{}, errNodeConflict.with("to create a pipeline with %s, all members must be up, and upgraded", option)
 	}
 	into, err := c.find(l, x)

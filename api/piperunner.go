@@ -266,7 +266,7 @@ func (p *pipe) write() (done bool) {
 	if _, inFlight := l.shard.PipelineSteps(at, p.id); inFlight >= pipeFlightMax {
 		return false
 	}
-	if known := l.server.options.AllKnowPieces; step.piece && known != nil && !known() {
+	if step.piece && !l.server.options.allKnowPieces() {
 		p.state, p.reason = pipeWaiting, "a window has more rows than fit one batch: all members must be up, and upgraded"
 		return false
 	}

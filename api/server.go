@@ -101,6 +101,8 @@ type Options struct {
 	CORSOrigin        string // origins joined by commas; empty: no CORS
 }
 
+func (o *Options) allKnowPieces() bool { return o.AllKnowPieces == nil || o.AllKnowPieces() }
+
 // commitIn translates a client's committed offset to ours, commitOut ours to a client's.
 func (o *Options) commitIn(offset uint64) uint64 {
 	if o.CommitIsLast {
