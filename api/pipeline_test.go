@@ -566,7 +566,9 @@ func TestPipelineCountsWhatIsInNoRow(t *testing.T) {
 	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n"},"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
 	f.pipeline("j", `"join":{"left":{"topic":"t"},"right":{"topic":"u"},"on":{"left_key":"n","right_key":"n"},"window":{"size_ms":10,"ts_field":"n"}}`, "pairs")
 	f.produceTo("u", 0, `{"n":5}`, `{"n":2000}`)
-	for _, value := range []string{`{"n":5}`, `{"n":1000}`, `{"n":4}`, `{`, `{"n":1001}`} {
+	f.produceTo("t", 0, `{"n":5}`, `{"n":1000}`)
+	f.caughtUp("j") // the window must be closed first: a join that finds 4 in its backlog reads it in time
+	for _, value := range []string{`{"n":4}`, `{`, `{"n":1001}`} {
 		f.call("POST", "/broker/topics/t/produce?partition=0", value)
 	}
 	waitFor(t, "the counts of the query", func() bool {
