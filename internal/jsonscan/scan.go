@@ -48,6 +48,20 @@ func (s *Scanner) SkipInside(b []byte, i, depth int) int {
 	return i
 }
 
+// Element steps through an array or object that is known to be valid; an object's names and values come in turn.
+// i is the index of the opening bracket, and after that the next of the previous call. At the end value is nil.
+func (s *Scanner) Element(b []byte, i int) (value []byte, next int) {
+	if b[i] == ']' || b[i] == '}' {
+		return nil, i
+	}
+	i = SkipSpace(b, i+1)
+	if b[i] == ']' || b[i] == '}' {
+		return nil, i
+	}
+	end := s.Skip(b, i)
+	return b[i:end], SkipSpace(b, end)
+}
+
 // Member reads one member of an object that is known to be valid: i is where the object starts or, for the
 // members after the first, what was returned as rest. The name comes with its quotes, nil when there
 // is none left or b is no object.

@@ -49,7 +49,7 @@ func newFieldSet(d *Decode, path string) (*fieldSet, error) {
 		}
 		a := alias{}
 		var err error
-		where := memberPath(path+".field_aliases", name)
+		where := path + ".field_aliases." + name
 		if a.of, err = parseField(where, name); err != nil {
 			return nil, err
 		}

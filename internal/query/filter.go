@@ -292,7 +292,7 @@ func (m *matcher) contains(v Value, w *constant) bool {
 	}
 	for i := 0; ; {
 		var item []byte
-		if item, i = element(&m.scan, v.text, i); item == nil {
+		if item, i = m.scan.Element(v.text, i); item == nil {
 			return false
 		}
 		if (&condition{}).equal(scalarValue(item), w) {

@@ -8,9 +8,11 @@ package query
 import (
 	"bytes"
 	"encoding/base64"
-	"strconv"
+	"errors"
+	"fmt"
 
 	"ayder/internal/jsonscan"
+	"ayder/internal/strictjson"
 )
 
 // literal is a value in a request: a scalar or, for "in", an array of them. What it means is the op's business.
@@ -31,39 +33,39 @@ type constant struct {
 	bytes    []byte // what it is as base64, nil if it is not
 }
 
-// readStrict takes scalars and arrays of scalars.
-func (l *literal) readStrict(text []byte, path string) error {
+// UnmarshalJSON takes scalars and arrays of scalars.
+func (l *literal) UnmarshalJSON(text []byte) error {
 	l.given = true
 	if text[0] != '[' {
 		var err error
-		l.value, err = readConstant(text, path)
+		l.value, err = readConstant(text)
 		return err
 	}
 	l.list = true
 	var scan jsonscan.Scanner
 	for i := 0; ; {
 		var item []byte
-		if item, i = element(&scan, text, i); item == nil {
+		if item, i = scan.Element(text, i); item == nil {
 			return nil
 		}
 		if len(l.items) == listValuesMax {
-			return badQuery(path, "has more than %d values", listValuesMax)
+			return fmt.Errorf("has more than %d values", listValuesMax)
 		}
-		c, err := readConstant(item, path+"["+strconv.Itoa(len(l.items))+"]")
+		c, err := readConstant(item)
 		if err != nil {
-			return err
+			return strictjson.AtIndex(len(l.items), err)
 		}
 		l.items = append(l.items, c)
 	}
 }
 
-func readConstant(text []byte, path string) (constant, error) {
+func readConstant(text []byte) (constant, error) {
 	if text[0] == '{' || text[0] == '[' {
-		return constant{}, badQuery(path, "has to be a string, a number, true, false or null, not "+natureOf(text[0]))
+		return constant{}, strictjson.WrongType("a string, a number, true, false or null", text)
 	}
 	c := constant{value: scalarValue(text).Clone()} // a body's memory is the connection's, which reads on
 	if c.value.kind == Null && text[0] != 'n' {
-		return c, badQuery(path, "is a number that is too large")
+		return c, errors.New("is a number that is too large")
 	}
 	// 0.1 and 0.10000000000000001 name the same double. Only a plain integer of 64 bits is not rounded.
 	c.float = c.value

@@ -6,9 +6,12 @@ package query
 // An error names the member by its path, because a request may hold dozens of conditions.
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+
+	"ayder/internal/strictjson"
 )
 
 // RequestError is what is wrong with a request. Codes: "bad_json", "unknown_field", "bad_query"; of a run "output_too_large".
@@ -22,6 +25,23 @@ func badQuery(path, format string, args ...any) *RequestError {
 		format = fmt.Sprintf(format, args...)
 	}
 	return &RequestError{"bad_query", path + " " + format}
+}
+
+// decodeStrict reads a request's body into what v points to. Its error is a *RequestError.
+func decodeStrict(body []byte, v any) error {
+	err := strictjson.Options{
+		DepthMax: requestDepthMax, ItemsMax: requestItemsMax, KeyBytesMax: nameBytesMax, Pedantic: true,
+	}.Decode(body, v)
+	e, ok := errors.AsType[*strictjson.Error](err)
+	switch {
+	case !ok:
+		return err
+	case e.Kind == strictjson.UnknownField:
+		return &RequestError{"unknown_field", e.Error()}
+	case e.Kind == strictjson.BadValue:
+		return &RequestError{"bad_query", e.Error()}
+	}
+	return &RequestError{"bad_json", e.Error()}
 }
 
 // Source says which messages are read: those of a query, or of one side of a join.
