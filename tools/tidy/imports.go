@@ -24,6 +24,7 @@ var arrows = map[string][]string{
 	"api": {
 		"engine", "netpoll", "httpparse", "docs",
 		"internal/auth", "internal/cloudevent", "internal/console", "internal/metrics", "internal/jsonscan", "internal/query", "internal/schema", "internal/timing", "internal/record",
+		"internal/strictjson",
 	},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine": {"internal/record"},
@@ -52,8 +53,9 @@ var arrows = map[string][]string{
 	"internal/console":     {},
 	"internal/jsonscan":    {},
 	"internal/cloudevent":  {"internal/jsonscan", "internal/record"}, // events in and out of messages
-	"internal/query":       {"internal/jsonscan"},                    // records in, rows out
-	"internal/schema":      {"internal/query", "internal/jsonscan"},  // decodes messages for it
+	"internal/strictjson":  {"internal/jsonscan"},
+	"internal/query":       {"internal/jsonscan", "internal/strictjson"}, // records in, rows out
+	"internal/schema":      {"internal/query", "internal/jsonscan"},      // decodes messages for it
 	"internal/invariant":   {},
 	"internal/testkit/...": {"aof", "internal/record", "internal/uring"}, // for tests: implements aof.FS, runs real servers
 
