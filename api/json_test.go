@@ -18,7 +18,6 @@ func TestDecodeJSON(t *testing.T) {
 		B string            `json:"b_c"`
 		M map[string]string `json:"m"`
 	}
-	fields := fieldsOf(target{})
 	for _, tt := range []struct{ body, code, want string }{
 		{`{}`, "", ""},
 		{` {"a":1,"b_c":"x","m":{"x":"y","x":"z","Q":""}} `, "", ""},
@@ -32,30 +31,30 @@ func TestDecodeJSON(t *testing.T) {
 		{`{"a":1}}`, "bad_json", "after top-level value"},
 		{`{} {}`, "bad_json", "after top-level value"},
 		{`{"a":1,}`, "bad_json", "invalid character"},
-		{`[]`, "bad_json", "not this array"},
-		{`7`, "bad_json", "not this number"},
-		{`"x"`, "bad_json", "not this string"},
-		{`true`, "bad_json", "not this bool"},
-		{`{"a":"1"}`, "bad_json", `"a" cannot be this string`},
-		{`{"a":-1}`, "bad_json", `"a" cannot be this number -1`},
-		{`{"a":1.0}`, "bad_json", `"a" cannot be this number 1.0`},
-		{`{"a":4294967296}`, "bad_json", `"a" cannot be this number 4294967296`},
-		{`{"b_c":{}}`, "bad_json", `"b_c" cannot be this object`},
-		{`{"m":[]}`, "bad_json", `"m" cannot be this array`},
-		{`{"m":{"x":1}}`, "bad_json", `cannot be this number`},
+		{`[]`, "bad_json", "not an array"},
+		{`7`, "bad_json", "not a number"},
+		{`"x"`, "bad_json", "not a string"},
+		{`true`, "bad_json", "not true or false"},
+		{`{"a":"1"}`, "bad_json", "a has to be a whole number"},
+		{`{"a":-1}`, "bad_json", "a has to be a whole number"},
+		{`{"a":1.0}`, "bad_json", "a has to be a whole number"},
+		{`{"a":4294967296}`, "bad_json", "a has to be a whole number"},
+		{`{"b_c":{}}`, "bad_json", "b_c has to be a string"},
+		{`{"m":[]}`, "bad_json", "m has to be an object"},
+		{`{"m":{"x":1}}`, "bad_json", "m.x has to be a string"},
 		{`{"x":1}`, "unknown_field", `"x"`},
 		{`{"a":1,"A":2}`, "unknown_field", `"A"`},
 		{`{"B_C":""}`, "unknown_field", `"B_C"`},
 		{`{"":1}`, "unknown_field", `""`},
 		{`{"a\u0000\n\"":1}`, "unknown_field", `"a\x00\n\""`},
-		{"{\"\xff\":1}", "unknown_field", "unknown field"},
+		{"{\"\xff\":1}", "bad_json", "not UTF-8"},
 		{`{"a":1,"b_c":"","a":2}`, "bad_json", `"a" occurs twice`},
 		{`{"a":1,"\u0061":2}`, "bad_json", `"a" occurs twice`},
 		{strings.Repeat(`{"a":`, 60_000) + "1" + strings.Repeat("}", 60_000), "bad_json", "depth"},
 		{strings.Repeat("[", 60_000), "bad_json", "depth"},
 	} {
 		var v target
-		err := decodeJSON([]byte(tt.body), &v, fields)
+		err := decodeJSON([]byte(tt.body), &v)
 		if tt.code == "" {
 			if err != nil {
 				t.Errorf("%.60q: %v", tt.body, err)
@@ -76,10 +75,10 @@ func TestDecodeCommandIsBounded(t *testing.T) {
 	var q commitRequest
 	big := `{"topic":"` + strings.Repeat("t", jsonBodyMax) + `"}`
 	var e *Error
-	if err := decodeCommand([]byte(big), &q, commitFields); !errors.As(err, &e) || e.Status != 413 {
+	if err := decodeCommand([]byte(big), &q); !errors.As(err, &e) || e.Status != 413 {
 		t.Error(err)
 	}
-	if err := decodeCommand([]byte(`{}`+strings.Repeat(" ", jsonBodyMax-2)), &q, commitFields); err != nil {
+	if err := decodeCommand([]byte(`{}`+strings.Repeat(" ", jsonBodyMax-2)), &q); err != nil {
 		t.Error(err)
 	}
 }
