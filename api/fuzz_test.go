@@ -288,9 +288,9 @@ func FuzzEnvelope(f *testing.F) {
 func FuzzCommand(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var topic, topic2 topicRequest
-		compare(t, body, decodeCommand(body, &topic, topicFields), &topic, &topic2)
+		compare(t, body, decodeCommand(body, &topic), &topic, &topic2)
 		var commit, commit2 commitRequest
-		compare(t, body, decodeCommand(body, &commit, commitFields), &commit, &commit2)
+		compare(t, body, decodeCommand(body, &commit), &commit, &commit2)
 	})
 }
 

@@ -133,8 +133,6 @@ type resetRequest struct {
 	To        json.RawMessage `json:"to"`
 }
 
-var resetFields = fieldsOf(resetRequest{})
-
 // target says where a group is to be set.
 type target struct {
 	at     start
@@ -149,7 +147,7 @@ var errSearching = errors.New("messages of a time are searched")
 // resetGroup sets what a group has committed in one partition, or all, of a topic.
 func resetGroup(l *loop, x *exchange) (reply, error) {
 	var q resetRequest
-	if err := decodeCommand(x.body, &q, resetFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return reply{}, err
 	}
 	to, err := q.target()
@@ -207,7 +205,7 @@ func (q *resetRequest) target() (target, error) {
 		if err := json.Unmarshal(q.To, &word); err != nil {
 			return target{}, bad
 		}
-	case decodeJSON(q.To, &at, fieldsOf(at)) != nil || (at.Offset == nil) == (at.TimeMs == nil):
+	case decodeJSON(q.To, &at) != nil || (at.Offset == nil) == (at.TimeMs == nil):
 		return target{}, bad
 	case at.Offset != nil && *at.Offset < 1<<63:
 		return target{at: startOffset, offset: *at.Offset}, nil

@@ -22,8 +22,6 @@ type commitRequest struct {
 	Generation *uint64 `json:"generation"`
 }
 
-var commitFields = fieldsOf(commitRequest{})
-
 // commitOffset moves a group's committed offset forward; the answer waits until that is durable.
 func commitOffset(l *loop, x *exchange) (reply, error) {
 	q, err := x.commitRequest()
@@ -72,7 +70,7 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 
 // commitRequest reads and checks the body.
 func (x *exchange) commitRequest() (q commitRequest, err error) {
-	if err := decodeCommand(x.body, &q, commitFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return q, err
 	}
 	switch {

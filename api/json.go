@@ -11,7 +11,7 @@ import (
 )
 
 // decodeCommand is decodeJSON for the body of a call that is not a message.
-func decodeCommand(body []byte, v any, _ ...[]string) error {
+func decodeCommand(body []byte, v any) error {
 	if len(body) > jsonBodyMax {
 		return errTooLarge.with("the body of this call is at most %d bytes", jsonBodyMax)
 	}
@@ -19,7 +19,7 @@ func decodeCommand(body []byte, v any, _ ...[]string) error {
 }
 
 // decodeJSON reads exactly one JSON object into v.
-func decodeJSON(body []byte, v any, _ ...[]string) error {
+func decodeJSON(body []byte, v any) error {
 	err := strictjson.Decode(body, v)
 	if err == nil {
 		return nil
@@ -29,9 +29,6 @@ func decodeJSON(body []byte, v any, _ ...[]string) error {
 	}
 	return errBadJSON.with("%v", err)
 }
-
-// fieldsOf remains for callers that still pass a list of fields: strictjson reads the tags itself.
-func fieldsOf(any) []string { return nil }
 
 func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
 

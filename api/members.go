@@ -52,16 +52,10 @@ type leaveRequest struct {
 	Member *string `json:"member"`
 }
 
-var (
-	joinFields      = fieldsOf(joinRequest{})
-	heartbeatFields = fieldsOf(heartbeatRequest{})
-	leaveFields     = fieldsOf(leaveRequest{})
-)
-
 // joinGroup makes the caller a member.
 func joinGroup(l *loop, x *exchange) (reply, error) {
 	var q joinRequest
-	if err := decodeCommand(x.body, &q, joinFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return reply{}, err
 	}
 	m, err := q.check(x)
@@ -137,7 +131,7 @@ func newMemberID() string {
 // heartbeat says that a member is alive and what it knows.
 func heartbeat(l *loop, x *exchange) (reply, error) {
 	var q heartbeatRequest
-	if err := decodeCommand(x.body, &q, heartbeatFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return reply{}, err
 	}
 	if q.Member == nil || !engine.ValidName(*q.Member) {
@@ -172,7 +166,7 @@ func notRefused(err error) bool { return err == nil || err == errStall }
 // leaveGroup takes the caller out. Who is not in has left already.
 func leaveGroup(l *loop, x *exchange) (reply, error) {
 	var q leaveRequest
-	if err := decodeCommand(x.body, &q, leaveFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return reply{}, err
 	}
 	if q.Member == nil || !engine.ValidName(*q.Member) {

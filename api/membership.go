@@ -25,14 +25,10 @@ type memberRequest struct {
 	Priority      *int    `json:"priority"`
 }
 
-var memberFields = fieldsOf(memberRequest{})
-
 // transferRequest is the body of POST /ha/transfer.
 type transferRequest struct {
 	NodeID *string `json:"node_id"`
 }
-
-var transferFields = fieldsOf(transferRequest{})
 
 // membership lists the nodes.
 func membership(l *loop, _ *exchange) (reply, error) {
@@ -98,7 +94,7 @@ func transfer(l *loop, x *exchange) (reply, error) {
 	var q transferRequest
 	id := ""
 	if len(x.body) > 0 { // nothing to say: the best node
-		if err := decodeCommand(x.body, &q, transferFields); err != nil {
+		if err := decodeCommand(x.body, &q); err != nil {
 			return reply{}, err
 		}
 	}
@@ -162,7 +158,7 @@ func memberAnswer(id string, voter bool) []byte {
 // readMember reads and checks a body.
 func readMember(body []byte) (m Member, err error) {
 	var q memberRequest
-	if err := decodeCommand(body, &q, memberFields); err != nil {
+	if err := decodeCommand(body, &q); err != nil {
 		return m, err
 	}
 	switch {

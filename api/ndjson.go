@@ -166,8 +166,6 @@ type envelope struct {
 	TimeMs   *uint64           `json:"ts_ms"`
 }
 
-var envelopeFields = fieldsOf(envelope{})
-
 func readEnvelopes(body []byte) ([]record.Record, error) {
 	var out []record.Record
 	number := 0
@@ -192,7 +190,7 @@ const timeUnset = 1<<64 - 1
 
 func readEnvelope(line []byte) (r record.Record, err error) {
 	var e envelope
-	switch err = decodeJSON(line, &e, envelopeFields); {
+	switch err = decodeJSON(line, &e); {
 	case err != nil:
 		return r, err
 	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place

@@ -34,8 +34,6 @@ type pipelineRequest struct {
 	IntoPartition uint32          `json:"into_partition"`
 }
 
-var pipelineFields = fieldsOf(pipelineRequest{})
-
 // pipelineText is what a pipeline does, as it is kept.
 type pipelineText struct {
 	Into          string          `json:"into"`
@@ -138,7 +136,7 @@ func (p *plan) operator(lookup schema.Lookup) (query.Operator, error) {
 // readPipeline reads and checks the body of a creation.
 func readPipeline(body []byte, lookup schema.Lookup) (*pipelineCall, error) {
 	var q pipelineRequest
-	if err := decodeJSON(body, &q, pipelineFields); err != nil {
+	if err := decodeJSON(body, &q); err != nil {
 		return nil, err
 	}
 	switch {

@@ -24,8 +24,6 @@ type deleteRequest struct {
 	Before    *uint64 `json:"before_offset"`
 }
 
-var deleteFields = fieldsOf(deleteRequest{})
-
 // measured is the place that a delete-before asks for, once it is known.
 type measured struct {
 	of *engine.Partition
@@ -94,7 +92,7 @@ func appendDeleted(b []byte, messages, bytes uint64) []byte {
 
 // deleteRequest reads and checks the body.
 func (x *exchange) deleteRequest() (q deleteRequest, err error) {
-	if err := decodeCommand(x.body, &q, deleteFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return q, err
 	}
 	switch {
@@ -172,8 +170,6 @@ type retentionRequest struct {
 	MaxBytes  *uint64 `json:"max_bytes"`
 }
 
-var retentionFields = fieldsOf(retentionRequest{})
-
 // everyTopic is the name that means all of them.
 const everyTopic = "*"
 
@@ -208,7 +204,7 @@ func setRetention(l *loop, x *exchange) (reply, error) {
 // retentionUpdate reads and checks the body.
 func (x *exchange) retentionUpdate() (u engine.RetentionUpdate, err error) {
 	var q retentionRequest
-	if err := decodeCommand(x.body, &q, retentionFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return u, err
 	}
 	u.SetTTL, u.SetMaxBytes = q.TTLMs != nil, q.MaxBytes != nil

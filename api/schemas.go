@@ -25,8 +25,6 @@ type schemaRequest struct {
 	Message          string  `json:"message"`
 }
 
-var schemaFields = fieldsOf(schemaRequest{})
-
 // registerSchema gives a schema an id: 201 when that is durable, 200 if it has one already.
 func registerSchema(l *loop, x *exchange) (reply, error) {
 	if len(x.body) > queryBodyMax {
@@ -93,7 +91,7 @@ func (l *loop) readSchemaElsewhere(x *exchange) (reply, error) {
 // readSchema reads the body of a registration, and compiles what it says.
 func readSchema(body []byte) (*engine.Schema, error) {
 	var q schemaRequest
-	if err := decodeJSON(body, &q, schemaFields); err != nil {
+	if err := decodeJSON(body, &q); err != nil {
 		return nil, err
 	}
 	set, err := base64.StdEncoding.DecodeString(q.DescriptorSetB64)

@@ -23,8 +23,6 @@ type topicRequest struct {
 	MaxBytes   uint64  `json:"max_bytes"`
 }
 
-var topicFields = fieldsOf(topicRequest{})
-
 // createTopic brings a topic into being: 201 when that is durable, 200 if there already was one that has what is asked for.
 func createTopic(l *loop, x *exchange) (reply, error) {
 	spec, err := l.topicSpec(x)
@@ -60,7 +58,7 @@ func createTopic(l *loop, x *exchange) (reply, error) {
 // topicSpec reads and checks the body.
 func (l *loop) topicSpec(x *exchange) (spec engine.TopicSpec, err error) {
 	var t topicRequest
-	if err := decodeCommand(x.body, &t, topicFields); err != nil {
+	if err := decodeCommand(x.body, &t); err != nil {
 		return spec, err
 	}
 	if t.Name == nil || *t.Name == "" {
@@ -203,12 +201,10 @@ type growRequest struct {
 	Partitions *uint32 `json:"partitions"`
 }
 
-var growFields = fieldsOf(growRequest{})
-
 // growTopic adds partitions to a topic.
 func growTopic(l *loop, x *exchange) (reply, error) {
 	var q growRequest
-	if err := decodeCommand(x.body, &q, growFields); err != nil {
+	if err := decodeCommand(x.body, &q); err != nil {
 		return reply{}, err
 	}
 	if q.Partitions == nil {
