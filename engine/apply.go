@@ -85,7 +85,7 @@ func (e *Engine) ApplyReplay(f record.Frame) error {
 func (s *Shard) finish(f *record.Frame) {
 	s.timeMs = max(s.timeMs, f.TimeMs)
 	s.applied.Store(max(s.applied.Load(), f.Index))
-	s.bury()
+	s.dropDeleted()
 	s.sweep()
 }
 
@@ -104,7 +104,7 @@ func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 	}
 	p := e.catalogue.partition(sec.Stream)
 	if p == nil && e.catalogue.deleted(sec.Stream.Topic) {
-		e.shards[e.ShardOf(sec.Stream)].dig = true
+		e.shards[e.ShardOf(sec.Stream)].needsCleanup = true
 		return nil
 	}
 	if p == nil {
@@ -164,7 +164,7 @@ func (e *Engine) applyCreate(f *record.Frame, sec *record.Section) error {
 	if err := e.addTopic(id, spec, f.Index); err != nil {
 		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
 	}
-	e.shards[CatalogueShard].changing.created(spec.Name)
+	e.shards[CatalogueShard].pendingTopics.created(spec.Name)
 	return nil
 }
 
@@ -201,7 +201,7 @@ func (p *Partition) applyRecords(f *record.Frame, sec *record.Section, live bool
 			return err
 		}
 	}
-	p.openLadder(f.TimeMs).add(next, uint64(len(sec.Body)), f.TimeMs)
+	p.openIndex(f.TimeMs).add(next, uint64(len(sec.Body)), f.TimeMs)
 	p.next.Store(end)
 	p.bytes.Store(p.bytes.Load() + uint64(len(sec.Body)))
 	p.assigned = max(p.assigned, end)
@@ -231,7 +231,7 @@ func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
 // remember puts a key into the window, and it is no longer in flight.
 func (p *Partition) remember(k entry) {
 	s := p.owner
-	delete(s.keys, flightKey{p.stream, k.hash})
+	delete(s.pendingKeys, pendingKey{p.stream, k.hash})
 	p.openWindow().put(k, s.engine.config.IdemWindowMs, s.engine.config.IdemKeysMax)
 }
 
@@ -276,7 +276,7 @@ func (p *Partition) applyCommit(sec *record.Section) error {
 	}
 	g := p.group(sec.Body)
 	if g.commit(sec.Base); g.batch == nil {
-		delete(p.owner.committing, g)
+		delete(p.owner.pendingCommits, g)
 	}
 	return nil
 }

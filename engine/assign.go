@@ -33,7 +33,7 @@ func (m *Membership) assign() {
 	for a.balance() {
 		continue
 	}
-	m.settle()
+	m.updateOwners()
 }
 
 // handlers are, topic by topic, the members that handle it, in order.
@@ -107,12 +107,12 @@ func (a *assignment) least(topic int) int32 {
 	return best
 }
 
-// balance relieves the most loaded member of one partition, again and again, leaving out those who cannot be
-// relieved. It tells whether anything moved: then some of these perhaps can be.
+// balance repeatedly moves a partition away from the most loaded member, skipping those from which none can
+// move. It reports whether anything moved, in which case those are worth another try.
 func (a *assignment) balance() (moved bool) {
 	stuck := make([]bool, len(a.load))
 	for m := a.most(stuck); m != nobody && a.load[m] >= slices.Min(a.load)+2; m = a.most(stuck) {
-		if a.relieve(m) {
+		if a.moveOneFrom(m) {
 			moved = true
 		} else {
 			stuck[m] = true
@@ -132,9 +132,9 @@ func (a *assignment) most(stuck []bool) int32 {
 	return best
 }
 
-// relieve moves one partition away from member, of the topic that it has most of among those whose other members have
+// moveOneFrom moves one partition away from member, of the topic that it has most of among those whose other members have
 // the least; false if nobody has so much less.
-func (a *assignment) relieve(member int32) bool {
+func (a *assignment) moveOneFrom(member int32) bool {
 	topic, to := -1, nobody
 	for t := range a.held {
 		if a.held[t][member] == 0 {
@@ -180,8 +180,8 @@ func (a *assignment) cheapest(topic int, from, to int32) *share {
 	return best
 }
 
-// settle makes a target the owner where there is none, and notes since when the others part.
-func (m *Membership) settle() {
+// updateOwners makes a target the owner where there is none, and notes since when the others part.
+func (m *Membership) updateOwners() {
 	for t := range m.topics {
 		for i := range m.topics[t].shares {
 			s := &m.topics[t].shares[i]

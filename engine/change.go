@@ -21,7 +21,7 @@ import (
 //	frame after it               written to nowhere: the topic does not exist
 //
 // What a shard keeps of a deleted topic (keys, windows, groups with a commit in flight, pipelines that wrote into it) it gives up itself,
-// in bury.
+// in dropDeleted.
 //
 // More partitions make another Topic that shares the old one's *Partition; nobody who holds one of them notices.
 
@@ -43,14 +43,14 @@ func (s *Shard) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
 	if t == nil {
 		return TopicChange{}, ErrNoTopic
 	}
-	if at := s.changing.deleting[t.id]; at != nil {
+	if at := s.pendingTopics.deleting[t.id]; at != nil {
 		return TopicChange{Batch: at}, nil
 	}
 	b.AppendCommand(record.SectionTopicDelete, record.Stream{Topic: t.id}, 0, nil)
-	if s.changing.deleting == nil {
-		s.changing.deleting = make(map[uint32]*record.Batch)
+	if s.pendingTopics.deleting == nil {
+		s.pendingTopics.deleting = make(map[uint32]*record.Batch)
 	}
-	s.changing.deleting[t.id] = b
+	s.pendingTopics.deleting[t.id] = b
 	return TopicChange{Batch: b}, nil
 }
 
@@ -65,10 +65,10 @@ func (s *Shard) GrowTopic(b *record.Batch, name []byte, partitions uint32) (Topi
 	if t == nil {
 		return TopicChange{}, ErrNoTopic
 	}
-	if at := s.changing.deleting[t.id]; at != nil {
+	if at := s.pendingTopics.deleting[t.id]; at != nil {
 		return TopicChange{Batch: at, Again: true}, nil
 	}
-	if g, ok := s.changing.growing[t.id]; ok {
+	if g, ok := s.pendingTopics.growing[t.id]; ok {
 		return TopicChange{Batch: g.batch, Again: g.partitions != partitions}, nil
 	}
 	switch have := t.Partitions(); {
@@ -80,7 +80,7 @@ func (s *Shard) GrowTopic(b *record.Batch, name []byte, partitions uint32) (Topi
 		return TopicChange{}, ErrTopicLimit
 	}
 	b.AppendCommand(record.SectionTopicGrow, record.Stream{Topic: t.id}, 0, binary.LittleEndian.AppendUint32(nil, partitions))
-	s.changing.grow(t, growth{partitions, b})
+	s.pendingTopics.grow(t, growth{partitions, b})
 	return TopicChange{Batch: b}, nil
 }
 
@@ -90,7 +90,7 @@ func (s *Shard) mustBeCatalogue() {
 	}
 }
 
-func (c *changes) grow(t *Topic, g growth) {
+func (c *pendingTopics) grow(t *Topic, g growth) {
 	if c.growing == nil {
 		c.growing = make(map[uint32]growth)
 	}
@@ -99,7 +99,7 @@ func (c *changes) grow(t *Topic, g growth) {
 }
 
 // grown notes that t, as it was, has grown or is gone.
-func (c *changes) grown(t *Topic) {
+func (c *pendingTopics) grown(t *Topic) {
 	if g, ok := c.growing[t.id]; ok {
 		delete(c.growing, t.id)
 		c.partitions -= int(g.partitions - t.Partitions())
@@ -118,7 +118,7 @@ func (e *Engine) applyDelete(f *record.Frame, sec *record.Section) error {
 		return fmt.Errorf("delete topic: no such topic: %w", ErrDiverged)
 	}
 	e.deleteTopic(t, f.Index)
-	c := &e.shards[CatalogueShard].changing
+	c := &e.shards[CatalogueShard].pendingTopics
 	c.grown(t)
 	delete(c.deleting, t.id)
 	return nil
@@ -150,7 +150,7 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 	if err := e.growTopic(t, partitions); err != nil {
 		return fmt.Errorf("grow topic: %w: %w", err, ErrDiverged)
 	}
-	e.shards[CatalogueShard].changing.grown(t)
+	e.shards[CatalogueShard].pendingTopics.grown(t)
 	return nil
 }
 
@@ -172,19 +172,19 @@ func (e *Engine) growTopic(t *Topic, partitions uint32) error {
 	return nil
 }
 
-// bury gives up what the shard keeps of partitions whose topics were deleted, and of pipelines that were, if there may be any.
-func (s *Shard) bury() {
+// dropDeleted gives up what the shard keeps of partitions whose topics were deleted, and of pipelines that were, if there may be any.
+func (s *Shard) dropDeleted() {
 	n := s.engine.deletions.Load()
-	if n == s.buried && !s.dig {
+	if n == s.deletionsSeen && !s.needsCleanup {
 		return
 	}
-	s.buried, s.dig = n, false
+	s.deletionsSeen, s.needsCleanup = n, false
 	gone := func(p *Partition) bool { return p.gone.Load() != 0 }
-	maps.DeleteFunc(s.keys, func(k flightKey, _ flight) bool { return s.engine.catalogue.deleted(k.stream.Topic) })
-	maps.DeleteFunc(s.committing, func(_ *group, c committing) bool { return gone(c.partition) })
-	maps.DeleteFunc(s.cutting, func(p *Partition, _ cutting) bool { return gone(p) })
+	maps.DeleteFunc(s.pendingKeys, func(k pendingKey, _ pendingProduce) bool { return s.engine.catalogue.deleted(k.stream.Topic) })
+	maps.DeleteFunc(s.pendingCommits, func(_ *group, c pendingCommit) bool { return gone(c.partition) })
+	maps.DeleteFunc(s.pendingFloors, func(p *Partition, _ pendingFloor) bool { return gone(p) })
 	s.windows = slices.DeleteFunc(s.windows, gone)
-	s.buryPipelines()
+	s.dropDeletedPipelines()
 	for p := range s.rockets {
 		if gone(p) {
 			p.rocket.clear(p)

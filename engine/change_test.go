@@ -41,11 +41,11 @@ func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
 		t.Fatal("it is still there")
 	}
 	for i := range 3 {
-		if s := w.e.Shard(i); len(s.windows)+len(s.keys)+len(s.committing)+len(s.cutting) > 0 {
+		if s := w.e.Shard(i); len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
 			w.come(w.frame(len(w.frames))) // every shard looks at its next frame
 			s.finish(&record.Frame{})
-			if len(s.windows)+len(s.keys)+len(s.committing)+len(s.cutting) > 0 {
-				t.Fatalf("shard %d keeps %d windows, %d keys", i, len(s.windows), len(s.keys))
+			if len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
+				t.Fatalf("shard %d keeps %d windows, %d keys", i, len(s.windows), len(s.pendingKeys))
 			}
 		}
 	}
@@ -111,8 +111,8 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 			for i := range 2 {
 				s := w.e.Shard(i)
 				s.finish(&record.Frame{})
-				if len(s.windows)+len(s.keys)+len(s.committing)+len(s.cutting) > 0 {
-					t.Fatalf("shard %d keeps %d windows, %d keys, %d commits", i, len(s.windows), len(s.keys), len(s.committing))
+				if len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
+					t.Fatalf("shard %d keeps %d windows, %d keys, %d commits", i, len(s.windows), len(s.pendingKeys), len(s.pendingCommits))
 				}
 			}
 			for _, shards := range []int{1, 3} {
@@ -123,7 +123,7 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 	}
 }
 
-func TestDeleteAndForget(t *testing.T) {
+func TestDeleteAndRollback(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.topic("t", 2)
 	s := w.e.Shard(0)
@@ -140,7 +140,7 @@ func TestDeleteAndForget(t *testing.T) {
 	}
 	w.lose()
 	w.come(frames...)
-	if w.e.Topic([]byte("t")) != nil || s.changing.partitions != 0 {
+	if w.e.Topic([]byte("t")) != nil || s.pendingTopics.partitions != 0 {
 		t.Fatal("a committed deletion was lost")
 	}
 }
@@ -207,7 +207,7 @@ func TestFuzzyCheckpointOfChangedTopics(t *testing.T) {
 	w.produce(w.e.Topic([]byte("brief")).Partition(0), "v", "k")
 	w.produce(w.e.Topic([]byte("brief")).Partition(1), "v", "k")
 	w.commit()
-	if _, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2), Mark{3, wide.Partition(2).ladder.floor.bytes + 100}); err != nil {
+	if _, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2), Mark{3, wide.Partition(2).index.floor.bytes + 100}); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()

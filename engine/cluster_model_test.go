@@ -88,14 +88,14 @@ func (m *clusterModel) elect() {
 func (m *clusterModel) depose(last int) {
 	m.w.frames = m.w.frames[:last]
 	slices.SortFunc(m.logged, func(a, b *record.Batch) int { return cmp.Compare(a.Index, b.Index) })
-	forget := func() {
+	rollback := func() {
 		for i := range m.config.Shards {
-			m.w.e.Shard(i).Forget()
+			m.w.e.Shard(i).Rollback()
 		}
 	}
 	early := m.rng.IntN(2) == 0
 	if early {
-		forget()
+		rollback()
 	}
 	for _, b := range slices.Clone(m.logged) {
 		if b.Index > uint64(last) {
@@ -106,10 +106,10 @@ func (m *clusterModel) depose(last int) {
 		m.takeEffect(b)
 	}
 	if !early {
-		forget()
+		rollback()
 	}
 	m.logged = nil
-	m.model.forget()
+	m.model.rollback()
 	m.check()
 	m.compare()
 }
@@ -117,7 +117,7 @@ func (m *clusterModel) depose(last int) {
 // take makes f the leader.
 func (m *clusterModel) take(f *followerNode) {
 	for i := range f.e.Config().Shards {
-		f.e.Shard(i).Forget()
+		f.e.Shard(i).Rollback()
 	}
 	m.config.Shards = f.e.Config().Shards
 	m.w.start(f.e)

@@ -30,8 +30,8 @@ type Creation struct {
 	Partitions uint32        // that the topic has, or will have
 }
 
-// changes are what is in flight for topics.
-type changes struct {
+// pendingTopics are what is in flight for topics.
+type pendingTopics struct {
 	creating   map[string]creation
 	deleting   map[uint32]*record.Batch
 	growing    map[uint32]growth
@@ -56,16 +56,16 @@ func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	if !s.roomForTopic(&spec) {
 		return Creation{}, ErrTopicLimit
 	}
-	id := s.engine.catalogue.topics().last + uint32(len(s.changing.creating)) + 1
+	id := s.engine.catalogue.topics().last + uint32(len(s.pendingTopics.creating)) + 1
 	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
-	s.changing.create(spec, b)
+	s.pendingTopics.create(spec, b)
 	return Creation{State: Created, Batch: b, Partitions: spec.Partitions}, nil
 }
 
 // CreatingTopic is the batch in which a topic of that name is being created, nil if none is. It must be called on the catalogue's shard.
 func (s *Shard) CreatingTopic(name []byte) *record.Batch {
 	s.mustBeCatalogue()
-	return s.changing.creating[string(name)].batch
+	return s.pendingTopics.creating[string(name)].batch
 }
 
 // knownTopic answers where the name is taken already, by an applied topic or one in flight.
@@ -74,13 +74,13 @@ func (s *Shard) knownTopic(spec *TopicSpec) (Creation, bool, error) {
 	var have TopicSpec
 	if res.Topic != nil {
 		have = res.Topic.spec
-		if at := s.changing.deleting[res.Topic.id]; at != nil {
+		if at := s.pendingTopics.deleting[res.Topic.id]; at != nil {
 			return Creation{State: Changing, Batch: at}, true, nil
 		}
-		if g, ok := s.changing.growing[res.Topic.id]; ok && have.Partitions < spec.Partitions {
+		if g, ok := s.pendingTopics.growing[res.Topic.id]; ok && have.Partitions < spec.Partitions {
 			return Creation{State: Changing, Batch: g.batch}, true, nil
 		}
-	} else if c, ok := s.changing.creating[spec.Name]; ok {
+	} else if c, ok := s.pendingTopics.creating[spec.Name]; ok {
 		have, res = c.spec, Creation{State: Pending, Batch: c.batch}
 	} else {
 		return Creation{}, false, nil
@@ -102,15 +102,15 @@ func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 
 func (s *Shard) roomForTopic(spec *TopicSpec) bool {
 	known, most := s.engine.catalogue.topics(), s.engine.config.TopicsMax
-	return known.count+len(s.changing.creating) < most && known.last+uint32(len(s.changing.creating)) < TopicIDMax &&
+	return known.count+len(s.pendingTopics.creating) < most && known.last+uint32(len(s.pendingTopics.creating)) < TopicIDMax &&
 		s.roomForPartitions(int(spec.Partitions))
 }
 
 func (s *Shard) roomForPartitions(more int) bool {
-	return s.engine.catalogue.partitions+s.changing.partitions+more <= s.engine.config.PartitionsMax
+	return s.engine.catalogue.partitions+s.pendingTopics.partitions+more <= s.engine.config.PartitionsMax
 }
 
-func (c *changes) create(spec TopicSpec, b *record.Batch) {
+func (c *pendingTopics) create(spec TopicSpec, b *record.Batch) {
 	if c.creating == nil {
 		c.creating = make(map[string]creation)
 	}
@@ -118,7 +118,7 @@ func (c *changes) create(spec TopicSpec, b *record.Batch) {
 	c.partitions += int(spec.Partitions)
 }
 
-func (c *changes) created(name string) {
+func (c *pendingTopics) created(name string) {
 	if started, ok := c.creating[name]; ok {
 		delete(c.creating, name)
 		c.partitions -= int(started.spec.Partitions)

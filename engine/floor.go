@@ -16,8 +16,8 @@ import (
 // Mark is a place in a partition: an offset, and the bytes of all messages below it that there ever were.
 type Mark struct{ Offset, Bytes uint64 }
 
-// cutting is a floor in flight.
-type cutting struct {
+// pendingFloor is a floor in flight.
+type pendingFloor struct {
 	at    Mark
 	batch *record.Batch
 }
@@ -32,23 +32,23 @@ type Cut struct {
 // MarkBelow returns a place at or below offset that is known, at the floor or above it: the nearest one that the partition
 // remembers. The bytes of the messages between it and offset make it a place for CutBefore.
 func (p *Partition) MarkBelow(offset uint64) Mark {
-	if p.ladder == nil {
+	if p.index == nil {
 		return Mark{Offset: p.Floor()}
 	}
-	m := p.ladder.below(offset)
+	m := p.index.below(offset)
 	return Mark{m.offset, m.bytes}
 }
 
 // CutBefore makes at the partition's floor with a command in b; a floor at or above that, applied or in flight, stays. Error:
 // ErrOffsetAbove when at is above Next.
 func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
-	s.mustSeal(p)
+	s.mustOwnSealed(p)
 	have := Mark{Offset: p.Floor()}
-	if p.ladder != nil {
-		have.Bytes = p.ladder.floor.bytes
+	if p.index != nil {
+		have.Bytes = p.index.floor.bytes
 	}
-	pending, flying := s.cutting[p]
-	if flying {
+	pending, ok := s.pendingFloors[p]
+	if ok {
 		have = pending.at
 	}
 	switch {
@@ -58,7 +58,7 @@ func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
 		return Cut{Batch: pending.batch}, nil
 	}
 	b.AppendCommand(record.SectionFloor, p.stream, at.Offset, binary.LittleEndian.AppendUint64(nil, at.Bytes))
-	s.cutting[p] = cutting{at, b}
+	s.pendingFloors[p] = pendingFloor{at, b}
 	return Cut{Messages: at.Offset - have.Offset, Bytes: at.Bytes - have.Bytes, Batch: b}, nil
 }
 
@@ -71,13 +71,13 @@ func (p *Partition) applyFloor(sec *record.Section) error {
 		return fmt.Errorf("floor of a rocket topic: %w", ErrDiverged)
 	}
 	at := Mark{sec.Base, binary.LittleEndian.Uint64(sec.Body)}
-	if c, ok := p.owner.cutting[p]; ok && c.at.Offset <= at.Offset {
-		delete(p.owner.cutting, p)
+	if c, ok := p.owner.pendingFloors[p]; ok && c.at.Offset <= at.Offset {
+		delete(p.owner.pendingFloors, p)
 	}
 	if at.Offset <= p.floor.Load() {
 		return nil
 	}
-	l := p.ladder
+	l := p.index
 	if at.Offset > p.next.Load() || l == nil || at.Bytes < l.floor.bytes || at.Bytes > l.total {
 		return fmt.Errorf("floor at offset %d with %d bytes below it, of %d messages: %w", at.Offset, at.Bytes, p.next.Load(), ErrDiverged)
 	}

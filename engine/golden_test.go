@@ -65,7 +65,7 @@ func TestGroupsOfVersion2(t *testing.T) {
 	if err := e.Restore(golden(t, "groups/checkpoint")); err != nil {
 		t.Fatal(err)
 	}
-	sameState(t, withoutLadders(want.e), withoutLadders(e))
+	sameState(t, withoutSparseIndexs(want.e), withoutSparseIndexs(e))
 }
 
 func TestCheckpointsOfFormerVersions(t *testing.T) {
@@ -75,7 +75,7 @@ func TestCheckpointsOfFormerVersions(t *testing.T) {
 		if err := e.Restore(golden(t, name)); err != nil {
 			t.Fatal(name, err)
 		}
-		sameState(t, withoutLadders(sampleWorld(t, 2).e), withoutLadders(e))
+		sameState(t, withoutSparseIndexs(sampleWorld(t, 2).e), withoutSparseIndexs(e))
 	}
 	e := New(Config{IdemWindowMs: 1000})
 	if err := e.Restore(golden(t, "v3/checkpoint")); err != nil {
@@ -115,17 +115,17 @@ func goldenLog(t *testing.T, name string, want *world) {
 	}
 }
 
-// withoutLadders is e as a version knows it that had none.
-func withoutLadders(e *Engine) *Engine {
+// withoutSparseIndexs is e as a version knows it that had none.
+func withoutSparseIndexs(e *Engine) *Engine {
 	for t := range e.catalogue.topics().all {
 		for _, p := range t.partitions {
-			p.ladder = nil
+			p.index = nil
 		}
 	}
 	return e
 }
 
-// Partitions of a checkpoint without ladders go on, and can be cut.
+// Partitions of a checkpoint without sparse indexes go on, and can be cut.
 func TestRetentionAfterAFormerVersion(t *testing.T) {
 	w := sampleWorld(t, 1)
 	e := w.recovered(Config{IdemWindowMs: 1000}, golden(t, "v2/checkpoint"), len(w.frames))

@@ -125,10 +125,10 @@ func (s *Shard) KVGet(full []byte, bucket uint32, now uint64) (KVEntry, KVFound)
 	return it.entry(), KVPresent
 }
 
-// KVFlying tells whether a change of the key is in flight.
-func (s *Shard) KVFlying(full []byte) bool {
-	_, flying := s.kvFlying[hashKey(full)]
-	return flying
+// KVPending tells whether a change of the key is in flight.
+func (s *Shard) KVPending(full []byte) bool {
+	_, pending := s.kvPending[hashKey(full)]
+	return pending
 }
 
 // KVTime is the time by which a node that follows judges: that of the newest frame applied here.

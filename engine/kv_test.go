@@ -83,7 +83,7 @@ func TestKVChangesFollowEachOtherInFlight(t *testing.T) {
 	if e, found := w.kvGet("ns", "k"); found != KVPresent || e.CAS != 5 || e.Size != 1 || e.Offset != 4 {
 		t.Fatal(e, found)
 	}
-	if len(s.kvFlying) != 0 {
+	if len(s.kvPending) != 0 {
 		t.Fatal("something is in flight still")
 	}
 }
@@ -323,8 +323,8 @@ func (m *kvModel) expireDue() {
 	for key, v := range m.visible {
 		ns, name, _ := bytes.Cut([]byte(key), []byte("/"))
 		_, n := m.w.kvShard(string(ns))
-		_, flying := m.w.e.Shard(shard).kvFlying[hashKey(fullKey(string(ns), string(name)))]
-		if m.w.e.ShardOf(KVStream(n)) == shard && v.live && v.expiry != 0 && v.expiry <= now && !flying {
+		_, pending := m.w.e.Shard(shard).kvPending[hashKey(fullKey(string(ns), string(name)))]
+		if m.w.e.ShardOf(KVStream(n)) == shard && v.live && v.expiry != 0 && v.expiry <= now && !pending {
 			want[key] = true
 			m.decide(b, key, kvModelKey{cas: v.cas + 1})
 		}
@@ -408,7 +408,7 @@ func (m *kvModel) elect() {
 	slices.SortFunc(m.logged, func(a, b *record.Batch) int { return int(a.Index) - int(b.Index) })
 	early := m.rng.IntN(2) == 0
 	if early {
-		m.forgetKV()
+		m.rollbackKV()
 	}
 	for _, b := range slices.Clone(m.logged) {
 		if int(b.Index) <= last {
@@ -417,7 +417,7 @@ func (m *kvModel) elect() {
 		}
 	}
 	if !early {
-		m.forgetKV()
+		m.rollbackKV()
 	}
 	m.logged, m.pending = nil, nil
 	m.assigned = maps.Clone(m.visible)
@@ -425,9 +425,9 @@ func (m *kvModel) elect() {
 	m.restart(m.w.e)
 }
 
-func (m *kvModel) forgetKV() {
+func (m *kvModel) rollbackKV() {
 	for i := range m.config.Shards {
-		m.w.e.Shard(i).Forget()
+		m.w.e.Shard(i).Rollback()
 	}
 }
 
@@ -466,7 +466,7 @@ func (m *kvModel) captureKV() {
 		m.partsAfter = len(m.w.frames)
 	}
 	shard := len(m.parts)
-	for flying := m.w.flying[shard]; len(flying) > 0 && flying[0].Index <= uint64(m.partsAfter); flying = m.w.flying[shard] {
+	for pending := m.w.pending[shard]; len(pending) > 0 && pending[0].Index <= uint64(m.partsAfter); pending = m.w.pending[shard] {
 		m.applyOne(shard)
 	}
 	capture := m.w.e.Shard(shard).Capture()

@@ -89,16 +89,16 @@ func (k *kvBucket) apply(r *record.Record) error {
 	switch {
 	case h.op != kvPut:
 		k.keys.Add(-1)
-		k.bury()
+		k.addTombstone()
 	case !live:
 		k.keys.Add(1)
 	}
-	k.land()
+	k.clearPending()
 	return nil
 }
 
-// bury counts a deleted key and drops the oldest where they are too many.
-func (k *kvBucket) bury() {
+// addTombstone counts a deleted key and drops the oldest where they are too many.
+func (k *kvBucket) addTombstone() {
 	k.dead++
 	if k.dead <= kvDeadMax {
 		return
@@ -110,21 +110,21 @@ func (k *kvBucket) bury() {
 	k.dead--
 }
 
-// land forgets that the change at offset next was in flight. Changes land in the order in which they were decided, or not at all.
-func (k *kvBucket) land() {
+// clearPending forgets that the change at offset next was in flight. Changes are applied in the order in which they were decided, or not at all.
+func (k *kvBucket) clearPending() {
 	s := k.owner
-	if s.kvLanded == len(s.kvOrder) {
+	if s.kvApplied == len(s.kvOrder) {
 		return
 	}
-	c := s.kvOrder[s.kvLanded]
+	c := s.kvOrder[s.kvApplied]
 	if c.bucket != k.stream.Partition || c.offset != k.next {
 		return // another node's
 	}
-	if f, ok := s.kvFlying[c.hash]; ok && f.offset == c.offset {
-		delete(s.kvFlying, c.hash)
+	if f, ok := s.kvPending[c.hash]; ok && f.offset == c.offset {
+		delete(s.kvPending, c.hash)
 	}
-	if s.kvLanded++; s.kvLanded >= max(len(s.kvOrder)/2, kvOrderMin) {
-		s.kvOrder = append(s.kvOrder[:0], s.kvOrder[s.kvLanded:]...)
-		s.kvLanded = 0
+	if s.kvApplied++; s.kvApplied >= max(len(s.kvOrder)/2, kvOrderMin) {
+		s.kvOrder = append(s.kvOrder[:0], s.kvOrder[s.kvApplied:]...)
+		s.kvApplied = 0
 	}
 }

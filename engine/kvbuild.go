@@ -4,9 +4,9 @@ package engine
 // above them. It takes a quarter of the time that putting the keys one by one does.
 type kvBuilder struct {
 	leaf   kvLeafWriter
-	level  []kvKid // the leaves so far
-	last   []byte  // the last key of the leaf before
-	opened []byte  // the first key of the one that is being filled
+	level  []kvChild // the leaves so far
+	last   []byte    // the last key of the leaf before
+	opened []byte    // the first key of the one that is being filled
 }
 
 // add appends a key above all that came before.
@@ -31,7 +31,7 @@ func (b *kvBuilder) close() {
 	}
 	b.last = append(b.last[:0], b.leaf.at(len(b.leaf.items)-1)...)
 	n := b.leaf.leaf(0, kvFullKeyMax)
-	b.level = append(b.level, kvKid{sep: sep, node: n, mins: n.mins})
+	b.level = append(b.level, kvChild{sep: sep, node: n, mins: n.mins})
 }
 
 // tree ends the building.
@@ -41,23 +41,23 @@ func (b *kvBuilder) tree() kvTree {
 		return kvTree{}
 	}
 	for len(b.level) > 1 {
-		b.raise()
+		b.buildParents()
 	}
 	return kvTree{root: b.level[0].node}
 }
 
-// raise makes the parents of the level's nodes. Each gets its share of them, so that none has one child alone.
-func (b *kvBuilder) raise() {
-	parents := (len(b.level) + kvKidsFill - 1) / kvKidsFill
-	var above []kvKid
+// buildParents makes the parents of the level's nodes. Each gets its share of them, so that none has one child alone.
+func (b *kvBuilder) buildParents() {
+	parents := (len(b.level) + kvChildrenFill - 1) / kvChildrenFill
+	var above []kvChild
 	for i := range parents {
 		from, to := i*len(b.level)/parents, (i+1)*len(b.level)/parents
-		n := &kvNode{kids: append(make([]kvKid, 0, to-from), b.level[from:to]...)}
-		sep := n.kids[0].sep
-		n.kids[0].sep = ""
+		n := &kvNode{children: append(make([]kvChild, 0, to-from), b.level[from:to]...)}
+		sep := n.children[0].sep
+		n.children[0].sep = ""
 		n.separate()
 		n.refresh()
-		above = append(above, kvKid{sep: sep, node: n, mins: n.mins})
+		above = append(above, kvChild{sep: sep, node: n, mins: n.mins})
 	}
 	b.level = above
 }

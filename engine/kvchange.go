@@ -19,14 +19,14 @@ type kvState struct {
 	batch  *record.Batch // where the change that made it so is in flight, nil: applied
 }
 
-// kvFlight is the last change of a key that is in flight.
-type kvFlight struct {
+// kvPendingChange is the last change of a key that is in flight.
+type kvPendingChange struct {
 	kvState
 	offset uint64
 }
 
-// kvLanding is one change in flight, in the order in which they were decided: a change that is applied need not be hashed again.
-type kvLanding struct {
+// kvPendingRef is one change in flight, in the order in which they were decided: a change that is applied need not be hashed again.
+type kvPendingRef struct {
 	hash   keyHash
 	offset uint64
 	bucket uint32
@@ -56,7 +56,7 @@ func (s *Shard) KVPut(b *record.Batch, bucket uint32, full, value []byte, opt KV
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.shown()}, err
 	}
-	if !st.live && k.keys.Load()+int64(len(s.kvFlying)) >= kvKeysMax {
+	if !st.live && k.keys.Load()+int64(len(s.kvPending)) >= kvKeysMax {
 		return KVResult{}, ErrKVLimit
 	}
 	expiry := uint64(0)
@@ -92,7 +92,7 @@ func (s *Shard) KVCurrent(b *record.Batch, bucket uint32, full []byte) uint64 {
 func (s *Shard) KVExpire(b *record.Batch, bucket uint32, full []byte) *record.Batch {
 	k := s.kvBucket(bucket)
 	h := hashKey(full)
-	if f, ok := s.kvFlying[h]; ok {
+	if f, ok := s.kvPending[h]; ok {
 		return f.batch
 	}
 	if it := k.tree.get(full); it != nil && !it.dead {
@@ -113,7 +113,7 @@ func (s *Shard) KVExpireDue(b *record.Batch, now uint64, most int) (n int) {
 				return false
 			}
 			h := hashKey(key)
-			if _, ok := s.kvFlying[h]; !ok {
+			if _, ok := s.kvPending[h]; !ok {
 				k.change(b, key, h, kvExpire, it.cas, 0, nil)
 				n++
 			}
@@ -148,7 +148,7 @@ func (k *kvBucket) current(b *record.Batch, full []byte, h keyHash) kvState {
 }
 
 func (k *kvBucket) state(full []byte, h keyHash) kvState {
-	if f, ok := k.owner.kvFlying[h]; ok {
+	if f, ok := k.owner.kvPending[h]; ok {
 		return f.kvState
 	}
 	it := k.tree.get(full)
@@ -170,16 +170,16 @@ func (k *kvBucket) change(b *record.Batch, full []byte, h keyHash, op kvOp, cas,
 		b.EndSection()
 	}
 	b.AppendRecord(k.stream, k.assigned, &s.kvRecord)
-	s.kvFlying[h] = kvFlight{kvState{cas, expiry, op == kvPut, b}, k.assigned}
-	s.kvOrder = append(s.kvOrder, kvLanding{h, k.assigned, k.stream.Partition})
+	s.kvPending[h] = kvPendingChange{kvState{cas, expiry, op == kvPut, b}, k.assigned}
+	s.kvOrder = append(s.kvOrder, kvPendingRef{h, k.assigned, k.stream.Partition})
 	k.assigned++
 	return cas
 }
 
-// forgetKV takes what is in flight back.
-func (s *Shard) forgetKV() {
-	clear(s.kvFlying)
-	s.kvOrder, s.kvLanded = s.kvOrder[:0], 0
+// rollbackKV takes what is in flight back.
+func (s *Shard) rollbackKV() {
+	clear(s.kvPending)
+	s.kvOrder, s.kvApplied = s.kvOrder[:0], 0
 	for i := range s.engine.kv {
 		if k := &s.engine.kv[i]; k.owner == s {
 			k.assigned = k.next

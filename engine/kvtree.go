@@ -10,7 +10,7 @@ import (
 // kvTree is what a bucket of the key-value store knows of its keys, in their order: a B+ tree whose leaves hold what
 // is known of a key beside what distinguishes it from its neighbours.
 //
-//	            ┌ separators, children ┐          kvNode.kids
+//	            ┌ separators, children ┐          kvNode.children
 //	     ┌──────┴───┐              ┌───┴──────┐
 //	┌ items ┬ keys ┐        ┌ items ┬ keys ┐       items: 32 bytes each, without pointers
 //	└───────┴──────┘        └───────┴──────┘       keys:  what all keys of the leaf begin with | the rest of each, on end
@@ -62,18 +62,18 @@ func (it *kvItem) mins() kvMins {
 
 func (m kvMins) with(o kvMins) kvMins { return kvMins{min(m.due, o.due), min(m.dead, o.dead)} }
 
-// kvNode is a leaf, or, with kids, an inner node.
+// kvNode is a leaf, or, with children, an inner node.
 type kvNode struct {
-	items  []kvItem
-	keys   []byte // common bytes, then the rest of each key
-	kids   []kvKid
-	common uint16 // how many bytes all keys of a leaf, or all separators of an inner node, begin with
-	epoch  uint64
-	mins   kvMins
+	items    []kvItem
+	keys     []byte // common bytes, then the rest of each key
+	children []kvChild
+	common   uint16 // how many bytes all keys of a leaf, or all separators of an inner node, begin with
+	epoch    uint64
+	mins     kvMins
 }
 
-// kvKid is a child and what its parent knows of it. Keys in it are not below sep, which the first child's has no use for.
-type kvKid struct {
+// kvChild is a child and what its parent knows of it. Keys in it are not below sep, which the first child's has no use for.
+type kvChild struct {
 	sep  string
 	head uint64 // of sep, behind what all separators of the parent begin with
 	node *kvNode
@@ -83,8 +83,8 @@ type kvKid struct {
 // get returns the key's item, nil if it has none. It is valid until the tree changes.
 func (t *kvTree) get(key []byte) *kvItem {
 	n := t.root
-	for n != nil && n.kids != nil {
-		n = n.kids[n.kidOf(key)].node
+	for n != nil && n.children != nil {
+		n = n.children[n.childOf(key)].node
 	}
 	if n == nil {
 		return nil
@@ -118,8 +118,8 @@ func (t *kvTree) put(key []byte, it kvItem) (before kvItem, had bool) {
 	right, sep := t.insert(t.root, key, &it, &before)
 	if right != nil {
 		left := t.root
-		t.root = &kvNode{epoch: t.epoch, kids: make([]kvKid, 0, kvKidsStep)}
-		t.root.kids = append(t.root.kids, kvKid{node: left, mins: left.mins}, kvKid{sep: sep, node: right, mins: right.mins})
+		t.root = &kvNode{epoch: t.epoch, children: make([]kvChild, 0, kvChildrenStep)}
+		t.root.children = append(t.root.children, kvChild{node: left, mins: left.mins}, kvChild{sep: sep, node: right, mins: right.mins})
 		t.root.separate()
 		t.root.refresh()
 	}
@@ -133,34 +133,34 @@ func (t *kvTree) own(n *kvNode) *kvNode {
 	}
 	c := *n
 	c.epoch = t.epoch
-	c.items, c.keys, c.kids = slices.Clone(n.items), slices.Clone(n.keys), slices.Clone(n.kids)
+	c.items, c.keys, c.children = slices.Clone(n.items), slices.Clone(n.keys), slices.Clone(n.children)
 	return &c
 }
 
 // insert puts the item below n, which the tree owns. It returns what n was split into besides itself, nil mostly.
 func (t *kvTree) insert(n *kvNode, key []byte, it, before *kvItem) (right *kvNode, sep string) {
-	if n.kids == nil {
+	if n.children == nil {
 		t.fill(n, key, it, before)
 		if len(n.items) <= kvLeafItems && len(n.keys) <= kvLeafBytes {
 			return nil, ""
 		}
 		return t.splitLeaf(n)
 	}
-	i := n.kidOf(key)
-	kid := t.own(n.kids[i].node)
-	n.kids[i].node = kid
-	more, sep := t.insert(kid, key, it, before)
+	i := n.childOf(key)
+	child := t.own(n.children[i].node)
+	n.children[i].node = child
+	more, sep := t.insert(child, key, it, before)
 	n.noteMins(i)
 	if more == nil {
 		return nil, ""
 	}
-	if len(n.kids) == cap(n.kids) {
-		n.kids = append(make([]kvKid, 0, len(n.kids)+kvKidsStep), n.kids...)
+	if len(n.children) == cap(n.children) {
+		n.children = append(make([]kvChild, 0, len(n.children)+kvChildrenStep), n.children...)
 	}
-	n.kids = slices.Insert(n.kids, i+1, kvKid{sep: sep, node: more, mins: more.mins})
+	n.children = slices.Insert(n.children, i+1, kvChild{sep: sep, node: more, mins: more.mins})
 	n.separated(i + 1)
 	n.mins = n.mins.with(more.mins)
-	if len(n.kids) <= kvKids {
+	if len(n.children) <= kvChildren {
 		return nil, ""
 	}
 	return n.splitInner()
@@ -168,11 +168,11 @@ func (t *kvTree) insert(n *kvNode, key []byte, it, before *kvItem) (right *kvNod
 
 // noteMins brings up to date what n knows of child i, which has changed.
 func (n *kvNode) noteMins(i int) {
-	before, now := n.kids[i].mins, n.kids[i].node.mins
+	before, now := n.children[i].mins, n.children[i].node.mins
 	if before == now {
 		return
 	}
-	n.kids[i].mins = now
+	n.children[i].mins = now
 	if (before.due == n.mins.due && now.due > before.due) || (before.dead == n.mins.dead && now.dead > before.dead) {
 		n.refresh()
 		return
@@ -186,29 +186,29 @@ func (n *kvNode) refresh() {
 	for i := range n.items {
 		n.mins = n.mins.with(n.items[i].mins())
 	}
-	for i := range n.kids {
-		n.mins = n.mins.with(n.kids[i].mins)
+	for i := range n.children {
+		n.mins = n.mins.with(n.children[i].mins)
 	}
 }
 
-// kidOf returns which child the key belongs to: the last one whose separator is not above it. Heads decide but
+// childOf returns which child the key belongs to: the last one whose separator is not above it. Heads decide but
 // where they are equal, so that a search stays within the node.
-func (n *kvNode) kidOf(key []byte) int {
-	if len(n.kids) < 2 {
+func (n *kvNode) childOf(key []byte) int {
+	if len(n.children) < 2 {
 		return 0
 	}
-	c, first := int(n.common), n.kids[1].sep
+	c, first := int(n.common), n.children[1].sep
 	if len(key) < c || string(key[:c]) != first[:c] {
 		if string(key) < first {
 			return 0
 		}
-		return len(n.kids) - 1
+		return len(n.children) - 1
 	}
 	head := headOf(key[c:])
-	lo, hi := 1, len(n.kids) // separators below lo are not above the key, those from hi on are
+	lo, hi := 1, len(n.children) // separators below lo are not above the key, those from hi on are
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)
-		k := &n.kids[mid]
+		k := &n.children[mid]
 		if k.head < head || k.head == head && k.sep <= string(key) {
 			lo = mid + 1
 		} else {
@@ -228,35 +228,35 @@ func headOf[T string | []byte](b T) (h uint64) {
 
 // separate computes anew what all separators begin with, and their heads.
 func (n *kvNode) separate() {
-	if len(n.kids) < 2 {
+	if len(n.children) < 2 {
 		return
 	}
-	c := commonPrefix(n.kids[1].sep, n.kids[len(n.kids)-1].sep)
+	c := commonPrefix(n.children[1].sep, n.children[len(n.children)-1].sep)
 	n.common = uint16(c)
-	for i := 1; i < len(n.kids); i++ {
-		n.kids[i].head = headOf(n.kids[i].sep[c:])
+	for i := 1; i < len(n.children); i++ {
+		n.children[i].head = headOf(n.children[i].sep[c:])
 	}
 }
 
 // separated is the same after child i has come.
 func (n *kvNode) separated(i int) {
-	if len(n.kids) < 3 {
+	if len(n.children) < 3 {
 		n.separate()
 		return
 	}
-	c, sep := int(n.common), n.kids[i].sep
-	if other := n.kids[3-min(i, 2)].sep; len(sep) < c || sep[:c] != other[:c] {
+	c, sep := int(n.common), n.children[i].sep
+	if other := n.children[3-min(i, 2)].sep; len(sep) < c || sep[:c] != other[:c] {
 		n.separate()
 		return
 	}
-	n.kids[i].head = headOf(sep[c:])
+	n.children[i].head = headOf(sep[c:])
 }
 
 func (n *kvNode) splitInner() (right *kvNode, sep string) {
-	at := len(n.kids) / 2
-	right = &kvNode{epoch: n.epoch, kids: slices.Clone(n.kids[at:])}
-	sep, right.kids[0].sep = right.kids[0].sep, ""
-	n.kids = slices.Clone(n.kids[:at])
+	at := len(n.children) / 2
+	right = &kvNode{epoch: n.epoch, children: slices.Clone(n.children[at:])}
+	sep, right.children[0].sep = right.children[0].sep, ""
+	n.children = slices.Clone(n.children[:at])
 	for _, part := range []*kvNode{n, right} {
 		part.separate()
 		part.refresh()
@@ -268,34 +268,34 @@ func (n *kvNode) splitInner() (right *kvNode, sep string) {
 func (t *kvTree) remove(key []byte) {
 	t.root = t.own(t.root)
 	t.cut(t.root, key)
-	for t.root != nil && len(t.root.kids) == 1 {
-		t.root = t.root.kids[0].node
+	for t.root != nil && len(t.root.children) == 1 {
+		t.root = t.root.children[0].node
 	}
 	if t.root.empty() {
 		t.root = nil
 	}
 }
 
-func (n *kvNode) empty() bool { return len(n.items) == 0 && len(n.kids) == 0 }
+func (n *kvNode) empty() bool { return len(n.items) == 0 && len(n.children) == 0 }
 
 // cut removes the key below n, which the tree owns.
 func (t *kvTree) cut(n *kvNode, key []byte) {
-	if n.kids == nil {
+	if n.children == nil {
 		n.remove(key)
 		return
 	}
-	i := n.kidOf(key)
-	kid := t.own(n.kids[i].node)
-	n.kids[i].node = kid
-	t.cut(kid, key)
+	i := n.childOf(key)
+	child := t.own(n.children[i].node)
+	n.children[i].node = child
+	t.cut(child, key)
 	n.noteMins(i)
 	switch {
-	case kid.empty():
-		n.kids = slices.Delete(n.kids, i, i+1)
-		if i == 0 && len(n.kids) > 0 {
-			n.kids[0].sep = ""
+	case child.empty():
+		n.children = slices.Delete(n.children, i, i+1)
+		if i == 0 && len(n.children) > 0 {
+			n.children[0].sep = ""
 		}
-	case i+1 < len(n.kids):
+	case i+1 < len(n.children):
 		t.join(n, i)
 	case i > 0:
 		t.join(n, i-1)
@@ -305,16 +305,16 @@ func (t *kvTree) cut(n *kvNode, key []byte) {
 // join makes one leaf of child i and the one behind it where both together are small, so that a tree that many keys
 // have left does not consist of nearly empty leaves.
 func (t *kvTree) join(n *kvNode, i int) {
-	a, b := n.kids[i].node, n.kids[i+1].node
-	if a.kids != nil || b.kids != nil || len(a.items)+len(b.items) > kvLeafItems/2 || len(a.keys)+len(b.keys) > kvLeafBytes/2 {
+	a, b := n.children[i].node, n.children[i+1].node
+	if a.children != nil || b.children != nil || len(a.items)+len(b.items) > kvLeafItems/2 || len(a.keys)+len(b.keys) > kvLeafBytes/2 {
 		return
 	}
 	w := &t.writers[0]
 	a.each(&w.key, func(key []byte, it *kvItem) bool { w.add(key, it); return true })
 	b.each(&w.key, func(key []byte, it *kvItem) bool { w.add(key, it); return true })
 	leaf := w.leaf(t.epoch, kvFullKeyMax)
-	n.kids[i].node, n.kids[i].mins = leaf, leaf.mins
-	n.kids = slices.Delete(n.kids, i+1, i+2)
+	n.children[i].node, n.children[i].mins = leaf, leaf.mins
+	n.children = slices.Delete(n.children, i+1, i+2)
 }
 
 // ascend shows the keys from the first one not below from on, in order, until fn returns false. The key and the item
@@ -327,15 +327,15 @@ func (t *kvTree) ascend(from []byte, fn func(key []byte, it *kvItem) bool) {
 }
 
 func (n *kvNode) ascend(from []byte, key *[]byte, fn func([]byte, *kvItem) bool) bool {
-	if n.kids == nil {
+	if n.children == nil {
 		i := 0
 		if len(from) > 0 {
 			i, _ = n.find(from)
 		}
 		return n.eachFrom(i, key, fn)
 	}
-	for i := n.kidOf(from); i < len(n.kids); i++ {
-		if !n.kids[i].node.ascend(from, key, fn) {
+	for i := n.childOf(from); i < len(n.children); i++ {
+		if !n.children[i].node.ascend(from, key, fn) {
 			return false
 		}
 		from = nil
@@ -355,8 +355,8 @@ func (n *kvNode) eachDue(now uint64, key *[]byte, fn func([]byte, *kvItem) bool)
 	if n.mins.due > now {
 		return true
 	}
-	for i := range n.kids {
-		if n.kids[i].mins.due <= now && !n.kids[i].node.eachDue(now, key, fn) {
+	for i := range n.children {
+		if n.children[i].mins.due <= now && !n.children[i].node.eachDue(now, key, fn) {
 			return false
 		}
 	}
@@ -368,8 +368,8 @@ func (n *kvNode) eachDue(now uint64, key *[]byte, fn func([]byte, *kvItem) bool)
 // oldestDead returns the dead key that was deleted first. The item is valid until the tree changes.
 func (t *kvTree) oldestDead(key []byte) ([]byte, *kvItem) {
 	n := t.root
-	for n.kids != nil {
-		n = n.kids[slices.IndexFunc(n.kids, func(k kvKid) bool { return k.mins.dead == n.mins.dead })].node
+	for n.children != nil {
+		n = n.children[slices.IndexFunc(n.children, func(k kvChild) bool { return k.mins.dead == n.mins.dead })].node
 	}
 	i := slices.IndexFunc(n.items, func(it kvItem) bool { return it.dead && it.offset == n.mins.dead })
 	return n.appendKey(key[:0], i), &n.items[i]

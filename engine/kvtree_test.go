@@ -53,7 +53,7 @@ func checkMins(t *testing.T, n *kvNode) kvMins {
 	for i := range n.items {
 		m = m.with(n.items[i].mins())
 	}
-	for i, k := range n.kids {
+	for i, k := range n.children {
 		have := checkMins(t, k.node)
 		if have != k.mins {
 			t.Fatalf("child %d has %+v, its parent says %+v", i, have, k.mins)

@@ -33,10 +33,10 @@ const (
 	rocketTotalDefault  = 4 << 30   // bytes of all rocket topics together
 	chunkBytesMin       = 4 << 10   // a rocket partition's first block of memory
 	chunkBytesMax       = 256 << 10 // and the largest, but for a message that is larger
-	ladderMarksMax      = 512       // marks of one partition: 12 KiB
-	ladderParts         = 64        // what lies between two marks is about this part of all that is kept
-	ladderBytesMin      = 4096      // bytes between two marks, at least
-	ladderTimeMinMs     = 1000      // or milliseconds, at least
+	indexMarksMax       = 512       // marks of one partition: 12 KiB
+	indexParts          = 64        // what lies between two marks is about this part of all that is kept
+	indexBytesMin       = 4096      // bytes between two marks, at least
+	indexTimeMinMs      = 1000      // or milliseconds, at least
 	slotsMin            = 16        // slots in a window's smallest table
 	migrateSlots        = 32        // slots moved to a resized table per operation
 )
@@ -54,12 +54,12 @@ const (
 
 // Limits of the schema registry.
 const (
-	SchemaBytesMax      = 256 << 10 // a schema's text and descriptors
-	SchemaNameBytesMax  = 1024      // the name of the message that it is about
-	SchemasMax          = 10_000    // schemas
-	SchemasTotalBytes   = 64 << 20  // of all schemas together
-	schemaListInitial   = 16        // places in the list to begin with
-	schemaFlyingInitial = 4         // the same for those in flight
+	SchemaBytesMax       = 256 << 10 // a schema's text and descriptors
+	SchemaNameBytesMax   = 1024      // the name of the message that it is about
+	SchemasMax           = 10_000    // schemas
+	SchemasTotalBytes    = 64 << 20  // of all schemas together
+	schemaListInitial    = 16        // places in the list to begin with
+	schemaPendingInitial = 4         // the same for those in flight
 )
 
 // Limits of pipelines.
@@ -88,15 +88,15 @@ const (
 	kvLeafFill       = 56                               // keys in a leaf that a checkpoint is restored to
 	kvItemsStep      = 8                                // by how many items a leaf grows
 	kvKeysStep       = 64                               // by how many bytes of keys a leaf grows, at least
-	kvKids           = 64                               // children of an inner node
-	kvKidsFill       = 56                               // children of an inner node that a checkpoint is restored to
+	kvChildren       = 64                               // children of an inner node
+	kvChildrenFill   = 56                               // children of an inner node that a checkpoint is restored to
 	kvKeysMax        = 1 << 28                          // keys that live in one bucket
 	kvDeadMax        = 1 << 14                          // deleted keys whose cas one bucket remembers: 64 MB of heap in all 64 with short keys
 	kvSectionRecords = 64                               // changes in one section: whoever reads one of them passes over those before it
-	kvOrderMin       = 1024                             // changes that have landed before their list is shortened
+	kvOrderMin       = 1024                             // changes that were applied before their list is shortened
 	kvKeyBytesMin    = 5                                // a key in a checkpoint
 	kvKeyTypical     = 32                               // bytes of a key in a checkpoint, to begin with
-	kvKidsStep       = 8                                // children that a new inner node has room for
+	kvChildrenStep   = 8                                // children that a new inner node has room for
 )
 
 // Two leaves' keys and one more are counted in 16 bits.

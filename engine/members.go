@@ -163,7 +163,7 @@ func (s *Shard) Acknowledge(open Opener, group, member []byte, generation uint64
 		return Change{}, ErrNoMember
 	case generation > m.generation:
 		return Change{}, ErrFenced
-	case !m.owes(i, generation):
+	case !m.acknowledges(i, generation):
 		return Change{}, nil
 	}
 	c := membersCommand{kind: membersAcknowledge, group: string(group), acknowledged: generation, members: []string{have.ID}}

@@ -166,8 +166,8 @@ func TestResetAndDeleteOfAGroup(t *testing.T) {
 	w.commitOffset(p, "g", 4)
 	s.DeleteGroup(w.open[0], p, g)
 	w.commit()
-	if _, ok := p.Committed(g); ok || len(s.committing) > 0 {
-		t.Fatal("after commit and delete", ok, s.committing)
+	if _, ok := p.Committed(g); ok || len(s.pendingCommits) > 0 {
+		t.Fatal("after commit and delete", ok, s.pendingCommits)
 	}
 	if s.DeleteGroup(w.open[0], p, g) {
 		t.Fatal("deleted twice")
@@ -186,7 +186,7 @@ func TestResetAndDeleteOfAGroup(t *testing.T) {
 	w.commitOffset(p, "g", 2)
 	s.DeleteGroup(w.open[0], p, g)
 	w.open[0] = w.newBatch()
-	s.Forget()
+	s.Rollback()
 	if at, ok := p.Committed(g); at != 1 || !ok {
 		t.Fatal("after forgetting", at, ok)
 	}

@@ -224,7 +224,7 @@ func TestOneCommandOfAGroupAtATime(t *testing.T) {
 	if s.MembershipPending([]byte("g")) != b || s.MembershipPending([]byte("h")) != nil {
 		t.Fatal("pending")
 	}
-	s.Forget()
+	s.Rollback()
 	if s.MembershipPending([]byte("g")) != nil || s.Membership([]byte("g")) != nil {
 		t.Fatal("something was not forgotten")
 	}

@@ -208,8 +208,8 @@ func (m *Membership) share(s record.Stream) *share {
 	return nil
 }
 
-// owes tells whether naming generation acknowledges that member i lost something.
-func (m *Membership) owes(i int, generation uint64) bool {
+// acknowledges tells whether naming generation acknowledges that member i lost something.
+func (m *Membership) acknowledges(i int, generation uint64) bool {
 	for t := range m.topics {
 		for _, s := range m.topics[t].shares {
 			if s.owner == int32(i) && s.moved != 0 && s.moved <= generation {

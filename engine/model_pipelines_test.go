@@ -25,7 +25,7 @@ type modelPipe struct {
 	from    uint32      // id of the topic that it reads
 	start   []uint64
 	applied []modelPage
-	flying  []modelPage // and their batches
+	pending []modelPage // and their batches
 }
 
 type modelPage struct {
@@ -34,11 +34,11 @@ type modelPage struct {
 	lost uint64
 }
 
-func (p *modelPipes) forget() {
+func (p *modelPipes) rollback() {
 	clear(p.creating)
 	clear(p.deleting)
 	for _, mp := range p.byName {
-		mp.flying = nil
+		mp.pending = nil
 	}
 }
 
@@ -133,7 +133,7 @@ func (m *model) stepPipeline() {
 		return
 	}
 	p := m.w.e.TopicByID(mp.topic.id).Partition(mp.into.number)
-	all := slices.Concat(mp.applied, mp.flying)
+	all := slices.Concat(mp.applied, mp.pending)
 	pg := modelPage{rows: m.rng.IntN(3), lost: uint64(m.rng.IntN(2))}
 	pg.Partition = uint32(m.rng.IntN(3))
 	if int(pg.Partition) < len(mp.start) {
@@ -183,11 +183,11 @@ func (m *model) stepPipeline() {
 	if len(values) > 0 {
 		m.sent(mp.into, b, "", values, Append{Offset: first, Count: uint32(len(values))})
 	}
-	mp.flying = append(mp.flying, pg)
+	mp.pending = append(mp.pending, pg)
 	m.later(b, func(uint64) {
 		mp.applied = append(mp.applied, pg)
-		if len(mp.flying) > 0 {
-			mp.flying = mp.flying[1:]
+		if len(mp.pending) > 0 {
+			mp.pending = mp.pending[1:]
 		}
 	})
 }
@@ -211,8 +211,8 @@ func (m *model) checkPipelines() {
 		for _, pg := range mp.applied {
 			rows, lost = rows+pg.rows, lost+pg.lost
 		}
-		if g.Steps != uint64(len(mp.applied)) || g.Rows != uint64(rows) || g.Lost != lost || g.InFlight != len(mp.flying) || len(g.Journal) > len(mp.applied) {
-			m.fail("pipeline %s: %+v, want %d steps, %d rows, %d lost, %d in flight", name, g, len(mp.applied), rows, lost, len(mp.flying))
+		if g.Steps != uint64(len(mp.applied)) || g.Rows != uint64(rows) || g.Lost != lost || g.InFlight != len(mp.pending) || len(g.Journal) > len(mp.applied) {
+			m.fail("pipeline %s: %+v, want %d steps, %d rows, %d lost, %d in flight", name, g, len(mp.applied), rows, lost, len(mp.pending))
 		}
 		journal := mp.applied[len(mp.applied)-len(g.Journal):]
 		for i := range journal {

@@ -28,18 +28,18 @@ type modelKey struct {
 }
 
 type modelPartition struct {
-	topic     string
-	number    uint32
-	visible   []string // messages
-	sizes     []uint64 // of these, in bytes
-	times     []uint64 // of their frames
-	assigned  []string // and those in flight
-	floor     uint64
-	cut       *inFlight  // a floor in flight
-	keys      []modelKey // applied, in order
-	flying    map[string]inFlight
-	committed map[string]uint64
-	pending   map[string]inFlight // first is the offset
+	topic       string
+	number      uint32
+	visible     []string // messages
+	sizes       []uint64 // of these, in bytes
+	times       []uint64 // of their frames
+	assigned    []string // and those in flight
+	floor       uint64
+	cut         *inFlight  // a floor in flight
+	keys        []modelKey // applied, in order
+	pendingKeys map[string]inFlight
+	committed   map[string]uint64
+	pending     map[string]inFlight // first is the offset
 }
 
 type inFlight struct {
@@ -198,7 +198,7 @@ func (tp *modelTopic) grow(partitions uint32) {
 	tp.spec.Partitions = partitions
 	for i := uint32(len(tp.partitions)); i < partitions; i++ {
 		tp.partitions = append(tp.partitions, &modelPartition{
-			topic: tp.spec.Name, number: i, flying: map[string]inFlight{}, committed: map[string]uint64{}, pending: map[string]inFlight{},
+			topic: tp.spec.Name, number: i, pendingKeys: map[string]inFlight{}, committed: map[string]uint64{}, pending: map[string]inFlight{},
 		})
 	}
 }
@@ -247,7 +247,7 @@ func (m *model) produce(count int) {
 
 // expect is the answer by the rules.
 func (m *model) expect(mp *modelPartition, b *record.Batch, shard int, key string, count uint32, opt ProduceOptions) (Append, error) {
-	if f, ok := mp.flying[key]; ok && key != "" {
+	if f, ok := mp.pendingKeys[key]; ok && key != "" {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, nil
 	}
 	now := max(b.TimeMs, m.shardTime[shard])
@@ -268,7 +268,7 @@ func (m *model) send(b *record.Batch, p *Partition, key string, values []string,
 		r := &record.Record{Value: []byte(values[0]), HasIdem: key != "", Idem: []byte(key)}
 		return s.Produce(b, p, r, opt)
 	}
-	many, dup, err := s.BeginMany(b, p, uint32(len(values)), []byte(key), key != "", opt)
+	many, dup, err := s.BeginProduce(b, p, uint32(len(values)), []byte(key), key != "", opt)
 	if err != nil || dup.Duplicate {
 		return dup, err
 	}
@@ -285,7 +285,7 @@ func (m *model) sent(mp *modelPartition, b *record.Batch, key string, values []s
 		sizes = append(sizes, record.RecordHeaderBytes+uint64(len(v)))
 	}
 	if key != "" {
-		mp.flying[key] = inFlight{a.Offset, a.Count, b}
+		mp.pendingKeys[key] = inFlight{a.Offset, a.Count, b}
 		sizes[0] += idemPrefixBytes + uint64(len(key))
 	}
 	m.later(b, func(timeMs uint64) {
@@ -295,7 +295,7 @@ func (m *model) sent(mp *modelPartition, b *record.Batch, key string, values []s
 			mp.times = append(mp.times, timeMs)
 		}
 		if key != "" {
-			delete(mp.flying, key)
+			delete(mp.pendingKeys, key)
 			mp.keys = append(mp.keys, modelKey{key, a.Offset, a.Count, timeMs})
 		}
 	})
@@ -309,14 +309,14 @@ func (m *model) commitOffset() {
 	name, offset := fmt.Sprint("group", m.rng.IntN(3)), uint64(m.rng.IntN(len(mp.assigned)+2))
 	b := m.w.open[p.Shard()]
 	committed, has := mp.committed[name]
-	pending, flying := mp.pending[name]
+	pending, isPending := mp.pending[name]
 	want, wantErr := Commit{Changed: true}, error(nil)
 	switch {
 	case offset > uint64(len(mp.assigned)):
 		want, wantErr = Commit{}, ErrOffsetAbove
 	case has && offset <= committed:
 		want = Commit{}
-	case flying && offset <= pending.first:
+	case isPending && offset <= pending.first:
 		want = Commit{Pending: pending.batch}
 	}
 	got, err := m.w.commitOffset(p, name, offset)
@@ -449,7 +449,7 @@ func (m *model) capture() {
 		m.partsAfter = len(m.w.frames)
 	}
 	shard := len(m.parts)
-	for flying := m.w.flying[shard]; len(flying) > 0 && flying[0].Index <= uint64(m.partsAfter); flying = m.w.flying[shard] {
+	for pending := m.w.pending[shard]; len(pending) > 0 && pending[0].Index <= uint64(m.partsAfter); pending = m.w.pending[shard] {
 		m.apply(shard)
 	}
 	m.parts = append(m.parts, m.w.e.Shard(shard).AppendCheckpoint(nil))
@@ -464,7 +464,7 @@ func (m *model) crash() {
 	for _, b := range slices.Clone(m.logged) {
 		m.takeEffect(b)
 	}
-	m.forget()
+	m.rollback()
 	m.config.Shards = 1 + m.rng.IntN(4)
 	e := m.w.recovered(m.config, m.checkpoint, m.rng.IntN(m.after+1))
 	m.restarted = len(m.w.frames)
@@ -477,8 +477,8 @@ func (m *model) crash() {
 	m.compare()
 }
 
-// forget drops everything in flight from the model.
-func (m *model) forget() {
+// rollback drops everything in flight from the model.
+func (m *model) rollback() {
 	m.effects, m.parts = map[*record.Batch][]func(uint64){}, nil
 	for name := range m.creating {
 		delete(m.specs, name)
@@ -487,11 +487,11 @@ func (m *model) forget() {
 	clear(m.deleting)
 	clear(m.growing)
 	m.schemasIn = nil
-	m.pipes.forget()
+	m.pipes.rollback()
 	for _, tp := range m.topics {
 		for _, mp := range tp.partitions {
 			mp.assigned = slices.Clone(mp.visible)
-			clear(mp.flying)
+			clear(mp.pendingKeys)
 			clear(mp.pending)
 			mp.cut = nil
 		}

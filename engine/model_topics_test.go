@@ -193,14 +193,14 @@ func (m *model) cutting(mp *modelPartition, offset uint64) {
 // retain has a shard decide by the policies, and looks at what it decided.
 func (m *model) retain(shard int) {
 	s := m.w.e.Shard(shard)
-	before := maps.Clone(s.cutting)
+	before := maps.Clone(s.pendingFloors)
 	b := m.w.open[shard]
 	count, _ := s.Retain(b, 100)
 	for _, name := range slices.Sorted(maps.Keys(m.topics)) {
 		tp := m.topics[name]
 		for i, mp := range tp.partitions {
 			p := m.w.e.Topic([]byte(name)).Partition(uint32(i))
-			c, ok := s.cutting[p]
+			c, ok := s.pendingFloors[p]
 			if !ok || c == before[p] {
 				continue
 			}
@@ -222,7 +222,7 @@ func (m *model) checkExpired(mp *modelPartition, at Mark, now uint64, p Policy) 
 		m.fail("%s/%d: floor at %+v of %d", mp.topic, mp.number, at, next)
 	}
 	old := p.TTLMs > 0 && now-mp.times[at.Offset-1] >= p.TTLMs
-	much := p.MaxBytes > 0 && mp.bytes(at.Offset-1, next) > p.MaxBytes-min(p.MaxBytes, 2*ladderBytesMin)
+	much := p.MaxBytes > 0 && mp.bytes(at.Offset-1, next) > p.MaxBytes-min(p.MaxBytes, 2*indexBytesMin)
 	if !old && !much {
 		m.fail("%s/%d: floor at %+v: the newest message that goes is %d ms old, and %d bytes follow; %+v", mp.topic, mp.number, at, now-mp.times[at.Offset-1], mp.bytes(at.Offset, next), p)
 	}

@@ -25,8 +25,8 @@ type Partition struct {
 	bytes    atomic.Uint64 // as floor
 	assigned uint64        // the offset that the next message gets
 
-	gone   atomic.Uint64 // index of the frame that deleted its topic, 0: it is there; written by the catalogue's shard
-	ladder *ladder       // where bytes and times are, nil while nothing was ever written
+	gone  atomic.Uint64 // index of the frame that deleted its topic, 0: it is there; written by the catalogue's shard
+	index *sparseIndex  // where bytes and times are, nil while nothing was ever written
 
 	asOf   uint64 // index of the last frame that changed this partition
 	skipTo uint64 // asOf when the partition was created or restored: replay leaves frames up to here out

@@ -144,17 +144,17 @@ func (l *pipelineList) without(p *Pipeline) *pipelineList {
 
 // pipelines are written by the catalogue's shard, or by recovery.
 type pipelines struct {
-	list   atomic.Pointer[pipelineList] // read by all; safe: a list never changes
-	states atomic.Int64                 // bytes of operators' states on all shards; each adds what it applies
-	flying pipelinesFlying
-	asOf   uint64 // index of the last frame that changed the list
-	skipTo uint64 // asOf when it was restored: replay leaves frames up to here out
+	list    atomic.Pointer[pipelineList] // read by all; safe: a list never changes
+	states  atomic.Int64                 // bytes of operators' states on all shards; each adds what it applies
+	pending pendingPipelines
+	asOf    uint64 // index of the last frame that changed the list
+	skipTo  uint64 // asOf when it was restored: replay leaves frames up to here out
 
 	journals sync.Map // pipeline id to []PipelineRead, where not empty: written by its shard, for NeededFrom
 }
 
-// pipelinesFlying are the changes in flight.
-type pipelinesFlying struct {
+// pendingPipelines are the changes in flight.
+type pendingPipelines struct {
 	creating map[string]*record.Batch
 	deleting map[string]*record.Batch
 	bytes    int // of the texts
@@ -186,8 +186,8 @@ func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) 
 	if err := spec.validate(); err != nil {
 		return Change{}, err
 	}
-	f := &s.engine.pipelines.flying
-	if b := f.pending(spec.Name); b != nil {
+	f := &s.engine.pipelines.pending
+	if b := f.batchOf(spec.Name); b != nil {
 		return Change{Pending: b}, nil
 	}
 	list := s.engine.pipelines.now()
@@ -197,7 +197,7 @@ func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) 
 		}
 		return Change{}, ErrPipelineExists
 	}
-	if err := s.engine.mayPipe(spec); err != nil {
+	if err := s.engine.checkPipelineTopics(spec); err != nil {
 		return Change{}, err
 	}
 	if n := len(f.creating); len(list.all)+n >= PipelinesMax || list.last > PipelineIDMax-uint32(n)-1 || list.bytes+f.bytes+len(spec.Text) > PipelineTextsMax {
@@ -215,8 +215,8 @@ func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) 
 	return Change{Made: b}, nil
 }
 
-// mayPipe tells whether the topics are such that a pipeline can be between them.
-func (e *Engine) mayPipe(spec *PipelineSpec) error {
+// checkPipelineTopics tells whether the topics are such that a pipeline can be between them.
+func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 	into := e.TopicByID(spec.Into.Topic)
 	switch {
 	case into == nil:
@@ -244,8 +244,8 @@ func (e *Engine) mayPipe(spec *PipelineSpec) error {
 // shard. Error: ErrNoPipeline, and those of open.
 func (s *Shard) DeletePipeline(open Opener, name []byte) (Change, error) {
 	s.mustBeCatalogue()
-	f := &s.engine.pipelines.flying
-	if b := f.pending(string(name)); b != nil {
+	f := &s.engine.pipelines.pending
+	if b := f.batchOf(string(name)); b != nil {
 		return Change{Pending: b}, nil
 	}
 	p := s.engine.Pipeline(name)
@@ -261,8 +261,8 @@ func (s *Shard) DeletePipeline(open Opener, name []byte) (Change, error) {
 	return Change{Made: b}, nil
 }
 
-// pending is the batch in which something about a name is in flight.
-func (f *pipelinesFlying) pending(name string) *record.Batch {
+// batchOf is the batch in which something about a name is in flight.
+func (f *pendingPipelines) batchOf(name string) *record.Batch {
 	if b := f.creating[name]; b != nil {
 		return b
 	}
@@ -294,7 +294,7 @@ func (e *Engine) applyPipelineCreate(f *record.Frame, sec *record.Section, live 
 		return fmt.Errorf("create pipeline %d: %w: %w", sec.Base, err, ErrDiverged)
 	}
 	ps.asOf = f.Index
-	if fl := &ps.flying; fl.creating[p.spec.Name] != nil {
+	if fl := &ps.pending; fl.creating[p.spec.Name] != nil {
 		delete(fl.creating, p.spec.Name)
 		fl.bytes -= len(p.spec.Text)
 	}
@@ -311,7 +311,7 @@ func (ps *pipelines) add(p *Pipeline) error {
 	return nil
 }
 
-// applyPipelineDelete takes a pipeline out; the shard that has its state gives that up in bury.
+// applyPipelineDelete takes a pipeline out; the shard that has its state gives that up in dropDeleted.
 func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live bool) error {
 	ps := &e.pipelines
 	if !live && f.Index <= ps.skipTo {
@@ -324,7 +324,7 @@ func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live 
 	}
 	ps.list.Store(list.without(p))
 	ps.asOf = f.Index
-	delete(ps.flying.deleting, p.spec.Name)
+	delete(ps.pending.deleting, p.spec.Name)
 	e.deletions.Add(1)
 	return nil
 }

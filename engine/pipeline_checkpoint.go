@@ -112,7 +112,7 @@ func captureProgress(e *Engine, owner *Shard) capturedExtension {
 	}
 }
 
-// appendProgress adds the shard's own. Some of it may be dead and not buried yet.
+// appendProgress adds the shard's own. Some of it may be deleted and not dropped yet.
 func (s *Shard) appendProgress(all []capturedProgress) []capturedProgress {
 	list := s.engine.pipelines.now()
 	for id, st := range s.pipelines {
@@ -162,9 +162,9 @@ func restoreProgress(e *Engine, d *decoder) error {
 		if p == nil || p.rocket != nil || e.progressOf(c.id) {
 			return fmt.Errorf("pipeline %d into %v: no such partition, or is there already", c.id, c.into)
 		}
-		p.owner.setPipeline(c.id, &stepped{partition: p, applied: c.PipelineProgress})
+		p.owner.setPipeline(c.id, &pipelineState{partition: p, applied: c.PipelineProgress})
 		p.owner.engine.pipelines.noteJournal(c.id, c.Journal)
-		p.owner.dig = true // it may be deleted
+		p.owner.needsCleanup = true // it may be deleted
 		e.pipelines.states.Add(int64(len(c.State)))
 	}
 	return nil

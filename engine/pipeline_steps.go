@@ -120,18 +120,18 @@ func findPosition(list []PipelinePosition, source uint8, partition uint32) (at i
 	})
 }
 
-// stepped is what a shard knows of a pipeline that writes into one of its partitions.
-type stepped struct {
+// pipelineState is what a shard knows of a pipeline that writes into one of its partitions.
+type pipelineState struct {
 	partition *Partition
 	applied   PipelineProgress // without InFlight. State and the elements of Journal never change once they are there
-	flying    []PipelineStep   // without State
+	pending   []PipelineStep   // without State
 }
 
 // PipelineSteps returns how many steps of a pipeline that writes into p were applied, and how many are in flight.
 func (s *Shard) PipelineSteps(p *Partition, pipeline uint32) (applied uint64, inFlight int) {
 	s.mustOwn(p)
 	if st := s.pipelines[pipeline]; st != nil {
-		return st.applied.Steps, len(st.flying)
+		return st.applied.Steps, len(st.pending)
 	}
 	return 0, 0
 }
@@ -144,7 +144,7 @@ func (s *Shard) PipelineProgress(p *Partition, pipeline uint32) PipelineProgress
 		return PipelineProgress{}
 	}
 	g := st.applied.capture()
-	g.InFlight = len(st.flying)
+	g.InFlight = len(st.pending)
 	return g
 }
 
@@ -160,7 +160,7 @@ func (g *PipelineProgress) capture() PipelineProgress {
 // record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; ErrStale when the step does not follow;
 // ErrPipelineState when the query remembers too much, ErrPipelineJournal when this step must say what.
 func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
-	s.mustSeal(p)
+	s.mustOwnSealed(p)
 	pipe := s.engine.PipelineByID(step.Pipeline)
 	switch {
 	case pipe == nil:
@@ -170,7 +170,7 @@ func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, 
 	}
 	st := s.pipelines[step.Pipeline]
 	if st == nil {
-		st = &stepped{partition: p}
+		st = &pipelineState{partition: p}
 	}
 	if err := st.admits(s.engine, pipe, step); err != nil {
 		return err
@@ -182,31 +182,31 @@ func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, 
 	b.AppendCommand(record.SectionPipelineStep, p.stream, step.Number, step.appendTo(nil, len(rows)))
 	f := *step
 	f.State, f.Pages = nil, slices.Clone(step.Pages)
-	st.flying = append(st.flying, f)
+	st.pending = append(st.pending, f)
 	s.setPipeline(step.Pipeline, st)
 	return nil
 }
 
-func (s *Shard) setPipeline(id uint32, st *stepped) {
+func (s *Shard) setPipeline(id uint32, st *pipelineState) {
 	if s.pipelines == nil {
-		s.pipelines = make(map[uint32]*stepped)
+		s.pipelines = make(map[uint32]*pipelineState)
 	}
 	s.pipelines[id] = st
 }
 
 // admits tells whether a step may be next.
-func (st *stepped) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
+func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
 	if !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax {
 		panic("bug: step of a pipeline that reads something else than its inputs")
 	}
 	journal := len(st.applied.Journal)
-	for i := range st.flying {
-		if journal++; st.flying[i].HasState {
+	for i := range st.pending {
+		if journal++; st.pending[i].HasState {
 			journal = 0
 		}
 	}
 	switch {
-	case step.Number != st.applied.Steps+uint64(len(st.flying)), !st.follows(&pipe.spec, step.Pages):
+	case step.Number != st.applied.Steps+uint64(len(st.pending)), !st.follows(&pipe.spec, step.Pages):
 		return ErrStale
 	case !step.HasState && journal >= PipelineJournalMax:
 		return ErrPipelineJournal
@@ -217,12 +217,12 @@ func (st *stepped) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
 }
 
 // follows tells whether pages begin where those before, in flight included, end.
-func (st *stepped) follows(spec *PipelineSpec, pages []PipelinePage) bool {
+func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool {
 	for i := range pages {
 		page := &pages[i]
 		at := spec.position(&st.applied, page.Source, page.Partition)
-		for j := range st.flying {
-			if f, ok := st.flying[j].of(page.Source, page.Partition); ok {
+		for j := range st.pending {
+			if f, ok := st.pending[j].of(page.Source, page.Partition); ok {
 				at = f.To
 			}
 		}
@@ -250,15 +250,15 @@ func (p *Partition) applyStep(sec *record.Section) error {
 	}
 	st := s.pipelines[step.Pipeline]
 	if st == nil {
-		st = &stepped{partition: p}
+		st = &pipelineState{partition: p}
 	}
 	g := &st.applied
-	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.allows(&step) || !(&stepped{applied: *g}).follows(&pipe.spec, step.Pages) {
+	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.allows(&step) || !(&pipelineState{applied: *g}).follows(&pipe.spec, step.Pages) {
 		return fmt.Errorf("step %d of pipeline %d, expected step %d, reads something else: %w", step.Number, step.Pipeline, g.Steps, ErrDiverged)
 	}
 	s.setPipeline(step.Pipeline, st)
-	if len(st.flying) > 0 && st.flying[0].Number == step.Number {
-		st.flying = slices.Delete(st.flying, 0, 1)
+	if len(st.pending) > 0 && st.pending[0].Number == step.Number {
+		st.pending = slices.Delete(st.pending, 0, 1)
 	}
 	g.apply(&step, rows)
 	if step.HasState {
@@ -317,17 +317,17 @@ func (g *PipelineProgress) apply(step *PipelineStep, rows uint32) {
 	}
 }
 
-// forgetPipelines takes the steps in flight back.
-func (s *Shard) forgetPipelines() {
+// rollbackPipelines takes the steps in flight back.
+func (s *Shard) rollbackPipelines() {
 	for id, st := range s.pipelines {
-		if st.flying = nil; st.applied.Steps == 0 {
+		if st.pending = nil; st.applied.Steps == 0 {
 			delete(s.pipelines, id)
 		}
 	}
 }
 
-// buryPipelines gives up what the shard keeps of pipelines that were deleted, or whose output was.
-func (s *Shard) buryPipelines() {
+// dropDeletedPipelines gives up what the shard keeps of pipelines that were deleted, or whose output was.
+func (s *Shard) dropDeletedPipelines() {
 	for id, st := range s.pipelines {
 		if st.dead(s.engine.pipelines.now(), id) {
 			s.engine.pipelines.states.Add(-int64(len(st.applied.State)))
@@ -337,7 +337,7 @@ func (s *Shard) buryPipelines() {
 	}
 }
 
-func (st *stepped) dead(list *pipelineList, id uint32) bool {
+func (st *pipelineState) dead(list *pipelineList, id uint32) bool {
 	return list.deleted(id) || st.partition.gone.Load() != 0
 }
 

@@ -396,7 +396,7 @@ func TestPipelinesAfterACrashAtEveryFrame(t *testing.T) {
 	}
 }
 
-func TestStepsInFlightAreForgotten(t *testing.T) {
+func TestStepsInFlightAreRolledBack(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	p := w.pipe("p", from, to)
@@ -406,14 +406,14 @@ func TestStepsInFlightAreForgotten(t *testing.T) {
 	}
 	b := w.open[shard]
 	w.open[shard] = w.newBatch()
-	w.e.Shard(shard).Forget()
+	w.e.Shard(shard).Rollback()
 	if g := w.progress(p); g.InFlight != 0 || g.Steps != 0 || len(w.e.Shard(shard).pipelines) != 0 {
 		t.Fatalf("%+v", g)
 	}
 	// It was committed after all, and comes back as any node's.
 	w.open[shard] = b
 	index := w.append(shard)
-	w.flying[shard] = nil
+	w.pending[shard] = nil
 	applyEverywhere(t, w.e, w.frame(int(index)))
 	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1)}, "a"); err != ErrStale {
 		t.Fatal(err)
@@ -429,7 +429,7 @@ func TestStepsInFlightAreForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 2 {
-		w.e.Shard(i).Forget()
+		w.e.Shard(i).Rollback()
 		w.open[i] = w.newBatch()
 	}
 	if c, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); c.Made == nil || err != nil {
@@ -438,7 +438,7 @@ func TestStepsInFlightAreForgotten(t *testing.T) {
 	if g := w.progress(p); g.InFlight != 0 || g.Steps != 1 || g.Rows != 1 {
 		t.Fatalf("%+v", g)
 	}
-	w.e.Shard(0).Forget()
+	w.e.Shard(0).Rollback()
 	w.open[0] = w.newBatch()
 	w.pipe("q", from, to)
 	if id := w.e.Pipeline([]byte("q")).ID(); id != 2 {

@@ -33,7 +33,7 @@ type Append struct {
 // room, and keeps r's sizes within the limits of package record. It does not allocate, does not keep r, and an
 // r.Idem counts only with r.HasIdem. Errors, with nothing appended: ErrIdemKey, ErrOffset.
 func (s *Shard) Produce(b *record.Batch, p *Partition, r *record.Record, opt ProduceOptions) (Append, error) {
-	s.mustSeal(p)
+	s.mustOwnSealed(p)
 	if !r.HasIdem {
 		if err := opt.check(p); err != nil {
 			return Append{}, err
@@ -42,7 +42,7 @@ func (s *Shard) Produce(b *record.Batch, p *Partition, r *record.Record, opt Pro
 		p.assigned++
 		return Append{Offset: p.assigned - 1, Count: 1, Bytes: payload(r)}, nil
 	}
-	m, dup, err := s.BeginMany(b, p, 1, r.Idem, true, opt)
+	m, dup, err := s.BeginProduce(b, p, 1, r.Idem, true, opt)
 	if err != nil || dup.Duplicate {
 		return dup, err
 	}
@@ -57,9 +57,9 @@ func (o *ProduceOptions) check(p *Partition) error {
 	return nil
 }
 
-// Many is a produce of several records to one partition, in one batch. Between BeginMany and End
+// BatchProduce is a produce of several records to one partition, in one batch. Between BeginProduce and End
 // nothing else may be done with the shard.
-type Many struct {
+type BatchProduce struct {
 	shard *Shard
 	batch *record.Batch
 	p     *Partition
@@ -71,34 +71,34 @@ type Many struct {
 	nowMs uint64 // of a rocket topic
 }
 
-// BeginMany starts a produce of exactly count records under one idempotency key, if has is set. Where the key
+// BeginProduce starts a produce of exactly count records under one idempotency key, if has is set. Where the key
 // is known, dup says so and there is nothing to add. All or nothing is up to the caller: once Add was called, it
 // must go on to End. Errors: ErrCount, ErrIdemKey, ErrOffset.
-func (s *Shard) BeginMany(b *record.Batch, p *Partition, count uint32, key []byte, has bool, opt ProduceOptions) (m Many, dup Append, err error) {
-	s.mustSeal(p)
+func (s *Shard) BeginProduce(b *record.Batch, p *Partition, count uint32, key []byte, has bool, opt ProduceOptions) (m BatchProduce, dup Append, err error) {
+	s.mustOwnSealed(p)
 	if count == 0 {
 		return m, dup, ErrCount
 	}
-	m = Many{shard: s, batch: b, p: p, first: p.assigned, count: count}
+	m = BatchProduce{shard: s, batch: b, p: p, first: p.assigned, count: count}
 	if has {
 		if len(key) == 0 || len(key) > IdemKeyBytesMax {
-			return Many{}, dup, ErrIdemKey
+			return BatchProduce{}, dup, ErrIdemKey
 		}
 		m.hash = hashKey(key)
-		if dup, ok := s.known(b, p, m.hash); ok {
-			return Many{}, dup, nil
+		if dup, ok := s.findDuplicate(b, p, m.hash); ok {
+			return BatchProduce{}, dup, nil
 		}
 		m.idem = s.encodeKey(count, key)
 	}
 	// After the key: a retry of a write with both is a duplicate, not one that came too late.
 	if err := opt.check(p); err != nil {
-		return Many{}, dup, err
+		return BatchProduce{}, dup, err
 	}
 	return m, dup, nil
 }
 
 // Add encodes the next record; its own Idem and HasIdem are not looked at.
-func (m *Many) Add(r *record.Record) {
+func (m *BatchProduce) Add(r *record.Record) {
 	c := *r
 	c.HasIdem, c.Idem = false, nil
 	if m.p.assigned == m.first && m.idem != nil {
@@ -116,7 +116,7 @@ func (m *Many) Add(r *record.Record) {
 func payload(r *record.Record) uint64 { return uint64(len(r.Key) + len(r.Value)) }
 
 // End closes the produce and returns where it went.
-func (m *Many) End() Append {
+func (m *BatchProduce) End() Append {
 	if m.p.assigned != m.first+uint64(m.count) {
 		panic("bug: a batch with more or fewer records than it was begun with")
 	}
@@ -124,14 +124,14 @@ func (m *Many) End() Append {
 		m.p.next.Store(m.p.assigned)
 	}
 	if m.idem != nil {
-		m.shard.keys[flightKey{m.p.stream, m.hash}] = flight{m.batch, m.first, m.count}
+		m.shard.pendingKeys[pendingKey{m.p.stream, m.hash}] = pendingProduce{m.batch, m.first, m.count}
 	}
 	return Append{Offset: m.first, Count: m.count, Bytes: m.bytes}
 }
 
-// known looks for an earlier produce with the same key.
-func (s *Shard) known(b *record.Batch, p *Partition, h keyHash) (Append, bool) {
-	if f, ok := s.keys[flightKey{p.stream, h}]; ok {
+// findDuplicate looks for an earlier produce with the same key.
+func (s *Shard) findDuplicate(b *record.Batch, p *Partition, h keyHash) (Append, bool) {
+	if f, ok := s.pendingKeys[pendingKey{p.stream, h}]; ok {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
 	}
 	if p.window == nil {

@@ -50,7 +50,7 @@ func TestExpectedOffset(t *testing.T) {
 	if _, err := p.owner.Produce(w.open[0], p, plain, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); !errors.Is(err, ErrOffset) {
 		t.Fatal("what is in flight counts:", err)
 	}
-	if _, _, err := p.owner.BeginMany(w.open[0], p, 2, nil, false, ProduceOptions{ExpectedOffset: 5, HasExpected: true}); !errors.Is(err, ErrOffset) {
+	if _, _, err := p.owner.BeginProduce(w.open[0], p, 2, nil, false, ProduceOptions{ExpectedOffset: 5, HasExpected: true}); !errors.Is(err, ErrOffset) {
 		t.Fatal(err)
 	}
 }
@@ -71,7 +71,7 @@ func TestIdempotencyKeys(t *testing.T) {
 	w.must(tp.Partition(1), "a", "k", Append{Offset: 0, Count: 1}) // keys are a partition's own
 	w.must(p, "c", "", Append{Offset: 2, Count: 1})
 	w.commit()
-	if len(w.e.Shard(0).keys) != 0 {
+	if len(w.e.Shard(0).pendingKeys) != 0 {
 		t.Fatal("applied keys are still in flight")
 	}
 	w.later(99)
@@ -163,7 +163,7 @@ func TestManyKeepsItsWord(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	for _, n := range []int{1, 3} {
-		m, _, _ := p.owner.BeginMany(w.open[0], p, 2, nil, false, ProduceOptions{})
+		m, _, _ := p.owner.BeginProduce(w.open[0], p, 2, nil, false, ProduceOptions{})
 		for range n {
 			m.Add(&record.Record{})
 		}
@@ -175,7 +175,7 @@ func TestManyKeepsItsWord(t *testing.T) {
 func TestKeyOnDisk(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
-	m, _, _ := p.owner.BeginMany(w.open[0], p, 2, []byte("key"), true, ProduceOptions{})
+	m, _, _ := p.owner.BeginProduce(w.open[0], p, 2, []byte("key"), true, ProduceOptions{})
 	m.Add(&record.Record{HasIdem: true, Idem: []byte("other"), Value: []byte("v0")})
 	m.Add(&record.Record{HasIdem: true, Idem: []byte("other"), Value: []byte("v1")})
 	m.End()
@@ -199,7 +199,7 @@ func TestForeignPartitionsAreABug(t *testing.T) {
 	other := w.e.Shard(1 - p.Shard())
 	b := record.NewBatch()
 	mustPanic(t, "produce", func() { other.Produce(b, p, &record.Record{}, ProduceOptions{}) })
-	mustPanic(t, "many", func() { other.BeginMany(b, p, 1, nil, false, ProduceOptions{}) })
+	mustPanic(t, "many", func() { other.BeginProduce(b, p, 1, nil, false, ProduceOptions{}) })
 	mustPanic(t, "commit", func() { other.CommitOffset(b, p, []byte("g"), 0) })
 	w.must(p, "x", "", Append{Offset: 0, Count: 1})
 	w.open[p.Shard()].Seal(record.Header{Index: 9}, 1)

@@ -66,9 +66,9 @@ func (p *Partition) applyDelete(sec *record.Section) error {
 		delete(p.groups, string(sec.Body))
 	default:
 		g.applied, g.committed = false, 0
-		c := p.owner.committing[g]
+		c := p.owner.pendingCommits[g]
 		c.name = string(sec.Body)
-		p.owner.committing[g] = c
+		p.owner.pendingCommits[g] = c
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func (e *Engine) Restore(payload []byte) error {
 		}
 	}
 	for _, s := range e.shards {
-		s.bury()
+		s.dropDeleted()
 	}
 	return d.end()
 }
@@ -131,7 +131,7 @@ func (e *Engine) restorePartition(d *decoder) error {
 	p.next.Store(next)
 	p.bytes.Store(size)
 	if next > 0 && p.rocket == nil {
-		p.ladder = p.newLadder(p.owner.timeMs) // extension 1 knows better
+		p.index = p.newIndex(p.owner.timeMs) // extension 1 knows better
 	}
 	if err := p.restoreGroups(d, groups); err != nil {
 		return fmt.Errorf("stream %v: %w", stream, err)
@@ -150,7 +150,7 @@ func (e *Engine) restored(stream record.Stream) *Partition {
 	}
 	p := &Partition{stream: stream, owner: e.shards[e.ShardOf(stream)]}
 	p.gone.Store(1)
-	p.owner.dig = true
+	p.owner.needsCleanup = true
 	return p
 }
 

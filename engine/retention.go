@@ -191,8 +191,8 @@ func (t *Topic) withOwn(partition uint32, p Policy) *Topic {
 	return &n
 }
 
-// place is where a walk over all partitions stands.
-type place struct {
+// partitionCursor is where a walk over all partitions stands.
+type partitionCursor struct {
 	topic uint32 // id of the last topic looked at
 }
 
@@ -203,11 +203,11 @@ func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done boo
 	e, now := s.engine, s.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})
 	for looked := 0; looked < retainTopicsMax && commands < commandsMax; looked++ {
-		if s.look.topic++; s.look.topic > list.last {
-			s.look = place{}
+		if s.retainCursor.topic++; s.retainCursor.topic > list.last {
+			s.retainCursor = partitionCursor{}
 			return commands, true
 		}
-		if t := list.get(s.look.topic); t != nil && (every || t.retaining() > 0) {
+		if t := list.get(s.retainCursor.topic); t != nil && (every || t.retaining() > 0) {
 			commands += s.retainTopic(b, t, now)
 		}
 	}
@@ -216,7 +216,7 @@ func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done boo
 
 func (s *Shard) retainTopic(b *record.Batch, t *Topic, now uint64) (commands int) {
 	for i, p := range t.partitions {
-		if p.owner != s || p.ladder == nil && p.rocket == nil {
+		if p.owner != s || p.index == nil && p.rocket == nil {
 			continue
 		}
 		policy := s.engine.Retention(t, uint32(i))
@@ -224,8 +224,8 @@ func (s *Shard) retainTopic(b *record.Batch, t *Topic, now uint64) (commands int
 			p.rocket.retain(p, policy, now)
 			continue
 		}
-		m := p.ladder.expired(policy, p.Next(), now)
-		if m.offset <= p.Floor() || m.offset <= s.cutting[p].at.Offset {
+		m := p.index.expired(policy, p.Next(), now)
+		if m.offset <= p.Floor() || m.offset <= s.pendingFloors[p].at.Offset {
 			continue
 		}
 		if _, err := s.CutBefore(b, p, Mark{m.offset, m.bytes}); err != nil {

@@ -9,32 +9,32 @@ import (
 	"ayder/internal/record"
 )
 
-// Extension 1 of a checkpoint: policies and ladders.
+// Extension 1 of a checkpoint: policies and sparse indexes.
 //
-//	extension 1  has u8, 1: policies follow | policies | ladders u32 | × ladder
+//	extension 1  has u8, 1: policies follow | policies | indexes u32 | × index
 //	policies     last u32: the highest topic id | every ttl_ms u64, max_bytes u64 | topics u32 | × topic | partitions u32 | × partition
 //	topic        id u32 | ttl_ms u64 | max_bytes u64; those that have a policy, by rising ids
 //	partition    id u32 | partition u32 | ttl_ms u64 | max_bytes u64; likewise
-//	ladder       topic u32 | partition u32 | floor's bytes u64, time_ms u64 | last_ms u64 | marks u32 | × mark
+//	index        topic u32 | partition u32 | floor's bytes u64, time_ms u64 | last_ms u64 | marks u32 | × mark
 //	mark         varint offset | varint bytes | varint time_ms, each less the one's before, the floor's at first
 //
 // Policies are the catalogue's, and only its shard's part has them: what the other parts' topics say is as old as those
 // shards may have been behind. It says nothing of topics that were created after it, up to "last" it knows all.
 //
-// Checkpoints without the extension are from before there was any. Their partitions get a ladder without marks, and everything
+// Checkpoints without the extension are from before there was any. Their partitions get a sparse index without marks, and everything
 // in them counts as written when the checkpoint was made.
 
-// capturedLadder is a partition's ladder at one moment.
-type capturedLadder struct {
+// capturedIndex is a partition's sparse index at one moment.
+type capturedIndex struct {
 	stream record.Stream
-	ladder
+	sparseIndex
 }
 
 // capturedRetention is what extension 1 has of a shard, or of all.
 type capturedRetention struct {
 	topics  *topicList // nil: no policies
 	every   Policy
-	ladders []capturedLadder
+	indexes []capturedIndex
 }
 
 func captureRetention(e *Engine, owner *Shard) capturedExtension {
@@ -45,12 +45,12 @@ func captureRetention(e *Engine, owner *Shard) capturedExtension {
 	}
 	for t := range topics.all {
 		for _, p := range t.partitions {
-			if (owner == nil || p.owner == owner) && p.ladder != nil {
-				c.ladders = append(c.ladders, capturedLadder{p.stream, p.ladder.capture()})
+			if (owner == nil || p.owner == owner) && p.index != nil {
+				c.indexes = append(c.indexes, capturedIndex{p.stream, p.index.capture()})
 			}
 		}
 	}
-	if c.topics == nil && len(c.ladders) == 0 {
+	if c.topics == nil && len(c.indexes) == 0 {
 		return nil
 	}
 	return c.appendTo
@@ -63,9 +63,9 @@ func (c *capturedRetention) appendTo(dst []byte) []byte {
 	} else {
 		dst = c.appendPolicies(append(dst, 1))
 	}
-	dst = le.AppendUint32(dst, uint32(len(c.ladders)))
-	for i := range c.ladders {
-		dst = c.ladders[i].appendTo(dst)
+	dst = le.AppendUint32(dst, uint32(len(c.indexes)))
+	for i := range c.indexes {
+		dst = c.indexes[i].appendTo(dst)
 	}
 	return dst
 }
@@ -101,7 +101,7 @@ func (p Policy) appendTo(dst []byte) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, p.TTLMs), p.MaxBytes)
 }
 
-func (l *capturedLadder) appendTo(dst []byte) []byte {
+func (l *capturedIndex) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(dst, l.stream.Topic)
 	dst = le.AppendUint32(dst, l.stream.Partition)
@@ -131,7 +131,7 @@ func restoreRetention(e *Engine, d *decoder) error {
 		}
 	}
 	for range d.u32() {
-		if err := e.restoreLadder(d); err != nil {
+		if err := e.restoreIndex(d); err != nil {
 			return err
 		}
 	}
@@ -174,39 +174,39 @@ func (e *Engine) restorePolicies(d *decoder) error {
 
 func (d *decoder) policy() Policy { return Policy{d.u64(), d.u64()} }
 
-func (e *Engine) restoreLadder(d *decoder) error {
+func (e *Engine) restoreIndex(d *decoder) error {
 	stream := record.Stream{Topic: d.u32(), Partition: d.u32()}
-	l := ladder{floor: mark{bytes: d.u64(), timeMs: d.u64()}, lastMs: d.u64()}
+	l := sparseIndex{floor: mark{bytes: d.u64(), timeMs: d.u64()}, lastMs: d.u64()}
 	marks := d.u32()
 	p := e.catalogue.partition(stream)
 	switch {
 	case d.failed || uint64(marks) > uint64(len(d.left))/3:
 		return errShort
 	case p == nil && !e.catalogue.deleted(stream.Topic):
-		return fmt.Errorf("ladder of stream %v, which does not exist", stream)
+		return fmt.Errorf("sparse index of stream %v, which does not exist", stream)
 	case p == nil:
 		p = &Partition{} // it was deleted since
 		p.floor.Store(0)
 		p.next.Store(1<<64 - 1)
 		p.bytes.Store(1<<64 - 1 - l.floor.bytes)
-	case p.ladder == nil:
-		return fmt.Errorf("ladder of stream %v, which is empty", stream)
+	case p.index == nil:
+		return fmt.Errorf("sparse index of stream %v, which is empty", stream)
 	}
 	l.floor.offset, l.total = p.floor.Load(), l.floor.bytes+p.bytes.Load()
 	if err := l.restoreMarks(d, marks, p.next.Load()); err != nil {
-		return fmt.Errorf("ladder of stream %v: %w", stream, err)
+		return fmt.Errorf("sparse index of stream %v: %w", stream, err)
 	}
-	if p.ladder != nil {
-		p.ladder = &l
+	if p.index != nil {
+		p.index = &l
 	}
 	return nil
 }
 
-func (l *ladder) restoreMarks(d *decoder, count uint32, next uint64) error {
+func (l *sparseIndex) restoreMarks(d *decoder, count uint32, next uint64) error {
 	if l.total < l.floor.bytes || l.lastMs < l.floor.timeMs {
 		return errors.New("its end is below its floor")
 	}
-	l.marks = slices.Grow(l.marks, int(min(count, ladderMarksMax)))
+	l.marks = slices.Grow(l.marks, int(min(count, indexMarksMax)))
 	before := l.floor
 	for range count {
 		m := mark{before.offset + d.varint(), before.bytes + d.varint(), before.timeMs + d.varint()}

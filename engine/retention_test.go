@@ -145,20 +145,20 @@ func TestTooManyBytesGo(t *testing.T) {
 	before := p.Bytes()
 	freed := w.e.Freed()
 	w.retain()
-	if p.Bytes() > most || p.Bytes() < most-before/ladderParts-2048 || w.e.Freed()-freed != before-p.Bytes() {
+	if p.Bytes() > most || p.Bytes() < most-before/indexParts-2048 || w.e.Freed()-freed != before-p.Bytes() {
 		t.Fatalf("%d bytes are kept, %d freed", p.Bytes(), w.e.Freed()-freed)
 	}
 	for range 20 { // and now and then, as they come
 		fill(100)
 		w.retain()
-		if p.Bytes() > most || p.Bytes() < most-before/ladderParts-2048 {
+		if p.Bytes() > most || p.Bytes() < most-before/indexParts-2048 {
 			t.Fatalf("%d bytes are kept", p.Bytes())
 		}
 	}
 	// Very little is not cut finer than a mark.
 	w.retention(RetentionUpdate{Scope: EveryTopic, SetMaxBytes: true, Policy: Policy{MaxBytes: 1}})
 	w.retain()
-	if p.Bytes() > 4*ladderBytesMin {
+	if p.Bytes() > 4*indexBytesMin {
 		t.Fatalf("%d bytes are kept", p.Bytes())
 	}
 }
@@ -186,7 +186,7 @@ func TestRetainGoesOnWhereItWas(t *testing.T) {
 }
 
 // What is in flight is not decided again; what was lost is.
-func TestRetainAndForget(t *testing.T) {
+func TestRetainAndRollback(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	w.produce(p, "v", "")
@@ -250,10 +250,10 @@ func TestCutBefore(t *testing.T) {
 }
 
 // Marks do not grow without bound, and say the truth about as near as they promise.
-func TestLadderIsThinnedOut(t *testing.T) {
-	var l ladder
+func TestSparseIndexIsThinnedOut(t *testing.T) {
+	var l sparseIndex
 	truth := []mark{{}}
-	size, timeMs, apart, apartMs := uint64(0), uint64(0), uint64(2*ladderBytesMin), uint64(0)
+	size, timeMs, apart, apartMs := uint64(0), uint64(0), uint64(2*indexBytesMin), uint64(0)
 	for i := range uint64(200_000) {
 		if i%1000 == 0 {
 			timeMs += 100_000 // bursts
@@ -263,7 +263,7 @@ func TestLadderIsThinnedOut(t *testing.T) {
 		size += n
 		truth = append(truth, mark{i + 1, size, timeMs})
 		apart, apartMs = max(apart, l.bytesApart()), max(apartMs, l.timeApart())
-		if len(l.marks) > ladderMarksMax {
+		if len(l.marks) > indexMarksMax {
 			t.Fatal(len(l.marks), "marks at", i)
 		}
 		if i%9973 != 0 || i == 0 {
@@ -288,11 +288,11 @@ func TestLadderIsThinnedOut(t *testing.T) {
 	}
 }
 
-// A capture is encoded as it was, however the ladder changes meanwhile.
-func TestCapturedLadderStays(t *testing.T) {
+// A capture is encoded as it was, however the sparse index changes meanwhile.
+func TestCapturedSparseIndexStays(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
-	for i := range 3 * ladderMarksMax {
+	for i := range 3 * indexMarksMax {
 		w.produce(p, "v", "")
 		w.commit()
 		w.later(5000)

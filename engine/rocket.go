@@ -57,7 +57,7 @@ func (r *rocket) limit(p Policy) {
 // retain drops what a policy does not want any more.
 func (r *rocket) retain(p *Partition, policy Policy, nowMs uint64) {
 	r.limit(policy)
-	for r.open && r.chunks.last != nil && r.tooMuch(p, 0, nowMs) {
+	for r.open && r.chunks.last != nil && r.mustEvict(p, 0, nowMs) {
 		r.dropOldest(p)
 	}
 }
@@ -114,8 +114,8 @@ func (r *rocket) clear(p *Partition) {
 	p.floor.Store(p.assigned)
 }
 
-// forget takes back what depends on leading.
-func (r *rocket) forget(p *Partition) {
+// rollback takes back what depends on leading.
+func (r *rocket) rollback(p *Partition) {
 	r.batch = nil
 	if r.open {
 		r.clear(p)
@@ -133,34 +133,34 @@ func (s *Shard) ProduceRocket(p *Partition, m *record.Record, opt ProduceOptions
 	return many.End(), nil
 }
 
-// BeginRocket is BeginMany for a rocket topic.
-func (s *Shard) BeginRocket(p *Partition, count uint32, opt ProduceOptions, nowMs uint64) (Many, error) {
+// BeginRocket is BeginProduce for a rocket topic.
+func (s *Shard) BeginRocket(p *Partition, count uint32, opt ProduceOptions, nowMs uint64) (BatchProduce, error) {
 	s.mustOwn(p)
 	if !p.RocketReady(int(count)) {
 		panic("bug: produce to a rocket topic without a range")
 	}
 	if count == 0 {
-		return Many{}, ErrCount
+		return BatchProduce{}, ErrCount
 	}
 	if err := opt.check(p); err != nil {
-		return Many{}, err
+		return BatchProduce{}, err
 	}
-	return Many{shard: s, p: p, first: p.assigned, count: count, nowMs: nowMs}, nil
+	return BatchProduce{shard: s, p: p, first: p.assigned, count: count, nowMs: nowMs}, nil
 }
 
 // add stores the next message of a produce, not yet visible.
 func (r *rocket) add(p *Partition, m *record.Record, nowMs uint64) {
 	size := m.Size()
-	for r.chunks.last != nil && r.tooMuch(p, size, nowMs) {
+	for r.chunks.last != nil && r.mustEvict(p, size, nowMs) {
 		r.dropOldest(p)
 	}
 	r.chunks.append(p.assigned, m, nowMs, r.maxBytes)
 	p.bytes.Store(p.bytes.Load() + uint64(size))
 }
 
-// tooMuch tells whether the oldest chunk must go before a message of size bytes comes. The last one stays while there is room
+// mustEvict tells whether the oldest chunk must go before a message of size bytes comes. The last one stays while there is room
 // in it, unless all of it is too old.
-func (r *rocket) tooMuch(p *Partition, size int, nowMs uint64) bool {
+func (r *rocket) mustEvict(p *Partition, size int, nowMs uint64) bool {
 	c := &r.chunks
 	if r.ttlMs > 0 && nowMs >= r.ttlMs && c.list[0].newestMs <= nowMs-r.ttlMs { // of which the largest means never
 		return true

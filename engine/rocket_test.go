@@ -192,7 +192,7 @@ func TestRocketEndsWithTheTerm(t *testing.T) {
 	p := w.rocketTopic("r", 1, 0).Partition(0)
 	w.rocket(p, "a")
 	s := p.owner
-	s.Forget()
+	s.Rollback()
 	if extent(p) != fmt.Sprint(1<<32, " ", 1<<32, " ", 1<<32) || p.RocketReady(1) || w.e.memory.used.Load() != 0 {
 		t.Fatalf("after the term: %s, %d bytes in use", extent(p), w.e.memory.used.Load())
 	}
@@ -211,7 +211,7 @@ func TestRocketEndsWithTheTerm(t *testing.T) {
 	if s.TakeRange(late, p) != late || s.TakeRange(record.NewBatch(), p) != late {
 		t.Fatal("a range in flight was asked for again")
 	}
-	s.Forget()
+	s.Rollback()
 	foreign(late)
 	if p.RocketReady(1) {
 		t.Fatal("a range of a past term is used")
@@ -430,14 +430,14 @@ func TestRocketModel(t *testing.T) {
 					t.Fatalf("seed %d: drop before %d: %d, floor %d", seed, before, got, p.Floor())
 				}
 			default:
-				p.owner.Forget()
+				p.owner.Rollback()
 				all, first = nil, p.Next()
 			}
 			if p.Bytes() > limit && p.Messages() > 1 || p.Floor() < first || p.Next() != first+uint64(len(all)) {
 				t.Fatalf("seed %d: %s, %d bytes of %d", seed, extent(p), p.Bytes(), limit)
 			}
 		}
-		p.owner.Forget()
+		p.owner.Rollback()
 		if used := w.e.memory.used.Load(); used != 0 {
 			t.Fatalf("seed %d: %d bytes are never given back", seed, used)
 		}

@@ -158,9 +158,9 @@ func (v *Salvager) preparePartition(sec *record.Section) error {
 		v.skip(p, sec.Base)
 	case record.SectionFloor:
 		if v.skip(p, sec.Base); v.skipped[p] {
-			bytes := p.ladder.below(sec.Base).bytes
+			bytes := p.index.below(sec.Base).bytes
 			if sec.Base == p.Next() {
-				bytes = p.ladder.total
+				bytes = p.index.total
 			}
 			sec.Body = binary.LittleEndian.AppendUint64(nil, bytes)
 		}
@@ -171,7 +171,7 @@ func (v *Salvager) preparePartition(sec *record.Section) error {
 // skip moves the end of a partition up to next.
 func (v *Salvager) skip(p *Partition, next uint64) {
 	if p.rocket == nil && next > p.Next() {
-		p.openLadder(p.owner.timeMs)
+		p.openIndex(p.owner.timeMs)
 		p.next.Store(next)
 		p.assigned, p.asOf, v.skipped[p] = next, v.index, true
 	}
@@ -231,5 +231,5 @@ func (v *Salvager) GiveUpKey(bucket uint32, full []byte, e KVEntry) {
 	k := &v.kv[bucket]
 	k.tree.put(full, kvItem{offset: e.Offset, cas: e.CAS + 1, dead: true})
 	k.keys.Add(-1)
-	k.bury()
+	k.addTombstone()
 }

@@ -41,21 +41,21 @@ type schemaKey [sha256.Size]byte
 
 // schemas is the registry. All but list belongs to the catalogue's loop, or to recovery.
 type schemas struct {
-	list   atomic.Pointer[[]*Schema] // id 1 first; safe: it never changes within its length
-	ids    map[schemaKey]uint32
-	bytes  int // of all together
-	flying schemasFlying
-	asOf   uint64 // index of the last frame that added one
-	skipTo uint64 // asOf when it was restored: replay leaves frames up to here out
+	list    atomic.Pointer[[]*Schema] // id 1 first; safe: it never changes within its length
+	ids     map[schemaKey]uint32
+	bytes   int // of all together
+	pending pendingSchemas
+	asOf    uint64 // index of the last frame that added one
+	skipTo  uint64 // asOf when it was restored: replay leaves frames up to here out
 }
 
-// schemasFlying are the registrations in flight.
-type schemasFlying struct {
-	by    map[schemaKey]schemaFlight
+// pendingSchemas are the registrations in flight.
+type pendingSchemas struct {
+	by    map[schemaKey]pendingSchema
 	bytes int
 }
 
-type schemaFlight struct {
+type pendingSchema struct {
 	id    uint32
 	batch *record.Batch
 }
@@ -96,11 +96,11 @@ func (s *Shard) RegisterSchema(open Opener, sc *Schema) (Registration, error) {
 	if id, ok := r.ids[key]; ok {
 		return Registration{ID: id}, nil
 	}
-	if f, ok := r.flying.by[key]; ok {
+	if f, ok := r.pending.by[key]; ok {
 		return Registration{ID: f.id, Batch: f.batch}, nil
 	}
-	id := uint32(len(s.engine.Schemas()) + len(r.flying.by) + 1)
-	if id > SchemasMax || r.bytes+r.flying.bytes+len(body) > SchemasTotalBytes {
+	id := uint32(len(s.engine.Schemas()) + len(r.pending.by) + 1)
+	if id > SchemasMax || r.bytes+r.pending.bytes+len(body) > SchemasTotalBytes {
 		return Registration{}, ErrSchemaLimit
 	}
 	b, err := open(len(body))
@@ -108,20 +108,20 @@ func (s *Shard) RegisterSchema(open Opener, sc *Schema) (Registration, error) {
 		return Registration{}, err
 	}
 	b.AppendCommand(record.SectionSchema, record.Stream{}, uint64(id), body)
-	r.flying.add(key, schemaFlight{id, b}, len(body))
+	r.pending.add(key, pendingSchema{id, b}, len(body))
 	return Registration{ID: id, Made: true, Batch: b}, nil
 }
 
-func (f *schemasFlying) add(key schemaKey, at schemaFlight, bytes int) {
+func (f *pendingSchemas) add(key schemaKey, at pendingSchema, bytes int) {
 	if f.by == nil {
-		f.by = make(map[schemaKey]schemaFlight, schemaFlyingInitial)
+		f.by = make(map[schemaKey]pendingSchema, schemaPendingInitial)
 	}
 	f.by[key] = at
 	f.bytes += bytes
 }
 
-// landed notes that a schema was applied, whoever registered it.
-func (f *schemasFlying) landed(key schemaKey, bytes int) {
+// applied notes that a schema was applied, whoever registered it.
+func (f *pendingSchemas) applied(key schemaKey, bytes int) {
 	if _, ok := f.by[key]; ok {
 		delete(f.by, key)
 		f.bytes -= bytes
@@ -221,7 +221,7 @@ func (r *schemas) add(id uint64, body []byte) error {
 	r.list.Store(&list)
 	r.ids[key] = sc.ID
 	r.bytes += len(body)
-	r.flying.landed(key, len(body))
+	r.pending.applied(key, len(body))
 	return nil
 }
 

@@ -140,22 +140,22 @@ func TestSchemaLimits(t *testing.T) {
 }
 
 // What leadership was lost with has no id; what another leader gave it to keeps it.
-func TestSchemasInFlightAreForgotten(t *testing.T) {
+func TestSchemasInFlightAreRolledBack(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.register(Schema{Type: SchemaAvro, Text: "lost"})
 	b := w.open[0]
-	w.coordinator().Forget()
+	w.coordinator().Rollback()
 	w.open[0] = w.newBatch()
 	if got := w.register(Schema{Type: SchemaAvro, Text: "other"}); got.ID != 1 || !got.Made {
 		t.Fatalf("%+v", got)
 	}
-	w.coordinator().Forget()
+	w.coordinator().Rollback()
 	w.open[0] = b // committed after all
 	w.append(0)
 	if err := w.coordinator().ApplyCommitted(w.frame(1)); err != nil {
 		t.Fatal(err)
 	}
-	w.flying[0] = nil
+	w.pending[0] = nil
 	if got := w.register(Schema{Type: SchemaAvro, Text: "lost"}); got != (Registration{1, false, nil}) {
 		t.Fatalf("%+v", got)
 	}

@@ -10,13 +10,13 @@ import (
 // world is an engine together with a log that is only memory: what the loops and the log do between
 // them, step by step under the test's control. Each shard has one open batch and any number in flight.
 type world struct {
-	t      testing.TB
-	e      *Engine
-	open   []*record.Batch
-	flying [][]*record.Batch // appended, not yet applied, oldest first
-	frames [][]byte          // the log; frame i has index i+1
-	now    uint64            // the clock that batches get their time from
-	last   uint64            // time of the last frame
+	t       testing.TB
+	e       *Engine
+	open    []*record.Batch
+	pending [][]*record.Batch // appended, not yet applied, oldest first
+	frames  [][]byte          // the log; frame i has index i+1
+	now     uint64            // the clock that batches get their time from
+	last    uint64            // time of the last frame
 }
 
 func newWorld(t testing.TB, c Config) *world {
@@ -29,7 +29,7 @@ func newWorld(t testing.TB, c Config) *world {
 func (w *world) start(e *Engine) {
 	w.e = e
 	n := e.Config().Shards
-	w.open, w.flying = make([]*record.Batch, n), make([][]*record.Batch, n)
+	w.open, w.pending = make([]*record.Batch, n), make([][]*record.Batch, n)
 	for i := range w.open {
 		w.open[i] = w.newBatch()
 	}
@@ -50,7 +50,7 @@ func (w *world) append(shard int) uint64 {
 	w.last = max(w.last, b.TimeMs)
 	frame := b.Seal(record.Header{Index: uint64(len(w.frames)) + 1, Term: 1, TimeMs: w.last}, 1)
 	w.frames = append(w.frames, bytes.Clone(frame))
-	w.flying[shard] = append(w.flying[shard], b)
+	w.pending[shard] = append(w.pending[shard], b)
 	w.open[shard] = w.newBatch()
 	return b.Index
 }
@@ -58,11 +58,11 @@ func (w *world) append(shard int) uint64 {
 // apply applies a shard's oldest batch in flight and returns it, nil if there is none.
 func (w *world) apply(shard int) *record.Batch {
 	w.t.Helper()
-	if len(w.flying[shard]) == 0 {
+	if len(w.pending[shard]) == 0 {
 		return nil
 	}
-	b := w.flying[shard][0]
-	w.flying[shard] = w.flying[shard][1:]
+	b := w.pending[shard][0]
+	w.pending[shard] = w.pending[shard][1:]
 	if err := w.e.Shard(shard).Apply(b.Frame()); err != nil {
 		w.t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func (w *world) must(p *Partition, value, key string, want Append) {
 
 // many produces several messages under one key.
 func (w *world) many(p *Partition, key string, values ...string) (Append, error) {
-	m, dup, err := p.owner.BeginMany(w.open[p.Shard()], p, uint32(len(values)), []byte(key), key != "", ProduceOptions{})
+	m, dup, err := p.owner.BeginProduce(w.open[p.Shard()], p, uint32(len(values)), []byte(key), key != "", ProduceOptions{})
 	if err != nil || dup.Duplicate {
 		return dup, err
 	}

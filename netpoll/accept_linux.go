@@ -35,7 +35,7 @@ type socket struct{ fd int }
 
 // listenTCP binds addr (host:port, both families where the host allows it). Its error says if the port is taken.
 func listenTCP(addr string) (*socket, net.Addr, error) {
-	ln, err := bindPatiently(addr)
+	ln, err := bindWithRetry(addr)
 	if err != nil {
 		return nil, nil, fmt.Errorf("netpoll: %w", err)
 	}
@@ -55,10 +55,10 @@ func listenTCP(addr string) (*socket, net.Addr, error) {
 	return &socket{fd: fd}, ln.Addr(), nil
 }
 
-// bindPatiently tries again for bindPatienceMs if the port is taken: of a server that was killed, the kernel may still
+// bindWithRetry tries again for bindRetryMs if the port is taken: of a server that was killed, the kernel may still
 // be taking down the ring, which holds the listening socket.
-func bindPatiently(addr string) (net.Listener, error) {
-	for deadline := Now() + ms(bindPatienceMs); ; time.Sleep(10 * time.Millisecond) {
+func bindWithRetry(addr string) (net.Listener, error) {
+	for deadline := Now() + ms(bindRetryMs); ; time.Sleep(10 * time.Millisecond) {
 		ln, err := new(net.ListenConfig).Listen(context.Background(), "tcp", addr)
 		if err == nil || !errors.Is(err, unix.EADDRINUSE) || Now() > deadline {
 			return ln, err
@@ -94,8 +94,8 @@ func (a *acceptor) arm(u *uringLoop) {
 	a.retryAt = 0
 }
 
-// tend arms again after a rest.
-func (a *acceptor) tend(u *uringLoop) {
+// rearm arms again after a rest.
+func (a *acceptor) rearm(u *uringLoop) {
 	if a.retryAt != 0 && u.l.now >= a.retryAt {
 		a.arm(u)
 	}
@@ -122,7 +122,7 @@ func (a *acceptor) stop(u *uringLoop) {
 
 // finish accepts what has connected, and closes.
 func (a *acceptor) finish(u *uringLoop) {
-	for n := 0; a.listener != nil && n < lastAcceptsMax && waits(a.listener.fd); n++ {
+	for n := 0; a.listener != nil && n < lastAcceptsMax && hasBacklog(a.listener.fd); n++ {
 		fd, _, err := unix.Accept4(a.listener.fd, unix.SOCK_CLOEXEC)
 		if err != nil {
 			break
@@ -130,7 +130,7 @@ func (a *acceptor) finish(u *uringLoop) {
 		u.accepted(fd)
 	}
 	a.close()
-	u.l.srv.deaf()
+	u.l.srv.listenerClosed()
 }
 
 // ended reports that the port is free again. The kernel's request holds the listening socket until it has completed,

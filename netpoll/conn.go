@@ -1,11 +1,11 @@
 package netpoll
 
 // A Conn as the handler sees it. The fields say in which of a few states it is; they are changed here by the handler
-// and in input.go, output.go and ending.go by the loop. Invariants:
+// and in input.go, output.go and close.go by the loop. Invariants:
 //
-//	dying ⇒ on Loop.dying, or Close was called already
-//	flight != nil ⇔ a send is under way
-//	choked ⇒ Queued() has been over outMax and not below half of it since
+//	ended ⇒ on Loop.toClose, or Close was called already
+//	sendBuf != nil ⇔ a send is under way
+//	full ⇒ Queued() has been over outMax and not below half of it since
 //	shut ⇒ closing and nothing queued
 
 // Conn is one connection. It belongs to its loop: every method is for that goroutine only.
@@ -24,33 +24,33 @@ type Conn struct {
 	inStart int
 	need    int
 
-	// Output: out gathers, flight is on its way to the kernel, flown bytes of it taken.
-	out     []byte
-	flight  []byte
-	flown   int
-	outHint int // bytes of the last send: how large the next buffer should be
-	outMax  int // bytes of output from which on c is full
+	// Output: out gathers, sendBuf is on its way to the kernel, sentBytes of it taken.
+	out       []byte
+	sendBuf   []byte
+	sentBytes int
+	outHint   int // bytes of the last send: how large the next buffer should be
+	outMax    int // bytes of output from which on c is full
 
 	holds     int // answers owed to the peer
 	discarded int // bytes thrown away since CloseWhenSent
 
 	// Closing: how much output the peer had yet to take at the last look, and when the wait for the peer ends.
-	untaken  int
-	giveUpAt int64
+	undelivered int
+	giveUpAt    int64
 
-	showing   bool // Data is running
-	paused    bool // by the handler
-	choked    bool // too much output queued
-	eof       bool // the peer will send no more
-	closing   bool // CloseWhenSent
-	shut      bool // the peer was told that nothing follows
-	dying     bool // ended; Close is about to be called or was
-	fdClosed  bool // fd is not ours any more
-	receiving bool // what the system below was told last
-	dirty     bool // on Loop.dirty
-	resumed   bool // on Loop.resumed
-	secure    bool // it came over TLS; then the front has admitted it and releases it
-	relieved  bool // on Loop.relieved
+	delivering bool // Data is running
+	paused     bool // by the handler
+	full       bool // too much output queued
+	eof        bool // the peer will send no more
+	closing    bool // CloseWhenSent
+	shut       bool // the peer was told that nothing follows
+	ended      bool // ended; Close is about to be called or was
+	fdClosed   bool // fd is not ours any more
+	receiving  bool // what the system below was told last
+	dirty      bool // on Loop.dirty
+	resumed    bool // on Loop.resumed
+	secure     bool // it came over TLS; then the front has admitted it and releases it
+	writable   bool // on Loop.writable
 
 	movesTo *Loop     // by Move
 	moved   *handover // it has ended here, and its socket stays open
@@ -74,12 +74,12 @@ func (c *Conn) RemoteAddr() string {
 func (c *Conn) Secure() bool { return c.secure }
 
 // Closed reports that c has ended: nothing queued from now on reaches the peer.
-func (c *Conn) Closed() bool { return c.dying }
+func (c *Conn) Closed() bool { return c.ended }
 
 // Buffer is the output that gathers for the end of this turn. Append to it and give the result to SetBuffer before
 // any other method of c is called. On a dead connection it is nil and SetBuffer throws away.
 func (c *Conn) Buffer() []byte {
-	if c.out == nil && !c.dying {
+	if c.out == nil && !c.ended {
 		c.out = c.loop.pool.get(c.outHint)
 	}
 	return c.out
@@ -88,7 +88,7 @@ func (c *Conn) Buffer() []byte {
 // Reserve is Buffer with room for n more bytes, so that appending them does not allocate.
 func (c *Conn) Reserve(n int) []byte {
 	b := c.Buffer()
-	if cap(b)-len(b) >= n || c.dying {
+	if cap(b)-len(b) >= n || c.ended {
 		return b
 	}
 	grown := append(c.loop.pool.get(max(len(b)+n, 2*cap(b))), b...)
@@ -99,32 +99,32 @@ func (c *Conn) Reserve(n int) []byte {
 
 // SetBuffer gives the buffer back, with what was appended.
 func (c *Conn) SetBuffer(b []byte) {
-	if c.dying || c.shut {
+	if c.ended || c.shut {
 		return
 	}
 	c.out = b
 	if len(b) == 0 {
 		c.dropOutput()
 	} else {
-		c.choked = c.choked || c.Queued() > c.outMax
-		c.loop.touch(c)
+		c.full = c.full || c.Queued() > c.outMax
+		c.loop.markDirty(c)
 	}
 }
 
 // Write queues a copy of p.
 func (c *Conn) Write(p []byte) {
-	if !c.dying && !c.shut {
+	if !c.ended && !c.shut {
 		c.SetBuffer(append(c.Reserve(len(p)), p...))
 	}
 }
 
 // Queued is how many bytes of output the kernel has not taken yet.
-func (c *Conn) Queued() int { return len(c.out) + len(c.flight) - c.flown }
+func (c *Conn) Queued() int { return len(c.out) + len(c.sendBuf) - c.sentBytes }
 
 // Full reports that more than OutputMax bytes (or what LimitOutput said) are queued, or were and not half of them are
 // gone. Data is not called while it is true; a handler in the middle of Data should stop using input. Writable is called
 // when it is over.
-func (c *Conn) Full() bool { return c.choked }
+func (c *Conn) Full() bool { return c.full }
 
 // LimitOutput lowers the number of queued bytes from which on c is full to n: a connection that is sent things for as
 // long as it lasts must not keep as much as one that is owed a single large answer.
@@ -136,7 +136,7 @@ func (c *Conn) Need(n int) { c.need = min(max(n, 1), c.loop.inputMax) }
 
 // Pause stops calls of Data until Resume. Receiving goes on until a bounded amount has gathered.
 func (c *Conn) Pause() {
-	if c.dying || c.closing {
+	if c.ended || c.closing {
 		return
 	}
 	c.paused = true
@@ -146,7 +146,7 @@ func (c *Conn) Pause() {
 // Resume ends Pause. Bytes that were kept are shown again before this turn ends, or in the next turn at once if the
 // loop is past that point, even if nothing new arrives.
 func (c *Conn) Resume() {
-	if !c.paused || c.dying {
+	if !c.paused || c.ended {
 		return
 	}
 	c.paused = false
@@ -163,22 +163,22 @@ func (c *Conn) Hold(n int) {
 	if c.holds < 0 {
 		panic("bug: connection holds fewer than no answers")
 	}
-	if c.dying {
+	if c.ended {
 		return
 	}
 	if c.closing {
 		c.limitClosing()
 	}
 	if c.holds == 0 && (c.eof || c.closing) {
-		c.loop.touch(c)
+		c.loop.markDirty(c)
 	}
 	c.changed()
 }
 
 // changed has the system below told at the end of the turn, if it cares what is owed.
 func (c *Conn) changed() {
-	if c.loop.shy {
-		c.loop.touch(c)
+	if c.loop.closesOnEOF {
+		c.loop.markDirty(c)
 	}
 }
 
@@ -188,7 +188,7 @@ func (c *Conn) Holds() int { return c.holds }
 // SetDeadline makes Timeout be called at about the monotonic time at (see Now), up to SweepMs later. 0 clears it. One
 // deadline at a time.
 func (c *Conn) SetDeadline(at int64) {
-	if c.dying || (c.closing && c.holds == 0) {
+	if c.ended || (c.closing && c.holds == 0) {
 		return // the deadlines of closing are our own
 	}
 	c.loop.setDeadline(c, at)
@@ -197,18 +197,18 @@ func (c *Conn) SetDeadline(at int64) {
 // CloseWhenSent ends c in good order: no more Data, everything owed and queued is sent, the peer is told, its further
 // input is thrown away for a bounded time so that it can read the answer, then Close is called.
 func (c *Conn) CloseWhenSent() {
-	if c.dying || c.closing {
+	if c.ended || c.closing {
 		return
 	}
 	c.closing, c.paused = true, false
 	c.limitClosing()
-	c.loop.touch(c)
+	c.loop.markDirty(c)
 }
 
 // limitClosing bounds the wait for a peer that does not take the output, from the moment that all of it is queued.
 func (c *Conn) limitClosing() {
 	if c.holds == 0 && !c.shut {
-		c.untaken, c.giveUpAt = c.Queued(), c.loop.now+ms(CloseFlushMs)
+		c.undelivered, c.giveUpAt = c.Queued(), c.loop.now+ms(CloseFlushMs)
 		c.loop.setDeadline(c, c.loop.now+ms(SweepMs))
 	}
 }
@@ -220,7 +220,7 @@ func (c *Conn) Abort() { c.loop.kill(c, ErrAborted) }
 func (c *Conn) held() int { return len(c.in) - c.inStart }
 
 // blocked reports that Data must not be called.
-func (c *Conn) blocked() bool { return c.paused || c.choked || c.moving() }
+func (c *Conn) blocked() bool { return c.paused || c.full || c.moving() }
 
 // owed reports that the peer waits for something.
 func (c *Conn) owed() bool { return c.holds > 0 || c.paused || c.Queued() > 0 }
@@ -273,17 +273,17 @@ func (c *Conn) dropOutput() {
 	}
 }
 
-// launch makes the gathered output the flight.
-func (c *Conn) launch() {
-	c.flight, c.out = c.out, nil
-	c.flown = 0
-	c.outHint = min(len(c.flight), 1<<poolBitsMax)
+// beginSend makes the gathered output the send buffer.
+func (c *Conn) beginSend() {
+	c.sendBuf, c.out = c.out, nil
+	c.sentBytes = 0
+	c.outHint = min(len(c.sendBuf), 1<<poolBitsMax)
 }
 
-// land gives the flight's buffer back.
-func (c *Conn) land() {
-	if c.flight != nil {
-		c.loop.pool.put(c.flight)
-		c.flight, c.flown = nil, 0
+// endSend gives sendBuf back.
+func (c *Conn) endSend() {
+	if c.sendBuf != nil {
+		c.loop.pool.put(c.sendBuf)
+		c.sendBuf, c.sentBytes = nil, 0
 	}
 }

@@ -84,7 +84,7 @@ func newTestLoop(t *testing.T, h Handler, o Options) (*Loop, *fakeSystem) {
 
 func newTestConn(l *Loop) *Conn {
 	c := l.open(-1, "test", true)
-	l.steer(c)
+	l.updateReceiving(c)
 	return c
 }
 
@@ -207,8 +207,8 @@ func TestOneSendPerTurn(t *testing.T) {
 		t.Fatal("a complete send goes on")
 	}
 	l.endTurn()
-	if len(f.sends) != 2 || string(c.flight) != "more" {
-		t.Errorf("%d sends, in flight %q", len(f.sends), c.flight)
+	if len(f.sends) != 2 || string(c.sendBuf) != "more" {
+		t.Errorf("%d sends, in flight %q", len(f.sends), c.sendBuf)
 	}
 }
 
@@ -274,8 +274,8 @@ func TestFullUntilHalfIsGone(t *testing.T) {
 	}
 }
 
-// TestFlightSurvivesDeath: the buffer of a send under way is not given back before its completion.
-func TestFlightSurvivesDeath(t *testing.T) {
+// TestSendBufferOutlivesItsConn: the buffer of a send under way is not given back before its completion.
+func TestSendBufferOutlivesItsConn(t *testing.T) {
 	closed := 0
 	h := &funcs{close: func(*Conn, error) { closed++ }}
 	l, f := newTestLoop(t, h, Options{})
@@ -285,14 +285,14 @@ func TestFlightSurvivesDeath(t *testing.T) {
 	c.Write([]byte("too late"))
 	c.Abort()
 	l.endTurn()
-	if closed != 1 || len(f.dropped) != 1 || l.pool.holds(c.flight) {
-		t.Fatalf("%d closed, %d dropped, flight pooled %v", closed, len(f.dropped), l.pool.holds(c.flight))
+	if closed != 1 || len(f.dropped) != 1 || l.pool.holds(c.sendBuf) {
+		t.Fatalf("%d closed, %d dropped, flight pooled %v", closed, len(f.dropped), l.pool.holds(c.sendBuf))
 	}
-	flight := c.flight
+	flight := c.sendBuf
 	if l.sent(c, 3, nil) {
 		t.Error("the send of a dead connection goes on")
 	}
-	l.forget(c)
+	l.freeSlot(c)
 	if !l.pool.holds(flight) || l.slots.live != 0 {
 		t.Errorf("flight pooled %v, %d live", l.pool.holds(flight), l.slots.live)
 	}
@@ -348,10 +348,10 @@ func TestCloseWhenSentWaitsForOwedAnswers(t *testing.T) {
 	}
 	l.sent(c, 6, nil)
 	l.endTurn()
-	if !f.hungUp[c] || c.dying {
-		t.Fatalf("hung up %v, dying %v", f.hungUp[c], c.dying)
+	if !f.hungUp[c] || c.ended {
+		t.Fatalf("hung up %v, ended %v", f.hungUp[c], c.ended)
 	}
-	l.ended(c)
+	l.receivedEOF(c)
 	l.endTurn()
 	if len(f.dropped) != 1 {
 		t.Error("not dropped at the peer's end")

@@ -41,7 +41,7 @@ func (l *Loop) sweep() {
 // expired acts on a deadline that has passed.
 func (l *Loop) expired(c *Conn) {
 	switch {
-	case c.dying:
+	case c.ended:
 	case c.shut:
 		l.kill(c, nil) // drained long enough
 	case c.closing && c.holds == 0:

@@ -22,7 +22,7 @@ import (
 //   - it has no way to wait for a full socket to become writable. A poll of our own does that (evio_writable.go).
 //   - it cannot stop reading a connection, and closes one as soon as its peer has sent the end of stream, although
 //     answers are owed. So a connection is taken off the poll (evio_poll_*.go) while it is paused or something is
-//     owed, before the callback returns that learned of it: evio then cannot see the end of stream. Loop.shy.
+//     owed, before the callback returns that learned of it: evio then cannot see the end of stream. Loop.closesOnEOF.
 //   - it has no end of a turn, no clock and no messages. A connection of the loop to itself, the waker, stands in
 //     for all three: a byte written to its far end makes evio call us. (Its own Wake can sleep 100 ms on Linux: the
 //     eventfd is read, and so reset, after the notes were taken, together with what was noted in between.)
@@ -44,9 +44,9 @@ type evioEngine struct {
 	started  bool   // Handler.Start was called
 	stopping bool   // Handler.Stop was called, evio is to end; until it does, it goes on with what it has read
 
-	listeners []int // descriptors of the listener, until it is closed (evio_listener.go)
-	deaf      bool  // it is closed, as far as that can be done
-	deafBy    int64 // when it is closed in any case, 0: not draining yet
+	listeners       []int // descriptors of the listener, until it is closed (evio_listener.go)
+	listenerClosed  bool  // it is closed, as far as that can be done
+	closeListenerBy int64 // when it is closed in any case, 0: not draining yet
 
 	// far is the other end of the waker; nil before Serve, closed after the end. Set once, used by anybody.
 	far     atomic.Pointer[net.UnixConn]
@@ -86,7 +86,7 @@ func newEvioEngine(s *Server) engine {
 		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]string),
 		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
-	e.l.sys, e.l.shy = e, true
+	e.l.sys, e.l.closesOnEOF = e, true
 	s.loops = []*Loop{e.l}
 	return e
 }
@@ -279,7 +279,7 @@ func (e *evioEngine) data(c *Conn, in []byte) evio.Action {
 	if c.io.evio.closing {
 		return evio.Close
 	}
-	if c.dying {
+	if c.ended {
 		return evio.None
 	}
 	e.l.now = Now()
@@ -322,9 +322,9 @@ func (e *evioEngine) turn() evio.Action {
 	l := e.l
 	l.now = Now()
 	l.endTurn()
-	if l.Draining() && !e.deaf && e.closeListener() {
-		e.deaf = true
-		e.srv.deaf()
+	if l.Draining() && !e.listenerClosed && e.closeListener() {
+		e.listenerClosed = true
+		e.srv.listenerClosed()
 	}
 	if l.done() {
 		e.stopping = true
@@ -340,7 +340,7 @@ func (e *evioEngine) turn() evio.Action {
 func (e *evioEngine) sleep(d int64) {
 	if e.l.Draining() {
 		d = limit(d, ms(drainTickMs))
-		if !e.deaf {
+		if !e.listenerClosed {
 			d = limit(d, ms(1))
 		}
 	}
@@ -364,7 +364,7 @@ func (e *evioEngine) onClosed(ec evio.Conn, err error) evio.Action {
 	delete(e.full, c.fd)
 	switch {
 	case ev.closing:
-		e.l.forget(c)
+		e.l.freeSlot(c)
 	case err != nil:
 		e.l.failed(c, fmt.Errorf("netpoll: receive: %w", err))
 	default:
@@ -386,7 +386,7 @@ func (e *evioEngine) receive(c *Conn, on bool) {
 
 func (e *evioEngine) send(c *Conn) {
 	for {
-		n, err := unix.Write(c.fd, c.flight[c.flown:])
+		n, err := unix.Write(c.fd, c.sendBuf[c.sentBytes:])
 		switch {
 		case err == nil:
 			if !e.l.sent(c, n, nil) {
@@ -402,7 +402,7 @@ func (e *evioEngine) send(c *Conn) {
 	}
 }
 
-// awaitRoom has the rest of the flight sent when the socket has room. The connection is off evio's poll meanwhile, because
+// awaitRoom has the rest of sendBuf sent when the socket has room. The connection is off evio's poll meanwhile, because
 // something is owed.
 func (e *evioEngine) awaitRoom(c *Conn) {
 	if err := e.writable.watch(c.fd); err != nil {
@@ -417,7 +417,7 @@ func (e *evioEngine) awaitRoom(c *Conn) {
 func (e *evioEngine) onWritable(fds []int) {
 	e.l.Post(func() {
 		for _, fd := range fds {
-			if c := e.full[fd]; c != nil && !c.dying {
+			if c := e.full[fd]; c != nil && !c.ended {
 				delete(e.full, fd)
 				e.send(c)
 			}
@@ -436,7 +436,7 @@ func (e *evioEngine) drop(c *Conn) {
 	ev := c.io.evio
 	ev.closing = true
 	if ev.gone {
-		e.l.forget(c)
+		e.l.freeSlot(c)
 		return
 	}
 	_ = unix.Shutdown(c.fd, unix.SHUT_RDWR)

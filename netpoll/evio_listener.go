@@ -32,10 +32,10 @@ func (e *evioEngine) closeListener() bool {
 	if len(e.listeners) == 0 {
 		return true
 	}
-	if e.deafBy == 0 {
-		e.deafBy = e.l.now + ms(LastBacklogMs)
+	if e.closeListenerBy == 0 {
+		e.closeListenerBy = e.l.now + ms(LastBacklogMs)
 	}
-	if waits(e.listeners[0]) && e.l.now < e.deafBy {
+	if hasBacklog(e.listeners[0]) && e.l.now < e.closeListenerBy {
 		return false
 	}
 	if err := e.replaceListener(); err != nil {
@@ -46,22 +46,22 @@ func (e *evioEngine) closeListener() bool {
 }
 
 func (e *evioEngine) replaceListener() error {
-	deaf, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	placeholder, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return fmt.Errorf("netpoll: socket in place of the listener: %w", err)
 	}
-	defer func() { _ = unix.Close(deaf) }()
-	unix.CloseOnExec(deaf)
-	err = unix.Bind(deaf, &unix.SockaddrUnix{Name: filepath.Join(e.dir, "closed")})
+	defer func() { _ = unix.Close(placeholder) }()
+	unix.CloseOnExec(placeholder)
+	err = unix.Bind(placeholder, &unix.SockaddrUnix{Name: filepath.Join(e.dir, "closed")})
 	if err == nil {
-		err = unix.Listen(deaf, 1)
+		err = unix.Listen(placeholder, 1)
 	}
 	if err == nil {
-		err = unix.SetNonblock(deaf, true)
+		err = unix.SetNonblock(placeholder, true)
 	}
 	for _, fd := range e.listeners {
 		if err == nil {
-			err = replaceFd(deaf, fd)
+			err = replaceFd(placeholder, fd)
 		}
 	}
 	if err != nil {
@@ -70,8 +70,8 @@ func (e *evioEngine) replaceListener() error {
 	return nil
 }
 
-// waits tells whether a connection waits to be accepted.
-func waits(listener int) bool {
+// hasBacklog tells whether a connection waits to be accepted.
+func hasBacklog(listener int) bool {
 	p := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
 	n, err := unix.Poll(p, 0)
 	return err == nil && n > 0 && p[0].Revents&unix.POLLIN != 0

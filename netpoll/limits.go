@@ -58,8 +58,8 @@ const (
 	descriptorsReserved = 128
 	// descriptorsPerLoop are set aside as well: a loop's ring and waker, and the segments that a log keeps ready for it.
 	descriptorsPerLoop = 6
-	// bindPatienceMs is how long Listen waits for a port that the kernel is still taking from a killed server (uring).
-	bindPatienceMs = 500
+	// bindRetryMs is how long Listen waits for a port that the kernel is still taking from a killed server (uring).
+	bindRetryMs = 500
 	// drainTickMs is how often a loop takes a turn by itself after Shutdown, so that BeforeWait can close connections
 	// that have become idle, and Busy is asked again.
 	drainTickMs = 100

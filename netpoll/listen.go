@@ -58,7 +58,7 @@ func (p *Prepared) Listen(h Handler) (*Server, error) {
 		p.Close()
 		return nil, err
 	}
-	s.ears.Add(1)
+	s.openListeners.Add(1)
 	s.log.Info("listening", "addr", s.addr.String(), "backend", s.backend, "reason", s.reason, "loops", len(s.loops))
 	go func() {
 		s.err = s.engine.wait()

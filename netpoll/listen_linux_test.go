@@ -17,8 +17,8 @@ func TestListenerIsCountedAfterAFallback(t *testing.T) {
 	closeAll(used[:32])
 	defer closeAll(used[32:])
 	s := start(t, Options{Loops: LoopsMax}, &script{})
-	if s.Backend() != BackendEvio || len(s.Loops()) != 1 || s.ears.Load() != 1 {
-		t.Errorf("%s with %d loops and %d listeners", s.Backend(), len(s.Loops()), s.ears.Load())
+	if s.Backend() != BackendEvio || len(s.Loops()) != 1 || s.openListeners.Load() != 1 {
+		t.Errorf("%s with %d loops and %d listeners", s.Backend(), len(s.Loops()), s.openListeners.Load())
 	}
 	c := dial(t, s)
 	c.send("hello\n")

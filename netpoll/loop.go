@@ -31,9 +31,9 @@ type Loop struct {
 	sys     system
 	ring    *uring.Ring
 	index   int
-	// shy: the system below closes a connection by itself at the peer's end of stream (evio), so it must not
+	// closesOnEOF: the system below closes a connection by itself at the peer's end of stream (evio), so it must not
 	// receive while the peer waits for something.
-	shy bool
+	closesOnEOF bool
 
 	outputMax, inputMax int
 
@@ -41,18 +41,18 @@ type Loop struct {
 	pool     bufPool
 	dirty    []*Conn // have output, or their state is to be looked at
 	resumed  []*Conn // unblocked, may have bytes to show
-	relieved []*Conn // full no more, Writable is to be called
-	dying    []*Conn // Close is to be called
+	writable []*Conn // full no more, Writable is to be called
+	toClose  []*Conn // Close is to be called
 
 	posts *mailbox.Queue[func()]
 
-	now      int64 // monotonic ns at the beginning of the turn
-	wakeAt   int64 // asked for by the handler, 0: never
-	sweepAt  int64 // next look at the deadlines, 0: none is set
-	again    bool  // something is ready: do not sleep
-	stats    LoopStats
-	board    statsBoard
-	finished atomic.Bool // the loop has ended; set by the loop, read by posters
+	now       int64 // monotonic ns at the beginning of the turn
+	wakeAt    int64 // asked for by the handler, 0: never
+	sweepAt   int64 // next look at the deadlines, 0: none is set
+	again     bool  // something is ready: do not sleep
+	stats     LoopStats
+	published sharedStats
+	finished  atomic.Bool // the loop has ended; set by the loop, read by posters
 }
 
 func newLoop(s *Server, index int) *Loop {
@@ -76,7 +76,7 @@ func (l *Loop) Now() int64 { return l.now }
 func (l *Loop) Draining() bool { return l.srv.phase.Load() != phaseServing }
 
 // Stats are the loop's numbers as of its last turn. For any goroutine.
-func (l *Loop) Stats() LoopStats { return l.board.read() }
+func (l *Loop) Stats() LoopStats { return l.published.read() }
 
 // WakeAt asks for a turn, and so for BeforeWait, at about the monotonic time at. The earliest request wins; it is
 // forgotten once it has passed.
@@ -112,15 +112,15 @@ func (l *Loop) TryPost(fn func()) bool {
 func (l *Loop) endTurn() {
 	l.again = false
 	l.posts.Drain(call)
-	l.showResumed()
-	l.tellRelieved()
+	l.deliverResumed()
+	l.notifyWritable()
 	l.runTimers()
 	l.reap()
 	l.handler.BeforeWait(l)
 	l.flush()
 	l.endConns()
 	l.stats.Turns++
-	l.board.publish(&l.stats)
+	l.published.publish(&l.stats)
 }
 
 func call(fn func()) { fn() }
@@ -131,7 +131,7 @@ func (l *Loop) endConns() {
 	if l.srv.phase.Load() == phaseAborting {
 		l.killAll(ErrShutdown)
 	}
-	for len(l.dying) > 0 || len(l.dirty) > 0 {
+	for len(l.toClose) > 0 || len(l.dirty) > 0 {
 		l.again = true
 		l.reap()
 		l.flush()
@@ -140,7 +140,7 @@ func (l *Loop) endConns() {
 
 // sleepFor is how long the loop may sleep, in nanoseconds: 0 not at all, below 0 for ever.
 func (l *Loop) sleepFor() int64 {
-	if l.again || len(l.resumed) > 0 || len(l.relieved) > 0 || l.posts.Len() > 0 {
+	if l.again || len(l.resumed) > 0 || len(l.writable) > 0 || l.posts.Len() > 0 {
 		return 0
 	}
 	return l.untilTimer()
@@ -160,7 +160,7 @@ func (l *Loop) open(fd int, remote string, secure bool) *Conn {
 // done reports whether the loop has nothing left to do after Shutdown. No connection is left on any loop: others may
 // forward work to this one until then.
 func (l *Loop) done() bool {
-	if l.srv.phase.Load() < phaseEnding || l.srv.ears.Load() > 0 || l.srv.conns.Load() > 0 || l.slots.live > 0 || l.posts.Len() > 0 {
+	if l.srv.phase.Load() < phaseEnding || l.srv.openListeners.Load() > 0 || l.srv.conns.Load() > 0 || l.slots.live > 0 || l.posts.Len() > 0 {
 		return false
 	}
 	return l.Busy == nil || !l.Busy() || l.srv.graceOver(Now())
@@ -176,5 +176,5 @@ func (l *Loop) start() {
 func (l *Loop) stop() {
 	l.handler.Stop(l)
 	l.finished.Store(true)
-	l.board.publish(&l.stats)
+	l.published.publish(&l.stats)
 }

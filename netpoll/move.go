@@ -4,11 +4,11 @@ package netpoll
 // with ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends what was queued, and shows the
 // input that was not used. Nothing happens if an answer is owed, a send is under way, or c is closed meanwhile.
 func (c *Conn) Move(to *Loop) {
-	if c.dying || c.closing || c.holds > 0 || c.flight != nil || to == c.loop {
+	if c.ended || c.closing || c.holds > 0 || c.sendBuf != nil || to == c.loop {
 		return
 	}
 	c.movesTo = to
-	c.loop.touch(c)
+	c.loop.markDirty(c)
 }
 
 // moving reports that c waits for its receive to end, to be handed over then.
@@ -23,7 +23,7 @@ type handover struct {
 
 // depart stops receiving for c, and ends it on this loop once the kernel has let go of it.
 func (l *Loop) depart(c *Conn) {
-	l.steer(c)
+	l.updateReceiving(c)
 	if c.io.outstanding > 0 {
 		return
 	}
@@ -39,5 +39,5 @@ func (l *Loop) arrive(c *Conn, with *handover) {
 	c.SetBuffer(with.out)
 	l.handler.Open(c)
 	l.unblocked(c)
-	l.steer(c)
+	l.updateReceiving(c)
 }

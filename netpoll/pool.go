@@ -12,7 +12,7 @@ import (
 // connections per turn lives on about 2 N small buffers for ever.
 //
 // They are ordinary Go slices. The kernel reads from them while a send is in flight, which is sound because the
-// collector does not move heap objects and Conn.flight keeps them reachable until the completion. Off-heap memory was
+// collector does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Off-heap memory was
 // rejected: handlers append to these slices, and an append that outgrows one must give a slice of the same nature.
 
 const (

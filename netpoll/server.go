@@ -39,13 +39,13 @@ type Server struct {
 	engine  engine
 	front   *tlsFront // nil without TLS
 
-	phase   atomic.Int32  // only ever grows; written by Drain and Shutdown, read by the loops
-	conns   atomic.Int64  // admitted and not released; changed by loops and TLS goroutines
-	refused atomic.Int64  // TLS connections refused or failed; changed by TLS goroutines
-	ears    atomic.Int32  // listeners that are open
-	empty   chan struct{} // closed when draining, no listener is open and no connection is left
-	emptied sync.Once
-	abortAt atomic.Int64 // when the phase became aborting, monotonic ns; written before the phase
+	phase         atomic.Int32  // only ever grows; written by Drain and Shutdown, read by the loops
+	conns         atomic.Int64  // admitted and not released; changed by loops and TLS goroutines
+	refused       atomic.Int64  // TLS connections refused or failed; changed by TLS goroutines
+	openListeners atomic.Int32  // listeners that are open
+	empty         chan struct{} // closed when draining, no listener is open and no connection is left
+	emptied       sync.Once
+	abortAt       atomic.Int64 // when the phase became aborting, monotonic ns; written before the phase
 
 	gate   chan struct{} // closed when the loops may begin, or must end without having begun
 	gated  atomic.Bool   // gate is closed or about to be
@@ -87,15 +87,15 @@ func (s *Server) beginDrain() {
 	}
 }
 
-// deaf is called once for every listener when it has closed.
-func (s *Server) deaf() {
-	s.ears.Add(-1)
+// listenerClosed is called once for every listener when it has closed.
+func (s *Server) listenerClosed() {
+	s.openListeners.Add(-1)
 	s.noteEmpty()
 }
 
 // noteEmpty is called when the last listener or the last connection may have gone.
 func (s *Server) noteEmpty() {
-	if s.phase.Load() == phaseServing || s.ears.Load() > 0 || s.conns.Load() > 0 {
+	if s.phase.Load() == phaseServing || s.openListeners.Load() > 0 || s.conns.Load() > 0 {
 		return
 	}
 	s.emptied.Do(func() { close(s.empty) })

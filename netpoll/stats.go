@@ -16,20 +16,20 @@ type LoopStats struct {
 	Turns        int64
 }
 
-// statsBoard is where a loop leaves its numbers once per turn, for everybody to read: a lock per turn is cheaper than
+// sharedStats is where a loop leaves its numbers once per turn, for everybody to read: a lock per turn is cheaper than
 // an atomic per event.
-type statsBoard struct {
+type sharedStats struct {
 	mu  sync.Mutex
 	now LoopStats // under mu
 }
 
-func (b *statsBoard) publish(s *LoopStats) {
+func (b *sharedStats) publish(s *LoopStats) {
 	b.mu.Lock()
 	b.now = *s
 	b.mu.Unlock()
 }
 
-func (b *statsBoard) read() LoopStats {
+func (b *sharedStats) read() LoopStats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.now

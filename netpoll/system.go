@@ -8,13 +8,13 @@ import "net"
 // block. The system calls back Loop.received, ended, failed, sent and forget, on the same goroutine, from its own
 // stack or from inside the call.
 type system interface {
-	// send begins sending c.flight[c.flown:]; Loop.sent tells what became of it. Never called while one is under way.
+	// send begins sending c.sendBuf[c.sentBytes:]; Loop.sent tells what became of it. Never called while one is under way.
 	send(c *Conn)
 	// receive switches receiving on or off; what was under way when it is switched off may still arrive.
 	receive(c *Conn, on bool)
 	// hangUp tells the peer that nothing more will be sent; everything sent was taken before.
 	hangUp(c *Conn)
-	// drop ends everything under way, closes the socket, and calls Loop.forget when nothing refers to c any more.
+	// drop ends everything under way, closes the socket, and calls Loop.freeSlot when nothing refers to c any more.
 	drop(c *Conn)
 	// wake makes the loop take a turn soon. For any goroutine.
 	wake()

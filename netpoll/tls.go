@@ -60,9 +60,9 @@ func (f *tlsFront) serve() {
 	if f == nil {
 		return
 	}
-	f.srv.ears.Add(1)
+	f.srv.openListeners.Add(1)
 	f.wg.Go(func() {
-		defer f.srv.deaf()
+		defer f.srv.listenerClosed()
 		for {
 			c, err := f.listener.Accept()
 			switch {
@@ -116,7 +116,7 @@ func (f *tlsFront) run(c net.Conn) error {
 	if err := outer.HandshakeContext(ctx); err != nil {
 		return err
 	}
-	if !f.shaken(c) {
+	if !f.handshakeDone(c) {
 		return ErrShutdown
 	}
 	inner, err := f.srv.engine.bridge(c.RemoteAddr().String())
@@ -239,8 +239,8 @@ func (f *tlsFront) track(c net.Conn) bool {
 	return true
 }
 
-// shaken notes the end of a handshake; false: too late, the server drains.
-func (f *tlsFront) shaken(c net.Conn) bool {
+// handshakeDone notes the end of a handshake; false: too late, the server drains.
+func (f *tlsFront) handshakeDone(c net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.conns[c] = false

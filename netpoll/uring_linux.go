@@ -121,7 +121,7 @@ func (u *uringLoop) run(entries uint32, ready chan<- error) {
 	defer func() {
 		if u.accept.listener != nil {
 			u.accept.close()
-			u.l.srv.deaf()
+			u.l.srv.listenerClosed()
 		}
 	}()
 	err := u.setUp(entries)
@@ -162,14 +162,14 @@ func (u *uringLoop) serve() error {
 	u.accept.arm(u)
 	for {
 		u.ring.Dispatch()
-		u.accept.tend(u)
+		u.accept.rearm(u)
 		l.endTurn()
 		if l.done() && u.accept.ended() {
 			break
 		}
 		u.bufs.Publish()
 		if err := u.ring.Wait(u.sleep()); err != nil {
-			u.lost(err)
+			u.ringFailed(err)
 			return fmt.Errorf("netpoll: loop %d: %w", l.index, err)
 		}
 		l.now = Now()
@@ -178,16 +178,16 @@ func (u *uringLoop) serve() error {
 	return nil
 }
 
-// lost ends a loop whose ring has failed: nothing can be sent or received any more, but the handler learns of every
+// ringFailed ends a loop whose ring has failed: nothing can be sent or received any more, but the handler learns of every
 // end, and the other loops are not kept waiting for these connections.
-func (u *uringLoop) lost(err error) {
+func (u *uringLoop) ringFailed(err error) {
 	l := u.l
 	l.killAll(err)
 	l.reap()
 	for _, c := range l.slots.conns {
 		if c != nil {
 			_ = unix.Close(c.fd)
-			l.forget(c)
+			l.freeSlot(c)
 		}
 	}
 	l.stop()
@@ -249,24 +249,24 @@ func (u *uringLoop) recvOver(c *Conn, res int32) {
 	switch errno := syscall.Errno(-res); {
 	case res > 0 || errno == unix.ECANCELED || errno == unix.EINTR || errno == unix.EAGAIN:
 	case res == 0:
-		u.l.ended(c)
+		u.l.receivedEOF(c)
 	case errno == unix.ENOBUFS:
 		u.l.stats.Starved++
 	default:
 		u.l.failed(c, fmt.Errorf("netpoll: receive: %w", errno))
 	}
-	if c.receiving && !c.eof && !c.dying {
+	if c.receiving && !c.eof && !c.ended {
 		u.arm(c)
 	}
 	if c.moving() {
-		u.l.touch(c)
+		u.l.markDirty(c)
 	}
 	u.closeIfQuiet(c)
 }
 
 func (u *uringLoop) send(c *Conn) {
 	s := u.ring.SQE()
-	s.PrepSend(c.fd, c.flight[c.flown:], 0)
+	s.PrepSend(c.fd, c.sendBuf[c.sentBytes:], 0)
 	s.UserData = u.kindSend.UserData(c.id)
 	c.io.sending = true
 	c.io.outstanding++
@@ -326,7 +326,7 @@ func (u *uringLoop) closeIfQuiet(c *Conn) {
 
 // handOver gives the socket of c to the loop that it moves to.
 func (u *uringLoop) handOver(c *Conn) {
-	u.l.forget(c)
+	u.l.freeSlot(c)
 	to, fd, remote, secure, with := c.movesTo.sys.(*uringLoop), c.fd, c.remote, c.secure, c.moved
 	to.l.Post(func() {
 		if next := to.l.open(fd, remote, secure); next != nil {
@@ -345,7 +345,7 @@ func (u *uringLoop) onClose(id uint64, res int32, _ uint32) {
 	if res < 0 {
 		u.l.srv.log.Error("closing a socket failed", "fd", c.fd, "error", syscall.Errno(-res))
 	}
-	u.l.forget(c)
+	u.l.freeSlot(c)
 }
 
 // begin opens a connection on this loop. The caller has admitted it.
@@ -356,7 +356,7 @@ func (u *uringLoop) begin(fd int, remote string, secure bool) {
 		return
 	}
 	u.l.handler.Open(c)
-	u.l.steer(c)
+	u.l.updateReceiving(c)
 }
 
 // refuse closes a socket that never became a connection; counted: it was admitted on its own account.

@@ -64,21 +64,21 @@ func refusal(err error) answerError {
 
 // client sends requests to one of several servers, the one that answered last first.
 type client struct {
-	servers  []*url.URL
-	current  atomic.Int32            // which of them is asked; calls run concurrently
-	alive    atomic.Pointer[url.URL] // the one that has answered last, unless it was silent since
-	patience time.Duration           // with a silent server
-	lag      atomic.Int64            // how long the last good answer took to begin, as a time.Duration
-	token    string
-	retry    time.Duration // how long to go on trying
-	http     *http.Client
-	notice   func(format string, args ...any) // told of repetitions
-	noticing sync.Mutex                       // one at a time
+	servers     []*url.URL
+	current     atomic.Int32            // which of them is asked; calls run concurrently
+	alive       atomic.Pointer[url.URL] // the one that has answered last, unless it was silent since
+	idleTimeout time.Duration           // with a silent server
+	lag         atomic.Int64            // how long the last good answer took to begin, as a time.Duration
+	token       string
+	retry       time.Duration // how long to go on trying
+	http        *http.Client
+	notice      func(format string, args ...any) // told of repetitions
+	noticing    sync.Mutex                       // one at a time
 }
 
 // newClient returns a client for comma-separated server URLs; caFile may be empty.
 func newClient(servers, token, caFile string, retry time.Duration, notice func(string, ...any)) (*client, error) {
-	c := &client{token: token, retry: retry, patience: answerPatience, notice: notice}
+	c := &client{token: token, retry: retry, idleTimeout: answerTimeout, notice: notice}
 	for s := range strings.SplitSeq(servers, ",") {
 		if !strings.Contains(s, "://") {
 			s = "http://" + s
@@ -107,17 +107,17 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 
 // of is a client of one server, which asks once.
 func (c *client) of(server *url.URL) *client {
-	return &client{servers: []*url.URL{server}, token: c.token, patience: c.patience, http: c.http, notice: c.notice}
+	return &client{servers: []*url.URL{server}, token: c.token, idleTimeout: c.idleTimeout, http: c.http, notice: c.notice}
 }
 
 // follow sends a call once, to wherever redirects lead.
-func (c *client) follow(ctx context.Context, q call, server string, patience time.Duration) (*http.Response, error) {
+func (c *client) follow(ctx context.Context, q call, server string, timeout time.Duration) (*http.Response, error) {
 	at := server + q.path
 	if len(q.query) > 0 {
 		at += "?" + q.query.Encode()
 	}
 	for range redirectsMax {
-		resp, err := c.send(ctx, q, at, patience)
+		resp, err := c.send(ctx, q, at, timeout)
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +137,7 @@ func (c *client) follow(ctx context.Context, q call, server string, patience tim
 	return nil, fmt.Errorf("more than %d redirects", redirectsMax)
 }
 
-func (c *client) send(ctx context.Context, q call, at string, patience time.Duration) (*http.Response, error) {
+func (c *client) send(ctx context.Context, q call, at string, timeout time.Duration) (*http.Response, error) {
 	var connected atomic.Bool // the transport may say so from another goroutine
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), q.method, at, bytes.NewReader(q.body))
@@ -148,7 +148,7 @@ func (c *client) send(ctx context.Context, q call, at string, patience time.Dura
 	for name, value := range q.header {
 		req.Header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}
-	resp, err := c.roundTrip(req, patience)
+	resp, err := c.roundTrip(req, timeout)
 	switch {
 	case err != nil && connected.Load():
 		return nil, unanswered{err}

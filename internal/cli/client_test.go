@@ -28,7 +28,7 @@ func TestCallsThatFailTogetherMoveOnOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.patience = time.Hour
+	c.idleTimeout = time.Hour
 	var readers sync.WaitGroup
 	for range 2 {
 		readers.Go(func() {

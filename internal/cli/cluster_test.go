@@ -191,12 +191,12 @@ func TestClusterStatusShowsASilentNode(t *testing.T) {
 	end := make(chan struct{})
 	defer close(end)
 	all[2].before = func() { <-end }
-	for patience := time.Second; ; patience *= 2 { // the others take what this machine needs
-		out, code := run(t, all[0].URL, "cluster", "status", "--timeout", patience.String())
+	for timeout := time.Second; ; timeout *= 2 { // the others take what this machine needs
+		out, code := run(t, all[0].URL, "cluster", "status", "--timeout", timeout.String())
 		if strings.Count(out, "nothing came within") == 1 && strings.Contains(out, "n3: it does not answer") && code == 1 {
 			return
 		}
-		if patience > time.Minute {
+		if timeout > time.Minute {
 			t.Fatalf("exit status %d:\n%s", code, out)
 		}
 	}

@@ -40,7 +40,7 @@ func (v *survey) faults() (all []fault) {
 			add("the disk is full: there is no space for another segment", makeSpace)
 		}
 		if ahead, _ := v.clock(n); ahead.Abs() >= clockTolerance {
-			add("its clock is "+apart(ahead), "set it, and see that it stays so (NTP): what expires does so by the leader's clock")
+			add("its clock is "+describeSkew(ahead), "set it, and see that it stays so (NTP): what expires does so by the leader's clock")
 		}
 	}
 	return all
@@ -125,7 +125,7 @@ func (v *survey) next(n *node) string {
 	return "wait for it: ayder cluster wait-ready --server " + n.at.String()
 }
 
-func apart(ahead time.Duration) string {
+func describeSkew(ahead time.Duration) string {
 	word := "ahead"
 	if ahead < 0 {
 		word = "behind"

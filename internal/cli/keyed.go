@@ -32,7 +32,7 @@ func (p *producer) keyed(source *lineSource) error {
 			}
 		})
 	}
-	dealt, err := p.deal(source, lanes)
+	dealt, err := p.distribute(source, lanes)
 	for _, lane := range lanes {
 		close(lane)
 	}
@@ -43,8 +43,8 @@ func (p *producer) keyed(source *lineSource) error {
 	return stoppedAfter(dealt, err)
 }
 
-// deal gives every line to the lane of its key, until the source ends or is stopped.
-func (p *producer) deal(source *lineSource, lanes []chan keyedLine) (dealt int, err error) {
+// distribute gives every line to the lane of its key, until the source ends or is stopped.
+func (p *producer) distribute(source *lineSource, lanes []chan keyedLine) (dealt int, err error) {
 	for ; ; dealt++ {
 		line, ok := source.next(true)
 		if !ok {

@@ -8,7 +8,7 @@ const (
 	tokenDefault   = "dev"
 	redirectsMax   = 5 // of one request
 	dialTimeout    = 10 * time.Second
-	answerPatience = 10 * time.Second       // silence that ends a try: twice the server's default wait for a commit
+	answerTimeout  = 10 * time.Second       // silence that ends a try: twice the server's default wait for a commit
 	healthShare    = 5                      // GET /health gets a fifth of that
 	uploadRateMin  = 256 << 10              // bytes a second; a large request gets that much more time
 	requestTimeout = 30 * time.Second       // what a server may take for a query or a change of the cluster
@@ -32,7 +32,7 @@ const (
 	listLimit      = 1000 // keys asked for at once
 	consumeGroup   = "ayder-cli"
 	errorBytesMax  = 4 << 10 // of an answer that is no JSON, in a message
-	nodePatience   = 3 * time.Second
+	nodeTimeout    = 3 * time.Second
 	clockTolerance = time.Second // by which clocks may differ
 	clockShown     = 100 * time.Millisecond
 	catchUpWait    = time.Hour // of a node that is to vote

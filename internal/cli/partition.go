@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// place chooses the partition of the n-th batch, unless the user has. A partition remembers only its
+// choosePartition chooses the partition of the n-th batch, unless the user has. A partition remembers only its
 // own idempotency keys, so every try must reach the same one. Left to the server, it would not after
 // the topic has grown, nor ever with the first release.
-func (p *producer) place(n int) (url.Values, error) {
+func (p *producer) choosePartition(n int) (url.Values, error) {
 	where := url.Values{}
 	if p.query.Has("partition") || p.query.Has("key") {
 		return where, nil

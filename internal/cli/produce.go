@@ -147,7 +147,7 @@ func (p *producer) whole(files []string) error {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
 		n++
-		where, err := p.place(n)
+		where, err := p.choosePartition(n)
 		if err == nil {
 			err = p.one(body, strconv.Itoa(n), where)
 		}
@@ -190,7 +190,7 @@ func stoppedAfter(lines int, err error) error {
 // A piece's idempotency key says where it begins, and the answer says how many messages are stored under that key. So
 // an earlier run may have cut the batch elsewhere, or ended in the middle of it.
 func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
-	where, err := p.place(n)
+	where, err := p.choosePartition(n)
 	if err != nil {
 		return 0, err
 	}

@@ -65,8 +65,8 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 	silences, uncertain := 0, false
 	for pause := retryPauseMin; ; pause = min(2*pause, retryPauseMax) {
 		asked := c.current.Load()
-		resp, err := c.try(ctx, q, c.servers[asked], func(patience, more time.Duration) time.Duration {
-			limit := patience*time.Duration(1+silences/len(c.servers)) + 2*time.Duration(c.lag.Load()) + more
+		resp, err := c.try(ctx, q, c.servers[asked], func(timeout, more time.Duration) time.Duration {
+			limit := timeout*time.Duration(1+silences/len(c.servers)) + 2*time.Duration(c.lag.Load()) + more
 			if c.retry <= pause || !until.IsZero() && time.Until(until) <= limit+pause {
 				return max(limit, c.retry+requestTimeout)
 			}
@@ -105,8 +105,8 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 	}
 }
 
-// limiter says how long a try may be silent, given the usual patience and what the request needs beyond it.
-type limiter func(patience, more time.Duration) time.Duration
+// limiter says how long a try may be silent, given the usual timeout and what the request needs beyond it.
+type limiter func(timeout, more time.Duration) time.Duration
 
 // try sends a call to one server. Where there is a choice, a server first has to show that it is
 // alive: a frozen one accepts connections, and a write that was sent to it cannot be taken back.
@@ -114,7 +114,7 @@ func (c *client) try(ctx context.Context, q call, server *url.URL, limit limiter
 	base := *server
 	base.Path, base.RawPath = "", ""
 	if len(c.servers) > 1 && c.alive.Load() != server {
-		resp, err := c.send(ctx, call{method: http.MethodGet}, base.String()+"/health", limit(c.patience/healthShare, 0))
+		resp, err := c.send(ctx, call{method: http.MethodGet}, base.String()+"/health", limit(c.idleTimeout/healthShare, 0))
 		if err == nil {
 			_, err = readAnswer(resp)
 		}
@@ -124,12 +124,12 @@ func (c *client) try(ctx context.Context, q call, server *url.URL, limit limiter
 		c.alive.Store(server)
 	}
 	more := q.wait + time.Duration(len(q.body)/uploadRateMin)*time.Second
-	patience := limit(c.patience, more)
+	timeout := limit(c.idleTimeout, more)
 	if !q.repeat { // there is only this try
-		patience = c.retry + requestTimeout + more
+		timeout = c.retry + requestTimeout + more
 	}
 	start := time.Now()
-	resp, err := c.follow(ctx, q, base.String(), patience)
+	resp, err := c.follow(ctx, q, base.String(), timeout)
 	if err == nil {
 		c.lag.Store(int64(max(0, time.Since(start)-q.wait)))
 	}

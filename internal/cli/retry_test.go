@@ -46,7 +46,7 @@ func TestASilentServerIsLeft(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.patience = 100 * time.Millisecond
+		c.idleTimeout = 100 * time.Millisecond
 		q := getCall("/x", nil)
 		if silent == "from the start" {
 			q = call{method: http.MethodPut, path: "/x"}

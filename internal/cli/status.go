@@ -68,17 +68,17 @@ func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.Node
 
 // survey is a cluster as its nodes describe it.
 type survey struct {
-	client   *client
-	patience time.Duration
-	first    node    // the server that was asked for the members
-	nodes    []*node // in the order of the list
-	leader   *node   // nil: no answer says that it leads
+	client  *client
+	timeout time.Duration
+	first   node    // the server that was asked for the members
+	nodes   []*node // in the order of the list
+	leader  *node   // nil: no answer says that it leads
 }
 
 func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
-	patience := f.Duration("timeout", nodePatience, "how long a node may take to answer")
+	timeout := f.Duration("timeout", nodeTimeout, "how long a node may take to answer")
 	return func(s *session, _ []string) error {
-		v := &survey{client: s.client, patience: *patience}
+		v := &survey{client: s.client, timeout: *timeout}
 		if err := v.begin(s.ctx); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
 func (v *survey) begin(ctx context.Context) error {
 	for _, server := range v.client.servers {
 		v.first = node{at: server}
-		if v.first.ask(ctx, v.client, v.patience); v.first.failure == nil {
+		if v.first.ask(ctx, v.client, v.timeout); v.first.failure == nil {
 			return nil
 		}
 	}
@@ -140,7 +140,7 @@ func (v *survey) askAll(ctx context.Context, list []member) {
 		}
 		n := &node{member: m, at: at}
 		v.nodes = append(v.nodes, n)
-		asked.Go(func() { n.ask(ctx, v.client, v.patience) })
+		asked.Go(func() { n.ask(ctx, v.client, v.timeout) })
 	}
 	asked.Wait()
 }
@@ -162,12 +162,12 @@ func (v *survey) addressOf(m *member) *url.URL {
 }
 
 // ask has the node say how it is.
-func (n *node) ask(ctx context.Context, c *client, patience time.Duration) {
+func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 	if n.at == nil {
 		n.failure = errNoAddress
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c = c.of(n.at)
 	began := time.Now()
@@ -186,7 +186,7 @@ func (n *node) ask(ctx context.Context, c *client, patience time.Duration) {
 	case errors.As(err, &answer) && answer.Reason != "":
 		n.unready = answer.Reason
 	case errors.Is(err, context.DeadlineExceeded):
-		n.failure = fmt.Errorf("nothing came within %v", patience)
+		n.failure = fmt.Errorf("nothing came within %v", timeout)
 		return
 	case err != nil:
 		n.failure = err

@@ -32,16 +32,16 @@ func (r *Reader) Header(name, value []byte) *Error {
 		}
 	}
 	if string(name) == dataTypeName {
-		return wrong(name, "in binary mode Content-Type says what the data is, and nothing else may")
+		return invalid(name, "in binary mode Content-Type says what the data is, and nothing else may")
 	}
 	from = len(r.memory)
 	var ok bool
 	if r.memory, ok = unescape(r.memory, value); !ok {
-		return wrong(name, "the header has a broken percent escape, or quotes that do not end")
+		return invalid(name, "the header has a broken percent escape, or quotes that do not end")
 	}
 	value = r.memory[from:len(r.memory):len(r.memory)]
 	if !utf8.Valid(value) {
-		return wrong(name, "the header does not stand for UTF-8")
+		return invalid(name, "the header does not stand for UTF-8")
 	}
 	return r.add(name, value)
 }
@@ -50,7 +50,7 @@ func (r *Reader) Header(name, value []byte) *Error {
 func (r *Reader) Body(media, body []byte) (Event, *Error) {
 	if media != nil {
 		if err := check([]byte(dataTypeName), media); err != nil {
-			return Event{}, wrong([]byte(dataTypeName), "the Content-Type %q is not a media type (RFC 2046)", media)
+			return Event{}, invalid([]byte(dataTypeName), "the Content-Type %q is not a media type (RFC 2046)", media)
 		}
 		r.attributes = append(r.attributes, attribute{[]byte(dataTypeName), media})
 	}

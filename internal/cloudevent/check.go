@@ -13,35 +13,35 @@ import (
 // check tells whether an attribute may have that name and value.
 func check(name, value []byte) *Error {
 	if !validName(name) {
-		return wrong(name, "a name is 1 to %d of a-z 0-9, and not data", NameBytesMax)
+		return invalid(name, "a name is 1 to %d of a-z 0-9, and not data", NameBytesMax)
 	}
 	if !validText(value) {
-		return wrong(name, "the value is not UTF-8 without control characters")
+		return invalid(name, "the value is not UTF-8 without control characters")
 	}
 	switch string(name) {
 	case "specversion":
 		if string(value) != version {
-			return wrong(name, "the version %q is not known here, %s is", value, version)
+			return invalid(name, "the version %q is not known here, %s is", value, version)
 		}
 	case "id", "type", "subject":
 		if len(value) == 0 {
-			return wrong(name, "the value is empty")
+			return invalid(name, "the value is empty")
 		}
 	case "source":
 		if len(value) == 0 || !validReference(value) {
-			return wrong(name, "%q is not a URI-reference (RFC 3986)", value)
+			return invalid(name, "%q is not a URI-reference (RFC 3986)", value)
 		}
 	case "dataschema":
 		if !validReference(value) || !hasScheme(value) {
-			return wrong(name, "%q is not an absolute URI (RFC 3986)", value)
+			return invalid(name, "%q is not an absolute URI (RFC 3986)", value)
 		}
 	case dataTypeName:
 		if !validMedia(value) {
-			return wrong(name, "%q is not a media type (RFC 2046)", value)
+			return invalid(name, "%q is not a media type (RFC 2046)", value)
 		}
 	case "time":
 		if _, err := parseTime(value); err != nil {
-			return wrong(name, "%q is not a time (RFC 3339)", value)
+			return invalid(name, "%q is not a time (RFC 3339)", value)
 		}
 	}
 	return nil

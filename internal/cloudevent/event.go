@@ -55,7 +55,7 @@ func (e *Error) Error() string {
 	return text
 }
 
-func wrong(attribute []byte, format string, args ...any) *Error {
+func invalid(attribute []byte, format string, args ...any) *Error {
 	return &Error{Attribute: string(attribute), Index: -1, Message: fmt.Sprintf(format, args...)}
 }
 
@@ -90,9 +90,9 @@ func (r *Reader) begin() { r.attributes, r.data = r.attributes[:0], data{} }
 func (r *Reader) add(name, value []byte) *Error {
 	switch {
 	case len(r.attributes) == AttributesMax:
-		return wrong(name, "more than %d attributes", AttributesMax)
+		return invalid(name, "more than %d attributes", AttributesMax)
 	case r.find(name) != nil:
-		return wrong(name, "the attribute occurs twice")
+		return invalid(name, "the attribute occurs twice")
 	}
 	if err := check(name, value); err != nil {
 		return err
@@ -117,7 +117,7 @@ var required = []string{"specversion", "id", "source", "type"}
 func (r *Reader) end() (e Event, err *Error) {
 	for _, name := range required {
 		if r.find([]byte(name)) == nil {
-			return e, wrong([]byte(name), "the attribute is required")
+			return e, invalid([]byte(name), "the attribute is required")
 		}
 	}
 	media := r.find([]byte(dataTypeName))

@@ -27,11 +27,11 @@ func (r *Reader) Batch(b []byte, most int) (events []Event, err *Error) {
 	}
 	i := jsonscan.SkipSpace(b, 0)
 	if b[i] != '[' {
-		return nil, wrong(nil, "a batch is a JSON array of events")
+		return nil, invalid(nil, "a batch is a JSON array of events")
 	}
 	for i = jsonscan.SkipSpace(b, i+1); b[i] != ']'; {
 		if len(events) == most {
-			return nil, wrong(nil, "more than %d events", most)
+			return nil, invalid(nil, "more than %d events", most)
 		}
 		e, err := r.object(b, i)
 		if err != nil {
@@ -48,10 +48,10 @@ func (r *Reader) Batch(b []byte, most int) (events []Event, err *Error) {
 
 func (r *Reader) checkText(b []byte) *Error {
 	if !r.scanner.Valid(b) {
-		return wrong(nil, "the body is not one JSON value")
+		return invalid(nil, "the body is not one JSON value")
 	}
 	if !utf8.Valid(b) || jsonscan.HasHalfPair(b) {
-		return wrong(nil, "the body is not Unicode text; data that is none goes into data_base64")
+		return invalid(nil, "the body is not Unicode text; data that is none goes into data_base64")
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (r *Reader) checkText(b []byte) *Error {
 // object reads the event at i of a text that was checked.
 func (r *Reader) object(b []byte, i int) (Event, *Error) {
 	if b[i] != '{' {
-		return Event{}, wrong(nil, "an event is a JSON object")
+		return Event{}, invalid(nil, "an event is a JSON object")
 	}
 	r.begin()
 	for i = jsonscan.SkipSpace(b, i+1); b[i] != '}'; {
@@ -92,7 +92,7 @@ func (r *Reader) member(name, value []byte) *Error {
 	switch string(name) {
 	case dataName:
 		if r.data.json != nil {
-			return wrong(name, "the member occurs twice")
+			return invalid(name, "the member occurs twice")
 		}
 		r.data.json = value
 		return nil
@@ -111,16 +111,16 @@ func (r *Reader) base64(name, value []byte) *Error {
 	case string(value) == "null":
 		return nil
 	case r.data.base64 != nil:
-		return wrong(name, "the member occurs twice")
+		return invalid(name, "the member occurs twice")
 	case value[0] != '"':
-		return wrong(name, "a JSON string is needed")
+		return invalid(name, "a JSON string is needed")
 	}
 	_, plain := jsonscan.String(value, 0)
 	text := r.text(value[1:len(value)-1], plain)
 	b := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
 	n, err := base64.StdEncoding.Decode(b, text)
 	if err != nil {
-		return wrong(name, "the string is not base64")
+		return invalid(name, "the string is not base64")
 	}
 	r.data.base64 = b[:n:n]
 	return nil
@@ -135,16 +135,16 @@ func (r *Reader) canonical(name, value []byte) ([]byte, *Error) {
 	case c == 'n':
 		return nil, nil
 	case isCore(name):
-		return nil, wrong(name, "a JSON string is needed")
+		return nil, invalid(name, "a JSON string is needed")
 	case c == 't' || c == 'f':
 		return value, nil
 	case c == '-' || c-'0' < 10:
 		if n, err := strconv.ParseInt(string(value), 10, 32); err != nil || strconv.FormatInt(n, 10) != string(value) {
-			return nil, wrong(name, "a number is an integer of 32 bits")
+			return nil, invalid(name, "a number is an integer of 32 bits")
 		}
 		return value, nil
 	}
-	return nil, wrong(name, "a value is a string, an integer, a truth value or null")
+	return nil, invalid(name, "a value is a string, an integer, a truth value or null")
 }
 
 // isCore tells whether an attribute is one that the specification defines, all of which are strings.
@@ -162,7 +162,7 @@ func (r *Reader) value(media []byte) (value, as []byte, err *Error) {
 	d := &r.data
 	switch {
 	case d.json != nil && d.base64 != nil:
-		return nil, nil, wrong([]byte(dataBase64Name), "an event has either data or data_base64")
+		return nil, nil, invalid([]byte(dataBase64Name), "an event has either data or data_base64")
 	case d.base64 != nil:
 		return d.base64, media, nil
 	case d.json == nil:
@@ -174,7 +174,7 @@ func (r *Reader) value(media []byte) (value, as []byte, err *Error) {
 	case string(d.json) == "null":
 		return nil, media, nil
 	case d.json[0] != '"':
-		return nil, nil, wrong([]byte(dataName), "data that is %s must be a JSON string, or data_base64", media)
+		return nil, nil, invalid([]byte(dataName), "data that is %s must be a JSON string, or data_base64", media)
 	}
 	_, plain := jsonscan.String(d.json, 0)
 	return r.text(d.json[1:len(d.json)-1], plain), media, nil

@@ -14,7 +14,7 @@ import (
 
 // checkReached notes that this node listens on host where clients are sent to another one; variable is the setting that says so.
 func (c *Config) checkReached(variable, host string, self *HANode, port int) {
-	if host == "" || host == self.Host || !misses(host, self.Host) {
+	if host == "" || host == self.Host || !unreachable(host, self.Host) {
 		return
 	}
 	p := strconv.Itoa(port)
@@ -22,8 +22,8 @@ func (c *Config) checkReached(variable, host string, self *HANode, port int) {
 		self.ID, net.JoinHostPort(self.Host, p), variable, net.JoinHostPort(host, p))
 }
 
-// misses tells that who is sent to a host certainly does not get to a listener on another one.
-func misses(listen, sent string) bool {
+// unreachable tells that who is sent to a host certainly does not get to a listener on another one.
+func unreachable(listen, sent string) bool {
 	at, to := addressesOf(listen), addressesOf(sent)
 	switch {
 	case len(at) == 0 || len(to) == 0 || at[0].IsUnspecified():

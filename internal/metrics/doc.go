@@ -5,7 +5,7 @@
 // Every loop has a [Counters] and a [CommitStats] of its own: it alone writes them, with
 // uncontended atomic additions, and any scraper may read them at any time. Latency histograms are
 // not atomics but belong to their loop (package timing), so a scrape first posts to the loops for
-// copies of those, and of what else only they know (partitions, queues). The HTTP face puts
+// copies of those, and of what else only they know (partitions, queues). Package api puts
 // everything into one [Sample] and gives it to [Exposition.Render].
 //
 //	loop 0:  Counters, CommitStats ---atomics---------------+

@@ -6,7 +6,7 @@ package query
 // that a message of a known group allocates nothing. A *cell* is one group in one window; its accumulators, one per measure, lie
 // side by side in one slice. Cells refer to groups by number, so that hopping windows do not repeat long keys.
 //
-// A batch run keeps every cell to its end. A pipeline closes cells as time passes: the heap in closing.go knows which ends next.
+// A batch run keeps every cell to its end. A pipeline closes cells as time passes: the heap in closeheap.go knows which ends next.
 //
 // Nothing depends on the order of the map: what is shown is sorted first.
 
@@ -52,7 +52,7 @@ type aggregation struct {
 	cells     []cell
 	sums      []accumulator // of cell i from i·len(measures) on
 	freeCells []uint32
-	closing   *closing // nil: nothing closes before the end
+	closing   *closeHeap // nil: nothing closes before the end
 
 	key    []byte  // of the group at hand
 	clones []Value // per measure: the value at hand in memory of its own, shared by windows and by the measures of one field
@@ -212,7 +212,7 @@ func (a *aggregation) newCell(id uint32, start int64) uint32 {
 	a.memory += cellBytes + len(a.q.measures)*sumBytes
 	a.shown += a.cellShown + g.shown
 	if a.closing != nil {
-		a.closing.push(closingEntry{a.end(c), c, at.generation})
+		a.closing.push(closeEntry{a.end(c), c, at.generation})
 	}
 	return c
 }
@@ -369,7 +369,7 @@ func (a *aggregation) mergeSessions(id uint32, i int) {
 	a.cells[into].last = a.cells[from].last
 	g.sessions = slices.Delete(g.sessions, i, i+1)
 	a.dropCell(from)
-	a.forgetMerged()
+	a.dropMerged()
 }
 
 // rank is a cell with what it is sorted by.

@@ -209,14 +209,14 @@ func TestWorkIsCounted(t *testing.T) {
 func TestShownSidesAreBounded(t *testing.T) {
 	const most = 1000
 	side := joinSide{format: heavy{}, fields: &fieldSet{}, ts: -1}
-	if got := newSideReader(&side, most).show(false); string(got) != "1000" {
+	if got := newSideReader(&side, most).render(false); string(got) != "1000" {
 		t.Errorf("a whole message may have %s bytes", got)
 	}
 	side.fields.paths = make([]Path, 1)
 	side.project = make([]named, projectedMax)
 	r := newSideReader(&side, most)
 	r.values[0] = StringValue(make([]byte, 100))
-	if got := r.show(false); len(got) > 2*most {
+	if got := r.render(false); len(got) > 2*most {
 		t.Errorf("fields have %d bytes", len(got))
 	}
 }

@@ -92,18 +92,18 @@ func (r *joinRun) dropped() bool { return r.tallies[leftSide].late+r.tallies[rig
 // joinRun is a join under way.
 type joinRun struct {
 	*joiner
-	limits    Limits
-	feeds     [2]joinFeed
-	render    rowRenderer
-	found     JoinResult
-	stoppedBy string
-	cut       bool // in the middle of what a message gives
-	err       error
-	patience  int // pieces of work after which Expired is asked
-	unasked   int // of them, those since then
-	unread    int // bytes of messages since then
-	work      int // besides reading the last message
-	finishing bool
+	limits         Limits
+	feeds          [2]joinFeed
+	render         rowRenderer
+	found          JoinResult
+	stoppedBy      string
+	cut            bool // in the middle of what a message gives
+	err            error
+	workUntilCheck int // pieces of work after which Expired is asked
+	unasked        int // of them, those since then
+	unread         int // bytes of messages since then
+	work           int // besides reading the last message
+	finishing      bool
 
 	disordered bool // a side is out of order by more than the request allows
 	lastDriver int  // highest ordinal of the driver's messages in rows, the row that had no room included
@@ -121,7 +121,7 @@ type joinFeed struct {
 }
 
 func newJoinRun(j *Join, l Limits) *joinRun {
-	r := &joinRun{joiner: newJoiner(j, l.outputMax()), limits: l, render: newRowRenderer(j), patience: expiryMessages}
+	r := &joinRun{joiner: newJoiner(j, l.outputMax()), limits: l, render: newRowRenderer(j), workUntilCheck: expiryMessages}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
 		r.feeds[side].fields = newFieldCounts(j.sides[side].fields, nil)
@@ -241,7 +241,7 @@ func (r *joinRun) full(m *Message) bool {
 
 // expired asks now and then whether time is up. It is called for every message and every row.
 func (r *joinRun) expired() bool {
-	if r.unasked++; r.limits.Expired == nil || r.finishing || r.unasked <= r.patience && r.unread <= expiryBytes {
+	if r.unasked++; r.limits.Expired == nil || r.finishing || r.unasked <= r.workUntilCheck && r.unread <= expiryBytes {
 		return false
 	}
 	r.unasked, r.unread = 0, 0

@@ -78,7 +78,7 @@ const joinEntryBytes, joinGroupBytes = 64, 24
 
 // add keeps a message, whose key and rendered fields are copied.
 func (b *joinBuffer) add(e joinEntry, key, shown []byte, dueMs int64) int32 {
-	b.tidy()
+	b.compact()
 	e.group = b.groupOf(key)
 	e.data, e.keyBytes = b.arena.keep(key, shown), uint32(len(key))
 	slot := b.newEntry(e)
@@ -99,8 +99,8 @@ func (b *joinBuffer) leave(slot int32) {
 	e.group = none
 }
 
-// tidy gives back what messages that have left still hold, where that is more than those that wait take. So it costs no more than they did.
-func (b *joinBuffer) tidy() {
+// compact gives back what messages that have left still hold, where that is more than those that wait take. So it costs no more than they did.
+func (b *joinBuffer) compact() {
 	if len(b.due) > 2*b.waiting+joinDueKept {
 		due := b.due
 		b.due = b.due[:0]

@@ -103,7 +103,7 @@ func TestJoinStopsEarly(t *testing.T) {
 			l.Expired = func() bool { asked++; return asked > patience }
 		}
 		r := newJoinRun(j, l)
-		r.patience = 0
+		r.workUntilCheck = 0
 		result, err := r.run(sideOf(all, leftSide), sideOf(all, rightSide))
 		if err != nil {
 			t.Fatal(err)

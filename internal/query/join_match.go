@@ -39,8 +39,8 @@ type half struct {
 	ordinal   int32
 }
 
-// tally is what happened on one side.
-type tally struct {
+// sideStats is what happened on one side.
+type sideStats struct {
 	scanned, skipped, late, outer int
 	seen                          bool  // a message that has a time
 	latestMs                      int64 // of those
@@ -51,7 +51,7 @@ type tally struct {
 type joiner struct {
 	*Join
 	readers [2]*sideReader
-	tallies [2]tally
+	tallies [2]sideStats
 	horizon int64
 	closed  [2]bool // no message of the side will come
 	buf     joinBuffer
@@ -107,11 +107,11 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	case !r.keyed && !j.outer[side]:
 		return true
 	case !r.keyed:
-		return j.alone(&e, r.key, r.show(j.missingEmpty))
+		return j.emitUnmatched(&e, r.key, r.render(j.missingEmpty))
 	case j.once:
 		return j.wait(&e, r)
 	}
-	return j.meet(&e, r)
+	return j.probeAndInsert(&e, r)
 }
 
 // advance moves the horizon. Times and windows are limited so that nothing overflows.
@@ -131,10 +131,10 @@ func (j *joiner) watermark() (ms int64, ok bool) {
 	return min(l.latestMs, r.latestMs) - j.latenessMs, l.seen && r.seen
 }
 
-// meet joins a message with all that wait for it, and has it wait for those to come.
-func (j *joiner) meet(e *joinEntry, r *sideReader) bool {
+// probeAndInsert joins a message with all that wait for it, and has it wait for those to come.
+func (j *joiner) probeAndInsert(e *joinEntry, r *sideReader) bool {
 	opposite := 1 - e.side
-	key, shown := r.key, r.show(j.missingEmpty)
+	key, shown := r.key, r.render(j.missingEmpty)
 	if !j.joinWaiting(e, key, shown) {
 		return false
 	}
@@ -150,7 +150,7 @@ func (j *joiner) meet(e *joinEntry, r *sideReader) bool {
 	if j.isOpen(e) {
 		j.opened(e)
 	}
-	return e.matched || !j.outer[e.side] || j.alone(e, key, shown)
+	return e.matched || !j.outer[e.side] || j.emitUnmatched(e, key, shown)
 }
 
 // joinWaiting makes a row with each message that waits under key, within the window.
@@ -175,7 +175,7 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 // wait has a message wait for being settled, where each joins once. If none of the other side will come, that is only needed for those
 // that have somebody to join.
 func (j *joiner) wait(e *joinEntry, r *sideReader) bool {
-	key, shown := r.key, r.show(j.missingEmpty)
+	key, shown := r.key, r.render(j.missingEmpty)
 	if !j.closed[1-e.side] || j.reaches(e, key) {
 		j.buf.add(*e, key, shown, e.timeMs+j.sizeMs)
 		return true
@@ -183,7 +183,7 @@ func (j *joiner) wait(e *joinEntry, r *sideReader) bool {
 	if j.isOpen(e) {
 		j.opened(e)
 	}
-	return !j.outer[e.side] || j.alone(e, key, shown)
+	return !j.outer[e.side] || j.emitUnmatched(e, key, shown)
 }
 
 // reaches tells whether somebody waits that e could join.
@@ -209,7 +209,7 @@ func (j *joiner) settle() bool {
 				return false
 			}
 		case !j.once:
-			if !e.matched && j.outer[e.side] && !j.alone(e, j.buf.key(slot), j.buf.shown(slot)) {
+			if !e.matched && j.outer[e.side] && !j.emitUnmatched(e, j.buf.key(slot), j.buf.shown(slot)) {
 				return false
 			}
 			j.buf.leave(slot)
@@ -234,7 +234,7 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 		nearest := j.nearest(last)
 		j.asked++
 		if nearest == none { // only the first has none: the others are somebody's nearest
-			return math.MinInt64, j.single(last)
+			return math.MinInt64, j.settleUnmatched(last)
 		}
 		if top == 0 || nearest != j.chain[top-1] {
 			j.chain = append(j.chain, nearest)
@@ -255,10 +255,10 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 	return math.MinInt64, true
 }
 
-// single settles a message that joins nobody.
-func (j *joiner) single(slot int32) bool {
+// settleUnmatched settles a message that joins nobody.
+func (j *joiner) settleUnmatched(slot int32) bool {
 	e := &j.buf.entries[slot]
-	if j.outer[e.side] && !j.alone(e, j.buf.key(slot), j.buf.shown(slot)) {
+	if j.outer[e.side] && !j.emitUnmatched(e, j.buf.key(slot), j.buf.shown(slot)) {
 		return false
 	}
 	e.matched = true
@@ -303,8 +303,8 @@ func (j *joiner) joined(e *joinEntry, shown []byte, slot int32) bool {
 	return j.emit(p)
 }
 
-// alone emits the row of a message without a partner.
-func (j *joiner) alone(e *joinEntry, key, shown []byte) bool {
+// emitUnmatched emits the row of a message without a partner.
+func (j *joiner) emitUnmatched(e *joinEntry, key, shown []byte) bool {
 	p := &j.row
 	p.key = key
 	p.sides[e.side], p.sides[1-e.side] = e.half(shown), half{}

@@ -43,7 +43,7 @@ type joinOperator struct {
 // Operator makes the join run for good.
 func (j *Join) Operator() (Operator, error) {
 	o := &joinOperator{joiner: newJoiner(j, pushedBytesMax), render: newRowRenderer(j)}
-	o.emit = o.give
+	o.emit = o.emitRow
 	o.enough = func() bool { return o.bytes >= settledBytesEnough }
 	return o, nil
 }
@@ -61,8 +61,8 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 	return nil
 }
 
-// give renders a row and passes it on.
-func (o *joinOperator) give(p *pair) bool {
+// emitRow renders a row and passes it on.
+func (o *joinOperator) emitRow(p *pair) bool {
 	o.row = o.render.append(o.row[:0], p)
 	if o.bytes += len(o.row); o.bytes > pushedBytesMax {
 		return false
@@ -196,7 +196,7 @@ func (o *joinOperator) Restore(state []byte) error {
 }
 
 // restoreCounts reads how many messages there were; false: they contradict each other.
-func (t *tally) restoreCounts(r *stateReader) bool {
+func (t *sideStats) restoreCounts(r *stateReader) bool {
 	scanned, skipped, late := r.uvarint(), r.uvarint(), r.uvarint()
 	t.scanned, t.skipped, t.late = int(scanned), int(skipped), int(late)
 	return scanned <= math.MaxInt64/2 && skipped <= scanned && late <= scanned-skipped

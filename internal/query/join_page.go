@@ -116,4 +116,4 @@ func (r *joinRun) resume() string {
 }
 
 // ordinal numbers the message that its side has read last, from 0.
-func (t *tally) ordinal() int32 { return int32(min(t.scanned-1, math.MaxInt32)) }
+func (t *sideStats) ordinal() int32 { return int32(min(t.scanned-1, math.MaxInt32)) }

@@ -139,8 +139,8 @@ func joins(v Value) bool {
 	return v.kind != Missing && v.kind != Null && v.kind != JSON
 }
 
-// show renders what a row holds of the message that was read last. It is valid until the next call.
-func (r *sideReader) show(leaveMissingOut bool) []byte {
+// render renders what a row holds of the message that was read last. It is valid until the next call.
+func (r *sideReader) render(leaveMissingOut bool) []byte {
 	r.row = r.row[:0]
 	if len(r.project) == 0 {
 		r.row = r.decoder.AppendJSON(r.row, r.rowMax)

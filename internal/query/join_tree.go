@@ -36,7 +36,7 @@ func (b *joinBuffer) link(slot int32) {
 	}
 	*place = slot
 	for e.parent != none && b.rank(slot) > b.rank(e.parent) {
-		b.raise(slot)
+		b.rotateUp(slot)
 	}
 }
 
@@ -45,9 +45,9 @@ func (b *joinBuffer) unlink(slot int32) {
 	e := &b.entries[slot]
 	for e.child[before] != none && e.child[behind] != none {
 		if b.rank(e.child[before]) > b.rank(e.child[behind]) {
-			b.raise(e.child[before])
+			b.rotateUp(e.child[before])
 		} else {
-			b.raise(e.child[behind])
+			b.rotateUp(e.child[behind])
 		}
 	}
 	below := e.child[before]
@@ -75,8 +75,8 @@ func (b *joinBuffer) placeOf(slot int32) *int32 {
 	return &b.entries[e.parent].child[behind]
 }
 
-// raise swaps a message with its parent, and keeps the order.
-func (b *joinBuffer) raise(slot int32) {
+// rotateUp swaps a message with its parent, and keeps the order.
+func (b *joinBuffer) rotateUp(slot int32) {
 	e := &b.entries[slot]
 	parent := e.parent
 	p := &b.entries[parent]

@@ -59,7 +59,7 @@ func (q *Query) Operator() (Operator, error) {
 	o := &queryOperator{evaluator: newEvaluator(q)}
 	if len(q.measures) > 0 {
 		o.groups = newAggregation(q)
-		o.groups.closing, o.groups.textMax = new(closing), rowBytesMax
+		o.groups.closing, o.groups.textMax = new(closeHeap), rowBytesMax
 	}
 	return o, nil
 }
@@ -114,7 +114,7 @@ func (o *queryOperator) PushStray(source int, m *Message, emit func(Row)) error 
 // Push implements Operator.
 func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	o.counts.Scanned++
-	what := o.look(m)
+	what := o.evaluate(m)
 	switch {
 	case what == skipped:
 		o.counts.Skipped++

@@ -56,8 +56,8 @@ func newEvaluator(q *Query) *evaluator {
 	return &evaluator{q: q, decoder: q.format.NewDecoder(q.fields.paths), values: make([]Value, len(q.fields.paths))}
 }
 
-// look decodes and judges a message.
-func (e *evaluator) look(m *Message) verdict {
+// evaluate decodes and judges a message.
+func (e *evaluator) evaluate(m *Message) verdict {
 	if e.why = e.decoder.Decode(m.Value, e.values); e.why != nil {
 		clear(e.values)
 		return skipped
@@ -182,7 +182,7 @@ func (r *run) take(m *Message) (more bool, err error) {
 
 // takeRecord adds a message, or one record of it, to the result, or names the limit that leaves no room for it.
 func (r *run) takeRecord(m *Message, shown bool) (limit string, err error) {
-	what := r.look(m)
+	what := r.evaluate(m)
 	if r.matcher.stopped {
 		return "time", nil
 	}

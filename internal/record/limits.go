@@ -9,7 +9,7 @@ const (
 	align              = 8
 )
 
-// Limits of the encoding. They bound what a decoder accepts; the HTTP face has smaller ones.
+// Limits of the encoding. They bound what a decoder accepts; package api has smaller ones.
 const (
 	FrameBytesMax = 64 << 20 // a frame, header included
 	KeyBytesMax   = 64 << 10 // a record's key

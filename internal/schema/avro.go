@@ -95,17 +95,17 @@ type avroType struct {
 }
 
 type avroField struct {
-	name      string
-	aliases   []string
-	quoted    []byte // the name as JSON has it, with the colon
-	t         *avroType
-	preset    any // its default; nil is null, or none
-	hasPreset bool
+	name         string
+	aliases      []string
+	quoted       []byte // the name as JSON has it, with the colon
+	t            *avroType
+	defaultValue any // its default; nil is null, or none
+	hasDefault   bool
 }
 
 // optional tells whether a writer may lack the field. As in the library, a union with null first needs no default.
 func (f *avroField) optional() bool {
-	return f.hasPreset || len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull
+	return f.hasDefault || len(f.t.branches) > 0 && f.t.branches[0].kind == avroNull
 }
 
 // avroSchema is a schema that messages are written or read with.
@@ -220,9 +220,9 @@ func (m avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (er
 		t.fields = make([]avroField, len(n.Fields))
 		for i := range n.Fields {
 			f := &t.fields[i]
-			f.name, f.aliases, f.preset = n.Fields[i].Name, n.Fields[i].Aliases, n.Fields[i].Default
-			if f.hasPreset = n.Fields[i].HasDefault; f.preset == nil {
-				f.preset = n.Fields[i].Props[setAside]
+			f.name, f.aliases, f.defaultValue = n.Fields[i].Name, n.Fields[i].Aliases, n.Fields[i].Default
+			if f.hasDefault = n.Fields[i].HasDefault; f.defaultValue == nil {
+				f.defaultValue = n.Fields[i].Props[setAside]
 			}
 			f.quoted = append(jsonscan.AppendString(nil, []byte(f.name)), ':')
 			if f.t, err = m.of(&n.Fields[i].Type, namespace); err != nil {

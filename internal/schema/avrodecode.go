@@ -167,8 +167,8 @@ func (d *avroDecoder) plan(p *avroProgram) (*avroPlan, error) {
 
 // AppendJSON implements query.Decoder.
 func (d *avroDecoder) AppendJSON(dst []byte, most int) []byte {
-	d.walk.pos, d.walk.shower.from, d.walk.shower.most = 0, len(dst), most
-	return d.walk.show(dst, d.taken, 0)
+	d.walk.pos, d.walk.renderer.from, d.walk.renderer.most = 0, len(dst), most
+	return d.walk.render(dst, d.taken, 0)
 }
 
 // confluent finds the schema that a message's header names.

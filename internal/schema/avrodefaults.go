@@ -126,7 +126,7 @@ func (s *defaultSums) field(f *avroField) weight {
 	sum, ok := s.known[f]
 	if !ok {
 		s.known[f] = weight{defaultsMax + 1, 0}
-		sum = s.value(f.preset, f.t)
+		sum = s.value(f.defaultValue, f.t)
 		s.known[f] = sum
 	}
 	return sum

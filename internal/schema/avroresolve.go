@@ -87,7 +87,7 @@ func (x *avroResolver) record(w, r *avroType, index []int) (err error) {
 	for i, from := range index {
 		f := &r.fields[i]
 		if from < 0 {
-			if !x.preset(f.t, f.preset) {
+			if !x.writeDefault(f.t, f.defaultValue) {
 				return fmt.Errorf("with the reader's defaults it has %w or %d bytes", errTooManyValues, shownMax(x.in.b))
 			}
 			continue
@@ -173,8 +173,8 @@ func (x *avroResolver) integer(w, r *avroType) error {
 	return nil
 }
 
-// preset writes a default, as the library has parsed it. False: it is not of type t, or the message has grown too large.
-func (x *avroResolver) preset(t *avroType, v any) bool {
+// writeDefault writes a default, as the library has parsed it. False: it is not of type t, or the message has grown too large.
+func (x *avroResolver) writeDefault(t *avroType, v any) bool {
 	if x.values++; x.values > treeValuesMax || len(x.out) > shownMax(x.in.b) {
 		return false
 	}
@@ -182,7 +182,7 @@ func (x *avroResolver) preset(t *avroType, v any) bool {
 	case avroUnion:
 		start := len(x.out)
 		for i, branch := range t.branches {
-			if x.out = binary.AppendVarint(x.out[:start], int64(i)); x.preset(branch, v) {
+			if x.out = binary.AppendVarint(x.out[:start], int64(i)); x.writeDefault(branch, v) {
 				return true
 			}
 		}
@@ -192,9 +192,9 @@ func (x *avroResolver) preset(t *avroType, v any) bool {
 		for i := 0; ok && i < len(t.fields); i++ {
 			f := &t.fields[i]
 			if member, has := members[f.name]; has {
-				ok = x.preset(f.t, member)
+				ok = x.writeDefault(f.t, member)
 			} else {
-				ok = f.optional() && x.preset(f.t, f.preset)
+				ok = f.optional() && x.writeDefault(f.t, f.defaultValue)
 			}
 		}
 		return ok
@@ -202,7 +202,7 @@ func (x *avroResolver) preset(t *avroType, v any) bool {
 		items, ok := v.([]any)
 		for i := 0; ok && i < len(items); i++ {
 			x.long(1)
-			ok = x.preset(t.items, items[i])
+			ok = x.writeDefault(t.items, items[i])
 		}
 		x.long(0)
 		return ok
@@ -211,15 +211,15 @@ func (x *avroResolver) preset(t *avroType, v any) bool {
 		for _, key := range slices.Sorted(maps.Keys(pairs)) {
 			x.long(1)
 			x.out = appendSized(x.out, key)
-			ok = ok && x.preset(t.items, pairs[key])
+			ok = ok && x.writeDefault(t.items, pairs[key])
 		}
 		x.long(0)
 		return ok
 	}
-	return x.presetScalar(t, v)
+	return x.writeDefaultScalar(t, v)
 }
 
-func (x *avroResolver) presetScalar(t *avroType, v any) bool {
+func (x *avroResolver) writeDefaultScalar(t *avroType, v any) bool {
 	switch v := v.(type) {
 	case bool:
 		if x.out = append(x.out, 0); v {

@@ -23,8 +23,8 @@ const (
 	secondsPerDay     = 24 * 60 * 60
 )
 
-// meant is what a number of type t means.
-func (w *avroWalk) meant(t *avroType, i int64) query.Value {
+// logicalValue is what a number of type t means.
+func (w *avroWalk) logicalValue(t *avroType, i int64) query.Value {
 	switch t.logical {
 	case timestamp:
 		return query.TimeAt(t.seconds(i))
@@ -51,8 +51,8 @@ func (t *avroType) seconds(i int64) (seconds, nanos int64) {
 	return i / perSecond, i % perSecond * t.unit
 }
 
-// meantBytes is what bytes of type t mean.
-func (w *avroWalk) meantBytes(t *avroType, b []byte) query.Value {
+// logicalBytes is what bytes of type t mean.
+func (w *avroWalk) logicalBytes(t *avroType, b []byte) query.Value {
 	switch {
 	case t.logical == decimal:
 		return w.decimal(b, t.scale)

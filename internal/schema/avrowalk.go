@@ -15,13 +15,13 @@ import (
 
 // avroWalk reads one message.
 type avroWalk struct {
-	b      []byte
-	pos    int
-	visits int // that are left
-	depth  int
-	finds  query.Finds
-	text   []byte // what values refer to that is not in the message
-	shower avroShower
+	b        []byte
+	pos      int
+	visits   int // that are left
+	depth    int
+	finds    query.Finds
+	text     []byte // what values refer to that is not in the message
+	renderer avroRenderer
 }
 
 // run reads all of b. It reports whether that is a value of type t and nothing more.
@@ -34,7 +34,7 @@ func (w *avroWalk) begin(b []byte, dst []query.Value) {
 	w.b, w.pos, w.depth = b, 0, 0
 	w.finds.Begin(dst)
 	w.visits = visitsPerByte*len(b) + visitsMin
-	w.shower.most = shownMax(b)
+	w.renderer.most = shownMax(b)
 	invariant.Spoil(w.text)
 	w.text = w.text[:0]
 }
@@ -42,8 +42,8 @@ func (w *avroWalk) begin(b []byte, dst []query.Value) {
 // failure says why the last run failed.
 func (w *avroWalk) failure() error {
 	switch {
-	case w.shower.full(w.text):
-		return undecodable("what is asked of it is over %d bytes of text", w.shower.most)
+	case w.renderer.full(w.text):
+		return undecodable("what is asked of it is over %d bytes of text", w.renderer.most)
 	case w.depth > depthMax:
 		return undecodable("it nests over %d levels", depthMax)
 	case bytes.HasPrefix(w.b, []byte(avroFileMagic)):
@@ -76,7 +76,7 @@ func (w *avroWalk) value(t *avroType, p *avroPlan) bool {
 	}
 	if w.depth--; p != nil && len(p.paths.Here) > 0 {
 		w.finds.Set(p.paths, query.JSONValue(w.shown(t, start)))
-		return !w.shower.full(w.text)
+		return !w.renderer.full(w.text)
 	}
 	return true
 }
@@ -159,8 +159,8 @@ func (w *avroWalk) branch(t *avroType) (int, bool) {
 func (w *avroWalk) shown(t *avroType, pos int) []byte {
 	start := len(w.text)
 	back := w.pos
-	w.pos, w.shower.from = pos, 0
-	w.text = w.show(w.text, t, 0)
+	w.pos, w.renderer.from = pos, 0
+	w.text = w.render(w.text, t, 0)
 	w.pos = back
 	return w.text[start:]
 }
@@ -208,10 +208,10 @@ func (w *avroWalk) read(t *avroType) (query.Value, bool) {
 		return query.BoolValue(b), ok
 	case avroInt:
 		i, ok := w.int()
-		return w.meant(t, i), ok
+		return w.logicalValue(t, i), ok
 	case avroLong:
 		i, ok := w.long()
-		return w.meant(t, i), ok
+		return w.logicalValue(t, i), ok
 	case avroFloat:
 		b, ok := w.take(4)
 		if !ok {
@@ -229,10 +229,10 @@ func (w *avroWalk) read(t *avroType) (query.Value, bool) {
 		return query.StringValue(b), ok
 	case avroBytes:
 		b, ok := w.bytes()
-		return w.meantBytes(t, b), ok
+		return w.logicalBytes(t, b), ok
 	case avroFixed:
 		b, ok := w.take(t.size)
-		return w.meantBytes(t, b), ok
+		return w.logicalBytes(t, b), ok
 	case avroEnum:
 		b, ok := w.symbol(t)
 		return query.StringValue(b), ok

@@ -75,7 +75,7 @@ func (t *protoTree) inAny(m protoreflect.Message, paths *query.PathTree) {
 	}
 }
 
-func (t *protoTree) showAny(b []byte, m protoreflect.Message) []byte {
+func (t *protoTree) renderAny(b []byte, m protoreflect.Message) []byte {
 	url, content := anyParts(m)
 	if len(url)+len(content) == 0 {
 		return append(b, "{}"...)
@@ -87,9 +87,9 @@ func (t *protoTree) showAny(b []byte, m protoreflect.Message) []byte {
 	case inner == nil:
 		b = query.BytesValue(content).AppendJSON(append(b, `"value":`...))
 	case t.tableOf(inner.Descriptor()).known != ordinary:
-		b = t.show(append(b, `"value":`...), inner)
+		b = t.render(append(b, `"value":`...), inner)
 	default:
-		b = t.showFields(b, inner)
+		b = t.renderFields(b, inner)
 	}
 	return closed(b, '}')
 }

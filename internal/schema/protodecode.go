@@ -204,7 +204,7 @@ func (d *protoDecoder) AppendJSON(dst []byte, most int) []byte {
 		d.made = made
 	}
 	d.tree.from, d.tree.most = len(dst), most
-	return d.tree.show(dst, d.made)
+	return d.tree.render(dst, d.made)
 }
 
 // makeTree has the library make a tree of a message that the walk has checked.

@@ -52,7 +52,7 @@ func (t *protoTree) message(m protoreflect.Message, paths *query.PathTree) {
 	table := t.tableOf(m.Descriptor())
 	switch table.known {
 	case protoStruct, protoValue, protoList:
-		t.free(m, table.known, paths)
+		t.setInStruct(m, table.known, paths)
 		return
 	case protoAny:
 		t.inAny(m, paths)
@@ -94,7 +94,7 @@ func (t *protoTree) field(m protoreflect.Message, f *protoField, paths *query.Pa
 
 func (t *protoTree) setShown(paths *query.PathTree, v protoreflect.Value, f *protoField) {
 	if len(paths.Here) > 0 {
-		t.set(paths, query.JSONValue(t.asked(t.showField(nil, f, v))))
+		t.set(paths, query.JSONValue(t.asked(t.renderField(nil, f, v))))
 	}
 }
 
@@ -113,14 +113,14 @@ func (t *protoTree) item(desc protoreflect.FieldDescriptor, v protoreflect.Value
 	t.set(paths, protoScalar(desc, v))
 }
 
-// free sets what paths lead to inside a Struct, Value or ListValue.
-func (t *protoTree) free(m protoreflect.Message, known protoWellKnown, paths *query.PathTree) {
+// setInStruct sets what paths lead to inside a Struct, Value or ListValue.
+func (t *protoTree) setInStruct(m protoreflect.Message, known protoWellKnown, paths *query.PathTree) {
 	fields := m.Descriptor().Fields()
 	switch known {
 	case protoValue:
 		if f := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); f != nil && f.Message() != nil {
 			inner := m.Get(f).Message()
-			t.free(inner, t.tableOf(inner.Descriptor()).known, paths)
+			t.setInStruct(inner, t.tableOf(inner.Descriptor()).known, paths)
 		}
 		return
 	case protoStruct:
@@ -185,37 +185,37 @@ func (t *protoTree) valueOf(m protoreflect.Message) query.Value {
 		}
 		return t.valueOf(m.Get(f).Message())
 	}
-	return query.JSONValue(t.asked(t.showMessage(nil, m)))
+	return query.JSONValue(t.asked(t.renderMessage(nil, m)))
 }
 
-// show appends a message.
-func (t *protoTree) show(b []byte, m protoreflect.Message) []byte {
+// render appends a message.
+func (t *protoTree) render(b []byte, m protoreflect.Message) []byte {
 	switch t.tableOf(m.Descriptor()).known {
 	case protoTimestamp, protoDuration, protoWrapper, protoFieldMask:
 		return t.valueOf(m).AppendJSON(b)
 	case protoValue:
 		if f := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); f != nil && f.Message() != nil {
-			return t.show(b, m.Get(f).Message())
+			return t.render(b, m.Get(f).Message())
 		}
 		return t.valueOf(m).AppendJSON(b)
 	}
-	return t.showMessage(b, m)
+	return t.renderMessage(b, m)
 }
 
-// showMessage appends a message that is an array or object.
-func (t *protoTree) showMessage(b []byte, m protoreflect.Message) []byte {
+// renderMessage appends a message that is an array or object.
+func (t *protoTree) renderMessage(b []byte, m protoreflect.Message) []byte {
 	table := t.tableOf(m.Descriptor())
 	if table.known == protoStruct || table.known == protoList {
-		return t.showField(b, &table.fields[0], m.Get(table.fields[0].desc))
+		return t.renderField(b, &table.fields[0], m.Get(table.fields[0].desc))
 	}
 	if table.known == protoAny {
-		return t.showAny(b, m)
+		return t.renderAny(b, m)
 	}
-	return closed(t.showFields(append(b, '{'), m), '}')
+	return closed(t.renderFields(append(b, '{'), m), '}')
 }
 
-// showFields appends the members of a message, each with a comma.
-func (t *protoTree) showFields(b []byte, m protoreflect.Message) []byte {
+// renderFields appends the members of a message, each with a comma.
+func (t *protoTree) renderFields(b []byte, m protoreflect.Message) []byte {
 	table := t.tableOf(m.Descriptor())
 	for i := range table.fields {
 		if t.full(b) {
@@ -227,7 +227,7 @@ func (t *protoTree) showFields(b []byte, m protoreflect.Message) []byte {
 			continue
 		}
 		if b = append(b, f.quoted...); has {
-			b = t.showField(b, f, m.Get(f.desc))
+			b = t.renderField(b, f, m.Get(f.desc))
 		} else {
 			b = f.unset[t.defaults].AppendJSON(b)
 		}
@@ -236,31 +236,31 @@ func (t *protoTree) showFields(b []byte, m protoreflect.Message) []byte {
 	return b
 }
 
-// showField appends a field: a value, an array, or an object of a map.
-func (t *protoTree) showField(b []byte, f *protoField, v protoreflect.Value) []byte {
+// renderField appends a field: a value, an array, or an object of a map.
+func (t *protoTree) renderField(b []byte, f *protoField, v protoreflect.Value) []byte {
 	switch {
 	case f.desc.IsMap():
-		return t.showMap(b, f.desc, v.Map())
+		return t.renderMap(b, f.desc, v.Map())
 	case f.list:
 		b = append(b, '[')
 		for i := range v.List().Len() {
-			if b = append(t.showItem(b, f.desc, v.List().Get(i)), ','); t.full(b) {
+			if b = append(t.renderItem(b, f.desc, v.List().Get(i)), ','); t.full(b) {
 				return b
 			}
 		}
 		return closed(b, ']')
 	}
-	return t.showItem(b, f.desc, v)
+	return t.renderItem(b, f.desc, v)
 }
 
-func (t *protoTree) showItem(b []byte, desc protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+func (t *protoTree) renderItem(b []byte, desc protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
 	if desc.Message() != nil {
-		return t.show(b, v.Message())
+		return t.render(b, v.Message())
 	}
 	return protoScalar(desc, v).AppendJSON(b)
 }
 
-func (t *protoTree) showMap(b []byte, desc protoreflect.FieldDescriptor, m protoreflect.Map) []byte {
+func (t *protoTree) renderMap(b []byte, desc protoreflect.FieldDescriptor, m protoreflect.Map) []byte {
 	keys := make([]protoreflect.MapKey, 0, m.Len())
 	m.Range(func(k protoreflect.MapKey, _ protoreflect.Value) bool {
 		keys = append(keys, k)
@@ -272,7 +272,7 @@ func (t *protoTree) showMap(b []byte, desc protoreflect.FieldDescriptor, m proto
 	b = append(b, '{')
 	for _, k := range keys {
 		b = append(query.StringValue([]byte(k.String())).AppendJSON(b), ':')
-		if b = append(t.showItem(b, desc.MapValue(), m.Get(k)), ','); t.full(b) {
+		if b = append(t.renderItem(b, desc.MapValue(), m.Get(k)), ','); t.full(b) {
 			return b
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// The ladder of a partition: how many bytes lie below some of its offsets, and how old they are. Retention goes by it: it
+// The sparse index of a partition: how many bytes lie below some of its offsets, and how old they are. Retention goes by it: it
 // finds the offset from which on there are at most so many bytes, or below which everything is older than that, without a
 // look at the log, on any node alike, for the marks follow from what was applied.
 //
@@ -15,7 +15,7 @@ import (
 //
 // A mark is laid in front of a section of records when so much was written since the last one, or so much time has passed:
 // a 64th of what is kept, but no less than 4 KiB and a second. As a partition grows, its marks get further
-// apart; when there are 512, the old ones are thinned out by the same measure. So a partition's ladder is 12 KiB at most, and what
+// apart; when there are 512, the old ones are thinned out by the same measure. So a partition's sparse index is 12 KiB at most, and what
 // it says is right to about one and a half percent of what is kept.
 //
 // Rejected: the log's own index of segments and sections. It knows sizes but not what of them is records, what it knows
@@ -28,36 +28,36 @@ type mark struct {
 	timeMs uint64 // of the frame of the newest message below it
 }
 
-// ladder is the marks of one partition. Those of a slice never change, so that a capture may refer to them.
-type ladder struct {
+// sparseIndex is the marks of one partition. Those of a slice never change, so that a capture may refer to them.
+type sparseIndex struct {
 	floor  mark   // at the partition's floor
 	marks  []mark // above the floor, growing
 	total  uint64 // bytes of all messages that there ever were
 	lastMs uint64 // time of the newest message's frame
 }
 
-// openLadder returns the partition's ladder, made if need be.
-func (p *Partition) openLadder(timeMs uint64) *ladder {
-	if p.ladder == nil {
-		p.ladder = p.newLadder(timeMs)
+// openIndex returns the partition's sparse index, made if need be.
+func (p *Partition) openIndex(timeMs uint64) *sparseIndex {
+	if p.index == nil {
+		p.index = p.newIndex(timeMs)
 	}
-	return p.ladder
+	return p.index
 }
 
-// newLadder is a ladder without marks that takes what the partition has for written at a time.
-func (p *Partition) newLadder(timeMs uint64) *ladder {
-	return &ladder{floor: mark{offset: p.floor.Load(), timeMs: timeMs}, total: p.bytes.Load(), lastMs: timeMs}
+// newIndex is a sparse index without marks that takes what the partition has for written at a time.
+func (p *Partition) newIndex(timeMs uint64) *sparseIndex {
+	return &sparseIndex{floor: mark{offset: p.floor.Load(), timeMs: timeMs}, total: p.bytes.Load(), lastMs: timeMs}
 }
 
 // add accounts for a section of size bytes at an offset.
-func (l *ladder) add(offset, size, timeMs uint64) {
+func (l *sparseIndex) add(offset, size, timeMs uint64) {
 	if l.total == l.floor.bytes { // nothing is kept: its time counts from now on
 		l.floor.timeMs = max(l.lastMs, timeMs)
 		l.lastMs = l.floor.timeMs
 	}
 	last := l.last()
 	if offset > last.offset && (l.total-last.bytes >= l.bytesApart() || max(l.lastMs, timeMs)-last.timeMs >= l.timeApart()) {
-		if len(l.marks) >= ladderMarksMax {
+		if len(l.marks) >= indexMarksMax {
 			l.thin()
 		}
 		l.marks = append(l.marks, mark{offset, l.total, l.lastMs})
@@ -67,25 +67,25 @@ func (l *ladder) add(offset, size, timeMs uint64) {
 }
 
 // last is the highest mark.
-func (l *ladder) last() mark {
+func (l *sparseIndex) last() mark {
 	if n := len(l.marks); n > 0 {
 		return l.marks[n-1]
 	}
 	return l.floor
 }
 
-func (l *ladder) bytesApart() uint64 {
-	return max(ladderBytesMin, (l.total-l.floor.bytes)/ladderParts)
+func (l *sparseIndex) bytesApart() uint64 {
+	return max(indexBytesMin, (l.total-l.floor.bytes)/indexParts)
 }
 
-func (l *ladder) timeApart() uint64 {
-	return max(ladderTimeMinMs, (l.lastMs-l.floor.timeMs)/ladderParts)
+func (l *sparseIndex) timeApart() uint64 {
+	return max(indexTimeMinMs, (l.lastMs-l.floor.timeMs)/indexParts)
 }
 
 // thin leaves out marks whose neighbours are near enough without them.
-func (l *ladder) thin() {
+func (l *sparseIndex) thin() {
 	bytes, time := l.bytesApart(), l.timeApart()
-	kept := make([]mark, 0, ladderMarksMax)
+	kept := make([]mark, 0, indexMarksMax)
 	below := l.floor
 	for i, m := range l.marks[:len(l.marks)-1] {
 		if above := l.marks[i+1]; above.bytes-below.bytes > bytes || above.timeMs-below.timeMs > time {
@@ -97,7 +97,7 @@ func (l *ladder) thin() {
 }
 
 // below returns the highest mark at or below an offset.
-func (l *ladder) below(offset uint64) mark {
+func (l *sparseIndex) below(offset uint64) mark {
 	n := sort.Search(len(l.marks), func(i int) bool { return l.marks[i].offset > offset })
 	if n == 0 {
 		return l.floor
@@ -106,17 +106,17 @@ func (l *ladder) below(offset uint64) mark {
 }
 
 // cut makes m the floor.
-func (l *ladder) cut(m mark) {
+func (l *sparseIndex) cut(m mark) {
 	n := sort.Search(len(l.marks), func(i int) bool { return l.marks[i].offset > m.offset })
 	l.floor, l.marks = m, l.marks[n:]
 }
 
 // end is behind the last message, whose offset is next-1.
-func (l *ladder) end(next uint64) mark { return mark{next, l.total, l.lastMs} }
+func (l *sparseIndex) end(next uint64) mark { return mark{next, l.total, l.lastMs} }
 
 // expired returns the highest place below which every message is older than the policy wants, or beyond the size that it
 // allows. It is the floor itself where nothing is.
-func (l *ladder) expired(p Policy, next, nowMs uint64) mark {
+func (l *sparseIndex) expired(p Policy, next, nowMs uint64) mark {
 	m := l.floor
 	if p.TTLMs > 0 && nowMs >= p.TTLMs {
 		m = l.olderThan(nowMs-p.TTLMs, next)
@@ -128,7 +128,7 @@ func (l *ladder) expired(p Policy, next, nowMs uint64) mark {
 }
 
 // olderThan returns the highest place below which everything was written at timeMs or before.
-func (l *ladder) olderThan(timeMs, next uint64) mark {
+func (l *sparseIndex) olderThan(timeMs, next uint64) mark {
 	if l.lastMs <= timeMs {
 		return l.end(next)
 	}
@@ -140,7 +140,7 @@ func (l *ladder) olderThan(timeMs, next uint64) mark {
 }
 
 // beyond returns the lowest place above which there are at most size bytes, or the highest there is.
-func (l *ladder) beyond(size uint64) mark {
+func (l *sparseIndex) beyond(size uint64) mark {
 	n := sort.Search(len(l.marks), func(i int) bool { return l.total-l.marks[i].bytes <= size })
 	if n == len(l.marks) {
 		return l.last()
@@ -149,7 +149,7 @@ func (l *ladder) beyond(size uint64) mark {
 }
 
 // capture returns a copy that stays as it is.
-func (l *ladder) capture() ladder {
+func (l *sparseIndex) capture() sparseIndex {
 	c := *l
 	c.marks = slices.Clip(l.marks)
 	return c

@@ -15,8 +15,8 @@ import (
 	"ayder/internal/query"
 )
 
-// avroShower is what showing a message needs.
-type avroShower struct {
+// avroRenderer is what showing a message needs.
+type avroRenderer struct {
 	from, most int // the text begins at from, and has at most so many bytes
 
 	pairs    []avroPair
@@ -31,72 +31,72 @@ type avroPair struct {
 }
 
 // full tells whether b has more than it may.
-func (s *avroShower) full(b []byte) bool { return len(b)-s.from > s.most }
+func (s *avroRenderer) full(b []byte) bool { return len(b)-s.from > s.most }
 
-// show appends the value at pos. maps is how many maps it is inside of.
-func (w *avroWalk) show(b []byte, t *avroType, maps int) []byte {
+// render appends the value at pos. maps is how many maps it is inside of.
+func (w *avroWalk) render(b []byte, t *avroType, maps int) []byte {
 	switch t.kind {
 	case avroUnion:
 		i, _ := w.branch(t)
-		return w.show(b, t.branches[i], maps)
+		return w.render(b, t.branches[i], maps)
 	case avroRecord:
 		b = append(b, '{')
 		for i := range t.fields {
-			if w.shower.full(b) {
+			if w.renderer.full(b) {
 				return b
 			}
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = w.show(append(b, t.fields[i].quoted...), t.fields[i].t, maps)
+			b = w.render(append(b, t.fields[i].quoted...), t.fields[i].t, maps)
 		}
 		return append(b, '}')
 	case avroArray:
 		b = append(b, '[')
 		for count, more := w.block(); count > 0 && more; count, more = w.block() {
 			for ; count > 0; count-- {
-				if b = append(w.show(b, t.items, maps), ','); w.shower.full(b) {
+				if b = append(w.render(b, t.items, maps), ','); w.renderer.full(b) {
 					return b
 				}
 			}
 		}
 		return closed(b, ']')
 	case avroMap:
-		return w.showMap(b, t, maps+1)
+		return w.renderMap(b, t, maps+1)
 	}
 	text := w.text
-	w.text = w.shower.scratch[:0] // v may refer to it until it is appended
+	w.text = w.renderer.scratch[:0] // v may refer to it until it is appended
 	v, _ := w.read(t)
 	b = v.AppendJSON(b)
-	w.shower.scratch, w.text = w.text, text
+	w.renderer.scratch, w.text = w.text, text
 	return b
 }
 
-func (w *avroWalk) showMap(b []byte, t *avroType, maps int) []byte {
+func (w *avroWalk) renderMap(b []byte, t *avroType, maps int) []byte {
 	b = append(b, '{')
-	base, first := len(b), len(w.shower.pairs)
+	base, first := len(b), len(w.renderer.pairs)
 	for count, more := w.block(); count > 0 && more; count, more = w.block() {
 		for ; count > 0; count-- {
 			key, _ := w.bytes()
 			start := len(b)
 			b = append(query.StringValue(key).AppendJSON(b), ':')
-			b = append(w.show(b, t.items, maps), ',')
-			w.shower.pairs = append(w.shower.pairs, avroPair{key, start - base, len(b) - base})
-			if w.shower.full(b) {
-				w.shower.pairs = w.shower.pairs[:first]
+			b = append(w.render(b, t.items, maps), ',')
+			w.renderer.pairs = append(w.renderer.pairs, avroPair{key, start - base, len(b) - base})
+			if w.renderer.full(b) {
+				w.renderer.pairs = w.renderer.pairs[:first]
 				return b
 			}
 		}
 	}
 	if maps <= sortedDepthMax {
-		b = w.shower.sort(b, base, first)
+		b = w.renderer.sort(b, base, first)
 	}
-	w.shower.pairs = w.shower.pairs[:first]
+	w.renderer.pairs = w.renderer.pairs[:first]
 	return closed(b, '}')
 }
 
 // sort sorts the pairs from first on, which were rendered from base on; of those with one key, the last one stays.
-func (s *avroShower) sort(b []byte, base, first int) []byte {
+func (s *avroRenderer) sort(b []byte, base, first int) []byte {
 	pairs := s.pairs[first:]
 	if slices.IsSortedFunc(pairs, func(next, p avroPair) int { return cmp.Or(bytes.Compare(next.key, p.key), -1) }) {
 		return b

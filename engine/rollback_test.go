@@ -14,12 +14,12 @@ import (
 // lose is the loss of leadership: open batches and those in flight are gone. It returns the frames that were in the log.
 func (w *world) lose() (frames []record.Frame) {
 	for i := range w.open {
-		for _, b := range w.flying[i] {
+		for _, b := range w.pending[i] {
 			frames = append(frames, w.frame(int(b.Index)))
 		}
-		w.flying[i] = nil
+		w.pending[i] = nil
 		w.open[i] = w.newBatch()
-		w.e.Shard(i).Forget()
+		w.e.Shard(i).Rollback()
 	}
 	return frames
 }
@@ -39,7 +39,7 @@ func (w *world) come(frames ...record.Frame) {
 	}
 }
 
-func TestForgetTakesOffsetsBack(t *testing.T) {
+func TestRollbackTakesOffsetsBack(t *testing.T) {
 	w := newWorld(t, Config{Shards: 3})
 	topic := w.topic("t", 6)
 	for i := range uint32(6) {
@@ -61,20 +61,20 @@ func TestForgetTakesOffsetsBack(t *testing.T) {
 	}
 }
 
-func TestForgetIsAboutOneShard(t *testing.T) {
+func TestRollbackIsAboutOneShard(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	topic := w.topic("t", 2)
 	for i := range uint32(2) {
 		w.must(topic.Partition(i), "v", fmt.Sprint(i), Append{Count: 1})
 	}
-	w.e.Shard(topic.Partition(0).Shard()).Forget()
+	w.e.Shard(topic.Partition(0).Shard()).Rollback()
 	if topic.Partition(0).Assigned() != 0 || topic.Partition(1).Assigned() != 1 {
 		t.Fatal("another shard's offsets were taken back")
 	}
 	w.must(topic.Partition(1), "v", "1", Append{Count: 1, Duplicate: true, Pending: w.open[topic.Partition(1).Shard()]})
 }
 
-func TestForgetKeepsAppliedKeys(t *testing.T) {
+func TestRollbackKeepsAppliedKeys(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	w.must(p, "a", "applied", Append{Count: 1})
@@ -153,7 +153,7 @@ func TestOffsetsGivenByAnotherNode(t *testing.T) {
 	w.must(p, "ours", "k", Append{Offset: 3, Count: 1})
 }
 
-func TestForgetTopicsInCreation(t *testing.T) {
+func TestRollbackTopicsInCreation(t *testing.T) {
 	w := newWorld(t, Config{TopicsMax: 3, PartitionsMax: 11})
 	w.topic("a", 1)
 	create := func(name string, partitions uint32) Creation {
@@ -206,7 +206,7 @@ func TestForeignTopicInPlaceOfOurs(t *testing.T) {
 	}
 }
 
-func TestForgetCommitsInFlight(t *testing.T) {
+func TestRollbackCommitsInFlight(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	for range 9 {
@@ -240,7 +240,7 @@ func TestForgetCommitsInFlight(t *testing.T) {
 	}
 	commit("old", 4, Commit{Changed: true})
 	w.commit()
-	if len(w.e.Shard(0).committing) != 0 {
+	if len(w.e.Shard(0).pendingCommits) != 0 {
 		t.Fatal("a commit that is applied is still remembered as in flight")
 	}
 }

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// closing is a heap of cells by the end of their windows. A session's end moves on after it was put here: such an entry is put back with
+// closeHeap is a heap of cells by the end of their windows. A session's end moves on after it was put here: such an entry is put back with
 // its new end when its turn comes, so that a message costs nothing.
-type closing struct{ entries []closingEntry }
+type closeHeap struct{ entries []closeEntry }
 
-type closingEntry struct {
+type closeEntry struct {
 	end        int64
 	cell       uint32
 	generation uint32 // of the cell when it was put here
 }
 
-func (h *closing) push(e closingEntry) {
+func (h *closeHeap) push(e closeEntry) {
 	h.entries = append(h.entries, e)
 	for i := len(h.entries) - 1; i > 0; {
 		up := (i - 1) / 2
@@ -27,7 +27,7 @@ func (h *closing) push(e closingEntry) {
 	}
 }
 
-func (h *closing) pop() closingEntry {
+func (h *closeHeap) pop() closeEntry {
 	first, last := h.entries[0], len(h.entries)-1
 	h.entries[0] = h.entries[last]
 	h.entries = h.entries[:last]
@@ -46,14 +46,14 @@ func (h *closing) pop() closingEntry {
 	}
 }
 
-// forgetMerged takes out the entries of sessions that became part of others, where they are more than the rest.
-func (a *aggregation) forgetMerged() {
+// dropMerged takes out the entries of sessions that became part of others, where they are more than the rest.
+func (a *aggregation) dropMerged() {
 	h := a.closing
 	if h == nil || len(h.entries) < 2*(len(a.cells)-len(a.freeCells))+closingKept {
 		return
 	}
-	h.entries = slices.DeleteFunc(h.entries, func(e closingEntry) bool { return a.cells[e.cell].generation != e.generation })
-	slices.SortFunc(h.entries, func(e, f closingEntry) int { return cmp.Compare(e.end, f.end) }) // which is a heap
+	h.entries = slices.DeleteFunc(h.entries, func(e closeEntry) bool { return a.cells[e.cell].generation != e.generation })
+	slices.SortFunc(h.entries, func(e, f closeEntry) int { return cmp.Compare(e.end, f.end) }) // which is a heap
 }
 
 // due takes the cells out whose windows end at the horizon or before.
@@ -64,7 +64,7 @@ func (a *aggregation) due() (cells []uint32) {
 		switch {
 		case a.cells[e.cell].generation != e.generation: // it became part of another session
 		case a.end(e.cell) > e.end:
-			h.push(closingEntry{a.end(e.cell), e.cell, e.generation})
+			h.push(closeEntry{a.end(e.cell), e.cell, e.generation})
 		default:
 			cells = append(cells, e.cell)
 		}

@@ -8,26 +8,26 @@ package engine
 // leader. Forgetting walks all partitions, about 10 ms for a million of them; a list of those in flight would be
 // shorter and cost every produce something.
 
-// Forget takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of topics, schemas,
+// Rollback takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of topics, schemas,
 // pipelines and their steps, and ranges of rocket topics, whose messages are lost.
 // Batches that hold any of it must not be appended afterwards; those that were, and are committed after all, must
 // come back through ApplyCommitted.
-func (s *Shard) Forget() {
-	s.ForgetCommands()
-	clear(s.keys)
-	clear(s.cutting)
-	for g, c := range s.committing {
-		c.forget(g)
+func (s *Shard) Rollback() {
+	s.RollbackCommands()
+	clear(s.pendingKeys)
+	clear(s.pendingFloors)
+	for g, c := range s.pendingCommits {
+		c.rollback(g)
 	}
-	clear(s.committing)
-	s.forgetKV()
-	s.forgetPipelines()
+	clear(s.pendingCommits)
+	s.rollbackKV()
+	s.rollbackPipelines()
 	clear(s.rockets)
 	for t := range s.engine.catalogue.topics().all {
 		for _, p := range t.partitions {
 			if p.owner == s {
 				if p.rocket != nil {
-					p.rocket.forget(p)
+					p.rocket.rollback(p)
 				}
 				p.assigned = p.next.Load()
 			}
@@ -35,13 +35,13 @@ func (s *Shard) Forget() {
 	}
 }
 
-// ForgetCommands takes back the changes in flight that a request for the same waits for: of topics, groups, schemas and pipelines. It is
+// RollbackCommands takes back the changes in flight that a request for the same waits for: of topics, groups, schemas and pipelines. It is
 // enough where the log has failed: nothing can be written any more, and nobody will end their batches, but rocket topics go on.
-func (s *Shard) ForgetCommands() {
+func (s *Shard) RollbackCommands() {
 	if s.number == CatalogueShard {
-		s.changing = changes{}
+		s.pendingTopics = pendingTopics{}
 		clear(s.engine.memberships.pending)
-		s.engine.schemas.flying = schemasFlying{}
-		s.engine.pipelines.flying = pipelinesFlying{}
+		s.engine.schemas.pending = pendingSchemas{}
+		s.engine.pipelines.pending = pendingPipelines{}
 	}
 }

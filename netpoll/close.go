@@ -2,12 +2,12 @@ package netpoll
 
 // The end of a connection. Two steps, so that Close is never called from inside another callback and no memory is
 // given back that the kernel still reads: kill marks the connection and lists it; reap, between callbacks, calls
-// Close and has the system below drop the socket; forget, after the last completion, frees the slot.
+// Close and has the system below drop the socket; freeSlot, after the last completion, frees the slot.
 
-// settle ends c when there is nothing left to wait for.
-func (l *Loop) settle(c *Conn) {
+// closeIfDone ends c when there is nothing left to wait for.
+func (l *Loop) closeIfDone(c *Conn) {
 	switch {
-	case c.dying || c.Queued() > 0 || c.moving():
+	case c.ended || c.Queued() > 0 || c.moving():
 	case c.closing && c.holds == 0:
 		l.hangUp(c)
 	case c.eof && !c.closing && !c.owed() && !c.resumed:
@@ -18,8 +18,8 @@ func (l *Loop) settle(c *Conn) {
 // checkProgress ends a closing connection whose peer has taken nothing for CloseFlushMs. The socket's own queue counts, because the
 // kernel asks for more only when a third of it is free, and that can be megabytes.
 func (l *Loop) checkProgress(c *Conn) {
-	if n := c.Queued() + socketQueued(c.fd); n != c.untaken {
-		c.untaken, c.giveUpAt = n, l.now+ms(CloseFlushMs)
+	if n := c.Queued() + socketQueued(c.fd); n != c.undelivered {
+		c.undelivered, c.giveUpAt = n, l.now+ms(CloseFlushMs)
 	}
 	if l.now >= c.giveUpAt {
 		l.kill(c, ErrFlushTimeout)
@@ -54,31 +54,31 @@ func (l *Loop) failed(c *Conn, err error) {
 
 // kill ends c; err is for Close. Later calls change nothing.
 func (l *Loop) kill(c *Conn, err error) {
-	if c.dying {
+	if c.ended {
 		return
 	}
-	c.dying = true
+	c.ended = true
 	c.err = err
-	l.dying = append(l.dying, c)
+	l.toClose = append(l.toClose, c)
 }
 
 // reap calls Close for every connection that was killed, also meanwhile.
 func (l *Loop) reap() {
-	for i := 0; i < len(l.dying); i++ {
-		c := l.dying[i]
+	for i := 0; i < len(l.toClose); i++ {
+		c := l.toClose[i]
 		c.dropInput()
 		c.dropOutput()
 		l.slots.setDeadline(c, 0)
 		l.handler.Close(c, c.err)
 		l.sys.drop(c)
 	}
-	clear(l.dying)
-	l.dying = l.dying[:0]
+	clear(l.toClose)
+	l.toClose = l.toClose[:0]
 }
 
-// forget frees the slot of c: its socket is closed or handed over, and no completion will name it.
-func (l *Loop) forget(c *Conn) {
-	c.land()
+// freeSlot frees the slot of c: its socket is closed or handed over, and no completion will name it.
+func (l *Loop) freeSlot(c *Conn) {
+	c.endSend()
 	l.slots.remove(c)
 	l.stats.Conns--
 	if c.moved != nil {
