@@ -421,7 +421,7 @@ func (o *otherNode) seal(t *testing.T, fill func(b *record.Batch)) []byte {
 	fill(b)
 	frame := bytes.Clone(b.Seal(record.Header{Index: o.index + 1, Term: o.term}, 1))
 	for i := range o.engine.Config().Shards {
-		o.engine.Shard(i).Forget()
+		o.engine.Shard(i).Rollback()
 	}
 	o.adopt(t, frame)
 	return frame

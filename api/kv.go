@@ -181,7 +181,7 @@ func (l *loop) kvFind(x *exchange) (at kvPlace, e engine.KVEntry, found bool, r 
 		r, err = l.kvDue(x, &at)
 		return at, e, false, r, err
 	}
-	if l.server.options.Cluster != nil && l.shard.KVFlying(at.full) { // what nobody is writing need not be waited for
+	if l.server.options.Cluster != nil && l.shard.KVPending(at.full) { // what nobody is writing need not be waited for
 		return at, e, false, r, &unseen{errUnknownKey, l.index}
 	}
 	return at, e, false, r, errUnknownKey

@@ -261,7 +261,7 @@ func (l *loop) done(b *record.Batch, err error) {
 		l.commits.Failures.Add(1)
 		l.fail(err)
 		l.endTrailing()
-		l.shard.ForgetCommands()
+		l.shard.RollbackCommands()
 		owed = errStorage
 	}
 	for i := range c.waiters {

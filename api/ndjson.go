@@ -63,7 +63,7 @@ func produceNDJSON(l *loop, x *exchange) (reply, error) {
 }
 
 // addLines appends every line of body with what else m holds.
-func addLines(many *engine.Many, body []byte, m *record.Record) {
+func addLines(many *engine.BatchProduce, body []byte, m *record.Record) {
 	for len(body) > 0 {
 		m.Value, body = nextLine(body)
 		if len(m.Value) > 0 {
@@ -73,7 +73,7 @@ func addLines(many *engine.Many, body []byte, m *record.Record) {
 }
 
 // addEnvelopes appends decoded messages. What a line did not say is the request's, which is in m.
-func addEnvelopes(many *engine.Many, envelopes []record.Record, m *record.Record) {
+func addEnvelopes(many *engine.BatchProduce, envelopes []record.Record, m *record.Record) {
 	for i := range envelopes {
 		e := &envelopes[i]
 		if e.TimeMs == timeUnset {

@@ -41,12 +41,12 @@ func (l *loop) takeRange(x *exchange, p *engine.Partition) (reply, error) {
 }
 
 // begin starts a produce of count messages, into c or into memory.
-func (l *loop) begin(x *exchange, p *engine.Partition, c *commit, count uint32) (engine.Many, engine.Append, error) {
+func (l *loop) begin(x *exchange, p *engine.Partition, c *commit, count uint32) (engine.BatchProduce, engine.Append, error) {
 	if c == nil {
 		m, err := l.shard.BeginRocket(p, count, expected(&x.args), l.server.clock.now())
 		return m, engine.Append{}, err
 	}
-	return l.shard.BeginMany(c.batch, p, count, x.args.idem, x.args.has(pIdem), expected(&x.args))
+	return l.shard.BeginProduce(c.batch, p, count, x.args.idem, x.args.has(pIdem), expected(&x.args))
 }
 
 // launched gives the answer to messages that are in memory now.

@@ -58,7 +58,7 @@ func (l *loop) endTermAt(lost *commit, err error) {
 		l.abandon(c, false)
 		l.recycle(c)
 	}
-	l.shard.Forget()
+	l.shard.Rollback()
 	clear(l.sessions.groups)
 	l.dropPipes()
 	l.endStreams(true)
