@@ -176,7 +176,7 @@ func (e *Engine) addTopic(id uint32, spec TopicSpec, created uint64) error {
 		return fmt.Errorf("topic %q has id %d, not %d", spec.Name, id, known.last+1)
 	case e.Topic([]byte(spec.Name)) != nil:
 		return fmt.Errorf("topic %q: %w", spec.Name, ErrTopicExists)
-	case known.count >= TopicsTotalMax || id > TopicIDMax || e.catalogue.partitions+int(spec.Partitions) > PartitionsTotalMax:
+	case known.count >= topicsTotalMax || id > topicIDMax || e.catalogue.partitions+int(spec.Partitions) > partitionsTotalMax:
 		return ErrTopicLimit
 	}
 	e.catalogue.add(e.newTopic(id, spec, created))

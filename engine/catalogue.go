@@ -68,7 +68,7 @@ func (t *TopicSpec) validate() error {
 	case t.Partitions < 1 || t.Partitions > TopicPartitionsMax:
 		return ErrPartitions
 	case t.Mode != Sealed && t.Mode != Rocket:
-		return ErrMode
+		return errMode
 	}
 	return nil
 }

@@ -162,7 +162,7 @@ func (e *Engine) growTopic(t *Topic, partitions uint32) error {
 		return nil
 	case partitions > TopicPartitionsMax:
 		return ErrPartitions
-	case e.catalogue.partitions+int(partitions-have) > PartitionsTotalMax:
+	case e.catalogue.partitions+int(partitions-have) > partitionsTotalMax:
 		return ErrTopicLimit
 	}
 	wider := *t

@@ -110,7 +110,7 @@ func (q *queue) capture() queue {
 }
 
 // AppendCheckpoint encodes the shard's state: Capture and AppendTo in one.
-func (s *Shard) AppendCheckpoint(dst []byte) []byte { return s.Capture().AppendTo(dst) }
+func (s *Shard) AppendCheckpoint(dst []byte) []byte { return s.Capture().appendTo(dst) }
 
 // AppendState encodes the whole state, so that equal logs give equal bytes, with any number of shards
 // and wherever checkpoints were taken. Only when no loop runs.
@@ -121,10 +121,10 @@ func (e *Engine) AppendState(dst []byte) []byte {
 	}
 	c := e.capture(timeMs)
 	c.collect(nil)
-	return c.AppendTo(dst)
+	return c.appendTo(dst)
 }
 
-// EncodeCheckpoint makes a checkpoint of the parts that AppendCheckpoint or Capture.AppendTo gave, one of every shard.
+// EncodeCheckpoint makes a checkpoint of the parts that AppendCheckpoint or Capture.appendTo gave, one of every shard.
 func EncodeCheckpoint(parts [][]byte) []byte {
 	le := binary.LittleEndian
 	size := 12
@@ -151,14 +151,14 @@ func EncodeCaptures(captures []*Capture) []byte {
 	for _, c := range captures {
 		b = le.AppendUint64(b, 0)
 		start := len(b)
-		b = c.AppendTo(b)
+		b = c.appendTo(b)
 		le.PutUint64(b[start-8:], uint64(len(b)-start))
 	}
 	return b
 }
 
-// AppendTo encodes the capture as one part of a checkpoint.
-func (c *Capture) AppendTo(dst []byte) []byte {
+// appendTo encodes the capture as one part of a checkpoint.
+func (c *Capture) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint64(dst, c.timeMs)
 	at := len(dst)

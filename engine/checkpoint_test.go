@@ -116,7 +116,7 @@ func TestCaptureIsEncodedElsewhere(t *testing.T) {
 	want := w.e.Shard(0).AppendCheckpoint(nil)
 	c := w.e.Shard(0).Capture()
 	got := make(chan []byte)
-	go func() { got <- c.AppendTo(nil) }()
+	go func() { got <- c.appendTo(nil) }()
 	p := w.e.Topic([]byte("a")).Partition(2)
 	for i := range 500 {
 		w.produce(p, "v", fmt.Sprint("after", i))
@@ -133,18 +133,18 @@ func TestDamagedCheckpointsAreErrors(t *testing.T) {
 	w := sampleWorld(t, 2)
 	good := w.checkpoint()
 	for n := range good {
-		if err := New(Config{}).Restore(good[:n]); !errors.Is(err, ErrCheckpoint) {
+		if err := New(Config{}).Restore(good[:n]); !errors.Is(err, errCheckpoint) {
 			t.Fatalf("%d of %d bytes: %v", n, len(good), err)
 		}
 	}
-	if err := New(Config{}).Restore(append(bytes.Clone(good), 0)); !errors.Is(err, ErrCheckpoint) {
+	if err := New(Config{}).Restore(append(bytes.Clone(good), 0)); !errors.Is(err, errCheckpoint) {
 		t.Fatal("a byte too many:", err)
 	}
 	// Not every flipped bit can be noticed without the checksum, but none may do harm.
 	for i := range good {
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x81
-		if err := New(Config{}).Restore(bad); err != nil && !errors.Is(err, ErrCheckpoint) {
+		if err := New(Config{}).Restore(bad); err != nil && !errors.Is(err, errCheckpoint) {
 			t.Fatalf("byte %d: %v", i, err)
 		}
 	}
@@ -161,7 +161,7 @@ func part(edit func(p *captured, topic *Topic)) []byte {
 	edit(&p, topic)
 	c := Capture{timeMs: 100, windowMs: 1000, topics: new(topicList).with(1, topic), partitions: []captured{p}}
 	c.extensions = make([]capturedExtension, len(extensionTable()))
-	return c.AppendTo(nil)
+	return c.appendTo(nil)
 }
 
 func TestImpossibleCheckpointsAreErrors(t *testing.T) {
@@ -185,15 +185,15 @@ func TestImpossibleCheckpointsAreErrors(t *testing.T) {
 		"topic name":         func(_ *captured, topic *Topic) { topic.spec.Name = "" },
 		"topic partitions":   func(_ *captured, topic *Topic) { topic.spec.Partitions = 1 << 20 },
 	} {
-		if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(edit)})); !errors.Is(err, ErrCheckpoint) {
+		if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(edit)})); !errors.Is(err, errCheckpoint) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same), part(same)})); !errors.Is(err, ErrCheckpoint) {
+	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same), part(same)})); !errors.Is(err, errCheckpoint) {
 		t.Error("a partition in two parts:", err)
 	}
 	other := part(func(p *captured, topic *Topic) { p.stream.Partition, topic.created = 0, 6 })
-	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same), other})); !errors.Is(err, ErrCheckpoint) {
+	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same), other})); !errors.Is(err, errCheckpoint) {
 		t.Error("parts that disagree about a topic:", err)
 	}
 }
@@ -213,7 +213,7 @@ func TestCheckpointOfAnotherVersion(t *testing.T) {
 	for _, at := range []int{0, 4} {
 		bad := bytes.Clone(good)
 		bad[at]++
-		if err := New(Config{}).Restore(bad); !errors.Is(err, ErrCheckpoint) {
+		if err := New(Config{}).Restore(bad); !errors.Is(err, errCheckpoint) {
 			t.Fatal(err)
 		}
 	}

@@ -9,7 +9,7 @@ type Commit struct {
 }
 
 // CommitOffset moves a group's committed offset (the next one to read) forward with a command in b. An
-// offset at or below the committed one, applied or in flight, changes nothing. Errors: ErrGroupName,
+// offset at or below the committed one, applied or in flight, changes nothing. Errors: errGroupName,
 // ErrGroupLimit, ErrOffsetAbove when offset is above Assigned.
 func (s *Shard) CommitOffset(b *record.Batch, p *Partition, name []byte, offset uint64) (Commit, error) {
 	s.mustOwn(p)
@@ -19,9 +19,9 @@ func (s *Shard) CommitOffset(b *record.Batch, p *Partition, name []byte, offset 
 	g := p.groups[string(name)]
 	if g == nil {
 		if !ValidName(name) {
-			return Commit{}, ErrGroupName
+			return Commit{}, errGroupName
 		}
-		if len(p.groups) >= GroupsPerPartition {
+		if len(p.groups) >= groupsPerPartition {
 			return Commit{}, ErrGroupLimit
 		}
 		g = p.group(name)

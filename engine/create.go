@@ -44,7 +44,7 @@ type creation struct {
 }
 
 // CreateTopic adds a command to b that brings a topic into being. It must be called on the
-// catalogue's shard. Errors: ErrTopicName, ErrPartitions, ErrMode, ErrTopicExists, ErrTopicLimit.
+// catalogue's shard. Errors: ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
 func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {
@@ -102,7 +102,7 @@ func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 
 func (s *Shard) roomForTopic(spec *TopicSpec) bool {
 	known, most := s.engine.catalogue.topics(), s.engine.config.TopicsMax
-	return known.count+len(s.pendingTopics.creating) < most && known.last+uint32(len(s.pendingTopics.creating)) < TopicIDMax &&
+	return known.count+len(s.pendingTopics.creating) < most && known.last+uint32(len(s.pendingTopics.creating)) < topicIDMax &&
 		s.roomForPartitions(int(spec.Partitions))
 }
 

@@ -34,14 +34,14 @@ func (c *Config) setDefaults() {
 	}
 	c.Shards = orDefault(c.Shards, 1, ShardsMax)
 	c.IdemKeysMax = orDefault(c.IdemKeysMax, idemKeysDefault, IdemKeysTotalMax)
-	c.TopicsMax = orDefault(c.TopicsMax, topicsDefault, TopicsTotalMax)
+	c.TopicsMax = orDefault(c.TopicsMax, topicsDefault, topicsTotalMax)
 	if c.RocketBytesMax <= 0 {
 		c.RocketBytesMax = rocketTotalDefault
 	}
 	if c.Memory == nil {
 		c.Memory = heap{}
 	}
-	c.PartitionsMax = orDefault(c.PartitionsMax, partitionsDefault, PartitionsTotalMax)
+	c.PartitionsMax = orDefault(c.PartitionsMax, partitionsDefault, partitionsTotalMax)
 }
 
 func orDefault(n, def, most int) int {

@@ -28,7 +28,7 @@ func FuzzRestore(f *testing.F) {
 		}
 		e := New(Config{Shards: 2, IdemKeysMax: 100})
 		if err := e.Restore(b); err != nil {
-			if !errors.Is(err, ErrCheckpoint) {
+			if !errors.Is(err, errCheckpoint) {
 				t.Fatal(err)
 			}
 			return

@@ -473,7 +473,7 @@ func (m *kvModel) captureKV() {
 	for range m.rng.IntN(5) { // encoded while the shard goes on
 		m.applyOne(shard)
 	}
-	m.parts = append(m.parts, capture.AppendTo(nil))
+	m.parts = append(m.parts, capture.appendTo(nil))
 	if len(m.parts) == m.config.Shards {
 		m.checkpoint, m.after, m.parts = EncodeCheckpoint(m.parts), m.partsAfter, nil
 	}

@@ -11,13 +11,13 @@ import "ayder/internal/record"
 const (
 	NameBytesMax        = 249       // a topic's or a group's name
 	TopicPartitionsMax  = 1024      // partitions of one topic
-	IdemKeyBytesMax     = 1020      // an idempotency key; with its prefix it fills what a record may hold
-	GroupsPerPartition  = 10_000    // groups with a committed offset in one partition
+	idemKeyBytesMax     = 1020      // an idempotency key; with its prefix it fills what a record may hold
+	groupsPerPartition  = 10_000    // groups with a committed offset in one partition
 	ShardsMax           = 256       // loops
 	retainTopicsMax     = 4096      // topics that one call of Retain looks at
-	TopicIDMax          = 1 << 26   // topics that a log may ever have had
-	TopicsTotalMax      = 1_000_000 // what Config.TopicsMax may at most allow
-	PartitionsTotalMax  = 4_000_000 // what Config.PartitionsMax may at most allow
+	topicIDMax          = 1 << 26   // topics that a log may ever have had
+	topicsTotalMax      = 1_000_000 // what Config.TopicsMax may at most allow
+	partitionsTotalMax  = 4_000_000 // what Config.PartitionsMax may at most allow
 	IdemKeysTotalMax    = 1 << 28   // what Config.IdemKeysMax may at most allow
 	topicsDefault       = 100_000   // topics
 	partitionsDefault   = 1_000_000 // partitions of all topics together: 128 MiB of heap when all are empty
@@ -29,7 +29,7 @@ const (
 	chunkBits           = 10        // log2 of the keys in one chunk of a window
 	chunkKeys           = 1 << chunkBits
 	chunkKeysInitial    = 8         // keys in a window's first chunk before it grows
-	RocketBytesDefault  = 256 << 20 // what a partition of a rocket topic without max_bytes holds
+	rocketBytesDefault  = 256 << 20 // what a partition of a rocket topic without max_bytes holds
 	rocketTotalDefault  = 4 << 30   // bytes of all rocket topics together
 	chunkBytesMin       = 4 << 10   // a rocket partition's first block of memory
 	chunkBytesMax       = 256 << 10 // and the largest, but for a message that is larger
@@ -43,21 +43,21 @@ const (
 
 // Limits of coordinated groups.
 const (
-	GroupMembersMax      = 256       // members of one group
+	groupMembersMax      = 256       // members of one group
 	GroupTopicsMax       = 64        // topics that a group handles
 	SessionMsMin         = 1000      // how long a member may stay silent
 	SessionMsMax         = 300_000   // the same, at most
-	CoordinatedGroupsMax = 10_000    // groups with members
-	MembersTotalMax      = 100_000   // members of all groups
-	SharesTotalMax       = 1_000_000 // partitions that groups handle together, when somebody joins: 24 MB
+	coordinatedGroupsMax = 10_000    // groups with members
+	membersTotalMax      = 100_000   // members of all groups
+	sharesTotalMax       = 1_000_000 // partitions that groups handle together, when somebody joins: 24 MB
 )
 
 // Limits of the schema registry.
 const (
-	SchemaBytesMax       = 256 << 10 // a schema's text and descriptors
-	SchemaNameBytesMax   = 1024      // the name of the message that it is about
-	SchemasMax           = 10_000    // schemas
-	SchemasTotalBytes    = 64 << 20  // of all schemas together
+	schemaBytesMax       = 256 << 10 // a schema's text and descriptors
+	schemaNameBytesMax   = 1024      // the name of the message that it is about
+	schemasMax           = 10_000    // schemas
+	schemasTotalBytes    = 64 << 20  // of all schemas together
 	schemaListInitial    = 16        // places in the list to begin with
 	schemaPendingInitial = 4         // the same for those in flight
 )
@@ -65,18 +65,18 @@ const (
 // Limits of pipelines.
 const (
 	PipelinesMax       = 1000
-	PipelineIDMax      = 1 << 30                // pipelines that a log may ever have had
+	pipelineIDMax      = 1 << 30                // pipelines that a log may ever have had
 	PipelineInputsMax  = 2                      // what a join reads
 	PipelineTextMax    = 1 << 20                // bytes of what one does
-	PipelineTextsMax   = 64 << 20               // of all together
+	pipelineTextsMax   = 64 << 20               // of all together
 	PipelinePagesMax   = 2 * TopicPartitionsMax // that one step reads
 	PipelineJournalMax = 64                     // steps whose pages are read again at most when one goes on elsewhere
 	PipelineStateMax   = 4 << 20                // bytes that its query may remember
-	PipelineStatesMax  = 512 << 20              // of all together
+	pipelineStatesMax  = 512 << 20              // of all together
 )
 
 // The prefix and the longest key together are what the encoding allows, no more and no less.
-const _ uint = record.IdemBytesMax - idemPrefixBytes - IdemKeyBytesMax
+const _ uint = record.IdemBytesMax - idemPrefixBytes - idemKeyBytesMax
 
 // Limits of the key-value store.
 const (

@@ -79,8 +79,8 @@ func (s *Shard) memberships() *memberships {
 	return &s.engine.memberships
 }
 
-// JoinGroup makes m a member, or one with these topics and this session. Errors: ErrGroupName, ErrMemberName,
-// ErrTopicName, ErrMemberTopics, ErrSession, ErrMemberLimit, and those of open.
+// JoinGroup makes m a member, or one with these topics and this session. Errors: errGroupName, errMemberName,
+// ErrTopicName, errMemberTopics, errSession, ErrMemberLimit, and those of open.
 func (s *Shard) JoinGroup(open Opener, group []byte, m Member) (Change, error) {
 	g := s.memberships()
 	if err := m.validate(group); err != nil {
@@ -120,8 +120,8 @@ func (g *memberships) admits(old *Membership, c *membersCommand) bool {
 			}
 		}
 	}
-	return members < GroupMembersMax && topics <= GroupTopicsMax && (old != nil || len(g.list) < CoordinatedGroupsMax) &&
-		g.members < MembersTotalMax && g.partitions+more <= SharesTotalMax
+	return members < groupMembersMax && topics <= GroupTopicsMax && (old != nil || len(g.list) < coordinatedGroupsMax) &&
+		g.members < membersTotalMax && g.partitions+more <= sharesTotalMax
 }
 
 // LeaveGroup takes those of the named members out that are in. Errors are those of open.
@@ -237,13 +237,13 @@ func (s *Shard) sizeOf(topic string) (id, partitions uint32) {
 func (m *Member) validate(group []byte) error {
 	switch {
 	case !ValidName(group):
-		return ErrGroupName
+		return errGroupName
 	case !ValidName(m.ID):
-		return ErrMemberName
+		return errMemberName
 	case len(m.Topics) < 1 || len(m.Topics) > GroupTopicsMax:
-		return ErrMemberTopics
+		return errMemberTopics
 	case m.SessionMs < SessionMsMin || m.SessionMs > SessionMsMax:
-		return ErrSession
+		return errSession
 	}
 	return validTopics(m.Topics)
 }
@@ -255,7 +255,7 @@ func validTopics(topics []string) error {
 			return ErrTopicName
 		}
 		if i > 0 && topics[i-1] >= name {
-			return ErrMemberTopics
+			return errMemberTopics
 		}
 	}
 	return nil
@@ -312,11 +312,11 @@ func readMembers(b []byte) (c membersCommand, err error) {
 // validate tells whether there may be such a command, whatever the group.
 func (c *membersCommand) validate() error {
 	if !ValidName(c.group) {
-		return ErrGroupName
+		return errGroupName
 	}
 	for i, m := range c.members {
 		if !ValidName(m) || i > 0 && c.members[i-1] >= m {
-			return ErrMemberName
+			return errMemberName
 		}
 	}
 	for i := range c.topics {
@@ -345,4 +345,4 @@ func (c *membersCommand) validate() error {
 }
 
 // Members are counted in 16 bits, those of one group in a share's 16 bits of a checkpoint less one.
-const _ uint = math.MaxUint16 - 1 - GroupMembersMax
+const _ uint = math.MaxUint16 - 1 - groupMembersMax

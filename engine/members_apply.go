@@ -104,7 +104,7 @@ func (m *Membership) join(c *membersCommand) error {
 		m.members[i] = member
 		return nil
 	}
-	if len(m.members) >= GroupMembersMax {
+	if len(m.members) >= groupMembersMax {
 		return ErrMemberLimit
 	}
 	at, _ := slices.BinarySearchFunc(m.members, member.ID, func(a Member, id string) int {

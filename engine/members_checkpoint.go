@@ -116,7 +116,7 @@ func restoreMembership(d *decoder, asOf uint64) (*Membership, error) {
 	if d.failed || uint64(members)*memberBytesMin+uint64(topics) > uint64(len(d.left)) {
 		return nil, errShort
 	}
-	if !ValidName(m.name) || members < 1 || members > GroupMembersMax || m.generation == 0 || m.generation > asOf {
+	if !ValidName(m.name) || members < 1 || members > groupMembersMax || m.generation == 0 || m.generation > asOf {
 		return nil, fmt.Errorf("group %q of %d members in generation %d is impossible", m.name, members, m.generation)
 	}
 	numbers := make([][]uint16, members)

@@ -175,7 +175,7 @@ func TestResetAndDeleteOfAGroup(t *testing.T) {
 	for err, c := range map[error]struct {
 		name   string
 		offset uint64
-	}{ErrOffsetAbove: {"g", 6}, ErrGroupName: {"", 0}} {
+	}{ErrOffsetAbove: {"g", 6}, errGroupName: {"", 0}} {
 		if got := s.ResetOffset(w.open[0], p, []byte(c.name), c.offset); got != err {
 			t.Error(got, err)
 		}

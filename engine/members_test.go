@@ -241,22 +241,22 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 		m     Member
 		want  error
 	}{
-		{"", Member{"a", 1000, []string{"t"}}, ErrGroupName},
-		{"g", Member{"", 1000, []string{"t"}}, ErrMemberName},
-		{"g", Member{"a b", 1000, []string{"t"}}, ErrMemberName},
-		{"g", Member{"a", 999, []string{"t"}}, ErrSession},
-		{"g", Member{"a", SessionMsMax + 1, []string{"t"}}, ErrSession},
-		{"g", Member{"a", 1000, nil}, ErrMemberTopics},
-		{"g", Member{"a", 1000, many}, ErrMemberTopics},
-		{"g", Member{"a", 1000, []string{"t", "t"}}, ErrMemberTopics},
-		{"g", Member{"a", 1000, []string{"t", "s"}}, ErrMemberTopics},
+		{"", Member{"a", 1000, []string{"t"}}, errGroupName},
+		{"g", Member{"", 1000, []string{"t"}}, errMemberName},
+		{"g", Member{"a b", 1000, []string{"t"}}, errMemberName},
+		{"g", Member{"a", 999, []string{"t"}}, errSession},
+		{"g", Member{"a", SessionMsMax + 1, []string{"t"}}, errSession},
+		{"g", Member{"a", 1000, nil}, errMemberTopics},
+		{"g", Member{"a", 1000, many}, errMemberTopics},
+		{"g", Member{"a", 1000, []string{"t", "t"}}, errMemberTopics},
+		{"g", Member{"a", 1000, []string{"t", "s"}}, errMemberTopics},
 		{"g", Member{"a", 1000, []string{"/"}}, ErrTopicName},
 	} {
 		if ch, err := w.coordinator().JoinGroup(w.opener(), []byte(c.group), c.m); err != c.want || ch != (Change{}) {
 			t.Errorf("%q %+v: %v, want %v", c.group, c.m, err, c.want)
 		}
 	}
-	for i := range GroupMembersMax {
+	for i := range groupMembersMax {
 		w.join("g", fmt.Sprintf("m%03d", i), "t")
 	}
 	if _, err := w.coordinator().JoinGroup(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}}); err != ErrMemberLimit {

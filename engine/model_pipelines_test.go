@@ -149,14 +149,14 @@ func (m *model) stepPipeline() {
 	switch m.rng.IntN(12) {
 	case 0:
 		step.Number++
-		wantErr = ErrStale
+		wantErr = errStale
 	case 1:
 		pg.From++
-		wantErr = ErrStale
+		wantErr = errStale
 	case 2:
 		if step.Number > 0 {
 			step.Number--
-			wantErr = ErrStale
+			wantErr = errStale
 		}
 	}
 	pg.To = pg.From + 1 + uint64(m.rng.IntN(4))

@@ -408,7 +408,7 @@ func (m *model) register() {
 	if i := slices.Index(m.schemas, text); i >= 0 {
 		want = Registration{ID: uint32(i + 1)}
 	}
-	got, err := m.w.coordinator().RegisterSchema(m.w.opener(), &Schema{Type: SchemaAvro, Text: text})
+	got, err := m.w.coordinator().RegisterSchema(m.w.opener(), &Schema{Type: schemaAvro, Text: text})
 	if got != want || err != nil {
 		m.fail("registration of %s: %+v %v, want %+v", text, got, err, want)
 	}

@@ -180,7 +180,7 @@ func (e *Engine) PipelineByID(id uint32) *Pipeline { return e.pipelines.now().ge
 
 // CreatePipeline brings a pipeline into being with a command in the batch that open returns. It must be called on the catalogue's
 // shard; spec is not kept. Change.Made: it will exist, if nothing else happens. Neither: it exists. Errors: ErrPipelineName, ErrPipelineText,
-// ErrPipelineInputs, ErrPipelineExists, ErrNoTopic, ErrNoPartition, ErrNotSealed, ErrPipelineLimit, and those of open.
+// ErrPipelineInputs, ErrPipelineExists, ErrNoTopic, ErrNoPartition, errNotSealed, ErrPipelineLimit, and those of open.
 func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {
@@ -200,7 +200,7 @@ func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) 
 	if err := s.engine.checkPipelineTopics(spec); err != nil {
 		return Change{}, err
 	}
-	if n := len(f.creating); len(list.all)+n >= PipelinesMax || list.last > PipelineIDMax-uint32(n)-1 || list.bytes+f.bytes+len(spec.Text) > PipelineTextsMax {
+	if n := len(f.creating); len(list.all)+n >= PipelinesMax || list.last > pipelineIDMax-uint32(n)-1 || list.bytes+f.bytes+len(spec.Text) > pipelineTextsMax {
 		return Change{}, ErrPipelineLimit
 	}
 	body := spec.appendTo(nil)
@@ -224,7 +224,7 @@ func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 	case into.Partition(spec.Into.Partition) == nil:
 		return ErrNoPartition
 	case into.Mode() != Sealed:
-		return ErrNotSealed
+		return errNotSealed
 	}
 	for i := range spec.Inputs {
 		in := &spec.Inputs[i]
@@ -234,7 +234,7 @@ func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 		case !in.All && t.Partition(in.Partition) == nil:
 			return ErrNoPartition
 		case t.Mode() != Sealed:
-			return ErrNotSealed
+			return errNotSealed
 		}
 	}
 	return nil
@@ -318,7 +318,7 @@ func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live 
 		return nil
 	}
 	list := ps.now()
-	p := list.get(uint32(min(sec.Base, PipelineIDMax+1)))
+	p := list.get(uint32(min(sec.Base, pipelineIDMax+1)))
 	if p == nil || len(sec.Body) > 0 || sec.Stream != (record.Stream{}) {
 		return fmt.Errorf("delete pipeline %d in stream %v with a body of %d bytes: %w", sec.Base, sec.Stream, len(sec.Body), ErrDiverged)
 	}
@@ -372,7 +372,7 @@ func readPipeline(id, created uint64, b []byte) (*Pipeline, error) {
 		zero |= p.spec.readInput(&d)
 	}
 	p.spec.Text = bytes.Clone(d.bytes(uint64(text)))
-	if d.failed || len(d.left) > 0 || version != pipelineVersion || zero != 0 || id < 1 || id > PipelineIDMax {
+	if d.failed || len(d.left) > 0 || version != pipelineVersion || zero != 0 || id < 1 || id > pipelineIDMax {
 		return nil, fmt.Errorf("pipeline %d in %d bytes: %w", id, len(b), record.ErrMalformed)
 	}
 	return p, p.spec.validate()

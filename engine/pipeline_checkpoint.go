@@ -59,7 +59,7 @@ func restorePipelines(e *Engine, d *decoder) error {
 	switch {
 	case d.failed || uint64(count)*pipelineBytesMin > uint64(len(d.left)):
 		return errShort
-	case ps.asOf != 0 || asOf == 0 || last == 0 || last > PipelineIDMax:
+	case ps.asOf != 0 || asOf == 0 || last == 0 || last > pipelineIDMax:
 		return fmt.Errorf("pipelines up to %d as of %d: are there already, or too early", last, asOf)
 	}
 	list := &pipelineList{}
@@ -151,7 +151,7 @@ func restoreProgress(e *Engine, d *decoder) error {
 	last := uint32(0)
 	for range d.u32() {
 		c := capturedProgress{id: d.u32()}
-		if d.failed || c.id <= last || c.id > PipelineIDMax {
+		if d.failed || c.id <= last || c.id > pipelineIDMax {
 			return fmt.Errorf("progress of pipeline %d behind %d", c.id, last)
 		}
 		last = c.id

@@ -17,7 +17,7 @@ import (
 // and one shard applies them: either both happened or neither, and no checkpoint can have the one without the other.
 //
 // Steps are numbered, and a page begins where the one before of the same input partition ended. A step that follows from anything but what
-// was applied and what is in flight is refused with ErrStale: a second runner, or one whose leadership is over, cannot write twice.
+// was applied and what is in flight is refused with errStale: a second runner, or one whose leadership is over, cannot write twice.
 //
 // What the query remembers between messages (open windows, unmatched rows) is bytes to the engine. It would be too much to log with every step,
 // and need not be: the same messages in the same order give it again. So now and then a step brings it along, and from there on the engine
@@ -157,8 +157,8 @@ func (g *PipelineProgress) capture() PipelineProgress {
 }
 
 // StepPipeline adds a step and its rows to b, which must have room for both. Rows' sizes must be within the limits of package
-// record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; ErrStale when the step does not follow;
-// ErrPipelineState when the query remembers too much, ErrPipelineJournal when this step must say what.
+// record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when the step does not follow;
+// ErrPipelineState when the query remembers too much, errPipelineJournal when this step must say what.
 func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
 	s.mustOwnSealed(p)
 	pipe := s.engine.PipelineByID(step.Pipeline)
@@ -207,10 +207,10 @@ func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) e
 	}
 	switch {
 	case step.Number != st.applied.Steps+uint64(len(st.pending)), !st.follows(&pipe.spec, step.Pages):
-		return ErrStale
+		return errStale
 	case !step.HasState && journal >= PipelineJournalMax:
-		return ErrPipelineJournal
-	case len(step.State) > PipelineStateMax, e.pipelines.states.Load()+int64(len(step.State)-len(st.applied.State)) > PipelineStatesMax:
+		return errPipelineJournal
+	case len(step.State) > PipelineStateMax, e.pipelines.states.Load()+int64(len(step.State)-len(st.applied.State)) > pipelineStatesMax:
 		return ErrPipelineState
 	}
 	return nil

@@ -87,21 +87,21 @@ func TestStepsFollowEachOther(t *testing.T) {
 			t.Fatalf("%s: %v, want %v", what, got, want)
 		}
 	}
-	want("a page from before the start", w.step(p, PipelineStep{PipelineRead: page(0, 4, 6)}), ErrStale)
-	want("a page behind the start", w.step(p, PipelineStep{PipelineRead: page(0, 6, 7)}), ErrStale)
-	want("step 1 as the first", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}), ErrStale)
+	want("a page from before the start", w.step(p, PipelineStep{PipelineRead: page(0, 4, 6)}), errStale)
+	want("a page behind the start", w.step(p, PipelineStep{PipelineRead: page(0, 6, 7)}), errStale)
+	want("step 1 as the first", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}), errStale)
 	want("first", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), nil)
-	want("the same again, in flight", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), ErrStale)
-	want("the same page as the next step", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}, "a"), ErrStale)
+	want("the same again, in flight", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), errStale)
+	want("the same page as the next step", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}, "a"), errStale)
 	want("second, while the first is in flight", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 8)}), nil)
 	want("another partition, without a start", w.step(p, PipelineStep{Number: 2, PipelineRead: page(1, 0, 4)}, "b", "c"), nil)
 	if g := w.progress(p); g.Steps != 0 || g.InFlight != 3 || w.into(p).Next() != 0 {
 		t.Fatalf("in flight: %+v", g)
 	}
 	w.commit()
-	want("two pages, of which one does not follow", w.step(p, PipelineStep{Number: 3, PipelineRead: pages(PipelinePage{0, 0, 8, 9}, PipelinePage{0, 1, 3, 5})}), ErrStale)
-	want("the same again, applied", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), ErrStale)
-	want("another runner that has seen the first step only", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 9)}, "a"), ErrStale)
+	want("two pages, of which one does not follow", w.step(p, PipelineStep{Number: 3, PipelineRead: pages(PipelinePage{0, 0, 8, 9}, PipelinePage{0, 1, 3, 5})}), errStale)
+	want("the same again, applied", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), errStale)
+	want("another runner that has seen the first step only", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 9)}, "a"), errStale)
 	g := w.progress(p)
 	if g.Steps != 3 || g.Rows != 3 || g.InFlight != 0 || p.Position(&g, 0, 0) != 8 || p.Position(&g, 0, 1) != 4 || len(g.Journal) != 3 {
 		t.Fatalf("%+v", g)
@@ -145,7 +145,7 @@ func TestStepsThatAreRefused(t *testing.T) {
 		}
 	}
 	next := PipelineStep{Number: PipelineJournalMax, PipelineRead: page(0, PipelineJournalMax, PipelineJournalMax+1)}
-	if err := w.step(p, next); err != ErrPipelineJournal {
+	if err := w.step(p, next); err != errPipelineJournal {
 		t.Fatal(err)
 	}
 	next.HasState = true
@@ -185,7 +185,7 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	a, b := w.pipe("a", from, to), w.pipe("b", from, to)
-	w.e.pipelines.states.Store(PipelineStatesMax - 10)
+	w.e.pipelines.states.Store(pipelineStatesMax - 10)
 	if err := w.step(a, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 10)}); err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.commit()
-	if n := w.e.pipelines.states.Load(); n != PipelineStatesMax-10 {
+	if n := w.e.pipelines.states.Load(); n != pipelineStatesMax-10 {
 		t.Fatal("after a deletion", n)
 	}
 }
@@ -230,10 +230,10 @@ func TestPipelinesThatMayNotBe(t *testing.T) {
 		"keys":             {func(p *PipelineSpec) { p.Into.Topic = kvTopic }, ErrPipelineInputs},
 		"no output":        {func(p *PipelineSpec) { p.Into.Topic = 9 }, ErrNoTopic},
 		"output partition": {func(p *PipelineSpec) { p.Into.Partition = 1 }, ErrNoPartition},
-		"rocket output":    {func(p *PipelineSpec) { p.Into.Topic = rocket.ID() }, ErrNotSealed},
+		"rocket output":    {func(p *PipelineSpec) { p.Into.Topic = rocket.ID() }, errNotSealed},
 		"no input":         {func(p *PipelineSpec) { p.Inputs[0].Topic = 9 }, ErrNoTopic},
 		"input partition":  {func(p *PipelineSpec) { p.Inputs[0] = PipelineInput{Topic: from.ID(), Partition: 2, Start: []uint64{0}} }, ErrNoPartition},
-		"rocket input":     {func(p *PipelineSpec) { p.Inputs[0].Topic = rocket.ID() }, ErrNotSealed},
+		"rocket input":     {func(p *PipelineSpec) { p.Inputs[0].Topic = rocket.ID() }, errNotSealed},
 		"nothing":          {func(*PipelineSpec) {}, nil},
 	} {
 		w.start(w.recovered(Config{}, nil, 0)) // nothing is in flight
@@ -319,7 +319,7 @@ func TestPipelineLimits(t *testing.T) {
 	}
 	w = newWorld(t, Config{})
 	from, to = w.topic("from", 1), w.topic("to", 1)
-	for i := range PipelineTextsMax / PipelineTextMax {
+	for i := range pipelineTextsMax / PipelineTextMax {
 		if err := create(fmt.Sprint(i), PipelineTextMax); err != nil {
 			t.Fatal(err)
 		}
@@ -415,7 +415,7 @@ func TestStepsInFlightAreRolledBack(t *testing.T) {
 	index := w.append(shard)
 	w.pending[shard] = nil
 	applyEverywhere(t, w.e, w.frame(int(index)))
-	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1)}, "a"); err != ErrStale {
+	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1)}, "a"); err != errStale {
 		t.Fatal(err)
 	}
 	if err := w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 1, 2)}, "b"); err != nil {

@@ -31,7 +31,7 @@ type Append struct {
 
 // Produce gives r the partition's next offset and encodes it into b. The caller has checked that b has
 // room, and keeps r's sizes within the limits of package record. It does not allocate, does not keep r, and an
-// r.Idem counts only with r.HasIdem. Errors, with nothing appended: ErrIdemKey, ErrOffset.
+// r.Idem counts only with r.HasIdem. Errors, with nothing appended: errIdemKey, ErrOffset.
 func (s *Shard) Produce(b *record.Batch, p *Partition, r *record.Record, opt ProduceOptions) (Append, error) {
 	s.mustOwnSealed(p)
 	if !r.HasIdem {
@@ -73,16 +73,16 @@ type BatchProduce struct {
 
 // BeginProduce starts a produce of exactly count records under one idempotency key, if has is set. Where the key
 // is known, dup says so and there is nothing to add. All or nothing is up to the caller: once Add was called, it
-// must go on to End. Errors: ErrCount, ErrIdemKey, ErrOffset.
+// must go on to End. Errors: errCount, errIdemKey, ErrOffset.
 func (s *Shard) BeginProduce(b *record.Batch, p *Partition, count uint32, key []byte, has bool, opt ProduceOptions) (m BatchProduce, dup Append, err error) {
 	s.mustOwnSealed(p)
 	if count == 0 {
-		return m, dup, ErrCount
+		return m, dup, errCount
 	}
 	m = BatchProduce{shard: s, batch: b, p: p, first: p.assigned, count: count}
 	if has {
-		if len(key) == 0 || len(key) > IdemKeyBytesMax {
-			return BatchProduce{}, dup, ErrIdemKey
+		if len(key) == 0 || len(key) > idemKeyBytesMax {
+			return BatchProduce{}, dup, errIdemKey
 		}
 		m.hash = hashKey(key)
 		if dup, ok := s.findDuplicate(b, p, m.hash); ok {

@@ -116,13 +116,13 @@ func TestBadIdempotencyKeys(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	r := &record.Record{HasIdem: true}
-	for _, key := range []string{"", strings.Repeat("x", IdemKeyBytesMax+1)} {
+	for _, key := range []string{"", strings.Repeat("x", idemKeyBytesMax+1)} {
 		r.Idem = []byte(key)
-		if _, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{}); !errors.Is(err, ErrIdemKey) {
+		if _, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{}); !errors.Is(err, errIdemKey) {
 			t.Fatalf("key of %d bytes: %v", len(key), err)
 		}
 	}
-	longest := strings.Repeat("x", IdemKeyBytesMax)
+	longest := strings.Repeat("x", idemKeyBytesMax)
 	w.must(p, "", longest, Append{Offset: 0, Count: 1})
 	w.commit()
 	w.must(p, "", longest, Append{Offset: 0, Count: 1, Duplicate: true})
@@ -152,7 +152,7 @@ func TestManyIsOneProduce(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	w.must(p, "a", "k", Append{Offset: 1, Count: 3, Duplicate: true}) // a single produce with the batch's key
-	if _, err := w.many(p, "x"); !errors.Is(err, ErrCount) {
+	if _, err := w.many(p, "x"); !errors.Is(err, errCount) {
 		t.Fatal("no records:", err)
 	}
 	r := w.recovered(Config{Shards: 2}, nil, 0)
@@ -258,11 +258,11 @@ func TestGroupNamesAndLimit(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	for _, name := range []string{"", ".", "a/b", strings.Repeat("x", 250)} {
-		if _, err := w.commitOffset(p, name, 0); !errors.Is(err, ErrGroupName) {
+		if _, err := w.commitOffset(p, name, 0); !errors.Is(err, errGroupName) {
 			t.Fatalf("group %q: %v", name, err)
 		}
 	}
-	for i := range GroupsPerPartition {
+	for i := range groupsPerPartition {
 		if _, err := w.commitOffset(p, "g"+string(rune('a'+i%26))+strings.Repeat("x", i/26%200)+strings.Repeat("y", i/5200), 0); err != nil {
 			t.Fatal(i, err)
 		}

@@ -11,7 +11,7 @@ import (
 // Either takes effect in its place in the log, whatever commits are in flight around it: a commit that was
 // ignored because it came before a reset was answered as if the two had come in that order.
 
-// ResetOffset sets a group's committed offset, the next one to read, with a command in b. Errors: ErrGroupName,
+// ResetOffset sets a group's committed offset, the next one to read, with a command in b. Errors: errGroupName,
 // ErrGroupLimit; ErrOffsetBelow and ErrOffsetAbove when offset is not between Floor and Next.
 func (s *Shard) ResetOffset(b *record.Batch, p *Partition, name []byte, offset uint64) error {
 	s.mustOwn(p)
@@ -21,8 +21,8 @@ func (s *Shard) ResetOffset(b *record.Batch, p *Partition, name []byte, offset u
 	case offset > p.Next():
 		return ErrOffsetAbove
 	case !ValidName(name):
-		return ErrGroupName
-	case p.groups[string(name)] == nil && len(p.groups) >= GroupsPerPartition:
+		return errGroupName
+	case p.groups[string(name)] == nil && len(p.groups) >= groupsPerPartition:
 		return ErrGroupLimit
 	}
 	b.AppendCommand(record.SectionGroupReset, p.stream, offset, name)

@@ -12,7 +12,7 @@ import (
 // decode is a bug or another version's; still nothing in them is believed: every count is held against the
 // bytes that are left before anything is made for it, and what the engine takes for granted is checked.
 
-// Restore fills an engine that is still empty from EncodeCheckpoint's bytes. Errors wrap ErrCheckpoint;
+// Restore fills an engine that is still empty from EncodeCheckpoint's bytes. Errors wrap errCheckpoint;
 // the engine must be thrown away after one.
 func (e *Engine) Restore(payload []byte) error {
 	if e.catalogue.topics().last > 0 || e.replayed > 0 {
@@ -21,15 +21,15 @@ func (e *Engine) Restore(payload []byte) error {
 	d := decoder{left: payload}
 	magic, version, parts := d.u32(), d.u32(), d.u32()
 	if d.failed || magic != checkpointMagic || version < 1 || version > checkpointVersion {
-		return fmt.Errorf("magic %#x version %d: %w", magic, version, ErrCheckpoint)
+		return fmt.Errorf("magic %#x version %d: %w", magic, version, errCheckpoint)
 	}
 	for i := range parts {
 		part := decoder{left: d.bytes(d.partSize(version)), version: version}
 		if d.failed {
-			return fmt.Errorf("part %d of %d is cut short: %w", i, parts, ErrCheckpoint)
+			return fmt.Errorf("part %d of %d is cut short: %w", i, parts, errCheckpoint)
 		}
 		if err := e.restorePart(&part); err != nil {
-			return fmt.Errorf("part %d: %w: %w", i, err, ErrCheckpoint)
+			return fmt.Errorf("part %d: %w: %w", i, err, errCheckpoint)
 		}
 	}
 	for _, s := range e.shards {
@@ -92,7 +92,7 @@ func (e *Engine) restoreTopic(d *decoder, before uint32) (id uint32, err error) 
 
 // restoreDeleted takes out the topics of count ids behind before, which other parts may know.
 func (e *Engine) restoreDeleted(before uint32, count uint64) (id uint32, err error) {
-	if count == 0 || count > TopicIDMax || uint64(before)+count > TopicIDMax {
+	if count == 0 || count > topicIDMax || uint64(before)+count > topicIDMax {
 		return 0, fmt.Errorf("%d deleted topics behind %d", count, before)
 	}
 	known := e.catalogue.topics()
@@ -263,7 +263,7 @@ func (d *decoder) varint() uint64 {
 // end is an error if bytes are left over or were missing.
 func (d *decoder) end() error {
 	if d.failed || len(d.left) > 0 {
-		return fmt.Errorf("%d bytes left over, cut short %v: %w", len(d.left), d.failed, ErrCheckpoint)
+		return fmt.Errorf("%d bytes left over, cut short %v: %w", len(d.left), d.failed, errCheckpoint)
 	}
 	return nil
 }

@@ -300,7 +300,7 @@ func TestCapturedSparseIndexStays(t *testing.T) {
 			continue
 		}
 		c := w.e.Shard(0).Capture()
-		want := slices.Clone(c.AppendTo(nil))
+		want := slices.Clone(c.appendTo(nil))
 		for range 50 {
 			w.produce(p, "v", "")
 			w.commit()
@@ -309,7 +309,7 @@ func TestCapturedSparseIndexStays(t *testing.T) {
 		at := p.MarkBelow(p.Next() - 60)
 		w.e.Shard(0).CutBefore(w.open[0], p, at)
 		w.commit()
-		if !slices.Equal(want, c.AppendTo(nil)) {
+		if !slices.Equal(want, c.appendTo(nil)) {
 			t.Fatal("a capture changed")
 		}
 	}

@@ -50,7 +50,7 @@ func newRocket(e *Engine, p Policy) *rocket {
 func (r *rocket) limit(p Policy) {
 	r.ttlMs, r.maxBytes = p.TTLMs, p.MaxBytes
 	if r.maxBytes == 0 {
-		r.maxBytes = RocketBytesDefault
+		r.maxBytes = rocketBytesDefault
 	}
 }
 
@@ -140,7 +140,7 @@ func (s *Shard) BeginRocket(p *Partition, count uint32, opt ProduceOptions, nowM
 		panic("bug: produce to a rocket topic without a range")
 	}
 	if count == 0 {
-		return BatchProduce{}, ErrCount
+		return BatchProduce{}, errCount
 	}
 	if err := opt.check(p); err != nil {
 		return BatchProduce{}, err

@@ -392,11 +392,11 @@ func TestRocketCheckpointsHoldEndsOfRanges(t *testing.T) {
 	at := bytes.Index(good, append(bytes.Clone(end), end...)) // floor and end
 	bad := bytes.Clone(good)
 	bad[at]++ // floor and end differ
-	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{bad})); !errors.Is(err, ErrCheckpoint) {
+	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{bad})); !errors.Is(err, errCheckpoint) {
 		t.Errorf("floor %d: %v", bad[at], err)
 	}
 	bad[at+8]++ // they are equal, and inside a range
-	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{bad})); !errors.Is(err, ErrCheckpoint) {
+	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{bad})); !errors.Is(err, errCheckpoint) {
 		t.Errorf("floor and end inside a range: %v", err)
 	}
 }

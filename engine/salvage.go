@@ -97,7 +97,7 @@ func (v *Salvager) prepareCreate(sec *record.Section) error {
 // prepareSchema fills the ids of missing schemas: messages name the later ones by id.
 func (v *Salvager) prepareSchema(id uint64) error {
 	for next := uint64(len(v.Schemas())) + 1; next < id; next++ {
-		empty := Schema{Type: SchemaAvro, Text: fmt.Sprintf(`{"type":"record","name":"lost%d","fields":[]}`, next)}
+		empty := Schema{Type: schemaAvro, Text: fmt.Sprintf(`{"type":"record","name":"lost%d","fields":[]}`, next)}
 		body, err := empty.encode()
 		if err == nil {
 			err = v.schemas.add(next, body)

@@ -20,20 +20,20 @@ import (
 
 // The types of schemas, by their names in the HTTP interface.
 const (
-	SchemaAvro  = "avro"
-	SchemaProto = "proto"
+	schemaAvro  = "avro"
+	schemaProto = "proto"
 )
 
 // schemaTypes are the types by their numbers in the log, less one.
-var schemaTypes = [...]string{SchemaAvro, SchemaProto}
+var schemaTypes = [...]string{schemaAvro, schemaProto}
 
 // Schema is a registered schema. It never changes and may be used from any goroutine; its slice must not be written to.
 type Schema struct {
 	ID            uint32
-	Type          string // SchemaAvro or SchemaProto
+	Type          string // schemaAvro or schemaProto
 	Text          string // may be empty where there is a descriptor set
-	DescriptorSet []byte // a FileDescriptorSet, of SchemaProto; may be empty where there is a text
-	Message       string // the message that is meant, of SchemaProto; may be empty
+	DescriptorSet []byte // a FileDescriptorSet, of schemaProto; may be empty where there is a text
+	Message       string // the message that is meant, of schemaProto; may be empty
 }
 
 // schemaKey tells schemas apart by what they say.
@@ -84,7 +84,7 @@ func (e *Engine) Schemas() []*Schema {
 }
 
 // RegisterSchema gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count, and what sc
-// refers to is not kept. It must be called on the catalogue's shard. Errors: ErrSchemaType, ErrSchemaSize, ErrSchemaLimit, and
+// refers to is not kept. It must be called on the catalogue's shard. Errors: errSchemaType, ErrSchemaSize, ErrSchemaLimit, and
 // those of open.
 func (s *Shard) RegisterSchema(open Opener, sc *Schema) (Registration, error) {
 	s.mustBeCatalogue()
@@ -100,7 +100,7 @@ func (s *Shard) RegisterSchema(open Opener, sc *Schema) (Registration, error) {
 		return Registration{ID: f.id, Batch: f.batch}, nil
 	}
 	id := uint32(len(s.engine.Schemas()) + len(r.pending.by) + 1)
-	if id > SchemasMax || r.bytes+r.pending.bytes+len(body) > SchemasTotalBytes {
+	if id > schemasMax || r.bytes+r.pending.bytes+len(body) > schemasTotalBytes {
 		return Registration{}, ErrSchemaLimit
 	}
 	b, err := open(len(body))
@@ -159,8 +159,8 @@ func (sc *Schema) validate() error {
 	size := len(sc.Text) + len(sc.DescriptorSet)
 	switch {
 	case sc.kind() == 0:
-		return ErrSchemaType
-	case size < 1 || size > SchemaBytesMax || len(sc.Message) > SchemaNameBytesMax:
+		return errSchemaType
+	case size < 1 || size > schemaBytesMax || len(sc.Message) > schemaNameBytesMax:
 		return ErrSchemaSize
 	}
 	return nil
@@ -208,7 +208,7 @@ func (r *schemas) add(id uint64, body []byte) error {
 	}
 	key := schemaKey(sha256.Sum256(body))
 	switch same := r.ids[key]; {
-	case id != uint64(len(list))+1 || id > SchemasMax:
+	case id != uint64(len(list))+1 || id > schemasMax:
 		return fmt.Errorf("schema %d behind %d", id, len(list))
 	case same != 0:
 		return fmt.Errorf("schema %d is schema %d", id, same)

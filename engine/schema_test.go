@@ -25,11 +25,11 @@ func (w *world) register(sc Schema) Registration {
 // sampleSchemas has schemas of all kinds.
 func sampleSchemas(t testing.TB) *world {
 	w := newWorld(t, Config{})
-	w.register(Schema{Type: SchemaAvro, Text: `{"type":"string"}`})
-	w.register(Schema{Type: SchemaProto, Text: "message M {}", Message: "M"})
+	w.register(Schema{Type: schemaAvro, Text: `{"type":"string"}`})
+	w.register(Schema{Type: schemaProto, Text: "message M {}", Message: "M"})
 	w.commit()
 	w.topic("t", 1)
-	w.register(Schema{Type: SchemaProto, DescriptorSet: []byte{1, 2, 3}, Message: "a.b.C"})
+	w.register(Schema{Type: schemaProto, DescriptorSet: []byte{1, 2, 3}, Message: "a.b.C"})
 	w.commit()
 	return w
 }
@@ -37,7 +37,7 @@ func sampleSchemas(t testing.TB) *world {
 func TestSchemasHaveIDs(t *testing.T) {
 	w := newWorld(t, Config{Shards: 3})
 	b := w.open[CatalogueShard]
-	a, p := Schema{Type: SchemaAvro, Text: "x"}, Schema{Type: SchemaProto, Text: "x"}
+	a, p := Schema{Type: schemaAvro, Text: "x"}, Schema{Type: schemaProto, Text: "x"}
 	if got := w.register(a); got != (Registration{1, true, b}) {
 		t.Fatalf("first: %+v", got)
 	}
@@ -54,7 +54,7 @@ func TestSchemasHaveIDs(t *testing.T) {
 	if got := w.register(p); got != (Registration{2, false, nil}) || !w.open[CatalogueShard].Empty() {
 		t.Fatalf("again, applied: %+v", got)
 	}
-	if sc := w.e.SchemaByID(2); sc == nil || sc.Type != SchemaProto || sc.Text != "x" || sc.ID != 2 {
+	if sc := w.e.SchemaByID(2); sc == nil || sc.Type != schemaProto || sc.Text != "x" || sc.ID != 2 {
 		t.Fatalf("%+v", sc)
 	}
 	for _, id := range []uint32{0, 3, 1<<32 - 1} {
@@ -64,10 +64,10 @@ func TestSchemasHaveIDs(t *testing.T) {
 	}
 	// What differs in anything is another schema.
 	for i, sc := range []Schema{
-		{Type: SchemaProto, Text: "x", Message: "M"},
-		{Type: SchemaProto, DescriptorSet: []byte("x")},
-		{Type: SchemaProto, Text: "x", DescriptorSet: []byte("x")},
-		{Type: SchemaProto, Message: "x", DescriptorSet: []byte("x")},
+		{Type: schemaProto, Text: "x", Message: "M"},
+		{Type: schemaProto, DescriptorSet: []byte("x")},
+		{Type: schemaProto, Text: "x", DescriptorSet: []byte("x")},
+		{Type: schemaProto, Message: "x", DescriptorSet: []byte("x")},
 	} {
 		if got := w.register(sc); got.ID != uint32(i)+3 {
 			t.Fatalf("%+v: %+v", sc, got)
@@ -77,42 +77,42 @@ func TestSchemasHaveIDs(t *testing.T) {
 
 func TestSchemasThatMayNotBe(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
-	large := strings.Repeat("x", SchemaBytesMax)
+	large := strings.Repeat("x", schemaBytesMax)
 	for name, c := range map[string]struct {
 		sc   Schema
 		want error
 	}{
-		"type":        {Schema{Type: "json", Text: "x"}, ErrSchemaType},
-		"no type":     {Schema{Text: "x"}, ErrSchemaType},
-		"empty":       {Schema{Type: SchemaAvro}, ErrSchemaSize},
-		"large":       {Schema{Type: SchemaAvro, Text: large + "x"}, ErrSchemaSize},
-		"together":    {Schema{Type: SchemaProto, Text: large, DescriptorSet: []byte("x")}, ErrSchemaSize},
-		"long name":   {Schema{Type: SchemaProto, Text: "x", Message: strings.Repeat("x", SchemaNameBytesMax+1)}, ErrSchemaSize},
-		"as large as": {Schema{Type: SchemaProto, Text: large, Message: strings.Repeat("x", SchemaNameBytesMax)}, nil},
+		"type":        {Schema{Type: "json", Text: "x"}, errSchemaType},
+		"no type":     {Schema{Text: "x"}, errSchemaType},
+		"empty":       {Schema{Type: schemaAvro}, ErrSchemaSize},
+		"large":       {Schema{Type: schemaAvro, Text: large + "x"}, ErrSchemaSize},
+		"together":    {Schema{Type: schemaProto, Text: large, DescriptorSet: []byte("x")}, ErrSchemaSize},
+		"long name":   {Schema{Type: schemaProto, Text: "x", Message: strings.Repeat("x", schemaNameBytesMax+1)}, ErrSchemaSize},
+		"as large as": {Schema{Type: schemaProto, Text: large, Message: strings.Repeat("x", schemaNameBytesMax)}, nil},
 	} {
 		if _, err := w.coordinator().RegisterSchema(w.opener(), &c.sc); err != c.want {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	full := errors.New("full")
-	if _, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full }, &Schema{Type: SchemaAvro, Text: "y"}); err != full {
+	if _, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full }, &Schema{Type: schemaAvro, Text: "y"}); err != full {
 		t.Fatal(err)
 	}
-	if got := w.register(Schema{Type: SchemaAvro, Text: "y"}); got.ID != 2 {
+	if got := w.register(Schema{Type: schemaAvro, Text: "y"}); got.ID != 2 {
 		t.Fatalf("the id of a schema that found no batch is lost: %+v", got)
 	}
-	mustPanic(t, "another shard", func() { _, _ = w.e.Shard(1).RegisterSchema(w.opener(), &Schema{Type: SchemaAvro, Text: "y"}) })
+	mustPanic(t, "another shard", func() { _, _ = w.e.Shard(1).RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: "y"}) })
 }
 
 func TestSchemaLimits(t *testing.T) {
 	w := newWorld(t, Config{})
-	large := strings.Repeat("x", SchemaBytesMax-5)
+	large := strings.Repeat("x", schemaBytesMax-5)
 	n := 0
 	for ; ; n++ {
 		if n%16 == 0 {
 			w.commit() // some in flight, some applied: both count
 		}
-		_, err := w.coordinator().RegisterSchema(w.opener(), &Schema{Type: SchemaAvro, Text: fmt.Sprintf("%05d%s", n, large)})
+		_, err := w.coordinator().RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: fmt.Sprintf("%05d%s", n, large)})
 		if err == ErrSchemaLimit {
 			break
 		}
@@ -120,20 +120,20 @@ func TestSchemaLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want := SchemasTotalBytes / (SchemaBytesMax + schemaHeadBytes); n != want {
+	if want := schemasTotalBytes / (schemaBytesMax + schemaHeadBytes); n != want {
 		t.Fatalf("%d schemas fit, want %d", n, want)
 	}
 	w = newWorld(t, Config{})
-	for i := range SchemasMax {
-		if w.register(Schema{Type: SchemaAvro, Text: fmt.Sprint(i)}); i%3000 == 0 {
+	for i := range schemasMax {
+		if w.register(Schema{Type: schemaAvro, Text: fmt.Sprint(i)}); i%3000 == 0 {
 			w.commit()
 		}
 	}
-	if _, err := w.coordinator().RegisterSchema(w.opener(), &Schema{Type: SchemaAvro, Text: "one more"}); err != ErrSchemaLimit {
+	if _, err := w.coordinator().RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: "one more"}); err != ErrSchemaLimit {
 		t.Fatal(err)
 	}
 	w.commit()
-	if sc := w.e.SchemaByID(SchemasMax); sc == nil || sc.Text != fmt.Sprint(SchemasMax-1) {
+	if sc := w.e.SchemaByID(schemasMax); sc == nil || sc.Text != fmt.Sprint(schemasMax-1) {
 		t.Fatalf("%+v", sc)
 	}
 	sameState(t, w.e, w.recovered(Config{Shards: 2}, w.checkpoint(), len(w.frames)))
@@ -142,11 +142,11 @@ func TestSchemaLimits(t *testing.T) {
 // What leadership was lost with has no id; what another leader gave it to keeps it.
 func TestSchemasInFlightAreRolledBack(t *testing.T) {
 	w := newWorld(t, Config{})
-	w.register(Schema{Type: SchemaAvro, Text: "lost"})
+	w.register(Schema{Type: schemaAvro, Text: "lost"})
 	b := w.open[0]
 	w.coordinator().Rollback()
 	w.open[0] = w.newBatch()
-	if got := w.register(Schema{Type: SchemaAvro, Text: "other"}); got.ID != 1 || !got.Made {
+	if got := w.register(Schema{Type: schemaAvro, Text: "other"}); got.ID != 1 || !got.Made {
 		t.Fatalf("%+v", got)
 	}
 	w.coordinator().Rollback()
@@ -156,10 +156,10 @@ func TestSchemasInFlightAreRolledBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.pending[0] = nil
-	if got := w.register(Schema{Type: SchemaAvro, Text: "lost"}); got != (Registration{1, false, nil}) {
+	if got := w.register(Schema{Type: schemaAvro, Text: "lost"}); got != (Registration{1, false, nil}) {
 		t.Fatalf("%+v", got)
 	}
-	if got := w.register(Schema{Type: SchemaAvro, Text: "other"}); got.ID != 2 || !got.Made {
+	if got := w.register(Schema{Type: schemaAvro, Text: "other"}); got.ID != 2 || !got.Made {
 		t.Fatalf("%+v", got)
 	}
 }
@@ -167,7 +167,7 @@ func TestSchemasInFlightAreRolledBack(t *testing.T) {
 func TestSchemasAfterACheckpoint(t *testing.T) {
 	w := sampleSchemas(t)
 	checkpoint, after := w.checkpoint(), len(w.frames)
-	w.register(Schema{Type: SchemaAvro, Text: "later"})
+	w.register(Schema{Type: schemaAvro, Text: "later"})
 	w.commit()
 	for from := range after + 1 { // replay may begin earlier than it would have to
 		e := w.recovered(Config{Shards: 2}, checkpoint, from)
@@ -177,10 +177,10 @@ func TestSchemasAfterACheckpoint(t *testing.T) {
 		}
 		x := &world{t: t, now: w.now, last: w.last, frames: w.frames}
 		x.start(e)
-		if got := x.register(Schema{Type: SchemaAvro, Text: `{"type":"string"}`}); got.ID != 1 || got.Made {
+		if got := x.register(Schema{Type: schemaAvro, Text: `{"type":"string"}`}); got.ID != 1 || got.Made {
 			t.Fatalf("%+v", got)
 		}
-		if got := x.register(Schema{Type: SchemaAvro, Text: "new"}); got.ID != 5 || !got.Made {
+		if got := x.register(Schema{Type: schemaAvro, Text: "new"}); got.ID != 5 || !got.Made {
 			t.Fatalf("%+v", got)
 		}
 	}
@@ -188,7 +188,7 @@ func TestSchemasAfterACheckpoint(t *testing.T) {
 
 func TestSchemaCommandsThatDoNotFollow(t *testing.T) {
 	good := func() []byte {
-		b, err := (&Schema{Type: SchemaProto, Text: "text", Message: "M"}).encode()
+		b, err := (&Schema{Type: schemaProto, Text: "text", Message: "M"}).encode()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,11 +215,11 @@ func TestSchemaCommandsThatDoNotFollow(t *testing.T) {
 		"text":        {record.Stream{}, 2, edited(7, 255)},
 		"no body":     {record.Stream{}, 2, nil},
 		"no text":     {record.Stream{}, 2, good()[:schemaHeadBytes]},
-		"large":       {record.Stream{}, 2, append(good(), make([]byte, SchemaBytesMax)...)},
+		"large":       {record.Stream{}, 2, append(good(), make([]byte, schemaBytesMax)...)},
 		"the same":    {record.Stream{}, 2, []byte{1, 0, 0, 0, 1, 0, 0, 0, 'x'}},
 	} {
 		w := newWorld(t, Config{})
-		w.register(Schema{Type: SchemaAvro, Text: "x"})
+		w.register(Schema{Type: schemaAvro, Text: "x"})
 		w.commit()
 		w.open[0].AppendCommand(record.SectionSchema, c.stream, c.id, c.body)
 		w.append(0)
@@ -289,7 +289,7 @@ func TestSchemasAreReadWhileSomeAreAdded(t *testing.T) {
 		})
 	}
 	for i := range 2000 {
-		w.register(Schema{Type: SchemaAvro, Text: fmt.Sprint(i + 1)})
+		w.register(Schema{Type: schemaAvro, Text: fmt.Sprint(i + 1)})
 		w.commit()
 	}
 	close(stop)

@@ -20,7 +20,7 @@ type Shard struct {
 	pendingKeys   map[pendingKey]pendingProduce // idempotency keys in flight
 	windows       []*Partition                  // the partitions that remember keys, in no particular order
 	sweepAt       int                           // the one in windows to sweep next
-	idem          [idemPrefixBytes + IdemKeyBytesMax]byte
+	idem          [idemPrefixBytes + idemKeyBytesMax]byte
 	pendingTopics pendingTopics // topics in flight; only on the catalogue's shard
 
 	pendingCommits map[*group]pendingCommit    // groups with a commit in flight

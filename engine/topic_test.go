@@ -40,7 +40,7 @@ func TestCreateTopic(t *testing.T) {
 		{"a/b", 1, 0, 0, ErrTopicName},
 		{"a", 0, 0, 0, ErrPartitions},
 		{"a", 1025, 0, 0, ErrPartitions},
-		{"a", 1, 9, 0, ErrMode},
+		{"a", 1, 9, 0, errMode},
 		{"a", 8, 0, Created, nil},
 		{"a", 8, 0, Pending, nil},
 		{"a", 9, 0, 0, ErrTopicExists},

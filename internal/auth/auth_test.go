@@ -81,14 +81,14 @@ func TestParseErrors(t *testing.T) {
 		{"a@/x", `token 1: unknown role ""`},
 		{"a@read/", "token 1: the prefix after the slash is empty"},
 		{"a@read/b c", "token 1: the prefix contains ' '"},
-		{"a@read/" + strings.Repeat("p", PrefixBytesMax+1), "token 1: the prefix is longer than 249 bytes"},
+		{"a@read/" + strings.Repeat("p", prefixBytesMax+1), "token 1: the prefix is longer than 249 bytes"},
 		{"a@Read", "token 1: unknown role (not shown"},
 		{":", "token 1: it is empty"},
 		{"a:", "token 2: it is empty"},
 		{"@read", "token 1: it is empty"},
 		{"a b", "token 1: it contains white space"},
 		{"ü", "token 1: it contains"},
-		{strings.Repeat("x", TokenBytesMax+1), "token 1: it is longer than 512 bytes"},
+		{strings.Repeat("x", tokenBytesMax+1), "token 1: it is longer than 512 bytes"},
 		{"a:b:a@read", "token 3: it is the same token as number 1"},
 	}
 	for _, tt := range tests {
@@ -103,7 +103,7 @@ func TestErrorsRepeatNoSecret(t *testing.T) {
 	const mark = "S3cretMark"
 	for _, text := range []string{
 		mark + "@nope", mark + ":" + mark, "p@" + mark, "p@read+" + mark, mark + " x", "x@" + strings.Repeat("q", 20),
-		mark + strings.Repeat("x", TokenBytesMax),
+		mark + strings.Repeat("x", tokenBytesMax),
 	} {
 		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), mark) || strings.Contains(err.Error(), "qqqq") {
 			t.Errorf("Parse(%.30q) = %v", text, err)
@@ -126,7 +126,7 @@ func TestTokensPrintNothingSecret(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	long := strings.Repeat("L", TokenBytesMax)
+	long := strings.Repeat("L", tokenBytesMax)
 	tokens := mustParse(t, "t1:t2@read:p@q@write:x/y+z==:"+long)
 	accepted := []string{
 		"Bearer t1", "bearer t1", "BEARER   t2", " Bearer t1\t", "Bearer p@q", "Bearer x/y+z==", "Bearer " + long,
@@ -143,12 +143,12 @@ func TestCheck(t *testing.T) {
 		basic("t1", ""), basic("t1", "x"), basic("u", "v:t1"), basic(strings.Repeat("u", 4000), "t1"), basic("u", "t1") + "=",
 	}
 	for _, header := range unknown {
-		if scope, err := tokens.Check([]byte(header)); !errors.Is(err, ErrUnknown) || scope != nil {
+		if scope, err := tokens.Check([]byte(header)); !errors.Is(err, errUnknown) || scope != nil {
 			t.Errorf("Check(%.40q) = %v, %v", header, scope, err)
 		}
 	}
 	for _, header := range []string{"", " ", "\t "} {
-		if scope, err := tokens.Check([]byte(header)); !errors.Is(err, ErrMissing) || scope != nil {
+		if scope, err := tokens.Check([]byte(header)); !errors.Is(err, errMissing) || scope != nil {
 			t.Errorf("Check(%q) = %v, %v", header, scope, err)
 		}
 	}
@@ -156,11 +156,11 @@ func TestCheck(t *testing.T) {
 
 func TestNoTokensKnowNobody(t *testing.T) {
 	for name, tokens := range map[string]*Tokens{"nil": nil, "zero": {}, "empty text": mustParse(t, "")} {
-		if _, err := tokens.Check([]byte("Bearer dev")); !errors.Is(err, ErrUnknown) {
+		if _, err := tokens.Check([]byte("Bearer dev")); !errors.Is(err, errUnknown) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if tokens.Len() != 0 {
-			t.Errorf("%s has %d tokens", name, tokens.Len())
+		if tokens.size() != 0 {
+			t.Errorf("%s has %d tokens", name, tokens.size())
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestParseFile(t *testing.T) {
 		return path
 	}
 	tokens, err := ParseFile(write("# shippers\n\n  t1@read \r\nwith:colon@write/logs\n\t# indented comment\nlast"))
-	if err != nil || tokens.Len() != 3 {
+	if err != nil || tokens.size() != 3 {
 		t.Fatalf("%v, %v", tokens, err)
 	}
 	for header, want := range map[string]string{"Bearer t1": "read", "Bearer with:colon": "write/logs", basic("u", "with:colon"): "write/logs", "Bearer last": "read+write+admin"} {
@@ -232,7 +232,7 @@ func TestDigestsAreSalted(t *testing.T) {
 
 func TestTooManyTokens(t *testing.T) {
 	var text strings.Builder
-	for i := range TokensMax + 1 {
+	for i := range tokensMax + 1 {
 		fmt.Fprintf(&text, "%d:", i)
 	}
 	all := strings.TrimSuffix(text.String(), ":")

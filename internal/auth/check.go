@@ -11,13 +11,13 @@ import (
 )
 
 // Check looks up the value of an Authorization field, "Bearer T" or "Basic base64(anyone:T)". It
-// returns ErrMissing for an empty value and ErrUnknown for everything that is not one of the set's
+// returns errMissing for an empty value and errUnknown for everything that is not one of the set's
 // tokens. The scope belongs to the set and never changes; authorizationHeader is not kept. It does
 // not block or allocate and may be called by any goroutine.
 func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
 	value := bytes.Trim(authorizationHeader, " \t")
 	if len(value) == 0 {
-		return nil, ErrMissing
+		return nil, errMissing
 	}
 	scheme, credentials, _ := bytes.Cut(value, []byte(" "))
 	credentials = bytes.TrimLeft(credentials, " ")
@@ -29,7 +29,7 @@ func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
 		scope = t.findBasic(credentials)
 	}
 	if scope == nil {
-		return nil, ErrUnknown
+		return nil, errUnknown
 	}
 	return scope, nil
 }

@@ -1,14 +1,14 @@
 package auth
 
 const (
-	// TokenBytesMax is the longest secret, in bytes. A random 256-bit secret in hex has 64.
-	TokenBytesMax = 512
+	// tokenBytesMax is the longest secret, in bytes. A random 256-bit secret in hex has 64.
+	tokenBytesMax = 512
 
-	// TokensMax is how many tokens one server knows.
-	TokensMax = 10_000
+	// tokensMax is how many tokens one server knows.
+	tokensMax = 10_000
 
-	// PrefixBytesMax is the longest scope prefix, in bytes: the longest topic name.
-	PrefixBytesMax = 249
+	// prefixBytesMax is the longest scope prefix, in bytes: the longest topic name.
+	prefixBytesMax = 249
 
 	// burstSecondsMax is how long a bucket may take to fill, in seconds: a day.
 	burstSecondsMax = 86_400
@@ -18,7 +18,7 @@ const (
 	bytesMax = 1 << 40
 
 	// basicBytesMax is the longest user-name-and-secret that Basic carries, in bytes before base64.
-	basicBytesMax = 2 * TokenBytesMax
+	basicBytesMax = 2 * tokenBytesMax
 
 	// roleBytesMax is the longest misspelt role that an error repeats, in bytes.
 	roleBytesMax = 16

@@ -129,8 +129,8 @@ func printable(role []byte) string {
 // checkPrefix accepts what a topic name may consist of: a prefix with any other byte could match
 // nothing, which is surely not what was meant.
 func checkPrefix(prefix []byte) error {
-	if len(prefix) > PrefixBytesMax {
-		return fmt.Errorf("the prefix is longer than %d bytes", PrefixBytesMax)
+	if len(prefix) > prefixBytesMax {
+		return fmt.Errorf("the prefix is longer than %d bytes", prefixBytesMax)
 	}
 	for _, c := range prefix {
 		if !isNameByte(c) {

@@ -100,7 +100,7 @@ func parseLines(r io.Reader) (*Tokens, error) {
 	if err := lines.Err(); err != nil {
 		return nil, err
 	}
-	if t.Len() == 0 {
+	if t.size() == 0 {
 		return nil, errors.New("the file holds no token")
 	}
 	return t, nil
@@ -133,8 +133,8 @@ func (t *Tokens) add(text []byte, position int) error {
 	if t.listLike == 0 && bytes.ContainsAny(secret, ",;:") {
 		t.listLike = position
 	}
-	if len(t.entries) == TokensMax {
-		return fmt.Errorf("more than %d tokens", TokensMax)
+	if len(t.entries) == tokensMax {
+		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
 	return t.insert(&entry{digest: t.hash(secret), scope: scope, position: position})
 }
@@ -153,7 +153,7 @@ func (t *Tokens) insert(e *entry) error {
 
 // find returns the scope of a presented secret, nil if it is not ours.
 func (t *Tokens) find(secret []byte) *Scope {
-	if t == nil || len(secret) > TokenBytesMax {
+	if t == nil || len(secret) > tokenBytesMax {
 		return nil
 	}
 	if len(secret) > 0 && (secret[0] == '"' || secret[0] == '\'') {
@@ -170,14 +170,14 @@ func (t *Tokens) find(secret []byte) *Scope {
 
 // hash returns the salted digest. The buffer is on the stack: this runs for every request.
 func (t *Tokens) hash(secret []byte) [sha256.Size]byte {
-	var buf [saltBytes + TokenBytesMax]byte
+	var buf [saltBytes + tokenBytesMax]byte
 	copy(buf[:], t.salt[:])
 	n := copy(buf[saltBytes:], secret)
 	return sha256.Sum256(buf[:saltBytes+n])
 }
 
-// Len returns how many tokens the set knows.
-func (t *Tokens) Len() int {
+// size returns how many tokens the set knows.
+func (t *Tokens) size() int {
 	if t == nil {
 		return 0
 	}
@@ -190,7 +190,7 @@ func (t *Tokens) ListLike() int { return t.listLike }
 
 // String tells how many tokens there are and nothing else, so that a set may reach a log by
 // accident.
-func (t *Tokens) String() string { return fmt.Sprintf("%d tokens (redacted)", t.Len()) }
+func (t *Tokens) String() string { return fmt.Sprintf("%d tokens (redacted)", t.size()) }
 
 // GoString is String: %#v prints no digest either.
 func (t *Tokens) GoString() string { return t.String() }
@@ -200,8 +200,8 @@ func checkSecret(secret []byte) error {
 	if len(secret) == 0 {
 		return errors.New("it is empty")
 	}
-	if len(secret) > TokenBytesMax {
-		return fmt.Errorf("it is longer than %d bytes", TokenBytesMax)
+	if len(secret) > tokenBytesMax {
+		return fmt.Errorf("it is longer than %d bytes", tokenBytesMax)
 	}
 	for _, c := range secret {
 		if c <= ' ' || c > '~' {

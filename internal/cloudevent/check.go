@@ -13,7 +13,7 @@ import (
 // check tells whether an attribute may have that name and value.
 func check(name, value []byte) *Error {
 	if !validName(name) {
-		return invalid(name, "a name is 1 to %d of a-z 0-9, and not data", NameBytesMax)
+		return invalid(name, "a name is 1 to %d of a-z 0-9, and not data", nameBytesMax)
 	}
 	if !validText(value) {
 		return invalid(name, "the value is not UTF-8 without control characters")
@@ -53,7 +53,7 @@ func validName(name []byte) bool {
 			return false
 		}
 	}
-	return len(name) > 0 && len(name) <= NameBytesMax && string(name) != dataName
+	return len(name) > 0 && len(name) <= nameBytesMax && string(name) != dataName
 }
 
 // validText tells whether a string has none of the characters that the type String leaves out.

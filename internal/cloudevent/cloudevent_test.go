@@ -229,7 +229,7 @@ func TestRefusedEvents(t *testing.T) {
 		}
 	}
 	var many strings.Builder
-	for i := range AttributesMax - 3 {
+	for i := range attributesMax - 3 {
 		many.WriteString(`,"a` + strings.Repeat("b", i) + `":1`)
 	}
 	var r Reader
@@ -376,7 +376,7 @@ func TestForeignValues(t *testing.T) {
 	for pairs := append(slices.Clone(event), "ce_time", "x"); len(pairs) > 0; pairs = pairs[2:] {
 		h = record.AppendHeader(h, []byte(pairs[0]), []byte(strings.Replace(pairs[1], "/s", "the shop", 1)))
 	}
-	if got := string(Append(nil, &record.Record{Headers: h}, Place{Topic: "t"}, new(jsonscan.Scanner))); !strings.Contains(got, `"source":"/broker/topics/t","type":"`+MessageType) {
+	if got := string(Append(nil, &record.Record{Headers: h}, Place{Topic: "t"}, new(jsonscan.Scanner))); !strings.Contains(got, `"source":"/broker/topics/t","type":"`+messageType) {
 		t.Error(got)
 	}
 }

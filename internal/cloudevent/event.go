@@ -26,8 +26,8 @@ type Event struct {
 
 // Limits of an event.
 const (
-	AttributesMax    = 64 // attributes of one event
-	NameBytesMax     = 64 // an attribute's name
+	attributesMax    = 64 // attributes of one event
+	nameBytesMax     = 64 // an attribute's name
 	contentType      = "content-type"
 	headerPrefix     = "ce_"
 	version          = "1.0"
@@ -89,8 +89,8 @@ func (r *Reader) begin() { r.attributes, r.data = r.attributes[:0], data{} }
 // add notes an attribute, checked by itself.
 func (r *Reader) add(name, value []byte) *Error {
 	switch {
-	case len(r.attributes) == AttributesMax:
-		return invalid(name, "more than %d attributes", AttributesMax)
+	case len(r.attributes) == attributesMax:
+		return invalid(name, "more than %d attributes", attributesMax)
 	case r.find(name) != nil:
 		return invalid(name, "the attribute occurs twice")
 	}
@@ -144,7 +144,7 @@ func (r *Reader) headers(media []byte) []byte {
 	if media != nil {
 		r.memory = record.AppendHeader(r.memory, []byte(contentType), media)
 	}
-	var name [len(headerPrefix) + NameBytesMax]byte
+	var name [len(headerPrefix) + nameBytesMax]byte
 	for _, a := range r.attributes {
 		if string(a.name) != dataTypeName {
 			r.memory = record.AppendHeader(r.memory, append(append(name[:0], headerPrefix...), a.name...), a.value)

@@ -14,12 +14,12 @@ import (
 // Messages as JSON events.
 //
 // One whose headers ce_specversion, ce_id, ce_source and ce_type are what they must be is the event that they say. Any other message was never an event, and
-// becomes one whose id is its place, whose source is its topic and whose type is MessageType. Data is a JSON value where the media type declares JSON
+// becomes one whose id is its place, whose source is its topic and whose type is messageType. Data is a JSON value where the media type declares JSON
 // and the bytes are that, a string where it declares text and the bytes are UTF-8, and else base64. A header that cannot be an
 // attribute, by its name or its value, is left out: the SDKs refuse a whole page for one event that is none.
 
-// MessageType is the type of an event that was produced as a plain message.
-const MessageType = "ayder.message"
+// messageType is the type of an event that was produced as a plain message.
+const messageType = "ayder.message"
 
 // Place is where a message is.
 type Place struct {
@@ -69,10 +69,10 @@ func find(headers []byte, name string) []byte {
 
 // appendAttributes appends what the headers say, in their order. The version stands already.
 func appendAttributes(b, headers []byte) []byte {
-	var space [NameBytesMax]byte
+	var space [nameBytesMax]byte
 	all := headers
 	for n, v, rest, ok := record.NextHeader(headers); ok; n, v, rest, ok = record.NextHeader(rest) {
-		if len(n) <= len(headerPrefix) || len(n) > len(headerPrefix)+NameBytesMax || !bytes.EqualFold(n[:len(headerPrefix)], []byte(headerPrefix)) {
+		if len(n) <= len(headerPrefix) || len(n) > len(headerPrefix)+nameBytesMax || !bytes.EqualFold(n[:len(headerPrefix)], []byte(headerPrefix)) {
 			continue
 		}
 		name := space[:copy(space[:], n[len(headerPrefix):])]
@@ -106,7 +106,7 @@ func appendPlace(b []byte, m *record.Record, at Place) []byte {
 	b = strconv.AppendUint(append(b, '/'), uint64(at.Partition), 10)
 	b = strconv.AppendUint(append(b, '/'), at.Offset, 10)
 	b = append(append(b, `","source":"/broker/topics/`...), at.Topic...)
-	b = append(b, `","type":"`+MessageType+`"`...)
+	b = append(b, `","type":"`+messageType+`"`...)
 	if t := time.UnixMilli(int64(m.TimeMs)).UTC(); m.TimeMs < 1<<62 && t.Year() <= 9999 {
 		b = t.AppendFormat(append(b, `,"time":"`...), "2006-01-02T15:04:05.000Z")
 		b = append(b, '"')

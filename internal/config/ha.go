@@ -86,7 +86,7 @@ func (c *Config) resolveNodes(h *HA) error {
 		faults = append(faults, errors.New("RF_HA_NODES is not set: RF_HA_ENABLED wants id:host:raft_port:priority[:http_port[:https_port]],…"))
 		return errors.Join(faults...)
 	}
-	nodes, err := ParseNodes(c.HANodes)
+	nodes, err := parseNodes(c.HANodes)
 	if err != nil {
 		return errors.Join(append(faults, named("RF_HA_NODES", err))...)
 	}

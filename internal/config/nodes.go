@@ -58,8 +58,8 @@ func (n *HANode) String() string {
 	return text
 }
 
-// ParseNodes reads the text of RF_HA_NODES. All faults come in one joined error; they do not name the variable.
-func ParseNodes(list string) ([]HANode, error) {
+// parseNodes reads the text of RF_HA_NODES. All faults come in one joined error; they do not name the variable.
+func parseNodes(list string) ([]HANode, error) {
 	var nodes []HANode
 	var faults []error
 	for i, text := range strings.Split(list, ",") {

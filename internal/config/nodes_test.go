@@ -24,7 +24,7 @@ func TestParseNodes(t *testing.T) {
 		{"a:h:1:1,\n\tb:h:3:1 ", []HANode{{"a", "h", 1, 1, 2, 0}, {"b", "h", 3, 1, 4, 0}}},
 	}
 	for _, tt := range tests {
-		got, err := ParseNodes(tt.list)
+		got, err := parseNodes(tt.list)
 		if err != nil || !slices.Equal(got, tt.want) {
 			t.Errorf("%q: %+v, %v", tt.list, got, err)
 		}
@@ -100,7 +100,7 @@ func TestNodeFaults(t *testing.T) {
 		{"a:h:1:1,b:h:1:1,b:x:y:1", []string{`entry 3 ("b:x:y:1"): raft_port "y"`, "nodes a and b both have the address h:1", "nodes a and b both have the address h:2"}},
 	}
 	for _, tt := range tests {
-		nodes, err := ParseNodes(tt.list)
+		nodes, err := parseNodes(tt.list)
 		if err == nil || nodes != nil {
 			t.Errorf("%q: %v, %v", tt.list, nodes, err)
 			continue
@@ -119,10 +119,10 @@ func manyNodes(n int) string {
 }
 
 func TestNodesAreLimited(t *testing.T) {
-	if nodes, err := ParseNodes(manyNodes(haNodesMax)); err != nil || len(nodes) != haNodesMax {
+	if nodes, err := parseNodes(manyNodes(haNodesMax)); err != nil || len(nodes) != haNodesMax {
 		t.Errorf("%d nodes, %v", len(nodes), err)
 	}
-	if _, err := ParseNodes(manyNodes(haNodesMax + 1)); err == nil || err.Error() != "32 nodes, the limit is 31" {
+	if _, err := parseNodes(manyNodes(haNodesMax + 1)); err == nil || err.Error() != "32 nodes, the limit is 31" {
 		t.Error(err)
 	}
 }
@@ -135,7 +135,7 @@ func FuzzNodes(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, list string) {
-		nodes, err := ParseNodes(list)
+		nodes, err := parseNodes(list)
 		if err != nil {
 			if nodes != nil || strings.Contains(err.Error(), "\n\n") {
 				t.Errorf("%v with %q", nodes, err)
@@ -153,7 +153,7 @@ func FuzzNodes(f *testing.F) {
 				t.Errorf("accepted the host %q", n.Host)
 			}
 		}
-		again, err := ParseNodes(strings.Join(texts, ","))
+		again, err := parseNodes(strings.Join(texts, ","))
 		if err != nil || !slices.Equal(again, nodes) {
 			t.Errorf("%+v became %+v, %v", nodes, again, err)
 		}

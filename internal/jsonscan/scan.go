@@ -20,13 +20,13 @@ import (
 	"math/bits"
 )
 
-// DepthMax is how many levels of nesting are taken, as in encoding/json.
-const DepthMax = 10_000
+// depthMax is how many levels of nesting are taken, as in encoding/json.
+const depthMax = 10_000
 
 // Scanner is the memory of the validator. It may be used again and again, by one goroutine.
 type Scanner struct {
 	depth int
-	kinds [DepthMax/64 + 1]uint64 // bit n: level n+1 is an object
+	kinds [depthMax/64 + 1]uint64 // bit n: level n+1 is an object
 }
 
 // Valid reports whether b is one JSON value with nothing but white space around it.
@@ -121,7 +121,7 @@ func (s *Scanner) next(b []byte, i int) int {
 
 // push enters an array or object; i is returned, or -1 where that is one level too many.
 func (s *Scanner) push(object bool, i int) int {
-	if s.depth == DepthMax {
+	if s.depth == depthMax {
 		return -1
 	}
 	bit := uint64(1) << (s.depth & 63)
@@ -134,7 +134,7 @@ func (s *Scanner) push(object bool, i int) int {
 
 // empty is push and its end in one.
 func (s *Scanner) empty(i int) int {
-	if s.depth == DepthMax {
+	if s.depth == depthMax {
 		return -1
 	}
 	return i
@@ -168,8 +168,8 @@ const (
 	highBits  = 0x80 * everyByte
 )
 
-// Plain returns the index of the first byte from i on that cannot stand for itself in a string, or len(b).
-func Plain(b []byte, i int) int {
+// skipPlain returns the index of the first byte from i on that cannot stand for itself in a string, or len(b).
+func skipPlain(b []byte, i int) int {
 	for ; len(b)-i >= 8; i += 8 {
 		w := binary.LittleEndian.Uint64(b[i:])
 		quote, slash := w^'"'*everyByte, w^'\\'*everyByte
@@ -188,7 +188,7 @@ func Plain(b []byte, i int) int {
 // skipString returns the index behind the quote that ends the string whose first byte is at i.
 func skipString(b []byte, i int) int {
 	for i >= 0 {
-		if i = Plain(b, i); i == len(b) {
+		if i = skipPlain(b, i); i == len(b) {
 			return -1
 		}
 		switch b[i] {

@@ -6,7 +6,7 @@ const hexDigits = "0123456789abcdef"
 func AppendString(b, s []byte) []byte {
 	b = append(b, '"')
 	from := 0
-	for i := Plain(s, 0); i < len(s); i = Plain(s, from) {
+	for i := skipPlain(s, 0); i < len(s); i = skipPlain(s, from) {
 		b = appendEscape(append(b, s[from:i]...), s[i])
 		from = i + 1
 	}

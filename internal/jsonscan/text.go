@@ -15,7 +15,7 @@ func String(b []byte, i int) (end int, plain bool) {
 	if i < 0 || i >= len(b) || b[i] != '"' {
 		return -1, false
 	}
-	end = Plain(b, i+1)
+	end = skipPlain(b, i+1)
 	if end < len(b) && b[end] == '"' {
 		return end + 1, true
 	}

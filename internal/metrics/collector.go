@@ -173,9 +173,9 @@ func labelled(name, help string, collect func(*prometheus.Desc, *Sample, chan<- 
 // the metric's unit.
 func histogram(name, help string, perUnit float64, of func(*CommitStats) *Histogram) family {
 	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
-		var total HistogramSnapshot
+		var total histogramSnapshot
 		for _, c := range s.Commits {
-			total.add(of(c).Snapshot())
+			total.add(of(c).snapshot())
 		}
 		count, buckets := total.cumulative(perUnit)
 		ch <- prometheus.MustNewConstHistogram(d, count, float64(total.Sum)/perUnit, buckets)

@@ -102,10 +102,10 @@ type CommitStats struct {
 func NewCommitStats() *CommitStats {
 	const us, ms, kib, mib = 1_000, 1_000_000, 1 << 10, 1 << 20
 	return &CommitStats{
-		SyncNs: NewHistogram(50*us, 100*us, 150*us, 200*us, 250*us, 300*us, 400*us, 500*us, 750*us,
+		SyncNs: newHistogram(50*us, 100*us, 150*us, 200*us, 250*us, 300*us, 400*us, 500*us, 750*us,
 			1*ms, 2*ms, 5*ms, 10*ms, 20*ms, 50*ms, 100*ms, 200*ms, 500*ms, 1000*ms, 2000*ms, 5000*ms),
-		BatchMessages: NewHistogram(1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096, 16384, 65536, 262144),
-		BatchBytes: NewHistogram(4*kib, 8*kib, 16*kib, 32*kib, 64*kib, 128*kib, 256*kib, 512*kib,
+		BatchMessages: newHistogram(1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096, 16384, 65536, 262144),
+		BatchBytes: newHistogram(4*kib, 8*kib, 16*kib, 32*kib, 64*kib, 128*kib, 256*kib, 512*kib,
 			1*mib, 2*mib, 4*mib, 8*mib, 16*mib, 32*mib),
 	}
 }
@@ -113,7 +113,7 @@ func NewCommitStats() *CommitStats {
 // Observe records a batch that became durable. It does not block or allocate.
 func (s *CommitStats) Observe(syncNs int64, messages, bytes int) {
 	s.Commits.Add(1)
-	s.SyncNs.Observe(uint64(max(syncNs, 0)))
-	s.BatchMessages.Observe(uint64(max(messages, 0)))
-	s.BatchBytes.Observe(uint64(max(bytes, 0)))
+	s.SyncNs.observe(uint64(max(syncNs, 0)))
+	s.BatchMessages.observe(uint64(max(messages, 0)))
+	s.BatchBytes.observe(uint64(max(bytes, 0)))
 }

@@ -15,23 +15,23 @@ type Histogram struct {
 	sum    atomic.Uint64
 }
 
-// HistogramSnapshot is a copy of a Histogram, or the sum of several with the same bounds.
-type HistogramSnapshot struct {
+// histogramSnapshot is a copy of a Histogram, or the sum of several with the same bounds.
+type histogramSnapshot struct {
 	Bounds []uint64
 	Counts []uint64 // per bucket, not cumulative; one more than Bounds
 	Sum    uint64
 }
 
-// NewHistogram returns a histogram with these inclusive upper bounds, ascending, at most 24.
-func NewHistogram(bounds ...uint64) *Histogram {
+// newHistogram returns a histogram with these inclusive upper bounds, ascending, at most 24.
+func newHistogram(bounds ...uint64) *Histogram {
 	if len(bounds) > boundsMax || !slices.IsSorted(bounds) {
 		panic("bug: histogram bounds must ascend and be few")
 	}
 	return &Histogram{bounds: bounds}
 }
 
-// Observe counts one value. It does not block or allocate.
-func (h *Histogram) Observe(v uint64) {
+// observe counts one value. It does not block or allocate.
+func (h *Histogram) observe(v uint64) {
 	i := 0
 	for i < len(h.bounds) && v > h.bounds[i] {
 		i++
@@ -40,9 +40,9 @@ func (h *Histogram) Observe(v uint64) {
 	h.sum.Add(v)
 }
 
-// Snapshot copies the histogram; any goroutine may call it.
-func (h *Histogram) Snapshot() HistogramSnapshot {
-	s := HistogramSnapshot{Bounds: h.bounds, Counts: make([]uint64, len(h.bounds)+1), Sum: h.sum.Load()}
+// snapshot copies the histogram; any goroutine may call it.
+func (h *Histogram) snapshot() histogramSnapshot {
+	s := histogramSnapshot{Bounds: h.bounds, Counts: make([]uint64, len(h.bounds)+1), Sum: h.sum.Load()}
 	for i := range s.Counts {
 		s.Counts[i] = h.counts[i].Load()
 	}
@@ -50,7 +50,7 @@ func (h *Histogram) Snapshot() HistogramSnapshot {
 }
 
 // add merges other, which has the same bounds, into s; an empty s becomes a copy of it.
-func (s *HistogramSnapshot) add(other HistogramSnapshot) {
+func (s *histogramSnapshot) add(other histogramSnapshot) {
 	if s.Bounds == nil {
 		s.Bounds, s.Counts = other.Bounds, make([]uint64, len(other.Counts))
 	}
@@ -67,7 +67,7 @@ func (s *HistogramSnapshot) add(other HistogramSnapshot) {
 // count is the sum of the buckets, so that the two agree even when a value arrived during the
 // snapshot. Bounds are divided by perUnit rather than multiplied with a fraction, so that one
 // prints as 0.0003 and not as 0.00030000000000000003.
-func (s *HistogramSnapshot) cumulative(perUnit float64) (count uint64, buckets map[float64]uint64) {
+func (s *histogramSnapshot) cumulative(perUnit float64) (count uint64, buckets map[float64]uint64) {
 	buckets = make(map[float64]uint64, len(s.Bounds))
 	for i, n := range s.Counts {
 		count += n

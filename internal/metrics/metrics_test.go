@@ -230,22 +230,22 @@ type failing struct{}
 func (failing) Write([]byte) (int, error) { return 0, errFull }
 
 func TestHistogramBuckets(t *testing.T) {
-	h := NewHistogram(10, 20, 30)
+	h := newHistogram(10, 20, 30)
 	for _, v := range []uint64{0, 10, 11, 20, 30, 31, 1000} {
-		h.Observe(v)
+		h.observe(v)
 	}
-	s := h.Snapshot()
+	s := h.snapshot()
 	if !slices.Equal(s.Counts, []uint64{2, 2, 1, 2}) || s.Sum != 1102 {
 		t.Errorf("snapshot = %+v", s)
 	}
-	var total HistogramSnapshot
+	var total histogramSnapshot
 	total.add(s)
 	total.add(s)
 	count, buckets := total.cumulative(10)
 	if want := map[float64]uint64{1: 4, 2: 8, 3: 10}; count != 14 || fmt.Sprint(buckets) != fmt.Sprint(want) {
 		t.Errorf("cumulative = %d, %v", count, buckets)
 	}
-	if !slices.Equal(h.Snapshot().Counts, []uint64{2, 2, 1, 2}) {
+	if !slices.Equal(h.snapshot().Counts, []uint64{2, 2, 1, 2}) {
 		t.Error("adding a snapshot changed its histogram")
 	}
 }
@@ -259,11 +259,11 @@ func TestHistogramMisuseIsABug(t *testing.T) {
 		}()
 		fn()
 	}
-	wantBug("descending bounds", func() { NewHistogram(2, 1) })
-	wantBug("too many bounds", func() { NewHistogram(make([]uint64, boundsMax+1)...) })
+	wantBug("descending bounds", func() { newHistogram(2, 1) })
+	wantBug("too many bounds", func() { newHistogram(make([]uint64, boundsMax+1)...) })
 	wantBug("unlike histograms", func() {
-		s := NewHistogram(1, 2).Snapshot()
-		s.add(NewHistogram(1, 3).Snapshot())
+		s := newHistogram(1, 2).snapshot()
+		s.add(newHistogram(1, 3).snapshot())
 	})
 }
 

@@ -301,7 +301,7 @@ func (a *aggregation) keep(best *Value, v Value, measure int) {
 	}
 	clone := &a.clones[a.q.measures[measure].first]
 	if clone.kind == Missing {
-		*clone = v.Clone()
+		*clone = v.clone()
 	}
 	*best = *clone
 }

@@ -54,7 +54,7 @@ func appendTagged(b []byte, v Value) []byte {
 	switch {
 	case v.kind == String:
 		b = append(append(b, v.text...), tagMark, tagString)
-	case v.IsNumber():
+	case v.isNumber():
 		b = append(v.appendDigits(b), tagMark, tagDecimal)
 	case v.kind == Duration:
 		b = append(v.appendDuration(b), tagMark, tagDuration)
@@ -174,7 +174,7 @@ func (r *stateReader) value() Value {
 		v.bits = uint64(r.u8())
 		r.failed = r.failed || v.bits > 1
 	case Time:
-		v = TimeValue(int64(r.u64()))
+		v = timeValue(int64(r.u64()))
 	case Int:
 		v.bits = r.u64()
 	case Uint:

@@ -154,7 +154,7 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 		if item.isTime && item.value.kind == String {
 			node.times = append(node.times, item.instant)
 		}
-		if item.value.IsNumber() {
+		if item.value.isNumber() {
 			node.floats = append(node.floats, item.float)
 		}
 	}
@@ -227,7 +227,7 @@ func (m *matcher) compares(c *condition, v Value) bool {
 	return order >= 0
 }
 
-// compare is Value.Compare, and of times, durations and bytes with the text that stands for them.
+// compare is Value.compare, and of times, durations and bytes with the text that stands for them.
 func (c *condition) compare(v Value, w *constant) (order int, ok bool) {
 	switch {
 	case w.isTime && (c.isTime || v.kind == Time || v.kind == String && w.value.kind == String):
@@ -235,16 +235,16 @@ func (c *condition) compare(v Value, w *constant) (order int, ok bool) {
 			return t.compare(w.instant), true
 		}
 		if v.kind == Time { // beyond every instant, such as the largest long for "never"
-			return v.Compare(TimeAt(0, 0))
+			return v.compare(TimeAt(0, 0))
 		}
 	case v.kind == Float:
-		return v.Compare(w.float)
+		return v.compare(w.float)
 	case v.kind == Duration:
-		return v.Compare(w.duration)
+		return v.compare(w.duration)
 	case v.kind == Bytes && w.bytes != nil:
 		return bytes.Compare(v.text, w.bytes), true
 	}
-	return v.Compare(w.value)
+	return v.compare(w.value)
 }
 
 func (c *condition) equal(v Value, w *constant) bool {

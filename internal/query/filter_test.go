@@ -72,7 +72,7 @@ func TestFilters(t *testing.T) {
 
 // Formats with times and bytes of their own: text stands for them.
 func TestFiltersOfTimesAndBytes(t *testing.T) {
-	at := TimeValue(1_500_000) // 1.5 ms
+	at := timeValue(1_500_000) // 1.5 ms
 	for _, c := range []struct {
 		condition string
 		value     Value
@@ -82,7 +82,7 @@ func TestFiltersOfTimesAndBytes(t *testing.T) {
 		{`"op":"eq","value":1`, at, false},
 		{`"op":"gt","value":1`, at, true},
 		{`"op":"lt","value":2`, at, true},
-		{`"op":"lt","value":-1`, TimeValue(-1_000_001), true},
+		{`"op":"lt","value":-1`, timeValue(-1_000_001), true},
 		{`"op":"eq","value":"noon"`, at, false},
 		{`"op":"ne","value":"noon"`, at, true},
 		{`"op":"in","value":[1,"1970-01-01T00:00:00.0015Z"]`, at, true},

@@ -87,7 +87,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	t, r := &j.tallies[side], j.readers[side]
 	t.scanned++
 	if why := r.read(m); why != nil {
-		t.firstSkipped.Note(m, why)
+		t.firstSkipped.note(m, why)
 		t.skipped++
 		return true
 	}

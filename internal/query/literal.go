@@ -63,13 +63,13 @@ func readConstant(text []byte) (constant, error) {
 	if text[0] == '{' || text[0] == '[' {
 		return constant{}, strictjson.WrongType("a string, a number, true, false or null", text)
 	}
-	c := constant{value: scalarValue(text).Clone()} // a body's memory is the connection's, which reads on
+	c := constant{value: scalarValue(text).clone()} // a body's memory is the connection's, which reads on
 	if c.value.kind == Null && text[0] != 'n' {
 		return c, errors.New("is a number that is too large")
 	}
 	// 0.1 and 0.10000000000000001 name the same double. Only a plain integer of 64 bits is not rounded.
 	c.float = c.value
-	if c.value.kind == Decimal || c.value.IsNumber() && bytes.ContainsAny(text, ".eE") {
+	if c.value.kind == Decimal || c.value.isNumber() && bytes.ContainsAny(text, ".eE") {
 		if f := FloatValue(c.value.Float()); f.kind == Float {
 			c.float = f
 		}

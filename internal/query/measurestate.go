@@ -71,7 +71,7 @@ func (a *accumulator) restore(r *stateReader, scan *jsonscan.Scanner, op measure
 		a.count = r.uvarint()
 		return
 	case measureMin, measureMax:
-		a.best = r.checked(scan).Clone()
+		a.best = r.checked(scan).clone()
 		r.failed = r.failed || a.best.kind == Null
 		return
 	}

@@ -118,7 +118,7 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	switch {
 	case what == skipped:
 		o.counts.Skipped++
-		o.firstSkipped.Note(m, o.why)
+		o.firstSkipped.note(m, o.why)
 		return nil
 	case what == unmatched:
 		o.timeOf(m)

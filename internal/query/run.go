@@ -265,7 +265,7 @@ func (r *run) tally(m *Message, what verdict) {
 	switch what {
 	case skipped:
 		r.result.Skipped++
-		r.result.FirstSkipped.Note(m, r.why)
+		r.result.FirstSkipped.note(m, r.why)
 	case matched:
 		r.result.Matched++
 	}

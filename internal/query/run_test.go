@@ -313,7 +313,7 @@ func TestGroupsOfTimesAndBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	q, err := r.Compile(fixedFormat{[]Value{TimeValue(1_500_000_000), BytesValue([]byte{0, 1})}})
+	q, err := r.Compile(fixedFormat{[]Value{timeValue(1_500_000_000), BytesValue([]byte{0, 1})}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,8 +23,8 @@ type Skip struct {
 	Reason    string
 }
 
-// Note records that m was skipped, unless an earlier message was.
-func (s *Skip) Note(m *Message, why error) {
+// note records that m was skipped, unless an earlier message was.
+func (s *Skip) note(m *Message, why error) {
 	if s.Reason == "" {
 		reason := why.Error()
 		*s = Skip{m.Partition, m.Offset, reason[:min(len(reason), reasonBytesMax)]}

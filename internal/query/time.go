@@ -13,8 +13,8 @@ import (
 // TimeAt is the instant so many seconds and nanoseconds after 1970. Either may be negative, and nanos over a second.
 func TimeAt(seconds, nanos int64) Value { return secondsValue(Time, seconds, nanos) }
 
-// TimeValue is an instant, in nanoseconds since 1970.
-func TimeValue(ns int64) Value { return TimeAt(0, ns) }
+// timeValue is an instant, in nanoseconds since 1970.
+func timeValue(ns int64) Value { return TimeAt(0, ns) }
 
 // LocalTimeAt is TimeAt for a time without a zone. It compares as if it were UTC, and is shown without a Z.
 func LocalTimeAt(seconds, nanos int64) Value {

@@ -160,7 +160,7 @@ func orderTexts(a, b []byte) int {
 	order := 0
 	switch {
 	case aIsTime && bIsTime:
-		order, _ = s.Compare(t)
+		order, _ = s.compare(t)
 	case aIsTime:
 		order = bytes.Compare(s.sortable(room[:0]), b)
 	case bIsTime:

@@ -123,8 +123,8 @@ func (v Value) Int() int64 { return int64(v.bits) }
 // Uint is what an Int that is not negative, or a Uint, holds.
 func (v Value) Uint() uint64 { return v.bits }
 
-// IsNumber tells whether v is a number.
-func (v Value) IsNumber() bool { return v.kind >= Int && v.kind <= Float || v.kind == Decimal }
+// isNumber tells whether v is a number.
+func (v Value) isNumber() bool { return v.kind >= Int && v.kind <= Float || v.kind == Decimal }
 
 // Float is a number as float64, rounded if need be.
 func (v Value) Float() float64 {
@@ -137,17 +137,17 @@ func (v Value) Float() float64 {
 	return math.Float64frombits(v.bits)
 }
 
-// Clone is v in memory of its own.
-func (v Value) Clone() Value {
+// clone is v in memory of its own.
+func (v Value) clone() Value {
 	v.text = bytes.Clone(v.text)
 	return v
 }
 
-// Compare orders two values of one nature: numbers as numbers and exactly, text and bytes by bytes, false before true, instants in time.
+// compare orders two values of one nature: numbers as numbers and exactly, text and bytes by bytes, false before true, instants in time.
 // ok is false where they cannot be compared.
-func (v Value) Compare(w Value) (order int, ok bool) {
+func (v Value) compare(w Value) (order int, ok bool) {
 	switch {
-	case v.IsNumber() && w.IsNumber():
+	case v.isNumber() && w.isNumber():
 		return compareNumbers(v, w), true
 	case v.kind != w.kind:
 		return 0, false
@@ -169,7 +169,7 @@ func (v Value) Order(w Value) int {
 	if v.kind == String && w.kind == String {
 		return orderTexts(v.text, w.text)
 	}
-	if order, ok := v.Compare(w); ok {
+	if order, ok := v.compare(w); ok {
 		return order
 	}
 	if v.kind != w.kind {

@@ -40,11 +40,11 @@ func TestNumbersCompareExactly(t *testing.T) {
 	}
 	for _, v := range samples {
 		for _, w := range samples {
-			if !v.IsNumber() || !w.IsNumber() { // a NaN or an infinity is null
+			if !v.isNumber() || !w.isNumber() { // a NaN or an infinity is null
 				continue
 			}
 			want := exact(v).Cmp(exact(w))
-			if order, ok := v.Compare(w); !ok || order != want || v.Order(w) != want {
+			if order, ok := v.compare(w); !ok || order != want || v.Order(w) != want {
 				t.Fatalf("%s and %s: %d %v, want %d", v.AppendJSON(nil), w.AppendJSON(nil), order, ok, want)
 			}
 			if same := bytes.Equal(appendKey(nil, v), appendKey(nil, w)); same != (want == 0) {
@@ -58,7 +58,7 @@ func TestNumbersCompareExactly(t *testing.T) {
 func otherSamples() []Value {
 	return []Value{
 		{},
-		NullValue(), BoolValue(false), BoolValue(true), IntValue(3), TimeValue(-1), TimeValue(0), TimeValue(math.MaxInt64),
+		NullValue(), BoolValue(false), BoolValue(true), IntValue(3), timeValue(-1), timeValue(0), timeValue(math.MaxInt64),
 		StringValue(nil), StringValue([]byte("A")), StringValue([]byte("a")), StringValue([]byte("aa")), StringValue([]byte("é")), StringValue([]byte{0xff}),
 		BytesValue(nil), BytesValue([]byte{0}), JSONValue([]byte("[]")), JSONValue([]byte(`{"a":1}`)),
 	}
@@ -71,7 +71,7 @@ func TestOrderIsTotal(t *testing.T) {
 			if got, want := v.Order(w), big.NewInt(int64(i)).Cmp(big.NewInt(int64(k))); got != want {
 				t.Errorf("%+v and %+v: %d, want %d", v, w, got, want)
 			}
-			order, ok := v.Compare(w)
+			order, ok := v.compare(w)
 			comparable := v.Kind() == w.Kind() && slices.Contains([]Kind{Bool, Int, Time, String, Bytes}, v.Kind())
 			if ok != comparable || ok && order != v.Order(w) {
 				t.Errorf("%+v and %+v compare: %d %v", v, w, order, ok)
@@ -98,8 +98,8 @@ func TestValuesAsJSON(t *testing.T) {
 		{FloatValue(-2), `-2`},
 		{FloatValue(math.NaN()), `null`},
 		{FloatValue(math.Inf(-1)), `null`},
-		{TimeValue(1_500_000_000), `"1970-01-01T00:00:01.5Z"`},
-		{TimeValue(-1), `"1969-12-31T23:59:59.999999999Z"`},
+		{timeValue(1_500_000_000), `"1970-01-01T00:00:01.5Z"`},
+		{timeValue(-1), `"1969-12-31T23:59:59.999999999Z"`},
 		{StringValue([]byte("a\"\n\xff")), "\"a\\\"\\n\uFFFD\""},
 		{BytesValue([]byte{0, 1}), `"AAE="`},
 		{JSONValue([]byte(`[1, "x"]`)), `[1, "x"]`},
@@ -136,7 +136,7 @@ func TestValuesAsBytes(t *testing.T) {
 
 func TestCloneIsNobodyElses(t *testing.T) {
 	text := []byte("abc")
-	v := StringValue(text).Clone()
+	v := StringValue(text).clone()
 	text[0] = 'x'
 	if string(v.Text()) != "abc" {
 		t.Errorf("%s", v.Text())
@@ -160,9 +160,9 @@ func TestInstants(t *testing.T) {
 		{UintValue(math.MaxUint64), 0, 0, false},
 		{FloatValue(math.MaxFloat64), 0, 0, false},
 		{FloatValue(-math.MaxFloat64), 0, 0, false},
-		{TimeValue(-1), -1, 999_999, true},
-		{TimeValue(math.MinInt64), -9223372036855, 224_192, true},
-		{TimeValue(1_000_001), 1, 1, true},
+		{timeValue(-1), -1, 999_999, true},
+		{timeValue(math.MinInt64), -9223372036855, 224_192, true},
+		{timeValue(1_000_001), 1, 1, true},
 		{StringValue([]byte("0001-01-01T00:00:00Z")), -62135596800000, 0, true},
 		{StringValue([]byte("9999-12-31T23:59:59.999999999Z")), 253402300799999, 999_999, true},
 		{StringValue([]byte("2026-11-22T14:00:00+02:00")), 1795348800000, 0, true},

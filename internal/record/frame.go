@@ -82,14 +82,14 @@ func PutPad(b []byte, index, segment uint64) {
 func ReadHeader(b []byte) (Header, error) {
 	var h Header
 	if len(b) < FrameHeaderBytes {
-		return h, ErrSize
+		return h, errSize
 	}
 	le := binary.LittleEndian
 	if m := le.Uint32(b); m != Magic {
 		if m == 0 {
 			return h, ErrEmpty
 		}
-		return h, ErrMagic
+		return h, errMagic
 	}
 	h = Header{
 		Size: le.Uint32(b[8:]), Sections: le.Uint32(b[12:]), Index: le.Uint64(b[16:]), Term: le.Uint64(b[24:]),
@@ -97,7 +97,7 @@ func ReadHeader(b []byte) (Header, error) {
 		Kind: Kind(b[56]), Flags: b[57], Group: le.Uint16(b[58:]),
 	}
 	if h.Size < FrameHeaderBytes || h.Size > FrameBytesMax {
-		return h, ErrSize
+		return h, errSize
 	}
 	return h, nil
 }
@@ -109,7 +109,7 @@ func ReadFrame(b []byte, segment uint64) (Frame, error) {
 		return Frame{}, err
 	}
 	if int(h.Size) > len(b) {
-		return Frame{Header: h}, ErrSize
+		return Frame{Header: h}, errSize
 	}
 	want := binary.LittleEndian.Uint32(b[4:])
 	if crc32.Update(seed(segment), castagnoli, b[8:h.Size]) != want {

@@ -112,7 +112,7 @@ func TestEmptyIsToldFromGarbage(t *testing.T) {
 	if _, err := ReadHeader(make([]byte, 64)); !errors.Is(err, ErrEmpty) {
 		t.Fatal(err)
 	}
-	if _, err := ReadHeader(bytes.Repeat([]byte{1}, 64)); !errors.Is(err, ErrMagic) {
+	if _, err := ReadHeader(bytes.Repeat([]byte{1}, 64)); !errors.Is(err, errMagic) {
 		t.Fatal(err)
 	}
 }

@@ -28,15 +28,15 @@ func NewRecorder(routes int) *Recorder {
 	return &Recorder{cells: make([]cell, routes*StageCount)}
 }
 
-// Record adds one measurement in nanoseconds. A negative time counts as 0, one above ValueNsMax as
-// ValueNsMax. It allocates only the first time that a route and stage is seen, never blocks and
+// Record adds one measurement in nanoseconds. A negative time counts as 0, one above valueNsMax as
+// valueNsMax. It allocates only the first time that a route and stage is seen, never blocks and
 // never fails; a route that does not exist is a bug of the caller and panics.
 func (r *Recorder) Record(route int, stage Stage, ns int64) {
 	c := &r.cells[route*StageCount+int(stage)]
 	if c.histogram == nil {
 		c.histogram = newHistogram()
 	}
-	ns = min(max(ns, 0), ValueNsMax)
+	ns = min(max(ns, 0), valueNsMax)
 	if err := c.histogram.RecordValue(ns); err != nil {
 		panic("bug: a clamped value is out of the histogram's range: " + err.Error())
 	}
@@ -69,7 +69,7 @@ func (r *Recorder) Snapshot() *Snapshot {
 func (r *Recorder) Past() *Snapshot { return r.past }
 
 func newHistogram() *hdrhistogram.Histogram {
-	return hdrhistogram.New(resolutionNs, ValueNsMax, significantDigits)
+	return hdrhistogram.New(resolutionNs, valueNsMax, significantDigits)
 }
 
 // add merges from into c. The geometry is the same everywhere, so that nothing can be dropped.

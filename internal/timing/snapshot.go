@@ -10,11 +10,11 @@ import (
 	"strconv"
 )
 
-// Percentiles are the percentiles that a report gives, lowest first.
-var Percentiles = [...]float64{50, 90, 99, 99.9, 99.99, 99.999}
+// percentiles are the percentiles that a report gives, lowest first.
+var percentiles = [...]float64{50, 90, 99, 99.9, 99.99, 99.999}
 
 // percentileKeys are the JSON names of Percentiles, in the same order.
-var percentileKeys = [len(Percentiles)]string{"p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us", "p99_999_us"}
+var percentileKeys = [len(percentiles)]string{"p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us", "p99_999_us"}
 
 // Snapshot holds the latencies of one or more loops at one moment.
 type Snapshot struct {
@@ -24,7 +24,7 @@ type Snapshot struct {
 // Stats summarises one stage of one route.
 type Stats struct {
 	Count         int64
-	PercentilesUs [len(Percentiles)]int64 // in the order of Percentiles
+	PercentilesUs [len(percentiles)]int64 // in the order of Percentiles
 	MaxUs         int64
 	SumNs         int64 // exact, not from the buckets
 }
@@ -57,7 +57,7 @@ func (s *Snapshot) Stats(route int, stage Stage) Stats {
 		return Stats{}
 	}
 	st := Stats{Count: c.histogram.TotalCount(), SumNs: c.sumNs, MaxUs: microsRoundedUp(c.longestNs)}
-	for i, p := range Percentiles {
+	for i, p := range percentiles {
 		// So many values must be at or below it: rounded up, for the library takes the nearest, and of few values that is one that too many exceed.
 		rank := (int64(math.Round(p*1000))*st.Count + 99_999) / 100_000
 		// The histogram answers with the top of a bucket, which can lie above every value seen.

@@ -31,7 +31,7 @@ func TestPercentilesAgreeWithSortedValues(t *testing.T) {
 	if st.Count != int64(len(values)) || st.SumNs != sum {
 		t.Errorf("count %d sum %d, want %d and %d", st.Count, st.SumNs, len(values), sum)
 	}
-	for i, p := range Percentiles {
+	for i, p := range percentiles {
 		rank := int(math.Ceil(p/100*float64(len(values)))) - 1
 		if !within(st.PercentilesUs[i], values[rank]) {
 			t.Errorf("p%v = %d µs, want about %d ns", p, st.PercentilesUs[i], values[rank])
@@ -55,7 +55,7 @@ func TestPercentilesOfFewValues(t *testing.T) {
 		st := r.Snapshot().Stats(0, Total)
 		for i, p := range []int64{50_000, 90_000, 99_000, 99_900, 99_990, 99_999} {
 			if want := (p*n + 99_999) / 100_000 * 1000; st.PercentilesUs[i] < want || st.PercentilesUs[i] > want+want/100 {
-				t.Errorf("of 1 ms to %d ms, the percentile %v is %d µs, not %d", n, Percentiles[i], st.PercentilesUs[i], want)
+				t.Errorf("of 1 ms to %d ms, the percentile %v is %d µs, not %d", n, percentiles[i], st.PercentilesUs[i], want)
 			}
 		}
 	}
@@ -67,18 +67,18 @@ func TestPercentilesNeverExceedTheMaximum(t *testing.T) {
 	st := r.Snapshot().Stats(0, Total)
 	for i, us := range st.PercentilesUs {
 		if us != st.MaxUs {
-			t.Errorf("p%v = %d of a single value, max %d", Percentiles[i], us, st.MaxUs)
+			t.Errorf("p%v = %d of a single value, max %d", percentiles[i], us, st.MaxUs)
 		}
 	}
 }
 
 func TestOutOfRangeTimesAreClamped(t *testing.T) {
 	r := NewRecorder(1)
-	for _, ns := range []int64{-5, math.MinInt64, 0, ValueNsMax, ValueNsMax + 1, math.MaxInt64} {
+	for _, ns := range []int64{-5, math.MinInt64, 0, valueNsMax, valueNsMax + 1, math.MaxInt64} {
 		r.Record(0, Queue, ns)
 	}
 	st := r.Snapshot().Stats(0, Queue)
-	if st.Count != 6 || st.MaxUs != ValueNsMax/1000 || st.SumNs != 3*ValueNsMax {
+	if st.Count != 6 || st.MaxUs != valueNsMax/1000 || st.SumNs != 3*valueNsMax {
 		t.Errorf("stats = %+v", st)
 	}
 }
@@ -259,6 +259,6 @@ func TestStageNames(t *testing.T) {
 func BenchmarkRecord(b *testing.B) {
 	r := NewRecorder(1)
 	for ns := int64(0); b.Loop(); ns += 1000 {
-		r.Record(0, Total, ns%ValueNsMax)
+		r.Record(0, Total, ns%valueNsMax)
 	}
 }

@@ -57,8 +57,8 @@ const (
 
 // Flags of a completion.
 const (
-	CQEBuffer       = 1 << 0 // the upper 16 bits are a provided buffer's id
-	CQEMore         = 1 << 1 // the multishot request goes on; when missing, it must be armed again
+	cqeBuffer       = 1 << 0 // the upper 16 bits are a provided buffer's id
+	cqeMore         = 1 << 1 // the multishot request goes on; when missing, it must be armed again
 	CQESockNonEmpty = 1 << 2 // a receive left data in the socket
 )
 

@@ -36,12 +36,12 @@ type BufRing struct {
 	data    []byte // the buffers, one after the other
 }
 
-// NewBufRing registers a group of entries buffers (a power of two, at most BufRingEntriesMax) of size bytes each and
+// NewBufRing registers a group of entries buffers (a power of two, at most bufRingEntriesMax) of size bytes each and
 // fills it. The group number is the caller's choice, once per ring.
 func (r *Ring) NewBufRing(entries, size uint32, group uint16) (*BufRing, error) {
-	if entries == 0 || entries > BufRingEntriesMax || entries&(entries-1) != 0 || size == 0 {
+	if entries == 0 || entries > bufRingEntriesMax || entries&(entries-1) != 0 || size == 0 {
 		return nil, fmt.Errorf("uring: %d provided buffers of %d bytes: want a power of two up to %d, not empty",
-			entries, size, BufRingEntriesMax)
+			entries, size, bufRingEntriesMax)
 	}
 	b := &BufRing{ring: r, group: group, size: size}
 	if err := b.open(entries); err != nil {
@@ -64,7 +64,7 @@ func (b *BufRing) open(entries uint32) (err error) {
 	}
 	b.entries = unsafe.Slice((*bufEntry)(unsafe.Pointer(&b.memory[0])), entries)
 	reg := bufReg{RingAddr: address(b.memory), RingEntries: entries, Group: b.group}
-	_, err = register(b.ring.Fd(), registerPbufRing, unsafe.Pointer(&reg), 1)
+	_, err = register(b.ring.descriptor(), registerPbufRing, unsafe.Pointer(&reg), 1)
 	return err
 }
 
@@ -102,7 +102,7 @@ func (b *BufRing) Close() error {
 		return nil
 	}
 	reg := bufReg{Group: b.group}
-	if _, err := register(b.ring.Fd(), unregisterPbufRing, unsafe.Pointer(&reg), 1); err != nil {
+	if _, err := register(b.ring.descriptor(), unregisterPbufRing, unsafe.Pointer(&reg), 1); err != nil {
 		return fmt.Errorf("uring: take back buffer group %d: %w", b.group, err)
 	}
 	return b.free()

@@ -205,7 +205,7 @@ func TestBufRingLimits(t *testing.T) {
 			t.Errorf("%d buffers of %d bytes accepted", c.entries, c.size)
 		}
 	}
-	if _, err := r.NewBufRing(BufRingEntriesMax, 1, 1); err != nil {
+	if _, err := r.NewBufRing(bufRingEntriesMax, 1, 1); err != nil {
 		t.Errorf("the largest: %v", err)
 	}
 	if _, err := r.NewBufRing(8, 8, 1); err == nil {

@@ -43,11 +43,11 @@ func TestEntriesAreReusedClean(t *testing.T) {
 		c.must(t, r, 4, func(s *SQE) { s.PrepWriteDSync(file, text, 0) })
 		c.must(t, r, 0, func(s *SQE) { s.PrepNop() })
 		c.must(t, r, 0, func(s *SQE) { s.PrepFdatasync(file) })
-		c.must(t, r, 4, func(s *SQE) { s.PrepWrite(file, text, 4) })
-		c.must(t, r, 1, func(s *SQE) { s.PrepPollAdd(peer, unix.POLLIN) })
+		c.must(t, r, 4, func(s *SQE) { s.prepWrite(file, text, 4) })
+		c.must(t, r, 1, func(s *SQE) { s.prepPollAdd(peer, unix.POLLIN) })
 		c.must(t, r, 8, func(s *SQE) { s.PrepRead(file, back, 0) })
 		c.must(t, r, 0, func(s *SQE) { s.PrepCancelFd(mine) })
-		c.must(t, r, 0, func(s *SQE) { s.PrepMsgRing(r.Fd(), 0, 0) })
+		c.must(t, r, 0, func(s *SQE) { s.PrepMsgRing(r.descriptor(), 0, 0) })
 		c.must(t, r, 4, func(s *SQE) { s.PrepRecv(peer, back, 0) })
 		c.must(t, r, 0, func(s *SQE) { s.PrepShutdown(mine, unix.SHUT_RDWR) })
 		c.must(t, r, 0, func(s *SQE) { s.PrepNop() })
@@ -130,12 +130,12 @@ func TestCloseGivesBackTheRegisteredRing(t *testing.T) {
 		}
 		closeRing(t, r)
 	}
-	u := rsrcUpdate{Offset: ringFdOffsetAny, Data: uint64(keep.Fd())}
-	if _, err := register(keep.Fd(), registerRingFds, unsafe.Pointer(&u), 1); err != nil {
+	u := rsrcUpdate{Offset: ringFdOffsetAny, Data: uint64(keep.descriptor())}
+	if _, err := register(keep.descriptor(), registerRingFds, unsafe.Pointer(&u), 1); err != nil {
 		t.Fatalf("no place left after 20 rings: %v", err)
 	}
 	u.Data = 0
-	if _, err := register(keep.Fd(), unregisterRingFds, unsafe.Pointer(&u), 1); err != nil {
+	if _, err := register(keep.descriptor(), unregisterRingFds, unsafe.Pointer(&u), 1); err != nil {
 		t.Error(err)
 	}
 }

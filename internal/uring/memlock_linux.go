@@ -23,11 +23,11 @@ const (
 func FairEntries(rings int) uint32 {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {
-		return EntriesDefault
+		return entriesDefault
 	}
 	fit := limit.Cur / lockedShare / uint64(rings) / entryBytes
-	if fit >= EntriesDefault || mayLockAnything() {
-		return EntriesDefault
+	if fit >= entriesDefault || mayLockAnything() {
+		return entriesDefault
 	}
 	return 1 << (bits.Len64(max(fit, fairEntriesMin)) - 1) // the kernel would round up
 }

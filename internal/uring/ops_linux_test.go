@@ -163,7 +163,7 @@ func TestPoll(t *testing.T) {
 	c := collect(r)
 	mine, peer := socketpair(t, unix.SOCK_SEQPACKET)
 	s := r.SQE()
-	s.PrepPollMultishot(mine, unix.POLLIN)
+	s.prepPollMultishot(mine, unix.POLLIN)
 	s.UserData = c.kind.UserData(1)
 	if err := r.Submit(); err != nil {
 		t.Fatal(err)
@@ -175,7 +175,7 @@ func TestPoll(t *testing.T) {
 			t.Fatalf("got %+v", got)
 		}
 	}
-	if res := c.one(t, r, func(s *SQE) { s.PrepPollAdd(mine, unix.POLLIN) }); res&unix.POLLIN == 0 {
+	if res := c.one(t, r, func(s *SQE) { s.prepPollAdd(mine, unix.POLLIN) }); res&unix.POLLIN == 0 {
 		t.Errorf("single poll: %d", res)
 	}
 }
@@ -270,7 +270,7 @@ func TestBufferedReadAndWrite(t *testing.T) {
 	defer func() { _ = f.Close() }()
 	fd := int(f.Fd())
 	text := anonString(t, "some text")
-	c.must(t, r, 9, func(s *SQE) { s.PrepWrite(fd, text, 100) })
+	c.must(t, r, 9, func(s *SQE) { s.prepWrite(fd, text, 100) })
 	c.must(t, r, 9, func(s *SQE) { s.PrepWriteDSync(fd, text, 109) })
 	back := anon(t, 64)
 	c.must(t, r, 18, func(s *SQE) { s.PrepRead(fd, back, 100) })

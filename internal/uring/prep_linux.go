@@ -13,7 +13,7 @@ import (
 // PrepNop completes at once with 0.
 func (s *SQE) PrepNop() { s.Opcode = opNop }
 
-// PrepAcceptMultishot accepts connections on the listening socket fd until a completion lacks CQEMore. Every
+// PrepAcceptMultishot accepts connections on the listening socket fd until a completion lacks cqeMore. Every
 // completion is a new descriptor (close-on-exec) or an error.
 func (s *SQE) PrepAcceptMultishot(fd int) {
 	s.Opcode, s.Fd = opAccept, int32(fd)
@@ -21,7 +21,7 @@ func (s *SQE) PrepAcceptMultishot(fd int) {
 	s.OpFlags = unix.SOCK_CLOEXEC
 }
 
-// PrepRecvMultishot receives from fd into buffers of the group until a completion lacks CQEMore: end of stream (0),
+// PrepRecvMultishot receives from fd into buffers of the group until a completion lacks cqeMore: end of stream (0),
 // an error, or -ENOBUFS when the group is empty. BufferID tells which buffer holds the bytes.
 func (s *SQE) PrepRecvMultishot(fd int, group uint16) {
 	s.Opcode, s.Fd = opRecv, int32(fd)
@@ -42,8 +42,8 @@ func (s *SQE) PrepSend(fd int, p []byte, msgFlags uint32) {
 	s.OpFlags = msgFlags | unix.MSG_NOSIGNAL
 }
 
-// PrepWrite writes p at the file offset off (bytes).
-func (s *SQE) PrepWrite(fd int, p []byte, off int64) {
+// prepWrite writes p at the file offset off (bytes).
+func (s *SQE) prepWrite(fd int, p []byte, off int64) {
 	s.prepBuffer(opWrite, fd, p)
 	s.Off = uint64(off)
 }
@@ -51,7 +51,7 @@ func (s *SQE) PrepWrite(fd int, p []byte, off int64) {
 // PrepWriteDSync writes p at off and completes only when the data is on stable storage (RWF_DSYNC, pwritev2(2)). On
 // a descriptor opened with O_DIRECT p, its length and off must be aligned to the device's logical block.
 func (s *SQE) PrepWriteDSync(fd int, p []byte, off int64) {
-	s.PrepWrite(fd, p, off)
+	s.prepWrite(fd, p, off)
 	s.OpFlags = unix.RWF_DSYNC
 }
 
@@ -105,15 +105,15 @@ func (s *SQE) PrepCancelFd(fd int) {
 	s.OpFlags = cancelAll | cancelFd
 }
 
-// PrepPollAdd completes once with the ready events when fd has any of mask (unix.POLLIN, …).
-func (s *SQE) PrepPollAdd(fd int, mask uint32) {
+// prepPollAdd completes once with the ready events when fd has any of mask (unix.POLLIN, …).
+func (s *SQE) prepPollAdd(fd int, mask uint32) {
 	s.Opcode, s.Fd = opPollAdd, int32(fd)
 	s.OpFlags = mask
 }
 
-// PrepPollMultishot completes for every wake-up of fd until a completion lacks CQEMore.
-func (s *SQE) PrepPollMultishot(fd int, mask uint32) {
-	s.PrepPollAdd(fd, mask)
+// prepPollMultishot completes for every wake-up of fd until a completion lacks cqeMore.
+func (s *SQE) prepPollMultishot(fd int, mask uint32) {
+	s.prepPollAdd(fd, mask)
 	s.Len = pollMultishot
 }
 
@@ -138,10 +138,10 @@ func (s *SQE) prepBuffer(opcode uint8, fd int, p []byte) {
 }
 
 // More reports whether a multishot request goes on after a completion with these flags.
-func More(flags uint32) bool { return flags&CQEMore != 0 }
+func More(flags uint32) bool { return flags&cqeMore != 0 }
 
 // BufferID is the provided buffer of a completion, if it has one.
-func BufferID(flags uint32) (id uint16, ok bool) { return uint16(flags >> 16), flags&CQEBuffer != 0 }
+func BufferID(flags uint32) (id uint16, ok bool) { return uint16(flags >> 16), flags&cqeBuffer != 0 }
 
 // address is where p starts, as the kernel wants it. The result keeps nothing alive.
 func address(p []byte) uint64 { return uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))) }

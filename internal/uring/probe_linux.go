@@ -61,7 +61,7 @@ func Probe() error {
 
 func (r *Ring) probeOperations() error {
 	p := new(probeReg)
-	if _, err := register(r.Fd(), registerProbe, unsafe.Pointer(p), probeOps); err != nil {
+	if _, err := register(r.descriptor(), registerProbe, unsafe.Pointer(p), probeOps); err != nil {
 		return fmt.Errorf("uring: ask for operations: %w", err)
 	}
 	var missing []string

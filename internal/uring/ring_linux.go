@@ -43,7 +43,7 @@ type Kind uint8
 type Ring struct {
 	core     *core
 	params   params
-	handlers [KindsMax + 1]Handler
+	handlers [kindsMax + 1]Handler
 	kinds    int
 	spill    []SQE // entries that found the queue full and the kernel unwilling, oldest first
 
@@ -77,9 +77,9 @@ func New(cfg Config) (*Ring, error) {
 
 func open(cfg Config, flags uint32) (*Ring, error) {
 	if cfg.Entries == 0 {
-		cfg.Entries = EntriesDefault
+		cfg.Entries = entriesDefault
 	}
-	cfg.Entries = min(cfg.Entries, EntriesMax)
+	cfg.Entries = min(cfg.Entries, entriesMax)
 	if cfg.CQEntries == 0 {
 		cfg.CQEntries = cfg.Entries * CQEntriesPerEntry
 	}
@@ -102,17 +102,17 @@ func open(cfg Config, flags uint32) (*Ring, error) {
 // Flags names the set-up flags in use, for the log.
 func (r *Ring) Flags() string { return setupNames(r.params.Flags) }
 
-// Fd is the ring's descriptor, for PrepMsgRing on other rings.
-func (r *Ring) Fd() int {
+// descriptor is the ring's descriptor, for PrepMsgRing on other rings.
+func (r *Ring) descriptor() int {
 	if r.closed {
 		return -1
 	}
 	return r.core.descriptor()
 }
 
-// Handle registers fn for a new kind of completion. More than KindsMax kinds are a bug.
+// Handle registers fn for a new kind of completion. More than kindsMax kinds are a bug.
 func (r *Ring) Handle(fn Handler) Kind {
-	if r.kinds == KindsMax {
+	if r.kinds == kindsMax {
 		panic("bug: more than 255 kinds of completion on one ring")
 	}
 	r.kinds++
@@ -120,11 +120,11 @@ func (r *Ring) Handle(fn Handler) Kind {
 	return Kind(r.kinds)
 }
 
-// UserData is the value for SQE.UserData: the kind above, the payload's PayloadBits below. User data 0 belongs to no
+// UserData is the value for SQE.UserData: the kind above, the payload's payloadBits below. User data 0 belongs to no
 // kind; its completions are dropped.
-func (k Kind) UserData(payload uint64) uint64 { return uint64(k)<<PayloadBits | payload&payloadMask }
+func (k Kind) UserData(payload uint64) uint64 { return uint64(k)<<payloadBits | payload&payloadMask }
 
-const payloadMask = 1<<PayloadBits - 1
+const payloadMask = 1<<payloadBits - 1
 
 // SQE returns the next entry, zeroed, to be filled before the next call of any method of r. It is never nil: a full
 // queue is submitted, see above.
@@ -211,8 +211,8 @@ func (r *Ring) waitRefused(timeout time.Duration) error {
 		return err
 	}
 	if len(r.spill) > 0 || r.core.pending() > 0 {
-		if timeout < 0 || timeout > RefusedPause {
-			timeout = RefusedPause
+		if timeout < 0 || timeout > refusedPause {
+			timeout = refusedPause
 		}
 	}
 	return submitError(r.core.pause(timeout))
@@ -244,7 +244,7 @@ func (r *Ring) Dispatch() int {
 	n := r.core.peek()
 	for i := range n {
 		c := r.core.cqe(i)
-		fn := r.handlers[c.UserData>>PayloadBits]
+		fn := r.handlers[c.UserData>>payloadBits]
 		if fn == nil {
 			panic(fmt.Sprintf("bug: completion of unknown kind, user data %#x", c.UserData))
 		}
@@ -263,7 +263,7 @@ func (r *Ring) RegisterBuffers(buffers [][]byte) error {
 		iovs[i].Base = unsafe.SliceData(b)
 		iovs[i].SetLen(len(b))
 	}
-	_, err := register(r.Fd(), registerBuffers, unsafe.Pointer(unsafe.SliceData(iovs)), uintptr(len(iovs)))
+	_, err := register(r.descriptor(), registerBuffers, unsafe.Pointer(unsafe.SliceData(iovs)), uintptr(len(iovs)))
 	if err != nil {
 		return fmt.Errorf("uring: register %d buffers: %w", len(buffers), err)
 	}
@@ -296,7 +296,7 @@ func (r *Ring) Close() error {
 // the worker would read or fill memory that is somebody else's by then. Direct reads and writes cannot be cancelled,
 // but they hold on to their pages themselves.
 func (r *Ring) cancelAll() error {
-	reg := syncCancelReg{Fd: -1, Flags: cancelAny | cancelAll, TimeoutS: int64(CancelTimeout / time.Second)}
+	reg := syncCancelReg{Fd: -1, Flags: cancelAny | cancelAll, TimeoutS: int64(cancelTimeout / time.Second)}
 	_, err := register(r.core.descriptor(), registerSyncCancel, unsafe.Pointer(&reg), 1)
 	if err == nil || err == unix.ENOENT || err == unix.EINVAL { // EINVAL: Linux before 6.0
 		return nil

@@ -34,14 +34,14 @@ func TestNopRoundTrip(t *testing.T) {
 
 func TestUserData(t *testing.T) {
 	for _, k := range []Kind{1, 2, 255} {
-		for _, payload := range []uint64{0, 1, 1<<PayloadBits - 1} {
+		for _, payload := range []uint64{0, 1, 1<<payloadBits - 1} {
 			u := k.UserData(payload)
-			if Kind(u>>PayloadBits) != k || u&payloadMask != payload {
+			if Kind(u>>payloadBits) != k || u&payloadMask != payload {
 				t.Errorf("kind %d payload %#x became %#x", k, payload, u)
 			}
 		}
-		if u := k.UserData(^uint64(0)); Kind(u>>PayloadBits) != k {
-			t.Errorf("a payload of 64 bits changed kind %d to %d", k, u>>PayloadBits)
+		if u := k.UserData(^uint64(0)); Kind(u>>payloadBits) != k {
+			t.Errorf("a payload of 64 bits changed kind %d to %d", k, u>>payloadBits)
 		}
 	}
 }
@@ -49,9 +49,9 @@ func TestUserData(t *testing.T) {
 // Every completion reaches the handler of its own kind, for all the kinds there can be.
 func TestDispatchByKind(t *testing.T) {
 	r := newRing(t, Config{Entries: 512})
-	var got [KindsMax + 1]uint64
+	var got [kindsMax + 1]uint64
 	var kinds []Kind
-	for i := range KindsMax {
+	for i := range kindsMax {
 		kinds = append(kinds, r.Handle(func(payload uint64, _ int32, _ uint32) { got[i+1] += payload }))
 	}
 	for _, k := range kinds {
@@ -62,13 +62,13 @@ func TestDispatchByKind(t *testing.T) {
 	s := r.SQE() // nobody's
 	s.PrepNop()
 	seen := 0
-	for seen < KindsMax+1 {
+	for seen < kindsMax+1 {
 		if err := r.Wait(hangGuard); err != nil {
 			t.Fatal(err)
 		}
 		seen += r.Dispatch()
 	}
-	for i := 1; i <= KindsMax; i++ {
+	for i := 1; i <= kindsMax; i++ {
 		if got[i] != uint64(i)*1000 {
 			t.Errorf("kind %d got %d", i, got[i])
 		}
@@ -223,7 +223,7 @@ func TestUnwillingKernelLosesNothing(t *testing.T) {
 		t.Error("Wait hides that the ring is not enabled")
 	}
 	const registerEnableRings = 12
-	if _, err := register(r.Fd(), registerEnableRings, nil, 0); err != nil {
+	if _, err := register(r.descriptor(), registerEnableRings, nil, 0); err != nil {
 		t.Fatal(err)
 	}
 	queueNops(r, c.kind, total, 50) // behind those kept aside
@@ -256,10 +256,10 @@ func TestWaitWithEntriesAside(t *testing.T) {
 	queueNops(r, c.kind, 10, 5) // there are places, but it is not their turn
 	checkSequence(t, c.await(t, r, 15), 15)
 	start := time.Now()
-	if err := r.waitRefused(RefusedPause); err != nil {
+	if err := r.waitRefused(refusedPause); err != nil {
 		t.Fatal(err)
 	}
-	if time.Since(start) < RefusedPause {
+	if time.Since(start) < refusedPause {
 		t.Error("no pause")
 	}
 }
@@ -319,7 +319,7 @@ func TestSubmitCollects(t *testing.T) {
 	c := collect(r)
 	a, b := socketpair(t, unix.SOCK_STREAM)
 	s := r.SQE()
-	s.PrepPollAdd(a, unix.POLLIN)
+	s.prepPollAdd(a, unix.POLLIN)
 	s.UserData = c.kind.UserData(0)
 	if err := r.Submit(); err != nil {
 		t.Fatal(err)
@@ -376,7 +376,7 @@ func TestMsgRing(t *testing.T) {
 		}
 		defer closeRing(t, r)
 		c := collect(r)
-		ready <- [2]uint64{uint64(r.Fd()), c.kind.UserData(99)}
+		ready <- [2]uint64{uint64(r.descriptor()), c.kind.UserData(99)}
 		for len(c.all) == 0 {
 			if err := r.Wait(hangGuard); err != nil || r.Dispatch() == 0 {
 				t.Error("no message: ", err)
@@ -452,11 +452,11 @@ func submitOnly(t *testing.T, r *Ring, c *results, n int) {
 
 func TestSizes(t *testing.T) {
 	r := newRing(t, Config{})
-	if r.params.SQEntries != EntriesDefault || r.params.CQEntries != EntriesDefault*CQEntriesPerEntry {
+	if r.params.SQEntries != entriesDefault || r.params.CQEntries != entriesDefault*CQEntriesPerEntry {
 		t.Errorf("defaults: %d entries, %d completions", r.params.SQEntries, r.params.CQEntries)
 	}
 	r = newRing(t, Config{Entries: 1 << 30, CQEntries: 1 << 30}) // clamped
-	if r.params.SQEntries != EntriesMax || r.params.CQEntries != 2*EntriesMax {
+	if r.params.SQEntries != entriesMax || r.params.CQEntries != 2*entriesMax {
 		t.Errorf("%d entries, %d completions", r.params.SQEntries, r.params.CQEntries)
 	}
 }
@@ -491,8 +491,8 @@ func TestClose(t *testing.T) {
 	if err := r.Wait(-1); !errors.Is(err, ErrClosed) {
 		t.Errorf("wait: %v", err)
 	}
-	if r.Fd() != -1 {
-		t.Errorf("descriptor %d", r.Fd())
+	if r.descriptor() != -1 {
+		t.Errorf("descriptor %d", r.descriptor())
 	}
 	mustPanic(t, "dispatch", func() { r.Dispatch() })
 	mustPanic(t, "an entry", func() { r.SQE() })

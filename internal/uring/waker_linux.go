@@ -59,7 +59,7 @@ var one = [8]byte{1}
 
 func (w *Waker) arm() {
 	s := w.ring.SQE()
-	s.PrepPollMultishot(w.fd, unix.POLLIN)
+	s.prepPollMultishot(w.fd, unix.POLLIN)
 	s.UserData = w.kind.UserData(0)
 }
 
