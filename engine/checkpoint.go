@@ -109,9 +109,6 @@ func (q *queue) capture() queue {
 	return queue{head: q.head, tail: q.tail, chunks: slices.Clone(q.chunks)}
 }
 
-// AppendCheckpoint encodes the shard's state: Capture and AppendTo in one.
-func (s *Shard) AppendCheckpoint(dst []byte) []byte { return s.Capture().appendTo(dst) }
-
 // AppendState encodes the whole state, so that equal logs give equal bytes, with any number of shards
 // and wherever checkpoints were taken. Only when no loop runs.
 func (e *Engine) AppendState(dst []byte) []byte {
@@ -122,24 +119,6 @@ func (e *Engine) AppendState(dst []byte) []byte {
 	c := e.capture(timeMs)
 	c.collect(nil)
 	return c.appendTo(dst)
-}
-
-// EncodeCheckpoint makes a checkpoint of the parts that AppendCheckpoint or Capture.appendTo gave, one of every shard.
-func EncodeCheckpoint(parts [][]byte) []byte {
-	le := binary.LittleEndian
-	size := 12
-	for _, p := range parts {
-		size += 8 + len(p)
-	}
-	b := make([]byte, 0, size)
-	b = le.AppendUint32(b, checkpointMagic)
-	b = le.AppendUint32(b, checkpointVersion)
-	b = le.AppendUint32(b, uint32(len(parts)))
-	for _, p := range parts {
-		b = le.AppendUint64(b, uint64(len(p)))
-		b = append(b, p...)
-	}
-	return b
 }
 
 // EncodeCaptures makes a checkpoint of captures, one of every shard, in one piece of memory: ten million keys are 200 MB.

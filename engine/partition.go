@@ -67,9 +67,6 @@ func (p *Partition) Next() uint64 { return p.next.Load() }
 // Assigned is the offset that the next message gets.
 func (p *Partition) Assigned() uint64 { return p.assigned }
 
-// Messages is how many may be read.
-func (p *Partition) Messages() uint64 { return p.Next() - p.Floor() }
-
 // Bytes is the size of what may be read, as encoded in the log.
 func (p *Partition) Bytes() uint64 { return p.bytes.Load() }
 

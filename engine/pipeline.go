@@ -330,9 +330,8 @@ func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live 
 }
 
 const (
-	pipelineVersion    = 1
-	pipelineHeadBytes  = 16 // a specification without its parts
-	pipelineInputBytes = 12 // an input without its offsets
+	pipelineVersion   = 1
+	pipelineHeadBytes = 16 // a specification without its parts
 )
 
 // appendTo encodes a specification as doc.go draws it.

@@ -550,3 +550,5 @@ func TestConnIsSmall(t *testing.T) {
 		t.Errorf("a connection is %d bytes, want at most 512", size)
 	}
 }
+
+func (t *slotTable) deadline(c *Conn) int64 { return t.deadlines[c.id&slotMask] }

@@ -83,5 +83,3 @@ func (t *slotTable) setDeadline(c *Conn, at int64) {
 	}
 	*d = at
 }
-
-func (t *slotTable) deadline(c *Conn) int64 { return t.deadlines[c.id&slotMask] }

@@ -4,6 +4,3 @@ package invariant
 
 // Enabled tells whether checks are compiled in.
 const Enabled = false
-
-// Check does nothing in this build.
-func Check(bool, string) {}

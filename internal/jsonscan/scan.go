@@ -62,20 +62,6 @@ func (s *Scanner) Element(b []byte, i int) (value []byte, next int) {
 	return b[i:end], SkipSpace(b, end)
 }
 
-// Member reads one member of an object that is known to be valid: i is where the object starts or, for the
-// members after the first, what was returned as rest. The name comes with its quotes, nil when there
-// is none left or b is no object.
-func (s *Scanner) Member(b []byte, i int) (name []byte, rest int) {
-	if i < 0 || i >= len(b) || b[i] != '{' && b[i] != ',' {
-		return nil, -1
-	}
-	if i = SkipSpace(b, i+1); b[i] != '"' {
-		return nil, -1
-	}
-	name = b[i:skipString(b, i+1)]
-	return name, SkipSpace(b, s.Skip(b, skipName(b, i)))
-}
-
 // value reads the value at i and returns the index behind it, -1 if it is malformed. Of an array or
 // object that is not empty it reads up to the first value inside that is a scalar or empty.
 func (s *Scanner) value(b []byte, i int) int {

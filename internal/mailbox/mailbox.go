@@ -77,6 +77,3 @@ func (q *Queue[T]) Drain(fn func(T)) int {
 
 // Len is how many messages wait for the next Drain. For any goroutine; it may be old by the time it is read.
 func (q *Queue[T]) Len() int { return int(q.waiting.Load()) }
-
-// Cap is the capacity given to New.
-func (q *Queue[T]) Cap() int { return q.capacity }

@@ -47,8 +47,8 @@ func TestFull(t *testing.T) {
 	if q.Push(3) {
 		t.Fatal("a fourth message fits into three places")
 	}
-	if q.Len() != 3 || q.Cap() != 3 {
-		t.Fatalf("length %d of %d", q.Len(), q.Cap())
+	if q.Len() != 3 {
+		t.Fatalf("length %d", q.Len())
 	}
 	sum := 0
 	q.Drain(func(m int) { sum += m })

@@ -120,9 +120,6 @@ func (v Value) Bool() bool { return v.bits != 0 }
 // Int is what an Int holds.
 func (v Value) Int() int64 { return int64(v.bits) }
 
-// Uint is what an Int that is not negative, or a Uint, holds.
-func (v Value) Uint() uint64 { return v.bits }
-
 // isNumber tells whether v is a number.
 func (v Value) isNumber() bool { return v.kind >= Int && v.kind <= Float || v.kind == Decimal }
 

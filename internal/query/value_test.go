@@ -182,3 +182,6 @@ func TestInstants(t *testing.T) {
 		}
 	}
 }
+
+// Uint is what an Int that is not negative, or a Uint, holds.
+func (v Value) Uint() uint64 { return v.bits }

@@ -9,5 +9,4 @@ var (
 	errSize      = errors.New("bad frame: size out of range")       // smaller than a header, or beyond the bytes at hand
 	ErrChecksum  = errors.New("bad frame: checksum mismatch")       // damaged, torn, or of another segment
 	ErrMalformed = errors.New("bad frame: payload does not decode") // correct checksum, impossible content: a bug or a newer version
-	ErrTooLarge  = errors.New("record too large for one frame")     // the batch cannot take it, whole or not
 )

@@ -71,13 +71,6 @@ func PutHeader(frame []byte, h *Header, segment uint64) {
 	le.PutUint32(frame[4:], crc32.Update(seed(segment), castagnoli, frame[8:h.Size]))
 }
 
-// PutPad writes a pad frame that occupies exactly len(b) bytes, which must be a multiple of 8
-// and at least a header long. index is the index of the frame that follows.
-func PutPad(b []byte, index, segment uint64) {
-	clear(b)
-	PutHeader(b, &Header{Size: uint32(len(b)), Index: index, Kind: KindPad}, segment)
-}
-
 // ReadHeader decodes the fixed part and checks magic and size against what is at hand, not the checksum.
 func ReadHeader(b []byte) (Header, error) {
 	var h Header

@@ -14,6 +14,5 @@ const (
 	FrameBytesMax = 64 << 20 // a frame, header included
 	KeyBytesMax   = 64 << 10 // a record's key
 	IdemBytesMax  = 1 << 10  // an idempotency key
-	HeadersMax    = 64       // headers of one record
 	HeaderNameMax = 256      // bytes of a header's name
 )

@@ -96,7 +96,7 @@ func TestEveryDamagedByteIsSeen(t *testing.T) {
 func TestPad(t *testing.T) {
 	for size := FrameHeaderBytes; size < 4096; size += 8 {
 		b := bytes.Repeat([]byte{0xff}, size)
-		PutPad(b, 9, 1)
+		putPad(b, 9, 1)
 		f, err := ReadFrame(b, 1)
 		if err != nil || f.Kind != KindPad || AlignedSize(int(f.Size)) != size || f.Index != 9 {
 			t.Fatalf("size %d: %+v %v", size, f.Header, err)
@@ -186,7 +186,7 @@ func FuzzReadFrame(f *testing.F) {
 	f.Add(bytes.Clone(sampleBatch().Seal(Header{Index: 7}, 1)))
 	f.Add(make([]byte, 64))
 	pad := make([]byte, 128)
-	PutPad(pad, 3, 1)
+	putPad(pad, 3, 1)
 	f.Add(pad)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= FrameHeaderBytes {
@@ -253,4 +253,11 @@ func TestLoadKeepsWhatTheFrameIs(t *testing.T) {
 	if !other.Empty() || other.Term != 0 || other.Kind != 0 {
 		t.Fatal("reset leaves something")
 	}
+}
+
+// putPad writes a pad frame that occupies exactly len(b) bytes, which must be a multiple of 8
+// and at least a header long. index is the index of the frame that follows.
+func putPad(b []byte, index, segment uint64) {
+	clear(b)
+	PutHeader(b, &Header{Size: uint32(len(b)), Index: index, Kind: KindPad}, segment)
 }

@@ -31,7 +31,7 @@ const (
 	SectionPipelineStep   SectionType = 18 // a pipeline has read some messages
 )
 
-// 11 to 13 KV are spoken for.
+// Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.
 
 // FlagSectionIdem marks a records section in which at least one record has an idempotency key,
 // so that applying the many sections without one need not look at their records.

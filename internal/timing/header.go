@@ -23,7 +23,7 @@ var threeDigits = func() (table [3000]byte) {
 //	Server-Timing: recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020
 //
 // The times are nanoseconds. Commit may be Skip, then it is left out; any other negative time
-// counts as 0. It allocates nothing when dst has ServerTimingBytesMax of room.
+// counts as 0. It allocates nothing when dst has enough room.
 func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int64) []byte {
 	dst = append(dst, "Server-Timing: recv_parse;dur="...)
 	dst = appendMillis(dst, recvParseNs)
@@ -36,11 +36,6 @@ func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int
 	dst = append(dst, ", server;dur="...)
 	return appendMillis(dst, serverNs)
 }
-
-// ServerTimingBytesMax is the longest field that AppendServerTiming can produce: its words, and
-// four times of up to 13 digits, a point and three digits (an int64 of nanoseconds in
-// milliseconds).
-const ServerTimingBytesMax = len("Server-Timing: recv_parse;dur=, queue;dur=, commit;dur=, server;dur=") + 4*17
 
 // appendMillis appends ns as milliseconds with exactly three decimals, rounded to the nearest
 // microsecond.

@@ -41,10 +41,10 @@ func TestMillisAgreesWithExactArithmetic(t *testing.T) {
 
 func TestServerTimingFitsItsLimit(t *testing.T) {
 	longest := AppendServerTiming(nil, math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxInt64)
-	if len(longest) != ServerTimingBytesMax {
-		t.Errorf("the longest field has %d bytes, the limit is %d", len(longest), ServerTimingBytesMax)
+	if len(longest) != serverTimingBytesMax {
+		t.Errorf("the longest field has %d bytes, the limit is %d", len(longest), serverTimingBytesMax)
 	}
-	dst := make([]byte, 0, ServerTimingBytesMax)
+	dst := make([]byte, 0, serverTimingBytesMax)
 	n := testing.AllocsPerRun(1000, func() {
 		dst = AppendServerTiming(dst[:0], math.MaxInt64, 12_000, 412_345, 20_000)
 	})
@@ -54,7 +54,7 @@ func TestServerTimingFitsItsLimit(t *testing.T) {
 }
 
 func BenchmarkServerTiming(b *testing.B) {
-	dst := make([]byte, 0, ServerTimingBytesMax)
+	dst := make([]byte, 0, serverTimingBytesMax)
 	for ns := int64(0); b.Loop(); ns++ {
 		dst = AppendServerTiming(dst[:0], 12_000+ns, 1_000, 412_000+ns, 20_000)
 	}
@@ -64,3 +64,8 @@ func ExampleAppendServerTiming() {
 	fmt.Println(string(AppendServerTiming(nil, 12_000, 1_000, 412_000, 20_000)))
 	// Output: Server-Timing: recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020
 }
+
+// serverTimingBytesMax is the longest field that AppendServerTiming can produce: its words, and
+// four times of up to 13 digits, a point and three digits (an int64 of nanoseconds in
+// milliseconds).
+const serverTimingBytesMax = len("Server-Timing: recv_parse;dur=, queue;dur=, commit;dur=, server;dur=") + 4*17

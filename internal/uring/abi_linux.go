@@ -31,35 +31,23 @@ type CQE struct {
 
 // Operations used here (enum io_uring_op).
 const (
-	opNop         = 0
-	opFsync       = 3
-	opReadFixed   = 4
-	opWriteFixed  = 5
 	opPollAdd     = 6
 	opTimeout     = 11
 	opAccept      = 13
 	opAsyncCancel = 14
 	opClose       = 19
-	opRead        = 22
 	opWrite       = 23
 	opSend        = 26
 	opRecv        = 27
-	opShutdown    = 34
-	opMsgRing     = 40
 )
 
 // Flags of an entry (SQE.Flags). Linking is missing on purpose: a chain would break where the queue happens to fill.
-const (
-	sqeBufferSelect = 1 << 5
-	// SQESkipSuccess may be added after a Prep method: no completion unless the operation fails.
-	SQESkipSuccess = 1 << 6
-)
+const sqeBufferSelect = 1 << 5
 
 // Flags of a completion.
 const (
-	cqeBuffer       = 1 << 0 // the upper 16 bits are a provided buffer's id
-	cqeMore         = 1 << 1 // the multishot request goes on; when missing, it must be armed again
-	CQESockNonEmpty = 1 << 2 // a receive left data in the socket
+	cqeBuffer = 1 << 0 // the upper 16 bits are a provided buffer's id
+	cqeMore   = 1 << 1 // the multishot request goes on; when missing, it must be armed again
 )
 
 const (
@@ -67,9 +55,7 @@ const (
 	recvMultishot   = 1 << 1 // SQE.IoPrio of recv
 	pollMultishot   = 1 << 0 // SQE.Len of poll
 	cancelAll       = 1 << 0 // SQE.OpFlags of cancel
-	cancelFd        = 1 << 1
 	cancelAny       = 1 << 2
-	fsyncDatasync   = 1 << 0
 )
 
 const (
@@ -90,12 +76,10 @@ const (
 )
 
 const (
-	registerBuffers    = 0
 	registerProbe      = 8
 	registerRingFds    = 20
 	unregisterRingFds  = 21
 	registerPbufRing   = 22
-	unregisterPbufRing = 23
 	registerSyncCancel = 24
 
 	probeOpSupported = 1 << 0

@@ -71,9 +71,6 @@ func (b *BufRing) open(entries uint32) (err error) {
 // Group is the number given to NewBufRing.
 func (b *BufRing) Group() uint16 { return b.group }
 
-// Len is how many buffers the group has.
-func (b *BufRing) Len() int { return len(b.entries) }
-
 // Bytes is the whole buffer with this id; its bytes are ours from the completion that names it until Put.
 func (b *BufRing) Bytes(id uint16) []byte {
 	start := int(id) * int(b.size)
@@ -93,19 +90,6 @@ func (b *BufRing) Publish() {
 	// Little-endian: the id is the low half of the word, the tail the high half.
 	word := (*uint32)(unsafe.Pointer(&first.ID))
 	atomic.StoreUint32(word, uint32(b.tail)<<16|uint32(first.ID))
-}
-
-// Close takes the group back. Cancel the receives that use it first, and wait for their completions. Close of the
-// ring does the same for groups still there; a second Close does nothing.
-func (b *BufRing) Close() error {
-	if b.ring.closed || b.data == nil {
-		return nil
-	}
-	reg := bufReg{Group: b.group}
-	if _, err := register(b.ring.descriptor(), unregisterPbufRing, unsafe.Pointer(&reg), 1); err != nil {
-		return fmt.Errorf("uring: take back buffer group %d: %w", b.group, err)
-	}
-	return b.free()
 }
 
 func (b *BufRing) free() error {

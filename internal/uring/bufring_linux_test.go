@@ -179,9 +179,6 @@ func TestBytesAreDisjoint(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.Len() != 16 {
-		t.Errorf("%d buffers", b.Len())
-	}
 	for id := range uint16(16) {
 		p := b.Bytes(id)
 		if len(p) != 100 || cap(p) != 100 {
@@ -210,32 +207,6 @@ func TestBufRingLimits(t *testing.T) {
 	}
 	if _, err := r.NewBufRing(8, 8, 1); err == nil {
 		t.Error("one group number twice")
-	}
-}
-
-// A group can be closed, and its number used again.
-func TestBufRingClose(t *testing.T) {
-	r := newRing(t, Config{Entries: 8})
-	for range 3 {
-		b, err := r.NewBufRing(8, 64, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for range 2 {
-			if err := b.Close(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	b, err := r.NewBufRing(8, 64, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Errorf("close after the ring's: %v", err)
 	}
 }
 

@@ -42,14 +42,10 @@ func TestEntriesAreReusedClean(t *testing.T) {
 		}
 		c.must(t, r, 4, func(s *SQE) { s.PrepWriteDSync(file, text, 0) })
 		c.must(t, r, 0, func(s *SQE) { s.PrepNop() })
-		c.must(t, r, 0, func(s *SQE) { s.PrepFdatasync(file) })
 		c.must(t, r, 4, func(s *SQE) { s.prepWrite(file, text, 4) })
 		c.must(t, r, 1, func(s *SQE) { s.prepPollAdd(peer, unix.POLLIN) })
 		c.must(t, r, 8, func(s *SQE) { s.PrepRead(file, back, 0) })
-		c.must(t, r, 0, func(s *SQE) { s.PrepCancelFd(mine) })
-		c.must(t, r, 0, func(s *SQE) { s.PrepMsgRing(r.descriptor(), 0, 0) })
-		c.must(t, r, 4, func(s *SQE) { s.PrepRecv(peer, back, 0) })
-		c.must(t, r, 0, func(s *SQE) { s.PrepShutdown(mine, unix.SHUT_RDWR) })
+		c.must(t, r, 0, func(s *SQE) { s.PrepCancel(c.kind.UserData(12345)) })
 		c.must(t, r, 0, func(s *SQE) { s.PrepNop() })
 	}
 }
@@ -64,7 +60,7 @@ func TestNextEntryIsZero(t *testing.T) {
 		// Everything set, under an operation that takes no notice of most: 0 is NOP.
 		*s = SQE{
 			Off: 1, Addr: 2, Len: 3, BufIndex: 4, FileIndex: 5, Addr3: 6, OpFlags: 1 << 31,
-			Flags: SQESkipSuccess, IoPrio: 7, Fd: 8, Personality: 9,
+			Flags: sqeBufferSelect, IoPrio: 7, Fd: 8, Personality: 9,
 		}
 	}
 }

@@ -83,7 +83,9 @@ func TestTCPConversation(t *testing.T) {
 		b.Put(id)
 		b.Publish()
 		ops.must(t, r, 4, func(s *SQE) { s.PrepSend(fd, answer, unix.MSG_WAITALL) })
-		ops.must(t, r, 0, func(s *SQE) { s.PrepShutdown(fd, unix.SHUT_WR) })
+		if err := unix.Shutdown(fd, unix.SHUT_WR); err != nil {
+			t.Fatal(err)
+		}
 		reply := make([]byte, 16)
 		if n, err := unix.Read(client, reply); err != nil || string(reply[:n]) != "pong" {
 			t.Fatalf("reply %q, %v", reply[:n], err)
@@ -99,19 +101,6 @@ func TestTCPConversation(t *testing.T) {
 		}
 		ops.must(t, r, 0, func(s *SQE) { s.PrepClose(fd) })
 	}
-}
-
-func TestRecvIntoOwnBuffer(t *testing.T) {
-	r := newRing(t, Config{Entries: 8})
-	c := collect(r)
-	mine, peer := socketpair(t, unix.SOCK_STREAM)
-	buf := anon(t, 64)
-	mustWrite(t, peer, "hello")
-	c.must(t, r, 5, func(s *SQE) { s.PrepRecv(mine, buf, 0) })
-	if string(buf[:5]) != "hello" {
-		t.Errorf("received %q", buf[:5])
-	}
-	c.must(t, r, -int32(unix.EAGAIN), func(s *SQE) { s.PrepRecv(mine, buf, unix.MSG_DONTWAIT) })
 }
 
 // A peer that is gone is an error of the send, not a SIGPIPE that ends the process.
@@ -135,21 +124,13 @@ func TestCancel(t *testing.T) {
 	recvs, c := collect(r), collect(r)
 	mine, _ := socketpair(t, unix.SOCK_STREAM)
 	other, _ := socketpair(t, unix.SOCK_STREAM)
-	for _, by := range []struct {
-		name string
-		prep func(*SQE)
-	}{
-		{"user data", func(s *SQE) { s.PrepCancel(recvs.kind.UserData(uint64(mine))) }},
-		{"descriptor", func(s *SQE) { s.PrepCancelFd(mine) }},
-	} {
-		armRecv(r, mine, b, recvs)
-		if res := c.one(t, r, by.prep); res != 1 {
-			t.Errorf("by %s: found %d", by.name, res)
-		}
-		got := recvs.await(t, r, 1)
-		if len(got) != 1 || got[0].payload != uint64(mine) || got[0].res != -int32(unix.ECANCELED) || More(got[0].flags) {
-			t.Errorf("by %s: cancelled request completed with %+v", by.name, got)
-		}
+	armRecv(r, mine, b, recvs)
+	if res := c.one(t, r, func(s *SQE) { s.PrepCancel(recvs.kind.UserData(uint64(mine))) }); res != 1 {
+		t.Errorf("found %d", res)
+	}
+	got := recvs.await(t, r, 1)
+	if len(got) != 1 || got[0].payload != uint64(mine) || got[0].res != -int32(unix.ECANCELED) || More(got[0].flags) {
+		t.Errorf("cancelled request completed with %+v", got)
 	}
 	armRecv(r, other, b, recvs)
 	c.must(t, r, 0, func(s *SQE) { s.PrepCancel(recvs.kind.UserData(12345)) })
@@ -229,35 +210,10 @@ func TestWriteDSync(t *testing.T) {
 			t.Errorf("block %d holds %d", i, back[i*block])
 		}
 	}
-	c.must(t, r, 0, func(s *SQE) { s.PrepFdatasync(fd) })
 	unaligned := memory[1 : 1+block]
 	if res := c.one(t, r, func(s *SQE) { s.PrepWriteDSync(fd, unaligned, 1) }); res != -int32(unix.EINVAL) && res != block {
 		t.Errorf("unaligned direct write: %d (%v)", res, errno(res))
 	}
-}
-
-// Writes out of and reads into registered buffers, anywhere inside them.
-func TestRegisteredBuffers(t *testing.T) {
-	r := newRing(t, Config{Entries: 8})
-	c := collect(r)
-	fd := directFile(t)
-	memory := anon(t, 4*block)
-	buffers := [][]byte{memory[:2*block], memory[2*block:]}
-	if err := r.RegisterBuffers(buffers); errors.Is(err, unix.ENOMEM) {
-		t.Skip("may not lock memory: ", err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.RegisterBuffers(buffers); err == nil {
-		t.Error("buffers registered twice")
-	}
-	copy(buffers[0][block:], "second block of the first buffer")
-	c.must(t, r, block, func(s *SQE) { s.PrepWriteFixedDSync(fd, buffers[0][block:], 0, 0) })
-	c.must(t, r, block, func(s *SQE) { s.PrepReadFixed(fd, buffers[1][:block], 0, 1) })
-	if !bytes.Equal(buffers[0][block:], buffers[1][:block]) {
-		t.Errorf("read back %q", buffers[1][:32])
-	}
-	c.must(t, r, -int32(unix.EFAULT), func(s *SQE) { s.PrepReadFixed(fd, buffers[0][:block], 0, 1) })
 }
 
 func TestBufferedReadAndWrite(t *testing.T) {

@@ -10,9 +10,6 @@ import (
 // must stay valid, unmoved and untouched until the completion: the kernel holds only their address, so they come
 // from Anon, never from a stack or a Go slice that nobody else keeps.
 
-// PrepNop completes at once with 0.
-func (s *SQE) PrepNop() { s.Opcode = opNop }
-
 // PrepAcceptMultishot accepts connections on the listening socket fd until a completion lacks cqeMore. Every
 // completion is a new descriptor (close-on-exec) or an error.
 func (s *SQE) PrepAcceptMultishot(fd int) {
@@ -28,12 +25,6 @@ func (s *SQE) PrepRecvMultishot(fd int, group uint16) {
 	s.IoPrio = recvMultishot
 	s.Flags = sqeBufferSelect
 	s.BufIndex = group
-}
-
-// PrepRecv receives once into p.
-func (s *SQE) PrepRecv(fd int, p []byte, msgFlags uint32) {
-	s.prepBuffer(opRecv, fd, p)
-	s.OpFlags = msgFlags
 }
 
 // PrepSend sends p. MSG_NOSIGNAL is always added; with MSG_WAITALL the kernel itself continues a short send.
@@ -55,41 +46,8 @@ func (s *SQE) PrepWriteDSync(fd int, p []byte, off int64) {
 	s.OpFlags = unix.RWF_DSYNC
 }
 
-// PrepWriteFixedDSync is PrepWriteDSync from inside the registered buffer with the given index (RegisterBuffers),
-// which saves pinning its pages for every write.
-func (s *SQE) PrepWriteFixedDSync(fd int, p []byte, off int64, index uint16) {
-	s.PrepWriteDSync(fd, p, off)
-	s.Opcode = opWriteFixed
-	s.BufIndex = index
-}
-
-// PrepRead reads into p from the file offset off (bytes).
-func (s *SQE) PrepRead(fd int, p []byte, off int64) {
-	s.prepBuffer(opRead, fd, p)
-	s.Off = uint64(off)
-}
-
-// PrepReadFixed is PrepRead into the registered buffer with the given index.
-func (s *SQE) PrepReadFixed(fd int, p []byte, off int64, index uint16) {
-	s.PrepRead(fd, p, off)
-	s.Opcode = opReadFixed
-	s.BufIndex = index
-}
-
-// PrepFdatasync makes the file's data durable. It is not ordered after writes that are still in flight.
-func (s *SQE) PrepFdatasync(fd int) {
-	s.Opcode, s.Fd = opFsync, int32(fd)
-	s.OpFlags = fsyncDatasync
-}
-
 // PrepClose closes fd. Requests on it keep their own reference: cancel them first.
 func (s *SQE) PrepClose(fd int) { s.Opcode, s.Fd = opClose, int32(fd) }
-
-// PrepShutdown is shutdown(2); how is unix.SHUT_RD, SHUT_WR or SHUT_RDWR.
-func (s *SQE) PrepShutdown(fd, how int) {
-	s.Opcode, s.Fd = opShutdown, int32(fd)
-	s.Len = uint32(how)
-}
 
 // PrepCancel cancels every request with this user data; Res is how many were found. The cancelled requests complete
 // on their own, most with -ECANCELED.
@@ -97,12 +55,6 @@ func (s *SQE) PrepCancel(userData uint64) {
 	s.Opcode, s.Fd = opAsyncCancel, -1
 	s.Addr = userData
 	s.OpFlags = cancelAll
-}
-
-// PrepCancelFd cancels every request on fd; Res as for PrepCancel.
-func (s *SQE) PrepCancelFd(fd int) {
-	s.Opcode, s.Fd = opAsyncCancel, int32(fd)
-	s.OpFlags = cancelAll | cancelFd
 }
 
 // prepPollAdd completes once with the ready events when fd has any of mask (unix.POLLIN, …).
@@ -121,14 +73,6 @@ func (s *SQE) prepPollMultishot(fd int, mask uint32) {
 func (s *SQE) PrepTimeout(after *unix.Timespec) {
 	s.Opcode, s.Fd = opTimeout, -1
 	s.Addr, s.Len = uint64(uintptr(unsafe.Pointer(after))), 1
-}
-
-// PrepMsgRing posts a completion (userData, res, no flags) on the ring with the descriptor ringFd. The user data is
-// that ring's: make it with a Kind of its own. Add SQESkipSuccess when nobody here cares about the sending.
-func (s *SQE) PrepMsgRing(ringFd int, userData uint64, res int32) {
-	s.Opcode, s.Fd = opMsgRing, int32(ringFd)
-	s.Off = userData
-	s.Len = uint32(res)
 }
 
 func (s *SQE) prepBuffer(opcode uint8, fd int, p []byte) {

@@ -37,7 +37,6 @@ var operations = [...]struct {
 	{opClose, "CLOSE"},
 	{opAsyncCancel, "ASYNC_CANCEL"},
 	{opPollAdd, "POLL_ADD"},
-	{opMsgRing, "MSG_RING"},
 }
 
 // Probe returns nil when io_uring works here, else an error (ErrUnsupported inside) that says what is missing and

@@ -99,10 +99,7 @@ func open(cfg Config, flags uint32) (*Ring, error) {
 	return r, nil
 }
 
-// Flags names the set-up flags in use, for the log.
-func (r *Ring) Flags() string { return setupNames(r.params.Flags) }
-
-// descriptor is the ring's descriptor, for PrepMsgRing on other rings.
+// descriptor is the ring's file descriptor, -1 once it is closed.
 func (r *Ring) descriptor() int {
 	if r.closed {
 		return -1
@@ -253,21 +250,6 @@ func (r *Ring) Dispatch() int {
 	r.core.advance(n)
 	r.dispatching = false
 	return int(n)
-}
-
-// RegisterBuffers pins the buffers (at most 1024) for PrepWriteFixedDSync and PrepReadFixed, which name them by their
-// index here. They may be freed only after Close. EBUSY: the ring has some already. ENOMEM: RLIMIT_MEMLOCK.
-func (r *Ring) RegisterBuffers(buffers [][]byte) error {
-	iovs := make([]unix.Iovec, len(buffers))
-	for i, b := range buffers {
-		iovs[i].Base = unsafe.SliceData(b)
-		iovs[i].SetLen(len(b))
-	}
-	_, err := register(r.descriptor(), registerBuffers, unsafe.Pointer(unsafe.SliceData(iovs)), uintptr(len(iovs)))
-	if err != nil {
-		return fmt.Errorf("uring: register %d buffers: %w", len(buffers), err)
-	}
-	return nil
 }
 
 // Close cancels what is in flight, waits a bounded time until the kernel has let go of it, and frees the ring, its

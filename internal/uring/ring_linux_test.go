@@ -344,57 +344,6 @@ func TestSubmitCollects(t *testing.T) {
 	}
 }
 
-func TestSkipSuccess(t *testing.T) {
-	r := newRing(t, Config{Entries: 8})
-	c := collect(r)
-	s := r.SQE()
-	s.PrepNop()
-	s.Flags |= SQESkipSuccess
-	s.UserData = c.kind.UserData(1)
-	s = r.SQE()
-	s.PrepClose(1 << 20) // no such descriptor: failures are told
-	s.Flags |= SQESkipSuccess
-	s.UserData = c.kind.UserData(2)
-	got := c.await(t, r, 1)
-	if len(got) != 1 || got[0].payload != 2 || got[0].res != -int32(unix.EBADF) {
-		t.Errorf("got %+v", got)
-	}
-}
-
-func TestMsgRing(t *testing.T) {
-	sender := newRing(t, Config{Entries: 8})
-	sent := collect(sender)
-	ready, done := make(chan [2]uint64), make(chan result, 1)
-	go func() {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		r, err := New(Config{Entries: 8})
-		if err != nil {
-			t.Error(err)
-			close(ready)
-			return
-		}
-		defer closeRing(t, r)
-		c := collect(r)
-		ready <- [2]uint64{uint64(r.descriptor()), c.kind.UserData(99)}
-		for len(c.all) == 0 {
-			if err := r.Wait(hangGuard); err != nil || r.Dispatch() == 0 {
-				t.Error("no message: ", err)
-				break
-			}
-		}
-		done <- append(c.all, result{})[0]
-	}()
-	to, ok := <-ready
-	if !ok {
-		t.FailNow()
-	}
-	sent.must(t, sender, 0, func(s *SQE) { s.PrepMsgRing(int(to[0]), to[1], 7) })
-	if got := <-done; got != (result{payload: 99, res: 7}) {
-		t.Errorf("got %+v", got)
-	}
-}
-
 // The flags for old kernels work on new ones: a ring behaves the same with each.
 func TestEverySetup(t *testing.T) {
 	needRing(t)
@@ -410,8 +359,8 @@ func TestEverySetup(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer closeRing(t, r)
-			if r.Flags() != setupNames(flags) {
-				t.Errorf("flags %s", r.Flags())
+			if setupNames(r.params.Flags) != setupNames(flags) {
+				t.Errorf("flags %s", setupNames(r.params.Flags))
 			}
 			c := collect(r)
 			queueNops(r, c.kind, 0, 100)
@@ -471,7 +420,7 @@ func TestAnotherThreadIsRefused(t *testing.T) {
 		defer runtime.UnlockOSThread()
 		refusal <- r.Submit()
 	}()
-	if err := <-refusal; err == nil && strings.Contains(r.Flags(), "SINGLE_ISSUER") {
+	if err := <-refusal; err == nil && r.params.Flags&setupSingleIssuer != 0 {
 		t.Error("another thread may submit")
 	}
 	checkSequence(t, c.await(t, r, 1), 1)
@@ -655,4 +604,14 @@ func BenchmarkTurn(b *testing.B) {
 			}
 		})
 	}
+}
+
+// PrepNop completes at once with 0.
+func (s *SQE) PrepNop() { s.Opcode = 0 }
+
+// PrepRead reads into p from the file offset off (bytes).
+func (s *SQE) PrepRead(fd int, p []byte, off int64) {
+	const opRead = 22
+	s.prepBuffer(opRead, fd, p)
+	s.Off = uint64(off)
 }
