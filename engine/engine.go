@@ -5,6 +5,7 @@ package engine
 // in the state depends on them.
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"ayder/internal/record"
@@ -29,26 +30,15 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	if c.IdemWindowMs == 0 {
-		c.IdemWindowMs = idemWindowDefaultMs
-	}
-	c.Shards = orDefault(c.Shards, 1, ShardsMax)
-	c.IdemKeysMax = orDefault(c.IdemKeysMax, idemKeysDefault, IdemKeysTotalMax)
-	c.TopicsMax = orDefault(c.TopicsMax, topicsDefault, topicsTotalMax)
-	if c.RocketBytesMax <= 0 {
-		c.RocketBytesMax = rocketTotalDefault
-	}
+	c.IdemWindowMs = cmp.Or(c.IdemWindowMs, idemWindowDefaultMs)
+	c.Shards = min(cmp.Or(max(c.Shards, 0), 1), ShardsMax)
+	c.IdemKeysMax = min(cmp.Or(max(c.IdemKeysMax, 0), idemKeysDefault), IdemKeysTotalMax)
+	c.TopicsMax = min(cmp.Or(max(c.TopicsMax, 0), topicsDefault), topicsTotalMax)
+	c.RocketBytesMax = cmp.Or(max(c.RocketBytesMax, 0), rocketTotalDefault)
 	if c.Memory == nil {
 		c.Memory = heap{}
 	}
-	c.PartitionsMax = orDefault(c.PartitionsMax, partitionsDefault, partitionsTotalMax)
-}
-
-func orDefault(n, def, most int) int {
-	if n <= 0 {
-		return def
-	}
-	return min(n, most)
+	c.PartitionsMax = min(cmp.Or(max(c.PartitionsMax, 0), partitionsDefault), partitionsTotalMax)
 }
 
 // Engine is the whole state of a node. Its catalogue may be read from any goroutine; everything

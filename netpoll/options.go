@@ -1,6 +1,7 @@
 package netpoll
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -30,16 +31,12 @@ type Options struct {
 
 // complete fills in defaults and refuses what makes no sense.
 func (o *Options) complete() error {
-	setDefault(&o.Loops, 1)
-	setDefault(&o.ConnsMax, ConnsMaxDefault)
-	setDefault(&o.OutputMax, OutputMaxDefault)
-	setDefault(&o.InputMax, InputMaxDefault)
-	if o.Backend == "" {
-		o.Backend = BackendAuto
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Loops = cmp.Or(o.Loops, 1)
+	o.ConnsMax = cmp.Or(o.ConnsMax, ConnsMaxDefault)
+	o.OutputMax = cmp.Or(o.OutputMax, OutputMaxDefault)
+	o.InputMax = cmp.Or(o.InputMax, InputMaxDefault)
+	o.Backend = cmp.Or(o.Backend, BackendAuto)
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	switch {
 	case o.Loops < 0 || o.Loops > LoopsMax:
 		return fmt.Errorf("netpoll: %d loops: want 1 to %d", o.Loops, LoopsMax)
@@ -53,10 +50,4 @@ func (o *Options) complete() error {
 		return fmt.Errorf("netpoll: TLS address %s without a TLS configuration", o.TLSAddr)
 	}
 	return nil
-}
-
-func setDefault(v *int, value int) {
-	if *v == 0 {
-		*v = value
-	}
 }

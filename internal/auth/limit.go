@@ -13,10 +13,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
-	"strconv"
 	"sync/atomic"
 	"time"
+
+	"ayder/internal/units"
 )
 
 // Limit bounds what the bearer of a token may do. Its settings never change; it may be used by any goroutine.
@@ -136,32 +136,17 @@ func parseLimit(text []byte) (*Limit, error) {
 
 // parseCount reads a plain number, with K or M for thousands and millions.
 func parseCount(b []byte) (uint64, bool) {
-	return parseScaled(b, []scale{{"K", 1e3}, {"M", 1e6}}, countMax)
+	return parseScaled(b, countMax, units.K, units.M)
 }
 
 // parseBytes reads a number of bytes: K, M, G are powers of 1000, KiB, MiB, GiB of 1024.
 func parseBytes(b []byte) (uint64, bool) {
-	return parseScaled(b, []scale{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"K", 1e3}, {"M", 1e6}, {"G", 1e9}}, bytesMax)
+	return parseScaled(b, bytesMax, units.K, units.M, units.G, units.KiB, units.MiB, units.GiB)
 }
 
-type scale struct {
-	suffix string
-	factor uint64
-}
-
-func parseScaled(b []byte, scales []scale, most uint64) (uint64, bool) {
-	factor := uint64(1)
-	for _, s := range scales {
-		if digits, ok := bytes.CutSuffix(b, []byte(s.suffix)); ok {
-			b, factor = digits, s.factor
-			break
-		}
-	}
-	n, err := strconv.ParseUint(string(b), 10, 64)
-	if err != nil || len(b) == 0 || b[0] == '+' || n > math.MaxUint64/factor || n*factor > most {
-		return 0, false
-	}
-	return n * factor, true
+func parseScaled(b []byte, most int64, allowed ...units.Unit) (uint64, bool) {
+	n, ok := units.Parse(string(b), allowed...)
+	return uint64(n), ok && n <= most && !bytes.ContainsAny(b, "+ \t")
 }
 
 // inherit makes t go on with the buckets of the same tokens in old.

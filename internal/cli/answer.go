@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"text/tabwriter"
+
+	"ayder/internal/units"
 )
 
 // Asking and printing, the parts that all commands share. An answer is decoded where a table is made of it, and
@@ -97,19 +98,10 @@ func (s *session) table(head string, rows []string) error {
 // segment escapes one segment of a path.
 func segment(name string) string { return url.PathEscape(name) }
 
-// parseSize reads a number of bytes, with KiB, MiB or GiB behind it if need be.
-func parseSize(text string) (uint64, error) {
-	for suffix, factor := range map[string]uint64{"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30} {
-		if number, ok := bytes.CutSuffix([]byte(text), []byte(suffix)); ok {
-			n, err := strconv.ParseUint(string(number), 10, 33)
-			if err != nil {
-				return 0, usagef("size %q: %v", text, err)
-			}
-			return n * factor, nil
-		}
-	}
-	n, err := strconv.ParseUint(text, 10, 63)
-	if err != nil {
+// sizeArg reads a size that was given on the command line.
+func sizeArg(text string) (int64, error) {
+	n, ok := units.ParseSize(text)
+	if !ok {
 		return 0, usagef("size %q is not a number of bytes, KiB, MiB or GiB", text)
 	}
 	return n, nil

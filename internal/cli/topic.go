@@ -61,7 +61,7 @@ func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 	ttl := f.Duration("ttl", 0, "age at which messages may go")
 	size := f.String("max-bytes", "0", "size of a partition beyond which the oldest messages may go")
 	return func(s *session, args []string) error {
-		most, err := parseSize(*size)
+		most, err := sizeArg(*size)
 		if err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 			command["ttl_ms"] = ttl.Milliseconds()
 		}
 		if f.Changed("max-bytes") {
-			most, err := parseSize(*size)
+			most, err := sizeArg(*size)
 			if err != nil {
 				return err
 			}

@@ -207,24 +207,6 @@ func TestAllFaultsAreReportedAtOnce(t *testing.T) {
 	}
 }
 
-func TestSizes(t *testing.T) {
-	tests := map[string]int64{
-		"0": 0, "17": 17, "8KiB": 8 << 10, "8 KiB": 8 << 10, "3MiB": 3 << 20, "2GiB": 2 << 30, "9223372036854775807": 1<<63 - 1,
-		"": -1, "KiB": -1, "-1": -1, "-1KiB": -1, "1.5MiB": -1, "1kib": -1, "1KB": -1, "9007199254740992KiB": -1, "0x10": -1, "1_000": -1,
-	}
-	for text, want := range tests {
-		got, err := parseSize(text)
-		if want < 0 && err == nil || want >= 0 && (err != nil || got != want) {
-			t.Errorf("parseSize(%q) = %d, %v", text, got, err)
-		}
-	}
-	for n, want := range map[int64]string{0: "0", 1023: "1023", 1024: "1KiB", 1536: "1536", 64 << 20: "64MiB", 3 << 30: "3GiB", 1 << 40: "1024GiB"} {
-		if got := formatSize(n); got != want {
-			t.Errorf("formatSize(%d) = %s, want %s", n, got, want)
-		}
-	}
-}
-
 func TestSecretsAreNeverShown(t *testing.T) {
 	c, err := Parse(nil, environment("RF_BEARER_TOKENS=hunter2"))
 	if err != nil || string(c.BearerTokens) != "hunter2" {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"ayder/aof"
+	"ayder/internal/units"
 )
 
 // DevMode reports whether no token is configured: the token is then "dev".
@@ -128,11 +129,11 @@ func (c *Config) checkSizes() error {
 	var faults []error
 	if c.RequestLineBytesMax > c.HeadBytesMax {
 		faults = append(faults, fmt.Errorf("request-line-bytes (%s) is more than head-bytes (%s), which includes it",
-			formatSize(int64(c.RequestLineBytesMax)), formatSize(int64(c.HeadBytesMax))))
+			units.FormatSize(int64(c.RequestLineBytesMax)), units.FormatSize(int64(c.HeadBytesMax))))
 	}
 	if c.SegmentBytes < bodiesPerSegmentMin*c.BodyBytesMax {
 		faults = append(faults, fmt.Errorf("segment-bytes (%s) is less than %d times body-bytes (%s): the longest body would not fit",
-			formatSize(c.SegmentBytes), bodiesPerSegmentMin, formatSize(c.BodyBytesMax)))
+			units.FormatSize(c.SegmentBytes), bodiesPerSegmentMin, units.FormatSize(c.BodyBytesMax)))
 	}
 	return errors.Join(faults...)
 }

@@ -7,6 +7,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/httpparse"
+	"ayder/internal/units"
 	"ayder/netpoll"
 	"ayder/raftlog"
 )
@@ -74,8 +75,8 @@ func access(c *Config) []setting {
 func storage(c *Config) []setting {
 	return []setting{
 		{"data-dir", "AYDER_DATA_DIR", "./data", path(&c.DataDir), "directory of the log, made if it is missing"},
-		{"segment-bytes", "AYDER_SEGMENT_BYTES", formatSize(aof.SegmentBytesDefault), size(&c.SegmentBytes, 4*mib, aof.SegmentBytesMax), "size of one log segment, zero-filled ahead of use"},
-		{"tail-bytes", "AYDER_TAIL_BYTES", formatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib), "newest part of the log that is kept in memory"},
+		{"segment-bytes", "AYDER_SEGMENT_BYTES", units.FormatSize(aof.SegmentBytesDefault), size(&c.SegmentBytes, 4*mib, aof.SegmentBytesMax), "size of one log segment, zero-filled ahead of use"},
+		{"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib), "newest part of the log that is kept in memory"},
 		{"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64), "commits that are at the disk at once; in a cluster, that one loop has under way"},
 		{"commit-timeout", "RF_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour), "longest wait for a commit before 504, and for room in one before 503"},
 	}
@@ -87,7 +88,7 @@ func topics(c *Config) []setting {
 		{"auto-create", "AYDER_AUTO_CREATE", "true", boolean(&c.AutoCreate), "producing to an unknown topic creates it"},
 		{"partitions", "AYDER_PARTITIONS", "8", number(&c.PartitionsDefault, 1, engine.TopicPartitionsMax), "partitions of a topic created without a number"},
 		{"rocket", "RF_ROCKET", "false", boolean(&c.Rocket), "topics created without a mode keep their messages in memory only"},
-		{"rocket-bytes", "AYDER_ROCKET_BYTES", formatSize(d.RocketBytesMax), size(&c.RocketBytes, mib, 1024*gib), "memory of all such topics together; the oldest messages go first"},
+		{"rocket-bytes", "AYDER_ROCKET_BYTES", units.FormatSize(d.RocketBytesMax), size(&c.RocketBytes, mib, 1024*gib), "memory of all such topics together; the oldest messages go first"},
 		{"idempotency-window", "AYDER_IDEMPOTENCY_WINDOW_MS", formatDuration(time.Duration(d.IdemWindowMs) * millisecond), duration(&c.IdempotencyWindow, 0, 30*24*hour), "how long an idempotency key is remembered; 0: the default"},
 		{"idempotency-keys", "AYDER_IDEMPOTENCY_KEYS", strconv.Itoa(d.IdemKeysMax), number(&c.IdempotencyKeys, 0, 100_000_000), "idempotency keys remembered per partition; 0: the default"},
 		{"commit-is", "RF_COMMIT_IS", "next", choice(&c.CommitIs, "next", "last"), "a commit's offset is the next to read, or the last that was processed"},
@@ -119,14 +120,14 @@ func cluster(c *Config) []setting {
 func limits(c *Config) []setting {
 	d := httpparse.DefaultLimits()
 	return []setting{
-		{"request-line-bytes", "AYDER_REQUEST_LINE_BYTES", formatSize(int64(d.RequestLineMax)), size(&c.RequestLineBytesMax, 512, mib), "longest request line (414)"},
-		{"head-bytes", "AYDER_HEAD_BYTES", formatSize(int64(d.HeadMax)), size(&c.HeadBytesMax, headBytesMin, mib), "longest request head (431)"},
+		{"request-line-bytes", "AYDER_REQUEST_LINE_BYTES", units.FormatSize(int64(d.RequestLineMax)), size(&c.RequestLineBytesMax, 512, mib), "longest request line (414)"},
+		{"head-bytes", "AYDER_HEAD_BYTES", units.FormatSize(int64(d.HeadMax)), size(&c.HeadBytesMax, headBytesMin, mib), "longest request head (431)"},
 		{"head-fields", "AYDER_HEAD_FIELDS", strconv.Itoa(d.FieldsMax), number(&c.HeadFieldsMax, 8, 1000), "most header fields of a request (431)"},
-		{"body-bytes", "AYDER_BODY_BYTES", formatSize(d.BodyMax), size(&c.BodyBytesMax, 64*kib, bodyBytesMax()), "longest request body (413)"},
+		{"body-bytes", "AYDER_BODY_BYTES", units.FormatSize(d.BodyMax), size(&c.BodyBytesMax, 64*kib, bodyBytesMax()), "longest request body (413)"},
 		{"head-timeout", "AYDER_HEAD_TIMEOUT_MS", "10s", duration(&c.HeadTimeout, second, hour), "longest time for a request's head to arrive (408)"},
 		{"idle-timeout", "AYDER_IDLE_TIMEOUT_MS", "120s", duration(&c.IdleTimeout, second, 24*hour), "longest silence of a connection between two requests"},
 		{"conns", "AYDER_CONNS", "65536", number(&c.ConnsMax, 1, 10_000_000), "connections at the same time"},
-		{"output-bytes", "AYDER_OUTPUT_BYTES", formatSize(netpoll.OutputMaxDefault), size(&c.OutputBytesMax, 64*kib, gib), "unsent replies of a connection before it is read no further"},
+		{"output-bytes", "AYDER_OUTPUT_BYTES", units.FormatSize(netpoll.OutputMaxDefault), size(&c.OutputBytesMax, 64*kib, gib), "unsent replies of a connection before it is read no further"},
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"ayder/internal/units"
 )
 
 // value is one typed place for a setting.
@@ -119,46 +121,12 @@ func size[T int | int64](to *T, least, most int64) value { return sizeValue[T]{t
 func (v sizeValue[T]) kind() string { return "size" }
 
 func (v sizeValue[T]) set(text string) error {
-	n, err := parseSize(text)
-	if err != nil || n < v.least || n > v.most {
-		return fmt.Errorf("want a size from %s to %s, in bytes or with KiB, MiB or GiB", formatSize(v.least), formatSize(v.most))
+	n, ok := units.ParseSize(text)
+	if !ok || n < v.least || n > v.most {
+		return fmt.Errorf("want a size from %s to %s, in bytes or with KiB, MiB or GiB", units.FormatSize(v.least), units.FormatSize(v.most))
 	}
 	*v.to = T(n)
 	return nil
-}
-
-// sizeUnits are the suffixes of sizes, longest unit first.
-var sizeUnits = []struct {
-	suffix string
-	bytes  int64
-}{{"GiB", gib}, {"MiB", mib}, {"KiB", kib}}
-
-func parseSize(text string) (int64, error) {
-	unit := int64(1)
-	for _, u := range sizeUnits {
-		if digits, ok := strings.CutSuffix(text, u.suffix); ok {
-			text, unit = strings.TrimSpace(digits), u.bytes
-			break
-		}
-	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("parse size: %w", err)
-	}
-	if n < 0 || n > math.MaxInt64/unit {
-		return 0, errors.New("parse size: out of range")
-	}
-	return n * unit, nil
-}
-
-// formatSize writes a size in the largest unit that divides it.
-func formatSize(n int64) string {
-	for _, u := range sizeUnits {
-		if n >= u.bytes && n%u.bytes == 0 {
-			return strconv.FormatInt(n/u.bytes, 10) + u.suffix
-		}
-	}
-	return strconv.FormatInt(n, 10)
 }
 
 const (
