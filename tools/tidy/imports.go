@@ -39,17 +39,18 @@ var arrows = map[string][]string{
 	// Raft around the same log.
 	"raftlog": {"aof", "internal/record"},
 	// Reads each limit and default from the package that enforces it.
-	"internal/config": {"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual", "internal/record"},
+	"internal/config": {"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual", "internal/record", "internal/units"},
 
 	"internal/record":      {},
 	"internal/uring":       {},
 	"internal/mailbox":     {},
 	"internal/timing":      {},
-	"internal/metrics":     {"internal/timing"},                             // renders its snapshots
-	"internal/cli":         {"internal/manual", "internal/backup", "aof"},   // describes its commands
-	"internal/backup":      {"aof", "engine", "raftlog", "internal/record"}, // copies logs, and makes them again
+	"internal/metrics":     {"internal/timing"},                                             // renders its snapshots
+	"internal/cli":         {"internal/manual", "internal/backup", "internal/units", "aof"}, // describes its commands
+	"internal/backup":      {"aof", "engine", "raftlog", "internal/record"},                 // copies logs, and makes them again
 	"internal/manual":      {},
-	"internal/auth":        {},
+	"internal/auth":        {"internal/units"},
+	"internal/units":       {},
 	"internal/console":     {},
 	"internal/jsonscan":    {},
 	"internal/cloudevent":  {"internal/jsonscan", "internal/record"}, // events in and out of messages
