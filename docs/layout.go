@@ -8,10 +8,6 @@ import (
 	"html"
 )
 
-// What all pages have: a head with their style, the list of pages, and the page. There is no script. On a narrow screen
-// the list comes behind the page, and the first link leads to it; on a wide one it stands at the left. Colours follow the
-// reader's system.
-
 const style = `
 :root{color-scheme:light dark;--line:#8886;--soft:#8881;--link:#0550ae;--text:#1b1b1b;--page:#fff}
 @media (prefers-color-scheme:dark){:root{--link:#79b8ff;--text:#e8e8e8;--page:#141414}}
@@ -62,6 +58,8 @@ var Policy = func() string {
 }()
 
 // layout puts a page together.
+//
+// There is no script. On a narrow screen the list comes behind the page, and the first link leads to it; on a wide one it stands at the left. Colours follow the reader's system.
 func layout(p *page, c *content) []byte {
 	b := &bytes.Buffer{}
 	fmt.Fprintf(b, "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\" /><meta name=\"viewport\" content=\"width=device-width,initial-scale=1\" />"+

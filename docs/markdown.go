@@ -19,16 +19,6 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// Markdown to HTML, so that the same file works on a code host and here:
-//
-//   - a relative link to a file that is a page here becomes a link to that page, with its anchor; one to another file of the
-//     repository is left as text, since the file is not here;
-//   - headings have the anchors that code hosts give them (slugs);
-//   - pictures become part of the page;
-//   - HTML within Markdown is left out, so that a page has no markup but what this package writes.
-//
-// Alignment in tables is an attribute and not a style, which the pages' policy would not allow.
-
 // converter is made when the first page is asked for.
 var converter = sync.OnceValue(func() goldmark.Markdown {
 	return goldmark.New(
@@ -49,6 +39,16 @@ var accessible = strings.NewReplacer(
 )
 
 // markdown makes a page of a file of the repository.
+//
+// The same file works on a code host and here:
+//
+//   - a relative link to a file that is a page here becomes a link to that page, with its anchor; one to another file of the
+//     repository is left as text, since the file is not here;
+//   - headings have the anchors that code hosts give them (slugs);
+//   - pictures become part of the page;
+//   - HTML within Markdown is left out, so that a page has no markup but what this package writes.
+//
+// Alignment in tables is an attribute and not a style, which the pages' policy would not allow.
 func markdown(file string) *content {
 	raw, err := read(file)
 	if err != nil {

@@ -9,10 +9,6 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The reference page: every call with its parameters, body and answers, in the order of the document. It walks the YAML
-// itself, because a decoded map has lost that order. It is HTML without script, so that it can be read anywhere; colours
-// follow the reader's.
-
 // node is a part of the document. The zero value is a part that is not there.
 type node struct{ *yaml.Node }
 
@@ -75,6 +71,8 @@ type sheet struct {
 }
 
 // reference makes the page.
+//
+// It walks the YAML itself, because a decoded map has lost that order. It is HTML without script, so that it can be read anywhere; colours follow the reader's.
 func reference() *content {
 	p := &sheet{root: node{document()}}
 	info := p.root.get("info")

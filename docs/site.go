@@ -13,10 +13,6 @@ import (
 	"ayder"
 )
 
-// The site: which pages there are, in what order, and where their text comes from. A page of the guide is a Markdown file and
-// a line in the table; decisions are found by themselves. The name is what stands behind /docs/ and never has a slash, so a
-// link between pages is the same from everywhere.
-
 //go:embed FORMAT.md guide/*.md decisions/*.md
 var texts embed.FS
 
@@ -54,6 +50,7 @@ var (
 	pagesByFile = map[string]*page{} // by path in the repository
 )
 
+// table lists the site's pages in order. A page of the guide is a Markdown file and a line in the table; decisions are found by themselves. The name is what stands behind /docs/ and never has a slash, so a link between pages is the same from everywhere.
 func table() []section {
 	guide := func(name, label string) *page {
 		return &page{name: name, label: label, file: "docs/guide/" + name + ".md"}

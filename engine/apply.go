@@ -6,15 +6,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Apply: the one place where state changes, live and in recovery alike.
-//
-// A frame is applied section by section. A section of records only moves its partition's end, whatever
-// the number of records; they are looked at only where a flag says that an idempotency key is inside.
-// Time is the frame's. Whatever the result depends on is in the frames, so the same log gives the same state.
-//
-// Live, a section that does not follow from the state is a bug of ours, and the loop stops with a panic before
-// it serves from wrong numbers. In recovery it may be a damaged or foreign file, and is an error.
-
 // A frame that another node made comes through ApplyCommitted: any shard's sections may be in it, and offsets that
 // were given here and are still in flight have lost their meaning, so they are not compared.
 
@@ -89,6 +80,12 @@ func (s *Shard) finish(f *record.Frame) {
 	s.sweep()
 }
 
+// apply is the only place where state changes, live and in recovery. A frame is applied section by section. A section of records only moves its partition's end, whatever
+// the number of records; they are looked at only where a flag says that an idempotency key is inside.
+// Time is the frame's. Whatever the result depends on is in the frames, so the same log gives the same state.
+//
+// Live, a section that does not follow from the state is a bug of ours, and the loop stops with a panic before
+// it serves from wrong numbers. In recovery it may be a damaged or foreign file, and is an error.
 func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 	if isCatalogue(sec.Type) {
 		return e.applyCatalogue(f, sec, live)

@@ -2,9 +2,9 @@ package engine
 
 import "slices"
 
-// Who should handle what: sticky, balanced, and the same on every node.
+// assignment decides which member of a group should handle which partition.
 //
-// Every partition keeps its target if that is still there; one without gets back its owner, else the least loaded
+// The result is sticky, balanced, and the same on every node. Every partition keeps its target if that is still there; one without gets back its owner, else the least loaded
 // member that handles its topic. Then partitions move, one at a time, from a member to one that has at least two
 // fewer and handles the topic. That ends, because the sum of squares falls, and then members of the same topics differ by one
 // at most. A partition that its member does not have yet moves before one that it would have to give up, and best of all
@@ -12,8 +12,6 @@ import "slices"
 //
 // Where members handle different topics a chain of moves might balance better than single ones do; it would take away
 // more, too. Order is that of sorted names and numbers, never of a map.
-
-// assignment is the work on one membership.
 type assignment struct {
 	m       *Membership
 	handles [][]int32 // members by topic

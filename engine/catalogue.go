@@ -10,18 +10,6 @@ import (
 	"ayder/internal/record"
 )
 
-// The catalogue: which topics exist.
-//
-// Every loop looks names up on every request, one loop in a long while adds a topic. So reading takes
-// no lock: names are spread over buckets, each an immutable map behind an atomic pointer, and adding a topic
-// replaces one bucket by a copy with one more entry. A single map would be simpler still, but copying it
-// for each of 100,000 topics makes creating them quadratic, and each copy a pause of its loop.
-//
-// Topic ids are dense, given in the order of the log and never reused; list has the topic of each. It is immutable, too:
-// a change copies the 2 KiB around one id and the pointers to such pieces. The id of a topic that was deleted stays in
-// the list and has none, so that what the log still says about it is recognized and left out; where 256 neighbours are
-// gone, nothing is left of them but a nil.
-
 // Mode says what a topic promises about its messages.
 type Mode uint8
 
@@ -132,6 +120,11 @@ func (t *Topic) Partition(i uint32) *Partition {
 const catalogueBuckets = 256 // immutable maps that names are spread over
 
 // catalogue is written by one goroutine at a time, the catalogue's shard or recovery, and read by all.
+//
+// Every loop looks names up on every request, one loop in a long while adds a topic. So reading takes
+// no lock: names are spread over buckets, each an immutable map behind an atomic pointer, and adding a topic
+// replaces one bucket by a copy with one more entry. A single map would be simpler still, but copying it
+// for each of 100,000 topics makes creating them quadratic, and each copy a pause of its loop.
 type catalogue struct {
 	names [catalogueBuckets]atomic.Pointer[map[string]*Topic] // safe: the maps never change
 	list  atomic.Pointer[topicList]                           // safe: a list never changes
@@ -142,6 +135,8 @@ type catalogue struct {
 }
 
 // topicList has the topic of every id.
+//
+// Ids are dense, given in log order and never reused. A change copies only the 2 KiB around one id and the pointers to such pieces. A deleted topic's id stays, without a topic, so that what the log still says about it is recognized and skipped; 256 deleted neighbours shrink to one nil.
 type topicList struct {
 	chunks []*[topicsPerChunk]*Topic // id 1 in the first; nil: none of these exists any more
 	last   uint32                    // the highest id that was given

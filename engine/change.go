@@ -9,22 +9,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Deleting topics and adding partitions. Like creation, only the catalogue's shard accepts these, and what it has in flight
-// is known there.
-//
-// A topic is gone from the frame on that deletes it, for every node alike. Other shards have batches in flight then, and
-// whatever these say about it is left out by Apply, because the catalogue knows that the id was given. So nothing has to
-// be agreed between shards: whether one of them applied a section just before the deletion or left it out just after, the
-// state is the same, for of a deleted topic nothing is in it. Only the answer to the client differs, by Partition.GoneAt:
-//
-//	frame before the deletion    written, and then deleted
-//	frame after it               written to nowhere: the topic does not exist
-//
-// What a shard keeps of a deleted topic (keys, windows, groups with a commit in flight, pipelines that wrote into it) it gives up itself,
-// in dropDeleted.
-//
-// More partitions make another Topic that shares the old one's *Partition; nobody who holds one of them notices.
-
 // TopicChange is what became of a request to change something.
 type TopicChange struct {
 	Batch *record.Batch // the command is in it: answer when that is done; nil: there is nothing to change
@@ -37,6 +21,17 @@ type growth struct {
 }
 
 // DeleteTopic adds a command to b that deletes a topic. It must be called on the catalogue's shard. Error: ErrNoTopic.
+//
+// A topic is gone from the frame on that deletes it, for every node alike. Other shards have batches in flight then, and
+// whatever these say about it is left out by Apply, because the catalogue knows that the id was given. So nothing has to
+// be agreed between shards: whether one of them applied a section just before the deletion or left it out just after, the
+// state is the same, for of a deleted topic nothing is in it. Only the answer to the client differs, by Partition.GoneAt:
+//
+//	frame before the deletion    written, and then deleted
+//	frame after it               written to nowhere: the topic does not exist
+//
+// What a shard keeps of a deleted topic (keys, windows, groups with a commit in flight, pipelines that wrote into it) it gives up itself,
+// in dropDeleted.
 func (s *Shard) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
 	s.mustBeCatalogue()
 	t := s.engine.Topic(name)
@@ -155,6 +150,8 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 }
 
 // growTopic gives t so many partitions, if it has fewer.
+//
+// More partitions make another Topic that shares the old one's *Partition; nobody who holds one of them notices.
 func (e *Engine) growTopic(t *Topic, partitions uint32) error {
 	have := t.Partitions()
 	switch {

@@ -8,32 +8,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Checkpoints: the state, encoded shard by shard while the others go on.
-//
-// Shards are captured at different moments, so the whole is fuzzy; it becomes exact in replay, because every
-// partition says up to which frame it was captured and replay leaves that much out. The number of shards
-// does not show in what is restored.
-//
-// A capture is cheap: numbers are copied, keys are only referred to (entries in a window's chunks never
-// change once they are there). Encoding a million keys takes long, and may run on another goroutine.
-// Collecting everything on the loop was simpler and stopped it for 20 ms.
-//
-//	checkpoint   magic u32 | version u32 | parts u32 | parts × ( size u64 | part )
-//	part         time_ms u64 | topics u32 | partitions u32 | topics × topic | partitions × partition | extensions u32 | extensions
-//	topic        created u64 | size u32 | settings (as in the command that creates a topic)
-//	             or, where topics were deleted: how many ids in a row u64 | 0 u32
-//	partition    topic u32 | partition u32 | as_of u64 | floor u64 | next u64 | bytes u64
-//	             groups u32 | keys u32 | groups × group | keys × key
-//	group        offset u64 | size u16 | name; sorted by name
-//	key          hash 16 | varint first, less the key's before | varint count | varint time_ms, less the key's before
-//	extension    tag u32 | size u64 | what extension.go says of the tag
-//
-// Version 1 had parts of size u32 and no extensions.
-//
-// Topics are in the order of their ids, which start at 1; each part lists all that were there when it was made. A topic that
-// one part knows to be deleted is, and of its partitions the highest number counts. Partitions that nothing has happened to are left out. What the file around it looks like, its
-// checksum above all, is up to the log.
-
 const (
 	checkpointMagic   uint32 = 'A' | 'Y'<<8 | 'C'<<16 | 'P'<<24
 	checkpointVersion uint32 = 2
@@ -41,6 +15,10 @@ const (
 )
 
 // Capture is a shard's state at one moment. It may be encoded on any goroutine.
+//
+// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition says up to which frame it was captured, and replay skips that much. The number of shards does not show in what is restored.
+//
+// A capture is cheap: numbers are copied, and keys are only referred to, since entries in a window's chunks never change. Encoding a million keys would stop the loop for 20 ms, so it may run on another goroutine.
 type Capture struct {
 	engine     *Engine
 	timeMs     uint64
@@ -122,6 +100,22 @@ func (e *Engine) AppendState(dst []byte) []byte {
 }
 
 // EncodeCaptures makes a checkpoint of captures, one of every shard, in one piece of memory: ten million keys are 200 MB.
+//
+//	checkpoint   magic u32 | version u32 | parts u32 | parts × ( size u64 | part )
+//	part         time_ms u64 | topics u32 | partitions u32 | topics × topic | partitions × partition | extensions u32 | extensions
+//	topic        created u64 | size u32 | settings (as in the command that creates a topic)
+//	             or, where topics were deleted: how many ids in a row u64 | 0 u32
+//	partition    topic u32 | partition u32 | as_of u64 | floor u64 | next u64 | bytes u64
+//	             groups u32 | keys u32 | groups × group | keys × key
+//	group        offset u64 | size u16 | name; sorted by name
+//	key          hash 16 | varint first, less the key's before | varint count | varint time_ms, less the key's before
+//	extension    tag u32 | size u64 | what extension.go says of the tag
+//
+// Version 1 had parts of size u32 and no extensions.
+//
+// Topics are in the order of their ids, which start at 1; each part lists all that were there when it was made. A topic that
+// one part knows to be deleted is, and of its partitions the highest number counts. Partitions that nothing has happened to are left out. What the file around it looks like, its
+// checksum above all, is up to the log.
 func EncodeCaptures(captures []*Capture) []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint32(nil, checkpointMagic)

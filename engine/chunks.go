@@ -8,21 +8,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Chunks: the messages of a rocket partition, encoded as in the log, back to back in blocks of memory.
-//
-//	┌──────────────┐ ┌──────────────┐ ┌───────┬──────┐
-//	│ oldest …     │ │              │ │ …     │ free │      a message never spans two
-//	└──────────────┘ └──────────────┘ └───────┴──────┘
-//	 base           ↑ base           ↑ base    ↑ used
-//
-// The owner appends; any goroutine reads. A chunk's bytes below what it has published never change, so readers need no lock
-// while they read, only to find the chunk and to keep its memory from being used again: it is counted, like the
-// log's images. The lock is held for a binary search, and by the owner once per chunk.
-//
-// Blocks come from outside the Go heap (Config.Memory): a heap of gigabytes that are alive would put the collector off
-// until as much garbage again had piled up. A partition begins with small chunks and doubles them, because most topics
-// are small.
-
 // Memory gives blocks of memory and takes them back. Any goroutine may call it; it must not block for long.
 type Memory interface {
 	// Get returns size bytes, whatever they contain.
@@ -69,7 +54,22 @@ func (c *chunk) section(s record.Stream) record.Section {
 	return record.Section{Type: record.SectionRecords, Stream: s, Base: c.base, Count: uint32(at >> 32), Body: c.buf[:uint32(at)]}
 }
 
-// chunks is a partition's list of them, the oldest first.
+// chunks is a rocket partition's blocks of memory, the oldest first.
+//
+// Messages are encoded as in the log and lie back to back:
+//
+//	┌──────────────┐ ┌──────────────┐ ┌───────┬──────┐
+//	│ oldest …     │ │              │ │ …     │ free │      a message never spans two
+//	└──────────────┘ └──────────────┘ └───────┴──────┘
+//	 base           ↑ base           ↑ base    ↑ used
+//
+// The owner appends; any goroutine reads. A chunk's bytes below what it has published never change, so readers need no lock
+// while they read, only to find the chunk and to keep its memory from being used again: it is counted, like the
+// log's images. The lock is held for a binary search, and by the owner once per chunk.
+//
+// Blocks come from outside the Go heap (Config.Memory): a heap of gigabytes that are alive would put the collector off
+// until as much garbage again had piled up. A partition begins with small chunks and doubles them, because most topics
+// are small.
 type chunks struct {
 	pool *memory
 	mu   sync.Mutex // of list; held for no longer than a search

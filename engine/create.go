@@ -7,10 +7,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Creating topics. Only the catalogue's shard accepts this, so names and ids need no agreement between
-// loops: what was applied and what that shard has in flight is everything there is. A second request for a
-// topic in flight is told in which batch, so that its answer can wait for the same commit.
-
 // CreationState says how a request to create a topic ended.
 type CreationState uint8
 
@@ -45,6 +41,8 @@ type creation struct {
 
 // CreateTopic adds a command to b that brings a topic into being. It must be called on the
 // catalogue's shard. Errors: ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
+//
+// With one shard deciding, names and ids need no agreement between loops: what was applied and what that shard has in flight is everything there is. A second request for a topic in flight is told in which batch, so that its answer can wait for the same commit.
 func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {

@@ -1,9 +1,5 @@
 package engine
 
-// The engine joins the parts: the catalogue of topics that all loops read, a shard for each of them, and what belongs to
-// none of these. Its counters beside the state are for those outside who want to know that something has happened; nothing
-// in the state depends on them.
-
 import (
 	"cmp"
 	"sync/atomic"
@@ -43,6 +39,8 @@ func (c *Config) setDefaults() {
 
 // Engine is the whole state of a node. Its catalogue may be read from any goroutine; everything
 // else is reached through a Shard and belongs to that shard's loop.
+//
+// Its counters only tell callers that something has happened; no state depends on them.
 type Engine struct {
 	config      Config
 	catalogue   catalogue

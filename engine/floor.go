@@ -7,12 +7,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Floors: the first offset of a partition that is kept. Somebody decides where it is to be, the client of a delete-before
-// or the leader by a policy, and that is a command with the offset and with the bytes below it. So no node judges for
-// itself how old or how much something is, and all agree on what was freed, to the byte.
-//
-// A floor moves up or not at all. Offsets, committed offsets and idempotency keys below it stay as they are.
-
 // Mark is a place in a partition: an offset, and the bytes of all messages below it that there ever were.
 type Mark struct{ Offset, Bytes uint64 }
 
@@ -41,6 +35,10 @@ func (p *Partition) MarkBelow(offset uint64) Mark {
 
 // CutBefore makes at the partition's floor with a command in b; a floor at or above that, applied or in flight, stays. Error:
 // ErrOffsetAbove when at is above Next.
+//
+// The floor is the first offset that a partition keeps. The command carries the offset and the bytes below it, so no node judges age or size for itself, and all agree on what was freed.
+//
+// A floor moves up or not at all. Offsets, committed offsets and idempotency keys below it stay as they are.
 func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
 	s.mustOwnSealed(p)
 	have := Mark{Offset: p.Floor()}

@@ -11,14 +11,9 @@ import (
 	"ayder/internal/record"
 )
 
-// Gaps are offsets whose messages a repair has given up. Readers pass over them; any other missing message is damage.
-// Only a Salvager makes gaps, so they never change while a server runs, and a log that was never cut has none.
-//
-//	extension 7  gaps u32 | × ( topic u32 | partition u32 | first u64 | next u64 ), by stream and offset
-
 const gapsTag = 7
 
-// Gap is the offsets from First to before Next.
+// Gap is the offsets from First to before Next, whose messages a repair has given up. Readers pass over them; any other missing message is damage. Only a Salvager makes gaps, so they never change while a server runs, and a log that was never cut has none.
 type Gap struct{ First, Next uint64 }
 
 // Gaps returns the gaps of a stream that end above offset, in order. Any goroutine may ask.
@@ -46,6 +41,8 @@ func (e *Engine) addGap(s record.Stream, g Gap) {
 }
 
 // captureGaps leaves out the gaps that floors have passed.
+//
+//	extension 7  gaps u32 | × ( topic u32 | partition u32 | first u64 | next u64 ), by stream and offset
 func captureGaps(e *Engine, owner *Shard) capturedExtension {
 	le := binary.LittleEndian
 	var body []byte

@@ -6,9 +6,15 @@ import (
 	"ayder/internal/record"
 )
 
-// The key-value store: 64 buckets, which namespaces are spread over by a hash of their name. A bucket is a stream of the
-// log, of topic 0, and what is in memory of it: the state that its records so far amount to, key by key. Values stay in
-// the log; the tree says at which offset.
+// KVBuckets is how many streams namespaces are spread over. It is part of the disk format.
+const KVBuckets = 64
+
+// kvTopic is the topic id of their streams; those of topics start at 1.
+const kvTopic = 0
+
+// kvBucket is one part of the store. It belongs to its shard's loop.
+//
+// Namespaces are spread over 64 buckets by a hash of their name. A bucket is a stream of topic 0 in the log. Values stay there; the tree has each key's offset.
 //
 //	record in stream {0, bucket}     key: namespace | 0 | key     headers: the head     value: the value, of a put
 //	head                             0 op u8: 1 put, 2 delete, 3 expiry | 1 cas u64 | 9 expiry_ms u64, 0: none
@@ -29,14 +35,6 @@ import (
 // read by waiting for it, the loop for keys that nobody asks for. Hence nobody who has seen a key gone sees it
 // again, whatever the clock of the next leader says. Nodes that do not lead, and those that cannot write, do not show
 // a key once the newest frame they have applied is as late as its expiry; that only anticipates the record.
-
-// KVBuckets is how many streams namespaces are spread over. It is part of the disk format.
-const KVBuckets = 64
-
-// kvTopic is the topic id of their streams; those of topics start at 1.
-const kvTopic = 0
-
-// kvBucket is one part of the store. It belongs to its shard's loop.
 type kvBucket struct {
 	owner    *Shard
 	stream   record.Stream

@@ -7,10 +7,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Applying the records of a bucket's stream, live, from other nodes and in recovery alike. Each is looked at: its
-// key goes into the tree, with where the value is. What does not follow from the state, a cas that is not the next one
-// or the end of a key that is not there, is refused, because it was decided from another state.
-
 // kvHead is what a record says besides key and value.
 type kvHead struct {
 	op     kvOp
@@ -35,6 +31,8 @@ func readKVHead(r *record.Record) (h kvHead, ok bool) {
 }
 
 // applyKV applies a section of a bucket's stream.
+//
+// What does not follow from the state, a cas that is not the next one or the end of a key that is not there, is refused, because it was decided from another state.
 func (e *Engine) applyKV(f *record.Frame, sec *record.Section, live bool) error {
 	if sec.Type != record.SectionRecords || sec.Stream.Partition >= KVBuckets {
 		return fmt.Errorf("section type %d of the key-value store: %w", sec.Type, ErrDiverged)

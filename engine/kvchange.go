@@ -6,11 +6,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Changes of keys, decided on the owner's loop: each is one record in the open batch, with the next cas of its key. What
-// is in flight counts, so that puts which build on each other may follow each other without waiting. The last change of a key
-// that is in flight is remembered by the key's hash, 128 bits of SHA-256 as for idempotency keys: two keys that
-// collided would take each other's state for theirs.
-
 // kvState is what a change of a key has to follow from.
 type kvState struct {
 	cas    uint64
@@ -20,6 +15,8 @@ type kvState struct {
 }
 
 // kvPendingChange is the last change of a key that is in flight.
+//
+// What is in flight counts, so that puts which build on each other may follow each other without waiting. The last change of a key that is in flight is remembered by the key's hash, 128 bits of SHA-256 as for idempotency keys: two keys that collided would take each other's state for theirs.
 type kvPendingChange struct {
 	kvState
 	offset uint64

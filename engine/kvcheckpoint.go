@@ -6,16 +6,6 @@ import (
 	"slices"
 )
 
-// Checkpoints of the key-value store, extension 3. A capture holds snapshots of the trees, which cost nothing; keys are encoded
-// in their order, each as what it does not share with the one before.
-//
-//	extension    buckets u32 | bucket …, by rising numbers; those that nothing has happened to are left out
-//	bucket       number u32 | as_of u64 | next u64 | base u64 | keys u64 | key …
-//	key          varint shared << 1 | dead | varint rest_size | rest | varint next - offset | varint cas | varint expiry_ms | varint size
-//	             dead: neither expiry_ms nor size
-//
-// rest and shared make the key with its namespace, as in the stream.
-
 // kvExtension is the tag of the store's part of a checkpoint.
 const kvExtension = 3
 
@@ -28,6 +18,8 @@ type capturedKV struct {
 }
 
 // captureKV is an extension's capture.
+//
+// A capture holds snapshots of the trees, which cost nothing; keys are encoded in their order, each as what it does not share with the one before.
 func captureKV(e *Engine, owner *Shard) capturedExtension {
 	var all []capturedKV
 	for i := range e.kv {
@@ -48,6 +40,14 @@ func (k *kvBucket) capture() capturedKV {
 	}
 }
 
+// appendKV encodes extension 3 of a checkpoint:
+//
+//	extension    buckets u32 | bucket …, by rising numbers; those that nothing has happened to are left out
+//	bucket       number u32 | as_of u64 | next u64 | base u64 | keys u64 | key …
+//	key          varint shared << 1 | dead | varint rest_size | rest | varint next - offset | varint cas | varint expiry_ms | varint size
+//	             dead: neither expiry_ms nor size
+//
+// rest and shared make the key with its namespace, as in the stream.
 func appendKV(dst []byte, all []capturedKV) []byte {
 	total := uint64(0)
 	for i := range all {

@@ -7,13 +7,6 @@ import (
 	"ayder/internal/record"
 )
 
-// What of the buckets' streams is wanted still, for whoever gives the log's space back: the records that are some key's
-// present value. Deletions and expiries are not; what they leave is in the checkpoints.
-//
-// It is computed from snapshots of the trees, away from the loops, into one sorted list of offsets per bucket: 8 bytes a
-// key for as long as it is used. What is behind a snapshot counts as wanted. Nothing comes to life again, so a
-// list that is old errs on the safe side.
-
 // KVSnapshot is a bucket at one moment, for any goroutine.
 type KVSnapshot struct {
 	bucket uint32
@@ -48,6 +41,10 @@ func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
 }
 
 // KVAlive tells which records of the buckets' streams are wanted. It never changes.
+//
+// Only a key's present value is wanted. What deletions and expiries leave behind is in the checkpoints. It is computed from snapshots of the trees, away from the loops, into one sorted list of offsets per bucket: 8 bytes a
+// key for as long as it is used. What is behind a snapshot counts as wanted. Nothing comes to life again, so a
+// list that is old errs on the safe side.
 type KVAlive struct {
 	next    [KVBuckets]uint64 // what it knows of each stream ends here
 	offsets [KVBuckets][]uint64

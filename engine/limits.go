@@ -2,12 +2,9 @@ package engine
 
 import "ayder/internal/record"
 
-// Limits of what the engine accepts. All are named here, with their units.
-//
-// Those that bound a request are checked where it is decided, before anything is logged. What was logged within them is
-// applied by every later version, also where a limit has been lowered since.
-
 // Limits of topics, partitions and what belongs to them.
+//
+// Limits on a request are checked before anything is logged. What was logged is applied by every later version, even if a limit has been lowered since.
 const (
 	NameBytesMax        = 249       // a topic's or a group's name
 	TopicPartitionsMax  = 1024      // partitions of one topic

@@ -9,13 +9,9 @@ import (
 	"ayder/internal/record"
 )
 
-// Commands about coordinated groups: deciding and encoding. What they do is in members_apply.go.
-//
-// Each says "make it so": if it is so already nothing is logged, and if a command of that group is in flight the caller
-// waits for its batch and asks again. So a caller asks until nothing changes and then reads the answer off the
-// Membership; an answer never shows anything that was not committed.
-
 // Change is the result of a command about a coordinated group. With neither field set it is as was asked.
+//
+// Commands about groups are idempotent: nothing is logged if the group is already as asked, and if one of its commands is in flight the caller waits for that batch and asks again. Once nothing changes, the caller reads its answer off the Membership, so an answer never shows anything uncommitted.
 type Change struct {
 	Made    *record.Batch // the command is there: ask again when that is done
 	Pending *record.Batch // another command is in flight there: ask again when that is done

@@ -7,15 +7,6 @@ import (
 	"strings"
 )
 
-// Coordinated groups in a checkpoint: an extension of the catalogue's shard. A Membership never changes, so capturing
-// them all is copying a list of pointers.
-//
-//	extension 2  as_of u64 | groups u32 | groups × group, sorted by name
-//	group        generation u64 | size u8 | members u16 | topics u16 | name | members × member | topics × topic
-//	member       session_ms u32 | size u8 | topics u16 | id | topics × ( number u16 of the group's topics )
-//	topic        id u32 | partitions u32 | size u8 | name | partitions × share
-//	share        owner u16 | target u16 | since u64 | moved u64; a member by its number, 0xffff nobody
-
 const (
 	membersTag     uint32 = 2  // of the extension
 	shareBytes            = 20 // as encoded
@@ -24,6 +15,14 @@ const (
 )
 
 // captureMembers captures the coordinated groups, if there ever was one.
+//
+// A Membership never changes, so capturing them all is copying a list of pointers.
+//
+//	extension 2  as_of u64 | groups u32 | groups × group, sorted by name
+//	group        generation u64 | size u8 | members u16 | topics u16 | name | members × member | topics × topic
+//	member       session_ms u32 | size u8 | topics u16 | id | topics × ( number u16 of the group's topics )
+//	topic        id u32 | partitions u32 | size u8 | name | partitions × share
+//	share        owner u16 | target u16 | since u64 | moved u64; a member by its number, 0xffff nobody
 func captureMembers(e *Engine, owner *Shard) capturedExtension {
 	g := &e.memberships
 	if owner != nil && owner.number != CatalogueShard || g.asOf == 0 {

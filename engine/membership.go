@@ -8,30 +8,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Coordinated groups: who is a member, and who handles which partition.
-//
-// A Membership is immutable. Each command makes the next one, whose generation is the index of the command's frame:
-// it rises with every change, and never repeats, not even when a group ends and another of its name begins. So an
-// empty group needs no memory of its own, and a member of long ago is told from one of today.
-//
-// A partition has an owner, who may handle it now, and a target, who should. They differ while it moves:
-//
-//	owner A, target A    A is told to handle it
-//	owner A, target B    nobody is told to: A's next answer lacks it, B's does not have it yet
-//	owner B, target B    after A has acknowledged, by naming the generation that took it away, has left or has expired
-//
-// So there is one owner at most, and it has stopped before the next one begins. moved is the generation in which owner
-// and target parted: an acknowledgement of an older one says nothing of it. since is when the owner got it: what a
-// member sends with an older generation comes from an earlier life and is fenced.
-//
-// Nothing here reads the catalogue. How many partitions a topic has is carried in the commands, by the node that
-// decides, because checkpoints capture shards at different moments: a replayed command must not see a topic that was
-// created after it. For the same reason liveness is no state: the node that leads counts sessions in its own memory and
-// commits the end of one as a command.
-//
-// All of it belongs to the catalogue's shard. A group has one command in flight at a time; whoever comes meanwhile waits
-// for that batch and decides by what was applied. Deciding ahead of the log would be faster and need all of this twice.
-
 // Member is one member of a coordinated group.
 type Member struct {
 	ID        string   // ValidName
@@ -40,6 +16,13 @@ type Member struct {
 }
 
 // Membership is a coordinated group at one moment. It never changes.
+//
+// Each command makes the next one, whose generation is the index of the command's frame: it rises with every change, and never repeats, not even when a group ends and another of its name begins. So an empty group needs no memory of its own, and a member of long ago is told from one of today.
+//
+// Nothing here reads the catalogue. How many partitions a topic has is carried in the commands, by the node that
+// decides, because checkpoints capture shards at different moments: a replayed command must not see a topic that was
+// created after it. For the same reason liveness is no state: the node that leads counts sessions in its own memory and
+// commits the end of one as a command.
 type Membership struct {
 	name       string
 	generation uint64        // index of the frame that made it
@@ -55,6 +38,16 @@ type sharedTopic struct {
 }
 
 // share is who handles one partition. Members are places in Membership.members.
+//
+// A partition has an owner, who may handle it now, and a target, who should. They differ while it moves:
+//
+//	owner A, target A    A is told to handle it
+//	owner A, target B    nobody is told to: A's next answer lacks it, B's does not have it yet
+//	owner B, target B    after A has acknowledged, by naming the generation that took it away, has left or has expired
+//
+// So there is one owner at most, and it has stopped before the next one begins. moved is the generation in which owner
+// and target parted: an acknowledgement of an older one says nothing of it. since is when the owner got it: what a
+// member sends with an older generation comes from an earlier life and is fenced.
 type share struct {
 	owner  int32  // who may handle it, nobody
 	target int32  // who should
@@ -65,6 +58,8 @@ type share struct {
 const nobody int32 = -1
 
 // memberships are all coordinated groups. They belong to the loop of the catalogue's shard.
+//
+// A group has one command in flight at a time; whoever comes meanwhile waits for that batch and decides by what was applied. Deciding ahead of the log would be faster and need all of this twice.
 type memberships struct {
 	places     map[string]int // of a name in list
 	list       []*Membership  // in no particular order

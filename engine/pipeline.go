@@ -12,19 +12,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Pipelines: queries that run for good and write what comes of them into one partition. The engine knows neither queries nor
-// rows' meaning; it keeps what must be the same on every node: which pipelines there are (here), and how far each has come
-// (pipeline_steps.go). Somebody outside reads, evaluates and asks for steps.
-//
-// Creating and deleting are commands of the catalogue's shard, like those about topics, and ids are given like topics': dense,
-// from 1, in the order of the log, never again. So a pipeline that was deleted and made anew under its name is another one, and
-// what is in flight for the old one is told from it by the id alone.
-//
-// Topics are bound by id when a pipeline is created: another topic of the same name is not what it reads or writes. Where reading
-// begins is fixed then, too, so that a pipeline that has not made a step yet begins at the same place on every node.
-//
-// The list is immutable behind an atomic pointer; a change copies it, for there are a thousand at most.
-
 // PipelineInput is one side of what a pipeline reads.
 type PipelineInput struct {
 	Topic     uint32
@@ -48,6 +35,9 @@ func (in *PipelineInput) start(partition uint32) uint64 {
 func (in *PipelineInput) reads(partition uint32) bool { return in.All || in.Partition == partition }
 
 // PipelineSpec is what a pipeline is created with.
+//
+// Topics are bound by id when a pipeline is created: another topic of the same name is not what it reads or writes. Where reading
+// begins is fixed then, too, so that a pipeline that has not made a step yet begins at the same place on every node.
 type PipelineSpec struct {
 	Name   string // ValidName
 	Text   []byte // what it does, for those who run it
@@ -88,7 +78,13 @@ func (p *PipelineSpec) validate() error {
 	return nil
 }
 
-// Pipeline is a pipeline that exists. It never changes and may be used from any goroutine.
+// Pipeline is a continuous query that writes its rows into one partition. It never changes and may be used from any goroutine.
+//
+// The engine knows neither queries nor rows' meaning; it keeps what must be the same on every node: which pipelines there are (here), and how far each has come (pipeline_steps.go). Somebody outside reads, evaluates and asks for steps.
+//
+// Creating and deleting are commands of the catalogue's shard, like those about topics, and ids are given like topics': dense,
+// from 1, in the order of the log, never again. So a pipeline that was deleted and made anew under its name is another one, and
+// what is in flight for the old one is told from it by the id alone.
 type Pipeline struct {
 	id      uint32
 	created uint64 // index of the frame that created it
@@ -105,6 +101,8 @@ func (p *Pipeline) Created() uint64 { return p.created }
 func (p *Pipeline) Spec() *PipelineSpec { return &p.spec }
 
 // pipelineList is the pipelines at one moment. It never changes.
+//
+// A change copies the list, which has a thousand entries at most.
 type pipelineList struct {
 	all   []*Pipeline // by rising ids
 	last  uint32      // the highest id that was given

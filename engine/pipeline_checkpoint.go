@@ -9,19 +9,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Pipelines in a checkpoint: which there are is an extension of the catalogue's shard, how far each has come one of the shard that its
-// output belongs to. The two may have been captured at different moments, as topics and partitions may: progress of a pipeline that the
-// other part does not know yet waits for the replay to create it, and that of a pipeline known to be deleted is given up.
-//
-//	extension 5  as_of u64 | last u32: the highest id that was given | pipelines u32 | × pipeline, by rising ids
-//	pipeline     id u32 | created u64 | size u32 | body as in the command that creates it
-//
-//	extension 6  pipelines u32 | × progress, by rising ids
-//	progress     id u32 | topic u32 | partition u32: where it writes | steps u64 | rows u64 | lost u64
-//	             positions u32 | journal u32 | state_size u32 | positions | journal | state
-//	position     source u8 | partition u32 | offset u64; by source and partition
-//	journal      schemas u32 | pages u32 | pages × page, as in the command
-
 const (
 	pipelinesTag     uint32 = 5 // of the list
 	progressTag      uint32 = 6 // of how far they have come
@@ -31,6 +18,9 @@ const (
 )
 
 // capturePipelines captures the list, if there ever was a pipeline.
+//
+//	extension 5  as_of u64 | last u32: the highest id that was given | pipelines u32 | × pipeline, by rising ids
+//	pipeline     id u32 | created u64 | size u32 | body as in the command that creates it
 func capturePipelines(e *Engine, owner *Shard) capturedExtension {
 	if owner != nil && owner.number != CatalogueShard || e.pipelines.asOf == 0 {
 		return nil
@@ -92,6 +82,12 @@ type capturedProgress struct {
 }
 
 // captureProgress captures how far the pipelines of owner have come.
+//
+//	extension 6  pipelines u32 | × progress, by rising ids
+//	progress     id u32 | topic u32 | partition u32: where it writes | steps u64 | rows u64 | lost u64
+//	             positions u32 | journal u32 | state_size u32 | positions | journal | state
+//	position     source u8 | partition u32 | offset u64; by source and partition
+//	journal      schemas u32 | pages u32 | pages × page, as in the command
 func captureProgress(e *Engine, owner *Shard) capturedExtension {
 	var all []capturedProgress
 	for _, s := range e.shards {
@@ -147,6 +143,8 @@ func (c *capturedProgress) appendTo(dst []byte) []byte {
 }
 
 // restoreProgress takes what captureProgress encoded.
+//
+// The list of pipelines (from the catalogue's shard) and their progress (from the shard of each output) may have been captured at different moments. Progress of a pipeline that is not known yet waits for replay to create it; that of a deleted one is dropped.
 func restoreProgress(e *Engine, d *decoder) error {
 	last := uint32(0)
 	for range d.u32() {

@@ -10,27 +10,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Steps: how a pipeline gets on, exactly once.
-//
-// A step is some messages of the input, a page of each of some partitions from an offset to another, and what came of them: rows, which are records of
-// the partition that the pipeline writes to, and a command that says which pages these were. Both are of that partition, so they are in one frame,
-// and one shard applies them: either both happened or neither, and no checkpoint can have the one without the other.
-//
-// Steps are numbered, and a page begins where the one before of the same input partition ended. A step that follows from anything but what
-// was applied and what is in flight is refused with errStale: a second runner, or one whose leadership is over, cannot write twice.
-//
-// What the query remembers between messages (open windows, unmatched rows) is bytes to the engine. It would be too much to log with every step,
-// and need not be: the same messages in the same order give it again. So now and then a step brings it along, and from there on the engine
-// keeps the list of what steps have read, the journal. Whoever goes on, after a restart or on another node, takes the state, has the query read
-// the journal's pages once more without writing anything, and is where the last step ended:
-//
-//	state ── step ── step ── step ──> now            journal: what is between
-//
-// In which order the messages of a step's pages are taken follows from the messages; how many schemas there were is part of a step, because a
-// message that names a schema which is registered later must be passed over again.
-//
-// The state is kept in memory and in checkpoints, so what the log says of steps may be dropped once two checkpoints cover it, like any command.
-
 // PipelinePage is a part of an input: the messages of one partition from an offset to another.
 type PipelinePage struct {
 	Source    uint8 // which input
@@ -46,12 +25,22 @@ type PipelinePosition struct {
 }
 
 // PipelineRead is what one step has read.
+//
+// In which order the messages of a step's pages are taken follows from the messages; how many schemas there were is part of a step, because a
+// message that names a schema which is registered later must be passed over again.
 type PipelineRead struct {
 	Schemas uint32         // how many were registered
 	Pages   []PipelinePage // by source and partition, each once; none in a step that only has rows and a state
 }
 
 // PipelineStep is one step of a pipeline.
+//
+// A step is some messages of the input, a page of each of some partitions from an offset to another, and what came of them: rows, which are records of
+// the partition that the pipeline writes to, and a command that says which pages these were. Both are of that partition, so they are in one frame,
+// and one shard applies them: either both happened or neither, and no checkpoint can have the one without the other.
+//
+// Steps are numbered, and a page begins where the one before of the same input partition ended. A step that follows from anything but what
+// was applied and what is in flight is refused with errStale: a second runner, or one whose leadership is over, cannot write twice.
 type PipelineStep struct {
 	Pipeline uint32
 	Number   uint64 // how many were before it
@@ -62,6 +51,15 @@ type PipelineStep struct {
 }
 
 // PipelineProgress is how far a pipeline has come: what was applied. Its slices must not be changed.
+//
+// What the query remembers between messages (open windows, unmatched rows) is bytes to the engine. It would be too much to log with every step,
+// and need not be: the same messages in the same order give it again. So now and then a step brings it along, and from there on the engine
+// keeps the list of what steps have read, the journal. Whoever goes on, after a restart or on another node, takes the state, has the query read
+// the journal's pages once more without writing anything, and is where the last step ended:
+//
+//	state ── step ── step ── step ──> now            journal: what is between
+//
+// The state is kept in memory and in checkpoints, so what the log says of steps may be dropped once two checkpoints cover it, like any command.
 type PipelineProgress struct {
 	Steps     uint64
 	Rows      uint64 // written

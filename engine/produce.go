@@ -6,14 +6,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Producing: a message gets its offset here, before it is written, and is encoded once into the open batch.
-//
-// An idempotency key is looked for among the applied ones and those in flight. The first produce with a key
-// puts it into the log beside its first record, with the number of records that it stands for, so that
-// the window can be rebuilt from the log alone:
-//
-//	idempotency key of a record:  count u32 | the client's key
-
 // ProduceOptions are what a produce may ask for besides.
 type ProduceOptions struct {
 	ExpectedOffset uint64 // must be the next offset, if HasExpected
@@ -145,6 +137,10 @@ func (s *Shard) findDuplicate(b *record.Batch, p *Partition, h keyHash) (Append,
 }
 
 // encodeKey returns what a record carries for a key; it is valid until the next call.
+//
+// The first produce with a key puts it into the log beside its first record, with the number of records that it stands for, so that the window can be rebuilt from the log alone:
+//
+//	idempotency key of a record:  count u32 | the client's key
 func (s *Shard) encodeKey(count uint32, key []byte) []byte {
 	binary.LittleEndian.PutUint32(s.idem[:], count)
 	return append(s.idem[:idemPrefixBytes], key...)

@@ -8,12 +8,10 @@ import (
 	"ayder/internal/record"
 )
 
-// Restore is the other direction of checkpoint.go. The bytes passed a checksum, so what does not
-// decode is a bug or another version's; still nothing in them is believed: every count is held against the
-// bytes that are left before anything is made for it, and what the engine takes for granted is checked.
-
-// Restore fills an engine that is still empty from EncodeCheckpoint's bytes. Errors wrap errCheckpoint;
+// Restore fills an engine that is still empty from a checkpoint that EncodeCaptures made. Errors wrap errCheckpoint;
 // the engine must be thrown away after one.
+//
+// The bytes have passed a checksum but are still not trusted: every count is compared with the bytes left before anything is allocated for it, and the engine's invariants are checked.
 func (e *Engine) Restore(payload []byte) error {
 	if e.catalogue.topics().last > 0 || e.replayed > 0 {
 		panic("bug: restore into an engine that is not empty")

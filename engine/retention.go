@@ -8,17 +8,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Retention: how long messages stay and how many bytes of them, by policies of three kinds. Of each of the two numbers the closest
-// one that is set counts:
-//
-//	of the partition  >  of its topic (what it was created with, or was given since)  >  of all topics, also later ones
-//
-// 0 means that it is not set. So a topic is taken out of what holds for all by a number of its own that is never reached.
-//
-// Policies are commands like any other and belong to the catalogue. What they mean for a partition at some moment is decided by whoever
-// accepts writes, every few seconds, and becomes a floor in the log (floor.go). Time is that of the log: when a message's
-// frame was made, whatever time its client gave it.
-
 // Policy says what may go. A zero field says nothing.
 type Policy struct {
 	TTLMs    uint64 // age from which on messages may go
@@ -51,6 +40,12 @@ func (t *Topic) Policy() Policy { return Policy{t.spec.TTLMs, t.spec.MaxBytes} }
 func (t *Topic) OwnPolicy(partition uint32) Policy { return t.own[partition] }
 
 // Retention is what holds for a partition of t. Any goroutine may ask.
+//
+// For each of the two numbers, the most specific policy that sets it counts:
+//
+//	of the partition  >  of its topic (what it was created with, or was given since)  >  of all topics, also later ones
+//
+// 0 means that it is not set. So a topic is taken out of what holds for all by a number of its own that is never reached.
 func (e *Engine) Retention(t *Topic, partition uint32) Policy {
 	return t.own[partition].or(t.Policy()).or(e.EveryPolicy())
 }
@@ -199,6 +194,10 @@ type partitionCursor struct {
 // Retain adds commands to b that move the floors of this shard's partitions to where their policies want them. It looks at
 // some topics and goes on behind them at the next call; done when it has come to the end, so that the next call begins anew.
 // At most commandsMax commands are added, and those of one more topic.
+//
+// Policies are commands like any other and belong to the catalogue. What they mean for a partition at some moment is decided by whoever
+// accepts writes, every few seconds, and becomes a floor in the log (floor.go). Time is that of the log: when a message's
+// frame was made, whatever time its client gave it.
 func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := s.engine, s.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})

@@ -9,7 +9,13 @@ import (
 	"ayder/internal/record"
 )
 
-// Extension 1 of a checkpoint: policies and sparse indexes.
+// capturedIndex is a partition's sparse index at one moment.
+type capturedIndex struct {
+	stream record.Stream
+	sparseIndex
+}
+
+// capturedRetention is what extension 1 has of a shard, or of all.
 //
 //	extension 1  has u8, 1: policies follow | policies | indexes u32 | × index
 //	policies     last u32: the highest topic id | every ttl_ms u64, max_bytes u64 | topics u32 | × topic | partitions u32 | × partition
@@ -23,14 +29,6 @@ import (
 //
 // Checkpoints without the extension are from before there was any. Their partitions get a sparse index without marks, and everything
 // in them counts as written when the checkpoint was made.
-
-// capturedIndex is a partition's sparse index at one moment.
-type capturedIndex struct {
-	stream record.Stream
-	sparseIndex
-}
-
-// capturedRetention is what extension 1 has of a shard, or of all.
 type capturedRetention struct {
 	topics  *topicList // nil: no policies
 	every   Policy

@@ -6,9 +6,9 @@ import (
 	"ayder/internal/record"
 )
 
-// Rocket topics: messages that are in memory only. Their topics, and what groups commit, are in the log like everybody's.
+// rocket is what a partition of a rocket topic has besides. It belongs to the partition's loop, but for the chunks.
 //
-// What must outlive a restart is that no offset is ever given twice. So offsets come in ranges of 2^32, each taken through the
+// Its messages are in memory only; the topic and its groups' commits are in the log. What must outlive a restart is that no offset is ever given twice. So offsets come in ranges of 2^32, each taken through the
 // log before the first message of it: section 14 says "range n of this partition is taken", and the log gives every number
 // once. Whoever put that section there, and learned by Apply that it was committed, gives the offsets of the range, for as
 // long as it runs or leads. A restart, or another leader, takes the next range with its first message.
@@ -20,13 +20,10 @@ import (
 // is what replay, checkpoints and other nodes have, and what a leader that was deposed goes back to. A consumer that comes
 // with an offset of an earlier life finds it below the floor, and so does a group's committed offset.
 //
-// One counter for the whole node was simpler to explain; but then a shard would need another's word before it writes. With
-// one per partition everything stays on the partition's loop, and a section costs 32 bytes per partition and life.
+// Ranges are counted per partition, not per node, so that no shard has to ask another before it writes. That costs 32 bytes of log per partition and life.
 //
 // What a partition holds is bounded by the policy for it (retention.go), and all of them together by Config.RocketBytesMax: the
 // oldest go first, whenever something is added.
-
-// rocket is what a partition of a rocket topic has besides. It belongs to the partition's loop, but for the chunks.
 type rocket struct {
 	ranges   uint64        // taken so far, by anybody
 	batch    *record.Batch // where the next one is in flight

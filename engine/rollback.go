@@ -1,17 +1,13 @@
 package engine
 
-// Forgetting what is in flight. In a cluster a batch may be proposed and leadership lost before anybody knows whether
-// it was committed. From then on other nodes give offsets, so those given here mean nothing: the shard goes back to
-// what was applied. A batch that was committed all the same is applied like any other node's, by ApplyCommitted.
-//
-// What was applied stays, idempotency keys above all: whoever tries again finds the first try, here or on the next
-// leader. Forgetting walks all partitions, about 10 ms for a million of them; a list of those in flight would be
-// shorter and cost every produce something.
-
 // Rollback takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of topics, schemas,
 // pipelines and their steps, and ranges of rocket topics, whose messages are lost.
 // Batches that hold any of it must not be appended afterwards; those that were, and are committed after all, must
 // come back through ApplyCommitted.
+//
+// In a cluster a batch may be proposed and leadership lost before anybody knows whether it was committed. From then on other nodes give offsets, so those given here mean nothing: the shard goes back to what was applied. A batch that was committed all the same is applied like any other node's, by ApplyCommitted.
+//
+// What was applied stays, idempotency keys above all: a retry finds the first try, here or on the next leader. Rollback walks all partitions, about 10 ms for a million; a list of those in flight would cost every produce something.
 func (s *Shard) Rollback() {
 	s.RollbackCommands()
 	clear(s.pendingKeys)

@@ -2,9 +2,6 @@ package engine
 
 import "ayder/internal/record"
 
-// Which shards a frame concerns, known from the frame alone: a frame made by another node has sections of any of
-// ours, and the topic that it names may be one that shard 0 has not created yet.
-
 // ShardSet is a set of shard numbers.
 type ShardSet [ShardsMax / 64]uint64
 
@@ -15,6 +12,8 @@ func (s *ShardSet) Has(shard int) bool { return s[shard>>6]>>(shard&63)&1 == 1 }
 
 // ShardsOf returns the shards that own a section of f, the catalogue's for a frame that has none: somebody
 // must note that it was applied. Any goroutine may ask.
+//
+// It goes by the frame alone, which may come from another node and name a topic that shard 0 has not created yet.
 func (e *Engine) ShardsOf(f record.Frame) (set ShardSet) {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {

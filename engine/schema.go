@@ -9,15 +9,6 @@ import (
 	"ayder/internal/record"
 )
 
-// The schema registry: texts that queries decode messages by, under numbers that never change their meaning.
-//
-// Ids are dense, start at 1 and are given in the order of the log. A schema is what it says: who registers the same again is told
-// the id that it has, also where the first registration is still in flight. There is no deletion, because messages carry ids for
-// as long as anybody keeps them. Whether a text makes sense is judged before it comes here; the engine holds bytes.
-//
-// The list only grows, and readers see it through an atomic pointer to a slice that ends where it did when it was stored: what
-// lies behind that end, in the same memory, is not theirs to look at. So adding one of 10,000 copies nothing but now and then.
-
 // The types of schemas, by their names in the HTTP interface.
 const (
 	schemaAvro  = "avro"
@@ -28,6 +19,10 @@ const (
 var schemaTypes = [...]string{schemaAvro, schemaProto}
 
 // Schema is a registered schema. It never changes and may be used from any goroutine; its slice must not be written to.
+//
+// Ids are dense, start at 1 and are given in the order of the log. A schema is what it says: who registers the same again is told
+// the id that it has, also where the first registration is still in flight. There is no deletion, because messages carry ids for
+// as long as anybody keeps them. Whether a text makes sense is judged before it comes here; the engine holds bytes.
 type Schema struct {
 	ID            uint32
 	Type          string // schemaAvro or schemaProto
@@ -40,6 +35,9 @@ type Schema struct {
 type schemaKey [sha256.Size]byte
 
 // schemas is the registry. All but list belongs to the catalogue's loop, or to recovery.
+//
+// The list only grows, and readers see it through an atomic pointer to a slice that ends where it did when it was stored: what
+// lies behind that end, in the same memory, is not theirs to look at. So adding one of 10,000 copies nothing but now and then.
 type schemas struct {
 	list    atomic.Pointer[[]*Schema] // id 1 first; safe: it never changes within its length
 	ids     map[schemaKey]uint32

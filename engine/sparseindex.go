@@ -5,9 +5,16 @@ import (
 	"sort"
 )
 
-// The sparse index of a partition: how many bytes lie below some of its offsets, and how old they are. Retention goes by it: it
-// finds the offset from which on there are at most so many bytes, or below which everything is older than that, without a
-// look at the log, on any node alike, for the marks follow from what was applied.
+// mark is a place in a partition between two sections.
+type mark struct {
+	offset uint64 // of the first message behind it
+	bytes  uint64 // of all messages below it that there ever were
+	timeMs uint64 // of the frame of the newest message below it
+}
+
+// sparseIndex is the marks of one partition. Those of a slice never change, so that a capture may refer to them.
+//
+// Marks say how many bytes lie below an offset and how old they are. So retention finds its floor without reading the log, and alike on every node, because marks follow from what was applied.
 //
 //	offset     floor ······· mark ······· mark ········· mark ······ next
 //	bytes      below it, counted from the partition's first message          total
@@ -20,15 +27,6 @@ import (
 //
 // Rejected: the log's own index of segments and sections. It knows sizes but not what of them is records, what it knows
 // changes when segments are rewritten, and each node would have to ask its disk.
-
-// mark is a place in a partition between two sections.
-type mark struct {
-	offset uint64 // of the first message behind it
-	bytes  uint64 // of all messages below it that there ever were
-	timeMs uint64 // of the frame of the newest message below it
-}
-
-// sparseIndex is the marks of one partition. Those of a slice never change, so that a capture may refer to them.
 type sparseIndex struct {
 	floor  mark   // at the partition's floor
 	marks  []mark // above the floor, growing

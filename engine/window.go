@@ -5,31 +5,12 @@ import (
 	"encoding/binary"
 )
 
-// The idempotency window: which keys a partition has seen lately, and where they went.
+// keyHash is the first 128 bits of a key's SHA-256.
 //
-// A key is remembered as 128 bits of its SHA-256. Whoever finds two keys with the same bits makes the
+// Whoever finds two keys with the same bits makes the
 // engine answer "duplicate" to a message that it never stored, so a fast hash that collides on purpose or
 // by the million will not do; with this one, a million keys collide by chance once in 10^26 windows and
 // nobody can construct a pair. The keys themselves would cost more memory, and more time to compare.
-//
-// A million keys are 57 MB: 51 to 62 bytes each, 72 while the table is moving. They are in two parts without
-// pointers, which the collector never walks:
-//
-//	chunks of entries, 40 bytes each, in the order of their application: a queue
-//	┌───────────────┐ ┌───────────────┐ ┌───────┐
-//	│ oldest …      │ │               │ │ … new │     entry: hash 16 | first 8 | time 8 | count 4
-//	└───────────────┘ └───────────────┘ └───────┘
-//	 ↑ head                                     ↑ tail
-//	table of slots, 8 bytes each, open addressing: where in the queue a hash is (table.go)
-//
-// Neither grows in one go, so no produce ever waits for a copy of megabytes: the queue grows by a chunk,
-// the table moves its slots to a larger one step by step.
-//
-// A key is forgotten when it is older than the window by the time of the frame at hand, or when it is not among
-// the newest IdemKeysMax. Taking expired entries out is spread over later frames and lags behind; since
-// every reader compares times, that shows nowhere, and the state as AppendState defines it depends on the log alone.
-
-// keyHash is the first 128 bits of a key's SHA-256.
 type keyHash [2]uint64
 
 func hashKey(key []byte) keyHash {
@@ -49,6 +30,23 @@ type entry struct {
 func expired(timeMs, now, windowMs uint64) bool { return now > timeMs && now-timeMs >= windowMs }
 
 // window remembers the keys of one partition.
+//
+// A million keys are 57 MB: 51 to 62 bytes each, 72 while the table is moving. They are in two parts without
+// pointers, which the collector never walks:
+//
+//	chunks of entries, 40 bytes each, in the order of their application: a queue
+//	┌───────────────┐ ┌───────────────┐ ┌───────┐
+//	│ oldest …      │ │               │ │ … new │     entry: hash 16 | first 8 | time 8 | count 4
+//	└───────────────┘ └───────────────┘ └───────┘
+//	 ↑ head                                     ↑ tail
+//	table of slots, 8 bytes each, open addressing: where in the queue a hash is (table.go)
+//
+// Neither grows in one go, so no produce ever waits for a copy of megabytes: the queue grows by a chunk,
+// the table moves its slots to a larger one step by step.
+//
+// A key is forgotten when it is older than the window by the time of the frame at hand, or when it is not among
+// the newest IdemKeysMax. Taking expired entries out is spread over later frames and lags behind; since
+// every reader compares times, that shows nowhere, and the state as AppendState defines it depends on the log alone.
 type window struct {
 	queue queue
 	table table

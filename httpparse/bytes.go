@@ -5,22 +5,6 @@ import (
 	"math/bits"
 )
 
-// Scanning. A head is a few runs of harmless bytes between delimiters, so parsing is mostly
-// the question "where is the first byte that is not of this class?". Names are short and
-// their class is ragged: a table answers byte by byte. Targets and values are long and their
-// class is nearly a range: eight bytes are judged at once by arithmetic on a word, in the
-// manner of Hacker's Delight (section 6-1). In each byte of a word
-//
-//	x - n     borrows into the top bit where x < n         (for n <= x < 0x80 it stays clear)
-//	x + 1     carries into the top bit where x = 0x7f      (DEL)
-//	&^ x      clears it where x is not ASCII: that may stand anywhere but in a name
-//
-// A borrow or carry that leaves a byte can mark the byte above it falsely, never unmark one.
-// So every mark is looked up in the table before it is believed.
-//
-// No load goes beyond the slice: the last seven bytes are looked at one by one. A test puts
-// the input right before an unreadable page.
-
 const (
 	ones  = 0x0101010101010101
 	highs = 0x8080808080808080
@@ -72,6 +56,8 @@ func makeClasses() (t [256]uint8) {
 
 // scanToken returns the index of the first byte of b[i:] that is not a tchar, or len(b). It
 // takes four bytes at a time for one branch instead of four.
+//
+// Names are short and their class is ragged, so a table answers byte by byte.
 func scanToken(b []byte, i int) int {
 	for i+4 <= len(b) {
 		w := b[i : i+4 : i+4]
@@ -88,6 +74,18 @@ func scanToken(b []byte, i int) int {
 
 // scanTarget returns the index of the first byte of b[i:] that cannot stand in a request
 // target, or len(b).
+//
+// Targets and values are long and their class is nearly a range, so eight bytes are judged at once by arithmetic on a word (Hacker's Delight, section 6-1). In each byte of a word
+//
+//	x - n     borrows into the top bit where x < n         (for n <= x < 0x80 it stays clear)
+//	x + 1     carries into the top bit where x = 0x7f      (DEL)
+//	&^ x      clears it where x is not ASCII: that may stand anywhere but in a name
+//
+// A borrow or carry that leaves a byte can mark the byte above it falsely, never unmark one.
+// So every mark is looked up in the table before it is believed.
+//
+// No load goes beyond the slice: the last seven bytes are looked at one by one. A test puts
+// the input right before an unreadable page.
 func scanTarget(b []byte, i int) int {
 	for ; i+8 <= len(b); i += 8 {
 		x := binary.LittleEndian.Uint64(b[i:])

@@ -2,7 +2,9 @@ package httpparse
 
 import "math"
 
-// The chunked transfer coding (RFC 9112 section 7.1):
+// Chunked decodes one chunked body. The zero value is ready; Reset makes it ready again.
+//
+// The coding is that of RFC 9112 section 7.1:
 //
 //	1a;name=value CRLF        size in hex, extensions ignored
 //	<26 bytes> CRLF
@@ -16,8 +18,6 @@ import "math"
 //
 // Output is never longer than the input it came from, which is why dst may end where src
 // begins: a body can be decoded in place.
-
-// Chunked decodes one chunked body. The zero value is ready; Reset makes it ready again.
 type Chunked struct {
 	left   uint64 // of the current chunk: the size read so far, then the bytes still to come
 	total  int64  // content bytes of the chunks begun so far

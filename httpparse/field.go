@@ -1,9 +1,5 @@
 package httpparse
 
-// Field lines: field-name ":" OWS field-value OWS CRLF (RFC 9112 section 5), and what the
-// headers that decide about framing mean. The name selects by its length first, so a header
-// that nobody looks at costs one switch.
-
 // seen is what the field lines said that only the end of the head can judge.
 type seen struct {
 	expectation bool // one that is not 100-continue
@@ -13,6 +9,8 @@ type seen struct {
 }
 
 // fieldLine reads the line at i and returns the index after its CRLF.
+//
+// The grammar is in RFC 9112 section 5.
 func (p *Parser) fieldLine(b []byte, i int, s *seen) (int, *Error) {
 	start := i
 	i = scanToken(b, start)
@@ -50,6 +48,8 @@ func nameError(c byte, first bool) *Error {
 }
 
 // known looks at the fields that the server itself understands.
+//
+// The name selects by its length first, so a header that nobody looks at costs one switch.
 func (r *Request) known(name, value []byte, s *seen) *Error {
 	switch len(name) {
 	case 4:

@@ -2,8 +2,6 @@ package httpparse
 
 import "bytes"
 
-// Percent-encoding and query strings, without allocation where the caller brings the memory.
-
 // UnescapePath appends src to dst with percent-encoded octets decoded. A '+' stays a '+'.
 // dst may be src[:0]: the result is never longer. A decoded octet may be anything, also '/'
 // or NUL; whether the name it is part of may contain it is for the caller to say.

@@ -1,9 +1,5 @@
 package httpparse
 
-// What a parsed head looks like. Everything is a slice of the bytes shown, so a Request costs no memory but
-// its field array, and lives no longer than those bytes. The fields that the server acts on are picked out
-// while the lines are walked; nothing is looked up by name afterwards except message headers.
-
 // Method is a request method that routes can switch on.
 type Method uint8
 
@@ -65,6 +61,8 @@ type Field struct {
 
 // Request is the head of one request. Every slice points into the bytes shown to the parser,
 // except a Path that the target does not spell out ("http://host" has the path "/").
+//
+// The fields that the server acts on are picked out while the lines are walked; nothing is looked up by name afterwards except message headers.
 type Request struct {
 	Method     Method
 	MethodText []byte

@@ -5,11 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// The request line: method SP request-target SP HTTP-version CRLF (RFC 9112 section 3).
-// Exactly one SP between the parts: the "any white space" that the RFC lets a server accept
-// is one more way for two servers to disagree about what a request says.
-
 // requestLine reads the line at i and returns the index after its CRLF.
+//
+// RFC 9112 section 3 lets a server accept any white space between the parts. This accepts exactly one SP: leniency is one more way for two servers to disagree about a request.
 func (p *Parser) requestLine(b []byte, i int) (int, *Error) {
 	r := &p.Request
 	start := i

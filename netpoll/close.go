@@ -1,9 +1,5 @@
 package netpoll
 
-// The end of a connection. Two steps, so that Close is never called from inside another callback and no memory is
-// given back that the kernel still reads: kill marks the connection and lists it; reap, between callbacks, calls
-// Close and has the system below drop the socket; freeSlot, after the last completion, frees the slot.
-
 // closeIfDone ends c when there is nothing left to wait for.
 func (l *Loop) closeIfDone(c *Conn) {
 	switch {
@@ -53,6 +49,8 @@ func (l *Loop) failed(c *Conn, err error) {
 }
 
 // kill ends c; err is for Close. Later calls change nothing.
+//
+// A connection ends in steps, so that Close is never called inside another callback and no memory is reused while the kernel reads it: kill marks and lists it; reap, between callbacks, calls Close and has the backend drop the socket; freeSlot follows the last completion.
 func (l *Loop) kill(c *Conn, err error) {
 	if c.ended {
 		return

@@ -1,14 +1,13 @@
 package netpoll
 
-// A Conn as the handler sees it. The fields say in which of a few states it is; they are changed here by the handler
-// and in input.go, output.go and close.go by the loop. Invariants:
+// Conn is one connection. It belongs to its loop: every method is for that goroutine only.
+//
+// Invariants:
 //
 //	ended ⇒ on Loop.toClose, or Close was called already
 //	sendBuf != nil ⇔ a send is under way
 //	full ⇒ Queued() has been over outMax and not below half of it since
 //	shut ⇒ closing and nothing queued
-
-// Conn is one connection. It belongs to its loop: every method is for that goroutine only.
 type Conn struct {
 	// Context is the handler's own.
 	Context any

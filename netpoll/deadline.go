@@ -1,9 +1,5 @@
 package netpoll
 
-// Time in a loop: one deadline per connection, looked at once per SweepMs, because all of them are timeouts of many
-// seconds and set anew with every request: setting one is a store. The handler's own WakeAt is exact. A heap or wheel
-// of timers was rejected: it would cost more per request than the sweep costs per second.
-
 // setDeadline sets or clears c's deadline and sees that there will be a sweep.
 func (l *Loop) setDeadline(c *Conn, at int64) {
 	l.slots.setDeadline(c, at)
@@ -27,6 +23,7 @@ func (l *Loop) runTimers() {
 	}
 }
 
+// sweep handles the deadlines that have passed. Deadlines are timeouts of many seconds that every request sets anew, so setting one is just a store and they are checked once per SweepMs. A heap or timer wheel would cost more per request than the sweep does per second. WakeAt is exact.
 func (l *Loop) sweep() {
 	for slot, at := range l.slots.deadlines {
 		if at == 0 || at > l.now {

@@ -14,7 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The portable backend, on github.com/tidwall/evio v1.0.8 (epoll, kqueue). evio accepts, waits for readiness, reads
+const tokenBytes = 16
+
+type token [tokenBytes]byte
+
+// evioEngine is the one loop of this backend and everything around it. Callbacks of evio are its methods.
+//
+// It is the portable backend, built on github.com/tidwall/evio v1.0.8 (epoll, kqueue). evio accepts, waits for readiness, reads
 // and closes; we write. That division is forced by what evio does not do:
 //
 //   - it writes what Data returns, but a Wake while output is pending throws the pending bytes away. So Data never
@@ -30,12 +36,6 @@ import (
 //
 // A second, private listener on a Unix socket that only this user may use takes the waker and bridged TLS
 // connections; each names itself by a random token of 16 bytes that was noted before it was dialled.
-
-const tokenBytes = 16
-
-type token [tokenBytes]byte
-
-// evioEngine is the one loop of this backend and everything around it. Callbacks of evio are its methods.
 type evioEngine struct {
 	srv *Server
 	l   *Loop

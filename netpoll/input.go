@@ -2,15 +2,9 @@ package netpoll
 
 import "ayder/internal/invariant"
 
-// Input of a connection. The usual case copies nothing: a whole request arrives in one of the kernel's buffers, Data
-// is shown that very buffer and uses all of it. What Data leaves is copied to the connection's own buffer, further
-// bytes are appended there, and Data sees the whole; as soon as it is used up the buffer goes back to the pool.
-//
-// Receiving is controlled by level, not by event: shouldReceive says from the connection's state whether it should receive now,
-// updateReceiving tells the system below when that has changed. So a pause that is over before much has come costs nothing, and
-// there is no order of Pause, Resume, Full and end of stream to get wrong.
-
 // received takes bytes that have just come. p is valid during the call only.
+//
+// The usual case copies nothing: a whole request arrives in one of the kernel's buffers, Data is shown that very buffer and uses all of it. What Data leaves is copied to the connection's own buffer, further bytes are appended there, and Data sees the whole; as soon as it is used up the buffer goes back to the pool.
 func (l *Loop) received(c *Conn, p []byte) {
 	l.stats.BytesIn += int64(len(p))
 	switch {
@@ -92,6 +86,10 @@ func (l *Loop) shouldReceive(c *Conn) bool {
 }
 
 // updateReceiving tells the system below when shouldReceive has changed.
+//
+// Receiving is controlled by level, not by event: shouldReceive says from the connection's state whether it should receive now,
+// updateReceiving tells the system below when that has changed. So a pause that is over before much has come costs nothing, and
+// there is no order of Pause, Resume, Full and end of stream to get wrong.
 func (l *Loop) updateReceiving(c *Conn) {
 	if c.ended || c.eof {
 		return

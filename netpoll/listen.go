@@ -6,10 +6,6 @@ import (
 	"ayder/internal/uring"
 )
 
-// A server starts in two steps: Prepare chooses the backend and sets up its loops, Listen binds the addresses. In between, a
-// program can divide its state by the number of loops that it really has. A trial could not tell that number: rings count against a
-// limit that all processes of a user share, and the kernel frees them some time after they were closed.
-
 // Listen binds the addresses and prepares the loops. It fails if a port is taken, or if the wanted backend cannot
 // work here; under BackendAuto evio takes the place of uring, which is logged with the reason. Every Server that was
 // listened must see Shutdown, also if Serve is never called.
@@ -25,6 +21,10 @@ func Listen(o Options, h Handler) (*Server, error) {
 type Prepared struct{ s *Server }
 
 // Prepare is the first half of Listen. There are fewer loops than o asks for if the backend or the process's limits allow no more.
+//
+// Prepare chooses the backend and sets up its loops, Listen binds the addresses. In between, a
+// program can divide its state by the number of loops that it really has. A trial could not tell that number: rings count against a
+// limit that all processes of a user share, and the kernel frees them some time after they were closed.
 func Prepare(o Options) (*Prepared, error) {
 	if err := o.complete(); err != nil {
 		return nil, err

@@ -1,10 +1,5 @@
 package netpoll
 
-// Output of a connection. Handlers append to out in any phase of a turn; the connection is then dirty, and at the end
-// of the turn out becomes sendBuf and is sent. While a flight is under way new output gathers and follows when the
-// flight has landed. So there is at most one send per connection in the kernel, in order, and the buffer of a flight
-// is touched by nobody until its completion, even if the connection has died meanwhile.
-
 // markDirty puts c on the list that the end of the turn looks at.
 func (l *Loop) markDirty(c *Conn) {
 	if !c.dirty {
@@ -14,6 +9,8 @@ func (l *Loop) markDirty(c *Conn) {
 }
 
 // flush looks at every dirty connection, also those that become dirty meanwhile.
+//
+// Handlers append to Conn.out in any phase of a turn; here it becomes sendBuf and is sent. Output that gathers meanwhile follows when that send completes. So the kernel has at most one send per connection, in order, and nobody touches sendBuf before its completion, even if the connection has ended.
 func (l *Loop) flush() {
 	for i := 0; i < len(l.dirty); i++ {
 		l.flushConn(l.dirty[i])

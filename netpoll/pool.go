@@ -6,21 +6,18 @@ import (
 	"ayder/internal/invariant"
 )
 
-// The buffers of one loop: output that gathers during a turn or is on its way, and input that came in pieces. Free
-// ones wait in stacks by power of two, so the next connection gets the memory that was touched last. Connections hold
-// a buffer only while there is something in it; that keeps an idle one under 1 KiB, and a loop that answers N
-// connections per turn lives on about 2 N small buffers for ever.
-//
-// They are ordinary Go slices. The kernel reads from them while a send is in flight, which is sound because the
-// collector does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Off-heap memory was
-// rejected: handlers append to these slices, and an append that outgrows one must give a slice of the same nature.
-
 const (
 	poolBitsMin = 12 // 4 KiB: several answers of a small request
 	poolBitsMax = 20 // 1 MiB: larger ones are rare and left to the collector
 )
 
-// bufPool belongs to one loop.
+// bufPool holds one loop's buffers for output, and for input that came in pieces.
+//
+// Free ones wait in stacks by power of two, so the next connection gets the memory that was touched last. Connections hold a buffer only while there is something in it; that keeps an idle one under 1 KiB, and a loop that answers N connections per turn lives on about 2 N small buffers for ever.
+//
+// They are ordinary Go slices. The kernel reads from them while a send is in flight, which is sound because the
+// collector does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Off-heap memory was
+// rejected: handlers append to these slices, and an append that outgrows one must give a slice of the same nature.
 type bufPool struct {
 	free [poolBitsMax + 1 - poolBitsMin][][]byte
 	// held is the sum of the capacities in free. Invariant: held <= poolBytesMax.

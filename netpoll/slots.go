@@ -1,24 +1,23 @@
 package netpoll
 
-// Connections of a loop by number. A request to the kernel cannot carry a Go pointer, so it carries an id of 56 bits
-// (the payload of internal/uring):
+const (
+	slotBits = 24
+	slotMask = connSlotsMax - 1
+)
+
+// slotTable numbers the connections of one loop.
+//
+// A request to the kernel cannot carry a Go pointer, so it carries an id of 56 bits (the payload of internal/uring):
 //
 //	 55                    24 23          0
 //	+------------------------+-------------+
 //	| generation             | slot        |
 //	+------------------------+-------------+
 //
-// A slot is given out again only when its connection is forgotten, which is after the completion of its last request;
-// the generation, which grows with every use of the slot, is the second lock on the same door: a completion that
+// A slot is given out again only when its connection is freed, which is after the completion of its last request;
+// the generation, which grows with every use of the slot, is a second safeguard: a completion that
 // comes later all the same finds nobody. Deadlines lie beside the connections in a plain array, so that the sweep
 // over ten thousand of them reads 80 KB and no connection.
-
-const (
-	slotBits = 24
-	slotMask = connSlotsMax - 1
-)
-
-// slotTable belongs to one loop.
 type slotTable struct {
 	conns       []*Conn
 	generations []uint32

@@ -2,8 +2,6 @@ package netpoll
 
 import "net"
 
-// The seam between the loop and the operating system. Two implementations: uring_linux.go and evio.go.
-
 // system is what a loop asks of the system below it. All methods but wake belong to the loop's goroutine and never
 // block. The system calls back Loop.received, ended, failed, sent and forget, on the same goroutine, from its own
 // stack or from inside the call.

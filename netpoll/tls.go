@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Client TLS. crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two
-// goroutines of its own, one per direction, and the plain bytes go through a local socket to a loop, which cannot
-// tell them from those of any other connection:
+// tlsFront is the TLS listener with its connections. A nil one does nothing.
+//
+// Package crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two goroutines of its own, one per direction, and the plain bytes go through a local socket to a loop, which cannot tell them from those of any other connection:
 //
 //	peer ══TLS══ goroutines ──local socket── loop
 //
@@ -28,8 +28,6 @@ import (
 //
 // Rejected: kernel TLS (needs the handshake in user space all the same, and OpenSSL-like care for rekeying);
 // crypto/tls over memory buffers on the loop (a handshake's public-key work would stall every connection).
-
-// tlsFront is the TLS listener with its connections. A nil one does nothing.
 type tlsFront struct {
 	srv      *Server
 	listener *net.TCPListener

@@ -17,7 +17,13 @@ import (
 	"ayder/internal/uring"
 )
 
-// The io_uring backend: one locked thread, one ring and one group of receive buffers per loop.
+// receiveGroup numbers the provided buffers of a loop's ring.
+const receiveGroup = 1
+
+// newRing is replaced by tests, because not every kernel counts rings as locked memory.
+var newRing = uring.New
+
+// uringLoop is the system below one Loop.
 //
 // A connection has at most two requests under way: a multishot receive, which completes once per arrival with a
 // buffer of the group, and a send. Both carry the connection's id as payload. drop cancels them and the socket is
@@ -26,14 +32,6 @@ import (
 //
 // Everything queued in a turn goes to the kernel with the wait that ends it. Received buffers are given back just
 // before (Publish), so a receive that starved is armed again into a filled group.
-
-// receiveGroup numbers the provided buffers of a loop's ring.
-const receiveGroup = 1
-
-// newRing is replaced by tests, because not every kernel counts rings as locked memory.
-var newRing = uring.New
-
-// uringLoop is the system below one Loop.
 type uringLoop struct {
 	l      *Loop
 	engine *uringEngine

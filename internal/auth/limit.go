@@ -1,14 +1,5 @@
 package auth
 
-// How much a token may do: requests per second, and bytes of request bodies per second.
-//
-// Each is a bucket that fills steadily and holds one burst. It is kept as one number, the moment at which it will be full again
-// (the "theoretical arrival time" of ITU-T I.371's generic cell rate algorithm): whoever takes something puts that moment off.
-// So a bucket is one atomic word that all loops share, taking is a load and a compare-and-swap, there is no timer, and a
-// bucket that nobody uses costs nothing. A body is let in as long as its bucket is not empty, and may then leave it in debt:
-// one that is larger than a burst must pass sooner or later. Rejected: a bucket per loop, because a token's connections are not
-// spread evenly.
-
 import (
 	"bytes"
 	"errors"
@@ -32,6 +23,13 @@ type rate struct {
 }
 
 // buckets are when each bucket will be full, in nanoseconds of a monotonic clock. They outlive a reload of the tokens.
+//
+// Each is a bucket that fills steadily and holds one burst. It is kept as one number, the moment at which it will be full again
+// (the "theoretical arrival time" of ITU-T I.371's generic cell rate algorithm): whoever takes something puts that moment off.
+// So a bucket is one atomic word that all loops share, taking is a load and a compare-and-swap, there is no timer, and a
+// bucket that nobody uses costs nothing. A body is let in as long as its bucket is not empty, and may then leave it in debt:
+// one that is larger than a burst must pass sooner or later. Rejected: a bucket per loop, because a token's connections are not
+// spread evenly.
 type buckets struct{ requests, bytes atomic.Int64 }
 
 // Take takes one request with a body of size bytes at the moment now, nanoseconds of a monotonic clock that never stands at

@@ -1,9 +1,5 @@
 package auth
 
-// What a token may do: a set of roles and, if it is restricted, a prefix of the names it reaches. Roles
-// are bits, so that a route can ask for several at once, and independent of each other: an order
-// (admin above write above read) would give a token made for one task the rights of others.
-
 import (
 	"bytes"
 	"errors"
@@ -13,6 +9,8 @@ import (
 )
 
 // Role is a set of the things a token may do, one bit each.
+//
+// Roles are bits, so that a route can ask for several at once, and independent of each other: an order (admin above write above read) would give a token made for one task the rights of others.
 type Role uint8
 
 // The roles. Each stands alone: an admin token that shall also read says admin+read.

@@ -1,11 +1,5 @@
 package auth
 
-// A set of tokens: how it is read from its two sources (an environment variable, a file), how it is
-// kept (digests, by their first eight bytes) and how it is swapped. A map lookup rather than a walk
-// over all digests, because a server with a token per device has thousands of them, and rather than
-// a walk for few and a map for many, because one way is enough when it costs 10 ns beside a hash of
-// 60.
-
 import (
 	"bufio"
 	"bytes"
@@ -27,6 +21,8 @@ const saltBytes = 16
 
 // Tokens is a set of known tokens. It never changes and may be used by any number of goroutines.
 // The zero value and nil know no token.
+//
+// Digests are kept in a map by their first eight bytes: a server with a token per device has thousands, and the lookup costs 10 ns beside a hash of 60.
 type Tokens struct {
 	salt    [saltBytes]byte
 	entries map[uint64]*entry // by the first eight bytes of the digest

@@ -12,10 +12,6 @@ import (
 	"ayder/internal/units"
 )
 
-// Asking and printing, the parts that all commands share. An answer is decoded where a table is made of it, and
-// printed as it is where it says all that there is to say: the server's JSON is meant to be read by people, too, and
-// scripts can rely on it.
-
 // get asks for path and decodes the answer into v, unless it is to be printed as it is.
 func (s *session) get(path string, query url.Values, v any) (done bool, err error) {
 	return s.ask(getCall(path, query), v)
@@ -72,6 +68,8 @@ func decode(body []byte, v any) error {
 }
 
 // printAnswer makes a call and prints what the server says.
+//
+// The JSON is printed unchanged, so that scripts can rely on it.
 func (s *session) printAnswer(q call) error {
 	body, _, err := s.client.do(s.ctx, q)
 	if err != nil {

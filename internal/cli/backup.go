@@ -15,10 +15,6 @@ import (
 	"ayder/internal/backup"
 )
 
-// Backups of a running server, over the calls below /admin/backup, or of the directory of a stopped one. A server that restarts meanwhile
-// is waited for like everywhere; its files are the same afterwards. Of several servers the one that answers first is copied: each has
-// files of its own.
-
 var backupCommands = []command{
 	{name: "backup", args: "DEST", count: [2]int{1, 1}, help: "Copy a server's log into a directory, or what is new of it: run it again and again (messages of rocket topics are in no log)", build: backupRun},
 }
@@ -55,6 +51,8 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 }
 
 // remote is a running server's log as a backup.Source.
+//
+// A server that restarts meanwhile is waited for like everywhere; its files are the same afterwards. Of several servers the one that answers first is copied: each has files of its own.
 type remote struct{ client *client }
 
 // Contents implements backup.Source.

@@ -13,10 +13,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The table of commands and what happens around each: flags, the number of arguments, a client for the server, the exit
-// code. A command declares its flags in build and gets to run what build returned, so that a flag's variable, its help
-// and its use stand together.
-
 // Streams are what a command reads and writes.
 type Streams struct {
 	In       io.Reader
@@ -26,6 +22,8 @@ type Streams struct {
 }
 
 // command is one line of the table.
+//
+// A command declares its flags in build and gets to run what build returned, so that a flag's variable, its help and its use stand together.
 type command struct {
 	name  string // "topic create"
 	args  string // as help shows them

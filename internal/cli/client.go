@@ -20,10 +20,6 @@ import (
 	"time"
 )
 
-// The HTTP side: one request with its redirects; retry.go repeats it. net/http's own redirects are off, because they
-// drop the token when the host changes, which between the nodes of a cluster it does; a redirect from https to http is
-// not followed, because that would show the token.
-
 // call is one request.
 type call struct {
 	method string
@@ -111,6 +107,8 @@ func (c *client) of(server *url.URL) *client {
 }
 
 // follow sends a call once, to wherever redirects lead.
+//
+// Redirects are not left to net/http, which drops the token when the host changes, as it does between nodes. A redirect from https to http is not followed, because that would expose the token.
 func (c *client) follow(ctx context.Context, q call, server string, timeout time.Duration) (*http.Response, error) {
 	at := server + q.path
 	if len(q.query) > 0 {

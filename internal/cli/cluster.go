@@ -9,11 +9,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Operating a cluster: the changes of its members, which any node sends on to the leader, and waiting, for a new node to
-// catch up and for a restarted one to be ready. Both have an end: then the command fails with what the server said last.
-//
-// How the cluster is: status.go asks, faults.go judges.
-
 var clusterCommands = []command{
 	{name: "cluster status", count: [2]int{0, 0}, help: "Show the nodes of a cluster, what is wrong and what to do about it: exit code 0 or 1", build: clusterStatus},
 	{name: "cluster add", args: "ID RAFT_ADDR", count: [2]int{2, 2}, help: "Bring a node in that receives the log and has no vote yet", build: clusterAdd},

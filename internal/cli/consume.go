@@ -17,11 +17,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Consuming: every partition has a reader that asks for page after page, a long poll each once it is at the end and the
-// user wants more; one printer writes what they bring. A group's offset is moved on when messages were printed. Pages
-// instead of a stream: a page that failed is asked for again, at any node, and nothing has to be resumed.
-// However the run ends, every reader first commits what it has printed.
-
 var consumeCommands = []command{
 	{name: "consume", args: "TOPIC", count: [2]int{1, 1}, help: "Print messages, of one partition or of all", build: consume},
 }
@@ -37,6 +32,8 @@ type message struct {
 }
 
 // consumer is one run of consume.
+//
+// Every partition has a reader that asks for page after page, a long poll each once it is at the end and the user wants more; one printer writes what they bring. A group's offset is moved on when messages were printed. Pages instead of a stream: a page that failed is asked for again, at any node, and nothing has to be resumed. However the run ends, every reader first commits what it has printed.
 type consumer struct {
 	s      *session
 	p      *progress

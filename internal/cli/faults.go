@@ -10,10 +10,6 @@ import (
 	"time"
 )
 
-// What is wrong with a cluster, and what to do next. Why a node is not ready is said in its own words, those of GET /ready; what to
-// do about it follows from its status. Where nobody leads, that is said once and not for every node, and advice that needs a
-// leader is not given.
-
 // fault is one thing that is wrong.
 type fault struct {
 	NodeID string `json:"node_id,omitempty"` // empty: the cluster as a whole
@@ -21,6 +17,7 @@ type fault struct {
 	Next   string `json:"next"`
 }
 
+// faults says what is wrong with the cluster, and what to do next. Why a node is not ready is said in its own words, those of GET /ready; what to do about it follows from its status. Where nobody leads, that is said once and not for every node, and advice that needs a leader is not given.
 func (v *survey) faults() (all []fault) {
 	all = v.leaderless()
 	for _, n := range v.nodes {

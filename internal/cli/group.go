@@ -9,10 +9,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Groups: what the server knows of them is printed as it says it; a reset takes its target in the four forms that the
-// server has, told apart by how they look: a word, a time (which has a colon), an offset. Offsets here are as the server
-// counts them, normally the next one to read.
-
 var groupCommands = []command{
 	{name: "group list", count: [2]int{0, 0}, help: "List the groups", build: groupList},
 	{name: "group describe", args: "GROUP", count: [2]int{1, 1}, help: "Show a group's committed offsets, lag and members", build: groupDescribe},
@@ -68,6 +64,8 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 }
 
 // resetTarget is "to" as the server takes it.
+//
+// The forms are told apart by their looks: a word, a time (which has a colon), or an offset.
 func resetTarget(to string) (any, error) {
 	switch {
 	case to == "earliest" || to == "latest":

@@ -14,10 +14,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Keys and values. A key on the command line is any text; its path keeps slashes and escapes the rest. Values go in and
-// out as they are, byte for byte, so that a file comes back as the same file. A watch that breaks goes on behind the
-// last change that it has seen.
-
 var kvCommands = []command{
 	{name: "kv get", args: "NS KEY", count: [2]int{2, 2}, help: "Print a key's value, its bytes as they are", build: kvGet},
 	{name: "kv meta", args: "NS KEY", count: [2]int{2, 2}, help: "Print a key's version and remaining time", build: kvMeta},
@@ -186,6 +182,7 @@ func (s *session) watchOnce(q call, last *string) error {
 	return nil // however it ended: the caller asks again
 }
 
+// kvWatch prints changes of keys. A watch that breaks goes on behind the last change that it has seen.
 func kvWatch(f *pflag.FlagSet) func(*session, []string) error {
 	prefix := f.String("prefix", "", "of keys that begin so")
 	return func(s *session, args []string) error {

@@ -22,7 +22,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Producing. Three ways in:
+var produceCommands = []command{
+	{name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, help: "Append messages: the lines of the files, or of standard input", build: produce},
+}
+
+// producer is one run of produce.
+//
+// Input comes in three ways:
 //
 //	lines          each line a message; many go in one request (produce-ndjson with envelopes), all or none of them
 //	--key-separator  the same with a key in front; a key decides the partition, so each message is a request of its own
@@ -32,12 +38,6 @@ import (
 // again never appends twice. (A rocket topic takes no such key; there, what may have happened is not tried again.) With
 // a prefix of the user's own a whole run can be repeated: then batches are always filled, because the same lines must
 // get into the same batch.
-
-var produceCommands = []command{
-	{name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, help: "Append messages: the lines of the files, or of standard input", build: produce},
-}
-
-// producer is one run of produce.
 type producer struct {
 	s         *session
 	p         *progress

@@ -19,10 +19,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Queries, joins, schemas and pipelines. Their requests are JSON that somebody wrote down: a file goes to the server as it is, so that what
-// works with curl works here, and the server's word is the only one on what is wrong with it. A query changes nothing, so
-// it is asked again where the server had no room for it.
-
 var queryCommands = []command{
 	{name: "query", args: "FILE|-", count: [2]int{1, 1}, help: "Filter and aggregate stored messages; FILE is the request's JSON", build: queryOf("/broker/query")},
 	{name: "join", args: "FILE|-", count: [2]int{1, 1}, help: "Join the messages of two streams; FILE is the request's JSON", build: queryOf("/broker/join")},
@@ -65,6 +61,8 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 }
 
 // evaluate prints the answer to a query or join, for which the server may take this long. A terminal shows progress.
+//
+// The request goes to the server unchanged, so what works with curl works here. A query changes nothing, so it is retried when the server has no room for it.
 func (s *session) evaluate(q call, timeout time.Duration) error {
 	q.wait = timeout
 	if s.Terminal && !s.quiet {

@@ -16,10 +16,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The state of a cluster. Who its members are is asked of one server, and how each is of that node itself: all at a time, so that
-// one that is silent holds up nobody. The leader's list counts if there is one, because others may have an old one, and because
-// only the leader knows how far each node is.
-
 // nodeStatus is /metrics_ha of a node.
 type nodeStatus struct {
 	NodeID string `json:"node_id"`
@@ -67,6 +63,8 @@ type node struct {
 func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.NodeID }
 
 // survey is a cluster as its nodes describe it.
+//
+// One server is asked for the members, then each member for its own state, all at once so that a silent one holds up nobody. The leader's list counts if there is one: others may have an old one, and only the leader knows how far each node is.
 type survey struct {
 	client  *client
 	timeout time.Duration

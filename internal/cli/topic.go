@@ -9,10 +9,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Topics. Settings that are not given are left to the server, so its defaults count; sizes take KiB, MiB and GiB,
-// times are durations like 24h. What changes a topic prints the server's answer, what shows one a table, or the answer
-// with --json-answer.
-
 var topicCommands = []command{
 	{name: "topic list", count: [2]int{0, 0}, help: "List the topics", build: topicList},
 	{name: "topic create", args: "NAME", count: [2]int{1, 1}, help: "Create a topic", build: topicCreate},

@@ -5,20 +5,20 @@ import (
 	"unicode/utf8"
 )
 
-// Binary mode: attributes are HTTP headers named ce-, the body is the data, and Content-Type is what it is.
+const httpPrefix = "ce-"
+
+// Begin starts an event in binary mode.
+//
+// Attributes are the HTTP headers named ce-, the body is the data, and Content-Type is its type:
 //
 //	r.Begin()
 //	r.Header(name, value)        for every header of the request; others than ce-… are passed over
 //	e, err := r.Body(contentType, body)
-//
-// A value is unquoted if it is in double quotes (earlier versions of the binding did that), and percent-decoded once.
-
-const httpPrefix = "ce-"
-
-// Begin begins an event.
 func (r *Reader) Begin() { r.begin() }
 
 // Header takes a header if it is an attribute.
+//
+// A value is unquoted if it is in double quotes (earlier versions of the binding did that), and percent-decoded once.
 func (r *Reader) Header(name, value []byte) *Error {
 	if len(name) < len(httpPrefix) || !bytes.EqualFold(name[:len(httpPrefix)], []byte(httpPrefix)) {
 		return nil

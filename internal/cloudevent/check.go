@@ -6,11 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// What attributes may be: their names, the characters of strings, and the types of those that the specification names. Values are
-// looked at as the canonical strings that they are stored as, so that all ways in are held to the same. Rejected: net/url and mime, which
-// take much that is neither a URI-reference nor a media type.
-
 // check tells whether an attribute may have that name and value.
+//
+// Values are looked at as the canonical strings that they are stored as, so that all ways in are held to the same. Rejected: net/url and mime, which take much that is neither a URI-reference nor a media type.
 func check(name, value []byte) *Error {
 	if !validName(name) {
 		return invalid(name, "a name is 1 to %d of a-z 0-9, and not data", nameBytesMax)

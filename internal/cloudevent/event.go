@@ -8,10 +8,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Reading, whatever the mode: attributes are gathered as names and canonical strings, each checked as it comes, data in whichever of three shapes it
-// has. When all is there it is seen whether what is required is among it, and the whole becomes a message: headers are encoded once, into the
-// Reader's memory, from which they are copied into a batch of the log.
-
 // Event is an event that was read, as a message. Its slices alias what it was read from, or the Reader's memory.
 type Event struct {
 	Value   []byte // data
@@ -60,6 +56,8 @@ func invalid(attribute []byte, format string, args ...any) *Error {
 }
 
 // Reader reads events. What it returned is valid until Reset. It belongs to one goroutine; the zero value is ready.
+//
+// Attributes are checked as they come, and the required ones at the end. Headers are encoded once, into the Reader's memory.
 type Reader struct {
 	scanner    jsonscan.Scanner
 	memory     []byte // decoded texts and encoded headers

@@ -8,10 +8,6 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// The JSON format: a text is checked as a whole first (JSON, UTF-8, whole surrogate pairs), then walked member by member. What stands in it
-// stays where it is; only strings with escapes, base64 and headers take memory. Rejected: encoding/json into a map, which would lose
-// repeated members and the data as it was written, and take ten times the memory of the text.
-
 // Structured reads the event that is the JSON text b.
 func (r *Reader) Structured(b []byte) (Event, *Error) {
 	if err := r.checkText(b); err != nil {
@@ -57,6 +53,8 @@ func (r *Reader) checkText(b []byte) *Error {
 }
 
 // object reads the event at i of a text that was checked.
+//
+// A text is checked as a whole first (JSON, UTF-8, whole surrogate pairs), then walked member by member. What stands in it stays where it is; only strings with escapes, base64 and headers take memory. Rejected: encoding/json into a map, which would lose repeated members and the data as it was written, and take ten times the memory of the text.
 func (r *Reader) object(b []byte, i int) (Event, *Error) {
 	if b[i] != '{' {
 		return Event{}, invalid(nil, "an event is a JSON object")

@@ -11,13 +11,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Messages as JSON events.
-//
-// One whose headers ce_specversion, ce_id, ce_source and ce_type are what they must be is the event that they say. Any other message was never an event, and
-// becomes one whose id is its place, whose source is its topic and whose type is messageType. Data is a JSON value where the media type declares JSON
-// and the bytes are that, a string where it declares text and the bytes are UTF-8, and else base64. A header that cannot be an
-// attribute, by its name or its value, is left out: the SDKs refuse a whole page for one event that is none.
-
 // messageType is the type of an event that was produced as a plain message.
 const messageType = "ayder.message"
 
@@ -30,6 +23,8 @@ type Place struct {
 }
 
 // Append appends the message m, which is at a place, as an event.
+//
+// A message with valid headers ce_specversion, ce_id, ce_source and ce_type is the event that they describe. Any other message was never an event, and becomes one whose id is its place, whose source is its topic and whose type is messageType. Data is a JSON value where the media type declares JSON and the bytes are that, a string where it declares text and the bytes are UTF-8, and else base64. A header that cannot be an attribute, by its name or its value, is left out: the SDKs refuse a whole page for one event that is none.
 func Append(b []byte, m *record.Record, at Place, s *jsonscan.Scanner) []byte {
 	media := find(m.Headers, contentType)
 	b = append(b, `{"specversion":"1.0"`...)

@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// Variables with one of our prefixes that are no settings. For a Service named ayder (or ayder-something), Kubernetes puts
-// AYDER_PORT=tcp://host:port, AYDER_SERVICE_HOST and more into every pod of the namespace; Docker's links do much the same.
-
 var (
 	linkName = regexp.MustCompile(`_(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
 	linkURL  = regexp.MustCompile(`^(tcp|udp|sctp)://`)
@@ -17,6 +14,7 @@ var (
 	clientVariables = []string{"AYDER_SERVER", "AYDER_TOKEN", "AYDER_CA"}
 )
 
+// isServiceLink recognizes variables that have our prefix but are not settings. For a Service named ayder (or ayder-something), Kubernetes puts AYDER_PORT=tcp://host:port, AYDER_SERVICE_HOST and more into every pod of the namespace; Docker's links do much the same.
 func isServiceLink(name, text string) bool {
 	return linkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && linkURL.MatchString(text)
 }

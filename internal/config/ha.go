@@ -1,13 +1,5 @@
 package config
 
-// The cluster's settings together. Parse has read each by itself, most of them as text; here they get their
-// meaning, in one HA, or their faults, each with the variable that has to be changed. Faults are what cannot
-// work; what can work but is hardly meant is a warning, which the caller logs (warnings.go).
-//
-// Where HTTP is served follows from RF_HA_NODES as well, because that is where the other nodes send clients: an explicit
-// address must be the one that it has for this node, and without one the server listens there. The same holds for HTTPS and https_port,
-// which may be left out: then clients that speak TLS are told that this node cannot be reached so.
-
 import (
 	"cmp"
 	"errors"
@@ -61,6 +53,8 @@ func find(nodes []HANode, id string) *HANode {
 }
 
 // resolveHA makes HA from the settings, if there is a cluster.
+//
+// Each error names the variable to change. What can work but is hardly meant is only a warning.
 func (c *Config) resolveHA() error {
 	if !c.HAEnabled || c.HA != nil {
 		return nil
@@ -161,6 +155,10 @@ func (c *Config) checkRaftTimes() error {
 }
 
 // resolveHAListen makes HTTP listen at the port that RF_HA_NODES has for this node.
+//
+// That is where the other nodes send clients: an explicit
+// address must be the one that it has for this node, and without one the server listens there. The same holds for HTTPS and https_port,
+// which may be left out: then clients that speak TLS are told that this node cannot be reached so.
 func (c *Config) resolveHAListen(self *HANode) error {
 	if c.Listen == "" && c.Port == 0 {
 		if c.DevMode() && !c.Dev && !isLoopback(self.Host) {

@@ -1,14 +1,5 @@
 package config
 
-// RF_HA_NODES, the list of the cluster's nodes:
-//
-//	id:host:raft_port:priority[:http_port[:https_port]],id:host:…
-//	node1:10.0.0.1:7000:100,node2:[fd00::2]:7000:90,node3:db3.example.org:7000:80:8080:8443
-//
-// An IPv6 host stands in brackets, because its colons are not separators. Blanks around an entry are ignored, so that
-// the list may be written over several lines. Every fault is reported, each with the entry it is in; nothing is
-// guessed: an entry that could be read in two ways is refused.
-
 import (
 	"errors"
 	"fmt"
@@ -59,6 +50,13 @@ func (n *HANode) String() string {
 }
 
 // parseNodes reads the text of RF_HA_NODES. All faults come in one joined error; they do not name the variable.
+//
+//	id:host:raft_port:priority[:http_port[:https_port]],id:host:…
+//	node1:10.0.0.1:7000:100,node2:[fd00::2]:7000:90,node3:db3.example.org:7000:80:8080:8443
+//
+// An IPv6 host stands in brackets, because its colons are not separators. Blanks around an entry are ignored, so that
+// the list may be written over several lines. Every fault is reported, each with the entry it is in; nothing is
+// guessed: an entry that could be read in two ways is refused.
 func parseNodes(list string) ([]HANode, error) {
 	var nodes []HANode
 	var faults []error

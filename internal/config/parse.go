@@ -1,9 +1,5 @@
 package config
 
-// Parsing. pflag reads the command line into raw texts; which text counts (flag, environment,
-// default) and what it means is decided here, the same way for all three, so that an error can
-// always name where the value came from.
-
 import (
 	"cmp"
 	"errors"
@@ -24,6 +20,8 @@ var ErrHelp = errors.New("help was asked for")
 // Parse reads the settings from args (without the program's name), then env (os.Getenv), then the
 // defaults. It checks every value by itself; Resolve checks how they fit together. All faults come
 // in one joined error.
+//
+// Flags, environment and defaults all arrive as text and are parsed the same way, so that an error can always name where the value came from.
 func Parse(args []string, env func(string) string) (Config, error) {
 	var c Config
 	groups := table(&c)

@@ -1,9 +1,5 @@
 package config
 
-// How settings fit together. Parse has checked each by itself; Resolve fills in what an empty one
-// means and refuses combinations that cannot work, or that would open a server to the network with
-// a token everybody knows.
-
 import (
 	"errors"
 	"fmt"
@@ -24,6 +20,8 @@ func (c *Config) DevMode() bool { return c.BearerTokens == "" && c.BearerTokensF
 // Resolve fills in Listen, TLSListen, Loops and HA where they were left open, has segments of whole blocks, and checks that the
 // settings fit together. All faults come in one joined error. It reads no file, but looks whether those of the
 // cluster's TLS can be read.
+//
+// It refuses to open a server to the network with the token that everybody knows.
 func (c *Config) Resolve() error {
 	if c.Loops == 0 {
 		c.Loops = min(max(1, runtime.GOMAXPROCS(0)-1), loopsMax)

@@ -12,11 +12,6 @@ import (
 	"ayder/raftlog"
 )
 
-// The table. A row reads: flag, environment variable, default, type with bounds, help. The order
-// and the groups are those of --help. Defaults are texts, parsed like any other value, so that
-// there is one notation; a test parses every one of them. A limit or default of another package is read
-// from there; a number written here is the server's own choice.
-
 // setting is one row of the table.
 type setting struct {
 	flag    string // without the dashes; empty: environment only
@@ -39,6 +34,8 @@ const clusterTitle = "Cluster"
 const haSwitch = "ha-enabled"
 
 // table binds every setting to its field of c.
+//
+// A row reads: flag, environment variable, default, type with bounds, help. The order and the groups are those of --help. Defaults are texts, parsed like any other value, so that there is one notation; a test parses every one of them. A limit or default of another package is read from there; a number written here is the server's own choice.
 func table(c *Config) []group {
 	return []group{
 		{"Listening", listening(c)},

@@ -1,9 +1,5 @@
 package config
 
-// The types of settings. Each knows how to read a text into its field and how to describe itself in
-// --help; bounds are checked while reading, so that a fault can be reported together with the flag
-// or variable it came by.
-
 import (
 	"errors"
 	"fmt"
@@ -17,6 +13,8 @@ import (
 )
 
 // value is one typed place for a setting.
+//
+// Bounds are checked while reading, so that an error can name the flag or variable.
 type value interface {
 	// set parses text and stores it. Its error says what would be right; it does not name the
 	// setting or repeat a secret.

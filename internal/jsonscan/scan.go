@@ -1,9 +1,17 @@
 // Package jsonscan reads JSON in place: it validates, and finds its way.
 package jsonscan
 
-// A JSON validator for NDJSON: every line of every batch goes through it on the loop, so it is as hot as
-// the copy of the body. It accepts exactly what encoding/json.Valid accepts, nesting limit included (a
-// fuzz test compares the two), at about five times the speed:
+import (
+	"encoding/binary"
+	"math/bits"
+)
+
+// depthMax is how many levels of nesting are taken, as in encoding/json.
+const depthMax = 10_000
+
+// Scanner is the memory of the validator. It may be used again and again, by one goroutine.
+//
+// Every line of every NDJSON batch goes through it on the loop, so it is as hot as the copy of the body. It accepts exactly what encoding/json.Valid accepts, nesting limit included (a fuzz test compares the two), at about five times the speed:
 //
 //   - no state function per byte: the text is walked by index, one leaf per kind of token;
 //   - strings, which are most of any body, are looked at eight bytes at a time (SWAR: "a byte below
@@ -14,16 +22,6 @@ package jsonscan
 // Rejected: simdjson and its Go ports (assembly, and they build an index we do not need), validators
 // that recurse, and those that are lenient about numbers and escapes. Like json.Valid it does not ask
 // for UTF-8: a message's bytes are kept as they are.
-
-import (
-	"encoding/binary"
-	"math/bits"
-)
-
-// depthMax is how many levels of nesting are taken, as in encoding/json.
-const depthMax = 10_000
-
-// Scanner is the memory of the validator. It may be used again and again, by one goroutine.
 type Scanner struct {
 	depth int
 	kinds [depthMax/64 + 1]uint64 // bit n: level n+1 is an object

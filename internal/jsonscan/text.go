@@ -1,9 +1,5 @@
 package jsonscan
 
-// What a string stands for. Most strings have no escapes, so that the bytes between their quotes are their text and nothing
-// has to be copied: String says so while it looks for the end. AppendText decodes the others, after they were checked, so that it
-// need not look out for anything.
-
 import (
 	"unicode/utf16"
 	"unicode/utf8"
@@ -11,6 +7,8 @@ import (
 
 // String reads the string whose quote is at i, and returns the index behind its closing quote: -1 if it is malformed, or none is
 // there. It is plain if it has no escapes.
+//
+// Most strings are plain, and their text can be used without a copy.
 func String(b []byte, i int) (end int, plain bool) {
 	if i < 0 || i >= len(b) || b[i] != '"' {
 		return -1, false

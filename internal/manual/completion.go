@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// Completions. Each shell gets a list of what may stand where; the scripts that look it up are as short as that allows.
+// Shells are the shells that Completion knows.
+var Shells = []string{"bash", "zsh", "fish"}
+
+// Completion is a script for one of Shells, nil for another.
+//
+// Each shell gets a list of what may stand where; the scripts that look it up are as short as that allows.
 //
 //	(nothing)       first words, and the server's flags
 //	topic           second words
 //	topic create    flags
 //
 // What a table does not know (names of topics, files) is left to the shell, which offers files. zsh runs bash's script.
-
-// Shells are the shells that Completion knows.
-var Shells = []string{"bash", "zsh", "fish"}
-
-// Completion is a script for one of Shells, nil for another.
 func (p *Program) Completion(shell string) []byte {
 	switch shell {
 	case "bash":

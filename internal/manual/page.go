@@ -6,11 +6,9 @@ import (
 	"strings"
 )
 
-// The page, in man(7)'s macros, which every system's man can show; mdoc would say more and is not everywhere. It bears
-// no date, so that the same source gives the same bytes. A text's hyphens are escaped, because what is between them
-// is mostly to be typed, and troff would make typographer's hyphens of them.
-
 // Page is the manual page.
+//
+// It uses man(7)'s macros, because mdoc is not everywhere, and has no date, so that builds are reproducible.
 func (p *Program) Page() []byte {
 	var b bytes.Buffer
 	title := strings.ToUpper(p.Name)
@@ -83,4 +81,6 @@ func line(text string) string {
 var roffEscapes = strings.NewReplacer(`\`, `\e`, `-`, `\-`, "…", "...", "→", "->", "’", "'")
 
 // roff escapes what troff would take for something else.
+//
+// Hyphens are escaped because they are mostly meant to be typed, and troff would make typographic ones of them.
 func roff(text string) string { return roffEscapes.Replace(text) }

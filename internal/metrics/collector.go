@@ -1,9 +1,5 @@
 package metrics
 
-// The metrics themselves: one table, a row per family. A collector holds one Sample and turns it
-// into constant metrics; it is made for a scrape and dropped after it. To add a metric, add a row: the
-// tests render every row and let promlint judge its name.
-
 import (
 	"strconv"
 
@@ -13,6 +9,8 @@ import (
 )
 
 // family is one metric family: its description, and how its series are read from a sample.
+//
+// To add a metric, add a row to the table: tests render every row and have promlint judge its name.
 type family struct {
 	desc    *prometheus.Desc
 	collect func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric)

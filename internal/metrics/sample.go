@@ -6,10 +6,6 @@ import (
 	"ayder/internal/timing"
 )
 
-// What a scrape shows, as plain data: the loops fill in what they own, the program what only it knows.
-//
-// It is a struct and not a list of series, so that what a value means stands beside it and names of metrics stand in one place.
-
 // Build tells which program is running. It never changes.
 type Build struct {
 	Version  string // release, "devel" without one
@@ -20,6 +16,8 @@ type Build struct {
 // Sample is the state of the server at the moment of a scrape, as plain data. Whoever fills it must
 // not change it before Render has returned. What is left out is reported as zero, or not at all
 // where it has labels.
+//
+// It is a struct and not a list of series, so that what a value means stands beside it and names of metrics stand in one place.
 type Sample struct {
 	Routes []string // names by route number; those of Counters and Timing
 

@@ -1,12 +1,5 @@
 package query
 
-// Values as bytes: keys of groups, and state that is put away.
-//
-//	kind u8 | Bool u8 / Int, Uint, Float, Time u64 little endian / String, Bytes, JSON uvarint length, bytes
-//
-// A Time is in nanoseconds. Every node of a cluster has to be able to read this, whatever its version, so the values
-// that have no place above are *tagged* Strings: their text, then 0xFF and a tag, neither of which occurs in UTF-8.
-
 import (
 	"encoding/binary"
 	"math"
@@ -25,6 +18,11 @@ const (
 )
 
 // appendValue encodes v as it is.
+//
+//	kind u8 | Bool u8 / Int, Uint, Float, Time u64 little endian / String, Bytes, JSON uvarint length, bytes
+//
+// A Time is in nanoseconds. Every node of a cluster has to be able to read this, whatever its version, so the values
+// that have no place above are *tagged* Strings: their text, then 0xFF and a tag, neither of which occurs in UTF-8.
 func appendValue(b []byte, v Value) []byte {
 	switch v.kind {
 	case Missing, Null:

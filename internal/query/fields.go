@@ -1,11 +1,5 @@
 package query
 
-// Fields: which paths a decoder has to look for.
-//
-// Every field that a request names gets a place in the slice of values; asking twice gives the same place. A field with
-// aliases has further places, one per other name, and is what the first of them holds that is not missing. That is settled once per
-// message, behind the decoder, so that everything after it just takes the value at a place.
-
 import (
 	"fmt"
 	"maps"
@@ -13,6 +7,10 @@ import (
 )
 
 // fieldSet collects the fields of one source.
+//
+// Every field that a request names gets a place in the slice of values; asking twice gives the same place. A field with
+// aliases has further places, one per other name, and is what the first of them holds that is not missing. That is settled once per
+// message, behind the decoder, so that everything after it just takes the value at a place.
 type fieldSet struct {
 	paths     []Path
 	places    map[string]int // of a path, by pathKey

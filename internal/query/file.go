@@ -1,8 +1,5 @@
 package query
 
-// Messages that are files of records. A query looks at every record. An offset cannot point into a file, so a file is
-// taken whole or not at all: a run may pass its limits to finish one, and fails if it would pass them by far.
-
 import "time"
 
 // fileOvertime is how long a run goes on with a file after its time is up.
@@ -16,6 +13,8 @@ type FileDecoder interface {
 }
 
 // takeFile looks at all records of a message.
+//
+// An offset cannot point into a file, so a file is taken whole or not at all: a run may pass its limits to finish one, and fails if it would pass them by far.
 func (r *run) takeFile(m *Message) error {
 	r.count(m)
 	records, decoder, err := r.files.Split(m.Value)

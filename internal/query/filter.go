@@ -1,12 +1,5 @@
 package query
 
-// Filters: a tree of conditions, compiled so that a message is judged without allocation.
-//
-// A field that is missing matches nothing but exists:false; what `not` is given decides first, so {"not":{…}} of a missing field
-// matches. Values of two natures are not equal and have no order. Text stands for a time, a duration or bytes (in
-// base64) where the field holds those, and two strings that are both times compare as times. A number stands for a time
-// only where the field is known to be one: the ts_field, one of time_fields, or by its format.
-
 import (
 	"bytes"
 	"fmt"
@@ -38,6 +31,11 @@ var opNames = map[string]op{
 }
 
 // condition is compiled. Any and all have inner conditions, not has one.
+//
+// A field that is missing matches nothing but exists:false; what `not` is given decides first, so {"not":{…}} of a missing field
+// matches. Values of two natures are not equal and have no order. Text stands for a time, a duration or bytes (in
+// base64) where the field holds those, and two strings that are both times compare as times. A number stands for a time
+// only where the field is known to be one: the ts_field, one of time_fields, or by its format.
 type condition struct {
 	op     op
 	place  int  // of the field's value

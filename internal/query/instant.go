@@ -1,16 +1,13 @@
 package query
 
-// Instants: what a ts_field holds, however it is written.
-//
-// Numbers are Unix milliseconds, strings what parseTime reads. Windows are cut by milliseconds, but two times of one
-// millisecond are not equal; so an instant has both parts.
-
 import (
 	"cmp"
 	"math"
 )
 
 // instant is a point in time that windows can be cut around.
+//
+// Windows are cut by milliseconds, but two times of one millisecond are not equal; so an instant has both parts.
 type instant struct {
 	ms int64 // since 1970, rounded down
 	ns int32 // from there, below a million
@@ -24,6 +21,8 @@ func (t instant) compare(u instant) int {
 }
 
 // instantOf is v as a time; ok is false where it is none, or one out of range.
+//
+// Numbers are Unix milliseconds; strings are read by parseTime.
 func instantOf(v Value) (t instant, ok bool) {
 	switch v.kind {
 	case Int:

@@ -1,19 +1,5 @@
 package query
 
-// A join of two streams, on demand: all pairs of messages whose keys are equal and whose times are no further apart than the window, and
-// with an outer join the messages that have no partner. Who joins whom is in join_match.go; here it is decided what is read, and when it
-// is enough.
-//
-// The side that lags in event time is read next. So both advance together, the horizon follows, and what is remembered is bounded by the
-// window and not by the input. Nothing is looked at ahead: a message that was read was joined.
-//
-// An answer that stops early is the join of those messages that were looked at, which is not the same as the first rows of the whole join: a
-// message near the end may have its partner behind it. So there are two places to go on from. Next is behind the last message that was
-// looked at. Resume is the first message that may still lack a row, and so is never behind Next: a join that goes on from there misses no
-// pair of messages that come within the allowed lateness, but gives some rows again. Where one side's limit is what ended it, the other is read on as
-// far as messages can reach, so that every message of the limited side has all its partners (join_page.go). The message
-// during which there was no more room for rows counts as not looked at.
-
 import (
 	"cmp"
 	"fmt"
@@ -23,6 +9,8 @@ import (
 )
 
 // Join is what Compile makes of a request. It does not change, so that any number of runs may share it.
+//
+// Its rows are all pairs of messages with equal keys and times no further apart than the window, and in an outer join the messages without a partner.
 type Join struct {
 	sides        [2]joinSide
 	outer        [2]bool // messages of the side have a row without a partner
@@ -35,6 +23,13 @@ type Join struct {
 }
 
 // JoinResult is what a run found.
+//
+// An answer that stops early is the join of those messages that were looked at, which is not the same as the first rows of the whole join: a
+// message near the end may have its partner behind it. So there are two places to go on from. Next is behind the last message that was
+// looked at. Resume is the first message that may still lack a row, and so is never behind Next: a join that goes on from there misses no
+// pair of messages that come within the allowed lateness, but gives some rows again. Where one side's limit is what ended it, the other is read on as
+// far as messages can reach, so that every message of the limited side has all its partners (join_page.go). The message
+// during which there was no more room for rows counts as not looked at.
 type JoinResult struct {
 	Truncated   bool   // there was a message that was not looked at, or a row that had no room
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
@@ -90,6 +85,9 @@ func (r *joinRun) run(sides ...iter.Seq[*Message]) (*JoinResult, error) {
 func (r *joinRun) dropped() bool { return r.tallies[leftSide].late+r.tallies[rightSide].late > 0 }
 
 // joinRun is a join under way.
+//
+// The side that lags in event time is read next. So both advance together, the horizon follows, and what is remembered is bounded by the
+// window and not by the input. Nothing is looked at ahead: a message that was read was joined.
 type joinRun struct {
 	*joiner
 	limits         Limits

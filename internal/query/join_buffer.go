@@ -1,18 +1,5 @@
 package query
 
-// The messages of a join that wait for a partner.
-//
-//	key --hash--> group: left  messages, a tree by time
-//	                     right messages, a tree by time    (join_tree.go)
-//	due: a heap of all of them, the one that is settled first on top
-//
-// Everything lies in slices and refers to each other by index ("slot"), free slots are chained: no pointers for the collector to
-// follow, and nothing is allocated for a message once the slices have the size of the window. A group has no memory of its own
-// for its key; every message holds it, in front of what is rendered of it.
-//
-// Rejected: a map from key to slices (an allocation per key, and its memory never shrinks), one list by time that is searched for
-// equal keys (a window of 100,000 messages is looked through for each).
-
 import (
 	"bytes"
 	"cmp"
@@ -49,6 +36,18 @@ type joinDue struct {
 	slot  int32
 }
 
+// joinBuffer holds the messages that wait for a partner.
+//
+//	key --hash--> group: left  messages, a tree by time
+//	                     right messages, a tree by time    (join_tree.go)
+//	due: a heap of all of them, the one that is settled first on top
+//
+// Everything lies in slices and refers to each other by index ("slot"), free slots are chained: no pointers for the collector to
+// follow, and nothing is allocated for a message once the slices have the size of the window. A group has no memory of its own
+// for its key; every message holds it, in front of what is rendered of it.
+//
+// Rejected: a map from key to slices (an allocation per key, and its memory never shrinks), one list by time that is searched for
+// equal keys (a window of 100,000 messages is looked through for each).
 type joinBuffer struct {
 	arena       arena
 	entries     []joinEntry

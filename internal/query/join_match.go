@@ -1,21 +1,5 @@
 package query
 
-// Who joins whom. A joiner takes messages of both sides, in whatever order, and makes rows of them.
-//
-//	watermark = min(latest left, latest right) - allowed lateness      what comes is expected not to be older
-//	horizon   = watermark - size                                       what comes and is older is late: dropped, counted
-//
-// So everything that is not late is at or behind the horizon, and a message can still find a partner as long as horizon <= time + size.
-// Then it is settled: it leaves the buffer, and where its side is an outer one and nobody joined it, it is a row of its own.
-// Nothing is given up sooner. Therefore the rows are exactly the join of all messages that were not late, whatever order they came
-// in, and the buffer holds no more than that takes: the messages of three sizes and the lateness, around the side that lags.
-//
-// With dedupe once a message is in one row at most. Of all pairs that could be, the one whose messages are nearest in time is taken, then the
-// nearest of those left, and so on; among equally near ones the one whose left message, then whose right message, has the lower partition and
-// offset. A pair is taken as soon as that is certain: each is the other's nearest, and a message that is still to come, which is not older than
-// the horizon, cannot be nearer to either. To settle a message, its nearest is asked for its own nearest, and so on, which are
-// nearer and nearer pairs, until two agree.
-
 import "math"
 
 const (
@@ -48,6 +32,15 @@ type sideStats struct {
 	firstSkipped                  Skip
 }
 
+// joiner takes messages of both sides, in any order, and makes rows of them.
+//
+//	watermark = min(latest left, latest right) - allowed lateness      what comes is expected not to be older
+//	horizon   = watermark - size                                       what comes and is older is late: dropped, counted
+//
+// So everything that is not late is at or behind the horizon, and a message can still find a partner as long as horizon <= time + size.
+// Then it is settled: it leaves the buffer, and where its side is an outer one and nobody joined it, it is a row of its own.
+// Nothing is given up sooner. Therefore the rows are exactly the join of all messages that were not late, whatever order they came
+// in, and the buffer holds no more than that takes: the messages of three sizes and the lateness, around the side that lags.
 type joiner struct {
 	*Join
 	readers [2]*sideReader
@@ -226,6 +219,12 @@ func (j *joiner) settle() bool {
 
 // decide finds the partner of a message that joins once, or that it has none: then it is in no tree any more. Where that is not certain yet
 // it returns when to ask again, else the least number. False: emit had no room.
+//
+// With dedupe once a message is in one row at most. Of all pairs that could be, the one whose messages are nearest in time is taken, then the
+// nearest of those left, and so on; among equally near ones the one whose left message, then whose right message, has the lower partition and
+// offset. A pair is taken as soon as that is certain: each is the other's nearest, and a message that is still to come, which is not older than
+// the horizon, cannot be nearer to either. To settle a message, its nearest is asked for its own nearest, and so on, which are
+// nearer and nearer pairs, until two agree.
 func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 	j.chain = append(j.chain[:0], slot)
 	for len(j.chain) > 0 {

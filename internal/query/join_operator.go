@@ -1,15 +1,5 @@
 package query
 
-// A join that runs for good. It remembers the messages that wait for a partner, with their keys and what rows show of them, and how far
-// each side is; so that is its state:
-//
-//	version u8 | fingerprint of the join u64 |
-//	  twice, left and right: a message was seen u8 | its latest time u64 | messages scanned, skipped, late uvarint (not in version 1)
-//	messages uvarint |
-//	  flags u8 (1: right, 2: is in a row) | time varint | partition, offset uvarint | put off for ms uvarint | key, fields: uvarint length, bytes
-//
-// little endian, in the order in which they will be settled. The request's limits of messages and rows do not hold here.
-
 import (
 	"encoding/binary"
 	"errors"
@@ -31,6 +21,12 @@ const (
 
 var errJoinState = errors.New("the state of the join is damaged, or of another one")
 
+// joinOperator is a continuous join. The request's limits of messages and rows do not apply. Its state is little endian, with the waiting messages in the order in which they will be settled:
+//
+//	version u8 | fingerprint of the join u64 |
+//	  twice, left and right: a message was seen u8 | its latest time u64 | messages scanned, skipped, late uvarint (not in version 1)
+//	messages uvarint |
+//	  flags u8 (1: right, 2: is in a row) | time varint | partition, offset uvarint | put off for ms uvarint | key, fields: uvarint length, bytes
 type joinOperator struct {
 	*joiner
 	render rowRenderer

@@ -1,12 +1,10 @@
 package query
 
-// What a client may ask of two streams: the JSON of POST /broker/join, and what a pipeline that joins is made of. As with queries, everything
-// is checked here that can be without knowing the data, and an error names the member by its path. What several members can say (the key of one
-// field, dedupe) may be said by one of them; two that contradict each other are refused.
-
 import "slices"
 
 // JoinRequest is the body of POST /broker/join.
+//
+// What several members can say (the key of one field, dedupe) may be said by one of them; two that contradict each other are refused.
 type JoinRequest struct {
 	Left       Source      `json:"left"`
 	Right      Source      `json:"right"`

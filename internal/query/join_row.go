@@ -1,9 +1,5 @@
 package query
 
-// Rows of joins as JSON:
-//
-//	{"key":"7|DE","keys":["7","DE"],"left_ts_ms":1,"right_ts_ms":null,"left":{…},"right":null}
-
 import (
 	"strconv"
 
@@ -11,6 +7,8 @@ import (
 )
 
 // rowRenderer renders rows. It belongs to one goroutine.
+//
+//	{"key":"7|DE","keys":["7","DE"],"left_ts_ms":1,"right_ts_ms":null,"left":{…},"right":null}
 type rowRenderer struct {
 	missing string // what stands for the message of a side that has none
 	text    []byte

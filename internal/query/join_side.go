@@ -1,10 +1,5 @@
 package query
 
-// One side of a join: which fields of its messages are looked for, and what a message is then: a time, a key, and what a row shows of it.
-//
-// The key is bytes that are equal where all its values are (appendKey: 1 and 1.0 are). What is shown is rendered at once, because that
-// is all a message has to be remembered for; of a message that nobody could join, it is not.
-
 import "fmt"
 
 // joinSide is what is compiled of a side. It does not change.
@@ -63,6 +58,9 @@ func (s *sideRequest) keyPath(i int) string {
 }
 
 // sideReader reads messages of a side. It belongs to one goroutine.
+//
+// The key is bytes that are equal where all its values are (appendKey: 1 and 1.0 are). What is shown is rendered at once, because that
+// is all a message has to be remembered for; of a message that nobody could join, it is not.
 type sideReader struct {
 	*joinSide
 	decoder Decoder

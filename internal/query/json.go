@@ -1,22 +1,5 @@
 package query
 
-// JSON, the format of most messages, so that this is the hottest code of a query: one pass over the message, which checks all of it
-// (by package jsonscan, so what is taken is what encoding/json takes, its nesting limit included) and picks up what the paths
-// lead to.
-//
-// The paths are a tree of names. Where a member's name is in the tree, the walk goes inside with that node; any other value is skipped,
-// which is to say checked. Nothing is built and, once the buffers have grown, nothing is allocated: strings without escapes are slices of the
-// message, others are decoded into one buffer, numbers are read where they stand.
-//
-//	paths a.b, a.c, tags.0      (root) ── a ─┬─ b → 0
-//	                                   │     └─ c → 1
-//	                                   └─ tags ─ 0 → 2
-//
-// Of a member that is there twice the last one counts, as for encoding/json (see Finds). Bytes that are not UTF-8 compare as they are stored, and are shown as U+FFFD.
-//
-// Rejected, by measurement (docs/decisions/0013-json-on-the-query-path.md): libraries that look for one path at a time, that
-// build a tree first, or that do not check what they pass over.
-
 import (
 	"fmt"
 
@@ -33,6 +16,20 @@ func (jsonFormat) NewDecoder(paths []Path) Decoder {
 	return &jsonDecoder{root: NewPathTree(paths)}
 }
 
+// jsonDecoder is the hottest code of a query: one pass validates the whole message, accepting what encoding/json accepts, and picks up what the paths lead to.
+//
+// The paths are a tree of names. Where a member's name is in the tree, the walk goes inside with that node; any other value is skipped,
+// which is to say checked. Nothing is built and, once the buffers have grown, nothing is allocated: strings without escapes are slices of the
+// message, others are decoded into one buffer, numbers are read where they stand.
+//
+//	paths a.b, a.c, tags.0      (root) ── a ─┬─ b → 0
+//	                                   │     └─ c → 1
+//	                                   └─ tags ─ 0 → 2
+//
+// Of a member that is there twice the last one counts, as for encoding/json (see Finds). Bytes that are not UTF-8 compare as they are stored, and are shown as U+FFFD.
+//
+// Rejected, by measurement (docs/decisions/0013-json-on-the-query-path.md): libraries that look for one path at a time, that
+// build a tree first, or that do not check what they pass over.
 type jsonDecoder struct {
 	root    *PathTree
 	scan    jsonscan.Scanner

@@ -1,10 +1,5 @@
 package query
 
-// Literals: the values in a request, and single JSON values in general.
-//
-// Numbers are read as those of messages are: exactly. What a literal may stand for besides (a time, a duration,
-// bytes) is worked out once, not for each message.
-
 import (
 	"bytes"
 	"encoding/base64"
@@ -24,6 +19,9 @@ type literal struct {
 }
 
 // constant is a scalar that values of messages are compared with.
+//
+// Numbers are read as those of messages are: exactly. What a literal may stand for besides (a time, a duration,
+// bytes) is worked out once, not for each message.
 type constant struct {
 	value    Value
 	instant  instant // what it is as a time

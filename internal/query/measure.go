@@ -1,9 +1,5 @@
 package query
 
-// Measures: count, sum, avg, min and max of one group.
-//
-// As in SQL, a measure leaves out what it cannot use, and is null if that was everything; only a count is 0 then.
-
 import "strconv"
 
 // measureOp is what a measure computes.
@@ -31,6 +27,8 @@ type measure struct {
 }
 
 // accumulator is one measure of one group. The zero value has seen nothing.
+//
+// As in SQL, a measure leaves out what it cannot use, and is null if that was everything; only a count is 0 then.
 type accumulator struct {
 	count uint64 // values that count
 	total

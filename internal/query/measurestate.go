@@ -7,15 +7,13 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// What a measure needs of its accumulator when it is put away:
+// appendState encodes what op needs.
 //
 //	count     count uvarint
 //	sum, avg  count uvarint | high zigzag | low u64 | fractions u8; 1: sum f64, rest f64
 //	min, max  best value
 //
 // The rest of the bits of rounding matter: a sum that is put away and taken up again gives the same last digit as one that was not.
-
-// appendState encodes what op needs.
 func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 	switch op {
 	case measureCount:

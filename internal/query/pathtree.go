@@ -1,15 +1,13 @@
 package query
 
-// The paths that a decoder looks for, as a tree of names: so a format walks a message and the tree together, and a message's
-// field is looked up once, however many paths lead through it. Where a name has many others beside it they are found in a map: a message
-// has millions of members.
-
 import (
 	"slices"
 	"strconv"
 )
 
 // PathTree is a node of the tree, a name; the root has none. It belongs to one decoder.
+//
+// A format walks the message and the tree together, so a field is looked up once, however many paths lead through it. Many siblings are kept in a map, because a message may have millions of members.
 type PathTree struct {
 	Name     string
 	Index    int   // Name as an index of an array, -1 if it is none

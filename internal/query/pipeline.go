@@ -1,22 +1,5 @@
 package query
 
-// A query that runs for good.
-//
-// Without measures every match is a row at once. With measures a window's row comes when the window closes: when the watermark, which is the latest
-// event time seen so far less allowed_lateness_ms, reaches its end. Every message that decodes moves the watermark, also one that the filter
-// does not want, so that a rare match does not wait for the next. A message of which all windows are closed is late: it is dropped and counted. A
-// session that is open takes what belongs to it, however old.
-//
-// Rows that close at once come by the end of their window, its start, the group. So the rows of tumbling and hopping windows come in the order
-// of a batch run.
-//
-// State, when it is put away:
-//
-//	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
-//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint | per measure: what it needs (measurestate.go)
-//
-// with cells by start, then key, so that equal states are equal bytes however they came about.
-
 import (
 	"cmp"
 	"encoding/binary"
@@ -35,7 +18,15 @@ const (
 // errState: what is to be restored was not written by this operator.
 var errState = errors.New("the state is damaged, or of another query")
 
-// queryOperator is an Operator.
+// queryOperator is a continuous query.
+//
+// Without measures every match is a row at once. With measures a window's row comes when the window closes: when the watermark, which is the latest
+// event time seen so far less allowed_lateness_ms, reaches its end. Every message that decodes moves the watermark, also one that the filter
+// does not want, so that a rare match does not wait for the next. A message of which all windows are closed is late: it is dropped and counted. A
+// session that is open takes what belongs to it, however old.
+//
+// Rows that close at once come by the end of their window, its start, the group. So the rows of tumbling and hopping windows come in the order
+// of a batch run.
 type queryOperator struct {
 	*evaluator
 	groups  *aggregation // nil: nothing is measured
@@ -214,6 +205,11 @@ func (o *queryOperator) close(r rank, emit func(Row)) (err error) {
 }
 
 // AppendState implements Operator.
+//
+//	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
+//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint | per measure: what it needs (measurestate.go)
+//
+// Cells are ordered by start, then key, so that equal states are equal bytes.
 func (o *queryOperator) AppendState(b []byte) []byte {
 	if o.counts == (Counts{}) {
 		return b

@@ -1,9 +1,5 @@
 package query
 
-// A compiled query: every field has its place in the slice of values that a decoder fills, every name its text as JSON, and nothing is left
-// to be looked up by name while messages come in. It does not change, so that any number of runs may share it; what a run needs for
-// itself is in evaluator and aggregation.
-
 import (
 	"fmt"
 	"hash/fnv"
@@ -14,6 +10,8 @@ import (
 )
 
 // Query is what Compile makes of a request.
+//
+// Every field has its place in the slice that a decoder fills, so nothing is looked up by name per message. A run's own state is in evaluator and aggregation.
 type Query struct {
 	format Format
 	fields *fieldSet

@@ -1,10 +1,5 @@
 package query
 
-// What a client may ask: the JSON of POST /broker/query. Here the request is read and everything is checked that can be without knowing the
-// data; Compile makes of it what is run.
-//
-// An error names the member by its path, because a request may hold dozens of conditions.
-
 import (
 	"errors"
 	"fmt"
@@ -20,6 +15,8 @@ type RequestError struct{ Code, Message string }
 func (e *RequestError) Error() string { return e.Message }
 
 // badQuery says of a member what is wrong with it.
+//
+// An error names the member by its path, because a request may hold dozens of conditions.
 func badQuery(path, format string, args ...any) *RequestError {
 	if len(args) > 0 {
 		format = fmt.Sprintf(format, args...)

@@ -1,9 +1,5 @@
 package query
 
-// Results, as text.
-//
-// Rows and aggregates are rendered while the run knows their values, so that a result holds nothing of the messages.
-
 import (
 	"bytes"
 	"slices"
@@ -14,6 +10,8 @@ import (
 )
 
 // Result is what a run found.
+//
+// Rows and aggregates are rendered while the run knows their values, so that a result holds nothing of the messages.
 type Result struct {
 	Scanned int // messages that were looked at
 	Matched int // of them, those that are what was asked for

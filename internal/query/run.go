@@ -1,11 +1,5 @@
 package query
 
-// A run: messages in, one result out.
-//
-// Whether to stop is asked before a message is looked at, never after, so that two things are always true: an answer is truncated exactly when
-// there was a message that nobody looked at, and the next offset is that of the first such message. The price is that a limit may be
-// passed by what one message adds.
-
 import (
 	"fmt"
 	"iter"
@@ -161,6 +155,10 @@ func least(a, b int) int {
 }
 
 // take looks at a message, unless the run has to stop before it.
+//
+// Whether to stop is asked before a message is looked at, never after, so that two things are always true: an answer is truncated exactly when
+// there was a message that nobody looked at, and the next offset is that of the first such message. The price is that a limit may be
+// passed by what one message adds.
 func (r *run) take(m *Message) (more bool, err error) {
 	if r.result.TruncatedBy = r.full(m); r.result.TruncatedBy != "" {
 		return false, nil

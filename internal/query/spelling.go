@@ -1,16 +1,14 @@
 package query
 
-// Spellings: the paths that a field's name may mean besides the plain one.
-//
-// `log.level` is also the member "log.level", and `items[0]` is also items.0. They are looked for like aliases, so every
-// format has them, and a message that has the plain path means that one.
-
 import (
 	"slices"
 	"strings"
 )
 
 // indexed is p with every name[0][1] taken apart.
+//
+// A field has other spellings: `log.level` is also the member "log.level", and `items[0]` is also items.0. They are looked for like aliases, so every
+// format has them, and a message that has the plain path means that one.
 func (p Path) indexed() Path {
 	var all Path
 	for _, name := range p {

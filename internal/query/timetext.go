@@ -1,12 +1,5 @@
 package query
 
-// Times and durations, read from text: RFC 3339 and the forms that SQL, Java and Python write.
-//
-//	2024-03-10   2024-03-10 08:00   2024-03-10t08:00:00.5z   2024-03-10 08:00:00,123 +0100
-//	2024-03-10 08:00:00+01   2024-03-10 08:00:00 UTC   2024-03-10T08:00+01:00[Europe/Paris]
-//
-// Package time would need a layout for each, and allocates an error for every string that is not a time.
-
 import (
 	"bytes"
 	"time"
@@ -20,6 +13,13 @@ func mayBeTime(text []byte) bool {
 }
 
 // parseTime reads a time. Without a zone it is UTC.
+//
+// It takes RFC 3339 and the forms that SQL, Java and Python write:
+//
+//	2024-03-10   2024-03-10 08:00   2024-03-10t08:00:00.5z   2024-03-10 08:00:00,123 +0100
+//	2024-03-10 08:00:00+01   2024-03-10 08:00:00 UTC   2024-03-10T08:00+01:00[Europe/Paris]
+//
+// Package time would need a layout for each, and allocates an error for every string that is not a time.
 func parseTime(text []byte) (Value, bool) {
 	if !mayBeTime(text) {
 		return Value{}, false

@@ -11,11 +11,6 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// Values: what a field of a message holds, whatever format the message has.
-//
-// Whole numbers are kept as such, with 64 bits and a sign, and are compared with fractions exactly: 2⁵³+1 is not 2⁵³.
-// Arrays and objects stay JSON text, because nothing but rendering is asked of most of them.
-
 // Kind is what a Value is.
 type Kind uint8
 
@@ -48,6 +43,9 @@ const (
 )
 
 // Value is one field of a message. The zero value is Missing.
+//
+// Whole numbers are kept as such, with 64 bits and a sign, and are compared with fractions exactly: 2⁵³+1 is not 2⁵³.
+// Arrays and objects stay JSON text, because nothing but rendering is asked of most of them.
 type Value struct {
 	kind    Kind
 	variant uint8

@@ -1,12 +1,10 @@
 package query
 
-// Windows: stretches of event time, [start, end), in milliseconds.
+// window is compiled. advance 0: sessions; size 0: no windows at all.
 //
-// Tumbling and hopping windows are aligned to 1970: a start is a multiple of the advance, for times before 1970 as well. A tumbling window is a
+// A window is [start, end) in milliseconds of event time. Tumbling and hopping windows are aligned to 1970: a start is a multiple of the advance, for times before 1970 as well. A tumbling window is a
 // hopping one that advances by its size. A session is a group's own: from its first message to gap_ms after its last; two
 // messages less than gap_ms apart are in one session.
-
-// window is compiled. advance 0: sessions; size 0: no windows at all.
 type window struct {
 	size     int64 // or the gap of sessions
 	advance  int64

@@ -2,10 +2,6 @@ package record
 
 import "encoding/binary"
 
-// Records, the messages themselves, and their headers. They are encoded back to back: a reader that wants the
-// n-th one of a section skips by sizes, which touches one cache line a record. Positions inside a
-// section would cost four bytes a message to save that.
-
 // Flags of a record.
 const (
 	FlagKey  uint8 = 1 << 0 // has a key, perhaps an empty one
@@ -54,6 +50,8 @@ func (r *Record) appendTo(b []byte) []byte {
 }
 
 // RecordIter walks a section's records. The zero value is empty.
+//
+// Records lie back to back, so reaching the n-th one skips by sizes and touches one cache line per record. An index inside the section would cost four bytes per message.
 type RecordIter struct {
 	body []byte
 	err  error

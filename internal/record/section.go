@@ -2,10 +2,6 @@ package record
 
 import "encoding/binary"
 
-// Sections: what a frame's payload is made of, and the iterator over them. Iterators return values instead of
-// calling back, so that a caller's loop stays a loop and nothing escapes; an error ends the walk
-// and is asked for afterwards.
-
 // SectionType says what a section holds. Values are part of the disk format.
 type SectionType uint8
 
@@ -56,6 +52,8 @@ type Section struct {
 }
 
 // SectionIter walks a frame's sections. The zero value is empty.
+//
+// Iterators return values instead of calling back, so that a caller's loop stays a loop and nothing escapes; an error ends the walk and is asked for afterwards.
 type SectionIter struct {
 	payload []byte
 	pos     int

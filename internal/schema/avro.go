@@ -1,10 +1,5 @@
 package schema
 
-// Avro schemas. The library parses and checks them, and bounds how deep they nest; what the walk needs of them is a tree of types.
-//
-// In the tree a name is the type that it names, so that the tree of a recursive schema has cycles. Logical types that are not known,
-// or not allowed where they stand, are what the specification makes of them: the type itself.
-
 import (
 	"fmt"
 	"slices"
@@ -77,6 +72,8 @@ var avroMeanings = map[[2]string]struct {
 }
 
 // avroType is a type of a schema.
+//
+// Names are resolved to the types that they name, so a recursive schema has cycles. Logical types that are not known, or not allowed where they stand, are what the specification makes of them: the type itself.
 type avroType struct {
 	kind     avroKind
 	logical  avroLogical

@@ -1,11 +1,5 @@
 package schema
 
-// How Avro messages are decoded: which schema a message was written with, which it is read with, and whether the walk can read it
-// as it is.
-//
-// With two schemas a message is rewritten by the reader's (avroresolve.go). A text in Avro's JSON encoding is turned
-// into binary by the library, which costs memory for every value, so those are counted before.
-
 import (
 	"bytes"
 	"fmt"
@@ -103,6 +97,8 @@ type avroWriter struct {
 	err     error
 }
 
+// avroDecoder decodes Avro messages. With two schemas a message is rewritten by the reader's (avroresolve.go). A text in Avro's JSON encoding is turned
+// into binary by the library, which costs memory for every value, so those are counted before.
 type avroDecoder struct {
 	*avroFormat
 	paths       *query.PathTree

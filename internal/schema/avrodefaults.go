@@ -1,9 +1,5 @@
 package schema
 
-// What the defaults of an Avro schema stand for. The default {} of a record stands for those of all its fields, and so on: a few levels with
-// two such fields each are gigabytes. The library writes all defaults out when it reads a schema, and again for every record that lacks them.
-// So they are added up before, each once.
-
 import (
 	"encoding/json"
 	"fmt"
@@ -50,6 +46,8 @@ func parseBare(text string, always bool) (lib *avro.Schema, err error) {
 
 // checkDefaults refuses schemas whose defaults stand for too much. The bare schema finds the types that names mean. Only a default with an object
 // in it can stand for more than it says.
+//
+// The default {} of a record stands for those of all its fields, and so on: a few levels with two such fields each are gigabytes. The library writes all defaults out when it reads a schema, and again for every record that lacks them. So they are added up before, each once.
 func checkDefaults(text string) error {
 	lib, err := parseBare(text, false)
 	if lib == nil {

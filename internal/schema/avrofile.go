@@ -1,10 +1,5 @@
 package schema
 
-// Messages that are whole Avro object container files (.avro), which bring their own schema:
-//
-//	"Obj" 1 | map of bytes: avro.schema, avro.codec | sync marker | blocks
-//	block:  number of records | size | the records, compressed | sync marker
-
 import (
 	"bytes"
 	"compress/flate"
@@ -27,7 +22,10 @@ const (
 
 var errFileTooLarge = fmt.Errorf("unpacked it has over %d bytes", fileBytesMax)
 
-// avroFileDecoder implements query.FileDecoder. The decoder inside reads the records of the file that was split last.
+// avroFileDecoder is the query.FileDecoder for Avro object container files. The decoder inside reads the records of the file that was split last.
+//
+//	"Obj" 1 | map of bytes: avro.schema, avro.codec | sync marker | blocks
+//	block:  number of records | size | the records, compressed | sync marker
 type avroFileDecoder struct {
 	*avroDecoder
 	unpacked bytes.Buffer

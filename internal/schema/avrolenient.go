@@ -1,9 +1,5 @@
 package schema
 
-// What the Avro specification allows and the library refuses is taken out of a schema before the library sees it: an
-// impossible decimal, which is to be ignored, and an alias that is already a name or alias in its record.
-// The registry keeps the text as it was given.
-
 import (
 	"encoding/json"
 	"math"
@@ -12,6 +8,10 @@ import (
 )
 
 // lenient returns the schema for the library. A text that is not JSON is left for the library to complain about.
+//
+// What the Avro specification allows and the library refuses is taken out of a schema before the library sees it: an
+// impossible decimal, which is to be ignored, and an alias that is already a name or alias in its record.
+// The registry keeps the text as it was given.
 func lenient(text string) string {
 	tree, err := jsonTree(text)
 	if err != nil || !relax(tree) {

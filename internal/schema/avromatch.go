@@ -1,10 +1,5 @@
 package schema
 
-// Which type of a reader's Avro schema reads which type of a writer's.
-//
-// Types are matched when a value needs them, and the match is remembered. So a branch of a union or a symbol that the
-// reader lacks costs only the messages that have it, as the specification says.
-
 import (
 	"errors"
 	"fmt"
@@ -21,6 +16,9 @@ type avroMatch struct {
 }
 
 // avroMatches are the matches that a decoder has needed.
+//
+// Types are matched when a value needs them, and the match is remembered. So a branch of a union or a symbol that the
+// reader lacks costs only the messages that have it, as the specification says.
 type avroMatches struct {
 	known map[[2]*avroType]*avroMatch
 	steps int // names and types that were compared for them

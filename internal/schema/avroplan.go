@@ -1,13 +1,10 @@
 package schema
 
-// A plan is what a decoder wants of a type: the places for the value itself, and the plans of what is inside. Names were looked up when
-// the plan was made; a message is walked by the schema's own order.
-//
-// Plans are remembered by type and path node, so that a schema whose unions lead on and on has no more plans than that.
-
 import "ayder/internal/query"
 
 // avroPlan says what is wanted of a value.
+//
+// Names were looked up when the plan was made; a message is walked by the schema's own order.
 type avroPlan struct {
 	paths  *query.PathTree
 	inside []*avroPlan // by field of a record or branch of a union, or of an array or map by child of paths; nil: nothing is wanted
@@ -19,6 +16,8 @@ type avroPlanKey struct {
 }
 
 // avroPlans are the plans of a decoder. A request and a schema that are made for it have billions of them.
+//
+// Plans are remembered by type and path node, so that a schema whose unions lead on and on has no more plans than that.
 type avroPlans struct {
 	known map[avroPlanKey]*avroPlan
 	size  int // plans, and places in them

@@ -1,10 +1,5 @@
 package schema
 
-// Schema resolution: an Avro message is rewritten as the reader's schema would have written it, for the walk to read.
-//
-// The message is checked against the writer's schema first, so reading it here cannot fail. What can fail is a value
-// that the reader has no place for, and a message whose defaults make it too large.
-
 import (
 	"encoding/binary"
 	"errors"
@@ -20,6 +15,9 @@ var (
 )
 
 // avroResolver rewrites one message at a time.
+//
+// The result is the message as the reader's schema would have written it. The message is checked against the writer's schema first, so reading it here cannot fail. What can fail is a value
+// that the reader has no place for, and a message whose defaults make it too large.
 type avroResolver struct {
 	in      avroWalk
 	out     []byte

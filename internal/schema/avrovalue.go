@@ -1,10 +1,5 @@
 package schema
 
-// Logical types: what numbers and bytes mean.
-//
-// Timestamps are times. Dates, times of day, durations and UUIDs are text that sorts as they do, or that everybody
-// knows. Decimals are exact numbers. A time of day of more than a day stays the number that it is.
-
 import (
 	"encoding/hex"
 	"math"
@@ -24,6 +19,9 @@ const (
 )
 
 // logicalValue is what a number of type t means.
+//
+// Timestamps are times. Dates, times of day, durations and UUIDs are text that sorts as they do, or that everybody
+// knows. Decimals are exact numbers. A time of day of more than a day stays the number that it is.
 func (w *avroWalk) logicalValue(t *avroType, i int64) query.Value {
 	switch t.logical {
 	case timestamp:

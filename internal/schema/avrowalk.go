@@ -1,9 +1,5 @@
 package schema
 
-// The walk over Avro binary. All of the message is read, by the schema, and every length is held against the bytes that are left. What takes no
-// bytes (an array of nulls may claim 2⁶⁰ of them) is bounded by a number of visits that grows with the message, which also bounds the
-// time. Nothing is reserved by a number that the message claims.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -14,6 +10,8 @@ import (
 )
 
 // avroWalk reads one message.
+//
+// All of the message is read, by the schema, and every length is held against the bytes that are left. What takes no bytes (an array of nulls may claim 2⁶⁰ of them) is bounded by a number of visits that grows with the message, which also bounds the time. Nothing is reserved by a number that the message claims.
 type avroWalk struct {
 	b        []byte
 	pos      int

@@ -1,14 +1,5 @@
 package schema
 
-// What Confluent's serializers put before a message:
-//
-//	0      1                5
-//	| zero | schema id (BE) | Avro binary, or JSON
-//	| zero | schema id (BE) | message indexes | Protobuf binary
-//
-// The message indexes lead to a message type in the schema's file: how many they are, then the index of a message in the file, of one
-// nested in that, and so on, all as zigzag varints. A single zero stands for the first message of the file.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -22,7 +13,14 @@ func undecodable(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{query.ErrUndecodable}, args...)...)
 }
 
-// confluentID takes the header off.
+// confluentID removes the header that Confluent's serializers put before a message:
+//
+//	0      1                5
+//	| zero | schema id (BE) | Avro binary, or JSON
+//	| zero | schema id (BE) | message indexes | Protobuf binary
+//
+// The message indexes lead to a message type in the schema's file: how many they are, then the index of a message in the file, of one
+// nested in that, and so on, all as zigzag varints. A single zero stands for the first message of the file.
 func confluentID(b []byte) (id uint32, rest []byte, err error) {
 	if len(b) < confluentHeadBytes || b[0] != 0 {
 		return 0, nil, undecodable("it has no Confluent header: a zero byte and a schema id")

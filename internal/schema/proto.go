@@ -1,10 +1,5 @@
 package schema
 
-// Protobuf schemas: the text of a .proto file, which protocompile compiles, or a FileDescriptorSet, as protoc writes it. Nothing can be
-// imported but the files of google/protobuf/, so that no schema makes the server read anything.
-//
-// Either way the result are descriptors of google.golang.org/protobuf; the walk needs of them a table of fields per message.
-
 import (
 	"context"
 	"errors"
@@ -48,6 +43,8 @@ type protoSchema struct {
 }
 
 // parseProto reads a schema. It is an error if a message is named that it does not have.
+//
+// Nothing can be imported but the files of google/protobuf/, so that no schema makes the server read anything.
 func parseProto(s Schema) (p *protoSchema, err error) {
 	defer guard(&err)
 	if len(s.Text)+len(s.DescriptorSet) > textBytesMax {

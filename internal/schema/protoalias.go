@@ -1,9 +1,5 @@
 package schema
 
-// field_aliases for Protobuf. Package query tries a field's other names where the field is missing, which is not enough
-// here: a name that the schema lacks is dropped when JSON is parsed, and a field that is not set has its default.
-// So JSON is renamed before it is parsed, and a default gives way to another name that is set.
-
 import (
 	"bytes"
 	"encoding/json"
@@ -14,6 +10,8 @@ import (
 )
 
 // protoAlias is a field and one other name of it.
+//
+// Package query tries a field's other names where the field is missing, which is not enough here: a name that the schema lacks is dropped when JSON is parsed, and a field that is not set has its default. So JSON is renamed before it is parsed, and a default gives way to another name that is set.
 type protoAlias struct{ name, other query.Path }
 
 // protoAliases lists aliases in the order in which they are tried. Package query refuses those that are no paths.

@@ -1,11 +1,5 @@
 package schema
 
-// How Protobuf messages are decoded: which message type it is, and whether the walk finds what is wanted or the library has to make a
-// tree.
-//
-// Messages are read by the schema that a request gives, fields being known by their numbers; Confluent's header says which message of
-// which schema was written, so that others are not taken for it.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -102,6 +96,8 @@ type protoProgram struct {
 	fallbacks []protoFallback
 }
 
+// protoDecoder reads messages by the schema that a request gives, fields being known by their numbers; Confluent's header says which message of
+// which schema was written, so that others are not taken for it.
 type protoDecoder struct {
 	*protoFormat
 	asked       []query.Path

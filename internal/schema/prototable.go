@@ -1,10 +1,5 @@
 package schema
 
-// Tables of fields: what the walk needs to know of a message, found by field number.
-//
-// Tables of messages that have each other, or themselves, refer to each other. They are made once per format, with all that the message
-// has inside, and do not change, so that any number of decoders share them.
-
 import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -93,6 +88,9 @@ const (
 )
 
 // protoTables are the tables of one schema.
+//
+// Tables of messages that have each other, or themselves, refer to each other. They are made once per format, with all that the message
+// has inside, and do not change, so that any number of decoders share them.
 type protoTables map[protoreflect.MessageDescriptor]*protoMessage
 
 func (t protoTables) of(desc protoreflect.MessageDescriptor) *protoMessage {

@@ -1,11 +1,5 @@
 package schema
 
-// The walk over Protobuf binary: it checks all of a message as the library would, counts its values, and picks up what is wanted, where
-// that are scalars, timestamps and durations in messages inside messages.
-//
-// A message may be unusual: one message in it is there in two pieces, which have to be put together, or it has two fields of a oneof, of which
-// the last counts. Then, and where more is wanted (elements, maps, whole messages), the library makes a tree of it.
-
 import (
 	"math"
 	"unicode/utf8"
@@ -72,6 +66,11 @@ func (p *protoPlan) field(f *protoField) *protoFieldPlan {
 }
 
 // protoWalk reads one message.
+//
+// It checks all of a message as the library would, counts its values, and picks up what is wanted, where that are scalars, timestamps and durations in messages inside messages.
+//
+// A message may be unusual: one message in it is there in two pieces, which have to be put together, or it has two fields of a oneof, of which
+// the last counts. Then, and where more is wanted (elements, maps, whole messages), the library makes a tree of it.
 type protoWalk struct {
 	dst      []query.Value
 	defaults protoDefaults

@@ -1,9 +1,5 @@
 package schema
 
-// Which schema is meant, and is it one? A request gives it as text or descriptor set, by the id of a registered schema, or leaves it to
-// the messages. A schema in the request is the writer's, unless the writer's is known otherwise: from schema_id, or from
-// an Avro file. Then it is the reader's.
-
 import (
 	"encoding/base64"
 	"errors"
@@ -48,6 +44,8 @@ func Check(s Schema) error {
 }
 
 // Compile makes the format that d asks for; nil is JSON. Errors are for whoever wrote d.
+//
+// A request gives the schema as text, as a descriptor set or by its id, or leaves it to the messages. A schema in the request is the writer's, unless the writer's is known otherwise: from schema_id, or from an Avro file. Then it is the reader's.
 func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 	if d == nil {
 		return query.JSONFormat(), nil

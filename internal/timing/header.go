@@ -1,10 +1,5 @@
 package timing
 
-// The Server-Timing field (W3C Server Timing) is part of every answer, so rendering it is on the
-// hot path. A time is written as fixed-point milliseconds with three digits, which is whole
-// microseconds with a point in it: no floating point, and the last three digits come out of one
-// table.
-
 import "strconv"
 
 // Skip is the time of a stage that a request never went through: it is left out of the field.
@@ -39,6 +34,8 @@ func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int
 
 // appendMillis appends ns as milliseconds with exactly three decimals, rounded to the nearest
 // microsecond.
+//
+// Every answer needs this, so it avoids floating point: the time is whole microseconds with a point in it, and the last three digits come from a table.
 func appendMillis(dst []byte, ns int64) []byte {
 	us := (uint64(max(ns, 0)) + 500) / 1000
 	ms, frac := us/1000, us%1000*3

@@ -4,10 +4,6 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// A Recorder measures: one histogram per route and stage, written by one loop. Reset is for those who look at percentiles; what counts since
-// the start, as Prometheus does, adds what was before. Nothing here is shared: whoever else wants to know is given copies,
-// which package api makes on the loop.
-
 // cell holds what is known about one stage of one route. The histogram is nil until the first
 // value; sum and longest are exact where the histogram rounds.
 type cell struct {
@@ -18,6 +14,8 @@ type cell struct {
 
 // Recorder collects the latencies of one loop. It belongs to that loop: no method may be called
 // from any other goroutine.
+//
+// Reset is for those who look at percentiles; what counts since the start, as Prometheus does, adds what was before. Nothing here is shared: whoever else wants to know is given copies, which package api makes on the loop.
 type Recorder struct {
 	cells []cell    // route-major: route*StageCount + stage
 	past  *Snapshot // what was forgotten by Reset, nil: nothing

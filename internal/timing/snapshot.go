@@ -1,9 +1,5 @@
 package timing
 
-// A Snapshot is a copy of one recorder, or of several added up, taken at one moment. It is plain
-// data: any goroutine may read it, and nothing changes it. Percentiles are rounded up to whole
-// microseconds, so that a report never claims a time better than the one that was measured.
-
 import (
 	"math"
 	"slices"
@@ -13,7 +9,7 @@ import (
 // percentiles are the percentiles that a report gives, lowest first.
 var percentiles = [...]float64{50, 90, 99, 99.9, 99.99, 99.999}
 
-// percentileKeys are the JSON names of Percentiles, in the same order.
+// percentileKeys are the JSON names of percentiles, in the same order.
 var percentileKeys = [len(percentiles)]string{"p50_us", "p90_us", "p99_us", "p99_9_us", "p99_99_us", "p99_999_us"}
 
 // Snapshot holds the latencies of one or more loops at one moment.
@@ -24,7 +20,7 @@ type Snapshot struct {
 // Stats summarises one stage of one route.
 type Stats struct {
 	Count         int64
-	PercentilesUs [len(percentiles)]int64 // in the order of Percentiles
+	PercentilesUs [len(percentiles)]int64 // in the order of percentiles
 	MaxUs         int64
 	SumNs         int64 // exact, not from the buckets
 }
@@ -148,4 +144,5 @@ func (s *Snapshot) used(route int) bool {
 	return false
 }
 
+// microsRoundedUp rounds up to whole microseconds, so that a report never claims a time better than the one that was measured.
 func microsRoundedUp(ns int64) int64 { return (ns + 999) / 1000 }

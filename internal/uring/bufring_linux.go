@@ -7,16 +7,6 @@ import (
 	"unsafe"
 )
 
-// A ring of provided buffers: the kernel takes one only when bytes have arrived, so thousands of idle connections
-// share a few megabytes. We own the tail, the kernel its head, which it keeps to itself:
-//
-//	entry 0   | addr 8 | len 4 | id 2 | TAIL 2 |      the tail lies in the spare field of entry 0
-//	entry 1   | addr 8 | len 4 | id 2 |  spare |
-//	…
-//
-// The tail must become visible after the entries before it. Go has no 16-bit atomic, so Publish stores the 32-bit
-// word of entry 0 that holds id and tail; the kernel writes neither, and reads the id only behind the tail.
-
 // bufEntry is struct io_uring_buf.
 type bufEntry struct {
 	Addr uint64
@@ -26,6 +16,12 @@ type bufEntry struct {
 }
 
 // BufRing is a group of equal buffers that receives pick from. It belongs to the ring's thread.
+//
+// The kernel takes one only when bytes have arrived, so thousands of idle connections share a few megabytes. We own the tail, the kernel its head, which it keeps to itself:
+//
+//	entry 0   | addr 8 | len 4 | id 2 | TAIL 2 |      the tail lies in the spare field of entry 0
+//	entry 1   | addr 8 | len 4 | id 2 |  spare |
+//	…
 type BufRing struct {
 	ring    *Ring
 	group   uint16
@@ -85,6 +81,9 @@ func (b *BufRing) Put(id uint16) {
 }
 
 // Publish gives the kernel every buffer put so far.
+//
+// The tail must become visible after the entries before it. Go has no 16-bit atomic, so Publish stores the 32-bit
+// word of entry 0 that holds id and tail; the kernel writes neither, and reads the id only behind the tail.
 func (b *BufRing) Publish() {
 	first := &b.entries[0]
 	// Little-endian: the id is the low half of the word, the tail the high half.

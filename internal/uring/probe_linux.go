@@ -13,10 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Probe finds out whether io_uring can carry this program, by using it: set up a ring, ask for the operations, and
-// receive one byte by a multishot receive into a provided buffer (Linux 6.0, the newest thing needed). Kernel
-// versions are not compared: vendors backport, sandboxes lie.
-
 // sysctlDisabled is where the administrator switches io_uring off: 1 except for a group, 2 for everybody.
 const sysctlDisabled = "/proc/sys/kernel/io_uring_disabled"
 
@@ -41,6 +37,10 @@ var operations = [...]struct {
 
 // Probe returns nil when io_uring works here, else an error (ErrUnsupported inside) that says what is missing and
 // how to get it. It takes well under a millisecond and leaves nothing behind.
+//
+// It sets up a ring, asks for the operations, and receives one byte by a multishot receive into a provided buffer (Linux 6.0, the newest feature needed).
+//
+// Kernel versions are not compared: vendors backport, sandboxes lie.
 func Probe() error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

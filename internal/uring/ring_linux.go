@@ -11,20 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The part of a ring that does not care who talks to the kernel. Under it lies core, one of two types of that name
-// chosen by build tag (no interface: the calls are inlined), with the methods
-//
-//	openCore(entries, *params)   set up, pointers into the shared memory
-//	descriptor, registerFd       the ring's descriptor; its short cut for the calling thread
-//	next                         a zeroed entry or nil when the queue is full
-//	pending, submit, wait, pause entries not yet taken; hand over; hand over and sleep; only sleep
-//	ready, peek, cqe, advance    completions: how many, make readable, the i-th, give n back
-//	close
-//
-// Entries are never refused: when the queue is full it is submitted, and when the kernel takes nothing (completion
-// queue overflowed, no memory) further entries go to a list of our own, in order, and follow as soon as they can.
-// The list is bounded by what the callers keep in flight; on a healthy system it is never used.
-
 // Config says how large a ring should be; zero values mean the defaults of limits.go. The kernel rounds up to powers
 // of two and clamps to its own limits.
 type Config struct {
@@ -40,6 +26,15 @@ type Handler func(payload uint64, res int32, flags uint32)
 type Kind uint8
 
 // Ring is one io_uring with its handlers. All methods belong to the thread that called New.
+//
+// Under it lies core, one of two types of that name chosen by build tag (no interface: the calls are inlined), with the methods
+//
+//	openCore(entries, *params)   set up, pointers into the shared memory
+//	descriptor, registerFd       the ring's descriptor; its short cut for the calling thread
+//	next                         a zeroed entry or nil when the queue is full
+//	pending, submit, wait, pause entries not yet taken; hand over; hand over and sleep; only sleep
+//	ready, peek, cqe, advance    completions: how many, make readable, the i-th, give n back
+//	close
 type Ring struct {
 	core     *core
 	params   params
@@ -123,8 +118,11 @@ func (k Kind) UserData(payload uint64) uint64 { return uint64(k)<<payloadBits | 
 
 const payloadMask = 1<<payloadBits - 1
 
-// SQE returns the next entry, zeroed, to be filled before the next call of any method of r. It is never nil: a full
-// queue is submitted, see above.
+// SQE returns the next entry, zeroed, to be filled before the next call of any method of r. It is never nil.
+//
+// Entries are never refused: when the queue is full it is submitted, and when the kernel takes nothing (completion
+// queue overflowed, no memory) further entries go to a list of our own, in order, and follow as soon as they can.
+// The list is bounded by what the callers keep in flight; on a healthy system it is never used.
 func (r *Ring) SQE() *SQE {
 	if len(r.spill) == 0 {
 		if s := r.core.next(); s != nil {

@@ -8,14 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Waker calls a function on the ring's thread at the wish of any goroutine: an eventfd that the ring polls with a
-// multishot request. Its counter is never read: every write wakes the poll again, and 64 bits do not run full.
+// Waker wakes one ring. Wake is for any goroutine, everything else for the ring.
+//
+// It is an eventfd that the ring polls with a multishot request. Its counter is never read: every write wakes the poll again, and 64 bits do not run full.
 //
 // Wake-ups coalesce. The first Wake after the function last started writes to the eventfd, the others only see the
 // flag. The loop clears the flag before it calls the function, so what was queued before a Wake that saw the flag
 // set is always found by the call that follows.
-
-// Waker wakes one ring. Wake is for any goroutine, everything else for the ring.
 type Waker struct {
 	ring *Ring
 	kind Kind
