@@ -134,6 +134,7 @@ func (m *clusterModel) take(f *followerNode) {
 }
 
 func TestRandomWalksWithElections(t *testing.T) {
+	t.Parallel()
 	walks, elections, foreign, lost := uint64(30), 0, 0, 0
 	if testing.Short() {
 		walks = 5

@@ -480,6 +480,7 @@ func (m *kvModel) captureKV() {
 }
 
 func TestKVRandomWalks(t *testing.T) {
+	t.Parallel()
 	walks, counts := uint64(30), map[string]int{}
 	if testing.Short() {
 		walks = 5

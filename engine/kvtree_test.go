@@ -104,6 +104,7 @@ func (m *treeModel) step(rng *rand.Rand, n uint64, removes int) {
 }
 
 func TestTreeIsASortedMap(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		m := &treeModel{t: t, want: map[string]kvItem{}}

@@ -469,6 +469,7 @@ func (g *groupWalk) balanced(m *Membership) {
 }
 
 func TestRandomGroups(t *testing.T) {
+	t.Parallel()
 	walks, moves := uint64(40), 0
 	if testing.Short() {
 		walks = 8

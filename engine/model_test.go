@@ -597,6 +597,7 @@ func run(t *testing.T, seed uint64, steps int) *model {
 }
 
 func TestRandomWalks(t *testing.T) {
+	t.Parallel()
 	walks, frames, duplicates, seen := uint64(60), 0, 0, modelCounts{}
 	if testing.Short() {
 		walks = 10

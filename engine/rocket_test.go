@@ -403,6 +403,7 @@ func TestRocketCheckpointsHoldEndsOfRanges(t *testing.T) {
 
 // TestRocketModel holds a partition against a list, step by step.
 func TestRocketModel(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		w := newWorld(t, Config{})

@@ -35,6 +35,7 @@ func spreadHash(rng *rand.Rand, keys int) keyHash {
 }
 
 func TestWindowAgainstModel(t *testing.T) {
+	t.Parallel()
 	for name, hash := range map[string]func(*rand.Rand, int) keyHash{"crowded": crowdedHash, "spread": spreadHash} {
 		for seed := range uint64(30) {
 			rng := rand.New(rand.NewPCG(seed, 1))

@@ -23,16 +23,29 @@ import (
 
 // backends runs a test on each backend that works here.
 func backends(t *testing.T, test func(t *testing.T, backend string)) {
-	for _, b := range []string{BackendUring, BackendEvio} {
-		t.Run(b, func(t *testing.T) {
-			if b == BackendUring {
-				if err := uring.Probe(); err != nil {
-					t.Skipf("no io_uring: %v", err)
-				}
+	onBackend(t, BackendUring, test)
+	onBackend(t, BackendEvio, test)
+}
+
+// backendsAtOnce is backends for a test that mostly waits for a timeout: both backends wait at the same time, and
+// beside other such tests.
+func backendsAtOnce(t *testing.T, test func(t *testing.T, backend string)) {
+	t.Parallel()
+	var both sync.WaitGroup // parallel subtests would each take one of the few slots
+	both.Go(func() { onBackend(t, BackendUring, test) })
+	both.Go(func() { onBackend(t, BackendEvio, test) })
+	both.Wait()
+}
+
+func onBackend(t *testing.T, backend string, test func(t *testing.T, backend string)) {
+	t.Run(backend, func(t *testing.T) {
+		if backend == BackendUring {
+			if err := uring.Probe(); err != nil {
+				t.Skipf("no io_uring: %v", err)
 			}
-			test(t, b)
-		})
-	}
+		}
+		test(t, backend)
+	})
 }
 
 // start runs a server until the test ends, and then checks what must always hold.
@@ -489,7 +502,7 @@ func TestConnsMax(t *testing.T) {
 }
 
 func TestDeadlines(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
 		quick, extended := dial(t, s), dial(t, s)
@@ -542,7 +555,7 @@ func TestCloseWhenSent(t *testing.T) {
 
 // TestDrainIsBounded: after CloseWhenSent a peer that never ends is cut off.
 func TestDrainIsBounded(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		h := &script{}
 		s := start(t, Options{Backend: backend}, h)
 		silent, flood := dial(t, s), dial(t, s)
@@ -587,7 +600,7 @@ func TestRemoteAddr(t *testing.T) {
 }
 
 func TestPortTaken(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
 		for _, again := range []string{backend, BackendAuto} {
 			_, err := listen(t, Options{Backend: again, Addr: s.Addr().String()}, &script{})

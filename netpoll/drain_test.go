@@ -114,7 +114,7 @@ func TestDrainTwice(t *testing.T) {
 
 // TestDrainLetsHandshakesEnd: who has connected to the TLS port before is served; who never shakes hands is cut after a while.
 func TestDrainLetsHandshakesEnd(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		served := false
 		for range 10 { // a slow machine may take longer than the server waits
 			s, connect := startTLS(t, Options{Backend: backend}, &script{})

@@ -67,6 +67,7 @@ func TestRefusedUploadOverTLS(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes five seconds")
 	}
+	t.Parallel()
 	_, connect := startTLS(t, Options{}, &script{})
 	c := connect()
 	began := Now()

@@ -9,7 +9,7 @@ import (
 
 // How long a peer may pause is the loop's decision, with TLS as without.
 func TestTLSPeerMayPauseWhileTheLoopWaits(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		s, _ := startTLS(t, Options{Backend: backend}, &script{})
 		impatient := &tlsFront{srv: s, conns: map[net.Conn]bool{}, stall: 10 * time.Millisecond}
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

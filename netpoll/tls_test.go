@@ -260,7 +260,7 @@ func TestTLSBadHandshake(t *testing.T) {
 
 // TestTLSShutdown: a handshake under way is cut, an established connection gets its answer.
 func TestTLSShutdown(t *testing.T) {
-	backends(t, func(t *testing.T, backend string) {
+	backendsAtOnce(t, func(t *testing.T, backend string) {
 		h := &script{closeIdle: true}
 		s, connect := startTLS(t, Options{Backend: backend}, h)
 		shaking, err := net.Dial("tcp", s.TLSAddr().String())

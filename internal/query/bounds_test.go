@@ -25,7 +25,8 @@ func TestOneMessageMakesNoEndlessAnswer(t *testing.T) {
 func TestTimeIsUpWithinAMessage(t *testing.T) {
 	condition := `{"field":"a","op":"contains","value":2}`
 	q := compiled(t, `"filter":[{"any":[`+strings.Repeat(condition+`,`, 999-1)+condition+`]}]`)
-	array := `{"a":[` + strings.Repeat("1,", 100_000) + `1]}`
+	// The budget counts bytes, and long strings use it up much faster than numbers.
+	array := `{"a":[` + strings.Repeat(`"`+strings.Repeat("x", 1000)+`",`, 200) + `1]}`
 	asked := 0
 	expired := func() bool { asked++; return asked > 3 }
 	found, err := q.Run(Limits{Expired: expired}, stream(`{"a":[1]}`, array, array))

@@ -79,6 +79,7 @@ func checkResume(t *testing.T, all []*joinRecord, j *Join, result *JoinResult) {
 
 // TestJoinStopsEarly stops runs by all limits.
 func TestJoinStopsEarly(t *testing.T) {
+	t.Parallel()
 	stopped := make(map[string]int)
 	seeds(t, 2000, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)
@@ -138,6 +139,7 @@ func TestJoinStopsEarly(t *testing.T) {
 
 // TestJoinGoesOnExactly has the left side limited, and goes on from next on the left and resume on the right: all rows are there, each once.
 func TestJoinGoesOnExactly(t *testing.T) {
+	t.Parallel()
 	seeds(t, 600, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)
 		j.once, j.outer[rightSide] = false, false
@@ -169,6 +171,7 @@ func TestJoinGoesOnExactly(t *testing.T) {
 
 // TestJoinInPages goes on from Resume on both sides, with windows that hold more rows than a page.
 func TestJoinInPages(t *testing.T) {
+	t.Parallel()
 	paged := 0
 	seeds(t, 300, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)

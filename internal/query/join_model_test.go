@@ -208,6 +208,7 @@ func seeds(t *testing.T, n int, test func(t *testing.T, rng *rand.Rand)) {
 
 // TestJoinerIsTheJoinOfWhatIsNotLate pushes messages in orders that have late ones, and compares rows and counts with the model.
 func TestJoinerIsTheJoinOfWhatIsNotLate(t *testing.T) {
+	t.Parallel()
 	seeds(t, 1500, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)
 		all := joinData(rng, 1+rng.IntN(80), rng.Int64N(120), 1+rng.Int64N(20))
@@ -283,6 +284,7 @@ func sideOf(all []*joinRecord, side uint8) iter.Seq[*Message] {
 
 // TestJoinRunDropsNothing compares a whole run with the model, with more disorder than the request allows.
 func TestJoinRunDropsNothing(t *testing.T) {
+	t.Parallel()
 	seeds(t, 1000, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)
 		all := joinData(rng, 1+rng.IntN(80), rng.Int64N(80), 1+rng.Int64N(20))
@@ -320,6 +322,7 @@ func placesOf(result *JoinResult) []string {
 // TestJoinOperatorIsTheRun wants the rows of a run from the operator, put away and restored at random points, and byte for byte the same with and
 // without that. Nothing is late here.
 func TestJoinOperatorIsTheRun(t *testing.T) {
+	t.Parallel()
 	seeds(t, 600, func(t *testing.T, rng *rand.Rand) {
 		j := randomJoin(t, rng)
 		all := joinData(rng, 1+rng.IntN(80), rng.Int64N(j.latenessMs+1), 1+rng.Int64N(20))

@@ -121,6 +121,7 @@ func TestSumsAreExact(t *testing.T) {
 
 // Fractions of all sizes: the sum is at most a unit in the last place from the true one, where adding them up would lose all digits.
 func TestSumsOfFractionsAreCompensated(t *testing.T) {
+	t.Parallel()
 	seed := rand.Uint64()
 	for n := range 300 {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))

@@ -116,6 +116,7 @@ func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 // A query that runs for good, over a stream that ends with a message from the far future, gives what a batch run gives, whatever the
 // windows, and wherever it was put away and taken up again.
 func TestForGoodIsAsBatch(t *testing.T) {
+	t.Parallel()
 	seed := rand.Uint64()
 	for n := range 300 {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))

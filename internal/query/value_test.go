@@ -38,12 +38,14 @@ func TestNumbersCompareExactly(t *testing.T) {
 	for range 200 {
 		samples = append(samples, IntValue(rand.Int64()>>rand.IntN(64)), UintValue(rand.Uint64()), FloatValue(math.Float64frombits(rand.Uint64())))
 	}
+	samples = slices.DeleteFunc(samples, func(v Value) bool { return !v.isNumber() }) // a NaN or an infinity is null
+	var exacts []*big.Rat
 	for _, v := range samples {
-		for _, w := range samples {
-			if !v.isNumber() || !w.isNumber() { // a NaN or an infinity is null
-				continue
-			}
-			want := exact(v).Cmp(exact(w))
+		exacts = append(exacts, exact(v))
+	}
+	for i, v := range samples {
+		for j, w := range samples {
+			want := exacts[i].Cmp(exacts[j])
 			if order, ok := v.compare(w); !ok || order != want || v.Order(w) != want {
 				t.Fatalf("%s and %s: %d %v, want %d", v.AppendJSON(nil), w.AppendJSON(nil), order, ok, want)
 			}
