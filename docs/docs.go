@@ -1,9 +1,10 @@
-// Package docs holds the documentation that the server serves: the pages of the guide, the OpenAPI document and a reference
-// made of it.
+// Package docs holds the documentation that the server serves: the pages of the guide, the OpenAPI document and a
+// reference made of it.
 //
-// Markdown and openapi.yaml are embedded as they are and are the only source, so what a code host shows and what the server
-// shows cannot differ. A page is made when it is first asked for, which takes some ten milliseconds: not on a loop, and not at
-// start, so that a server whose documentation nobody reads keeps none of it in memory. Nothing on a page comes from elsewhere.
+// Markdown and openapi.yaml are embedded as they are and are the only source, so what a code host shows and what the
+// server shows cannot differ. A page is made when it is first asked for, which takes some ten milliseconds: not on a
+// loop, and not at start, so that a server whose documentation nobody reads keeps none of it in memory. Nothing on a
+// page comes from elsewhere.
 package docs
 
 import (
@@ -30,8 +31,8 @@ type Article struct {
 // OpenAPI returns the OpenAPI document as JSON. Any goroutine; the first call makes it.
 func OpenAPI() *Article { return openAPI() }
 
-// Page returns the page that is served under a name below /docs, "" being /docs itself; nil: there is none. Any goroutine;
-// the first call makes the page.
+// Page returns the page that is served under a name below /docs, "" being /docs itself; nil: there is none. Any
+// goroutine; the first call makes the page.
 func Page(name string) *Article {
 	if p := pagesByName[name]; p != nil {
 		return p.article()
@@ -84,5 +85,7 @@ func newArticle(contentType string, body []byte) *Article {
 		panic(fmt.Sprintf("bug: compress into memory: %v", err))
 	}
 	sum := sha256.Sum256(body)
-	return &Article{ContentType: contentType, Body: body, Gzip: z.Bytes(), Tag: base64.RawURLEncoding.EncodeToString(sum[:12])}
+	return &Article{
+		ContentType: contentType, Body: body, Gzip: z.Bytes(), Tag: base64.RawURLEncoding.EncodeToString(sum[:12]),
+	}
 }

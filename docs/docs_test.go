@@ -23,20 +23,23 @@ func TestDocumentIsJSON(t *testing.T) {
 		OpenAPI string                    `json:"openapi"`
 		Paths   map[string]map[string]any `json:"paths"`
 	}
-	if err := json.Unmarshal(OpenAPI().Body, &d); err != nil || !strings.HasPrefix(d.OpenAPI, "3.1.") || len(d.Paths) < 10 {
+	if err := json.Unmarshal(OpenAPI().Body, &d); err != nil || !strings.HasPrefix(d.OpenAPI, "3.1.") ||
+		len(d.Paths) < 10 {
 		t.Fatalf("version %q, %d paths: %v", d.OpenAPI, len(d.Paths), err)
 	}
 	page := string(Page("reference").Body)
 	for path, methods := range d.Paths {
 		for method := range methods {
-			if strings.Count(page, `id="`+anchor(path, method)+`"`) != 1 || !strings.Contains(page, `href="#`+anchor(path, method)+`"`) {
+			if strings.Count(page, `id="`+anchor(path, method)+`"`) != 1 ||
+				!strings.Contains(page, `href="#`+anchor(path, method)+`"`) {
 				t.Errorf("%s %s is not once on the page and once in its list", method, path)
 			}
 		}
 	}
 }
 
-// Whatever a page's text holds, the page stays well-formed, gets nothing from outside and has only what this package writes.
+// Whatever a page's text holds, the page stays well-formed, gets nothing from outside and has only what this package
+// writes.
 func TestPagesAreWellFormed(t *testing.T) {
 	for _, name := range Names() {
 		page := Page(name).Body
@@ -80,7 +83,8 @@ func allowed(t *testing.T, page string, e xml.StartElement) {
 			t.Errorf("%q: <%s %s>, which the policy forbids", page, e.Name.Local, a.Name.Local)
 		case a.Name.Local == "src" && !strings.HasPrefix(a.Value, "data:image/svg+xml;"):
 			t.Errorf("%q shows %s", page, a.Value)
-		case a.Name.Local == "href" && !strings.HasPrefix(a.Value, "/") && !strings.HasPrefix(a.Value, "#") && !strings.HasPrefix(a.Value, "https://"):
+		case a.Name.Local == "href" && !strings.HasPrefix(a.Value, "/") && !strings.HasPrefix(a.Value, "#") &&
+			!strings.HasPrefix(a.Value, "https://"):
 			t.Errorf("%q links to %s", page, a.Value)
 		}
 	}
@@ -91,8 +95,8 @@ var (
 	hrefOf = regexp.MustCompile(` href="([^"]*)"`)
 )
 
-// Every link of every page leads to a page that there is, at an anchor that it has, and no anchor is there twice. (/docs/errors
-// is the server's own; package api tests it.)
+// Every link of every page leads to a page that there is, at an anchor that it has, and no anchor is there twice.
+// (/docs/errors is the server's own; package api tests it.)
 func TestLinksLeadSomewhere(t *testing.T) {
 	anchors := map[string]bool{"/docs/errors": true, "/openapi.json": true}
 	for _, name := range Names() {
@@ -124,8 +128,8 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 var markdownLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 
-// The same links are good where the Markdown is shown as it is: each leads to a file of the repository, and to a heading that
-// it has.
+// The same links are good where the Markdown is shown as it is: each leads to a file of the repository, and to a
+// heading that it has.
 func TestMarkdownLinksLeadSomewhere(t *testing.T) {
 	files := []string{"README.md"}
 	for file := range pagesByFile {
@@ -232,12 +236,13 @@ func TestEveryOperationHasACommand(t *testing.T) {
 	called := curls(string(text))
 	p := &sheet{root: node{document()}}
 	p.operations(func(path, method string, _ node) {
-		segments := regexp.MustCompile(`\\\{(key)\\\}|\\\{[a-z]+\\\}`).ReplaceAllStringFunc(regexp.QuoteMeta(path), func(v string) string {
-			if v == `\{key\}` {
-				return `.+`
-			}
-			return `[^/]+`
-		})
+		segments := regexp.MustCompile(`\\\{(key)\\\}|\\\{[a-z]+\\\}`).ReplaceAllStringFunc(regexp.QuoteMeta(path),
+			func(v string) string {
+				if v == `\{key\}` {
+					return `.+`
+				}
+				return `[^/]+`
+			})
 		at := regexp.MustCompile("^" + strings.ToUpper(method) + " " + segments + "$")
 		if !slices.ContainsFunc(called, at.MatchString) {
 			t.Errorf("docs/guide/api.md has no curl for %s %s", strings.ToUpper(method), path)
@@ -256,7 +261,8 @@ func curls(text string) (calls []string) {
 			if m := regexp.MustCompile(`-X ([A-Z]+)`).FindStringSubmatch(command); m != nil {
 				method = m[1]
 			}
-			for _, m := range regexp.MustCompile(`(?:localhost|127\.0\.0\.1):[0-9]+(/[^\s'"?]*)`).FindAllStringSubmatch(command, -1) {
+			for _, m := range regexp.MustCompile(`(?:localhost|127\.0\.0\.1):[0-9]+(/[^\s'"?]*)`).FindAllStringSubmatch(
+				command, -1) {
 				calls = append(calls, method+" "+m[1])
 			}
 		}

@@ -54,17 +54,23 @@ main{grid-row:1;grid-column:2}
 // Policy is the Content-Security-Policy of the pages: their own style and drawings, nothing else and from nowhere else.
 var Policy = func() string {
 	sum := sha256.Sum256([]byte(style))
-	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) +
+		"'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 }()
 
 // layout puts a page together.
 //
-// There is no script. On a narrow screen the list comes behind the page, and the first link leads to it; on a wide one it stands at the left. Colours follow the reader's system.
+// There is no script. On a narrow screen the list comes behind the page, and the first link leads to it; on a wide one
+// it stands at the left. Colours follow the reader's system.
 func layout(p *page, c *content) []byte {
 	b := &bytes.Buffer{}
-	fmt.Fprintf(b, "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\" /><meta name=\"viewport\" content=\"width=device-width,initial-scale=1\" />"+
-		"<title>%s · Ayder</title><style>%s</style></head>\n<body>\n", html.EscapeString(c.title), style)
-	b.WriteString("<header><b><a href=\"/docs\">Ayder</a></b> <a class=\"tolist\" href=\"#pages\">All pages</a></header>\n<div class=\"page\">\n<main>\n")
+	fmt.Fprintf(b,
+		"<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\" />"+
+			"<meta name=\"viewport\" content=\"width=device-width,initial-scale=1\" />"+
+			"<title>%s · Ayder</title><style>%s</style></head>\n<body>\n", html.EscapeString(c.title), style)
+	b.WriteString(
+		"<header><b><a href=\"/docs\">Ayder</a></b> <a class=\"tolist\" href=\"#pages\">All pages</a></header>\n" +
+			"<div class=\"page\">\n<main>\n")
 	b.WriteString(c.html)
 	b.WriteString("</main>\n<nav id=\"pages\" aria-label=\"Pages\">\n")
 	for _, s := range sections {

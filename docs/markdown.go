@@ -22,14 +22,15 @@ import (
 // converter is made when the first page is asked for.
 var converter = sync.OnceValue(func() goldmark.Markdown {
 	return goldmark.New(
-		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
+		goldmark.WithExtensions(
+			extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
 		goldmark.WithParserOptions(parser.WithAutoHeadingID()),
 		goldmark.WithRendererOptions(html.WithXHTML()),
 	)
 })
 
-// accessible makes what may be wider than the page scroll by itself, by keyboard too, and of a header without text a cell, which no screen
-// reader announces. In code these tags are escaped.
+// accessible makes what may be wider than the page scroll by itself, by keyboard too, and of a header without text a
+// cell, which no screen reader announces. In code these tags are escaped.
 var accessible = strings.NewReplacer(
 	"<pre>", `<pre tabindex="0">`,
 	"<table>", `<div class="wide" tabindex="0"><table>`,
@@ -42,8 +43,8 @@ var accessible = strings.NewReplacer(
 //
 // The same file works on a code host and here:
 //
-//   - a relative link to a file that is a page here becomes a link to that page, with its anchor; one to another file of the
-//     repository is left as text, since the file is not here;
+//   - a relative link to a file that is a page here becomes a link to that page, with its anchor; one to another file
+//     of the repository is left as text, since the file is not here;
 //   - headings have the anchors that code hosts give them (slugs);
 //   - pictures become part of the page;
 //   - HTML within Markdown is left out, so that a page has no markup but what this package writes.
@@ -54,7 +55,8 @@ func markdown(file string) *content {
 	if err != nil {
 		panic(fmt.Sprintf("bug: %v", err))
 	}
-	tree := converter().Parser().Parse(text.NewReader(raw), parser.WithContext(parser.NewContext(parser.WithIDs(slugs{}))))
+	tree := converter().Parser().Parse(text.NewReader(raw),
+		parser.WithContext(parser.NewContext(parser.WithIDs(slugs{}))))
 	c := &content{title: strings.TrimSuffix(path.Base(file), ".md")}
 	m := maker{raw: raw, dir: path.Dir(file), content: c}
 	if err := ast.Walk(tree, m.visit); err != nil {
@@ -181,14 +183,15 @@ func (m *maker) image(n *ast.Image) error {
 	if err != nil {
 		return err
 	}
-	shown := ast.NewString(fmt.Appendf(nil, "<img alt=\"%s\" src=\"data:image/svg+xml;base64,%s\" />", stdhtml.EscapeString(m.text(n)), base64.StdEncoding.EncodeToString(drawing)))
+	shown := ast.NewString(fmt.Appendf(nil, "<img alt=\"%s\" src=\"data:image/svg+xml;base64,%s\" />",
+		stdhtml.EscapeString(m.text(n)), base64.StdEncoding.EncodeToString(drawing)))
 	shown.SetCode(true) // it is HTML already
 	m.replaced = append(m.replaced, replacement{n, []ast.Node{shown}})
 	return nil
 }
 
-// slugs makes anchors of headings as code hosts do: lower case, no punctuation but hyphen and underscore, a hyphen for a
-// space, and a number behind one that was there already.
+// slugs makes anchors of headings as code hosts do: lower case, no punctuation but hyphen and underscore, a hyphen for
+// a space, and a number behind one that was there already.
 type slugs map[string]int
 
 // Generate is called for every heading, with its Markdown.

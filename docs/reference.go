@@ -72,16 +72,19 @@ type sheet struct {
 
 // reference makes the page.
 //
-// It walks the YAML itself, because a decoded map has lost that order. It is HTML without script, so that it can be read anywhere; colours follow the reader's.
+// It walks the YAML itself, because a decoded map has lost that order. It is HTML without script, so that it can be
+// read anywhere; colours follow the reader's.
 func reference() *content {
 	p := &sheet{root: node{document()}}
 	info := p.root.get("info")
-	fmt.Fprintf(p, "<h1>Every call</h1>\n<p>%s. The same as <a href=\"/openapi.json\">OpenAPI</a>; <a href=\"/docs/errors\">error codes</a>; <a href=\"/docs/api\">examples with curl</a>.</p>\n",
+	fmt.Fprintf(p, "<h1>Every call</h1>\n<p>%s. The same as <a href=\"/openapi.json\">OpenAPI</a>; "+
+		"<a href=\"/docs/errors\">error codes</a>; <a href=\"/docs/api\">examples with curl</a>.</p>\n",
 		html.EscapeString(info.get("summary").text()))
 	p.paragraphs(info.get("description").text())
 	p.WriteString("<ul class=\"calls\">\n")
 	p.operations(func(path, method string, op node) {
-		fmt.Fprintf(p, "<li><a href=\"#%s\"><code>%s %s</code></a></li>\n", anchor(path, method), strings.ToUpper(method), html.EscapeString(path))
+		fmt.Fprintf(p, "<li><a href=\"#%s\"><code>%s %s</code></a></li>\n",
+			anchor(path, method), strings.ToUpper(method), html.EscapeString(path))
 	})
 	p.WriteString("</ul>\n")
 	p.operations(p.operation)
@@ -100,7 +103,8 @@ func anchor(path, method string) string {
 }
 
 func (p *sheet) operation(path, method string, op node) {
-	fmt.Fprintf(p, "<h2 id=\"%s\"><span class=\"method\">%s</span><span class=\"call\">%s</span></h2>\n<p>%s.", anchor(path, method), strings.ToUpper(method),
+	fmt.Fprintf(p, "<h2 id=\"%s\"><span class=\"method\">%s</span><span class=\"call\">%s</span></h2>\n<p>%s.",
+		anchor(path, method), strings.ToUpper(method),
 		html.EscapeString(path), code(op.get("summary").text()))
 	if role := op.get("x-role").text(); role != "" {
 		fmt.Fprintf(p, " Role <code>%s</code>.", role)
@@ -133,7 +137,8 @@ func (p *sheet) parameters(list []node) {
 	for _, q := range list {
 		q = p.resolve(q)
 		fmt.Fprintf(p, "<tr><td><code>%s</code></td><td>%s</td><td>%s</td><td>%s</td></tr>\n",
-			html.EscapeString(q.get("name").text()), q.get("in").text(), p.kind(q.get("schema")), code(q.get("description").text()))
+			html.EscapeString(q.get("name").text()), q.get("in").text(), p.kind(q.get("schema")),
+			code(q.get("description").text()))
 	}
 	p.WriteString("</table>\n")
 }
@@ -154,7 +159,8 @@ func (p *sheet) members(schema node) {
 	}
 	p.WriteString("<table>\n")
 	properties.each(func(name string, s node) {
-		fmt.Fprintf(p, "<tr><td><code>%s</code></td><td>%s</td><td>%s</td></tr>\n", html.EscapeString(name), p.kind(s), code(p.resolve(s).get("description").text()))
+		fmt.Fprintf(p, "<tr><td><code>%s</code></td><td>%s</td><td>%s</td></tr>\n",
+			html.EscapeString(name), p.kind(s), code(p.resolve(s).get("description").text()))
 	})
 	p.WriteString("</table>\n")
 }

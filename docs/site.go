@@ -50,7 +50,9 @@ var (
 	pagesByFile = map[string]*page{} // by path in the repository
 )
 
-// table lists the site's pages in order. A page of the guide is a Markdown file and a line in the table; decisions are found by themselves. The name is what stands behind /docs/ and never has a slash, so a link between pages is the same from everywhere.
+// table lists the site's pages in order. A page of the guide is a Markdown file and a line in the table; decisions are
+// found by themselves. The name is what stands behind /docs/ and never has a slash, so a link between pages is the same
+// from everywhere.
 func table() []section {
 	guide := func(name, label string) *page {
 		return &page{name: name, label: label, file: "docs/guide/" + name + ".md"}
@@ -95,7 +97,8 @@ func withOthers(all []section) []section {
 			continue
 		}
 		name := strings.TrimSuffix(path.Base(file), ".md")
-		guide.pages = append(guide.pages, &page{name: name, label: strings.ToUpper(name[:1]) + name[1:], file: "docs/" + file})
+		guide.pages = append(guide.pages,
+			&page{name: name, label: strings.ToUpper(name[:1]) + name[1:], file: "docs/" + file})
 	}
 	return all
 }
@@ -176,7 +179,8 @@ func read(file string) ([]byte, error) {
 // decisionList is the page that leads to the decisions.
 func decisionList() *content {
 	var b strings.Builder
-	b.WriteString("<h1>Decisions</h1>\n<p>Why it is built this way: each page is one question, what was tried and what was decided.</p>\n<ul>\n")
+	b.WriteString("<h1>Decisions</h1>\n<p>Why it is built this way: each page is one question, " +
+		"what was tried and what was decided.</p>\n<ul>\n")
 	for _, p := range decisions {
 		text, err := read(p.file)
 		if err != nil {

@@ -6,9 +6,6 @@ import (
 	"ayder/internal/record"
 )
 
-// A frame that another node made comes through ApplyCommitted: any shard's sections may be in it, and offsets that
-// were given here and are still in flight have lost their meaning, so they are not compared.
-
 // Apply applies a durable frame that this shard's own batch became. The error, wrapping
 // record.ErrMalformed, means that the frame does not decode; the shard must not be used after it.
 func (s *Shard) Apply(f record.Frame) error {
@@ -32,6 +29,8 @@ func (s *Shard) Apply(f record.Frame) error {
 // with however many loops. Every shard that ShardsOf names must be given it, in the order of the log. What a restored
 // checkpoint holds already is left out. Errors wrap ErrDiverged or record.ErrMalformed and name index and stream;
 // the engine must not be used after one.
+//
+// Offsets that were given here and are still in flight have lost their meaning, so they are not compared.
 func (s *Shard) ApplyCommitted(f record.Frame) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
@@ -39,7 +38,8 @@ func (s *Shard) ApplyCommitted(f record.Frame) error {
 			continue
 		}
 		if err := s.engine.apply(&f, &sec, false); err != nil {
-			return fmt.Errorf("apply index %d topic %d partition %d: %w", f.Index, sec.Stream.Topic, sec.Stream.Partition, err)
+			return fmt.Errorf("apply index %d topic %d partition %d: %w",
+				f.Index, sec.Stream.Topic, sec.Stream.Partition, err)
 		}
 	}
 	if err := it.Err(); err != nil {
@@ -59,7 +59,8 @@ func (e *Engine) ApplyReplay(f record.Frame) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if err := e.apply(&f, &sec, false); err != nil {
-			return fmt.Errorf("replay index %d topic %d partition %d: %w", f.Index, sec.Stream.Topic, sec.Stream.Partition, err)
+			return fmt.Errorf("replay index %d topic %d partition %d: %w",
+				f.Index, sec.Stream.Topic, sec.Stream.Partition, err)
 		}
 	}
 	if err := it.Err(); err != nil {
@@ -80,9 +81,10 @@ func (s *Shard) finish(f *record.Frame) {
 	s.sweep()
 }
 
-// apply is the only place where state changes, live and in recovery. A frame is applied section by section. A section of records only moves its partition's end, whatever
-// the number of records; they are looked at only where a flag says that an idempotency key is inside.
-// Time is the frame's. Whatever the result depends on is in the frames, so the same log gives the same state.
+// apply is the only place where state changes, live and in recovery. A frame is applied section by section. A section
+// of records only moves its partition's end, whatever the number of records; they are looked at only where a flag says
+// that an idempotency key is inside. Time is the frame's. Whatever the result depends on is in the frames, so the same
+// log gives the same state.
 //
 // Live, a section that does not follow from the state is a bug of ours, and the loop stops with a panic before
 // it serves from wrong numbers. In recovery it may be a damaged or foreign file, and is an error.
@@ -146,8 +148,8 @@ func (e *Engine) applyCatalogue(f *record.Frame, sec *record.Section, live bool)
 	return e.applyCreate(f, sec)
 }
 
-// applyCreate adds a topic. One that a checkpoint brought already, perhaps with what became of it later, is recognized by
-// the frame that created it; one that was deleted before the checkpoint, by its id.
+// applyCreate adds a topic. One that a checkpoint brought already, perhaps with what became of it later, is recognized
+// by the frame that created it; one that was deleted before the checkpoint, by its id.
 func (e *Engine) applyCreate(f *record.Frame, sec *record.Section) error {
 	spec, err := readSpec(sec.Body)
 	if err != nil {
@@ -155,7 +157,8 @@ func (e *Engine) applyCreate(f *record.Frame, sec *record.Section) error {
 	}
 	id := sec.Stream.Topic
 	t := e.catalogue.get(id)
-	if t != nil && t.created == f.Index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode || t == nil && e.catalogue.deleted(id) {
+	if t != nil && t.created == f.Index && t.spec.Name == spec.Name && t.spec.Mode == spec.Mode ||
+		t == nil && e.catalogue.deleted(id) {
 		return nil
 	}
 	if err := e.addTopic(id, spec, f.Index); err != nil {
@@ -173,7 +176,8 @@ func (e *Engine) addTopic(id uint32, spec TopicSpec, created uint64) error {
 		return fmt.Errorf("topic %q has id %d, not %d", spec.Name, id, known.last+1)
 	case e.Topic([]byte(spec.Name)) != nil:
 		return fmt.Errorf("topic %q: %w", spec.Name, ErrTopicExists)
-	case known.count >= topicsTotalMax || id > topicIDMax || e.catalogue.partitions+int(spec.Partitions) > partitionsTotalMax:
+	case known.count >= topicsTotalMax || id > topicIDMax ||
+		e.catalogue.partitions+int(spec.Partitions) > partitionsTotalMax:
 		return ErrTopicLimit
 	}
 	e.catalogue.add(e.newTopic(id, spec, created))

@@ -41,28 +41,47 @@ func TestReplayRefusesWhatDoesNotFollow(t *testing.T) {
 		fill func(b *record.Batch)
 		want error
 	}{
-		"gap":                 {func(b *record.Batch) { b.AppendRecord(s, 1, &record.Record{}) }, ErrDiverged},
-		"unknown topic":       {func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 2}, 0, &record.Record{}) }, ErrDiverged},
-		"topic 0":             {func(b *record.Batch) { b.AppendRecord(record.Stream{Partition: KVBuckets}, 0, &record.Record{}) }, ErrDiverged},
-		"unknown partition":   {func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 1, Partition: 2}, 0, &record.Record{}) }, ErrDiverged},
-		"unknown section":     {func(b *record.Batch) { b.AppendCommand(99, s, 0, nil) }, ErrDiverged},
-		"commit above":        {func(b *record.Batch) { b.AppendCommand(record.SectionGroupCommit, s, 1, []byte("g")) }, ErrDiverged},
-		"commit without name": {func(b *record.Batch) { b.AppendCommand(record.SectionGroupCommit, s, 0, nil) }, record.ErrMalformed},
-		"topic id skipped":    {func(b *record.Batch) { createSection(b, 3, "u", 1) }, ErrDiverged},
-		"topic id again":      {func(b *record.Batch) { createSection(b, 1, "u", 1) }, ErrDiverged},
-		"topic name again":    {func(b *record.Batch) { createSection(b, 2, "t", 1) }, ErrTopicExists},
-		"topic without name":  {func(b *record.Batch) { createSection(b, 2, "", 1) }, ErrTopicName},
-		"topic too wide":      {func(b *record.Batch) { createSection(b, 2, "u", 1025) }, ErrPartitions},
-		"topic cut short":     {func(b *record.Batch) { b.AppendCommand(record.SectionTopicCreate, s, 0, make([]byte, 5)) }, record.ErrMalformed},
-		"key without count":   {func(b *record.Batch) { b.AppendRecord(s, 0, &record.Record{HasIdem: true, Idem: []byte("abc")}) }, record.ErrMalformed},
-		"empty key":           {func(b *record.Batch) { b.AppendRecord(s, 0, idem(1, "")) }, record.ErrMalformed},
-		"key for none":        {func(b *record.Batch) { b.AppendRecord(s, 0, idem(0, "k")) }, record.ErrMalformed},
-		"key for too many":    {func(b *record.Batch) { b.AppendRecord(s, 0, idem(2, "k")) }, record.ErrMalformed},
+		"gap": {func(b *record.Batch) { b.AppendRecord(s, 1, &record.Record{}) }, ErrDiverged},
+		"unknown topic": {
+			func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 2}, 0, &record.Record{}) }, ErrDiverged,
+		},
+		"topic 0": {
+			func(b *record.Batch) { b.AppendRecord(record.Stream{Partition: KVBuckets}, 0, &record.Record{}) },
+			ErrDiverged,
+		},
+		"unknown partition": {
+			func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 1, Partition: 2}, 0, &record.Record{}) },
+			ErrDiverged,
+		},
+		"unknown section": {func(b *record.Batch) { b.AppendCommand(99, s, 0, nil) }, ErrDiverged},
+		"commit above": {
+			func(b *record.Batch) { b.AppendCommand(record.SectionGroupCommit, s, 1, []byte("g")) }, ErrDiverged,
+		},
+		"commit without name": {
+			func(b *record.Batch) { b.AppendCommand(record.SectionGroupCommit, s, 0, nil) }, record.ErrMalformed,
+		},
+		"topic id skipped":   {func(b *record.Batch) { createSection(b, 3, "u", 1) }, ErrDiverged},
+		"topic id again":     {func(b *record.Batch) { createSection(b, 1, "u", 1) }, ErrDiverged},
+		"topic name again":   {func(b *record.Batch) { createSection(b, 2, "t", 1) }, ErrTopicExists},
+		"topic without name": {func(b *record.Batch) { createSection(b, 2, "", 1) }, ErrTopicName},
+		"topic too wide":     {func(b *record.Batch) { createSection(b, 2, "u", 1025) }, ErrPartitions},
+		"topic cut short": {
+			func(b *record.Batch) { b.AppendCommand(record.SectionTopicCreate, s, 0, make([]byte, 5)) },
+			record.ErrMalformed,
+		},
+		"key without count": {
+			func(b *record.Batch) { b.AppendRecord(s, 0, &record.Record{HasIdem: true, Idem: []byte("abc")}) },
+			record.ErrMalformed,
+		},
+		"empty key":        {func(b *record.Batch) { b.AppendRecord(s, 0, idem(1, "")) }, record.ErrMalformed},
+		"key for none":     {func(b *record.Batch) { b.AppendRecord(s, 0, idem(0, "k")) }, record.ErrMalformed},
+		"key for too many": {func(b *record.Batch) { b.AppendRecord(s, 0, idem(2, "k")) }, record.ErrMalformed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := oneTopic(t)
 			err := e.ApplyReplay(frameOf(2, 20, c.fill))
-			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), "index 2") || !strings.Contains(err.Error(), "partition") {
+			if !errors.Is(err, c.want) || !strings.Contains(err.Error(), "index 2") ||
+				!strings.Contains(err.Error(), "partition") {
 				t.Fatalf("%v, want %v and where", err, c.want)
 			}
 		})
@@ -125,7 +144,9 @@ func TestLiveDivergenceIsABug(t *testing.T) {
 	for name, fill := range map[string]func(b *record.Batch, p *Partition){
 		"gap":            func(b *record.Batch, p *Partition) { b.AppendRecord(p.stream, 5, &record.Record{}) },
 		"never assigned": func(b *record.Batch, p *Partition) { b.AppendRecord(p.stream, 0, &record.Record{}) },
-		"no such stream": func(b *record.Batch, _ *Partition) { b.AppendRecord(record.Stream{Topic: 9}, 0, &record.Record{}) },
+		"no such stream": func(b *record.Batch, _ *Partition) {
+			b.AppendRecord(record.Stream{Topic: 9}, 0, &record.Record{})
+		},
 	} {
 		w := newWorld(t, Config{})
 		p := w.topic("t", 1).Partition(0)

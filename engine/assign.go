@@ -4,11 +4,12 @@ import "slices"
 
 // assignment decides which member of a group should handle which partition.
 //
-// The result is sticky, balanced, and the same on every node. Every partition keeps its target if that is still there; one without gets back its owner, else the least loaded
-// member that handles its topic. Then partitions move, one at a time, from a member to one that has at least two
-// fewer and handles the topic. That ends, because the sum of squares falls, and then members of the same topics differ by one
-// at most. A partition that its member does not have yet moves before one that it would have to give up, and best of all
-// back to whoever has it: nothing is taken away that did not have to be.
+// The result is sticky, balanced, and the same on every node. Every partition keeps its target if that is still there;
+// one without gets back its owner, else the least loaded member that handles its topic. Then partitions move, one at a
+// time, from a member to one that has at least two fewer and handles the topic. That ends, because the sum of squares
+// falls, and then members of the same topics differ by one at most. A partition that its member does not have yet moves
+// before one that it would have to give up, and best of all back to whoever has it: nothing is taken away that did not
+// have to be.
 //
 // Where members handle different topics a chain of moves might balance better than single ones do; it would take away
 // more, too. Order is that of sorted names and numbers, never of a map.
@@ -130,8 +131,8 @@ func (a *assignment) most(stuck []bool) int32 {
 	return best
 }
 
-// moveOneFrom moves one partition away from member, of the topic that it has most of among those whose other members have
-// the least; false if nobody has so much less.
+// moveOneFrom moves one partition away from member, of the topic that it has most of among those whose other members
+// have the least; false if nobody has so much less.
 func (a *assignment) moveOneFrom(member int32) bool {
 	topic, to := -1, nobody
 	for t := range a.held {
@@ -142,7 +143,8 @@ func (a *assignment) moveOneFrom(member int32) bool {
 		if a.load[n]+2 > a.load[member] {
 			continue
 		}
-		if to == nobody || a.load[n] < a.load[to] || a.load[n] == a.load[to] && a.held[t][member] > a.held[topic][member] {
+		if to == nobody || a.load[n] < a.load[to] ||
+			a.load[n] == a.load[to] && a.held[t][member] > a.held[topic][member] {
 			topic, to = t, n
 		}
 	}

@@ -128,7 +128,7 @@ const catalogueBuckets = 256 // immutable maps that names are spread over
 type catalogue struct {
 	names [catalogueBuckets]atomic.Pointer[map[string]*Topic] // safe: the maps never change
 	list  atomic.Pointer[topicList]                           // safe: a list never changes
-	every atomic.Pointer[Policy]                              // what holds where nothing closer does, nil: nothing; safe: as list
+	every atomic.Pointer[Policy]                              // the policy of all topics, or nil; shared like list
 
 	partitions int          // of all topics; the writer's own
 	retaining  atomic.Int64 // topics that have a policy of their own; read by all shards
@@ -136,7 +136,9 @@ type catalogue struct {
 
 // topicList has the topic of every id.
 //
-// Ids are dense, given in log order and never reused. A change copies only the 2 KiB around one id and the pointers to such pieces. A deleted topic's id stays, without a topic, so that what the log still says about it is recognized and skipped; 256 deleted neighbours shrink to one nil.
+// Ids are dense, given in log order and never reused. A change copies only the 2 KiB around one id and the pointers to
+// such pieces. A deleted topic's id stays, without a topic, so that what the log still says about it is recognized and
+// skipped; 256 deleted neighbours shrink to one nil.
 type topicList struct {
 	chunks []*[topicsPerChunk]*Topic // id 1 in the first; nil: none of these exists any more
 	last   uint32                    // the highest id that was given
@@ -178,7 +180,9 @@ func (l *topicList) between(first, last uint32) iter.Seq[*Topic] {
 // with is the list with t as the topic of id, or with none there. The ids between its last and id are given, to nobody.
 func (l *topicList) with(id uint32, t *Topic) *topicList {
 	at := int(id-1) / topicsPerChunk
-	n := &topicList{last: max(l.last, id), count: l.count, chunks: make([]*[topicsPerChunk]*Topic, max(len(l.chunks), at+1))}
+	n := &topicList{
+		last: max(l.last, id), count: l.count, chunks: make([]*[topicsPerChunk]*Topic, max(len(l.chunks), at+1)),
+	}
 	copy(n.chunks, l.chunks)
 	chunk := new([topicsPerChunk]*Topic)
 	if old := n.chunks[at]; old != nil {

@@ -22,16 +22,17 @@ type growth struct {
 
 // DeleteTopic adds a command to b that deletes a topic. It must be called on the catalogue's shard. Error: ErrNoTopic.
 //
-// A topic is gone from the frame on that deletes it, for every node alike. Other shards have batches in flight then, and
-// whatever these say about it is left out by Apply, because the catalogue knows that the id was given. So nothing has to
-// be agreed between shards: whether one of them applied a section just before the deletion or left it out just after, the
-// state is the same, for of a deleted topic nothing is in it. Only the answer to the client differs, by Partition.GoneAt:
+// A topic is gone from the frame on that deletes it, for every node alike. Other shards have batches in flight then,
+// and whatever these say about it is left out by Apply, because the catalogue knows that the id was given. So nothing
+// has to be agreed between shards: whether one of them applied a section just before the deletion or left it out just
+// after, the state is the same, for of a deleted topic nothing is in it. Only the answer to the client differs, by
+// Partition.GoneAt:
 //
 //	frame before the deletion    written, and then deleted
 //	frame after it               written to nowhere: the topic does not exist
 //
-// What a shard keeps of a deleted topic (keys, windows, groups with a commit in flight, pipelines that wrote into it) it gives up itself,
-// in dropDeleted.
+// What a shard keeps of a deleted topic (keys, windows, groups with a commit in flight, pipelines that wrote into it)
+// it gives up itself, in dropDeleted.
 func (s *Shard) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
 	s.mustBeCatalogue()
 	t := s.engine.Topic(name)
@@ -49,7 +50,8 @@ func (s *Shard) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
 	return TopicChange{Batch: b}, nil
 }
 
-// GrowTopic adds a command to b that gives a topic so many partitions in all. It must be called on the catalogue's shard.
+// GrowTopic adds a command to b that gives a topic so many partitions in all. It must be called on the catalogue's
+// shard.
 // Errors: ErrNoTopic, ErrPartitions, ErrShrink, ErrTopicLimit.
 func (s *Shard) GrowTopic(b *record.Batch, name []byte, partitions uint32) (TopicChange, error) {
 	s.mustBeCatalogue()
@@ -74,7 +76,8 @@ func (s *Shard) GrowTopic(b *record.Batch, name []byte, partitions uint32) (Topi
 	case !s.roomForPartitions(int(partitions - have)):
 		return TopicChange{}, ErrTopicLimit
 	}
-	b.AppendCommand(record.SectionTopicGrow, record.Stream{Topic: t.id}, 0, binary.LittleEndian.AppendUint32(nil, partitions))
+	b.AppendCommand(record.SectionTopicGrow, record.Stream{Topic: t.id}, 0,
+		binary.LittleEndian.AppendUint32(nil, partitions))
 	s.pendingTopics.grow(t, growth{partitions, b})
 	return TopicChange{Batch: b}, nil
 }
@@ -169,7 +172,8 @@ func (e *Engine) growTopic(t *Topic, partitions uint32) error {
 	return nil
 }
 
-// dropDeleted gives up what the shard keeps of partitions whose topics were deleted, and of pipelines that were, if there may be any.
+// dropDeleted gives up what the shard keeps of partitions whose topics were deleted, and of pipelines that were, if
+// there may be any.
 func (s *Shard) dropDeleted() {
 	n := s.engine.deletions.Load()
 	if n == s.deletionsSeen && !s.needsCleanup {
@@ -177,7 +181,9 @@ func (s *Shard) dropDeleted() {
 	}
 	s.deletionsSeen, s.needsCleanup = n, false
 	gone := func(p *Partition) bool { return p.gone.Load() != 0 }
-	maps.DeleteFunc(s.pendingKeys, func(k pendingKey, _ pendingProduce) bool { return s.engine.catalogue.deleted(k.stream.Topic) })
+	maps.DeleteFunc(s.pendingKeys, func(k pendingKey, _ pendingProduce) bool {
+		return s.engine.catalogue.deleted(k.stream.Topic)
+	})
 	maps.DeleteFunc(s.pendingCommits, func(_ *group, c pendingCommit) bool { return gone(c.partition) })
 	maps.DeleteFunc(s.pendingFloors, func(p *Partition, _ pendingFloor) bool { return gone(p) })
 	s.windows = slices.DeleteFunc(s.windows, gone)

@@ -11,7 +11,8 @@ import (
 // drop deletes a topic and waits for it.
 func (w *world) drop(name string) {
 	w.t.Helper()
-	if c, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte(name)); err != nil || c.Batch == nil || c.Again {
+	if c, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte(name)); err != nil ||
+		c.Batch == nil || c.Again {
 		w.t.Fatalf("delete %s: %+v %v", name, c, err)
 	}
 	w.commit()
@@ -112,7 +113,8 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 				s := w.e.Shard(i)
 				s.finish(&record.Frame{})
 				if len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
-					t.Fatalf("shard %d keeps %d windows, %d keys, %d commits", i, len(s.windows), len(s.pendingKeys), len(s.pendingCommits))
+					t.Fatalf("shard %d keeps %d windows, %d keys, %d commits",
+						i, len(s.windows), len(s.pendingKeys), len(s.pendingCommits))
 				}
 			}
 			for _, shards := range []int{1, 3} {
@@ -151,7 +153,8 @@ func TestGrowTopic(t *testing.T) {
 	w.must(old.Partition(2), "v", "k", Append{Count: 1})
 	w.commit()
 	now := w.grow("t", 7)
-	if now == old || now.Partitions() != 7 || now.Spec().Partitions != 7 || old.Partitions() != 3 || now.Partition(2) != old.Partition(2) {
+	if now == old || now.Partitions() != 7 || now.Spec().Partitions != 7 || old.Partitions() != 3 ||
+		now.Partition(2) != old.Partition(2) {
 		t.Fatal("partitions", now.Partitions(), old.Partitions())
 	}
 	w.must(now.Partition(6), "v", "k", Append{Count: 1})
@@ -169,7 +172,8 @@ func TestGrowTopic(t *testing.T) {
 	if _, err := s.GrowTopic(w.open[0], []byte("else"), 7); !errors.Is(err, ErrNoTopic) {
 		t.Error(err)
 	}
-	if c, err := s.CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 3}); err != nil || c.State != Exists || c.Partitions != 7 {
+	if c, err := s.CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 3}); err != nil || c.State != Exists ||
+		c.Partitions != 7 {
 		t.Error("create as it was:", c, err)
 	}
 	for _, after := range []int{0, len(w.frames)} {
@@ -197,8 +201,12 @@ func TestFuzzyCheckpointOfChangedTopics(t *testing.T) {
 	w.topic("brief", 2)
 	w.topic("brief2", 2)
 	w.drop("brief2")
-	w.retention(RetentionUpdate{Scope: OneTopic, Topic: []byte("a"), SetTTL: true, SetMaxBytes: true, Policy: Policy{MaxBytes: 1 << 20}})
-	w.retention(RetentionUpdate{Scope: OnePartition, Topic: []byte("a"), Partition: 2, SetTTL: true, Policy: Policy{TTLMs: 7000}})
+	w.retention(RetentionUpdate{
+		Scope: OneTopic, Topic: []byte("a"), SetTTL: true, SetMaxBytes: true, Policy: Policy{MaxBytes: 1 << 20},
+	})
+	w.retention(RetentionUpdate{
+		Scope: OnePartition, Topic: []byte("a"), Partition: 2, SetTTL: true, Policy: Policy{TTLMs: 7000},
+	})
 	w.retention(RetentionUpdate{Scope: EveryTopic, SetMaxBytes: true, Policy: Policy{MaxBytes: 1 << 30}})
 	wide := w.grow("a", 9)
 	for i := range uint32(9) {
@@ -207,7 +215,8 @@ func TestFuzzyCheckpointOfChangedTopics(t *testing.T) {
 	w.produce(w.e.Topic([]byte("brief")).Partition(0), "v", "k")
 	w.produce(w.e.Topic([]byte("brief")).Partition(1), "v", "k")
 	w.commit()
-	if _, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2), Mark{3, wide.Partition(2).index.floor.bytes + 100}); err != nil {
+	if _, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2),
+		Mark{3, wide.Partition(2).index.floor.bytes + 100}); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -270,7 +279,9 @@ func changedWorld(t testing.TB) *world {
 	w.drop("brief")
 	w.grow("t", 2)
 	w.retention(RetentionUpdate{Scope: EveryTopic, SetMaxBytes: true, Policy: Policy{MaxBytes: 9}})
-	w.retention(RetentionUpdate{Scope: OnePartition, Topic: []byte("t"), Partition: 1, SetTTL: true, Policy: Policy{TTLMs: 7}})
+	w.retention(RetentionUpdate{
+		Scope: OnePartition, Topic: []byte("t"), Partition: 1, SetTTL: true, Policy: Policy{TTLMs: 7},
+	})
 	w.retain()
 	w.topic("brief", 1)
 	return w
@@ -289,7 +300,8 @@ func TestRocketTopicsAreDeletedAndBounded(t *testing.T) {
 				w.commit()
 			}
 			for range 1000 {
-				if _, err := s.ProduceRocket(p, &record.Record{Value: make([]byte, 1000)}, ProduceOptions{}, w.now); err != nil {
+				if _, err := s.ProduceRocket(p, &record.Record{Value: make([]byte, 1000)}, ProduceOptions{},
+					w.now); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -306,7 +318,9 @@ func TestRocketTopicsAreDeletedAndBounded(t *testing.T) {
 			t.Error(n, "bytes")
 		}
 	}
-	w.retention(RetentionUpdate{Scope: OnePartition, Topic: []byte("r"), Partition: 1, SetTTL: true, Policy: Policy{TTLMs: 1000}})
+	w.retention(RetentionUpdate{
+		Scope: OnePartition, Topic: []byte("r"), Partition: 1, SetTTL: true, Policy: Policy{TTLMs: 1000},
+	})
 	w.later(5000)
 	w.retain()
 	if a, b := topic.Partition(0).Bytes(), topic.Partition(1).Bytes(); a == 0 || b != 0 {

@@ -16,9 +16,11 @@ const (
 
 // Capture is a shard's state at one moment. It may be encoded on any goroutine.
 //
-// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition says up to which frame it was captured, and replay skips that much. The number of shards does not show in what is restored.
+// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition says up to
+// which frame it was captured, and replay skips that much. The number of shards does not show in what is restored.
 //
-// A capture is cheap: numbers are copied, and keys are only referred to, since entries in a window's chunks never change. Encoding a million keys would stop the loop for 20 ms, so it may run on another goroutine.
+// A capture is cheap: numbers are copied, and keys are only referred to, since entries in a window's chunks never
+// change. Encoding a million keys would stop the loop for 20 ms, so it may run on another goroutine.
 type Capture struct {
 	engine     *Engine
 	timeMs     uint64
@@ -99,10 +101,12 @@ func (e *Engine) AppendState(dst []byte) []byte {
 	return c.appendTo(dst)
 }
 
-// EncodeCaptures makes a checkpoint of captures, one of every shard, in one piece of memory: ten million keys are 200 MB.
+// EncodeCaptures makes a checkpoint of captures, one of every shard, in one piece of memory: ten million keys are 200
+// MB.
 //
 //	checkpoint   magic u32 | version u32 | parts u32 | parts × ( size u64 | part )
-//	part         time_ms u64 | topics u32 | partitions u32 | topics × topic | partitions × partition | extensions u32 | extensions
+//	part         time_ms u64 | topics u32 | partitions u32 | topics × topic | partitions × partition |
+//	             extensions u32 | extensions
 //	topic        created u64 | size u32 | settings (as in the command that creates a topic)
 //	             or, where topics were deleted: how many ids in a row u64 | 0 u32
 //	partition    topic u32 | partition u32 | as_of u64 | floor u64 | next u64 | bytes u64
@@ -113,9 +117,9 @@ func (e *Engine) AppendState(dst []byte) []byte {
 //
 // Version 1 had parts of size u32 and no extensions.
 //
-// Topics are in the order of their ids, which start at 1; each part lists all that were there when it was made. A topic that
-// one part knows to be deleted is, and of its partitions the highest number counts. Partitions that nothing has happened to are left out. What the file around it looks like, its
-// checksum above all, is up to the log.
+// Topics are in the order of their ids, which start at 1; each part lists all that were there when it was made. A topic
+// that one part knows to be deleted is, and of its partitions the highest number counts. Partitions that nothing has
+// happened to are left out. What the file around it looks like, its checksum above all, is up to the log.
 func EncodeCaptures(captures []*Capture) []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint32(nil, checkpointMagic)

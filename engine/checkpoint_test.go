@@ -189,7 +189,8 @@ func TestImpossibleCheckpointsAreErrors(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same), part(same)})); !errors.Is(err, errCheckpoint) {
+	if err := New(Config{}).Restore(EncodeCheckpoint([][]byte{part(same), part(same)})); !errors.Is(err,
+		errCheckpoint) {
 		t.Error("a partition in two parts:", err)
 	}
 	other := part(func(p *captured, topic *Topic) { p.stream.Partition, topic.created = 0, 6 })

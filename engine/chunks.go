@@ -51,7 +51,9 @@ func (c *chunk) fits(size int) bool { return len(c.buf)-c.used >= size }
 // section is what is in the chunk, as a section of the log would have it.
 func (c *chunk) section(s record.Stream) record.Section {
 	at := c.published.Load()
-	return record.Section{Type: record.SectionRecords, Stream: s, Base: c.base, Count: uint32(at >> 32), Body: c.buf[:uint32(at)]}
+	return record.Section{
+		Type: record.SectionRecords, Stream: s, Base: c.base, Count: uint32(at >> 32), Body: c.buf[:uint32(at)],
+	}
 }
 
 // chunks is a rocket partition's blocks of memory, the oldest first.
@@ -63,8 +65,8 @@ func (c *chunk) section(s record.Stream) record.Section {
 //	└──────────────┘ └──────────────┘ └───────┴──────┘
 //	 base           ↑ base           ↑ base    ↑ used
 //
-// The owner appends; any goroutine reads. A chunk's bytes below what it has published never change, so readers need no lock
-// while they read, only to find the chunk and to keep its memory from being used again: it is counted, like the
+// The owner appends; any goroutine reads. A chunk's bytes below what it has published never change, so readers need no
+// lock while they read, only to find the chunk and to keep its memory from being used again: it is counted, like the
 // log's images. The lock is held for a binary search, and by the owner once per chunk.
 //
 // Blocks come from outside the Go heap (Config.Memory): a heap of gigabytes that are alive would put the collector off

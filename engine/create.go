@@ -15,7 +15,7 @@ const (
 	Created  CreationState = iota + 1 // the command is in Creation.Batch; the topic is visible after its Apply
 	Exists                            // Creation.Topic has what is asked for
 	Pending                           // such a topic is being created in Creation.Batch: answer when that is done
-	Changing                          // the topic of that name is being deleted or given partitions in Creation.Batch: ask again when that is done
+	Changing                          // the topic is being deleted or grown in Creation.Batch: ask again afterwards
 )
 
 // Creation is the result of CreateTopic. Beside ErrTopicExists it holds the topic or batch in the way.
@@ -42,7 +42,9 @@ type creation struct {
 // CreateTopic adds a command to b that brings a topic into being. It must be called on the
 // catalogue's shard. Errors: ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
 //
-// With one shard deciding, names and ids need no agreement between loops: what was applied and what that shard has in flight is everything there is. A second request for a topic in flight is told in which batch, so that its answer can wait for the same commit.
+// With one shard deciding, names and ids need no agreement between loops: what was applied and what that shard has in
+// flight is everything there is. A second request for a topic in flight is told in which batch, so that its answer can
+// wait for the same commit.
 func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {
@@ -60,7 +62,8 @@ func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	return Creation{State: Created, Batch: b, Partitions: spec.Partitions}, nil
 }
 
-// CreatingTopic is the batch in which a topic of that name is being created, nil if none is. It must be called on the catalogue's shard.
+// CreatingTopic is the batch in which a topic of that name is being created, nil if none is. It must be called on the
+// catalogue's shard.
 func (s *Shard) CreatingTopic(name []byte) *record.Batch {
 	s.mustBeCatalogue()
 	return s.pendingTopics.creating[string(name)].batch
@@ -91,8 +94,9 @@ func (s *Shard) knownTopic(spec *TopicSpec) (Creation, bool, error) {
 	return res, true, nil
 }
 
-// satisfies tells whether a topic with these settings is what want asks for. It may have been given more partitions since it was created with that,
-// and limits where want has none: whoever asks again, as scripts do at every start, finds the topic that he made.
+// satisfies tells whether a topic with these settings is what want asks for. It may have been given more partitions
+// since it was created with that, and limits where want has none: whoever asks again, as scripts do at every start,
+// finds the topic that he made.
 func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 	return t.Mode == want.Mode && t.Partitions >= want.Partitions &&
 		(want.TTLMs == 0 || want.TTLMs == t.TTLMs) && (want.MaxBytes == 0 || want.MaxBytes == t.MaxBytes)
@@ -100,7 +104,8 @@ func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 
 func (s *Shard) roomForTopic(spec *TopicSpec) bool {
 	known, most := s.engine.catalogue.topics(), s.engine.config.TopicsMax
-	return known.count+len(s.pendingTopics.creating) < most && known.last+uint32(len(s.pendingTopics.creating)) < topicIDMax &&
+	return known.count+len(s.pendingTopics.creating) < most &&
+		known.last+uint32(len(s.pendingTopics.creating)) < topicIDMax &&
 		s.roomForPartitions(int(spec.Partitions))
 }
 

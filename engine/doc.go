@@ -23,12 +23,14 @@
 // Package record defines frames, sections and records; these bodies are defined here. Integers are little-endian.
 //
 //	SectionTopicCreate   stream: the new topic's id, partition 0; base 0
-//	   0 version u8, 1 | 1 mode u8, 0 sealed, 1 rocket | 2 name_size u16 | 4 partitions u32 | 8 ttl_ms u64 | 16 max_bytes u64 | 24 name
+//	   0 version u8, 1 | 1 mode u8, 0 sealed, 1 rocket | 2 name_size u16 | 4 partitions u32 |
+//	   8 ttl_ms u64 | 16 max_bytes u64 | 24 name
 //
 //	SectionGroupCommit   stream: the partition; base: the committed offset, the next one to read
 //	   0 name of the group
 //
-//	SectionBoot          stream: a partition of a rocket topic; base: the number of the range of offsets that is taken, from 0
+//	SectionBoot          stream: a partition of a rocket topic;
+//	                     base: the number of the range of offsets that is taken, from 0
 //	   (empty)           rocket.go says what for
 //
 //	SectionGroupReset    stream: the partition; base: the committed offset from now on
@@ -36,11 +38,13 @@
 //	   0 name of the group
 //
 //	SectionGroupMembers  stream: none; base: the group's generation before, 0 where it had no members
-//	   0 kind u8 | 1 group_size u8 | 2 members u16 | 4 topics u16 | 6 zero u16 | 8 session_ms u32 | 12 zero u32 | 16 acknowledged u64
+//	   0 kind u8 | 1 group_size u8 | 2 members u16 | 4 topics u16 | 6 zero u16 | 8 session_ms u32 |
+//	   12 zero u32 | 16 acknowledged u64
 //	   24 group | members × ( size u8 | id ) | topics × ( id u32 | partitions u32 | size u8 | name )
 //
 //	SectionSchema        stream: none; base: the schema's id
-//	   0 type u8: 1 avro, 2 proto | 1 zero u8 | 2 message_size u16 | 4 text_size u32 | 8 message | text | descriptor set
+//	   0 type u8: 1 avro, 2 proto | 1 zero u8 | 2 message_size u16 | 4 text_size u32 |
+//	   8 message | text | descriptor set
 //
 //	SectionPipelineCreate  stream: none; base: the pipeline's id
 //	   0 version u8, 1 | 1 inputs u8 | 2 name_size u8 | 3 zero u8 | 4 text_size u32 | 8 into: topic u32, partition u32
@@ -61,7 +65,8 @@
 //	   0 bytes u64, of all messages below it that there ever were
 //
 //	SectionRetention     stream: the topic's id or 0, and the partition or 0; base 0
-//	   0 version u8, 1 | 1 scope u8: 0 every topic, 1 a topic, 2 a partition | 2 set u8: 1 ttl_ms, 2 max_bytes, 3 both | 3 zero | 8 ttl_ms u64 | 16 max_bytes u64
+//	   0 version u8, 1 | 1 scope u8: 0 every topic, 1 a topic, 2 a partition | 2 set u8: 1 ttl_ms, 2 max_bytes, 3 both |
+//	   3 zero | 8 ttl_ms u64 | 16 max_bytes u64
 //
 //	SectionRecords       the idempotency key of a record, where it has one:
 //	   0 count u32 | 4 the client's key
@@ -70,6 +75,7 @@
 //	SectionRecords       stream: topic 0, a bucket of the key-value store
 //	   each record is a change of one key; kv.go draws it
 //
-// Topic ids are dense, start at 1, are given in the order of the log and never again. A topic is created in an earlier frame than
-// everything else about it, and what later frames than the one that deletes it say of it is left out. Floors and commits that would go backward, and kinds of frames other than batches, have no effect.
+// Topic ids are dense, start at 1, are given in the order of the log and never again. A topic is created in an earlier
+// frame than everything else about it, and what later frames than the one that deletes it say of it is left out. Floors
+// and commits that would go backward, and kinds of frames other than batches, have no effect.
 package engine

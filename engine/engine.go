@@ -21,7 +21,8 @@ type Config struct {
 	TopicsMax     int    // topics
 	PartitionsMax int    // partitions of all topics together
 
-	RocketBytesMax int64  // memory of all rocket topics together, beyond which they keep one chunk per partition; 4 GiB if zero
+	// memory of all rocket topics together, beyond which they keep one chunk per partition; 4 GiB if zero
+	RocketBytesMax int64
 	Memory         Memory // where that comes from; the Go heap if nil
 }
 

@@ -7,13 +7,14 @@ import (
 
 // extension is a kind of state that a checkpoint holds besides topics and partitions.
 //
-// Each kind of state has one line in the table. Its capture is taken on the shard's loop, like everything of a Capture, so
-// it takes microseconds and refers to what will not change; the function that it returns encodes on any goroutine. What
-// is encoded must not depend on how many shards there are, except that each encodes its own.
+// Each kind of state has one line in the table. Its capture is taken on the shard's loop, like everything of a Capture,
+// so it takes microseconds and refers to what will not change; the function that it returns encodes on any goroutine.
+// What is encoded must not depend on how many shards there are, except that each encodes its own.
 type extension struct {
-	tag     uint32                                          // on disk, never used again for anything else
-	capture func(e *Engine, owner *Shard) capturedExtension // of one shard, of all where owner is nil; nil: there is none
-	restore func(e *Engine, d *decoder) error               // takes all of d
+	tag uint32 // on disk, never used again for anything else
+	// of one shard, of all where owner is nil; nil: there is none
+	capture func(e *Engine, owner *Shard) capturedExtension
+	restore func(e *Engine, d *decoder) error // takes all of d
 }
 
 // capturedExtension encodes state as it was when it was captured.

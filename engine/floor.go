@@ -23,8 +23,8 @@ type Cut struct {
 	Batch    *record.Batch // answer when that is done; nil: nothing changed
 }
 
-// MarkBelow returns a place at or below offset that is known, at the floor or above it: the nearest one that the partition
-// remembers. The bytes of the messages between it and offset make it a place for CutBefore.
+// MarkBelow returns a place at or below offset that is known, at the floor or above it: the nearest one that the
+// partition remembers. The bytes of the messages between it and offset make it a place for CutBefore.
 func (p *Partition) MarkBelow(offset uint64) Mark {
 	if p.index == nil {
 		return Mark{Offset: p.Floor()}
@@ -33,10 +33,11 @@ func (p *Partition) MarkBelow(offset uint64) Mark {
 	return Mark{m.offset, m.bytes}
 }
 
-// CutBefore makes at the partition's floor with a command in b; a floor at or above that, applied or in flight, stays. Error:
-// ErrOffsetAbove when at is above Next.
+// CutBefore makes at the partition's floor with a command in b; a floor at or above that, applied or in flight, stays.
+// Error: ErrOffsetAbove when at is above Next.
 //
-// The floor is the first offset that a partition keeps. The command carries the offset and the bytes below it, so no node judges age or size for itself, and all agree on what was freed.
+// The floor is the first offset that a partition keeps. The command carries the offset and the bytes below it, so no
+// node judges age or size for itself, and all agree on what was freed.
 //
 // A floor moves up or not at all. Offsets, committed offsets and idempotency keys below it stay as they are.
 func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
@@ -77,7 +78,8 @@ func (p *Partition) applyFloor(sec *record.Section) error {
 	}
 	l := p.index
 	if at.Offset > p.next.Load() || l == nil || at.Bytes < l.floor.bytes || at.Bytes > l.total {
-		return fmt.Errorf("floor at offset %d with %d bytes below it, of %d messages: %w", at.Offset, at.Bytes, p.next.Load(), ErrDiverged)
+		return fmt.Errorf("floor at offset %d with %d bytes below it, of %d messages: %w",
+			at.Offset, at.Bytes, p.next.Load(), ErrDiverged)
 	}
 	p.owner.engine.freed.Add(at.Bytes - l.floor.bytes)
 	timeMs := l.below(at.Offset).timeMs
@@ -94,8 +96,9 @@ func (p *Partition) applyFloor(sec *record.Section) error {
 // their topic was deleted: when it grows, the log has space to give back. Any goroutine may ask.
 func (e *Engine) Freed() uint64 { return e.freed.Load() }
 
-// FloorOf returns the first offset of a stream that is kept, and false where nothing of it is and never will be again. What is
-// below stays so, for good and on every node. A stream that is not known yet is kept whole. Any goroutine may ask.
+// FloorOf returns the first offset of a stream that is kept, and false where nothing of it is and never will be again.
+// What is below stays so, for good and on every node. A stream that is not known yet is kept whole. Any goroutine may
+// ask.
 func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
 	if p := e.catalogue.partition(s); p != nil {
 		return p.Floor(), true

@@ -75,7 +75,9 @@ func sampleGroups(t testing.TB) *world {
 func fuzzFrames(b []byte, each func(f record.Frame) bool) {
 	for index := uint64(1); len(b) >= 2; index++ {
 		n := min(int(binary.LittleEndian.Uint16(b)), len(b)-2)
-		f := record.Frame{Header: record.Header{Index: index, TimeMs: index * 100, Kind: record.KindBatch}, Payload: b[2 : 2+n]}
+		f := record.Frame{
+			Header: record.Header{Index: index, TimeMs: index * 100, Kind: record.KindBatch}, Payload: b[2 : 2+n],
+		}
 		b = b[2+n:]
 		if !each(f) {
 			return

@@ -13,7 +13,9 @@ import (
 
 const gapsTag = 7
 
-// Gap is the offsets from First to before Next, whose messages a repair has given up. Readers pass over them; any other missing message is damage. Only a Salvager makes gaps, so they never change while a server runs, and a log that was never cut has none.
+// Gap is the offsets from First to before Next, whose messages a repair has given up. Readers pass over them; any other
+// missing message is damage. Only a Salvager makes gaps, so they never change while a server runs, and a log that was
+// never cut has none.
 type Gap struct{ First, Next uint64 }
 
 // Gaps returns the gaps of a stream that end above offset, in order. Any goroutine may ask.

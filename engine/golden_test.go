@@ -8,9 +8,9 @@ import (
 	"ayder/internal/record"
 )
 
-// testdata/v1 to v3, groups, schemas and pipelines hold a log and checkpoints of former versions, and stay as they are for good: what was
-// written once can be read by every later version. The log is that of sampleWorld with one shard, in the form of
-// fuzzSeed; the checkpoints are of two shards. v3 is of version 2 with extension 1.
+// testdata/v1 to v3, groups, schemas and pipelines hold a log and checkpoints of former versions, and stay as they are
+// for good: what was written once can be read by every later version. The log is that of sampleWorld with one shard, in
+// the form of fuzzSeed; the checkpoints are of two shards. v3 is of version 2 with extension 1.
 
 func golden(t *testing.T, name string) []byte {
 	t.Helper()
@@ -58,7 +58,8 @@ func TestGroupsOfVersion2(t *testing.T) {
 		t.Fatal(err)
 	}
 	sameState(t, want.e, e)
-	if !bytes.Equal(golden(t, "groups/log"), fuzzSeed(want)) || !bytes.Equal(golden(t, "v3/groups"), want.checkpoint()) {
+	if !bytes.Equal(golden(t, "groups/log"), fuzzSeed(want)) ||
+		!bytes.Equal(golden(t, "v3/groups"), want.checkpoint()) {
 		t.Fatal("groups are encoded differently now: a new version is needed")
 	}
 	e = New(Config{})
@@ -110,7 +111,8 @@ func goldenLog(t *testing.T, name string, want *world) {
 		t.Fatal(err)
 	}
 	sameState(t, want.e, e)
-	if !bytes.Equal(golden(t, name+"/log"), fuzzSeed(want)) || !bytes.Equal(golden(t, name+"/checkpoint"), want.checkpoint()) {
+	if !bytes.Equal(golden(t, name+"/log"), fuzzSeed(want)) ||
+		!bytes.Equal(golden(t, name+"/checkpoint"), want.checkpoint()) {
 		t.Fatal("they are encoded differently now: a new version is needed")
 	}
 }

@@ -14,7 +14,8 @@ const kvTopic = 0
 
 // kvBucket is one part of the store. It belongs to its shard's loop.
 //
-// Namespaces are spread over 64 buckets by a hash of their name. A bucket is a stream of topic 0 in the log. Values stay there; the tree has each key's offset.
+// Namespaces are spread over 64 buckets by a hash of their name. A bucket is a stream of topic 0 in the log. Values
+// stay there; the tree has each key's offset.
 //
 //	record in stream {0, bucket}     key: namespace | 0 | key     headers: the head     value: the value, of a put
 //	head                             0 op u8: 1 put, 2 delete, 3 expiry | 1 cas u64 | 9 expiry_ms u64, 0: none
@@ -25,16 +26,16 @@ const kvTopic = 0
 //
 // Every change of a key, its end included, has the next higher number. What a deleted key leaves in the tree is that
 // number, for the kvDeadMax last deleted ones of a bucket; the highest of those that were dropped is the bucket's base,
-// and a key that the tree knows nothing of begins above it. So no number ever comes back for a key. A put that names the
-// number it expects is judged by what was applied and what is in flight, as idempotency keys are.
+// and a key that the tree knows nothing of begins above it. So no number ever comes back for a key. A put that names
+// the number it expects is judged by what was applied and what is in flight, as idempotency keys are.
 //
 // # Expiry
 //
-// A key that has expired is gone because a record says so, never because somebody's clock does. Whoever finds on the leader, by
-// its clock, that a key is due has the record written first: a put or delete of that key in the same batch, a
-// read by waiting for it, the loop for keys that nobody asks for. Hence nobody who has seen a key gone sees it
-// again, whatever the clock of the next leader says. Nodes that do not lead, and those that cannot write, do not show
-// a key once the newest frame they have applied is as late as its expiry; that only anticipates the record.
+// A key that has expired is gone because a record says so, never because somebody's clock does. Whoever finds on the
+// leader, by its clock, that a key is due has the record written first: a put or delete of that key in the same batch,
+// a read by waiting for it, the loop for keys that nobody asks for. Hence nobody who has seen a key gone sees it again,
+// whatever the clock of the next leader says. Nodes that do not lead, and those that cannot write, do not show a key
+// once the newest frame they have applied is as late as its expiry; that only anticipates the record.
 type kvBucket struct {
 	owner    *Shard
 	stream   record.Stream
@@ -55,8 +56,8 @@ func KVBucketOf(namespace []byte) uint32 { return uint32(bucket(namespace)) % KV
 // KVStream is the stream that a bucket's changes are in.
 func KVStream(bucket uint32) record.Stream { return record.Stream{Topic: kvTopic, Partition: bucket} }
 
-// AppendKVKey encodes a key of a namespace as streams and trees have it: the order of keys is kept, and a namespace's are
-// together.
+// AppendKVKey encodes a key of a namespace as streams and trees have it: the order of keys is kept, and a namespace's
+// are together.
 func AppendKVKey(dst, namespace, key []byte) []byte {
 	dst = append(dst, namespace...)
 	dst = append(dst, 0)
@@ -135,8 +136,8 @@ func (s *Shard) KVTime() uint64 { return s.timeMs }
 // KVEnd is the end of what was applied of a bucket's stream. Any goroutine may ask.
 func (e *Engine) KVEnd(bucket uint32) uint64 { return e.kv[bucket].end.Load() }
 
-// KVList shows the keys of a namespace that begin with prefix and are above after, where that is not nil, in order, until
-// fn returns false. Live is false for those that are deleted, or due at now. Key is valid during the call.
+// KVList shows the keys of a namespace that begin with prefix and are above after, where that is not nil, in order,
+// until fn returns false. Live is false for those that are deleted, or due at now. Key is valid during the call.
 func (s *Shard) KVList(namespace, prefix, after []byte, now uint64, fn func(key []byte, e KVEntry, live bool) bool) {
 	full := AppendKVKey(nil, namespace, prefix)
 	from := full

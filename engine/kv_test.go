@@ -246,7 +246,10 @@ type kvModelChange struct {
 var kvNamespaces = []string{"a", "bb", "c.c"}
 
 func newKVModel(t *testing.T, seed uint64) *kvModel {
-	return &kvModel{model: newModel(t, seed), assigned: map[string]kvModelKey{}, visible: map[string]kvModelKey{}, counts: map[string]int{}}
+	return &kvModel{
+		model: newModel(t, seed), assigned: map[string]kvModelKey{}, visible: map[string]kvModelKey{},
+		counts: map[string]int{},
+	}
 }
 
 // decide notes a change.
@@ -466,7 +469,8 @@ func (m *kvModel) captureKV() {
 		m.partsAfter = len(m.w.frames)
 	}
 	shard := len(m.parts)
-	for pending := m.w.pending[shard]; len(pending) > 0 && pending[0].Index <= uint64(m.partsAfter); pending = m.w.pending[shard] {
+	for pending := m.w.pending[shard]; len(pending) > 0 &&
+		pending[0].Index <= uint64(m.partsAfter); pending = m.w.pending[shard] {
 		m.applyOne(shard)
 	}
 	capture := m.w.e.Shard(shard).Capture()

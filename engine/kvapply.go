@@ -32,7 +32,8 @@ func readKVHead(r *record.Record) (h kvHead, ok bool) {
 
 // applyKV applies a section of a bucket's stream.
 //
-// What does not follow from the state, a cas that is not the next one or the end of a key that is not there, is refused, because it was decided from another state.
+// What does not follow from the state, a cas that is not the next one or the end of a key that is not there, is
+// refused, because it was decided from another state.
 func (e *Engine) applyKV(f *record.Frame, sec *record.Section, live bool) error {
 	if sec.Type != record.SectionRecords || sec.Stream.Partition >= KVBuckets {
 		return fmt.Errorf("section type %d of the key-value store: %w", sec.Type, ErrDiverged)
@@ -73,7 +74,8 @@ func (k *kvBucket) apply(r *record.Record) error {
 	if namespace, _, valid := SplitKVKey(r.Key); !ok || !valid || KVBucketOf(namespace) != k.stream.Partition {
 		return record.ErrMalformed
 	}
-	before, had := k.tree.put(r.Key, kvItem{offset: k.next, cas: h.cas, expiry: h.expiry, size: uint32(len(r.Value)), dead: h.op != kvPut})
+	before, had := k.tree.put(r.Key,
+		kvItem{offset: k.next, cas: h.cas, expiry: h.expiry, size: uint32(len(r.Value)), dead: h.op != kvPut})
 	live := had && !before.dead
 	switch {
 	case had && h.cas != before.cas+1:
@@ -108,7 +110,8 @@ func (k *kvBucket) addTombstone() {
 	k.dead--
 }
 
-// clearPending forgets that the change at offset next was in flight. Changes are applied in the order in which they were decided, or not at all.
+// clearPending forgets that the change at offset next was in flight. Changes are applied in the order in which they
+// were decided, or not at all.
 func (k *kvBucket) clearPending() {
 	s := k.owner
 	if s.kvApplied == len(s.kvOrder) {

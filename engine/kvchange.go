@@ -16,13 +16,16 @@ type kvState struct {
 
 // kvPendingChange is the last change of a key that is in flight.
 //
-// What is in flight counts, so that puts which build on each other may follow each other without waiting. The last change of a key that is in flight is remembered by the key's hash, 128 bits of SHA-256 as for idempotency keys: two keys that collided would take each other's state for theirs.
+// What is in flight counts, so that puts which build on each other may follow each other without waiting. The last
+// change of a key that is in flight is remembered by the key's hash, 128 bits of SHA-256 as for idempotency keys: two
+// keys that collided would take each other's state for theirs.
 type kvPendingChange struct {
 	kvState
 	offset uint64
 }
 
-// kvPendingRef is one change in flight, in the order in which they were decided: a change that is applied need not be hashed again.
+// kvPendingRef is one change in flight, in the order in which they were decided: a change that is applied need not be
+// hashed again.
 type kvPendingRef struct {
 	hash   keyHash
 	offset uint64
@@ -44,8 +47,8 @@ type KVResult struct {
 }
 
 // KVPut gives a key a value with a record in b, which the caller has checked for room. full is AppendKVKey's, and the
-// value has at most KVValueBytesMax. It keeps neither and does not allocate but for the memory of new keys, later. Errors:
-// ErrCAS, ErrKVLimit.
+// value has at most KVValueBytesMax. It keeps neither and does not allocate but for the memory of new keys, later.
+// Errors: ErrCAS, ErrKVLimit.
 func (s *Shard) KVPut(b *record.Batch, bucket uint32, full, value []byte, opt KVOptions) (KVResult, error) {
 	k := s.kvBucket(bucket)
 	h := hashKey(full)
@@ -77,8 +80,8 @@ func (s *Shard) KVDelete(b *record.Batch, bucket uint32, full []byte, opt KVOpti
 	return KVResult{k.change(b, full, h, kvDelete, st.cas, 0, nil), true}, nil
 }
 
-// KVCurrent is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it counts
-// what is in flight, and logs the key's expiry in b if that is due.
+// KVCurrent is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it
+// counts what is in flight, and logs the key's expiry in b if that is due.
 func (s *Shard) KVCurrent(b *record.Batch, bucket uint32, full []byte) uint64 {
 	st := s.kvBucket(bucket).current(b, full, hashKey(full))
 	return st.shown()

@@ -19,7 +19,8 @@ type capturedKV struct {
 
 // captureKV is an extension's capture.
 //
-// A capture holds snapshots of the trees, which cost nothing; keys are encoded in their order, each as what it does not share with the one before.
+// A capture holds snapshots of the trees, which cost nothing; keys are encoded in their order, each as what it does not
+// share with the one before.
 func captureKV(e *Engine, owner *Shard) capturedExtension {
 	var all []capturedKV
 	for i := range e.kv {
@@ -44,7 +45,8 @@ func (k *kvBucket) capture() capturedKV {
 //
 //	extension    buckets u32 | bucket …, by rising numbers; those that nothing has happened to are left out
 //	bucket       number u32 | as_of u64 | next u64 | base u64 | keys u64 | key …
-//	key          varint shared << 1 | dead | varint rest_size | rest | varint next - offset | varint cas | varint expiry_ms | varint size
+//	key          varint shared << 1 | dead | varint rest_size | rest | varint next - offset | varint cas |
+//	             varint expiry_ms | varint size
 //	             dead: neither expiry_ms nor size
 //
 // rest and shared make the key with its namespace, as in the stream.

@@ -42,9 +42,10 @@ func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
 
 // KVAlive tells which records of the buckets' streams are wanted. It never changes.
 //
-// Only a key's present value is wanted. What deletions and expiries leave behind is in the checkpoints. It is computed from snapshots of the trees, away from the loops, into one sorted list of offsets per bucket: 8 bytes a
-// key for as long as it is used. What is behind a snapshot counts as wanted. Nothing comes to life again, so a
-// list that is old errs on the safe side.
+// Only a key's present value is wanted. What deletions and expiries leave behind is in the checkpoints. It is computed
+// from snapshots of the trees, away from the loops, into one sorted list of offsets per bucket: 8 bytes a key for as
+// long as it is used. What is behind a snapshot counts as wanted. Nothing comes to life again, so a list that is old
+// errs on the safe side.
 type KVAlive struct {
 	next    [KVBuckets]uint64 // what it knows of each stream ends here
 	offsets [KVBuckets][]uint64

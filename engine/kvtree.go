@@ -13,15 +13,16 @@ import (
 //	            ┌ separators, children ┐          kvNode.children
 //	     ┌──────┴───┐              ┌───┴──────┐
 //	┌ items ┬ keys ┐        ┌ items ┬ keys ┐       items: 32 bytes each, without pointers
-//	└───────┴──────┘        └───────┴──────┘       keys:  what all keys of the leaf begin with | the rest of each, on end
+//	└───────┴──────┘        └───────┴──────┘       keys:  the leaf's common prefix | the rest of each, on end
 //
 // One structure looks up, lists in order, and finds what is due. A hash table would look up in one step instead of
-// four or five, and would need a second copy of every key, or a sort of ten million, to list by prefix. Measured with ten
-// million keys of 16 bytes: BenchmarkKVTree in kvtree_test.go.
+// four or five, and would need a second copy of every key, or a sort of ten million, to list by prefix. Measured with
+// ten million keys of 16 bytes: BenchmarkKVTree in kvtree_test.go.
 //
 // Every child is listed with the minimum over its items of two numbers: when the next key expires, and where in
-// the stream the oldest deleted key was deleted. So the next key of either kind is found on the way down, without a heap or a list
-// beside the tree that would have to name keys again. A change updates the minimum of the nodes on its way only.
+// the stream the oldest deleted key was deleted. So the next key of either kind is found on the way down, without a
+// heap or a list beside the tree that would have to name keys again. A change updates the minimum of the nodes on its
+// way only.
 //
 // Snapshots cost nothing: snapshot hands out the root and begins an epoch, and a node that is older than the tree's
 // epoch is copied before it is changed. Nodes of a snapshot never change, so any goroutine may walk them.
@@ -72,7 +73,8 @@ type kvNode struct {
 	mins     kvMins
 }
 
-// kvChild is a child and what its parent knows of it. Keys in it are not below sep, which the first child's has no use for.
+// kvChild is a child and what its parent knows of it. Keys in it are not below sep, which the first child's has no use
+// for.
 type kvChild struct {
 	sep  string
 	head uint64 // of sep, behind what all separators of the parent begin with
@@ -119,7 +121,8 @@ func (t *kvTree) put(key []byte, it kvItem) (before kvItem, had bool) {
 	if right != nil {
 		left := t.root
 		t.root = &kvNode{epoch: t.epoch, children: make([]kvChild, 0, kvChildrenStep)}
-		t.root.children = append(t.root.children, kvChild{node: left, mins: left.mins}, kvChild{sep: sep, node: right, mins: right.mins})
+		t.root.children = append(t.root.children, kvChild{node: left, mins: left.mins},
+			kvChild{sep: sep, node: right, mins: right.mins})
 		t.root.separate()
 		t.root.refresh()
 	}
@@ -306,7 +309,8 @@ func (t *kvTree) cut(n *kvNode, key []byte) {
 // have left does not consist of nearly empty leaves.
 func (t *kvTree) join(n *kvNode, i int) {
 	a, b := n.children[i].node, n.children[i+1].node
-	if a.children != nil || b.children != nil || len(a.items)+len(b.items) > kvLeafItems/2 || len(a.keys)+len(b.keys) > kvLeafBytes/2 {
+	if a.children != nil || b.children != nil || len(a.items)+len(b.items) > kvLeafItems/2 ||
+		len(a.keys)+len(b.keys) > kvLeafBytes/2 {
 		return
 	}
 	w := &t.writers[0]
@@ -566,7 +570,8 @@ func (w *kvLeafWriter) at(i int) []byte {
 	return w.full[from:w.ends[i]]
 }
 
-// leaf makes the leaf, of exactly the memory that it needs, with at most so many bytes in common, and empties the writer.
+// leaf makes the leaf, of exactly the memory that it needs, with at most so many bytes in common, and empties the
+// writer.
 func (w *kvLeafWriter) leaf(epoch uint64, most int) *kvNode {
 	n := &kvNode{items: make([]kvItem, len(w.items)), epoch: epoch}
 	copy(n.items, w.items)

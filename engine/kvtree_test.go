@@ -75,7 +75,8 @@ func randomTreeKey(rng *rand.Rand) string {
 	case 2:
 		return string([]byte{byte(rng.IntN(3)), byte(rng.IntN(256)), byte(rng.IntN(4))}[:1+rng.IntN(3)])
 	case 3:
-		return "long\x00" + string(bytes.Repeat([]byte{'a' + byte(rng.IntN(3))}, 1+rng.IntN(1000))) + fmt.Sprint(rng.IntN(50))
+		return "long\x00" + string(bytes.Repeat([]byte{'a' + byte(rng.IntN(3))}, 1+rng.IntN(1000))) +
+			fmt.Sprint(rng.IntN(50))
 	}
 	return fmt.Sprintf("ns\x00%x", rng.IntN(2000))
 }
@@ -149,7 +150,10 @@ func (m *treeModel) scan(rng *rand.Rand) {
 	from := randomTreeKey(rng)
 	at, _ := slices.BinarySearch(keys, from)
 	var got []string
-	m.tree.ascend([]byte(from), func(key []byte, _ *kvItem) bool { got = append(got, string(key)); return len(got) < 100 })
+	m.tree.ascend([]byte(from), func(key []byte, _ *kvItem) bool {
+		got = append(got, string(key))
+		return len(got) < 100
+	})
 	if want := keys[at:min(len(keys), at+100)]; !slices.Equal(got, want) {
 		m.t.Fatalf("from %q: %q, want %q", from, got, want)
 	}

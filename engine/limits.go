@@ -4,7 +4,8 @@ import "ayder/internal/record"
 
 // Limits of topics, partitions and what belongs to them.
 //
-// Limits on a request are checked before anything is logged. What was logged is applied by every later version, even if a limit has been lowered since.
+// Limits on a request are checked before anything is logged. What was logged is applied by every later version, even if
+// a limit has been lowered since.
 const (
 	NameBytesMax        = 249       // a topic's or a group's name
 	TopicPartitionsMax  = 1024      // partitions of one topic
@@ -88,8 +89,8 @@ const (
 	kvChildren       = 64                               // children of an inner node
 	kvChildrenFill   = 56                               // children of an inner node that a checkpoint is restored to
 	kvKeysMax        = 1 << 28                          // keys that live in one bucket
-	kvDeadMax        = 1 << 14                          // deleted keys whose cas one bucket remembers: 64 MB of heap in all 64 with short keys
-	kvSectionRecords = 64                               // changes in one section: whoever reads one of them passes over those before it
+	kvDeadMax        = 1 << 14                          // tombstones per bucket: 64 MB in all 64, with short keys
+	kvSectionRecords = 64                               // changes per section: reading one skips those before it
 	kvOrderMin       = 1024                             // changes that were applied before their list is shortened
 	kvKeyBytesMin    = 5                                // a key in a checkpoint
 	kvKeyTypical     = 32                               // bytes of a key in a checkpoint, to begin with

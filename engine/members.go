@@ -11,7 +11,9 @@ import (
 
 // Change is the result of a command about a coordinated group. With neither field set it is as was asked.
 //
-// Commands about groups are idempotent: nothing is logged if the group is already as asked, and if one of its commands is in flight the caller waits for that batch and asks again. Once nothing changes, the caller reads its answer off the Membership, so an answer never shows anything uncommitted.
+// Commands about groups are idempotent: nothing is logged if the group is already as asked, and if one of its commands
+// is in flight the caller waits for that batch and asks again. Once nothing changes, the caller reads its answer off
+// the Membership, so an answer never shows anything uncommitted.
 type Change struct {
 	Made    *record.Batch // the command is there: ask again when that is done
 	Pending *record.Batch // another command is in flight there: ask again when that is done
@@ -87,11 +89,15 @@ func (s *Shard) JoinGroup(open Opener, group []byte, m Member) (Change, error) {
 	}
 	old := g.get(group)
 	if old != nil {
-		if _, have := old.Member([]byte(m.ID)); have != nil && have.SessionMs == m.SessionMs && slices.Equal(have.Topics, m.Topics) {
+		if _, have := old.Member([]byte(m.ID)); have != nil && have.SessionMs == m.SessionMs &&
+			slices.Equal(have.Topics, m.Topics) {
 			return Change{}, nil
 		}
 	}
-	c := membersCommand{kind: membersJoin, group: string(group), sessionMs: m.SessionMs, members: []string{m.ID}, topics: s.sizes(m.Topics)}
+	c := membersCommand{
+		kind: membersJoin, group: string(group), sessionMs: m.SessionMs, members: []string{m.ID},
+		topics: s.sizes(m.Topics),
+	}
 	if !g.admits(old, &c) {
 		return Change{}, ErrMemberLimit
 	}
@@ -116,7 +122,8 @@ func (g *memberships) admits(old *Membership, c *membersCommand) bool {
 			}
 		}
 	}
-	return members < groupMembersMax && topics <= GroupTopicsMax && (old != nil || len(g.list) < coordinatedGroupsMax) &&
+	return members < groupMembersMax && topics <= GroupTopicsMax &&
+		(old != nil || len(g.list) < coordinatedGroupsMax) &&
 		g.members < membersTotalMax && g.partitions+more <= sharesTotalMax
 }
 
@@ -142,8 +149,8 @@ func (s *Shard) LeaveGroup(open Opener, group []byte, members []string) (Change,
 	return s.change(open, old, &c)
 }
 
-// Acknowledge notes that a member knows the group as it was in generation, and so has stopped handling what it had lost by
-// then. Errors: ErrNoMember; ErrFenced where the group has not seen that generation; those of open.
+// Acknowledge notes that a member knows the group as it was in generation, and so has stopped handling what it had lost
+// by then. Errors: ErrNoMember; ErrFenced where the group has not seen that generation; those of open.
 func (s *Shard) Acknowledge(open Opener, group, member []byte, generation uint64) (Change, error) {
 	g := s.memberships()
 	if p := g.pending[string(group)]; p != nil {
@@ -162,7 +169,9 @@ func (s *Shard) Acknowledge(open Opener, group, member []byte, generation uint64
 	case !m.acknowledges(i, generation):
 		return Change{}, nil
 	}
-	c := membersCommand{kind: membersAcknowledge, group: string(group), acknowledged: generation, members: []string{have.ID}}
+	c := membersCommand{
+		kind: membersAcknowledge, group: string(group), acknowledged: generation, members: []string{have.ID},
+	}
 	return s.change(open, m, &c)
 }
 
@@ -326,7 +335,8 @@ func (c *membersCommand) validate() error {
 	ok := false
 	switch c.kind {
 	case membersJoin:
-		ok = len(c.members) == 1 && len(c.topics) > 0 && len(c.topics) <= GroupTopicsMax && c.sessionMs >= SessionMsMin && c.sessionMs <= SessionMsMax
+		ok = len(c.members) == 1 && len(c.topics) > 0 && len(c.topics) <= GroupTopicsMax &&
+			c.sessionMs >= SessionMsMin && c.sessionMs <= SessionMsMax
 	case membersLeave:
 		ok = len(c.members) > 0 && len(c.topics) == 0
 	case membersAcknowledge:
@@ -335,7 +345,8 @@ func (c *membersCommand) validate() error {
 		ok = len(c.members) == 0 && len(c.topics) > 0
 	}
 	if !ok {
-		return fmt.Errorf("kind %d with %d members and %d topics: %w", c.kind, len(c.members), len(c.topics), record.ErrMalformed)
+		return fmt.Errorf("kind %d with %d members and %d topics: %w",
+			c.kind, len(c.members), len(c.topics), record.ErrMalformed)
 	}
 	return nil
 }

@@ -26,7 +26,8 @@ func (e *Engine) applyMembers(f *record.Frame, sec *record.Section, live bool) e
 		generation = old.generation
 	}
 	if generation != sec.Base || generation >= f.Index || sec.Stream != (record.Stream{}) {
-		return fmt.Errorf("group %q at generation %d has a command for %d: %w", c.group, generation, sec.Base, ErrDiverged)
+		return fmt.Errorf("group %q at generation %d has a command for %d: %w",
+			c.group, generation, sec.Base, ErrDiverged)
 	}
 	next := &Membership{name: c.group}
 	if old != nil {

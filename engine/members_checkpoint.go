@@ -167,7 +167,8 @@ func (m *Membership) restoreTopic(d *decoder) error {
 		return fmt.Errorf("topic %q number %d of %d partitions", t.name, t.id, partitions)
 	}
 	for range partitions {
-		t.shares = append(t.shares, share{owner: int32(int16(d.u16())), target: int32(int16(d.u16())), since: d.u64(), moved: d.u64()})
+		t.shares = append(t.shares,
+			share{owner: int32(int16(d.u16())), target: int32(int16(d.u16())), since: d.u64(), moved: d.u64()})
 	}
 	m.topics = append(m.topics, t)
 	return nil

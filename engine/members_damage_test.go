@@ -91,7 +91,9 @@ func TestImpossibleGroupsAreErrors(t *testing.T) {
 
 // What the log says of members and offsets, but cannot be.
 func TestGroupCommandsThatDoNotFollow(t *testing.T) {
-	join := membersCommand{kind: membersJoin, group: "g", sessionMs: 1000, members: []string{"a"}, topics: []topicSize{{"t", 1, 1}}}
+	join := membersCommand{
+		kind: membersJoin, group: "g", sessionMs: 1000, members: []string{"a"}, topics: []topicSize{{"t", 1, 1}},
+	}
 	with := func(edit func(c *membersCommand)) []byte {
 		c := join
 		edit(&c)
@@ -106,24 +108,72 @@ func TestGroupCommandsThatDoNotFollow(t *testing.T) {
 		base   uint64
 		body   []byte
 	}{
-		"generation":       {record.SectionGroupMembers, record.Stream{}, 1, good},
-		"stream":           {record.SectionGroupMembers, record.Stream{Topic: 1}, 0, good},
-		"empty":            {record.SectionGroupMembers, record.Stream{}, 0, nil},
-		"too long":         {record.SectionGroupMembers, record.Stream{}, 0, append(bytes.Clone(good), 0)},
-		"too short":        {record.SectionGroupMembers, record.Stream{}, 0, good[:len(good)-1]},
-		"reserved":         {record.SectionGroupMembers, record.Stream{}, 0, long},
-		"kind":             {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.kind = 5 })},
-		"group":            {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.group = "" })},
-		"member":           {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.members = []string{"/"} })},
-		"two join":         {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.members = []string{"a", "b"} })},
-		"session":          {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.sessionMs = 10 })},
-		"topics' order":    {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.topics = []topicSize{{"u", 1, 1}, {"t", 2, 1}} })},
-		"topic":            {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.topics = []topicSize{{"", 1, 1}} })},
-		"too many parts":   {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.topics = []topicSize{{"t", 1, 9999}} })},
-		"parts of nothing": {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.topics = []topicSize{{"t", 0, 1}} })},
-		"leaves nothing":   {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.kind, c.topics = membersLeave, nil })},
-		"acknowledges":     {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.kind, c.topics = membersAcknowledge, nil })},
-		"nobody's topic":   {record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.kind, c.members = membersTopics, nil })},
+		"generation": {record.SectionGroupMembers, record.Stream{}, 1, good},
+		"stream":     {record.SectionGroupMembers, record.Stream{Topic: 1}, 0, good},
+		"empty":      {record.SectionGroupMembers, record.Stream{}, 0, nil},
+		"too long":   {record.SectionGroupMembers, record.Stream{}, 0, append(bytes.Clone(good), 0)},
+		"too short":  {record.SectionGroupMembers, record.Stream{}, 0, good[:len(good)-1]},
+		"reserved":   {record.SectionGroupMembers, record.Stream{}, 0, long},
+		"kind": {
+			record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.kind = 5 }),
+		},
+		"group": {
+			record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.group = "" }),
+		},
+		"member": {
+			record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.members = []string{"/"} }),
+		},
+		"two join": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.members = []string{"a", "b"} }),
+		},
+		"session": {
+			record.SectionGroupMembers, record.Stream{}, 0, with(func(c *membersCommand) { c.sessionMs = 10 }),
+		},
+		"topics' order": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.topics = []topicSize{{"u", 1, 1}, {"t", 2, 1}} }),
+		},
+		"topic": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.topics = []topicSize{{"", 1, 1}} }),
+		},
+		"too many parts": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.topics = []topicSize{{"t", 1, 9999}} }),
+		},
+		"parts of nothing": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.topics = []topicSize{{"t", 0, 1}} }),
+		},
+		"leaves nothing": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.kind, c.topics = membersLeave, nil }),
+		},
+		"acknowledges": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.kind, c.topics = membersAcknowledge, nil }),
+		},
+		"nobody's topic": {
+			record.SectionGroupMembers,
+			record.Stream{},
+			0,
+			with(func(c *membersCommand) { c.kind, c.members = membersTopics, nil }),
+		},
 		"reset above":      {record.SectionGroupReset, record.Stream{Topic: 1}, 1, []byte("g")},
 		"reset of nobody":  {record.SectionGroupReset, record.Stream{Topic: 1}, 0, nil},
 		"delete of nobody": {record.SectionGroupDelete, record.Stream{Topic: 1}, 0, nil},

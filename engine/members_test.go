@@ -21,7 +21,8 @@ func (w *world) coordinator() *Shard { return w.e.Shard(CatalogueShard) }
 func (w *world) join(group, id string, topics ...string) {
 	w.t.Helper()
 	slices.Sort(topics)
-	if _, err := w.coordinator().JoinGroup(w.opener(), []byte(group), Member{ID: id, SessionMs: 5000, Topics: topics}); err != nil {
+	if _, err := w.coordinator().JoinGroup(w.opener(), []byte(group),
+		Member{ID: id, SessionMs: 5000, Topics: topics}); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -94,7 +95,8 @@ func TestPartitionMovesAfterItsOwnerHasAcknowledged(t *testing.T) {
 	w.join("g", "b", "t")
 	w.wantHas("g", "a", "t/0", "t/1")
 	w.wantHas("g", "b")
-	if c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), first); c != (Change{}) || err != nil {
+	if c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), first); c != (Change{}) ||
+		err != nil {
 		t.Fatal("a generation from before the loss acknowledges it:", c, err)
 	}
 	if w.acknowledge("g", "b") {
@@ -123,7 +125,8 @@ func TestLostAndGivenBack(t *testing.T) {
 	w.wantHas("g", "a", "t/0", "t/1")
 	w.join("g", "c", "t")
 	w.wantHas("g", "a", "t/0")
-	if c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), lost); c != (Change{}) || err != nil {
+	if c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), lost); c != (Change{}) ||
+		err != nil {
 		t.Fatal("the acknowledgement of the first loss counts for the second:", c, err)
 	}
 	w.acknowledge("g", "a")
@@ -136,7 +139,8 @@ func TestFence(t *testing.T) {
 	p0, p1 := t1.Partition(0).Stream(), t1.Partition(1).Stream()
 	fence := func(id string, generation uint64, s record.Stream, want error) {
 		t.Helper()
-		if err := w.coordinator().Membership([]byte("g")).Fence([]byte(id), generation, s); !errors.Is(err, want) || want == nil && err != nil {
+		if err := w.coordinator().Membership([]byte("g")).Fence([]byte(id), generation, s); !errors.Is(err, want) ||
+			want == nil && err != nil {
 			t.Fatalf("%s at %d: %v, want %v", id, generation, err, want)
 		}
 	}
@@ -180,7 +184,8 @@ func TestTopicsComeAndGrow(t *testing.T) {
 	w.commit()
 	w.wantHas("g", "a", "later/0", "later/1")
 	m = w.coordinator().Membership([]byte("g"))
-	if c, err := w.coordinator().RefreshGroup(w.opener(), m); c != (Change{}) || err != nil || w.coordinator().Outdated(m) {
+	if c, err := w.coordinator().RefreshGroup(w.opener(), m); c != (Change{}) || err != nil ||
+		w.coordinator().Outdated(m) {
 		t.Fatal("outdated without a reason", c, err)
 	}
 }
@@ -212,7 +217,8 @@ func TestOneCommandOfAGroupAtATime(t *testing.T) {
 	if err != nil || c.Made != b {
 		t.Fatal(c, err)
 	}
-	if c, err := s.JoinGroup(w.opener(), []byte("g"), Member{ID: "b", SessionMs: 1000, Topics: []string{"t"}}); err != nil || c.Pending != b {
+	if c, err := s.JoinGroup(w.opener(), []byte("g"),
+		Member{ID: "b", SessionMs: 1000, Topics: []string{"t"}}); err != nil || c.Pending != b {
 		t.Fatal(c, err)
 	}
 	if c, err := s.LeaveGroup(w.opener(), []byte("g"), []string{"a"}); c.Pending != b || err != nil {
@@ -259,7 +265,8 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 	for i := range groupMembersMax {
 		w.join("g", fmt.Sprintf("m%03d", i), "t")
 	}
-	if _, err := w.coordinator().JoinGroup(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}}); err != ErrMemberLimit {
+	if _, err := w.coordinator().JoinGroup(w.opener(), []byte("g"),
+		Member{"one-more", 1000, []string{"t"}}); err != ErrMemberLimit {
 		t.Fatal(err)
 	}
 	w.join("g", "m000", "u") // who is in already may change
@@ -458,7 +465,8 @@ func (g *groupWalk) balanced(m *Membership) {
 	for i, c := range g.clients {
 		handled += len(c.handles)
 		for _, d := range g.clients[:i] {
-			if c.alive && d.alive && slices.Equal(c.topics, d.topics) && max(len(c.handles)-len(d.handles), len(d.handles)-len(c.handles)) > 1 {
+			if c.alive && d.alive && slices.Equal(c.topics, d.topics) &&
+				max(len(c.handles)-len(d.handles), len(d.handles)-len(c.handles)) > 1 {
 				g.t.Fatalf("%s has %d, %s has %d", c.id, len(c.handles), d.id, len(d.handles))
 			}
 		}

@@ -17,7 +17,9 @@ type Member struct {
 
 // Membership is a coordinated group at one moment. It never changes.
 //
-// Each command makes the next one, whose generation is the index of the command's frame: it rises with every change, and never repeats, not even when a group ends and another of its name begins. So an empty group needs no memory of its own, and a member of long ago is told from one of today.
+// Each command makes the next one, whose generation is the index of the command's frame: it rises with every change,
+// and never repeats, not even when a group ends and another of its name begins. So an empty group needs no memory of
+// its own, and a member of long ago is told from one of today.
 //
 // Nothing here reads the catalogue. How many partitions a topic has is carried in the commands, by the node that
 // decides, because checkpoints capture shards at different moments: a replayed command must not see a topic that was
@@ -59,7 +61,8 @@ const nobody int32 = -1
 
 // memberships are all coordinated groups. They belong to the loop of the catalogue's shard.
 //
-// A group has one command in flight at a time; whoever comes meanwhile waits for that batch and decides by what was applied. Deciding ahead of the log would be faster and need all of this twice.
+// A group has one command in flight at a time; whoever comes meanwhile waits for that batch and decides by what was
+// applied. Deciding ahead of the log would be faster and need all of this twice.
 type memberships struct {
 	places     map[string]int // of a name in list
 	list       []*Membership  // in no particular order
@@ -122,7 +125,9 @@ func (m *Membership) Members() []Member { return m.members }
 
 // Member returns the member of that ID and its number, nil if there is none.
 func (m *Membership) Member(id []byte) (int, *Member) {
-	i, ok := slices.BinarySearchFunc(m.members, id, func(a Member, b []byte) int { return cmp.Compare(a.ID, string(b)) })
+	i, ok := slices.BinarySearchFunc(m.members, id, func(a Member, b []byte) int {
+		return cmp.Compare(a.ID, string(b))
+	})
 	if !ok {
 		return 0, nil
 	}
@@ -225,7 +230,9 @@ func (m *Membership) size() (n int) {
 
 // topic finds a topic by its name.
 func (m *Membership) topic(name string) (at int, ok bool) {
-	return slices.BinarySearchFunc(m.topics, name, func(t sharedTopic, name string) int { return strings.Compare(t.name, name) })
+	return slices.BinarySearchFunc(m.topics, name, func(t sharedTopic, name string) int {
+		return strings.Compare(t.name, name)
+	})
 }
 
 // clone returns a copy that may be changed.

@@ -8,8 +8,9 @@ import (
 	"ayder/internal/record"
 )
 
-// The steps of the random walk that concern pipelines. In the model a pipeline is the list of everything that it has read, and what it
-// would remember is the text of the last few pages: a state and a journal are good if the same text comes of them.
+// The steps of the random walk that concern pipelines. In the model a pipeline is the list of everything that it has
+// read, and what it would remember is the text of the last few pages: a state and a journal are good if the same text
+// comes of them.
 
 type modelPipes struct {
 	byName   map[string]*modelPipe
@@ -53,7 +54,9 @@ func (mp *modelPipe) remembers(pages []modelPage) string {
 func (m *model) pipeline() {
 	name := fmt.Sprint("pipe", m.rng.IntN(3))
 	if m.pipes.byName == nil {
-		m.pipes = modelPipes{byName: map[string]*modelPipe{}, creating: map[string]*record.Batch{}, deleting: map[string]*record.Batch{}}
+		m.pipes = modelPipes{
+			byName: map[string]*modelPipe{}, creating: map[string]*record.Batch{}, deleting: map[string]*record.Batch{},
+		}
 	}
 	if m.rng.IntN(4) == 0 {
 		m.deletePipeline(name)
@@ -92,7 +95,9 @@ func (m *model) pipeline() {
 	m.later(b, func(uint64) {
 		delete(m.pipes.creating, name)
 		m.pipes.lastID++
-		m.pipes.byName[name] = &modelPipe{id: m.pipes.lastID, into: into.partitions[number], topic: into, from: from.id, start: spec.Inputs[0].Start}
+		m.pipes.byName[name] = &modelPipe{
+			id: m.pipes.lastID, into: into.partitions[number], topic: into, from: from.id, start: spec.Inputs[0].Start,
+		}
 	})
 }
 
@@ -161,7 +166,8 @@ func (m *model) stepPipeline() {
 	}
 	pg.To = pg.From + 1 + uint64(m.rng.IntN(4))
 	step.PipelineRead = pages(pg.PipelinePage)
-	if g := m.w.e.Shard(p.Shard()).PipelineProgress(p, mp.id); m.rng.IntN(4) == 0 || len(g.Journal)+g.InFlight >= PipelineJournalMax {
+	if g := m.w.e.Shard(p.Shard()).PipelineProgress(p, mp.id); m.rng.IntN(4) == 0 ||
+		len(g.Journal)+g.InFlight >= PipelineJournalMax {
 		step.HasState, step.State = true, []byte(mp.remembers(append(all, pg)))
 	}
 	b := m.w.open[p.Shard()]
@@ -211,8 +217,10 @@ func (m *model) checkPipelines() {
 		for _, pg := range mp.applied {
 			rows, lost = rows+pg.rows, lost+pg.lost
 		}
-		if g.Steps != uint64(len(mp.applied)) || g.Rows != uint64(rows) || g.Lost != lost || g.InFlight != len(mp.pending) || len(g.Journal) > len(mp.applied) {
-			m.fail("pipeline %s: %+v, want %d steps, %d rows, %d lost, %d in flight", name, g, len(mp.applied), rows, lost, len(mp.pending))
+		if g.Steps != uint64(len(mp.applied)) || g.Rows != uint64(rows) || g.Lost != lost ||
+			g.InFlight != len(mp.pending) || len(g.Journal) > len(mp.applied) {
+			m.fail("pipeline %s: %+v, want %d steps, %d rows, %d lost, %d in flight",
+				name, g, len(mp.applied), rows, lost, len(mp.pending))
 		}
 		journal := mp.applied[len(mp.applied)-len(g.Journal):]
 		for i := range journal {
@@ -220,8 +228,10 @@ func (m *model) checkPipelines() {
 				m.fail("pipeline %s: page %d of the journal is %+v, want %+v", name, i, g.Journal[i], journal[i])
 			}
 		}
-		if before := mp.applied[:len(mp.applied)-len(g.Journal)]; len(before) > 0 && string(g.State) != mp.remembers(before) {
-			m.fail("pipeline %s: remembers %q before the journal's %d pages, want %q", name, g.State, len(journal), mp.remembers(before))
+		if before := mp.applied[:len(mp.applied)-len(g.Journal)]; len(before) > 0 &&
+			string(g.State) != mp.remembers(before) {
+			m.fail("pipeline %s: remembers %q before the journal's %d pages, want %q",
+				name, g.State, len(journal), mp.remembers(before))
 		}
 		for _, pg := range mp.applied {
 			at := pg.To

@@ -198,7 +198,8 @@ func (tp *modelTopic) grow(partitions uint32) {
 	tp.spec.Partitions = partitions
 	for i := uint32(len(tp.partitions)); i < partitions; i++ {
 		tp.partitions = append(tp.partitions, &modelPartition{
-			topic: tp.spec.Name, number: i, pendingKeys: map[string]inFlight{}, committed: map[string]uint64{}, pending: map[string]inFlight{},
+			topic: tp.spec.Name, number: i, pendingKeys: map[string]inFlight{}, committed: map[string]uint64{},
+			pending: map[string]inFlight{},
 		})
 	}
 }
@@ -246,7 +247,9 @@ func (m *model) produce(count int) {
 }
 
 // expect is the answer by the rules.
-func (m *model) expect(mp *modelPartition, b *record.Batch, shard int, key string, count uint32, opt ProduceOptions) (Append, error) {
+func (m *model) expect(
+	mp *modelPartition, b *record.Batch, shard int, key string, count uint32, opt ProduceOptions,
+) (Append, error) {
 	if f, ok := mp.pendingKeys[key]; ok && key != "" {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, nil
 	}
@@ -367,7 +370,8 @@ func (m *model) resetOrDelete() {
 	}
 }
 
-// members has somebody join, leave or acknowledge. What that does is groupWalk's to say; here it is among everything else.
+// members has somebody join, leave or acknowledge. What that does is groupWalk's to say; here it is among everything
+// else.
 func (m *model) members() {
 	group, id := []byte(fmt.Sprint("group", m.rng.IntN(3))), fmt.Sprint("member", m.rng.IntN(4))
 	s, open := m.w.coordinator(), m.w.opener()
@@ -375,7 +379,8 @@ func (m *model) members() {
 	var err error
 	switch n := m.rng.IntN(10); {
 	case n < 4 || g == nil:
-		_, err = s.JoinGroup(open, group, Member{ID: id, SessionMs: 1000, Topics: []string{fmt.Sprint("topic", m.rng.IntN(6)), "topic7"}})
+		_, err = s.JoinGroup(open, group,
+			Member{ID: id, SessionMs: 1000, Topics: []string{fmt.Sprint("topic", m.rng.IntN(6)), "topic7"}})
 	case n < 5:
 		_, err = s.LeaveGroup(open, group, []string{id})
 	case n < 7:
@@ -449,7 +454,8 @@ func (m *model) capture() {
 		m.partsAfter = len(m.w.frames)
 	}
 	shard := len(m.parts)
-	for pending := m.w.pending[shard]; len(pending) > 0 && pending[0].Index <= uint64(m.partsAfter); pending = m.w.pending[shard] {
+	for pending := m.w.pending[shard]; len(pending) > 0 &&
+		pending[0].Index <= uint64(m.partsAfter); pending = m.w.pending[shard] {
 		m.apply(shard)
 	}
 	m.parts = append(m.parts, m.w.e.Shard(shard).AppendCheckpoint(nil))
@@ -525,9 +531,11 @@ func (m *model) check() {
 		}
 		for i, mp := range tp.partitions {
 			p := got.Partition(uint32(i))
-			if p.Next() != uint64(len(mp.visible)) || p.Assigned() != uint64(len(mp.assigned)) || p.Floor() != mp.floor ||
+			if p.Next() != uint64(len(mp.visible)) || p.Assigned() != uint64(len(mp.assigned)) ||
+				p.Floor() != mp.floor ||
 				p.Bytes() != mp.bytes(mp.floor, p.Next()) || p.Messages() != p.Next()-mp.floor {
-				m.fail("%s/%d: floor %d next %d assigned %d bytes %d", name, i, p.Floor(), p.Next(), p.Assigned(), p.Bytes())
+				m.fail("%s/%d: floor %d next %d assigned %d bytes %d",
+					name, i, p.Floor(), p.Next(), p.Assigned(), p.Bytes())
 			}
 			if want := tp.own[uint32(i)].or(tp.policy()).or(m.every); m.w.e.Retention(got, uint32(i)) != want {
 				m.fail("%s/%d: retention %+v, want %+v", name, i, m.w.e.Retention(got, uint32(i)), want)

@@ -103,7 +103,10 @@ func (m *model) growTopic(name string, n uint32) {
 }
 
 func (m *model) setRetention(name string) {
-	u := RetentionUpdate{Scope: RetentionScope(m.rng.IntN(3)), Topic: []byte(name), SetTTL: m.rng.IntN(2) == 0, SetMaxBytes: m.rng.IntN(2) == 0}
+	u := RetentionUpdate{
+		Scope: RetentionScope(m.rng.IntN(3)), Topic: []byte(name), SetTTL: m.rng.IntN(2) == 0,
+		SetMaxBytes: m.rng.IntN(2) == 0,
+	}
 	u.TTLMs, u.MaxBytes = uint64(m.rng.IntN(3)*400), uint64(m.rng.IntN(3)*1000)
 	tp, wantErr := m.topics[name], error(nil)
 	switch {
@@ -116,7 +119,8 @@ func (m *model) setRetention(name string) {
 		}
 	}
 	b := m.w.open[CatalogueShard]
-	if err := m.w.e.Shard(CatalogueShard).SetRetention(b, &u); !errors.Is(err, wantErr) || wantErr == nil && err != nil {
+	if err := m.w.e.Shard(CatalogueShard).SetRetention(b, &u); !errors.Is(err, wantErr) ||
+		wantErr == nil && err != nil {
 		m.fail("retention %+v: %v, want %v", u, err, wantErr)
 	}
 	if wantErr != nil {
@@ -224,6 +228,7 @@ func (m *model) checkExpired(mp *modelPartition, at Mark, now uint64, p Policy) 
 	old := p.TTLMs > 0 && now-mp.times[at.Offset-1] >= p.TTLMs
 	much := p.MaxBytes > 0 && mp.bytes(at.Offset-1, next) > p.MaxBytes-min(p.MaxBytes, 2*indexBytesMin)
 	if !old && !much {
-		m.fail("%s/%d: floor at %+v: the newest message that goes is %d ms old, and %d bytes follow; %+v", mp.topic, mp.number, at, now-mp.times[at.Offset-1], mp.bytes(at.Offset, next), p)
+		m.fail("%s/%d: floor at %+v: the newest message that goes is %d ms old, and %d bytes follow; %+v",
+			mp.topic, mp.number, at, now-mp.times[at.Offset-1], mp.bytes(at.Offset, next), p)
 	}
 }

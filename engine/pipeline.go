@@ -15,9 +15,10 @@ import (
 // PipelineInput is one side of what a pipeline reads.
 type PipelineInput struct {
 	Topic     uint32
-	Partition uint32   // where it is not All
-	All       bool     // all partitions, those to come included
-	Start     []uint64 // offsets where reading begins: of partitions 0, 1, … of All, else of Partition alone. Others are read from offset 0
+	Partition uint32 // where it is not All
+	All       bool   // all partitions, those to come included
+	// Start is where reading begins: in partitions 0, 1, … with All, else in Partition alone. Others begin at 0.
+	Start []uint64
 }
 
 // start is where reading of a partition begins.
@@ -36,8 +37,9 @@ func (in *PipelineInput) reads(partition uint32) bool { return in.All || in.Part
 
 // PipelineSpec is what a pipeline is created with.
 //
-// Topics are bound by id when a pipeline is created: another topic of the same name is not what it reads or writes. Where reading
-// begins is fixed then, too, so that a pipeline that has not made a step yet begins at the same place on every node.
+// Topics are bound by id when a pipeline is created: another topic of the same name is not what it reads or writes.
+// Where reading begins is fixed then, too, so that a pipeline that has not made a step yet begins at the same place on
+// every node.
 type PipelineSpec struct {
 	Name   string // ValidName
 	Text   []byte // what it does, for those who run it
@@ -71,20 +73,24 @@ func (p *PipelineSpec) validate() error {
 	}
 	for i := range p.Inputs {
 		in := &p.Inputs[i]
-		if in.Topic == 0 || in.Topic == p.Into.Topic || len(in.Start) > TopicPartitionsMax || !in.All && len(in.Start) != 1 || in.All && in.Partition != 0 {
+		if in.Topic == 0 || in.Topic == p.Into.Topic || len(in.Start) > TopicPartitionsMax ||
+			!in.All && len(in.Start) != 1 || in.All && in.Partition != 0 {
 			return ErrPipelineInputs
 		}
 	}
 	return nil
 }
 
-// Pipeline is a continuous query that writes its rows into one partition. It never changes and may be used from any goroutine.
+// Pipeline is a continuous query that writes its rows into one partition. It never changes and may be used from any
+// goroutine.
 //
-// The engine knows neither queries nor rows' meaning; it keeps what must be the same on every node: which pipelines there are (here), and how far each has come (pipeline_steps.go). Somebody outside reads, evaluates and asks for steps.
+// The engine knows neither queries nor rows' meaning; it keeps what must be the same on every node: which pipelines
+// there are (here), and how far each has come (pipeline_steps.go). Somebody outside reads, evaluates and asks for
+// steps.
 //
-// Creating and deleting are commands of the catalogue's shard, like those about topics, and ids are given like topics': dense,
-// from 1, in the order of the log, never again. So a pipeline that was deleted and made anew under its name is another one, and
-// what is in flight for the old one is told from it by the id alone.
+// Creating and deleting are commands of the catalogue's shard, like those about topics, and ids are given like topics':
+// dense, from 1, in the order of the log, never again. So a pipeline that was deleted and made anew under its name is
+// another one, and what is in flight for the old one is told from it by the id alone.
 type Pipeline struct {
 	id      uint32
 	created uint64 // index of the frame that created it
@@ -110,7 +116,9 @@ type pipelineList struct {
 }
 
 func (l *pipelineList) get(id uint32) *Pipeline {
-	i, ok := slices.BinarySearchFunc(l.all, id, func(p *Pipeline, id uint32) int { return int(int64(p.id) - int64(id)) })
+	i, ok := slices.BinarySearchFunc(l.all, id, func(p *Pipeline, id uint32) int {
+		return int(int64(p.id) - int64(id))
+	})
 	if !ok {
 		return nil
 	}
@@ -176,9 +184,10 @@ func (e *Engine) Pipeline(name []byte) *Pipeline { return e.pipelines.now().name
 // PipelineByID returns the pipeline with that number, nil if there is none. Any goroutine may ask.
 func (e *Engine) PipelineByID(id uint32) *Pipeline { return e.pipelines.now().get(id) }
 
-// CreatePipeline brings a pipeline into being with a command in the batch that open returns. It must be called on the catalogue's
-// shard; spec is not kept. Change.Made: it will exist, if nothing else happens. Neither: it exists. Errors: ErrPipelineName, ErrPipelineText,
-// ErrPipelineInputs, ErrPipelineExists, ErrNoTopic, ErrNoPartition, errNotSealed, ErrPipelineLimit, and those of open.
+// CreatePipeline brings a pipeline into being with a command in the batch that open returns. It must be called on the
+// catalogue's shard; spec is not kept. Change.Made: it will exist, if nothing else happens. Neither: it exists. Errors:
+// ErrPipelineName, ErrPipelineText, ErrPipelineInputs, ErrPipelineExists, ErrNoTopic, ErrNoPartition, errNotSealed,
+// ErrPipelineLimit, and those of open.
 func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {
@@ -198,7 +207,8 @@ func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) 
 	if err := s.engine.checkPipelineTopics(spec); err != nil {
 		return Change{}, err
 	}
-	if n := len(f.creating); len(list.all)+n >= PipelinesMax || list.last > pipelineIDMax-uint32(n)-1 || list.bytes+f.bytes+len(spec.Text) > pipelineTextsMax {
+	if n := len(f.creating); len(list.all)+n >= PipelinesMax || list.last > pipelineIDMax-uint32(n)-1 ||
+		list.bytes+f.bytes+len(spec.Text) > pipelineTextsMax {
 		return Change{}, ErrPipelineLimit
 	}
 	body := spec.appendTo(nil)
@@ -238,8 +248,8 @@ func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 	return nil
 }
 
-// DeletePipeline takes a pipeline out with a command in the batch that open returns. It must be called on the catalogue's
-// shard. Error: ErrNoPipeline, and those of open.
+// DeletePipeline takes a pipeline out with a command in the batch that open returns. It must be called on the
+// catalogue's shard. Error: ErrNoPipeline, and those of open.
 func (s *Shard) DeletePipeline(open Opener, name []byte) (Change, error) {
 	s.mustBeCatalogue()
 	f := &s.engine.pipelines.pending
@@ -318,7 +328,8 @@ func (e *Engine) applyPipelineDelete(f *record.Frame, sec *record.Section, live 
 	list := ps.now()
 	p := list.get(uint32(min(sec.Base, pipelineIDMax+1)))
 	if p == nil || len(sec.Body) > 0 || sec.Stream != (record.Stream{}) {
-		return fmt.Errorf("delete pipeline %d in stream %v with a body of %d bytes: %w", sec.Base, sec.Stream, len(sec.Body), ErrDiverged)
+		return fmt.Errorf("delete pipeline %d in stream %v with a body of %d bytes: %w",
+			sec.Base, sec.Stream, len(sec.Body), ErrDiverged)
 	}
 	ps.list.Store(list.without(p))
 	ps.asOf = f.Index

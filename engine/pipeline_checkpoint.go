@@ -144,7 +144,9 @@ func (c *capturedProgress) appendTo(dst []byte) []byte {
 
 // restoreProgress takes what captureProgress encoded.
 //
-// The list of pipelines (from the catalogue's shard) and their progress (from the shard of each output) may have been captured at different moments. Progress of a pipeline that is not known yet waits for replay to create it; that of a deleted one is dropped.
+// The list of pipelines (from the catalogue's shard) and their progress (from the shard of each output) may have been
+// captured at different moments. Progress of a pipeline that is not known yet waits for replay to create it; that of a
+// deleted one is dropped.
 func restoreProgress(e *Engine, d *decoder) error {
 	last := uint32(0)
 	for range d.u32() {
@@ -182,7 +184,8 @@ func (c *capturedProgress) restore(d *decoder) error {
 	}
 	for range positions {
 		at := PipelinePosition{Source: d.u8(), Partition: d.u32(), Offset: d.u64()}
-		if i, ok := findPosition(c.Positions, at.Source, at.Partition); ok || i != len(c.Positions) || int(at.Source) >= PipelineInputsMax {
+		if i, ok := findPosition(c.Positions, at.Source, at.Partition); ok || i != len(c.Positions) ||
+			int(at.Source) >= PipelineInputsMax {
 			return fmt.Errorf("position %+v is out of place", at)
 		}
 		c.Positions = append(c.Positions, at)

@@ -26,8 +26,8 @@ type PipelinePosition struct {
 
 // PipelineRead is what one step has read.
 //
-// In which order the messages of a step's pages are taken follows from the messages; how many schemas there were is part of a step, because a
-// message that names a schema which is registered later must be passed over again.
+// In which order the messages of a step's pages are taken follows from the messages; how many schemas there were is
+// part of a step, because a message that names a schema which is registered later must be passed over again.
 type PipelineRead struct {
 	Schemas uint32         // how many were registered
 	Pages   []PipelinePage // by source and partition, each once; none in a step that only has rows and a state
@@ -35,12 +35,14 @@ type PipelineRead struct {
 
 // PipelineStep is one step of a pipeline.
 //
-// A step is some messages of the input, a page of each of some partitions from an offset to another, and what came of them: rows, which are records of
-// the partition that the pipeline writes to, and a command that says which pages these were. Both are of that partition, so they are in one frame,
-// and one shard applies them: either both happened or neither, and no checkpoint can have the one without the other.
+// A step is some messages of the input, a page of each of some partitions from an offset to another, and what came of
+// them: rows, which are records of the partition that the pipeline writes to, and a command that says which pages these
+// were. Both are of that partition, so they are in one frame, and one shard applies them: either both happened or
+// neither, and no checkpoint can have the one without the other.
 //
-// Steps are numbered, and a page begins where the one before of the same input partition ended. A step that follows from anything but what
-// was applied and what is in flight is refused with errStale: a second runner, or one whose leadership is over, cannot write twice.
+// Steps are numbered, and a page begins where the one before of the same input partition ended. A step that follows
+// from anything but what was applied and what is in flight is refused with errStale: a second runner, or one whose
+// leadership is over, cannot write twice.
 type PipelineStep struct {
 	Pipeline uint32
 	Number   uint64 // how many were before it
@@ -52,14 +54,16 @@ type PipelineStep struct {
 
 // PipelineProgress is how far a pipeline has come: what was applied. Its slices must not be changed.
 //
-// What the query remembers between messages (open windows, unmatched rows) is bytes to the engine. It would be too much to log with every step,
-// and need not be: the same messages in the same order give it again. So now and then a step brings it along, and from there on the engine
-// keeps the list of what steps have read, the journal. Whoever goes on, after a restart or on another node, takes the state, has the query read
-// the journal's pages once more without writing anything, and is where the last step ended:
+// What the query remembers between messages (open windows, unmatched rows) is bytes to the engine. It would be too much
+// to log with every step, and need not be: the same messages in the same order give it again. So now and then a step
+// brings it along, and from there on the engine keeps the list of what steps have read, the journal. Whoever goes on,
+// after a restart or on another node, takes the state, has the query read the journal's pages once more without writing
+// anything, and is where the last step ended:
 //
 //	state ── step ── step ── step ──> now            journal: what is between
 //
-// The state is kept in memory and in checkpoints, so what the log says of steps may be dropped once two checkpoints cover it, like any command.
+// The state is kept in memory and in checkpoints, so what the log says of steps may be dropped once two checkpoints
+// cover it, like any command.
 type PipelineProgress struct {
 	Steps     uint64
 	Rows      uint64 // written
@@ -86,7 +90,8 @@ func (p *PipelineSpec) position(g *PipelineProgress, source uint8, partition uin
 func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 	for i := range pages {
 		a := &pages[i]
-		if int(a.Source) >= len(p.Inputs) || !p.Inputs[a.Source].reads(a.Partition) || a.From >= a.To || i > 0 && pages[i-1].compare(a) >= 0 {
+		if int(a.Source) >= len(p.Inputs) || !p.Inputs[a.Source].reads(a.Partition) || a.From >= a.To ||
+			i > 0 && pages[i-1].compare(a) >= 0 {
 			return false
 		}
 	}
@@ -105,7 +110,8 @@ func (a *PipelinePage) compare(b *PipelinePage) int {
 
 // of returns the page of an input partition.
 func (r *PipelineRead) of(source uint8, partition uint32) (*PipelinePage, bool) {
-	i, ok := slices.BinarySearchFunc(r.Pages, PipelinePage{Source: source, Partition: partition}, func(a, b PipelinePage) int { return a.compare(&b) })
+	i, ok := slices.BinarySearchFunc(r.Pages, PipelinePage{Source: source, Partition: partition},
+		func(a, b PipelinePage) int { return a.compare(&b) })
 	if !ok {
 		return nil, false
 	}
@@ -113,9 +119,10 @@ func (r *PipelineRead) of(source uint8, partition uint32) (*PipelinePage, bool) 
 }
 
 func findPosition(list []PipelinePosition, source uint8, partition uint32) (at int, ok bool) {
-	return slices.BinarySearchFunc(list, PipelinePosition{Source: source, Partition: partition}, func(a, b PipelinePosition) int {
-		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Partition, b.Partition))
-	})
+	return slices.BinarySearchFunc(list, PipelinePosition{Source: source, Partition: partition},
+		func(a, b PipelinePosition) int {
+			return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Partition, b.Partition))
+		})
 }
 
 // pipelineState is what a shard knows of a pipeline that writes into one of its partitions.
@@ -154,9 +161,9 @@ func (g *PipelineProgress) capture() PipelineProgress {
 	return c
 }
 
-// StepPipeline adds a step and its rows to b, which must have room for both. Rows' sizes must be within the limits of package
-// record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when the step does not follow;
-// ErrPipelineState when the query remembers too much, errPipelineJournal when this step must say what.
+// StepPipeline adds a step and its rows to b, which must have room for both. Rows' sizes must be within the limits of
+// package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when the step
+// does not follow; ErrPipelineState when the query remembers too much, errPipelineJournal when this step must say what.
 func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
 	s.mustOwnSealed(p)
 	pipe := s.engine.PipelineByID(step.Pipeline)
@@ -208,7 +215,8 @@ func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) e
 		return errStale
 	case !step.HasState && journal >= PipelineJournalMax:
 		return errPipelineJournal
-	case len(step.State) > PipelineStateMax, e.pipelines.states.Load()+int64(len(step.State)-len(st.applied.State)) > pipelineStatesMax:
+	case len(step.State) > PipelineStateMax,
+		e.pipelines.states.Load()+int64(len(step.State)-len(st.applied.State)) > pipelineStatesMax:
 		return ErrPipelineState
 	}
 	return nil
@@ -251,8 +259,10 @@ func (p *Partition) applyStep(sec *record.Section) error {
 		st = &pipelineState{partition: p}
 	}
 	g := &st.applied
-	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.allows(&step) || !(&pipelineState{applied: *g}).follows(&pipe.spec, step.Pages) {
-		return fmt.Errorf("step %d of pipeline %d, expected step %d, reads something else: %w", step.Number, step.Pipeline, g.Steps, ErrDiverged)
+	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.allows(&step) ||
+		!(&pipelineState{applied: *g}).follows(&pipe.spec, step.Pages) {
+		return fmt.Errorf("step %d of pipeline %d, expected step %d, reads something else: %w",
+			step.Number, step.Pipeline, g.Steps, ErrDiverged)
 	}
 	s.setPipeline(step.Pipeline, st)
 	if len(st.pending) > 0 && st.pending[0].Number == step.Number {
@@ -382,7 +392,8 @@ func readPages(d *decoder, count int) (pages []PipelinePage, ok bool) {
 		page := PipelinePage{Partition: d.u32()}
 		source := d.u32()
 		page.Source, page.From, page.To = uint8(source), d.u64(), d.u64()
-		if source >= PipelineInputsMax || page.From >= page.To || len(pages) > 0 && pages[len(pages)-1].compare(&page) >= 0 {
+		if source >= PipelineInputsMax || page.From >= page.To ||
+			len(pages) > 0 && pages[len(pages)-1].compare(&page) >= 0 {
 			return nil, false
 		}
 		pages = append(pages, page)

@@ -14,7 +14,10 @@ import (
 // pipe creates a pipeline that reads all of topic from and writes to partition 0 of topic into.
 func (w *world) pipe(name string, from, into *Topic, start ...uint64) *Pipeline {
 	w.t.Helper()
-	spec := &PipelineSpec{Name: name, Text: []byte("text"), Into: record.Stream{Topic: into.ID()}, Inputs: []PipelineInput{{Topic: from.ID(), All: true, Start: start}}}
+	spec := &PipelineSpec{
+		Name: name, Text: []byte("text"), Into: record.Stream{Topic: into.ID()},
+		Inputs: []PipelineInput{{Topic: from.ID(), All: true, Start: start}},
+	}
 	c, err := w.coordinator().CreatePipeline(w.opener(), spec)
 	if err != nil || c.Made == nil {
 		w.t.Fatalf("create %s: %+v %v", name, c, err)
@@ -59,9 +62,12 @@ func samplePipelines(t testing.TB, shards int) *world {
 		w.commit()
 	}
 	run, gone := w.pipe("run", a, b, 3, 4), w.pipe("gone", a, c)
-	join := &PipelineSpec{Name: "join", Text: []byte("{}"), Into: record.Stream{Topic: c.ID(), Partition: 2}, Inputs: []PipelineInput{
-		{Topic: a.ID(), Partition: 1, Start: []uint64{7}}, {Topic: b.ID(), All: true},
-	}}
+	join := &PipelineSpec{
+		Name: "join", Text: []byte("{}"), Into: record.Stream{Topic: c.ID(), Partition: 2},
+		Inputs: []PipelineInput{
+			{Topic: a.ID(), Partition: 1, Start: []uint64{7}}, {Topic: b.ID(), All: true},
+		},
+	}
 	_, err := w.coordinator().CreatePipeline(w.opener(), join)
 	must(err)
 	must(w.step(run, PipelineStep{PipelineRead: page(1, 4, 10), HasState: true, State: []byte("state")}, "x", "y"))
@@ -72,7 +78,10 @@ func samplePipelines(t testing.TB, shards int) *world {
 	must(err)
 	two := w.e.Pipeline([]byte("join"))
 	must(w.step(two, PipelineStep{PipelineRead: pages(PipelinePage{Source: 1, From: 0, To: 1}), HasState: true}))
-	must(w.step(two, PipelineStep{Number: 1, PipelineRead: pages(PipelinePage{Partition: 1, From: 7, To: 9}, PipelinePage{Source: 1, From: 1, To: 4})}, "r"))
+	must(w.step(two, PipelineStep{
+		Number:       1,
+		PipelineRead: pages(PipelinePage{Partition: 1, From: 7, To: 9}, PipelinePage{Source: 1, From: 1, To: 4}),
+	}, "r"))
 	w.pipe("idle", a, c, 1)
 	return w
 }
@@ -92,23 +101,30 @@ func TestStepsFollowEachOther(t *testing.T) {
 	want("step 1 as the first", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}), errStale)
 	want("first", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), nil)
 	want("the same again, in flight", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), errStale)
-	want("the same page as the next step", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}, "a"), errStale)
+	want("the same page as the next step",
+		w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 5, 7)}, "a"), errStale)
 	want("second, while the first is in flight", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 8)}), nil)
-	want("another partition, without a start", w.step(p, PipelineStep{Number: 2, PipelineRead: page(1, 0, 4)}, "b", "c"), nil)
+	want("another partition, without a start",
+		w.step(p, PipelineStep{Number: 2, PipelineRead: page(1, 0, 4)}, "b", "c"), nil)
 	if g := w.progress(p); g.Steps != 0 || g.InFlight != 3 || w.into(p).Next() != 0 {
 		t.Fatalf("in flight: %+v", g)
 	}
 	w.commit()
-	want("two pages, of which one does not follow", w.step(p, PipelineStep{Number: 3, PipelineRead: pages(PipelinePage{0, 0, 8, 9}, PipelinePage{0, 1, 3, 5})}), errStale)
+	want("two pages, of which one does not follow", w.step(p,
+		PipelineStep{Number: 3, PipelineRead: pages(PipelinePage{0, 0, 8, 9}, PipelinePage{0, 1, 3, 5})}), errStale)
 	want("the same again, applied", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), errStale)
-	want("another runner that has seen the first step only", w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 9)}, "a"), errStale)
+	want("another runner that has seen the first step only",
+		w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 9)}, "a"), errStale)
 	g := w.progress(p)
-	if g.Steps != 3 || g.Rows != 3 || g.InFlight != 0 || p.Position(&g, 0, 0) != 8 || p.Position(&g, 0, 1) != 4 || len(g.Journal) != 3 {
+	if g.Steps != 3 || g.Rows != 3 || g.InFlight != 0 || p.Position(&g, 0, 0) != 8 || p.Position(&g, 0, 1) != 4 ||
+		len(g.Journal) != 3 {
 		t.Fatalf("%+v", g)
 	}
-	want("a state", w.step(p, PipelineStep{Number: 3, PipelineRead: page(0, 8, 9), HasState: true, State: []byte("s"), Lost: 4}), nil)
+	want("a state", w.step(p,
+		PipelineStep{Number: 3, PipelineRead: page(0, 8, 9), HasState: true, State: []byte("s"), Lost: 4}), nil)
 	w.commit()
-	if now := w.progress(p); string(now.State) != "s" || len(now.Journal) != 0 || now.Lost != 4 || len(g.Journal) != 3 || p.Position(&g, 0, 0) != 8 {
+	if now := w.progress(p); string(now.State) != "s" || len(now.Journal) != 0 || now.Lost != 4 ||
+		len(g.Journal) != 3 || p.Position(&g, 0, 0) != 8 {
 		t.Fatalf("%+v, and %+v has changed", now, g)
 	}
 	var rows []string
@@ -133,7 +149,8 @@ func TestStepsThatAreRefused(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	from, to := w.topic("from", 1), w.topic("to", 2)
 	p := w.pipe("p", from, to)
-	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, PipelineStateMax+1)}); err != ErrPipelineState {
+	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte,
+		PipelineStateMax+1)}); err != ErrPipelineState {
 		t.Fatal(err)
 	}
 	for i := range uint64(PipelineJournalMax) {
@@ -186,14 +203,17 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	a, b := w.pipe("a", from, to), w.pipe("b", from, to)
 	w.e.pipelines.states.Store(pipelineStatesMax - 10)
-	if err := w.step(a, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 10)}); err != nil {
+	if err := w.step(a,
+		PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 10)}); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
-	if err := w.step(b, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 1)}); err != ErrPipelineState {
+	if err := w.step(b,
+		PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 1)}); err != ErrPipelineState {
 		t.Fatal(err)
 	}
-	if err := w.step(a, PipelineStep{Number: 1, PipelineRead: page(0, 1, 2), HasState: true, State: make([]byte, 10)}); err != nil {
+	if err := w.step(a,
+		PipelineStep{Number: 1, PipelineRead: page(0, 1, 2), HasState: true, State: make([]byte, 10)}); err != nil {
 		t.Fatal("one that replaces another:", err)
 	}
 	w.commit()
@@ -209,7 +229,8 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 func TestPipelinesThatMayNotBe(t *testing.T) {
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 2), w.topic("to", 1)
-	if _, err := w.coordinator().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket}); err != nil {
+	if _, err := w.coordinator().CreateTopic(w.open[0],
+		TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket}); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -218,26 +239,36 @@ func TestPipelinesThatMayNotBe(t *testing.T) {
 		edit func(p *PipelineSpec)
 		want error
 	}{
-		"name":             {func(p *PipelineSpec) { p.Name = "a/b" }, ErrPipelineName},
-		"no text":          {func(p *PipelineSpec) { p.Text = nil }, ErrPipelineText},
-		"long":             {func(p *PipelineSpec) { p.Text = make([]byte, PipelineTextMax+1) }, ErrPipelineText},
-		"no inputs":        {func(p *PipelineSpec) { p.Inputs = nil }, ErrPipelineInputs},
-		"three inputs":     {func(p *PipelineSpec) { p.Inputs = append(p.Inputs, p.Inputs[0], p.Inputs[0]) }, ErrPipelineInputs},
-		"into its input":   {func(p *PipelineSpec) { p.Into.Topic = from.ID() }, ErrPipelineInputs},
-		"no start":         {func(p *PipelineSpec) { p.Inputs[0].All = false }, ErrPipelineInputs},
-		"all of one":       {func(p *PipelineSpec) { p.Inputs[0].Partition = 1 }, ErrPipelineInputs},
-		"many starts":      {func(p *PipelineSpec) { p.Inputs[0].Start = make([]uint64, TopicPartitionsMax+1) }, ErrPipelineInputs},
+		"name":      {func(p *PipelineSpec) { p.Name = "a/b" }, ErrPipelineName},
+		"no text":   {func(p *PipelineSpec) { p.Text = nil }, ErrPipelineText},
+		"long":      {func(p *PipelineSpec) { p.Text = make([]byte, PipelineTextMax+1) }, ErrPipelineText},
+		"no inputs": {func(p *PipelineSpec) { p.Inputs = nil }, ErrPipelineInputs},
+		"three inputs": {
+			func(p *PipelineSpec) { p.Inputs = append(p.Inputs, p.Inputs[0], p.Inputs[0]) }, ErrPipelineInputs,
+		},
+		"into its input": {func(p *PipelineSpec) { p.Into.Topic = from.ID() }, ErrPipelineInputs},
+		"no start":       {func(p *PipelineSpec) { p.Inputs[0].All = false }, ErrPipelineInputs},
+		"all of one":     {func(p *PipelineSpec) { p.Inputs[0].Partition = 1 }, ErrPipelineInputs},
+		"many starts": {
+			func(p *PipelineSpec) { p.Inputs[0].Start = make([]uint64, TopicPartitionsMax+1) }, ErrPipelineInputs,
+		},
 		"keys":             {func(p *PipelineSpec) { p.Into.Topic = kvTopic }, ErrPipelineInputs},
 		"no output":        {func(p *PipelineSpec) { p.Into.Topic = 9 }, ErrNoTopic},
 		"output partition": {func(p *PipelineSpec) { p.Into.Partition = 1 }, ErrNoPartition},
 		"rocket output":    {func(p *PipelineSpec) { p.Into.Topic = rocket.ID() }, errNotSealed},
 		"no input":         {func(p *PipelineSpec) { p.Inputs[0].Topic = 9 }, ErrNoTopic},
-		"input partition":  {func(p *PipelineSpec) { p.Inputs[0] = PipelineInput{Topic: from.ID(), Partition: 2, Start: []uint64{0}} }, ErrNoPartition},
-		"rocket input":     {func(p *PipelineSpec) { p.Inputs[0].Topic = rocket.ID() }, errNotSealed},
-		"nothing":          {func(*PipelineSpec) {}, nil},
+		"input partition": {
+			func(p *PipelineSpec) { p.Inputs[0] = PipelineInput{Topic: from.ID(), Partition: 2, Start: []uint64{0}} },
+			ErrNoPartition,
+		},
+		"rocket input": {func(p *PipelineSpec) { p.Inputs[0].Topic = rocket.ID() }, errNotSealed},
+		"nothing":      {func(*PipelineSpec) {}, nil},
 	} {
 		w.start(w.recovered(Config{}, nil, 0)) // nothing is in flight
-		spec := PipelineSpec{Name: "n", Text: []byte("t"), Into: record.Stream{Topic: to.ID()}, Inputs: []PipelineInput{{Topic: from.ID(), All: true}}}
+		spec := PipelineSpec{
+			Name: "n", Text: []byte("t"), Into: record.Stream{Topic: to.ID()},
+			Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
+		}
 		c.edit(&spec)
 		if _, err := w.coordinator().CreatePipeline(w.opener(), &spec); err != c.want {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -252,7 +283,10 @@ func TestPipelinesThatMayNotBe(t *testing.T) {
 func TestPipelinesAreCreatedOnce(t *testing.T) {
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 1), w.topic("to", 1)
-	spec := PipelineSpec{Name: "p", Text: []byte("t"), Into: record.Stream{Topic: to.ID()}, Inputs: []PipelineInput{{Topic: from.ID(), All: true, Start: []uint64{3}}}}
+	spec := PipelineSpec{
+		Name: "p", Text: []byte("t"), Into: record.Stream{Topic: to.ID()},
+		Inputs: []PipelineInput{{Topic: from.ID(), All: true, Start: []uint64{3}}},
+	}
 	ask := func(edit func(p *PipelineSpec), want Change, wantErr error) {
 		t.Helper()
 		s := spec
@@ -270,7 +304,8 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 	ask(same, Change{}, nil)
 	ask(func(p *PipelineSpec) { p.Inputs[0].Start = []uint64{9} }, Change{}, nil)
 	ask(func(p *PipelineSpec) { p.Text = []byte("u") }, Change{}, ErrPipelineExists)
-	ask(func(p *PipelineSpec) { p.Inputs[0] = PipelineInput{Topic: from.ID(), Start: []uint64{3}} }, Change{}, ErrPipelineExists)
+	ask(func(p *PipelineSpec) { p.Inputs[0] = PipelineInput{Topic: from.ID(), Start: []uint64{3}} }, Change{},
+		ErrPipelineExists)
 	first := w.e.Pipeline([]byte("p"))
 	b = w.open[0]
 	if got, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); got != (Change{Made: b}) || err != nil {
@@ -284,15 +319,18 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 	b = w.open[0]
 	ask(same, Change{Made: b}, nil)
 	w.commit()
-	if next := w.e.Pipeline([]byte("p")); next.ID() != first.ID()+1 || w.e.PipelineByID(first.ID()) != nil || next.Created() != 5 {
+	if next := w.e.Pipeline([]byte("p")); next.ID() != first.ID()+1 || w.e.PipelineByID(first.ID()) != nil ||
+		next.Created() != 5 {
 		t.Fatalf("%+v after %+v", next, first)
 	}
 	full := errors.New("full")
-	if _, err := w.coordinator().DeletePipeline(func(int) (*record.Batch, error) { return nil, full }, []byte("p")); err != full {
+	if _, err := w.coordinator().DeletePipeline(func(int) (*record.Batch, error) { return nil, full },
+		[]byte("p")); err != full {
 		t.Fatal(err)
 	}
 	spec.Name = "q"
-	if _, err := w.coordinator().CreatePipeline(func(int) (*record.Batch, error) { return nil, full }, &spec); err != full {
+	if _, err := w.coordinator().CreatePipeline(func(int) (*record.Batch, error) { return nil, full },
+		&spec); err != full {
 		t.Fatal(err)
 	}
 }
@@ -302,7 +340,8 @@ func TestPipelineLimits(t *testing.T) {
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	create := func(name string, text int) error {
 		_, err := w.coordinator().CreatePipeline(w.opener(), &PipelineSpec{
-			Name: name, Text: bytes.Repeat([]byte("x"), text), Into: record.Stream{Topic: to.ID()}, Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
+			Name: name, Text: bytes.Repeat([]byte("x"), text), Into: record.Stream{Topic: to.ID()},
+			Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
 		})
 		return err
 	}
@@ -390,7 +429,8 @@ func TestPipelinesAfterACrashAtEveryFrame(t *testing.T) {
 		}
 		next := cut.into(p).Next()
 		cut.commit()
-		if after := cut.progress(p); after.Steps != g.Steps+1 || after.Rows != g.Rows+1 || cut.into(p).Next() != next+1 {
+		if after := cut.progress(p); after.Steps != g.Steps+1 || after.Rows != g.Rows+1 ||
+			cut.into(p).Next() != next+1 {
 			t.Fatalf("%+v", after)
 		}
 	}
@@ -446,7 +486,8 @@ func TestStepsInFlightAreRolledBack(t *testing.T) {
 	}
 }
 
-// A step that is in flight when its pipeline goes writes its rows and leaves nothing else, in whichever order shards see the two.
+// A step that is in flight when its pipeline goes writes its rows and leaves nothing else, in whichever order shards
+// see the two.
 func TestStepsOfADeletedPipeline(t *testing.T) {
 	for _, stepFirst := range []bool{false, true} {
 		w := newWorld(t, Config{Shards: 2})
@@ -456,13 +497,16 @@ func TestStepsOfADeletedPipeline(t *testing.T) {
 		if into.Shard() == 0 {
 			into = other.Partition(1)
 		}
-		spec := &PipelineSpec{Name: "p", Text: []byte("t"), Into: into.Stream(), Inputs: []PipelineInput{{Topic: from.ID(), All: true}}}
+		spec := &PipelineSpec{
+			Name: "p", Text: []byte("t"), Into: into.Stream(), Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
+		}
 		if _, err := w.coordinator().CreatePipeline(w.opener(), spec); err != nil {
 			t.Fatal(err)
 		}
 		w.commit()
 		p := w.e.Pipeline([]byte("p"))
-		if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")}, "a"); err != nil {
+		if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")},
+			"a"); err != nil {
 			t.Fatal(err)
 		}
 		w.commit()
@@ -495,7 +539,8 @@ func TestTheOutputIsDeleted(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	from, to := w.topic("from", 1), w.topic("to", 2)
 	p := w.pipe("p", from, to)
-	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")}, "a"); err != nil {
+	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")},
+		"a"); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -511,7 +556,8 @@ func TestTheOutputIsDeleted(t *testing.T) {
 	w.commit()
 	w.produce(w.topic("another", 1).Partition(0), "x", "")
 	w.commit()
-	if w.e.Pipeline([]byte("p")) != p || w.into(p) != nil || len(w.e.Shard(0).pipelines)+len(w.e.Shard(1).pipelines) != 0 {
+	if w.e.Pipeline([]byte("p")) != p || w.into(p) != nil ||
+		len(w.e.Shard(0).pipelines)+len(w.e.Shard(1).pipelines) != 0 {
 		t.Fatal("the pipeline is gone, or its progress is not")
 	}
 	sameState(t, w.e, w.recovered(Config{}, checkpoint, after))
@@ -521,7 +567,10 @@ func TestTheOutputIsDeleted(t *testing.T) {
 // What the log says of pipelines, but cannot be.
 func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 	create := func(edit func(b []byte)) []byte {
-		spec := PipelineSpec{Name: "q", Text: []byte("t"), Into: record.Stream{Topic: 2}, Inputs: []PipelineInput{{Topic: 1, All: true, Start: []uint64{1}}}}
+		spec := PipelineSpec{
+			Name: "q", Text: []byte("t"), Into: record.Stream{Topic: 2},
+			Inputs: []PipelineInput{{Topic: 1, All: true, Start: []uint64{1}}},
+		}
 		b := spec.appendTo(nil)
 		edit(b)
 		return b
@@ -570,20 +619,29 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 		"step: rocket":          {record.SectionPipelineStep, record.Stream{Topic: 3}, 1, goodStep},
 		"step: keys":            {record.SectionPipelineStep, record.Stream{}, 1, goodStep},
 		"step: no topic":        {record.SectionPipelineStep, record.Stream{Topic: 9}, 1, goodStep},
-		"step: page":            {record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].From = 4 })},
-		"step: of nothing":      {record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].To = 3 })},
-		"step: source":          {record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].Source = 1 })},
-		"step: short":           {record.SectionPipelineStep, into, 1, goodStep[:stepHeadBytes-1]},
-		"step: state":           {record.SectionPipelineStep, into, 1, append(bytes.Clone(goodStep), 0)},
-		"step: has 2 states":    {record.SectionPipelineStep, into, 1, with(goodStep, 22, 2)},
-		"step: reserved":        {record.SectionPipelineStep, into, 1, with(goodStep, 23, 1)},
-		"step: source of 32":    {record.SectionPipelineStep, into, 1, with(goodStep, 29, 1)},
-		"step: no pages":        {record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages = nil })},
-		"step: page twice":      {record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages = append(s.Pages, s.Pages[0]) })},
+		"step: page": {
+			record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].From = 4 }),
+		},
+		"step: of nothing": {
+			record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].To = 3 }),
+		},
+		"step: source": {
+			record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].Source = 1 }),
+		},
+		"step: short":        {record.SectionPipelineStep, into, 1, goodStep[:stepHeadBytes-1]},
+		"step: state":        {record.SectionPipelineStep, into, 1, append(bytes.Clone(goodStep), 0)},
+		"step: has 2 states": {record.SectionPipelineStep, into, 1, with(goodStep, 22, 2)},
+		"step: reserved":     {record.SectionPipelineStep, into, 1, with(goodStep, 23, 1)},
+		"step: source of 32": {record.SectionPipelineStep, into, 1, with(goodStep, 29, 1)},
+		"step: no pages":     {record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages = nil })},
+		"step: page twice": {
+			record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages = append(s.Pages, s.Pages[0]) }),
+		},
 	} {
 		w := newWorld(t, Config{})
 		from, to := w.topic("from", 1), w.topic("to", 2)
-		if _, err := w.coordinator().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket}); err != nil {
+		if _, err := w.coordinator().CreateTopic(w.open[0],
+			TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket}); err != nil {
 			t.Fatal(err)
 		}
 		w.commit()
@@ -594,7 +652,8 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 		w.commit()
 		w.open[0].AppendCommand(c.typ, c.stream, c.base, c.body)
 		w.append(0)
-		if err := w.e.ApplyReplay(w.frame(len(w.frames))); !errors.Is(err, ErrDiverged) && !errors.Is(err, record.ErrMalformed) {
+		if err := w.e.ApplyReplay(w.frame(len(w.frames))); !errors.Is(err, ErrDiverged) &&
+			!errors.Is(err, record.ErrMalformed) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -602,7 +661,10 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 
 func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 	w := samplePipelines(t, 2)
-	for name, x := range map[string]extension{"list": {capture: capturePipelines, restore: restorePipelines}, "progress": {capture: captureProgress, restore: restoreProgress}} {
+	for name, x := range map[string]extension{
+		"list":     {capture: capturePipelines, restore: restorePipelines},
+		"progress": {capture: captureProgress, restore: restoreProgress},
+	} {
 		good := x.capture(w.e, nil)(nil)
 		restore := func(b []byte) error {
 			e := New(Config{Shards: 2})
@@ -638,12 +700,14 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 		}
 	}
 	for name, edit := range map[string]func(c *capturedProgress){
-		"nothing":           func(*capturedProgress) {},
-		"id 0":              func(c *capturedProgress) { c.id = 0 },
-		"no steps":          func(c *capturedProgress) { c.Steps = 0 },
-		"more pages":        func(c *capturedProgress) { c.Steps = 1 },
-		"no partition":      func(c *capturedProgress) { c.into.Partition = 1 },
-		"positions' order":  func(c *capturedProgress) { c.Positions[0], c.Positions[1] = c.Positions[1], c.Positions[0] },
+		"nothing":      func(*capturedProgress) {},
+		"id 0":         func(c *capturedProgress) { c.id = 0 },
+		"no steps":     func(c *capturedProgress) { c.Steps = 0 },
+		"more pages":   func(c *capturedProgress) { c.Steps = 1 },
+		"no partition": func(c *capturedProgress) { c.into.Partition = 1 },
+		"positions' order": func(c *capturedProgress) {
+			c.Positions[0], c.Positions[1] = c.Positions[1], c.Positions[0]
+		},
 		"source":            func(c *capturedProgress) { c.Positions[1].Source = 2 },
 		"page of nothing":   func(c *capturedProgress) { c.Journal[0].Pages[0].To = 0 },
 		"page of no source": func(c *capturedProgress) { c.Journal[0].Pages[0].Source = 1 },
@@ -653,7 +717,8 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := capturedProgress{3, record.Stream{Topic: 1}, PipelineProgress{
-			Steps: 2, Positions: []PipelinePosition{{0, 0, 4}, {0, 1, 2}}, Journal: []PipelineRead{page(1, 0, 2), page(0, 0, 4)}, State: []byte("s"),
+			Steps: 2, Positions: []PipelinePosition{{0, 0, 4}, {0, 1, 2}},
+			Journal: []PipelineRead{page(1, 0, 2), page(0, 0, 4)}, State: []byte("s"),
 		}}
 		edit(&c)
 		err := restoreProgress(e, &decoder{left: c.appendTo(binary.LittleEndian.AppendUint32(nil, 1))})
@@ -672,7 +737,8 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 	for i := range 100 {
 		g := w.progress(p)
 		from := p.Position(&g, 0, 0)
-		if err := w.step(p, PipelineStep{Number: g.Steps, PipelineRead: page(0, from, from+1), HasState: i%7 == 0}); err != nil {
+		if err := w.step(p,
+			PipelineStep{Number: g.Steps, PipelineRead: page(0, from, from+1), HasState: i%7 == 0}); err != nil {
 			t.Fatal(err)
 		}
 		w.commit()
@@ -689,7 +755,9 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 // A journal keeps its messages until the floor overtakes the pipeline, or a state takes its place.
 func TestJournalKeepsItsMessages(t *testing.T) {
 	var ps pipelines
-	ps.list.Store(noPipelines.with(&Pipeline{id: 1, spec: PipelineSpec{Inputs: []PipelineInput{{Topic: 1, All: true}}}}))
+	ps.list.Store(noPipelines.with(&Pipeline{
+		id: 1, spec: PipelineSpec{Inputs: []PipelineInput{{Topic: 1, All: true}}},
+	}))
 	ps.noteJournal(1, []PipelineRead{
 		{Pages: []PipelinePage{{From: 10, To: 20}}},
 		{Pages: []PipelinePage{{From: 20, To: 30}}},

@@ -66,7 +66,9 @@ type BatchProduce struct {
 // BeginProduce starts a produce of exactly count records under one idempotency key, if has is set. Where the key
 // is known, dup says so and there is nothing to add. All or nothing is up to the caller: once Add was called, it
 // must go on to End. Errors: errCount, errIdemKey, ErrOffset.
-func (s *Shard) BeginProduce(b *record.Batch, p *Partition, count uint32, key []byte, has bool, opt ProduceOptions) (m BatchProduce, dup Append, err error) {
+func (s *Shard) BeginProduce(
+	b *record.Batch, p *Partition, count uint32, key []byte, has bool, opt ProduceOptions,
+) (m BatchProduce, dup Append, err error) {
 	s.mustOwnSealed(p)
 	if count == 0 {
 		return m, dup, errCount
@@ -138,7 +140,8 @@ func (s *Shard) findDuplicate(b *record.Batch, p *Partition, h keyHash) (Append,
 
 // encodeKey returns what a record carries for a key; it is valid until the next call.
 //
-// The first produce with a key puts it into the log beside its first record, with the number of records that it stands for, so that the window can be rebuilt from the log alone:
+// The first produce with a key puts it into the log beside its first record, with the number of records that it stands
+// for, so that the window can be rebuilt from the log alone:
 //
 //	idempotency key of a record:  count u32 | the client's key
 func (s *Shard) encodeKey(count uint32, key []byte) []byte {

@@ -24,7 +24,8 @@ func TestOffsetsAreGivenBeforeTheCommit(t *testing.T) {
 		t.Fatalf("next %d assigned %d messages %d bytes %d", p.Next(), p.Assigned(), p.Messages(), p.Bytes())
 	}
 	w.commit()
-	if (p.Stats() != Stats{Floor: 0, Next: 3, Bytes: 3 * (record.RecordHeaderBytes + 1)}) || w.e.Shard(0).LastApplied() != 3 {
+	if (p.Stats() != Stats{Floor: 0, Next: 3, Bytes: 3 * (record.RecordHeaderBytes + 1)}) ||
+		w.e.Shard(0).LastApplied() != 3 {
 		t.Fatalf("%+v last applied %d", p.Stats(), w.e.Shard(0).LastApplied())
 	}
 }
@@ -33,24 +34,29 @@ func TestExpectedOffset(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	r := &record.Record{HasIdem: true, Idem: []byte("k")}
-	if _, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 1, HasExpected: true}); !errors.Is(err, ErrOffset) {
+	if _, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 1, HasExpected: true}); !errors.Is(err,
+		ErrOffset) {
 		t.Fatal(err)
 	}
 	if !w.open[0].Empty() || p.Assigned() != 0 {
 		t.Fatal("a refused produce left something behind")
 	}
-	if a, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); err != nil || a.Offset != 0 || a.Duplicate {
+	if a, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); err != nil ||
+		a.Offset != 0 || a.Duplicate {
 		t.Fatal("the refused key counts as seen:", a, err)
 	}
 	// The retry of a write that asked for both: it has been done.
-	if a, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); err != nil || !a.Duplicate {
+	if a, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); err != nil ||
+		!a.Duplicate {
 		t.Fatal(a, err)
 	}
 	plain := &record.Record{}
-	if _, err := p.owner.Produce(w.open[0], p, plain, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); !errors.Is(err, ErrOffset) {
+	if _, err := p.owner.Produce(w.open[0], p, plain,
+		ProduceOptions{ExpectedOffset: 0, HasExpected: true}); !errors.Is(err, ErrOffset) {
 		t.Fatal("what is in flight counts:", err)
 	}
-	if _, _, err := p.owner.BeginProduce(w.open[0], p, 2, nil, false, ProduceOptions{ExpectedOffset: 5, HasExpected: true}); !errors.Is(err, ErrOffset) {
+	if _, _, err := p.owner.BeginProduce(w.open[0], p, 2, nil, false,
+		ProduceOptions{ExpectedOffset: 5, HasExpected: true}); !errors.Is(err, ErrOffset) {
 		t.Fatal(err)
 	}
 }
@@ -186,7 +192,8 @@ func TestKeyOnDisk(t *testing.T) {
 	rs := sec.Records()
 	first, _ := rs.Next()
 	second, _ := rs.Next()
-	if !first.HasIdem || !bytes.Equal(first.Idem, []byte("\x02\x00\x00\x00key")) || second.HasIdem || len(second.Idem) != 0 ||
+	if !first.HasIdem || !bytes.Equal(first.Idem, []byte("\x02\x00\x00\x00key")) || second.HasIdem ||
+		len(second.Idem) != 0 ||
 		string(first.Value) != "v0" || string(second.Value) != "v1" || sec.Flags&record.FlagSectionIdem == 0 {
 		t.Fatalf("%+v %+v", first, second)
 	}
@@ -263,7 +270,8 @@ func TestGroupNamesAndLimit(t *testing.T) {
 		}
 	}
 	for i := range groupsPerPartition {
-		if _, err := w.commitOffset(p, "g"+string(rune('a'+i%26))+strings.Repeat("x", i/26%200)+strings.Repeat("y", i/5200), 0); err != nil {
+		if _, err := w.commitOffset(p,
+			"g"+string(rune('a'+i%26))+strings.Repeat("x", i/26%200)+strings.Repeat("y", i/5200), 0); err != nil {
 			t.Fatal(i, err)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 // Restore fills an engine that is still empty from a checkpoint that EncodeCaptures made. Errors wrap errCheckpoint;
 // the engine must be thrown away after one.
 //
-// The bytes have passed a checksum but are still not trusted: every count is compared with the bytes left before anything is allocated for it, and the engine's invariants are checked.
+// The bytes have passed a checksum but are still not trusted: every count is compared with the bytes left before
+// anything is allocated for it, and the engine's invariants are checked.
 func (e *Engine) Restore(payload []byte) error {
 	if e.catalogue.topics().last > 0 || e.replayed > 0 {
 		panic("bug: restore into an engine that is not empty")
@@ -140,8 +141,8 @@ func (e *Engine) restorePartition(d *decoder) error {
 	return nil
 }
 
-// restored is the partition that a part says something of, one that is thrown away where its topic is known to be deleted,
-// and nil where there never was one.
+// restored is the partition that a part says something of, one that is thrown away where its topic is known to be
+// deleted, and nil where there never was one.
 func (e *Engine) restored(stream record.Stream) *Partition {
 	if p := e.catalogue.partition(stream); p != nil || !e.catalogue.deleted(stream.Topic) {
 		return p
@@ -184,7 +185,8 @@ func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
 			return errShort
 		}
 		first := offset + gap
-		if first < offset || (i > 0 && gap == 0) || count == 0 || first > next || count > next-first || count > 1<<32-1 || timeMs+later < timeMs {
+		if first < offset || (i > 0 && gap == 0) || count == 0 || first > next || count > next-first ||
+			count > 1<<32-1 || timeMs+later < timeMs {
 			return fmt.Errorf("key %d at offset %d for %d records is impossible", i, first, count)
 		}
 		offset, timeMs = first, timeMs+later

@@ -43,9 +43,10 @@ func (t *Topic) OwnPolicy(partition uint32) Policy { return t.own[partition] }
 //
 // For each of the two numbers, the most specific policy that sets it counts:
 //
-//	of the partition  >  of its topic (what it was created with, or was given since)  >  of all topics, also later ones
+//	of the partition  >  of its topic (set at creation or later)  >  of all topics, also later ones
 //
-// 0 means that it is not set. So a topic is taken out of what holds for all by a number of its own that is never reached.
+// 0 means that it is not set. So a topic is taken out of what holds for all by a number of its own that is never
+// reached.
 func (e *Engine) Retention(t *Topic, partition uint32) Policy {
 	return t.own[partition].or(t.Policy()).or(e.EveryPolicy())
 }
@@ -83,8 +84,8 @@ type RetentionUpdate struct {
 	Policy
 }
 
-// SetRetention adds a command to b that changes a policy. It must be called on the catalogue's shard. Errors: ErrNoTopic,
-// ErrNoPartition.
+// SetRetention adds a command to b that changes a policy. It must be called on the catalogue's shard. Errors:
+// ErrNoTopic, ErrNoPartition.
 func (s *Shard) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 	s.mustBeCatalogue()
 	var at record.Stream
@@ -191,13 +192,13 @@ type partitionCursor struct {
 	topic uint32 // id of the last topic looked at
 }
 
-// Retain adds commands to b that move the floors of this shard's partitions to where their policies want them. It looks at
-// some topics and goes on behind them at the next call; done when it has come to the end, so that the next call begins anew.
-// At most commandsMax commands are added, and those of one more topic.
+// Retain adds commands to b that move the floors of this shard's partitions to where their policies want them. It looks
+// at some topics and goes on behind them at the next call; done when it has come to the end, so that the next call
+// begins anew. At most commandsMax commands are added, and those of one more topic.
 //
-// Policies are commands like any other and belong to the catalogue. What they mean for a partition at some moment is decided by whoever
-// accepts writes, every few seconds, and becomes a floor in the log (floor.go). Time is that of the log: when a message's
-// frame was made, whatever time its client gave it.
+// Policies are commands like any other and belong to the catalogue. What they mean for a partition at some moment is
+// decided by whoever accepts writes, every few seconds, and becomes a floor in the log (floor.go). Time is that of the
+// log: when a message's frame was made, whatever time its client gave it.
 func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := s.engine, s.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})

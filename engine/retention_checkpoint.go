@@ -18,7 +18,8 @@ type capturedIndex struct {
 // capturedRetention is what extension 1 has of a shard, or of all.
 //
 //	extension 1  has u8, 1: policies follow | policies | indexes u32 | × index
-//	policies     last u32: the highest topic id | every ttl_ms u64, max_bytes u64 | topics u32 | × topic | partitions u32 | × partition
+//	policies     last u32: the highest topic id | every ttl_ms u64, max_bytes u64 | topics u32 | × topic |
+//	             partitions u32 | × partition
 //	topic        id u32 | ttl_ms u64 | max_bytes u64; those that have a policy, by rising ids
 //	partition    id u32 | partition u32 | ttl_ms u64 | max_bytes u64; likewise
 //	index        topic u32 | partition u32 | floor's bytes u64, time_ms u64 | last_ms u64 | marks u32 | × mark
@@ -27,8 +28,8 @@ type capturedIndex struct {
 // Policies are the catalogue's, and only its shard's part has them: what the other parts' topics say is as old as those
 // shards may have been behind. It says nothing of topics that were created after it, up to "last" it knows all.
 //
-// Checkpoints without the extension are from before there was any. Their partitions get a sparse index without marks, and everything
-// in them counts as written when the checkpoint was made.
+// Checkpoints without the extension are from before there was any. Their partitions get a sparse index without marks,
+// and everything in them counts as written when the checkpoint was made.
 type capturedRetention struct {
 	topics  *topicList // nil: no policies
 	every   Policy
@@ -211,7 +212,8 @@ func (l *sparseIndex) restoreMarks(d *decoder, count uint32, next uint64) error 
 		switch {
 		case d.failed:
 			return errShort
-		case m.offset <= before.offset || m.offset > next || m.bytes < before.bytes || m.bytes > l.total || m.timeMs < before.timeMs || m.timeMs > l.lastMs:
+		case m.offset <= before.offset || m.offset > next || m.bytes < before.bytes || m.bytes > l.total ||
+			m.timeMs < before.timeMs || m.timeMs > l.lastMs:
 			return fmt.Errorf("mark %+v behind %+v is impossible", m, before)
 		}
 		l.marks = append(l.marks, m)

@@ -80,7 +80,8 @@ func TestClosestPolicyCounts(t *testing.T) {
 		{Scope: OneTopic, Topic: []byte("no")},
 		{Scope: OnePartition, Topic: []byte("t"), Partition: 2},
 	} {
-		if err := w.e.Shard(0).SetRetention(w.open[0], &u); !errors.Is(err, ErrNoTopic) && !errors.Is(err, ErrNoPartition) {
+		if err := w.e.Shard(0).SetRetention(w.open[0], &u); !errors.Is(err, ErrNoTopic) &&
+			!errors.Is(err, ErrNoPartition) {
 			t.Error(err)
 		}
 	}
@@ -102,7 +103,8 @@ func TestTooOldMessagesGo(t *testing.T) {
 		t.Fatalf("%d floors; of the quiet one %d", n, quiet.Floor())
 	}
 	// The newest 39 are younger; one and a half seconds of others may stay.
-	if f := busy.Floor(); f < 58 || f > 61 || busy.Messages() != 100-f || busy.Bytes() != (100-f)*(record.RecordHeaderBytes+1) {
+	if f := busy.Floor(); f < 58 || f > 61 || busy.Messages() != 100-f ||
+		busy.Bytes() != (100-f)*(record.RecordHeaderBytes+1) {
 		t.Fatal("floor", f, "bytes", busy.Bytes())
 	}
 	if n := w.retain(); n != 0 {
@@ -231,13 +233,18 @@ func TestCutBefore(t *testing.T) {
 	for _, c := range []struct {
 		at   uint64
 		want Cut
-	}{{4, Cut{Messages: 4, Bytes: 100, Batch: w.open[0]}}, {3, Cut{Batch: w.open[0]}}, {7, Cut{Messages: 3, Bytes: 75, Batch: w.open[0]}}} {
+	}{
+		{4, Cut{Messages: 4, Bytes: 100, Batch: w.open[0]}},
+		{3, Cut{Batch: w.open[0]}},
+		{7, Cut{Messages: 3, Bytes: 75, Batch: w.open[0]}},
+	} {
 		if got, err := s.CutBefore(w.open[0], p, Mark{c.at, c.at * 25}); err != nil || got != c.want {
 			t.Fatalf("%d: %+v %v, want %+v", c.at, got, err, c.want)
 		}
 	}
 	w.commit()
-	if got, err := s.CutBefore(w.open[0], p, Mark{7, 175}); err != nil || got != (Cut{}) || p.Floor() != 7 || p.Bytes() != 75 {
+	if got, err := s.CutBefore(w.open[0], p, Mark{7, 175}); err != nil || got != (Cut{}) ||
+		p.Floor() != 7 || p.Bytes() != 75 {
 		t.Fatalf("%+v %v, floor %d", got, err, p.Floor())
 	}
 	if c, ok := p.Committed([]byte("g")); !ok || c != 2 {
@@ -338,9 +345,16 @@ func TestImpossibleCommands(t *testing.T) {
 		"floor without bytes":     {record.SectionFloor, record.Stream{Topic: 1}, 1, nil},
 		"floor with too many":     {record.SectionFloor, record.Stream{Topic: 1}, 1, []byte{0, 0, 0, 1, 0, 0, 0, 0}},
 		"floor of nothing":        {record.SectionFloor, record.Stream{Topic: 1, Partition: 1}, 0, one},
-		"retention of nothing":    {record.SectionRetention, record.Stream{Topic: 2}, 0, (&RetentionUpdate{Scope: OneTopic}).append(nil)},
-		"retention without end":   {record.SectionRetention, record.Stream{Topic: 1}, 0, one},
-		"retention of partition":  {record.SectionRetention, record.Stream{Topic: 1, Partition: 1}, 0, (&RetentionUpdate{Scope: OnePartition}).append(nil)},
+		"retention of nothing": {
+			record.SectionRetention, record.Stream{Topic: 2}, 0, (&RetentionUpdate{Scope: OneTopic}).append(nil),
+		},
+		"retention without end": {record.SectionRetention, record.Stream{Topic: 1}, 0, one},
+		"retention of partition": {
+			record.SectionRetention,
+			record.Stream{Topic: 1, Partition: 1},
+			0,
+			(&RetentionUpdate{Scope: OnePartition}).append(nil),
+		},
 	} {
 		e := w.recovered(Config{}, nil, 0)
 		b := record.NewBatch()

@@ -8,22 +8,24 @@ import (
 
 // rocket is what a partition of a rocket topic has besides. It belongs to the partition's loop, but for the chunks.
 //
-// Its messages are in memory only; the topic and its groups' commits are in the log. What must outlive a restart is that no offset is ever given twice. So offsets come in ranges of 2^32, each taken through the
-// log before the first message of it: section 14 says "range n of this partition is taken", and the log gives every number
-// once. Whoever put that section there, and learned by Apply that it was committed, gives the offsets of the range, for as
-// long as it runs or leads. A restart, or another leader, takes the next range with its first message.
+// Its messages are in memory only; the topic and its groups' commits are in the log. What must outlive a restart is
+// that no offset is ever given twice. So offsets come in ranges of 2^32, each taken through the log before the first
+// message of it: section 14 says "range n of this partition is taken", and the log gives every number once. Whoever put
+// that section there, and learned by Apply that it was committed, gives the offsets of the range, for as long as it
+// runs or leads. A restart, or another leader, takes the next range with its first message.
 //
 //	offset   n<<32 ──────────── floor ───────────── next ─── limit = (n+1)<<32
 //	                 dropped          in memory      free
 //
-// As far as the log knows, a partition is empty and goes on where the next range will begin: floor = next = ranges<<32. This
-// is what replay, checkpoints and other nodes have, and what a leader that was deposed goes back to. A consumer that comes
-// with an offset of an earlier life finds it below the floor, and so does a group's committed offset.
+// As far as the log knows, a partition is empty and goes on where the next range will begin: floor = next = ranges<<32.
+// This is what replay, checkpoints and other nodes have, and what a leader that was deposed goes back to. A consumer
+// that comes with an offset of an earlier life finds it below the floor, and so does a group's committed offset.
 //
-// Ranges are counted per partition, not per node, so that no shard has to ask another before it writes. That costs 32 bytes of log per partition and life.
+// Ranges are counted per partition, not per node, so that no shard has to ask another before it writes. That costs 32
+// bytes of log per partition and life.
 //
-// What a partition holds is bounded by the policy for it (retention.go), and all of them together by Config.RocketBytesMax: the
-// oldest go first, whenever something is added.
+// What a partition holds is bounded by the policy for it (retention.go), and all of them together by
+// Config.RocketBytesMax: the oldest go first, whenever something is added.
 type rocket struct {
 	ranges   uint64        // taken so far, by anybody
 	batch    *record.Batch // where the next one is in flight
@@ -68,8 +70,8 @@ func (p *Partition) RocketReady(count int) bool {
 	return r.open && r.ranges<<rangeBits-p.assigned >= uint64(count)
 }
 
-// TakeRange makes sure that the next range is on its way, with a command in b if need be, and returns the batch after whose
-// Apply RocketReady holds.
+// TakeRange makes sure that the next range is on its way, with a command in b if need be, and returns the batch after
+// whose Apply RocketReady holds.
 func (s *Shard) TakeRange(b *record.Batch, p *Partition) *record.Batch {
 	s.mustOwn(p)
 	r := p.rocket
@@ -119,8 +121,9 @@ func (r *rocket) rollback(p *Partition) {
 	}
 }
 
-// ProduceRocket stores a message at the partition's next offset: it is visible at once, and nowhere but here. RocketReady must
-// hold; nowMs is the time by which messages are too old. It allocates nothing but chunks. Errors: ErrOffset.
+// ProduceRocket stores a message at the partition's next offset: it is visible at once, and nowhere but here.
+// RocketReady must hold; nowMs is the time by which messages are too old. It allocates nothing but chunks. Errors:
+// ErrOffset.
 func (s *Shard) ProduceRocket(p *Partition, m *record.Record, opt ProduceOptions, nowMs uint64) (Append, error) {
 	many, err := s.BeginRocket(p, 1, opt, nowMs)
 	if err != nil {
@@ -155,8 +158,8 @@ func (r *rocket) add(p *Partition, m *record.Record, nowMs uint64) {
 	p.bytes.Store(p.bytes.Load() + uint64(size))
 }
 
-// mustEvict tells whether the oldest chunk must go before a message of size bytes comes. The last one stays while there is room
-// in it, unless all of it is too old.
+// mustEvict tells whether the oldest chunk must go before a message of size bytes comes. The last one stays while there
+// is room in it, unless all of it is too old.
 func (r *rocket) mustEvict(p *Partition, size int, nowMs uint64) bool {
 	c := &r.chunks
 	if r.ttlMs > 0 && nowMs >= r.ttlMs && c.list[0].newestMs <= nowMs-r.ttlMs { // of which the largest means never
@@ -172,8 +175,8 @@ func (r *rocket) dropOldest(p *Partition) {
 	p.floor.Store(max(p.floor.Load(), floor))
 }
 
-// DropBefore raises the floor of a rocket partition to offset, at most to its end, and returns how many messages are gone.
-// Memory is given back by whole chunks.
+// DropBefore raises the floor of a rocket partition to offset, at most to its end, and returns how many messages are
+// gone. Memory is given back by whole chunks.
 func (s *Shard) DropBefore(p *Partition, offset uint64) (messages uint64) {
 	s.mustOwn(p)
 	r, floor := p.rocket, p.floor.Load()
@@ -192,9 +195,9 @@ func (s *Shard) DropBefore(p *Partition, offset uint64) (messages uint64) {
 	return offset - floor
 }
 
-// ReadRocket visits the sections of memory that hold offsets of [offset, end), in order, until visit returns false; they are
-// valid during the call. It stops where messages are gone that were there before, so there are no gaps. It returns the
-// offset behind the last section that was visited. Any goroutine may call it.
+// ReadRocket visits the sections of memory that hold offsets of [offset, end), in order, until visit returns false;
+// they are valid during the call. It stops where messages are gone that were there before, so there are no gaps. It
+// returns the offset behind the last section that was visited. Any goroutine may call it.
 func (p *Partition) ReadRocket(offset, end uint64, visit func(record.Section) bool) (next uint64) {
 	for offset < end {
 		c := p.rocket.chunks.pin(offset)

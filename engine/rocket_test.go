@@ -239,7 +239,8 @@ func TestRocketIsBounded(t *testing.T) {
 		if values, next := stored(p, p.Floor()); uint64(len(values)) != p.Messages() || next != p.Next() {
 			t.Fatalf("%d of %d messages readable up to %d of %d", len(values), p.Messages(), next, p.Next())
 		}
-		if values, next := stored(p, p.Floor()-min(p.Floor(), 1)); p.Floor() > 0 && (len(values) > 0 || next != p.Floor()-1) {
+		if values, next := stored(p, p.Floor()-min(p.Floor(), 1)); p.Floor() > 0 &&
+			(len(values) > 0 || next != p.Floor()-1) {
 			t.Fatalf("below the floor: %d messages", len(values))
 		}
 	}
@@ -427,7 +428,8 @@ func TestRocketModel(t *testing.T) {
 				}
 			case n < 99:
 				before, floor := p.Floor()+uint64(rng.IntN(int(p.Messages())+2)), p.Floor()
-				if got, want := p.owner.DropBefore(p, before), min(before, p.Next())-floor; got != want || p.Floor() != floor+want {
+				if got, want := p.owner.DropBefore(p, before), min(before, p.Next())-floor; got != want ||
+					p.Floor() != floor+want {
 					t.Fatalf("seed %d: drop before %d: %d, floor %d", seed, before, got, p.Floor())
 				}
 			default:
@@ -472,7 +474,8 @@ func (r *recycler) Put(b []byte) {
 	r.free = append(r.free, b)
 }
 
-// TestRocketReadersSeeWholeMessages reads from other goroutines while the oldest messages go and their memory is used again.
+// TestRocketReadersSeeWholeMessages reads from other goroutines while the oldest messages go and their memory is used
+// again.
 func TestRocketReadersSeeWholeMessages(t *testing.T) {
 	w := newWorld(t, Config{Memory: &recycler{}})
 	p := w.rocketTopic("r", 1, 64<<10).Partition(0)

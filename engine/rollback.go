@@ -1,13 +1,16 @@
 package engine
 
-// Rollback takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of topics, schemas,
-// pipelines and their steps, and ranges of rocket topics, whose messages are lost.
+// Rollback takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of
+// topics, schemas, pipelines and their steps, and ranges of rocket topics, whose messages are lost.
 // Batches that hold any of it must not be appended afterwards; those that were, and are committed after all, must
 // come back through ApplyCommitted.
 //
-// In a cluster a batch may be proposed and leadership lost before anybody knows whether it was committed. From then on other nodes give offsets, so those given here mean nothing: the shard goes back to what was applied. A batch that was committed all the same is applied like any other node's, by ApplyCommitted.
+// In a cluster a batch may be proposed and leadership lost before anybody knows whether it was committed. From then on
+// other nodes give offsets, so those given here mean nothing: the shard goes back to what was applied. A batch that was
+// committed all the same is applied like any other node's, by ApplyCommitted.
 //
-// What was applied stays, idempotency keys above all: a retry finds the first try, here or on the next leader. Rollback walks all partitions, about 10 ms for a million; a list of those in flight would cost every produce something.
+// What was applied stays, idempotency keys above all: a retry finds the first try, here or on the next leader. Rollback
+// walks all partitions, about 10 ms for a million; a list of those in flight would cost every produce something.
 func (s *Shard) Rollback() {
 	s.RollbackCommands()
 	clear(s.pendingKeys)
@@ -31,8 +34,9 @@ func (s *Shard) Rollback() {
 	}
 }
 
-// RollbackCommands takes back the changes in flight that a request for the same waits for: of topics, groups, schemas and pipelines. It is
-// enough where the log has failed: nothing can be written any more, and nobody will end their batches, but rocket topics go on.
+// RollbackCommands takes back the changes in flight that a request for the same waits for: of topics, groups, schemas
+// and pipelines. It is enough where the log has failed: nothing can be written any more, and nobody will end their
+// batches, but rocket topics go on.
 func (s *Shard) RollbackCommands() {
 	if s.number == CatalogueShard {
 		s.pendingTopics = pendingTopics{}

@@ -11,7 +11,8 @@ import (
 
 // What happens to a shard when leadership is lost with batches in flight, and what frames of other nodes do to it.
 
-// lose is the loss of leadership: open batches and those in flight are gone. It returns the frames that were in the log.
+// lose is the loss of leadership: open batches and those in flight are gone. It returns the frames that were in the
+// log.
 func (w *world) lose() (frames []record.Frame) {
 	for i := range w.open {
 		for _, b := range w.pending[i] {
@@ -176,7 +177,8 @@ func TestRollbackTopicsInCreation(t *testing.T) {
 	}
 	w.frames = w.frames[:1]
 	w.commit()
-	if topic := w.e.Topic([]byte("lost")); topic.ID() != 2 || topic.Partitions() != 2 || w.e.Topic([]byte("b")).ID() != 3 {
+	if topic := w.e.Topic([]byte("lost")); topic.ID() != 2 || topic.Partitions() != 2 ||
+		w.e.Topic([]byte("b")).ID() != 3 {
 		t.Fatalf("%+v", topic)
 	}
 }
@@ -193,10 +195,12 @@ func TestForeignTopicInPlaceOfOurs(t *testing.T) {
 	if topic := w.e.Topic([]byte("t")); topic.ID() != 2 || topic.Partitions() != 5 {
 		t.Fatalf("%+v", topic)
 	}
-	if _, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 6}); !errors.Is(err, ErrTopicExists) {
+	if _, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 6}); !errors.Is(err,
+		ErrTopicExists) {
 		t.Fatal(err)
 	}
-	if c, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "u", Partitions: 2}); err != nil || c.State != Created {
+	if c, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "u", Partitions: 2}); err != nil ||
+		c.State != Created {
 		t.Fatal(c, err)
 	}
 	w.frames = [][]byte{nil} // index 1 is taken
@@ -261,7 +265,8 @@ func TestFramesOfAnyNumberOfLoops(t *testing.T) {
 				}
 			}
 		}
-		if _, err := maker.e.Shard(0).CreateTopic(maker.open[0], TopicSpec{Name: fmt.Sprint("c", round), Partitions: 4}); err != nil {
+		if _, err := maker.e.Shard(0).CreateTopic(maker.open[0],
+			TopicSpec{Name: fmt.Sprint("c", round), Partitions: 4}); err != nil {
 			t.Fatal(err)
 		}
 		maker.commit()
@@ -310,14 +315,22 @@ func TestCommittedFrameThatDoesNotFollow(t *testing.T) {
 		fill func(b *record.Batch)
 		want error
 	}{
-		"gap":           {func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 1}, 5, &record.Record{}) }, ErrDiverged},
-		"unknown topic": {func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 9}, 0, &record.Record{}) }, ErrDiverged},
-		"topic id":      {func(b *record.Batch) { createSection(b, 5, "u", 1) }, ErrDiverged},
-		"empty group":   {func(b *record.Batch) { b.AppendCommand(record.SectionGroupCommit, record.Stream{Topic: 1}, 0, nil) }, record.ErrMalformed},
+		"gap": {
+			func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 1}, 5, &record.Record{}) }, ErrDiverged,
+		},
+		"unknown topic": {
+			func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 9}, 0, &record.Record{}) }, ErrDiverged,
+		},
+		"topic id": {func(b *record.Batch) { createSection(b, 5, "u", 1) }, ErrDiverged},
+		"empty group": {
+			func(b *record.Batch) { b.AppendCommand(record.SectionGroupCommit, record.Stream{Topic: 1}, 0, nil) },
+			record.ErrMalformed,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := New(Config{})
-			if err := e.Shard(0).ApplyCommitted(frameOf(1, 10, func(b *record.Batch) { createSection(b, 1, "t", 1) })); err != nil {
+			if err := e.Shard(0).ApplyCommitted(frameOf(1, 10,
+				func(b *record.Batch) { createSection(b, 1, "t", 1) })); err != nil {
 				t.Fatal(err)
 			}
 			err := e.Shard(0).ApplyCommitted(frameOf(2, 20, c.fill))

@@ -20,9 +20,10 @@ var schemaTypes = [...]string{schemaAvro, schemaProto}
 
 // Schema is a registered schema. It never changes and may be used from any goroutine; its slice must not be written to.
 //
-// Ids are dense, start at 1 and are given in the order of the log. A schema is what it says: who registers the same again is told
-// the id that it has, also where the first registration is still in flight. There is no deletion, because messages carry ids for
-// as long as anybody keeps them. Whether a text makes sense is judged before it comes here; the engine holds bytes.
+// Ids are dense, start at 1 and are given in the order of the log. A schema is what it says: who registers the same
+// again is told the id that it has, also where the first registration is still in flight. There is no deletion, because
+// messages carry ids for as long as anybody keeps them. Whether a text makes sense is judged before it comes here; the
+// engine holds bytes.
 type Schema struct {
 	ID            uint32
 	Type          string // schemaAvro or schemaProto
@@ -36,8 +37,9 @@ type schemaKey [sha256.Size]byte
 
 // schemas is the registry. All but list belongs to the catalogue's loop, or to recovery.
 //
-// The list only grows, and readers see it through an atomic pointer to a slice that ends where it did when it was stored: what
-// lies behind that end, in the same memory, is not theirs to look at. So adding one of 10,000 copies nothing but now and then.
+// The list only grows, and readers see it through an atomic pointer to a slice that ends where it did when it was
+// stored: what lies behind that end, in the same memory, is not theirs to look at. So adding one of 10,000 copies
+// nothing but now and then.
 type schemas struct {
 	list    atomic.Pointer[[]*Schema] // id 1 first; safe: it never changes within its length
 	ids     map[schemaKey]uint32
@@ -81,9 +83,9 @@ func (e *Engine) Schemas() []*Schema {
 	return nil
 }
 
-// RegisterSchema gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count, and what sc
-// refers to is not kept. It must be called on the catalogue's shard. Errors: errSchemaType, ErrSchemaSize, ErrSchemaLimit, and
-// those of open.
+// RegisterSchema gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count,
+// and what sc refers to is not kept. It must be called on the catalogue's shard. Errors: errSchemaType, ErrSchemaSize,
+// ErrSchemaLimit, and those of open.
 func (s *Shard) RegisterSchema(open Opener, sc *Schema) (Registration, error) {
 	s.mustBeCatalogue()
 	body, err := sc.encode()
@@ -223,11 +225,10 @@ func (r *schemas) add(id uint64, body []byte) error {
 	return nil
 }
 
-// Schemas in a checkpoint: an extension of the catalogue's shard.
+// schemasTag marks the schemas in a checkpoint, an extension of the catalogue's shard.
 //
 //	extension 4  as_of u64 | schemas u32 | × ( size u32 | body as in the command ), by rising ids from 1
-
-const schemasTag uint32 = 4 // of the extension
+const schemasTag uint32 = 4
 
 // captureSchemas captures the registry, if there is anything in it.
 func captureSchemas(e *Engine, owner *Shard) capturedExtension {

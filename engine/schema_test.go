@@ -82,12 +82,14 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 		sc   Schema
 		want error
 	}{
-		"type":        {Schema{Type: "json", Text: "x"}, errSchemaType},
-		"no type":     {Schema{Text: "x"}, errSchemaType},
-		"empty":       {Schema{Type: schemaAvro}, ErrSchemaSize},
-		"large":       {Schema{Type: schemaAvro, Text: large + "x"}, ErrSchemaSize},
-		"together":    {Schema{Type: schemaProto, Text: large, DescriptorSet: []byte("x")}, ErrSchemaSize},
-		"long name":   {Schema{Type: schemaProto, Text: "x", Message: strings.Repeat("x", schemaNameBytesMax+1)}, ErrSchemaSize},
+		"type":     {Schema{Type: "json", Text: "x"}, errSchemaType},
+		"no type":  {Schema{Text: "x"}, errSchemaType},
+		"empty":    {Schema{Type: schemaAvro}, ErrSchemaSize},
+		"large":    {Schema{Type: schemaAvro, Text: large + "x"}, ErrSchemaSize},
+		"together": {Schema{Type: schemaProto, Text: large, DescriptorSet: []byte("x")}, ErrSchemaSize},
+		"long name": {
+			Schema{Type: schemaProto, Text: "x", Message: strings.Repeat("x", schemaNameBytesMax+1)}, ErrSchemaSize,
+		},
 		"as large as": {Schema{Type: schemaProto, Text: large, Message: strings.Repeat("x", schemaNameBytesMax)}, nil},
 	} {
 		if _, err := w.coordinator().RegisterSchema(w.opener(), &c.sc); err != c.want {
@@ -95,13 +97,16 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 		}
 	}
 	full := errors.New("full")
-	if _, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full }, &Schema{Type: schemaAvro, Text: "y"}); err != full {
+	if _, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full },
+		&Schema{Type: schemaAvro, Text: "y"}); err != full {
 		t.Fatal(err)
 	}
 	if got := w.register(Schema{Type: schemaAvro, Text: "y"}); got.ID != 2 {
 		t.Fatalf("the id of a schema that found no batch is lost: %+v", got)
 	}
-	mustPanic(t, "another shard", func() { _, _ = w.e.Shard(1).RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: "y"}) })
+	mustPanic(t, "another shard", func() {
+		_, _ = w.e.Shard(1).RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: "y"})
+	})
 }
 
 func TestSchemaLimits(t *testing.T) {
@@ -112,7 +117,8 @@ func TestSchemaLimits(t *testing.T) {
 		if n%16 == 0 {
 			w.commit() // some in flight, some applied: both count
 		}
-		_, err := w.coordinator().RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: fmt.Sprintf("%05d%s", n, large)})
+		_, err := w.coordinator().RegisterSchema(w.opener(),
+			&Schema{Type: schemaAvro, Text: fmt.Sprintf("%05d%s", n, large)})
 		if err == ErrSchemaLimit {
 			break
 		}
@@ -129,7 +135,8 @@ func TestSchemaLimits(t *testing.T) {
 			w.commit()
 		}
 	}
-	if _, err := w.coordinator().RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: "one more"}); err != ErrSchemaLimit {
+	if _, err := w.coordinator().RegisterSchema(w.opener(),
+		&Schema{Type: schemaAvro, Text: "one more"}); err != ErrSchemaLimit {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -172,7 +179,8 @@ func TestSchemasAfterACheckpoint(t *testing.T) {
 	for from := range after + 1 { // replay may begin earlier than it would have to
 		e := w.recovered(Config{Shards: 2}, checkpoint, from)
 		sameState(t, w.e, e)
-		if sc := e.SchemaByID(3); sc == nil || !bytes.Equal(sc.DescriptorSet, []byte{1, 2, 3}) || sc.Message != "a.b.C" {
+		if sc := e.SchemaByID(3); sc == nil || !bytes.Equal(sc.DescriptorSet, []byte{1, 2, 3}) ||
+			sc.Message != "a.b.C" {
 			t.Fatalf("%+v", sc)
 		}
 		x := &world{t: t, now: w.now, last: w.last, frames: w.frames}

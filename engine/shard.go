@@ -56,7 +56,15 @@ type pendingProduce struct {
 }
 
 func newShard(e *Engine, number int) *Shard {
-	return &Shard{engine: e, number: number, pendingKeys: make(map[pendingKey]pendingProduce), pendingCommits: make(map[*group]pendingCommit), kvPending: make(map[keyHash]kvPendingChange), pendingFloors: make(map[*Partition]pendingFloor), rockets: make(map[*Partition]struct{})}
+	return &Shard{
+		engine:         e,
+		number:         number,
+		pendingKeys:    make(map[pendingKey]pendingProduce),
+		pendingCommits: make(map[*group]pendingCommit),
+		kvPending:      make(map[keyHash]kvPendingChange),
+		pendingFloors:  make(map[*Partition]pendingFloor),
+		rockets:        make(map[*Partition]struct{}),
+	}
 }
 
 // LastApplied returns the index of the last frame that this shard applied. Any goroutine may ask.

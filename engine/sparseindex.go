@@ -14,16 +14,17 @@ type mark struct {
 
 // sparseIndex is the marks of one partition. Those of a slice never change, so that a capture may refer to them.
 //
-// Marks say how many bytes lie below an offset and how old they are. So retention finds its floor without reading the log, and alike on every node, because marks follow from what was applied.
+// Marks say how many bytes lie below an offset and how old they are. So retention finds its floor without reading the
+// log, and alike on every node, because marks follow from what was applied.
 //
 //	offset     floor ······· mark ······· mark ········· mark ······ next
 //	bytes      below it, counted from the partition's first message          total
 //	time       of the newest message below it                                lastMs
 //
-// A mark is laid in front of a section of records when so much was written since the last one, or so much time has passed:
-// a 64th of what is kept, but no less than 4 KiB and a second. As a partition grows, its marks get further
-// apart; when there are 512, the old ones are thinned out by the same measure. So a partition's sparse index is 12 KiB at most, and what
-// it says is right to about one and a half percent of what is kept.
+// A mark is laid in front of a section of records when so much was written since the last one, or so much time has
+// passed: a 64th of what is kept, but no less than 4 KiB and a second. As a partition grows, its marks get further
+// apart; when there are 512, the old ones are thinned out by the same measure. So a partition's sparse index is 12 KiB
+// at most, and what it says is right to about one and a half percent of what is kept.
 //
 // Rejected: the log's own index of segments and sections. It knows sizes but not what of them is records, what it knows
 // changes when segments are rewritten, and each node would have to ask its disk.
@@ -54,7 +55,8 @@ func (l *sparseIndex) add(offset, size, timeMs uint64) {
 		l.lastMs = l.floor.timeMs
 	}
 	last := l.last()
-	if offset > last.offset && (l.total-last.bytes >= l.bytesApart() || max(l.lastMs, timeMs)-last.timeMs >= l.timeApart()) {
+	if offset > last.offset &&
+		(l.total-last.bytes >= l.bytesApart() || max(l.lastMs, timeMs)-last.timeMs >= l.timeApart()) {
 		if len(l.marks) >= indexMarksMax {
 			l.thin()
 		}
@@ -112,8 +114,8 @@ func (l *sparseIndex) cut(m mark) {
 // end is behind the last message, whose offset is next-1.
 func (l *sparseIndex) end(next uint64) mark { return mark{next, l.total, l.lastMs} }
 
-// expired returns the highest place below which every message is older than the policy wants, or beyond the size that it
-// allows. It is the floor itself where nothing is.
+// expired returns the highest place below which every message is older than the policy wants, or beyond the size that
+// it allows. It is the floor itself where nothing is.
 func (l *sparseIndex) expired(p Policy, next, nowMs uint64) mark {
 	m := l.floor
 	if p.TTLMs > 0 && nowMs >= p.TTLMs {

@@ -16,7 +16,8 @@ import (
 func TestNames(t *testing.T) {
 	for name, want := range map[string]bool{
 		"a": true, "events": true, "A-Z_a.z0": true, "...": true, ".a": true, strings.Repeat("x", 249): true,
-		"": false, ".": false, "..": false, "a/b": false, "a b": false, "ä": false, "a\x00": false, strings.Repeat("x", 250): false,
+		"": false, ".": false, "..": false, "a/b": false, "a b": false, "ä": false, "a\x00": false,
+		strings.Repeat("x", 250): false,
 	} {
 		if ValidName(name) != want || ValidName([]byte(name)) != want {
 			t.Errorf("%q: valid %v, want %v", name, !want, want)
@@ -77,11 +78,13 @@ func TestCreateTopic(t *testing.T) {
 	}
 	w.commit()
 	for id, name := range []string{"a", "b", "c"} {
-		if tp := w.e.TopicByID(uint32(id + 1)); tp.Name() != name || tp.ID() != uint32(id+1) || tp != w.e.Topic([]byte(name)) {
+		if tp := w.e.TopicByID(uint32(id + 1)); tp.Name() != name || tp.ID() != uint32(id+1) ||
+			tp != w.e.Topic([]byte(name)) {
 			t.Fatalf("topic %d is %q", id+1, tp.Name())
 		}
 	}
-	if w.e.TopicByID(0) != nil || w.e.TopicByID(4) != nil || w.e.Topic([]byte("d")) != nil || w.e.Topic([]byte("a")).Partition(8) != nil {
+	if w.e.TopicByID(0) != nil || w.e.TopicByID(4) != nil || w.e.Topic([]byte("d")) != nil ||
+		w.e.Topic([]byte("a")).Partition(8) != nil {
 		t.Fatal("something exists that was never made")
 	}
 }
@@ -91,7 +94,8 @@ func TestTopicSettingsComeBack(t *testing.T) {
 	spec := TopicSpec{Name: "t", Partitions: 3, TTLMs: 1 << 40, MaxBytes: 1 << 50}
 	w.e.Shard(0).CreateTopic(w.open[0], spec)
 	w.commit()
-	if got := w.recovered(Config{}, nil, 0).Topic([]byte("t")); got.Spec() != spec || got.Partitions() != 3 || got.Spec().Mode.String() != "sealed" {
+	if got := w.recovered(Config{}, nil, 0).Topic([]byte("t")); got.Spec() != spec || got.Partitions() != 3 ||
+		got.Spec().Mode.String() != "sealed" {
 		t.Fatalf("%+v", got.Spec())
 	}
 	other := spec

@@ -90,7 +90,8 @@ func (w *world) later(ms uint64) {
 // topic creates a topic and waits for it.
 func (w *world) topic(name string, partitions uint32) *Topic {
 	w.t.Helper()
-	if _, err := w.e.Shard(CatalogueShard).CreateTopic(w.open[CatalogueShard], TopicSpec{Name: name, Partitions: partitions}); err != nil {
+	if _, err := w.e.Shard(CatalogueShard).CreateTopic(w.open[CatalogueShard],
+		TopicSpec{Name: name, Partitions: partitions}); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -117,7 +118,8 @@ func (w *world) must(p *Partition, value, key string, want Append) {
 
 // many produces several messages under one key.
 func (w *world) many(p *Partition, key string, values ...string) (Append, error) {
-	m, dup, err := p.owner.BeginProduce(w.open[p.Shard()], p, uint32(len(values)), []byte(key), key != "", ProduceOptions{})
+	m, dup, err := p.owner.BeginProduce(w.open[p.Shard()], p, uint32(len(values)), []byte(key),
+		key != "", ProduceOptions{})
 	if err != nil || dup.Duplicate {
 		return dup, err
 	}

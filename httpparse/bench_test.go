@@ -16,13 +16,19 @@ import (
 const (
 	wrkHead = "POST /broker/topics/bench/produce?partition=0 HTTP/1.1\r\nHost: 127.0.0.1:1109\r\n" +
 		"Authorization: Bearer dev\r\nContent-Length: 64\r\n\r\n"
-	curlHead = "POST /broker/topics/events/produce?partition=0&key=user-42 HTTP/1.1\r\nHost: localhost:1109\r\nUser-Agent: curl/8.5.0\r\n" +
-		"Accept: */*\r\nAuthorization: Bearer dev\r\nContent-Length: 19\r\nContent-Type: application/x-www-form-urlencoded\r\n\r\n"
+	curlHead = "POST /broker/topics/events/produce?partition=0&key=user-42 HTTP/1.1\r\nHost: localhost:1109\r\n" +
+		"User-Agent: curl/8.5.0\r\n" +
+		"Accept: */*\r\nAuthorization: Bearer dev\r\nContent-Length: 19\r\n" +
+		"Content-Type: application/x-www-form-urlencoded\r\n\r\n"
 	browserHead = "GET /broker/topics HTTP/1.1\r\nHost: localhost:1109\r\nConnection: keep-alive\r\n" +
-		"sec-ch-ua: \"Chromium\";v=\"130\", \"Not?A_Brand\";v=\"99\"\r\nsec-ch-ua-mobile: ?0\r\nsec-ch-ua-platform: \"Linux\"\r\n" +
-		"Upgrade-Insecure-Requests: 1\r\nUser-Agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/130.0.0.0 Safari/537.36\r\n" +
-		"Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,image/apng,*/*;q=0.8\r\nSec-Fetch-Site: none\r\n" +
-		"Sec-Fetch-Mode: navigate\r\nSec-Fetch-User: ?1\r\nSec-Fetch-Dest: document\r\nAccept-Encoding: gzip, deflate, br, zstd\r\n" +
+		"sec-ch-ua: \"Chromium\";v=\"130\", \"Not?A_Brand\";v=\"99\"\r\nsec-ch-ua-mobile: ?0\r\n" +
+		"sec-ch-ua-platform: \"Linux\"\r\n" +
+		"Upgrade-Insecure-Requests: 1\r\nUser-Agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, " +
+		"like Gecko) Chrome/130.0.0.0 Safari/537.36\r\n" +
+		"Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,image/apng,*/*;" +
+		"q=0.8\r\nSec-Fetch-Site: none\r\n" +
+		"Sec-Fetch-Mode: navigate\r\nSec-Fetch-User: ?1\r\nSec-Fetch-Dest: document\r\nAccept-Encoding: gzip, " +
+		"deflate, br, zstd\r\n" +
 		"Accept-Language: en-US,en;q=0.9\r\n\r\n"
 )
 

@@ -75,7 +75,8 @@ func scanToken(b []byte, i int) int {
 // scanTarget returns the index of the first byte of b[i:] that cannot stand in a request
 // target, or len(b).
 //
-// Targets and values are long and their class is nearly a range, so eight bytes are judged at once by arithmetic on a word (Hacker's Delight, section 6-1). In each byte of a word
+// Targets and values are long and their class is nearly a range, so eight bytes are judged at once by arithmetic on a
+// word (Hacker's Delight, section 6-1). In each byte of a word
 //
 //	x - n     borrows into the top bit where x < n         (for n <= x < 0x80 it stays clear)
 //	x + 1     carries into the top bit where x = 0x7f      (DEL)

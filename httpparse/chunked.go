@@ -221,7 +221,9 @@ var extensionNext = [...][symbols]chunkState{
 	},
 	extNameBlank - firstExtension: {symBlank: extNameBlank, symEquals: extEquals, symSemicolon: extStart},
 	extEquals - firstExtension:    {symBlank: extEquals, symToken: extValue, symQuote: extQuoted},
-	extValue - firstExtension:     {symToken: extValue, symSemicolon: extStart, symBlank: extValueBlank, symCR: chunkSizeLF},
+	extValue - firstExtension: {
+		symToken: extValue, symSemicolon: extStart, symBlank: extValueBlank, symCR: chunkSizeLF,
+	},
 	extQuoted - firstExtension: {
 		symToken: extQuoted, symBlank: extQuoted, symSemicolon: extQuoted, symEquals: extQuoted, symOther: extQuoted,
 		symQuote: extValueEnd, symBackslash: extEscape,

@@ -35,7 +35,9 @@ var (
 	ErrHost             = &Error{400, "bad_host", "the Host header is not host[:port]"}
 	ErrContentLength    = &Error{400, "bad_content_length", "Content-Length is not one number of decimal digits"}
 	ErrLengthRepeated   = &Error{400, "bad_content_length", "there is more than one Content-Length header"}
-	ErrTransferEncoding = &Error{501, "unsupported_transfer_encoding", "the only supported Transfer-Encoding is chunked"}
+	ErrTransferEncoding = &Error{
+		501, "unsupported_transfer_encoding", "the only supported Transfer-Encoding is chunked",
+	}
 	ErrTransferRepeated = &Error{400, "bad_transfer_encoding", "there is more than one Transfer-Encoding header"}
 	ErrTransferVersion  = &Error{400, "bad_transfer_encoding", "Transfer-Encoding does not exist in HTTP/1.0"}
 	ErrTwoLengths       = &Error{400, "bad_framing", "both Content-Length and Transfer-Encoding are present"}

@@ -8,7 +8,8 @@ import (
 
 // Two requests arrive in one read, the second one malformed.
 func ExampleParser_Head() {
-	buf := []byte("POST /produce?key=a HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\nhello" + "GET /x\x00 HTTP/1.1\r\n\r\n")
+	buf := []byte("POST /produce?key=a HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\nhello" +
+		"GET /x\x00 HTTP/1.1\r\n\r\n")
 	var p httpparse.Parser
 	for {
 		n, err := p.Head(buf, nil)

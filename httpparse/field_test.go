@@ -47,10 +47,12 @@ func TestKnownFields(t *testing.T) {
 // '-' is 0x2d and 0x0d|0x20, '_' differs from DEL by 0x20.
 func TestUnknownFieldsOfKnownLength(t *testing.T) {
 	for _, name := range []string{
-		"Hos_", "h0st", "Accep_", "0rigin", "Expec1", "C0nnection", "Content_Type", "Content_Length", "Transfer_Encoding", "Content_Encoding",
+		"Hos_", "h0st", "Accep_", "0rigin", "Expec1", "C0nnection", "Content_Type", "Content_Length",
+		"Transfer_Encoding", "Content_Encoding",
 	} {
 		r := accept(t, start+name+": close, chunked, 5\r\n\r\n")
-		if r.Chunked || r.ContentLength >= 0 || !r.KeepAlive || r.Expect100 || r.ContentType != nil || r.ContentEncoding != nil {
+		if r.Chunked || r.ContentLength >= 0 || !r.KeepAlive || r.Expect100 || r.ContentType != nil ||
+			r.ContentEncoding != nil {
 			t.Errorf("%s means something: %+v", name, r)
 		}
 	}
@@ -63,11 +65,14 @@ func TestContentLength(t *testing.T) {
 		"0": 0, "5": 5, " 42 ": 42, "\t42\t": 42, "003": 3, "00000000000000000000000000": 0, "8388608": 8 << 20,
 		"9223372036854775798": 1<<63 - 10, "9223372036854775799": 1<<63 - 9,
 	} {
-		if o := check(t, []byte(start+"Content-Length:"+in+"\r\n\r\n"), &big); o.err != nil || o.req.ContentLength != want {
+		if o := check(t, []byte(start+"Content-Length:"+in+"\r\n\r\n"), &big); o.err != nil ||
+			o.req.ContentLength != want {
 			t.Errorf("%q: %d, %v", in, o.req.ContentLength, o.err)
 		}
 	}
-	for _, in := range []string{"", " ", "-1", "-0", "+10", "0x10", "1 1", "1_0", "1,1", "5, 5", "1.0", "1e3", "notdigits", "١", "\"5\"", "5;"} {
+	for _, in := range []string{
+		"", " ", "-1", "-0", "+10", "0x10", "1 1", "1_0", "1,1", "5, 5", "1.0", "1e3", "notdigits", "١", "\"5\"", "5;",
+	} {
 		refuse(t, start+"Content-Length: "+in+"\r\n¦\r\n", ErrContentLength, nil)
 	}
 	for _, in := range []string{"18446744073709551616", "9999999999999999999", "1000000000000000000000000"} {
@@ -80,12 +85,14 @@ func TestContentLength(t *testing.T) {
 
 func TestTransferEncoding(t *testing.T) {
 	for _, in := range []string{"chunked", "CHUNKED", " chunked \t", "cHuNkeD"} {
-		if r := accept(t, start+"Transfer-Encoding:"+in+"\r\n\r\n"); !r.Chunked || r.ContentLength != -1 || !r.HasBody() {
+		if r := accept(t, start+"Transfer-Encoding:"+in+"\r\n\r\n"); !r.Chunked ||
+			r.ContentLength != -1 || !r.HasBody() {
 			t.Errorf("%q: %+v", in, r)
 		}
 	}
 	for _, in := range []string{
-		"", "identity", "gzip", "gzip, chunked", "chunked, gzip", "chunked, chunked", "chunked,", ",chunked", "chunkedchunked", "\"chunked\"",
+		"", "identity", "gzip", "gzip, chunked", "chunked, gzip", "chunked, chunked", "chunked,", ",chunked",
+		"chunkedchunked", "\"chunked\"",
 		"chunked;q=1", "x-chunked", "\xffchunked", "chunked\x80", "cow chunked bar",
 	} {
 		refuse(t, start+"Transfer-Encoding: "+in+"\r\n¦\r\n", ErrTransferEncoding, nil)

@@ -32,7 +32,8 @@ func latin1(b []byte) string {
 
 // grammatical errors are those that grammar must share.
 var grammatical = []*Error{
-	ErrBlankLines, ErrRequestLine, ErrMethod, ErrMethodTooLong, ErrTargetByte, ErrFragment, ErrLineEnd, ErrFieldName, ErrFieldFold,
+	ErrBlankLines, ErrRequestLine, ErrMethod, ErrMethodTooLong, ErrTargetByte, ErrFragment, ErrLineEnd,
+	ErrFieldName, ErrFieldFold,
 	ErrFieldValue, ErrVersion,
 }
 
@@ -63,7 +64,8 @@ func FuzzHead(f *testing.F) {
 // checkRequest looks at what must hold for every Request.
 func checkRequest(t *testing.T, in []byte, r *Request) {
 	slices := [][]byte{
-		r.MethodText, r.Target, r.Query, r.Host, r.Authorization, r.Accept, r.ContentType, r.ContentEncoding, r.Origin, r.IfNoneMatch,
+		r.MethodText, r.Target, r.Query, r.Host, r.Authorization, r.Accept, r.ContentType, r.ContentEncoding,
+		r.Origin, r.IfNoneMatch,
 		r.LastEventID,
 	}
 	for _, fd := range r.Fields {
@@ -77,7 +79,8 @@ func checkRequest(t *testing.T, in []byte, r *Request) {
 			t.Fatalf("%q: %q is not part of the head", in, s)
 		}
 	}
-	if len(r.Path) == 0 && r.Method != CONNECT || r.Chunked && r.ContentLength >= 0 || r.Chunked && r.Minor == 0 || r.Minor > 1 {
+	if len(r.Path) == 0 && r.Method != CONNECT || r.Chunked && r.ContentLength >= 0 ||
+		r.Chunked && r.Minor == 0 || r.Minor > 1 {
 		t.Fatalf("%q: %+v", in, r)
 	}
 }

@@ -47,7 +47,9 @@ func TestGuardPage(t *testing.T) {
 func TestGuardPageBodies(t *testing.T) {
 	place := guarded(t)
 	dst := make([]byte, 0, 256)
-	for _, in := range []string{"5;a=\"\\b\";c\r\nhello\r\n0\r\nt: v\r\n\r\n", "ffffffffffffffff\r\n", "3\r\nabc\r\nzz"} {
+	for _, in := range []string{
+		"5;a=\"\\b\";c\r\nhello\r\n0\r\nt: v\r\n\r\n", "ffffffffffffffff\r\n", "3\r\nabc\r\nzz",
+	} {
 		for size := range len(in) + 1 {
 			var d Chunked
 			_, _, _, _ = d.Decode(dst, place(in[:size]), bodyMax)

@@ -55,7 +55,13 @@ var defaultLimits = DefaultLimits()
 // connection and must be zero before a head's first byte is shown; Resume leaves it zero
 // when the head is complete. buf must hold the same bytes as last time, and more.
 //
-// Head starts anew each time, which is right for heads that come in one or two segments (nearly all) and quadratic for one that comes byte by byte. Resume therefore remembers, in 12 bytes of the connection's, in which part of which line the bytes ended. While what has come since stays harmless within that part, it only looks at the new bytes; at the first byte that might mean something it leaves the judgement to Head. A line has five such bytes at most, so the cost of a head is bounded by its number of lines times its size, 100 × 32 KiB, instead of by the square of its size. The rejected alternative, a parser whose whole state survives between calls, would have to keep offsets for every field in every connection and was slower for heads that come whole.
+// Head starts anew each time, which is right for heads that come in one or two segments (nearly all) and quadratic for
+// one that comes byte by byte. Resume therefore remembers, in 12 bytes of the connection's, in which part of which line
+// the bytes ended. While what has come since stays harmless within that part, it only looks at the new bytes; at the
+// first byte that might mean something it leaves the judgement to Head. A line has five such bytes at most, so the cost
+// of a head is bounded by its number of lines times its size, 100 × 32 KiB, instead of by the square of its size. The
+// rejected alternative, a parser whose whole state survives between calls, would have to keep offsets for every field
+// in every connection and was slower for heads that come whole.
 func (p *Parser) Resume(buf []byte, at *Progress, lim *Limits) (n int, err error) {
 	if at.harmless(buf) {
 		return 0, nil
@@ -104,7 +110,8 @@ func (p *Parser) limit(err *Error, size, end int, tooLarge *Error) *Error {
 	return errMore
 }
 
-// head makes one pass from left to right. The leaves (requestLine, fieldLine) take the bytes and an index, and return the index after what they read, an error, or errMore.
+// head makes one pass from left to right. The leaves (requestLine, fieldLine) take the bytes and an index, and return
+// the index after what they read, an error, or errMore.
 //
 // A limit is not counted, it is cut: the leaves see the bytes only up to the limit, and if
 // they then ask for more, the head is too large. So an error in front of the limit is found

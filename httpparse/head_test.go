@@ -102,7 +102,8 @@ func refuse(t *testing.T, marked string, want *Error, lim *Limits) {
 }
 
 func TestHeadComplete(t *testing.T) {
-	in := "POST /broker/topics/t/produce?key=a%20b&x HTTP/1.1\r\nHost: example.com:1109\r\nauthorization:  Bearer dev \t\r\n" +
+	in := "POST /broker/topics/t/produce?key=a%20b&x HTTP/1.1\r\nHost: example.com:1109\r\n" +
+		"authorization:  Bearer dev \t\r\n" +
 		"Content-Length: 3\r\nX-Empty:\r\nX-Tab:\ta\tb\t\r\n\r\n"
 	o := check(t, []byte(in+"abc"), nil)
 	if o.err != nil || o.n != len(in) {
@@ -122,7 +123,8 @@ func TestHeadComplete(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.what, c.got, c.want)
 		}
 	}
-	if r.Method != POST || r.Minor != 1 || r.ContentLength != 3 || r.Chunked || !r.KeepAlive || r.Expect100 || r.HeadSize != len(in) || !r.HasBody() {
+	if r.Method != POST || r.Minor != 1 || r.ContentLength != 3 || r.Chunked || !r.KeepAlive || r.Expect100 ||
+		r.HeadSize != len(in) || !r.HasBody() {
 		t.Errorf("%+v", r)
 	}
 	if v := r.Lookup("x-empty"); v == nil || len(v) != 0 {
@@ -148,8 +150,10 @@ func TestHeadFieldsKeepOrderAndSpelling(t *testing.T) {
 // A Request of the head before must not shine through.
 func TestHeadStartsAnew(t *testing.T) {
 	var p Parser
-	full := "POST http://u/x?q HTTP/1.1\r\nHost: a\r\nAuthorization: b\r\nAccept: c\r\nContent-Type: d\r\nContent-Encoding: e\r\n" +
-		"Origin: f\r\nIf-None-Match: g\r\nLast-Event-ID: h\r\nConnection: close\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n"
+	full := "POST http://u/x?q HTTP/1.1\r\nHost: a\r\nAuthorization: b\r\nAccept: c\r\nContent-Type: d\r\n" +
+		"Content-Encoding: e\r\n" +
+		"Origin: f\r\nIf-None-Match: g\r\nLast-Event-ID: h\r\nConnection: close\r\nExpect: 100-continue\r\n" +
+		"Transfer-Encoding: chunked\r\n\r\n"
 	if n, err := p.Head([]byte(full), nil); n != len(full) || err != nil {
 		t.Fatal(n, err)
 	}
@@ -222,16 +226,19 @@ func TestMethods(t *testing.T) {
 			t.Errorf("%s: %v %q", text, r.Method, r.MethodText)
 		}
 	}
-	if GET.String() != "GET" || TRACE.String() != "TRACE" || Other.String() != "OTHER" || Method(200).String() != "OTHER" {
+	if GET.String() != "GET" || TRACE.String() != "TRACE" || Other.String() != "OTHER" ||
+		Method(200).String() != "OTHER" {
 		t.Error("names")
 	}
 }
 
 func TestMethodErrors(t *testing.T) {
 	for _, in := range []string{
-		" ¦/ HTTP/1.1\r\n", "G\t¦T / HTTP/1.0\r\n", ":¦GET / HTTP/1.0\r\n", "GET\r¦\n", "GET\n¦/", "GET\x00¦", "G\xc3¦\x9f / ",
+		" ¦/ HTTP/1.1\r\n", "G\t¦T / HTTP/1.0\r\n", ":¦GET / HTTP/1.0\r\n", "GET\r¦\n", "GET\n¦/",
+		"GET\x00¦", "G\xc3¦\x9f / ",
 		"\x16¦\x03\x01", // a TLS client on the plain port
-		"{¦\"json\":1}", "(¦", "G@¦", "G[¦", "G]¦", "G{¦", "G}¦", "G\\¦", "G/¦", "G?¦", "G=¦", "G,¦", "G;¦", "G<¦", "G>¦", "G\"¦", "G\x7f¦",
+		"{¦\"json\":1}", "(¦", "G@¦", "G[¦", "G]¦", "G{¦", "G}¦", "G\\¦", "G/¦", "G?¦", "G=¦", "G,¦", "G;¦", "G<¦",
+		"G>¦", "G\"¦", "G\x7f¦",
 	} {
 		refuse(t, in, ErrMethod, nil)
 	}
@@ -329,14 +336,16 @@ func TestFieldBytes(t *testing.T) {
 	for c := range 256 {
 		for pad := range 18 {
 			for tail := range 10 {
-				in := start + "X:" + strings.Repeat("v", pad) + string([]byte{byte(c)}) + strings.Repeat("\x80", tail) + "\r\n\r\n"
+				in := start + "X:" + strings.Repeat("v", pad) + string([]byte{byte(c)}) +
+					strings.Repeat("\x80", tail) + "\r\n\r\n"
 				good := c == '\t' || c >= ' ' && c != 0x7f
 				if n, err := p.Head([]byte(in), nil); good != (err == nil && n == len(in)) {
 					t.Fatalf("byte %#x after %d bytes in a value: n %d, err %v", c, pad, n, err)
 				}
 			}
 		}
-		good := strings.ContainsRune("!#$%&'*+-.^_`|~", rune(c)) || c >= '0' && c <= '9' || c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z'
+		good := strings.ContainsRune("!#$%&'*+-.^_`|~", rune(c)) || c >= '0' && c <= '9' || c >= 'A' && c <= 'Z' ||
+			c >= 'a' && c <= 'z'
 		in := start + "X" + string([]byte{byte(c)}) + "X: y\r\n\r\n"
 		if _, err := p.Head([]byte(in), nil); c != ':' && good != (err == nil) {
 			t.Errorf("byte %#x in a name: %v", c, err)
@@ -349,7 +358,8 @@ func TestTargetBytes(t *testing.T) {
 	for c := range 256 {
 		for pad := range 18 {
 			for tail := range 10 {
-				in := "GET /" + strings.Repeat("p", pad) + string([]byte{byte(c)}) + strings.Repeat("~", tail) + " HTTP/1.0\r\n\r\n"
+				in := "GET /" + strings.Repeat("p", pad) + string([]byte{byte(c)}) + strings.Repeat("~", tail) +
+					" HTTP/1.0\r\n\r\n"
 				good := c > ' ' && c != 0x7f && c != '#'
 				if n, err := p.Head([]byte(in), nil); good != (err == nil && n == len(in)) {
 					t.Fatalf("byte %#x after %d bytes in a target: n %d, err %v", c, pad, n, err)
@@ -364,7 +374,9 @@ func TestLimits(t *testing.T) {
 	line := func(size int) string { return "GET /" + strings.Repeat("a", size-16) + " HTTP/1.0\r\n" }
 	head := func(size int) string { return line(32) + "X: " + strings.Repeat("b", size-32-7) + "\r\n\r\n" }
 
-	for _, in := range []string{line(32) + "\r\n", "\r\n\r\n" + line(32) + "\r\n", head(96), line(20) + "A: 1\r\nB: 2\r\nC: 3\r\n\r\n"} {
+	for _, in := range []string{
+		line(32) + "\r\n", "\r\n\r\n" + line(32) + "\r\n", head(96), line(20) + "A: 1\r\nB: 2\r\nC: 3\r\n\r\n",
+	} {
 		if o := check(t, []byte(in), lim); o.n != len(in) || o.err != nil {
 			t.Errorf("%q: %d, %v", in, o.n, o.err)
 		}
@@ -411,7 +423,8 @@ func TestLimitsDefault(t *testing.T) {
 // Byte by byte, the whole head is looked at a few times per line, not once per byte.
 func TestResumeIsNotQuadratic(t *testing.T) {
 	const lines = 90
-	in := []byte("GET /" + strings.Repeat("t", 4000) + " HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("X-Name: "+strings.Repeat("v", 280)+"\r\n", lines) + "\r\n")
+	in := []byte("GET /" + strings.Repeat("t", 4000) + " HTTP/1.1\r\nHost: h\r\n" +
+		strings.Repeat("X-Name: "+strings.Repeat("v", 280)+"\r\n", lines) + "\r\n")
 	var p Parser
 	var at Progress
 	looks := 0
@@ -434,7 +447,10 @@ func TestResumeIsNotQuadratic(t *testing.T) {
 // Two connections may share a parser: nothing of an incomplete head is kept in it.
 func TestResumeInterleaved(t *testing.T) {
 	var p Parser
-	heads := [][]byte{[]byte("GET /one HTTP/1.1\r\nHost: a\r\nX: y\r\n\r\n"), []byte("PUT /second?q HTTP/1.0\r\nA: bcd\r\nEf:\r\n\r\n")}
+	heads := [][]byte{
+		[]byte("GET /one HTTP/1.1\r\nHost: a\r\nX: y\r\n\r\n"),
+		[]byte("PUT /second?q HTTP/1.0\r\nA: bcd\r\nEf:\r\n\r\n"),
+	}
 	var at [2]Progress
 	var done [2]int
 	for size := 1; size < 60; size++ {
@@ -471,7 +487,8 @@ func TestResumeWithShorterInput(t *testing.T) {
 func TestErrors(t *testing.T) {
 	seenBefore := map[*Error]bool{}
 	for _, e := range Errors() {
-		if seenBefore[e] || e.Code == "" || e.Message == "" || e.Error() != e.Message || e.Status < 400 || e.Status > 599 {
+		if seenBefore[e] || e.Code == "" || e.Message == "" || e.Error() != e.Message ||
+			e.Status < 400 || e.Status > 599 {
 			t.Errorf("%+v", e)
 		}
 		seenBefore[e] = true

@@ -29,7 +29,8 @@ func TestUnescape(t *testing.T) {
 				t.Errorf("%s %q in place: %q, %v", f.name, c.in, got, err)
 			}
 		}
-		if PathNeedsUnescape([]byte(c.in)) != (c.in != c.path) || QueryNeedsUnescape([]byte(c.in)) != (c.in != c.query) {
+		if PathNeedsUnescape([]byte(c.in)) != (c.in != c.path) ||
+			QueryNeedsUnescape([]byte(c.in)) != (c.in != c.query) {
 			t.Errorf("%q: needs unescaping", c.in)
 		}
 	}

@@ -62,7 +62,8 @@ type Field struct {
 // Request is the head of one request. Every slice points into the bytes shown to the parser,
 // except a Path that the target does not spell out ("http://host" has the path "/").
 //
-// The fields that the server acts on are picked out while the lines are walked; nothing is looked up by name afterwards except message headers.
+// The fields that the server acts on are picked out while the lines are walked; nothing is looked up by name afterwards
+// except message headers.
 type Request struct {
 	Method     Method
 	MethodText []byte

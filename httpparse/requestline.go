@@ -7,7 +7,8 @@ import (
 
 // requestLine reads the line at i and returns the index after its CRLF.
 //
-// RFC 9112 section 3 lets a server accept any white space between the parts. This accepts exactly one SP: leniency is one more way for two servers to disagree about a request.
+// RFC 9112 section 3 lets a server accept any white space between the parts. This accepts exactly one SP: leniency is
+// one more way for two servers to disagree about a request.
 func (p *Parser) requestLine(b []byte, i int) (int, *Error) {
 	r := &p.Request
 	start := i

@@ -32,17 +32,22 @@ func TestTargetForms(t *testing.T) {
 		{"CONNECT", "[::1]:443", none, none, "[::1]:443"},
 	} {
 		r := accept(t, c.method+" "+c.target+" HTTP/1.1\r\nHost: h\r\n\r\n")
-		if string(r.Target) != c.target || text(r.Path) != c.path || text(r.Query) != c.query || text(r.Host) != c.host {
-			t.Errorf("%s %s: target %q path %q query %q host %q", c.method, c.target, r.Target, text(r.Path), text(r.Query), text(r.Host))
+		if string(r.Target) != c.target || text(r.Path) != c.path || text(r.Query) != c.query ||
+			text(r.Host) != c.host {
+			t.Errorf("%s %s: target %q path %q query %q host %q",
+				c.method, c.target, r.Target, text(r.Path), text(r.Query), text(r.Host))
 		}
 	}
 }
 
 func TestTargetFormErrors(t *testing.T) {
 	for _, line := range []string{
-		"GET *", "GET foo/bar", "GET example.com:80", "GET ftp://h/", "GET http:/", "GET http:///a", "GET http://", "GET http://?q",
-		"GET http://:80/", "GET http://user@h/", "GET http://user:pw@h:1/", "GET http://h:x/", "GET http://[::1/", "GET http://a%zz/",
-		"GET ws://h/", "OPTIONS **", "OPTIONS *?", "CONNECT /", "CONNECT h", "CONNECT h:", "CONNECT :443", "CONNECT h:a", "CONNECT u@h:1",
+		"GET *", "GET foo/bar", "GET example.com:80", "GET ftp://h/", "GET http:/", "GET http:///a",
+		"GET http://", "GET http://?q",
+		"GET http://:80/", "GET http://user@h/", "GET http://user:pw@h:1/", "GET http://h:x/", "GET http://[::1/",
+		"GET http://a%zz/",
+		"GET ws://h/", "OPTIONS **", "OPTIONS *?", "CONNECT /", "CONNECT h", "CONNECT h:", "CONNECT :443",
+		"CONNECT h:a", "CONNECT u@h:1",
 		"CONNECT http://h:1/", "CONNECT []%20:1", "CONNECT *",
 	} {
 		refuse(t, line+" HTTP/1.1\r\n¦Host: h\r\n\r\n", ErrTargetForm, nil)
@@ -51,7 +56,8 @@ func TestTargetFormErrors(t *testing.T) {
 
 func TestHosts(t *testing.T) {
 	for _, host := range []string{
-		"", "a", "example.com", "foo-bar_baz.com", "1.2.3.4", "example.com:80", "example.com:", ":80", "[::1]", "[::1]:80",
+		"", "a", "example.com", "foo-bar_baz.com", "1.2.3.4", "example.com:80", "example.com:", ":80",
+		"[::1]", "[::1]:80",
 		"[::ffff:1.2.3.4]:1", "0.0.0.0=5000", "a%41b", "a%2fb:1", "!$&'()*+,;=~", "EXAMPLE.com",
 	} {
 		if r := accept(t, "GET / HTTP/1.1\r\nHost: "+host+" \r\n\r\n"); string(r.Host) != host || r.Host == nil {
@@ -59,8 +65,10 @@ func TestHosts(t *testing.T) {
 		}
 	}
 	for _, host := range []string{
-		"a b", "a\tb", "::1", "a:b", "a:80:80", "u@h", "a/b", "h?q", "h\\x", "\xff", "caf\xc3\xa9", "[", "[]", "[::1", "[::1]x", "[::1]:x",
-		"[foo]", "[v1.a:b]", "[:g:]", "a]", "%", "a%4", "a%4g", "a%4g:1", "\"h\"", "<h>", "h|", "localhost Transfer-Encoding: chunked",
+		"a b", "a\tb", "::1", "a:b", "a:80:80", "u@h", "a/b", "h?q", "h\\x", "\xff", "caf\xc3\xa9", "[", "[]", "[::1",
+		"[::1]x", "[::1]:x",
+		"[foo]", "[v1.a:b]", "[:g:]", "a]", "%", "a%4", "a%4g", "a%4g:1",
+		"\"h\"", "<h>", "h|", "localhost Transfer-Encoding: chunked",
 	} {
 		refuse(t, "GET / HTTP/1.1\r\nHost: "+host+"\r\n¦\r\n", ErrHost, nil)
 	}

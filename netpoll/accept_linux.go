@@ -15,7 +15,9 @@ import (
 
 // acceptor is the listening socket of loop 0; on other loops it is closed and does nothing.
 //
-// One multishot request on loop 0 accepts, and connections are spread over the loops in turn. (A listener per loop with SO_REUSEPORT would save the hop, but then a second server could share the port unnoticed, and the kernel spreads by hash, which on few connections leaves loops empty.) At the end, what waits in the backlog is accepted one by one.
+// One multishot request on loop 0 accepts, and connections are spread over the loops in turn. (A listener per loop with
+// SO_REUSEPORT would save the hop, but then a second server could share the port unnoticed, and the kernel spreads by
+// hash, which on few connections leaves loops empty.) At the end, what waits in the backlog is accepted one by one.
 //
 // When descriptors or memory run out, accept fails at once and would fail again at once: it rests for AcceptPauseMs.
 // Connections that wait meanwhile stay in the kernel's backlog.

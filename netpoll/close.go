@@ -11,8 +11,8 @@ func (l *Loop) closeIfDone(c *Conn) {
 	}
 }
 
-// checkProgress ends a closing connection whose peer has taken nothing for CloseFlushMs. The socket's own queue counts, because the
-// kernel asks for more only when a third of it is free, and that can be megabytes.
+// checkProgress ends a closing connection whose peer has taken nothing for CloseFlushMs. The socket's own queue counts,
+// because the kernel asks for more only when a third of it is free, and that can be megabytes.
 func (l *Loop) checkProgress(c *Conn) {
 	if n := c.Queued() + socketQueued(c.fd); n != c.undelivered {
 		c.undelivered, c.giveUpAt = n, l.now+ms(CloseFlushMs)
@@ -50,7 +50,9 @@ func (l *Loop) failed(c *Conn, err error) {
 
 // kill ends c; err is for Close. Later calls change nothing.
 //
-// A connection ends in steps, so that Close is never called inside another callback and no memory is reused while the kernel reads it: kill marks and lists it; reap, between callbacks, calls Close and has the backend drop the socket; freeSlot follows the last completion.
+// A connection ends in steps, so that Close is never called inside another callback and no memory is reused while the
+// kernel reads it: kill marks and lists it; reap, between callbacks, calls Close and has the backend drop the socket;
+// freeSlot follows the last completion.
 func (l *Loop) kill(c *Conn, err error) {
 	if c.ended {
 		return

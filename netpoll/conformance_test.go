@@ -286,7 +286,8 @@ func TestPauseBoundsInput(t *testing.T) {
 			_, _ = c.Write(make([]byte, size))
 		})
 		time.Sleep(150 * time.Millisecond) // too short only makes the test weaker
-		// Kernels without a limit for one receive (6.1 has none) give a connection all the loop's buffers before they listen.
+		// Kernels without a limit for one receive (6.1 has none) give a connection all the loop's buffers before they
+		// listen.
 		if in := s.Loops()[0].Stats().BytesIn; in > 4<<20+ReceiveBuffers*ReceiveBufferBytes {
 			t.Errorf("%d bytes were received during the pause", in)
 		}
@@ -329,8 +330,8 @@ func TestSlowReader(t *testing.T) {
 	})
 }
 
-// TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also when
-// the peer does not read for a while.
+// TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also
+// when the peer does not read for a while.
 func TestWritable(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		const size = 12 << 20
@@ -369,7 +370,9 @@ func TestHalfClose(t *testing.T) {
 		{"from BeforeWait", "busy 50\n", func(c *client) { c.want("woken\n") }},
 		{"paused", "pause 50\n", func(c *client) { c.want("resumed\n") }},
 		{"kept behind a pause", "pause 50\nafter\n", func(c *client) { c.want("resumed\nafter\n") }},
-		{"kept behind a pause that BeforeWait ends", strings.Repeat("halt 1\nafter\n", 30), func(c *client) { c.want(strings.Repeat("woken\nafter\n", 30)) }},
+		{"kept behind a pause that BeforeWait ends", strings.Repeat("halt 1\nafter\n", 30), func(c *client) {
+			c.want(strings.Repeat("woken\nafter\n", 30))
+		}},
 		{"large", fmt.Sprintf("make %d\n", size), func(c *client) { c.wantPattern(size) }},
 		{"large, with more", fmt.Sprintf("make %d\nbusy 50\nend\n", size), func(c *client) {
 			c.wantPattern(size)

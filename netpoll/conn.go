@@ -45,7 +45,7 @@ type Conn struct {
 	shut       bool // the peer was told that nothing follows
 	ended      bool // ended; Close is about to be called or was
 	fdClosed   bool // fd is not ours any more
-	receiving  bool // what the system below was told last
+	receiving  bool // what the backend was told last
 	dirty      bool // on Loop.dirty
 	resumed    bool // on Loop.resumed
 	secure     bool // it came over TLS; then the front has admitted it and releases it
@@ -121,8 +121,8 @@ func (c *Conn) Write(p []byte) {
 func (c *Conn) Queued() int { return len(c.out) + len(c.sendBuf) - c.sentBytes }
 
 // Full reports that more than OutputMax bytes (or what LimitOutput said) are queued, or were and not half of them are
-// gone. Data is not called while it is true; a handler in the middle of Data should stop using input. Writable is called
-// when it is over.
+// gone. Data is not called while it is true; a handler in the middle of Data should stop using input. Writable is
+// called when it is over.
 func (c *Conn) Full() bool { return c.full }
 
 // LimitOutput lowers the number of queued bytes from which on c is full to n: a connection that is sent things for as
@@ -174,7 +174,7 @@ func (c *Conn) Hold(n int) {
 	c.changed()
 }
 
-// changed has the system below told at the end of the turn, if it cares what is owed.
+// changed has the backend told at the end of the turn, if it cares what is owed.
 func (c *Conn) changed() {
 	if c.loop.closesOnEOF {
 		c.loop.markDirty(c)

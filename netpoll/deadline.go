@@ -23,7 +23,9 @@ func (l *Loop) runTimers() {
 	}
 }
 
-// sweep handles the deadlines that have passed. Deadlines are timeouts of many seconds that every request sets anew, so setting one is just a store and they are checked once per SweepMs. A heap or timer wheel would cost more per request than the sweep does per second. WakeAt is exact.
+// sweep handles the deadlines that have passed. Deadlines are timeouts of many seconds that every request sets anew, so
+// setting one is just a store and they are checked once per SweepMs. A heap or timer wheel would cost more per request
+// than the sweep does per second. WakeAt is exact.
 func (l *Loop) sweep() {
 	for slot, at := range l.slots.deadlines {
 		if at == 0 || at > l.now {

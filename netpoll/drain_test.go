@@ -20,8 +20,8 @@ func drain(t *testing.T, s *Server, ctx context.Context) chan error {
 	return down
 }
 
-// TestDrainServesWhoHasConnected: while the loop is busy, connections wait in the kernel, with requests in them. They are served
-// although the server begins to drain before it can accept them.
+// TestDrainServesWhoHasConnected: while the loop is busy, connections wait in the kernel, with requests in them. They
+// are served although the server begins to drain before it can accept them.
 func TestDrainServesWhoHasConnected(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		busy, goOn := make(chan struct{}), make(chan struct{})
@@ -112,7 +112,8 @@ func TestDrainTwice(t *testing.T) {
 	})
 }
 
-// TestDrainLetsHandshakesEnd: who has connected to the TLS port before is served; who never shakes hands is cut after a while.
+// TestDrainLetsHandshakesEnd: who has connected to the TLS port before is served; who never shakes hands is cut after a
+// while.
 func TestDrainLetsHandshakesEnd(t *testing.T) {
 	backendsAtOnce(t, func(t *testing.T, backend string) {
 		served := false

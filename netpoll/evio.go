@@ -20,8 +20,8 @@ type token [tokenBytes]byte
 
 // evioEngine is the one loop of this backend and everything around it. Callbacks of evio are its methods.
 //
-// It is the portable backend, built on github.com/tidwall/evio v1.0.8 (epoll, kqueue). evio accepts, waits for readiness, reads
-// and closes; we write. That division is forced by what evio does not do:
+// It is the portable backend, built on github.com/tidwall/evio v1.0.8 (epoll, kqueue). evio accepts, waits for
+// readiness, reads and closes; we write. That division is forced by what evio does not do:
 //
 //   - it writes what Data returns, but a Wake while output is pending throws the pending bytes away. So Data never
 //     returns output. Our writes go to the descriptor itself, at once after Data, or at the end of the turn.
@@ -412,8 +412,8 @@ func (e *evioEngine) awaitRoom(c *Conn) {
 	e.full[c.fd] = c
 }
 
-// onWritable is called on the goroutine of the write poll. A descriptor may be another connection's by the time the loop hears of
-// it; that costs one write that finds no room.
+// onWritable is called on the goroutine of the write poll. A descriptor may be another connection's by the time the
+// loop hears of it; that costs one write that finds no room.
 func (e *evioEngine) onWritable(fds []int) {
 	e.l.Post(func() {
 		for _, fd := range fds {

@@ -11,19 +11,25 @@ import (
 // listenerFds are the process's descriptors of the listening socket with this address.
 func listenerFds(addr net.Addr) (fds []int) {
 	for fd := 3; fd < listenerFdsMax && len(fds) < 2; fd++ {
-		if on, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err == nil && on != 0 && boundName(fd) == addr.String() {
+		if on, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err == nil && on != 0 &&
+			boundName(fd) == addr.String() {
 			fds = append(fds, fd)
 		}
 	}
 	return fds
 }
 
-// closeListener ends listening once nothing waits in the backlog, or new ones come all the time; false: evio accepts first.
+// closeListener ends listening once nothing waits in the backlog, or new ones come all the time; false: evio accepts
+// first.
 //
-// evio has no call for this. It holds two descriptors of the socket, and closes them by number at its end; so their numbers must stay taken, and what they stand for must be something on which its accept finds nothing and does not fail, because its loop would end. They are found by what they are, a listening socket with our address, when it has just been bound, and replaced by a listener in the private directory that nobody knows of. The kernel takes the old socket off evio's poll when its last descriptor is gone.
+// evio has no call for this. It holds two descriptors of the socket, and closes them by number at its end; so their
+// numbers must stay taken, and what they stand for must be something on which its accept finds nothing and does not
+// fail, because its loop would end. They are found by what they are, a listening socket with our address, when it has
+// just been bound, and replaced by a listener in the private directory that nobody knows of. The kernel takes the old
+// socket off evio's poll when its last descriptor is gone.
 //
-// Rejected: shutdown(2) of the listener, which resets what waits in the backlog, leaves evio polling a socket that is always
-// readable, and does nothing outside Linux.
+// Rejected: shutdown(2) of the listener, which resets what waits in the backlog, leaves evio polling a socket that is
+// always readable, and does nothing outside Linux.
 func (e *evioEngine) closeListener() bool {
 	if len(e.listeners) == 0 {
 		return true

@@ -19,7 +19,8 @@ func (p *writePoll) open(stopped int) (err error) {
 	if p.fd, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return err
 	}
-	if err = unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, stopped, &unix.EpollEvent{Fd: int32(stopped), Events: unix.EPOLLIN}); err != nil {
+	event := unix.EpollEvent{Fd: int32(stopped), Events: unix.EPOLLIN}
+	if err = unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, stopped, &event); err != nil {
 		_ = unix.Close(p.fd)
 	}
 	return err

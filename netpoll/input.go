@@ -4,7 +4,9 @@ import "ayder/internal/invariant"
 
 // received takes bytes that have just come. p is valid during the call only.
 //
-// The usual case copies nothing: a whole request arrives in one of the kernel's buffers, Data is shown that very buffer and uses all of it. What Data leaves is copied to the connection's own buffer, further bytes are appended there, and Data sees the whole; as soon as it is used up the buffer goes back to the pool.
+// The usual case copies nothing: a whole request arrives in one of the kernel's buffers, Data is shown that very buffer
+// and uses all of it. What Data leaves is copied to the connection's own buffer, further bytes are appended there, and
+// Data sees the whole; as soon as it is used up the buffer goes back to the pool.
 func (l *Loop) received(c *Conn, p []byte) {
 	l.stats.BytesIn += int64(len(p))
 	switch {
@@ -47,8 +49,8 @@ func (l *Loop) deliverBuffered(c *Conn) {
 	}
 }
 
-// discard counts input that nobody wants any more. A peer that is still sending gets more time: many clients read the answer only
-// after their upload.
+// discard counts input that nobody wants any more. A peer that is still sending gets more time: many clients read the
+// answer only after their upload.
 func (l *Loop) discard(c *Conn, n int) {
 	c.discarded += n
 	switch {
@@ -85,11 +87,11 @@ func (l *Loop) shouldReceive(c *Conn) bool {
 	}
 }
 
-// updateReceiving tells the system below when shouldReceive has changed.
+// updateReceiving tells the backend when shouldReceive has changed.
 //
-// Receiving is controlled by level, not by event: shouldReceive says from the connection's state whether it should receive now,
-// updateReceiving tells the system below when that has changed. So a pause that is over before much has come costs nothing, and
-// there is no order of Pause, Resume, Full and end of stream to get wrong.
+// Receiving is controlled by level, not by event: shouldReceive says from the connection's state whether it should
+// receive now, updateReceiving tells the backend when that has changed. So a pause that is over before much has
+// come costs nothing, and there is no order of Pause, Resume, Full and end of stream to get wrong.
 func (l *Loop) updateReceiving(c *Conn) {
 	if c.ended || c.eof {
 		return
@@ -100,7 +102,8 @@ func (l *Loop) updateReceiving(c *Conn) {
 	}
 }
 
-// requestReceiveUpdate calls updateReceiving: at once, or where it matters what is owed when that is known, with the output.
+// requestReceiveUpdate calls updateReceiving: at once, or where it matters what is owed when that is known, with the
+// output.
 func (l *Loop) requestReceiveUpdate(c *Conn) {
 	switch {
 	case c.ended:

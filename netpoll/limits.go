@@ -26,8 +26,8 @@ const (
 	drainTotalMs = 120_000
 	// DrainLastMs is DrainMs while the server is going.
 	DrainLastMs = 1000
-	// LastAcceptMs is how long the TLS listener goes on accepting what has connected when the server begins to drain, and
-	// LastHandshakeMs how long what shakes hands then may go on.
+	// LastAcceptMs is how long the TLS listener goes on accepting what has connected when the server begins to drain,
+	// and LastHandshakeMs how long what shakes hands then may go on.
 	LastAcceptMs    = 10
 	LastBacklogMs   = 1000 // the same for evio, which accepts one by one, between other things
 	LastHandshakeMs = 1000
@@ -45,8 +45,8 @@ const (
 	// was measured best with small requests; a flood that finds them all taken is continued in the next turn.
 	ReceiveBuffers     = 1024
 	ReceiveBufferBytes = 8192
-	// keepAliveSeconds is the silence after which the kernel probes a peer, and the time between probes. Package net does the same
-	// for the TLS listener.
+	// keepAliveSeconds is the silence after which the kernel probes a peer, and the time between probes. Package net
+	// does the same for the TLS listener.
 	keepAliveSeconds = 15
 	// tlsUnsentBytes is how much may wait unsent in the socket of a TLS connection.
 	tlsUnsentBytes = 256 << 10
@@ -56,14 +56,16 @@ const (
 	writableMax = 128
 	// descriptorsReserved stay free for files when ConnsMax is fitted to the process's limit.
 	descriptorsReserved = 128
-	// descriptorsPerLoop are set aside as well: a loop's ring and waker, and the segments that a log keeps ready for it.
+	// descriptorsPerLoop are set aside as well: a loop's ring and waker, and the segments that a log keeps ready for
+	// it.
 	descriptorsPerLoop = 6
 	// bindRetryMs is how long Listen waits for a port that the kernel is still taking from a killed server (uring).
 	bindRetryMs = 500
 	// drainTickMs is how often a loop takes a turn by itself after Shutdown, so that BeforeWait can close connections
 	// that have become idle, and Busy is asked again.
 	drainTickMs = 100
-	// lastAcceptsMax bounds what is accepted in one go when the server begins to drain: a backlog as long as kernels have.
+	// lastAcceptsMax bounds what is accepted in one go when the server begins to drain: a backlog as long as kernels
+	// have.
 	lastAcceptsMax = 4096
 	// listenerFdsMax is up to where the descriptors of the listener are looked for (evio only).
 	listenerFdsMax = 4096

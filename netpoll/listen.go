@@ -20,16 +20,19 @@ func Listen(o Options, h Handler) (*Server, error) {
 // Prepared is a server that has its loops and no address yet. Call either Listen or Close, once.
 type Prepared struct{ s *Server }
 
-// Prepare is the first half of Listen. There are fewer loops than o asks for if the backend or the process's limits allow no more.
+// Prepare is the first half of Listen. There are fewer loops than o asks for if the backend or the process's limits
+// allow no more.
 //
 // Prepare chooses the backend and sets up its loops, Listen binds the addresses. In between, a
-// program can divide its state by the number of loops that it really has. A trial could not tell that number: rings count against a
-// limit that all processes of a user share, and the kernel frees them some time after they were closed.
+// program can divide its state by the number of loops that it really has. A trial could not tell that number: rings
+// count against a limit that all processes of a user share, and the kernel frees them some time after they were closed.
 func Prepare(o Options) (*Prepared, error) {
 	if err := o.complete(); err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o, log: o.Logger, gate: make(chan struct{}), done: make(chan struct{}), empty: make(chan struct{})}
+	s := &Server{
+		opts: o, log: o.Logger, gate: make(chan struct{}), done: make(chan struct{}), empty: make(chan struct{}),
+	}
 	if err := s.choose(); err != nil {
 		return nil, err
 	}

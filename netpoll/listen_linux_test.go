@@ -8,8 +8,8 @@ import (
 	"ayder/internal/uring"
 )
 
-// Descriptors run out among the loops, after the probe has worked. A server that then counts no listener does not wait for its
-// backlog when it stops.
+// Descriptors run out among the loops, after the probe has worked. A server that then counts no listener does not wait
+// for its backlog when it stops.
 func TestListenerIsCountedAfterAFallback(t *testing.T) {
 	needUring(t)
 	limitDescriptors(t, 4*descriptorsReserved)
@@ -34,7 +34,8 @@ func TestLoopsLeaveDescriptorsForFiles(t *testing.T) {
 			free := useUpDescriptors(t)
 			closeAll(free)
 			if conns := s.opts.ConnsMax; conns < 10 || len(free)-conns < descriptorsReserved/2 {
-				t.Errorf("%d loops leave %d descriptors, of which connections may take %d", len(s.Loops()), len(free), conns)
+				t.Errorf("%d loops leave %d descriptors, of which connections may take %d",
+					len(s.Loops()), len(free), conns)
 			}
 		})
 	}
@@ -47,7 +48,12 @@ func TestRingsFitTheLockedMemory(t *testing.T) {
 		entries uint32 // that there is memory for
 		backend string
 		loops   int
-	}{{0, BackendEvio, 1}, {uring.EntriesMin, BackendUring, 1}, {3 * uring.EntriesMin, BackendUring, 2}, {15 * uring.EntriesMin, BackendUring, 4}} {
+	}{
+		{0, BackendEvio, 1},
+		{uring.EntriesMin, BackendUring, 1},
+		{3 * uring.EntriesMin, BackendUring, 2},
+		{15 * uring.EntriesMin, BackendUring, 4},
+	} {
 		t.Run("", func(t *testing.T) {
 			newRing = func(c uring.Config) (*uring.Ring, error) { // loops are set up one after the other
 				if c.Entries > tt.entries {

@@ -21,7 +21,7 @@ type Loop struct {
 	sys     system
 	ring    *uring.Ring
 	index   int
-	// closesOnEOF: the system below closes a connection by itself at the peer's end of stream (evio), so it must not
+	// closesOnEOF: the backend closes a connection by itself at the peer's end of stream (evio), so it must not
 	// receive while the peer waits for something.
 	closesOnEOF bool
 
@@ -159,7 +159,8 @@ func (l *Loop) open(fd int, remote string, secure bool) *Conn {
 // done reports whether the loop has nothing left to do after Shutdown. No connection is left on any loop: others may
 // forward work to this one until then.
 func (l *Loop) done() bool {
-	if l.srv.phase.Load() < phaseEnding || l.srv.openListeners.Load() > 0 || l.srv.conns.Load() > 0 || l.slots.live > 0 || l.posts.Len() > 0 {
+	if l.srv.phase.Load() < phaseEnding || l.srv.openListeners.Load() > 0 || l.srv.conns.Load() > 0 ||
+		l.slots.live > 0 || l.posts.Len() > 0 {
 		return false
 	}
 	return l.Busy == nil || !l.Busy() || l.srv.graceOver(Now())

@@ -1,8 +1,9 @@
 package netpoll
 
-// Move hands the socket of c over to another loop of the same server. Data is not called for c any more, and soon Close is,
-// with ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends what was queued, and shows the
-// input that was not used. Nothing happens if an answer is owed, a send is under way, or c is closed meanwhile.
+// Move hands the socket of c over to another loop of the same server. Data is not called for c any more, and soon Close
+// is, with ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends what was queued, and
+// shows the input that was not used. Nothing happens if an answer is owed, a send is under way, or c is closed
+// meanwhile.
 func (c *Conn) Move(to *Loop) {
 	if c.ended || c.closing || c.holds > 0 || c.sendBuf != nil || to == c.loop {
 		return

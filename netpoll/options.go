@@ -45,7 +45,8 @@ func (o *Options) complete() error {
 	case o.OutputMax < 0 || o.InputMax < 0:
 		return fmt.Errorf("netpoll: negative limit of input (%d) or output (%d)", o.InputMax, o.OutputMax)
 	case o.Backend != BackendAuto && o.Backend != BackendUring && o.Backend != BackendEvio:
-		return fmt.Errorf("netpoll: unknown backend %q: want %s, %s or %s", o.Backend, BackendAuto, BackendUring, BackendEvio)
+		return fmt.Errorf("netpoll: unknown backend %q: want %s, %s or %s",
+			o.Backend, BackendAuto, BackendUring, BackendEvio)
 	case o.TLSAddr != "" && o.TLSConfig == nil:
 		return fmt.Errorf("netpoll: TLS address %s without a TLS configuration", o.TLSAddr)
 	}

@@ -10,7 +10,9 @@ func (l *Loop) markDirty(c *Conn) {
 
 // flush looks at every dirty connection, also those that become dirty meanwhile.
 //
-// Handlers append to Conn.out in any phase of a turn; here it becomes sendBuf and is sent. Output that gathers meanwhile follows when that send completes. So the kernel has at most one send per connection, in order, and nobody touches sendBuf before its completion, even if the connection has ended.
+// Handlers append to Conn.out in any phase of a turn; here it becomes sendBuf and is sent. Output that gathers
+// meanwhile follows when that send completes. So the kernel has at most one send per connection, in order, and nobody
+// touches sendBuf before its completion, even if the connection has ended.
 func (l *Loop) flush() {
 	for i := 0; i < len(l.dirty); i++ {
 		l.flushConn(l.dirty[i])
@@ -43,7 +45,7 @@ func (l *Loop) flushConn(c *Conn) {
 	}
 }
 
-// sent takes the result of a send: n more bytes of sendBuf are the kernel's. It reports whether the system below
+// sent takes the result of a send: n more bytes of sendBuf are the kernel's. It reports whether the backend
 // should go on with the rest of sendBuf.
 func (l *Loop) sent(c *Conn, n int, err error) (again bool) {
 	l.stats.BytesOut += int64(n)

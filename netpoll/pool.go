@@ -13,7 +13,9 @@ const (
 
 // bufPool holds one loop's buffers for output, and for input that came in pieces.
 //
-// Free ones wait in stacks by power of two, so the next connection gets the memory that was touched last. Connections hold a buffer only while there is something in it; that keeps an idle one under 1 KiB, and a loop that answers N connections per turn lives on about 2 N small buffers for ever.
+// Free ones wait in stacks by power of two, so the next connection gets the memory that was touched last. Connections
+// hold a buffer only while there is something in it; that keeps an idle one under 1 KiB, and a loop that answers N
+// connections per turn lives on about 2 N small buffers for ever.
 //
 // They are ordinary Go slices. The kernel reads from them while a send is in flight, which is sound because the
 // collector does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Off-heap memory was

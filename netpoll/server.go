@@ -22,9 +22,9 @@ const (
 //
 //	serving ──Drain──▶ draining ──Shutdown──▶ ending ──its context done──▶ aborting
 //
-// Loops look at the phase once per turn and, from ending on, end by themselves when no connection is left anywhere; nobody
-// stops them from outside. So a reply that is being waited for is not lost to a shutdown that has time, and Handler.Stop
-// finds a loop at rest.
+// Loops look at the phase once per turn and, from ending on, end by themselves when no connection is left anywhere;
+// nobody stops them from outside. So a reply that is being waited for is not lost to a shutdown that has time, and
+// Handler.Stop finds a loop at rest.
 type Server struct {
 	opts    Options
 	log     *slog.Logger
@@ -62,12 +62,13 @@ func (s *Server) Serve() error {
 	return s.err
 }
 
-// Drain stops accepting and waits until all connections have ended, which is up to the handler, or ctx is done. The loops run
-// on: what they are asked for by other goroutines still takes place. Shutdown must follow.
+// Drain stops accepting and waits until all connections have ended, which is up to the handler, or ctx is done. The
+// loops run on: what they are asked for by other goroutines still takes place. Shutdown must follow.
 //
-// Whoever has connected must not meet a reset because the server goes: a kernel that closes a listening socket resets what
-// waits in its backlog, with the requests that may be in there. So every listener accepts what has come before it closes, and
-// those connections are admitted while draining. (What arrives in between, a few microseconds, is lost all the same.)
+// Whoever has connected must not meet a reset because the server goes: a kernel that closes a listening socket resets
+// what waits in its backlog, with the requests that may be in there. So every listener accepts what has come before it
+// closes, and those connections are admitted while draining. (What arrives in between, a few microseconds, is lost all
+// the same.)
 func (s *Server) Drain(ctx context.Context) error {
 	s.beginDrain()
 	select {

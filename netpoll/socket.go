@@ -51,8 +51,8 @@ func openFilesMax() int {
 	return int(limit.Cur)
 }
 
-// fitConnsMax leaves room below the process's limit of descriptors for the loops and for files: a log that cannot open its next
-// file stops. Under a very low limit connections still get an eighth. A TLS connection has three descriptors.
+// fitConnsMax leaves room below the process's limit of descriptors for the loops and for files: a log that cannot open
+// its next file stops. Under a very low limit connections still get an eighth. A TLS connection has three descriptors.
 func (s *Server) fitConnsMax() {
 	open := openFilesMax()
 	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved, open/8, 1)
@@ -60,7 +60,8 @@ func (s *Server) fitConnsMax() {
 		room = max(room/3, 1)
 	}
 	if room < s.opts.ConnsMax {
-		s.log.Warn("limit of open files bounds the connections", "open_files", open, "asked_for", s.opts.ConnsMax, "connections", room)
+		s.log.Warn("limit of open files bounds the connections", "open_files", open, "asked_for", s.opts.ConnsMax,
+			"connections", room)
 		s.opts.ConnsMax = room
 	}
 }

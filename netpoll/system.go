@@ -2,11 +2,12 @@ package netpoll
 
 import "net"
 
-// system is what a loop asks of the system below it. All methods but wake belong to the loop's goroutine and never
+// system is what a loop asks of the backend it. All methods but wake belong to the loop's goroutine and never
 // block. The system calls back Loop.received, ended, failed, sent and forget, on the same goroutine, from its own
 // stack or from inside the call.
 type system interface {
-	// send begins sending c.sendBuf[c.sentBytes:]; Loop.sent tells what became of it. Never called while one is under way.
+	// send begins sending c.sendBuf[c.sentBytes:]; Loop.sent tells what became of it. Never called while one is under
+	// way.
 	send(c *Conn)
 	// receive switches receiving on or off; what was under way when it is switched off may still arrive.
 	receive(c *Conn, on bool)
@@ -33,7 +34,7 @@ type engine interface {
 	wait() error
 }
 
-// ioState is what the system below keeps in a connection.
+// ioState is what the backend keeps in a connection.
 type ioState struct {
 	// uring
 	outstanding int8 // requests whose last completion is to come; the socket is closed only at 0

@@ -18,7 +18,9 @@ import (
 
 // tlsFront is the TLS listener with its connections. A nil one does nothing.
 //
-// Package crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two goroutines of its own, one per direction, and the plain bytes go through a local socket to a loop, which cannot tell them from those of any other connection:
+// Package crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two goroutines
+// of its own, one per direction, and the plain bytes go through a local socket to a loop, which cannot tell them from
+// those of any other connection:
 //
 //	peer ══TLS══ goroutines ──local socket── loop
 //

@@ -169,8 +169,8 @@ func TestTLSPeerVanishes(t *testing.T) {
 	})
 }
 
-// TestBridgeComesTooLate: evio goes on for a moment after the loop has ended. What a TLS connection that is gone already has left to
-// read by then opens no connection.
+// TestBridgeComesTooLate: evio goes on for a moment after the loop has ended. What a TLS connection that is gone
+// already has left to read by then opens no connection.
 func TestBridgeComesTooLate(t *testing.T) {
 	h := &script{}
 	s, connect := startTLS(t, Options{Backend: BackendEvio}, h)

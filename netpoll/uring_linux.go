@@ -54,8 +54,8 @@ type uringEngine struct {
 	err error // first failure of a loop; under mu
 }
 
-// newUringEngine sets up every loop on its thread. When locked memory runs out it goes on with smaller rings, and then makes do with
-// the loops that it has.
+// newUringEngine sets up every loop on its thread. When locked memory runs out it goes on with smaller rings, and then
+// makes do with the loops that it has.
 func newUringEngine(s *Server) (engine, error) {
 	e := &uringEngine{srv: s}
 	want := s.fitLoops()
@@ -82,7 +82,8 @@ func (s *Server) fitLoops() int {
 	open := openFilesMax()
 	loops := min(s.opts.Loops, max(open/2/descriptorsPerLoop, 1))
 	if loops < s.opts.Loops {
-		s.log.Warn("limit of open files bounds the loops", "open_files", open, "asked_for", s.opts.Loops, "loops", loops)
+		s.log.Warn("limit of open files bounds the loops",
+			"open_files", open, "asked_for", s.opts.Loops, "loops", loops)
 	}
 	return loops
 }
@@ -176,8 +177,8 @@ func (u *uringLoop) serve() error {
 	return nil
 }
 
-// ringFailed ends a loop whose ring has failed: nothing can be sent or received any more, but the handler learns of every
-// end, and the other loops are not kept waiting for these connections.
+// ringFailed ends a loop whose ring has failed: nothing can be sent or received any more, but the handler learns of
+// every end, and the other loops are not kept waiting for these connections.
 func (u *uringLoop) ringFailed(err error) {
 	l := u.l
 	l.killAll(err)

@@ -348,7 +348,8 @@ func TestIdleConnectionIsSmall(t *testing.T) {
 func allIdle(l *Loop) error {
 	for _, c := range l.slots.conns {
 		if c != nil && (c.in != nil || c.out != nil || c.sendBuf != nil) {
-			return fmt.Errorf("connection %d holds buffers: in %d, out %d, flight %d", c.id, cap(c.in), cap(c.out), cap(c.sendBuf))
+			return fmt.Errorf("connection %d holds buffers: in %d, out %d, flight %d",
+				c.id, cap(c.in), cap(c.out), cap(c.sendBuf))
 		}
 	}
 	if l.pool.held > 64<<10 {

@@ -105,7 +105,8 @@ func TestErrorsRepeatNoSecret(t *testing.T) {
 		mark + "@nope", mark + ":" + mark, "p@" + mark, "p@read+" + mark, mark + " x", "x@" + strings.Repeat("q", 20),
 		mark + strings.Repeat("x", tokenBytesMax),
 	} {
-		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), mark) || strings.Contains(err.Error(), "qqqq") {
+		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), mark) ||
+			strings.Contains(err.Error(), "qqqq") {
 			t.Errorf("Parse(%.30q) = %v", text, err)
 		}
 	}
@@ -120,7 +121,8 @@ func TestTokensPrintNothingSecret(t *testing.T) {
 		fmt.Fprintf(&log, verb, tokens)
 	}
 	text := log.String()
-	if strings.Contains(text, "hunter") || strings.Contains(text, "salt") || !strings.Contains(text, "2 tokens (redacted)") {
+	if strings.Contains(text, "hunter") || strings.Contains(text, "salt") ||
+		!strings.Contains(text, "2 tokens (redacted)") {
 		t.Errorf("printed %s", text)
 	}
 }
@@ -130,7 +132,8 @@ func TestCheck(t *testing.T) {
 	tokens := mustParse(t, "t1:t2@read:p@q@write:x/y+z==:"+long)
 	accepted := []string{
 		"Bearer t1", "bearer t1", "BEARER   t2", " Bearer t1\t", "Bearer p@q", "Bearer x/y+z==", "Bearer " + long,
-		basic("", "t1"), basic("fluent", "t2"), basic("übung", "p@q"), basic("u", long), strings.Replace(basic("u", "t1"), "Basic", "bAsIc", 1),
+		basic("", "t1"), basic("fluent", "t2"), basic("übung", "p@q"), basic("u", long),
+		strings.Replace(basic("u", "t1"), "Basic", "bAsIc", 1),
 	}
 	for _, header := range accepted {
 		if _, err := tokens.Check([]byte(header)); err != nil {
@@ -138,9 +141,12 @@ func TestCheck(t *testing.T) {
 		}
 	}
 	unknown := []string{
-		"Bearer", "Bearer ", "Bearer t", "Bearer t11", "Bearer t1 x", "Bearer T1", "Bearer t1,", "Bearer\tt1", "t1", "Token t1", "Digest t1",
-		"Bearer t2@read", "Bearer " + long + "L", "Basic t1", "Basic ", "Basic !!!!", "Basic " + base64.StdEncoding.EncodeToString([]byte("t1")),
-		basic("t1", ""), basic("t1", "x"), basic("u", "v:t1"), basic(strings.Repeat("u", 4000), "t1"), basic("u", "t1") + "=",
+		"Bearer", "Bearer ", "Bearer t", "Bearer t11", "Bearer t1 x", "Bearer T1", "Bearer t1,", "Bearer\tt1", "t1",
+		"Token t1", "Digest t1",
+		"Bearer t2@read", "Bearer " + long + "L", "Basic t1", "Basic ", "Basic !!!!",
+		"Basic " + base64.StdEncoding.EncodeToString([]byte("t1")),
+		basic("t1", ""), basic("t1", "x"), basic("u", "v:t1"), basic(strings.Repeat("u", 4000), "t1"),
+		basic("u", "t1") + "=",
 	}
 	for _, header := range unknown {
 		if scope, err := tokens.Check([]byte(header)); !errors.Is(err, errUnknown) || scope != nil {
@@ -184,7 +190,10 @@ func TestParseFile(t *testing.T) {
 	if err != nil || tokens.size() != 3 {
 		t.Fatalf("%v, %v", tokens, err)
 	}
-	for header, want := range map[string]string{"Bearer t1": "read", "Bearer with:colon": "write/logs", basic("u", "with:colon"): "write/logs", "Bearer last": "read+write+admin"} {
+	for header, want := range map[string]string{
+		"Bearer t1": "read", "Bearer with:colon": "write/logs", basic("u", "with:colon"): "write/logs",
+		"Bearer last": "read+write+admin",
+	} {
 		if scope, err := tokens.Check([]byte(header)); err != nil || scope.String() != want {
 			t.Errorf("%s: %v, %v, want %s", header, scope, err, want)
 		}
@@ -198,7 +207,8 @@ func TestParseFile(t *testing.T) {
 		"a\n" + strings.Repeat("x", 100000): "token too long",
 	} {
 		path := write(text)
-		if _, err := ParseFile(path); err == nil || !strings.HasPrefix(err.Error(), "read tokens: "+path+": ") || !strings.Contains(err.Error(), want) {
+		if _, err := ParseFile(path); err == nil || !strings.HasPrefix(err.Error(), "read tokens: "+path+": ") ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v, want %q", text, err, want)
 		}
 	}
@@ -287,7 +297,9 @@ func TestCheckAllocatesNothing(t *testing.T) {
 // FuzzParse looks for panics, for tokens with more rights than written, and for a secret that a set
 // does not find again.
 func FuzzParse(f *testing.F) {
-	for _, text := range []string{"t1@read:t2:t3", "a@read+write/orders", "a@b@admin", ":", "@", "a@/", "x@read/", "a@read+read"} {
+	for _, text := range []string{
+		"t1@read:t2:t3", "a@read+write/orders", "a@b@admin", ":", "@", "a@/", "x@read/", "a@read+read",
+	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -7,8 +7,9 @@
 //	token            = secret [ "@" scope ]          no scope: everything
 //	scope            = role *( "+" role ) [ "/" prefix ] *( ";" limit )
 //	limit            = "rate=" N "/s"                requests per second; N may end in K or M
-//	                 | "burst=" N                    requests at once after a pause; as many as in one second unless given
-//	                 | "bytes=" N "/s"               bytes of request bodies per second, as they are sent; N may end in K, M, G, KiB, MiB or GiB
+//	                 | "burst=" N                    requests at once after a pause; by default one second's worth
+//	                 | "bytes=" N "/s"               bytes of request bodies per second, as they are sent;
+//	                                                 N may end in K, M, G, KiB, MiB or GiB
 //	role             = "read" | "write" | "admin"    a role does not contain another
 //
 // For example secret@read+write/orders.;rate=1000/s;burst=2000;bytes=10M/s. A token without limits has none.

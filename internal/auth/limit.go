@@ -24,16 +24,17 @@ type rate struct {
 
 // buckets are when each bucket will be full, in nanoseconds of a monotonic clock. They outlive a reload of the tokens.
 //
-// Each is a bucket that fills steadily and holds one burst. It is kept as one number, the moment at which it will be full again
-// (the "theoretical arrival time" of ITU-T I.371's generic cell rate algorithm): whoever takes something puts that moment off.
-// So a bucket is one atomic word that all loops share, taking is a load and a compare-and-swap, there is no timer, and a
-// bucket that nobody uses costs nothing. A body is let in as long as its bucket is not empty, and may then leave it in debt:
-// one that is larger than a burst must pass sooner or later. Rejected: a bucket per loop, because a token's connections are not
-// spread evenly.
+// Each is a bucket that fills steadily and holds one burst. It is kept as one number, the moment at which it will be
+// full again (the "theoretical arrival time" of ITU-T I.371's generic cell rate algorithm): whoever takes something
+// puts that moment off. So a bucket is one atomic word that all loops share, taking is a load and a compare-and-swap,
+// there is no timer, and a bucket that nobody uses costs nothing. A body is let in as long as its bucket is not empty,
+// and may then leave it in debt: one that is larger than a burst must pass sooner or later. Rejected: a bucket per
+// loop, because a token's connections are not spread evenly.
 type buckets struct{ requests, bytes atomic.Int64 }
 
-// Take takes one request with a body of size bytes at the moment now, nanoseconds of a monotonic clock that never stands at
-// 0, and returns 0; or it takes nothing and returns how long it will be until a request is let in again. It does not allocate.
+// Take takes one request with a body of size bytes at the moment now, nanoseconds of a monotonic clock that never
+// stands at 0, and returns 0; or it takes nothing and returns how long it will be until a request is let in again. It
+// does not allocate.
 func (m *Limit) Take(now int64, size int) (wait time.Duration) {
 	if m == nil {
 		return 0
@@ -104,7 +105,8 @@ func parseLimit(text []byte) (*Limit, error) {
 		case "bytes":
 			to, parse = &size, parseBytes
 		default:
-			return nil, errors.New("unknown limit (not shown: it may be part of a secret); the limits are rate=N/s, burst=N and bytes=N/s")
+			return nil, errors.New(
+				"unknown limit (not shown: it may be part of a secret); the limits are rate=N/s, burst=N and bytes=N/s")
 		}
 		number, ok := bytes.CutSuffix(value, []byte(unit))
 		n, valid := parse(number)

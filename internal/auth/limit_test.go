@@ -32,14 +32,15 @@ func taken(m *Limit, now int64, size int) (n int) {
 func TestRateAndBurst(t *testing.T) {
 	const start = 5 * second
 	for text, want := range map[string][3]int{ // at once, after a second, after an hour
-		"t@read;rate=10/s":             {10, 10, 10},
-		"t@read;rate=10/s;burst=25":    {25, 10, 25},
-		"t@read;rate=10/s;burst=3":     {3, 3, 3},
-		"t@read;rate=1/s;burst=1":      {1, 1, 1},
-		"t@read;rate=2K/s":             {2000, 2000, 2000},
-		"t@read/x;burst=7;rate=3/s":    {7, 3, 7},
-		"t@read;rate=1M/s;burst=10":    {10, 10, 10},
-		"t@read;rate=3/s;burst=259200": {259200, 3, 10_801}, // three a second for an hour, and what is left of a nanosecond's share
+		"t@read;rate=10/s":          {10, 10, 10},
+		"t@read;rate=10/s;burst=25": {25, 10, 25},
+		"t@read;rate=10/s;burst=3":  {3, 3, 3},
+		"t@read;rate=1/s;burst=1":   {1, 1, 1},
+		"t@read;rate=2K/s":          {2000, 2000, 2000},
+		"t@read/x;burst=7;rate=3/s": {7, 3, 7},
+		"t@read;rate=1M/s;burst=10": {10, 10, 10},
+		// three a second for an hour, and what is left of a nanosecond's share
+		"t@read;rate=3/s;burst=259200": {259200, 3, 10_801},
 	} {
 		m := limitOf(t, text)
 		for i, at := range []int64{start, start + second, start + 3601*second} {
@@ -149,9 +150,12 @@ func TestReloadKeepsBuckets(t *testing.T) {
 
 func TestBadLimits(t *testing.T) {
 	for _, limit := range []string{
-		"", "rate", "rate=", "rate=10", "rate=/s", "rate=0/s", "rate=-1/s", "rate=+1/s", "rate=1.5/s", "rate=1/m", "rate=10G/s", "rate=2000M/s",
-		"rate=99999999999999999999/s", "burst=5", "rate=1/s;burst=0", "rate=1/s;burst=5/s", "rate=1/s;burst=1M", "rate=1/s;rate=2/s",
-		"bytes=10", "bytes=0/s", "bytes=1T/s", "bytes=99999999G/s", "hunter=2", "rate=1/s;", ";rate=1/s", "rate=1/s;hunter2", "rate=K/s",
+		"", "rate", "rate=", "rate=10", "rate=/s", "rate=0/s", "rate=-1/s", "rate=+1/s", "rate=1.5/s", "rate=1/m",
+		"rate=10G/s", "rate=2000M/s",
+		"rate=99999999999999999999/s", "burst=5", "rate=1/s;burst=0", "rate=1/s;burst=5/s", "rate=1/s;burst=1M",
+		"rate=1/s;rate=2/s",
+		"bytes=10", "bytes=0/s", "bytes=1T/s", "bytes=99999999G/s", "hunter=2", "rate=1/s;", ";rate=1/s",
+		"rate=1/s;hunter2", "rate=K/s",
 	} {
 		_, err := Parse("t@read;" + limit)
 		if err == nil {

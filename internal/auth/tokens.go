@@ -22,7 +22,8 @@ const saltBytes = 16
 // Tokens is a set of known tokens. It never changes and may be used by any number of goroutines.
 // The zero value and nil know no token.
 //
-// Digests are kept in a map by their first eight bytes: a server with a token per device has thousands, and the lookup costs 10 ns beside a hash of 60.
+// Digests are kept in a map by their first eight bytes: a server with a token per device has thousands, and the lookup
+// costs 10 ns beside a hash of 60.
 type Tokens struct {
 	salt    [saltBytes]byte
 	entries map[uint64]*entry // by the first eight bytes of the digest
@@ -180,8 +181,9 @@ func (t *Tokens) size() int {
 	return len(t.entries)
 }
 
-// ListLike is the position or line of the first token with a comma, semicolon or colon in its secret, 0 if there is none. It was
-// probably meant as several. It stays one, because the pieces of a generated password would be short tokens that may do everything.
+// ListLike is the position or line of the first token with a comma, semicolon or colon in its secret, 0 if there is
+// none. It was probably meant as several. It stays one, because the pieces of a generated password would be short
+// tokens that may do everything.
 func (t *Tokens) ListLike() int { return t.listLike }
 
 // String tells how many tokens there are and nothing else, so that a set may reach a log by
@@ -225,8 +227,8 @@ func NewHolder(t *Tokens) *Holder {
 // Load returns the current set. As long as Load returns the same pointer, an earlier Check holds.
 func (h *Holder) Load() *Tokens { return h.current.Load() }
 
-// Swap replaces the set and returns the one it replaced. A token that is in both goes on with what it has used of its limits. t
-// must not be in use yet, and no other Swap may run.
+// Swap replaces the set and returns the one it replaced. A token that is in both goes on with what it has used of its
+// limits. t must not be in use yet, and no other Swap may run.
 func (h *Holder) Swap(t *Tokens) *Tokens {
 	t.inherit(h.current.Load())
 	return h.current.Swap(t)

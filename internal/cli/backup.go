@@ -16,7 +16,11 @@ import (
 )
 
 var backupCommands = []command{
-	{name: "backup", args: "DEST", count: [2]int{1, 1}, help: "Copy a server's log into a directory, or what is new of it: run it again and again (messages of rocket topics are in no log)", build: backupRun},
+	{
+		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun,
+		help: "Copy a server's log into a directory, or what is new of it: " +
+			"run it again and again (messages of rocket topics are in no log)",
+	},
 }
 
 var errIncomplete = errors.New("the log is damaged; the backup has all that can be read of it")
@@ -41,7 +45,8 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, %d bytes of what was there; removed %d files\n",
+		_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, "+
+			"%d bytes of what was there; removed %d files\n",
 			r.Point.Index, backup.ShowTime(r.Point.TimeMs), r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
 		if !r.OK() {
 			return errors.Join(errIncomplete, err, r.Print(s.Out))
@@ -52,7 +57,8 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 
 // remote is a running server's log as a backup.Source.
 //
-// A server that restarts meanwhile is waited for like everywhere; its files are the same afterwards. Of several servers the one that answers first is copied: each has files of its own.
+// A server that restarts meanwhile is waited for like everywhere; its files are the same afterwards. Of several servers
+// the one that answers first is copied: each has files of its own.
 type remote struct{ client *client }
 
 // Contents implements backup.Source.

@@ -23,7 +23,8 @@ type Streams struct {
 
 // command is one line of the table.
 //
-// A command declares its flags in build and gets to run what build returned, so that a flag's variable, its help and its use stand together.
+// A command declares its flags in build and gets to run what build returned, so that a flag's variable, its help and
+// its use stand together.
 type command struct {
 	name  string // "topic create"
 	args  string // as help shows them
@@ -35,7 +36,10 @@ type command struct {
 // commands is every command there is.
 func commands() []command {
 	var all []command
-	for _, part := range [][]command{topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands, backupCommands, clusterCommands} {
+	for _, part := range [][]command{
+		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
+		backupCommands, clusterCommands,
+	} {
 		all = append(all, part...)
 	}
 	return all
@@ -151,7 +155,8 @@ func (s *session) run(args []string) error {
 	return do(s, flags.Args())
 }
 
-// findCommand splits args into a command and its arguments. No command and no error: a group's name alone, or with --help.
+// findCommand splits args into a command and its arguments. No command and no error: a group's name alone, or with
+// --help.
 func findCommand(args []string) (*command, []string, error) {
 	all := commands()
 	for n := min(len(args), 2); n > 0; n-- {
@@ -184,7 +189,8 @@ func (s *session) usage(flags *pflag.FlagSet) {
 
 // common adds the flags that every command has.
 func (s *session) common(f *pflag.FlagSet) {
-	f.StringVar(&s.server, "server", s.env("AYDER_SERVER", serverDefault), "URL of a server; several, separated by commas, are tried in turn [AYDER_SERVER]")
+	f.StringVar(&s.server, "server", s.env("AYDER_SERVER", serverDefault),
+		"URL of a server; several, separated by commas, are tried in turn [AYDER_SERVER]")
 	f.StringVar(&s.token, "token", s.env("AYDER_TOKEN", tokenDefault), "bearer token [AYDER_TOKEN]")
 	f.Lookup("token").DefValue = tokenDefault // help does not show a secret
 	f.StringVar(&s.caFile, "ca", s.env("AYDER_CA", ""), "file of certificates to trust for https [AYDER_CA]")

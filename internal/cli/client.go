@@ -85,7 +85,9 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 		}
 		c.servers = append(c.servers, u)
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: keyWorkers, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext}
+	transport := &http.Transport{
+		MaxIdleConnsPerHost: keyWorkers, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
+	}
 	if caFile != "" {
 		pem, err := os.ReadFile(caFile)
 		if err != nil {
@@ -97,18 +99,23 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}
-	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error {
+		return http.ErrUseLastResponse
+	}}
 	return c, nil
 }
 
 // of is a client of one server, which asks once.
 func (c *client) of(server *url.URL) *client {
-	return &client{servers: []*url.URL{server}, token: c.token, idleTimeout: c.idleTimeout, http: c.http, notice: c.notice}
+	return &client{
+		servers: []*url.URL{server}, token: c.token, idleTimeout: c.idleTimeout, http: c.http, notice: c.notice,
+	}
 }
 
 // follow sends a call once, to wherever redirects lead.
 //
-// Redirects are not left to net/http, which drops the token when the host changes, as it does between nodes. A redirect from https to http is not followed, because that would expose the token.
+// Redirects are not left to net/http, which drops the token when the host changes, as it does between nodes. A redirect
+// from https to http is not followed, because that would expose the token.
 func (c *client) follow(ctx context.Context, q call, server string, timeout time.Duration) (*http.Response, error) {
 	at := server + q.path
 	if len(q.query) > 0 {

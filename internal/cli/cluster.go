@@ -10,12 +10,24 @@ import (
 )
 
 var clusterCommands = []command{
-	{name: "cluster status", count: [2]int{0, 0}, help: "Show the nodes of a cluster, what is wrong and what to do about it: exit code 0 or 1", build: clusterStatus},
-	{name: "cluster add", args: "ID RAFT_ADDR", count: [2]int{2, 2}, help: "Bring a node in that receives the log and has no vote yet", build: clusterAdd},
+	{
+		name: "cluster status", count: [2]int{0, 0}, build: clusterStatus,
+		help: "Show the nodes of a cluster, what is wrong and what to do about it: exit code 0 or 1",
+	},
+	{
+		name: "cluster add", args: "ID RAFT_ADDR", count: [2]int{2, 2}, build: clusterAdd,
+		help: "Bring a node in that receives the log and has no vote yet",
+	},
 	{name: "cluster promote", args: "ID", count: [2]int{1, 1}, help: "Give a node a vote", build: clusterPromote},
 	{name: "cluster remove", args: "ID", count: [2]int{1, 1}, help: "Take a node out", build: clusterRemove},
-	{name: "cluster transfer", args: "[ID]", count: [2]int{0, 1}, help: "Make another node the leader: this one, or the best", build: clusterTransfer},
-	{name: "cluster wait-ready", count: [2]int{0, 0}, help: "Wait until a server is ready, as after a restart, or say why it is not: exit code 0 or 1", build: clusterWaitReady},
+	{
+		name: "cluster transfer", args: "[ID]", count: [2]int{0, 1}, build: clusterTransfer,
+		help: "Make another node the leader: this one, or the best",
+	},
+	{
+		name: "cluster wait-ready", count: [2]int{0, 0}, build: clusterWaitReady,
+		help: "Wait until a server is ready, as after a restart, or say why it is not: exit code 0 or 1",
+	},
 }
 
 func clusterAdd(f *pflag.FlagSet) func(*session, []string) error {
@@ -89,8 +101,8 @@ func clusterWaitReady(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// until calls try until it succeeds, fails in a way that waiting does not mend, or the time is over. An attempt that was cut off by that
-// says less than the one before it.
+// until calls try until it succeeds, fails in a way that waiting does not mend, or the time is over. An attempt that
+// was cut off by that says less than the one before it.
 func until(ctx context.Context, timeout time.Duration, try func(context.Context) error, passes func(error) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

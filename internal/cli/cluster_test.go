@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// Clusters that are only their answers, in states that real ones are seldom in. Real ones: cmd/ayder/cluster_command_test.go.
+// Clusters that are only their answers, in states that real ones are seldom in. Real ones:
+// cmd/ayder/cluster_command_test.go.
 
 // staged is a node that says what a test wants.
 type staged struct {
@@ -66,9 +67,13 @@ func stage(t *testing.T) []*staged {
 			role = "leader"
 		}
 		raft := id + ":7000"
-		n.self = map[string]any{"node_id": id, "raft_addr": raft, "http_addr": n.Listener.Addr().String(), "voter": true, "connected": true, "lag": i}
+		n.self = map[string]any{
+			"node_id": id, "raft_addr": raft, "http_addr": n.Listener.Addr().String(), "voter": true,
+			"connected": true, "lag": i,
+		}
 		n.says = map[string]any{
-			"node_id": id, "role": role, "term": 3, "leader": map[string]any{"node_id": "n1"}, "advertise_addr": raft, "version": "1.2.3",
+			"node_id": id, "role": role, "term": 3, "leader": map[string]any{"node_id": "n1"}, "advertise_addr": raft,
+			"version":         "1.2.3",
 			"disk_free_bytes": 5 << 30, "ahead": time.Duration(0),
 		}
 		members = append(members, n.self)
@@ -107,27 +112,79 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		want   []string // nothing: all is well
 		ask    int
 	}{
-		"all is well":              {change: func([]*staged) {}},
-		"silent":                   {func(a []*staged) { a[2].Close() }, []string{"n3: it does not answer at 127", "refused", "ayder cluster remove n3"}, 0},
-		"the leader is silent":     {func(a []*staged) { a[0].Close() }, []string{"\n\nn1: it does not answer at 127"}, 1},
-		"catching up":              {func(a []*staged) { a[1].unready = "catching up: 7 entries behind" }, []string{"n2: catching up: 7 entries behind\n", "wait-ready --server http://127"}, 0},
-		"damaged":                  {func(a []*staged) { a[1].unready, a[1].says["lost_index"] = "entries were damaged", 9 }, []string{"n2: entries were damaged\n", "wait"}, 0},
-		"not connected":            {func(a []*staged) { a[1].unready, a[1].self["connected"] = "no leader is known", false }, []string{"n2: no leader is known\n", "n1, which leads, has no connection", "n2:7000"}, 0},
-		"full disk":                {func(a []*staged) { a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "make space"}, 0},
-		"behind for want of space": {func(a []*staged) { a[2].says["disk_full"], a[2].unready = true, "the disk is full: 3 entries" }, []string{"n3: the disk is full: 3 entries\n", "make space", "found: 1"}, 0},
-		"clock ahead":              {func(a []*staged) { a[1].says["ahead"] = time.Hour }, []string{"n2: its clock is 1h0m0", "ahead\n"}, 0},
-		"leader's clock":           {func(a []*staged) { a[0].says["ahead"], a[0].says["clock_correction_ms"] = -time.Hour, 3600_000 }, []string{"n1: its clock is 1h0m0s behind\n"}, 0},
+		"all is well": {change: func([]*staged) {}},
+		"silent": {
+			func(a []*staged) { a[2].Close() },
+			[]string{"n3: it does not answer at 127", "refused", "ayder cluster remove n3"},
+			0,
+		},
+		"the leader is silent": {
+			func(a []*staged) { a[0].Close() }, []string{"\n\nn1: it does not answer at 127"}, 1,
+		},
+		"catching up": {
+			func(a []*staged) { a[1].unready = "catching up: 7 entries behind" },
+			[]string{"n2: catching up: 7 entries behind\n", "wait-ready --server http://127"},
+			0,
+		},
+		"damaged": {
+			func(a []*staged) { a[1].unready, a[1].says["lost_index"] = "entries were damaged", 9 },
+			[]string{"n2: entries were damaged\n", "wait"},
+			0,
+		},
+		"not connected": {
+			func(a []*staged) { a[1].unready, a[1].self["connected"] = "no leader is known", false },
+			[]string{"n2: no leader is known\n", "n1, which leads, has no connection", "n2:7000"},
+			0,
+		},
+		"full disk": {
+			func(a []*staged) { a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "make space"}, 0,
+		},
+		"behind for want of space": {
+			func(a []*staged) { a[2].says["disk_full"], a[2].unready = true, "the disk is full: 3 entries" },
+			[]string{"n3: the disk is full: 3 entries\n", "make space", "found: 1"},
+			0,
+		},
+		"clock ahead": {
+			func(a []*staged) { a[1].says["ahead"] = time.Hour }, []string{"n2: its clock is 1h0m0", "ahead\n"}, 0,
+		},
+		"leader's clock": {
+			func(a []*staged) { a[0].says["ahead"], a[0].says["clock_correction_ms"] = -time.Hour, 3600_000 },
+			[]string{"n1: its clock is 1h0m0s behind\n"},
+			0,
+		},
 		"this clock is off": {change: func(a []*staged) {
 			a[0].says["ahead"], a[1].says["ahead"], a[2].says["ahead"] = time.Hour, time.Hour, time.Hour
 		}},
-		"moved":              {func(a []*staged) { a[1].says["advertise_addr"], a[1].unready = "new:7000", "no leader is known" }, []string{"n2: no leader is known\n", "settings say that it is at new:7000, the cluster has it at n2:7000"}, 0},
-		"behind a proxy":     {change: func(a []*staged) { a[1].says["advertise_addr"] = "inside:7000" }},
-		"another one there":  {func(a []*staged) { a[2].says["node_id"] = "n2" }, []string{"n3: at 127", "n2 answers"}, 0},
-		"no address":         {func(a []*staged) { a[2].self["http_addr"] = "" }, []string{"n3: it has not been heard from yet"}, 0},
-		"another token":      {func(a []*staged) { a[2].refuses = true }, []string{"n3: it does not take the token", "RF_BEARER_TOKENS"}, 0},
-		"an election":        {deposed, []string{"no leader is known, although answers came from 3 of 3"}, 0},
-		"no majority":        {func(a []*staged) { deposed(a); a[0].Close(); a[1].Close() }, []string{"1 of 3 nodes with a vote, which is no majority", "until 2 run", "n1: it does not", "n2: it does not"}, 2},
-		"no majority leader": {func(a []*staged) { a[0].unready = "no majority was heard from lately" }, []string{"n1: no majority was heard from lately\n"}, 0},
+		"moved": {
+			func(a []*staged) { a[1].says["advertise_addr"], a[1].unready = "new:7000", "no leader is known" },
+			[]string{"n2: no leader is known\n", "settings say that it is at new:7000, the cluster has it at n2:7000"},
+			0,
+		},
+		"behind a proxy": {change: func(a []*staged) { a[1].says["advertise_addr"] = "inside:7000" }},
+		"another one there": {
+			func(a []*staged) { a[2].says["node_id"] = "n2" }, []string{"n3: at 127", "n2 answers"}, 0,
+		},
+		"no address": {
+			func(a []*staged) { a[2].self["http_addr"] = "" }, []string{"n3: it has not been heard from yet"}, 0,
+		},
+		"another token": {
+			func(a []*staged) { a[2].refuses = true },
+			[]string{"n3: it does not take the token", "RF_BEARER_TOKENS"},
+			0,
+		},
+		"an election": {deposed, []string{"no leader is known, although answers came from 3 of 3"}, 0},
+		"no majority": {
+			func(a []*staged) { deposed(a); a[0].Close(); a[1].Close() },
+			[]string{
+				"1 of 3 nodes with a vote, which is no majority", "until 2 run", "n1: it does not", "n2: it does not",
+			},
+			2,
+		},
+		"no majority leader": {
+			func(a []*staged) { a[0].unready = "no majority was heard from lately" },
+			[]string{"n1: no majority was heard from lately\n"},
+			0,
+		},
 		"removed": {func(a []*staged) {
 			rest := []any{a[0].self, a[1].self}
 			a[0].says["peers"], a[1].says["peers"], a[2].says["peers"] = rest, rest, rest
@@ -141,8 +198,10 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			unknown["http_addr"] = ""
 			a[1].says["peers"] = []any{a[0].self, a[1].self, unknown}
 		}, ask: 1},
-		"an older leader":   {change: func(a []*staged) { a[0].downgrade() }},
-		"an older follower": {func(a []*staged) { a[1].downgrade(); a[1].unready = "catching up" }, []string{"wait-ready"}, 0},
+		"an older leader": {change: func(a []*staged) { a[0].downgrade() }},
+		"an older follower": {
+			func(a []*staged) { a[1].downgrade(); a[1].unready = "catching up" }, []string{"wait-ready"}, 0,
+		},
 		"an older node in no cluster": {func(a []*staged) {
 			a[2].downgrade()
 			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
@@ -152,8 +211,16 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			stale["http_addr"] = a[0].self["http_addr"]
 			a[1].says["peers"] = []any{stale, a[0].self, a[1].self}
 		}, ask: 1},
-		"one node at two addresses": {func(a []*staged) { deposed(a); a[0].Close(); a[2].says["node_id"] = "n2" }, []string{"1 of 3 nodes with a vote, which is no majority"}, 1},
-		"an old list":               {func(a []*staged) { a[1].says["peers"] = []any{a[0].self, a[1].self}; a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "make space"}, 1},
+		"one node at two addresses": {
+			func(a []*staged) { deposed(a); a[0].Close(); a[2].says["node_id"] = "n2" },
+			[]string{"1 of 3 nodes with a vote, which is no majority"},
+			1,
+		},
+		"an old list": {
+			func(a []*staged) { a[1].says["peers"] = []any{a[0].self, a[1].self}; a[2].says["disk_full"] = true },
+			[]string{"n3: the disk is full", "make space"},
+			1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all := stage(t)
@@ -193,7 +260,8 @@ func TestClusterStatusShowsASilentNode(t *testing.T) {
 	all[2].before = func() { <-end }
 	for timeout := time.Second; ; timeout *= 2 { // the others take what this machine needs
 		out, code := run(t, all[0].URL, "cluster", "status", "--timeout", timeout.String())
-		if strings.Count(out, "nothing came within") == 1 && strings.Contains(out, "n3: it does not answer") && code == 1 {
+		if strings.Count(out, "nothing came within") == 1 &&
+			strings.Contains(out, "n3: it does not answer") && code == 1 {
 			return
 		}
 		if timeout > time.Minute {
@@ -215,8 +283,10 @@ func TestClusterStatusAsJSON(t *testing.T) {
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&got); err != nil || code != 1 || got.OK {
 		t.Fatalf("exit status %d, %v:\n%s", code, err, out)
 	}
-	if len(got.Nodes) != 3 || *got.Nodes[1].Role != "follower" || *got.Nodes[1].DiskFree != 5<<30 || *got.Nodes[2].Lag != 2 || got.Nodes[2].Role != nil ||
-		got.Nodes[0].DiskFree != nil || got.Nodes[0].Version != nil || len(got.Wrong) != 1 || got.Wrong[0].NodeID != "n3" || got.Wrong[0].Next == "" {
+	if len(got.Nodes) != 3 || *got.Nodes[1].Role != "follower" || *got.Nodes[1].DiskFree != 5<<30 ||
+		*got.Nodes[2].Lag != 2 || got.Nodes[2].Role != nil ||
+		got.Nodes[0].DiskFree != nil || got.Nodes[0].Version != nil || len(got.Wrong) != 1 ||
+		got.Wrong[0].NodeID != "n3" || got.Wrong[0].Next == "" {
 		t.Errorf("%s", out)
 	}
 }
@@ -232,10 +302,12 @@ func TestPromoteWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 		_, _ = w.Write([]byte(`{"ok":true,"node_id":"n4","voter":true}`))
 	}))
 	defer s.Close()
-	if out, code := run(t, s.URL, "cluster", "promote", "n4"); code != exitConflict || !strings.Contains(out, "7 entries behind") {
+	if out, code := run(t, s.URL, "cluster", "promote", "n4"); code != exitConflict ||
+		!strings.Contains(out, "7 entries behind") {
 		t.Errorf("without waiting: exit status %d: %s", code, out)
 	}
-	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait"); code != 0 || !strings.Contains(out, `"voter":true`) || asked.Load() != 3 {
+	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait"); code != 0 ||
+		!strings.Contains(out, `"voter":true`) || asked.Load() != 3 {
 		t.Errorf("exit status %d after %d attempts: %s", code, asked.Load(), out)
 	}
 }
@@ -249,7 +321,8 @@ func TestPromoteEndsWithItsTimeout(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait", "--timeout", "50ms", "--retry", "5m"); code != 1 || !strings.Contains(out, "deadline") {
+	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait", "--timeout", "50ms", "--retry",
+		"5m"); code != 1 || !strings.Contains(out, "deadline") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }

@@ -18,7 +18,10 @@ import (
 )
 
 var consumeCommands = []command{
-	{name: "consume", args: "TOPIC", count: [2]int{1, 1}, help: "Print messages, of one partition or of all", build: consume},
+	{
+		name: "consume", args: "TOPIC", count: [2]int{1, 1}, build: consume,
+		help: "Print messages, of one partition or of all",
+	},
 }
 
 // message is one as the server gives it with encoding=b64.
@@ -33,7 +36,10 @@ type message struct {
 
 // consumer is one run of consume.
 //
-// Every partition has a reader that asks for page after page, a long poll each once it is at the end and the user wants more; one printer writes what they bring. A group's offset is moved on when messages were printed. Pages instead of a stream: a page that failed is asked for again, at any node, and nothing has to be resumed. However the run ends, every reader first commits what it has printed.
+// Every partition has a reader that asks for page after page, a long poll each once it is at the end and the user wants
+// more; one printer writes what they bring. A group's offset is moved on when messages were printed. Pages instead of a
+// stream: a page that failed is asked for again, at any node, and nothing has to be resumed. However the run ends,
+// every reader first commits what it has printed.
 type consumer struct {
 	s      *session
 	p      *progress
@@ -62,7 +68,10 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	commit := f.Bool("commit", false, "move the group's offsets on behind what was printed")
 	format := f.String("format", "value", "value: a line each; raw: nothing between them; json: an object a line")
 	return func(s *session, args []string) error {
-		c := consumer{s: s, p: s.progress("read", false), topic: args[0], group: *group, query: url.Values{}, follow: *follow, commit: *commit, format: *format}
+		c := consumer{
+			s: s, p: s.progress("read", false), topic: args[0], group: *group, query: url.Values{}, follow: *follow,
+			commit: *commit, format: *format,
+		}
 		c.left.Store(*limit)
 		if *limit == 0 {
 			c.left.Store(1<<63 - 1)

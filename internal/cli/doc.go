@@ -1,8 +1,8 @@
 // Package cli is the command line client: ayder topic, produce, consume, group, kv, health and cluster.
 //
-// It speaks plain HTTP to any server of a cluster, as curl would, and adds what is tedious by hand: it follows redirects
-// to the leader with the token and the body, tries again where that is safe, batches lines, reads all partitions, and
-// turns answers into exit codes. The commands are one table (commands), from which help is printed.
+// It speaks plain HTTP to any server of a cluster, as curl would, and adds what is tedious by hand: it follows
+// redirects to the leader with the token and the body, tries again where that is safe, batches lines, reads all
+// partitions, and turns answers into exit codes. The commands are one table (commands), from which help is printed.
 //
 // The package reads neither the environment nor the process's arguments; both are given to Run by the program.
 //

@@ -17,7 +17,9 @@ type fault struct {
 	Next   string `json:"next"`
 }
 
-// faults says what is wrong with the cluster, and what to do next. Why a node is not ready is said in its own words, those of GET /ready; what to do about it follows from its status. Where nobody leads, that is said once and not for every node, and advice that needs a leader is not given.
+// faults says what is wrong with the cluster, and what to do next. Why a node is not ready is said in its own words,
+// those of GET /ready; what to do about it follows from its status. Where nobody leads, that is said once and not for
+// every node, and advice that needs a leader is not given.
 func (v *survey) faults() (all []fault) {
 	all = v.leaderless()
 	for _, n := range v.nodes {
@@ -27,7 +29,8 @@ func (v *survey) faults() (all []fault) {
 			continue
 		}
 		if !n.answered() {
-			add(fmt.Sprintf("at %s, its address, %s answers", n.at.Host, n.says.NodeID), "correct that address in RF_HA_NODES and restart the node")
+			add(fmt.Sprintf("at %s, its address, %s answers", n.at.Host, n.says.NodeID),
+				"correct that address in RF_HA_NODES and restart the node")
 			continue
 		}
 		if next := v.next(n); n.unready != "" && next != "" {
@@ -37,7 +40,8 @@ func (v *survey) faults() (all []fault) {
 			add("the disk is full: there is no space for another segment", makeSpace)
 		}
 		if ahead, _ := v.clock(n); ahead.Abs() >= clockTolerance {
-			add("its clock is "+describeSkew(ahead), "set it, and see that it stays so (NTP): what expires does so by the leader's clock")
+			add("its clock is "+describeSkew(ahead),
+				"set it, and see that it stays so (NTP): what expires does so by the leader's clock")
 		}
 	}
 	return all
@@ -65,9 +69,11 @@ func (v *survey) leaderless() []fault {
 		return nil
 	case answer > voters/2:
 		wrong = fmt.Sprintf("no leader is known, although answers came from %d of %d nodes with a vote", answer, voters)
-		next = "they elect one within seconds; if not, see whether they reach each other's raft ports, and what their logs say"
+		next = "they elect one within seconds; if not, see whether they reach each other's raft ports, " +
+			"and what their logs say"
 	default:
-		wrong = fmt.Sprintf("no leader is known: answers came from %d of %d nodes with a vote, which is no majority, and nothing can be written", answer, voters)
+		wrong = fmt.Sprintf("no leader is known: answers came from %d of %d nodes with a vote, which is no majority, "+
+			"and nothing can be written", answer, voters)
 		next = fmt.Sprintf("start others again, each on its own disk, until %d run", voters/2+1)
 	}
 	return []fault{{"", wrong, next}}
@@ -82,8 +88,10 @@ func (v *survey) silent(n *node) (wrong, next string) {
 		return "its address for TLS is not known", "give it an https_port in RF_HA_NODES"
 	case errors.Is(n.failure, errNoAddress):
 		return "it has not been heard from yet", "start it, with its own address in RF_HA_NODES"
-	case errors.As(n.failure, &answer) && (answer.Status == http.StatusUnauthorized || answer.Status == http.StatusForbidden):
-		return fmt.Sprintf("it does not take the token: %v", answer), "give all nodes the same tokens (RF_BEARER_TOKENS)"
+	case errors.As(n.failure, &answer) &&
+		(answer.Status == http.StatusUnauthorized || answer.Status == http.StatusForbidden):
+		return fmt.Sprintf("it does not take the token: %v", answer),
+			"give all nodes the same tokens (RF_BEARER_TOKENS)"
 	}
 	cause := n.failure
 	if errors.As(cause, &where) {
@@ -112,12 +120,14 @@ func (v *survey) next(n *node) string {
 	case n == &v.first && n.says.Leader == nil:
 		return "stop it, or bring it in again: " + add
 	case address != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
-		return fmt.Sprintf("its settings say that it is at %s, the cluster has it at %s: a leader corrects that; if it stays so, see whether RF_HA_NODES is right on all nodes",
+		return fmt.Sprintf("its settings say that it is at %s, the cluster has it at %s: a leader corrects that; "+
+			"if it stays so, see whether RF_HA_NODES is right on all nodes",
 			n.says.AdvertiseAddr, n.RaftAddr)
 	case !v.led():
 		return ""
 	case v.leader != nil && v.leader != n && !n.Connected:
-		return fmt.Sprintf("%s, which leads, has no connection to it: see whether %s can be reached from there, and what both logs say", v.leader.NodeID, n.RaftAddr)
+		return fmt.Sprintf("%s, which leads, has no connection to it: see whether %s can be reached from there, "+
+			"and what both logs say", v.leader.NodeID, n.RaftAddr)
 	}
 	return "wait for it: ayder cluster wait-ready --server " + n.at.String()
 }

@@ -11,9 +11,18 @@ import (
 
 var groupCommands = []command{
 	{name: "group list", count: [2]int{0, 0}, help: "List the groups", build: groupList},
-	{name: "group describe", args: "GROUP", count: [2]int{1, 1}, help: "Show a group's committed offsets, lag and members", build: groupDescribe},
-	{name: "group commit", args: "GROUP TOPIC PARTITION OFFSET", count: [2]int{4, 4}, help: "Move a group's committed offset forward", build: groupCommit},
-	{name: "group reset", args: "GROUP TOPIC", count: [2]int{2, 2}, help: "Move a group's committed offsets anywhere", build: groupReset},
+	{
+		name: "group describe", args: "GROUP", count: [2]int{1, 1}, build: groupDescribe,
+		help: "Show a group's committed offsets, lag and members",
+	},
+	{
+		name: "group commit", args: "GROUP TOPIC PARTITION OFFSET", count: [2]int{4, 4}, build: groupCommit,
+		help: "Move a group's committed offset forward",
+	},
+	{
+		name: "group reset", args: "GROUP TOPIC", count: [2]int{2, 2}, build: groupReset,
+		help: "Move a group's committed offsets anywhere",
+	},
 	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Forget a group", build: groupDelete},
 }
 

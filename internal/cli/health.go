@@ -7,12 +7,17 @@ import (
 )
 
 var healthCommands = []command{
-	{name: "health", count: [2]int{0, 0}, help: "Ask whether a server serves, or with --ready whether it can take writes: exit code 0 or 1", build: health},
+	{
+		name: "health", count: [2]int{0, 0}, build: health,
+		help: "Ask whether a server serves, or with --ready whether it can take writes: exit code 0 or 1",
+	},
 }
 
-// health asks whether the server answers, or takes writes. The exit code is the answer, for container engines, scripts and units.
+// health asks whether the server answers, or takes writes. The exit code is the answer, for container engines, scripts
+// and units.
 func health(f *pflag.FlagSet) func(*session, []string) error {
-	ready := f.Bool("ready", false, "ask whether it can take writes: not while it recovers, has no leader or a failed disk")
+	ready := f.Bool("ready", false,
+		"ask whether it can take writes: not while it recovers, has no leader or a failed disk")
 	wait := f.Duration("wait", 0, "how long to wait for it")
 	return func(s *session, _ []string) error {
 		s.client.retry = *wait

@@ -15,12 +15,27 @@ import (
 )
 
 var kvCommands = []command{
-	{name: "kv get", args: "NS KEY", count: [2]int{2, 2}, help: "Print a key's value, its bytes as they are", build: kvGet},
-	{name: "kv meta", args: "NS KEY", count: [2]int{2, 2}, help: "Print a key's version and remaining time", build: kvMeta},
-	{name: "kv put", args: "NS KEY [VALUE]", count: [2]int{2, 3}, help: "Set a key to VALUE, or to what standard input holds", build: kvPut},
+	{
+		name: "kv get", args: "NS KEY", count: [2]int{2, 2}, build: kvGet,
+		help: "Print a key's value, its bytes as they are",
+	},
+	{
+		name: "kv meta", args: "NS KEY", count: [2]int{2, 2}, build: kvMeta,
+		help: "Print a key's version and remaining time",
+	},
+	{
+		name: "kv put", args: "NS KEY [VALUE]", count: [2]int{2, 3}, build: kvPut,
+		help: "Set a key to VALUE, or to what standard input holds",
+	},
 	{name: "kv delete", args: "NS KEY", count: [2]int{2, 2}, help: "Delete a key", build: kvDelete},
-	{name: "kv list", args: "NS", count: [2]int{1, 1}, help: "List keys with their versions, one on a line", build: kvList},
-	{name: "kv watch", args: "NS", count: [2]int{1, 1}, help: "Print every change of a namespace as it happens", build: kvWatch},
+	{
+		name: "kv list", args: "NS", count: [2]int{1, 1}, build: kvList,
+		help: "List keys with their versions, one on a line",
+	},
+	{
+		name: "kv watch", args: "NS", count: [2]int{1, 1}, build: kvWatch,
+		help: "Print every change of a namespace as it happens",
+	},
 }
 
 // keyPath is a key's path. A slash in it stays one; everything else that means something in a URL is escaped, and a

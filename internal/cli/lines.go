@@ -10,7 +10,9 @@ import (
 
 // lineSource reads lines and hands them out. It has one reader and one taker.
 //
-// A batch is what there is, so that a slow input (somebody who types) is sent line by line and a fast one in full batches; reading and sending overlap. A last line without a newline counts; an empty line is an empty message; a carriage return is part of its line.
+// A batch is what there is, so that a slow input (somebody who types) is sent line by line and a fast one in full
+// batches; reading and sending overlap. A last line without a newline counts; an empty line is an empty message; a
+// carriage return is part of its line.
 type lineSource struct {
 	ctx    context.Context // ends by stop; an interrupt ends the input, and what was read is still handed out
 	stop   context.CancelFunc

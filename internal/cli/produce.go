@@ -23,7 +23,10 @@ import (
 )
 
 var produceCommands = []command{
-	{name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, help: "Append messages: the lines of the files, or of standard input", build: produce},
+	{
+		name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, build: produce,
+		help: "Append messages: the lines of the files, or of standard input",
+	},
 }
 
 // producer is one run of produce.
@@ -31,7 +34,7 @@ var produceCommands = []command{
 // Input comes in three ways:
 //
 //	lines          each line a message; many go in one request (produce-ndjson with envelopes), all or none of them
-//	--key-separator  the same with a key in front; a key decides the partition, so each message is a request of its own
+//	--key-separator  the same with a key in front; a key decides the partition, so each message is one request
 //	--whole        each file is one message
 //
 // Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so trying
@@ -66,7 +69,8 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	f.BoolVar(&p.json, "json", false, "every line must be JSON")
 	f.StringVar(&p.separator, "key-separator", "", "what is in front of this in a line is the message's key")
 	f.IntVar(&p.batch, "batch", batchLines, "lines of one request at most")
-	f.StringVar(&p.prefix, "idempotency-prefix", "", "repeating a run with the same prefix, input and settings appends nothing twice, as long as the server remembers the keys (an hour)")
+	f.StringVar(&p.prefix, "idempotency-prefix", "", "repeating a run with the same prefix, "+
+		"input and settings appends nothing twice, as long as the server remembers the keys (an hour)")
 	return func(s *session, args []string) error {
 		p.s, p.p, p.topic, p.query = s, s.progress("appended", true), args[0], url.Values{}
 		if f.Changed("partition") {

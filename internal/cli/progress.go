@@ -48,5 +48,6 @@ func (p *progress) end() {
 
 func (p *progress) line() string {
 	took := time.Since(p.began)
-	return fmt.Sprintf("%s %d messages, %d bytes in %.1f s (%.0f/s)", p.verb, p.messages, p.bytes, took.Seconds(), float64(p.messages)/max(took.Seconds(), 0.001))
+	return fmt.Sprintf("%s %d messages, %d bytes in %.1f s (%.0f/s)",
+		p.verb, p.messages, p.bytes, took.Seconds(), float64(p.messages)/max(took.Seconds(), 0.001))
 }

@@ -20,15 +20,33 @@ import (
 )
 
 var queryCommands = []command{
-	{name: "query", args: "FILE|-", count: [2]int{1, 1}, help: "Filter and aggregate stored messages; FILE is the request's JSON", build: queryOf("/broker/query")},
-	{name: "join", args: "FILE|-", count: [2]int{1, 1}, help: "Join the messages of two streams; FILE is the request's JSON", build: queryOf("/broker/join")},
-	{name: "schema add", args: "FILE|-", count: [2]int{1, 1}, help: "Register an Avro schema, a .proto file or a compiled set of descriptors", build: schemaAdd},
+	{
+		name: "query", args: "FILE|-", count: [2]int{1, 1}, build: queryOf("/broker/query"),
+		help: "Filter and aggregate stored messages; FILE is the request's JSON",
+	},
+	{
+		name: "join", args: "FILE|-", count: [2]int{1, 1}, build: queryOf("/broker/join"),
+		help: "Join the messages of two streams; FILE is the request's JSON",
+	},
+	{
+		name: "schema add", args: "FILE|-", count: [2]int{1, 1}, build: schemaAdd,
+		help: "Register an Avro schema, a .proto file or a compiled set of descriptors",
+	},
 	{name: "schema get", args: "ID", count: [2]int{1, 1}, help: "Show a schema's text", build: schemaGet},
 	{name: "schema list", count: [2]int{0, 0}, help: "List the schemas", build: schemaList},
-	{name: "pipeline create", args: "FILE|-", count: [2]int{1, 1}, help: "Have a query or join run for good; FILE is the request's JSON", build: pipelineCreate},
+	{
+		name: "pipeline create", args: "FILE|-", count: [2]int{1, 1}, build: pipelineCreate,
+		help: "Have a query or join run for good; FILE is the request's JSON",
+	},
 	{name: "pipeline list", count: [2]int{0, 0}, help: "List the pipelines", build: pipelineList},
-	{name: "pipeline describe", args: "NAME", count: [2]int{1, 1}, help: "Show a pipeline, its state and its lag", build: pipelineDescribe},
-	{name: "pipeline delete", args: "NAME", count: [2]int{1, 1}, help: "Stop a pipeline and forget it; what it has written stays", build: pipelineDelete},
+	{
+		name: "pipeline describe", args: "NAME", count: [2]int{1, 1}, build: pipelineDescribe,
+		help: "Show a pipeline, its state and its lag",
+	},
+	{
+		name: "pipeline delete", args: "NAME", count: [2]int{1, 1}, build: pipelineDelete,
+		help: "Stop a pipeline and forget it; what it has written stays",
+	},
 }
 
 // readFile reads a file, or standard input where it is called "-".
@@ -62,7 +80,8 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 
 // evaluate prints the answer to a query or join, for which the server may take this long. A terminal shows progress.
 //
-// The request goes to the server unchanged, so what works with curl works here. A query changes nothing, so it is retried when the server has no room for it.
+// The request goes to the server unchanged, so what works with curl works here. A query changes nothing, so it is
+// retried when the server has no room for it.
 func (s *session) evaluate(q call, timeout time.Duration) error {
 	q.wait = timeout
 	if s.Terminal && !s.quiet {
@@ -115,7 +134,8 @@ func (s *session) showProgress(r *bufio.Reader) io.Reader {
 }
 
 func schemaAdd(f *pflag.FlagSet) func(*session, []string) error {
-	kind := f.String("type", "", "avro, proto, or descriptors (default by the file's name: .avsc, .proto, anything else)")
+	kind := f.String("type", "",
+		"avro, proto, or descriptors (default by the file's name: .avsc, .proto, anything else)")
 	message := f.String("message", "", "the Protobuf message that is meant, where there are several")
 	return func(s *session, args []string) error {
 		text, err := s.readFile(args[0])
@@ -208,7 +228,8 @@ func pipelineCreate(*pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		return s.printAnswer(call{method: http.MethodPost, path: "/broker/pipelines", body: body, repeat: true}) // the same again is no other
+		// the same again is no other
+		return s.printAnswer(call{method: http.MethodPost, path: "/broker/pipelines", body: body, repeat: true})
 	}
 }
 

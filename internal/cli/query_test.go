@@ -60,7 +60,8 @@ func TestLargeAnswersArePrintedWhole(t *testing.T) {
 		t.Skip("reads 130 MiB")
 	}
 	answer := `{"rows":["` + strings.Repeat("x", 65<<20) + `"]}` + "\n"
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer) }))
+	server := httptest.NewServer(
+		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer) }))
 	defer server.Close()
 	for _, args := range [][]string{{"query", os.DevNull}, {"pipeline", "list"}} {
 		if out, code := run(t, server.URL, args...); code != 0 || out != answer {

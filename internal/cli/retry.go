@@ -53,7 +53,10 @@ func (c *client) open(ctx context.Context, q call) (resp *http.Response, err err
 
 // exchange sends a call until take, which owns the body, has accepted a good answer.
 //
-// A try fails in one of three ways: the server certainly did nothing (retryable), it may have done the work (mayBeDone), or it refused. The first is always tried again, at the next server; the second only if the call can be repeated without harm. --retry counts from the first failure, so that a long wait for one server does not use up the time for the others.
+// A try fails in one of three ways: the server certainly did nothing (retryable), it may have done the work
+// (mayBeDone), or it refused. The first is always tried again, at the next server; the second only if the call can be
+// repeated without harm. --retry counts from the first failure, so that a long wait for one server does not use up the
+// time for the others.
 //
 // A silent server may just be slow, or behind a slow link. So the limit of silence grows with every
 // round and with the time that the last answer took, and a try that none can follow is not cut short.
@@ -111,7 +114,8 @@ func (c *client) try(ctx context.Context, q call, server *url.URL, limit limiter
 	base := *server
 	base.Path, base.RawPath = "", ""
 	if len(c.servers) > 1 && c.alive.Load() != server {
-		resp, err := c.send(ctx, call{method: http.MethodGet}, base.String()+"/health", limit(c.idleTimeout/healthShare, 0))
+		resp, err := c.send(ctx, call{method: http.MethodGet}, base.String()+"/health",
+			limit(c.idleTimeout/healthShare, 0))
 		if err == nil {
 			_, err = readAnswer(resp)
 		}

@@ -64,7 +64,9 @@ func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.Node
 
 // survey is a cluster as its nodes describe it.
 //
-// One server is asked for the members, then each member for its own state, all at once so that a silent one holds up nobody. The leader's list counts if there is one: others may have an old one, and only the leader knows how far each node is.
+// One server is asked for the members, then each member for its own state, all at once so that a silent one holds up
+// nobody. The leader's list counts if there is one: others may have an old one, and only the leader knows how far each
+// node is.
 type survey struct {
 	client  *client
 	timeout time.Duration
@@ -121,7 +123,8 @@ func (v *survey) ask(ctx context.Context) {
 	}
 }
 
-// askAll makes a list the survey's, and asks those who have not been asked. A follower may not know where a node is now.
+// askAll makes a list the survey's, and asks those who have not been asked. A follower may not know where a node is
+// now.
 func (v *survey) askAll(ctx context.Context, list []member) {
 	var asked sync.WaitGroup
 	before := v.nodes
@@ -143,8 +146,8 @@ func (v *survey) askAll(ctx context.Context, list []member) {
 	asked.Wait()
 }
 
-// addressOf is where a member is asked: by TLS if the given server was, since the token is shown. A single node has no address
-// but that at which it was found.
+// addressOf is where a member is asked: by TLS if the given server was, since the token is shown. A single node has no
+// address but that at which it was found.
 func (v *survey) addressOf(m *member) *url.URL {
 	host := m.HTTPAddr
 	if v.first.at.Scheme == "https" {
@@ -169,7 +172,8 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 	defer cancel()
 	c = c.of(n.at)
 	began := time.Now()
-	body, _, err := c.do(ctx, call{method: http.MethodGet, path: "/metrics_ha", header: map[string]string{"Accept": "application/json"}})
+	body, _, err := c.do(ctx,
+		call{method: http.MethodGet, path: "/metrics_ha", header: map[string]string{"Accept": "application/json"}})
 	n.blur = time.Since(began) / 2
 	says := &nodeStatus{}
 	if err == nil {
@@ -195,8 +199,8 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 
 var errNoAddress = errors.New("its address is not known")
 
-// clock is by how much, at least, a node's clock is ahead of the leader's, corrected as the leader does it, or, where none leads, of this
-// machine's.
+// clock is by how much, at least, a node's clock is ahead of the leader's, corrected as the leader does it, or, where
+// none leads, of this machine's.
 func (v *survey) clock(n *node) (ahead time.Duration, known bool) {
 	if n.says == nil || n.says.ClockMs == 0 || v.leader != nil && v.leader.says.ClockMs == 0 {
 		return 0, false

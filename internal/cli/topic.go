@@ -12,11 +12,26 @@ import (
 var topicCommands = []command{
 	{name: "topic list", count: [2]int{0, 0}, help: "List the topics", build: topicList},
 	{name: "topic create", args: "NAME", count: [2]int{1, 1}, help: "Create a topic", build: topicCreate},
-	{name: "topic describe", args: "NAME", count: [2]int{1, 1}, help: "Show a topic's settings and the extent of its partitions", build: topicDescribe},
-	{name: "topic delete", args: "NAME", count: [2]int{1, 1}, help: "Delete a topic with all its messages", build: topicDelete},
-	{name: "topic grow", args: "NAME PARTITIONS", count: [2]int{2, 2}, help: "Give a topic more partitions", build: topicGrow},
-	{name: "topic delete-before", args: "NAME PARTITION OFFSET", count: [2]int{3, 3}, help: "Delete a partition's messages below an offset", build: topicDeleteBefore},
-	{name: "topic retention", args: "NAME|'*'", count: [2]int{1, 1}, help: "Set how long and how much a topic keeps; 0 clears", build: topicRetention},
+	{
+		name: "topic describe", args: "NAME", count: [2]int{1, 1}, build: topicDescribe,
+		help: "Show a topic's settings and the extent of its partitions",
+	},
+	{
+		name: "topic delete", args: "NAME", count: [2]int{1, 1}, build: topicDelete,
+		help: "Delete a topic with all its messages",
+	},
+	{
+		name: "topic grow", args: "NAME PARTITIONS", count: [2]int{2, 2}, build: topicGrow,
+		help: "Give a topic more partitions",
+	},
+	{
+		name: "topic delete-before", args: "NAME PARTITION OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
+		help: "Delete a partition's messages below an offset",
+	},
+	{
+		name: "topic retention", args: "NAME|'*'", count: [2]int{1, 1}, build: topicRetention,
+		help: "Set how long and how much a topic keeps; 0 clears",
+	},
 }
 
 // topic is what the server says of one.
@@ -84,7 +99,8 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 		if done, err := s.get("/broker/topics/"+segment(args[0]), nil, &t); done || err != nil {
 			return err
 		}
-		fmt.Fprintf(s.Out, "%s: %s, %d partitions, ttl_ms %d, max_bytes %d\n", t.Name, t.Mode, t.Partitions, t.TTLMs, t.MaxBytes)
+		fmt.Fprintf(s.Out, "%s: %s, %d partitions, ttl_ms %d, max_bytes %d\n",
+			t.Name, t.Mode, t.Partitions, t.TTLMs, t.MaxBytes)
 		var rows []string
 		for _, p := range t.List {
 			rows = append(rows, fmt.Sprintf("%d\t%d\t%d\t%d\t%d", p.Partition, p.Earliest, p.Next, p.Messages, p.Bytes))
@@ -119,7 +135,8 @@ func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return usagef("OFFSET: %v", err)
 		}
-		return s.set("/broker/delete-before", map[string]any{"topic": args[0], "partition": partition, "before_offset": offset})
+		return s.set("/broker/delete-before",
+			map[string]any{"topic": args[0], "partition": partition, "before_offset": offset})
 	}
 }
 

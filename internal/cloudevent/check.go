@@ -8,7 +8,8 @@ import (
 
 // check tells whether an attribute may have that name and value.
 //
-// Values are looked at as the canonical strings that they are stored as, so that all ways in are held to the same. Rejected: net/url and mime, which take much that is neither a URI-reference nor a media type.
+// Values are looked at as the canonical strings that they are stored as, so that all ways in are held to the same.
+// Rejected: net/url and mime, which take much that is neither a URI-reference nor a media type.
 func check(name, value []byte) *Error {
 	if !validName(name) {
 		return invalid(name, "a name is 1 to %d of a-z 0-9, and not data", nameBytesMax)
@@ -59,7 +60,8 @@ func validText(v []byte) bool {
 	for len(v) > 0 {
 		r, n := utf8.DecodeRune(v)
 		switch {
-		case r == utf8.RuneError && n == 1, r < 0x20, r >= 0x7f && r <= 0x9f, r >= 0xfdd0 && r <= 0xfdef, r&0xfffe == 0xfffe:
+		case r == utf8.RuneError && n == 1, r < 0x20, r >= 0x7f && r <= 0x9f, r >= 0xfdd0 && r <= 0xfdef,
+			r&0xfffe == 0xfffe:
 			return false
 		}
 		v = v[n:]

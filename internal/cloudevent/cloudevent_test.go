@@ -41,62 +41,146 @@ func render(t *testing.T, e *Event) map[string]any {
 	return out
 }
 
-// published are the examples of the JSON format (section 3.2 and 2.3) and of the conformance suite's valid events, with what they are in binary mode.
+// published are the examples of the JSON format (section 3.2 and 2.3) and of the conformance suite's valid events, with
+// what they are in binary mode.
 var published = []struct {
 	name, event, value, media string
 	headers                   map[string]string // besides those of all
 	again                     string            // what the event is as JSON, if not what it was
 }{
 	{
-		"binary data", `{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"A234-1234-1234","time":"2018-04-05T17:31:00Z","comexampleextension1":"value","comexampleothervalue":5,"datacontenttype":"application/vnd.apache.thrift.binary","data_base64":"AAECAw=="}`,
+		"binary data",
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"A234-1234-1234",` +
+			`"time":"2018-04-05T17:31:00Z","comexampleextension1":"value","comexampleothervalue":5,` +
+			`"datacontenttype":"application/vnd.apache.thrift.binary","data_base64":"AAECAw=="}`,
 		"\x00\x01\x02\x03", "application/vnd.apache.thrift.binary",
-		map[string]string{"ce_type": "com.example.someevent", "ce_source": "/mycontext", "ce_id": "A234-1234-1234", "ce_time": "2018-04-05T17:31:00Z", "ce_comexampleextension1": "value", "ce_comexampleothervalue": "5"},
-		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"A234-1234-1234","time":"2018-04-05T17:31:00Z","comexampleextension1":"value","comexampleothervalue":"5","datacontenttype":"application/vnd.apache.thrift.binary","data_base64":"AAECAw=="}`,
+		map[string]string{
+			"ce_type": "com.example.someevent", "ce_source": "/mycontext", "ce_id": "A234-1234-1234",
+			"ce_time": "2018-04-05T17:31:00Z", "ce_comexampleextension1": "value", "ce_comexampleothervalue": "5",
+		},
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"A234-1234-1234",` +
+			`"time":"2018-04-05T17:31:00Z","comexampleextension1":"value","comexampleothervalue":"5",` +
+			`"datacontenttype":"application/vnd.apache.thrift.binary","data_base64":"AAECAw=="}`,
 	},
 	{
-		"xml", `{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"B234-1234-1234","unsetextension":null,"datacontenttype":"application/xml","data":"<much wow=\"xml\"/>"}`,
+		"xml",
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"B234-1234-1234",` +
+			`"unsetextension":null,"datacontenttype":"application/xml","data":"<much wow=\"xml\"/>"}`,
 		`<much wow="xml"/>`, "application/xml",
 		map[string]string{"ce_type": "com.example.someevent", "ce_source": "/mycontext", "ce_id": "B234-1234-1234"},
-		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"B234-1234-1234","datacontenttype":"application/xml","data":"<much wow=\"xml\"/>"}`,
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"B234-1234-1234",` +
+			`"datacontenttype":"application/xml","data":"<much wow=\"xml\"/>"}`,
 	},
 	{
-		"object", `{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","subject":null,"id":"C234-1234-1234","datacontenttype":"application/json","data":{"appinfoA":"abc","appinfoB":123,"appinfoC":true}}`,
+		"object",
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","subject":null,` +
+			`"id":"C234-1234-1234","datacontenttype":"application/json","data":{"appinfoA":"abc","appinfoB":123,` +
+			`"appinfoC":true}}`,
 		`{"appinfoA":"abc","appinfoB":123,"appinfoC":true}`, "application/json",
 		map[string]string{"ce_type": "com.example.someevent", "ce_source": "/mycontext", "ce_id": "C234-1234-1234"},
-		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"C234-1234-1234","datacontenttype":"application/json","data":{"appinfoA":"abc","appinfoB":123,"appinfoC":true}}`,
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"C234-1234-1234",` +
+			`"datacontenttype":"application/json","data":{"appinfoA":"abc","appinfoB":123,"appinfoC":true}}`,
 	},
 	{
-		"literal string", `{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"D234-1234-1234","data":"I'm just a string"}`,
+		"literal string",
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"D234-1234-1234",` +
+			`"data":"I'm just a string"}`,
 		`"I'm just a string"`, "application/json",
 		map[string]string{"ce_type": "com.example.someevent", "ce_source": "/mycontext", "ce_id": "D234-1234-1234"},
-		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"D234-1234-1234","datacontenttype":"application/json","data":"I'm just a string"}`,
+		`{"specversion":"1.0","type":"com.example.someevent","source":"/mycontext","id":"D234-1234-1234",` +
+			`"datacontenttype":"application/json","data":"I'm just a string"}`,
 	},
-	{"minimal", `{"specversion":"1.0","id":"minimal","type":"io.cloudevents.test","source":"https://cloudevents.io"}`, "", "", map[string]string{"ce_id": "minimal", "ce_type": "io.cloudevents.test", "ce_source": "https://cloudevents.io"}, ""},
 	{
-		"nulls", `{"specversion":"1.0","id":"1","type":"t","source":"/s","datacontenttype":null,"dataschema":null,"subject":null,"time":null}`, "", "",
+		"minimal",
+		`{"specversion":"1.0","id":"minimal","type":"io.cloudevents.test","source":"https://cloudevents.io"}`, "", "",
+		map[string]string{"ce_id": "minimal", "ce_type": "io.cloudevents.test", "ce_source": "https://cloudevents.io"},
+		"",
+	},
+	{
+		"nulls",
+		`{"specversion":"1.0","id":"1","type":"t","source":"/s","datacontenttype":null,"dataschema":null,` +
+			`"subject":null,"time":null}`, "", "",
 		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
 		`{` + least + `}`,
 	},
 	{
-		"all core", `{"specversion":"1.0","id":"allCore","type":"io.cloudevents.test","source":"https://cloudevents.io","datacontenttype":"text/plain","dataschema":"https://cloudevents.io/dataschema","subject":"tests","time":"2018-04-05T17:31:00Z"}`, "", "text/plain",
-		map[string]string{"ce_id": "allCore", "ce_type": "io.cloudevents.test", "ce_source": "https://cloudevents.io", "ce_dataschema": "https://cloudevents.io/dataschema", "ce_subject": "tests", "ce_time": "2018-04-05T17:31:00Z"},
+		"all core",
+		`{"specversion":"1.0","id":"allCore","type":"io.cloudevents.test","source":"https://cloudevents.io",` +
+			`"datacontenttype":"text/plain","dataschema":"https://cloudevents.io/dataschema","subject":"tests",` +
+			`"time":"2018-04-05T17:31:00Z"}`, "", "text/plain",
+		map[string]string{
+			"ce_id": "allCore", "ce_type": "io.cloudevents.test", "ce_source": "https://cloudevents.io",
+			"ce_dataschema": "https://cloudevents.io/dataschema", "ce_subject": "tests",
+			"ce_time": "2018-04-05T17:31:00Z",
+		},
 		"",
 	},
-	{"relative source", `{"specversion":"1.0","id":"1","type":"t","source":"#fragment"}`, "", "", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "#fragment"}, ""},
-	{"text", `{` + least + `,"datacontenttype":"text/plain","data":"Simple text"}`, "Simple text", "text/plain", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"}, ""},
 	{
-		"extensions", `{` + least + `,"extinteger":10,"extboolean":true,"extstring":"text","exturi":"https://cloudevents.io","exturiref":"//authority/path","exttimestamp":"2023-03-31T15:12:00Z","extbinary":"TWE="}`, "", "",
-		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s", "ce_extinteger": "10", "ce_extboolean": "true", "ce_extstring": "text", "ce_exturi": "https://cloudevents.io", "ce_exturiref": "//authority/path", "ce_exttimestamp": "2023-03-31T15:12:00Z", "ce_extbinary": "TWE="},
-		`{` + least + `,"extinteger":"10","extboolean":"true","extstring":"text","exturi":"https://cloudevents.io","exturiref":"//authority/path","exttimestamp":"2023-03-31T15:12:00Z","extbinary":"TWE="}`,
+		"relative source", `{"specversion":"1.0","id":"1","type":"t","source":"#fragment"}`, "", "",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "#fragment"},
+		"",
 	},
-	{"escapes", "{\"speci\\u0066version\":\"1.0\",\"\\u0069d\":\"\\u20ac\\ud83d\\ude00\\n\"," + `"type":"t","source":"/s"}`, "", "", nil, ""}, // refused: see below
-	{"null data", `{` + least + `,"data":null}`, "null", "application/json", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"}, `{` + least + `,"datacontenttype":"application/json","data":null}`},
-	{"null text", `{` + least + `,"datacontenttype":"text/plain","data":null}`, "", "text/plain", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"}, `{` + least + `,"datacontenttype":"text/plain"}`},
-	{"unicode", `{"\u0069d":"\u20ac\ud83d\ude00","specversion":"1.0","type":"t","source":"/s","datacontenttype":"text/plain","data":"a\u0000\nb"}`, "a\x00\nb", "text/plain", map[string]string{"ce_id": "€😀", "ce_type": "t", "ce_source": "/s"}, ""},
-	{"base64 without a type", `{` + least + `,"data_base64":"AA=="}`, "\x00", "", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"}, ""},
-	{"json in lines", "{" + least + ",\"data\":{\n\"a\":\r\n[1]}}", "{\n\"a\":\r\n[1]}", "application/json", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"}, "{" + least + `,"datacontenttype":"application/json","data":{"a":[1]}}`},
-	{"structured suffix", `{` + least + `,"datacontenttype":"application/vnd.x+JSON; a=b","data":[1]}`, "[1]", "application/vnd.x+JSON; a=b", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"}, ""},
-	{"key", `{` + least + `,"partitionkey":"k"}`, "", "", map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s", "ce_partitionkey": "k"}, ""},
+	{
+		"text", `{` + least + `,"datacontenttype":"text/plain","data":"Simple text"}`, "Simple text", "text/plain",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
+		"",
+	},
+	{
+		"extensions",
+		`{` + least + `,"extinteger":10,"extboolean":true,"extstring":"text","exturi":"https://cloudevents.io",` +
+			`"exturiref":"//authority/path","exttimestamp":"2023-03-31T15:12:00Z","extbinary":"TWE="}`, "", "",
+		map[string]string{
+			"ce_id": "1", "ce_type": "t", "ce_source": "/s", "ce_extinteger": "10", "ce_extboolean": "true",
+			"ce_extstring": "text", "ce_exturi": "https://cloudevents.io", "ce_exturiref": "//authority/path",
+			"ce_exttimestamp": "2023-03-31T15:12:00Z", "ce_extbinary": "TWE=",
+		},
+		`{` + least + `,"extinteger":"10","extboolean":"true","extstring":"text","exturi":"https://cloudevents.io",` +
+			`"exturiref":"//authority/path","exttimestamp":"2023-03-31T15:12:00Z","extbinary":"TWE="}`,
+	},
+	// refused: see below
+	{
+		"escapes",
+		"{\"speci\\u0066version\":\"1.0\",\"\\u0069d\":\"\\u20ac\\ud83d\\ude00\\n\"," + `"type":"t","source":"/s"}`, "",
+		"", nil, "",
+	},
+	{
+		"null data", `{` + least + `,"data":null}`, "null", "application/json",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
+		`{` + least + `,"datacontenttype":"application/json","data":null}`,
+	},
+	{
+		"null text", `{` + least + `,"datacontenttype":"text/plain","data":null}`, "", "text/plain",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
+		`{` + least + `,"datacontenttype":"text/plain"}`,
+	},
+	{
+		"unicode",
+		`{"\u0069d":"\u20ac\ud83d\ude00","specversion":"1.0","type":"t","source":"/s",` +
+			`"datacontenttype":"text/plain","data":"a\u0000\nb"}`, "a\x00\nb", "text/plain",
+		map[string]string{"ce_id": "€😀", "ce_type": "t", "ce_source": "/s"},
+		"",
+	},
+	{
+		"base64 without a type", `{` + least + `,"data_base64":"AA=="}`, "\x00", "",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
+		"",
+	},
+	{
+		"json in lines", "{" + least + ",\"data\":{\n\"a\":\r\n[1]}}", "{\n\"a\":\r\n[1]}", "application/json",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
+		"{" + least + `,"datacontenttype":"application/json","data":{"a":[1]}}`,
+	},
+	{
+		"structured suffix", `{` + least + `,"datacontenttype":"application/vnd.x+JSON; a=b","data":[1]}`, "[1]",
+		"application/vnd.x+JSON; a=b",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s"},
+		"",
+	},
+	{
+		"key", `{` + least + `,"partitionkey":"k"}`, "", "",
+		map[string]string{"ce_id": "1", "ce_type": "t", "ce_source": "/s", "ce_partitionkey": "k"},
+		"",
+	},
 }
 
 func TestPublishedExamples(t *testing.T) {
@@ -139,7 +223,8 @@ func TestPublishedExamples(t *testing.T) {
 
 func TestTimes(t *testing.T) {
 	for text, ms := range map[string]uint64{
-		"2018-04-05T17:31:00Z": 1522949460000, "2018-04-05T17:31:00.000000000Z": 1522949460000, "2018-04-05T18:31:00+01:00": 1522949460000,
+		"2018-04-05T17:31:00Z": 1522949460000, "2018-04-05T17:31:00.000000000Z": 1522949460000,
+		"2018-04-05T18:31:00+01:00": 1522949460000,
 		"2018-04-05T16:31:00-01:00": 1522949460000, "2018-04-05t17:31:00.5z": 1522949460500, "1970-01-01T00:00:00Z": 0,
 	} {
 		var r Reader
@@ -241,7 +326,9 @@ func TestRefusedEvents(t *testing.T) {
 func TestBatches(t *testing.T) {
 	var r Reader
 	one, other := `{`+least+`,"data":1}`, `{"specversion":"1.0","id":"2","type":"t","source":"/s","data":2}`
-	for text, count := range map[string]int{`[]`: 0, ` [ ] `: 0, `[` + one + `]`: 1, `[` + one + " ,\n" + other + `]`: 2} {
+	for text, count := range map[string]int{
+		`[]`: 0, ` [ ] `: 0, `[` + one + `]`: 1, `[` + one + " ,\n" + other + `]`: 2,
+	} {
 		events, err := r.Batch([]byte(text), 2)
 		if err != nil || len(events) != count {
 			t.Fatalf("%s: %d %v", text, len(events), err)
@@ -253,8 +340,10 @@ func TestBatches(t *testing.T) {
 		}
 	}
 	for text, index := range map[string]int{
-		`{}`: -1, one: -1, `[` + one: -1, `[` + one + `,]`: -1, `["not an object",` + one + `]`: 0, `[` + one + `,{"specversion":"0.9","id":"2","type":"t","source":"/s"}]`: 1,
-		`[{"specversion":"1.0","type":"t","source":"/s"}]`: 0, `[` + one + `,null]`: 1, `[[]]`: 0, `[` + one + `,` + one + `,` + one + `]`: -1,
+		`{}`: -1, one: -1, `[` + one: -1, `[` + one + `,]`: -1, `["not an object",` + one + `]`: 0,
+		`[` + one + `,{"specversion":"0.9","id":"2","type":"t","source":"/s"}]`: 1,
+		`[{"specversion":"1.0","type":"t","source":"/s"}]`:                      0, `[` + one + `,null]`: 1, `[[]]`: 0,
+		`[` + one + `,` + one + `,` + one + `]`: -1,
 	} {
 		if events, err := r.Batch([]byte(text), 2); err == nil || err.Index != index {
 			t.Errorf("%s: %d %v", text, len(events), err)
@@ -277,14 +366,19 @@ func TestBinaryMode(t *testing.T) {
 		}
 		return r.Body(kind, []byte(body))
 	}
-	core := []string{"Host", "x", "ce-specversion", "1.0", "CE-Type", "com.example.someevent", "ce-time", "2018-04-05T03:56:24Z", "Ce-Id", "1234-1234-1234", "ce-source", "/mycontext/subcontext", "Cex", "y"}
+	core := []string{
+		"Host", "x", "ce-specversion", "1.0", "CE-Type", "com.example.someevent", "ce-time", "2018-04-05T03:56:24Z",
+		"Ce-Id", "1234-1234-1234", "ce-source", "/mycontext/subcontext", "Cex", "y",
+	}
 	for _, media := range []string{"application/json", "application/json; charset=utf-8"} {
-		e, err := read(media, `{"message":"Hello World!"}`, append(core, "ce-Ext", "Euro%20%E2%82%AC%20%F0%9F%98%80", "ce-q", `"a \"b\" %41"`, "ce-low", "%e2%82%ac")...)
+		e, err := read(media, `{"message":"Hello World!"}`, append(core, "ce-Ext", "Euro%20%E2%82%AC%20%F0%9F%98%80",
+			"ce-q", `"a \"b\" %41"`, "ce-low", "%e2%82%ac")...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		want := map[string]string{
-			"content-type": media, "ce_specversion": "1.0", "ce_type": "com.example.someevent", "ce_time": "2018-04-05T03:56:24Z", "ce_id": "1234-1234-1234",
+			"content-type": media, "ce_specversion": "1.0", "ce_type": "com.example.someevent",
+			"ce_time": "2018-04-05T03:56:24Z", "ce_id": "1234-1234-1234",
 			"ce_source": "/mycontext/subcontext", "ce_ext": "Euro € 😀", "ce_q": `a "b" A`, "ce_low": "€",
 		}
 		if got := headersOf(t, e.Headers); !maps.Equal(got, want) {
@@ -294,7 +388,8 @@ func TestBinaryMode(t *testing.T) {
 			t.Error(data)
 		}
 	}
-	if e, err := read("none", "\x00", core...); err != nil || render(t, &e)["data_base64"] != base64.StdEncoding.EncodeToString([]byte{0}) {
+	if e, err := read("none", "\x00", core...); err != nil ||
+		render(t, &e)["data_base64"] != base64.StdEncoding.EncodeToString([]byte{0}) {
 		t.Error(err)
 	}
 	for _, tt := range []struct{ name, value, attribute string }{
@@ -335,22 +430,43 @@ func TestPlainMessages(t *testing.T) {
 		m    record.Record
 		want string
 	}{
-		{record.Record{TimeMs: 1522949460000, Value: []byte(`{"a":1}`), Key: []byte("k"), HasKey: true}, `,"time":"2018-04-05T17:31:00.000Z","partitionkey":"k","datacontenttype":"application/json","data":{"a":1}}`},
-		{record.Record{TimeMs: 1, Value: []byte("text")}, `,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"text/plain; charset=utf-8","data":"text"}`},
-		{record.Record{TimeMs: 1<<63 - 1, Value: []byte{0xff}, Key: []byte{0xff}, HasKey: true}, `,"datacontenttype":"application/octet-stream","data_base64":"/w=="}`},
+		{
+			record.Record{TimeMs: 1522949460000, Value: []byte(`{"a":1}`), Key: []byte("k"), HasKey: true},
+			`,"time":"2018-04-05T17:31:00.000Z","partitionkey":"k",` +
+				`"datacontenttype":"application/json","data":{"a":1}}`,
+		},
+		{
+			record.Record{TimeMs: 1, Value: []byte("text")},
+			`,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"text/plain; charset=utf-8","data":"text"}`,
+		},
+		{
+			record.Record{TimeMs: 1<<63 - 1, Value: []byte{0xff}, Key: []byte{0xff}, HasKey: true},
+			`,"datacontenttype":"application/octet-stream","data_base64":"/w=="}`,
+		},
 		{record.Record{TimeMs: 1, Headers: half}, `,"time":"1970-01-01T00:00:00.001Z"}`},
-		{record.Record{TimeMs: 1, Headers: record.AppendHeader(nil, []byte("Content-Type"), []byte("text/csv")), Value: []byte("7")}, `,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"text/csv","data":"7"}`},
-		{record.Record{TimeMs: 1, Headers: record.AppendHeader(nil, []byte("content-type"), []byte("nonsense")), Value: []byte("7")}, `,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"application/json","data":7}`},
+		{
+			record.Record{
+				TimeMs: 1, Headers: record.AppendHeader(nil, []byte("Content-Type"), []byte("text/csv")),
+				Value: []byte("7"),
+			}, `,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"text/csv","data":"7"}`,
+		},
+		{
+			record.Record{
+				TimeMs: 1, Headers: record.AppendHeader(nil, []byte("content-type"), []byte("nonsense")),
+				Value: []byte("7"),
+			}, `,"time":"1970-01-01T00:00:00.001Z","datacontenttype":"application/json","data":7}`,
+		},
 	} {
 		got := string(Append(nil, &tt.m, Place{"a.b", 5, 3, 7}, &s))
-		if want := `{"specversion":"1.0","id":"a.b@5/3/7","source":"/broker/topics/a.b","type":"ayder.message"` + tt.want; got != want {
+		if want := `{"specversion":"1.0","id":"a.b@5/3/7","source":"/broker/topics/a.b","type":"ayder.message"` +
+			tt.want; got != want {
 			t.Errorf("%s, want\n%s", got, want)
 		}
 	}
 }
 
-// TestForeignHeaders: whatever stands in the headers of a message, what is made of it is JSON with every attribute once.
-// TestForeignValues: what no attribute may be does not become one, for an SDK refuses the whole page then.
+// TestForeignHeaders: whatever stands in the headers of a message, what is made of it is JSON with every attribute
+// once. TestForeignValues: what no attribute may be does not become one, for an SDK refuses the whole page then.
 func TestForeignValues(t *testing.T) {
 	event := []string{"ce_specversion", "1.0", "ce_id", "1", "ce_source", "/s", "ce_type", "t"}
 	for _, tt := range []struct{ name, value, want string }{
@@ -376,7 +492,8 @@ func TestForeignValues(t *testing.T) {
 	for pairs := append(slices.Clone(event), "ce_time", "x"); len(pairs) > 0; pairs = pairs[2:] {
 		h = record.AppendHeader(h, []byte(pairs[0]), []byte(strings.Replace(pairs[1], "/s", "the shop", 1)))
 	}
-	if got := string(Append(nil, &record.Record{Headers: h}, Place{Topic: "t"}, new(jsonscan.Scanner))); !strings.Contains(got, `"source":"/broker/topics/t","type":"`+messageType) {
+	if got := string(Append(nil, &record.Record{Headers: h}, Place{Topic: "t"},
+		new(jsonscan.Scanner))); !strings.Contains(got, `"source":"/broker/topics/t","type":"`+messageType) {
 		t.Error(got)
 	}
 }
@@ -385,14 +502,17 @@ func TestForeignHeaders(t *testing.T) {
 	var s jsonscan.Scanner
 	var h []byte
 	pairs := []string{
-		"Ce_specversion", "1.0", "ce_id", "1", "CE_ID", "2", "ce_source", "/s", "ce_type", "t", "ce_data", "x", "ce_data_base64", "x", "ce_Ext", "v", "ce_ext", "w", "ce_bad", "\xff", "ce_a-b", "x",
-		"ce_datacontenttype", "x/y", "ce_empty", "", "CE_EMPTY", "", "ce_" + strings.Repeat("n", 100), "x", "content-type", "a/json", "Content-Type", "b/c",
+		"Ce_specversion", "1.0", "ce_id", "1", "CE_ID", "2", "ce_source", "/s", "ce_type", "t", "ce_data", "x",
+		"ce_data_base64", "x", "ce_Ext", "v", "ce_ext", "w", "ce_bad", "\xff", "ce_a-b", "x",
+		"ce_datacontenttype", "x/y", "ce_empty", "", "CE_EMPTY", "", "ce_" + strings.Repeat("n", 100), "x",
+		"content-type", "a/json", "Content-Type", "b/c",
 	}
 	for i := 0; i < len(pairs); i += 2 {
 		h = record.AppendHeader(h, []byte(pairs[i]), []byte(pairs[i+1]))
 	}
 	m := record.Record{Headers: h, Value: []byte("no json")}
-	want := `{"specversion":"1.0","id":"1","source":"/s","type":"t","ext":"v","empty":"","datacontenttype":"a/json","data_base64":"bm8ganNvbg=="}`
+	want := `{"specversion":"1.0","id":"1","source":"/s","type":"t","ext":"v","empty":"","datacontenttype":"a/json",` +
+		`"data_base64":"bm8ganNvbg=="}`
 	if got := string(Append(nil, &m, Place{}, &s)); got != want {
 		t.Errorf("%s, want\n%s", got, want)
 	}

@@ -57,7 +57,8 @@ func invalid(attribute []byte, format string, args ...any) *Error {
 
 // Reader reads events. What it returned is valid until Reset. It belongs to one goroutine; the zero value is ready.
 //
-// Attributes are checked as they come, and the required ones at the end. Headers are encoded once, into the Reader's memory.
+// Attributes are checked as they come, and the required ones at the end. Headers are encoded once, into the Reader's
+// memory.
 type Reader struct {
 	scanner    jsonscan.Scanner
 	memory     []byte // decoded texts and encoded headers

@@ -26,11 +26,13 @@ func again(t *testing.T, e *Event) {
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	if !bytes.Equal(back.ID, e.ID) || !bytes.Equal(back.Source, e.Source) || !bytes.Equal(back.Key, e.Key) || back.TimeMs != e.TimeMs || back.HasTime != e.HasTime {
+	if !bytes.Equal(back.ID, e.ID) || !bytes.Equal(back.Source, e.Source) || !bytes.Equal(back.Key, e.Key) ||
+		back.TimeMs != e.TimeMs || back.HasTime != e.HasTime {
 		t.Fatalf("%s is %+v, was %+v", text, back, e)
 	}
 	was, is := e.Value, back.Value
-	if isJSONMedia(find(e.Headers, contentType)) && json.Valid(was) && json.Valid(is) { // white space around it, and line breaks in it, are not kept
+	// white space around it, and line breaks in it, are not kept
+	if isJSONMedia(find(e.Headers, contentType)) && json.Valid(was) && json.Valid(is) {
 		was, is = bytes.TrimSpace(jsonscan.AppendOnOneLine(nil, was)), bytes.TrimSpace(is)
 	}
 	if !bytes.Equal(was, is) {
@@ -80,7 +82,14 @@ func FuzzBinary(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, value, name2, value2, media string, body []byte) {
 		var r Reader
 		r.Begin()
-		for _, h := range [][2]string{{"ce-specversion", "1.0"}, {"ce-id", "1"}, {"ce-source", "/s"}, {"ce-type", "t"}, {name, value}, {name2, value2}} {
+		for _, h := range [][2]string{
+			{"ce-specversion", "1.0"},
+			{"ce-id", "1"},
+			{"ce-source", "/s"},
+			{"ce-type", "t"},
+			{name, value},
+			{name2, value2},
+		} {
 			if err := r.Header([]byte(h[0]), []byte(h[1])); err != nil {
 				return
 			}

@@ -54,7 +54,9 @@ func (r *Reader) checkText(b []byte) *Error {
 
 // object reads the event at i of a text that was checked.
 //
-// A text is checked as a whole first (JSON, UTF-8, whole surrogate pairs), then walked member by member. What stands in it stays where it is; only strings with escapes, base64 and headers take memory. Rejected: encoding/json into a map, which would lose repeated members and the data as it was written, and take ten times the memory of the text.
+// A text is checked as a whole first (JSON, UTF-8, whole surrogate pairs), then walked member by member. What stands in
+// it stays where it is; only strings with escapes, base64 and headers take memory. Rejected: encoding/json into a map,
+// which would lose repeated members and the data as it was written, and take ten times the memory of the text.
 func (r *Reader) object(b []byte, i int) (Event, *Error) {
 	if b[i] != '{' {
 		return Event{}, invalid(nil, "an event is a JSON object")

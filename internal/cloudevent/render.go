@@ -24,7 +24,11 @@ type Place struct {
 
 // Append appends the message m, which is at a place, as an event.
 //
-// A message with valid headers ce_specversion, ce_id, ce_source and ce_type is the event that they describe. Any other message was never an event, and becomes one whose id is its place, whose source is its topic and whose type is messageType. Data is a JSON value where the media type declares JSON and the bytes are that, a string where it declares text and the bytes are UTF-8, and else base64. A header that cannot be an attribute, by its name or its value, is left out: the SDKs refuse a whole page for one event that is none.
+// A message with valid headers ce_specversion, ce_id, ce_source and ce_type is the event that they describe. Any other
+// message was never an event, and becomes one whose id is its place, whose source is its topic and whose type is
+// messageType. Data is a JSON value where the media type declares JSON and the bytes are that, a string where it
+// declares text and the bytes are UTF-8, and else base64. A header that cannot be an attribute, by its name or its
+// value, is left out: the SDKs refuse a whole page for one event that is none.
 func Append(b []byte, m *record.Record, at Place, s *jsonscan.Scanner) []byte {
 	media := find(m.Headers, contentType)
 	b = append(b, `{"specversion":"1.0"`...)
@@ -67,7 +71,8 @@ func appendAttributes(b, headers []byte) []byte {
 	var space [nameBytesMax]byte
 	all := headers
 	for n, v, rest, ok := record.NextHeader(headers); ok; n, v, rest, ok = record.NextHeader(rest) {
-		if len(n) <= len(headerPrefix) || len(n) > len(headerPrefix)+nameBytesMax || !bytes.EqualFold(n[:len(headerPrefix)], []byte(headerPrefix)) {
+		if len(n) <= len(headerPrefix) || len(n) > len(headerPrefix)+nameBytesMax ||
+			!bytes.EqualFold(n[:len(headerPrefix)], []byte(headerPrefix)) {
 			continue
 		}
 		name := space[:copy(space[:], n[len(headerPrefix):])]

@@ -40,11 +40,15 @@ func TestDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Config{
-		Backend: "auto", DataDir: "./data", SegmentBytes: 64 << 20, TailBytes: 256 << 20, CommitsInFlight: 2, RocketBytes: 4 << 30,
-		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour, IdempotencyKeys: 1_000_000,
-		CommitIs: "next", RequestLineBytesMax: 8 << 10, HeadBytesMax: 32 << 10, HeadFieldsMax: 100, BodyBytesMax: 8 << 20,
-		HeadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnsMax: 65536, OutputBytesMax: 1 << 20, ServerTiming: true,
-		LogLevel: "info", LogFormat: "text", ShutdownTimeout: 10 * time.Second, GCPercent: 400,
+		Backend: "auto", DataDir: "./data", SegmentBytes: 64 << 20, TailBytes: 256 << 20, CommitsInFlight: 2,
+		RocketBytes:   4 << 30,
+		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour,
+		IdempotencyKeys: 1_000_000,
+		CommitIs:        "next", RequestLineBytesMax: 8 << 10, HeadBytesMax: 32 << 10, HeadFieldsMax: 100,
+		BodyBytesMax: 8 << 20,
+		HeadTimeout:  10 * time.Second, IdleTimeout: 2 * time.Minute, ConnsMax: 65536, OutputBytesMax: 1 << 20,
+		ServerTiming: true,
+		LogLevel:     "info", LogFormat: "text", ShutdownTimeout: 10 * time.Second, GCPercent: 400,
 		RaftLeaderSync: "parallel", RaftHeartbeat: 300 * time.Millisecond, RaftElection: 300 * time.Millisecond,
 		RaftLease: 200 * time.Millisecond, RaftCommitTimeout: 5 * time.Millisecond, RaftPriorityHold: 10 * time.Second,
 	}
@@ -162,7 +166,10 @@ func TestPrecedence(t *testing.T) {
 }
 
 func TestBooleans(t *testing.T) {
-	for text, want := range map[string]bool{"--auto-create": true, "--auto-create=false": false, "--auto-create=OFF": false, "--auto-create=1": true, "--auto-create=no": false} {
+	for text, want := range map[string]bool{
+		"--auto-create": true, "--auto-create=false": false, "--auto-create=OFF": false, "--auto-create=1": true,
+		"--auto-create=no": false,
+	} {
 		if c, err := Parse([]string{text}, none); err != nil || c.AutoCreate != want {
 			t.Errorf("%s: %v, %v", text, c.AutoCreate, err)
 		}
@@ -175,12 +182,20 @@ func TestFaultsNameTheSetting(t *testing.T) {
 		env  []string
 		want string
 	}{
-		{[]string{"--segment-bytes=1"}, nil, `--segment-bytes="1": want a size from 4MiB to 1GiB, in bytes or with KiB, MiB or GiB`},
+		{
+			[]string{"--segment-bytes=1"},
+			nil,
+			`--segment-bytes="1": want a size from 4MiB to 1GiB, in bytes or with KiB, MiB or GiB`,
+		},
 		{[]string{"--segment-bytes=64MB"}, nil, `--segment-bytes="64MB": want a size`},
 		{[]string{"--partitions", "0"}, nil, `--partitions="0": want a number from 1 to 1024`},
 		{[]string{"--backend=epoll"}, nil, `--backend="epoll": want one of auto, uring, evio`},
 		{[]string{"--dev=maybe"}, nil, `--dev="maybe": want true or false`},
-		{nil, []string{"RF_COMMIT_TIMEOUT_MS=-1"}, `RF_COMMIT_TIMEOUT_MS="-1": want a time from 1ms to 1h0m0s, in milliseconds or with ms, s, m or h`},
+		{
+			nil,
+			[]string{"RF_COMMIT_TIMEOUT_MS=-1"},
+			`RF_COMMIT_TIMEOUT_MS="-1": want a time from 1ms to 1h0m0s, in milliseconds or with ms, s, m or h`,
+		},
 		{nil, []string{"AYDER_COMMIT_TIMEOUT_MS=1 s"}, `AYDER_COMMIT_TIMEOUT_MS="1 s": want a time`},
 		{nil, []string{"RF_COMMIT_IS=first"}, `RF_COMMIT_IS="first": want one of next, last`},
 		{nil, []string{"RF_TLS_CERT=a", "AYDER_TLS_CERT=b"}, "RF_TLS_CERT and AYDER_TLS_CERT are both set and differ"},
@@ -276,7 +291,14 @@ func TestDistance(t *testing.T) {
 	for _, tt := range []struct {
 		a, b string
 		want int
-	}{{"", "", 0}, {"a", "", 1}, {"", "ab", 2}, {"kitten", "sitting", 3}, {"listen", "listen", 0}, {"lisen", "listen", 1}} {
+	}{
+		{"", "", 0},
+		{"a", "", 1},
+		{"", "ab", 2},
+		{"kitten", "sitting", 3},
+		{"listen", "listen", 0},
+		{"lisen", "listen", 1},
+	} {
 		if got := distance(tt.a, tt.b); got != tt.want {
 			t.Errorf("distance(%q, %q) = %d, want %d", tt.a, tt.b, got, tt.want)
 		}

@@ -20,8 +20,9 @@
 //
 // # Clusters
 //
-// RF_HA_ENABLED makes a node part of a cluster. The settings of that group are checked together by Resolve, which puts what
-// they mean into Config.HA (ha.go, nodes.go); it is nil for a single node. Warnings are what can work but is hardly meant.
+// RF_HA_ENABLED makes a node part of a cluster. The settings of that group are checked together by Resolve, which puts
+// what they mean into Config.HA (ha.go, nodes.go); it is nil for a single node. Warnings are what can work but is
+// hardly meant.
 //
 // # Errors
 //

@@ -14,13 +14,15 @@ var (
 	clientVariables = []string{"AYDER_SERVER", "AYDER_TOKEN", "AYDER_CA"}
 )
 
-// isServiceLink recognizes variables that have our prefix but are not settings. For a Service named ayder (or ayder-something), Kubernetes puts AYDER_PORT=tcp://host:port, AYDER_SERVICE_HOST and more into every pod of the namespace; Docker's links do much the same.
+// isServiceLink recognizes variables that have our prefix but are not settings. For a Service named ayder (or
+// ayder-something), Kubernetes puts AYDER_PORT=tcp://host:port, AYDER_SERVICE_HOST and more into every pod of the
+// namespace; Docker's links do much the same.
 func isServiceLink(name, text string) bool {
 	return linkName.MatchString(name) || strings.HasSuffix(name, "_PORT") && linkURL.MatchString(text)
 }
 
-// Unused finds the variables of environ (os.Environ) that look like settings and that Parse ignores: the names of those that the
-// platform set, and a warning for each of the others. It shows no value, which may be a secret.
+// Unused finds the variables of environ (os.Environ) that look like settings and that Parse ignores: the names of those
+// that the platform set, and a warning for each of the others. It shows no value, which may be a secret.
 func Unused(environ []string) (links, warnings []string) {
 	var known []string
 	for _, g := range table(new(Config)) {

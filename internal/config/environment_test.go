@@ -9,8 +9,10 @@ import (
 
 func TestServiceLinksAreIgnored(t *testing.T) {
 	env := []string{
-		"AYDER_PORT=tcp://10.43.5.6:1109", "AYDER_SERVICE_HOST=10.43.5.6", "AYDER_SERVICE_PORT=1109", "AYDER_SERVICE_PORT_HTTP=1109",
-		"AYDER_PORT_1109_TCP=tcp://10.43.5.6:1109", "AYDER_PORT_1109_TCP_PORT=1109", "AYDER_RAFT_PORT=tcp://[fd00::1]:7000",
+		"AYDER_PORT=tcp://10.43.5.6:1109", "AYDER_SERVICE_HOST=10.43.5.6", "AYDER_SERVICE_PORT=1109",
+		"AYDER_SERVICE_PORT_HTTP=1109",
+		"AYDER_PORT_1109_TCP=tcp://10.43.5.6:1109", "AYDER_PORT_1109_TCP_PORT=1109",
+		"AYDER_RAFT_PORT=tcp://[fd00::1]:7000",
 	}
 	if links, warnings := Unused(env); len(links) != len(env) || warnings != nil {
 		t.Errorf("%q, %q", links, warnings)
@@ -26,7 +28,9 @@ func TestServiceLinksAreIgnored(t *testing.T) {
 }
 
 func TestMistypedVariablesAreNamed(t *testing.T) {
-	links, got := Unused([]string{"RF_BEARER_TOKEN=hush", "AYDER_SOMETHING_ELSE=1", "RF_LISTEN=:1", "AYDER_PORT=1", "AYDER_TOKEN=t", "HOME=/"})
+	links, got := Unused([]string{
+		"RF_BEARER_TOKEN=hush", "AYDER_SOMETHING_ELSE=1", "RF_LISTEN=:1", "AYDER_PORT=1", "AYDER_TOKEN=t", "HOME=/",
+	})
 	want := []string{
 		"RF_BEARER_TOKEN is not a setting and is ignored; did you mean RF_BEARER_TOKENS?",
 		"AYDER_SOMETHING_ELSE is not a setting and is ignored",
@@ -68,7 +72,8 @@ func TestDataDirectoryWithQuotesInItsNameIsKept(t *testing.T) {
 func TestValuesThatDoNotCountAreWarnedOf(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--idempotency-window=0": "idempotency-window is 0", "--idempotency-keys=0": "idempotency-keys is 0",
-		"--raft-priority-hold-ms=0": "raft-priority-hold-ms is 0", "--loops=65": "at most 64", "--ha-dedicated-worker": "accepted and ignored",
+		"--raft-priority-hold-ms=0": "raft-priority-hold-ms is 0", "--loops=65": "at most 64",
+		"--ha-dedicated-worker": "accepted and ignored",
 	} {
 		c, err := resolve([]string{arg}, clusterOf("node1", threeNodes)...)
 		if got := strings.Join(c.Warnings(), "\n"); err != nil || !strings.Contains(got, want) {

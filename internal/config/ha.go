@@ -74,10 +74,12 @@ func (c *Config) resolveHA() error {
 func (c *Config) resolveNodes(h *HA) error {
 	var faults []error
 	if c.HANodeID == "" {
-		faults = append(faults, errors.New("RF_HA_NODE_ID is not set: RF_HA_ENABLED wants to know which of RF_HA_NODES this node is"))
+		faults = append(faults,
+			errors.New("RF_HA_NODE_ID is not set: RF_HA_ENABLED wants to know which of RF_HA_NODES this node is"))
 	}
 	if c.HANodes == "" {
-		faults = append(faults, errors.New("RF_HA_NODES is not set: RF_HA_ENABLED wants id:host:raft_port:priority[:http_port[:https_port]],…"))
+		faults = append(faults, errors.New(
+			"RF_HA_NODES is not set: RF_HA_ENABLED wants id:host:raft_port:priority[:http_port[:https_port]],…"))
 		return errors.Join(faults...)
 	}
 	nodes, err := parseNodes(c.HANodes)
@@ -86,7 +88,8 @@ func (c *Config) resolveNodes(h *HA) error {
 	}
 	h.Nodes = nodes
 	if c.HANodeID != "" && h.Self() == nil {
-		faults = append(faults, fmt.Errorf("RF_HA_NODE_ID=%q: not in RF_HA_NODES, which has %s", c.HANodeID, idsOf(nodes)))
+		faults = append(faults,
+			fmt.Errorf("RF_HA_NODE_ID=%q: not in RF_HA_NODES, which has %s", c.HANodeID, idsOf(nodes)))
 	}
 	h.WriteConcern, err = c.writeConcern(h)
 	return errors.Join(append(faults, err)...)
@@ -106,7 +109,8 @@ func (c *Config) writeConcern(h *HA) (n int, err error) {
 		return 0, nil
 	}
 	if err := number(&n, 1, len(h.Nodes)).set(c.HAWriteConcern); err != nil {
-		return 0, fmt.Errorf("RF_HA_WRITE_CONCERN=%q: %w: 1 is the leader only, %d the majority, %d all nodes of RF_HA_NODES",
+		return 0, fmt.Errorf(
+			"RF_HA_WRITE_CONCERN=%q: %w: 1 is the leader only, %d the majority, %d all nodes of RF_HA_NODES",
 			c.HAWriteConcern, err, h.majority(), len(h.Nodes))
 	}
 	return n, nil
@@ -142,14 +146,17 @@ func checkFile(variable, path string) error {
 	return nil
 }
 
-// checkRaftTimes holds the order that elections need: a leader notices that it is alone before somebody else can be elected.
+// checkRaftTimes holds the order that elections need: a leader notices that it is alone before somebody else can be
+// elected.
 func (c *Config) checkRaftTimes() error {
 	var faults []error
 	if c.RaftElection < c.RaftHeartbeat {
-		faults = append(faults, fmt.Errorf("raft-election-ms (%v) is less than raft-heartbeat-ms (%v)", c.RaftElection, c.RaftHeartbeat))
+		faults = append(faults,
+			fmt.Errorf("raft-election-ms (%v) is less than raft-heartbeat-ms (%v)", c.RaftElection, c.RaftHeartbeat))
 	}
 	if c.RaftLease > c.RaftHeartbeat {
-		faults = append(faults, fmt.Errorf("raft-lease-ms (%v) is more than raft-heartbeat-ms (%v)", c.RaftLease, c.RaftHeartbeat))
+		faults = append(faults,
+			fmt.Errorf("raft-lease-ms (%v) is more than raft-heartbeat-ms (%v)", c.RaftLease, c.RaftHeartbeat))
 	}
 	return errors.Join(faults...)
 }
@@ -157,13 +164,15 @@ func (c *Config) checkRaftTimes() error {
 // resolveHAListen makes HTTP listen at the port that RF_HA_NODES has for this node.
 //
 // That is where the other nodes send clients: an explicit
-// address must be the one that it has for this node, and without one the server listens there. The same holds for HTTPS and https_port,
-// which may be left out: then clients that speak TLS are told that this node cannot be reached so.
+// address must be the one that it has for this node, and without one the server listens there. The same holds for HTTPS
+// and https_port, which may be left out: then clients that speak TLS are told that this node cannot be reached so.
 func (c *Config) resolveHAListen(self *HANode) error {
 	if c.Listen == "" && c.Port == 0 {
 		if c.DevMode() && !c.Dev && !isLoopback(self.Host) {
-			return fmt.Errorf("RF_HA_NODES: clients are to reach %s at %s, but without tokens the server listens on loopback only; "+
-				"set RF_BEARER_TOKENS, or give --dev to open it to everybody with the token dev", self.ID, self.HTTPAddr())
+			return fmt.Errorf(
+				"RF_HA_NODES: clients are to reach %s at %s, but without tokens the server listens on loopback only; "+
+					"set RF_BEARER_TOKENS, or give --dev to open it to everybody with the token dev",
+				self.ID, self.HTTPAddr())
 		}
 		c.Listen = listenAt(self.Host, self.HTTPPort)
 		return nil
@@ -176,8 +185,9 @@ func (c *Config) resolveHAListen(self *HANode) error {
 		port = strconv.Itoa(c.Port)
 	}
 	if port != strconv.Itoa(self.HTTPPort) {
-		return fmt.Errorf("RF_HA_NODES: %s has the http_port %d, where the other nodes send clients, but HTTP is to listen on port %s; "+
-			"make them equal, or leave listen and port out", self.ID, self.HTTPPort, port)
+		return fmt.Errorf("RF_HA_NODES: %s has the http_port %d, where the other nodes send clients, "+
+			"but HTTP is to listen on port %s; make them equal, or leave listen and port out", self.ID,
+			self.HTTPPort, port)
 	}
 	if self.HTTPSPort != 0 { // no HTTP for others is a choice then
 		return nil
@@ -196,8 +206,9 @@ func (c *Config) resolveHATLSListen(self *HANode) error {
 	case self.HTTPSPort == 0:
 		return nil
 	case c.TLSCert == "" || c.TLSKey == "":
-		return fmt.Errorf("RF_HA_NODES: %s has the https_port %d, where the other nodes send clients, but this server has no certificate; "+
-			"set RF_TLS_CERT and RF_TLS_KEY, or leave the https_port out", self.ID, self.HTTPSPort)
+		return fmt.Errorf("RF_HA_NODES: %s has the https_port %d, where the other nodes send clients, "+
+			"but this server has no certificate; set RF_TLS_CERT and RF_TLS_KEY, or leave the https_port out",
+			self.ID, self.HTTPSPort)
 	case c.TLSListen == "":
 		c.TLSListen = listenAt(self.Host, self.HTTPSPort)
 		return nil
@@ -207,8 +218,9 @@ func (c *Config) resolveHATLSListen(self *HANode) error {
 		return nil // resolveTLS reports it
 	}
 	if port != strconv.Itoa(self.HTTPSPort) {
-		return fmt.Errorf("RF_HA_NODES: %s has the https_port %d, where the other nodes send clients, but HTTPS is to listen on port %s; "+
-			"make them equal, or leave tls-listen out", self.ID, self.HTTPSPort, port)
+		return fmt.Errorf("RF_HA_NODES: %s has the https_port %d, where the other nodes send clients, "+
+			"but HTTPS is to listen on port %s; make them equal, or leave tls-listen out", self.ID,
+			self.HTTPSPort, port)
 	}
 	c.checkReached("AYDER_TLS_LISTEN", host, self, self.HTTPSPort)
 	return nil

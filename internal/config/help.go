@@ -19,8 +19,9 @@ func Help(w io.Writer) error {
 		}
 		out.WriteByte('\n')
 	}
-	out.WriteString("Sizes take KiB, MiB or GiB; times are milliseconds or take ms, s, m or h. A flag wins over its variable;\n" +
-		"every variable may start with RF_ or AYDER_.\n")
+	out.WriteString(
+		"Sizes take KiB, MiB or GiB; times are milliseconds or take ms, s, m or h. A flag wins over its variable;\n" +
+			"every variable may start with RF_ or AYDER_.\n")
 	_, err := w.Write(out.Bytes())
 	return err
 }
@@ -47,7 +48,8 @@ func Describe() (all []manual.Group) {
 	for _, g := range table(&c) {
 		d := manual.Group{Title: g.title}
 		for _, s := range g.settings {
-			d.Flags = append(d.Flags, manual.Flag{Name: s.flag, Env: s.env, Kind: s.to.kind(), Default: s.initial, Help: s.help})
+			d.Flags = append(d.Flags,
+				manual.Flag{Name: s.flag, Env: s.env, Kind: s.to.kind(), Default: s.initial, Help: s.help})
 		}
 		all = append(all, d)
 	}

@@ -33,7 +33,8 @@ func TestParseNodes(t *testing.T) {
 
 func TestNodeAddresses(t *testing.T) {
 	n := HANode{ID: "a", Host: "fd00::1", RaftPort: 7000, Priority: 3, HTTPPort: 80}
-	if n.RaftAddr() != "[fd00::1]:7000" || n.HTTPAddr() != "[fd00::1]:80" || n.HTTPSAddr() != "" || n.String() != "a:[fd00::1]:7000:3:80" {
+	if n.RaftAddr() != "[fd00::1]:7000" || n.HTTPAddr() != "[fd00::1]:80" || n.HTTPSAddr() != "" ||
+		n.String() != "a:[fd00::1]:7000:3:80" {
 		t.Errorf("%s %s %s", n.RaftAddr(), n.HTTPAddr(), n.String())
 	}
 	if n.HTTPSPort = 443; n.HTTPSAddr() != "[fd00::1]:443" || n.String() != "a:[fd00::1]:7000:3:80:443" {
@@ -91,13 +92,23 @@ func TestNodeFaults(t *testing.T) {
 		{"a:h:1:1:2:1", one("a:h:1:1:2:1", "raft_port and https_port are both 1")},
 		{"a:h:1:1:2:3,b:h:4:1:5:3", []string{"nodes a and b both have the address h:3"}},
 		{"a:h:1:1:2:3,b:h:3:1:5", []string{"nodes a and b both have the address h:3"}},
-		{"a:h:x:y:z", append(one("a:h:x:y:z", "raft_port"), append(one("a:h:x:y:z", "priority"), one("a:h:x:y:z", "http_port")...)...)},
+		{
+			"a:h:x:y:z",
+			append(one("a:h:x:y:z", "raft_port"),
+				append(one("a:h:x:y:z", "priority"), one("a:h:x:y:z", "http_port")...)...),
+		},
 		{"a:h:1:1,a:h:3:1", []string{`node id "a" is used twice`}},
 		{"a:h:1:1,A:h:3:1", []string{`node id "A" is used twice`}},
 		{"a:h:1:1,b:h:1:1:9", []string{"nodes a and b both have the address h:1"}},
 		{"a:h:1:1,b:H.:2:1", []string{"nodes a and b both have the address h:2"}},
 		{"a:[::1]:1:1:5,b:[0:0:0:0:0:0:0:1]:3:1:5", []string{"nodes a and b both have the address [::1]:5"}},
-		{"a:h:1:1,b:h:1:1,b:x:y:1", []string{`entry 3 ("b:x:y:1"): raft_port "y"`, "nodes a and b both have the address h:1", "nodes a and b both have the address h:2"}},
+		{
+			"a:h:1:1,b:h:1:1,b:x:y:1",
+			[]string{
+				`entry 3 ("b:x:y:1"): raft_port "y"`, "nodes a and b both have the address h:1",
+				"nodes a and b both have the address h:2",
+			},
+		},
 	}
 	for _, tt := range tests {
 		nodes, err := parseNodes(tt.list)
@@ -130,7 +141,8 @@ func TestNodesAreLimited(t *testing.T) {
 // FuzzNodes holds what every accepted list is: bounded, distinct, and the same when it is written out and read again.
 func FuzzNodes(f *testing.F) {
 	for _, seed := range []string{
-		threeNodes, "a:[::1]:1:1:3,b:h.example.org:65535:0:1", "a:[fe80::1%eth0]:7000:1", " a:h:1:1,\nb:h:3:1", "a:h:1:1,", "a:::1:7000:1", manyNodes(40), "a:h:1:1:2:3,b:[::1]:1:1:2:3", "a:h:1:1::3", "a:h:1:1:2:2",
+		threeNodes, "a:[::1]:1:1:3,b:h.example.org:65535:0:1", "a:[fe80::1%eth0]:7000:1", " a:h:1:1,\nb:h:3:1",
+		"a:h:1:1,", "a:::1:7000:1", manyNodes(40), "a:h:1:1:2:3,b:[::1]:1:1:2:3", "a:h:1:1::3", "a:h:1:1:2:2",
 	} {
 		f.Add(seed)
 	}
@@ -146,7 +158,8 @@ func FuzzNodes(f *testing.F) {
 		for i := range nodes {
 			n := &nodes[i]
 			texts = append(texts, n.String())
-			if find(nodes, n.ID) != n || n.RaftPort < 1 || n.RaftPort > portMax || n.HTTPPort < 1 || n.HTTPPort > portMax || n.HTTPSPort < 0 || n.HTTPSPort > portMax || n.Priority < 0 {
+			if find(nodes, n.ID) != n || n.RaftPort < 1 || n.RaftPort > portMax || n.HTTPPort < 1 ||
+				n.HTTPPort > portMax || n.HTTPSPort < 0 || n.HTTPSPort > portMax || n.Priority < 0 {
 				t.Errorf("accepted %+v", n)
 			}
 			if _, err := netip.ParseAddr(n.Host); err != nil && strings.ContainsAny(n.Host, ":[]") {

@@ -21,7 +21,8 @@ var ErrHelp = errors.New("help was asked for")
 // defaults. It checks every value by itself; Resolve checks how they fit together. All faults come
 // in one joined error.
 //
-// Flags, environment and defaults all arrive as text and are parsed the same way, so that an error can always name where the value came from.
+// Flags, environment and defaults all arrive as text and are parsed the same way, so that an error can always name
+// where the value came from.
 func Parse(args []string, env func(string) string) (Config, error) {
 	var c Config
 	groups := table(&c)
@@ -85,7 +86,8 @@ func (s *setting) fromEnv(env func(string) string) (text, name string, err error
 	return text, s.env, nil
 }
 
-// Clean drops white space and quotes around a value. It never leaves nothing, because blank tokens must not mean dev mode.
+// Clean drops white space and quotes around a value. It never leaves nothing, because blank tokens must not mean dev
+// mode.
 func Clean(text string) string { return cmp.Or(string(auth.Unquote([]byte(text))), text) }
 
 // clean is Clean, but a path that exists as it is written stays, or the server would open an empty log beside its own.

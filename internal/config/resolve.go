@@ -17,8 +17,8 @@ import (
 // DevMode reports whether no token is configured: the token is then "dev".
 func (c *Config) DevMode() bool { return c.BearerTokens == "" && c.BearerTokensFile == "" }
 
-// Resolve fills in Listen, TLSListen, Loops and HA where they were left open, has segments of whole blocks, and checks that the
-// settings fit together. All faults come in one joined error. It reads no file, but looks whether those of the
+// Resolve fills in Listen, TLSListen, Loops and HA where they were left open, has segments of whole blocks, and checks
+// that the settings fit together. All faults come in one joined error. It reads no file, but looks whether those of the
 // cluster's TLS can be read.
 //
 // It refuses to open a server to the network with the token that everybody knows.
@@ -100,7 +100,8 @@ func (c *Config) checkOrigins() error {
 		u, err := url.Parse(origin)
 		switch {
 		case origin == "*" || origin == "" && len(list) == 1:
-		case err != nil || u.Scheme == "" || u.Host == "" || u.Scheme+"://"+u.Host != origin || strings.ToLower(origin) != origin:
+		case err != nil || u.Scheme == "" || u.Host == "" || u.Scheme+"://"+u.Host != origin ||
+			strings.ToLower(origin) != origin:
 			return fmt.Errorf("cors-origin: %q is not scheme://host[:port] in lower case, or *", origin)
 		}
 	}
@@ -130,8 +131,9 @@ func (c *Config) checkSizes() error {
 			units.FormatSize(int64(c.RequestLineBytesMax)), units.FormatSize(int64(c.HeadBytesMax))))
 	}
 	if c.SegmentBytes < bodiesPerSegmentMin*c.BodyBytesMax {
-		faults = append(faults, fmt.Errorf("segment-bytes (%s) is less than %d times body-bytes (%s): the longest body would not fit",
-			units.FormatSize(c.SegmentBytes), bodiesPerSegmentMin, units.FormatSize(c.BodyBytesMax)))
+		faults = append(faults,
+			fmt.Errorf("segment-bytes (%s) is less than %d times body-bytes (%s): the longest body would not fit",
+				units.FormatSize(c.SegmentBytes), bodiesPerSegmentMin, units.FormatSize(c.BodyBytesMax)))
 	}
 	return errors.Join(faults...)
 }

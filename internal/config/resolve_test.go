@@ -43,7 +43,8 @@ func TestAddresses(t *testing.T) {
 	for _, tt := range tests {
 		c, err := resolve(strings.Fields(tt.args), tt.env...)
 		if err != nil || c.Listen != tt.listen || c.TLSListen != tt.tls || c.Port != 0 {
-			t.Errorf("%s %v: %q and %q, %v; want %q and %q", tt.args, tt.env, c.Listen, c.TLSListen, err, tt.listen, tt.tls)
+			t.Errorf("%s %v: %q and %q, %v; want %q and %q",
+				tt.args, tt.env, c.Listen, c.TLSListen, err, tt.listen, tt.tls)
 		}
 	}
 }
@@ -70,7 +71,11 @@ func TestResolveFaults(t *testing.T) {
 		{"--tls-listen=localhost:443", nil, "tls-listen, tls-cert and tls-key go together"},
 		{"--tls-cert=c --tls-key=k --tls-listen=x", nil, `tls-listen="x": want host:port`},
 		{"--tls-cert=c --tls-key=k --tls-listen=127.0.0.1:1109", nil, "listen and tls-listen are both 127.0.0.1:1109"},
-		{"--bearer-tokens-file=f", []string{"RF_BEARER_TOKENS=t"}, "RF_BEARER_TOKENS and bearer-tokens-file are both set"},
+		{
+			"--bearer-tokens-file=f",
+			[]string{"RF_BEARER_TOKENS=t"},
+			"RF_BEARER_TOKENS and bearer-tokens-file are both set",
+		},
 		{"--cors-origin=example.org", nil, `cors-origin: "example.org" is not scheme://host[:port]`},
 		{"--cors-origin=https://a.example/", nil, `cors-origin: "https://a.example/" is not`},
 		{"--cors-origin=https://a.example,,https://b.example", nil, `cors-origin: "" is not`},
@@ -81,7 +86,8 @@ func TestResolveFaults(t *testing.T) {
 		{"--body-bytes=17MiB", nil, "segment-bytes (64MiB) is less than 4 times body-bytes (17MiB)"},
 	}
 	for _, tt := range tests {
-		if _, err := resolve(strings.Fields(tt.args), tt.env...); err == nil || !strings.HasPrefix(err.Error(), tt.want) {
+		if _, err := resolve(strings.Fields(tt.args), tt.env...); err == nil ||
+			!strings.HasPrefix(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %s", tt.args, err, tt.want)
 		}
 	}

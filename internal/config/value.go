@@ -121,7 +121,8 @@ func (v sizeValue[T]) kind() string { return "size" }
 func (v sizeValue[T]) set(text string) error {
 	n, ok := units.ParseSize(text)
 	if !ok || n < v.least || n > v.most {
-		return fmt.Errorf("want a size from %s to %s, in bytes or with KiB, MiB or GiB", units.FormatSize(v.least), units.FormatSize(v.most))
+		return fmt.Errorf("want a size from %s to %s, in bytes or with KiB, MiB or GiB",
+			units.FormatSize(v.least), units.FormatSize(v.most))
 	}
 	*v.to = T(n)
 	return nil

@@ -71,5 +71,8 @@ func (c *Config) idleWarnings() []string {
 	if c.clusterGiven == "" || c.HAEnabled {
 		return nil
 	}
-	return []string{fmt.Sprintf("RF_HA_ENABLED is off, so this is a single node: these settings have no effect: %s", c.clusterGiven)}
+	return []string{
+		fmt.Sprintf("RF_HA_ENABLED is off, so this is a single node: these settings have no effect: %s",
+			c.clusterGiven),
+	}
 }

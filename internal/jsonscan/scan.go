@@ -11,7 +11,9 @@ const depthMax = 10_000
 
 // Scanner is the memory of the validator. It may be used again and again, by one goroutine.
 //
-// Every line of every NDJSON batch goes through it on the loop, so it is as hot as the copy of the body. It accepts exactly what encoding/json.Valid accepts, nesting limit included (a fuzz test compares the two), at about five times the speed:
+// Every line of every NDJSON batch goes through it on the loop, so it is as hot as the copy of the body. It accepts
+// exactly what encoding/json.Valid accepts, nesting limit included (a fuzz test compares the two), at about five times
+// the speed:
 //
 //   - no state function per byte: the text is walked by index, one leaf per kind of token;
 //   - strings, which are most of any body, are looked at eight bytes at a time (SWAR: "a byte below

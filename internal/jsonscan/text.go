@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// String reads the string whose quote is at i, and returns the index behind its closing quote: -1 if it is malformed, or none is
-// there. It is plain if it has no escapes.
+// String reads the string whose quote is at i, and returns the index behind its closing quote: -1 if it is malformed,
+// or none is there. It is plain if it has no escapes.
 //
 // Most strings are plain, and their text can be used without a copy.
 func String(b []byte, i int) (end int, plain bool) {
@@ -20,8 +20,8 @@ func String(b []byte, i int) (end int, plain bool) {
 	return skipString(b, end), false
 }
 
-// AppendText appends what the content of a string, without its quotes, stands for. The string is known to be well-formed. Half of
-// a surrogate pair becomes U+FFFD, as in encoding/json; bytes that are no UTF-8 stay as they are.
+// AppendText appends what the content of a string, without its quotes, stands for. The string is known to be
+// well-formed. Half of a surrogate pair becomes U+FFFD, as in encoding/json; bytes that are no UTF-8 stay as they are.
 func AppendText(b, s []byte) []byte {
 	for i := 0; i < len(s); i++ {
 		if s[i] != '\\' {

@@ -67,13 +67,16 @@ func (p *Program) bash() []byte {
 	var b bytes.Buffer
 	places, next := p.words()
 	fmt.Fprintf(&b, "_%[1]s() {\n\tlocal word=${COMP_WORDS[COMP_CWORD]} place=\"\" i list\n", p.Name)
-	b.WriteString("\tfor ((i = 1; i < COMP_CWORD && i < 3; i++)); do\n\t\tcase ${COMP_WORDS[i]} in -*) break ;; *) place=\"$place${place:+ }${COMP_WORDS[i]}\" ;; esac\n\tdone\n")
+	b.WriteString("\tfor ((i = 1; i < COMP_CWORD && i < 3; i++)); do\n" +
+		"\t\tcase ${COMP_WORDS[i]} in -*) break ;; *) place=\"$place${place:+ }${COMP_WORDS[i]}\" ;; esac\n\tdone\n")
 	b.WriteString("\twhile :; do\n\t\tcase $place in\n")
 	for _, place := range places {
 		fmt.Fprintf(&b, "\t\t%q) list=%q; break ;;\n", place, strings.Join(next[place], " "))
 	}
 	b.WriteString("\t\t*\" \"*) place=${place% *} ;;\n\t\t*) list=\"\"; break ;;\n\t\tesac\n\tdone\n")
-	fmt.Fprintf(&b, "\tCOMPREPLY=($(compgen -W \"$list\" -- \"$word\"))\n\t[ ${#COMPREPLY[@]} -gt 0 ] || COMPREPLY=($(compgen -f -- \"$word\"))\n}\ncomplete -o filenames -F _%[1]s %[1]s\n", p.Name)
+	fmt.Fprintf(&b, "\tCOMPREPLY=($(compgen -W \"$list\" -- \"$word\"))\n"+
+		"\t[ ${#COMPREPLY[@]} -gt 0 ] || COMPREPLY=($(compgen -f -- \"$word\"))\n}\n"+
+		"complete -o filenames -F _%[1]s %[1]s\n", p.Name)
 	return b.Bytes()
 }
 

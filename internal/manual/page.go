@@ -13,7 +13,8 @@ func (p *Program) Page() []byte {
 	var b bytes.Buffer
 	title := strings.ToUpper(p.Name)
 	fmt.Fprintf(&b, ".TH %s 1 \"\" %q \"User Commands\"\n", title, p.Name+" "+p.Version)
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH SYNOPSIS\n.B %s\n[\\fIcommand\\fR] [\\fIflags\\fR] [\\fIarguments\\fR]\n.SH DESCRIPTION\n", p.Name, roff(p.Summary), p.Name)
+	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH SYNOPSIS\n.B %s\n"+
+		"[\\fIcommand\\fR] [\\fIflags\\fR] [\\fIarguments\\fR]\n.SH DESCRIPTION\n", p.Name, roff(p.Summary), p.Name)
 	for i, text := range p.About {
 		if i > 0 {
 			b.WriteString(".PP\n")

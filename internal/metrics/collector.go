@@ -24,7 +24,8 @@ var families = []family{
 	labelled("certificate_expiry_timestamp_seconds", "When a certificate in use expires.", collectCertificates, "use"),
 
 	labelled("http_requests_total", "Answers by route and status.", collectRequests, "route", "status"),
-	labelled("http_stage_duration_seconds", "Time that requests spent in each stage of their life.", collectStages, "route", "stage"),
+	labelled("http_stage_duration_seconds", "Time that requests spent in each stage of their life.", collectStages,
+		"route", "stage"),
 	counter("http_received_bytes_total", "Bytes received from clients.",
 		func(s *Sample) float64 { return float64(s.Network.BytesReceived) }),
 	counter("http_sent_bytes_total", "Bytes sent to clients.",
@@ -57,7 +58,8 @@ var families = []family{
 
 	counter("commits_total", "Batches made durable.",
 		sumCommits(func(c *CommitStats) uint64 { return c.Commits.Load() })),
-	counter("commit_failures_total", "Batches that could not be made durable, or of which nobody knows whether they were.",
+	counter("commit_failures_total",
+		"Batches that could not be made durable, or of which nobody knows whether they were.",
 		sumCommits(func(c *CommitStats) uint64 { return c.Failures.Load() })),
 	counter("commit_timeouts_total", "Requests that gave up waiting for their commit.",
 		sum(func(c *Counters) uint64 { return c.CommitTimeouts.Load() })),
@@ -86,9 +88,12 @@ var families = []family{
 	counter("query_seconds_total", "Time that evaluations took, of all threads together.",
 		func(s *Sample) float64 { return float64(s.Queries.WorkedNs) / 1e9 }),
 
-	perPipeline("pipeline_lag_messages", "Messages that the pipeline has not read yet.", func(p *Pipeline) float64 { return float64(p.Lag) }),
-	perPipeline("pipeline_rows", "Rows that the pipeline has written.", func(p *Pipeline) float64 { return float64(p.Rows) }),
-	perPipeline("pipeline_failed", "Whether the pipeline has failed (1) or not (0).", func(p *Pipeline) float64 { return flag(p.State == "failed") }),
+	perPipeline("pipeline_lag_messages", "Messages that the pipeline has not read yet.",
+		func(p *Pipeline) float64 { return float64(p.Lag) }),
+	perPipeline("pipeline_rows", "Rows that the pipeline has written.",
+		func(p *Pipeline) float64 { return float64(p.Rows) }),
+	perPipeline("pipeline_failed", "Whether the pipeline has failed (1) or not (0).",
+		func(p *Pipeline) float64 { return flag(p.State == "failed") }),
 
 	gauge("log_last_index", "Index of the last frame handed to the log.",
 		func(s *Sample) float64 { return float64(s.Log.LastIndex) }),
@@ -102,14 +107,21 @@ var families = []family{
 		func(s *Sample) float64 { return float64(s.Log.DiskBytes) }),
 	gauge("log_quarantine_bytes", "Size of damaged files that were moved aside; nothing reads or removes them.",
 		func(s *Sample) float64 { return float64(s.Log.AsideBytes) }),
-	{describe("disk_free_bytes", "Space that the file system has left for the log."), collectDisk(func(l *Log) uint64 { return l.FreeBytes })},
-	{describe("disk_size_bytes", "Size of the file system that the log is on."), collectDisk(func(l *Log) uint64 { return l.SizeBytes })},
+	{
+		describe("disk_free_bytes", "Space that the file system has left for the log."),
+		collectDisk(func(l *Log) uint64 { return l.FreeBytes }),
+	},
+	{
+		describe("disk_size_bytes", "Size of the file system that the log is on."),
+		collectDisk(func(l *Log) uint64 { return l.SizeBytes }),
+	},
 	gauge("storage_failed", "Whether the log has stopped after a failed sync (1) or not (0).",
 		func(s *Sample) float64 { return flag(s.Log.Failed) }),
 
 	gauge("topics", "Topics.", func(s *Sample) float64 { return float64(s.Topics) }),
 	gauge("kv_keys", "Keys of the key-value store.", func(s *Sample) float64 { return float64(s.Keys) }),
-	gauge("rocket_memory_bytes", "Memory that the messages of rocket topics take.", func(s *Sample) float64 { return float64(s.RocketBytes) }),
+	gauge("rocket_memory_bytes", "Memory that the messages of rocket topics take.",
+		func(s *Sample) float64 { return float64(s.RocketBytes) }),
 	gauge("partitions", "Partitions.", func(s *Sample) float64 { return float64(s.partitions()) }),
 	gauge("partitions_omitted", "Partitions that have no series of their own because there are too many.",
 		func(s *Sample) float64 { return float64(s.partitions() - len(shown(s.Partitions))) }),
@@ -119,7 +131,8 @@ var families = []family{
 		func(p *Partition) uint64 { return p.NextOffset }),
 	perPartition("partition_bytes", "Bytes retained.",
 		func(p *Partition) uint64 { return p.Bytes }),
-	labelled("group_lag_messages", "Messages that a group has not committed yet.", collectGroupLags, "group", "topic", "partition"),
+	labelled("group_lag_messages", "Messages that a group has not committed yet.", collectGroupLags,
+		"group", "topic", "partition"),
 	gauge("group_lags_omitted", "Partitions of groups that have no series of their own because there are too many.",
 		func(s *Sample) float64 {
 			return float64(max(s.GroupLagsTotal, len(s.GroupLags)) - min(len(s.GroupLags), GroupLagsMax))
@@ -163,7 +176,9 @@ func single(name, help string, kind prometheus.ValueType, read func(*Sample) flo
 	}}
 }
 
-func labelled(name, help string, collect func(*prometheus.Desc, *Sample, chan<- prometheus.Metric), labels ...string) family {
+func labelled(
+	name, help string, collect func(*prometheus.Desc, *Sample, chan<- prometheus.Metric), labels ...string,
+) family {
 	return family{describe(name, help, labels...), collect}
 }
 
@@ -189,12 +204,16 @@ func perPipeline(name, help string, read func(*Pipeline) float64) family {
 }
 
 func perPartition(name, help string, read func(*Partition) uint64) family {
-	return family{describe(name, help, "topic", "partition"), func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
-		for i := range shown(s.Partitions) {
-			p := &s.Partitions[i]
-			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(p)), p.Topic, strconv.Itoa(int(p.Partition)))
-		}
-	}}
+	return family{
+		describe(name, help, "topic", "partition"),
+		func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+			for i := range shown(s.Partitions) {
+				p := &s.Partitions[i]
+				ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(p)), p.Topic,
+					strconv.Itoa(int(p.Partition)))
+			}
+		},
+	}
 }
 
 func shown(partitions []Partition) []Partition {
@@ -203,7 +222,8 @@ func shown(partitions []Partition) []Partition {
 
 func collectGroupLags(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
 	for _, g := range s.GroupLags[:min(len(s.GroupLags), GroupLagsMax)] {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic, strconv.Itoa(int(g.Partition)))
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic,
+			strconv.Itoa(int(g.Partition)))
 	}
 }
 
@@ -264,7 +284,8 @@ func collectStages(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
 			for i, n := range s.Timing.Cumulative(route, stage, stageBoundsNs) {
 				buckets[seconds(stageBoundsNs[i])] = n
 			}
-			ch <- prometheus.MustNewConstHistogram(d, uint64(st.Count), seconds(st.SumNs), buckets, s.Routes[route], stage.String())
+			ch <- prometheus.MustNewConstHistogram(d, uint64(st.Count), seconds(st.SumNs), buckets,
+				s.Routes[route], stage.String())
 		}
 	}
 }

@@ -7,7 +7,8 @@ import (
 
 // Counters are the totals of one loop.
 //
-// Every field is written by that loop's thread alone and read by whoever scrapes; an atomic addition to a cache line nobody else writes costs a few nanoseconds, and a scrape needs no word from the loop.
+// Every field is written by that loop's thread alone and read by whoever scrapes; an atomic addition to a cache line
+// nobody else writes costs a few nanoseconds, and a scrape needs no word from the loop.
 type Counters struct {
 	_ [cacheLineBytes]byte
 

@@ -10,8 +10,9 @@ import (
 // time, any number may read; a reader during an Observe may see the bucket already and the sum not
 // yet, which a scrape can bear.
 type Histogram struct {
-	bounds []uint64                     // ascending, inclusive upper bounds; never changes
-	counts [boundsMax + 1]atomic.Uint64 // counts[i]: values in (bounds[i-1], bounds[i]]; the one after the last bound: above it
+	bounds []uint64 // ascending, inclusive upper bounds; never changes
+	// counts[i]: values in (bounds[i-1], bounds[i]]; the one after the last bound: above it
+	counts [boundsMax + 1]atomic.Uint64
 	sum    atomic.Uint64
 }
 

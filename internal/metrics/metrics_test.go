@@ -42,8 +42,11 @@ func fullSample() *Sample {
 
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
-		Log:          Log{LastIndex: 20, DurableIndex: 18, DiskBytes: 64 << 20, FreeBytes: 3 << 20, SizeBytes: 4 << 20, AsideBytes: 5 << 20},
-		Backend:      "uring", BackendReason: "io_uring works here", Ready: true,
+		Log: Log{
+			LastIndex: 20, DurableIndex: 18, DiskBytes: 64 << 20, FreeBytes: 3 << 20, SizeBytes: 4 << 20,
+			AsideBytes: 5 << 20,
+		},
+		Backend: "uring", BackendReason: "io_uring works here", Ready: true,
 	}
 	for i, c := range s.Counters {
 		c.CountRequest(0, 200)
@@ -177,7 +180,9 @@ func TestOutputIsParsedByTheStandardParser(t *testing.T) {
 
 func TestEmptySampleRenders(t *testing.T) {
 	text := render(t, &Sample{})
-	for _, line := range []string{"ayder_ready 0\n", "ayder_commits_total 0\n", `ayder_commit_sync_duration_seconds_bucket{le="+Inf"} 0`} {
+	for _, line := range []string{
+		"ayder_ready 0\n", "ayder_commits_total 0\n", `ayder_commit_sync_duration_seconds_bucket{le="+Inf"} 0`,
+	} {
 		if !strings.Contains(text, line) {
 			t.Errorf("%q is missing", line)
 		}
@@ -204,7 +209,8 @@ func TestPartitionSeriesAreBounded(t *testing.T) {
 	}
 	s.PartitionsTotal = PartitionsMax + 7_000
 	text = render(t, s)
-	if !strings.Contains(text, "ayder_partitions 9000\n") || !strings.Contains(text, "ayder_partitions_omitted 7000\n") {
+	if !strings.Contains(text, "ayder_partitions 9000\n") ||
+		!strings.Contains(text, "ayder_partitions_omitted 7000\n") {
 		t.Error("partitions that were not given are not counted")
 	}
 }

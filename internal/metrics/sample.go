@@ -17,7 +17,8 @@ type Build struct {
 // not change it before Render has returned. What is left out is reported as zero, or not at all
 // where it has labels.
 //
-// It is a struct and not a list of series, so that what a value means stands beside it and names of metrics stand in one place.
+// It is a struct and not a list of series, so that what a value means stands beside it and names of metrics stand in
+// one place.
 type Sample struct {
 	Routes []string // names by route number; those of Counters and Timing
 

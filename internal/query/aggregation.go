@@ -31,11 +31,13 @@ type cellName struct {
 
 // aggregation is the groups of a run.
 //
-// A group is the canonical encoding of its values (key.go), looked up in a map by a buffer that is used again for each message, so
-// that a message of a known group allocates nothing. A *cell* is one group in one window; its accumulators, one per measure, lie
-// side by side in one slice. Cells refer to groups by number, so that hopping windows do not repeat long keys.
+// A group is the canonical encoding of its values (key.go), looked up in a map by a buffer that is used again for each
+// message, so that a message of a known group allocates nothing. A *cell* is one group in one window; its accumulators,
+// one per measure, lie side by side in one slice. Cells refer to groups by number, so that hopping windows do not
+// repeat long keys.
 //
-// A batch run keeps every cell to its end. A pipeline closes cells as time passes: the heap in closeheap.go knows which ends next.
+// A batch run keeps every cell to its end. A pipeline closes cells as time passes: the heap in closeheap.go knows which
+// ends next.
 //
 // Nothing depends on the order of the map: what is shown is sorted first.
 type aggregation struct {
@@ -52,8 +54,9 @@ type aggregation struct {
 	freeCells []uint32
 	closing   *closeHeap // nil: nothing closes before the end
 
-	key    []byte  // of the group at hand
-	clones []Value // per measure: the value at hand in memory of its own, shared by windows and by the measures of one field
+	key []byte // of the group at hand
+	// per measure: the value at hand in memory of its own, shared by windows and by the measures of one field
+	clones []Value
 
 	formerKey []byte
 	digits    []byte // of the decimal at hand
@@ -75,7 +78,8 @@ const (
 	shownWindowBytes = len(`,"window_start_ms":1700000000000,"window_end_ms":1700000000000`)
 	shownValueBytes  = 10 // of a number, about
 
-	ownTextMax = 64 // bytes of text that a measure has in memory of its own, which is used again: most are names and times
+	// bytes of text that a measure has in memory of its own, which is used again: most are names and times
+	ownTextMax = 64
 )
 
 func newAggregation(q *Query) *aggregation {
@@ -140,7 +144,8 @@ const noGroup uint32 = math.MaxUint32
 // formerGroup is the group that an earlier version made for these values under another key (see appendFormerKey), or
 // noGroup. Its open windows go on taking their messages, so that an upgrade does not split them.
 func (a *aggregation) formerGroup(values []Value) uint32 {
-	if a.closing == nil || !slices.ContainsFunc(a.q.groups, func(g named) bool { return values[g.place].hasFormerKey() }) {
+	if a.closing == nil ||
+		!slices.ContainsFunc(a.q.groups, func(g named) bool { return values[g.place].hasFormerKey() }) {
 		return noGroup
 	}
 	a.formerKey = a.formerKey[:0]
@@ -215,7 +220,8 @@ func (a *aggregation) newCell(id uint32, start int64) uint32 {
 	return c
 }
 
-// dropCell gives a cell's place back, and its group's if that was the last. A session is taken from its group's list by the caller.
+// dropCell gives a cell's place back, and its group's if that was the last. A session is taken from its group's list by
+// the caller.
 func (a *aggregation) dropCell(c uint32) {
 	at := &a.cells[c]
 	id := at.group
@@ -378,7 +384,8 @@ type rank struct {
 	values []Value
 }
 
-// sorted puts cells into the order in which they are shown: by start (or, where they close, by end first), then by the group's values.
+// sorted puts cells into the order in which they are shown: by start (or, where they close, by end first), then by the
+// group's values.
 func (a *aggregation) sorted(cells []uint32, byEnd bool) []rank {
 	ranks := make([]rank, len(cells))
 	byGroup := make(map[uint32][]Value)

@@ -104,7 +104,7 @@ func TestGroupsHaveKeysOfTheirOwn(t *testing.T) {
 		`{"a":7,"b":"7"}`: `a=7|b="7"`, `{"a":"null"}`: `a="null"|b=null`, `{"a":[],"b":"[]"}`: `a=[]|b="[]"`,
 		`{"a":"x|b=y","b":"z"}`: `a="x|b=y"|b=z`, `{"a":"x","b":"y|b=z"}`: `a=x|b="y|b=z"`,
 	} {
-		f := runForGood(t, compiled(t, `"window":{"size_ms":10},`+strings.Replace(countByN, `"n"`, `"a","b"`, 1)))
+		f := runContinuous(t, compiled(t, `"window":{"size_ms":10},`+strings.Replace(countByN, `"n"`, `"a","b"`, 1)))
 		f.push(&Message{Value: []byte(message)})
 		f.push(&Message{TimeMs: 10, Value: []byte(`{}`)})
 		if got := string(f.rows[0].Key); got != want {
@@ -118,9 +118,11 @@ func TestTypedValuesInFilters(t *testing.T) {
 		`"gt","value":"9s"`: DurationValue(10, 5e8), `"in","value":["-0.50s"]`: DurationValue(0, -5e8),
 		`"eq","value":"9999-12-31"`: TimeAt(253402214400, 0), `"lt","value":"1000-01-01"`: TimeAt(-62135596800, 0),
 		`"eq","value":"1970-01-01T00:00:01"`: LocalTimeAt(1, 0), `"eq","value":19.99`: Float32Value(19.99),
-		`"eq","value":0.10000000000000001`: FloatValue(0.1), `"in","value":[3.5,"a",0.10000000000000001]`: FloatValue(0.1),
-		`"eq","value":1.2345678901234568e18`: FloatValue(1.2345678901234568e18), `"in","value":[0.5,7]`: FloatValue(7),
-		`"gt","value":"2024-01-01"`: TimeAt(1<<63/1000, 0), `"lt","value":5`: TimeAt(-1<<63/1000, 0),
+		`"eq","value":0.10000000000000001`:           FloatValue(0.1),
+		`"in","value":[3.5,"a",0.10000000000000001]`: FloatValue(0.1),
+		`"eq","value":1.2345678901234568e18`:         FloatValue(1.2345678901234568e18),
+		`"in","value":[0.5,7]`:                       FloatValue(7),
+		`"gt","value":"2024-01-01"`:                  TimeAt(1<<63/1000, 0), `"lt","value":5`: TimeAt(-1<<63/1000, 0),
 	} {
 		q := compiled(t, `"filter":[{"field":"v","op":`+condition+`}]`)
 		if !new(matcher).all(q.filter, []Value{v}) {

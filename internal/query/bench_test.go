@@ -16,7 +16,8 @@ func (f fixedFormat) Decode(_ []byte, dst []Value) error  { copy(dst, f.values);
 // sampleStream is 1000 messages of about 200 bytes, of 50 countries, 10 ms apart.
 func sampleStream() (messages []*Message) {
 	for i := range 1000 {
-		value := fmt.Appendf(nil, `{"id":%d,"customer":"customer-%06d","country":"C%02d","amount":%d.5,"count":%d,"ts":%d,"items":[{"sku":"a-1","n":2},{"sku":"b-2","n":1}],"note":"%050d"}`,
+		value := fmt.Appendf(nil, `{"id":%d,"customer":"customer-%06d","country":"C%02d","amount":%d.5,"count":%d,`+
+			`"ts":%d,"items":[{"sku":"a-1","n":2},{"sku":"b-2","n":1}],"note":"%050d"}`,
 			i, i*7919%1000, i*31%50, i%100, i, 1_700_000_000_000+10*i, i)
 		messages = append(messages, &Message{Offset: uint64(i), TimeMs: uint64(1_700_000_000_000 + 10*i), Value: value})
 	}
@@ -29,23 +30,37 @@ var benchmarks = []struct {
 	fixed         []Value
 }{
 	{
-		"filter", `"filter":[{"field":"amount","op":"gt","value":10},{"field":"country","op":"ne","value":"C07"}],"transform":{"emit_rows":0}`,
+		"filter",
+		`"filter":[{"field":"amount","op":"gt","value":10},{"field":"country","op":"ne","value":"C07"}],` +
+			`"transform":{"emit_rows":0}`,
 		[]Value{FloatValue(50), StringValue([]byte("C08"))},
 	},
 	{
-		"sum", `"filter":[{"field":"amount","op":"gt","value":10}],"aggregate":{"group_by":["country"],"measures":[{"op":"count"},{"op":"sum","field":"amount"}]}`,
+		"sum",
+		`"filter":[{"field":"amount","op":"gt","value":10}],"aggregate":{"group_by":["country"],` +
+			`"measures":[{"op":"count"},{"op":"sum","field":"amount"}]}`,
 		[]Value{FloatValue(50), StringValue([]byte("C08"))},
 	},
 	{
-		"tumbling", `"filter":[{"field":"amount","op":"gt","value":10}],"window":{"size_ms":1000,"ts_field":"ts"},"aggregate":{"group_by":["country"],"measures":[{"op":"count"},{"op":"sum","field":"amount"},{"op":"max","field":"customer"}]}`,
-		[]Value{IntValue(1_700_000_000_000), FloatValue(50), StringValue([]byte("C08")), StringValue([]byte("customer-000001"))},
+		"tumbling",
+		`"filter":[{"field":"amount","op":"gt","value":10}],"window":{"size_ms":1000,"ts_field":"ts"},` +
+			`"aggregate":{"group_by":["country"],"measures":[{"op":"count"},{"op":"sum","field":"amount"},` +
+			`{"op":"max","field":"customer"}]}`,
+		[]Value{
+			IntValue(1_700_000_000_000), FloatValue(50), StringValue([]byte("C08")),
+			StringValue([]byte("customer-000001")),
+		},
 	},
 	{
-		"hopping", `"window":{"type":"hopping","size_ms":1000,"advance_ms":100},"aggregate":{"group_by":["country"],"measures":[{"op":"avg","field":"amount"}]}`,
+		"hopping",
+		`"window":{"type":"hopping","size_ms":1000,"advance_ms":100},"aggregate":{"group_by":["country"],` +
+			`"measures":[{"op":"avg","field":"amount"}]}`,
 		[]Value{StringValue([]byte("C08")), FloatValue(50)},
 	},
 	{
-		"session", `"window":{"type":"session","gap_ms":200},"aggregate":{"group_by":["country"],"measures":[{"op":"avg","field":"amount"}]}`,
+		"session",
+		`"window":{"type":"session","gap_ms":200},"aggregate":{"group_by":["country"],` +
+			`"measures":[{"op":"avg","field":"amount"}]}`,
 		[]Value{StringValue([]byte("C08")), FloatValue(50)},
 	},
 }
@@ -127,8 +142,8 @@ func TestMessagesAllocateNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkForGood is a pipeline's query: messages 10 ms apart, windows that close all the time.
-func BenchmarkForGood(b *testing.B) {
+// BenchmarkContinuous is a pipeline's query: messages 10 ms apart, windows that close all the time.
+func BenchmarkContinuous(b *testing.B) {
 	messages := sampleStream()
 	for _, c := range benchmarks {
 		q := compiled(b, c.request)

@@ -23,7 +23,8 @@ var bodies = struct{ query, join []string }{
 		  "on":{"left_keys":["name","id"],"right_keys":["name","order"]},"join":{"type":"left"},
 		  "window":{"size_ms":1000,"allowed_lateness_ms":5,"left_ts_field":"at","right_ts_field":"paid"},
 		  "emit":{"left_fields":["n"],"right_fields":["n"],"max_rows":5,"missing_as":"empty"},"dedupe":{"mode":"once"}}`,
-		`{"left":{"topic":"a"},"right":{"topic":"b"},"on":{"left_key":"name","right_key":"name"},"window":{"ts_field":"at"},"dedupe_once":true}`,
+		`{"left":{"topic":"a"},"right":{"topic":"b"},"on":{"left_key":"name","right_key":"name"},` +
+			`"window":{"ts_field":"at"},"dedupe_once":true}`,
 	},
 }
 
@@ -52,7 +53,8 @@ func TestRequestsKeepNothingOfTheirBody(t *testing.T) {
 
 // TestResultsDoNotDependOnTheBody is the same, as users see it.
 func TestResultsDoNotDependOnTheBody(t *testing.T) {
-	messages := stream(`{"name":"alice","n":1,"at":"2026-01-01T00:00:01Z"}`, `{"name":"bob","n":2,"at":"2026-01-01T00:00:02Z"}`)
+	messages := stream(`{"name":"alice","n":1,"at":"2026-01-01T00:00:01Z"}`,
+		`{"name":"bob","n":2,"at":"2026-01-01T00:00:02Z"}`)
 	buffer := []byte(bodies.query[0])
 	r, err := ParseQuery(buffer)
 	if err != nil {

@@ -10,10 +10,11 @@ import (
 	"testing"
 )
 
-// TestOneMessageMakesNoEndlessAnswer: limits are looked at before a message, and this one is the last. It is in a thousand windows, of each of
-// which it is the largest.
+// TestOneMessageMakesNoEndlessAnswer: limits are looked at before a message, and this one is the last. It is in a
+// thousand windows, of each of which it is the largest.
 func TestOneMessageMakesNoEndlessAnswer(t *testing.T) {
-	q := compiled(t, `"window":{"type":"hopping","size_ms":1000,"advance_ms":1},"aggregate":{"measures":[{"op":"max","field":"s"}]}`)
+	q := compiled(t,
+		`"window":{"type":"hopping","size_ms":1000,"advance_ms":1},"aggregate":{"measures":[{"op":"max","field":"s"}]}`)
 	message := `{"s":"` + strings.Repeat("x", 1<<20) + `"}`
 	_, err := q.Run(Limits{OutputBytes: 1 << 20}, stream(message))
 	if bad := (*RequestError)(nil); !errors.As(err, &bad) || bad.Code != "output_too_large" {
@@ -30,14 +31,16 @@ func TestTimeIsUpWithinAMessage(t *testing.T) {
 	asked := 0
 	expired := func() bool { asked++; return asked > 3 }
 	found, err := q.Run(Limits{Expired: expired}, stream(`{"a":[1]}`, array, array))
-	if err != nil || !found.Truncated || found.TruncatedBy != "time" || found.Scanned != 1 || found.Next[0] != 1 || asked > 5 {
+	if err != nil || !found.Truncated || found.TruncatedBy != "time" || found.Scanned != 1 ||
+		found.Next[0] != 1 || asked > 5 {
 		t.Errorf("asked %d times: %+v %v", asked, found, err)
 	}
 	asked = 0
 	if _, err = q.Run(Limits{Expired: expired}, stream(array)); err == nil {
 		t.Error("a run that can never get on says that it may")
 	}
-	found, err = compiled(t, `"filter":[`+condition+`]`).Run(Limits{Expired: func() bool { return true }}, stream(`{"a":[`+strings.Repeat("1,", 1<<20)+`2]}`, `{}`))
+	found, err = compiled(t, `"filter":[`+condition+`]`).Run(Limits{Expired: func() bool { return true }},
+		stream(`{"a":[`+strings.Repeat("1,", 1<<20)+`2]}`, `{}`))
 	if err != nil || found.Matched != 1 {
 		t.Errorf("a run that is late does not get on by one ordinary message: %+v %v", found, err)
 	}
@@ -53,7 +56,8 @@ func TestOtherNamesAreBounded(t *testing.T) {
 	for i := range others {
 		others[i] = fmt.Sprintf(`"b%d"`, i)
 	}
-	body := `{"source":{"topic":"t","decode":{"field_aliases":{"a":[` + strings.Join(others, ",") + `]}}},"filter":[` + strings.Join(fields, ",") + `]}`
+	body := `{"source":{"topic":"t","decode":{"field_aliases":{"a":[` + strings.Join(others, ",") + `]}}},"filter":[` +
+		strings.Join(fields, ",") + `]}`
 	if _, err := ParseQuery([]byte(body)); err == nil || !strings.Contains(err.Error(), "other names") {
 		t.Error(err)
 	}
@@ -81,8 +85,8 @@ func TestManyPathsAreLookedUp(t *testing.T) {
 	}
 }
 
-// TestRepeatedMembers: a message may have a member a million times, and thousands of paths may lead into it. Nothing here is timed, but what takes minutes
-// would be seen.
+// TestRepeatedMembers: a message may have a member a million times, and thousands of paths may lead into it. Nothing
+// here is timed, but what takes minutes would be seen.
 func TestRepeatedMembers(t *testing.T) {
 	paths := make([]Path, placesMax)
 	for i := range paths {
@@ -108,10 +112,12 @@ func TestTheLastOfTwoCounts(t *testing.T) {
 		`{"e":1,"a":{"b":{"c":1,"d":2},"b":{"c":3,"d":4}},"a":{"b":{"c":9},"b":null}}`: "null null 1",
 	} {
 		values := make([]Value, 3)
-		if err := JSONFormat().NewDecoder([]Path{{"a", "b", "c"}, {"a", "b", "d"}, {"e"}}).Decode([]byte(message), values); err != nil {
+		if err := JSONFormat().NewDecoder([]Path{{"a", "b", "c"}, {"a", "b", "d"}, {"e"}}).Decode([]byte(message),
+			values); err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprintf("%s %s %s", values[0].AppendJSON(nil), values[1].AppendJSON(nil), values[2].AppendJSON(nil)); got != want {
+		if got := fmt.Sprintf("%s %s %s",
+			values[0].AppendJSON(nil), values[1].AppendJSON(nil), values[2].AppendJSON(nil)); got != want {
 			t.Errorf("%s: %s, want %s", message, got, want)
 		}
 	}
@@ -119,16 +125,18 @@ func TestTheLastOfTwoCounts(t *testing.T) {
 
 // TestMergedSessionsAreForgotten: a session that became part of another leaves nothing, also where no time passes.
 func TestMergedSessionsAreForgotten(t *testing.T) {
-	q := compiled(t, `"window":{"type":"session","gap_ms":10,"ts_field":"t","allowed_lateness_ms":1000000},"aggregate":{"measures":[{"op":"count"}]}`)
+	q := compiled(t, `"window":{"type":"session","gap_ms":10,"ts_field":"t","allowed_lateness_ms":1000000},`+
+		`"aggregate":{"measures":[{"op":"count"}]}`)
 	const latest = 1 << 20
 	values := []string{fmt.Sprintf(`{"t":%d}`, latest)}
 	for i := range 10_000 {
-		values = append(values, fmt.Sprintf(`{"t":%d}`, latest-18*i-18), fmt.Sprintf(`{"t":%d}`, latest-18*i-9)) // apart from the session, then between
+		// apart from the session, then between
+		values = append(values, fmt.Sprintf(`{"t":%d}`, latest-18*i-18), fmt.Sprintf(`{"t":%d}`, latest-18*i-9))
 	}
 	if r, err := q.Run(Limits{OutputBytes: 1000}, stream(values...)); err != nil || r.Truncated {
 		t.Errorf("an answer of one session was truncated by %q (%v)", r.TruncatedBy, err)
 	}
-	f := runForGood(t, q)
+	f := runContinuous(t, q)
 	for _, value := range values {
 		f.push(&Message{Value: []byte(value)})
 	}
@@ -143,10 +151,15 @@ func TestLongTextsAreKeptOnce(t *testing.T) {
 	for i := range measuresMax {
 		measures = append(measures, fmt.Sprintf(`{"op":%q,"field":"s","as":"m%d"}`, [...]string{"min", "max"}[i%2], i))
 	}
-	for _, window := range []string{``, `"window":{"size_ms":1000},`, `"window":{"type":"session","gap_ms":10},`, `"window":{"type":"hopping","size_ms":100,"advance_ms":10},`} {
+	for _, window := range []string{
+		``, `"window":{"size_ms":1000},`, `"window":{"type":"session","gap_ms":10},`,
+		`"window":{"type":"hopping","size_ms":100,"advance_ms":10},`,
+	} {
 		a := newAggregation(compiled(t, window+`"aggregate":{"measures":[`+strings.Join(measures, ",")+`]}`))
 		long := strings.Repeat("m", 1<<20)
-		for _, c := range []struct{ text, least, most string }{{long, long, long}, {"n", long, "n"}, {"l", "l", "n"}, {"o", "l", "o"}} {
+		for _, c := range []struct{ text, least, most string }{
+			{long, long, long}, {"n", long, "n"}, {"l", "l", "n"}, {"o", "l", "o"},
+		} {
 			a.add([]Value{StringValue([]byte(c.text))}, 0)
 			held := map[*byte]int{}
 			for i := range a.sums {
@@ -224,7 +237,8 @@ func TestShownSidesAreBounded(t *testing.T) {
 
 // TestNamesInRequestsAreBounded: a name is part of the path of each item that is inside.
 func TestNamesInRequestsAreBounded(t *testing.T) {
-	body := `{"source":{"topic":"t","decode":{"field_aliases":{"` + strings.Repeat("n", 100_000) + `":[` + strings.Repeat(`"a",`, 5000) + `"a"]}}}}`
+	body := `{"source":{"topic":"t","decode":{"field_aliases":{"` + strings.Repeat("n", 100_000) + `":[` +
+		strings.Repeat(`"a",`, 5000) + `"a"]}}}}`
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := ParseQuery([]byte(body))

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// closeHeap is a heap of cells by the end of their windows. A session's end moves on after it was put here: such an entry is put back with
-// its new end when its turn comes, so that a message costs nothing.
+// closeHeap is a heap of cells by the end of their windows. A session's end moves on after it was put here: such an
+// entry is put back with its new end when its turn comes, so that a message costs nothing.
 type closeHeap struct{ entries []closeEntry }
 
 type closeEntry struct {
@@ -52,7 +52,9 @@ func (a *aggregation) dropMerged() {
 	if h == nil || len(h.entries) < 2*(len(a.cells)-len(a.freeCells))+closingKept {
 		return
 	}
-	h.entries = slices.DeleteFunc(h.entries, func(e closeEntry) bool { return a.cells[e.cell].generation != e.generation })
+	h.entries = slices.DeleteFunc(h.entries, func(e closeEntry) bool {
+		return a.cells[e.cell].generation != e.generation
+	})
 	slices.SortFunc(h.entries, func(e, f closeEntry) int { return cmp.Compare(e.end, f.end) }) // which is a heap
 }
 

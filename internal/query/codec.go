@@ -103,7 +103,8 @@ func appendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// stateReader takes apart what was put away. Reading past the end, or what nobody wrote, makes it fail; it then gives zeros.
+// stateReader takes apart what was saved. Reading past the end, or what nobody wrote, makes it fail; it then gives
+// zeros.
 type stateReader struct {
 	left   []byte
 	failed bool

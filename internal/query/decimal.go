@@ -58,7 +58,8 @@ func longNumber(text []byte) Value {
 
 func decimalValue(text []byte) Value {
 	number := text
-	if len(text) > plainDigitsMax { // ParseFloat misplaces a point that follows 800 digits, and cuts long exponents short
+	// ParseFloat misplaces a point that follows 800 digits, and cuts long exponents short
+	if len(text) > plainDigitsMax {
 		d := readDigits(nil, text)
 		number = fmt.Appendf(nil, "-0.%se%d", d.text, d.point)
 		if d.sign >= 0 {

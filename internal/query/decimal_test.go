@@ -80,7 +80,8 @@ func TestNumbersAgreeWithBig(t *testing.T) {
 			w, want := NumberValue([]byte(other)), rational(text).Cmp(rational(other))
 			key := appendKey(nil, w)
 			if v.Order(w) != want || bytes.Equal(appendKey(nil, v), key) != (want == 0) {
-				t.Fatalf("%s and %s: order %d, want %d; keys %x and %x", text, other, v.Order(w), want, appendKey(nil, v), key)
+				t.Fatalf("%s and %s: order %d, want %d; keys %x and %x",
+					text, other, v.Order(w), want, appendKey(nil, v), key)
 			}
 			stored := (&stateReader{left: key}).value()
 			shown := string(stored.AppendJSON(nil))

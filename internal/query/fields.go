@@ -9,8 +9,8 @@ import (
 // fieldSet collects the fields of one source.
 //
 // Every field that a request names gets a place in the slice of values; asking twice gives the same place. A field with
-// aliases has further places, one per other name, and is what the first of them holds that is not missing. That is settled once per
-// message, behind the decoder, so that everything after it just takes the value at a place.
+// aliases has further places, one per other name, and is what the first of them holds that is not missing. That is
+// settled once per message, behind the decoder, so that everything after it just takes the value at a place.
 type fieldSet struct {
 	paths     []Path
 	places    map[string]int // of a path, by pathKey
@@ -33,7 +33,8 @@ type alternatives struct {
 	others []int
 }
 
-// newFieldSet takes the aliases of d, which may be nil; path is where in the request d is. The error is a *RequestError.
+// newFieldSet takes the aliases of d, which may be nil; path is where in the request d is. The error is a
+// *RequestError.
 func newFieldSet(d *Decode, path string) (*fieldSet, error) {
 	f := &fieldSet{places: make(map[string]int)}
 	if d == nil {

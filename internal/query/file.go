@@ -14,7 +14,8 @@ type FileDecoder interface {
 
 // takeFile looks at all records of a message.
 //
-// An offset cannot point into a file, so a file is taken whole or not at all: a run may pass its limits to finish one, and fails if it would pass them by far.
+// An offset cannot point into a file, so a file is taken whole or not at all: a run may pass its limits to finish one,
+// and fails if it would pass them by far.
 func (r *run) takeFile(m *Message) error {
 	r.count(m)
 	records, decoder, err := r.files.Split(m.Value)

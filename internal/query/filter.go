@@ -27,15 +27,16 @@ const (
 )
 
 var opNames = map[string]op{
-	"eq": opEq, "ne": opNe, "lt": opLt, "le": opLe, "gt": opGt, "ge": opGe, "in": opIn, "contains": opContains, "exists": opExists,
+	"eq": opEq, "ne": opNe, "lt": opLt, "le": opLe, "gt": opGt, "ge": opGe, "in": opIn, "contains": opContains,
+	"exists": opExists,
 }
 
 // condition is compiled. Any and all have inner conditions, not has one.
 //
-// A field that is missing matches nothing but exists:false; what `not` is given decides first, so {"not":{…}} of a missing field
-// matches. Values of two natures are not equal and have no order. Text stands for a time, a duration or bytes (in
-// base64) where the field holds those, and two strings that are both times compare as times. A number stands for a time
-// only where the field is known to be one: the ts_field, one of time_fields, or by its format.
+// A field that is missing matches nothing but exists:false; what `not` is given decides first, so {"not":{…}} of a
+// missing field matches. Values of two natures are not equal and have no order. Text stands for a time, a duration or
+// bytes (in base64) where the field holds those, and two strings that are both times compare as times. A number stands
+// for a time only where the field is known to be one: the ts_field, one of time_fields, or by its format.
 type condition struct {
 	op     op
 	place  int  // of the field's value

@@ -9,7 +9,8 @@ import (
 
 // FuzzQuery: any request is refused with a reason, or runs over any messages and gives JSON.
 func FuzzQuery(f *testing.F) {
-	messages := []byte("{\"a\":1,\"ts\":5,\"b\":{\"c\":[1,\"x\",null]}}\n{\"a\":\"1970-01-01T00:00:00Z\",\"ts\":1e300}\n{\"a\"\n[true]\n{\"a\":18446744073709551615}")
+	messages := []byte("{\"a\":1,\"ts\":5,\"b\":{\"c\":[1,\"x\",null]}}\n" +
+		"{\"a\":\"1970-01-01T00:00:00Z\",\"ts\":1e300}\n{\"a\"\n[true]\n{\"a\":18446744073709551615}")
 	for _, request := range []string{
 		`{"source":{"topic":"orders","partition":0,"group":"g1","offset":0,"limit":2000},"filter":[{"field":"a","op":"gt","value":10}],
 		"window":{"type":"tumbling","size_ms":60000,"ts_field":"ts"},"aggregate":{"group_by":["b"],"measures":[{"op":"count"},{"op":"sum","field":"a","as":"total"}]},
@@ -25,7 +26,8 @@ func FuzzQuery(f *testing.F) {
 		r, err := ParseQuery(request)
 		var bad *RequestError
 		if err != nil {
-			if !errors.As(err, &bad) || bad.Code != "bad_json" && bad.Code != "unknown_field" && bad.Code != "bad_query" || bad.Message == "" {
+			if !errors.As(err, &bad) ||
+				bad.Code != "bad_json" && bad.Code != "unknown_field" && bad.Code != "bad_query" || bad.Message == "" {
 				t.Fatalf("%q: %v", request, err)
 			}
 			return

@@ -10,7 +10,8 @@ import (
 
 // Join is what Compile makes of a request. It does not change, so that any number of runs may share it.
 //
-// Its rows are all pairs of messages with equal keys and times no further apart than the window, and in an outer join the messages without a partner.
+// Its rows are all pairs of messages with equal keys and times no further apart than the window, and in an outer join
+// the messages without a partner.
 type Join struct {
 	sides        [2]joinSide
 	outer        [2]bool // messages of the side have a row without a partner
@@ -24,12 +25,13 @@ type Join struct {
 
 // JoinResult is what a run found.
 //
-// An answer that stops early is the join of those messages that were looked at, which is not the same as the first rows of the whole join: a
-// message near the end may have its partner behind it. So there are two places to go on from. Next is behind the last message that was
-// looked at. Resume is the first message that may still lack a row, and so is never behind Next: a join that goes on from there misses no
-// pair of messages that come within the allowed lateness, but gives some rows again. Where one side's limit is what ended it, the other is read on as
-// far as messages can reach, so that every message of the limited side has all its partners (join_page.go). The message
-// during which there was no more room for rows counts as not looked at.
+// An answer that stops early is the join of those messages that were looked at, which is not the same as the first rows
+// of the whole join: a message near the end may have its partner behind it. So there are two places to go on from. Next
+// is behind the last message that was looked at. Resume is the first message that may still lack a row, and so is never
+// behind Next: a join that goes on from there misses no pair of messages that come within the allowed lateness, but
+// gives some rows again. Where one side's limit is what ended it, the other is read on as far as messages can reach, so
+// that every message of the limited side has all its partners (join_page.go). The message during which there was no
+// more room for rows counts as not looked at.
 type JoinResult struct {
 	Truncated   bool   // there was a message that was not looked at, or a row that had no room
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
@@ -52,8 +54,8 @@ type JoinSideResult struct {
 	FirstSkipped Skip
 	Fields       FieldCounts
 
-	// Next is, per partition, the offset behind the last message that was looked at; Resume the offset to go on from so that no pair is missed.
-	// Only partitions that had a message.
+	// Next is, per partition, the offset behind the last message that was looked at; Resume the offset to go on from so
+	// that no pair is missed. Only partitions that had a message.
 	Next, Resume map[uint32]uint64
 }
 
@@ -86,8 +88,8 @@ func (r *joinRun) dropped() bool { return r.tallies[leftSide].late+r.tallies[rig
 
 // joinRun is a join under way.
 //
-// The side that lags in event time is read next. So both advance together, the horizon follows, and what is remembered is bounded by the
-// window and not by the input. Nothing is looked at ahead: a message that was read was joined.
+// The side that lags in event time is read next. So both advance together, the horizon follows, and what is remembered
+// is bounded by the window and not by the input. Nothing is looked at ahead: a message that was read was joined.
 type joinRun struct {
 	*joiner
 	limits         Limits
@@ -119,7 +121,9 @@ type joinFeed struct {
 }
 
 func newJoinRun(j *Join, l Limits) *joinRun {
-	r := &joinRun{joiner: newJoiner(j, l.outputMax()), limits: l, render: newRowRenderer(j), workUntilCheck: expiryMessages}
+	r := &joinRun{
+		joiner: newJoiner(j, l.outputMax()), limits: l, render: newRowRenderer(j), workUntilCheck: expiryMessages,
+	}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
 		r.feeds[side].fields = newFieldCounts(j.sides[side].fields, nil)
@@ -144,7 +148,8 @@ func (r *joinRun) step() bool {
 		f.ended, r.closed[side] = true, true
 	case r.tallies[side].scanned >= r.sides[side].limit || r.exhausted():
 		f.limited, r.closed[side] = true, true
-		// Only this message can show that the last one had a wrong time, by which the other side would resume too far on.
+		// Only this message can show that the last one had a wrong time, by which the other side would resume too far
+		// on.
 		if t, next := &r.tallies[side], r.readers[side]; t.seen && next.read(m) == nil {
 			r.disorderMs = max(r.disorderMs, t.latestMs-next.timeMs)
 		}
@@ -162,8 +167,8 @@ func (r *joinRun) step() bool {
 	return true
 }
 
-// pick chooses the side to read next: the one that lags. Where the other may not be read any more, it is read as far as it can join
-// what was looked at there.
+// pick chooses the side to read next: the one that lags. Where the other may not be read any more, it is read as far as
+// it can join what was looked at there.
 func (r *joinRun) pick() (side uint8, ok bool) {
 	open := [2]bool{!r.closed[leftSide], !r.closed[rightSide]}
 	switch {
@@ -204,8 +209,9 @@ func (r *joinRun) lagging() uint8 {
 	return rightSide
 }
 
-// joinProgress is how far a side is: the earliest time of its last few messages. One message of a far future does not make its side wait
-// until the other one is there, by which time all that it has would be late; one of the far past has a few more read.
+// joinProgress is how far a side is: the earliest time of its last few messages. One message of a far future does not
+// make its side wait until the other one is there, by which time all that it has would be late; one of the far past has
+// a few more read.
 type joinProgress struct {
 	ms    int64
 	last  [joinProgressMessages]int64
@@ -324,7 +330,8 @@ func (p *pair) placed(at, end int) placedRow {
 
 // compare orders rows by time, then by the left message, then by the right one; those without are last.
 func (p placedRow) compare(q placedRow) int {
-	return cmp.Or(cmp.Compare(p.timeMs, q.timeMs), p.sides[leftSide].compare(q.sides[leftSide]), p.sides[rightSide].compare(q.sides[rightSide]))
+	return cmp.Or(cmp.Compare(p.timeMs, q.timeMs), p.sides[leftSide].compare(q.sides[leftSide]),
+		p.sides[rightSide].compare(q.sides[rightSide]))
 }
 
 func (p rowPlace) compare(q rowPlace) int {

@@ -6,7 +6,10 @@ const arenaChunkBytes = 64 << 10
 // arenaSparesMax is how many empty chunks are kept.
 const arenaSparesMax = 16
 
-// arena holds the bytes of messages that wait for a partner. Chunks of 64 KiB are filled one after the other. Messages come and go in about the same order, so a chunk whose last message has gone is filled again, and a join that has seen its window once allocates nothing any more. A single message that outlives the others keeps its chunk; where that is most of the arena, joinBuffer.compact moves what lives to another one.
+// arena holds the bytes of messages that wait for a partner. Chunks of 64 KiB are filled one after the other. Messages
+// come and go in about the same order, so a chunk whose last message has gone is filled again, and a join that has seen
+// its window once allocates nothing any more. A single message that outlives the others keeps its chunk; where that is
+// most of the arena, joinBuffer.compact moves what lives to another one.
 type arena struct {
 	chunks []arenaChunk
 	spares []int32 // empty, with memory

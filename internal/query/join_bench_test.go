@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// orders are n messages of about 100 bytes, one per millisecond and side; one user in matching has one on either side at a time.
+// orders are n messages of about 100 bytes, one per millisecond and side; one user in matching has one on either side
+// at a time.
 func orders(n int, side string, matching int) iter.Seq[*Message] {
 	return func(yield func(*Message) bool) {
 		var b []byte
@@ -49,7 +50,8 @@ func benchmarkJoin(b *testing.B, n, matching int, settings string) {
 	b.ReportMetric(float64(occupied), "buffer-bytes")
 }
 
-// BenchmarkJoin is both sides of 100,000 messages, and ten times as many with the same window: its buffer has to stay as large.
+// BenchmarkJoin is both sides of 100,000 messages, and ten times as many with the same window: its buffer has to stay
+// as large.
 func BenchmarkJoin(b *testing.B) {
 	for _, c := range []struct {
 		name     string

@@ -42,12 +42,12 @@ type joinDue struct {
 //	                     right messages, a tree by time    (join_tree.go)
 //	due: a heap of all of them, the one that is settled first on top
 //
-// Everything lies in slices and refers to each other by index ("slot"), free slots are chained: no pointers for the collector to
-// follow, and nothing is allocated for a message once the slices have the size of the window. A group has no memory of its own
-// for its key; every message holds it, in front of what is rendered of it.
+// Everything lies in slices and refers to each other by index ("slot"), free slots are chained: no pointers for the
+// collector to follow, and nothing is allocated for a message once the slices have the size of the window. A group has
+// no memory of its own for its key; every message holds it, in front of what is rendered of it.
 //
-// Rejected: a map from key to slices (an allocation per key, and its memory never shrinks), one list by time that is searched for
-// equal keys (a window of 100,000 messages is looked through for each).
+// Rejected: a map from key to slices (an allocation per key, and its memory never shrinks), one list by time that is
+// searched for equal keys (a window of 100,000 messages is looked through for each).
 type joinBuffer struct {
 	arena       arena
 	entries     []joinEntry
@@ -70,7 +70,8 @@ func newJoinBuffer() joinBuffer {
 
 // occupied is the memory that the buffer has, in bytes.
 func (b *joinBuffer) occupied() int {
-	return b.arena.bytes + cap(b.entries)*joinEntryBytes + cap(b.groups)*joinGroupBytes + cap(b.buckets)*4 + cap(b.due)*16
+	return b.arena.bytes + cap(b.entries)*joinEntryBytes + cap(b.groups)*joinGroupBytes +
+		cap(b.buckets)*4 + cap(b.due)*16
 }
 
 const joinEntryBytes, joinGroupBytes = 64, 24
@@ -98,7 +99,8 @@ func (b *joinBuffer) leave(slot int32) {
 	e.group = none
 }
 
-// compact gives back what messages that have left still hold, where that is more than those that wait take. So it costs no more than they did.
+// compact gives back what messages that have left still hold, where that is more than those that wait take. So it costs
+// no more than they did.
 func (b *joinBuffer) compact() {
 	if len(b.due) > 2*b.waiting+joinDueKept {
 		due := b.due
@@ -236,8 +238,8 @@ func (b *joinBuffer) growBuckets() {
 	}
 }
 
-// earlier tells whether x is settled before y. It is a total order that does not know slots: what is put away and restored is settled
-// in the same order.
+// earlier tells whether x is settled before y. It is a total order that does not know slots: what is saved and
+// restored is settled in the same order.
 func (b *joinBuffer) earlier(x, y joinDue) bool {
 	if x.dueMs != y.dueMs {
 		return x.dueMs < y.dueMs

@@ -23,7 +23,8 @@ func lookedAt(all []*joinRecord, result *JoinResult) (taken []*joinRecord) {
 	return taken
 }
 
-// checkNext wants that next is behind the last message of each partition that was looked at, and resume not behind next.
+// checkNext wants that next is behind the last message of each partition that was looked at, and resume not behind
+// next.
 func checkNext(t *testing.T, all []*joinRecord, result *JoinResult) {
 	t.Helper()
 	want := [2]map[uint32]uint64{{}, {}}
@@ -48,8 +49,8 @@ func resumed(r *joinRecord, result *JoinResult) bool {
 	return r.Offset >= from[r.Partition]
 }
 
-// checkResume wants of every row of the whole join that the answer has it, or that a run that goes on sees its messages; and of a row without
-// a partner that it is one of the whole join's, or its message is seen again.
+// checkResume wants of every row of the whole join that the answer has it, or that a run that goes on sees its
+// messages; and of a row without a partner that it is one of the whole join's, or its message is seen again.
 func checkResume(t *testing.T, all []*joinRecord, j *Join, result *JoinResult) {
 	t.Helper()
 	byName := make(map[string]*joinRecord)
@@ -67,12 +68,14 @@ func checkResume(t *testing.T, all []*joinRecord, j *Join, result *JoinResult) {
 	got, want := placesOf(result), modelJoin(all, j)
 	for _, row := range want {
 		if !slices.Contains(got, row) && !seenAgain(row) {
-			t.Errorf("the row %s is not there, and %v %v does not lead to it", row, result.Left.Resume, result.Right.Resume)
+			t.Errorf("the row %s is not there, and %v %v does not lead to it",
+				row, result.Left.Resume, result.Right.Resume)
 		}
 	}
 	for _, row := range got {
 		if !slices.Contains(want, row) && !seenAgain(row) {
-			t.Errorf("the row %s is no row of the whole join, and %v %v does not say so", row, result.Left.Resume, result.Right.Resume)
+			t.Errorf("the row %s is no row of the whole join, and %v %v does not say so",
+				row, result.Left.Resume, result.Right.Resume)
 		}
 	}
 }
@@ -112,12 +115,15 @@ func TestJoinStopsEarly(t *testing.T) {
 		stopped[result.TruncatedBy]++
 		checkNext(t, all, result)
 		taken := lookedAt(all, result)
-		if want := modelJoin(taken, j); !r.cut && result.TruncatedBy != "rows" && result.TruncatedBy != "output" && !slices.Equal(placesOf(result), want) {
-			t.Errorf("%s: rows are\n%s\nwant\n%s", result.TruncatedBy, strings.Join(placesOf(result), "\n"), strings.Join(want, "\n"))
+		if want := modelJoin(taken, j); !r.cut && result.TruncatedBy != "rows" && result.TruncatedBy != "output" &&
+			!slices.Equal(placesOf(result), want) {
+			t.Errorf("%s: rows are\n%s\nwant\n%s",
+				result.TruncatedBy, strings.Join(placesOf(result), "\n"), strings.Join(want, "\n"))
 		}
 		whole := modelJoin(all, j)
 		if !result.Truncated && (len(taken) < len(all) || !slices.Equal(placesOf(result), whole)) {
-			t.Errorf("not truncated, with %d of %d messages and %d of %d rows", len(taken), len(all), len(result.order), len(whole))
+			t.Errorf("not truncated, with %d of %d messages and %d of %d rows",
+				len(taken), len(all), len(result.order), len(whole))
 		}
 		if l.Rows > 0 && (len(result.order) > l.Rows || result.TruncatedBy == "rows" && len(result.order) < l.Rows) {
 			t.Errorf("%d rows of %d", len(result.order), l.Rows)
@@ -137,7 +143,8 @@ func TestJoinStopsEarly(t *testing.T) {
 	t.Log(stopped)
 }
 
-// TestJoinGoesOnExactly has the left side limited, and goes on from next on the left and resume on the right: all rows are there, each once.
+// TestJoinGoesOnExactly has the left side limited, and goes on from next on the left and resume on the right: all rows
+// are there, each once.
 func TestJoinGoesOnExactly(t *testing.T) {
 	t.Parallel()
 	seeds(t, 600, func(t *testing.T, rng *rand.Rand) {

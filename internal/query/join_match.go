@@ -35,12 +35,13 @@ type sideStats struct {
 // joiner takes messages of both sides, in any order, and makes rows of them.
 //
 //	watermark = min(latest left, latest right) - allowed lateness      what comes is expected not to be older
-//	horizon   = watermark - size                                       what comes and is older is late: dropped, counted
+//	horizon   = watermark - size                                       anything older is late: dropped, counted
 //
-// So everything that is not late is at or behind the horizon, and a message can still find a partner as long as horizon <= time + size.
-// Then it is settled: it leaves the buffer, and where its side is an outer one and nobody joined it, it is a row of its own.
-// Nothing is given up sooner. Therefore the rows are exactly the join of all messages that were not late, whatever order they came
-// in, and the buffer holds no more than that takes: the messages of three sizes and the lateness, around the side that lags.
+// So everything that is not late is at or behind the horizon, and a message can still find a partner as long as horizon
+// <= time + size. Then it is settled: it leaves the buffer, and where its side is an outer one and nobody joined it, it
+// is a row of its own. Nothing is given up sooner. Therefore the rows are exactly the join of all messages that were
+// not late, whatever order they came in, and the buffer holds no more than that takes: the messages of three sizes and
+// the lateness, around the side that lags.
 type joiner struct {
 	*Join
 	readers [2]*sideReader
@@ -57,13 +58,14 @@ type joiner struct {
 
 	roundedKeys bool // messages were restored whose keys an earlier version rounded
 
-	// emit takes a row, which it must copy. False: it has no room, and the row is as good as not made; the joiner stops where it is and is
-	// asked only for unfinished afterwards.
+	// emit takes a row, which it must copy. False: it has no room, and the row is as good as not made; the joiner stops
+	// where it is and is asked only for unfinished afterwards.
 	emit func(*pair) bool
-	// open is told of messages that may lack a row: those that emit had no room for, and those that a message to come may join. May be nil.
+	// open is told of messages that may lack a row: those that emit had no room for, and those that a message to come
+	// may join. May be nil.
 	open func(side uint8, partition uint32, offset uint64)
-	// enough is asked before each message that is settled: the others can be settled with a later message, nobody joins them any more.
-	// May be nil.
+	// enough is asked before each message that is settled: the others can be settled with a later message, nobody joins
+	// them any more. May be nil.
 	enough func() bool
 }
 
@@ -165,8 +167,8 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 	return true
 }
 
-// wait has a message wait for being settled, where each joins once. If none of the other side will come, that is only needed for those
-// that have somebody to join.
+// wait has a message wait for being settled, where each joins once. If none of the other side will come, that is only
+// needed for those that have somebody to join.
 func (j *joiner) wait(e *joinEntry, r *sideReader) bool {
 	key, shown := r.key, r.render(j.missingEmpty)
 	if !j.closed[1-e.side] || j.reaches(e, key) {
@@ -217,14 +219,15 @@ func (j *joiner) settle() bool {
 	return true
 }
 
-// decide finds the partner of a message that joins once, or that it has none: then it is in no tree any more. Where that is not certain yet
-// it returns when to ask again, else the least number. False: emit had no room.
+// decide finds the partner of a message that joins once, or that it has none: then it is in no tree any more. Where
+// that is not certain yet it returns when to ask again, else the least number. False: emit had no room.
 //
-// With dedupe once a message is in one row at most. Of all pairs that could be, the one whose messages are nearest in time is taken, then the
-// nearest of those left, and so on; among equally near ones the one whose left message, then whose right message, has the lower partition and
-// offset. A pair is taken as soon as that is certain: each is the other's nearest, and a message that is still to come, which is not older than
-// the horizon, cannot be nearer to either. To settle a message, its nearest is asked for its own nearest, and so on, which are
-// nearer and nearer pairs, until two agree.
+// With dedupe once a message is in one row at most. Of all pairs that could be, the one whose messages are nearest in
+// time is taken, then the nearest of those left, and so on; among equally near ones the one whose left message, then
+// whose right message, has the lower partition and offset. A pair is taken as soon as that is certain: each is the
+// other's nearest, and a message that is still to come, which is not older than the horizon, cannot be nearer to
+// either. To settle a message, its nearest is asked for its own nearest, and so on, which are nearer and nearer pairs,
+// until two agree.
 func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 	j.chain = append(j.chain[:0], slot)
 	for len(j.chain) > 0 {
@@ -265,7 +268,8 @@ func (j *joiner) settleUnmatched(slot int32) bool {
 	return true
 }
 
-// nearest returns the message that is the first choice of slot among those of the other side that wait, none if there is none in reach.
+// nearest returns the message that is the first choice of slot among those of the other side that wait, none if there
+// is none in reach.
 func (j *joiner) nearest(slot int32) int32 {
 	b := &j.buf
 	e := &b.entries[slot]
@@ -324,7 +328,8 @@ func (j *joiner) finish() bool {
 	return j.settle()
 }
 
-// isOpen tells whether a message could still find a partner if messages of the other side came that are not late by more than is allowed.
+// isOpen tells whether a message could still find a partner if messages of the other side came that are not late by
+// more than is allowed.
 func (j *joiner) isOpen(e *joinEntry) bool {
 	other := &j.tallies[1-e.side]
 	return !other.seen || e.timeMs+j.sizeMs >= other.latestMs-j.latenessMs

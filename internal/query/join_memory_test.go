@@ -10,7 +10,8 @@ import (
 // joinerOf is a joiner whose rows nobody wants, and a way to give it a message with a key, of so many bytes.
 func joinerOf(t *testing.T, more string) (w *joiner, push func(side uint8, timeMs int, key string, size int)) {
 	t.Helper()
-	w = newJoiner(mustJoin(t, `{"left":{"topic":"l"},"right":{"topic":"r"},"on":{"left_key":"k","right_key":"k"},`+more+`}`), math.MaxInt)
+	w = newJoiner(mustJoin(t,
+		`{"left":{"topic":"l"},"right":{"topic":"r"},"on":{"left_key":"k","right_key":"k"},`+more+`}`), math.MaxInt)
 	w.emit = func(*pair) bool { return true }
 	text := bytes.Repeat([]byte("x"), 4096)
 	offset := uint64(0)
@@ -38,13 +39,14 @@ func TestLongLivedMessagesHoldTheirOwnMemory(t *testing.T) {
 		t.Errorf("%d messages of %d bytes hold %d", w.buf.waiting, w.buf.dataBytes, w.buf.arena.bytes)
 	}
 	push(rightSide, 1_000_007, "late 7", 10)
-	if matched := w.buf.find(w.buf.hash(w.readers[rightSide].key), w.readers[rightSide].key); matched == none || !w.buf.entries[w.buf.groups[matched].root[leftSide]].matched {
+	if matched := w.buf.find(w.buf.hash(w.readers[rightSide].key), w.readers[rightSide].key); matched == none ||
+		!w.buf.entries[w.buf.groups[matched].root[leftSide]].matched {
 		t.Error("a message that was moved is not found")
 	}
 }
 
-// TestJoinedMessagesAreForgotten: with dedupe once, pairs are taken as soon as one that is before them is settled, and most of a window before
-// their own time.
+// TestJoinedMessagesAreForgotten: with dedupe once, pairs are taken as soon as one that is before them is settled, and
+// most of a window before their own time.
 func TestJoinedMessagesAreForgotten(t *testing.T) {
 	const size, pairs = 1000, 20
 	w, push := joinerOf(t, `"window":{"size_ms":1000},"dedupe_once":true`)

@@ -1,6 +1,7 @@
 package query
 
-// Joins against models that are short enough to be believed: all pairs looked at, no watermark but where lateness is what is asked.
+// Joins against models that are short enough to be believed: all pairs looked at, no watermark but where lateness is
+// what is asked.
 
 import (
 	"bytes"
@@ -23,7 +24,8 @@ type joinRecord struct {
 	late bool
 }
 
-// joinData makes messages of both sides: few keys, times that are out of order by at most disorderMs, some keys missing.
+// joinData makes messages of both sides: few keys, times that are out of order by at most disorderMs, some keys
+// missing.
 func joinData(rng *rand.Rand, n int, disorderMs, stepMs int64) []*joinRecord {
 	keys := []struct{ json, key string }{
 		{`1`, "1"},
@@ -95,7 +97,8 @@ func modelJoin(all []*joinRecord, j *Join) []string {
 	var pairs []modelRow
 	for _, l := range all {
 		for _, r := range all {
-			if l.side == leftSide && r.side == rightSide && !l.late && !r.late && l.key != "" && l.key == r.key && gap(l, r) <= j.sizeMs {
+			if l.side == leftSide && r.side == rightSide && !l.late && !r.late && l.key != "" && l.key == r.key &&
+				gap(l, r) <= j.sizeMs {
 				pairs = append(pairs, modelRow{l, r})
 			}
 		}
@@ -206,7 +209,8 @@ func seeds(t *testing.T, n int, test func(t *testing.T, rng *rand.Rand)) {
 	}
 }
 
-// TestJoinerIsTheJoinOfWhatIsNotLate pushes messages in orders that have late ones, and compares rows and counts with the model.
+// TestJoinerIsTheJoinOfWhatIsNotLate pushes messages in orders that have late ones, and compares rows and counts with
+// the model.
 func TestJoinerIsTheJoinOfWhatIsNotLate(t *testing.T) {
 	t.Parallel()
 	seeds(t, 1500, func(t *testing.T, rng *rand.Rand) {
@@ -319,8 +323,8 @@ func placesOf(result *JoinResult) []string {
 	return names
 }
 
-// TestJoinOperatorIsTheRun wants the rows of a run from the operator, put away and restored at random points, and byte for byte the same with and
-// without that. Nothing is late here.
+// TestJoinOperatorIsTheRun wants the rows of a run from the operator, put away and restored at random points, and byte
+// for byte the same with and without that. Nothing is late here.
 func TestJoinOperatorIsTheRun(t *testing.T) {
 	t.Parallel()
 	seeds(t, 600, func(t *testing.T, rng *rand.Rand) {
@@ -375,7 +379,9 @@ func operate(t *testing.T, j *Join, all []*joinRecord, putAway func() bool) (row
 		push(r.side, &r.Message)
 	}
 	for side := range uint8(2) {
-		push(side, &Message{Offset: 1 << 40, TimeMs: 1 << 40, Value: fmt.Appendf(nil, `{"k":"far%d","ts":1099511627776}`, side)})
+		push(side, &Message{
+			Offset: 1 << 40, TimeMs: 1 << 40, Value: fmt.Appendf(nil, `{"k":"far%d","ts":1099511627776}`, side),
+		})
 	}
 	return rows
 }
@@ -389,7 +395,8 @@ func mustOperator(t testing.TB, j *Join) Operator {
 	return o
 }
 
-// TestJoinerAllocatesNothing has a joiner that has seen its window take messages, make pairs and forget, without an allocation.
+// TestJoinerAllocatesNothing has a joiner that has seen its window take messages, make pairs and forget, without an
+// allocation.
 func TestJoinerAllocatesNothing(t *testing.T) {
 	for _, more := range []string{"", `,"dedupe_once":true`} {
 		j := mustJoin(t, `{"left":{"topic":"l"},"right":{"topic":"r"},"on":{"left_key":"k","right_key":"k"},"join":{"type":"full"},"window":{"size_ms":100},

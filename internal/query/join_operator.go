@@ -21,12 +21,15 @@ const (
 
 var errJoinState = errors.New("the state of the join is damaged, or of another one")
 
-// joinOperator is a continuous join. The request's limits of messages and rows do not apply. Its state is little endian, with the waiting messages in the order in which they will be settled:
+// joinOperator is a continuous join. The request's limits of messages and rows do not apply. Its state is little
+// endian, with the waiting messages in the order in which they will be settled:
 //
 //	version u8 | fingerprint of the join u64 |
-//	  twice, left and right: a message was seen u8 | its latest time u64 | messages scanned, skipped, late uvarint (not in version 1)
+//	  twice, left and right: a message was seen u8 | its latest time u64 |
+//	    messages scanned, skipped, late uvarint (not in version 1)
 //	messages uvarint |
-//	  flags u8 (1: right, 2: is in a row) | time varint | partition, offset uvarint | put off for ms uvarint | key, fields: uvarint length, bytes
+//	  flags u8 (1: right, 2: is in a row) | time varint | partition, offset uvarint | put off for ms uvarint |
+//	    key, fields: uvarint length, bytes
 type joinOperator struct {
 	*joiner
 	render rowRenderer
@@ -36,7 +39,7 @@ type joinOperator struct {
 	bytes  int // of rows that the message at hand gave
 }
 
-// Operator makes the join run for good.
+// Operator makes the join run continuously.
 func (j *Join) Operator() (Operator, error) {
 	o := &joinOperator{joiner: newJoiner(j, pushedBytesMax), render: newRowRenderer(j)}
 	o.emit = o.emitRow
@@ -48,11 +51,13 @@ func (j *Join) Operator() (Operator, error) {
 func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 	o.out, o.bytes = emit, 0
 	if !o.push(uint8(source), m) {
-		return fmt.Errorf("offset %d of partition %d of the %s side joins so many messages that its rows have more than %d bytes",
+		return fmt.Errorf(
+			"offset %d of partition %d of the %s side joins so many messages that its rows have more than %d bytes",
 			m.Offset, m.Partition, [...]string{"left", "right"}[source], pushedBytesMax)
 	}
 	if size := o.buf.dataBytes + o.buf.waiting*joinEntryBytes; size > operatorBytesMax {
-		return fmt.Errorf("%d messages wait for a partner, with %d bytes: %d are allowed", o.buf.waiting, size, operatorBytesMax)
+		return fmt.Errorf("%d messages wait for a partner, with %d bytes: %d are allowed",
+			o.buf.waiting, size, operatorBytesMax)
 	}
 	return nil
 }
@@ -212,7 +217,10 @@ func (o *joinOperator) restoreWaiting(r *stateReader) (joinDue, bool) {
 	case !o.isKey(flags&stateRight, key), !scan.Valid(shown):
 		return joinDue{}, false
 	}
-	e := joinEntry{timeMs: timeMs, offset: offset, partition: uint32(partition), side: flags & stateRight, matched: flags&stateMatched != 0}
+	e := joinEntry{
+		timeMs: timeMs, offset: offset, partition: uint32(partition), side: flags & stateRight,
+		matched: flags&stateMatched != 0,
+	}
 	dueMs := timeMs + o.sizeMs + int64(later)
 	return joinDue{dueMs, o.buf.add(e, key, shown, dueMs)}, true
 }

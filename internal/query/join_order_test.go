@@ -5,9 +5,11 @@ import (
 	"testing"
 )
 
-// Which side of a join that runs for good is to be read: the one that is behind, and the other while a pair can come of it.
+// Which side of a continuous join is to be read: the one that is behind, and the other while a pair can come of
+// it.
 func TestJoinOperatorOrder(t *testing.T) {
-	r, err := ParseJoin([]byte(`{"left":{"topic":"l"},"right":{"topic":"r"},"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":100,"allowed_lateness_ms":20,"ts_field":"ts"}}`))
+	r, err := ParseJoin([]byte(`{"left":{"topic":"l"},"right":{"topic":"r"},"on":{"left_key":"k","right_key":"k"},` +
+		`"window":{"size_ms":100,"allowed_lateness_ms":20,"ts_field":"ts"}}`))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,8 @@ import "slices"
 
 // JoinRequest is the body of POST /broker/join.
 //
-// What several members can say (the key of one field, dedupe) may be said by one of them; two that contradict each other are refused.
+// What several members can say (the key of one field, dedupe) may be said by one of them; two that contradict each
+// other are refused.
 type JoinRequest struct {
 	Left       Source      `json:"left"`
 	Right      Source      `json:"right"`
@@ -81,7 +82,9 @@ func (r *JoinRequest) Compile(left, right Format) (*Join, error) {
 
 func (r *JoinRequest) compile() (*Join, error) {
 	j := &Join{sizeMs: joinSizeMsDefault, rows: joinRowsDefault}
-	for _, step := range []func(*Join) error{r.compileKind, r.compileWindow, r.compileEmit, r.compileDedupe, r.compileSides} {
+	for _, step := range []func(*Join) error{
+		r.compileKind, r.compileWindow, r.compileEmit, r.compileDedupe, r.compileSides,
+	} {
 		if err := step(j); err != nil {
 			return nil, err
 		}

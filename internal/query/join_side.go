@@ -59,8 +59,8 @@ func (s *sideRequest) keyPath(i int) string {
 
 // sideReader reads messages of a side. It belongs to one goroutine.
 //
-// The key is bytes that are equal where all its values are (appendKey: 1 and 1.0 are). What is shown is rendered at once, because that
-// is all a message has to be remembered for; of a message that nobody could join, it is not.
+// The key is bytes that are equal where all its values are (appendKey: 1 and 1.0 are). What is shown is rendered at
+// once, because that is all a message has to be remembered for; of a message that nobody could join, it is not.
 type sideReader struct {
 	*joinSide
 	decoder Decoder
@@ -76,7 +76,10 @@ type sideReader struct {
 }
 
 func newSideReader(s *joinSide, rowMax int) *sideReader {
-	return &sideReader{joinSide: s, rowMax: rowMax, decoder: s.format.NewDecoder(s.fields.paths), values: make([]Value, len(s.fields.paths))}
+	return &sideReader{
+		joinSide: s, rowMax: rowMax, decoder: s.format.NewDecoder(s.fields.paths),
+		values: make([]Value, len(s.fields.paths)),
+	}
 }
 
 // read takes a message, or says why it is skipped.

@@ -49,10 +49,15 @@ func TestJoinAnswers(t *testing.T) {
 			"the example of the contract",
 			`"on":{"left_keys":["user_id"],"right_keys":["user_id"]},"join":{"type":"inner"},"window":{"size_ms":5000,"allowed_lateness_ms":1000,"ts_field":"ts"},
 			"emit":{"left_fields":["id","amount"],"right_fields":["status"],"max_rows":1000,"missing_as":"null"},"dedupe_once":true`,
-			[]string{`{"user_id":7,"id":1,"amount":41.5,"ts":1000}`, `{"user_id":7,"id":2,"ts":1500}`, `{"user_id":8,"id":3,"ts":9000}`},
+			[]string{
+				`{"user_id":7,"id":1,"amount":41.5,"ts":1000}`, `{"user_id":7,"id":2,"ts":1500}`,
+				`{"user_id":8,"id":3,"ts":9000}`,
+			},
 			[]string{`{"user_id":7.0,"status":"paid","ts":1400}`},
-			`{"key":"7","keys":["7"],"left_ts_ms":1500,"right_ts_ms":1400,"left":{"id":2,"amount":null},"right":{"status":"paid"}}`,
-			`"left_scanned":3,"right_scanned":1,"left_skipped":0,"right_skipped":0,"rows":1,"outer_left":0,"outer_right":0,"late_left":0,"late_right":0,"watermark_ms":400,"dedupe_once":true`,
+			`{"key":"7","keys":["7"],"left_ts_ms":1500,"right_ts_ms":1400,"left":{"id":2,"amount":null},` +
+				`"right":{"status":"paid"}}`,
+			`"left_scanned":3,"right_scanned":1,"left_skipped":0,"right_skipped":0,"rows":1,"outer_left":0,` +
+				`"outer_right":0,"late_left":0,"late_right":0,"watermark_ms":400,"dedupe_once":true`,
 		},
 		{
 			"nobody on the other side",
@@ -60,40 +65,51 @@ func TestJoinAnswers(t *testing.T) {
 			[]string{`{"k":"a"}`, `{"k":null}`, `{}`, `{"k":["a"]}`},
 			nil,
 			`{"key":"a","keys":["a"],"left_ts_ms":1000,"right_ts_ms":null,"left":{"k":"a"},"right":null}` + "\n" +
-				`{"key":"null","keys":[null],"left_ts_ms":1000,"right_ts_ms":null,"left":{"k":null},"right":null}` + "\n" +
+				`{"key":"null","keys":[null],"left_ts_ms":1000,"right_ts_ms":null,"left":{"k":null},"right":null}` +
+				"\n" +
 				`{"key":"null","keys":[null],"left_ts_ms":1000,"right_ts_ms":null,"left":{},"right":null}` + "\n" +
-				`{"key":"[\"a\"]","keys":["[\"a\"]"],"left_ts_ms":1000,"right_ts_ms":null,"left":{"k":["a"]},"right":null}`,
+				`{"key":"[\"a\"]","keys":["[\"a\"]"],` +
+				`"left_ts_ms":1000,"right_ts_ms":null,"left":{"k":["a"]},"right":null}`,
 			``,
 		},
 		{
 			"missing as empty, several keys, other names on the right",
-			`"on":{"left_keys":["a","b.c"],"right_keys":["x","y"]},"join":{"type":"full"},"emit":{"left_fields":["a","z"],"right_fields":["z"],"missing_as":"empty"}`,
+			`"on":{"left_keys":["a","b.c"],"right_keys":["x","y"]},"join":{"type":"full"},` +
+				`"emit":{"left_fields":["a","z"],"right_fields":["z"],"missing_as":"empty"}`,
 			[]string{`{"a":"p|q","b":{"c":true}}`, `{"a":1,"b":{}}`},
 			[]string{`{"x":"p|q","y":true,"z":1}`, `{"x":"p|q","y":false}`},
-			`{"key":"p|q|true","keys":["p|q","true"],"left_ts_ms":1000,"right_ts_ms":1000,"left":{"a":"p|q"},"right":{"z":1}}` + "\n" +
-				`{"key":"1|null","keys":["1",null],"left_ts_ms":1000,"right_ts_ms":null,"left":{"a":1},"right":{}}` + "\n" +
+			`{"key":"p|q|true","keys":["p|q","true"],"left_ts_ms":1000,"right_ts_ms":1000,"left":{"a":"p|q"},` +
+				`"right":{"z":1}}` + "\n" +
+				`{"key":"1|null","keys":["1",null],"left_ts_ms":1000,"right_ts_ms":null,"left":{"a":1},"right":{}}` +
+				"\n" +
 				`{"key":"p|q|false","keys":["p|q","false"],"left_ts_ms":null,"right_ts_ms":1000,"left":{},"right":{}}`,
 			``,
 		},
 		{
 			"the window's edge, and rows by time",
-			`"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":100,"allowed_lateness_ms":500},"emit":{"left_fields":["ts"],"right_fields":["ts"]}`,
+			`"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":100,"allowed_lateness_ms":500},` +
+				`"emit":{"left_fields":["ts"],"right_fields":["ts"]}`,
 			[]string{`{"k":1,"ts":1200}`, `{"k":1,"ts":1000}`},
 			[]string{`{"k":1,"ts":1100}`, `{"k":1,"ts":1301}`, `{"k":1,"ts":899}`},
-			`{"key":"1","keys":["1"],"left_ts_ms":1000,"right_ts_ms":1100,"left":{"ts":1000},"right":{"ts":1100}}` + "\n" +
+			`{"key":"1","keys":["1"],"left_ts_ms":1000,"right_ts_ms":1100,"left":{"ts":1000},"right":{"ts":1100}}` +
+				"\n" +
 				`{"key":"1","keys":["1"],"left_ts_ms":1200,"right_ts_ms":1100,"left":{"ts":1200},"right":{"ts":1100}}`,
 			``,
 		},
 		{
 			"times of a side's own, and messages that have none",
-			`"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":10,"allowed_lateness_ms":3000,"left_ts_field":"at","right_ts_field":"when"},"join":{"type":"full"},"emit":{"left_fields":["k"],"right_fields":["k"]}`,
+			`"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":10,"allowed_lateness_ms":3000,` +
+				`"left_ts_field":"at","right_ts_field":"when"},"join":{"type":"full"},"emit":{"left_fields":["k"],` +
+				`"right_fields":["k"]}`,
 			[]string{`{"k":1,"at":"1970-01-01T00:00:02Z"}`, `{"k":1,"at":"yesterday"}`, `{"k":1}`, `{"k":1`, `"at"`},
 			[]string{`{"k":1,"when":2009.9}`, `{"k":1,"when":-5}`, `{"k":1,"when":9e15}`},
 			`{"key":"1","keys":["1"],"left_ts_ms":null,"right_ts_ms":-5,"left":null,"right":{"k":1}}` + "\n" +
 				`{"key":"1","keys":["1"],"left_ts_ms":2000,"right_ts_ms":2009,"left":{"k":1},"right":{"k":1}}`,
-			`"left_scanned":5,"right_scanned":3,"left_skipped":4,"right_skipped":1,"rows":2,"outer_left":0,"outer_right":1,"late_left":0,"late_right":0,` +
+			`"left_scanned":5,"right_scanned":3,"left_skipped":4,"right_skipped":1,"rows":2,"outer_left":0,` +
+				`"outer_right":1,"late_left":0,"late_right":0,` +
 				`"left_first_skipped":{"partition":0,"offset":1,"reason":"` + errNotATime.Error() + `"},` +
-				`"right_first_skipped":{"partition":0,"offset":2,"reason":"` + errNotATime.Error() + `"},"watermark_ms":-1000,"dedupe_once":false`,
+				`"right_first_skipped":{"partition":0,"offset":2,"reason":"` + errNotATime.Error() +
+				`"},"watermark_ms":-1000,"dedupe_once":false`,
 		},
 	} {
 		right := runJoin(t, "{"+joinSources+","+c.settings+"}", joinStream(c.left...), joinStream(c.right...))
@@ -123,14 +139,16 @@ func TestJoinPoisonedStreams(t *testing.T) {
 	deep := strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)
 	large := `{"k":1,"text":"` + strings.Repeat("x", 10<<20) + `"}`
 	poison := []string{``, `{`, `{"k":1}}`, "\x00", deep, large, `{"k":1,"a":` + deep + `}`, `{"k":1}`}
-	result := runJoin(t, "{"+joinSources+`,"on":{"left_key":"k","right_key":"k"},"join":{"type":"full"},"emit":{"left_fields":["k"],"right_fields":["k"]}}`,
+	result := runJoin(t, "{"+joinSources+`,"on":{"left_key":"k","right_key":"k"},"join":{"type":"full"},`+
+		`"emit":{"left_fields":["k"],"right_fields":["k"]}}`,
 		joinStream(poison...), joinStream(poison...))
 	if len(result.order) != 4 || result.Left.Skipped != 6 || result.Right.Skipped != 6 {
 		t.Errorf("%d rows, %d and %d skipped", len(result.order), result.Left.Skipped, result.Right.Skipped)
 	}
 }
 
-// TestJoinOfOneHotKey has all messages of one key in one window: a hundred million pairs, of which the limits let through what they do.
+// TestJoinOfOneHotKey has all messages of one key in one window: a hundred million pairs, of which the limits let
+// through what they do.
 func TestJoinOfOneHotKey(t *testing.T) {
 	const n = 10_000
 	hot := func(yield func(*Message) bool) {
@@ -144,7 +162,8 @@ func TestJoinOfOneHotKey(t *testing.T) {
 	j := mustJoin(t, fmt.Sprintf(request, ""))
 	j.sides[0].limit, j.sides[1].limit = n, n
 	result, err := j.Run(Limits{}, hot, hot)
-	if err != nil || result.TruncatedBy != "rows" || len(result.order) != n*result.Left.Scanned || result.Left.Scanned < 5 {
+	if err != nil || result.TruncatedBy != "rows" || len(result.order) != n*result.Left.Scanned ||
+		result.Left.Scanned < 5 {
 		t.Errorf("%v, %s after %d messages, %d rows", err, result.TruncatedBy, result.Left.Scanned, len(result.order))
 	}
 	asked := 0
@@ -165,7 +184,8 @@ func TestJoinOfOneHotKey(t *testing.T) {
 	}
 }
 
-// TestJoinSurvivesATimeOfTheFarFuture has one message on the left whose clock is wrong. It must not make the others late.
+// TestJoinSurvivesATimeOfTheFarFuture has one message on the left whose clock is wrong. It must not make the others
+// late.
 func TestJoinSurvivesATimeOfTheFarFuture(t *testing.T) {
 	side := func(wrong int) iter.Seq[*Message] {
 		return func(yield func(*Message) bool) {
@@ -188,8 +208,8 @@ func TestJoinSurvivesATimeOfTheFarFuture(t *testing.T) {
 	}
 }
 
-// TestJoinOfALongChain has each message prefer the next one to the one before, over the whole stream, so that who joins the first hangs on the last.
-// Whoever waits is asked about it all the while.
+// TestJoinOfALongChain has each message prefer the next one to the one before, over the whole stream, so that who joins
+// the first hangs on the last. Whoever waits is asked about it all the while.
 func TestJoinOfALongChain(t *testing.T) {
 	const n = 600
 	side := func(odd int) iter.Seq[*Message] {
@@ -238,7 +258,8 @@ func TestJoinMemory(t *testing.T) {
 		}
 	}
 	for size, by := range map[int]string{100: "", 100_000: "memory"} {
-		j := mustJoin(t, fmt.Sprintf("{"+joinSources+`,"on":{"left_key":"k","right_key":"text"},"window":{"size_ms":%d}}`, size))
+		j := mustJoin(t,
+			fmt.Sprintf("{"+joinSources+`,"on":{"left_key":"k","right_key":"text"},"window":{"size_ms":%d}}`, size))
 		j.sides[0].limit, j.sides[1].limit = 20_000, 20_000
 		result, err := j.Run(Limits{StateBytes: 1 << 20}, many, many)
 		if err != nil || result.TruncatedBy != by {
@@ -258,15 +279,27 @@ func TestParseJoinRefuses(t *testing.T) {
 		{`{"left":{"topic":"l"},` + on + `}`, "bad_query", "right.topic is missing"},
 		{`{` + joinSources + `}`, "bad_query", "on.left_keys is missing"},
 		{`{` + joinSources + `,"on":{"left_key":"a"}}`, "bad_query", "on.right_keys is missing"},
-		{`{` + joinSources + `,"on":{"left_key":"a","left_keys":["a"],"right_key":"b"}}`, "bad_query", "on.left_key cannot be given besides left_keys"},
-		{`{` + joinSources + `,"on":{"left_keys":["a","b"],"right_keys":["a"]}}`, "bad_query", "on.right_keys has to have as many"},
+		{
+			`{` + joinSources + `,"on":{"left_key":"a","left_keys":["a"],"right_key":"b"}}`, "bad_query",
+			"on.left_key cannot be given besides left_keys",
+		},
+		{
+			`{` + joinSources + `,"on":{"left_keys":["a","b"],"right_keys":["a"]}}`, "bad_query",
+			"on.right_keys has to have as many",
+		},
 		{`{` + joinSources + `,"on":{"left_keys":["a",".b"],"right_keys":["a","b"]}}`, "bad_query", "on.left_keys[1]"},
 		{`{` + joinSources + `,"on":{"left_key":"a","right_key":""}}`, "bad_query", "on.right_key is"},
-		{`{` + joinSources + `,"on":{"left_keys":[` + strings.Repeat(`"a",`, 16) + `"a"],"right_keys":["a"]}}`, "bad_query", "more than 16"},
+		{
+			`{` + joinSources + `,"on":{"left_keys":[` + strings.Repeat(`"a",`, 16) + `"a"],"right_keys":["a"]}}`,
+			"bad_query", "more than 16",
+		},
 		{`{` + joinSources + `,` + on + `,"join":{"type":"outer"}}`, "bad_query", `join.type is "outer"`},
 		{`{` + joinSources + `,` + on + `,"join":{"Type":"left"}}`, "unknown_field", "join.Type"},
 		{`{` + joinSources + `,` + on + `,"window":{"size_ms":-1}}`, "bad_query", "window.size_ms"},
-		{`{` + joinSources + `,` + on + `,"window":{"allowed_lateness_ms":1e3}}`, "bad_query", "window.allowed_lateness_ms"},
+		{
+			`{` + joinSources + `,` + on + `,"window":{"allowed_lateness_ms":1e3}}`, "bad_query",
+			"window.allowed_lateness_ms",
+		},
 		{`{` + joinSources + `,` + on + `,"window":{"ts_field":"a..b"}}`, "bad_query", "window.ts_field"},
 		{`{` + joinSources + `,` + on + `,"window":{"left_ts_field":""}}`, "bad_query", "window.left_ts_field"},
 		{`{` + joinSources + `,` + on + `,"emit":{"max_rows":0}}`, "bad_query", "emit.max_rows"},
@@ -277,8 +310,14 @@ func TestParseJoinRefuses(t *testing.T) {
 		{`{` + joinSources + `,` + on + `,"dedupe":{"mode":"none"},"dedupe_once":true}`, "bad_query", "dedupe.mode"},
 		{`{` + joinSources + `,` + on + `,"dedupe_once":1}`, "bad_query", "dedupe_once"},
 		{`{"left":{"topic":"l","limit":-1},"right":{"topic":"r"},` + on + `}`, "bad_query", "left.limit"},
-		{`{"left":{"topic":"l"},"right":{"topic":"r","decode":{"type":"xml"}},` + on + `}`, "bad_query", "right.decode.type"},
-		{`{"left":{"topic":"l"},"right":{"topic":"r","decode":{"field_aliases":{"a":["."]}}},` + on + `}`, "bad_query", "right.decode.field_aliases.a[0]"},
+		{
+			`{"left":{"topic":"l"},"right":{"topic":"r","decode":{"type":"xml"}},` + on + `}`, "bad_query",
+			"right.decode.type",
+		},
+		{
+			`{"left":{"topic":"l"},"right":{"topic":"r","decode":{"field_aliases":{"a":["."]}}},` + on + `}`,
+			"bad_query", "right.decode.field_aliases.a[0]",
+		},
 	} {
 		_, err := ParseJoin([]byte(c.body))
 		var bad *RequestError
@@ -291,7 +330,8 @@ func TestParseJoinRefuses(t *testing.T) {
 // TestParseJoinDefaults is what a request says that says as little as it may.
 func TestParseJoinDefaults(t *testing.T) {
 	j := mustJoin(t, `{`+joinSources+`,"on":{"left_key":"a","right_key":"b"}}`)
-	if j.sizeMs != 60_000 || j.latenessMs != 0 || j.rows != 200 || j.once || j.outer != [2]bool{} || j.sides[0].limit != scanMax || j.sides[1].limit != scanMax {
+	if j.sizeMs != 60_000 || j.latenessMs != 0 || j.rows != 200 || j.once || j.outer != [2]bool{} ||
+		j.sides[0].limit != scanMax || j.sides[1].limit != scanMax {
 		t.Errorf("%+v", j)
 	}
 	if j := mustJoin(t, `{`+joinSources+`,"on":{"left_key":"a","right_key":"b"},"dedupe":{"mode":"once"}}`); !j.once {
@@ -318,7 +358,8 @@ func FuzzParseJoin(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		result, err := j.Run(Limits{}, joinStream(`{"a":1,"b":1}`, `{"a":{"b":2},"b":3}`, `{`), joinStream(`{"a":1,"b":1}`, `{"a":2,"b":"2020-01-01T00:00:00Z"}`))
+		result, err := j.Run(Limits{}, joinStream(`{"a":1,"b":1}`, `{"a":{"b":2},"b":3}`, `{`),
+			joinStream(`{"a":1,"b":1}`, `{"a":2,"b":"2020-01-01T00:00:00Z"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -328,9 +369,10 @@ func FuzzParseJoin(f *testing.F) {
 	})
 }
 
-// FuzzJoinRestore wants an error, or an operator that goes on and can be put away again.
+// FuzzJoinRestore wants an error, or an operator that goes on and can be saved again.
 func FuzzJoinRestore(f *testing.F) {
-	request := `{` + joinSources + `,"on":{"left_key":"k","right_key":"k"},"join":{"type":"full"},"window":{"size_ms":50},"emit":{"left_fields":["k"],"right_fields":["k"]}%s}`
+	request := `{` + joinSources + `,"on":{"left_key":"k","right_key":"k"},"join":{"type":"full"},` +
+		`"window":{"size_ms":50},"emit":{"left_fields":["k"],"right_fields":["k"]}%s}`
 	for _, more := range []string{"", `,"dedupe_once":true`} {
 		o := mustOperator(f, mustJoin(f, fmt.Sprintf(request, more)))
 		f.Add(o.AppendState(nil), more != "")
@@ -375,7 +417,8 @@ func TestJoinOperatorRefuses(t *testing.T) {
 	request := `{` + joinSources + `,"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":%d}}`
 	o := mustOperator(t, mustJoin(t, fmt.Sprintf(request, 50)))
 	for i := range 10 {
-		if err := o.Push(i%2, &Message{Offset: uint64(i), TimeMs: 1000, Value: []byte(`{"k":1}`)}, func(Row) {}); err != nil {
+		if err := o.Push(i%2, &Message{Offset: uint64(i), TimeMs: 1000, Value: []byte(`{"k":1}`)},
+			func(Row) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -411,13 +454,16 @@ func TestJoinOperatorRefuses(t *testing.T) {
 	}
 }
 
-// TestJoinOperatorSettlesInPieces has a jump of time settle more than one message should have to give; the rest comes with those after it.
+// TestJoinOperatorSettlesInPieces has a jump of time settle more than one message should have to give; the rest comes
+// with those after it.
 func TestJoinOperatorSettlesInPieces(t *testing.T) {
-	o := mustOperator(t, mustJoin(t, `{`+joinSources+`,"on":{"left_key":"k","right_key":"k"},"join":{"type":"left"},"window":{"size_ms":10}}`))
+	o := mustOperator(t, mustJoin(t,
+		`{`+joinSources+`,"on":{"left_key":"k","right_key":"k"},"join":{"type":"left"},"window":{"size_ms":10}}`))
 	const n = 3000
 	push := func(side, i int, at uint64) (rows int) {
 		bytes := 0
-		err := o.Push(side, &Message{Offset: uint64(i), TimeMs: at, Value: fmt.Appendf(nil, `{"k":%d,"text":"%01000d"}`, i, i)}, func(r Row) {
+		err := o.Push(side, &Message{Offset: uint64(i), TimeMs: at, Value: fmt.Appendf(nil, `{"k":%d,"text":"%01000d"}`,
+			i, i)}, func(r Row) {
 			rows++
 			bytes += len(r.JSON)
 		})
@@ -441,7 +487,8 @@ func TestJoinOperatorSettlesInPieces(t *testing.T) {
 	}
 }
 
-// TestJoinOperatorCounts: what was late or did not decode is counted, also across a restart; a state of the first version has no counts.
+// TestJoinOperatorCounts: what was late or did not decode is counted, also across a restart; a state of the first
+// version has no counts.
 func TestJoinOperatorCounts(t *testing.T) {
 	j := mustJoin(t, `{`+joinSources+`,"on":{"left_key":"k","right_key":"k"},"window":{"size_ms":50}}`)
 	o := mustOperator(t, j)

@@ -16,20 +16,23 @@ func (jsonFormat) NewDecoder(paths []Path) Decoder {
 	return &jsonDecoder{root: NewPathTree(paths)}
 }
 
-// jsonDecoder is the hottest code of a query: one pass validates the whole message, accepting what encoding/json accepts, and picks up what the paths lead to.
+// jsonDecoder is the hottest code of a query: one pass validates the whole message, accepting what encoding/json
+// accepts, and picks up what the paths lead to.
 //
-// The paths are a tree of names. Where a member's name is in the tree, the walk goes inside with that node; any other value is skipped,
-// which is to say checked. Nothing is built and, once the buffers have grown, nothing is allocated: strings without escapes are slices of the
-// message, others are decoded into one buffer, numbers are read where they stand.
+// The paths are a tree of names. Where a member's name is in the tree, the walk goes inside with that node; any other
+// value is skipped, which is to say checked. Nothing is built and, once the buffers have grown, nothing is allocated:
+// strings without escapes are slices of the message, others are decoded into one buffer, numbers are read where they
+// stand.
 //
 //	paths a.b, a.c, tags.0      (root) ── a ─┬─ b → 0
 //	                                   │     └─ c → 1
 //	                                   └─ tags ─ 0 → 2
 //
-// Of a member that is there twice the last one counts, as for encoding/json (see Finds). Bytes that are not UTF-8 compare as they are stored, and are shown as U+FFFD.
+// Of a member that is there twice the last one counts, as for encoding/json (see Finds). Bytes that are not UTF-8
+// compare as they are stored, and are shown as U+FFFD.
 //
-// Rejected, by measurement (docs/decisions/0013-json-on-the-query-path.md): libraries that look for one path at a time, that
-// build a tree first, or that do not check what they pass over.
+// Rejected, by measurement (docs/decisions/0013-json-on-the-query-path.md): libraries that look for one path at a time,
+// that build a tree first, or that do not check what they pass over.
 type jsonDecoder struct {
 	root    *PathTree
 	scan    jsonscan.Scanner
@@ -56,8 +59,8 @@ func (d *jsonDecoder) AppendJSON(dst []byte, _ int) []byte { return appendText(d
 // Work implements Decoder.
 func (d *jsonDecoder) Work() int { return 0 }
 
-// value reads the value at i, inside of so many arrays and objects; n, if not nil, is what is wanted of it. It returns the index behind
-// it, -1 if it is malformed. It calls itself no deeper than the paths are long.
+// value reads the value at i, inside of so many arrays and objects; n, if not nil, is what is wanted of it. It returns
+// the index behind it, -1 if it is malformed. It calls itself no deeper than the paths are long.
 func (d *jsonDecoder) value(b []byte, i int, n *PathTree, depth int) int {
 	if n == nil || i < 0 || i >= len(b) {
 		return d.scan.SkipInside(b, i, depth)

@@ -51,18 +51,36 @@ func TestJSONDecoderFindsFields(t *testing.T) {
 		want           []string
 	}{
 		{`{"a":1,"b":"x"}`, "a,b,c", []string{show(Int, "1"), show(String, `"x"`), missing}},
-		{" {\n\"a\" : 1 , \"b\" :\t[ 1 , 2 ] } ", "a,b,b.1,b.2", []string{show(Int, "1"), show(JSON, "[ 1 , 2 ]"), show(Int, "2"), missing}},
-		{`{"a":{"b":{"c":true}}}`, "a.b.c,a.b,a,a.c", []string{show(Bool, "true"), show(JSON, `{"c":true}`), show(JSON, `{"b":{"c":true}}`), missing}},
+		{
+			" {\n\"a\" : 1 , \"b\" :\t[ 1 , 2 ] } ", "a,b,b.1,b.2",
+			[]string{show(Int, "1"), show(JSON, "[ 1 , 2 ]"), show(Int, "2"), missing},
+		},
+		{
+			`{"a":{"b":{"c":true}}}`, "a.b.c,a.b,a,a.c",
+			[]string{show(Bool, "true"), show(JSON, `{"c":true}`), show(JSON, `{"b":{"c":true}}`), missing},
+		},
 		{`{"a":null,"b":false}`, "a,b,a.b", []string{show(Null, "null"), show(Bool, "false"), missing}},
 		{`{"a":1,"a":2}`, "a", []string{show(Int, "2")}},
 		{`{"a":{"b":1},"a":{"c":2}}`, "a.b,a.c", []string{missing, show(Int, "2")}},
 		{`{"a":{"b":1},"a":7}`, "a.b,a", []string{missing, show(Int, "7")}},
-		{`{"a":[{"b":1},{"b":2}]}`, "a.0.b,a.1.b,a.01.b,a.-1,a.2", []string{show(Int, "1"), show(Int, "2"), missing, missing, missing}},
+		{
+			`{"a":[{"b":1},{"b":2}]}`, "a.0.b,a.1.b,a.01.b,a.-1,a.2",
+			[]string{show(Int, "1"), show(Int, "2"), missing, missing, missing},
+		},
 		{`{"a":{"0":"member"}}`, "a.0", []string{show(String, `"member"`)}},
 		{`[{"x":1},2]`, "0.x,1", []string{show(Int, "1"), show(Int, "2")}},
-		{`{"\u0061\n":"\u00e9\ud83d\ude00\ud800x\"\\\/\b\f\n\r\t"}`, "a\n", []string{show(String, `"é😀`+"\uFFFD"+`x\"\\/\u0008\u000c\n\r\t"`)}},
-		{`{"a":"\ud800\u0041\udc00","b":"\ud83d\ud83d\ude00"}`, "a,b", []string{show(String, "\"\uFFFDA\uFFFD\""), show(String, "\"\uFFFD😀\"")}},
-		{`{"a":"one\n","b":"two\n","\u0063":"three\n"}`, "a,b,c", []string{show(String, `"one\n"`), show(String, `"two\n"`), show(String, `"three\n"`)}},
+		{
+			`{"\u0061\n":"\u00e9\ud83d\ude00\ud800x\"\\\/\b\f\n\r\t"}`, "a\n",
+			[]string{show(String, `"é😀`+"\uFFFD"+`x\"\\/\u0008\u000c\n\r\t"`)},
+		},
+		{
+			`{"a":"\ud800\u0041\udc00","b":"\ud83d\ud83d\ude00"}`, "a,b",
+			[]string{show(String, "\"\uFFFDA\uFFFD\""), show(String, "\"\uFFFD😀\"")},
+		},
+		{
+			`{"a":"one\n","b":"two\n","\u0063":"three\n"}`, "a,b,c",
+			[]string{show(String, `"one\n"`), show(String, `"two\n"`), show(String, `"three\n"`)},
+		},
 		{`{"a.b":1,"a\\b":2}`, `a\.b,a\\b`, []string{show(Int, "1"), show(Int, "2")}},
 		{`{"a":1}`, "a,a", []string{show(Int, "1"), show(Int, "1")}},
 		{`{"":{"a":1}}`, "a", []string{missing}},
@@ -127,7 +145,8 @@ func TestJSONDecoderShowsTheMessage(t *testing.T) {
 // A decoder is used for millions of messages: it allocates for none of them.
 func TestJSONDecoderAllocatesNothing(t *testing.T) {
 	d := JSONFormat().NewDecoder(parsePaths(t, "user.name", "amount", "tags.1", "ratio", "user"))
-	b := []byte(`{"user":{"name":"a\tb","\u0069d":1},"amount":123456789012,"ratio":0.125,"tags":["x","y"],"rest":{"deep":[1,2,3]}}`)
+	b := []byte(`{"user":{"name":"a\tb","\u0069d":1},"amount":123456789012,"ratio":0.125,"tags":["x","y"],` +
+		`"rest":{"deep":[1,2,3]}}`)
 	dst := make([]Value, 5)
 	if n := testing.AllocsPerRun(100, func() {
 		if err := d.Decode(b, dst); err != nil {
@@ -138,10 +157,12 @@ func TestJSONDecoderAllocatesNothing(t *testing.T) {
 	}
 }
 
-// FuzzJSONDecoder compares with encoding/json: what is taken, and every path of up to three of the names that the message has.
+// FuzzJSONDecoder compares with encoding/json: what is taken, and every path of up to three of the names that the
+// message has.
 func FuzzJSONDecoder(f *testing.F) {
 	for _, s := range []string{
-		`{"a":{"b":1,"a":"x"},"b":[1,{"a":2.5}],"c":null}`, `{"a":1,"a":{"b":true}}`, `[[["x"]]]`, `{"\u0061":"\ud83d\ude00"}`, `{"a":18446744073709551616}`, `{"a":`,
+		`{"a":{"b":1,"a":"x"},"b":[1,{"a":2.5}],"c":null}`, `{"a":1,"a":{"b":true}}`, `[[["x"]]]`,
+		`{"\u0061":"\ud83d\ude00"}`, `{"a":18446744073709551616}`, `{"a":`,
 	} {
 		f.Add([]byte(s), "a.b")
 	}
@@ -238,7 +259,8 @@ func sameNumber(got Value, text string) bool {
 }
 
 func BenchmarkJSONDecoder(b *testing.B) {
-	message := []byte(`{"id":1234567,"user":{"id":"user-000042","country":"DE"},"amount":125.75,"ts":1712345678901,"status":"paid","tags":["web","promo"],` +
+	message := []byte(`{"id":1234567,"user":{"id":"user-000042","country":"DE"},` +
+		`"amount":125.75,"ts":1712345678901,"status":"paid","tags":["web","promo"],` +
 		`"note":"lorem ipsum dolor sit amet consectetur","ok":true}`)
 	d := JSONFormat().NewDecoder(parsePaths(b, "user.country", "amount", "ts"))
 	dst := make([]Value, 3)

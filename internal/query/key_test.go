@@ -29,11 +29,11 @@ var storedValues = map[string]struct {
 var storedWindows = map[string]string{"tumbling": `"size_ms":10`, "session": `"type":"session","gap_ms":10`}
 
 // pipelineOver finds v in every message.
-func pipelineOver(t *testing.T, window string, v Value) *forGood {
+func pipelineOver(t *testing.T, window string, v Value) *continuous {
 	q := compiled(t, `"window":{`+window+`},"aggregate":{"group_by":["v"],`+
 		`"measures":[{"op":"count"},{"op":"sum","field":"v"},{"op":"max","field":"v"}]}`)
 	q.format = fixedFormat{[]Value{v}}
-	return runForGood(t, q)
+	return runContinuous(t, q)
 }
 
 func restoreReleased(t *testing.T, op Operator, name string) {

@@ -19,8 +19,8 @@ const (
 	keyFieldsMax     = 16            // fields of a join's key
 	offsetsMax       = 1024          // partitions in source.offsets: as many as a topic has
 	scanMax          = 1 << 53       // messages that a query looks at: all there are
-	rowBytesMax      = 16 << 20      // bytes of a row that a query that runs for good gives out
-	openBytesMax     = 256 << 20     // memory of its open windows. Pipelines allow much less when these are put away, but a burst may be over by then
+	rowBytesMax      = 16 << 20      // bytes of a row that a continuous query gives out
+	openBytesMax     = 256 << 20     // memory of its open windows: more than can be saved, to let a burst pass
 	closingKept      = 1024          // entries of windows that are gone, which are kept until their time comes
 	rowsMax          = 100_000       // emit_rows
 	windowsPerMax    = 1000          // hopping windows that cover one instant
@@ -29,8 +29,8 @@ const (
 	firstLookedBytes = 64 << 20      // bytes that a filter looks through before the first of them
 	windowMsMax      = 36525 * 864e5 // a hundred years: size_ms, gap_ms, allowed_lateness_ms
 
-	// timeMsMax is the range of usable times around 1970, in milliseconds: that of ECMAScript's Date. Windows around such times
-	// do not overflow.
+	// timeMsMax is the range of usable times around 1970, in milliseconds: that of ECMAScript's Date. Windows around
+	// such times do not overflow.
 	timeMsMax = 8_640_000_000_000_000
 )
 
@@ -40,10 +40,10 @@ const (
 	joinRowsDefault   = 200    // emit.max_rows
 
 	joinProgressMessages = 16                                   // messages whose times say how far a side is
-	joinDueKept          = 1024                                 // messages that have left, but are remembered until their time comes
+	joinDueKept          = 1024                                 // messages that have left but are still in the heap
 	joinArenaKept        = 2 * arenaSparesMax * arenaChunkBytes // bytes that messages may hold besides twice their own
 
-	pushedBytesMax     = 8 << 20  // bytes of rows that one message may give to a join that runs for good
+	pushedBytesMax     = 8 << 20  // bytes of rows that one message may give to a continuous join
 	settledBytesEnough = 1 << 20  // bytes of rows after which that join leaves messages to be settled later
 	operatorBytesMax   = 16 << 20 // bytes of what it remembers
 )

@@ -84,7 +84,8 @@ func readConstant(text []byte) (constant, error) {
 	return c, nil
 }
 
-// scalarValue reads one JSON value that is valid. Arrays and objects are taken as they are; strings are copied if they have escapes.
+// scalarValue reads one JSON value that is valid. Arrays and objects are taken as they are; strings are copied if they
+// have escapes.
 func scalarValue(text []byte) Value {
 	if text[0] == '"' {
 		return StringValue(unquoted(text))

@@ -119,7 +119,8 @@ func TestSumsAreExact(t *testing.T) {
 	}
 }
 
-// Fractions of all sizes: the sum is at most a unit in the last place from the true one, where adding them up would lose all digits.
+// Fractions of all sizes: the sum is at most a unit in the last place from the true one, where adding them up would
+// lose all digits.
 func TestSumsOfFractionsAreCompensated(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -141,8 +142,11 @@ func TestSumsOfFractionsAreCompensated(t *testing.T) {
 
 // What is kept of messages does not change with them, also where windows share it.
 func TestBestIsKept(t *testing.T) {
-	for _, window := range []string{`"size_ms":1000`, `"type":"hopping","size_ms":100,"advance_ms":10`, `"type":"session","gap_ms":1000`} {
-		q := compiled(t, `"window":{`+window+`},"aggregate":{"measures":[{"op":"min","field":"s"},{"op":"max","field":"s"},{"op":"max","field":"s","as":"again"}]}`)
+	for _, window := range []string{
+		`"size_ms":1000`, `"type":"hopping","size_ms":100,"advance_ms":10`, `"type":"session","gap_ms":1000`,
+	} {
+		q := compiled(t, `"window":{`+window+`},"aggregate":{"measures":[{"op":"min","field":"s"},`+
+			`{"op":"max","field":"s"},{"op":"max","field":"s","as":"again"}]}`)
 		buffer := make([]byte, 0, 100)
 		r, err := q.Run(Limits{}, func(yield func(*Message) bool) {
 			for i := range 100 {

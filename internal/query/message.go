@@ -27,15 +27,16 @@ type Format interface {
 
 // Decoder finds fields in messages. One belongs to one goroutine.
 type Decoder interface {
-	// Decode sets dst[i] to what the i-th path leads to, Missing where it leads nowhere. The whole message is checked, also where
-	// no path leads. dst has a place for each path; what is put there is valid as long as b is not changed, and until the next call.
-	// The error wraps ErrUndecodable and says why.
+	// Decode sets dst[i] to what the i-th path leads to, Missing where it leads nowhere. The whole message is checked,
+	// also where no path leads. dst has a place for each path; what is put there is valid as long as b is not changed,
+	// and until the next call. The error wraps ErrUndecodable and says why.
 	Decode(b []byte, dst []Value) error
-	// AppendJSON appends the whole message that Decode was given last, and took, as JSON. A few bytes may stand for gigabytes of it, so
-	// it stops soon after it has appended more than most bytes; what it has appended then is of no use.
+	// AppendJSON appends the whole message that Decode was given last, and took, as JSON. A few bytes may stand for
+	// gigabytes of it, so it stops soon after it has appended more than most bytes; what it has appended then is of no
+	// use.
 	AppendJSON(dst []byte, most int) []byte
-	// Work is what the last Decode did besides reading the message's bytes, counted in bytes that it could have read instead. Whoever has
-	// little time looks at the clock by that.
+	// Work is what the last Decode did besides reading the message's bytes, counted in bytes that it could have read
+	// instead. Whoever has little time looks at the clock by that.
 	Work() int
 }
 

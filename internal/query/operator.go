@@ -1,21 +1,23 @@
 package query
 
-// Operator is a query or join that runs for good, over messages as they come. It is deterministic: of the same messages in the same order
-// come the same rows, also where it was put away and restored in between.
+// Operator is a continuous query or join, over messages as they come. It is deterministic: of the same messages
+// in the same order come the same rows, also where it was saved and restored in between.
 type Operator interface {
-	// Push takes the next message of a source: 0, or of a join 0 for left and 1 for right. Rows that are final now are given to emit, which
-	// must copy what it keeps. An error is final: the operator cannot go on.
+	// Push takes the next message of a source: 0, or of a join 0 for left and 1 for right. Rows that are final now are
+	// given to emit, which must copy what it keeps. An error is final: the operator cannot go on.
 	Push(source int, m *Message, emit func(Row)) error
 	// AppendState encodes all that it remembers; what is empty needs no restoring.
 	AppendState(dst []byte) []byte
-	// Restore takes what AppendState made. Called first, if at all. An error: the state is of another operator, or damaged.
+	// Restore takes what AppendState made. Called first, if at all. An error: the state is of another operator, or
+	// damaged.
 	Restore(state []byte) error
 }
 
 // Paced is an Operator of two sources that remembers least when it chooses which to read.
 type Paced interface {
-	// Order returns the source to read first. The other one may be read where that has nothing at present, but only if both is true: else
-	// it is so far ahead that nothing can come of its messages before the first has some. It depends on what was pushed alone.
+	// Order returns the source to read first. The other one may be read where that has nothing at present, but only if
+	// both is true: else it is so far ahead that nothing can come of its messages before the first has some. It depends
+	// on what was pushed alone.
 	Order() (first int, both bool)
 }
 

@@ -7,7 +7,8 @@ import (
 
 // PathTree is a node of the tree, a name; the root has none. It belongs to one decoder.
 //
-// A format walks the message and the tree together, so a field is looked up once, however many paths lead through it. Many siblings are kept in a map, because a message may have millions of members.
+// A format walks the message and the tree together, so a field is looked up once, however many paths lead through it.
+// Many siblings are kept in a map, because a message may have millions of members.
 type PathTree struct {
 	Name     string
 	Index    int   // Name as an index of an array, -1 if it is none
@@ -93,8 +94,9 @@ func (n *PathTree) Element(index int) *PathTree {
 	return nil
 }
 
-// Finds are the values of a message that paths lead to. Of what is there twice the last one counts, with all that is inside, so what was found in the
-// first is forgotten. That costs no more than it did to find it, however many paths lead there: a message has millions of members.
+// Finds are the values of a message that paths lead to. Of what is there twice the last one counts, with all that is
+// inside, so what was found in the first is forgotten. That costs no more than it did to find it, however many paths
+// lead there: a message has millions of members.
 type Finds struct {
 	values  []Value
 	message uint64  // its number

@@ -20,13 +20,14 @@ var errState = errors.New("the state is damaged, or of another query")
 
 // queryOperator is a continuous query.
 //
-// Without measures every match is a row at once. With measures a window's row comes when the window closes: when the watermark, which is the latest
-// event time seen so far less allowed_lateness_ms, reaches its end. Every message that decodes moves the watermark, also one that the filter
-// does not want, so that a rare match does not wait for the next. A message of which all windows are closed is late: it is dropped and counted. A
-// session that is open takes what belongs to it, however old.
+// Without measures every match is a row at once. With measures a window's row comes when the window closes: when the
+// watermark, which is the latest event time seen so far less allowed_lateness_ms, reaches its end. Every message that
+// decodes moves the watermark, also one that the filter does not want, so that a rare match does not wait for the next.
+// A message of which all windows are closed is late: it is dropped and counted. A session that is open takes what
+// belongs to it, however old.
 //
-// Rows that close at once come by the end of their window, its start, the group. So the rows of tumbling and hopping windows come in the order
-// of a batch run.
+// Rows that close at once come by the end of their window, its start, the group. So the rows of tumbling and hopping
+// windows come in the order of a batch run.
 type queryOperator struct {
 	*evaluator
 	groups  *aggregation // nil: nothing is measured
@@ -124,7 +125,8 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	if err := o.advance(emit); err != nil || o.groups == nil || o.groups.memory <= openBytesMax {
 		return err
 	}
-	return fmt.Errorf("state too large: %d windows of groups are open, which take over %d bytes of memory", len(o.groups.cells)-len(o.groups.freeCells), openBytesMax)
+	return fmt.Errorf("state too large: %d windows of groups are open, which take over %d bytes of memory",
+		len(o.groups.cells)-len(o.groups.freeCells), openBytesMax)
 }
 
 // pass gives a match out as it is.
@@ -207,7 +209,8 @@ func (o *queryOperator) close(r rank, emit func(Row)) (err error) {
 // AppendState implements Operator.
 //
 //	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
-//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint | per measure: what it needs (measurestate.go)
+//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint |
+//	  per measure: what it needs (measurestate.go)
 //
 // Cells are ordered by start, then key, so that equal states are equal bytes.
 func (o *queryOperator) AppendState(b []byte) []byte {

@@ -12,24 +12,24 @@ import (
 	"testing"
 )
 
-// forGood is a query as it runs in a pipeline, with what it gave out.
-type forGood struct {
+// continuous is a query as it runs in a pipeline, with what it gave out.
+type continuous struct {
 	t    *testing.T
 	q    *Query
 	op   Operator
 	rows []Row
 }
 
-func runForGood(t *testing.T, q *Query) *forGood {
+func runContinuous(t *testing.T, q *Query) *continuous {
 	t.Helper()
 	op, err := q.Operator()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &forGood{t: t, q: q, op: op}
+	return &continuous{t: t, q: q, op: op}
 }
 
-func (f *forGood) push(m *Message) {
+func (f *continuous) push(m *Message) {
 	f.t.Helper()
 	// The operator may keep nothing of a message: it gets one that is spoiled afterwards.
 	once := *m
@@ -45,8 +45,8 @@ func (f *forGood) push(m *Message) {
 	}
 }
 
-// restart puts the operator away and takes it up again.
-func (f *forGood) restart() {
+// restart saves and restores the operator.
+func (f *continuous) restart() {
 	f.t.Helper()
 	state := f.op.AppendState([]byte("before"))[len("before"):]
 	again, err := f.q.Operator()
@@ -64,12 +64,13 @@ func (f *forGood) restart() {
 		f.t.Fatalf("a state that was restored is another:\n%x\n%x", kept, got)
 	}
 	if had, has := f.op.(*queryOperator).groups, again.(*queryOperator).groups; had != nil && had.memory != has.memory {
-		f.t.Fatalf("windows that take %d bytes take %d where they were restored: the limit depends on restarts", had.memory, has.memory)
+		f.t.Fatalf("windows that take %d bytes take %d where they were restored: the limit depends on restarts",
+			had.memory, has.memory)
 	}
 	f.op = again
 }
 
-func (f *forGood) text() []string {
+func (f *continuous) text() []string {
 	var lines []string
 	for _, r := range f.rows {
 		lines = append(lines, string(r.JSON))
@@ -98,7 +99,8 @@ func disordered(rng *rand.Rand, count, lateness int) (messages []*Message) {
 			now += rng.Int64N(60)
 		}
 		value := fmt.Sprintf(`{"ts":%d,"g":%s,"n":%s,"s":"%c"}`, now-rng.Int64N(int64(lateness)+1),
-			pick(rng, "1", "1.0", `"a"`, `"b"`, "null", `{"x":[1]}`, `2`), pick(rng, "1", "0.1", "1e300", "-1e300", "40071992547409931", `"7"`, "null", "-0.3"),
+			pick(rng, "1", "1.0", `"a"`, `"b"`, "null", `{"x":[1]}`, `2`), pick(rng, "1", "0.1", "1e300", "-1e300",
+				"40071992547409931", `"7"`, "null", "-0.3"),
 			'a'+rune(rng.IntN(5)))
 		switch rng.IntN(40) {
 		case 0:
@@ -113,9 +115,9 @@ func disordered(rng *rand.Rand, count, lateness int) (messages []*Message) {
 
 func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 
-// A query that runs for good, over a stream that ends with a message from the far future, gives what a batch run gives, whatever the
-// windows, and wherever it was put away and taken up again.
-func TestForGoodIsAsBatch(t *testing.T) {
+// A continuous query, over a stream that ends with a message from the far future, gives what a batch run gives,
+// whatever the windows, and wherever it was saved and restored.
+func TestContinuousEqualsBatch(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
 	for n := range 300 {
@@ -136,7 +138,7 @@ func TestForGoodIsAsBatch(t *testing.T) {
 		if strings.Contains(window, "session") {
 			slices.SortStableFunc(want, func(a, b string) int { return int(endOf(t, a) - endOf(t, b)) })
 		}
-		plain, broken := runForGood(t, q), runForGood(t, q)
+		plain, broken := runContinuous(t, q), runContinuous(t, q)
 		for _, m := range append(messages, &Message{Offset: 1e9, Value: []byte(`{"ts":1000000000,"s":"c"}`)}) {
 			plain.push(m)
 			broken.push(m)
@@ -148,7 +150,8 @@ func TestForGoodIsAsBatch(t *testing.T) {
 			}
 		}
 		if got := plain.text(); !slices.Equal(got, want) {
-			t.Fatalf("seed %d case %d: %s\ngot  %s\nwant %s", seed, n, window, strings.Join(got, "\n     "), strings.Join(want, "\n     "))
+			t.Fatalf("seed %d case %d: %s\ngot  %s\nwant %s",
+				seed, n, window, strings.Join(got, "\n     "), strings.Join(want, "\n     "))
 		}
 		if !slices.EqualFunc(plain.rows, broken.rows, func(a, b Row) bool {
 			return bytes.Equal(a.JSON, b.JSON) && bytes.Equal(a.Key, b.Key) && a.TimeMs == b.TimeMs
@@ -156,7 +159,8 @@ func TestForGoodIsAsBatch(t *testing.T) {
 			t.Fatalf("seed %d case %d: put away and taken up again, it gives other rows", seed, n)
 		}
 		c := plain.op.(Counted).Counts()
-		if c.Late != 0 || int(c.Matched) != batch.Matched || int(c.Skipped) != batch.Skipped || int(c.Scanned) != batch.Scanned+1 {
+		if c.Late != 0 || int(c.Matched) != batch.Matched || int(c.Skipped) != batch.Skipped ||
+			int(c.Scanned) != batch.Scanned+1 {
 			t.Fatalf("seed %d case %d: %+v, but %+v", seed, n, c, batch)
 		}
 	}
@@ -174,15 +178,20 @@ func endOf(t *testing.T, aggregate string) int64 {
 
 // All memory is given back when windows close.
 func TestClosedWindowsAreForgotten(t *testing.T) {
-	for _, window := range []string{`"size_ms":10`, `"type":"hopping","size_ms":10,"advance_ms":3`, `"type":"session","gap_ms":5`} {
-		f := runForGood(t, compiled(t, `"window":{`+window+`},"aggregate":{"group_by":["g"],"measures":[{"op":"max","field":"g"}]}`))
+	for _, window := range []string{
+		`"size_ms":10`, `"type":"hopping","size_ms":10,"advance_ms":3`, `"type":"session","gap_ms":5`,
+	} {
+		f := runContinuous(t,
+			compiled(t, `"window":{`+window+`},"aggregate":{"group_by":["g"],"measures":[{"op":"max","field":"g"}]}`))
 		for i := range 20_000 {
 			f.push(&Message{Offset: uint64(i), TimeMs: uint64(i), Value: fmt.Appendf(nil, `{"g":"%d"}`, i)})
 			f.rows = f.rows[:0]
 		}
 		a := f.op.(*queryOperator).groups
-		if len(a.groups) > 30 || len(a.cells) > 80 || len(a.ids) > 30 || len(a.names) > 80 || len(a.closing.entries) > 200 {
-			t.Errorf("%s: %d groups, %d cells, %d, %d, %d", window, len(a.groups), len(a.cells), len(a.ids), len(a.names), len(a.closing.entries))
+		if len(a.groups) > 30 || len(a.cells) > 80 || len(a.ids) > 30 || len(a.names) > 80 ||
+			len(a.closing.entries) > 200 {
+			t.Errorf("%s: %d groups, %d cells, %d, %d, %d",
+				window, len(a.groups), len(a.cells), len(a.ids), len(a.names), len(a.closing.entries))
 		}
 		if n := len(f.op.AppendState(nil)); n > 4000 {
 			t.Errorf("%s: the state has %d bytes", window, n)
@@ -190,17 +199,21 @@ func TestClosedWindowsAreForgotten(t *testing.T) {
 	}
 }
 
-// TestOpenWindowsAreBounded: each user is in 360 windows that slide, so a few thousand new ones are gigabytes. What may be put away fits, and
-// what is far from it ends the query before it takes the memory.
+// TestOpenWindowsAreBounded: each user is in 360 windows that slide, so a few thousand new ones are gigabytes. What may
+// be saved fits, and what is far from it ends the query before it takes the memory.
 func TestOpenWindowsAreBounded(t *testing.T) {
 	measures := `{"op":"count"},{"op":"max","field":"name"}`
 	for i := range 30 {
 		measures += fmt.Sprintf(`,{"op":"sum","field":"n%d"}`, i)
 	}
-	q := compiled(t, `"window":{"type":"hopping","size_ms":3600000,"advance_ms":10000},"aggregate":{"group_by":["user"],"measures":[`+measures+`]}`)
-	f := runForGood(t, q)
+	q := compiled(t, `"window":{"type":"hopping","size_ms":3600000,"advance_ms":10000},`+
+		`"aggregate":{"group_by":["user"],"measures":[`+measures+`]}`)
+	f := runContinuous(t, q)
 	user := func(i int) *Message {
-		return &Message{Offset: uint64(i), TimeMs: 1_700_000_000_000, Value: fmt.Appendf(nil, `{"user":%d,"n1":%d,"name":"%d"}`, i, i, i)}
+		return &Message{
+			Offset: uint64(i), TimeMs: 1_700_000_000_000,
+			Value: fmt.Appendf(nil, `{"user":%d,"n1":%d,"name":"%d"}`, i, i, i),
+		}
 	}
 	users := 0
 	for ; users < 30; users++ {
@@ -217,14 +230,17 @@ func TestOpenWindowsAreBounded(t *testing.T) {
 	}
 }
 
-// TestABurstGoesThrough: what is remembered is put away once in 65 steps of 2048 messages, so a nightly import with a key for each message
-// may be over by then.
+// TestABurstGoesThrough: what is remembered is saved once in 65 steps of 2048 messages, so a nightly import with a
+// key for each message may be over by then.
 func TestABurstGoesThrough(t *testing.T) {
 	const count = 50_000
-	f := runForGood(t, compiled(t, `"window":{"size_ms":60000},"aggregate":{"group_by":["shop","customer","order"],
+	f := runContinuous(t, compiled(t, `"window":{"size_ms":60000},"aggregate":{"group_by":["shop","customer","order"],
 		"measures":[{"op":"count"},{"op":"sum","field":"n"},{"op":"avg","field":"n"},{"op":"min","field":"at"},{"op":"max","field":"at"}]}`))
 	for i := range count {
-		f.push(&Message{Value: fmt.Appendf(nil, `{"shop":"%036d","customer":"%036d","order":"%036d","n":1,"at":"2026-01-01T00:00:00Z"}`, i%9, i%99, i)})
+		f.push(&Message{
+			Value: fmt.Appendf(nil,
+				`{"shop":"%036d","customer":"%036d","order":"%036d","n":1,"at":"2026-01-01T00:00:00Z"}`, i%9, i%99, i),
+		})
 	}
 	if f.push(&Message{TimeMs: 60_000, Value: []byte(`{}`)}); len(f.rows) != count {
 		t.Errorf("%d rows", len(f.rows))
@@ -247,7 +263,8 @@ func TestLateMessages(t *testing.T) {
 		{`"type":"session","gap_ms":10`, []int64{5, 15, 4, 6}, 1, 1},                 // 6 is near enough to 15
 		{`"type":"session","gap_ms":10`, []int64{5, 14, 4}, 0, 0},
 	} {
-		f := runForGood(t, compiled(t, `"window":{"ts_field":"ts",`+c.window+`},"aggregate":{"measures":[{"op":"count"}]}`))
+		f := runContinuous(t,
+			compiled(t, `"window":{"ts_field":"ts",`+c.window+`},"aggregate":{"measures":[{"op":"count"}]}`))
 		for i, ts := range c.times {
 			f.push(&Message{Offset: uint64(i), Value: fmt.Appendf(nil, `{"ts":%d}`, ts)})
 		}
@@ -259,7 +276,9 @@ func TestLateMessages(t *testing.T) {
 
 // What the filter does not want moves the watermark, too.
 func TestUnwantedMessagesMoveTheWatermark(t *testing.T) {
-	f := runForGood(t, compiled(t, `"filter":[{"field":"a","op":"eq","value":1}],"window":{"size_ms":10},"aggregate":{"group_by":["a"],"measures":[{"op":"count"}]}`))
+	f := runContinuous(t,
+		compiled(t, `"filter":[{"field":"a","op":"eq","value":1}],"window":{"size_ms":10},`+
+			`"aggregate":{"group_by":["a"],"measures":[{"op":"count"}]}`))
 	f.push(&Message{Offset: 0, TimeMs: 5, Value: []byte(`{"a":1}`)})
 	f.push(&Message{Offset: 1, TimeMs: 12, Value: []byte(`{"a":2}`)})
 	want := `{"key":"a=1","group":{"a":1},"window_start_ms":0,"window_end_ms":10,"count":1}`
@@ -270,12 +289,15 @@ func TestUnwantedMessagesMoveTheWatermark(t *testing.T) {
 
 // Without measures, matches go through.
 func TestMatchesGoThrough(t *testing.T) {
-	f := runForGood(t, compiled(t, `"filter":[{"field":"a","op":"gt","value":1}],"window":{"size_ms":1,"ts_field":"ts"},"transform":{"left_fields":["a","b.c"]}`))
+	f := runContinuous(t,
+		compiled(t, `"filter":[{"field":"a","op":"gt","value":1}],"window":{"size_ms":1,"ts_field":"ts"},`+
+			`"transform":{"left_fields":["a","b.c"]}`))
 	f.push(&Message{TimeMs: 7, HasKey: true, Key: []byte("k"), Value: []byte(`{"a":2,"b":{"c":[1]},"ts":1234}`)})
 	f.push(&Message{TimeMs: 7, Value: []byte(`{"a":3}`)})
 	f.push(&Message{TimeMs: 7, Value: []byte(`{"a":1}`)})
 	f.restart()
-	if len(f.rows) != 2 || string(f.rows[0].JSON) != `{"a":2,"b.c":[1]}` || string(f.rows[0].Key) != "k" || f.rows[0].TimeMs != 1234 ||
+	if len(f.rows) != 2 || string(f.rows[0].JSON) != `{"a":2,"b.c":[1]}` || string(f.rows[0].Key) != "k" ||
+		f.rows[0].TimeMs != 1234 ||
 		string(f.rows[1].JSON) != `{"a":3,"b.c":null}` || f.rows[1].Key != nil || f.rows[1].TimeMs != 7 {
 		t.Errorf("%+v", f.rows)
 	}
@@ -284,34 +306,40 @@ func TestMatchesGoThrough(t *testing.T) {
 	}
 }
 
-func TestWhatCannotRunForGood(t *testing.T) {
+func TestWhatCannotRunContinuous(t *testing.T) {
 	var bad *RequestError
-	if _, err := compiled(t, `"aggregate":{"measures":[{"op":"count"}]}`).Operator(); !errors.As(err, &bad) || bad.Code != "bad_query" {
+	if _, err := compiled(t, `"aggregate":{"measures":[{"op":"count"}]}`).Operator(); !errors.As(err, &bad) ||
+		bad.Code != "bad_query" {
 		t.Errorf("an aggregate without a window: %v", err)
 	}
 }
 
 // The state of another query, or a damaged one, is refused.
 func TestStatesThatAreRefused(t *testing.T) {
-	const query = `"window":{"size_ms":10},"aggregate":{"group_by":["g"],"measures":[{"op":"sum","field":"a"},{"op":"min","field":"s"}]}`
-	f := runForGood(t, compiled(t, query))
+	const query = `"window":{"size_ms":10},"aggregate":{"group_by":["g"],"measures":[{"op":"sum","field":"a"},` +
+		`{"op":"min","field":"s"}]}`
+	f := runContinuous(t, compiled(t, query))
 	for i := range 20 {
-		f.push(&Message{Offset: uint64(i), TimeMs: uint64(i % 10), Value: fmt.Appendf(nil, `{"g":[%d],"a":%d.5,"s":{"a":"%d"}}`, i%3, i, i)})
+		f.push(&Message{
+			Offset: uint64(i), TimeMs: uint64(i % 10),
+			Value: fmt.Appendf(nil, `{"g":[%d],"a":%d.5,"s":{"a":"%d"}}`, i%3, i, i),
+		})
 	}
 	state := f.op.AppendState(nil)
 	for _, other := range []string{
-		strings.Replace(query, "10", "20", 1), strings.Replace(query, `"g"`, `"h"`, 1), strings.Replace(query, "sum", "avg", 1), `"window":{"size_ms":10}`,
+		strings.Replace(query, "10", "20", 1), strings.Replace(query, `"g"`, `"h"`, 1),
+		strings.Replace(query, "sum", "avg", 1), `"window":{"size_ms":10}`,
 	} {
-		if err := runForGood(t, compiled(t, other)).op.Restore(state); !errors.Is(err, errState) {
+		if err := runContinuous(t, compiled(t, other)).op.Restore(state); !errors.Is(err, errState) {
 			t.Errorf("%s takes the state of %s: %v", other, query, err)
 		}
 	}
 	for cut := 1; cut < len(state); cut++ {
-		if err := runForGood(t, f.q).op.Restore(state[:cut]); !errors.Is(err, errState) {
+		if err := runContinuous(t, f.q).op.Restore(state[:cut]); !errors.Is(err, errState) {
 			t.Fatalf("%d of %d bytes are taken: %v", cut, len(state), err)
 		}
 	}
-	if err := runForGood(t, f.q).op.Restore(append(state, 0)); !errors.Is(err, errState) {
+	if err := runContinuous(t, f.q).op.Restore(append(state, 0)); !errors.Is(err, errState) {
 		t.Errorf("a byte more is taken: %v", err)
 	}
 }
@@ -319,8 +347,11 @@ func TestStatesThatAreRefused(t *testing.T) {
 // FuzzRestore: whatever is restored, the operator refuses it or works.
 func FuzzRestore(f *testing.F) {
 	var queries []*Query
-	for _, window := range []string{`"size_ms":10`, `"type":"hopping","size_ms":10,"advance_ms":3`, `"type":"session","gap_ms":5`} {
-		q := compiled(f, `"window":{`+window+`},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},{"op":"sum","field":"a"},{"op":"min","field":"s"}]}`)
+	for _, window := range []string{
+		`"size_ms":10`, `"type":"hopping","size_ms":10,"advance_ms":3`, `"type":"session","gap_ms":5`,
+	} {
+		q := compiled(f, `"window":{`+window+`},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},`+
+			`{"op":"sum","field":"a"},{"op":"min","field":"s"}]}`)
 		queries = append(queries, q)
 		op, err := q.Operator()
 		if err != nil {
@@ -328,7 +359,8 @@ func FuzzRestore(f *testing.F) {
 		}
 		for i := range 8 {
 			value := fmt.Appendf(nil, `{"g":%d,"a":%d.5,"s":["%d"]}`, i%3, i, i)
-			if err := op.Push(0, &Message{Offset: uint64(i), TimeMs: uint64(i), Value: value}, func(Row) {}); err != nil {
+			if err := op.Push(0, &Message{Offset: uint64(i), TimeMs: uint64(i), Value: value},
+				func(Row) {}); err != nil {
 				f.Fatal(err)
 			}
 			f.Add(op.AppendState(nil))
@@ -367,12 +399,16 @@ func FuzzRestore(f *testing.F) {
 
 // The encoding of states that are in logs already. Another one needs another version.
 func TestStateIsAsWritten(t *testing.T) {
-	f := runForGood(t, compiled(t, `"window":{"type":"session","gap_ms":10,"ts_field":"t","allowed_lateness_ms":3},
+	f := runContinuous(t, compiled(t, `"window":{"type":"session","gap_ms":10,"ts_field":"t","allowed_lateness_ms":3},
 		"aggregate":{"group_by":["g","h"],"measures":[{"op":"count"},{"op":"sum","field":"n"},{"op":"avg","field":"f"},{"op":"max","field":"s"}]}`))
-	for i, m := range []string{`{"t":100,"g":1.0,"n":-3,"f":0.5,"s":"x"}`, `{"t":103,"g":1,"n":9223372036854775807,"s":[1]}`, `{"t":99,"g":"a","h":true}`, `{"t":1`} {
+	for i, m := range []string{
+		`{"t":100,"g":1.0,"n":-3,"f":0.5,"s":"x"}`, `{"t":103,"g":1,"n":9223372036854775807,"s":[1]}`,
+		`{"t":99,"g":"a","h":true}`, `{"t":1`,
+	} {
 		f.push(&Message{Offset: uint64(i), Value: []byte(m)})
 	}
-	const want = "016ccf593b1f2cf77001ce010403010002050701610201c601000100000000000000000000000000000000000000000000000a030100000000000000" +
+	const want = "016ccf593b1f2cf77001ce0104030100" +
+		"02050701610201c601000100000000000000000000000000000000000000000000000a030100000000000000" +
 		"01c80103020200fcffffffffffff7f000100000000000000000001000000000000e03f0000b2d3595bf08609035b315d"
 	if got := hex.EncodeToString(f.op.AppendState(nil)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)

@@ -11,7 +11,8 @@ import (
 
 // Query is what Compile makes of a request.
 //
-// Every field has its place in the slice that a decoder fills, so nothing is looked up by name per message. A run's own state is in evaluator and aggregation.
+// Every field has its place in the slice that a decoder fills, so nothing is looked up by name per message. A run's own
+// state is in evaluator and aggregation.
 type Query struct {
 	format Format
 	fields *fieldSet

@@ -9,7 +9,8 @@ import (
 	"ayder/internal/strictjson"
 )
 
-// RequestError is what is wrong with a request. Codes: "bad_json", "unknown_field", "bad_query"; of a run "output_too_large".
+// RequestError is what is wrong with a request. Codes: "bad_json", "unknown_field", "bad_query"; of a run
+// "output_too_large".
 type RequestError struct{ Code, Message string }
 
 func (e *RequestError) Error() string { return e.Message }
@@ -54,8 +55,9 @@ type Source struct {
 
 // Decode says what the messages' bytes are.
 type Decode struct {
-	Type             string              `json:"type"`     // "json" (also ""), "avro", "proto"
-	Encoding         string              `json:"encoding"` // "json", "binary", "confluent", "container"; "" as the type has it
+	Type string `json:"type"` // "json" (also ""), "avro", "proto"
+	// "json", "binary", "confluent", "container"; "" as the type has it
+	Encoding         string              `json:"encoding"`
 	SchemaText       string              `json:"schema_text"`
 	DescriptorSetB64 string              `json:"descriptor_set_b64"`
 	SchemaID         *uint32             `json:"schema_id"`

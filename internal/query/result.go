@@ -17,9 +17,10 @@ type Result struct {
 	Matched int // of them, those that are what was asked for
 	Skipped int // of them, those that do not decode, or have no time where one is needed
 
-	Truncated   bool              // there was a message that was not looked at
-	TruncatedBy string            // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
-	Next        map[uint32]uint64 // partition -> offset behind the last message that was looked at; only of partitions that had one
+	Truncated   bool   // there was a message that was not looked at
+	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
+	// partition -> offset behind the last message that was looked at; only of partitions that had one
+	Next map[uint32]uint64
 
 	FirstSkipped Skip
 

@@ -23,7 +23,8 @@ func (l *Limits) outputMax() int {
 	return l.OutputBytes
 }
 
-// aggregatesMax is how many bytes aggregates may have at last: the run ended when they were about outputMax, by an estimate.
+// aggregatesMax is how many bytes aggregates may have at last: the run ended when they were about outputMax, by an
+// estimate.
 func (l *Limits) aggregatesMax() int { return min(l.outputMax(), math.MaxInt/4) * 4 }
 
 // evaluator judges messages by one query. It belongs to one goroutine.
@@ -77,7 +78,8 @@ func (e *evaluator) timeOf(m *Message) {
 	e.time, e.timed = instant{ms: int64(m.TimeMs)}, m.TimeMs <= timeMsMax
 }
 
-// appendRow appends what is shown of the message at hand. most is where it stops being looked at: the row is then too large.
+// appendRow appends what is shown of the message at hand. most is where it stops being looked at: the row is then too
+// large.
 func (e *evaluator) appendRow(b []byte, most int) []byte {
 	if len(e.q.project) == 0 {
 		return e.decoder.AppendJSON(b, most)
@@ -156,9 +158,9 @@ func least(a, b int) int {
 
 // take looks at a message, unless the run has to stop before it.
 //
-// Whether to stop is asked before a message is looked at, never after, so that two things are always true: an answer is truncated exactly when
-// there was a message that nobody looked at, and the next offset is that of the first such message. The price is that a limit may be
-// passed by what one message adds.
+// Whether to stop is asked before a message is looked at, never after, so that two things are always true: an answer is
+// truncated exactly when there was a message that nobody looked at, and the next offset is that of the first such
+// message. The price is that a limit may be passed by what one message adds.
 func (r *run) take(m *Message) (more bool, err error) {
 	if r.result.TruncatedBy = r.full(m); r.result.TruncatedBy != "" {
 		return false, nil

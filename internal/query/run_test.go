@@ -64,10 +64,14 @@ func TestTheExample(t *testing.T) {
 		`{"id":7,`,
 	))
 	got := string(r.AppendJSON(nil))
-	want := `"rows":[{"id":1,"amount":11.5},{"id":2,"amount":30},{"id":4,"amount":12},{"id":5,"amount":12}],"aggregates":[` +
-		`{"key":"country=AT","group":{"country":"AT"},"window_start_ms":-60000,"window_end_ms":0,"count":1,"total":12},` +
-		`{"key":"country=DE","group":{"country":"DE"},"window_start_ms":0,"window_end_ms":60000,"count":2,"total":41.5},` +
-		`{"key":"country=null","group":{"country":null},"window_start_ms":60000,"window_end_ms":120000,"count":1,"total":12}]`
+	want := `"rows":[{"id":1,"amount":11.5},{"id":2,"amount":30},{"id":4,"amount":12},` +
+		`{"id":5,"amount":12}],"aggregates":[` +
+		`{"key":"country=AT","group":{"country":"AT"},` +
+		`"window_start_ms":-60000,"window_end_ms":0,"count":1,"total":12},` +
+		`{"key":"country=DE","group":{"country":"DE"},` +
+		`"window_start_ms":0,"window_end_ms":60000,"count":2,"total":41.5},` +
+		`{"key":"country=null","group":{"country":null},` +
+		`"window_start_ms":60000,"window_end_ms":120000,"count":1,"total":12}]`
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -81,7 +85,10 @@ func limited(t *testing.T, request string, l Limits, count int) *Result {
 	t.Helper()
 	r, err := compiled(t, `{"source":{"topic":"t","limit":5000},`+request+`}`).Run(l, func(yield func(*Message) bool) {
 		for i := range count {
-			m := Message{Partition: uint32(i / 100 % 2), Offset: uint64(i/200*100 + i%100), TimeMs: uint64(i), Value: fmt.Appendf(nil, `{"n":%d,"s":"%d"}`, i, i)}
+			m := Message{
+				Partition: uint32(i / 100 % 2), Offset: uint64(i/200*100 + i%100), TimeMs: uint64(i),
+				Value: fmt.Appendf(nil, `{"n":%d,"s":"%d"}`, i, i),
+			}
 			if !yield(&m) {
 				return
 			}
@@ -93,8 +100,8 @@ func limited(t *testing.T, request string, l Limits, count int) *Result {
 	return r
 }
 
-// A run is truncated exactly when there was a message that it did not look at, and the next offsets are where that begins: what two runs
-// find together is what one without limits finds.
+// A run is truncated exactly when there was a message that it did not look at, and the next offsets are where that
+// begins: what two runs find together is what one without limits finds.
 func TestLimits(t *testing.T) {
 	const sum = `"aggregate":{"group_by":["s"],"measures":[{"op":"sum","field":"n"}]}`
 	asked := 0
@@ -122,7 +129,8 @@ func TestLimits(t *testing.T) {
 		{"time at once", sum, Limits{Expired: func() bool { return true }}, 1000, "time", expiryMessages},
 	} {
 		r := limited(t, c.request, c.limits, c.count)
-		if r.TruncatedBy != c.by || r.Truncated != (c.by != "") || c.scanned != 0 && r.Scanned != c.scanned || r.Scanned == 0 {
+		if r.TruncatedBy != c.by || r.Truncated != (c.by != "") ||
+			c.scanned != 0 && r.Scanned != c.scanned || r.Scanned == 0 {
 			t.Errorf("%s: %v by %q after %d", c.name, r.Truncated, r.TruncatedBy, r.Scanned)
 		}
 		if r.Matched != r.Scanned || r.Truncated && r.Scanned >= c.count {
@@ -144,7 +152,8 @@ func TestLimits(t *testing.T) {
 		if !json.Valid(append(r.AppendJSON([]byte{'{'}), '}')) {
 			t.Errorf("%s: not JSON: %s", c.name, r.AppendJSON(nil))
 		}
-		if n := len(r.AppendJSON(nil)); c.by == "output" && (n > c.limits.OutputBytes*3/2 || n < c.limits.OutputBytes/2) {
+		if n := len(r.AppendJSON(nil)); c.by == "output" &&
+			(n > c.limits.OutputBytes*3/2 || n < c.limits.OutputBytes/2) {
 			t.Errorf("%s: %d bytes of %d", c.name, n, c.limits.OutputBytes)
 		}
 	}
@@ -153,7 +162,8 @@ func TestLimits(t *testing.T) {
 // Large messages are asked about more often.
 func TestTimeIsUpWithinLargeMessages(t *testing.T) {
 	large := `{"a":"` + strings.Repeat("x", expiryBytes/2) + `"}`
-	r, err := compiled(t, `"filter":[]`).Run(Limits{Expired: func() bool { return true }}, stream(large, large, large, large, large))
+	r, err := compiled(t, `"filter":[]`).Run(Limits{Expired: func() bool { return true }},
+		stream(large, large, large, large, large))
 	if err != nil || r.TruncatedBy != "time" || r.Scanned != 2 {
 		t.Errorf("%+v %v", r, err)
 	}
@@ -162,13 +172,16 @@ func TestTimeIsUpWithinLargeMessages(t *testing.T) {
 // A row that is larger than all the output may be is an error; one that only does not fit any more is for the next run.
 func TestRowsThatAreTooLarge(t *testing.T) {
 	large := `{"a":"` + strings.Repeat("x", 1000) + `"}`
-	for _, request := range []string{`"transform":{"emit_rows":9}`, `"transform":{"emit_rows":9,"left_fields":["a","b"]}`} {
+	for _, request := range []string{
+		`"transform":{"emit_rows":9}`, `"transform":{"emit_rows":9,"left_fields":["a","b"]}`,
+	} {
 		_, err := compiled(t, request).Run(Limits{OutputBytes: 900}, stream(`{"a":1}`, large))
 		var bad *RequestError
 		if !errors.As(err, &bad) || bad.Code != "output_too_large" || !strings.Contains(bad.Message, "offset 1") {
 			t.Errorf("%v", err)
 		}
-		r, err := compiled(t, request).Run(Limits{OutputBytes: 1100}, stream(`{"a":"`+strings.Repeat("x", 500)+`"}`, large))
+		r, err := compiled(t, request).Run(Limits{OutputBytes: 1100},
+			stream(`{"a":"`+strings.Repeat("x", 500)+`"}`, large))
 		if err != nil || r.TruncatedBy != "output" || r.Scanned != 1 || r.Next[0] != 1 {
 			t.Errorf("%+v %v", r, err)
 		}
@@ -177,10 +190,12 @@ func TestRowsThatAreTooLarge(t *testing.T) {
 
 // Without groups and windows there is one global group, also of no messages.
 func TestTheGlobalGroup(t *testing.T) {
-	const request = `"aggregate":{"group_by":[],"measures":[{"op":"count"},{"op":"sum","field":"a"},{"op":"avg","field":"a"},{"op":"min","field":"a"}]}`
+	const request = `"aggregate":{"group_by":[],"measures":[{"op":"count"},{"op":"sum","field":"a"},` +
+		`{"op":"avg","field":"a"},{"op":"min","field":"a"}]}`
 	for want, messages := range map[string]iter.Seq[*Message]{
 		`"rows":[],"aggregates":[{"key":"","group":{},"count":0,"sum_a":null,"avg_a":null,"min_a":null}]`: stream(),
-		`"rows":[],"aggregates":[{"key":"","group":{},"count":2,"sum_a":3,"avg_a":3,"min_a":3}]`:          stream(`{"a":3}`, `{}`),
+		`"rows":[],"aggregates":[{"key":"","group":{},` +
+			`"count":2,"sum_a":3,"avg_a":3,"min_a":3}]`: stream(`{"a":3}`, `{}`),
 	} {
 		if got := string(run1(t, request, messages).AppendJSON(nil)); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
@@ -188,10 +203,12 @@ func TestTheGlobalGroup(t *testing.T) {
 	}
 }
 
-// Numbers are one group by value, what is missing is null, arrays group by their text; all are sorted by nature, then value.
+// Numbers are one group by value, what is missing is null, arrays group by their text; all are sorted by nature, then
+// value.
 func TestGroups(t *testing.T) {
 	r := run1(t, `"aggregate":{"group_by":["a","b"],"measures":[{"op":"count"}]}`, stream(
-		`{"a":"x|y=z"}`, `{"a":1}`, `{"a":1.0,"b":null}`, `{"a":-0.0}`, `{"a":0}`, `{}`, `{"a":null}`, `{"a":[1, 2]}`, `{"a":true}`, `{"a":1e19}`, `{"a":10000000000000000000}`,
+		`{"a":"x|y=z"}`, `{"a":1}`, `{"a":1.0,"b":null}`, `{"a":-0.0}`, `{"a":0}`, `{}`, `{"a":null}`, `{"a":[1, 2]}`,
+		`{"a":true}`, `{"a":1e19}`, `{"a":10000000000000000000}`,
 		`{"a":1.5,"b":"q\"\u0001"}`, "{\"a\":\"\xff\"}", `{"a":{"é":1}}`, `{"a":1e300}`,
 	))
 	want := []string{
@@ -220,8 +237,14 @@ func TestWindows(t *testing.T) {
 		skipped       int
 	}{
 		{`"size_ms":10`, `0 9 10 -1 -10 -11 9.9 -0.5`, `-20--10:1 -10-0:2 0-10:4 10-20:1`, 0},
-		{`"size_ms":10`, `null "soon" true 1e300 8640000000000001 -8640000000000001 "1970-01" 18446744073709551615`, ``, 8},
-		{`"size_ms":10`, `8640000000000000 -8640000000000000`, `-8640000000000000--8639999999999990:1 8640000000000000-8640000000000010:1`, 0},
+		{
+			`"size_ms":10`, `null "soon" true 1e300 8640000000000001 -8640000000000001 "1970-01" 18446744073709551615`,
+			``, 8,
+		},
+		{
+			`"size_ms":10`, `8640000000000000 -8640000000000000`,
+			`-8640000000000000--8639999999999990:1 8640000000000000-8640000000000010:1`, 0,
+		},
 		{`"type":"hopping","size_ms":10,"advance_ms":5`, `0 4 -1`, `-10-0:1 -5-5:3 0-10:2`, 0},
 		{`"type":"hopping","size_ms":10,"advance_ms":4`, `8`, `0-10:1 4-14:1 8-18:1`, 0},
 		{`"type":"hopping","size_ms":3,"advance_ms":10`, `0 2 3 9 10 -8`, `-10--7:1 0-3:2 10-13:1`, 0},
@@ -232,7 +255,8 @@ func TestWindows(t *testing.T) {
 		for _, ts := range strings.Fields(c.times) {
 			messages = append(messages, `{"ts":`+ts+`}`)
 		}
-		r := run1(t, `"window":{"ts_field":"ts",`+c.window+`},"aggregate":{"measures":[{"op":"count"}]}`, stream(messages...))
+		r := run1(t, `"window":{"ts_field":"ts",`+c.window+`},"aggregate":{"measures":[{"op":"count"}]}`,
+			stream(messages...))
 		var got []string
 		for _, a := range aggregatesOf(t, r) {
 			var w struct {
@@ -254,9 +278,12 @@ func TestWindows(t *testing.T) {
 // Without ts_field the log's time counts, if it is one.
 func TestTheLogsTime(t *testing.T) {
 	r := run1(t, `"window":{"size_ms":10},"aggregate":{"measures":[{"op":"count"}]}`, slices.Values([]*Message{
-		{TimeMs: 15, Value: []byte("{}")}, {Offset: 1, TimeMs: 1 << 63, Value: []byte("{}")}, {Offset: 2, TimeMs: timeMsMax + 1, Value: []byte("{}")},
+		{TimeMs: 15, Value: []byte("{}")},
+		{Offset: 1, TimeMs: 1 << 63, Value: []byte("{}")},
+		{Offset: 2, TimeMs: timeMsMax + 1, Value: []byte("{}")},
 	}))
-	if got := aggregatesOf(t, r); len(got) != 1 || r.Skipped != 2 || !strings.Contains(got[0], `"window_start_ms":10,`) {
+	if got := aggregatesOf(t, r); len(got) != 1 || r.Skipped != 2 ||
+		!strings.Contains(got[0], `"window_start_ms":10,`) {
 		t.Errorf("%s %+v", got, r)
 	}
 }
@@ -264,11 +291,14 @@ func TestTheLogsTime(t *testing.T) {
 // A poisoned stream: what does not decode is counted, and nothing else happens.
 func TestPoisonedStream(t *testing.T) {
 	deep := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
-	r := run1(t, `"filter":[{"field":"a","op":"exists"}],"aggregate":{"measures":[{"op":"count"}]},"transform":{"emit_rows":1}`, stream(
-		`{"a":1}`, ``, ` `, `{"a":1`, `{"a":1}}`, "\x00", `{"a":`+deep(10_000)+`}`, `{"a":`+deep(9_999)+`}`, deep(100_000), `{"a":"`+strings.Repeat("x", 10<<20)+`"}`,
+	r := run1(t, `"filter":[{"field":"a","op":"exists"}],"aggregate":{"measures":[{"op":"count"}]},`+
+		`"transform":{"emit_rows":1}`, stream(
+		`{"a":1}`, ``, ` `, `{"a":1`, `{"a":1}}`, "\x00", `{"a":`+deep(10_000)+`}`, `{"a":`+deep(9_999)+
+			`}`, deep(100_000), `{"a":"`+strings.Repeat("x", 10<<20)+`"}`,
 		`[{"a":1}]`, `"a"`, `{'a':1}`, `{"b":1}`, "{\"a\":\"\xff\"}",
 	))
-	if r.Scanned != 15 || r.Skipped != 8 || r.Matched != 4 || r.Truncated || !json.Valid(append(r.AppendJSON([]byte{'{'}), '}')) {
+	if r.Scanned != 15 || r.Skipped != 8 || r.Matched != 4 || r.Truncated ||
+		!json.Valid(append(r.AppendJSON([]byte{'{'}), '}')) {
 		t.Errorf("scanned %d, skipped %d, matched %d", r.Scanned, r.Skipped, r.Matched)
 	}
 }
@@ -276,12 +306,19 @@ func TestPoisonedStream(t *testing.T) {
 // Runs that each go on where the one before stopped find together what one run finds, whatever stopped them.
 func TestGoingOn(t *testing.T) {
 	messages := sampleStream()
-	q := compiled(t, `{"source":{"topic":"t","limit":100000},"filter":[{"field":"amount","op":"lt","value":50}],"transform":{"left_fields":["id","country"],"emit_rows":100000}}`)
+	q := compiled(t, `{"source":{"topic":"t","limit":100000},"filter":[{"field":"amount","op":"lt","value":50}],`+
+		`"transform":{"left_fields":["id","country"],"emit_rows":100000}}`)
 	whole, err := q.Run(Limits{}, slices.Values(messages))
 	if err != nil || whole.Truncated {
 		t.Fatal(err)
 	}
-	for _, l := range []Limits{{Scanned: 7}, {Rows: 3}, {OutputBytes: 100}, {Expired: func() bool { return true }}, {Scanned: 100, Rows: 20, OutputBytes: 600}} {
+	for _, l := range []Limits{
+		{Scanned: 7},
+		{Rows: 3},
+		{OutputBytes: 100},
+		{Expired: func() bool { return true }},
+		{Scanned: 100, Rows: 20, OutputBytes: 600},
+	} {
 		var rows []byte
 		matchedCount, runs := 0, 0
 		for from := uint64(0); ; runs++ {
@@ -309,7 +346,8 @@ func TestGoingOn(t *testing.T) {
 
 // Times and bytes of formats that have such are groups and bests like others.
 func TestGroupsOfTimesAndBytes(t *testing.T) {
-	r, err := ParseQuery([]byte(`{` + base + `,"aggregate":{"group_by":["at","raw"],"measures":[{"op":"max","field":"at"},{"op":"min","field":"raw"},{"op":"sum","field":"at"}]}}`))
+	r, err := ParseQuery([]byte(`{` + base + `,"aggregate":{"group_by":["at","raw"],` +
+		`"measures":[{"op":"max","field":"at"},{"op":"min","field":"raw"},{"op":"sum","field":"at"}]}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,7 +359,8 @@ func TestGroupsOfTimesAndBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := `{"key":"at=1970-01-01T00:00:01.5Z|raw=AAE=","group":{"at":"1970-01-01T00:00:01.5Z","raw":"AAE="},"max_at":"1970-01-01T00:00:01.5Z","min_raw":"AAE=","sum_at":null}`
+	want := `{"key":"at=1970-01-01T00:00:01.5Z|raw=AAE=","group":{"at":"1970-01-01T00:00:01.5Z","raw":"AAE="},` +
+		`"max_at":"1970-01-01T00:00:01.5Z","min_raw":"AAE=","sum_at":null}`
 	if got := aggregatesOf(t, found); len(got) != 1 || got[0] != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -7,8 +7,8 @@ import (
 
 // indexed is p with every name[0][1] taken apart.
 //
-// A field has other spellings: `log.level` is also the member "log.level", and `items[0]` is also items.0. They are looked for like aliases, so every
-// format has them, and a message that has the plain path means that one.
+// A field has other spellings: `log.level` is also the member "log.level", and `items[0]` is also items.0. They are
+// looked for like aliases, so every format has them, and a message that has the plain path means that one.
 func (p Path) indexed() Path {
 	var all Path
 	for _, name := range p {

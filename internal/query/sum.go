@@ -18,8 +18,8 @@ const (
 //
 // Integers, decimals and durations are added exactly, with 38 digits before the point and 18 after it. A binary float,
 // or a number that needs more digits, makes the result a float64. Those are added with Neumaier's compensation
-// ("Rundungsfehleranalyse einiger Verfahren zur Summation endlicher Summen", 1974), so that the error does not grow with
-// the number of messages.
+// ("Rundungsfehleranalyse einiger Verfahren zur Summation endlicher Summen", 1974), so that the error does not grow
+// with the number of messages.
 type total struct {
 	high      int64 // the whole part is high·2^64 + low
 	low       uint64

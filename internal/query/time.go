@@ -22,7 +22,8 @@ func LocalTimeAt(seconds, nanos int64) Value {
 // DurationValue is a length of time, the sum of its arguments. It is shown as in Protobuf's JSON: "1.5s".
 func DurationValue(seconds, nanos int64) Value { return secondsValue(Duration, seconds, nanos) }
 
-// secondsValue makes a time or duration: whole seconds, rounded down, plus nanoseconds. An int64 of nanoseconds would end in 2262, and 9999-12-31 is a common way to say "never".
+// secondsValue makes a time or duration: whole seconds, rounded down, plus nanoseconds. An int64 of nanoseconds would
+// end in 2262, and 9999-12-31 is a common way to say "never".
 func secondsValue(kind Kind, seconds, nanos int64) Value {
 	carry := floorDiv(nanos, 1e9)
 	return Value{kind: kind, bits: uint64(seconds + carry), nanos: int32(nanos - carry*1e9)}

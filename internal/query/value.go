@@ -138,8 +138,8 @@ func (v Value) clone() Value {
 	return v
 }
 
-// compare orders two values of one nature: numbers as numbers and exactly, text and bytes by bytes, false before true, instants in time.
-// ok is false where they cannot be compared.
+// compare orders two values of one nature: numbers as numbers and exactly, text and bytes by bytes, false before true,
+// instants in time. ok is false where they cannot be compared.
 func (v Value) compare(w Value) (order int, ok bool) {
 	switch {
 	case v.isNumber() && w.isNumber():
@@ -248,7 +248,8 @@ func appendText(b, text []byte) []byte {
 	return append(b, text...)
 }
 
-// appendFloat appends f so that it reads back as the same float64, with an exponent only where it is very large or small (ECMAScript's rule).
+// appendFloat appends f so that it reads back as the same float64, with an exponent only where it is very large or
+// small (ECMAScript's rule).
 func appendFloat(b []byte, f float64) []byte {
 	format := byte('f')
 	if a := math.Abs(f); a != 0 && (a < 1e-6 || a >= 1e21) {

@@ -13,10 +13,16 @@ import (
 // numberSamples are numbers at the borders of what types hold exactly.
 func numberSamples() []Value {
 	var all []Value
-	for _, u := range []uint64{0, 1, 2, 1<<53 - 1, 1 << 53, 1<<53 + 1, math.MaxInt64 - 1, math.MaxInt64, 1 << 63, 1<<63 + 1, 1<<63 + 1024, 1<<63 + 2048, math.MaxUint64 - 1, math.MaxUint64} {
+	for _, u := range []uint64{
+		0, 1, 2, 1<<53 - 1, 1 << 53, 1<<53 + 1, math.MaxInt64 - 1, math.MaxInt64, 1 << 63, 1<<63 + 1, 1<<63 + 1024,
+		1<<63 + 2048, math.MaxUint64 - 1, math.MaxUint64,
+	} {
 		all = append(all, UintValue(u), IntValue(-int64(u)))
 	}
-	for _, f := range []float64{0, math.Copysign(0, -1), 0.5, 1, 1.5, 1 << 53, 1<<53 + 2, 1 << 63, 1<<63 + 2048, 1 << 64, 1 << 65, math.MaxFloat64, math.SmallestNonzeroFloat64, 1e300, math.Nextafter(1<<63, 0), math.Nextafter(1<<64, 0)} {
+	for _, f := range []float64{
+		0, math.Copysign(0, -1), 0.5, 1, 1.5, 1 << 53, 1<<53 + 2, 1 << 63, 1<<63 + 2048, 1 << 64, 1 << 65,
+		math.MaxFloat64, math.SmallestNonzeroFloat64, 1e300, math.Nextafter(1<<63, 0), math.Nextafter(1<<64, 0),
+	} {
 		all = append(all, FloatValue(f), FloatValue(-f))
 	}
 	return all
@@ -36,7 +42,8 @@ func exact(v Value) *big.Rat {
 func TestNumbersCompareExactly(t *testing.T) {
 	samples := numberSamples()
 	for range 200 {
-		samples = append(samples, IntValue(rand.Int64()>>rand.IntN(64)), UintValue(rand.Uint64()), FloatValue(math.Float64frombits(rand.Uint64())))
+		samples = append(samples, IntValue(rand.Int64()>>rand.IntN(64)), UintValue(rand.Uint64()),
+			FloatValue(math.Float64frombits(rand.Uint64())))
 	}
 	samples = slices.DeleteFunc(samples, func(v Value) bool { return !v.isNumber() }) // a NaN or an infinity is null
 	var exacts []*big.Rat
@@ -60,8 +67,10 @@ func TestNumbersCompareExactly(t *testing.T) {
 func otherSamples() []Value {
 	return []Value{
 		{},
-		NullValue(), BoolValue(false), BoolValue(true), IntValue(3), timeValue(-1), timeValue(0), timeValue(math.MaxInt64),
-		StringValue(nil), StringValue([]byte("A")), StringValue([]byte("a")), StringValue([]byte("aa")), StringValue([]byte("é")), StringValue([]byte{0xff}),
+		NullValue(), BoolValue(false), BoolValue(true), IntValue(3), timeValue(-1), timeValue(0),
+		timeValue(math.MaxInt64),
+		StringValue(nil), StringValue([]byte("A")), StringValue([]byte("a")), StringValue([]byte("aa")),
+		StringValue([]byte("é")), StringValue([]byte{0xff}),
 		BytesValue(nil), BytesValue([]byte{0}), JSONValue([]byte("[]")), JSONValue([]byte(`{"a":1}`)),
 	}
 }
@@ -118,7 +127,8 @@ func TestValuesAsBytes(t *testing.T) {
 	for _, v := range append(numberSamples(), otherSamples()...) {
 		b := appendValue(nil, v)
 		r := stateReader{left: append(slices.Clone(b), 7)}
-		if w := r.value(); r.failed || len(r.left) != 1 || w.kind != v.kind || w.bits != v.bits || !bytes.Equal(w.text, v.text) {
+		if w := r.value(); r.failed || len(r.left) != 1 || w.kind != v.kind || w.bits != v.bits ||
+			!bytes.Equal(w.text, v.text) {
 			t.Errorf("%+v became %+v", v, w)
 		}
 		for cut := range b {
@@ -128,7 +138,13 @@ func TestValuesAsBytes(t *testing.T) {
 			}
 		}
 	}
-	for _, b := range [][]byte{{99}, {byte(Bool), 2}, {byte(Uint), 1, 0, 0, 0, 0, 0, 0, 0}, {byte(Float), 0, 0, 0, 0, 0, 0, 0xF0, 0x7F}, {byte(String), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}} {
+	for _, b := range [][]byte{
+		{99},
+		{byte(Bool), 2},
+		{byte(Uint), 1, 0, 0, 0, 0, 0, 0, 0},
+		{byte(Float), 0, 0, 0, 0, 0, 0, 0xF0, 0x7F},
+		{byte(String), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1},
+	} {
 		r := stateReader{left: b}
 		if r.value(); !r.failed {
 			t.Errorf("%x is taken", b)

@@ -2,9 +2,10 @@ package query
 
 // window is compiled. advance 0: sessions; size 0: no windows at all.
 //
-// A window is [start, end) in milliseconds of event time. Tumbling and hopping windows are aligned to 1970: a start is a multiple of the advance, for times before 1970 as well. A tumbling window is a
-// hopping one that advances by its size. A session is a group's own: from its first message to gap_ms after its last; two
-// messages less than gap_ms apart are in one session.
+// A window is [start, end) in milliseconds of event time. Tumbling and hopping windows are aligned to 1970: a start is
+// a multiple of the advance, for times before 1970 as well. A tumbling window is a hopping one that advances by its
+// size. A session is a group's own: from its first message to gap_ms after its last; two messages less than gap_ms
+// apart are in one session.
 type window struct {
 	size     int64 // or the gap of sessions
 	advance  int64
@@ -17,7 +18,8 @@ func (w *window) none() bool { return w.size == 0 }
 
 func (w *window) sessions() bool { return w.size > 0 && w.advance == 0 }
 
-// lastStart is the start of the last window that covers ts; earlier ones begin an advance before, as long as covers says so.
+// lastStart is the start of the last window that covers ts; earlier ones begin an advance before, as long as covers
+// says so.
 func (w *window) lastStart(ts int64) int64 { return floorDiv(ts, w.advance) * w.advance }
 
 func (w *window) covers(start, ts int64) bool { return ts-start < w.size }
@@ -46,7 +48,8 @@ func (w *Window) compile(fields *fieldSet) (window, error) {
 	case "hopping":
 		c.size, c.advance = *w.SizeMs, *w.AdvanceMs
 		if (c.size-1)/c.advance >= windowsPerMax {
-			return c, badQuery("window.advance_ms", "is so small that more than %d windows cover an instant", windowsPerMax)
+			return c, badQuery("window.advance_ms", "is so small that more than %d windows cover an instant",
+				windowsPerMax)
 		}
 	case "session":
 		c.size = *w.GapMs

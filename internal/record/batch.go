@@ -25,7 +25,8 @@ type Batch struct {
 	Synced func(b *Batch)
 	// Tag is the owner's own.
 	Tag any
-	// Term and Kind, set by a replicated log before Append, are the frame's; 0 are those of a single node and of KindBatch.
+	// Term and Kind, set by a replicated log before Append, are the frame's; 0 are those of a single node and of
+	// KindBatch.
 	Term uint64
 	Kind Kind
 

@@ -51,7 +51,8 @@ func (r *Record) appendTo(b []byte) []byte {
 
 // RecordIter walks a section's records. The zero value is empty.
 //
-// Records lie back to back, so reaching the n-th one skips by sizes and touches one cache line per record. An index inside the section would cost four bytes per message.
+// Records lie back to back, so reaching the n-th one skips by sizes and touches one cache line per record. An index
+// inside the section would cost four bytes per message.
 type RecordIter struct {
 	body []byte
 	err  error

@@ -29,7 +29,8 @@ func TestBatchRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Index != 7 || f.Term != 3 || f.Staged != 4 || f.Durable != 6 || f.TimeMs != 1700 || f.Kind != KindBatch || f.Sections != 4 {
+	if f.Index != 7 || f.Term != 3 || f.Staged != 4 || f.Durable != 6 || f.TimeMs != 1700 ||
+		f.Kind != KindBatch || f.Sections != 4 {
 		t.Fatalf("header %+v", f.Header)
 	}
 	if err := f.Validate(); err != nil {
@@ -45,7 +46,8 @@ func TestBatchRoundTrip(t *testing.T) {
 		}
 		rs := s.Records()
 		for r, ok := rs.Next(); ok; r, ok = rs.Next() {
-			got = append(got, fmt.Sprintf("%d k=%v%q i=%v%q h=%d v=%q", r.TimeMs, r.HasKey, r.Key, r.HasIdem, r.Idem, len(r.Headers), r.Value))
+			got = append(got, fmt.Sprintf("%d k=%v%q i=%v%q h=%d v=%q",
+				r.TimeMs, r.HasKey, r.Key, r.HasIdem, r.Idem, len(r.Headers), r.Value))
 		}
 	}
 	want := []string{
@@ -157,7 +159,9 @@ func TestRandomBatches(t *testing.T) {
 		b := NewBatch()
 		var want []Record
 		for i := range rng.IntN(50) {
-			r := Record{TimeMs: rng.Uint64(), HasKey: true, Key: blob(40), HasIdem: true, Idem: blob(40), Value: blob(300)}
+			r := Record{
+				TimeMs: rng.Uint64(), HasKey: true, Key: blob(40), HasIdem: true, Idem: blob(40), Value: blob(300),
+			}
 			want = append(want, r)
 			b.AppendRecord(Stream{1, uint32(rng.IntN(2))}, uint64(i), &r)
 		}
@@ -174,7 +178,8 @@ func TestRandomBatches(t *testing.T) {
 			for i := range uint64(s.Count) {
 				r, _ := rs.Next()
 				w := want[s.Base+i]
-				if r.TimeMs != w.TimeMs || !bytes.Equal(r.Key, w.Key) || !bytes.Equal(r.Idem, w.Idem) || !bytes.Equal(r.Value, w.Value) {
+				if r.TimeMs != w.TimeMs || !bytes.Equal(r.Key, w.Key) || !bytes.Equal(r.Idem, w.Idem) ||
+					!bytes.Equal(r.Value, w.Value) {
 					t.Fatalf("offset %d differs", s.Base+i)
 				}
 			}

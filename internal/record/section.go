@@ -53,7 +53,8 @@ type Section struct {
 
 // SectionIter walks a frame's sections. The zero value is empty.
 //
-// Iterators return values instead of calling back, so that a caller's loop stays a loop and nothing escapes; an error ends the walk and is asked for afterwards.
+// Iterators return values instead of calling back, so that a caller's loop stays a loop and nothing escapes; an error
+// ends the walk and is asked for afterwards.
 type SectionIter struct {
 	payload []byte
 	pos     int

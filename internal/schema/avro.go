@@ -32,7 +32,8 @@ const (
 )
 
 var avroKinds = map[string]avroKind{
-	"null": avroNull, "boolean": avroBoolean, "int": avroInt, "long": avroLong, "float": avroFloat, "double": avroDouble, "bytes": avroBytes,
+	"null": avroNull, "boolean": avroBoolean, "int": avroInt, "long": avroLong, "float": avroFloat,
+	"double": avroDouble, "bytes": avroBytes,
 	"string": avroString, "fixed": avroFixed, "enum": avroEnum, "array": avroArray, "map": avroMap, "union": avroUnion,
 	"record": avroRecord, "error": avroRecord,
 }
@@ -73,7 +74,8 @@ var avroMeanings = map[[2]string]struct {
 
 // avroType is a type of a schema.
 //
-// Names are resolved to the types that they name, so a recursive schema has cycles. Logical types that are not known, or not allowed where they stand, are what the specification makes of them: the type itself.
+// Names are resolved to the types that they name, so a recursive schema has cycles. Logical types that are not known,
+// or not allowed where they stand, are what the specification makes of them: the type itself.
 type avroType struct {
 	kind     avroKind
 	logical  avroLogical
@@ -136,7 +138,8 @@ func parseAvro(text []byte) (s *avroSchema, err error) {
 	return &avroSchema{lib, root, newAvroAbsent(root), bare}, nil
 }
 
-// rawLogicals make the library pass on what is meant to be a time or decimal as the number or bytes that it is: the walk converts.
+// rawLogicals make the library pass on what is meant to be a time or decimal as the number or bytes that it is: the
+// walk converts.
 func rawLogicals() []avro.SchemaOpt {
 	var opts []avro.SchemaOpt
 	for _, name := range append(slices.Collect(logicalNames), "uuid", "big-decimal") {

@@ -83,14 +83,16 @@ func readFixtures(t testing.TB, name string, to any) {
 	}
 }
 
-// Messages that avsc wrote are read: as binary, behind Confluent's header, as Avro's JSON, by a reader's schema; and every beginning of
-// them, and whatever follows, is refused.
+// Messages that avsc wrote are read: as binary, behind Confluent's header, as Avro's JSON, by a reader's schema; and
+// every beginning of them, and whatever follows, is refused.
 func TestAvroByAnotherImplementation(t *testing.T) {
 	var fixtures []avroFixture
 	readFixtures(t, "avro.json", &fixtures)
 	for _, c := range fixtures {
 		t.Run(c.Name, func(t *testing.T) {
-			registry := func(id uint32) (Schema, bool) { return Schema{ID: id, Type: Avro, Text: []byte(c.Schema)}, id == 7 }
+			registry := func(id uint32) (Schema, bool) {
+				return Schema{ID: id, Type: Avro, Text: []byte(c.Schema)}, id == 7
+			}
 			f := compile(t, &query.Decode{Type: "avro", Encoding: "binary", SchemaText: c.Schema}, none)
 			confluent := compile(t, &query.Decode{Type: "avro", Encoding: "confluent"}, registry)
 			for _, m := range c.Messages {
@@ -106,7 +108,9 @@ func TestAvroByAnotherImplementation(t *testing.T) {
 				seven := uint32(7)
 				for _, f := range []query.Format{
 					compile(t, &query.Decode{Type: "avro", SchemaText: r.Schema, SchemaID: &seven}, registry),
-					compile(t, &query.Decode{Type: "avro", SchemaText: r.Schema, SchemaID: &seven, Encoding: "confluent"}, registry),
+					compile(t, &query.Decode{
+						Type: "avro", SchemaText: r.Schema, SchemaID: &seven, Encoding: "confluent",
+					}, registry),
 				} {
 					for i, m := range c.Messages {
 						b := m.Binary
@@ -116,7 +120,9 @@ func TestAvroByAnotherImplementation(t *testing.T) {
 						wantShown(t, f, b, r.Wants[i])
 					}
 				}
-				asWritten := compile(t, &query.Decode{Type: "avro", SchemaText: r.Schema, SchemaID: &seven, ApplyDefaults: new(bool)}, registry)
+				asWritten := compile(t, &query.Decode{
+					Type: "avro", SchemaText: r.Schema, SchemaID: &seven, ApplyDefaults: new(bool),
+				}, registry)
 				wantShown(t, asWritten, c.Messages[0].Binary, c.Messages[0].Want)
 			}
 		})
@@ -170,11 +176,14 @@ func TestAvroPaths(t *testing.T) {
 	} {
 		f := compile(t, &query.Decode{Type: "avro", SchemaText: fixtures[c.fixture].Schema}, none)
 		dst := make([]query.Value, 2)
-		if err := f.NewDecoder(paths(t, c.path, c.path)).Decode(fixtures[c.fixture].Messages[c.message].Binary, dst); err != nil {
+		if err := f.NewDecoder(paths(t, c.path, c.path)).Decode(fixtures[c.fixture].Messages[c.message].Binary,
+			dst); err != nil {
 			t.Fatal(err)
 		}
-		if got := string(dst[1].AppendJSON(nil)); dst[1].Kind() != c.kind || got != c.want || dst[0].Order(dst[1]) != 0 {
-			t.Errorf("%s of %s: kind %d %s, want %d %s", c.path, fixtures[c.fixture].Name, dst[1].Kind(), got, c.kind, c.want)
+		if got := string(dst[1].AppendJSON(nil)); dst[1].Kind() != c.kind || got != c.want ||
+			dst[0].Order(dst[1]) != 0 {
+			t.Errorf("%s of %s: kind %d %s, want %d %s",
+				c.path, fixtures[c.fixture].Name, dst[1].Kind(), got, c.kind, c.want)
 		}
 	}
 }
@@ -183,7 +192,8 @@ func TestAvroAllocatesNothing(t *testing.T) {
 	var fixtures []avroFixture
 	readFixtures(t, "avro.json", &fixtures)
 	b := fixtures[2].Messages[0].Binary
-	d := compile(t, &query.Decode{Type: "avro", SchemaText: fixtures[2].Schema}, none).NewDecoder(paths(t, "lines.1.sku", "labels", "kind", "f"))
+	d := compile(t, &query.Decode{Type: "avro", SchemaText: fixtures[2].Schema}, none).NewDecoder(paths(t,
+		"lines.1.sku", "labels", "kind", "f"))
 	dst := make([]query.Value, 4)
 	if n := testing.AllocsPerRun(100, func() {
 		if err := d.Decode(b, dst); err != nil {
@@ -203,12 +213,14 @@ func varints(numbers ...int64) []byte {
 	return b
 }
 
-// nestedRecords is a schema in which each record has the one before it twice, and the innermost has nothing: a message without bytes has 2ⁿ of them.
+// nestedRecords is a schema in which each record has the one before it twice, and the innermost has nothing: a message
+// without bytes has 2ⁿ of them.
 func nestedRecords(n int) string {
 	var s strings.Builder
 	s.WriteString(`[{"type":"record","name":"D0","fields":[]}`)
 	for i := 1; i <= n; i++ {
-		fmt.Fprintf(&s, `,{"type":"record","name":"D%d","fields":[{"name":"a","type":"D%d"},{"name":"b","type":"D%d"}]}`, i, i-1, i-1)
+		fmt.Fprintf(&s, `,{"type":"record","name":"D%d","fields":[{"name":"a","type":"D%d"},`+
+			`{"name":"b","type":"D%d"}]}`, i, i-1, i-1)
 	}
 	return s.String() + "]"
 }
@@ -262,14 +274,17 @@ func TestAvroTreesAreBounded(t *testing.T) {
 		return Schema{ID: 1, Type: Avro, Text: []byte(`{"type":"array","items":"int"}`)}, true
 	}
 	one := uint32(1)
-	f := compile(t, &query.Decode{Type: "avro", SchemaText: `{"type":"array","items":"long"}`, SchemaID: &one}, registry)
+	f := compile(t, &query.Decode{Type: "avro", SchemaText: `{"type":"array","items":"long"}`, SchemaID: &one},
+		registry)
 	many := append(varints(2<<20), make([]byte, 2<<20+1)...)
 	if err := f.NewDecoder(nil).Decode(many, nil); !errors.Is(err, query.ErrUndecodable) {
 		t.Errorf("two million numbers: %v", err)
 	}
 	wantShown(t, f, varints(3, 1, 2, 3, 0), "[1,2,3]")
-	asText := compile(t, &query.Decode{Type: "avro", Encoding: "json", SchemaText: `{"type":"array","items":"long"}`}, none)
-	if err := asText.NewDecoder(nil).Decode([]byte("["+strings.Repeat("1,", 2<<20)+"1]"), nil); !errors.Is(err, query.ErrUndecodable) {
+	asText := compile(t, &query.Decode{Type: "avro", Encoding: "json", SchemaText: `{"type":"array","items":"long"}`},
+		none)
+	if err := asText.NewDecoder(nil).Decode([]byte("["+strings.Repeat("1,", 2<<20)+"1]"), nil); !errors.Is(err,
+		query.ErrUndecodable) {
 		t.Errorf("two million numbers as text: %v", err)
 	}
 }
@@ -278,9 +293,15 @@ func TestAvroConfluentIDs(t *testing.T) {
 	registry := func(id uint32) (Schema, bool) {
 		switch id {
 		case 1:
-			return Schema{ID: 1, Type: Avro, Text: []byte(`{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}`)}, true
+			return Schema{
+				ID: 1, Type: Avro, Text: []byte(`{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}`),
+			}, true
 		case 2:
-			return Schema{ID: 2, Type: Avro, Text: []byte(`{"type":"record","name":"R","fields":[{"name":"b","type":"string"},{"name":"a","type":"int"}]}`)}, true
+			return Schema{
+				ID: 2, Type: Avro,
+				Text: []byte(
+					`{"type":"record","name":"R","fields":[{"name":"b","type":"string"},{"name":"a","type":"int"}]}`),
+			}, true
 		case 3:
 			return Schema{ID: 3, Type: Proto}, true
 		case 4:
@@ -325,7 +346,11 @@ func TestAvroConfluentIDs(t *testing.T) {
 func TestAvroManyWriters(t *testing.T) {
 	pad := strings.Repeat(" ", 200<<10)
 	registry := func(id uint32) (Schema, bool) {
-		return Schema{ID: id, Type: Avro, Text: fmt.Appendf(nil, `{"type":"record","name":"R%d","fields":[{"name":"f%d","type":"int"}]}%s`, id, id, pad)}, true
+		return Schema{
+			ID: id, Type: Avro,
+			Text: fmt.Appendf(nil, `{"type":"record","name":"R%d","fields":[{"name":"f%d","type":"int"}]}%s`,
+				id, id, pad),
+		}, true
 	}
 	d := compile(t, &query.Decode{Type: "avro", Encoding: "confluent"}, registry).NewDecoder(nil)
 	for id := range 100 {
@@ -367,7 +392,8 @@ func TestAvroDecimals(t *testing.T) {
 }
 
 func TestAvroMaps(t *testing.T) {
-	f := compile(t, &query.Decode{Type: "avro", SchemaText: `{"type":"map","values":{"type":"map","values":"int"}}`}, none)
+	f := compile(t, &query.Decode{Type: "avro", SchemaText: `{"type":"map","values":{"type":"map","values":"int"}}`},
+		none)
 	message := "\x02\x02b\x04\x02y\x02\x02x\x04\x00" + // b: y 1, x 2
 		"\x01\x08\x02a\x00" + "\x02\x02b\x02\x02z\x06\x00" + "\x00" // a: none; b again: z 3
 	wantShown(t, f, []byte(message), `{"a":{},"b":{"z":3}}`)
@@ -382,7 +408,8 @@ func TestAvroMaps(t *testing.T) {
 
 func TestAvroSchemasThatAreRefused(t *testing.T) {
 	for _, text := range []string{
-		``, `{`, `"nothing"`, `{"type":"record"}`, `{"type":"record","name":"R","fields":[{"name":"a","type":"S"}]}`, `["int","int"]`,
+		``, `{`, `"nothing"`, `{"type":"record"}`,
+		`{"type":"record","name":"R","fields":[{"name":"a","type":"S"}]}`, `["int","int"]`,
 		strings.Repeat(`{"type":"array","items":`, 10_000) + `"int"` + strings.Repeat("}", 10_000),
 		strings.Repeat("[", 200_000), `"` + strings.Repeat("x", textBytesMax) + `"`,
 	} {
@@ -398,14 +425,19 @@ func TestAvroSchemasThatAreRefused(t *testing.T) {
 }
 
 var fuzzSchemas = []string{
-	`{"type":"record","name":"R","fields":[{"name":"a","type":"long"},{"name":"b","type":["null","string","double"]},{"name":"c","type":{"type":"map","values":["null","R"]}},` +
-		`{"name":"d","type":{"type":"array","items":{"type":"enum","name":"E","symbols":["X","Y"]}}},{"name":"e","type":{"type":"fixed","name":"F","size":3}}]}`,
+	`{"type":"record","name":"R","fields":[{"name":"a","type":"long"},` +
+		`{"name":"b","type":["null","string","double"]},{"name":"c","type":{"type":"map","values":["null","R"]}},` +
+		`{"name":"d","type":{"type":"array","items":{"type":"enum","name":"E","symbols":["X","Y"]}}},` +
+		`{"name":"e","type":{"type":"fixed","name":"F","size":3}}]}`,
 	`{"type":"array","items":["null","boolean","bytes","float",{"type":"array","items":"null"}]}`,
-	`{"type":"record","name":"T","fields":[{"name":"t","type":{"type":"long","logicalType":"timestamp-nanos"}},{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":3}},` +
-		`{"name":"i","type":"int"},{"name":"tm","type":{"type":"int","logicalType":"time-millis"}},{"name":"da","type":{"type":"int","logicalType":"date"}}]}`,
+	`{"type":"record","name":"T","fields":[{"name":"t","type":{"type":"long","logicalType":"timestamp-nanos"}},` +
+		`{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":3}},` +
+		`{"name":"i","type":"int"},{"name":"tm","type":{"type":"int","logicalType":"time-millis"}},` +
+		`{"name":"da","type":{"type":"int","logicalType":"date"}}]}`,
 }
 
-// FuzzAvro compares with the library, which makes a tree of a message: what the walk takes the library takes, and it writes the same again.
+// FuzzAvro compares with the library, which makes a tree of a message: what the walk takes the library takes, and it
+// writes the same again.
 func FuzzAvro(f *testing.F) {
 	for i := range fuzzSchemas {
 		f.Add(i, []byte{2, 2, 2, 'x', 0, 0, 1, 2, 3})
@@ -417,7 +449,8 @@ func FuzzAvro(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := compile(t, &query.Decode{Type: "avro", SchemaText: text}, none).NewDecoder(paths(t, "a", "b", "c.x.a", "1", "t"))
+		d := compile(t, &query.Decode{Type: "avro", SchemaText: text}, none).NewDecoder(paths(t, "a", "b",
+			"c.x.a", "1", "t"))
 		dst := make([]query.Value, 5)
 		err = d.Decode(b, dst)
 		var tree any
@@ -442,7 +475,8 @@ func BenchmarkAvro(b *testing.B) {
 	var fixtures []avroFixture
 	readFixtures(b, "avro.json", &fixtures)
 	message := fixtures[0].Messages[1].Binary
-	d := compile(b, &query.Decode{Type: "avro", SchemaText: fixtures[0].Schema}, none).NewDecoder(paths(b, "id", "age", "score"))
+	d := compile(b, &query.Decode{Type: "avro", SchemaText: fixtures[0].Schema}, none).NewDecoder(paths(b,
+		"id", "age", "score"))
 	dst := make([]query.Value, 3)
 	for b.Loop() {
 		if err := d.Decode(message, dst); err != nil {

@@ -97,8 +97,9 @@ type avroWriter struct {
 	err     error
 }
 
-// avroDecoder decodes Avro messages. With two schemas a message is rewritten by the reader's (avroresolve.go). A text in Avro's JSON encoding is turned
-// into binary by the library, which costs memory for every value, so those are counted before.
+// avroDecoder decodes Avro messages. With two schemas a message is rewritten by the reader's (avroresolve.go). A text
+// in Avro's JSON encoding is turned into binary by the library, which costs memory for every value, so those are
+// counted before.
 type avroDecoder struct {
 	*avroFormat
 	paths       *query.PathTree
@@ -210,7 +211,8 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 		return nil, undecodable("over %d values", treeValuesMax)
 	}
 	lib, objects := s.lib, bytes.Count(b, []byte{'{'})
-	whole := s.absent.tooMuch(objects, shownMax(b)) // then it is read if it lacks nothing: there is an object for each value of a union, too
+	// then it is read if it lacks nothing: there is an object for each value of a union, too
+	whole := s.absent.tooMuch(objects, shownMax(b))
 	if whole {
 		if lib, err = s.bare(); err != nil {
 			return nil, err
@@ -219,7 +221,8 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 	var tree any
 	switch err = lib.DecodeJSON(b, &tree, avro.TaggedUnions()); {
 	case err != nil && whole:
-		return nil, undecodable("its %d objects may lack too much of what the schema has defaults for: %v", objects, err)
+		return nil, undecodable("its %d objects may lack too much of what the schema has defaults for: %v",
+			objects, err)
 	case err != nil:
 		return nil, undecodable("%v", err)
 	}

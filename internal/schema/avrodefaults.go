@@ -25,7 +25,8 @@ func (w weight) tooLarge() bool { return w.values > defaultsMax || w.bytes > def
 // setAside is what a default is called where the library is not to write it out.
 const setAside = "ayder default"
 
-// parseBare has the library read a schema without the defaults of its fields: always, or if one of them has an object in it. Else lib is nil.
+// parseBare has the library read a schema without the defaults of its fields: always, or if one of them has an object
+// in it. Else lib is nil.
 func parseBare(text string, always bool) (lib *avro.Schema, err error) {
 	tree, err := jsonTree(text)
 	if err != nil {
@@ -44,10 +45,12 @@ func parseBare(text string, always bool) (lib *avro.Schema, err error) {
 	return lib, nil
 }
 
-// checkDefaults refuses schemas whose defaults stand for too much. The bare schema finds the types that names mean. Only a default with an object
-// in it can stand for more than it says.
+// checkDefaults refuses schemas whose defaults stand for too much. The bare schema finds the types that names mean.
+// Only a default with an object in it can stand for more than it says.
 //
-// The default {} of a record stands for those of all its fields, and so on: a few levels with two such fields each are gigabytes. The library writes all defaults out when it reads a schema, and again for every record that lacks them. So they are added up before, each once.
+// The default {} of a record stands for those of all its fields, and so on: a few levels with two such fields each are
+// gigabytes. The library writes all defaults out when it reads a schema, and again for every record that lacks them. So
+// they are added up before, each once.
 func checkDefaults(text string) error {
 	lib, err := parseBare(text, false)
 	if lib == nil {
@@ -72,7 +75,8 @@ func (m avroTypes) defaults() (all weight) {
 	return all
 }
 
-// setDefaultsAside renames the defaults of fields, and tells whether one has an object. field: v is an item of "fields".
+// setDefaultsAside renames the defaults of fields, and tells whether one has an object. field: v is an item of
+// "fields".
 func setDefaultsAside(v any, field bool) (objects bool) {
 	switch v := v.(type) {
 	case []any:
@@ -211,5 +215,6 @@ func newAvroAbsent(root *avroType) (a avroAbsent) {
 
 // tooMuch tells whether a text with so many objects, which may show so many bytes, may lack more than that.
 func (a *avroAbsent) tooMuch(objects, shown int) bool {
-	return a.once.values+objects*a.each.values > absentValuesMax || a.once.bytes+objects*a.each.bytes > defaultsMax+shown
+	return a.once.values+objects*a.each.values > absentValuesMax ||
+		a.once.bytes+objects*a.each.bytes > defaultsMax+shown
 }

@@ -14,7 +14,8 @@ func nestedDefaults(levels int, text string) string {
 	var s strings.Builder
 	fmt.Fprintf(&s, `[{"type":"record","name":"D0","fields":[{"name":"z","type":"string","default":%q}]}`, text)
 	for i := 1; i <= levels; i++ {
-		fmt.Fprintf(&s, `,{"type":"record","name":"D%d","fields":[{"name":"a","type":"D%d","default":{}},{"name":"b","type":"D%[2]d","d\u0065fault":{}}]}`, i, i-1)
+		fmt.Fprintf(&s, `,{"type":"record","name":"D%d","fields":[{"name":"a","type":"D%d","default":{}},`+
+			`{"name":"b","type":"D%[2]d","d\u0065fault":{}}]}`, i, i-1)
 	}
 	return s.String() + "]"
 }
@@ -34,7 +35,9 @@ func TestDefaultsAreBounded(t *testing.T) {
 	}
 	for _, text := range []string{
 		nestedDefaults(6, "x"),
-		`{"type":"record","name":"Tree","fields":[{"name":"inside","type":["null",{"type":"map","values":"Tree"},"Tree"],"default":{}}]}`, // an empty map
+		// an empty map
+		`{"type":"record","name":"Tree","fields":[{"name":"inside","type":["null",{"type":"map","values":"Tree"},` +
+			`"Tree"],"default":{}}]}`,
 	} {
 		if err := Check(Schema{Type: Avro, Text: []byte(text)}); err != nil {
 			t.Errorf("ordinary defaults: %v", err)
@@ -49,11 +52,15 @@ func TestDefaultsAreBounded(t *testing.T) {
 // TestRecordsThatLackFieldsAreBounded: each of them gets the defaults, also where nothing is shown.
 func TestRecordsThatLackFieldsAreBounded(t *testing.T) {
 	registry := func(uint32) (Schema, bool) {
-		return Schema{ID: 1, Type: Avro, Text: []byte(`{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}}`)}, true
+		return Schema{
+			ID: 1, Type: Avro,
+			Text: []byte(`{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}}`),
+		}, true
 	}
 	one := uint32(1)
 	reader := func(text string) string {
-		return `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"b","aliases":["a"],"type":"int","default":0},{"name":"s","type":"string","default":"` + text + `"}]}}`
+		return `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"b","aliases":["a"],` +
+			`"type":"int","default":0},{"name":"s","type":"string","default":"` + text + `"}]}}`
 	}
 	records := append(varints(30_000), make([]byte, 30_001)...)
 	objects := []byte("[" + strings.Repeat("{},", 30_000) + "{}]")
@@ -72,7 +79,8 @@ func TestRecordsThatLackFieldsAreBounded(t *testing.T) {
 	}
 }
 
-// TestDefaultsThatAreThereTakeNothing: what a message may lack is not known before it is read, and is not to be more than it is, by far.
+// TestDefaultsThatAreThereTakeNothing: what a message may lack is not known before it is read, and is not to be more
+// than it is, by far.
 func TestDefaultsThatAreThereTakeNothing(t *testing.T) {
 	const lines = 3000
 	long := strings.Repeat("terms and conditions ", 1000)
@@ -86,30 +94,41 @@ func TestDefaultsThatAreThereTakeNothing(t *testing.T) {
 	}
 }
 
-// TestDefaultsOfWritersAreBounded: a text is read by the writer's schema first, with its defaults, also if the reader knows none of them.
+// TestDefaultsOfWritersAreBounded: a text is read by the writer's schema first, with its defaults, also if the reader
+// knows none of them.
 func TestDefaultsOfWritersAreBounded(t *testing.T) {
-	writer := `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":0},{"name":"s","type":"string","default":"` + strings.Repeat("long", 2500) + `"}]}}`
+	writer := `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":0},` +
+		`{"name":"s","type":"string","default":"` + strings.Repeat("long", 2500) + `"}]}}`
 	registry := func(uint32) (Schema, bool) { return Schema{ID: 1, Type: Avro, Text: []byte(writer)}, true }
 	one := uint32(1)
-	d := query.Decode{Type: Avro, Encoding: "json", SchemaID: &one, SchemaText: `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}}`}
-	if err := compile(t, &d, registry).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"), nil); err == nil {
+	d := query.Decode{
+		Type: Avro, Encoding: "json", SchemaID: &one,
+		SchemaText: `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}}`,
+	}
+	if err := compile(t, &d, registry).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"),
+		nil); err == nil {
 		t.Error("30,001 objects that lack 10 KB each were taken")
 	}
 }
 
-// TestUnionsOfManyRecordsAreRead: a topic may have a hundred kinds of events, each with defaults of its own. Only records of one name are resolved.
+// TestUnionsOfManyRecordsAreRead: a topic may have a hundred kinds of events, each with defaults of its own. Only
+// records of one name are resolved.
 func TestUnionsOfManyRecordsAreRead(t *testing.T) {
 	union := func(more string) string {
 		var kinds []string
 		for i := range 150 {
-			kinds = append(kinds, fmt.Sprintf(`{"type":"record","name":"Event%d","fields":[{"name":"a%d","type":"int"},{"name":"text%d","type":"string","default":%q}%s]}`,
-				i, i, i, strings.Repeat("x", 60), more))
+			kinds = append(kinds,
+				fmt.Sprintf(`{"type":"record","name":"Event%d","fields":[{"name":"a%d","type":"int"},`+
+					`{"name":"text%d","type":"string","default":%q}%s]}`,
+					i, i, i, strings.Repeat("x", 60), more))
 		}
 		return "[" + strings.Join(kinds, ",") + "]"
 	}
 	one := uint32(1)
 	registry := func(uint32) (Schema, bool) { return Schema{ID: 1, Type: Avro, Text: []byte(union(""))}, true }
-	d := query.Decode{Type: Avro, SchemaID: &one, SchemaText: union(`,{"name":"more","type":["null","int"],"default":null}`)}
+	d := query.Decode{
+		Type: Avro, SchemaID: &one, SchemaText: union(`,{"name":"more","type":["null","int"],"default":null}`),
+	}
 	if err := compile(t, &d, registry).NewDecoder(nil).Decode([]byte{10, 14, 0}, nil); err != nil {
 		t.Error(err)
 	}
@@ -118,7 +137,8 @@ func TestUnionsOfManyRecordsAreRead(t *testing.T) {
 // TestFieldsWithoutBytesAreBounded: what a record lacks may be many values, and no text.
 func TestFieldsWithoutBytesAreBounded(t *testing.T) {
 	array := func(more string) string {
-		return `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":0}` + more + `]}}`
+		return `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":0}` +
+			more + `]}}`
 	}
 	var more strings.Builder
 	for i := range 300 {
@@ -127,11 +147,13 @@ func TestFieldsWithoutBytesAreBounded(t *testing.T) {
 	one := uint32(1)
 	registry := func(uint32) (Schema, bool) { return Schema{ID: 1, Type: Avro, Text: []byte(array(""))}, true }
 	binary := query.Decode{Type: Avro, SchemaText: array(more.String()), SchemaID: &one}
-	if err := compile(t, &binary, registry).NewDecoder(nil).Decode(append(varints(30_000), make([]byte, 30_001)...), nil); err == nil || !strings.Contains(err.Error(), "over 1048576 values") {
+	if err := compile(t, &binary, registry).NewDecoder(nil).Decode(append(varints(30_000), make([]byte, 30_001)...),
+		nil); err == nil || !strings.Contains(err.Error(), "over 1048576 values") {
 		t.Errorf("30,000 records that lack 300 values each: %v", err)
 	}
 	text := query.Decode{Type: Avro, Encoding: "json", SchemaText: array(more.String())}
-	if err := compile(t, &text, none).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"), nil); err == nil || !strings.Contains(err.Error(), "may lack") {
+	if err := compile(t, &text, none).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"),
+		nil); err == nil || !strings.Contains(err.Error(), "may lack") {
 		t.Errorf("30,001 objects that lack 300 values each: %v", err)
 	}
 }
@@ -151,7 +173,8 @@ func TestIntricateSchemasAreNotResolved(t *testing.T) {
 	wantPart(t, found, `"rows":[[{}]]`)
 }
 
-// TestWideTextsAreRead: an array of wide rows in Avro's JSON has an object for each value that may be null, and lacks nothing.
+// TestWideTextsAreRead: an array of wide rows in Avro's JSON has an object for each value that may be null, and lacks
+// nothing.
 func TestWideTextsAreRead(t *testing.T) {
 	const rows, columns = 400, 200
 	var fields, row []string
@@ -160,7 +183,8 @@ func TestWideTextsAreRead(t *testing.T) {
 		row = append(row, fmt.Sprintf(`"c%d":{"int":%d}`, i, i))
 	}
 	schema := func(more string) string {
-		return `{"type":"array","items":{"type":"record","name":"Row","fields":[` + strings.Join(fields, ",") + more + `]}}`
+		return `{"type":"array","items":{"type":"record","name":"Row","fields":[` +
+			strings.Join(fields, ",") + more + `]}}`
 	}
 	one := uint32(1)
 	registry := func(uint32) (Schema, bool) { return Schema{ID: 1, Type: Avro, Text: []byte(schema(""))}, true }
@@ -168,10 +192,14 @@ func TestWideTextsAreRead(t *testing.T) {
 	text := []byte("[" + strings.Repeat(whole+",", rows-1) + whole + "]")
 	for _, d := range []query.Decode{
 		{Type: Avro, Encoding: "json", SchemaText: schema("")},
-		{Type: Avro, Encoding: "json", SchemaID: &one, SchemaText: schema(`,{"name":"added","type":"int","default":7}`)},
+		{
+			Type: Avro, Encoding: "json", SchemaID: &one,
+			SchemaText: schema(`,{"name":"added","type":"int","default":7}`),
+		},
 	} {
 		values := make([]query.Value, 2)
-		if err := compile(t, &d, registry).NewDecoder(paths(t, "399.c199", "399.added")).Decode(text, values); err != nil {
+		if err := compile(t, &d, registry).NewDecoder(paths(t, "399.c199", "399.added")).Decode(text,
+			values); err != nil {
 			t.Errorf("%d rows of %d columns: %v", rows, columns, err)
 		} else if values[0].Int() != 199 || d.SchemaID != nil && values[1].Int() != 7 {
 			t.Errorf("the last row has %v", values)

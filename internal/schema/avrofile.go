@@ -22,7 +22,8 @@ const (
 
 var errFileTooLarge = fmt.Errorf("unpacked it has over %d bytes", fileBytesMax)
 
-// avroFileDecoder is the query.FileDecoder for Avro object container files. The decoder inside reads the records of the file that was split last.
+// avroFileDecoder is the query.FileDecoder for Avro object container files. The decoder inside reads the records of the
+// file that was split last.
 //
 //	"Obj" 1 | map of bytes: avro.schema, avro.codec | sync marker | blocks
 //	block:  number of records | size | the records, compressed | sync marker

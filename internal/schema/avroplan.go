@@ -6,8 +6,9 @@ import "ayder/internal/query"
 //
 // Names were looked up when the plan was made; a message is walked by the schema's own order.
 type avroPlan struct {
-	paths  *query.PathTree
-	inside []*avroPlan // by field of a record or branch of a union, or of an array or map by child of paths; nil: nothing is wanted
+	paths *query.PathTree
+	// by field of a record or branch of a union, or of an array or map by child of paths; nil: nothing is wanted
+	inside []*avroPlan
 }
 
 type avroPlanKey struct {

@@ -16,8 +16,9 @@ var (
 
 // avroResolver rewrites one message at a time.
 //
-// The result is the message as the reader's schema would have written it. The message is checked against the writer's schema first, so reading it here cannot fail. What can fail is a value
-// that the reader has no place for, and a message whose defaults make it too large.
+// The result is the message as the reader's schema would have written it. The message is checked against the writer's
+// schema first, so reading it here cannot fail. What can fail is a value that the reader has no place for, and a
+// message whose defaults make it too large.
 type avroResolver struct {
 	in      avroWalk
 	out     []byte
@@ -86,7 +87,8 @@ func (x *avroResolver) record(w, r *avroType, index []int) (err error) {
 		f := &r.fields[i]
 		if from < 0 {
 			if !x.writeDefault(f.t, f.defaultValue) {
-				return fmt.Errorf("with the reader's defaults it has %w or %d bytes", errTooManyValues, shownMax(x.in.b))
+				return fmt.Errorf("with the reader's defaults it has %w or %d bytes",
+					errTooManyValues, shownMax(x.in.b))
 			}
 			continue
 		}
@@ -171,7 +173,8 @@ func (x *avroResolver) integer(w, r *avroType) error {
 	return nil
 }
 
-// writeDefault writes a default, as the library has parsed it. False: it is not of type t, or the message has grown too large.
+// writeDefault writes a default, as the library has parsed it. False: it is not of type t, or the message has grown too
+// large.
 func (x *avroResolver) writeDefault(t *avroType, v any) bool {
 	if x.values++; x.values > treeValuesMax || len(x.out) > shownMax(x.in.b) {
 		return false

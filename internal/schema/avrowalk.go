@@ -11,7 +11,9 @@ import (
 
 // avroWalk reads one message.
 //
-// All of the message is read, by the schema, and every length is held against the bytes that are left. What takes no bytes (an array of nulls may claim 2⁶⁰ of them) is bounded by a number of visits that grows with the message, which also bounds the time. Nothing is reserved by a number that the message claims.
+// All of the message is read, by the schema, and every length is held against the bytes that are left. What takes no
+// bytes (an array of nulls may claim 2⁶⁰ of them) is bounded by a number of visits that grows with the message, which
+// also bounds the time. Nothing is reserved by a number that the message claims.
 type avroWalk struct {
 	b        []byte
 	pos      int
@@ -136,7 +138,8 @@ func (w *avroWalk) pairs(t *avroType, p *avroPlan) bool {
 	}
 }
 
-// block reads the head of a block of an array or map: how many items it has, and maybe how many bytes, which nobody needs. Zero is the end.
+// block reads the head of a block of an array or map: how many items it has, and maybe how many bytes, which nobody
+// needs. Zero is the end.
 func (w *avroWalk) block() (count int64, ok bool) {
 	count, ok = w.long()
 	if count >= 0 || !ok {

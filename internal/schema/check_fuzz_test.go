@@ -7,8 +7,8 @@ import (
 	"ayder/internal/query"
 )
 
-// FuzzSchemas compiles whatever is said to be a schema and decodes a message with it: nothing may panic, and what Check takes has to
-// be of use.
+// FuzzSchemas compiles whatever is said to be a schema and decodes a message with it: nothing may panic, and what Check
+// takes has to be of use.
 func FuzzSchemas(f *testing.F) {
 	for _, text := range fuzzSchemas {
 		f.Add(byte(0), []byte(text), []byte{2, 2, 2, 0})

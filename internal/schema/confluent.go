@@ -19,8 +19,9 @@ func undecodable(format string, args ...any) error {
 //	| zero | schema id (BE) | Avro binary, or JSON
 //	| zero | schema id (BE) | message indexes | Protobuf binary
 //
-// The message indexes lead to a message type in the schema's file: how many they are, then the index of a message in the file, of one
-// nested in that, and so on, all as zigzag varints. A single zero stands for the first message of the file.
+// The message indexes lead to a message type in the schema's file: how many they are, then the index of a message in
+// the file, of one nested in that, and so on, all as zigzag varints. A single zero stands for the first message of the
+// file.
 func confluentID(b []byte) (id uint32, rest []byte, err error) {
 	if len(b) < confluentHeadBytes || b[0] != 0 {
 		return 0, nil, undecodable("it has no Confluent header: a zero byte and a schema id")

@@ -15,7 +15,8 @@ const (
 	shownFew        = 16 << 20 // bytes
 	shownMin        = 1 << 20
 
-	// treeValuesMax bounds the values of a message that a library has to make a tree of, which takes up to a hundred bytes for each.
+	// treeValuesMax bounds the values of a message that a library has to make a tree of, which takes up to a hundred
+	// bytes for each.
 	treeValuesMax = 1 << 20
 
 	// treeChoicesMax bounds what the library does for fields of oneofs: it looks at all others of the oneof, for each.
@@ -41,11 +42,13 @@ const (
 	fileRecordsMax = 1 << 20
 	anyDepthMax    = 16 // levels of Any inside Any that are unpacked
 
-	decimalScaleMax    = 1000    // digits behind the point of an Avro decimal, beyond which it is bytes
-	decimalBytesMax    = 1024    // of an Avro decimal without leading bytes that only say its sign: what is larger is no float64 with any such scale
-	sortedDepthMax     = 64      // levels of maps whose keys are shown sorted; each may copy all that is inside
-	writersBytesMax    = 4 << 20 // schemas of writers that a decoder remembers, as text; compiled they take up to fifty times that
-	confluentHeadBytes = 5       // a zero and the schema's id
+	decimalScaleMax = 1000 // digits behind the point of an Avro decimal, beyond which it is bytes
+	// of an Avro decimal without leading bytes that only say its sign: what is larger is no float64 with any such scale
+	decimalBytesMax = 1024
+	sortedDepthMax  = 64 // levels of maps whose keys are shown sorted; each may copy all that is inside
+	// schemas of writers that a decoder remembers, as text; compiled they take up to fifty times that
+	writersBytesMax    = 4 << 20
+	confluentHeadBytes = 5 // a zero and the schema's id
 	protoLineBytesMax  = 8 << 10
 	messageIndexesMax  = 100 // levels of messages declared in messages
 	errorBytesMax      = 400 // of what a compiler says about a schema

@@ -12,8 +12,8 @@ import (
 	"ayder/internal/query"
 )
 
-// TestPlansAreBounded: a schema with thousands of fields that are the record itself, and paths through them, have a plan of all fields for
-// each name in a path.
+// TestPlansAreBounded: a schema with thousands of fields that are the record itself, and paths through them, have a
+// plan of all fields for each name in a path.
 func TestPlansAreBounded(t *testing.T) {
 	var avro, proto strings.Builder
 	avro.WriteString(`{"type":"record","name":"R","fields":[{"name":"z","type":["null","R"]}`)
@@ -32,7 +32,8 @@ func TestPlansAreBounded(t *testing.T) {
 		taken   bool
 	}{
 		{query.Decode{Type: Avro, SchemaText: avro.String() + "]}"}, make([]byte, 5001), false},
-		{query.Decode{Type: Proto, SchemaText: proto.String() + "}"}, nil, true}, // by the library, which makes no plans
+		// by the library, which makes no plans
+		{query.Decode{Type: Proto, SchemaText: proto.String() + "}"}, nil, true},
 	} {
 		f := compile(t, &c.decode, none)
 		var before, after runtime.MemStats
@@ -45,20 +46,25 @@ func TestPlansAreBounded(t *testing.T) {
 	}
 }
 
-// TestPlansOfOtherSchemasAreLeft: a message whose schema leads everywhere takes nothing from those of others, before it or behind.
+// TestPlansOfOtherSchemasAreLeft: a message whose schema leads everywhere takes nothing from those of others, before it
+// or behind.
 func TestPlansOfOtherSchemasAreLeft(t *testing.T) {
 	var wide strings.Builder
 	wide.WriteString(`{"type":"record","name":"R","fields":[{"name":"z","type":["null","R"]}`)
 	for i := range 5000 {
 		fmt.Fprintf(&wide, `,{"name":"f%d","type":["null","R"]}`, i)
 	}
-	texts := []string{`{"type":"record","name":"A","fields":[{"name":"f1","type":"int"}]}`, wide.String() + "]}", `{"type":"record","name":"B","fields":[{"name":"f1","type":"int"}]}`}
+	texts := []string{
+		`{"type":"record","name":"A","fields":[{"name":"f1","type":"int"}]}`, wide.String() + "]}",
+		`{"type":"record","name":"B","fields":[{"name":"f1","type":"int"}]}`,
+	}
 	registry := func(id uint32) (Schema, bool) { return Schema{ID: id, Type: Avro, Text: []byte(texts[id])}, true }
 	paths := []query.Path{{"f1"}}
 	for i := range 500 {
 		paths = append(paths, query.Path(strings.Split(fmt.Sprintf("f%d", i)+strings.Repeat(".z", 31), ".")))
 	}
-	d, values := compile(t, &query.Decode{Type: Avro, Encoding: "confluent"}, registry).NewDecoder(paths), make([]query.Value, len(paths))
+	d := compile(t, &query.Decode{Type: Avro, Encoding: "confluent"}, registry).NewDecoder(paths)
+	values := make([]query.Value, len(paths))
 	for _, id := range []byte{0, 1, 0, 2, 1, 2} {
 		message := []byte{0, 0, 0, 0, id, 14}
 		if id == 1 {
@@ -90,7 +96,8 @@ func TestPlansOfAllMessagesAreBounded(t *testing.T) {
 	for i := range 20 {
 		paths = append(paths, query.Path(strings.Split("f"+strings.Repeat(".z", 30)+fmt.Sprintf(".f%d", i), ".")))
 	}
-	d, values := compile(t, &query.Decode{Type: Proto, Encoding: "confluent"}, registry).NewDecoder(paths), make([]query.Value, len(paths))
+	d := compile(t, &query.Decode{Type: Proto, Encoding: "confluent"}, registry).NewDecoder(paths)
+	values := make([]query.Value, len(paths))
 	var before, after runtime.MemStats
 	for i := range messages {
 		if err := d.Decode([]byte{0, 0, 0, 0, 1, 2, byte(2 * i)}, values); err != nil {
@@ -115,7 +122,8 @@ func TestWorkOnSchemasIsCounted(t *testing.T) {
 		{ID: 1, Type: Avro, Text: []byte(`{"type":"record","name":"R","fields":[]}`)},
 		{ID: 1, Type: Proto, Text: []byte(`syntax = "proto3"; message R {}`)},
 	} {
-		d := compile(t, &query.Decode{Type: s.Type, Encoding: "confluent"}, func(uint32) (Schema, bool) { return s, true }).NewDecoder(nil)
+		d := compile(t, &query.Decode{Type: s.Type, Encoding: "confluent"},
+			func(uint32) (Schema, bool) { return s, true }).NewDecoder(nil)
 		message := []byte{0, 0, 0, 0, 1}
 		if s.Type == Proto {
 			message = append(message, 0)
@@ -137,7 +145,8 @@ func TestWorkOnSchemasIsCounted(t *testing.T) {
 func TestBundledFilesAreTakenOnce(t *testing.T) {
 	set := &descriptorpb.FileDescriptorSet{}
 	for range 5000 {
-		set.File = append(set.File, &descriptorpb.FileDescriptorProto{Name: proto.String("google/protobuf/descriptor.proto")})
+		set.File = append(set.File,
+			&descriptorpb.FileDescriptorProto{Name: proto.String("google/protobuf/descriptor.proto")})
 	}
 	b, err := proto.Marshal(set)
 	if err != nil {
@@ -148,8 +157,8 @@ func TestBundledFilesAreTakenOnce(t *testing.T) {
 	}
 }
 
-// TestRepeatedPartsOfMessages: a part of a message may be there a million times, and thousands of paths may lead into it. Nothing here is timed, but what
-// takes minutes would be seen.
+// TestRepeatedPartsOfMessages: a part of a message may be there a million times, and thousands of paths may lead into
+// it. Nothing here is timed, but what takes minutes would be seen.
 func TestRepeatedPartsOfMessages(t *testing.T) {
 	const fields = 5000
 	var proto, oneof strings.Builder
@@ -160,7 +169,8 @@ func TestRepeatedPartsOfMessages(t *testing.T) {
 		name := fmt.Sprintf("f%d", i)
 		fmt.Fprintf(&proto, "int32 %s = %d;\n", name, i+1)
 		fmt.Fprintf(&oneof, "int32 %s = %d;\n", name, i+1)
-		flat, inside, elements = append(flat, query.Path{name}), append(inside, query.Path{"a", name}), append(elements, query.Path{fmt.Sprint(i)})
+		flat, inside, elements = append(flat, query.Path{name}), append(inside, query.Path{"a", name}), append(elements,
+			query.Path{fmt.Sprint(i)})
 	}
 	many := strings.Repeat
 	for _, c := range []struct {
@@ -170,17 +180,42 @@ func TestRepeatedPartsOfMessages(t *testing.T) {
 		message string
 		want    int64 // of the second path; 0: the message is not taken
 	}{
-		{"pieces of a message", query.Decode{Type: Proto, Message: "T", SchemaText: proto.String() + "}"}, inside, many("\n\x00", 1<<19) + "\n\x02\x10\x07", 7},
-		{"fields of a oneof", query.Decode{Type: Proto, SchemaText: oneof.String() + "}}"}, flat, many("\x08\x01\x10\x01", 1<<19), 0},
-		{"few fields of a oneof", query.Decode{Type: Proto, SchemaText: oneof.String() + "}}"}, flat, many("\x08\x01\x10\x07", 1000), 7},
+		{
+			"pieces of a message",
+			query.Decode{Type: Proto, Message: "T", SchemaText: proto.String() + "}"},
+			inside,
+			many("\n\x00", 1<<19) + "\n\x02\x10\x07", 7,
+		},
+		{
+			"fields of a oneof",
+			query.Decode{Type: Proto, SchemaText: oneof.String() + "}}"},
+			flat,
+			many("\x08\x01\x10\x01", 1<<19), 0,
+		},
+		{
+			"few fields of a oneof",
+			query.Decode{Type: Proto, SchemaText: oneof.String() + "}}"},
+			flat,
+			many("\x08\x01\x10\x07", 1000), 7,
+		},
 		{
 			"keys of a map",
 			query.Decode{Type: Avro, SchemaText: `{"type":"map","values":{"type":"map","values":"int"}}`},
 			inside,
 			string(varints(1<<20)) + many("\x02a\x02\x04f0\x02\x00", 1<<20) + "\x02\x02a\x02\x04f1\x0e\x00\x00", 7,
 		},
-		{"elements", query.Decode{Type: Avro, SchemaText: `{"type":"array","items":"int"}`}, elements, string(varints(8<<20)) + many("\x0e", 8<<20) + "\x00", 7},
-		{"other keys", query.Decode{Type: Avro, SchemaText: `{"type":"map","values":"int"}`}, flat, string(varints(2<<20)) + many("\x02x\x0e", 2<<20) + "\x02\x04f1\x0e\x00", 7},
+		{
+			"elements",
+			query.Decode{Type: Avro, SchemaText: `{"type":"array","items":"int"}`},
+			elements,
+			string(varints(8<<20)) + many("\x0e", 8<<20) + "\x00", 7,
+		},
+		{
+			"other keys",
+			query.Decode{Type: Avro, SchemaText: `{"type":"map","values":"int"}`},
+			flat,
+			string(varints(2<<20)) + many("\x02x\x0e", 2<<20) + "\x02\x04f1\x0e\x00", 7,
+		},
 	} {
 		values := make([]query.Value, fields)
 		err := compile(t, &c.decode, none).NewDecoder(c.paths).Decode([]byte(c.message), values)

@@ -93,8 +93,9 @@ func errImport(path string) error {
 		"--descriptor_set_out=FILE, and give that file as descriptor_set_b64", path)
 }
 
-// checkProtoShape refuses texts whose braces and brackets nest deeper than any schema's, because compilers recurse, and those with very
-// long lines: the compiler finds its place in a line by going through it, again and again (256 KiB of names in one line took it 17 s).
+// checkProtoShape refuses texts whose braces and brackets nest deeper than any schema's, because compilers recurse, and
+// those with very long lines: the compiler finds its place in a line by going through it, again and again (256 KiB of
+// names in one line took it 17 s).
 func checkProtoShape(text string) error {
 	depth, line := 0, 0
 	for _, c := range []byte(text) {
@@ -123,8 +124,8 @@ func shortened(err error) error {
 	return err
 }
 
-// linkProto makes descriptors, with the bundled files where the set imports but does not have them. Those of a set's own are replaced, so that
-// a Timestamp is one.
+// linkProto makes descriptors, with the bundled files where the set imports but does not have them. Those of a set's
+// own are replaced, so that a Timestamp is one.
 func linkProto(set *descriptorpb.FileDescriptorSet, message string) (*protoSchema, error) {
 	own, files := len(set.File), make(map[string]bool)
 	for i, f := range set.File {
@@ -132,7 +133,8 @@ func linkProto(set *descriptorpb.FileDescriptorSet, message string) (*protoSchem
 			return nil, fmt.Errorf("the FileDescriptorSet has the file %q twice", f.GetName())
 		}
 		files[f.GetName()] = true
-		if bundled, err := protoregistry.GlobalFiles.FindFileByPath(f.GetName()); err == nil && strings.HasPrefix(f.GetName(), protoBundled) {
+		if bundled, err := protoregistry.GlobalFiles.FindFileByPath(f.GetName()); err == nil &&
+			strings.HasPrefix(f.GetName(), protoBundled) {
 			set.File[i] = protodesc.ToFileDescriptorProto(bundled)
 		}
 	}
@@ -195,7 +197,9 @@ func (p *protoSchema) choose(name string) (protoreflect.MessageDescriptor, error
 }
 
 // appendNamed appends the messages with that full or short name, at every depth.
-func appendNamed(found []protoreflect.MessageDescriptor, in protoreflect.MessageDescriptors, name string) []protoreflect.MessageDescriptor {
+func appendNamed(
+	found []protoreflect.MessageDescriptor, in protoreflect.MessageDescriptors, name string,
+) []protoreflect.MessageDescriptor {
 	for i := range in.Len() {
 		m := in.Get(i)
 		if (string(m.FullName()) == name || string(m.Name()) == name) && !m.IsMapEntry() {
@@ -203,7 +207,8 @@ func appendNamed(found []protoreflect.MessageDescriptor, in protoreflect.Message
 		}
 		found = appendNamed(found, m.Messages(), name)
 	}
-	if i := slices.IndexFunc(found, func(m protoreflect.MessageDescriptor) bool { return string(m.FullName()) == name }); i >= 0 {
+	exact := func(m protoreflect.MessageDescriptor) bool { return string(m.FullName()) == name }
+	if i := slices.IndexFunc(found, exact); i >= 0 {
 		return found[i : i+1]
 	}
 	return found

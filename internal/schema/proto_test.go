@@ -35,12 +35,14 @@ func protoFixtures(t testing.TB) map[string]protoFixture {
 	return byName
 }
 
-// Messages that protobufjs wrote are read: as binary, behind Confluent's header, as JSON, by the text and by descriptors; and what is cut
-// short is refused, or is a message with fewer fields.
+// Messages that protobufjs wrote are read: as binary, behind Confluent's header, as JSON, by the text and by
+// descriptors; and what is cut short is refused, or is a message with fewer fields.
 func TestProtoByAnotherImplementation(t *testing.T) {
 	for _, c := range protoFixtures(t) {
 		t.Run(c.Name, func(t *testing.T) {
-			registry := func(id uint32) (Schema, bool) { return Schema{ID: id, Type: Proto, Text: []byte(c.Schema)}, id == 7 }
+			registry := func(id uint32) (Schema, bool) {
+				return Schema{ID: id, Type: Proto, Text: []byte(c.Schema)}, id == 7
+			}
 			set := descriptorSet(t, c.Schema)
 			d := query.Decode{Type: "proto", Message: c.Message, ApplyDefaults: &c.ApplyDefaults}
 			byText, bySet, asJSON, confluent, written := d, d, d, d, d
@@ -145,10 +147,14 @@ func TestProtoPaths(t *testing.T) {
 		{"well-known types", 0, "list.0", query.Float, "1"},
 	} {
 		f := fixtures[c.fixture]
-		format := compile(t, &query.Decode{Type: "proto", SchemaText: f.Schema, Message: f.Message, ApplyDefaults: &f.ApplyDefaults}, none)
+		format := compile(t, &query.Decode{
+			Type: "proto", SchemaText: f.Schema, Message: f.Message, ApplyDefaults: &f.ApplyDefaults,
+		}, none)
 		dst := make([]query.Value, 3)
 		// alone, as the walk finds it if it can, and with another path for which it cannot
-		for _, all := range [][]query.Path{paths(t, c.path, c.path, c.path), append(paths(t, c.path, c.path), query.Path{})} {
+		for _, all := range [][]query.Path{
+			paths(t, c.path, c.path, c.path), append(paths(t, c.path, c.path), query.Path{}),
+		} {
 			if err := format.NewDecoder(all).Decode(f.Messages[c.message].Binary, dst); err != nil {
 				t.Fatal(err)
 			}
@@ -165,7 +171,8 @@ func TestProtoPaths(t *testing.T) {
 
 func TestProtoAllocatesNothing(t *testing.T) {
 	f := protoFixtures(t)["scalars"]
-	d := compile(t, &query.Decode{Type: "proto", SchemaText: f.Schema}, none).NewDecoder(paths(t, "i64", "text", "d", "raw"))
+	d := compile(t, &query.Decode{Type: "proto", SchemaText: f.Schema}, none).NewDecoder(paths(t, "i64",
+		"text", "d", "raw"))
 	dst := make([]query.Value, 4)
 	if n := testing.AllocsPerRun(100, func() {
 		if err := d.Decode(f.Messages[0].Binary, dst); err != nil {
@@ -193,19 +200,25 @@ func TestProtoUnusualMessages(t *testing.T) {
 		message []byte
 		want    string // of n.p, n.q, x.p, y, z
 	}{
-		"in two pieces":          {sub(sub(nil, 1, p), 1, q), "7 8 null null null"},
-		"a number twice":         {varint(varint(nil, 4, 1), 4, 2), "null null null 2 null"},
-		"one of three":           {sub(varint(sub(nil, 3, p), 4, 5), 5, []byte("z")), `null null null null "z"`},
-		"a message of one of":    {sub(varint(nil, 4, 5), 3, p), "null null 7 null null"},
-		"again after another":    {sub(varint(sub(nil, 3, p), 4, 5), 3, q), "null null 0 null null"},
-		"a wrong wire type":      {protowire.AppendFixed32(tag(nil, 4, protowire.Fixed32Type), 5), "null null null null null"},
-		"an unknown field":       {varint(sub(nil, 900, []byte("x")), 4, 5), "null null null 5 null"},
-		"an unknown group":       {varint(tag(varint(tag(nil, 99, protowire.StartGroupType), 4, 9), 99, protowire.EndGroupType), 4, 5), "null null null 5 null"},
+		"in two pieces":       {sub(sub(nil, 1, p), 1, q), "7 8 null null null"},
+		"a number twice":      {varint(varint(nil, 4, 1), 4, 2), "null null null 2 null"},
+		"one of three":        {sub(varint(sub(nil, 3, p), 4, 5), 5, []byte("z")), `null null null null "z"`},
+		"a message of one of": {sub(varint(nil, 4, 5), 3, p), "null null 7 null null"},
+		"again after another": {sub(varint(sub(nil, 3, p), 4, 5), 3, q), "null null 0 null null"},
+		"a wrong wire type": {
+			protowire.AppendFixed32(tag(nil, 4, protowire.Fixed32Type), 5), "null null null null null",
+		},
+		"an unknown field": {varint(sub(nil, 900, []byte("x")), 4, 5), "null null null 5 null"},
+		"an unknown group": {
+			varint(tag(varint(tag(nil, 99, protowire.StartGroupType), 4, 9), 99, protowire.EndGroupType), 4, 5),
+			"null null null 5 null",
+		},
 		"more than 32 bits":      {varint(nil, 4, 1<<40|3), "null null null 3 null"},
 		"nothing":                {nil, "null null null null null"},
 		"a message with nothing": {sub(nil, 1, nil), "0 0 null null null"},
 	} {
-		d := compile(t, &query.Decode{Type: "proto", SchemaText: piecesText}, none).NewDecoder(paths(t, "n.p", "n.q", "x.p", "y", "z"))
+		d := compile(t, &query.Decode{Type: "proto", SchemaText: piecesText}, none).NewDecoder(paths(t, "n.p",
+			"n.q", "x.p", "y", "z"))
 		dst := make([]query.Value, 5)
 		for range 2 {
 			if err := d.Decode(c.message, dst); err != nil {
@@ -250,11 +263,15 @@ func TestProtoHostileMessages(t *testing.T) {
 	}
 	long := protowire.AppendBytes(tag(nil, 5, protowire.BytesType), make([]byte, 10_000_000))
 	dst := make([]query.Value, 1)
-	if err := compile(t, &query.Decode{Type: "proto", SchemaText: piecesText}, none).NewDecoder(paths(t, "z")).Decode(long, dst); err != nil || len(dst[0].Text()) != 10_000_000 {
+	if err := compile(t, &query.Decode{Type: "proto", SchemaText: piecesText}, none).NewDecoder(paths(t, "z")).Decode(
+		long, dst); err != nil || len(dst[0].Text()) != 10_000_000 {
 		t.Errorf("ten million bytes of text: %v", err)
 	}
 	asJSON := compile(t, &query.Decode{Type: "proto", Encoding: "json", SchemaText: piecesText}, none).NewDecoder(nil)
-	for _, text := range []string{``, `{`, `[]`, `{"a":"x"}`, `{"n":` + strings.Repeat(`{"n":`, 50_000), "{\"z\":\"\xff\"}", strings.Repeat("[", 2_000_000)} {
+	for _, text := range []string{
+		``, `{`, `[]`, `{"a":"x"}`, `{"n":` + strings.Repeat(`{"n":`, 50_000), "{\"z\":\"\xff\"}",
+		strings.Repeat("[", 2_000_000),
+	} {
 		if err := asJSON.Decode([]byte(text), nil); !errors.Is(err, query.ErrUndecodable) {
 			t.Errorf("%.20q: %v", text, err)
 		}
@@ -262,7 +279,8 @@ func TestProtoHostileMessages(t *testing.T) {
 }
 
 func TestProtoConfluentMessages(t *testing.T) {
-	text := `syntax = "proto3"; package p; message A { int32 a = 1; message B { int32 b = 1; message C { int32 c = 1; } } } message D { int32 d = 1; }`
+	text := `syntax = "proto3"; package p; message A { int32 a = 1; message B { int32 b = 1; ` +
+		`message C { int32 c = 1; } } } message D { int32 d = 1; }`
 	registry := func(id uint32) (Schema, bool) { return Schema{ID: id, Type: Proto, Text: []byte(text)}, id == 1 }
 	one := uint32(1)
 	all := compile(t, &query.Decode{Type: "proto", Encoding: "confluent"}, registry)
@@ -321,7 +339,8 @@ func TestProtoWritersAreCompiledOnce(t *testing.T) {
 }
 
 func TestProtoEditions(t *testing.T) {
-	text := `edition = "2023"; message E { int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT]; E c = 3 [features.message_encoding = DELIMITED]; }`
+	text := `edition = "2023"; message E { int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT]; ` +
+		`E c = 3 [features.message_encoding = DELIMITED]; }`
 	f := compile(t, &query.Decode{Type: "proto", SchemaText: text}, none)
 	wantShown(t, f, nil, `{"b":0}`)
 	wantShown(t, f, []byte("\x08\x00\x1b\x10\x05\x1c"), `{"a":0,"b":0,"c":{"b":5}}`)
@@ -332,20 +351,30 @@ func TestProtoFalseFriends(t *testing.T) {
 	text := `syntax = "proto3"; package google.protobuf; message Timestamp { string x = 5; } message Struct {} message Value {} message ListValue {} message BoolValue {}
 message M { Timestamp a = 1; Struct b = 2; Value c = 3; ListValue d = 4; BoolValue e = 5; }`
 	f := compile(t, &query.Decode{Type: "proto", SchemaText: text, Message: "M"}, none)
-	wantShown(t, f, []byte("\x0a\x03\x2a\x01x\x12\x00\x1a\x00\x22\x00\x2a\x00"), `{"a":{"x":"x"},"b":{},"c":{},"d":{},"e":{}}`)
+	wantShown(t, f, []byte("\x0a\x03\x2a\x01x\x12\x00\x1a\x00\x22\x00\x2a\x00"),
+		`{"a":{"x":"x"},"b":{},"c":{},"d":{},"e":{}}`)
 	dst := make([]query.Value, 6)
-	if err := f.NewDecoder(paths(t, "a", "b", "c", "d.0", "e", "a.x")).Decode([]byte("\x0a\x03\x2a\x01x\x12\x00\x1a\x00\x22\x00\x2a\x00"), dst); err != nil {
+	if err := f.NewDecoder(paths(t, "a", "b", "c", "d.0", "e", "a.x")).Decode(
+		[]byte("\x0a\x03\x2a\x01x\x12\x00\x1a\x00\x22\x00\x2a\x00"), dst); err != nil {
 		t.Error(err)
 	}
 	// the same in a set that brings a file of its own under a bundled name
 	set := &descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{
-		{Name: proto.String("google/protobuf/timestamp.proto"), Package: proto.String("google.protobuf"), MessageType: []*descriptorpb.DescriptorProto{{Name: proto.String("Timestamp")}}},
-		{Name: proto.String("own.proto"), Dependency: []string{"google/protobuf/timestamp.proto"}, MessageType: []*descriptorpb.DescriptorProto{{
-			Name: proto.String("M"), Field: []*descriptorpb.FieldDescriptorProto{{
-				Name: proto.String("at"), Number: proto.Int32(1), Type: descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(), TypeName: proto.String(".google.protobuf.Timestamp"),
-				Label: descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(),
+		{
+			Name: proto.String("google/protobuf/timestamp.proto"), Package: proto.String("google.protobuf"),
+			MessageType: []*descriptorpb.DescriptorProto{{Name: proto.String("Timestamp")}},
+		},
+		{
+			Name: proto.String("own.proto"), Dependency: []string{"google/protobuf/timestamp.proto"},
+			MessageType: []*descriptorpb.DescriptorProto{{
+				Name: proto.String("M"), Field: []*descriptorpb.FieldDescriptorProto{{
+					Name: proto.String("at"), Number: proto.Int32(1),
+					Type:     descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(),
+					TypeName: proto.String(".google.protobuf.Timestamp"),
+					Label:    descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum(),
+				}},
 			}},
-		}}},
+		},
 	}}
 	b, err := proto.Marshal(set)
 	if err != nil {
@@ -398,7 +427,8 @@ func TestProtoLargeSchemas(t *testing.T) {
 		fmt.Fprintf(&names, ",\n\"a%d\"", i)
 	}
 	for _, text := range []string{
-		"message A{" + names.String() + ";}", "message A{" + fields.String() + "}", messages.String(), ladder.String() + strings.Repeat("}", 30),
+		"message A{" + names.String() + ";}", "message A{" + fields.String() + "}", messages.String(),
+		ladder.String() + strings.Repeat("}", 30),
 	} {
 		if err := Check(Schema{Type: Proto, Text: []byte(`syntax="proto3";` + text)}); err != nil {
 			t.Errorf("%.40s: %v", text, err)
@@ -436,10 +466,15 @@ func TestCompileRefusals(t *testing.T) {
 // FuzzProto compares with the library: what is taken, and each field by the walk alone with the same from a tree.
 func FuzzProto(f *testing.F) {
 	fixtures := protoFixtures(f)
-	texts := []string{fixtures["scalars"].Schema, fixtures["nested"].Schema, fixtures["proto2"].Schema, fixtures["well-known types"].Schema, piecesText}
+	texts := []string{
+		fixtures["scalars"].Schema, fixtures["nested"].Schema, fixtures["proto2"].Schema,
+		fixtures["well-known types"].Schema, piecesText,
+	}
 	wanted := [][]query.Path{
-		paths(f, "i32", "s64", "kind", "f", "text"), paths(f, "card", "line.n", "parent.line.sku", "cash", "parent.parent.card"),
-		paths(f, "id", "name", "count", "level", "raw"), paths(f, "at", "at", "at", "at", "at"), paths(f, "n.p", "n.n.q", "x.p", "y", "z"),
+		paths(f, "i32", "s64", "kind", "f", "text"),
+		paths(f, "card", "line.n", "parent.line.sku", "cash", "parent.parent.card"),
+		paths(f, "id", "name", "count", "level", "raw"), paths(f, "at", "at", "at", "at", "at"),
+		paths(f, "n.p", "n.n.q", "x.p", "y", "z"),
 	}
 	for i, name := range []string{"scalars", "nested", "proto2", "well-known types"} {
 		for _, m := range fixtures[name].Messages {
@@ -472,7 +507,8 @@ func FuzzProto(f *testing.F) {
 		}
 		for k := range dst {
 			if dst[k].Kind() != again[k].Kind() || dst[k].Order(again[k]) != 0 {
-				t.Fatalf("%x: %v: the walk found %s, the tree has %s", b, wanted[i][k], dst[k].AppendJSON(nil), again[k].AppendJSON(nil))
+				t.Fatalf("%x: %v: the walk found %s, the tree has %s",
+					b, wanted[i][k], dst[k].AppendJSON(nil), again[k].AppendJSON(nil))
 			}
 		}
 	})
@@ -481,7 +517,9 @@ func FuzzProto(f *testing.F) {
 func BenchmarkProto(b *testing.B) {
 	f := protoFixtures(b)["scalars"]
 	format := compile(b, &query.Decode{Type: "proto", SchemaText: f.Schema}, none)
-	for name, wanted := range map[string][]query.Path{"walk": paths(b, "i64", "u64", "d"), "tree": append(paths(b, "i64", "u64"), query.Path{})} {
+	for name, wanted := range map[string][]query.Path{
+		"walk": paths(b, "i64", "u64", "d"), "tree": append(paths(b, "i64", "u64"), query.Path{}),
+	} {
 		b.Run(name, func(b *testing.B) {
 			d := format.NewDecoder(wanted)
 			dst := make([]query.Value, 3)

@@ -11,7 +11,9 @@ import (
 
 // protoAlias is a field and one other name of it.
 //
-// Package query tries a field's other names where the field is missing, which is not enough here: a name that the schema lacks is dropped when JSON is parsed, and a field that is not set has its default. So JSON is renamed before it is parsed, and a default gives way to another name that is set.
+// Package query tries a field's other names where the field is missing, which is not enough here: a name that the
+// schema lacks is dropped when JSON is parsed, and a field that is not set has its default. So JSON is renamed before
+// it is parsed, and a default gives way to another name that is set.
 type protoAlias struct{ name, other query.Path }
 
 // protoAliases lists aliases in the order in which they are tried. Package query refuses those that are no paths.
@@ -74,7 +76,8 @@ func spelling(object map[string]any, m *protoMessage, name string) (string, *pro
 	return string(f.desc.Name()), f.message
 }
 
-// takeOut removes and returns what a path leads to. Values are moved, not copied, so that aliases cannot blow a text up.
+// takeOut removes and returns what a path leads to. Values are moved, not copied, so that aliases cannot blow a text
+// up.
 func takeOut(object map[string]any, m *protoMessage, path query.Path) any {
 	name, inside := spelling(object, m, path[0])
 	v := object[name]

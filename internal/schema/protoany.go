@@ -71,7 +71,9 @@ func (t *protoTree) inAny(m protoreflect.Message, paths *query.PathTree) {
 	}
 }
 
-// renderAny appends a google.protobuf.Any. As in Protobuf's JSON, the packed message's fields stand beside @type, and a well-known type with a form of its own is in the member value. That member has the raw bytes if the schema lacks the type or they do not decode.
+// renderAny appends a google.protobuf.Any. As in Protobuf's JSON, the packed message's fields stand beside @type, and a
+// well-known type with a form of its own is in the member value. That member has the raw bytes if the schema lacks the
+// type or they do not decode.
 func (t *protoTree) renderAny(b []byte, m protoreflect.Message) []byte {
 	url, content := anyParts(m)
 	if len(url)+len(content) == 0 {

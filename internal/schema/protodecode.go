@@ -49,7 +49,8 @@ func compileProto(d *query.Decode, s schemas, lookup Lookup) (_ query.Format, er
 	if f.reader.message != nil {
 		f.given = newProtoType(f.reader, f.reader.message)
 	} else if d.Encoding != "confluent" {
-		return nil, fmt.Errorf("decode.message: the Protobuf schema has several messages, as %q: which?", f.reader.main.Messages().Get(0).FullName())
+		return nil, fmt.Errorf("decode.message: the Protobuf schema has several messages, as %q: which?",
+			f.reader.main.Messages().Get(0).FullName())
 	}
 	return f, nil
 }
@@ -96,17 +97,18 @@ type protoProgram struct {
 	fallbacks []protoFallback
 }
 
-// protoDecoder reads messages by the schema that a request gives, fields being known by their numbers; Confluent's header says which message of
-// which schema was written, so that others are not taken for it.
+// protoDecoder reads messages by the schema that a request gives, fields being known by their numbers; Confluent's
+// header says which message of which schema was written, so that others are not taken for it.
 type protoDecoder struct {
 	*protoFormat
-	asked       []query.Path
-	paths       *query.PathTree
-	usual       protoProgram
-	programs    map[protoreflect.MessageDescriptor]protoProgram
-	planned     int                     // places that their plans have
-	writers     map[uint32]*protoSchema // registered ones, also those of which no message is wanted: compiling takes long
-	writerBytes int                     // of those
+	asked    []query.Path
+	paths    *query.PathTree
+	usual    protoProgram
+	programs map[protoreflect.MessageDescriptor]protoProgram
+	planned  int // places that their plans have
+	// registered ones, also those of which no message is wanted: compiling takes long
+	writers     map[uint32]*protoSchema
+	writerBytes int // of those
 	tables      map[*protoSchema]protoTables
 	packed      protoTables
 	walk        protoWalk
@@ -207,7 +209,9 @@ func (d *protoDecoder) AppendJSON(dst []byte, most int) []byte {
 func makeTree(desc protoreflect.MessageDescriptor, b []byte) (_ protoreflect.Message, err error) {
 	defer guard(&err)
 	m := dynamicpb.NewMessage(desc)
-	options := proto.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax + 1, Resolver: (*protoregistry.Types)(nil)}
+	options := proto.UnmarshalOptions{
+		AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax + 1, Resolver: (*protoregistry.Types)(nil),
+	}
 	if err := options.Unmarshal(b, m); err != nil {
 		return nil, undecodable("%v", err)
 	}
@@ -224,7 +228,9 @@ func (d *protoDecoder) fromJSON(p protoProgram, b []byte) (_ protoreflect.Messag
 		return nil, errChoices
 	}
 	m := dynamicpb.NewMessage(p.table.desc)
-	options := protojson.UnmarshalOptions{AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax, Resolver: p.types}
+	options := protojson.UnmarshalOptions{
+		AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax, Resolver: p.types,
+	}
 	if err := options.Unmarshal(renamed(b, p.table, d.aliases), m); err != nil {
 		return nil, undecodable("%v", err)
 	}

@@ -28,9 +28,15 @@ var protoWellKnowns = map[protoreflect.FullName]protoWellKnown{
 	"google.protobuf.Timestamp": protoTimestamp, "google.protobuf.Duration": protoDuration,
 	"google.protobuf.Any": protoAny, "google.protobuf.FieldMask": protoFieldMask,
 	"google.protobuf.Struct": protoStruct, "google.protobuf.Value": protoValue, "google.protobuf.ListValue": protoList,
-	"google.protobuf.DoubleValue": protoWrapper, "google.protobuf.FloatValue": protoWrapper, "google.protobuf.Int64Value": protoWrapper,
-	"google.protobuf.UInt64Value": protoWrapper, "google.protobuf.Int32Value": protoWrapper, "google.protobuf.UInt32Value": protoWrapper,
-	"google.protobuf.BoolValue": protoWrapper, "google.protobuf.StringValue": protoWrapper, "google.protobuf.BytesValue": protoWrapper,
+	"google.protobuf.DoubleValue": protoWrapper,
+	"google.protobuf.FloatValue":  protoWrapper,
+	"google.protobuf.Int64Value":  protoWrapper,
+	"google.protobuf.UInt64Value": protoWrapper,
+	"google.protobuf.Int32Value":  protoWrapper,
+	"google.protobuf.UInt32Value": protoWrapper,
+	"google.protobuf.BoolValue":   protoWrapper,
+	"google.protobuf.StringValue": protoWrapper,
+	"google.protobuf.BytesValue":  protoWrapper,
 }
 
 // protoMessage is a message type.
@@ -89,8 +95,8 @@ const (
 
 // protoTables are the tables of one schema.
 //
-// Tables of messages that have each other, or themselves, refer to each other. They are made once per format, with all that the message
-// has inside, and do not change, so that any number of decoders share them.
+// Tables of messages that have each other, or themselves, refer to each other. They are made once per format, with all
+// that the message has inside, and do not change, so that any number of decoders share them.
 type protoTables map[protoreflect.MessageDescriptor]*protoMessage
 
 func (t protoTables) of(desc protoreflect.MessageDescriptor) *protoMessage {
@@ -99,7 +105,8 @@ func (t protoTables) of(desc protoreflect.MessageDescriptor) *protoMessage {
 	}
 	m := &protoMessage{
 		desc: desc, known: wellKnown(desc), pair: desc.IsMapEntry(), fields: make([]protoField, desc.Fields().Len()),
-		high: map[protowire.Number]*protoField{}, named: map[string]*protoField{}, byDesc: map[protoreflect.Name]*protoField{},
+		high: map[protowire.Number]*protoField{}, named: map[string]*protoField{},
+		byDesc: map[protoreflect.Name]*protoField{},
 	}
 	t[desc] = m
 	for i := range m.fields {
@@ -150,13 +157,24 @@ func (t protoTables) field(f *protoField, desc protoreflect.FieldDescriptor) {
 }
 
 var protoWires = map[protoreflect.Kind]protowire.Type{
-	protoreflect.BoolKind: protowire.VarintType, protoreflect.EnumKind: protowire.VarintType,
-	protoreflect.Int32Kind: protowire.VarintType, protoreflect.Sint32Kind: protowire.VarintType, protoreflect.Uint32Kind: protowire.VarintType,
-	protoreflect.Int64Kind: protowire.VarintType, protoreflect.Sint64Kind: protowire.VarintType, protoreflect.Uint64Kind: protowire.VarintType,
-	protoreflect.Sfixed32Kind: protowire.Fixed32Type, protoreflect.Fixed32Kind: protowire.Fixed32Type, protoreflect.FloatKind: protowire.Fixed32Type,
-	protoreflect.Sfixed64Kind: protowire.Fixed64Type, protoreflect.Fixed64Kind: protowire.Fixed64Type, protoreflect.DoubleKind: protowire.Fixed64Type,
-	protoreflect.StringKind: protowire.BytesType, protoreflect.BytesKind: protowire.BytesType, protoreflect.MessageKind: protowire.BytesType,
-	protoreflect.GroupKind: protowire.StartGroupType,
+	protoreflect.BoolKind:     protowire.VarintType,
+	protoreflect.EnumKind:     protowire.VarintType,
+	protoreflect.Int32Kind:    protowire.VarintType,
+	protoreflect.Sint32Kind:   protowire.VarintType,
+	protoreflect.Uint32Kind:   protowire.VarintType,
+	protoreflect.Int64Kind:    protowire.VarintType,
+	protoreflect.Sint64Kind:   protowire.VarintType,
+	protoreflect.Uint64Kind:   protowire.VarintType,
+	protoreflect.Sfixed32Kind: protowire.Fixed32Type,
+	protoreflect.Fixed32Kind:  protowire.Fixed32Type,
+	protoreflect.FloatKind:    protowire.Fixed32Type,
+	protoreflect.Sfixed64Kind: protowire.Fixed64Type,
+	protoreflect.Fixed64Kind:  protowire.Fixed64Type,
+	protoreflect.DoubleKind:   protowire.Fixed64Type,
+	protoreflect.StringKind:   protowire.BytesType,
+	protoreflect.BytesKind:    protowire.BytesType,
+	protoreflect.MessageKind:  protowire.BytesType,
+	protoreflect.GroupKind:    protowire.StartGroupType,
 }
 
 // field finds a field by its number.

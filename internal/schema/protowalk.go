@@ -26,7 +26,8 @@ type protoFieldPlan struct {
 	seen   uint64
 }
 
-// newProtoPlan makes a plan, which takes from the places that are left. ok is false where the walk cannot find what is wanted.
+// newProtoPlan makes a plan, which takes from the places that are left. ok is false where the walk cannot find what is
+// wanted.
 func newProtoPlan(m *protoMessage, paths *query.PathTree, left *int) (p *protoPlan, ok bool) {
 	if *left -= 1 + len(m.fields); *left < 0 {
 		return nil, false
@@ -67,10 +68,12 @@ func (p *protoPlan) field(f *protoField) *protoFieldPlan {
 
 // protoWalk reads one message.
 //
-// It checks all of a message as the library would, counts its values, and picks up what is wanted, where that are scalars, timestamps and durations in messages inside messages.
+// It checks all of a message as the library would, counts its values, and picks up what is wanted, where that are
+// scalars, timestamps and durations in messages inside messages.
 //
-// A message may be unusual: one message in it is there in two pieces, which have to be put together, or it has two fields of a oneof, of which
-// the last counts. Then, and where more is wanted (elements, maps, whole messages), the library makes a tree of it.
+// A message may be unusual: one message in it is there in two pieces, which have to be put together, or it has two
+// fields of a oneof, of which the last counts. Then, and where more is wanted (elements, maps, whole messages), the
+// library makes a tree of it.
 type protoWalk struct {
 	dst      []query.Value
 	defaults protoDefaults
@@ -90,7 +93,8 @@ func (w *protoWalk) run(m *protoMessage, p *protoPlan, b []byte, dst []query.Val
 	return ok && n == len(b)
 }
 
-// message reads the fields of a message up to the end of b or, if group is not 0, the end of that group. It returns how many bytes they were.
+// message reads the fields of a message up to the end of b or, if group is not 0, the end of that group. It returns how
+// many bytes they were.
 func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group protowire.Number) (int, bool) {
 	if w.depth++; w.depth > depthMax {
 		return 0, false
@@ -115,7 +119,8 @@ func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group proto
 	return pos, group == 0
 }
 
-// begin sets what is wanted of a message to what it is before any field was read. It returns nil where the walk does not find that.
+// begin sets what is wanted of a message to what it is before any field was read. It returns nil where the walk does
+// not find that.
 func (w *protoWalk) begin(p *protoPlan) *protoPlan {
 	if w.unusual = w.unusual || p != nil && p.seen == w.number; w.unusual || p == nil {
 		return nil

@@ -215,7 +215,9 @@ func TestImpossibleLogicalTypesAreIgnored(t *testing.T) {
 		fixed + `"uuid"`:                                                  `"Agc="`,
 		fixed + `"duration"`:                                              `"Agc="`,
 	} {
-		d := query.Decode{Type: Avro, SchemaText: `{"type":"record","name":"R","fields":[{"name":"a","type":{` + text + `}}]}`}
+		d := query.Decode{
+			Type: Avro, SchemaText: `{"type":"record","name":"R","fields":[{"name":"a","type":{` + text + `}}]}`,
+		}
 		wantShown(t, compile(t, &d, none), []byte{2, 7}, `{"a":`+want+`}`)
 	}
 }
@@ -224,8 +226,10 @@ func TestImpossibleLogicalTypesAreIgnored(t *testing.T) {
 func TestDefaultsOfEveryType(t *testing.T) {
 	for _, field := range []string{
 		`"bytes","default":"\u00ff"`, `["null",{"type":"fixed","name":"F","size":1},"string"],"default":"ab"`,
-		`{"type":"fixed","name":"F","size":1},"default":"a"`, `["float","int"],"default":42`, `"double","default":"NaN"`,
-		`{"type":"long","logicalType":"timestamp-millis"},"default":5`, `{"type":"int","logicalType":"date"},"default":5`,
+		`{"type":"fixed","name":"F","size":1},"default":"a"`, `["float","int"],"default":42`,
+		`"double","default":"NaN"`,
+		`{"type":"long","logicalType":"timestamp-millis"},"default":5`,
+		`{"type":"int","logicalType":"date"},"default":5`,
 		`{"type":"bytes","logicalType":"decimal","precision":4,"scale":2},"default":"\u0001"`,
 		`{"type":"record","name":"I","fields":[{"name":"n","type":"long","default":3}]},"default":{}`,
 		`{"type":"array","items":"R"},"default":[{"a":[]}]`, `["string","null"],"default":null`, `["null","int"]`,
@@ -246,9 +250,12 @@ func TestErrorsNameTheirCause(t *testing.T) {
 		"descriptor_set_b64":                {Type: Proto, SchemaText: `import "shop/money.proto"; message M {}`},
 		"300000 bytes; the limit is 262144": {Type: Avro, SchemaText: strings.Repeat(" ", 300_000)},
 		"has 300000 bytes":                  {Type: Proto, DescriptorSetB64: strings.Repeat("A", 400_000)},
-		"cannot be read as decimal(9,3)":    {Type: Avro, SchemaText: fmt.Sprintf(decimal, 3), SchemaID: new(uint32(1))},
+		"cannot be read as decimal(9,3)": {
+			Type: Avro, SchemaText: fmt.Sprintf(decimal, 3), SchemaID: new(uint32(1)),
+		},
 	} {
-		if _, err := Compile(&d, only(Avro, fmt.Sprintf(decimal, 2))); err == nil || !strings.Contains(err.Error(), part) {
+		if _, err := Compile(&d, only(Avro, fmt.Sprintf(decimal, 2))); err == nil ||
+			!strings.Contains(err.Error(), part) {
 			t.Errorf("%v, want %s", err, part)
 		}
 	}

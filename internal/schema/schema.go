@@ -26,8 +26,8 @@ type Schema struct {
 // Lookup finds registered schemas. Decoders call it on their goroutines, for ids that messages have.
 type Lookup func(id uint32) (Schema, bool)
 
-// Check tells what is wrong with a schema, nil if nothing is. It takes tenths of a second for the largest, and up to a few seconds
-// for one made for that (36,000 options of one field).
+// Check tells what is wrong with a schema, nil if nothing is. It takes tenths of a second for the largest, and up to a
+// few seconds for one made for that (36,000 options of one field).
 func Check(s Schema) error {
 	switch s.Type {
 	case Avro:
@@ -45,7 +45,9 @@ func Check(s Schema) error {
 
 // Compile makes the format that d asks for; nil is JSON. Errors are for whoever wrote d.
 //
-// A request gives the schema as text, as a descriptor set or by its id, or leaves it to the messages. A schema in the request is the writer's, unless the writer's is known otherwise: from schema_id, or from an Avro file. Then it is the reader's.
+// A request gives the schema as text, as a descriptor set or by its id, or leaves it to the messages. A schema in the
+// request is the writer's, unless the writer's is known otherwise: from schema_id, or from an Avro file. Then it is the
+// reader's.
 func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 	if d == nil {
 		return query.JSONFormat(), nil

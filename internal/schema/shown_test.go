@@ -23,7 +23,8 @@ func inflatingMessages() []inflating {
 	records := `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"` + name + `","type":"null"}]}}`
 	symbols := `{"type":"map","values":{"type":"enum","name":"E","symbols":["` + name + `"]}}`
 	var text strings.Builder
-	text.WriteString("syntax = \"proto3\";\nmessage Order { repeated Line lines = 1; map<int32, Line> more = 2; }\nmessage Line {\n")
+	text.WriteString(
+		"syntax = \"proto3\";\nmessage Order { repeated Line lines = 1; map<int32, Line> more = 2; }\nmessage Line {\n")
 	for i := range 1000 {
 		fmt.Fprintf(&text, " string customer_attribute_%d = %d;\n", i, i+1)
 	}
@@ -37,13 +38,19 @@ func inflatingMessages() []inflating {
 	}
 	return []inflating{
 		{"records without bytes", query.Decode{Type: Avro, SchemaText: records}, nil, varints(30_000, 0)},
-		{"long symbols", query.Decode{Type: Avro, SchemaText: symbols}, nil, append(varints(30_000), make([]byte, 60_001)...)},
+		{
+			"long symbols",
+			query.Decode{Type: Avro, SchemaText: symbols},
+			nil,
+			append(varints(30_000), make([]byte, 60_001)...),
+		},
 		{"fields that are not set", order, query.Path{"lines"}, lines},
 		{"fields that are not set, in a map", order, query.Path{"more"}, pairs},
 	}
 }
 
-// TestShownMessagesAreBounded: what a message is as JSON is not known before it was made, so that ends where there is no room for more.
+// TestShownMessagesAreBounded: what a message is as JSON is not known before it was made, so that ends where there is
+// no room for more.
 func TestShownMessagesAreBounded(t *testing.T) {
 	const most = 1 << 20
 	for _, c := range inflatingMessages() {
@@ -52,7 +59,8 @@ func TestShownMessagesAreBounded(t *testing.T) {
 			t.Fatalf("%s: %v", c.name, err)
 		}
 		if n := len(d.AppendJSON([]byte("before"), most)); n <= most || n > 2*most {
-			t.Errorf("%s: a message of %d bytes was shown with %d, where %d are allowed", c.name, len(c.message), n, most)
+			t.Errorf("%s: a message of %d bytes was shown with %d, where %d are allowed",
+				c.name, len(c.message), n, most)
 		}
 	}
 }
@@ -80,7 +88,8 @@ func TestWideMessagesAreTaken(t *testing.T) {
 		order = protowire.AppendBytes(protowire.AppendTag(order, 1, protowire.BytesType), []byte("\x0a\x08an order"))
 	}
 	d := query.Decode{Type: Proto, SchemaText: text.String(), Message: "Order"}
-	if err := compile(t, &d, none).NewDecoder([]query.Path{{"lines"}}).Decode(order, make([]query.Value, 1)); err != nil {
+	if err := compile(t, &d, none).NewDecoder([]query.Path{{"lines"}}).Decode(order,
+		make([]query.Value, 1)); err != nil {
 		t.Error(err)
 	}
 }

@@ -15,7 +15,10 @@ func TestServerTiming(t *testing.T) {
 	}{
 		{12_000, 1_000, 412_000, 20_000, "recv_parse;dur=0.012, queue;dur=0.001, commit;dur=0.412, server;dur=0.020"},
 		{0, 499, 500, 1_499, "recv_parse;dur=0.000, queue;dur=0.000, commit;dur=0.001, server;dur=0.001"},
-		{1_234_567_890, 60_000_000_000, Skip, 9_999_999, "recv_parse;dur=1234.568, queue;dur=60000.000, server;dur=10.000"},
+		{
+			1_234_567_890, 60_000_000_000, Skip, 9_999_999,
+			"recv_parse;dur=1234.568, queue;dur=60000.000, server;dur=10.000",
+		},
 		{-7, math.MinInt64, -2, 999_499, "recv_parse;dur=0.000, queue;dur=0.000, commit;dur=0.000, server;dur=0.999"},
 	}
 	for _, tt := range tests {

@@ -15,7 +15,8 @@ type cell struct {
 // Recorder collects the latencies of one loop. It belongs to that loop: no method may be called
 // from any other goroutine.
 //
-// Reset is for those who look at percentiles; what counts since the start, as Prometheus does, adds what was before. Nothing here is shared: whoever else wants to know is given copies, which package api makes on the loop.
+// Reset is for those who look at percentiles; what counts since the start, as Prometheus does, adds what was before.
+// Nothing here is shared: whoever else wants to know is given copies, which package api makes on the loop.
 type Recorder struct {
 	cells []cell    // route-major: route*StageCount + stage
 	past  *Snapshot // what was forgotten by Reset, nil: nothing
@@ -54,7 +55,8 @@ func (r *Recorder) Reset() {
 	}
 }
 
-// Snapshot returns a copy of what was recorded since the last Reset. It shares nothing with the recorder, so that it may leave the loop.
+// Snapshot returns a copy of what was recorded since the last Reset. It shares nothing with the recorder, so that it
+// may leave the loop.
 func (r *Recorder) Snapshot() *Snapshot {
 	s := &Snapshot{cells: make([]cell, len(r.cells))}
 	for i := range r.cells {
@@ -63,7 +65,8 @@ func (r *Recorder) Snapshot() *Snapshot {
 	return s
 }
 
-// Past is what was recorded before the last Reset, nil if there was none. Whoever counts since the start adds it to Snapshot.
+// Past is what was recorded before the last Reset, nil if there was none. Whoever counts since the start adds it to
+// Snapshot.
 func (r *Recorder) Past() *Snapshot { return r.past }
 
 func newHistogram() *hdrhistogram.Histogram {

@@ -54,10 +54,12 @@ func (s *Snapshot) Stats(route int, stage Stage) Stats {
 	}
 	st := Stats{Count: c.histogram.TotalCount(), SumNs: c.sumNs, MaxUs: microsRoundedUp(c.longestNs)}
 	for i, p := range percentiles {
-		// So many values must be at or below it: rounded up, for the library takes the nearest, and of few values that is one that too many exceed.
+		// So many values must be at or below it: rounded up, for the library takes the nearest, and of few values that
+		// is one that too many exceed.
 		rank := (int64(math.Round(p*1000))*st.Count + 99_999) / 100_000
 		// The histogram answers with the top of a bucket, which can lie above every value seen.
-		st.PercentilesUs[i] = microsRoundedUp(min(c.histogram.ValueAtPercentile(100*float64(rank)/float64(st.Count)), c.longestNs))
+		ns := c.histogram.ValueAtPercentile(100 * float64(rank) / float64(st.Count))
+		st.PercentilesUs[i] = microsRoundedUp(min(ns, c.longestNs))
 	}
 	return st
 }
@@ -144,5 +146,6 @@ func (s *Snapshot) used(route int) bool {
 	return false
 }
 
-// microsRoundedUp rounds up to whole microseconds, so that a report never claims a time better than the one that was measured.
+// microsRoundedUp rounds up to whole microseconds, so that a report never claims a time better than the one that was
+// measured.
 func microsRoundedUp(ns int64) int64 { return (ns + 999) / 1000 }

@@ -54,8 +54,10 @@ func TestPercentilesOfFewValues(t *testing.T) {
 		}
 		st := r.Snapshot().Stats(0, Total)
 		for i, p := range []int64{50_000, 90_000, 99_000, 99_900, 99_990, 99_999} {
-			if want := (p*n + 99_999) / 100_000 * 1000; st.PercentilesUs[i] < want || st.PercentilesUs[i] > want+want/100 {
-				t.Errorf("of 1 ms to %d ms, the percentile %v is %d µs, not %d", n, percentiles[i], st.PercentilesUs[i], want)
+			if want := (p*n + 99_999) / 100_000 * 1000; st.PercentilesUs[i] < want ||
+				st.PercentilesUs[i] > want+want/100 {
+				t.Errorf("of 1 ms to %d ms, the percentile %v is %d µs, not %d",
+					n, percentiles[i], st.PercentilesUs[i], want)
 			}
 		}
 	}
@@ -174,11 +176,13 @@ func TestJSONShape(t *testing.T) {
 	r.Record(1, Total, 999_000)
 	text := r.Snapshot().AppendJSON(nil, []string{"GET /a", "POST /broker/topics/{topic}/produce", "GET /c"})
 	want := `{"routes":[{"route":"POST /broker/topics/{topic}/produce","stages":{` +
-		`"recv_parse":{"count":1,"p50_us":2,"p90_us":2,"p99_us":2,"p99_9_us":2,"p99_99_us":2,"p99_999_us":2,"max_us":2},` +
+		`"recv_parse":{"count":1,"p50_us":2,"p90_us":2,"p99_us":2,"p99_9_us":2,"p99_99_us":2,` +
+		`"p99_999_us":2,"max_us":2},` +
 		`"queue":{"count":0,"p50_us":0,"p90_us":0,"p99_us":0,"p99_9_us":0,"p99_99_us":0,"p99_999_us":0,"max_us":0},` +
 		`"server":{"count":0,"p50_us":0,"p90_us":0,"p99_us":0,"p99_9_us":0,"p99_99_us":0,"p99_999_us":0,"max_us":0},` +
 		`"commit":{"count":0,"p50_us":0,"p90_us":0,"p99_us":0,"p99_9_us":0,"p99_99_us":0,"p99_999_us":0,"max_us":0},` +
-		`"total":{"count":1,"p50_us":999,"p90_us":999,"p99_us":999,"p99_9_us":999,"p99_99_us":999,"p99_999_us":999,"max_us":999}}}]}`
+		`"total":{"count":1,"p50_us":999,"p90_us":999,"p99_us":999,"p99_9_us":999,"p99_99_us":999,"p99_999_us":999,` +
+		`"max_us":999}}}]}`
 	if string(text) != want {
 		t.Errorf("got  %s\nwant %s", text, want)
 	}

@@ -17,7 +17,8 @@ type bufEntry struct {
 
 // BufRing is a group of equal buffers that receives pick from. It belongs to the ring's thread.
 //
-// The kernel takes one only when bytes have arrived, so thousands of idle connections share a few megabytes. We own the tail, the kernel its head, which it keeps to itself:
+// The kernel takes one only when bytes have arrived, so thousands of idle connections share a few megabytes. We own the
+// tail, the kernel its head, which it keeps to itself:
 //
 //	entry 0   | addr 8 | len 4 | id 2 | TAIL 2 |      the tail lies in the spare field of entry 0
 //	entry 1   | addr 8 | len 4 | id 2 |  spare |

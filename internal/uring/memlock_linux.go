@@ -18,8 +18,9 @@ const (
 
 // FairEntries is the size at which so many rings stay within this process's share of locked memory.
 //
-// Some kernels (6.18 is one) count rings against RLIMIT_MEMLOCK, summed over all processes of a user. The usual 8 MiB hold 14 rings of the
-// default size. A smaller ring loses nothing: a full queue is submitted, and the kernel keeps completions that overflow.
+// Some kernels (6.18 is one) count rings against RLIMIT_MEMLOCK, summed over all processes of a user. The usual 8 MiB
+// hold 14 rings of the default size. A smaller ring loses nothing: a full queue is submitted, and the kernel keeps
+// completions that overflow.
 func FairEntries(rings int) uint32 {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {

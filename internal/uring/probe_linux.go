@@ -38,7 +38,8 @@ var operations = [...]struct {
 // Probe returns nil when io_uring works here, else an error (ErrUnsupported inside) that says what is missing and
 // how to get it. It takes well under a millisecond and leaves nothing behind.
 //
-// It sets up a ring, asks for the operations, and receives one byte by a multishot receive into a provided buffer (Linux 6.0, the newest feature needed).
+// It sets up a ring, asks for the operations, and receives one byte by a multishot receive into a provided buffer
+// (Linux 6.0, the newest feature needed).
 //
 // Kernel versions are not compared: vendors backport, sandboxes lie.
 func Probe() error {
@@ -75,8 +76,9 @@ func (r *Ring) probeOperations() error {
 	return nil
 }
 
-// probeReceive sends a message to itself. Only the first completion counts: a kernel that cannot ask a socket whether more is there
-// (before Linux 6.17 none can ask this kind) tries again at once, finds no second buffer, and says so in another one.
+// probeReceive sends a message to itself. Only the first completion counts: a kernel that cannot ask a socket whether
+// more is there (before Linux 6.17 none can ask this kind) tries again at once, finds no second buffer, and says so in
+// another one.
 func (r *Ring) probeReceive(message []byte) error {
 	const group = 1
 	b, err := r.NewBufRing(1, probeBufferBytes, group)

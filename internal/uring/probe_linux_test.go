@@ -32,8 +32,8 @@ func TestProbeAgreesWithNew(t *testing.T) {
 	t.Log("probe: ", probe)
 }
 
-// What a kernel says behind the first completion does not count. Here it has a reason to say more: more is there than one buffer
-// takes. Older kernels say it for the probe's one byte too, and were taken for kernels without io_uring.
+// What a kernel says behind the first completion does not count. Here it has a reason to say more: more is there than
+// one buffer takes. Older kernels say it for the probe's one byte too, and were taken for kernels without io_uring.
 func TestProbeTakesTheFirstCompletion(t *testing.T) {
 	if err := Probe(); err != nil {
 		t.Skip(err)

@@ -27,7 +27,8 @@ type Kind uint8
 
 // Ring is one io_uring with its handlers. All methods belong to the thread that called New.
 //
-// Under it lies core, one of two types of that name chosen by build tag (no interface: the calls are inlined), with the methods
+// Under it lies core, one of two types of that name chosen by build tag (no interface: the calls are inlined), with the
+// methods
 //
 //	openCore(entries, *params)   set up, pointers into the shared memory
 //	descriptor, registerFd       the ring's descriptor; its short cut for the calling thread

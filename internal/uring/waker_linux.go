@@ -10,7 +10,8 @@ import (
 
 // Waker wakes one ring. Wake is for any goroutine, everything else for the ring.
 //
-// It is an eventfd that the ring polls with a multishot request. Its counter is never read: every write wakes the poll again, and 64 bits do not run full.
+// It is an eventfd that the ring polls with a multishot request. Its counter is never read: every write wakes the poll
+// again, and 64 bits do not run full.
 //
 // Wake-ups coalesce. The first Wake after the function last started writes to the eventfd, the others only see the
 // flag. The loop clears the flag before it calls the function, so what was queued before a Wake that saw the flag
