@@ -23,8 +23,8 @@ func TestDocumentIsJSON(t *testing.T) {
 		OpenAPI string                    `json:"openapi"`
 		Paths   map[string]map[string]any `json:"paths"`
 	}
-	if err := json.Unmarshal(OpenAPI().Body, &d); err != nil || !strings.HasPrefix(d.OpenAPI, "3.1.") ||
-		len(d.Paths) < 10 {
+	err := json.Unmarshal(OpenAPI().Body, &d)
+	if err != nil || !strings.HasPrefix(d.OpenAPI, "3.1.") || len(d.Paths) < 10 {
 		t.Fatalf("version %q, %d paths: %v", d.OpenAPI, len(d.Paths), err)
 	}
 	page := string(Page("reference").Body)

@@ -11,8 +11,8 @@ import (
 // drop deletes a topic and waits for it.
 func (w *world) drop(name string) {
 	w.t.Helper()
-	if c, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte(name)); err != nil ||
-		c.Batch == nil || c.Again {
+	c, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte(name))
+	if err != nil || c.Batch == nil || c.Again {
 		w.t.Fatalf("delete %s: %+v %v", name, c, err)
 	}
 	w.commit()
@@ -172,8 +172,8 @@ func TestGrowTopic(t *testing.T) {
 	if _, err := s.GrowTopic(w.open[0], []byte("else"), 7); !errors.Is(err, ErrNoTopic) {
 		t.Error(err)
 	}
-	if c, err := s.CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 3}); err != nil || c.State != Exists ||
-		c.Partitions != 7 {
+	c, err := s.CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 3})
+	if err != nil || c.State != Exists || c.Partitions != 7 {
 		t.Error("create as it was:", c, err)
 	}
 	for _, after := range []int{0, len(w.frames)} {
@@ -215,8 +215,8 @@ func TestFuzzyCheckpointOfChangedTopics(t *testing.T) {
 	w.produce(w.e.Topic([]byte("brief")).Partition(0), "v", "k")
 	w.produce(w.e.Topic([]byte("brief")).Partition(1), "v", "k")
 	w.commit()
-	if _, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2),
-		Mark{3, wide.Partition(2).index.floor.bytes + 100}); err != nil {
+	_, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2), Mark{3, wide.Partition(2).index.floor.bytes + 100})
+	if err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -300,8 +300,8 @@ func TestRocketTopicsAreDeletedAndBounded(t *testing.T) {
 				w.commit()
 			}
 			for range 1000 {
-				if _, err := s.ProduceRocket(p, &record.Record{Value: make([]byte, 1000)}, ProduceOptions{},
-					w.now); err != nil {
+				_, err := s.ProduceRocket(p, &record.Record{Value: make([]byte, 1000)}, ProduceOptions{}, w.now)
+				if err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -65,7 +65,7 @@
 //	   0 bytes u64, of all messages below it that there ever were
 //
 //	SectionRetention     stream: the topic's id or 0, and the partition or 0; base 0
-//	   0 version u8, 1 | 1 scope u8: 0 every topic, 1 a topic, 2 a partition | 2 set u8: 1 ttl_ms, 2 max_bytes, 3 both |
+//	   0 version u8, 1 | 1 scope u8: 0 all, 1 a topic, 2 a partition | 2 set u8: 1 ttl_ms, 2 max_bytes, 3 both |
 //	   3 zero | 8 ttl_ms u64 | 16 max_bytes u64
 //
 //	SectionRecords       the idempotency key of a record, where it has one:

@@ -89,8 +89,8 @@ func (s *Shard) JoinGroup(open Opener, group []byte, m Member) (Change, error) {
 	}
 	old := g.get(group)
 	if old != nil {
-		if _, have := old.Member([]byte(m.ID)); have != nil && have.SessionMs == m.SessionMs &&
-			slices.Equal(have.Topics, m.Topics) {
+		_, have := old.Member([]byte(m.ID))
+		if have != nil && have.SessionMs == m.SessionMs && slices.Equal(have.Topics, m.Topics) {
 			return Change{}, nil
 		}
 	}

@@ -21,8 +21,8 @@ func (w *world) coordinator() *Shard { return w.e.Shard(CatalogueShard) }
 func (w *world) join(group, id string, topics ...string) {
 	w.t.Helper()
 	slices.Sort(topics)
-	if _, err := w.coordinator().JoinGroup(w.opener(), []byte(group),
-		Member{ID: id, SessionMs: 5000, Topics: topics}); err != nil {
+	_, err := w.coordinator().JoinGroup(w.opener(), []byte(group), Member{ID: id, SessionMs: 5000, Topics: topics})
+	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -95,8 +95,8 @@ func TestPartitionMovesAfterItsOwnerHasAcknowledged(t *testing.T) {
 	w.join("g", "b", "t")
 	w.wantHas("g", "a", "t/0", "t/1")
 	w.wantHas("g", "b")
-	if c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), first); c != (Change{}) ||
-		err != nil {
+	c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), first)
+	if c != (Change{}) || err != nil {
 		t.Fatal("a generation from before the loss acknowledges it:", c, err)
 	}
 	if w.acknowledge("g", "b") {
@@ -125,8 +125,8 @@ func TestLostAndGivenBack(t *testing.T) {
 	w.wantHas("g", "a", "t/0", "t/1")
 	w.join("g", "c", "t")
 	w.wantHas("g", "a", "t/0")
-	if c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), lost); c != (Change{}) ||
-		err != nil {
+	c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), lost)
+	if c != (Change{}) || err != nil {
 		t.Fatal("the acknowledgement of the first loss counts for the second:", c, err)
 	}
 	w.acknowledge("g", "a")
@@ -139,8 +139,8 @@ func TestFence(t *testing.T) {
 	p0, p1 := t1.Partition(0).Stream(), t1.Partition(1).Stream()
 	fence := func(id string, generation uint64, s record.Stream, want error) {
 		t.Helper()
-		if err := w.coordinator().Membership([]byte("g")).Fence([]byte(id), generation, s); !errors.Is(err, want) ||
-			want == nil && err != nil {
+		err := w.coordinator().Membership([]byte("g")).Fence([]byte(id), generation, s)
+		if !errors.Is(err, want) || want == nil && err != nil {
 			t.Fatalf("%s at %d: %v, want %v", id, generation, err, want)
 		}
 	}
@@ -184,8 +184,8 @@ func TestTopicsComeAndGrow(t *testing.T) {
 	w.commit()
 	w.wantHas("g", "a", "later/0", "later/1")
 	m = w.coordinator().Membership([]byte("g"))
-	if c, err := w.coordinator().RefreshGroup(w.opener(), m); c != (Change{}) || err != nil ||
-		w.coordinator().Outdated(m) {
+	c, err := w.coordinator().RefreshGroup(w.opener(), m)
+	if c != (Change{}) || err != nil || w.coordinator().Outdated(m) {
 		t.Fatal("outdated without a reason", c, err)
 	}
 }
@@ -265,8 +265,8 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 	for i := range groupMembersMax {
 		w.join("g", fmt.Sprintf("m%03d", i), "t")
 	}
-	if _, err := w.coordinator().JoinGroup(w.opener(), []byte("g"),
-		Member{"one-more", 1000, []string{"t"}}); err != ErrMemberLimit {
+	_, err := w.coordinator().JoinGroup(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}})
+	if err != ErrMemberLimit {
 		t.Fatal(err)
 	}
 	w.join("g", "m000", "u") // who is in already may change

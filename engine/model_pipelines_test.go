@@ -166,8 +166,8 @@ func (m *model) stepPipeline() {
 	}
 	pg.To = pg.From + 1 + uint64(m.rng.IntN(4))
 	step.PipelineRead = pages(pg.PipelinePage)
-	if g := m.w.e.Shard(p.Shard()).PipelineProgress(p, mp.id); m.rng.IntN(4) == 0 ||
-		len(g.Journal)+g.InFlight >= PipelineJournalMax {
+	g := m.w.e.Shard(p.Shard()).PipelineProgress(p, mp.id)
+	if m.rng.IntN(4) == 0 || len(g.Journal)+g.InFlight >= PipelineJournalMax {
 		step.HasState, step.State = true, []byte(mp.remembers(append(all, pg)))
 	}
 	b := m.w.open[p.Shard()]
@@ -228,8 +228,8 @@ func (m *model) checkPipelines() {
 				m.fail("pipeline %s: page %d of the journal is %+v, want %+v", name, i, g.Journal[i], journal[i])
 			}
 		}
-		if before := mp.applied[:len(mp.applied)-len(g.Journal)]; len(before) > 0 &&
-			string(g.State) != mp.remembers(before) {
+		before := mp.applied[:len(mp.applied)-len(g.Journal)]
+		if len(before) > 0 && string(g.State) != mp.remembers(before) {
 			m.fail("pipeline %s: remembers %q before the journal's %d pages, want %q",
 				name, g.State, len(journal), mp.remembers(before))
 		}

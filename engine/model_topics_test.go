@@ -119,8 +119,8 @@ func (m *model) setRetention(name string) {
 		}
 	}
 	b := m.w.open[CatalogueShard]
-	if err := m.w.e.Shard(CatalogueShard).SetRetention(b, &u); !errors.Is(err, wantErr) ||
-		wantErr == nil && err != nil {
+	err := m.w.e.Shard(CatalogueShard).SetRetention(b, &u)
+	if !errors.Is(err, wantErr) || wantErr == nil && err != nil {
 		m.fail("retention %+v: %v, want %v", u, err, wantErr)
 	}
 	if wantErr != nil {

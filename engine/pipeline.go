@@ -207,7 +207,8 @@ func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) 
 	if err := s.engine.checkPipelineTopics(spec); err != nil {
 		return Change{}, err
 	}
-	if n := len(f.creating); len(list.all)+n >= PipelinesMax || list.last > pipelineIDMax-uint32(n)-1 ||
+	n := len(f.creating)
+	if len(list.all)+n >= PipelinesMax || list.last > pipelineIDMax-uint32(n)-1 ||
 		list.bytes+f.bytes+len(spec.Text) > pipelineTextsMax {
 		return Change{}, ErrPipelineLimit
 	}

@@ -184,8 +184,8 @@ func (c *capturedProgress) restore(d *decoder) error {
 	}
 	for range positions {
 		at := PipelinePosition{Source: d.u8(), Partition: d.u32(), Offset: d.u64()}
-		if i, ok := findPosition(c.Positions, at.Source, at.Partition); ok || i != len(c.Positions) ||
-			int(at.Source) >= PipelineInputsMax {
+		i, ok := findPosition(c.Positions, at.Source, at.Partition)
+		if ok || i != len(c.Positions) || int(at.Source) >= PipelineInputsMax {
 			return fmt.Errorf("position %+v is out of place", at)
 		}
 		c.Positions = append(c.Positions, at)

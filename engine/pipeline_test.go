@@ -123,8 +123,9 @@ func TestStepsFollowEachOther(t *testing.T) {
 	want("a state", w.step(p,
 		PipelineStep{Number: 3, PipelineRead: page(0, 8, 9), HasState: true, State: []byte("s"), Lost: 4}), nil)
 	w.commit()
-	if now := w.progress(p); string(now.State) != "s" || len(now.Journal) != 0 || now.Lost != 4 ||
-		len(g.Journal) != 3 || p.Position(&g, 0, 0) != 8 {
+	now := w.progress(p)
+	if string(now.State) != "s" || len(now.Journal) != 0 || now.Lost != 4 || len(g.Journal) != 3 ||
+		p.Position(&g, 0, 0) != 8 {
 		t.Fatalf("%+v, and %+v has changed", now, g)
 	}
 	var rows []string
@@ -149,8 +150,8 @@ func TestStepsThatAreRefused(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	from, to := w.topic("from", 1), w.topic("to", 2)
 	p := w.pipe("p", from, to)
-	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte,
-		PipelineStateMax+1)}); err != ErrPipelineState {
+	err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, PipelineStateMax+1)})
+	if err != ErrPipelineState {
 		t.Fatal(err)
 	}
 	for i := range uint64(PipelineJournalMax) {
@@ -203,8 +204,8 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	a, b := w.pipe("a", from, to), w.pipe("b", from, to)
 	w.e.pipelines.states.Store(pipelineStatesMax - 10)
-	if err := w.step(a,
-		PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 10)}); err != nil {
+	err := w.step(a, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 10)})
+	if err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -229,8 +230,8 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 func TestPipelinesThatMayNotBe(t *testing.T) {
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 2), w.topic("to", 1)
-	if _, err := w.coordinator().CreateTopic(w.open[0],
-		TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket}); err != nil {
+	_, err := w.coordinator().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket})
+	if err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -319,13 +320,13 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 	b = w.open[0]
 	ask(same, Change{Made: b}, nil)
 	w.commit()
-	if next := w.e.Pipeline([]byte("p")); next.ID() != first.ID()+1 || w.e.PipelineByID(first.ID()) != nil ||
-		next.Created() != 5 {
+	next := w.e.Pipeline([]byte("p"))
+	if next.ID() != first.ID()+1 || w.e.PipelineByID(first.ID()) != nil || next.Created() != 5 {
 		t.Fatalf("%+v after %+v", next, first)
 	}
 	full := errors.New("full")
-	if _, err := w.coordinator().DeletePipeline(func(int) (*record.Batch, error) { return nil, full },
-		[]byte("p")); err != full {
+	_, err := w.coordinator().DeletePipeline(func(int) (*record.Batch, error) { return nil, full }, []byte("p"))
+	if err != full {
 		t.Fatal(err)
 	}
 	spec.Name = "q"
@@ -429,8 +430,8 @@ func TestPipelinesAfterACrashAtEveryFrame(t *testing.T) {
 		}
 		next := cut.into(p).Next()
 		cut.commit()
-		if after := cut.progress(p); after.Steps != g.Steps+1 || after.Rows != g.Rows+1 ||
-			cut.into(p).Next() != next+1 {
+		after := cut.progress(p)
+		if after.Steps != g.Steps+1 || after.Rows != g.Rows+1 || cut.into(p).Next() != next+1 {
 			t.Fatalf("%+v", after)
 		}
 	}
@@ -505,8 +506,8 @@ func TestStepsOfADeletedPipeline(t *testing.T) {
 		}
 		w.commit()
 		p := w.e.Pipeline([]byte("p"))
-		if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")},
-			"a"); err != nil {
+		err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")}, "a")
+		if err != nil {
 			t.Fatal(err)
 		}
 		w.commit()
@@ -539,8 +540,8 @@ func TestTheOutputIsDeleted(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	from, to := w.topic("from", 1), w.topic("to", 2)
 	p := w.pipe("p", from, to)
-	if err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")},
-		"a"); err != nil {
+	err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: []byte("s")}, "a")
+	if err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -640,8 +641,8 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 	} {
 		w := newWorld(t, Config{})
 		from, to := w.topic("from", 1), w.topic("to", 2)
-		if _, err := w.coordinator().CreateTopic(w.open[0],
-			TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket}); err != nil {
+		_, err := w.coordinator().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket})
+		if err != nil {
 			t.Fatal(err)
 		}
 		w.commit()

@@ -41,8 +41,8 @@ func TestExpectedOffset(t *testing.T) {
 	if !w.open[0].Empty() || p.Assigned() != 0 {
 		t.Fatal("a refused produce left something behind")
 	}
-	if a, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 0, HasExpected: true}); err != nil ||
-		a.Offset != 0 || a.Duplicate {
+	a, err := p.owner.Produce(w.open[0], p, r, ProduceOptions{ExpectedOffset: 0, HasExpected: true})
+	if err != nil || a.Offset != 0 || a.Duplicate {
 		t.Fatal("the refused key counts as seen:", a, err)
 	}
 	// The retry of a write that asked for both: it has been done.

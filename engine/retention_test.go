@@ -80,8 +80,8 @@ func TestClosestPolicyCounts(t *testing.T) {
 		{Scope: OneTopic, Topic: []byte("no")},
 		{Scope: OnePartition, Topic: []byte("t"), Partition: 2},
 	} {
-		if err := w.e.Shard(0).SetRetention(w.open[0], &u); !errors.Is(err, ErrNoTopic) &&
-			!errors.Is(err, ErrNoPartition) {
+		err := w.e.Shard(0).SetRetention(w.open[0], &u)
+		if !errors.Is(err, ErrNoTopic) && !errors.Is(err, ErrNoPartition) {
 			t.Error(err)
 		}
 	}
@@ -103,8 +103,8 @@ func TestTooOldMessagesGo(t *testing.T) {
 		t.Fatalf("%d floors; of the quiet one %d", n, quiet.Floor())
 	}
 	// The newest 39 are younger; one and a half seconds of others may stay.
-	if f := busy.Floor(); f < 58 || f > 61 || busy.Messages() != 100-f ||
-		busy.Bytes() != (100-f)*(record.RecordHeaderBytes+1) {
+	f := busy.Floor()
+	if f < 58 || f > 61 || busy.Messages() != 100-f || busy.Bytes() != (100-f)*(record.RecordHeaderBytes+1) {
 		t.Fatal("floor", f, "bytes", busy.Bytes())
 	}
 	if n := w.retain(); n != 0 {
@@ -243,8 +243,8 @@ func TestCutBefore(t *testing.T) {
 		}
 	}
 	w.commit()
-	if got, err := s.CutBefore(w.open[0], p, Mark{7, 175}); err != nil || got != (Cut{}) ||
-		p.Floor() != 7 || p.Bytes() != 75 {
+	got, err := s.CutBefore(w.open[0], p, Mark{7, 175})
+	if err != nil || got != (Cut{}) || p.Floor() != 7 || p.Bytes() != 75 {
 		t.Fatalf("%+v %v, floor %d", got, err, p.Floor())
 	}
 	if c, ok := p.Committed([]byte("g")); !ok || c != 2 {

@@ -239,8 +239,8 @@ func TestRocketIsBounded(t *testing.T) {
 		if values, next := stored(p, p.Floor()); uint64(len(values)) != p.Messages() || next != p.Next() {
 			t.Fatalf("%d of %d messages readable up to %d of %d", len(values), p.Messages(), next, p.Next())
 		}
-		if values, next := stored(p, p.Floor()-min(p.Floor(), 1)); p.Floor() > 0 &&
-			(len(values) > 0 || next != p.Floor()-1) {
+		values, next := stored(p, p.Floor()-min(p.Floor(), 1))
+		if p.Floor() > 0 && (len(values) > 0 || next != p.Floor()-1) {
 			t.Fatalf("below the floor: %d messages", len(values))
 		}
 	}
@@ -428,8 +428,8 @@ func TestRocketModel(t *testing.T) {
 				}
 			case n < 99:
 				before, floor := p.Floor()+uint64(rng.IntN(int(p.Messages())+2)), p.Floor()
-				if got, want := p.owner.DropBefore(p, before), min(before, p.Next())-floor; got != want ||
-					p.Floor() != floor+want {
+				got, want := p.owner.DropBefore(p, before), min(before, p.Next())-floor
+				if got != want || p.Floor() != floor+want {
 					t.Fatalf("seed %d: drop before %d: %d, floor %d", seed, before, got, p.Floor())
 				}
 			default:

@@ -177,8 +177,8 @@ func TestRollbackTopicsInCreation(t *testing.T) {
 	}
 	w.frames = w.frames[:1]
 	w.commit()
-	if topic := w.e.Topic([]byte("lost")); topic.ID() != 2 || topic.Partitions() != 2 ||
-		w.e.Topic([]byte("b")).ID() != 3 {
+	topic := w.e.Topic([]byte("lost"))
+	if topic.ID() != 2 || topic.Partitions() != 2 || w.e.Topic([]byte("b")).ID() != 3 {
 		t.Fatalf("%+v", topic)
 	}
 }
@@ -199,8 +199,8 @@ func TestForeignTopicInPlaceOfOurs(t *testing.T) {
 		ErrTopicExists) {
 		t.Fatal(err)
 	}
-	if c, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "u", Partitions: 2}); err != nil ||
-		c.State != Created {
+	c, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "u", Partitions: 2})
+	if err != nil || c.State != Created {
 		t.Fatal(c, err)
 	}
 	w.frames = [][]byte{nil} // index 1 is taken
@@ -265,8 +265,8 @@ func TestFramesOfAnyNumberOfLoops(t *testing.T) {
 				}
 			}
 		}
-		if _, err := maker.e.Shard(0).CreateTopic(maker.open[0],
-			TopicSpec{Name: fmt.Sprint("c", round), Partitions: 4}); err != nil {
+		_, err := maker.e.Shard(0).CreateTopic(maker.open[0], TopicSpec{Name: fmt.Sprint("c", round), Partitions: 4})
+		if err != nil {
 			t.Fatal(err)
 		}
 		maker.commit()

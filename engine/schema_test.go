@@ -97,8 +97,9 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 		}
 	}
 	full := errors.New("full")
-	if _, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full },
-		&Schema{Type: schemaAvro, Text: "y"}); err != full {
+	_, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full },
+		&Schema{Type: schemaAvro, Text: "y"})
+	if err != full {
 		t.Fatal(err)
 	}
 	if got := w.register(Schema{Type: schemaAvro, Text: "y"}); got.ID != 2 {
@@ -179,8 +180,8 @@ func TestSchemasAfterACheckpoint(t *testing.T) {
 	for from := range after + 1 { // replay may begin earlier than it would have to
 		e := w.recovered(Config{Shards: 2}, checkpoint, from)
 		sameState(t, w.e, e)
-		if sc := e.SchemaByID(3); sc == nil || !bytes.Equal(sc.DescriptorSet, []byte{1, 2, 3}) ||
-			sc.Message != "a.b.C" {
+		sc := e.SchemaByID(3)
+		if sc == nil || !bytes.Equal(sc.DescriptorSet, []byte{1, 2, 3}) || sc.Message != "a.b.C" {
 			t.Fatalf("%+v", sc)
 		}
 		x := &world{t: t, now: w.now, last: w.last, frames: w.frames}

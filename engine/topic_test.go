@@ -78,8 +78,8 @@ func TestCreateTopic(t *testing.T) {
 	}
 	w.commit()
 	for id, name := range []string{"a", "b", "c"} {
-		if tp := w.e.TopicByID(uint32(id + 1)); tp.Name() != name || tp.ID() != uint32(id+1) ||
-			tp != w.e.Topic([]byte(name)) {
+		tp := w.e.TopicByID(uint32(id + 1))
+		if tp.Name() != name || tp.ID() != uint32(id+1) || tp != w.e.Topic([]byte(name)) {
 			t.Fatalf("topic %d is %q", id+1, tp.Name())
 		}
 	}
@@ -94,8 +94,8 @@ func TestTopicSettingsComeBack(t *testing.T) {
 	spec := TopicSpec{Name: "t", Partitions: 3, TTLMs: 1 << 40, MaxBytes: 1 << 50}
 	w.e.Shard(0).CreateTopic(w.open[0], spec)
 	w.commit()
-	if got := w.recovered(Config{}, nil, 0).Topic([]byte("t")); got.Spec() != spec || got.Partitions() != 3 ||
-		got.Spec().Mode.String() != "sealed" {
+	got := w.recovered(Config{}, nil, 0).Topic([]byte("t"))
+	if got.Spec() != spec || got.Partitions() != 3 || got.Spec().Mode.String() != "sealed" {
 		t.Fatalf("%+v", got.Spec())
 	}
 	other := spec

@@ -90,8 +90,9 @@ func (w *world) later(ms uint64) {
 // topic creates a topic and waits for it.
 func (w *world) topic(name string, partitions uint32) *Topic {
 	w.t.Helper()
-	if _, err := w.e.Shard(CatalogueShard).CreateTopic(w.open[CatalogueShard],
-		TopicSpec{Name: name, Partitions: partitions}); err != nil {
+	_, err := w.e.Shard(CatalogueShard).CreateTopic(w.open[CatalogueShard],
+		TopicSpec{Name: name, Partitions: partitions})
+	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()

@@ -255,8 +255,8 @@ func TestChunkedStates(t *testing.T) {
 	if _, used, done, err := d.Decode(nil, []byte("0\r\n\r\n"), bodyMax); used != 5 || !done || err != nil {
 		t.Errorf("after Reset: %d %v %v", used, done, err)
 	}
-	if out, used, done, err := d.Decode([]byte("k"), []byte("more"), bodyMax); used != 0 || !done || err != nil ||
-		string(out) != "k" {
+	out, used, done, err := d.Decode([]byte("k"), []byte("more"), bodyMax)
+	if used != 0 || !done || err != nil || string(out) != "k" {
 		t.Errorf("after the end: %q %d %v %v", out, used, done, err)
 	}
 	if out, used, done, err := new(Chunked).Decode([]byte("k"), nil, bodyMax); used != 0 || done || err != nil ||

@@ -65,8 +65,8 @@ func TestContentLength(t *testing.T) {
 		"0": 0, "5": 5, " 42 ": 42, "\t42\t": 42, "003": 3, "00000000000000000000000000": 0, "8388608": 8 << 20,
 		"9223372036854775798": 1<<63 - 10, "9223372036854775799": 1<<63 - 9,
 	} {
-		if o := check(t, []byte(start+"Content-Length:"+in+"\r\n\r\n"), &big); o.err != nil ||
-			o.req.ContentLength != want {
+		o := check(t, []byte(start+"Content-Length:"+in+"\r\n\r\n"), &big)
+		if o.err != nil || o.req.ContentLength != want {
 			t.Errorf("%q: %d, %v", in, o.req.ContentLength, o.err)
 		}
 	}
@@ -85,8 +85,8 @@ func TestContentLength(t *testing.T) {
 
 func TestTransferEncoding(t *testing.T) {
 	for _, in := range []string{"chunked", "CHUNKED", " chunked \t", "cHuNkeD"} {
-		if r := accept(t, start+"Transfer-Encoding:"+in+"\r\n\r\n"); !r.Chunked ||
-			r.ContentLength != -1 || !r.HasBody() {
+		r := accept(t, start+"Transfer-Encoding:"+in+"\r\n\r\n")
+		if !r.Chunked || r.ContentLength != -1 || !r.HasBody() {
 			t.Errorf("%q: %+v", in, r)
 		}
 	}

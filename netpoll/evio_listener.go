@@ -11,8 +11,8 @@ import (
 // listenerFds are the process's descriptors of the listening socket with this address.
 func listenerFds(addr net.Addr) (fds []int) {
 	for fd := 3; fd < listenerFdsMax && len(fds) < 2; fd++ {
-		if on, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err == nil && on != 0 &&
-			boundName(fd) == addr.String() {
+		on, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN)
+		if err == nil && on != 0 && boundName(fd) == addr.String() {
 			fds = append(fds, fd)
 		}
 	}

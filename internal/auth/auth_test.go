@@ -105,8 +105,8 @@ func TestErrorsRepeatNoSecret(t *testing.T) {
 		mark + "@nope", mark + ":" + mark, "p@" + mark, "p@read+" + mark, mark + " x", "x@" + strings.Repeat("q", 20),
 		mark + strings.Repeat("x", tokenBytesMax),
 	} {
-		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), mark) ||
-			strings.Contains(err.Error(), "qqqq") {
+		_, err := Parse(text)
+		if err == nil || strings.Contains(err.Error(), mark) || strings.Contains(err.Error(), "qqqq") {
 			t.Errorf("Parse(%.30q) = %v", text, err)
 		}
 	}

@@ -302,8 +302,8 @@ func TestPromoteWaitsUntilTheNodeHasCaughtUp(t *testing.T) {
 		_, _ = w.Write([]byte(`{"ok":true,"node_id":"n4","voter":true}`))
 	}))
 	defer s.Close()
-	if out, code := run(t, s.URL, "cluster", "promote", "n4"); code != exitConflict ||
-		!strings.Contains(out, "7 entries behind") {
+	out, code := run(t, s.URL, "cluster", "promote", "n4")
+	if code != exitConflict || !strings.Contains(out, "7 entries behind") {
 		t.Errorf("without waiting: exit status %d: %s", code, out)
 	}
 	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait"); code != 0 ||
@@ -321,8 +321,8 @@ func TestPromoteEndsWithItsTimeout(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	if out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait", "--timeout", "50ms", "--retry",
-		"5m"); code != 1 || !strings.Contains(out, "deadline") {
+	out, code := run(t, s.URL, "cluster", "promote", "n4", "--wait", "--timeout", "50ms", "--retry", "5m")
+	if code != 1 || !strings.Contains(out, "deadline") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }

@@ -4,7 +4,7 @@
 // content-type, for the attribute datacontenttype, and ce_ with the name of every other attribute, whose values are
 // their canonical strings:
 //
-//	content-type: application/json | ce_specversion: 1.0 | ce_id: 7 | ce_source: /shop | …       {"amount":3}
+//	content-type: application/json | ce_specversion: 1.0 | ce_id: 7 | ce_type: order | …       {"amount":3}
 //
 // So an event comes out the same whichever way it went in, whoever reads messages without knowing CloudEvents reads the
 // data, and a message with such headers from elsewhere is an event. What is lost is the type of an extension

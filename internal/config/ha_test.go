@@ -56,8 +56,8 @@ func TestHA(t *testing.T) {
 	if !reflect.DeepEqual(c.HA, want) {
 		t.Errorf("got  %+v\nwant %+v", c.HA, want)
 	}
-	if self := c.HA.Self(); self != &c.HA.Nodes[1] || self.RaftAddr() != "127.0.0.1:7010" ||
-		self.HTTPAddr() != "127.0.0.1:7011" {
+	self := c.HA.Self()
+	if self != &c.HA.Nodes[1] || self.RaftAddr() != "127.0.0.1:7010" || self.HTTPAddr() != "127.0.0.1:7011" {
 		t.Errorf("self is %+v", self)
 	}
 	if c.Listen != "127.0.0.1:7011" || c.HA.RaftListen() != "127.0.0.1:7010" || c.HA.majority() != 2 ||
@@ -179,8 +179,8 @@ func TestHTTPIsServedWhereTheOthersSendClients(t *testing.T) {
 			t.Errorf("%s %s: %v", tt.host, tt.args, err)
 			continue
 		}
-		if got := strings.Join(c.Warnings(), "\n"); strings.Contains(got, "are sent to") != (tt.want != "") ||
-			!strings.Contains(got, tt.want) {
+		got := strings.Join(c.Warnings(), "\n")
+		if strings.Contains(got, "are sent to") != (tt.want != "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s %s: %q, want %q", tt.host, tt.args, got, tt.want)
 		}
 	}

@@ -86,8 +86,8 @@ func TestResolveFaults(t *testing.T) {
 		{"--body-bytes=17MiB", nil, "segment-bytes (64MiB) is less than 4 times body-bytes (17MiB)"},
 	}
 	for _, tt := range tests {
-		if _, err := resolve(strings.Fields(tt.args), tt.env...); err == nil ||
-			!strings.HasPrefix(err.Error(), tt.want) {
+		_, err := resolve(strings.Fields(tt.args), tt.env...)
+		if err == nil || !strings.HasPrefix(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %s", tt.args, err, tt.want)
 		}
 	}

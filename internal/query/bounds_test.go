@@ -112,12 +112,12 @@ func TestTheLastOfTwoCounts(t *testing.T) {
 		`{"e":1,"a":{"b":{"c":1,"d":2},"b":{"c":3,"d":4}},"a":{"b":{"c":9},"b":null}}`: "null null 1",
 	} {
 		values := make([]Value, 3)
-		if err := JSONFormat().NewDecoder([]Path{{"a", "b", "c"}, {"a", "b", "d"}, {"e"}}).Decode([]byte(message),
-			values); err != nil {
+		err := JSONFormat().NewDecoder([]Path{{"a", "b", "c"}, {"a", "b", "d"}, {"e"}}).Decode([]byte(message), values)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprintf("%s %s %s",
-			values[0].AppendJSON(nil), values[1].AppendJSON(nil), values[2].AppendJSON(nil)); got != want {
+		got := fmt.Sprintf("%s %s %s", values[0].AppendJSON(nil), values[1].AppendJSON(nil), values[2].AppendJSON(nil))
+		if got != want {
 			t.Errorf("%s: %s, want %s", message, got, want)
 		}
 	}

@@ -115,7 +115,8 @@ func TestJoinStopsEarly(t *testing.T) {
 		stopped[result.TruncatedBy]++
 		checkNext(t, all, result)
 		taken := lookedAt(all, result)
-		if want := modelJoin(taken, j); !r.cut && result.TruncatedBy != "rows" && result.TruncatedBy != "output" &&
+		want := modelJoin(taken, j)
+		if !r.cut && result.TruncatedBy != "rows" && result.TruncatedBy != "output" &&
 			!slices.Equal(placesOf(result), want) {
 			t.Errorf("%s: rows are\n%s\nwant\n%s",
 				result.TruncatedBy, strings.Join(placesOf(result), "\n"), strings.Join(want, "\n"))

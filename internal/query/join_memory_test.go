@@ -39,8 +39,8 @@ func TestLongLivedMessagesHoldTheirOwnMemory(t *testing.T) {
 		t.Errorf("%d messages of %d bytes hold %d", w.buf.waiting, w.buf.dataBytes, w.buf.arena.bytes)
 	}
 	push(rightSide, 1_000_007, "late 7", 10)
-	if matched := w.buf.find(w.buf.hash(w.readers[rightSide].key), w.readers[rightSide].key); matched == none ||
-		!w.buf.entries[w.buf.groups[matched].root[leftSide]].matched {
+	matched := w.buf.find(w.buf.hash(w.readers[rightSide].key), w.readers[rightSide].key)
+	if matched == none || !w.buf.entries[w.buf.groups[matched].root[leftSide]].matched {
 		t.Error("a message that was moved is not found")
 	}
 }

@@ -308,8 +308,8 @@ func TestMatchesGoThrough(t *testing.T) {
 
 func TestWhatCannotRunContinuous(t *testing.T) {
 	var bad *RequestError
-	if _, err := compiled(t, `"aggregate":{"measures":[{"op":"count"}]}`).Operator(); !errors.As(err, &bad) ||
-		bad.Code != "bad_query" {
+	_, err := compiled(t, `"aggregate":{"measures":[{"op":"count"}]}`).Operator()
+	if !errors.As(err, &bad) || bad.Code != "bad_query" {
 		t.Errorf("an aggregate without a window: %v", err)
 	}
 }

@@ -152,8 +152,8 @@ func TestLimits(t *testing.T) {
 		if !json.Valid(append(r.AppendJSON([]byte{'{'}), '}')) {
 			t.Errorf("%s: not JSON: %s", c.name, r.AppendJSON(nil))
 		}
-		if n := len(r.AppendJSON(nil)); c.by == "output" &&
-			(n > c.limits.OutputBytes*3/2 || n < c.limits.OutputBytes/2) {
+		n := len(r.AppendJSON(nil))
+		if c.by == "output" && (n > c.limits.OutputBytes*3/2 || n < c.limits.OutputBytes/2) {
 			t.Errorf("%s: %d bytes of %d", c.name, n, c.limits.OutputBytes)
 		}
 	}
@@ -282,8 +282,8 @@ func TestTheLogsTime(t *testing.T) {
 		{Offset: 1, TimeMs: 1 << 63, Value: []byte("{}")},
 		{Offset: 2, TimeMs: timeMsMax + 1, Value: []byte("{}")},
 	}))
-	if got := aggregatesOf(t, r); len(got) != 1 || r.Skipped != 2 ||
-		!strings.Contains(got[0], `"window_start_ms":10,`) {
+	got := aggregatesOf(t, r)
+	if len(got) != 1 || r.Skipped != 2 || !strings.Contains(got[0], `"window_start_ms":10,`) {
 		t.Errorf("%s %+v", got, r)
 	}
 }

@@ -127,8 +127,8 @@ func TestValuesAsBytes(t *testing.T) {
 	for _, v := range append(numberSamples(), otherSamples()...) {
 		b := appendValue(nil, v)
 		r := stateReader{left: append(slices.Clone(b), 7)}
-		if w := r.value(); r.failed || len(r.left) != 1 || w.kind != v.kind || w.bits != v.bits ||
-			!bytes.Equal(w.text, v.text) {
+		w := r.value()
+		if r.failed || len(r.left) != 1 || w.kind != v.kind || w.bits != v.bits || !bytes.Equal(w.text, v.text) {
 			t.Errorf("%+v became %+v", v, w)
 		}
 		for cut := range b {

@@ -176,12 +176,12 @@ func TestAvroPaths(t *testing.T) {
 	} {
 		f := compile(t, &query.Decode{Type: "avro", SchemaText: fixtures[c.fixture].Schema}, none)
 		dst := make([]query.Value, 2)
-		if err := f.NewDecoder(paths(t, c.path, c.path)).Decode(fixtures[c.fixture].Messages[c.message].Binary,
-			dst); err != nil {
+		err := f.NewDecoder(paths(t, c.path, c.path)).Decode(fixtures[c.fixture].Messages[c.message].Binary, dst)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if got := string(dst[1].AppendJSON(nil)); dst[1].Kind() != c.kind || got != c.want ||
-			dst[0].Order(dst[1]) != 0 {
+		got := string(dst[1].AppendJSON(nil))
+		if dst[1].Kind() != c.kind || got != c.want || dst[0].Order(dst[1]) != 0 {
 			t.Errorf("%s of %s: kind %d %s, want %d %s",
 				c.path, fixtures[c.fixture].Name, dst[1].Kind(), got, c.kind, c.want)
 		}

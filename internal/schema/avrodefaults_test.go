@@ -105,8 +105,8 @@ func TestDefaultsOfWritersAreBounded(t *testing.T) {
 		Type: Avro, Encoding: "json", SchemaID: &one,
 		SchemaText: `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}}`,
 	}
-	if err := compile(t, &d, registry).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"),
-		nil); err == nil {
+	err := compile(t, &d, registry).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"), nil)
+	if err == nil {
 		t.Error("30,001 objects that lack 10 KB each were taken")
 	}
 }
@@ -147,8 +147,8 @@ func TestFieldsWithoutBytesAreBounded(t *testing.T) {
 	one := uint32(1)
 	registry := func(uint32) (Schema, bool) { return Schema{ID: 1, Type: Avro, Text: []byte(array(""))}, true }
 	binary := query.Decode{Type: Avro, SchemaText: array(more.String()), SchemaID: &one}
-	if err := compile(t, &binary, registry).NewDecoder(nil).Decode(append(varints(30_000), make([]byte, 30_001)...),
-		nil); err == nil || !strings.Contains(err.Error(), "over 1048576 values") {
+	err := compile(t, &binary, registry).NewDecoder(nil).Decode(append(varints(30_000), make([]byte, 30_001)...), nil)
+	if err == nil || !strings.Contains(err.Error(), "over 1048576 values") {
 		t.Errorf("30,000 records that lack 300 values each: %v", err)
 	}
 	text := query.Decode{Type: Avro, Encoding: "json", SchemaText: array(more.String())}
@@ -198,8 +198,8 @@ func TestWideTextsAreRead(t *testing.T) {
 		},
 	} {
 		values := make([]query.Value, 2)
-		if err := compile(t, &d, registry).NewDecoder(paths(t, "399.c199", "399.added")).Decode(text,
-			values); err != nil {
+		err := compile(t, &d, registry).NewDecoder(paths(t, "399.c199", "399.added")).Decode(text, values)
+		if err != nil {
 			t.Errorf("%d rows of %d columns: %v", rows, columns, err)
 		} else if values[0].Int() != 199 || d.SchemaID != nil && values[1].Int() != 7 {
 			t.Errorf("the last row has %v", values)

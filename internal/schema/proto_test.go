@@ -263,8 +263,9 @@ func TestProtoHostileMessages(t *testing.T) {
 	}
 	long := protowire.AppendBytes(tag(nil, 5, protowire.BytesType), make([]byte, 10_000_000))
 	dst := make([]query.Value, 1)
-	if err := compile(t, &query.Decode{Type: "proto", SchemaText: piecesText}, none).NewDecoder(paths(t, "z")).Decode(
-		long, dst); err != nil || len(dst[0].Text()) != 10_000_000 {
+	err := compile(t, &query.Decode{Type: "proto", SchemaText: piecesText}, none).NewDecoder(paths(t, "z")).Decode(long,
+		dst)
+	if err != nil || len(dst[0].Text()) != 10_000_000 {
 		t.Errorf("ten million bytes of text: %v", err)
 	}
 	asJSON := compile(t, &query.Decode{Type: "proto", Encoding: "json", SchemaText: piecesText}, none).NewDecoder(nil)

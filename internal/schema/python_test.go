@@ -254,8 +254,8 @@ func TestErrorsNameTheirCause(t *testing.T) {
 			Type: Avro, SchemaText: fmt.Sprintf(decimal, 3), SchemaID: new(uint32(1)),
 		},
 	} {
-		if _, err := Compile(&d, only(Avro, fmt.Sprintf(decimal, 2))); err == nil ||
-			!strings.Contains(err.Error(), part) {
+		_, err := Compile(&d, only(Avro, fmt.Sprintf(decimal, 2)))
+		if err == nil || !strings.Contains(err.Error(), part) {
 			t.Errorf("%v, want %s", err, part)
 		}
 	}

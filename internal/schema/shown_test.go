@@ -88,8 +88,8 @@ func TestWideMessagesAreTaken(t *testing.T) {
 		order = protowire.AppendBytes(protowire.AppendTag(order, 1, protowire.BytesType), []byte("\x0a\x08an order"))
 	}
 	d := query.Decode{Type: Proto, SchemaText: text.String(), Message: "Order"}
-	if err := compile(t, &d, none).NewDecoder([]query.Path{{"lines"}}).Decode(order,
-		make([]query.Value, 1)); err != nil {
+	err := compile(t, &d, none).NewDecoder([]query.Path{{"lines"}}).Decode(order, make([]query.Value, 1))
+	if err != nil {
 		t.Error(err)
 	}
 }

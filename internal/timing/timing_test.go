@@ -54,8 +54,8 @@ func TestPercentilesOfFewValues(t *testing.T) {
 		}
 		st := r.Snapshot().Stats(0, Total)
 		for i, p := range []int64{50_000, 90_000, 99_000, 99_900, 99_990, 99_999} {
-			if want := (p*n + 99_999) / 100_000 * 1000; st.PercentilesUs[i] < want ||
-				st.PercentilesUs[i] > want+want/100 {
+			want := (p*n + 99_999) / 100_000 * 1000
+			if st.PercentilesUs[i] < want || st.PercentilesUs[i] > want+want/100 {
 				t.Errorf("of 1 ms to %d ms, the percentile %v is %d µs, not %d",
 					n, percentiles[i], st.PercentilesUs[i], want)
 			}

@@ -211,8 +211,8 @@ func TestWriteDSync(t *testing.T) {
 		}
 	}
 	unaligned := memory[1 : 1+block]
-	if res := c.one(t, r, func(s *SQE) { s.PrepWriteDSync(fd, unaligned, 1) }); res != -int32(unix.EINVAL) &&
-		res != block {
+	res := c.one(t, r, func(s *SQE) { s.PrepWriteDSync(fd, unaligned, 1) })
+	if res != -int32(unix.EINVAL) && res != block {
 		t.Errorf("unaligned direct write: %d (%v)", res, errno(res))
 	}
 }
