@@ -52,6 +52,8 @@ type crashRun struct {
 	power *stepFS // nil: nothing is given back in this run
 	dead  map[record.Stream]map[uint64]bool
 	gave  aof.Reclaimed // in all lives
+
+	rewriteAll bool // a deliberate bug
 }
 
 // crashLoop is one writer with its submitter.
@@ -76,12 +78,12 @@ func TestCrash(t *testing.T) {
 
 // TestCrashNoticesEarlyAck proves that the test above has teeth.
 func TestCrashNoticesEarlyAck(t *testing.T) {
-	mustNotice(t, (*aof.Options).AckEarly)
+	mustNotice(t, ackEarly)
 }
 
 // TestCrashNoticesStaleBytes: without the zeroing of step 7 a frame that was cut comes back under an index given out again.
 func TestCrashNoticesStaleBytes(t *testing.T) {
-	mustNotice(t, (*aof.Options).KeepStale)
+	mustNotice(t, keepStale)
 }
 
 // TestCrashNoticesUnsettledWrites: without waiting for a killed process's writes, one lands behind the back of recovery.

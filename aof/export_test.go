@@ -5,17 +5,6 @@ package aof
 // Manual makes Open start no goroutines: Step runs what they would do.
 func (o *Options) Manual() { o.manual = true }
 
-// AckEarly makes the log acknowledge before the write is done: a bug on purpose.
-func (o *Options) AckEarly() { o.ackEarly = true }
-
-// KeepStale makes recovery leave the bytes behind the end of the log: a bug on purpose.
-func (o *Options) KeepStale() { o.keepStale = true }
-
-// LooseRewrite, RemoveFirst and RewriteAll make Reclaim do things in the wrong order, or to the wrong segments: bugs on purpose.
-func (o *Options) LooseRewrite() { o.looseRewrite = true }
-func (o *Options) RemoveFirst()  { o.removeFirst = true }
-func (o *Options) RewriteAll()   { o.rewriteAll = true }
-
 // Seeds gives segments these seeds instead of random ones.
 func (o *Options) Seeds(next func() uint64) { o.newSeed = next }
 
@@ -47,4 +36,15 @@ func (t *Thread) Current() (f File, p []byte, off int64, ok bool) {
 func (t *Thread) Written(err error) {
 	g := t.current
 	t.written(&g, 0, err)
+}
+
+// RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.
+func (l *Log) RewriteAll(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
+	segs, _ := l.settled(0, o.KeepBytes)
+	for _, s := range segs {
+		if _, err := l.rewrite([]candidate{{s: s}}, live, &done); err != nil {
+			return done, err
+		}
+	}
+	return done, nil
 }

@@ -1,17 +1,14 @@
 package aof
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 
 	"ayder/internal/record"
 )
 
-// What a log is told once, when it is opened. Sizes may differ from one start to the next: every segment says its own. The
-// fields at the end are for tests: some are bugs that a test switches on, to prove that the crash tests would
-// notice them.
-
-// Options of a log. The zero value of a field means its default.
+// Options of a log. The zero value of a field means its default. Sizes may differ from one start to the next: every segment records its own.
 type Options struct {
 	Dir           string
 	SegmentBytes  int64        // size of new segments, a multiple of BlockBytes
@@ -41,23 +38,17 @@ type Options struct {
 	// wraps ErrDamaged. Any goroutine; must not block. Nil: nobody asks.
 	OnDamage func(err error)
 
-	// For tests.
-	manual       bool          // no goroutines: the test runs their steps
-	ackEarly     bool          // acknowledge before the write completes, to prove that the crash tests notice
-	looseRewrite bool          // a rewritten segment gets its name before it is durable, to prove the same
-	removeFirst  bool          // the segments that a rewritten one stands for go before it has its name, to prove the same
-	rewriteAll   bool          // segments are rewritten that a restart needs, to prove the same
-	keepStale    bool          // recovery does not zero stale bytes, to prove the same
-	newSeed      func() uint64 // segment seeds
+	manual  bool          // start no background goroutines
+	newSeed func() uint64 // of segments
 }
 
 // withDefaults fills in what was left zero.
 func (o Options) withDefaults() Options {
-	o.SegmentBytes = orDefault(o.SegmentBytes, SegmentBytesDefault)
-	o.TailBytes = orDefault(o.TailBytes, TailBytesDefault)
-	o.WritersMax = orDefault(o.WritersMax, WritersMaxDefault)
-	o.InFlightMax = orDefault(o.InFlightMax, InFlightMaxDefault)
-	o.FrameBytesMax = orDefault(o.FrameBytesMax, min(FrameBytesDefault, int(o.SegmentBytes-BlockBytes)))
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, SegmentBytesDefault)
+	o.TailBytes = cmp.Or(o.TailBytes, TailBytesDefault)
+	o.WritersMax = cmp.Or(o.WritersMax, WritersMaxDefault)
+	o.InFlightMax = cmp.Or(o.InFlightMax, InFlightMaxDefault)
+	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, min(FrameBytesDefault, int(o.SegmentBytes-BlockBytes)))
 	if o.FS == nil {
 		o.FS = OS()
 	}
@@ -68,13 +59,6 @@ func (o Options) withDefaults() Options {
 		o.newSeed = randomSeed
 	}
 	return o
-}
-
-func orDefault[T int | int64](v, d T) T {
-	if v == 0 {
-		return d
-	}
-	return v
 }
 
 // validate names the first setting that cannot work.

@@ -2,7 +2,6 @@ package aof
 
 import (
 	"fmt"
-	"math"
 	"time"
 )
 
@@ -115,9 +114,6 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 	}
 	if o.Before > 0 {
 		limit = min(limit, o.Before)
-	}
-	if l.o.rewriteAll {
-		limit = math.MaxUint64
 	}
 	segs, covered := l.settled(limit, o.KeepBytes)
 	for i, s := range segs {

@@ -46,14 +46,14 @@ func TestReclaimCrash(t *testing.T) {
 
 // The test has teeth.
 func TestReclaimCrashNotices(t *testing.T) {
-	for what, bug := range map[string]func(*aof.Options){
-		"a file that gets its name before it is durable":    (*aof.Options).LooseRewrite,
-		"segments removed before the one that has the rest": (*aof.Options).RemoveFirst,
-		"segments rewritten that a restart needs":           (*aof.Options).RewriteAll,
+	for what, bug := range map[string]func(*crashRun){
+		"a file that gets its name before it is durable":    func(r *crashRun) { r.tune = skipRewriteSync },
+		"segments removed before the one that has the rest": func(r *crashRun) { r.tune = removeFirst },
+		"segments rewritten that a restart needs":           func(r *crashRun) { r.rewriteAll = true },
 	} {
 		noticed := false
 		for seed := uint64(0); seed < 4*crashSeedsMin && !noticed; seed++ {
-			err := runCrashOf(seed, bug, reclaiming)
+			err := runCrashOf(seed, nil, func(r *crashRun) { reclaiming(r); bug(r) })
 			if noticed = err != nil; noticed {
 				t.Logf("%s: noticed with seed %d: %v", what, seed, err)
 			}
@@ -96,7 +96,11 @@ func (r *crashRun) reclaim() error {
 	if r.rng.IntN(3) == 0 {
 		r.power.left = 1 + r.rng.IntN(40)
 	}
-	done, err := r.log.Reclaim(r, aof.ReclaimOptions{KeepBytes: r.rng.Int64N(2) * r.segment, Slim: r.rng.IntN(2) == 0})
+	reclaim := r.log.Reclaim
+	if r.rewriteAll {
+		reclaim = r.log.RewriteAll
+	}
+	done, err := reclaim(r, aof.ReclaimOptions{KeepBytes: r.rng.Int64N(2) * r.segment, Slim: r.rng.IntN(2) == 0})
 	r.gave.Dropped += done.Dropped
 	r.gave.Rewritten += done.Rewritten
 	r.gave.Files += done.Files

@@ -313,7 +313,7 @@ func (r *recovery) loadActive(s *segment) (err error) {
 	if s.file, err = l.fs.Open(s.name(), WriteThrough); err != nil {
 		return err
 	}
-	if r.remains.to == 0 || l.o.keepStale {
+	if r.remains.to == 0 {
 		return nil
 	}
 	l.o.Logger.Warn("bytes zeroed behind the last frame", "segment", s.name(), "at", r.end.pos, "bytes", r.remains.to-r.end.pos, "highest", r.remains.highest)

@@ -139,9 +139,6 @@ func (w *rewriting) writeSegment(live Liveness) (err error) {
 	if err := writeAll(w.file, w.blocks[:BlockBytes], 0); err != nil {
 		return err
 	}
-	if w.l.o.looseRewrite {
-		return nil
-	}
 	if err := w.file.Sync(); err != nil {
 		return err
 	}
@@ -299,17 +296,12 @@ func (w *rewriting) install(side *sidecar) error {
 	l := w.l
 	l.upkeep.Lock()
 	defer l.upkeep.Unlock()
-	if l.o.removeFirst {
-		if err := w.removeRest(); err != nil {
-			return err
-		}
-	}
 	if err := w.exchange(side); err != nil {
 		return err
 	}
 	l.closeReaders()
 	err := l.fs.SyncDir(l.dir)
-	if diskFailed(err) || l.o.removeFirst {
+	if diskFailed(err) {
 		return err
 	}
 	return errors.Join(err, w.removeRest()) // also without a descriptor to sync with: names change in order, and nobody would come back for these files

@@ -70,7 +70,7 @@ func TestReplicaCrash(t *testing.T) {
 func TestReplicaCrashNotices(t *testing.T) {
 	for what, run := range map[string]func(seed uint64) error{
 		"early": func(seed uint64) error { return runReplica(seed, nil, true) },
-		"stale": func(seed uint64) error { return runReplica(seed, (*aof.Options).KeepStale, false) },
+		"stale": func(seed uint64) error { return runReplica(seed, keepStale, false) },
 	} {
 		noticed := false
 		for seed := uint64(0); seed < crashSeedsMin && !noticed; seed++ {

@@ -252,7 +252,7 @@ func (l *Log) removeIfThere(path string) error {
 
 // zeroTail is step 2.
 func (c *truncation) zeroTail() error {
-	if c.old == nil || c.l.o.keepStale {
+	if c.old == nil {
 		return nil
 	}
 	mem := c.twin.img.Load().mem

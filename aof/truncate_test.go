@@ -277,8 +277,11 @@ func powerLoss(t *testing.T, name string, state func(*follower), cut func(*follo
 
 // Without the zeroing a frame that was cut is found again.
 func TestTruncateNeedsItsZeros(t *testing.T) {
-	x := newFollower(t, (*aof.Options).KeepStale)
+	x := newFollower(t)
 	x.put(300, 300, 300, 300)
+	x.log.Abandon()
+	keepStale(&x.o)
+	x.mustOpen()
 	if err := x.log.Truncate(2); err != nil {
 		t.Fatal(err)
 	}

@@ -156,9 +156,6 @@ func (w *Writer) beginWrites() {
 		x := w.write(c.number)
 		*x = write{commit: c, started: time.Now()}
 		w.submit(x)
-		if l.o.ackEarly {
-			w.acknowledge(c.number)
-		}
 		l.mu.Lock()
 	}
 }
@@ -190,7 +187,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 	l := w.log
 	w.writing--
 	l.kernelWrites.Add(-1)
-	if l.Err() != nil || l.o.ackEarly {
+	if l.Err() != nil {
 		w.Deliver()
 		return
 	}
