@@ -1,5 +1,7 @@
 package aof
 
+import "ayder/aof/internal/disk"
+
 // A batch must never meet a full disk, so its room is set aside before it is filled. Admit keeps room for two of the largest
 // frames, however many writers there are. Several writers share that room: each claims what its open batch needs.
 // A claim ends when the batch gets its place.
@@ -31,7 +33,7 @@ func (w *Writer) Admit() error {
 // claim stands, and wake is called when it is worth asking again. A log's only writer need not ask.
 func (w *Writer) Claim(bytes int) bool {
 	l := w.log
-	want := blockUp(int64(min(bytes, l.o.FrameBytesMax)))
+	want := disk.BlockUp(int64(min(bytes, l.o.FrameBytesMax)))
 	if want <= w.claim {
 		return true
 	}
@@ -71,7 +73,7 @@ func (w *Writer) release() (refused uint64) {
 }
 
 // largest is the room that the largest frame takes.
-func (l *Log) largest() int64 { return blockUp(int64(l.o.FrameBytesMax)) }
+func (l *Log) largest() int64 { return disk.BlockUp(int64(l.o.FrameBytesMax)) }
 
 // capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these spares.
 // A roll leaves less than the largest frame unused. Under mu.

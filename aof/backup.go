@@ -1,17 +1,15 @@
 package aof
 
 import (
-	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"path/filepath"
-	"slices"
 
-	"ayder/internal/record"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // The log as a backup takes it, while it is in use: a list of pieces that belong together, and ranges of their bytes.
@@ -72,7 +70,7 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 			continue
 		}
 		switch err := l.finishContents(c, at); {
-		case errors.Is(err, ErrNotFound) || errors.Is(err, errGone):
+		case errors.Is(err, ErrNotFound) || errors.Is(err, format.ErrGone):
 			continue // the segment with the last frame was rewritten
 		case err != nil:
 			return nil, err
@@ -110,7 +108,7 @@ func (l *Log) checkpointPieces() ([]Piece, error) {
 }
 
 func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
-	path := checkpointPath(dir, index)
+	path := format.CheckpointPath(dir, index)
 	f, err := fsys.Open(path, ReadOnly)
 	if err != nil {
 		return p, err
@@ -120,17 +118,8 @@ func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
 	if err != nil {
 		return p, err
 	}
-	b := make([]byte, min(size, checkpointHeader))
-	if _, err := f.ReadAt(b, 0); err != nil {
-		return p, err
-	}
-	if err := verifyCheckpointHeader(b); err != nil {
-		return p, err
-	}
-	le := binary.LittleEndian
-	return Piece{
-		Name: filepath.Base(path), ID: checkpointID(le.Uint32(b[12:])), Size: size, First: index, Last: index, Reach: le.Uint64(b[56:]),
-	}, nil
+	c, err := format.ReadCheckpointHeader(f)
+	return Piece{Name: filepath.Base(path), ID: c.ID, Size: size, First: index, Last: index, Reach: c.Reach}, err
 }
 
 // segmentPieces lists the segments up to the last frame that counts; at is the segment that it is in, nil if there is none.
@@ -140,12 +129,12 @@ func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) 
 	c = &Contents{Log: fmt.Sprintf("%x", l.id), Index: min(committed(), l.durable.Load())}
 	c.WholeFrom = min(l.wholeFrom, c.Index)
 	for _, s := range l.segs {
-		if s.first > c.Index {
+		if s.First > c.Index {
 			break
 		}
 		at = s
 		c.Pieces = append(c.Pieces, Piece{
-			Name: filepath.Base(segmentPath(l.dir, s.first)), ID: seedID(s.seed), Size: s.end, First: s.first, Last: min(s.last, c.Index), Rewritten: s.rewritten(),
+			Name: filepath.Base(format.SegmentPath(l.dir, s.First)), ID: format.SeedID(s.Seed), Size: s.End, First: s.First, Last: min(s.Last, c.Index), Rewritten: s.Rewritten(),
 		})
 	}
 	return c, at
@@ -174,29 +163,29 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 		return nil
 	}
 	last := &c.Pieces[len(c.Pieces)-1]
-	if at.rewritten() { // nothing was appended since
-		c.TimeMs = at.maxTime
+	if at.Rewritten() { // nothing was appended since
+		c.TimeMs = at.MaxTime
 		return nil
 	}
-	f, end, err := l.frame(c.Index, nil, false)
-	if errors.Is(err, ErrDamaged) && at.last == c.Index { // it was read from a file, so the segment is sealed
-		c.TimeMs = at.maxTime
+	f, err := l.frame(c.Index, nil, false)
+	if errors.Is(err, ErrDamaged) && at.Last == c.Index { // it was read from a file, so the segment is sealed
+		c.TimeMs = at.MaxTime
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("aof: the last frame: %w", err)
 	}
-	c.TimeMs, last.Size = f.TimeMs, end
+	c.TimeMs, last.Size = f.TimeMs, f.End()
 	return nil
 }
 
 // ReadPiece reads bytes of a piece of a list into p, as many as there are up to the last frame at or before limit, another list's
 // Index. ErrNotFound: the file is not the log's any more; io.EOF: nothing is there. It may wait for the disk; any goroutine.
 func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int, error) {
-	if index, ok := numberIn(name, checkpointPrefix, checkpointSuffix); ok {
+	if index, ok := format.ParseCheckpointName(name); ok {
 		return l.readCheckpointPiece(index, id, p, off)
 	}
-	first, ok := numberIn(name, "", segmentSuffix)
+	first, ok := format.ParseSegmentName(name)
 	if !ok {
 		return 0, fmt.Errorf("%w: %q is no file of a log", ErrNotFound, name)
 	}
@@ -204,26 +193,26 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 	if s == nil {
 		return 0, fmt.Errorf("%w: %s@%s has gone", ErrNotFound, name, id)
 	}
-	if limit = min(limit, l.Durable()); !s.rewritten() && end.index > limit {
-		_, pos, err := l.frame(limit, nil, false)
+	if limit = min(limit, l.Durable()); !s.Rewritten() && end.Index > limit {
+		f, err := l.frame(limit, nil, false)
 		if err != nil {
 			return 0, fmt.Errorf("aof: frame %d: %w", limit, err)
 		}
-		end.pos = pos
+		end.Pos = f.End()
 	}
-	if off < 0 || off >= end.pos {
+	if off < 0 || off >= end.Pos {
 		return 0, io.EOF
 	}
-	p = p[:min(int64(len(p)), end.pos-off)]
+	p = p[:min(int64(len(p)), end.Pos-off)]
 	n, err := l.readSegmentAt(s, p, off)
-	if errors.Is(err, errGone) || errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, format.ErrGone) || errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %s@%s has gone", ErrNotFound, name, id)
 	}
 	return n, err
 }
 
 func (l *Log) readCheckpointPiece(index uint64, id string, p []byte, off int64) (int, error) {
-	f, err := (&sparing{FS: l.fs}).Open(checkpointPath(l.dir, index), ReadOnly)
+	f, err := (&disk.TolerantFS{FS: l.fs}).Open(format.CheckpointPath(l.dir, index), ReadOnly)
 	if err != nil {
 		return 0, fmt.Errorf("%w: checkpoint at index %d has gone", ErrNotFound, index)
 	}
@@ -239,21 +228,21 @@ func (l *Log) readCheckpointPiece(index uint64, id string, p []byte, off int64) 
 }
 
 // pieceOf returns the segment, and where it ends.
-func (l *Log) pieceOf(first uint64, id string) (*segment, mark) {
+func (l *Log) pieceOf(first uint64, id string) (*segment, format.Mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.segmentOf(first)
-	if s == nil || s.first != first || seedID(s.seed) != id {
-		return nil, mark{}
+	if s == nil || s.First != first || format.SeedID(s.Seed) != id {
+		return nil, format.Mark{}
 	}
-	return s, mark{s.last, s.end}
+	return s, format.Mark{Index: s.Last, Pos: s.End}
 }
 
 // readSegmentAt reads from memory where the segment is there, else from its file. The image's first block is not the file's: it may never
 // have been read or written.
 func (l *Log) readSegmentAt(s *segment, p []byte, off int64) (int, error) {
 	if off < BlockBytes {
-		return copy(p, s.block()[off:]), nil
+		return copy(p, s.Block()[off:]), nil
 	}
 	if img := s.acquireImage(); img != nil {
 		defer img.release()
@@ -264,199 +253,5 @@ func (l *Log) readSegmentAt(s *segment, p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.Close()
-	return readAround(f, p, off)
-}
-
-// readAround fills p, with zeros where the file cannot be read or is too short. Checksums show them to be damage.
-func readAround(f File, p []byte, off int64) (int, error) {
-	n, err := (&sparingFile{f, &sparing{}}).ReadAt(p, off)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return n, err
-	}
-	clear(p[n:])
-	return len(p), nil
-}
-
-// Contents lists what is left of a log that does not open, for a backup. The salvage has no donors.
-func (s *Salvage) Contents() (*Contents, error) {
-	timeMs, err := s.lastTime()
-	c := &Contents{Log: fmt.Sprintf("%x", s.id), Index: s.End, TimeMs: timeMs, WholeFrom: s.End, Incomplete: true}
-	if err == nil && s.Checkpoint > 0 {
-		var p Piece
-		p, err = checkpointPiece(s.o.FS, s.o.Dir, s.Checkpoint)
-		p.Reach = s.Reach
-		c.Pieces = append(c.Pieces, p)
-	}
-	for _, p := range s.parts() {
-		src := p[0].src
-		c.Pieces = append(c.Pieces, Piece{
-			Name: segmentPath("", src.first), ID: seedID(src.seed), Size: p[len(p)-1].end,
-			First: src.first, Last: p.last(), Rewritten: src.rewritten(),
-		})
-	}
-	return c, err
-}
-
-// ReadPiece reads bytes of a piece that Contents has listed.
-func (s *Salvage) ReadPiece(id string, p []byte, off int64) (int, error) {
-	path := s.stateFrom.path
-	if i := slices.IndexFunc(s.chosen, func(t stretch) bool { return seedID(t.src.seed) == id }); i >= 0 {
-		c := s.chosen[i].src
-		if path = c.path; off < BlockBytes {
-			return copy(p, c.block()[off:]), nil
-		}
-	}
-	f, err := s.o.FS.Open(path, ReadOnly)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	return readAround(f, p, off)
-}
-
-// block is the encoded header.
-func (h *segmentHeader) block() []byte {
-	b := make([]byte, BlockBytes)
-	h.put(b)
-	return b
-}
-
-// SweepPiece visits the good frames in the first size bytes of a segment's copy, also those behind damage. The error
-// wraps ErrDamaged if the header cannot be read.
-func SweepPiece(fsys FS, path string, size int64, visit func(f *record.Frame, pos, end int64)) error {
-	c, err := openSource(fsys, path, 0, size)
-	if err != nil || c == nil || c.headless {
-		return cmp.Or[error](err, &Damage{File: path, Reason: "no segment header"})
-	}
-	return c.read(fsys, func(sweep *sweeper, _ *sparing) error {
-		for {
-			f, ok, err := sweep.next()
-			if !ok {
-				return err
-			}
-			visit(&f.Frame, f.pos, f.end())
-		}
-	})
-}
-
-// PieceInfo is what a copy of a segment holds.
-type PieceInfo struct {
-	Log, ID        string
-	Rewritten      bool
-	First, Last    uint64 // indexes; Last 0: no frame
-	End            int64  // bytes: behind the last good frame
-	TimeMs, LastMs uint64 // of the first and the last frame
-	Frames         uint64
-	Reason         error // why nothing follows End, nil at the end of the copy
-}
-
-// ScanPiece verifies a copy of a segment's first size bytes, and visits its frames, if visit is not nil, until that is false. A copy
-// may end anywhere: End is up to where it is good. An error is one of reading, or that of a header that cannot be read.
-func ScanPiece(fsys FS, path string, size int64, visit func(f *record.Frame, pos int64) bool) (i PieceInfo, err error) {
-	if fsys == nil {
-		fsys = OS()
-	}
-	f, err := fsys.Open(path, ReadOnly)
-	if err != nil {
-		return i, err
-	}
-	defer f.Close()
-	h, err := headerOf(f, path)
-	if err != nil {
-		return i, err
-	}
-	i = PieceInfo{Log: fmt.Sprintf("%x", h.log), ID: seedID(h.seed), Rewritten: h.rewritten(), First: h.extent.first, End: BlockBytes}
-	size = min(size, h.size)
-	w := window{file: f, size: size, ahead: scanAheadBytes}
-	for i.End < size {
-		f, ok, err := nextOf(&w, &h, &i)
-		if err != nil {
-			return i, fmt.Errorf("%s: %w", path, err)
-		}
-		if !ok {
-			break
-		}
-		i.note(&f)
-		if visit != nil && !visit(&f.Frame, f.pos) {
-			break
-		}
-	}
-	if h.rewritten() && i.End == h.extent.end && i.Frames == h.extent.frames {
-		i.Last = h.extent.last
-	}
-	return i, nil
-}
-
-// headerOf reads the header block of a segment's copy.
-func headerOf(f File, path string) (h segmentHeader, err error) {
-	b := make([]byte, BlockBytes)
-	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-		return h, fmt.Errorf("%s: %w", path, err)
-	}
-	if h, err = readSegmentHeader(b); err != nil {
-		return h, fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
-	}
-	return h, nil
-}
-
-// nextOf returns the frame behind the last good one.
-func nextOf(w *window, h *segmentHeader, i *PieceInfo) (f frameAt, ok bool, err error) {
-	i.Reason = nil
-	for _, pos := range [...]int64{i.End, blockUp(i.End)} {
-		frame, bad, err := w.frame(pos, h.seed)
-		if err != nil {
-			return f, false, err
-		}
-		if bad == nil && i.Frames > 0 && (frame.Index <= i.Last || !h.rewritten() && frame.Index != i.Last+1) {
-			bad = fmt.Errorf("index %d behind %d", frame.Index, i.Last)
-		}
-		if bad == nil {
-			return frameAt{frame, pos}, true, nil
-		}
-		i.Reason = firstReason(i.Reason, bad)
-	}
-	return f, false, nil
-}
-
-func (i *PieceInfo) note(f *frameAt) {
-	if i.Frames == 0 {
-		i.TimeMs = f.TimeMs
-		if !i.Rewritten {
-			i.First = f.Index
-		}
-	}
-	i.Frames++
-	i.Last, i.LastMs, i.End = f.Index, f.TimeMs, f.end()
-}
-
-// VerifyCheckpoint verifies a checkpoint's copy, which may be larger than memory, and returns its index.
-func VerifyCheckpoint(fsys FS, path string) (index uint64, err error) {
-	if fsys == nil {
-		fsys = OS()
-	}
-	header, err := scanCheckpoint(fsys, path)
-	if err != nil {
-		return 0, fmt.Errorf("%s: %w", path, err)
-	}
-	return binary.LittleEndian.Uint64(header[16:]), nil
-}
-
-// ReadCheckpoint returns the payload of a checkpoint's copy, verified.
-func ReadCheckpoint(fsys FS, path string) (index uint64, payload []byte, err error) {
-	if fsys == nil {
-		fsys = OS()
-	}
-	f, err := fsys.Open(path, ReadOnly)
-	if err != nil {
-		return 0, nil, err
-	}
-	defer f.Close()
-	b, err := readWhole(f)
-	if err != nil {
-		return 0, nil, err
-	}
-	if index, payload, err = decodeCheckpoint(b); err != nil {
-		err = fmt.Errorf("%s: %w", path, err)
-	}
-	return index, payload, err
+	return disk.ReadTolerantly(f, p, off)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -75,21 +76,17 @@ func TestCopiesAreLogs(t *testing.T) {
 		if err := os.MkdirAll(into, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		copier := aof.NewCopier(nil, into, nil)
+		copier := repair.NewCopier(nil, into, nil)
 		for i := range c.Pieces {
 			p := &c.Pieces[i]
 			path := copyPiece(t, l, p, c.Index)
 			if p.IsCheckpoint() {
-				index, payload, err := aof.ReadCheckpoint(nil, path)
-				if err == nil {
-					err = copier.Checkpoint(index, payload)
-				}
-				if err != nil || p.Reach < index || p.Reach > c.Index {
+				if err := copier.Checkpoint(path, p.Last); err != nil || p.Reach < p.Last || p.Reach > c.Index {
 					t.Fatalf("%+v %v", p, err)
 				}
 				continue
 			}
-			info, err := aof.ScanPiece(nil, path, p.Size, nil)
+			info, err := repair.ScanPiece(nil, path, p.Size, nil)
 			if err != nil || info.End != p.Size || info.Last != p.Last || info.First != p.First || info.Rewritten != p.Rewritten || info.ID != p.ID {
 				t.Errorf("%+v of %+v: %v", info, p, err)
 			}
@@ -122,7 +119,7 @@ func TestContentsEndWithTheCommit(t *testing.T) {
 		}
 		last := &c.Pieces[len(c.Pieces)-1]
 		path := copyPiece(t, l, last, committed)
-		info, err := aof.ScanPiece(nil, path, last.Size, nil)
+		info, err := repair.ScanPiece(nil, path, last.Size, nil)
 		if err != nil || info.Last != committed || info.End != last.Size {
 			t.Errorf("%d: %+v %v", committed, info, err)
 		}

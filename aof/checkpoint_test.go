@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/testkit"
 )
 
@@ -173,7 +174,7 @@ func TestCheckpointLargerThanAGigabyte(t *testing.T) {
 	if err := l.WriteCheckpoint(0, make([]byte, 1<<30+1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := aof.VerifyCheckpoint(o.FS, o.Dir+"/checkpoint-00000000000000000000.ckp"); err != nil {
+	if err := repair.VerifyCheckpoint(o.FS, o.Dir+"/checkpoint-00000000000000000000.ckp", 0); err != nil {
 		t.Error("it cannot be read:", err)
 	}
 }

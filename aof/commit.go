@@ -5,6 +5,8 @@ import (
 	"math/bits"
 	"slices"
 	"time"
+
+	"ayder/aof/internal/disk"
 )
 
 // Group commit. Frames that are placed while the disk is busy gather in the last commit of a queue, whoever appends them, and
@@ -60,10 +62,10 @@ func (l *Log) enqueue(pos int64) *commit {
 	c := l.gathering(l.active, l.pos)
 	if c == nil {
 		number := q.first + uint64(len(q.commits))
-		q.commits = append(q.commits, commit{number: number, seg: l.active, from: blockDown(pos)})
+		q.commits = append(q.commits, commit{number: number, seg: l.active, from: disk.BlockDown(pos)})
 		c = q.at(number)
 	}
-	c.to, c.last = blockUp(l.pos), l.last
+	c.to, c.last = disk.BlockUp(l.pos), l.last
 	c.copying++
 	return c
 }
@@ -84,7 +86,7 @@ func (q *commitQueue) begin(inFlightMax int) (c commit, ok bool) {
 // wrote counts a write that has ended, or stops the log if it failed.
 func (l *Log) wrote(c *commit, took time.Duration, err error) {
 	if err != nil {
-		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", c.last, c.seg.name(), c.from), err)
+		l.fail(fmt.Sprintf("write up to index %d to %s at byte %d", c.last, c.seg.Path(), c.from), err)
 		return
 	}
 	l.stats.Commits.Add(1)
@@ -110,7 +112,7 @@ func (l *Log) committed(number uint64) (writers uint64) {
 		q.first++
 		q.begun--
 	}
-	if len(l.sealed) > 0 && l.durable.Load() >= l.sealed[0].last {
+	if len(l.sealed) > 0 && l.durable.Load() >= l.sealed[0].Last {
 		l.indexer.kick()
 	}
 	return writers

@@ -1,6 +1,10 @@
 package aof
 
-import "fmt"
+import (
+	"fmt"
+
+	"ayder/aof/internal/disk"
+)
 
 // DropBefore takes segments off the front: what is older than retention wants, or than any peer needs. Files are removed oldest first, each after
 // its sidecar, so that a crash in between leaves a log that begins a little earlier. Readers that are in one of them when
@@ -27,7 +31,7 @@ func (l *Log) DropBefore(index uint64) error {
 	if err == nil && len(gone) > 0 {
 		err = l.fs.SyncDir(l.dir)
 	}
-	if diskFailed(err) {
+	if disk.Failed(err) {
 		l.fail("remove old segments", err)
 	}
 	if err != nil {
@@ -57,7 +61,7 @@ func (l *Log) unlinkBefore(limit uint64) (gone []*segment) {
 	defer l.cuts.Unlock()
 	l.mu.Lock()
 	n := 0
-	for n+1 < len(l.segs) && l.segs[n].indexed && l.segs[n].last < limit {
+	for n+1 < len(l.segs) && l.segs[n].indexed && l.segs[n].Last < limit {
 		n++
 	}
 	gone = append(gone, l.segs[:n]...)
@@ -69,7 +73,7 @@ func (l *Log) unlinkBefore(limit uint64) (gone []*segment) {
 	l.stats.Segments.Store(int64(len(l.segs)))
 	l.mu.Unlock()
 	for _, s := range gone {
-		l.index.drop(s, nil)
+		l.index.drop(s)
 		l.bury(s)
 		s.dropImage()
 	}

@@ -1,12 +1,12 @@
 package aof
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
 	"path/filepath"
-	"strings"
+
+	"ayder/aof/internal/format"
 )
 
 // The log as files, for another node that is to begin with a copy. Sealed segments do not change any more, and neither does a
@@ -27,7 +27,7 @@ func (l *Log) Files(index uint64) ([]FileInfo, error) {
 	if last != index {
 		return nil, fmt.Errorf("%w: no sealed segment ends at index %d", ErrNotFound, index)
 	}
-	path := checkpointPath(l.dir, index)
+	path := format.CheckpointPath(l.dir, index)
 	f, err := l.fs.Open(path, ReadOnly)
 	if err != nil {
 		return nil, fmt.Errorf("%w: checkpoint at index %d: %w", ErrNotFound, index, err)
@@ -50,47 +50,21 @@ func (l *Log) Sealed() uint64 {
 	return last
 }
 
-// FileID is the ID of a segment or a checkpoint: a segment's seed, or the checksum in a checkpoint's header.
-func FileID(r io.ReaderAt) (string, error) {
-	var b [40]byte
-	if _, err := r.ReadAt(b[:], 0); err != nil {
-		return "", err
-	}
-	switch le := binary.LittleEndian; string(b[:8]) {
-	case segmentMagic:
-		return seedID(le.Uint64(b[24:])), nil
-	case checkpointMagic:
-		return checkpointID(le.Uint32(b[12:])), nil
-	}
-	return "", fmt.Errorf("%w: no header of a segment or a checkpoint", ErrDamaged)
-}
-
-func checkpointID(crc uint32) string { return fmt.Sprintf("%08x", crc) }
-
-func seedID(seed uint64) string { return fmt.Sprintf("%016x", seed) }
-
 // sealedUpTo lists named segments that end at or before index, and where they end.
 func (l *Log) sealedUpTo(index uint64) (files []FileInfo, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
-		if s == l.active || !s.named || s.last > index || s.last > l.durable.Load() {
+		if s == l.active || !s.Named || s.Last > index || s.Last > l.durable.Load() {
 			break
 		}
-		files, last = append(files, FileInfo{filepath.Base(s.name()), s.size, seedID(s.seed)}), s.last
+		files, last = append(files, FileInfo{filepath.Base(s.Path()), s.Size, format.SeedID(s.Seed)}), s.Last
 	}
 	return files, last
 }
 
-// Owns tells whether a name in a log's directory is one that this package gives: segments, spares, sidecars, checkpoints.
-func Owns(name string) bool {
-	name = strings.TrimSuffix(name, tmpSuffix)
-	for _, n := range [...]struct{ prefix, suffix string }{
-		{"", segmentSuffix}, {"", sidecarSuffix}, {"", segmentSuffix + sidecarSuffix}, {sparePrefix, readySuffix}, {sparePrefix, ""}, {checkpointPrefix, checkpointSuffix},
-	} {
-		if _, ok := numberIn(name, n.prefix, n.suffix); ok {
-			return true
-		}
-	}
-	return false
-}
+// FileID tells a segment or checkpoint from every other file of the same name.
+func FileID(r io.ReaderAt) (string, error) { return format.FileID(r) }
+
+// Owns tells whether a name is that of a segment, spare, sidecar or checkpoint.
+func Owns(name string) bool { return format.Owns(name) }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -245,9 +246,9 @@ func (x *follower) count(suffix string) (n int) {
 }
 
 // mustCheck runs Check on the directory, which must not be in use.
-func mustCheck(t *testing.T, fsys aof.FS) *aof.Report {
+func mustCheck(t *testing.T, fsys aof.FS) *repair.Report {
 	t.Helper()
-	r, err := aof.Check(fsys, rigDir)
+	r, err := repair.Check(fsys, rigDir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -77,7 +78,7 @@ func exercise(t *testing.T, m *testkit.MemFS) {
 	o := aof.Options{Dir: rigDir, FS: m, SegmentBytes: rigSegment, FrameBytesMax: rigFrame}
 	o.Manual()
 	o.Seeds(func() uint64 { return 99 })
-	report, err := aof.Check(m, rigDir)
+	report, err := repair.Check(m, rigDir)
 	if err != nil {
 		t.Fatal(err)
 	}

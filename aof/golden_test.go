@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/internal/format"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -83,7 +85,7 @@ func TestGoldenFilesOpen(t *testing.T) {
 
 func checkGolden(t *testing.T, dir string) {
 	t.Helper()
-	report, err := aof.Check(nil, dir)
+	report, err := repair.Check(nil, dir)
 	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches || report.Sidecars != report.Segments-1 || report.Spares != 2 {
 		t.Fatalf("%+v %v", report, err)
 	}
@@ -98,7 +100,7 @@ func checkGolden(t *testing.T, dir string) {
 func readGolden(t *testing.T, dir string, after uint64) {
 	t.Helper()
 	expect := after + 1
-	l, err := aof.Open(aof.Options{Dir: dir, ReplayAfter: after, SegmentBytes: aof.SegmentBytesMin}, func(f record.Frame) error {
+	l, err := aof.Open(aof.Options{Dir: dir, ReplayAfter: after, SegmentBytes: format.SegmentBytesMin}, func(f record.Frame) error {
 		if f.Index != expect {
 			return fmt.Errorf("index %d, want %d", f.Index, expect)
 		}
@@ -161,7 +163,7 @@ func (goldenLiveness) Alive(dst []aof.Range, s record.Stream, first, next uint64
 // rewriteGolden gives back what is dead of the log in dir.
 func rewriteGolden(t *testing.T, dir string) {
 	t.Helper()
-	l := mustOpen(t, aof.Options{Dir: dir, SegmentBytes: aof.SegmentBytesMin, ReplayAfter: goldenMarked})
+	l := mustOpen(t, aof.Options{Dir: dir, SegmentBytes: format.SegmentBytesMin, ReplayAfter: goldenMarked})
 	if err := l.WriteCheckpoint(goldenMarked+1, goldenState()); err != nil {
 		t.Fatal(err)
 	}
@@ -175,12 +177,12 @@ func rewriteGolden(t *testing.T, dir string) {
 // readRewrittenGolden checks that everything is there that is alive, and every frame from the last rewritten segment on.
 func readRewrittenGolden(t *testing.T, dir string) {
 	t.Helper()
-	report, err := aof.Check(nil, dir)
+	report, err := repair.Check(nil, dir)
 	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches || report.Sidecars != report.Segments-1 {
 		t.Fatalf("%+v %v", report, err)
 	}
 	mustEqual(t, report.Checkpoints, []uint64{goldenMarked, goldenMarked + 1})
-	l, err := aof.Open(aof.Options{Dir: dir, ReplayAfter: goldenMarked, SegmentBytes: aof.SegmentBytesMin}, func(f record.Frame) error {
+	l, err := aof.Open(aof.Options{Dir: dir, ReplayAfter: goldenMarked, SegmentBytes: format.SegmentBytesMin}, func(f record.Frame) error {
 		return sameFrame(f, goldenBatch(f.Index))
 	})
 	if err != nil {
@@ -251,7 +253,7 @@ func writeGolden(t *testing.T, dir string) {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("%s exists: golden files are never written again", dir)
 	}
-	l := mustOpen(t, aof.Options{Dir: dir, SegmentBytes: aof.SegmentBytesMin, FrameBytesMax: 8 << 10})
+	l := mustOpen(t, aof.Options{Dir: dir, SegmentBytes: format.SegmentBytesMin, FrameBytesMax: 8 << 10})
 	loop := newPoolLoop(t, l)
 	for n := uint64(1); n <= goldenBatches; n++ {
 		written := make(chan error, 1)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -212,7 +213,7 @@ func (r *rig) edit(path string, fn func([]byte)) {
 func (r *rig) positions() (at []string) {
 	r.t.Helper()
 	var b bytes.Buffer
-	if err := aof.Dump(&b, r.fs, rigDir, aof.DumpOptions{}); err != nil {
+	if err := repair.Dump(&b, r.fs, rigDir, repair.DumpOptions{}); err != nil {
 		r.t.Fatal(err)
 	}
 	file := ""

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ayder/aof/internal/disk"
 	"ayder/internal/uring"
 )
 
@@ -98,28 +99,6 @@ func (p *imagePool) trim(keep int) {
 	p.mu.Unlock()
 	for _, b := range drop {
 		p.mapped.Add(-int64(len(b)))
-		mustFree(b)
+		disk.MustFree(b)
 	}
 }
-
-// anonBlocks returns page-aligned zeroed memory of n blocks, and what gives it back.
-func anonBlocks(n int) ([]byte, func(), error) {
-	b, err := uring.Anon(n * BlockBytes)
-	if err != nil {
-		return nil, nil, fmt.Errorf("aof: %w", err)
-	}
-	return b, func() { mustFree(b) }, nil
-}
-
-// mustFree unmaps memory that Anon gave: that can only fail for an address that is not ours.
-func mustFree(b []byte) {
-	if err := uring.FreeAnon(b); err != nil {
-		panic("bug: " + err.Error())
-	}
-}
-
-// blockUp is n rounded up to whole blocks.
-func blockUp(n int64) int64 { return (n + BlockBytes - 1) &^ (BlockBytes - 1) }
-
-// blockDown is n rounded down to whole blocks.
-func blockDown(n int64) int64 { return n &^ (BlockBytes - 1) }

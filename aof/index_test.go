@@ -1,58 +1,16 @@
 package aof
 
 import (
-	"cmp"
-	"math/rand/v2"
-	"slices"
+	"errors"
 	"testing"
 
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
-func TestEntryListFindsLikeASlice(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
-	for _, n := range []int{0, 1, 7, 8, 9, 31, 32, 33, 500, 3000} {
-		var l entryList
-		var all []entry
-		base := uint64(rng.IntN(10))
-		for i := range n {
-			e := entry{base, uint32(i), uint32(i % 7)}
-			l.add(e)
-			all = append(all, e)
-			base += 1 + uint64(rng.IntN(5))
-		}
-		dst := make([]entry, 0, entriesPerLock)
-		for offset := uint64(0); offset <= base+1; offset++ {
-			i, _ := slices.BinarySearchFunc(all, offset+1, func(e entry, o uint64) int { return cmp.Compare(e.base, o) })
-			want := all[max(i-1, 0):]
-			want = want[:min(len(want), cap(dst))]
-			if got := l.from(offset, dst); !slices.Equal(got, want) {
-				t.Fatalf("%d entries, offset %d: got %v, want %v", n, offset, got, want)
-			}
-		}
-	}
-}
-
-func TestEntryListNeverMovesWhatItHas(t *testing.T) {
-	var l entryList
-	l.add(entry{base: 1})
-	first := &l.chunks[0][0]
-	for i := range 10000 {
-		l.add(entry{base: uint64(i + 2)})
-	}
-	if first != &l.chunks[0][0] || l.n != 10001 {
-		t.Error("the first entry moved")
-	}
-	for i, c := range l.chunks {
-		if cap(c) > entryChunkMax {
-			t.Errorf("chunk %d holds %d entries", i, cap(c))
-		}
-	}
-}
-
 func TestOffsetsOfAStreamMustGrow(t *testing.T) {
 	var st stream
-	seg := &segment{}
+	seg := &segment{Segment: &format.Segment{}}
 	sec := record.Section{Type: record.SectionRecords, Base: 10, Count: 5}
 	for base, want := range map[uint64]bool{14: false, 0: false, 10: false} {
 		st = stream{}
@@ -68,34 +26,23 @@ func TestOffsetsOfAStreamMustGrow(t *testing.T) {
 	if !st.add(seg, &next, 64) || st.messages != 10 || len(st.spans) != 1 {
 		t.Error("an offset that grows is refused")
 	}
-	if !st.attach(&segment{}, &run{first: 20, next: 30}) || st.attach(&segment{}, &run{first: 29, next: 31}) {
+	if !st.attach(&segment{}, &format.Run{First: 20, Next: 30}) || st.attach(&segment{}, &format.Run{First: 29, Next: 31}) {
 		t.Error("attach goes by something else")
 	}
 }
 
 func TestFindReturnsTheSpanThatHoldsOrFollows(t *testing.T) {
 	var st stream
-	for _, r := range []*run{{first: 5, next: 10}, {first: 10, next: 20}, {first: 30, next: 40}} {
+	for _, r := range []*format.Run{{First: 5, Next: 10}, {First: 10, Next: 20}, {First: 30, Next: 40}} {
 		st.attach(&segment{}, r)
 	}
 	for offset, want := range map[uint64]uint64{0: 5, 5: 5, 9: 5, 10: 10, 19: 10, 20: 30, 39: 30} {
-		if sp, ok := st.find(offset); !ok || sp.run.first != want {
-			t.Errorf("offset %d: run from %d, want %d", offset, sp.run.first, want)
+		if sp, ok := st.find(offset); !ok || sp.run.First != want {
+			t.Errorf("offset %d: run from %d, want %d", offset, sp.run.First, want)
 		}
 	}
 	if _, ok := st.find(40); ok {
 		t.Error("found something behind the end")
-	}
-}
-
-func TestCompareStreams(t *testing.T) {
-	sorted := []record.Stream{{Topic: 0, Partition: 9}, {Topic: 1, Partition: 0}, {Topic: 1, Partition: 1}, {Topic: 2, Partition: 0}}
-	for i, a := range sorted {
-		for j, b := range sorted {
-			if compareStreams(a, b) != cmp.Compare(uint64(i), uint64(j)) {
-				t.Errorf("%v and %v", a, b)
-			}
-		}
 	}
 }
 
@@ -138,38 +85,23 @@ func TestImageReleasedTwiceIsABug(t *testing.T) {
 	m.release()
 }
 
-func TestNumberIn(t *testing.T) {
-	for name, want := range map[string]bool{
-		"00000000000000000042.aof": true, "0000000000000000042.aof": false, "00000000000000000042.aofx": false,
-		"0000000000000000004x.aof": false, "99999999999999999999.aof": false, ".aof": false, "": false,
-	} {
-		if _, ok := numberIn(name, "", segmentSuffix); ok != want {
-			t.Errorf("%q: %v", name, ok)
-		}
+// Of a segment that was cut off nobody makes a sidecar, and one that was open is closed to its readers.
+func TestSidecarOfAGoneSegment(t *testing.T) {
+	l := &Log{fs: OS(), dir: t.TempDir(), o: Options{}.withDefaults()}
+	s := &segment{Segment: format.NewSegment(format.SegmentHeader{}, format.SegmentPath(l.dir, 1), 1)}
+	new(stream).add(s, &record.Section{Type: record.SectionRecords, Count: 1}, BlockBytes)
+	s.Note(1, BlockBytes, 2*BlockBytes, 0)
+	c := format.EncodeSidecar(s.Segment)
+	s.side.Store(c)
+	l.bury(s)
+	if _, err := c.MarkBefore(s.First); !errors.Is(err, format.ErrGone) {
+		t.Error(err)
 	}
-	if n, ok := numberIn("spare-00000000000000000007.ready", sparePrefix, readySuffix); !ok || n != 7 {
-		t.Error(n, ok)
+	if _, err := c.From(s.Runs()[0], 0, make([]format.Entry, 0, 1)); !errors.Is(err, format.ErrGone) {
+		t.Error(err)
 	}
-}
-
-func TestSegmentHeaderSurvivesItsBlock(t *testing.T) {
-	h := segmentHeader{size: 64 << 10, seed: 1<<63 + 5, sequence: 9, createdMs: 1234, log: logID{1, 2, 3}}
-	b := make([]byte, BlockBytes)
-	for i := range b {
-		b[i] = 0xee
-	}
-	h.put(b)
-	if got, err := readSegmentHeader(b); err != nil || got != h {
-		t.Fatalf("%+v %v", got, err)
-	}
-	for i := range b {
-		b[i] ^= 1
-		if _, err := readSegmentHeader(b); err == nil {
-			t.Fatalf("byte %d changed and nobody noticed", i)
-		}
-		b[i] ^= 1
-	}
-	if _, err := readSegmentHeader(b[:100]); err == nil {
-		t.Error("half a header was taken")
+	s.side.Store(nil)
+	if _, err := l.sidecar(s); !errors.Is(err, format.ErrGone) {
+		t.Error(err)
 	}
 }

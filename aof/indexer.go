@@ -1,8 +1,10 @@
 package aof
 
 import (
-	"fmt"
 	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // The indexer is the log's own goroutine for what follows a segment that is full: when its last frame is durable it
@@ -18,7 +20,7 @@ func (l *Log) indexSealed() time.Duration {
 		}
 		l.keeper.kick()
 		if l.o.OnSealed != nil {
-			l.o.OnSealed(s.last)
+			l.o.OnSealed(s.Last)
 		}
 	}
 }
@@ -33,10 +35,10 @@ func (l *Log) indexNext() *segment {
 	}
 	if err := l.writeSidecar(s); err != nil {
 		// The sidecar is derived: until the next Open makes it again it lives in memory.
-		l.o.Logger.Warn("sidecar not written", "segment", s.name(), "err", err)
+		l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
 	}
 	if err := l.retire(s); err != nil {
-		l.o.Logger.Warn("sealed segment not closed well", "segment", s.name(), "err", err)
+		l.o.Logger.Warn("sealed segment not closed well", "segment", s.Path(), "err", err)
 	}
 	return s
 }
@@ -49,7 +51,7 @@ func (l *Log) nextSealed() *segment {
 	if len(l.sealed) == 0 || l.failure.Load() != nil {
 		return nil
 	}
-	if s := l.sealed[0]; s.named && s.last <= l.durable.Load() {
+	if s := l.sealed[0]; s.Named && s.Last <= l.durable.Load() {
 		return s
 	}
 	return nil
@@ -57,12 +59,12 @@ func (l *Log) nextSealed() *segment {
 
 // writeSidecar makes the segment's sidecar and leaves it in s.side: mapped, or in memory if it could not be written.
 func (l *Log) writeSidecar(s *segment) error {
-	c := encodeSidecar(s)
-	path := sidecarPath(l.dir, s.first)
-	err := writeFile(l.fs, l.dir, path, c.data)
+	c := format.EncodeSidecar(s.Segment)
+	path := format.SidecarPath(l.dir, s.First)
+	err := disk.WriteAtomically(l.fs, l.dir, path, c.Data)
 	if err == nil {
-		var mapped *sidecar
-		if mapped, err = readSidecar(l.fs, path); err == nil {
+		var mapped *format.Sidecar
+		if mapped, err = format.ReadSidecar(l.fs, path); err == nil {
 			c = mapped
 		}
 	}
@@ -83,7 +85,7 @@ func (l *Log) retire(s *segment) error {
 
 // sidecar returns the sidecar of a sealed segment, loaded on first use; one that turns out to be damaged is made again
 // from the segment. Blocks.
-func (l *Log) sidecar(s *segment) (*sidecar, error) {
+func (l *Log) sidecar(s *segment) (*format.Sidecar, error) {
 	if c := s.side.Load(); c != nil {
 		return c, nil
 	}
@@ -95,14 +97,14 @@ func (l *Log) sidecar(s *segment) (*sidecar, error) {
 		return c, nil
 	}
 	if s.gone.Load() {
-		return nil, errGone
+		return nil, format.ErrGone
 	}
-	c, err := readSidecar(l.fs, sidecarPath(l.dir, s.first))
+	c, err := format.ReadSidecar(l.fs, format.SidecarPath(l.dir, s.First))
 	if err == nil {
-		err = c.belongs(s)
+		err = c.Matches(s.Segment)
 	}
 	if err != nil {
-		l.o.Logger.Warn("sidecar made again from its segment", "segment", s.name(), "err", err)
+		l.o.Logger.Warn("sidecar made again from its segment", "segment", s.Path(), "err", err)
 		if c, err = l.rebuildSidecar(s); err != nil {
 			return nil, err
 		}
@@ -112,31 +114,19 @@ func (l *Log) sidecar(s *segment) (*sidecar, error) {
 }
 
 // rebuildSidecar reads the segment and makes its sidecar, in memory and, best effort, on disk.
-func (l *Log) rebuildSidecar(s *segment) (*sidecar, error) {
-	file, err := l.fs.Open(s.name(), ReadOnly)
+func (l *Log) rebuildSidecar(s *segment) (*format.Sidecar, error) {
+	file, err := l.fs.Open(s.Path(), ReadOnly)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	twin := &segment{segmentHeader: s.segmentHeader, first: s.first}
-	twin.setName(s.name())
-	x := newIndex()
-	end, err := scanFile(file, twin, func(f *frameAt) error {
-		twin.note(f.Index, f.pos, f.end(), f.TimeMs)
-		if _, ok := x.addFrame(twin, &f.Frame, f.pos); !ok {
-			return fmt.Errorf("offsets of a stream do not grow")
-		}
-		return nil
-	})
-	if err != nil {
+	index := format.NewIndexBuilder(s.Segment)
+	if err := s.ScanAll(s.Walk(file), index.Add); err != nil {
 		return nil, err
 	}
-	if twin.last != s.last {
-		return nil, &Damage{File: s.name(), Pos: end.pos, Index: twin.last + 1, Lost: s.last, Reason: end.reason.Error()}
-	}
-	c := encodeSidecar(twin)
-	if err := writeFile(l.fs, l.dir, sidecarPath(l.dir, s.first), c.data); err != nil {
-		l.o.Logger.Warn("sidecar not written", "segment", s.name(), "err", err)
+	c := format.EncodeSidecar(index.Segment)
+	if err := disk.WriteAtomically(l.fs, l.dir, format.SidecarPath(l.dir, s.First), c.Data); err != nil {
+		l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
 	}
 	return c, nil
 }

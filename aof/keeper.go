@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/uring"
 )
 
@@ -68,7 +70,7 @@ func (l *Log) later(op string, err error) time.Duration {
 	switch {
 	case errors.Is(err, ErrClosed):
 		return 0
-	case diskFailed(err):
+	case disk.Failed(err):
 		l.fail(op, err)
 		return 0
 	}
@@ -103,16 +105,16 @@ func (l *Log) nameAll() error {
 		}
 		s := l.unnamed[0]
 		l.mu.Unlock()
-		path := segmentPath(l.dir, s.first)
-		if err := l.fs.Rename(s.name(), path); err != nil {
+		path := format.SegmentPath(l.dir, s.First)
+		if err := l.fs.Rename(s.Path(), path); err != nil {
 			return err
 		}
-		s.setName(path) // at once: the next attempt, if the sync fails, goes by it
+		s.SetPath(path) // at once: the next attempt, if the sync fails, goes by it
 		if err := l.fs.SyncDir(l.dir); err != nil {
 			return err
 		}
 		l.mu.Lock()
-		s.named = true
+		s.Named = true
 		l.unnamed = append(l.unnamed[:0], l.unnamed[1:]...)
 		l.mu.Unlock()
 		l.indexer.kick()
@@ -153,7 +155,7 @@ func (l *Log) addReady(s *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := len(l.ready)
-	if s.size > l.o.SegmentBytes {
+	if s.Size > l.o.SegmentBytes {
 		at = 0 // a frame waits for it
 	}
 	l.ready = slices.Insert(l.ready, at, s)
@@ -184,9 +186,9 @@ func (l *Log) makeSpare(size int64) (s *segment, err error) {
 	}
 	l.mu.Lock()
 	l.sequence++
-	h := segmentHeader{size: size, seed: l.o.newSeed(), sequence: l.sequence, createdMs: uint64(time.Now().UnixMilli()), log: l.id}
+	h := format.SegmentHeader{Size: size, Seed: l.o.newSeed(), Sequence: l.sequence, CreatedMs: uint64(time.Now().UnixMilli()), Log: l.id}
 	l.mu.Unlock()
-	tmp, ready := sparePath(l.dir, h.sequence, tmpSuffix), sparePath(l.dir, h.sequence, readySuffix)
+	tmp, ready := format.SparePath(l.dir, h.Sequence, disk.TmpSuffix), format.SparePath(l.dir, h.Sequence, format.ReadySuffix)
 	err = l.writeSpare(tmp, &h)
 	if err == nil {
 		err = l.fs.Rename(tmp, ready)
@@ -213,36 +215,36 @@ func (l *Log) newImage(size int64) (*image, error) {
 }
 
 // openSpare makes the segment of a ready spare. The image is the segment's if there is no error.
-func (l *Log) openSpare(path string, h segmentHeader, img *image) (*segment, error) {
+func (l *Log) openSpare(path string, h format.SegmentHeader, img *image) (*segment, error) {
 	file, err := l.fs.Open(path, WriteThrough)
 	if err != nil {
 		return nil, err
 	}
-	s := &segment{segmentHeader: h, file: file, sparse: make([]mark, 0, h.size/sparseBytes+1)}
-	s.setName(path)
+	s := &segment{Segment: format.NewSegment(h, path, 0), file: file}
+	s.ReserveMarks()
 	s.img.Store(img)
 	return s, nil
 }
 
 // writeSpare writes the header block and zeros, and syncs.
-func (l *Log) writeSpare(path string, h *segmentHeader) (err error) {
+func (l *Log) writeSpare(path string, h *format.SegmentHeader) (err error) {
 	f, err := l.fs.Open(path, CreateBlocks)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	chunk, err := uring.Anon(int(min(zeroChunkBytes, h.size)))
+	chunk, err := uring.Anon(int(min(zeroChunkBytes, h.Size)))
 	if err != nil {
 		return err
 	}
-	defer mustFree(chunk)
-	if err := reserve(f, 0, h.size); err != nil {
+	defer disk.MustFree(chunk)
+	if err := disk.Preallocate(f, 0, h.Size); err != nil {
 		return err
 	}
-	h.put(chunk)
-	for at := int64(0); at < h.size; at += int64(len(chunk)) {
-		part := chunk[:min(int64(len(chunk)), h.size-at)]
-		if err := l.paced(func() error { return writeAll(f, part, at) }); err != nil {
+	h.Put(chunk)
+	for at := int64(0); at < h.Size; at += int64(len(chunk)) {
+		part := chunk[:min(int64(len(chunk)), h.Size-at)]
+		if err := l.paced(func() error { return disk.WriteBlocks(f, part, at) }); err != nil {
 			return err
 		}
 		clear(chunk[:BlockBytes])
@@ -250,7 +252,7 @@ func (l *Log) writeSpare(path string, h *segmentHeader) (err error) {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	forget(f)
+	disk.DropCache(f)
 	return nil
 }
 
@@ -278,7 +280,7 @@ func (l *Log) boundImages() {
 	for _, s := range l.imagesToDrop() {
 		l.index.cool(s)
 		l.mu.Lock()
-		s.sparse = nil // the sidecar has the marks
+		s.Marks = nil // the sidecar has the marks
 		l.mu.Unlock()
 		s.dropImage()
 	}
@@ -290,13 +292,13 @@ func (l *Log) imagesToDrop() (drop []*segment) {
 	defer l.mu.Unlock()
 	total := l.o.SegmentBytes // the next spare's
 	for _, s := range l.ready {
-		total += s.size
+		total += s.Size
 	}
 	for i := len(l.segs) - 1; i >= 0; i-- {
 		if l.segs[i].img.Load() == nil {
 			continue
 		}
-		total += l.segs[i].size
+		total += l.segs[i].Size
 		if total > l.o.TailBytes && l.segs[i].indexed {
 			drop = append(drop, l.segs[i])
 		}

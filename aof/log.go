@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -23,7 +24,7 @@ type Log struct {
 	o     Options
 	fs    FS
 	dir   string
-	id    logID
+	id    format.LogID
 	lock  io.Closer
 	stats Stats
 	pool  imagePool
@@ -117,14 +118,14 @@ func (l *Log) FirstIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range slices.Backward(l.segs) {
-		if s.rewritten() {
-			return s.last + 1
+		if s.Rewritten() {
+			return s.Last + 1
 		}
 	}
 	if len(l.segs) == 0 {
 		return 0
 	}
-	return l.segs[0].first
+	return l.segs[0].First
 }
 
 // DiskBytes is what segments and spares occupy on the disk.
@@ -132,10 +133,10 @@ func (l *Log) DiskBytes() (total int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
-		total += s.size
+		total += s.Size
 	}
 	for _, s := range l.ready {
-		total += s.size
+		total += s.Size
 	}
 	return total
 }
@@ -146,7 +147,7 @@ func (l *Log) CopyBytes() int64 {
 	defer l.mu.Unlock()
 	total := l.o.SegmentBytes
 	for _, s := range l.segs {
-		total += s.size
+		total += s.Size
 	}
 	return total
 }
@@ -205,7 +206,7 @@ func (l *Log) Stream(s record.Stream) (u Usage, ok bool) {
 		return u, false
 	}
 	return Usage{
-		First: st.spans[0].run.first, Next: st.spans[len(st.spans)-1].run.next,
+		First: st.spans[0].run.First, Next: st.spans[len(st.spans)-1].run.Next,
 		Messages: st.messages, Bytes: st.bytes,
 	}, true
 }
@@ -231,7 +232,7 @@ func (l *Log) StreamBytes(s record.Stream) uint64 {
 
 // segmentOf returns the segment that holds index, or nil.
 func (l *Log) segmentOf(index uint64) *segment {
-	i := sort.Search(len(l.segs), func(i int) bool { return l.segs[i].first > index })
+	i := sort.Search(len(l.segs), func(i int) bool { return l.segs[i].First > index })
 	if i == 0 {
 		return nil
 	}
@@ -296,7 +297,7 @@ func (l *Log) closeSegment(s *segment, idle bool) error {
 		s.dropImage()
 	}
 	if side := s.side.Swap(nil); side != nil {
-		side.close()
+		side.Close()
 	}
 	if s.file != nil {
 		return s.file.Close()

@@ -4,8 +4,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -42,7 +44,7 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 // recover is recovery as FORMAT.md numbers it.
 func (l *Log) recover(apply func(record.Frame) error) error {
 	started := time.Now()
-	v, err := take(l.fs, l.dir, func(err error) error { return err }) // 2
+	v, err := format.ReadInventory(l.fs, l.dir, func(err error) error { return err }) // 2
 	if err != nil {
 		return err
 	}
@@ -69,9 +71,37 @@ func (l *Log) recover(apply func(record.Frame) error) error {
 }
 
 // adopt takes over identity and counters.
-func (l *Log) adopt(v *survey) {
-	l.id, l.sequence = v.id, v.sequence
-	if l.id == (logID{}) {
+func (l *Log) adopt(v *format.Inventory) {
+	l.id, l.sequence = v.Id, v.Sequence
+	if l.id == (format.LogID{}) {
 		rand.Read(l.id[:])
 	}
+}
+
+// OpenQuiet is Open for a tool that only looks: without goroutines that prepare for writing. Segments of o's size need not be wanted: it
+// takes that of the newest one in the directory.
+func OpenQuiet(o Options, apply func(record.Frame) error) (*Log, error) {
+	o = o.withDefaults()
+	names, err := o.FS.List(o.Dir)
+	if err != nil {
+		return nil, fmt.Errorf("aof: %w", err)
+	}
+	newest := uint64(0)
+	for _, name := range names {
+		first, ok := format.ParseSegmentName(name)
+		if !ok || first < newest {
+			continue
+		}
+		f, err := o.FS.Open(filepath.Join(o.Dir, name), ReadOnly)
+		if err != nil {
+			return nil, fmt.Errorf("aof: %w", err)
+		}
+		h, err := format.ReadSegmentHeader(f, name)
+		if closed := f.Close(); err == nil && closed == nil && !h.Rewritten() {
+			newest, o.SegmentBytes = first, h.Size
+		}
+	}
+	o.FrameBytesMax = min(o.FrameBytesMax, int(o.SegmentBytes-BlockBytes))
+	o.manual = true
+	return Open(o, apply)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -56,7 +57,7 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.newSeed == nil {
-		o.newSeed = randomSeed
+		o.newSeed = format.RandomSeed
 	}
 	return o
 }
@@ -66,8 +67,8 @@ func (o *Options) validate() error {
 	switch {
 	case o.Dir == "":
 		return fmt.Errorf("aof: no directory given")
-	case o.SegmentBytes%BlockBytes != 0 || o.SegmentBytes < SegmentBytesMin || o.SegmentBytes > SegmentBytesMax:
-		return fmt.Errorf("aof: segment size %d: want a multiple of %d from %d to %d", o.SegmentBytes, BlockBytes, SegmentBytesMin, SegmentBytesMax)
+	case o.SegmentBytes%BlockBytes != 0 || o.SegmentBytes < format.SegmentBytesMin || o.SegmentBytes > SegmentBytesMax:
+		return fmt.Errorf("aof: segment size %d: want a multiple of %d from %d to %d", o.SegmentBytes, BlockBytes, format.SegmentBytesMin, SegmentBytesMax)
 	case o.FrameBytesMax < record.FrameHeaderBytes || int64(o.FrameBytesMax) > o.SegmentBytes-BlockBytes || o.FrameBytesMax > record.FrameBytesMax:
 		return fmt.Errorf("aof: frame size %d does not fit a segment of %d", o.FrameBytesMax, o.SegmentBytes)
 	case o.WritersMax < 1 || o.WritersMax > WritersMaxLimit:

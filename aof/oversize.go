@@ -1,14 +1,18 @@
 package aof
 
-import "slices"
+import (
+	"slices"
+
+	"ayder/aof/internal/disk"
+)
 
 // A follower may be sent a frame that is larger than its segments, by a leader with other settings. The keeper then makes one segment
 // that is large enough.
 
 // oversized is the size of the segment that the Thread waits for, 0 if a usual spare will do or it is there. Under mu.
 func (l *Log) oversized() int64 {
-	size := BlockBytes + blockUp(l.awaited)
-	if size <= l.o.SegmentBytes || len(l.ready) > 0 && size <= l.ready[0].size {
+	size := BlockBytes + disk.BlockUp(l.awaited)
+	if size <= l.o.SegmentBytes || len(l.ready) > 0 && size <= l.ready[0].Size {
 		return 0
 	}
 	return size
@@ -21,7 +25,7 @@ func (l *Log) nextSpareBytes() (int64, error) {
 	l.mu.Lock()
 	size, s := l.oversized(), l.active
 	var gone []*segment
-	if size > 0 && s != nil && s.last == 0 {
+	if size > 0 && s != nil && s.Last == 0 {
 		gone = append(gone, s)
 		l.segs, l.active, l.pos = slices.Clone(l.segs[:len(l.segs)-1]), nil, 0
 		l.unnamed = slices.DeleteFunc(l.unnamed, func(u *segment) bool { return u == s })

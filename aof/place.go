@@ -3,6 +3,7 @@ package aof
 import (
 	"fmt"
 
+	"ayder/aof/internal/disk"
 	"ayder/internal/record"
 )
 
@@ -32,14 +33,14 @@ func (l *Log) nextPos(n int64) int64 {
 	if l.queue.tailWritten() || l.gathering(l.active, l.pos+n) != nil {
 		return l.pos
 	}
-	return blockUp(l.pos)
+	return disk.BlockUp(l.pos)
 }
 
 // place gives a frame of n bytes (a multiple of 8) the next index, its place and its commit. Under mu.
 func (l *Log) place(n int64, timeMs uint64) place {
 	pos := l.nextPos(n)
 	skipped := pos - l.pos
-	if l.active == nil || pos+n > l.active.size {
+	if l.active == nil || pos+n > l.active.Size {
 		skipped = l.roll()
 		pos = BlockBytes
 	}
@@ -49,15 +50,15 @@ func (l *Log) place(n int64, timeMs uint64) place {
 	l.last++
 	l.timeMs = max(l.timeMs, timeMs)
 	l.pos = pos + n
-	l.active.note(l.last, pos, l.pos, l.timeMs)
+	l.active.Note(l.last, pos, l.pos, l.timeMs)
 	l.countRoom()
-	clear(l.active.img.Load().mem[l.pos:blockUp(l.pos)]) // under the lock: the next frame may be copied there before this one
+	clear(l.active.img.Load().mem[l.pos:disk.BlockUp(l.pos)]) // under the lock: the next frame may be copied there before this one
 	return place{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}
 }
 
 // fill seals a frame, copies it to its place in the image and indexes it.
 func (l *Log) fill(b *record.Batch, p *place) {
-	frame := b.Seal(l.header(p, b), p.seg.seed)
+	frame := b.Seal(l.header(p, b), p.seg.Seed)
 	size := record.AlignedSize(len(frame))
 	mem := p.seg.img.Load().mem[p.pos:][:size]
 	clear(mem[copy(mem, frame):])
@@ -75,12 +76,12 @@ func (l *Log) roll() (unused int64) {
 		panic("bug: batch appended without room: Admit was not asked, or refused")
 	}
 	if l.active != nil {
-		unused = l.active.size - l.pos
+		unused = l.active.Size - l.pos
 		l.sealed = append(l.sealed, l.active)
 	}
 	s := l.ready[0]
 	l.ready = append(l.ready[:0], l.ready[1:]...)
-	s.first = l.last + 1
+	s.First = l.last + 1
 	l.active = s
 	l.segs = append(l.segs, s)
 	l.unnamed = append(l.unnamed, s)

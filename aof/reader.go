@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -18,13 +19,13 @@ import (
 // Rejected: mapping whole segments (a page fault stops a loop, and an unreadable sector is a SIGBUS instead of an error).
 type Reader struct {
 	log     *Log
-	entries [entriesPerLock]entry // being visited
+	entries [entriesPerLock]format.Entry // being visited
 
 	// mu guards seg and file: a log that removes or replaces a segment closes the readers' files of it, so that its space is free.
 	mu    sync.Mutex
 	seg   *segment // whose file is open
 	file  File
-	w     window
+	w     format.Walker
 	frame record.Frame // the one at at, verified; it aliases the window
 	at    int64        // where frame is, 0 if none
 }
@@ -37,7 +38,7 @@ func (r *Reader) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closeFile()
-	r.w, r.frame = window{}, record.Frame{}
+	r.w, r.frame = format.Walker{}, record.Frame{}
 }
 
 // closeFile gives the file back, under mu.
@@ -80,7 +81,7 @@ func (r *Reader) Read(s record.Stream, offset, end uint64, block bool, fn func(r
 	}
 	for offset < end {
 		sp, ok := st.find(offset)
-		if !ok || sp.run.first >= end {
+		if !ok || sp.run.First >= end {
 			return offset, nil
 		}
 		before := offset
@@ -124,9 +125,9 @@ func (r *Reader) readSpan(st *stream, sp span, offset, end uint64, block bool, f
 }
 
 // visit shows the sections of index entries, as far as they lie in [offset, end).
-func (r *Reader) visit(sp span, img *image, list []entry, offset, end uint64, fn func(record.Section) bool) (next uint64, more bool, err error) {
+func (r *Reader) visit(sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool) (next uint64, more bool, err error) {
 	for _, e := range list {
-		if e.base >= end {
+		if e.Base >= end {
 			break
 		}
 		sec, err := r.section(sp, img, e)
@@ -146,7 +147,7 @@ func (r *Reader) visit(sp span, img *image, list []entry, offset, end uint64, fn
 }
 
 // list returns the next index entries of a span, from the heap or the sidecar.
-func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]entry, error) {
+func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]format.Entry, error) {
 	list, hot := st.hotEntries(sp.run, offset, r.entries[:0])
 	if hot {
 		return list, nil
@@ -158,46 +159,46 @@ func (r *Reader) list(st *stream, sp span, offset uint64, block bool) ([]entry, 
 	if err != nil {
 		return nil, err
 	}
-	return side.from(sp.run, offset, r.entries[:0])
+	return side.From(sp.run, offset, r.entries[:0])
 }
 
 // section finds the section of an index entry, in the image or in the file.
-func (r *Reader) section(sp span, img *image, e entry) (record.Section, error) {
+func (r *Reader) section(sp span, img *image, e format.Entry) (record.Section, error) {
 	var sec record.Section
 	var err error
 	if img != nil {
-		sec, err = record.ReadSection(img.mem[int(e.frame)+e.pos():])
+		sec, err = record.ReadSection(img.mem[int(e.Frame)+e.Pos():])
 	} else {
 		sec, err = r.coldSection(sp.seg, e)
 	}
 	if err != nil {
 		return sec, err
 	}
-	if sec.Base != e.base || sec.Stream != sp.run.stream || sec.Type != record.SectionRecords {
-		return sec, &Damage{File: sp.seg.name(), Pos: int64(e.frame), Reason: "the sidecar points to something else"}
+	if sec.Base != e.Base || sec.Stream != sp.run.Stream || sec.Type != record.SectionRecords {
+		return sec, &Damage{File: sp.seg.Path(), Pos: int64(e.Frame), Reason: "the sidecar points to something else"}
 	}
 	return sec, nil
 }
 
 // coldSection reads the entry's frame from the segment's file and verifies it, once for all its sections.
-func (r *Reader) coldSection(s *segment, e entry) (sec record.Section, err error) {
+func (r *Reader) coldSection(s *segment, e format.Entry) (sec record.Section, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.open(s); err != nil {
 		return sec, err
 	}
-	if pos := int64(e.frame); r.at != pos {
+	if pos := int64(e.Frame); r.at != pos {
 		if err := r.readFrame(s, pos); err != nil {
 			return sec, err
 		}
 	}
-	at := e.pos() - record.FrameHeaderBytes
+	at := e.Pos() - record.FrameHeaderBytes
 	if at < 0 || at > len(r.frame.Payload) {
-		return sec, &Damage{File: s.name(), Pos: int64(e.frame), Index: r.frame.Index, Reason: "the sidecar points behind the frame"}
+		return sec, &Damage{File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: "the sidecar points behind the frame"}
 	}
 	sec, err = record.ReadSection(r.frame.Payload[at:])
 	if err != nil {
-		return sec, &Damage{File: s.name(), Pos: int64(e.frame), Index: r.frame.Index, Reason: err.Error()}
+		return sec, &Damage{File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: err.Error()}
 	}
 	return sec, nil
 }
@@ -205,15 +206,15 @@ func (r *Reader) coldSection(s *segment, e entry) (sec record.Section, err error
 // readFrame verifies the frame at pos and keeps it in r.frame.
 func (r *Reader) readFrame(s *segment, pos int64) error {
 	r.at = 0
-	if end := r.w.off + int64(len(r.w.mem)); pos < r.w.off || pos > end+readAheadMax {
-		r.w.ahead = readAheadMin // a jump: perhaps only this page is wanted
+	if end := r.w.Off + int64(len(r.w.Mem)); pos < r.w.Off || pos > end+readAheadMax {
+		r.w.Ahead = readAheadMin // a jump: perhaps only this page is wanted
 	}
-	f, bad, err := r.w.frame(pos, s.seed)
+	f, bad, err := r.w.Frame(pos, s.Seed)
 	if err != nil {
-		return fmt.Errorf("%s: %w", s.name(), err)
+		return fmt.Errorf("%s: %w", s.Path(), err)
 	}
 	if bad != nil {
-		return &Damage{File: s.name(), Pos: pos, Index: f.Index, Reason: bad.Error()}
+		return &Damage{File: s.Path(), Pos: pos, Index: f.Index, Reason: bad.Error()}
 	}
 	r.log.stats.FramesRead.Add(1)
 	r.frame, r.at = f, pos
@@ -225,7 +226,7 @@ func (r *Reader) open(s *segment) error {
 	if r.seg == s {
 		return nil
 	}
-	buf, ahead := r.w.mem[:0], max(readAheadMin, r.w.ahead)
+	buf, ahead := r.w.Mem[:0], max(readAheadMin, r.w.Ahead)
 	r.closeFile()
 	r.log.openReaders.Lock()
 	r.log.readers[r] = struct{}{} // before the file is open: whoever makes the segment gone meanwhile waits for mu
@@ -235,7 +236,8 @@ func (r *Reader) open(s *segment) error {
 		return fmt.Errorf("aof: %w", err)
 	}
 	r.seg, r.file, r.at = s, f, 0
-	r.w = window{file: f, mem: buf, size: s.size, ahead: ahead, read: r.widen}
+	r.w.Seed = s.Seed
+	r.w.Window = format.Window{File: f, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.widen}
 	return nil
 }
 
@@ -244,13 +246,13 @@ func (l *Log) openSegment(s *segment) (File, error) {
 	l.swaps.RLock()
 	defer l.swaps.RUnlock()
 	if s.gone.Load() {
-		return nil, errGone
+		return nil, format.ErrGone
 	}
-	return l.fs.Open(s.name(), ReadOnly)
+	return l.fs.Open(s.Path(), ReadOnly)
 }
 
 // widen counts a read and makes the next one longer: whoever reads on wants more.
 func (r *Reader) widen(n int) {
 	r.log.stats.ColdBytes.Add(uint64(n))
-	r.w.ahead = min(2*r.w.ahead, readAheadMax)
+	r.w.Ahead = min(2*r.w.Ahead, readAheadMax)
 }

@@ -3,6 +3,9 @@ package aof
 import (
 	"fmt"
 	"time"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // Giving space back. Floors move and topics go at once, as far as anybody can see; the bytes follow here, a segment at a time:
@@ -48,7 +51,7 @@ type candidate struct {
 }
 
 // gain is what rewriting frees, in bytes.
-func (c *candidate) gain() int64 { return c.s.size - blockUp(BlockBytes+c.live) }
+func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.live) }
 
 // Reclaim gives space back, as far as live lets it, and returns when nothing more is to be gained now. It is slow on purpose: mostly it
 // rests. One at a time; any goroutine. A log that has failed, or is being closed, ends it with an error; damage that is
@@ -79,7 +82,7 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 		l.o.Logger.Info("space given back", "dir", l.dir, "bytes", done.Freed, "dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
 			"first", l.FirstIndex(), "took", time.Since(began).Round(time.Millisecond))
 	}
-	if diskFailed(err) {
+	if disk.Failed(err) {
 		l.fail("give space back", err)
 		err = l.Err()
 	}
@@ -108,7 +111,7 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 	if err := l.mayReclaim(); err != nil {
 		return nil, 0, err
 	}
-	limit, err := l.covered(checkpointsKept)
+	limit, err := l.covered(format.CheckpointsKept)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -127,7 +130,7 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 		switch {
 		case i < covered:
 			cs = append(cs, c)
-		case c.live == 0 || c.gain() >= s.size/deadShare || full && c.worthRelief():
+		case c.live == 0 || c.gain() >= s.Size/deadShare || full && c.worthRelief():
 			waiting += c.gain()
 		}
 	}
@@ -139,13 +142,13 @@ func (l *Log) settled(limit uint64, keep int64) (segs []*segment, covered int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.segs)
-	for n > 0 && (!l.segs[n-1].indexed || keep >= l.segs[n-1].size) {
+	for n > 0 && (!l.segs[n-1].indexed || keep >= l.segs[n-1].Size) {
 		if n--; l.segs[n].indexed {
-			keep -= l.segs[n].size
+			keep -= l.segs[n].Size
 		}
 	}
 	segs = append(segs, l.segs[:n]...)
-	for covered < n && segs[covered].last < limit {
+	for covered < n && segs[covered].Last < limit {
 		covered++
 	}
 	return segs, covered
@@ -154,15 +157,15 @@ func (l *Log) settled(limit uint64, keep int64) (segs []*segment, covered int) {
 // liveBytes is about what the frames of s would occupy without what is dead. What is not in sections (headers of frames, commands) is shared out among them.
 func liveBytes(s *segment, live Liveness) int64 {
 	all, alive := uint64(0), 0.0
-	for _, r := range s.sortedRuns() {
-		all += r.bytes
-		n := live.Count(r.stream, r.first, r.next)
-		alive += float64(r.bytes) * min(1, float64(n)/float64(r.messages))
+	for _, r := range s.Runs() {
+		all += r.Bytes
+		n := live.Count(r.Stream, r.First, r.Next)
+		alive += float64(r.Bytes) * min(1, float64(n)/float64(r.Messages))
 	}
 	if alive == 0 {
 		return 0
 	}
-	return int64(alive * max(1, float64(s.end-BlockBytes)/float64(all)))
+	return int64(alive * max(1, float64(s.End-BlockBytes)/float64(all)))
 }
 
 // dropDead removes the oldest segments if nothing in them is alive.
@@ -175,7 +178,7 @@ func (l *Log) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
 		return cs, nil
 	}
 	done.Dropped = n
-	return cs[n:], l.DropBefore(cs[n-1].s.last + 1)
+	return cs[n:], l.DropBefore(cs[n-1].s.Last + 1)
 }
 
 // worthwhile groups neighbours that should become one file.
@@ -189,8 +192,8 @@ func worthwhile(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 		group, sum, wasteful = nil, 0, false
 	}
 	for _, c := range cs {
-		waste := c.gain() >= max(c.s.size/deadShare, min(gainBytesMin, segmentBytes/8))
-		if c.s.stuck || (!waste && c.s.size > segmentBytes/4) {
+		waste := c.gain() >= max(c.s.Size/deadShare, min(gainBytesMin, segmentBytes/8))
+		if c.s.stuck || (!waste && c.s.Size > segmentBytes/4) {
 			end()
 			continue
 		}
@@ -216,7 +219,7 @@ func (l *Log) Roll() bool {
 func (l *Log) rollEarly(need int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure.Load() != nil || l.active == nil || l.active.last == 0 || l.awaited > 0 {
+	if l.failure.Load() != nil || l.active == nil || l.active.Last == 0 || l.awaited > 0 {
 		return false
 	}
 	room := int64(0)

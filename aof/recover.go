@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 	"ayder/internal/uring"
 )
@@ -15,17 +17,17 @@ import (
 // between finds the same end, because nothing was appended.
 type recovery struct {
 	l     *Log
-	v     *survey
+	v     *format.Inventory
 	apply func(record.Frame) error
 
-	chain    []*segment // the log
-	end      stop       // of the chain
-	open     bool       // the chain's last segment was scanned, not attached: it can be appended to
+	chain    []*segment     // the log
+	end      format.ScanEnd // of the chain
+	open     bool           // the chain's last segment was scanned, not attached: it can be appended to
 	timeMs   uint64
-	headless *segment   // the segment behind the end, when its name continues the chain and its first frame is missing
-	behind   []*segment // segments behind the end
-	remains  remains    // of the last segment
-	empty    map[*segment]bool
+	headless *format.Segment   // the segment behind the end, when its name continues the chain and its first frame is missing
+	behind   []*format.Segment // segments behind the end
+	remains  format.Residue    // of the last segment
+	empty    map[*format.Segment]bool
 	replayed uint64
 	scanned  int
 }
@@ -33,107 +35,107 @@ type recovery struct {
 // walk visits the chain.
 func (r *recovery) walk() error {
 	after := r.l.o.ReplayAfter
-	r.end.expect = after + 1
-	for i, s := range r.v.segments {
-		if s.rewritten() && s.last > after {
-			return &Damage{File: s.name(), Index: s.first, Lost: s.last, Reason: fmt.Sprintf("what was dead in it is gone, and no state behind it is left: the state to replay into ends at %d", after)}
+	r.end.Expect = after + 1
+	for i, s := range r.v.Segments {
+		if s.Rewritten() && s.Last > after {
+			return &Damage{File: s.Path(), Index: s.First, Lost: s.Last, Reason: fmt.Sprintf("what was dead in it is gone, and no state behind it is left: the state to replay into ends at %d", after)}
 		}
 		switch {
-		case i == 0 && s.first > after+1:
-			r.end.reason = fmt.Errorf("the log starts with index %d, the state to replay into ends at %d", s.first, after)
-			r.behind = r.v.segments
+		case i == 0 && s.First > after+1:
+			r.end.Reason = fmt.Errorf("the log starts with index %d, the state to replay into ends at %d", s.First, after)
+			r.behind = r.v.Segments
 			return nil
 		case i == 0:
-			r.end.expect = s.first
-		case s.first != r.end.expect:
-			r.behind = append(r.behind, r.v.segments[i:]...)
+			r.end.Expect = s.First
+		case s.First != r.end.Expect:
+			r.behind = append(r.behind, r.v.Segments[i:]...)
 			return nil
 		}
 		end, open := r.end, r.open
-		if err := r.visit(s); err != nil {
+		seg := &segment{Segment: s}
+		if err := r.visit(seg); err != nil {
 			return err
 		}
-		if s.last == 0 { // named early, nothing in it: not part of the log
+		if s.Last == 0 { // named early, nothing in it: not part of the log
 			r.end, r.open, r.headless = end, open, s
-			r.behind = append(r.behind, r.v.segments[i:]...)
+			r.behind = append(r.behind, r.v.Segments[i:]...)
 			return nil
 		}
-		r.chain = append(r.chain, s)
+		r.chain = append(r.chain, seg)
 	}
 	return nil
 }
 
 // visit attaches a segment by its sidecar or scans it.
 func (r *recovery) visit(s *segment) error {
-	if r.v.supersedes(s) {
+	if r.v.Supersedes(s.Segment) {
 		if err := r.scanAlone(s); err != nil { // before those are removed that it stands for
 			return err
 		}
 	}
-	h, runs, err := goodSidecar(r.l.fs, r.l.dir, s)
-	if err == nil && h.last <= r.l.o.ReplayAfter {
+	h, runs, err := format.SidecarOf(r.l.fs, r.l.dir, s.Segment)
+	if err == nil && h.Last <= r.l.o.ReplayAfter {
 		return r.attach(s, &h, runs)
 	}
-	if err != nil && !sidecarMissing(err) {
-		r.l.o.Logger.Warn("sidecar will be made again", "segment", s.name(), "err", err)
+	if err != nil && !format.SidecarMissing(err) {
+		r.l.o.Logger.Warn("sidecar will be made again", "segment", s.Path(), "err", err)
 	}
 	end, scanErr := r.scan(s, err != nil)
 	if scanErr != nil {
 		return scanErr
 	}
-	if err == nil && h.last >= end.expect {
-		return &Damage{File: s.name(), Pos: end.pos, Index: end.expect, Lost: h.last, Reason: end.reason.Error()}
+	if err == nil && h.Last >= end.Expect {
+		return &Damage{File: s.Path(), Pos: end.Pos, Index: end.Expect, Lost: h.Last, Reason: end.Reason.Error()}
 	}
 	if err == nil {
 		return r.attach(s, &h, runs)
 	}
-	r.end, r.open = end, s.last != 0 && !s.rewritten()
+	r.end, r.open = end, s.Last != 0 && !s.Rewritten()
 	return nil
 }
 
 // scanAlone verifies a segment and does nothing else.
 func (r *recovery) scanAlone(s *segment) error {
-	f, err := r.l.fs.Open(s.name(), ReadOnly)
+	f, err := r.l.fs.Open(s.Path(), ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	_, err = scanFile(f, s, func(f *frameAt) error { return checkSections(&f.Frame) })
+	_, err = s.Scan(s.Walk(f), format.CheckSections)
 	return err
 }
 
 // attach takes over what the sidecar says of a sealed segment.
-func (r *recovery) attach(s *segment, h *sidecarHeader, runs []run) error {
-	s.last, s.end, s.minTime, s.maxTime, s.indexed = h.last, h.end, h.minTime, h.maxTime, true
-	s.sparse = nil
-	s.runs = make([]*run, len(runs))
+func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run) error {
+	s.Last, s.End, s.MinTime, s.MaxTime, s.indexed = h.Last, h.End, h.MinTime, h.MaxTime, true
+	s.Marks = nil
 	for i := range runs {
-		s.runs[i] = &runs[i]
-		if !r.l.index.make(runs[i].stream).attach(s, &runs[i]) {
-			return &Damage{File: sidecarPath(r.l.dir, s.first), Index: s.first, Reason: fmt.Sprintf("offsets of %v do not grow", runs[i].stream)}
+		s.AddRun(&runs[i])
+		if !r.l.index.make(runs[i].Stream).attach(s, &runs[i]) {
+			return &Damage{File: format.SidecarPath(r.l.dir, s.First), Index: s.First, Reason: fmt.Sprintf("offsets of %v do not grow", runs[i].Stream)}
 		}
 	}
-	r.end, r.open = stop{pos: h.end, expect: h.last + 1}, false
-	r.timeMs = h.maxTime
+	r.end, r.open = format.ScanEnd{Pos: h.End, Expect: h.Last + 1}, false
+	r.timeMs = h.MaxTime
 	return nil
 }
 
 // scan reads a segment's frames, replays those that are wanted and, where there is no sidecar, indexes them.
-func (r *recovery) scan(s *segment, index bool) (stop, error) {
+func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 	r.scanned++
-	f, err := openSettled(r.l.fs, s.name())
+	f, err := disk.OpenSettled(r.l.fs, s.Path())
 	if err != nil {
-		return stop{}, err
+		return format.ScanEnd{}, err
 	}
 	defer f.Close()
-	return scanFile(f, s, func(f *frameAt) error {
-		s.note(f.Index, f.pos, f.end(), f.TimeMs)
+	return s.Scan(s.Walk(f), func(f *format.Frame) error {
+		s.Note(f.Index, f.Pos, f.End(), f.TimeMs)
 		r.timeMs = f.TimeMs
-		if err := checkSections(&f.Frame); err != nil {
+		if err := format.CheckSections(f); err != nil {
 			return err
 		}
 		if index {
-			if sec, ok := r.l.index.addFrame(s, &f.Frame, f.pos); !ok {
+			if sec, ok := r.l.index.addFrame(s, &f.Frame, f.Pos); !ok {
 				return fmt.Errorf("%w: offset %d of %v again", ErrDamaged, sec.Base, sec.Stream)
 			}
 		}
@@ -148,85 +150,77 @@ func (r *recovery) scan(s *segment, index bool) (stop, error) {
 	})
 }
 
-// checkSections makes sure that the sections of a frame can be walked: a good checksum over nonsense is a bug or a newer version.
-func checkSections(f *record.Frame) error {
-	it := f.Iter()
-	for _, ok := it.Next(); ok; _, ok = it.Next() {
-	}
-	return it.Err()
-}
-
 // searchWitness fails if anything behind the end proves that the index missing there had been durable: a later
 // frame's mark, a sidecar, or the caller's checkpoint.
 func (r *recovery) searchWitness() error {
-	missing := r.end.expect
+	missing := r.end.Expect
 	if after := r.l.o.ReplayAfter; after >= missing || (after > 0 && len(r.chain) == 0) {
 		return r.damage(after, fmt.Sprintf("a checkpoint was made at index %d", after))
 	}
 	if r.open {
 		s := r.chain[len(r.chain)-1]
-		rest, err := r.l.remainsOf(s, r.end.pos, missing)
+		rest, err := r.l.remainsOf(s.Segment, r.end.Pos, missing)
 		if err != nil {
 			return err
 		}
-		if rest.witness != 0 {
-			return r.damage(rest.acked, fmt.Sprintf("the frame at byte %d says that it was durable", rest.witness))
+		if rest.Witness != 0 {
+			return r.damage(rest.Acked, fmt.Sprintf("the frame at byte %d says that it was durable", rest.Witness))
 		}
 		r.remains = rest
 	}
-	r.empty = make(map[*segment]bool)
+	r.empty = make(map[*format.Segment]bool)
 	for _, s := range r.discarded() {
-		if h, _, err := goodSidecar(r.l.fs, r.l.dir, s); err == nil {
-			return r.damage(h.last, s.name()+" has a sidecar, so it was durable")
+		if h, _, err := format.SidecarOf(r.l.fs, r.l.dir, s); err == nil {
+			return r.damage(h.Last, s.Path()+" has a sidecar, so it was durable")
 		}
 		rest, err := r.l.remainsOf(s, BlockBytes, missing)
 		if err != nil {
 			return err
 		}
-		if rest.witness != 0 {
-			return r.damage(rest.acked, fmt.Sprintf("%s, the frame at byte %d, says that it was durable", s.name(), rest.witness))
+		if rest.Witness != 0 {
+			return r.damage(rest.Acked, fmt.Sprintf("%s, the frame at byte %d, says that it was durable", s.Path(), rest.Witness))
 		}
-		r.empty[s] = rest.to == 0
+		r.empty[s] = rest.To == 0
 	}
-	for _, h := range r.v.orphans {
-		if h.last >= missing {
-			return r.damage(h.last, segmentPath(r.l.dir, h.first)+" is missing, and its sidecar says that it was durable")
+	for _, h := range r.v.Orphans {
+		if h.Last >= missing {
+			return r.damage(h.Last, format.SegmentPath(r.l.dir, h.First)+" is missing, and its sidecar says that it was durable")
 		}
 	}
 	return nil
 }
 
 // discarded is every segment and spare that is not part of the log.
-func (r *recovery) discarded() []*segment {
-	return append(append([]*segment(nil), r.behind...), r.v.spares...)
+func (r *recovery) discarded() []*format.Segment {
+	return slices.Concat(r.behind, r.v.Spares)
 }
 
 // damage describes what is missing at the end of the chain, given the highest index that had been durable.
 func (r *recovery) damage(lost uint64, proof string) *Damage {
-	d := &Damage{File: r.l.dir, Index: r.end.expect, Lost: lost, Reason: proof}
+	d := &Damage{File: r.l.dir, Index: r.end.Expect, Lost: lost, Reason: proof}
 	switch n := len(r.chain); {
 	case r.headless != nil:
-		d.File, d.Pos = r.headless.name(), BlockBytes
+		d.File, d.Pos = r.headless.Path(), BlockBytes
 	case n > 0:
-		d.File, d.Pos = r.chain[n-1].name(), r.end.pos
+		d.File, d.Pos = r.chain[n-1].Path(), r.end.Pos
 	}
-	if r.end.reason != nil {
-		d.Reason = fmt.Sprintf("%v, but %s", r.end.reason, proof)
+	if r.end.Reason != nil {
+		d.Reason = fmt.Sprintf("%v, but %s", r.end.Reason, proof)
 	}
 	return d
 }
 
-func (l *Log) remainsOf(s *segment, pos int64, missing uint64) (remains, error) {
-	f, err := openSettled(l.fs, s.name())
+func (l *Log) remainsOf(s *format.Segment, pos int64, missing uint64) (format.Residue, error) {
+	f, err := disk.OpenSettled(l.fs, s.Path())
 	if err != nil {
-		return remains{}, err
+		return format.Residue{}, err
 	}
 	defer f.Close()
-	rest, err := searchRemains(f, &s.segmentHeader, pos, missing)
+	rest, err := s.SearchResidue(f, pos, missing)
 	if err != nil {
-		return rest, fmt.Errorf("%s: %w", s.name(), err)
+		return rest, fmt.Errorf("%s: %w", s.Path(), err)
 	}
-	forget(f)
+	disk.DropCache(f)
 	return rest, nil
 }
 
@@ -234,7 +228,7 @@ func (l *Log) remainsOf(s *segment, pos int64, missing uint64) (remains, error) 
 func (r *recovery) cut() error {
 	l := r.l
 	l.segs = r.chain
-	for _, path := range r.v.leftovers {
+	for _, path := range r.v.Leftovers {
 		if err := l.fs.Remove(path); err != nil {
 			return err
 		}
@@ -244,22 +238,22 @@ func (r *recovery) cut() error {
 			return err
 		}
 	}
-	for _, s := range r.v.superseded {
-		l.o.Logger.Info("segment removed that a rewritten one stands for", "segment", s.name())
-		if err := l.removeSegment(s); err != nil {
+	for _, s := range r.v.Superseded {
+		l.o.Logger.Info("segment removed that a rewritten one stands for", "segment", s.Path())
+		if err := l.removeSegment(&segment{Segment: s}); err != nil {
 			return err
 		}
 	}
 	for _, s := range r.chain {
-		if s.named {
+		if s.Named {
 			continue
 		}
-		path := segmentPath(l.dir, s.first)
-		if err := l.fs.Rename(s.name(), path); err != nil {
+		path := format.SegmentPath(l.dir, s.First)
+		if err := l.fs.Rename(s.Path(), path); err != nil {
 			return err
 		}
-		s.setName(path)
-		s.named = true
+		s.SetPath(path)
+		s.Named = true
 	}
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
@@ -271,25 +265,25 @@ func (r *recovery) cut() error {
 }
 
 // recycle makes a segment that is not part of the log a spare again if it is all zeros and of the right size, and removes it if not.
-func (r *recovery) recycle(s *segment) error {
+func (r *recovery) recycle(s *format.Segment) error {
 	l := r.l
-	if !r.empty[s] || s.size != l.o.SegmentBytes {
+	if !r.empty[s] || s.Size != l.o.SegmentBytes {
 		if !r.empty[s] {
-			l.o.Logger.Warn("frames cut that were never acknowledged", "segment", s.name(), "from", r.end.expect)
+			l.o.Logger.Warn("frames cut that were never acknowledged", "segment", s.Path(), "from", r.end.Expect)
 		}
-		return l.fs.Remove(s.name())
+		return l.fs.Remove(s.Path())
 	}
-	path := sparePath(l.dir, s.sequence, readySuffix)
-	if path != s.name() {
-		if err := l.fs.Rename(s.name(), path); err != nil {
+	path := format.SparePath(l.dir, s.Sequence, format.ReadySuffix)
+	if path != s.Path() {
+		if err := l.fs.Rename(s.Path(), path); err != nil {
 			return err
 		}
 	}
-	img, err := l.newImage(s.size)
+	img, err := l.newImage(s.Size)
 	if err != nil {
 		return err
 	}
-	spare, err := l.openSpare(path, s.segmentHeader, img)
+	spare, err := l.openSpare(path, s.SegmentHeader, img)
 	if err != nil {
 		img.release()
 		return err
@@ -301,33 +295,33 @@ func (r *recovery) recycle(s *segment) error {
 // loadActive reads the last segment into its image and zeroes what is behind its end, in memory and on disk.
 func (r *recovery) loadActive(s *segment) (err error) {
 	l := r.l
-	img, err := l.pool.get(s.size)
+	img, err := l.pool.get(s.Size)
 	if err != nil {
 		return err
 	}
 	s.img.Store(img)
-	if err := l.readInto(img.mem[:r.end.pos], s); err != nil {
+	if err := l.readInto(img.mem[:r.end.Pos], s); err != nil {
 		return err
 	}
-	clear(img.mem[r.end.pos:blockUp(r.end.pos)])
-	if s.file, err = l.fs.Open(s.name(), WriteThrough); err != nil {
+	clear(img.mem[r.end.Pos:disk.BlockUp(r.end.Pos)])
+	if s.file, err = l.fs.Open(s.Path(), WriteThrough); err != nil {
 		return err
 	}
-	if r.remains.to == 0 {
+	if r.remains.To == 0 {
 		return nil
 	}
-	l.o.Logger.Warn("bytes zeroed behind the last frame", "segment", s.name(), "at", r.end.pos, "bytes", r.remains.to-r.end.pos, "highest", r.remains.highest)
+	l.o.Logger.Warn("bytes zeroed behind the last frame", "segment", s.Path(), "at", r.end.Pos, "bytes", r.remains.To-r.end.Pos, "highest", r.remains.Highest)
 	if err := r.zeroRest(s, img.mem); err != nil {
-		return fmt.Errorf("%s: zero the rest: %w", s.name(), err)
+		return fmt.Errorf("%s: zero the rest: %w", s.Path(), err)
 	}
 	return nil
 }
 
 // zeroRest writes the tail block as the image has it, and zeros as far as there is anything else.
 func (r *recovery) zeroRest(s *segment, mem []byte) error {
-	pos, to := r.end.pos, blockUp(r.remains.to)
-	if from := blockDown(pos); from != pos {
-		if err := writeAll(s.file, mem[from:from+BlockBytes], from); err != nil {
+	pos, to := r.end.Pos, disk.BlockUp(r.remains.To)
+	if from := disk.BlockDown(pos); from != pos {
+		if err := disk.WriteBlocks(s.file, mem[from:from+BlockBytes], from); err != nil {
 			return err
 		}
 		pos = from + BlockBytes
@@ -336,9 +330,9 @@ func (r *recovery) zeroRest(s *segment, mem []byte) error {
 	if err != nil {
 		return err
 	}
-	defer mustFree(zeros)
+	defer disk.MustFree(zeros)
 	for ; pos < to; pos += zeroChunkBytes {
-		if err := writeAll(s.file, zeros[:min(zeroChunkBytes, to-pos)], pos); err != nil {
+		if err := disk.WriteBlocks(s.file, zeros[:min(zeroChunkBytes, to-pos)], pos); err != nil {
 			return err
 		}
 	}
@@ -347,18 +341,18 @@ func (r *recovery) zeroRest(s *segment, mem []byte) error {
 
 // readInto fills p with the start of the segment's file.
 func (l *Log) readInto(p []byte, s *segment) error {
-	f, err := l.fs.Open(s.name(), ReadOnly)
+	f, err := l.fs.Open(s.Path(), ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for at := 0; at < len(p); at += scanAheadBytes {
-		part := p[at:min(at+scanAheadBytes, len(p))]
+	for at := 0; at < len(p); at += format.ScanAheadBytes {
+		part := p[at:min(at+format.ScanAheadBytes, len(p))]
 		if n, err := f.ReadAt(part, int64(at)); n < len(part) {
-			return fmt.Errorf("%s: read at %d: %w", s.name(), at, err)
+			return fmt.Errorf("%s: read at %d: %w", s.Path(), at, err)
 		}
 	}
-	forget(f)
+	disk.DropCache(f)
 	return nil
 }
 
@@ -370,7 +364,7 @@ func (r *recovery) index() error {
 			continue
 		}
 		if err := l.writeSidecar(s); err != nil {
-			l.o.Logger.Warn("sidecar not written", "segment", s.name(), "err", err)
+			l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
 		}
 		s.indexed = true
 		l.index.cool(s)
@@ -381,16 +375,16 @@ func (r *recovery) index() error {
 // resume sets the log's state so that it goes on behind the end, with a spare at hand if nothing else has room.
 func (r *recovery) resume() error {
 	l := r.l
-	l.last, l.timeMs = r.end.expect-1, r.timeMs
+	l.last, l.timeMs = r.end.Expect-1, r.timeMs
 	l.copied = l.last
 	l.checkpoint.Store(l.o.ReplayAfter)
 	l.durable.Store(l.last)
 	if r.open {
 		l.active = r.chain[len(r.chain)-1]
-		l.pos = r.end.pos
+		l.pos = r.end.Pos
 	}
 	l.countRoom()
-	if len(l.segs) > 0 && (l.segs[0].first > 1 || slices.ContainsFunc(l.segs, func(s *segment) bool { return s.rewritten() })) {
+	if len(l.segs) > 0 && (l.segs[0].First > 1 || slices.ContainsFunc(l.segs, func(s *segment) bool { return s.Rewritten() })) {
 		l.wholeFrom = l.last // when that was nobody knows
 	}
 	l.stats.Segments.Store(int64(len(l.segs)))

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"path/filepath"
 
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/uring"
 )
 
@@ -19,14 +21,14 @@ const (
 // reserveWanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a quarter more than a
 // segment, for Renew, and less while there is little to copy.
 func (l *Log) reserveWanted() (whole, checkpoints int64) {
-	step := blockUp(l.o.SegmentBytes / reserveShare)
-	checkpoints = (checkpointsKept*l.o.CheckpointBytes()/step + 2) * step
+	step := disk.BlockUp(l.o.SegmentBytes / reserveShare)
+	checkpoints = (format.CheckpointsKept*l.o.CheckpointBytes()/step + 2) * step
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	sealed := int64(0)
 	for _, s := range l.segs {
 		if s != l.active {
-			sealed += s.size
+			sealed += s.Size
 		}
 	}
 	return checkpoints + min(sealed, l.o.SegmentBytes)*5/4/step*step, checkpoints
@@ -57,7 +59,7 @@ func (l *Log) reserved() int64 {
 // setReserve gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a moment, could be
 // taken by whatever else fills the disk.
 func (l *Log) setReserve(size int64) error {
-	had, mode := blockDown(l.reserved()), WriteThrough
+	had, mode := disk.BlockDown(l.reserved()), WriteThrough
 	if had == size {
 		return nil
 	}
@@ -81,15 +83,15 @@ func occupy(f File, end, size int64) (int64, error) {
 	if err != nil {
 		return end, err
 	}
-	defer mustFree(zeros)
+	defer disk.MustFree(zeros)
 	for ; end < size; end += zeroChunkBytes {
 		n := min(zeroChunkBytes, size-end)
-		if err := reserve(f, end, n); err != nil {
+		if err := disk.Preallocate(f, end, n); err != nil {
 			return end, err
 		}
 		has, err := f.Size()
 		if err == nil && has < end+n {
-			err = writeAll(f, zeros[:n], end)
+			err = disk.WriteBlocks(f, zeros[:n], end)
 		}
 		if err != nil {
 			return end, err
@@ -122,7 +124,7 @@ func (l *Log) Renew(live Liveness) error {
 		return nil
 	}
 	_, checkpoints := l.reserveWanted()
-	keep := checkpoints + blockUp(l.activeKeptBytes(live))
+	keep := checkpoints + disk.BlockUp(l.activeKeptBytes(live))
 	l.reserving.Lock()
 	defer l.reserving.Unlock()
 	if keep+l.o.SegmentBytes > l.reserved() {

@@ -7,6 +7,8 @@ import (
 	"sort"
 	"time"
 
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 	"ayder/internal/uring"
 )
@@ -31,8 +33,8 @@ import (
 type rewriting struct {
 	l      *Log
 	in     []*segment
-	out    *segment // the new one
-	index  *index   // of out alone
+	out    *segment             // the new one
+	index  *format.IndexBuilder // of out alone
 	file   File
 	pace   pacer
 	blocks []byte // page-aligned; the end of the file that is not written yet
@@ -47,7 +49,7 @@ type rewriting struct {
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others.
 func (l *Log) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
-	w := &rewriting{l: l, index: newIndex(), pace: pacer{l, time.Now()}}
+	w := &rewriting{l: l, pace: pacer{l, time.Now()}}
 	for _, c := range group {
 		w.in = append(w.in, c.s)
 	}
@@ -65,47 +67,52 @@ func (l *Log) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest [
 	}
 	w.discard(side)
 	if errors.Is(err, ErrDamaged) || errors.Is(err, record.ErrMalformed) {
-		l.o.Logger.Error("segments are not rewritten", "first", w.in[0].first, "err", err)
+		l.o.Logger.Error("segments are not rewritten", "first", w.in[0].First, "err", err)
 		for _, s := range w.in {
 			s.stuck = true
 		}
 		_ = l.noticed(err)
 		return nil, nil
 	}
-	if errors.Is(err, errGone) {
+	if errors.Is(err, format.ErrGone) {
 		return nil, nil // dropped meanwhile
 	}
 	return nil, err
 }
 
 // paths of what is being made.
-func (w *rewriting) filePath() string { return segmentPath(w.l.dir, w.in[0].first) + tmpSuffix }
+func (w *rewriting) filePath() string {
+	return format.SegmentPath(w.l.dir, w.in[0].First) + disk.TmpSuffix
+}
 
 func (w *rewriting) sidePath() string {
-	return segmentPath(w.l.dir, w.in[0].first) + sidecarSuffix + tmpSuffix
+	return format.SegmentPath(w.l.dir, w.in[0].First) + format.SidecarSuffix + disk.TmpSuffix
 }
 
 // make writes the new segment and its sidecar under temporary names, durably.
-func (w *rewriting) make(live Liveness) (side *sidecar, err error) {
-	first := w.in[0].first
-	w.out = &segment{segmentHeader: segmentHeader{seed: w.l.o.newSeed(), createdMs: uint64(time.Now().UnixMilli()), log: w.l.id}}
-	w.out.first, w.out.named, w.out.indexed = first, true, true
-	w.out.extent = extent{first: first, end: BlockBytes}
-	w.out.setName(segmentPath(w.l.dir, first))
+func (w *rewriting) make(live Liveness) (side *format.Sidecar, err error) {
+	first := w.in[0].First
+	h := format.SegmentHeader{Seed: w.l.o.newSeed(), CreatedMs: uint64(time.Now().UnixMilli()), Log: w.l.id}
+	h.Extent = format.Extent{First: first, End: BlockBytes}
+	w.index = format.NewIndexBuilder(format.NewSegment(h, format.SegmentPath(w.l.dir, first), first))
+	w.out = &segment{Segment: w.index.Segment, indexed: true}
+	w.out.Named = true
 	if err := w.writeSegment(live); err != nil {
 		return nil, err
 	}
-	w.out.last, w.out.end = w.out.extent.last, w.out.extent.end
-	side = encodeSidecar(w.out)
-	if err := writeParts(w.l.fs, w.sidePath(), [][]byte{side.data}); err != nil {
+	w.out.Last, w.out.End = w.out.Extent.Last, w.out.Extent.End
+	side = format.EncodeSidecar(w.out.Segment)
+	if err := disk.WriteSynced(w.l.fs, w.sidePath(), side.Data); err != nil {
 		return side, err
 	}
-	mapped, err := readSidecar(w.l.fs, w.sidePath())
+	mapped, err := format.ReadSidecar(w.l.fs, w.sidePath())
 	if err != nil {
 		return side, err
 	}
-	w.index.cool(w.out)
-	w.out.sparse = nil
+	for _, r := range w.out.Runs() { // the sidecar has entries and marks now
+		r.Heap = nil
+	}
+	w.out.Marks = nil
 	return mapped, nil
 }
 
@@ -114,7 +121,7 @@ func (w *rewriting) writeSegment(live Liveness) (err error) {
 	if err != nil {
 		return fmt.Errorf("aof: memory to rewrite a segment: %w", err)
 	}
-	defer mustFree(w.blocks)
+	defer disk.MustFree(w.blocks)
 	w.at, w.fill = BlockBytes, 0 // the header comes last, when it is known
 	if w.file, err = w.l.fs.Open(w.filePath(), CreateBlocks); err != nil {
 		return err
@@ -125,7 +132,7 @@ func (w *rewriting) writeSegment(live Liveness) (err error) {
 			w.in = w.in[:i]
 			break
 		}
-		w.out.extent.last = s.last
+		w.out.Extent.Last = s.Last
 		if err := w.copyLive(s, live); err != nil {
 			return err
 		}
@@ -133,31 +140,31 @@ func (w *rewriting) writeSegment(live Liveness) (err error) {
 	if err := w.flush(); err != nil {
 		return err
 	}
-	w.out.size = blockUp(w.out.extent.end)
+	w.out.Size = disk.BlockUp(w.out.Extent.End)
 	clear(w.blocks[:BlockBytes])
-	w.out.segmentHeader.put(w.blocks)
-	if err := writeAll(w.file, w.blocks[:BlockBytes], 0); err != nil {
+	w.out.SegmentHeader.Put(w.blocks)
+	if err := disk.WriteBlocks(w.file, w.blocks[:BlockBytes], 0); err != nil {
 		return err
 	}
 	if err := w.file.Sync(); err != nil {
 		return err
 	}
-	forget(w.file)
+	disk.DropCache(w.file)
 	return nil
 }
 
 // full tells whether the file is to end before s. How much is alive was guessed by the number of messages, which says little where they differ in size.
 func (w *rewriting) full(s *segment) bool {
-	end := w.out.extent.end
-	return end >= w.l.o.SegmentBytes || end+s.end-BlockBytes > SegmentBytesMax
+	end := w.out.Extent.End
+	return end >= w.l.o.SegmentBytes || end+s.End-BlockBytes > SegmentBytesMax
 }
 
 // copyLive adds what is alive in one segment.
 func (w *rewriting) copyLive(s *segment, live Liveness) error {
 	w.alive = make(map[record.Stream][]Range)
-	for _, r := range s.sortedRuns() {
-		if all := live.Alive(nil, r.stream, r.first, r.next); len(all) > 0 {
-			w.alive[r.stream] = all
+	for _, r := range s.Runs() {
+		if all := live.Alive(nil, r.Stream, r.First, r.Next); len(all) > 0 {
+			w.alive[r.Stream] = all
 		}
 	}
 	if len(w.alive) == 0 {
@@ -168,36 +175,22 @@ func (w *rewriting) copyLive(s *segment, live Liveness) error {
 		return err
 	}
 	defer file.Close()
-	view := window{file: file, size: s.size, ahead: zeroChunkBytes}
-	if s.rewritten() {
-		err = scanRewritten(view, s, w.copyFrame)
-	} else {
-		err = w.copyWhole(view, s)
-	}
-	forget(file)
-	return err
-}
-
-// copyWhole visits the frames of a segment that was never rewritten, all of them.
-func (w *rewriting) copyWhole(view window, s *segment) error {
-	reading := &segment{segmentHeader: s.segmentHeader, first: s.first} // scanning does not touch s itself
-	reading.setName(s.name())
-	end, err := scanFrames(view, reading, w.copyFrame)
-	if err == nil && end.expect != s.last+1 {
-		err = &Damage{File: s.name(), Pos: end.pos, Index: end.expect, Lost: s.last, Reason: end.reason.Error()}
-	}
+	walker := s.Walk(file)
+	walker.Ahead = zeroChunkBytes
+	err = s.ScanAll(walker, w.copyFrame)
+	disk.DropCache(file)
 	return err
 }
 
 // copyFrame adds what is alive in a frame.
-func (w *rewriting) copyFrame(f *frameAt) error {
+func (w *rewriting) copyFrame(f *format.Frame) error {
 	if w.read += int64(f.Size); w.read >= zeroChunkBytes {
 		w.read = 0
 		if err := w.pace.rest(); err != nil {
 			return err
 		}
 	}
-	w.frame = append(w.frame[:0], zeroBlock[:record.FrameHeaderBytes]...)
+	w.frame = append(w.frame[:0], disk.ZeroBlock[:record.FrameHeaderBytes]...)
 	sections := uint32(0)
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
@@ -218,7 +211,7 @@ func (w *rewriting) copyFrame(f *frameAt) error {
 	}
 	h := f.Header
 	h.Size, h.Sections = uint32(len(w.frame)), sections
-	record.PutHeader(w.frame, &h, w.out.seed)
+	record.PutHeader(w.frame, &h, w.out.Seed)
 	return w.appendFrame(&h)
 }
 
@@ -248,22 +241,21 @@ func (w *rewriting) copySection(sec *record.Section) (n uint32, err error) {
 
 // appendFrame puts the frame behind the last one and indexes it.
 func (w *rewriting) appendFrame(h *record.Header) error {
-	pos := w.out.extent.end
+	pos := w.out.Extent.End
 	end := pos + int64(record.AlignedSize(len(w.frame)))
 	if end > SegmentBytesMax {
 		return fmt.Errorf("more than a segment may hold: %w", record.ErrMalformed) // the headers of what is left of its sections make it larger than it was
 	}
-	w.out.note(h.Index, pos, end, h.TimeMs)
-	w.out.extent.end = end
-	w.out.extent.frames++
+	w.out.Extent.End = end
+	w.out.Extent.Frames++
 	view := record.Frame{Header: *h, Payload: w.frame[record.FrameHeaderBytes:]}
-	if sec, ok := w.index.addFrame(w.out, &view, pos); !ok {
-		return fmt.Errorf("offset %d of %v again: %w", sec.Base, sec.Stream, ErrDamaged)
+	if err := w.index.Add(&format.Frame{Frame: view, Pos: pos}); err != nil {
+		return err
 	}
 	if err := w.write(w.frame); err != nil {
 		return err
 	}
-	return w.write(zeroBlock[:end-pos-int64(len(w.frame))])
+	return w.write(disk.ZeroBlock[:end-pos-int64(len(w.frame))])
 }
 
 // write adds bytes to the file.
@@ -282,9 +274,9 @@ func (w *rewriting) write(p []byte) error {
 
 // flush writes what has gathered, in whole blocks, and rests.
 func (w *rewriting) flush() error {
-	n := blockUp(int64(w.fill))
+	n := disk.BlockUp(int64(w.fill))
 	clear(w.blocks[w.fill:n])
-	if err := writeAll(w.file, w.blocks[:n], w.at); err != nil {
+	if err := disk.WriteBlocks(w.file, w.blocks[:n], w.at); err != nil {
 		return err
 	}
 	w.at, w.fill = w.at+n, 0
@@ -292,7 +284,7 @@ func (w *rewriting) flush() error {
 }
 
 // install puts the new file in the place of the old ones.
-func (w *rewriting) install(side *sidecar) error {
+func (w *rewriting) install(side *format.Sidecar) error {
 	l := w.l
 	l.upkeep.Lock()
 	defer l.upkeep.Unlock()
@@ -301,7 +293,7 @@ func (w *rewriting) install(side *sidecar) error {
 	}
 	l.closeReaders()
 	err := l.fs.SyncDir(l.dir)
-	if diskFailed(err) {
+	if disk.Failed(err) {
 		return err
 	}
 	return errors.Join(err, w.removeRest()) // also without a descriptor to sync with: names change in order, and nobody would come back for these files
@@ -321,20 +313,20 @@ func (w *rewriting) removeRest() error {
 }
 
 // exchange is the moment in which the new file becomes the log's, on disk and in memory.
-func (w *rewriting) exchange(side *sidecar) error {
-	l, first := w.l, w.in[0].first
+func (w *rewriting) exchange(side *format.Sidecar) error {
+	l, first := w.l, w.in[0].First
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
 	l.swaps.Lock()
 	defer l.swaps.Unlock()
 	if !l.has(w.in) {
-		return errGone
+		return format.ErrGone
 	}
-	if err := l.fs.Rename(w.filePath(), segmentPath(l.dir, first)); err != nil {
+	if err := l.fs.Rename(w.filePath(), format.SegmentPath(l.dir, first)); err != nil {
 		return err
 	}
-	if err := l.fs.Rename(w.sidePath(), sidecarPath(l.dir, first)); err != nil {
-		l.o.Logger.Warn("sidecar not renamed; the next start makes it again", "segment", w.out.name(), "err", err)
+	if err := l.fs.Rename(w.sidePath(), format.SidecarPath(l.dir, first)); err != nil {
+		l.o.Logger.Warn("sidecar not renamed; the next start makes it again", "segment", w.out.Path(), "err", err)
 	}
 	w.installed = true
 	w.out.side.Store(side)
@@ -368,9 +360,9 @@ func (l *Log) replace(olds []*segment, now *segment) {
 }
 
 // discard removes what was made in vain, best effort: the next start does it too.
-func (w *rewriting) discard(side *sidecar) {
+func (w *rewriting) discard(side *format.Sidecar) {
 	if side != nil {
-		side.close()
+		side.Close()
 	}
 	_ = w.l.removeIfThere(w.filePath())
 	_ = w.l.removeIfThere(w.sidePath())

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -28,7 +29,7 @@ func TestRewrittenSegmentsNeedTheirCheckpoint(t *testing.T) {
 			r.fs.Delete(p)
 		}
 	}
-	report, err := aof.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir)
 	if err != nil || report.OK() {
 		t.Errorf("%+v %v", report, err)
 	}
@@ -63,12 +64,12 @@ func TestRewrittenSegmentDamaged(t *testing.T) {
 			path := r.path(".aof", 0)
 			b, _ := r.fs.Get(path)
 			r.fs.Put(path, edit(b))
-			report, err := aof.Check(r.fs, rigDir)
+			report, err := repair.Check(r.fs, rigDir)
 			if err != nil || report.OK() {
 				t.Errorf("check: %+v %v", report, err)
 			}
 			mustBe(t, r.open(), aof.ErrDamaged)
-			if err := aof.Dump(new(bytes.Buffer), r.fs, rigDir, aof.DumpOptions{Records: true}); err != nil {
+			if err := repair.Dump(new(bytes.Buffer), r.fs, rigDir, repair.DumpOptions{Records: true}); err != nil {
 				t.Error("dump:", err)
 			}
 		})

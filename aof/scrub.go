@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // Scrubbing: a start believes the sidecars of segments that a checkpoint covers and does not read them, and nobody reads an
@@ -18,10 +21,10 @@ func (l *Log) Verify(from uint64) (next uint64, err error) {
 	if s == nil {
 		return 0, nil
 	}
-	f, err := l.fs.Open(s.name(), ReadOnly)
+	f, err := l.fs.Open(s.Path(), ReadOnly)
 	if err == nil {
-		err = verifySegment(f, s)
-		forget(f)
+		err = s.ScanAll(s.Walk(f), format.CheckSections)
+		disk.DropCache(f)
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil && l.changed(s, cuts) {
@@ -29,10 +32,10 @@ func (l *Log) Verify(from uint64) (next uint64, err error) {
 	}
 	var d *Damage
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = &Damage{File: s.name(), Reason: err.Error()}
+		err = &Damage{File: s.Path(), Reason: err.Error()}
 	}
 	if errors.As(err, &d) && d.Index == 0 { // Distrust finds the segment by it
-		d.Index = s.first
+		d.Index = s.First
 	}
 	if err != nil {
 		return next, fmt.Errorf("aof: %w", err)
@@ -40,27 +43,13 @@ func (l *Log) Verify(from uint64) (next uint64, err error) {
 	return next, nil
 }
 
-func verifySegment(f File, s *segment) error {
-	twin := &segment{segmentHeader: s.segmentHeader, first: s.first}
-	twin.setName(s.name())
-	end, err := scanFile(f, twin, func(f *frameAt) error { return checkSections(&f.Frame) })
-	if err != nil || end.expect > s.last {
-		return err
-	}
-	reason := "its frames end here"
-	if end.reason != nil {
-		reason = end.reason.Error()
-	}
-	return &Damage{File: s.name(), Pos: end.pos, Index: end.expect, Lost: s.last, Reason: reason}
-}
-
 // sealedFrom finds the segment, where the next one begins, and how often the end was cut until now.
 func (l *Log) sealedFrom(from uint64) (s *segment, next, cuts uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segs {
-		if s.first >= from && s != l.active && s.indexed {
-			return s, s.last + 1, l.truncations
+		if s.First >= from && s != l.active && s.indexed {
+			return s, s.Last + 1, l.truncations
 		}
 	}
 	return nil, 0, 0
@@ -80,15 +69,15 @@ func (l *Log) changed(s *segment, cuts uint64) bool {
 func (l *Log) Distrust(index uint64) error {
 	l.mu.Lock()
 	s := l.segmentOf(index)
-	known := s != nil && index <= s.last
+	known := s != nil && index <= s.Last
 	l.mu.Unlock()
 	if !known {
 		return fmt.Errorf("%w: index %d", ErrNotFound, index)
 	}
 	l.upkeep.Lock()
 	defer l.upkeep.Unlock()
-	err := l.fs.Remove(sidecarPath(l.dir, s.first))
-	if err == nil || sidecarMissing(err) {
+	err := l.fs.Remove(format.SidecarPath(l.dir, s.First))
+	if err == nil || format.SidecarMissing(err) {
 		err = l.fs.SyncDir(l.dir)
 	}
 	if err != nil {

@@ -26,7 +26,7 @@ func (r *Reader) ReadSince(s record.Stream, offset, end, sinceMs uint64, fn func
 	}
 	for offset < end {
 		sp, ok := st.find(offset)
-		if !ok || sp.run.first >= end {
+		if !ok || sp.run.First >= end {
 			return offset, nil
 		}
 		last := st.endOf(sp)
@@ -51,7 +51,7 @@ func (r *Reader) ReadSince(s record.Stream, offset, end, sinceMs uint64, fn func
 
 // youngFrom is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if there is none.
 func (r *Reader) youngFrom(st *stream, sp span, next, sinceMs uint64) (offset uint64, err error) {
-	first := sp.run.first
+	first := sp.run.First
 	switch oldest, youngest := r.log.times(sp.seg); {
 	case oldest >= sinceMs:
 		return first, nil
@@ -73,14 +73,14 @@ func (r *Reader) youngFrom(st *stream, sp span, next, sinceMs uint64) (offset ui
 func (l *Log) times(s *segment) (oldest, youngest uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return s.minTime, s.maxTime
+	return s.MinTime, s.MaxTime
 }
 
 // endOf is the end of a run, which grows as long as its segment is being written.
 func (st *stream) endOf(sp span) uint64 {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return sp.run.next
+	return sp.run.Next
 }
 
 // timeAt is the time of the frame that holds offset, or of the last one before it where offsets are missing.
@@ -91,7 +91,7 @@ func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err 
 	}
 	if img := sp.seg.acquireImage(); img != nil {
 		defer img.release()
-		h, err := record.ReadHeader(img.mem[list[0].frame:])
+		h, err := record.ReadHeader(img.mem[list[0].Frame:])
 		return h.TimeMs, err
 	}
 	r.mu.Lock()
@@ -99,7 +99,7 @@ func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err 
 	if err := r.open(sp.seg); err != nil {
 		return 0, err
 	}
-	if pos := int64(list[0].frame); r.at != pos {
+	if pos := int64(list[0].Frame); r.at != pos {
 		if err := r.readFrame(sp.seg, pos); err != nil {
 			return 0, err
 		}
@@ -120,8 +120,8 @@ func (r *Reader) readAhead(st *stream, sp span, offset, end uint64, fn func(reco
 		}
 		behind := from
 		for _, e := range list {
-			behind = max(behind, e.base+1)
-			if e.base >= end || !e.ahead() {
+			behind = max(behind, e.Base+1)
+			if e.Base >= end || !e.Ahead() {
 				continue
 			}
 			sec, err := r.section(sp, img, e)

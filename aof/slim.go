@@ -1,5 +1,7 @@
 package aof
 
+import "ayder/aof/internal/format"
+
 // A log that nobody writes to needs no spares beyond the room that Admit promises: with segments of 64 MiB they would be a fifth of what a
 // small log occupies. So they go when the active segment has the room, or else one that is just large enough takes their place. The first frame that
 // is placed ends this state, and the keeper makes what is usual.
@@ -38,7 +40,7 @@ func (l *Log) slimWanted() (size int64, wanted bool) {
 		return 0, true
 	}
 	size = BlockBytes + l.need.Load()*l.largest()
-	return size, size >= SegmentBytesMin && size <= l.o.SegmentBytes*3/4
+	return size, size >= format.SegmentBytesMin && size <= l.o.SegmentBytes*3/4
 }
 
 // activeRoom is how many of the largest frames the active segment has room for. Under mu.
@@ -89,7 +91,7 @@ func (l *Log) removeSpares(gone []*segment) error {
 		if err := s.file.Close(); err != nil {
 			return err
 		}
-		if err := l.fs.Remove(s.name()); err != nil {
+		if err := l.fs.Remove(s.Path()); err != nil {
 			return err
 		}
 	}

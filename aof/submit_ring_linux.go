@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ayder/aof/internal/disk"
 	"ayder/internal/uring"
 )
 
@@ -39,7 +40,7 @@ func (s *RingSubmitter) Start(complete func(token uint64, n int, err error)) { s
 
 // Write implements Submitter. The entry goes to the kernel with the loop's next submit.
 func (s *RingSubmitter) Write(token uint64, f File, p []byte, off int64) {
-	s.pending[token%InFlightMaxLimit] = ringWrite{int(f.(*osFile).Fd()), p, off}
+	s.pending[token%InFlightMaxLimit] = ringWrite{disk.Descriptor(f), p, off}
 	s.submit(token)
 }
 

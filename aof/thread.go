@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ayder/aof/internal/disk"
 	"ayder/internal/record"
 )
 
@@ -133,7 +134,7 @@ func (t *Thread) fits(n int64) bool {
 	if len(l.ready) > 0 && n <= l.ready[0].rest(BlockBytes) {
 		return true
 	}
-	return l.active != nil && l.nextPos(n)+n <= l.active.size
+	return l.active != nil && l.nextPos(n)+n <= l.active.Size
 }
 
 // awaitRoom waits, under the lock, until a frame of n bytes fits.
@@ -224,7 +225,7 @@ func (t *Thread) write(c *commit) {
 	l := t.log
 	started := time.Now()
 	l.kernelWrites.Add(1)
-	err := writeAll(c.seg.file, c.blocks(), c.from)
+	err := disk.WriteBlocks(c.seg.file, c.blocks(), c.from)
 	l.kernelWrites.Add(-1)
 	t.written(c, time.Since(started), err)
 }

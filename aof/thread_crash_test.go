@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -164,7 +165,7 @@ func (r *replicaRun) open() error {
 		return fmt.Errorf("checkpoint at %d, at least %d expected", index, r.checkpoint)
 	}
 	r.checkpoint = index
-	report, err := aof.Check(r.fs, crashDir)
+	report, err := repair.Check(r.fs, crashDir)
 	if err != nil {
 		return err
 	}

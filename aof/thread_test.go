@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
 )
@@ -346,7 +347,7 @@ func TestRaftsOwnFramesAlone(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	var dump bytes.Buffer
-	if err := aof.Dump(&dump, x.fs, rigDir, aof.DumpOptions{Records: true}); err != nil {
+	if err := repair.Dump(&dump, x.fs, rigDir, repair.DumpOptions{Records: true}); err != nil {
 		t.Fatal(err)
 	}
 	if n := strings.Count(dump.String(), " kind 2 sections 0 "); n != int(x.last()-1) {

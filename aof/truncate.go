@@ -1,11 +1,12 @@
 package aof
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sort"
+
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // Truncate takes frames off the end, durably: a follower does that with what a deposed leader gave it and no
@@ -57,7 +58,7 @@ func (l *Log) Truncate(last uint64) error {
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
 	c, err := l.planTruncation(last)
-	if diskFailed(err) {
+	if disk.Failed(err) {
 		l.fail(fmt.Sprintf("truncate behind index %d", last), err)
 	}
 	if err != nil {
@@ -107,9 +108,9 @@ func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	}
 	c := &truncation{l: l, last: last}
 	l.mu.Lock()
-	n := sort.Search(len(l.segs), func(i int) bool { return l.segs[i].first > last })
+	n := sort.Search(len(l.segs), func(i int) bool { return l.segs[i].First > last })
 	c.removed = slices.Clone(l.segs[n:])
-	if n > 0 && l.segs[n-1].last > last {
+	if n > 0 && l.segs[n-1].Last > last {
 		c.old = l.segs[n-1]
 	}
 	l.mu.Unlock()
@@ -122,27 +123,23 @@ func (l *Log) planTruncation(last uint64) (*truncation, error) {
 // makeTwin makes the object of the segment with the cut: the frames that stay, indexed, and the list of those that go.
 func (c *truncation) makeTwin() error {
 	old := c.old
-	t := &segment{segmentHeader: old.segmentHeader, first: old.first, named: true, sparse: make([]mark, 0, old.size/sparseBytes+1)}
-	t.setName(old.name())
+	kept := format.NewIndexBuilder(old.Segment)
+	t := &segment{Segment: kept.Segment}
+	t.Named = true
+	t.ReserveMarks()
 	img, err := c.l.imageOf(old)
 	if err != nil {
 		return err
 	}
-	x := newIndex()
-	_, err = scanFrames(window{mem: img.mem[:old.end], size: old.end}, old, func(f *frameAt) error {
+	err = old.ScanAll(format.ImageWalker(img.mem[:old.End], old.Seed), func(f *format.Frame) error {
 		if f.Index > c.last {
-			c.tail = append(c.tail, cutFrame{f.pos, f.end(), f.Durable})
+			c.tail = append(c.tail, cutFrame{f.Pos, f.End(), f.Durable})
 			return nil
 		}
-		t.note(f.Index, f.pos, f.end(), f.TimeMs)
-		_, ok := x.addFrame(t, &f.Frame, f.pos)
-		return orDamaged(ok, "offsets of a stream do not grow")
+		return kept.Add(f)
 	})
-	if err == nil {
-		err = orDamaged(t.last == c.last && uint64(len(c.tail)) == old.last-c.last, "not all of its frames are found")
-	}
 	if t.file = old.file; err == nil && t.file == nil {
-		t.file, err = c.l.fs.Open(old.name(), WriteThrough)
+		t.file, err = c.l.fs.Open(old.Path(), WriteThrough)
 	}
 	if err != nil {
 		if old.img.Load() != img {
@@ -155,28 +152,20 @@ func (c *truncation) makeTwin() error {
 	return nil
 }
 
-// orDamaged makes an error of what should hold and does not.
-func orDamaged(ok bool, text string) error {
-	if ok {
-		return nil
-	}
-	return fmt.Errorf("%w: %s", ErrDamaged, text)
-}
-
 // imageOf returns the image of a segment, a new one read from its file if it has none.
 func (l *Log) imageOf(s *segment) (*image, error) {
 	if img := s.img.Load(); img != nil {
 		return img, nil
 	}
-	img, err := l.pool.get(s.size)
+	img, err := l.pool.get(s.Size)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.readInto(img.mem[:s.end], s); err != nil {
+	if err := l.readInto(img.mem[:s.End], s); err != nil {
 		img.release()
 		return nil, err
 	}
-	clear(img.mem[s.end:blockUp(s.end)])
+	clear(img.mem[s.End:disk.BlockUp(s.End)])
 	return img, nil
 }
 
@@ -184,26 +173,16 @@ func (l *Log) imageOf(s *segment) (*image, error) {
 func (c *truncation) forget() {
 	c.l.frames.close()
 	for _, s := range c.removed {
-		c.l.index.drop(s, nil)
+		c.l.index.drop(s)
 		c.l.bury(s)
 		s.dropImage()
 	}
 	if s := c.old; s != nil {
-		c.l.index.drop(s, c.twin)
+		c.l.index.exchange([]*segment{s}, c.twin)
 		c.l.bury(s)
 		if s.img.Load() == c.twin.img.Load() {
 			s.img.Store(nil) // its reference is the twin's now
 		}
-	}
-}
-
-// bury marks a segment as gone, once the index has forgotten it, and closes its sidecar.
-func (l *Log) bury(s *segment) {
-	s.loading.Lock()
-	defer s.loading.Unlock()
-	s.gone.Store(true)
-	if side := s.side.Load(); side != nil {
-		side.close()
 	}
 }
 
@@ -223,31 +202,11 @@ func (c *truncation) removeFiles() error {
 		}
 	}
 	if c.old != nil {
-		if err := c.l.removeIfThere(sidecarPath(c.l.dir, c.old.first)); err != nil {
+		if err := c.l.removeIfThere(format.SidecarPath(c.l.dir, c.old.First)); err != nil {
 			return err
 		}
 	}
 	return c.l.fs.SyncDir(c.l.dir)
-}
-
-// removeSegment closes and removes a segment, its sidecar first.
-func (l *Log) removeSegment(s *segment) error {
-	if s.file != nil {
-		if err := s.file.Close(); err != nil {
-			return err
-		}
-	}
-	if err := l.removeIfThere(sidecarPath(l.dir, s.first)); err != nil {
-		return err
-	}
-	return l.fs.Remove(s.name())
-}
-
-func (l *Log) removeIfThere(path string) error {
-	if err := l.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 // zeroTail is step 2.
@@ -260,9 +219,9 @@ func (c *truncation) zeroTail() error {
 		g := c.groupStart(n)
 		from, to := c.tail[g].pos, c.tail[n-1].end
 		clear(mem[from:to])
-		from, to = blockDown(from), blockUp(to)
-		if err := writeAll(c.twin.file, mem[from:to:to], from); err != nil {
-			return fmt.Errorf("zero %s at byte %d: %w", c.twin.name(), from, err)
+		from, to = disk.BlockDown(from), disk.BlockUp(to)
+		if err := disk.WriteBlocks(c.twin.file, mem[from:to:to], from); err != nil {
+			return fmt.Errorf("zero %s at byte %d: %w", c.twin.Path(), from, err)
 		}
 		n = g
 	}
@@ -289,9 +248,9 @@ func (c *truncation) finish() {
 	if n := len(kept); n > 0 {
 		if c.old != nil {
 			kept[n-1] = c.twin
-			l.active, l.pos = c.twin, c.twin.end
+			l.active, l.pos = c.twin, c.twin.End
 		}
-		l.timeMs = kept[n-1].maxTime
+		l.timeMs = kept[n-1].MaxTime
 	}
 	clear(l.segs[len(kept):])
 	clear(l.hints[:])

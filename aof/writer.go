@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/aof/internal/disk"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
 )
@@ -199,7 +200,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 		return
 	}
 	if err == nil && n != left {
-		err = fmt.Errorf("%w: %d of %d bytes", errShort, n, left)
+		err = fmt.Errorf("%w: %d of %d bytes", disk.ErrShortWrite, n, left)
 	}
 	l.wrote(&x.commit, time.Since(x.started), err)
 	w.acknowledge(token)

@@ -11,13 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 )
 
 // A node whose log was damaged: acknowledged entries are unreadable in the middle of it. The others have them, so it need not
 // stay away; but it confirmed what it does not have any more, and majorities were counted on its word.
 //
 // PutAside, before the log is opened, writes down in raft.state what the log had at least (the bound: term and index of its
-// last entry), and only then moves the damaged segment and all behind it aside (aof.Quarantine). What is left is a log
+// last entry), and only then moves the damaged segment and all behind it aside (repair.Quarantine). What is left is a log
 // that ends earlier. The node starts with it, and as long as its log does not reach the bound,
 //
 //	it votes as if it still had the log that it lost: only for a candidate whose log is at least as good as the bound;
@@ -71,7 +72,7 @@ func PutAside(fsys aof.FS, dir, node string, damage error, all bool, logger *slo
 	if !s.othersVote(node) {
 		return fmt.Errorf("%w; no other node is known to have the same entries", damage)
 	}
-	loss, err := aof.DiagnoseLoss(fsys, dir, all)
+	loss, err := repair.DiagnoseLoss(fsys, dir, all)
 	if err != nil {
 		return errors.Join(damage, err)
 	}
@@ -81,7 +82,7 @@ func PutAside(fsys aof.FS, dir, node string, damage error, all bool, logger *slo
 	if err := st.change(func(s *state) { s.Lost = further(s.Lost, bound) }); err != nil {
 		return errors.Join(damage, err)
 	}
-	return aof.Quarantine(fsys, dir, loss)
+	return repair.Quarantine(fsys, dir, loss)
 }
 
 // othersVote tells whether the newest configuration that the node knows to be committed names another voter.
@@ -94,7 +95,7 @@ func (s *state) othersVote(node string) bool {
 }
 
 // boundOf is the end that the lost log had at most, given the node's term.
-func boundOf(l *aof.Loss, term uint64) logEnd {
+func boundOf(l *repair.Loss, term uint64) logEnd {
 	switch {
 	case l.Blind:
 		return logEnd{everything, term}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 )
 
 // writeMuch writes so much that several segments are full.
@@ -315,13 +316,13 @@ func nobody(c chan string) string {
 
 func TestBounds(t *testing.T) {
 	for _, c := range []struct {
-		loss aof.Loss
+		loss repair.Loss
 		want logEnd
 	}{
-		{aof.Loss{Index: 20, Seen: 20, Term: 3}, logEnd{20, 3}},
-		{aof.Loss{Index: 25, Seen: 20, Term: 3}, logEnd{25, 7}},
-		{aof.Loss{Index: 25, Seen: 20, Term: 3, Blind: true}, logEnd{everything, 7}},
-		{aof.Loss{Index: 25}, logEnd{25, 7}},
+		{repair.Loss{Index: 20, Seen: 20, Term: 3}, logEnd{20, 3}},
+		{repair.Loss{Index: 25, Seen: 20, Term: 3}, logEnd{25, 7}},
+		{repair.Loss{Index: 25, Seen: 20, Term: 3, Blind: true}, logEnd{everything, 7}},
+		{repair.Loss{Index: 25}, logEnd{25, 7}},
 	} {
 		if got := boundOf(&c.loss, 7); got != c.want {
 			t.Errorf("%+v: %v", c.loss, got)

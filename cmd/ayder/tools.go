@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/backup"
 )
 
@@ -61,7 +61,7 @@ func dump(args []string) error {
 		return err
 	}
 	out := bufio.NewWriter(os.Stdout)
-	return errors.Join(aof.Dump(out, nil, dir, aof.DumpOptions{Sections: true, Records: true}), out.Flush())
+	return errors.Join(repair.Dump(out, nil, dir, repair.DumpOptions{Sections: true, Records: true}), out.Flush())
 }
 
 func oneDir(command string, args []string) (string, error) {

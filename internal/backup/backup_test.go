@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -34,7 +35,7 @@ func TestRewrittenSegmentsHideNoTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i, err := aof.ScanPiece(nil, whole.path(dir), int64(len(b)), nil)
+	i, err := repair.ScanPiece(nil, whole.path(dir), int64(len(b)), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -26,7 +27,7 @@ func (r *run) sameHistory(c *aof.Contents) error {
 		whole := p.Last < c.Index && !c.Incomplete
 		var last extent
 		path := r.copyOf(&p)
-		err := aof.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
+		err := repair.SweepPiece(aof.OS(), path, 0, func(f *record.Frame, pos, end int64) {
 			if whole || f.Index <= p.Last {
 				last = extent{pos, end}
 			}
@@ -63,7 +64,7 @@ func (r *run) compare(p *aof.Piece, path string, pos int64) error {
 	if err := r.fetch(p, other, []extent{{0, p.Size}}); err != nil {
 		return err
 	}
-	diverge, err := aof.Diverge(aof.OS(), p.First, path, other)
+	diverge, err := repair.Diverge(aof.OS(), p.First, path, other)
 	if diverge {
 		return errDiverged
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/engine"
 	"ayder/raftlog"
 )
@@ -24,7 +25,7 @@ type Offline struct {
 	dir       string
 	lock      io.Closer // the log, if it is open
 
-	salvage *aof.Salvage // instead of log
+	salvage *repair.Salvage // instead of log
 	found   Findings
 }
 
@@ -83,7 +84,7 @@ func (o *Offline) openDamaged(damage error) (err error) {
 	if o.lock, err = aof.OS().Lock(o.dir); err != nil {
 		return err
 	}
-	s, t, err := salvage(aof.SalvageOptions{FS: aof.OS(), Dir: o.dir})
+	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: o.dir})
 	if err != nil {
 		return errors.Join(err, o.Close())
 	}

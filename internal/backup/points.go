@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -182,7 +183,7 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 		return 0, l.noTime(dir, ms)
 	}
 	index, later := in.First-1, in.Last+1
-	err := aof.SweepPiece(aof.OS(), in.path(dir), in.Size, func(f *record.Frame, _, _ int64) {
+	err := repair.SweepPiece(aof.OS(), in.path(dir), in.Size, func(f *record.Frame, _, _ int64) {
 		if f.TimeMs <= ms {
 			index = f.Index
 		} else {
@@ -218,7 +219,7 @@ func (l *List) timeOf(dir string, index uint64) string {
 		if f.IsCheckpoint() || f.First > index || f.Last < index || found != 0 {
 			continue
 		}
-		_, _ = aof.ScanPiece(nil, f.path(dir), f.Size, func(f *record.Frame, _ int64) bool {
+		_, _ = repair.ScanPiece(nil, f.path(dir), f.Size, func(f *record.Frame, _ int64) bool {
 			if f.Index == index {
 				found = f.TimeMs
 			}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
@@ -87,7 +88,7 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		return false, err
 	}
 	if r.Apply {
-		switch finished, err := aof.FinishRepair(r.FS, dir); {
+		switch finished, err := repair.Finish(r.FS, dir); {
 		case err != nil:
 			return false, err
 		case finished:
@@ -130,10 +131,10 @@ func (w *repairing) run() (sound bool, err error) {
 }
 
 // check reads the log once, and compares it with the state that it gives.
-func (w *repairing) check() (*aof.Report, error) {
+func (w *repairing) check() (*repair.Report, error) {
 	report, err := w.audit()
 	if unsound(err) {
-		report, err = &aof.Report{Damage: []*aof.Damage{{File: w.dir, Reason: err.Error()}}}, nil
+		report, err = &repair.Report{Damage: []*aof.Damage{{File: w.dir, Reason: err.Error()}}}, nil
 	}
 	if err == nil && w.member {
 		if bad := raftlog.VerifyState(w.FS, w.dir); bad != nil {
@@ -148,7 +149,7 @@ func unsound(err error) bool {
 	return errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrForeign) || errors.Is(err, aof.ErrVersion)
 }
 
-func (w *repairing) audit() (*aof.Report, error) {
+func (w *repairing) audit() (*repair.Report, error) {
 	index, payload, err := aof.LoadCheckpoint(w.FS, w.dir, nil)
 	if err != nil {
 		return nil, err
@@ -159,7 +160,7 @@ func (w *repairing) audit() (*aof.Report, error) {
 	}
 	t.strict = true
 	var replay error
-	report, err := aof.Audit(w.FS, w.dir, func(f record.Frame) {
+	report, err := repair.Audit(w.FS, w.dir, func(f record.Frame) {
 		if replay == nil {
 			replay = t.frame(f)
 		}
@@ -178,8 +179,8 @@ func (w *repairing) audit() (*aof.Report, error) {
 	return report, err
 }
 
-func (w *repairing) salvage() (s *aof.Salvage, t *tally, err error) {
-	o := aof.SalvageOptions{FS: w.FS, Dir: w.dir}
+func (w *repairing) salvage() (s *repair.Salvage, t *tally, err error) {
+	o := repair.SalvageOptions{FS: w.FS, Dir: w.dir}
 	if w.From != "" {
 		if o.Donors, err = donorsIn(w.From); err != nil {
 			return nil, nil, err
@@ -191,7 +192,7 @@ func (w *repairing) salvage() (s *aof.Salvage, t *tally, err error) {
 	return s, t, err
 }
 
-func (w *repairing) print(s *aof.Salvage, t *tally) (err error) {
+func (w *repairing) print(s *repair.Salvage, t *tally) (err error) {
 	if s.Diverged {
 		err = w.say("note: the directory was set back since the backup; only the history that they share is used")
 	}
@@ -204,7 +205,7 @@ func (w *repairing) print(s *aof.Salvage, t *tally) (err error) {
 	return cmp.Or(err, (&Findings{Lost: t.lost}).Print(w.out))
 }
 
-func (w *repairing) apply(s *aof.Salvage, t *tally, report *aof.Report) (sound bool, err error) {
+func (w *repairing) apply(s *repair.Salvage, t *tally, report *repair.Report) (sound bool, err error) {
 	loses := len(t.lost) > 0
 	done := "repaired: nothing is lost"
 	switch healed := !loses && s.Exact(); {
@@ -221,7 +222,7 @@ func (w *repairing) apply(s *aof.Salvage, t *tally, report *aof.Report) (sound b
 	case loses:
 		done = "cut: this is another log now; back it up into an empty directory"
 	}
-	if err := t.rebuild(s, aof.Rebuilding{Another: loses, Damaged: report.Damage}); err != nil {
+	if err := t.rebuild(s, repair.Rebuilding{Another: loses, Damaged: report.Damage}); err != nil {
 		return false, err
 	}
 	if report, err = w.check(); err != nil {
@@ -234,7 +235,7 @@ func (w *repairing) apply(s *aof.Salvage, t *tally, report *aof.Report) (sound b
 }
 
 // donorsIn lists the files of a backup. If its list is damaged their names must do.
-func donorsIn(dir string) (donors []aof.Donor, err error) {
+func donorsIn(dir string) (donors []repair.Donor, err error) {
 	l, err := Load(dir)
 	if err == nil {
 		return l.donors(dir, nil), nil
@@ -245,14 +246,14 @@ func donorsIn(dir string) (donors []aof.Donor, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if piece, _, ok := strings.Cut(e.Name(), "@"); ok {
-			donors = append(donors, aof.Donor{Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece}})
+			donors = append(donors, repair.Donor{Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece}})
 		}
 	}
 	return donors, err
 }
 
 // donors lists the files: the preferred ones, then those of newer points.
-func (l *List) donors(dir string, preferred []*File) []aof.Donor {
+func (l *List) donors(dir string, preferred []*File) []repair.Donor {
 	var rest []*File
 	for i := range l.Files {
 		if !slices.Contains(preferred, &l.Files[i]) {
@@ -263,9 +264,9 @@ func (l *List) donors(dir string, preferred []*File) []aof.Donor {
 	return donorsOf(dir, slices.Concat(preferred, rest))
 }
 
-func donorsOf(dir string, files []*File) (donors []aof.Donor) {
+func donorsOf(dir string, files []*File) (donors []repair.Donor) {
 	for _, f := range files {
-		donors = append(donors, aof.Donor{Path: f.path(dir), Piece: f.Piece})
+		donors = append(donors, repair.Donor{Path: f.path(dir), Piece: f.Piece})
 	}
 	return donors
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 	"ayder/raftlog"
 )
@@ -70,7 +71,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 }
 
 // plan chooses the files and verifies them. donors are all files, for the case that the chosen ones are not enough.
-func (r *Restored) plan(from string, t Target) (w *plan, donors []aof.Donor, err error) {
+func (r *Restored) plan(from string, t Target) (w *plan, donors []repair.Donor, err error) {
 	l, err := Load(from)
 	if errors.Is(err, ErrDamaged) && t == (Target{}) {
 		r.Damage = append(r.Damage, err.Error())
@@ -122,7 +123,7 @@ func Verify(dir string) (*Findings, error) {
 }
 
 // salvage makes the log of what can be read. An index of 0 is as far as the files go.
-func (r *Restored) salvage(donors []aof.Donor, index uint64, dir string) error {
+func (r *Restored) salvage(donors []repair.Donor, index uint64, dir string) error {
 	names, err := aof.OS().List(dir)
 	for _, name := range names {
 		if aof.Owns(name) { // of a copy that has met damage
@@ -132,11 +133,11 @@ func (r *Restored) salvage(donors []aof.Donor, index uint64, dir string) error {
 	if err != nil {
 		return err
 	}
-	s, t, err := salvage(aof.SalvageOptions{FS: aof.OS(), Dir: dir, Donors: donors, End: index})
+	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: dir, Donors: donors, End: index})
 	if err != nil {
 		return err
 	}
-	if err := t.rebuild(s, aof.Rebuilding{Another: true, Change: forget}); err != nil {
+	if err := t.rebuild(s, repair.Rebuilding{Another: true, Change: forget}); err != nil {
 		return err
 	}
 	r.Lost = t.lost
@@ -197,7 +198,7 @@ func mustBeEmpty(dir string) error {
 
 // copy writes the log and opens it.
 func (r *Restored) copy(w *plan, from, dir string) error {
-	c := aof.NewCopier(nil, dir, forget)
+	c := repair.NewCopier(nil, dir, forget)
 	for _, f := range w.segments {
 		last, err := c.Segment(f.path(from), f.Size, w.index)
 		if err != nil {
@@ -208,11 +209,7 @@ func (r *Restored) copy(w *plan, from, dir string) error {
 		}
 	}
 	if w.checkpoint != nil {
-		index, payload, err := aof.ReadCheckpoint(nil, w.checkpoint.path(from))
-		if err == nil {
-			err = c.Checkpoint(index, payload)
-		}
-		if err != nil {
+		if err := c.Checkpoint(w.checkpoint.path(from), w.checkpoint.Last); err != nil {
 			return err
 		}
 	}

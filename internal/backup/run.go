@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -229,7 +230,7 @@ func isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
 	if p.IsCheckpoint() {
 		return idOf(path) == p.ID
 	}
-	i, err := aof.ScanPiece(nil, path, aof.BlockBytes, nil)
+	i, err := repair.ScanPiece(nil, path, aof.BlockBytes, nil)
 	return err == nil && i.Log == c.Log && i.ID == p.ID && i.Rewritten == p.Rewritten
 }
 
@@ -242,9 +243,9 @@ func (r *run) examine(p *aof.Piece, path string) (f File, lacking []extent, err 
 	at, next, fits := int64(aof.BlockBytes), p.First, true
 	if p.IsCheckpoint() {
 		at = p.Size
-		_, err = aof.VerifyCheckpoint(nil, path)
+		err = repair.VerifyCheckpoint(aof.OS(), path, p.Last)
 	} else {
-		err = aof.SweepPiece(aof.OS(), path, p.Size, func(frame *record.Frame, pos, end int64) {
+		err = repair.SweepPiece(aof.OS(), path, p.Size, func(frame *record.Frame, pos, end int64) {
 			if pos != at && (p.Rewritten || frame.Index != next) {
 				lacking = append(lacking, extent{at, pos})
 			}

@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -48,8 +49,8 @@ func restoreEngine(c engine.Config, payload []byte) (*engine.Engine, error) {
 }
 
 // salvage finds what can be read and tallies it. The tally's state is then that of the log without what is lost.
-func salvage(o aof.SalvageOptions) (*aof.Salvage, *tally, error) {
-	s, err := aof.NewSalvage(o)
+func salvage(o repair.SalvageOptions) (*repair.Salvage, *tally, error) {
+	s, err := repair.NewSalvage(o)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,8 +75,8 @@ func salvage(o aof.SalvageOptions) (*aof.Salvage, *tally, error) {
 }
 
 // lostOf names what files of a backup lack of the log up to index.
-func lostOf(donors []aof.Donor, index uint64) ([]string, error) {
-	_, t, err := salvage(aof.SalvageOptions{FS: aof.OS(), Donors: donors, End: index})
+func lostOf(donors []repair.Donor, index uint64) ([]string, error) {
+	_, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Donors: donors, End: index})
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +120,8 @@ func (t *tally) lose(format string, args ...any) {
 	t.lost = append(t.lost, fmt.Sprintf(format, args...))
 }
 
-// finish names what is lost and gives it up in the state. end and blind are as in aof.Salvage.
-func (t *tally) finish(holes []aof.Hole, end uint64, blind bool) error {
+// finish names what is lost and gives it up in the state. end and blind are as in repair.Salvage.
+func (t *tally) finish(holes []repair.Hole, end uint64, blind bool) error {
 	for _, h := range holes {
 		t.lose("log indexes %d to %d, with any commands and changes of keys in them", h.First, h.Last)
 		for s, next := range h.Ends {
@@ -164,7 +165,7 @@ func (t *tally) finish(holes []aof.Hole, end uint64, blind bool) error {
 }
 
 // unknownEnd tells whether holes may have held a partition's last messages, and how many fit those in the log's middle.
-func (t *tally) unknownEnd(p *engine.Partition, holes []aof.Hole, end uint64) (open bool, room uint64) {
+func (t *tally) unknownEnd(p *engine.Partition, holes []repair.Hole, end uint64) (open bool, room uint64) {
 	known := max(t.of(p.Stream()).index, t.state.TopicByID(p.Stream().Topic).Created())
 	for _, h := range holes {
 		if h.Last > known && h.Ends == nil {
@@ -205,7 +206,7 @@ func (t *tally) wanted() func(*record.Section) bool {
 }
 
 // rebuild writes the salvage, with the tally's state if the checkpoint that it has will not do.
-func (t *tally) rebuild(s *aof.Salvage, r aof.Rebuilding) error {
+func (t *tally) rebuild(s *repair.Salvage, r repair.Rebuilding) error {
 	if len(t.lost) > 0 || !s.Exact() {
 		r.NewState = engine.EncodeCaptures([]*engine.Capture{t.state.Shard(0).Capture()})
 		if _, err := restoreEngine(engine.Config{}, r.NewState); err != nil {

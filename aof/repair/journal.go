@@ -1,4 +1,4 @@
-package aof
+package repair
 
 import (
 	"encoding/json"
@@ -8,23 +8,21 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // A repair changes many files, and a log with half of the changes is worse than the damaged one. So the new files are
 // written under other names first, then a list of all steps. Until the list is durable nothing has changed. From then
 // on the log does not open before FinishRepair has taken the steps, each of which can be repeated.
 
-const (
-	swapName     = "REPAIRING"
-	stagedSuffix = ".new"
-)
-
-// ErrRepairing says that FinishRepair must run first.
-var ErrRepairing = errors.New("a repair was interrupted: run the same `ayder repair` again")
+const stagedSuffix = ".new"
 
 // swap is the list. All names are of files in dir.
 type swap struct {
-	fs  FS
+	fs  aof.FS
 	dir string
 
 	Remove  []string          `json:"remove"`
@@ -48,33 +46,29 @@ func (w *swap) commit(staging error) error {
 		}
 		return fmt.Errorf("aof: repair %s: %w", w.dir, err)
 	}
-	if err := writeFile(w.fs, w.dir, filepath.Join(w.dir, swapName), list); err != nil {
+	if err := disk.WriteAtomically(w.fs, w.dir, filepath.Join(w.dir, format.JournalName), list); err != nil {
 		return fmt.Errorf("aof: repair %s: %w", w.dir, err)
 	}
-	_, err = FinishRepair(w.fs, w.dir)
+	_, err = Finish(w.fs, w.dir)
 	return err
 }
 
-// FinishRepair completes a repair of dir, which the caller has locked, if there is one under way.
-func FinishRepair(fsys FS, dir string) (finished bool, err error) {
-	path := filepath.Join(dir, swapName)
-	f, err := fsys.Open(path, ReadOnly)
+// Finish completes a repair of dir, which the caller has locked, if there is one under way.
+func Finish(fsys aof.FS, dir string) (finished bool, err error) {
+	path := filepath.Join(dir, format.JournalName)
+	list, err := aof.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if err != nil {
-		return false, fmt.Errorf("aof: %w", err)
-	}
 	w := &swap{fs: fsys, dir: dir}
-	list, err := readWhole(f)
-	if err = errors.Join(err, f.Close(), json.Unmarshal(list, w)); err == nil {
+	if err = errors.Join(err, json.Unmarshal(list, w)); err == nil {
 		err = w.run()
 	}
 	if err == nil {
 		err = errors.Join(fsys.Remove(path), fsys.SyncDir(dir))
 	}
 	if err != nil {
-		return false, fmt.Errorf("aof: %s: %w: %w", path, err, ErrRepairing)
+		return false, fmt.Errorf("aof: %s: %w: %w", path, err, aof.ErrRepairing)
 	}
 	return true, nil
 }
@@ -97,7 +91,7 @@ func (w *swap) run() error {
 	for i := 0; i < len(names) && err == nil; i++ {
 		path := filepath.Join(w.dir, names[i])
 		switch name, staged := strings.CutSuffix(names[i], stagedSuffix); {
-		case !Owns(name):
+		case !aof.Owns(name):
 		case staged && slices.Contains(w.Install, name):
 			err = w.fs.Rename(path, filepath.Join(w.dir, name))
 		case staged || slices.Contains(w.Remove, name):
@@ -110,15 +104,15 @@ func (w *swap) run() error {
 }
 
 func (w *swap) stamp(path string, header []byte) error {
-	block, free, err := anonBlocks(1)
+	block, free, err := disk.AnonBlocks(1)
 	if err != nil {
 		return err
 	}
 	defer free()
 	copy(block, header)
-	f, err := w.fs.Open(path, WriteThrough)
+	f, err := w.fs.Open(path, aof.WriteThrough)
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeAll(f, block, 0), f.Close())
+	return errors.Join(disk.WriteBlocks(f, block, 0), f.Close())
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 )
 
 // deadBlocks is an FS whose disk does not give some bytes of some files back, by base name.
@@ -46,15 +47,15 @@ func TestUnreadableBlocks(t *testing.T) {
 		name     string
 		segment  int
 		from, to int64
-		want     aof.Loss // From, Index, Seen, Term, Blind
+		want     repair.Loss // From, Index, Seen, Term, Blind
 		last     uint64
 	}{
-		{"in the middle of a sealed segment", 2, 3 * block, 4 * block, aof.Loss{From: 11, Index: 22, Seen: 22, Term: 1}, 10},
-		{"the header of a sealed segment", 1, 0, block, aof.Loss{From: 6, Index: 22, Seen: 22, Term: 1}, 5},
-		{"a whole sealed segment behind its header", 3, block, 1 << 30, aof.Loss{From: 16, Index: 22, Seen: 22, Term: 1}, 15},
-		{"the end of the last segment", 4, block + 2*5000, 1 << 30, aof.Loss{From: 21, Index: 21, Seen: 21, Term: 1, Blind: true}, 20},
-		{"the last segment behind its header", 4, block, 1 << 30, aof.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true}, 20},
-		{"the header of the last segment", 4, 0, block, aof.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true}, 20},
+		{"in the middle of a sealed segment", 2, 3 * block, 4 * block, repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1}, 10},
+		{"the header of a sealed segment", 1, 0, block, repair.Loss{From: 6, Index: 22, Seen: 22, Term: 1}, 5},
+		{"a whole sealed segment behind its header", 3, block, 1 << 30, repair.Loss{From: 16, Index: 22, Seen: 22, Term: 1}, 15},
+		{"the end of the last segment", 4, block + 2*5000, 1 << 30, repair.Loss{From: 21, Index: 21, Seen: 21, Term: 1, Blind: true}, 20},
+		{"the last segment behind its header", 4, block, 1 << 30, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true}, 20},
+		{"the header of the last segment", 4, 0, block, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true}, 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := damageRig(t)
@@ -66,19 +67,19 @@ func TestUnreadableBlocks(t *testing.T) {
 			if _, err := aof.Open(o, nil); !errors.Is(err, aof.ErrDamaged) {
 				t.Fatal("the log opens: ", err)
 			}
-			report, err := aof.Check(disk, rigDir)
+			report, err := repair.Check(disk, rigDir)
 			var said strings.Builder
 			if err != nil || report.OK() || report.Print(&said) != nil || !strings.Contains(said.String(), name) {
 				t.Error("check: ", err, said.String())
 			}
-			loss, err := aof.DiagnoseLoss(disk, rigDir, false)
+			loss, err := repair.DiagnoseLoss(disk, rigDir, false)
 			if err != nil {
 				t.Fatal(err)
 			}
 			got := *loss
 			got.Files, got.Reason = nil, ""
 			mustEqual(t, got, c.want)
-			if err := aof.Quarantine(disk, rigDir, loss); err != nil {
+			if err := repair.Quarantine(disk, rigDir, loss); err != nil {
 				t.Fatal(err)
 			}
 			disk.dead = nil // the file is elsewhere now
@@ -104,9 +105,9 @@ func TestUnreadableBlocksAreMended(t *testing.T) {
 		s := mustSalvage(t, disk, donors)
 		mustEqual(t, s.Exact(), true)
 		mustEqual(t, s.Blind, c.segment == 4 && c.to > block) // more may have followed what the copy has
-		mustBe(t, s.Rebuild(aof.Rebuilding{}), nil)
+		mustBe(t, s.Rebuild(repair.Rebuilding{}), nil)
 		disk.dead = nil // other blocks hold the file now
-		if report, err := aof.Check(disk, rigDir); err != nil || !report.OK() {
+		if report, err := repair.Check(disk, rigDir); err != nil || !report.OK() {
 			t.Errorf("%+v: %v", c, err)
 		}
 		r.mustOpen()

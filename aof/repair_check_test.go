@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 )
 
-func (r *rig) mustReport() *aof.Report {
+func (r *rig) mustReport() *repair.Report {
 	r.t.Helper()
-	report, err := aof.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -26,7 +27,7 @@ func TestCheckOfAGoodLog(t *testing.T) {
 	before := contents(r)
 	got := r.mustReport()
 	mustEqual(t, contents(r) == before, true)
-	mustEqual(t, *got, aof.Report{
+	mustEqual(t, *got, repair.Report{
 		Segments: 3, Spares: 1, Frames: 12, Sections: 12, Messages: 12, Bytes: 12 * 5000, First: 1, Last: 12,
 		Sidecars: 2, Checkpoints: []uint64{4},
 	})
@@ -46,7 +47,7 @@ func TestCheckOfAnEmptyLog(t *testing.T) {
 
 func TestCheckOfNoDirectory(t *testing.T) {
 	dir := t.TempDir() + "/none"
-	if _, err := aof.Check(nil, dir); err == nil {
+	if _, err := repair.Check(nil, dir); err == nil {
 		t.Error("no error")
 	}
 	if _, err := aof.OS().List(dir); err == nil {
@@ -129,22 +130,22 @@ func TestDump(t *testing.T) {
 	r.loops[0].sub.CompleteAll()
 	r.put(300)
 	r.log.Step()
-	dump := func(o aof.DumpOptions) string {
+	dump := func(o repair.DumpOptions) string {
 		var b bytes.Buffer
-		if err := aof.Dump(&b, r.fs, rigDir, o); err != nil {
+		if err := repair.Dump(&b, r.fs, rigDir, o); err != nil {
 			t.Fatal(err)
 		}
 		return b.String()
 	}
-	frames := dump(aof.DumpOptions{})
+	frames := dump(repair.DumpOptions{})
 	if strings.Count(frames, "index ") != 3 || strings.Count(frames, "segment /log/"+segmentOne+" size 32768 seed 0000000000000007") != 1 {
 		t.Error(frames)
 	}
-	some := dump(aof.DumpOptions{From: 2, To: 2, Sections: true})
+	some := dump(repair.DumpOptions{From: 2, To: 2, Sections: true})
 	if strings.Count(some, "index ") != 1 || !strings.Contains(some, "section +64 type 1 flags 0 stream 2/7 base 0 count 1 body 104") {
 		t.Error(some)
 	}
-	all := dump(aof.DumpOptions{Records: true, ValueMax: 8})
+	all := dump(repair.DumpOptions{Records: true, ValueMax: 8})
 	if strings.Count(all, "offset ") != 3 || !strings.Contains(all, `offset 1 time 0 key "" idem "" headers 0 value 180 "{1 0} 1."`) {
 		t.Error(all)
 	}
@@ -158,7 +159,7 @@ func TestDumpGoesOnBehindDamage(t *testing.T) {
 	r.log.Step()
 	r.edit(r.path(".aof", 0), func(b []byte) { b[4096+3000+10] ^= 1 })
 	var b bytes.Buffer
-	if err := aof.Dump(&b, r.fs, rigDir, aof.DumpOptions{}); err != nil {
+	if err := repair.Dump(&b, r.fs, rigDir, repair.DumpOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, part := range []string{"index 1 ", "byte 7096: bad frame", "index 3 "} {

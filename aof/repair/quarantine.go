@@ -1,4 +1,4 @@
-package aof
+package repair
 
 import (
 	"errors"
@@ -7,6 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 )
 
 // Quarantine is for a log whose owner can get its frames again from elsewhere. Where Open finds that acknowledged data is
@@ -38,26 +42,26 @@ type Loss struct {
 
 // loss is DiagnoseLoss at work.
 type loss struct {
-	fs    FS
+	fs    aof.FS
 	dir   string
 	r     *Loss
-	v     *survey
-	bad   map[string]*Damage // segments and spares without a readable header, by name
-	kept  int                // segments from the front that stay
-	end   uint64             // the index behind them
-	first uint64             // of the log
+	v     *format.Inventory
+	bad   map[string]*aof.Damage // segments and spares without a readable header, by name
+	kept  int                    // segments from the front that stay
+	end   uint64                 // the index behind them
+	first uint64                 // of the log
 
 	hidden []uint64 // first indexes of what blocks that cannot be read may have held, behind the last frame of their file
 }
 
 // DiagnoseLoss reads the whole log in dir, which must not be in use, and says what has to go for the rest to be opened: all of it
 // if nothing else will do, or if everything is asked for. It changes nothing.
-func DiagnoseLoss(fsys FS, dir string, everything bool) (*Loss, error) {
+func DiagnoseLoss(fsys aof.FS, dir string, everything bool) (*Loss, error) {
 	lock, err := fsys.Lock(dir)
 	if err != nil {
 		return nil, fmt.Errorf("aof: %w", err)
 	}
-	x := &loss{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*Damage)}
+	x := &loss{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*aof.Damage)}
 	if err := errors.Join(x.run(everything), lock.Close()); err != nil {
 		return nil, fmt.Errorf("aof: what %s has lost: %w", dir, err)
 	}
@@ -66,7 +70,7 @@ func DiagnoseLoss(fsys FS, dir string, everything bool) (*Loss, error) {
 
 func (x *loss) run(everything bool) error {
 	var err error
-	if x.v, err = take(x.fs, x.dir, x.collect); err != nil {
+	if x.v, err = format.ReadInventory(x.fs, x.dir, x.collect); err != nil {
 		return err
 	}
 	if err := x.walk(); err != nil {
@@ -89,7 +93,7 @@ func (x *loss) run(everything bool) error {
 
 // collect keeps the damage that a survey finds.
 func (x *loss) collect(err error) error {
-	var d *Damage
+	var d *aof.Damage
 	if !errors.As(err, &d) {
 		return err
 	}
@@ -107,19 +111,19 @@ func (x *loss) say(reason, file string) {
 
 // walk finds the segments that can stay: each good to its end and followed by the next.
 func (x *loss) walk() error {
-	segments := x.v.segments
+	segments := x.v.Segments
 	if len(segments) == 0 {
 		return nil
 	}
-	x.first, x.end = segments[0].first, segments[0].first
+	x.first, x.end = segments[0].First, segments[0].First
 	for name := range x.bad { // one that is missing at the front is no front
-		if first, ok := numberIn(name, "", segmentSuffix); ok && first < x.first {
+		if first, ok := format.ParseSegmentName(name); ok && first < x.first {
 			return nil
 		}
 	}
 	for i, s := range segments {
-		if s.first != x.end {
-			x.say(fmt.Sprintf("it starts with index %d where %d was expected", s.first, x.end), s.name())
+		if s.First != x.end {
+			x.say(fmt.Sprintf("it starts with index %d where %d was expected", s.First, x.end), s.Path())
 			return nil
 		}
 		end, whole, err := x.whole(s, segments[i+1:])
@@ -132,61 +136,61 @@ func (x *loss) walk() error {
 }
 
 // whole reads a segment and tells where it ends, and whether nothing that was acknowledged is missing there.
-func (x *loss) whole(s *segment, behind []*segment) (end uint64, ok bool, err error) {
-	f, err := openSettled(x.fs, s.name())
+func (x *loss) whole(s *format.Segment, behind []*format.Segment) (end uint64, ok bool, err error) {
+	f, err := disk.OpenSettled(x.fs, s.Path())
 	if err != nil {
 		return 0, false, err
 	}
 	defer f.Close()
-	at, err := scanFile(f, s, func(f *frameAt) error { return checkSections(&f.Frame) })
+	at, err := s.Scan(s.Walk(f), format.CheckSections)
 	switch {
-	case errors.Is(err, ErrDamaged):
-		x.say(err.Error(), s.name())
+	case errors.Is(err, aof.ErrDamaged):
+		x.say(err.Error(), s.Path())
 		return 0, false, nil
 	case err != nil:
 		return 0, false, err
 	}
 	reason := "its frames end too early"
-	if at.reason != nil {
-		reason = at.reason.Error()
+	if at.Reason != nil {
+		reason = at.Reason.Error()
 	}
-	switch h, _, none := goodSidecar(x.fs, x.dir, s); {
+	switch h, _, none := format.SidecarOf(x.fs, x.dir, s); {
 	case none == nil:
-		ok = h.last < at.expect
-	case len(behind) > 0 && at.expect == behind[0].first:
+		ok = h.Last < at.Expect
+	case len(behind) > 0 && at.Expect == behind[0].First:
 		ok = true
 	default:
-		rest, err := searchRemains(f, &s.segmentHeader, at.pos, at.expect)
-		if errors.Is(err, ErrDamaged) {
-			x.say(err.Error(), s.name())
+		rest, err := s.SearchResidue(f, at.Pos, at.Expect)
+		if errors.Is(err, aof.ErrDamaged) {
+			x.say(err.Error(), s.Path())
 			return 0, false, nil
 		} else if err != nil {
 			return 0, false, err
 		}
-		ok = rest.to == 0 || len(behind) == 0 && rest.witness == 0
+		ok = rest.To == 0 || len(behind) == 0 && rest.Witness == 0
 	}
 	if !ok {
-		x.say(fmt.Sprintf("%s at byte %d, index %d", reason, at.pos, at.expect), s.name())
+		x.say(fmt.Sprintf("%s at byte %d, index %d", reason, at.Pos, at.Expect), s.Path())
 	}
-	return at.expect, ok, nil
+	return at.Expect, ok, nil
 }
 
 // measure finds what the log is known to have had.
 func (x *loss) measure() error {
-	for _, h := range x.v.orphans {
-		x.r.Index = max(x.r.Index, h.last)
+	for _, h := range x.v.Orphans {
+		x.r.Index = max(x.r.Index, h.Last)
 	}
-	for _, index := range x.v.checkpoints {
+	for _, index := range x.v.Checkpoints {
 		x.r.Index = max(x.r.Index, index)
 	}
-	for _, s := range append(slices.Clone(x.v.segments), x.v.spares...) {
-		if h, _, err := goodSidecar(x.fs, x.dir, s); err == nil {
-			x.r.Index = max(x.r.Index, h.last)
+	for _, s := range append(slices.Clone(x.v.Segments), x.v.Spares...) {
+		if h, _, err := format.SidecarOf(x.fs, x.dir, s); err == nil {
+			x.r.Index = max(x.r.Index, h.Last)
 		}
-		x.r.Index = max(x.r.Index, s.extent.last)
-		around, last, end := &sparing{FS: x.fs}, uint64(0), int64(0)
-		err := (&audit{fs: around, dir: x.dir}).sweep(s, func(f *frameAt, _ *sweeper) bool {
-			last, end = max(last, f.Index), f.end()
+		x.r.Index = max(x.r.Index, s.Extent.Last)
+		around, last, end := &disk.TolerantFS{FS: x.fs}, uint64(0), int64(0)
+		err := sweepFile(around, s, func(f *format.Frame, _ *format.Walker) bool {
+			last, end = max(last, f.Index), f.End()
 			x.r.Index = max(x.r.Index, f.Index, f.Durable)
 			if f.Index > x.r.Seen {
 				x.r.Seen, x.r.Term = f.Index, f.Term
@@ -196,8 +200,8 @@ func (x *loss) measure() error {
 		if err != nil {
 			return err
 		}
-		if around.behind(end) {
-			x.hidden = append(x.hidden, max(last+1, s.first))
+		if around.BadFrom(end) {
+			x.hidden = append(x.hidden, max(last+1, s.First))
 		}
 	}
 	return nil
@@ -210,20 +214,20 @@ func (x *loss) base() (bool, error) {
 		return false, nil
 	}
 	covered := x.first - 1
-	for _, s := range x.v.segments[:x.kept] {
-		covered = max(covered, s.extent.last)
+	for _, s := range x.v.Segments[:x.kept] {
+		covered = max(covered, s.Extent.Last)
 	}
 	if covered == 0 {
 		return true, nil
 	}
-	for _, index := range x.v.checkpoints {
+	for _, index := range x.v.Checkpoints {
 		if index <= covered || index >= x.end {
 			continue
 		}
-		switch err := verifyCheckpoint(x.fs, checkpointPath(x.dir, index), index); {
+		switch _, err := format.VerifyCheckpoint(x.fs, format.CheckpointPath(x.dir, index), index); {
 		case err == nil:
 			return true, nil
-		case !errors.Is(err, ErrDamaged):
+		case !errors.Is(err, aof.ErrDamaged):
 			return false, err
 		}
 	}
@@ -238,7 +242,7 @@ func (x *loss) blind() bool {
 		}
 	}
 	for name := range x.bad {
-		if first, ok := numberIn(name, "", segmentSuffix); !ok || first > x.r.Seen {
+		if first, ok := format.ParseSegmentName(name); !ok || first > x.r.Seen {
 			return true
 		}
 	}
@@ -248,28 +252,28 @@ func (x *loss) blind() bool {
 // list names the files that go, in the order in which they do.
 func (x *loss) list() error {
 	var front, back []string
-	for _, index := range slices.Backward(x.v.checkpoints) {
+	for _, index := range slices.Backward(x.v.Checkpoints) {
 		if index >= x.end {
-			front = append(front, filepath.Base(checkpointPath(x.dir, index)))
+			front = append(front, filepath.Base(format.CheckpointPath(x.dir, index)))
 		}
 	}
-	for _, h := range x.v.orphans {
-		front = append(front, sidecarPath("", h.first))
+	for _, h := range x.v.Orphans {
+		front = append(front, format.SidecarPath("", h.First))
 	}
 	spares, err := x.used()
 	if err != nil {
 		return err
 	}
-	for _, s := range x.v.segments[x.kept:] {
-		back = append(back, filepath.Base(s.name()))
+	for _, s := range x.v.Segments[x.kept:] {
+		back = append(back, filepath.Base(s.Path()))
 	}
-	for _, s := range x.v.superseded {
-		if s.first >= x.end { // what stands for it goes
-			back = append(back, filepath.Base(s.name()))
+	for _, s := range x.v.Superseded {
+		if s.First >= x.end { // what stands for it goes
+			back = append(back, filepath.Base(s.Path()))
 		}
 	}
 	for name := range x.bad {
-		if strings.HasSuffix(name, segmentSuffix) {
+		if strings.HasSuffix(name, format.SegmentSuffix) {
 			back = append(back, name)
 		} else {
 			spares = append(spares, name)
@@ -283,8 +287,8 @@ func (x *loss) list() error {
 		return err
 	}
 	for _, name := range back {
-		if first, ok := numberIn(name, "", segmentSuffix); ok {
-			if side := filepath.Base(sidecarPath(x.dir, first)); slices.Contains(names, side) {
+		if first, ok := format.ParseSegmentName(name); ok {
+			if side := filepath.Base(format.SidecarPath(x.dir, first)); slices.Contains(names, side) {
 				x.r.Files = append(x.r.Files, side)
 			}
 		}
@@ -295,29 +299,29 @@ func (x *loss) list() error {
 
 // used names the spares that are not empty.
 func (x *loss) used() (names []string, err error) {
-	for _, s := range x.v.spares {
-		f, err := openSettled(x.fs, s.name())
+	for _, s := range x.v.Spares {
+		f, err := disk.OpenSettled(x.fs, s.Path())
 		if err != nil {
 			return nil, err
 		}
-		rest, err := searchRemains(f, &s.segmentHeader, BlockBytes, 1)
-		unread := errors.Is(err, ErrDamaged)
+		rest, err := s.SearchResidue(f, aof.BlockBytes, 1)
+		unread := errors.Is(err, aof.ErrDamaged)
 		if unread {
 			err = nil
 		}
 		if err = errors.Join(err, f.Close()); err != nil {
 			return nil, err
 		}
-		if rest.to != 0 || unread {
-			names = append(names, filepath.Base(s.name()))
+		if rest.To != 0 || unread {
+			names = append(names, filepath.Base(s.Path()))
 		}
 	}
 	return names, nil
 }
 
-// Aside tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it: what is there may be the only
+// QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it: what is there may be the only
 // copy of something, so whoever has made sure that the others have it removes the files.
-func Aside(fsys FS, dir string) (files int, bytes int64, err error) {
+func QuarantineUsage(fsys aof.FS, dir string) (files int, bytes int64, err error) {
 	aside := filepath.Join(dir, quarantineName)
 	names, err := fsys.List(aside)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -336,8 +340,8 @@ func Aside(fsys FS, dir string) (files int, bytes int64, err error) {
 	return files, bytes, nil
 }
 
-func sizeOf(fsys FS, path string) (int64, error) {
-	f, err := fsys.Open(path, ReadOnly)
+func sizeOf(fsys aof.FS, path string) (int64, error) {
+	f, err := fsys.Open(path, aof.ReadOnly)
 	if err != nil {
 		return 0, err
 	}
@@ -349,7 +353,7 @@ func sizeOf(fsys FS, path string) (int64, error) {
 type directoryMaker interface{ MakeDir(path string) error }
 
 // Quarantine moves the files of a Loss aside. It can be interrupted; then DiagnoseLoss finds what is left to do.
-func Quarantine(fsys FS, dir string, r *Loss) error {
+func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	lock, err := fsys.Lock(dir)
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
@@ -360,7 +364,7 @@ func Quarantine(fsys FS, dir string, r *Loss) error {
 	return nil
 }
 
-func moveAside(fsys FS, dir string, files []string) error {
+func moveAside(fsys aof.FS, dir string, files []string) error {
 	aside := filepath.Join(dir, quarantineName)
 	if m, ok := fsys.(directoryMaker); ok {
 		if err := m.MakeDir(aside); err != nil {

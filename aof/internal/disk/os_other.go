@@ -1,6 +1,6 @@
 //go:build unix && !linux
 
-package aof
+package disk
 
 // Elsewhere a durable write is a write and a sync (on Darwin os.File.Sync is F_FULLFSYNC, which reaches the disk).
 

@@ -1,4 +1,4 @@
-package aof
+package repair
 
 import (
 	"crypto/rand"
@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -42,7 +45,7 @@ func (p part) covers(first, last uint64) bool {
 
 func (s *Salvage) parts() (all []part) {
 	for i, t := range s.chosen {
-		if i == 0 || t.src.seed != s.chosen[i-1].src.seed {
+		if i == 0 || t.src.Seed != s.chosen[i-1].src.Seed {
 			all = append(all, nil)
 		}
 		all[len(all)-1] = append(all[len(all)-1], t)
@@ -53,7 +56,7 @@ func (s *Salvage) parts() (all []part) {
 // replaced lists the directory's files that stand for indexes of p.
 func (s *Salvage) replaced(p part) []*source {
 	return slices.DeleteFunc(slices.Clone(s.sources), func(c *source) bool {
-		return !c.own || c.seed != p[0].src.seed && (c.first > p.last() || c.last() < p.first())
+		return !c.own || c.Seed != p[0].src.Seed && (c.first > p.last() || c.last() < p.first())
 	})
 }
 
@@ -68,8 +71,8 @@ func (s *Salvage) until(p part) uint64 {
 // exact tells whether p is a whole segment, and no hole follows it.
 func (s *Salvage) exact(p part) bool {
 	c := p[len(p)-1].src
-	return p[0].pos == BlockBytes && p.covers(p[0].src.first, s.until(p)) && s.replayable(c) &&
-		p.last() >= max(min(c.last(), s.End), c.extent.last) && !(c.guessed && p.last() < s.Checkpoint)
+	return p[0].pos == aof.BlockBytes && p.covers(p[0].src.first, s.until(p)) && s.replayable(c) &&
+		p.last() >= max(min(c.last(), s.End), c.Extent.Last) && !(c.guessed && p.last() < s.Checkpoint)
 }
 
 // Exact tells whether every segment can be made as it was, so that Rebuild needs no new state.
@@ -82,7 +85,7 @@ func (s *Salvage) Exact() bool {
 func (s *Salvage) Donated() (all []Mended) {
 	for _, t := range s.chosen {
 		if !t.src.own {
-			all = append(all, Mended{segmentPath("", t.src.first), t.first, t.last})
+			all = append(all, Mended{format.SegmentPath("", t.src.first), t.first, t.last})
 		}
 	}
 	return all
@@ -93,7 +96,7 @@ type Rebuilding struct {
 	NewState []byte                // the owner's state after End; needed unless the salvage is Exact
 	Another  bool                  // the result is another log, with an id of its own
 	Change   func(f *record.Frame) // as for NewCopier
-	Damaged  []*Damage             // what Check found: derived files that it names are not kept
+	Damaged  []*aof.Damage         // what Check found: derived files that it names are not kept
 }
 
 // mender writes the new files.
@@ -101,14 +104,14 @@ type mender struct {
 	*Salvage
 	Rebuilding
 	swap swap
-	log  logID
+	log  format.LogID
 	kept map[string]bool // names of files that stay
 }
 
 func (s *Salvage) newMender(r Rebuilding) *mender {
 	m := &mender{Salvage: s, Rebuilding: r, log: s.id, kept: make(map[string]bool)}
 	m.swap = swap{fs: s.o.FS, dir: s.o.Dir, Headers: make(map[string][]byte)}
-	if r.Another || m.log == (logID{}) {
+	if r.Another || m.log == (format.LogID{}) {
 		rand.Read(m.log[:])
 	}
 	return m
@@ -127,7 +130,7 @@ func (m *mender) rebuild() error {
 		case !m.exact(p):
 			err = m.rewrite(p, m.until(p))
 		case p.donated() || c.faulty || c.last() != p.last() || c.remains:
-			err = m.inPlace(p, c.size)
+			err = m.inPlace(p, c.Size)
 		default:
 			m.keep(c)
 		}
@@ -139,7 +142,7 @@ func (m *mender) rebuild() error {
 		return err
 	}
 	for _, d := range m.Damaged {
-		if filepath.Ext(d.File) == sidecarSuffix {
+		if filepath.Ext(d.File) == format.SidecarSuffix {
 			delete(m.kept, filepath.Base(d.File))
 		}
 	}
@@ -148,8 +151,8 @@ func (m *mender) rebuild() error {
 			return c.own && c.first == 0 && !c.faulty && !c.remains && filepath.Base(c.path) == name
 		})
 		switch ext := filepath.Ext(name); {
-		case m.kept[name] || !Owns(name):
-		case empty || ext == sidecarSuffix || ext == tmpSuffix:
+		case m.kept[name] || !aof.Owns(name):
+		case empty || ext == format.SidecarSuffix || ext == disk.TmpSuffix:
 			m.swap.Remove = append(m.swap.Remove, name)
 		default:
 			m.swap.Aside = append(m.swap.Aside, name)
@@ -161,15 +164,15 @@ func (m *mender) rebuild() error {
 // keep leaves a sound segment where it is. In another log only its header changes.
 func (m *mender) keep(c *source) {
 	name := filepath.Base(c.path)
-	m.kept[name], m.kept[sidecarPath("", c.first)] = true, !m.Another
+	m.kept[name], m.kept[format.SidecarPath("", c.first)] = true, !m.Another
 	if m.Another {
-		m.swap.Headers[name] = m.header(c.segmentHeader)
+		m.swap.Headers[name] = m.header(c.SegmentHeader)
 	}
 }
 
-func (m *mender) header(h segmentHeader) []byte {
-	h.log = m.log
-	return h.block()
+func (m *mender) header(h format.SegmentHeader) []byte {
+	h.Log = m.log
+	return h.Block()
 }
 
 // writeState makes the checkpoints. A new state is written twice, behind two empty frames in a segment of their own: a
@@ -181,21 +184,21 @@ func (m *mender) writeState() error {
 		}
 		return m.copyState()
 	}
-	h := segmentHeader{size: SegmentBytesMin, seed: randomSeed()}
+	h := format.SegmentHeader{Size: format.SegmentBytesMin, Seed: format.RandomSeed()}
 	f := record.Frame{Header: record.Header{Size: record.FrameHeaderBytes, Term: 1, Kind: record.KindBatch}}
 	var err error
 	if f.TimeMs, err = m.lastTime(); err != nil {
 		return err
 	}
 	return m.writeSegment(m.End+1, &h, func(out *zeroFiller) error {
-		for f.Index = m.End + 1; f.Index <= m.End+checkpointsKept; f.Index++ {
+		for f.Index = m.End + 1; f.Index <= m.End+format.CheckpointsKept; f.Index++ {
 			f.Staged, f.Durable = f.Index-1, f.Index-1
-			err := errors.Join(out.frame(f, out.at, h.seed, nil), m.checkpoint(f.Index, f.Index, m.NewState))
+			err := errors.Join(out.frame(f, out.at, h.Seed, nil), m.checkpoint(f.Index, f.Index, m.NewState))
 			if err != nil {
 				return err
 			}
 		}
-		return out.zeros(h.size)
+		return out.zeros(h.Size)
 	})
 }
 
@@ -208,17 +211,17 @@ func (m *mender) copyState() error {
 }
 
 func (m *mender) checkpoint(index, reach uint64, payload []byte) error {
-	header := encodeCheckpointHeader(index, reach, payload, m.log)
-	return writeParts(m.o.FS, m.swap.stage(checkpointPath("", index)), [][]byte{header, payload})
+	header := format.EncodeCheckpointHeader(index, reach, payload, m.log)
+	return disk.WriteSynced(m.o.FS, m.swap.stage(format.CheckpointPath("", index)), header, payload)
 }
 
 // writeSegment makes a file of what body writes, and of h as body leaves it.
-func (m *mender) writeSegment(first uint64, h *segmentHeader, body func(*zeroFiller) error) error {
-	f, err := m.o.FS.Open(m.swap.stage(segmentPath("", first)), Create)
+func (m *mender) writeSegment(first uint64, h *format.SegmentHeader, body func(*zeroFiller) error) error {
+	f, err := m.o.FS.Open(m.swap.stage(format.SegmentPath("", first)), aof.Create)
 	if err != nil {
 		return err
 	}
-	out := &zeroFiller{file: f, at: BlockBytes}
+	out := &zeroFiller{file: f, at: aof.BlockBytes}
 	if err = body(out); err == nil {
 		err = errors.Join(out.writeAt(m.header(*h), 0), f.Sync())
 	}
@@ -227,14 +230,14 @@ func (m *mender) writeSegment(first uint64, h *segmentHeader, body func(*zeroFil
 
 // inPlace writes the frames of p where they were, and zeros up to size.
 func (m *mender) inPlace(p part, size int64) error {
-	h := p[0].src.segmentHeader
+	h := p[0].src.SegmentHeader
 	return m.writeSegment(p[0].src.first, &h, func(out *zeroFiller) error {
 		for _, t := range p {
-			err := t.frames(m.o.FS, func(f *frameAt) error {
-				if f.pos < out.at {
-					return fmt.Errorf("%w: frame %d overlaps the one before it", ErrForeign, f.Index)
+			err := t.frames(m.o.FS, func(f *format.Frame) error {
+				if f.Pos < out.at {
+					return fmt.Errorf("%w: frame %d overlaps the one before it", aof.ErrForeign, f.Index)
 				}
-				return out.frame(f.Frame, f.pos, h.seed, m.Change)
+				return out.frame(f.Frame, f.Pos, h.Seed, m.Change)
 			})
 			if err != nil {
 				return err
@@ -246,21 +249,22 @@ func (m *mender) inPlace(p part, size int64) error {
 
 // rewrite makes p a rewritten segment that stands for the indexes up to last.
 func (m *mender) rewrite(p part, last uint64) error {
-	h := segmentHeader{seed: randomSeed(), createdMs: p[0].src.createdMs, extent: extent{p.first(), last, BlockBytes, 0}}
+	h := format.SegmentHeader{Seed: format.RandomSeed(), CreatedMs: p[0].src.CreatedMs}
+	h.Extent = format.Extent{First: p.first(), Last: last, End: aof.BlockBytes}
 	return m.writeSegment(p.first(), &h, func(out *zeroFiller) error {
 		for _, t := range p {
-			err := t.frames(m.o.FS, func(f *frameAt) error {
-				pos := h.extent.end
-				h.extent.end += f.end() - f.pos
-				h.extent.frames++
-				return out.frame(f.Frame, pos, h.seed, m.Change)
+			err := t.frames(m.o.FS, func(f *format.Frame) error {
+				pos := h.Extent.End
+				h.Extent.End += f.End() - f.Pos
+				h.Extent.Frames++
+				return out.frame(f.Frame, pos, h.Seed, m.Change)
 			})
 			if err != nil {
 				return err
 			}
 		}
-		h.size = blockUp(h.extent.end)
-		return out.zeros(h.size)
+		h.Size = disk.BlockUp(h.Extent.End)
+		return out.zeros(h.Size)
 	})
 }
 
@@ -292,7 +296,7 @@ func (m *mender) mend(parts []part) (err error) {
 	case !all.donated() && (!c.headless || c.guessed): // the copies have neither a frame nor the header for it
 		return nil
 	case len(parts) == 1 && m.alone(all):
-		size := c.size
+		size := c.Size
 		if hidesEnd {
 			size = all[len(all)-1].end // the file stays too short: zeros would say that nothing followed
 		}
@@ -314,7 +318,7 @@ func (m *mender) mend(parts []part) (err error) {
 func (s *Salvage) alone(p part) bool {
 	c := p[0].src
 	return !slices.ContainsFunc(s.chosen, func(t stretch) bool {
-		_, overlaps := t.within(c.first, max(c.extent.last, p.last()))
-		return overlaps && t.src.seed != c.seed
+		_, overlaps := t.within(c.first, max(c.Extent.Last, p.last()))
+		return overlaps && t.src.Seed != c.Seed
 	})
 }

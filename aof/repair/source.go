@@ -1,4 +1,4 @@
-package aof
+package repair
 
 import (
 	"encoding/binary"
@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -15,7 +18,7 @@ import (
 
 // source is a segment or spare of the damaged directory, or a copy from a backup.
 type source struct {
-	segmentHeader
+	format.SegmentHeader
 	path     string
 	own      bool
 	length   int64  // bytes that count
@@ -40,14 +43,14 @@ type stretch struct {
 // last is the highest index that the source is known to stand for.
 func (c *source) last() uint64 {
 	if n := len(c.stretches); n > 0 {
-		return max(c.extent.last, c.stretches[n-1].last)
+		return max(c.Extent.Last, c.stretches[n-1].last)
 	}
-	return max(c.extent.last, c.first)
+	return max(c.Extent.Last, c.first)
 }
 
 // openSource reads a file's header. A length of 0 is all of it. A file that is missing gives nil.
-func openSource(fsys FS, path string, first uint64, length int64) (*source, error) {
-	f, err := (&sparing{FS: fsys}).Open(path, ReadOnly)
+func openSource(fsys aof.FS, path string, first uint64, length int64) (*source, error) {
+	f, err := (&disk.TolerantFS{FS: fsys}).Open(path, aof.ReadOnly)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -62,23 +65,23 @@ func openSource(fsys FS, path string, first uint64, length int64) (*source, erro
 	if length > 0 {
 		c.length = min(c.length, length)
 	}
-	c.segmentHeader, err = headerOf(f, path)
-	if errors.Is(err, ErrDamaged) && !errors.Is(err, ErrVersion) {
-		c.segmentHeader, c.headless, err = segmentHeader{}, true, nil
+	c.SegmentHeader, err = format.ReadSegmentHeader(f, path)
+	if errors.Is(err, aof.ErrDamaged) && !errors.Is(err, aof.ErrVersion) {
+		c.SegmentHeader, c.headless, err = format.SegmentHeader{}, true, nil
 	}
 	return c, err
 }
 
-// read calls fn with a sweeper over the file. A block that cannot be read is zeros to it, and is noted in around.
-func (c *source) read(fsys FS, fn func(sweep *sweeper, around *sparing) error) error {
-	around := &sparing{FS: fsys}
-	f, err := around.Open(c.path, ReadOnly)
+// read calls fn with a walker over the file. A block that cannot be read is zeros to it, and is noted in around.
+func (c *source) read(fsys aof.FS, fn func(walker *format.Walker, around *disk.TolerantFS) error) error {
+	around := &disk.TolerantFS{FS: fsys}
+	f, err := around.Open(c.path, aof.ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	sweep := newSweeper(f, &segmentHeader{size: c.length, seed: c.seed})
-	if err := fn(&sweep, around); err != nil {
+	walker := format.NewWalker(f, c.length, c.Seed)
+	if err := fn(walker, around); err != nil {
 		return fmt.Errorf("%s: %w", c.path, err)
 	}
 	return nil
@@ -86,40 +89,40 @@ func (c *source) read(fsys FS, fn func(sweep *sweeper, around *sparing) error) e
 
 // findSeed looks for the seed of a file without a header: among those given, in what is left of the header, and by
 // computing it from the first frame.
-func (c *source) findSeed(fsys FS, seeds []uint64) error {
-	return c.read(fsys, func(sweep *sweeper, _ *sparing) error {
-		b, err := sweep.w.view(0, BlockBytes+record.FrameHeaderBytes)
-		if len(b) < BlockBytes+record.FrameHeaderBytes {
+func (c *source) findSeed(fsys aof.FS, seeds []uint64) error {
+	return c.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {
+		b, err := walker.View(0, aof.BlockBytes+record.FrameHeaderBytes)
+		if len(b) < aof.BlockBytes+record.FrameHeaderBytes {
 			return err
 		}
-		h, bad := record.ReadHeader(b[BlockBytes:])
+		h, bad := record.ReadHeader(b[aof.BlockBytes:])
 		fits := func(seed uint64, from int64) (ok bool, err error) {
-			sweep.seed, sweep.pos, sweep.budget = seed, from, searchSegments*c.length
-			if _, ok, err = sweep.next(); ok {
-				c.seed = seed
+			walker.Reset(from, seed)
+			if _, ok, err = walker.Sweep(); ok {
+				c.Seed = seed
 			}
 			return ok, err
 		}
 		for _, seed := range append(seeds, binary.LittleEndian.Uint64(b[24:])) {
-			if ok, err := fits(seed, BlockBytes); ok || err != nil {
+			if ok, err := fits(seed, aof.BlockBytes); ok || err != nil {
 				return err
 			}
 		}
-		if b, err = sweep.w.view(BlockBytes, int(h.Size)); err == nil && bad == nil {
-			_, err = fits(record.SeedOf(b), BlockBytes+int64(record.AlignedSize(len(b))))
+		if b, err = walker.View(aof.BlockBytes, int(h.Size)); err == nil && bad == nil {
+			_, err = fits(record.SeedOf(b), aof.BlockBytes+int64(record.AlignedSize(len(b))))
 		}
 		return err
 	})
 }
 
 // scan finds the stretches.
-func (c *source) scan(fsys FS) error {
-	return c.read(fsys, func(sweep *sweeper, around *sparing) error {
-		if c.rewritten() {
-			c.stretches = []stretch{{c, c.first, c.first - 1, BlockBytes, BlockBytes}}
+func (c *source) scan(fsys aof.FS) error {
+	return c.read(fsys, func(walker *format.Walker, around *disk.TolerantFS) error {
+		if c.Rewritten() {
+			c.stretches = []stretch{{c, c.first, c.first - 1, aof.BlockBytes, aof.BlockBytes}}
 		}
 		for {
-			f, ok, err := sweep.next()
+			f, ok, err := walker.Sweep()
 			if err != nil {
 				return err
 			}
@@ -130,27 +133,27 @@ func (c *source) scan(fsys FS) error {
 				c.note(&f)
 			}
 		}
-		short := c.length < c.size
-		c.faulty = c.headless || short || len(around.blocks) > 0
-		if c.rewritten() {
-			if t := &c.stretches[len(c.stretches)-1]; t.end == c.extent.end {
-				t.last = c.extent.last
+		short := c.length < c.Size
+		c.faulty = c.headless || short || len(around.BadBlocks) > 0
+		if c.Rewritten() {
+			if t := &c.stretches[len(c.stretches)-1]; t.end == c.Extent.End {
+				t.last = c.Extent.Last
 			}
-			c.acked = c.extent.last
+			c.acked = c.Extent.Last
 			return nil
 		}
-		_, to, err := nonZero(&sweep.w, sweep.pos)
-		next := blockUp(sweep.pos) + record.FrameHeaderBytes // zeros up to here show that no frame follows
+		_, to, err := walker.NonZero(walker.Pos)
+		next := disk.BlockUp(walker.Pos) + record.FrameHeaderBytes // zeros up to here show that no frame follows
 		c.remains = to != 0
 		c.hidden = c.remains && c.guessed || short && (c.remains || c.length < next)
-		for _, d := range around.blocks {
-			c.hidden = c.hidden || d.Pos+BlockBytes > sweep.pos && (c.remains || d.Pos < next)
+		for _, d := range around.BadBlocks {
+			c.hidden = c.hidden || d.Pos+aof.BlockBytes > walker.Pos && (c.remains || d.Pos < next)
 		}
 		return err
 	})
 }
 
-func (c *source) note(f *frameAt) {
+func (c *source) note(f *format.Frame) {
 	c.acked = max(c.acked, f.Durable)
 	if c.first == 0 {
 		c.first = f.Index
@@ -160,27 +163,27 @@ func (c *source) note(f *frameAt) {
 		if f.Index <= t.last {
 			return
 		}
-		if f.Index == t.last+1 || c.rewritten() && f.pos == t.end {
-			t.last, t.end = f.Index, f.end()
+		if f.Index == t.last+1 || c.Rewritten() && f.Pos == t.end {
+			t.last, t.end = f.Index, f.End()
 			return
 		}
 	}
-	c.stretches = append(c.stretches, stretch{c, f.Index, f.Index, f.pos, f.end()})
+	c.stretches = append(c.stretches, stretch{c, f.Index, f.Index, f.Pos, f.End()})
 }
 
 // frames visits the frames of a stretch.
-func (t stretch) frames(fsys FS, visit func(*frameAt) error) error {
-	return t.src.read(fsys, func(sweep *sweeper, _ *sparing) error {
-		sweep.pos = t.pos
-		for before := uint64(0); sweep.pos < t.end; {
-			f, ok, err := sweep.next()
-			follows := ok && (f.pos == sweep.gapAt || f.Index == before+1)
+func (t stretch) frames(fsys aof.FS, visit func(*format.Frame) error) error {
+	return t.src.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {
+		walker.Pos = t.pos
+		for before := uint64(0); walker.Pos < t.end; {
+			f, ok, err := walker.Sweep()
+			follows := ok && (f.Pos == walker.From || f.Index == before+1)
 			before = f.Index
 			switch {
 			case err != nil:
 				return err
 			case !follows:
-				return fmt.Errorf("the frame at byte %d could be read a moment ago, and now cannot", sweep.gapAt)
+				return fmt.Errorf("the frame at byte %d could be read a moment ago, and now cannot", walker.From)
 			case f.Index > t.last:
 				return nil
 			case f.Index >= t.first:

@@ -1,4 +1,4 @@
-package aof
+package repair
 
 import (
 	"bufio"
@@ -8,11 +8,14 @@ import (
 	"math"
 	"slices"
 
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
 // Dump shows what is in the files, for people and for scripts that grep: one line per segment, frame, section and record,
-// each field with its name before it. It goes through the same sweeper as Check, so that what lies behind damage is
+// each field with its name before it. It goes through the same walker as Check, so that what lies behind damage is
 // shown too, and says where it had to search.
 
 // DumpOptions choose what Dump prints.
@@ -25,11 +28,11 @@ type DumpOptions struct {
 
 // Dump prints the frames of the log in dir, one line each, also those behind damage. It changes nothing and takes no lock,
 // so on a log in use the newest frames may be missing.
-func Dump(w io.Writer, fsys FS, dir string, o DumpOptions) error {
+func Dump(w io.Writer, fsys aof.FS, dir string, o DumpOptions) error {
 	if fsys == nil {
-		fsys = OS()
+		fsys = aof.OS()
 	}
-	fsys = &sparing{FS: fsys}
+	fsys = &disk.TolerantFS{FS: fsys}
 	if o.To == 0 {
 		o.To = math.MaxUint64
 	}
@@ -37,13 +40,13 @@ func Dump(w io.Writer, fsys FS, dir string, o DumpOptions) error {
 		o.ValueMax = dumpValueBytes
 	}
 	d := &dumper{w: bufio.NewWriter(w), o: o}
-	v, err := take(fsys, dir, d.bad)
+	v, err := format.ReadInventory(fsys, dir, d.bad)
 	if err != nil {
 		return fmt.Errorf("aof: dump %s: %w", dir, err)
 	}
-	for _, s := range slices.Concat(v.segments, v.superseded, v.spares) {
+	for _, s := range slices.Concat(v.Segments, v.Superseded, v.Spares) {
 		if err := d.segment(fsys, s); err != nil {
-			return fmt.Errorf("aof: dump %s: %w", s.name(), err)
+			return fmt.Errorf("aof: dump %s: %w", s.Path(), err)
 		}
 	}
 	return d.w.Flush()
@@ -55,7 +58,7 @@ type dumper struct {
 }
 
 func (d *dumper) bad(err error) error {
-	var damage *Damage
+	var damage *aof.Damage
 	if !errors.As(err, &damage) {
 		return err
 	}
@@ -63,24 +66,24 @@ func (d *dumper) bad(err error) error {
 	return err
 }
 
-func (d *dumper) segment(fsys FS, s *segment) error {
-	f, err := fsys.Open(s.name(), ReadOnly)
+func (d *dumper) segment(fsys aof.FS, s *format.Segment) error {
+	f, err := fsys.Open(s.Path(), aof.ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	fmt.Fprintf(d.w, "segment %s size %d seed %016x sequence %d log %x\n", s.name(), s.size, s.seed, s.sequence, s.log)
-	if x := s.extent; s.rewritten() {
-		fmt.Fprintf(d.w, "  rewritten: stands for indexes %d to %d, holds %d frames up to byte %d\n", x.first, x.last, x.frames, x.end)
+	fmt.Fprintf(d.w, "segment %s size %d seed %016x sequence %d log %x\n", s.Path(), s.Size, s.Seed, s.Sequence, s.Log)
+	if x := s.Extent; s.Rewritten() {
+		fmt.Fprintf(d.w, "  rewritten: stands for indexes %d to %d, holds %d frames up to byte %d\n", x.First, x.Last, x.Frames, x.End)
 	}
-	sweep := newSweeper(f, &s.segmentHeader)
+	walker := s.Walk(f)
 	for {
-		f, ok, err := sweep.next()
+		f, ok, err := walker.Sweep()
 		if err != nil || !ok {
 			return err
 		}
-		if sweep.reason != nil && !errors.Is(sweep.reason, record.ErrEmpty) {
-			fmt.Fprintf(d.w, "  byte %d: %v\n", sweep.gapAt, sweep.reason)
+		if walker.Reason != nil && !errors.Is(walker.Reason, record.ErrEmpty) {
+			fmt.Fprintf(d.w, "  byte %d: %v\n", walker.From, walker.Reason)
 		}
 		if f.Index >= d.o.From && f.Index <= d.o.To {
 			d.frame(&f)
@@ -88,9 +91,9 @@ func (d *dumper) segment(fsys FS, s *segment) error {
 	}
 }
 
-func (d *dumper) frame(f *frameAt) {
+func (d *dumper) frame(f *format.Frame) {
 	fmt.Fprintf(d.w, "  byte %d index %d term %d time %d durable %d staged %d kind %d sections %d size %d\n",
-		f.pos, f.Index, f.Term, f.TimeMs, f.Durable, f.Staged, f.Kind, f.Sections, f.Size)
+		f.Pos, f.Index, f.Term, f.TimeMs, f.Durable, f.Staged, f.Kind, f.Sections, f.Size)
 	if !d.o.Sections && !d.o.Records {
 		return
 	}
@@ -119,3 +122,5 @@ func (d *dumper) records(sec *record.Section) {
 			n, rec.TimeMs, rec.Key, rec.Idem, len(rec.Headers), len(rec.Value), v)
 	}
 }
+
+const dumpValueBytes = 64 // shown of each value

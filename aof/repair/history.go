@@ -1,10 +1,13 @@
-package aof
+package repair
 
 import (
 	"cmp"
 	"hash/crc32"
 	"math"
 	"slices"
+
+	"ayder/aof"
+	"ayder/aof/internal/format"
 )
 
 // A directory that was set back to a snapshot goes on with the same log id, file names and seeds, so checksums cannot
@@ -24,7 +27,7 @@ type agreement struct {
 }
 
 // compareSources compares from the back, so that it mostly reads a single segment of each side.
-func compareSources(fsys FS, ours, theirs []*source) (a agreement, err error) {
+func compareSources(fsys aof.FS, ours, theirs []*source) (a agreement, err error) {
 	var pairs [][2]stretch
 	others := stretchesOf(theirs)
 	for _, t := range stretchesOf(ours) {
@@ -48,18 +51,18 @@ func stretchesOf(sources []*source) (all []stretch) {
 	return all
 }
 
-func (a *agreement) compare(fsys FS, t, u stretch) error {
-	of := func(f *frameAt) fingerprint {
-		if t.src.seed != u.src.seed {
+func (a *agreement) compare(fsys aof.FS, t, u stretch) error {
+	of := func(f *format.Frame) fingerprint {
+		if t.src.Seed != u.src.Seed {
 			return fingerprint{timeMs: f.TimeMs}
 		}
-		return fingerprint{f.TimeMs, crc32.Checksum(f.Payload, castagnoli)}
+		return fingerprint{f.TimeMs, crc32.ChecksumIEEE(f.Payload)}
 	}
 	known := make(map[uint64]fingerprint)
-	if err := u.frames(fsys, func(f *frameAt) error { known[f.Index] = of(f); return nil }); err != nil {
+	if err := u.frames(fsys, func(f *format.Frame) error { known[f.Index] = of(f); return nil }); err != nil {
 		return err
 	}
-	return t.frames(fsys, func(f *frameAt) error {
+	return t.frames(fsys, func(f *format.Frame) error {
 		if other, ok := known[f.Index]; ok && other == of(f) {
 			a.upTo = max(a.upTo, f.Index)
 		} else if ok {
@@ -92,23 +95,23 @@ func (s *Salvage) compare() error {
 			c.stretches[i].last = min(c.stretches[i].last, a.upTo)
 		}
 	}
-	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return !c.own && c.reach > a.upTo })
+	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return !c.own && c.Reach > a.upTo })
 	return err
 }
 
 // misfits tells whether frames that the directory lacks contradict its sidecars, or the places of its later frames.
 func (s *Salvage) misfits(t stretch, own []stretch) (bad bool, err error) {
-	other := func(seed uint64) bool { return seed != t.src.seed || t.src.rewritten() }
-	own = slices.DeleteFunc(own, func(u stretch) bool { return other(u.src.seed) })
-	seals := slices.DeleteFunc(slices.Clone(s.seals), func(h seal) bool { return other(h.seed) })
-	err = t.frames(s.o.FS, func(f *frameAt) error {
+	other := func(seed uint64) bool { return seed != t.src.Seed || t.src.Rewritten() }
+	own = slices.DeleteFunc(own, func(u stretch) bool { return other(u.src.Seed) })
+	seals := slices.DeleteFunc(slices.Clone(s.seals), func(h seal) bool { return other(h.Seed) })
+	err = t.frames(s.o.FS, func(f *format.Frame) error {
 		for _, h := range seals {
-			bad = bad || f.Index < h.first || f.Index > h.last || f.end() > h.end ||
-				f.Index == h.first && f.TimeMs != h.minTime || f.Index == h.last && f.TimeMs != h.maxTime
+			bad = bad || f.Index < h.First || f.Index > h.Last || f.End() > h.End ||
+				f.Index == h.First && f.TimeMs != h.MinTime || f.Index == h.Last && f.TimeMs != h.MaxTime
 		}
 		for _, u := range own {
-			bad = bad || f.Index < u.first && f.end() > u.pos ||
-				f.Index+1 == u.first && u.pos != f.end() && u.pos != blockUp(f.end())
+			bad = bad || f.Index < u.first && f.End() > u.pos ||
+				f.Index+1 == u.first && !f.Precedes(u.pos)
 		}
 		return nil
 	})
@@ -116,7 +119,7 @@ func (s *Salvage) misfits(t stretch, own []stretch) (bad bool, err error) {
 }
 
 // Diverge tells whether two copies of the segment that begins at first are of different histories.
-func Diverge(fsys FS, first uint64, a, b string) (bool, error) {
+func Diverge(fsys aof.FS, first uint64, a, b string) (bool, error) {
 	var both []*source
 	for _, path := range []string{a, b} {
 		c, err := openSource(fsys, path, first, 0)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -17,11 +18,11 @@ import (
 const inSecondFrame = aof.BlockBytes + 7500
 
 // donors copies the open log as a backup does.
-func (r *rig) donors() (all []aof.Donor) {
+func (r *rig) donors() (all []repair.Donor) {
 	listed, err := r.log.Contents(nil)
 	mustBe(r.t, err, nil)
 	for _, p := range listed.Pieces {
-		d := aof.Donor{Path: "/copies/" + p.Name + "@" + p.ID, Piece: p}
+		d := repair.Donor{Path: "/copies/" + p.Name + "@" + p.ID, Piece: p}
 		b, _ := r.fs.Get(filepath.Join(rigDir, p.Name))
 		r.fs.Put(d.Path, b)
 		all = append(all, d)
@@ -29,16 +30,16 @@ func (r *rig) donors() (all []aof.Donor) {
 	return all
 }
 
-func mustSalvage(t *testing.T, fsys aof.FS, donors []aof.Donor) *aof.Salvage {
+func mustSalvage(t *testing.T, fsys aof.FS, donors []repair.Donor) *repair.Salvage {
 	t.Helper()
-	s, err := aof.NewSalvage(aof.SalvageOptions{FS: fsys, Dir: rigDir, Donors: donors})
+	s, err := repair.NewSalvage(repair.SalvageOptions{FS: fsys, Dir: rigDir, Donors: donors})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func holesOf(s *aof.Salvage) (text string) {
+func holesOf(s *repair.Salvage) (text string) {
 	for _, h := range s.Holes() {
 		text += fmt.Sprintf("%d-%d ", h.First, h.Last)
 	}
@@ -52,7 +53,7 @@ func TestFramesOutliveTheirSegmentsHeader(t *testing.T) {
 	r.edit(r.path(".aof", 1), func(b []byte) { clear(b[:aof.BlockBytes]) })
 	s := mustSalvage(t, r.fs, nil)
 	mustEqual(t, holesOf(s), "of 22")
-	mustBe(t, s.Rebuild(aof.Rebuilding{}), nil)
+	mustBe(t, s.Rebuild(repair.Rebuilding{}), nil)
 	r.mustOpen()
 	mustEqual(t, r.log.LastIndex(), uint64(22))
 }
@@ -78,18 +79,18 @@ func TestASidecarProvesItsMissingSegment(t *testing.T) {
 	r.fs.Delete(r.path(".aof", 3))
 	_, err := aof.Open(r.o, nil)
 	mustBe(t, err, aof.ErrDamaged)
-	report, err := aof.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir)
 	mustEqual(t, err == nil && !report.OK(), true)
 	mustEqual(t, holesOf(mustSalvage(t, r.fs, nil)), "16-20 of 20")
 	loss := r.diagnosed(false)
 	mustEqual(t, loss.Index, uint64(20))
-	mustBe(t, aof.Quarantine(r.fs, rigDir, loss), nil)
+	mustBe(t, repair.Quarantine(r.fs, rigDir, loss), nil)
 	r.mustOpen()
 }
 
 // Whenever the power goes, the log is the damaged one or, after FinishRepair, the repaired one.
 func TestPowerCutDuringRebuild(t *testing.T) {
-	cut := aof.Rebuilding{NewState: []byte("state"), Another: true}
+	cut := repair.Rebuilding{NewState: []byte("state"), Another: true}
 	finished := 0
 	for step, done := 1, false; !done; step++ {
 		r := damageRig(t)
@@ -99,18 +100,18 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 		s := mustSalvage(t, disk, nil)
 		disk.left = step
 		done = s.Rebuild(cut) == nil
-		report, err := aof.Check(r.fs, rigDir)
+		report, err := repair.Check(r.fs, rigDir)
 		if errors.Is(err, aof.ErrRepairing) {
 			finished++
-			_, err = aof.FinishRepair(r.fs, rigDir)
+			_, err = repair.Finish(r.fs, rigDir)
 		} else if err == nil && !report.OK() {
 			s = mustSalvage(t, r.fs, nil)
 			mustEqual(t, holesOf(s), "7-7 of 22")
 			err = s.Rebuild(cut)
 		}
 		mustBe(t, err, nil)
-		report, err = aof.Audit(r.fs, rigDir, func(record.Frame) {})
-		if err != nil || !report.OK() || report.Messages != 21 || len(report.Checkpoints) != 2 || report.Aside != 1 {
+		report, err = repair.Audit(r.fs, rigDir, func(record.Frame) {})
+		if err != nil || !report.OK() || report.Messages != 21 || len(report.Checkpoints) != 2 || report.Quarantined != 1 {
 			t.Fatalf("step %d: %+v, %v", step, report, err)
 		}
 	}

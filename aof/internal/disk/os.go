@@ -1,6 +1,6 @@
 //go:build unix
 
-package aof
+package disk
 
 import (
 	"errors"
@@ -76,19 +76,6 @@ func (osFS) SyncDir(dir string) error {
 	return d.Sync()
 }
 
-// WriteSynced writes a small file that is no part of a log, and syncs it. Its directory is the caller's to sync.
-func WriteSynced(path string, b []byte) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
-}
-
 func (osFS) Open(path string, mode Mode) (File, error) {
 	switch mode {
 	case Create:
@@ -150,3 +137,6 @@ func (f *osFile) Map() ([]byte, error) {
 
 // Unmap gives back what Map returned.
 func (f *osFile) Unmap(b []byte) error { return unix.Munmap(b) }
+
+// Descriptor is the descriptor of a file that OS has opened.
+func Descriptor(f File) int { return int(f.(*osFile).Fd()) }

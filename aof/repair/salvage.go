@@ -1,8 +1,7 @@
-package aof
+package repair
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,9 @@ import (
 	"slices"
 	"sort"
 
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -21,12 +23,12 @@ import (
 // Donor is a copy of a file of the log.
 type Donor struct {
 	Path string
-	Piece
+	aof.Piece
 }
 
 // SalvageOptions say where to look.
 type SalvageOptions struct {
-	FS     FS
+	FS     aof.FS
 	Dir    string  // locked by the caller; empty: there are only donors
 	Donors []Donor // the better ones first
 	End    uint64  // the last index, where that is known; what is behind it is left out
@@ -42,7 +44,7 @@ type Salvage struct {
 	Diverged   bool   // the donors went another way from some index on, and are not used from there
 
 	o         SalvageOptions
-	id        logID
+	id        format.LogID
 	names     []string // in Dir
 	sources   []*source
 	seals     []seal
@@ -53,16 +55,15 @@ type Salvage struct {
 
 // seal is a sound sidecar of the directory. It tells what its segment held, also if that is gone.
 type seal struct {
-	sidecarHeader
-	runs []run
+	format.SidecarHeader
+	runs []format.Run
 }
 
 // savedState is a sound checkpoint.
 type savedState struct {
-	path         string
-	own          bool
-	index, reach uint64
-	log          logID
+	format.CheckpointInfo
+	path string
+	own  bool
 }
 
 // Hole is indexes whose frames cannot be replayed.
@@ -93,7 +94,7 @@ func (s *Salvage) list() (err error) {
 	}
 	slices.Sort(s.names)
 	for _, name := range s.names {
-		if err := s.add(Donor{filepath.Join(s.o.Dir, name), Piece{Name: name}}, true); err != nil {
+		if err := s.add(Donor{filepath.Join(s.o.Dir, name), aof.Piece{Name: name}}, true); err != nil {
 			return err
 		}
 	}
@@ -106,22 +107,22 @@ func (s *Salvage) list() (err error) {
 }
 
 func (s *Salvage) add(d Donor, own bool) error {
-	if index, ok := numberIn(d.Name, checkpointPrefix, checkpointSuffix); ok {
+	if index, ok := format.ParseCheckpointName(d.Name); ok {
 		return s.addState(d, index, own)
 	}
-	if _, ok := numberIn(d.Name, "", sidecarSuffix); ok {
-		h, runs, err := readHead(&sparing{FS: s.o.FS}, d.Path)
+	if _, ok := format.ParseSidecarName(d.Name); ok {
+		h, runs, err := format.ReadSidecarHead(&disk.TolerantFS{FS: s.o.FS}, d.Path)
 		if err == nil {
 			s.seals = append(s.seals, seal{h, runs})
 		}
 		return nil
 	}
-	first, named := numberIn(d.Name, "", segmentSuffix)
-	if _, spare := numberIn(d.Name, sparePrefix, readySuffix); !named && !spare {
+	first, named := format.ParseSegmentName(d.Name)
+	if _, spare := format.ParseSpareName(d.Name); !named && !spare {
 		return nil
 	}
 	if own {
-		if err := settle(s.o.FS, d.Path); err != nil {
+		if err := disk.Settle(s.o.FS, d.Path); err != nil {
 			return err
 		}
 	}
@@ -134,42 +135,42 @@ func (s *Salvage) add(d Donor, own bool) error {
 }
 
 func (s *Salvage) addState(d Donor, index uint64, own bool) error {
-	header, err := scanCheckpoint(s.o.FS, d.Path)
-	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrVersion) || errors.Is(err, fs.ErrNotExist) {
+	info, err := format.VerifyCheckpoint(s.o.FS, d.Path, index)
+	if errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrVersion) || errors.Is(err, fs.ErrNotExist) {
 		return nil // no checksum covers the version, so a wrong one may be damage
 	}
-	if le := binary.LittleEndian; err == nil && le.Uint64(header[16:]) == index {
-		reach := cmp.Or(d.Reach, le.Uint64(header[56:]), index)
-		s.states = append(s.states, savedState{d.Path, own, index, reach, logID(header[40:56])})
+	if err == nil {
+		info.Reach = cmp.Or(d.Reach, info.Reach, index)
+		s.states = append(s.states, savedState{info, d.Path, own})
 	}
 	return err
 }
 
 // identify takes the log id that most files of the directory have, and forgets the files that have another.
 func (s *Salvage) identify() error {
-	votes, donors := make(map[logID]int), logID{}
-	vote := func(id logID, own bool) {
-		if !own || id == (logID{}) {
+	votes, donors := make(map[format.LogID]int), format.LogID{}
+	vote := func(id format.LogID, own bool) {
+		if !own || id == (format.LogID{}) {
 			donors = cmp.Or(donors, id)
 		} else if votes[id]++; votes[id] >= votes[s.id] {
 			s.id = id
 		}
 	}
 	for _, c := range s.sources {
-		vote(c.log, c.own)
+		vote(c.Log, c.own)
 	}
 	for _, c := range s.states {
-		vote(c.log, c.own)
+		vote(c.Log, c.own)
 	}
 	for _, h := range s.seals {
-		vote(h.log, true)
+		vote(h.Log, true)
 	}
-	if s.id = cmp.Or(s.id, donors); donors != (logID{}) && donors != s.id {
-		return fmt.Errorf("%w: the backup is of log %x, the directory has log %x", ErrForeign, donors, s.id)
+	if s.id = cmp.Or(s.id, donors); donors != (format.LogID{}) && donors != s.id {
+		return fmt.Errorf("%w: the backup is of log %x, the directory has log %x", aof.ErrForeign, donors, s.id)
 	}
-	s.sources = slices.DeleteFunc(s.sources, func(c *source) bool { return !c.headless && c.log != s.id })
-	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return c.log != s.id })
-	s.seals = slices.DeleteFunc(s.seals, func(c seal) bool { return c.log != s.id })
+	s.sources = slices.DeleteFunc(s.sources, func(c *source) bool { return !c.headless && c.Log != s.id })
+	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return c.Log != s.id })
+	s.seals = slices.DeleteFunc(s.seals, func(c seal) bool { return c.Log != s.id })
 	return nil
 }
 
@@ -191,19 +192,19 @@ func (s *Salvage) guessHeader(c *source) error {
 	var seeds []uint64
 	for _, o := range s.sources {
 		if !o.headless && o.first == c.first {
-			seeds = append(seeds, o.seed)
+			seeds = append(seeds, o.Seed)
 		}
 	}
 	for _, h := range s.seals {
-		if h.first == c.first {
-			seeds = append(seeds, h.seed)
+		if h.First == c.first {
+			seeds = append(seeds, h.Seed)
 		}
 	}
-	c.seed, c.log, c.size, c.guessed = randomSeed(), s.id, max(blockUp(c.length), SegmentBytesMin), true
+	c.Seed, c.Log, c.Size, c.guessed = format.RandomSeed(), s.id, max(disk.BlockUp(c.length), format.SegmentBytesMin), true
 	err := c.findSeed(s.o.FS, seeds)
 	for _, o := range s.sources {
-		if !o.headless && o.seed == c.seed {
-			c.segmentHeader, c.guessed = o.segmentHeader, false
+		if !o.headless && o.Seed == c.Seed {
+			c.SegmentHeader, c.guessed = o.SegmentHeader, false
 		}
 	}
 	return err
@@ -211,18 +212,18 @@ func (s *Salvage) guessHeader(c *source) error {
 
 func (s *Salvage) loadState() (err error) {
 	for _, c := range s.states {
-		if c.index > s.Checkpoint && c.reach <= cmp.Or(s.o.End, math.MaxUint64) {
-			s.Checkpoint, s.Reach, s.stateFrom = c.index, c.reach, c
+		if c.Index > s.Checkpoint && c.Reach <= cmp.Or(s.o.End, math.MaxUint64) {
+			s.Checkpoint, s.Reach, s.stateFrom = c.Index, c.Reach, c
 		}
 	}
 	if s.Checkpoint > 0 {
-		s.State, err = readCheckpoint(s.o.FS, s.stateFrom.path, s.Checkpoint)
+		s.State, err = format.ReadCheckpoint(s.o.FS, s.stateFrom.path, s.Checkpoint)
 	}
 	return err
 }
 
 // replayable tells whether a source has all that the checkpoint needs of it. A rewritten one has no commands.
-func (s *Salvage) replayable(c *source) bool { return c.extent.last <= s.Checkpoint }
+func (s *Salvage) replayable(c *source) bool { return c.Extent.Last <= s.Checkpoint }
 
 // choose gives every index to the first source that has it, and to one that cannot be replayed only as a last resort.
 func (s *Salvage) choose() {
@@ -264,7 +265,7 @@ func (s *Salvage) findEnd() {
 		}
 	}
 	for _, h := range s.seals {
-		s.End = max(s.End, h.last)
+		s.End = max(s.End, h.Last)
 	}
 	for i, t := range s.chosen {
 		if t.first > s.End+1 {
@@ -293,7 +294,7 @@ func (s *Salvage) blind() bool {
 	if tail == nil {
 		return s.End > 0
 	}
-	if slices.ContainsFunc(s.seals, func(h seal) bool { return h.seed == tail.seed && h.last < s.End }) {
+	if slices.ContainsFunc(s.seals, func(h seal) bool { return h.Seed == tail.Seed && h.Last < s.End }) {
 		return true
 	}
 	return tail.hidden || !tail.remains && (tail.last() < s.End || len(tail.stretches) == 0)
@@ -302,7 +303,7 @@ func (s *Salvage) blind() bool {
 // Frames visits the frames that were chosen, in order.
 func (s *Salvage) Frames(visit func(record.Frame) error) error {
 	for _, t := range s.chosen {
-		if err := t.frames(s.o.FS, func(f *frameAt) error { return visit(f.Frame) }); err != nil {
+		if err := t.frames(s.o.FS, func(f *format.Frame) error { return visit(f.Frame) }); err != nil {
 			return err
 		}
 	}
@@ -312,7 +313,7 @@ func (s *Salvage) Frames(visit func(record.Frame) error) error {
 // lastTime is the time of the last frame, 0 if there is none.
 func (s *Salvage) lastTime() (ms uint64, err error) {
 	for i := len(s.chosen) - 1; i >= 0 && ms == 0 && err == nil; i-- {
-		err = s.chosen[i].frames(s.o.FS, func(f *frameAt) error { ms = f.TimeMs; return nil })
+		err = s.chosen[i].frames(s.o.FS, func(f *format.Frame) error { ms = f.TimeMs; return nil })
 	}
 	return ms, err
 }
@@ -326,7 +327,7 @@ func (s *Salvage) Holes() (holes []Hole) {
 		}
 		if h := (Hole{First: before.last + 1, Last: t.first - 1}); h.First <= h.Last {
 			h.BytesMax, h.Ends = (h.Last-h.First+1)*record.FrameBytesMax, s.endsAfter(h)
-			if before.src != nil && before.src.seed == t.src.seed {
+			if before.src != nil && before.src.Seed == t.src.Seed {
 				h.BytesMax = uint64(t.pos - before.end)
 			}
 			holes = append(holes, h)
@@ -339,14 +340,14 @@ func (s *Salvage) Holes() (holes []Hole) {
 func (s *Salvage) endsAfter(hole Hole) map[record.Stream]uint64 {
 	ends := make(map[record.Stream]uint64)
 	for _, h := range s.seals {
-		rewritten := func(c *source) bool { return c.seed == h.seed && c.rewritten() }
-		if h.first > hole.First || h.last < hole.First || slices.ContainsFunc(s.sources, rewritten) {
+		rewritten := func(c *source) bool { return c.Seed == h.Seed && c.Rewritten() }
+		if h.First > hole.First || h.Last < hole.First || slices.ContainsFunc(s.sources, rewritten) {
 			continue
 		}
 		for i := range h.runs {
-			ends[h.runs[i].stream] = h.runs[i].next
+			ends[h.runs[i].Stream] = h.runs[i].Next
 		}
-		if hole.First = h.last + 1; hole.First > hole.Last {
+		if hole.First = h.Last + 1; hole.First > hole.Last {
 			return ends
 		}
 	}
@@ -358,7 +359,7 @@ func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
 	for _, p := range s.parts() {
 		keep := p.last() >= s.Checkpoint || len(s.replaced(p)) > 0
 		for i := 0; i < len(p) && !keep; i++ {
-			err := p[i].frames(s.o.FS, func(f *frameAt) error {
+			err := p[i].frames(s.o.FS, func(f *format.Frame) error {
 				it := f.Iter()
 				for sec, ok := it.Next(); ok && !keep; sec, ok = it.Next() {
 					keep = sec.Type == record.SectionRecords && wanted(&sec)
@@ -375,4 +376,41 @@ func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
 		s.chosen = s.chosen[len(p):]
 	}
 	return nil
+}
+
+// Contents lists what is left of a log that does not open, for a backup. The salvage has no donors.
+func (s *Salvage) Contents() (*aof.Contents, error) {
+	timeMs, err := s.lastTime()
+	c := &aof.Contents{Log: fmt.Sprintf("%x", s.id), Index: s.End, TimeMs: timeMs, WholeFrom: s.End, Incomplete: true}
+	if from := &s.stateFrom; s.Checkpoint > 0 {
+		c.Pieces = append(c.Pieces, aof.Piece{
+			Name: format.CheckpointPath("", from.Index), ID: from.ID, Size: from.FileBytes(),
+			First: from.Index, Last: from.Index, Reach: from.Reach,
+		})
+	}
+	for _, p := range s.parts() {
+		src := p[0].src
+		c.Pieces = append(c.Pieces, aof.Piece{
+			Name: format.SegmentPath("", src.first), ID: format.SeedID(src.Seed), Size: p[len(p)-1].end,
+			First: src.first, Last: p.last(), Rewritten: src.Rewritten(),
+		})
+	}
+	return c, err
+}
+
+// ReadPiece reads bytes of a piece that Contents has listed.
+func (s *Salvage) ReadPiece(id string, p []byte, off int64) (int, error) {
+	path := s.stateFrom.path
+	if i := slices.IndexFunc(s.chosen, func(t stretch) bool { return format.SeedID(t.src.Seed) == id }); i >= 0 {
+		c := s.chosen[i].src
+		if path = c.path; off < aof.BlockBytes {
+			return copy(p, c.Block()[off:]), nil
+		}
+	}
+	f, err := s.o.FS.Open(path, aof.ReadOnly)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return disk.ReadTolerantly(f, p, off)
 }

@@ -1,12 +1,14 @@
-package aof
+package repair
 
 import (
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
 
@@ -19,16 +21,16 @@ import (
 
 // Copier writes the files of a new log.
 type Copier struct {
-	fs     FS
+	fs     aof.FS
 	dir    string
-	id     logID
+	id     format.LogID
 	change func(f *record.Frame)
 }
 
 // NewCopier begins a log in dir, which has none. change, if not nil, may change the header and bytes of every frame but neither its size, index nor time.
-func NewCopier(fsys FS, dir string, change func(f *record.Frame)) *Copier {
+func NewCopier(fsys aof.FS, dir string, change func(f *record.Frame)) *Copier {
 	if fsys == nil {
-		fsys = OS()
+		fsys = aof.OS()
 	}
 	c := &Copier{fs: fsys, dir: dir, change: change}
 	rand.Read(c.id[:])
@@ -38,23 +40,23 @@ func NewCopier(fsys FS, dir string, change func(f *record.Frame)) *Copier {
 // Segment copies the first size bytes of a segment's copy at from, up to the frame with index upTo, and syncs. last is the index of the last frame;
 // what is missing or damaged before upTo is an error.
 func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err error) {
-	in, err := c.fs.Open(from, ReadOnly)
+	in, err := c.fs.Open(from, aof.ReadOnly)
 	if err != nil {
 		return 0, err
 	}
-	h, err := headerOf(in, from)
+	h, err := format.ReadSegmentHeader(in, from)
 	if err = errors.Join(err, in.Close()); err != nil {
 		return 0, err
 	}
-	first := h.extent.first
-	if !h.rewritten() {
+	first := h.Extent.First
+	if !h.Rewritten() {
 		if first, err = firstIndexOf(c.fs, from, size); err != nil {
 			return 0, err
 		}
 	}
-	h.log, h.seed = c.id, randomSeed()
-	out := &zeroFiller{at: BlockBytes}
-	if out.file, err = c.fs.Open(segmentPath(c.dir, first), Create); err != nil {
+	h.Log, h.Seed = c.id, format.RandomSeed()
+	out := &zeroFiller{at: aof.BlockBytes}
+	if out.file, err = c.fs.Open(format.SegmentPath(c.dir, first), aof.Create); err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, out.file.Close()) }()
@@ -62,19 +64,17 @@ func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err
 	if err != nil {
 		return 0, err
 	}
-	if err := out.zeros(h.size); err != nil {
+	if err := out.zeros(h.Size); err != nil {
 		return 0, err
 	}
-	head := make([]byte, BlockBytes)
-	h.put(head)
-	if err := out.writeAt(head, 0); err != nil {
+	if err := out.writeAt(h.Block(), 0); err != nil {
 		return 0, err
 	}
 	return info.Last, out.file.Sync()
 }
 
 // frames copies the frames.
-func (c *Copier) frames(out *zeroFiller, h *segmentHeader, from string, size int64, upTo uint64) (PieceInfo, error) {
+func (c *Copier) frames(out *zeroFiller, h *format.SegmentHeader, from string, size int64, upTo uint64) (PieceInfo, error) {
 	var failed error
 	info, err := ScanPiece(c.fs, from, size, func(f *record.Frame, pos int64) bool {
 		if f.Index > upTo {
@@ -84,44 +84,49 @@ func (c *Copier) frames(out *zeroFiller, h *segmentHeader, from string, size int
 			return false
 		}
 		f.Staged, f.Durable = f.Index-1, f.Index-1
-		failed = out.frame(*f, pos, h.seed, c.change)
+		failed = out.frame(*f, pos, h.Seed, c.change)
 		return failed == nil && f.Index < upTo
 	})
 	switch {
 	case errors.Join(err, failed) != nil:
 		return info, errors.Join(err, failed)
-	case info.Last < upTo && (info.End != size || info.Frames == 0 && !h.rewritten()):
-		return info, &Damage{File: from, Pos: info.End, Index: info.Last + 1, Reason: fmt.Sprint(info.Reason)}
-	case h.rewritten() && info.Last > upTo:
+	case info.Last < upTo && (info.End != size || info.Frames == 0 && !h.Rewritten()):
+		return info, &aof.Damage{File: from, Pos: info.End, Index: info.Last + 1, Reason: fmt.Sprint(info.Reason)}
+	case h.Rewritten() && info.Last > upTo:
 		return info, fmt.Errorf("aof: %s was rewritten and cannot be cut at index %d", from, upTo)
 	}
 	return info, nil
 }
 
-// Checkpoint writes a checkpoint of the new log.
-func (c *Copier) Checkpoint(index uint64, payload []byte) error {
-	return writeFile(c.fs, c.dir, checkpointPath(c.dir, index), encodeCheckpointHeader(index, index, payload, c.id), payload)
+// Checkpoint verifies and copies the checkpoint at index.
+func (c *Copier) Checkpoint(from string, index uint64) error {
+	payload, err := format.ReadCheckpoint(c.fs, from, index)
+	if err != nil {
+		return fmt.Errorf("%s: %w", from, err)
+	}
+	header := format.EncodeCheckpointHeader(index, index, payload, c.id)
+	return disk.WriteAtomically(c.fs, c.dir, format.CheckpointPath(c.dir, index), header, payload)
 }
 
 // firstIndexOf is the index of the first frame in a copy.
-func firstIndexOf(fsys FS, path string, size int64) (index uint64, err error) {
+func firstIndexOf(fsys aof.FS, path string, size int64) (index uint64, err error) {
 	i, err := ScanPiece(fsys, path, size, func(*record.Frame, int64) bool { return false })
 	if err == nil && i.Frames == 0 {
-		err = &Damage{File: path, Pos: BlockBytes, Reason: fmt.Sprintf("no frame: %v", i.Reason)}
+		err = &aof.Damage{File: path, Pos: aof.BlockBytes, Reason: fmt.Sprintf("no frame: %v", i.Reason)}
 	}
 	return i.First, err
 }
 
 // zeroFiller writes a file from front to back, with zeros where nothing else is written.
 type zeroFiller struct {
-	file File
+	file aof.File
 	at   int64
 	buf  []byte
 }
 
 // frame writes a frame at pos, sealed with seed. change may be nil.
 func (z *zeroFiller) frame(f record.Frame, pos int64, seed uint64, change func(*record.Frame)) error {
-	z.buf = append(append(z.buf[:0], zeroBlock[:record.FrameHeaderBytes]...), f.Payload...)
+	z.buf = append(append(z.buf[:0], disk.ZeroBlock[:record.FrameHeaderBytes]...), f.Payload...)
 	if f.Payload = z.buf[record.FrameHeaderBytes:]; change != nil {
 		change(&f)
 	}
@@ -134,7 +139,7 @@ func (z *zeroFiller) frame(f record.Frame, pos int64, seed uint64, change func(*
 
 func (z *zeroFiller) zeros(to int64) error {
 	for z.at < to {
-		if err := z.write(zeroBlock[:min(to-z.at, BlockBytes)]); err != nil {
+		if err := z.write(disk.ZeroBlock[:min(to-z.at, aof.BlockBytes)]); err != nil {
 			return err
 		}
 	}
@@ -155,32 +160,4 @@ func (z *zeroFiller) writeAt(p []byte, at int64) error {
 		return io.ErrShortWrite
 	}
 	return nil
-}
-
-// OpenQuiet is Open for a tool that only looks: without goroutines that prepare for writing. Segments of o's size need not be wanted: it
-// takes that of the newest one in the directory.
-func OpenQuiet(o Options, apply func(record.Frame) error) (*Log, error) {
-	o = o.withDefaults()
-	names, err := o.FS.List(o.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("aof: %w", err)
-	}
-	newest := uint64(0)
-	for _, name := range names {
-		first, ok := numberIn(name, "", segmentSuffix)
-		if !ok || first < newest {
-			continue
-		}
-		f, err := o.FS.Open(filepath.Join(o.Dir, name), ReadOnly)
-		if err != nil {
-			return nil, fmt.Errorf("aof: %w", err)
-		}
-		h, err := headerOf(f, name)
-		if closed := f.Close(); err == nil && closed == nil && !h.rewritten() {
-			newest, o.SegmentBytes = first, h.size
-		}
-	}
-	o.FrameBytesMax = min(o.FrameBytesMax, int(o.SegmentBytes-BlockBytes))
-	o.manual = true
-	return Open(o, apply)
 }

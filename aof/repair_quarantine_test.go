@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/internal/record"
 )
 
@@ -27,10 +28,10 @@ func damageRig(t *testing.T) *rig {
 func flip(at int) func(b []byte) { return func(b []byte) { b[at] ^= 0x10 } }
 
 // diagnosed is what a log that does not open has lost.
-func (r *rig) diagnosed(everything bool) *aof.Loss {
+func (r *rig) diagnosed(everything bool) *repair.Loss {
 	r.t.Helper()
 	before := contents(r)
-	loss, err := aof.DiagnoseLoss(r.fs, rigDir, everything)
+	loss, err := repair.DiagnoseLoss(r.fs, rigDir, everything)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -44,63 +45,63 @@ func TestQuarantine(t *testing.T) {
 		name   string
 		mark   uint64 // checkpoint
 		damage func(r *rig)
-		want   aof.Loss // From, Index, Seen, Term, Blind
-		last   uint64   // of the log that is left
+		want   repair.Loss // From, Index, Seen, Term, Blind
+		last   uint64      // of the log that is left
 		reason string
 	}{
 		{
 			"a frame of a sealed segment", 22, func(r *rig) { r.edit(r.path(".aof", 2), flip(frame)) },
-			aof.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
 			10, "checksum",
 		},
 		{
 			"two segments", 0, func(r *rig) { r.edit(r.path(".aof", 1), flip(frame)); r.edit(r.path(".aof", 3), flip(frame)) },
-			aof.Loss{From: 6, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 6, Index: 22, Seen: 22, Term: 1},
 			5, "checksum",
 		},
 		{
 			"the first frame of all", 22, func(r *rig) { r.edit(r.path(".aof", 0), flip(aof.BlockBytes+100)) },
-			aof.Loss{From: 1, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 1, Index: 22, Seen: 22, Term: 1},
 			0, "checksum",
 		},
 		{
 			"the last segment, and frames behind it", 0, func(r *rig) { r.edit(r.path(".aof", 4), flip(aof.BlockBytes+100)) },
-			aof.Loss{From: 21, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 21, Index: 22, Seen: 22, Term: 1},
 			20, "checksum",
 		},
 		{
 			"the last frame, which a checkpoint knows", 22, func(r *rig) { r.edit(r.path(".aof", 4), flip(aof.BlockBytes+5000+100)) },
-			aof.Loss{From: 22, Index: 22, Seen: 21, Term: 1},
+			repair.Loss{From: 22, Index: 22, Seen: 21, Term: 1},
 			21, "",
 		},
 		{
 			"a header", 22, func(r *rig) { r.edit(r.path(".aof", 2), flip(30)) },
-			aof.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
 			10, "header",
 		},
 		{
 			"the first header", 22, func(r *rig) { r.edit(r.path(".aof", 0), flip(30)) },
-			aof.Loss{From: 1, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 1, Index: 22, Seen: 22, Term: 1},
 			0, "header",
 		},
 		{
 			"the last header", 0, func(r *rig) { r.edit(r.path(".aof", 4), flip(30)) },
-			aof.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true},
+			repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true},
 			20, "header",
 		},
 		{
 			"the last header, and a checkpoint", 22, func(r *rig) { r.edit(r.path(".aof", 4), flip(30)) },
-			aof.Loss{From: 21, Index: 22, Seen: 20, Term: 1, Blind: true},
+			repair.Loss{From: 21, Index: 22, Seen: 20, Term: 1, Blind: true},
 			20, "header",
 		},
 		{
 			"a segment is gone", 0, func(r *rig) { r.fs.Delete(r.path(".aof", 2)) },
-			aof.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
+			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
 			10, "index 16 where 11",
 		},
 		{
 			"the newest segment is gone", 22, func(r *rig) { r.fs.Delete(r.path(".aof", 4)) },
-			aof.Loss{From: 21, Index: 22, Seen: 20, Term: 1},
+			repair.Loss{From: 21, Index: 22, Seen: 20, Term: 1},
 			20, "",
 		},
 		{
@@ -111,7 +112,7 @@ func TestQuarantine(t *testing.T) {
 					}
 				}
 			},
-			aof.Loss{From: 1, Index: 22},
+			repair.Loss{From: 1, Index: 22},
 			0, "",
 		},
 	} {
@@ -133,7 +134,7 @@ func TestQuarantine(t *testing.T) {
 			got := *loss
 			got.Files, got.Reason = nil, ""
 			mustEqual(t, fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", c.want))
-			if err := aof.Quarantine(r.fs, rigDir, loss); err != nil {
+			if err := repair.Quarantine(r.fs, rigDir, loss); err != nil {
 				t.Fatal(err)
 			}
 			mustEqual(t, files(r), before)
@@ -179,7 +180,7 @@ func TestQuarantineOfALogWithoutItsFront(t *testing.T) {
 		loss := r.diagnosed(false)
 		mustEqual(t, loss.Index, 22)
 		mustEqual(t, loss.From, c.last+1)
-		if err := aof.Quarantine(r.fs, rigDir, loss); err != nil {
+		if err := repair.Quarantine(r.fs, rigDir, loss); err != nil {
 			t.Fatal(err)
 		}
 		if r.o.ReplayAfter, _, _ = aof.LoadCheckpoint(r.fs, rigDir, nil); c.last > 0 {
@@ -215,7 +216,7 @@ func TestQuarantineOfARewrittenLog(t *testing.T) {
 		before := files(r)
 		loss := r.diagnosed(false)
 		mustEqual(t, loss.From, c.last+1)
-		if err := aof.Quarantine(r.fs, rigDir, loss); err != nil {
+		if err := repair.Quarantine(r.fs, rigDir, loss); err != nil {
 			t.Fatal(err)
 		}
 		mustEqual(t, files(r), before)
@@ -237,30 +238,30 @@ func TestQuarantineOfARewrittenLog(t *testing.T) {
 func TestQuarantineOfEverything(t *testing.T) {
 	r := damageRig(t)
 	r.mustClose()
-	if files, bytes, err := aof.Aside(r.fs, rigDir); err != nil || files != 0 || bytes != 0 {
+	if files, bytes, err := repair.QuarantineUsage(r.fs, rigDir); err != nil || files != 0 || bytes != 0 {
 		t.Error("in quarantine: ", files, bytes, err)
 	}
 	loss := r.diagnosed(true)
 	mustEqual(t, loss.From, 1)
 	mustEqual(t, loss.Index, 22)
-	if err := aof.Quarantine(r.fs, rigDir, loss); err != nil {
+	if err := repair.Quarantine(r.fs, rigDir, loss); err != nil {
 		t.Fatal(err)
 	}
-	moved, size, err := aof.Aside(r.fs, rigDir)
+	moved, size, err := repair.QuarantineUsage(r.fs, rigDir)
 	if err != nil || moved != len(loss.Files) || size < 4*r.o.SegmentBytes {
 		t.Error("in quarantine: ", moved, size, err)
 	}
 	r.mustOpen()
 	mustEqual(t, r.log.LastIndex(), 0)
 	r.mustClose()
-	report, err := aof.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir)
 	var said strings.Builder
 	if err != nil || report.Print(&said) != nil || !strings.Contains(said.String(), fmt.Sprintf("note: %d files of %d bytes are in quarantine", moved, size)) {
 		t.Error(said.String(), err)
 	}
 	for n := range 2 { // names that are taken
 		r.fs.Put(filepath.Join(rigDir, "00000000000000000001.aof"), []byte("x"))
-		if err := aof.Quarantine(r.fs, rigDir, &aof.Loss{Files: []string{"00000000000000000001.aof"}}); err != nil {
+		if err := repair.Quarantine(r.fs, rigDir, &repair.Loss{Files: []string{"00000000000000000001.aof"}}); err != nil {
 			t.Fatal(err)
 		}
 		if _, ok := r.fs.Get(fmt.Sprintf("%s/quarantine/00000000000000000001.aof.%d", rigDir, n+1)); !ok {
@@ -311,7 +312,7 @@ func TestQuarantineInterrupted(t *testing.T) {
 				t.Fatal("it never ends")
 			}
 			loss := r.diagnosed(false)
-			err := aof.Quarantine(&faultyNames{r.fs, moves + tries}, rigDir, loss)
+			err := repair.Quarantine(&faultyNames{r.fs, moves + tries}, rigDir, loss)
 			if err == nil {
 				break
 			}

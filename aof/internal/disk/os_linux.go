@@ -1,4 +1,4 @@
-package aof
+package disk
 
 import (
 	"errors"
@@ -45,7 +45,7 @@ func overwriteInPlace(f *osFile) {
 // takesDirect opens the file again without O_DIRECT if it turns out that a direct access to one block is
 // refused: some file systems accept the flag and fail later. The trial reads, or writes zeros into a new file.
 func takesDirect(f *osFile, path string, flags int) (File, error) {
-	block, free, err := anonBlocks(1)
+	block, free, err := AnonBlocks(1)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -62,8 +62,8 @@ func takesDirect(f *osFile, path string, flags int) (File, error) {
 	return f, nil
 }
 
-// Forget drops the file's clean pages from the page cache.
-func (f *osFile) Forget() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
+// DropCache drops the file's clean pages from the page cache.
+func (f *osFile) DropCache() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
 
 // Settle waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it looks at the
 // range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File systems

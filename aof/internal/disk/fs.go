@@ -1,0 +1,119 @@
+// Package disk is how the log reaches files: the FS interface, its implementation for the operating system, and durable writes on top of it. It knows nothing of what is in the files.
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"io"
+)
+
+// FS is a file system as the log needs it. All calls block, and all may be made from several goroutines.
+type FS interface {
+	// Lock makes dir where it is missing and takes it for this process until the Closer is closed;
+	// the error wraps ErrLocked when another process has it.
+	Lock(dir string) (io.Closer, error)
+	// List returns the names in dir, in any order.
+	List(dir string) ([]string, error)
+	// Open opens a file; the error wraps fs.ErrNotExist when a mode that does not create finds none.
+	Open(path string, mode Mode) (File, error)
+	// Rename gives a file another name, replacing what was there. Durable after SyncDir.
+	Rename(from, to string) error
+	// Remove deletes a file. Durable after SyncDir.
+	Remove(path string) error
+	// SyncDir makes the names in dir durable.
+	SyncDir(dir string) error
+}
+
+// Mode says how a file is to be used.
+type Mode uint8
+
+// The ways to open a file.
+const (
+	// ReadOnly reads through the system's cache.
+	ReadOnly Mode = iota
+	// Create makes an empty file or empties an old one; data is durable after Sync.
+	Create
+	// CreateBlocks is Create for files written in whole blocks from page-aligned memory only, so
+	// that they may bypass the cache.
+	CreateBlocks
+	// WriteThrough writes an existing file in whole blocks from page-aligned memory; each write is
+	// durable when it returns.
+	WriteThrough
+)
+
+// File is an open file. The caller keeps the slices; they are free again when the call returns.
+type File interface {
+	// ReadAt fills p from off; a short count comes with an error, io.EOF at the end of the file, a *Damage where the disk does not give
+	// back what was written.
+	ReadAt(p []byte, off int64) (int, error)
+	// WriteAt writes p at off. A short count without an error is possible.
+	WriteAt(p []byte, off int64) (int, error)
+	// Sync makes everything written durable. After an error nothing is known of what was written.
+	Sync() error
+	// Size is the file's length in bytes.
+	Size() (int64, error)
+	// Close gives the file back. It syncs nothing.
+	Close() error
+}
+
+// Mapper is a File that can be mapped into memory, read-only.
+type Mapper interface {
+	Map() ([]byte, error)
+	Unmap([]byte) error
+}
+
+// cacheDropper is a File whose pages in the system's cache can be given up.
+type cacheDropper interface{ DropCache() }
+
+// settler is an FS under which writes of a process that was killed may still be on their way to a file. Settle waits for
+// them.
+type settler interface{ Settle(path string) error }
+
+// Settle makes sure that what is read from the file now stays true. An io_uring write that was in flight when its process
+// was killed completes on its own, after the process is gone and its lock with it: read too early, the log would end before
+// a frame that then appears.
+func Settle(fsys FS, path string) error {
+	s, ok := fsys.(settler)
+	if !ok {
+		return nil
+	}
+	if err := s.Settle(path); err != nil {
+		return fmt.Errorf("settle %s: %w", path, err)
+	}
+	return nil
+}
+
+// OpenSettled opens a file to be read, with everything in it durable: what such a write brought is in the file
+// before it is synced, and recovery is about to count it as part of the log.
+func OpenSettled(fsys FS, path string) (File, error) {
+	if err := Settle(fsys, path); err != nil {
+		return nil, err
+	}
+	f, err := fsys.Open(path, ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Sync(); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// DropCache gives up what the system's cache holds of f, where that is possible.
+func DropCache(f File) {
+	if c, ok := f.(cacheDropper); ok {
+		c.DropCache()
+	}
+}
+
+// preallocator is a File that can take the space for its size in one go, so that a disk without room says so before
+// megabytes were written in vain.
+type preallocator interface{ Reserve(off, size int64) error }
+
+// Preallocate takes the space for f, where that can be done ahead.
+func Preallocate(f File, off, size int64) error {
+	if r, ok := f.(preallocator); ok {
+		return r.Reserve(off, size)
+	}
+	return nil
+}

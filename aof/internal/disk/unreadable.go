@@ -1,0 +1,88 @@
+package disk
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"syscall"
+)
+
+// Blocks that a disk does not give back any more: reading them fails with EIO. That is damage like any other (a File says so by a
+// *Damage), so a node that can get its frames again puts the file aside. Whoever looks for what is left of a log reads around
+// such blocks: they are taken for zeros, and remembered, because what they held may have been the newest there was.
+
+// readError makes a failure to read a block one that wraps ErrDamaged.
+func readError(err error, file string, pos int64) error {
+	if errors.Is(err, syscall.EIO) {
+		return &Damage{File: file, Pos: pos, Reason: "it cannot be read: " + err.Error()}
+	}
+	return err
+}
+
+// TolerantFS is an FS whose files read as zeros where they cannot be read.
+type TolerantFS struct {
+	FS
+	BadBlocks []*Damage // those that were met
+}
+
+// Open implements FS.
+func (s *TolerantFS) Open(path string, mode Mode) (File, error) {
+	f, err := s.FS.Open(path, mode)
+	if err != nil || mode != ReadOnly {
+		return f, err
+	}
+	return &tolerantFile{f, s}, nil
+}
+
+// Settle implements settler.
+func (s *TolerantFS) Settle(path string) error { return Settle(s.FS, path) }
+
+// BadFrom tells whether a block at or behind pos was met.
+func (s *TolerantFS) BadFrom(pos int64) bool {
+	return slices.ContainsFunc(s.BadBlocks, func(d *Damage) bool { return d.Pos+BlockBytes > pos })
+}
+
+// note remembers a block, once.
+func (s *TolerantFS) note(d *Damage, pos int64) {
+	if !slices.ContainsFunc(s.BadBlocks, func(o *Damage) bool { return o.File == d.File && o.Pos == pos }) {
+		s.BadBlocks = append(s.BadBlocks, &Damage{File: d.File, Pos: pos, Reason: d.Reason})
+	}
+}
+
+type tolerantFile struct {
+	File
+	s *TolerantFS
+}
+
+// ReadAt implements File.
+func (f *tolerantFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.File.ReadAt(p, off)
+	if !errors.Is(err, ErrDamaged) {
+		return n, err
+	}
+	for at := 0; at < len(p); {
+		pos := off + int64(at)
+		part := p[at:min(at+int(BlockDown(pos)+BlockBytes-pos), len(p))]
+		n, err := f.File.ReadAt(part, pos)
+		var d *Damage
+		switch {
+		case errors.As(err, &d):
+			clear(part)
+			f.s.note(d, BlockDown(pos))
+		case n < len(part):
+			return at + n, err
+		}
+		at += len(part)
+	}
+	return len(p), nil
+}
+
+// ReadTolerantly fills p, with zeros where the file cannot be read or is too short. Checksums show them to be damage.
+func ReadTolerantly(f File, p []byte, off int64) (int, error) {
+	n, err := (&tolerantFile{f, &TolerantFS{}}).ReadAt(p, off)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return n, err
+	}
+	clear(p[n:])
+	return len(p), nil
+}

@@ -1,0 +1,23 @@
+package format
+
+import "ayder/aof/internal/disk"
+
+// Constants of the format.
+const (
+	formatVersion    = 1
+	rewrittenVersion = 2        // of segments that were rewritten
+	markDistance     = 64 << 10 // of a segment between two marks
+
+	SegmentBytesMin = 4 * disk.BlockBytes
+	SegmentBytesMax = 1 << 30 // positions are 32 bits in the sidecars
+	CheckpointsKept = 2       // so that either may be damaged
+)
+
+// Limits of reading and indexing.
+const (
+	ScanAheadBytes   = 1 << 20  // one read while a whole file is scanned
+	searchSegments   = 8        // a search for frames may compute checksums in vain over so many times the segment's size
+	entryChunkMin    = 8        // entries in a run's first chunk
+	entryChunkMax    = 512      // entries in a run's later chunks: 8 KiB
+	sidecarHeadBytes = 16 << 10 // first read of a sidecar: the header and, usually, the stream table
+)

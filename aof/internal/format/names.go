@@ -1,0 +1,106 @@
+package format
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"ayder/aof/internal/disk"
+)
+
+// Parts of file names. Numbers in them have 20 digits.
+const (
+	SegmentSuffix    = ".aof"
+	SidecarSuffix    = ".idx"
+	sparePrefix      = "spare-"
+	ReadySuffix      = ".ready"
+	checkpointPrefix = "checkpoint-"
+	checkpointSuffix = ".ckp"
+)
+
+// JournalName is the file that lists the steps of a repair. While it exists the log does not open.
+const JournalName = "REPAIRING"
+
+// SegmentPath is the path of the segment with this first index.
+func SegmentPath(dir string, first uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%020d%s", first, SegmentSuffix))
+}
+
+// SparePath is the path of the spare with this sequence number.
+func SparePath(dir string, sequence uint64, suffix string) string {
+	return filepath.Join(dir, fmt.Sprintf("%s%020d%s", sparePrefix, sequence, suffix))
+}
+
+// SidecarPath is the path of the sidecar with this first index.
+func SidecarPath(dir string, first uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%020d%s", first, SidecarSuffix))
+}
+
+// CheckpointPath is the path of the checkpoint with this index.
+func CheckpointPath(dir string, index uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%s%020d%s", checkpointPrefix, index, checkpointSuffix))
+}
+
+// ParseSegmentName returns the first index in the name of a segment.
+func ParseSegmentName(name string) (uint64, bool) { return numberIn(name, "", SegmentSuffix) }
+
+// ParseSidecarName returns the first index in the name of a sidecar.
+func ParseSidecarName(name string) (uint64, bool) { return numberIn(name, "", SidecarSuffix) }
+
+// ParseSpareName returns the sequence number in the name of a spare.
+func ParseSpareName(name string) (uint64, bool) { return numberIn(name, sparePrefix, ReadySuffix) }
+
+// ParseCheckpointName returns the index in the name of a checkpoint.
+func ParseCheckpointName(name string) (uint64, bool) {
+	return numberIn(name, checkpointPrefix, checkpointSuffix)
+}
+
+// numberIn parses the number of a name like prefix00…042suffix.
+func numberIn(name, prefix, suffix string) (uint64, bool) {
+	s, ok := strings.CutPrefix(name, prefix)
+	if !ok {
+		return 0, false
+	}
+	s, ok = strings.CutSuffix(s, suffix)
+	if !ok || len(s) != 20 {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(s, 10, 64)
+	return n, err == nil
+}
+
+// Owns tells whether a name in a log's directory is one that the log gives: segments, spares, sidecars, checkpoints.
+func Owns(name string) bool {
+	name = strings.TrimSuffix(name, disk.TmpSuffix)
+	for _, n := range [...]struct{ prefix, suffix string }{
+		{"", SegmentSuffix}, {"", SidecarSuffix}, {"", SegmentSuffix + SidecarSuffix}, {sparePrefix, ReadySuffix}, {sparePrefix, ""}, {checkpointPrefix, checkpointSuffix},
+	} {
+		if _, ok := numberIn(name, n.prefix, n.suffix); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// FileID is the ID of a segment or a checkpoint: a segment's seed, or the checksum in a checkpoint's header.
+func FileID(r io.ReaderAt) (string, error) {
+	var b [40]byte
+	if _, err := r.ReadAt(b[:], 0); err != nil {
+		return "", err
+	}
+	switch le := binary.LittleEndian; string(b[:8]) {
+	case segmentMagic:
+		return SeedID(le.Uint64(b[24:])), nil
+	case checkpointMagic:
+		return checkpointID(le.Uint32(b[12:])), nil
+	}
+	return "", fmt.Errorf("%w: no header of a segment or a checkpoint", disk.ErrDamaged)
+}
+
+func checkpointID(crc uint32) string { return fmt.Sprintf("%08x", crc) }
+
+// SeedID is the FileID of the segment with this seed.
+func SeedID(seed uint64) string { return fmt.Sprintf("%016x", seed) }

@@ -1,0 +1,155 @@
+package format
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+
+	"ayder/aof/internal/disk"
+	"ayder/internal/record"
+)
+
+// Entry is one section of records.
+type Entry struct {
+	Base    uint64 // first offset
+	Frame   uint32 // where the frame starts, bytes from the start of the segment
+	Section uint32 // where the section starts, bytes from the start of the frame: a multiple of 8, and aheadBit
+}
+
+// aheadBit stands for record.FlagSectionAhead.
+const aheadBit = 1
+
+// Pos is where the section starts, bytes from the start of the frame.
+func (e Entry) Pos() int { return int(e.Section &^ aheadBit) }
+
+// Ahead tells whether the section may hold records that are younger than their frame.
+func (e Entry) Ahead() bool { return e.Section&aheadBit != 0 }
+
+func newEntry(sec *record.Section, frame int64) Entry {
+	e := Entry{sec.Base, uint32(frame), uint32(sec.Pos)}
+	if sec.Flags&record.FlagSectionAhead != 0 {
+		e.Section |= aheadBit
+	}
+	return e
+}
+
+// Run is a stream's share of one segment.
+type Run struct {
+	Stream   record.Stream
+	First    uint64 // first offset
+	Next     uint64 // one behind the last offset
+	Messages uint64
+	Bytes    uint64 // of sections, headers and padding included
+
+	Heap         *entryList // nil when only the sidecar has the entries
+	start, Count uint32     // entries in the sidecar
+}
+
+// Add accounts for one section.
+func (r *Run) Add(sec *record.Section, frame int64) {
+	if r.Messages == 0 {
+		r.First = sec.Base
+	}
+	r.Next = sec.Base + uint64(sec.Count)
+	r.Messages += uint64(sec.Count)
+	r.Bytes += SectionBytes(sec)
+	r.Heap.add(newEntry(sec, frame))
+}
+
+// SectionBytes is what a section occupies, header and padding included.
+func SectionBytes(sec *record.Section) uint64 {
+	return uint64(record.AlignedSize(record.SectionHeaderBytes + len(sec.Body)))
+}
+
+// entryList is a list that grows without moving what it has: a run of a busy partition has hundreds of thousands
+// of entries, and copying them would stop the loop for milliseconds.
+type entryList struct {
+	chunks [][]Entry
+	n      int
+}
+
+func (l *entryList) add(e Entry) {
+	last := len(l.chunks) - 1
+	if last < 0 || len(l.chunks[last]) == cap(l.chunks[last]) {
+		l.chunks = append(l.chunks, make([]Entry, 0, min(max(entryChunkMin, l.n), entryChunkMax)))
+		last++
+	}
+	l.chunks[last] = append(l.chunks[last], e)
+	l.n++
+}
+
+// From copies the entries from the one that may hold offset on, as many as fit dst.
+func (l *entryList) From(offset uint64, dst []Entry) []Entry {
+	dst = dst[:0]
+	c := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i][0].Base > offset })
+	c = max(c-1, 0)
+	for skip := true; c < len(l.chunks) && len(dst) < cap(dst); c++ {
+		part := l.chunks[c]
+		if skip {
+			i := sort.Search(len(part), func(i int) bool { return part[i].Base > offset })
+			part, skip = part[max(i-1, 0):], false
+		}
+		dst = append(dst, part[:min(len(part), cap(dst)-len(dst))]...)
+	}
+	return dst
+}
+
+// NewRun adds an empty run of a stream.
+func (s *Segment) NewRun(stream record.Stream) *Run {
+	r := &Run{Stream: stream, Heap: new(entryList)}
+	s.AddRun(r)
+	return r
+}
+
+// AddRun adds a run to the stream table.
+func (s *Segment) AddRun(r *Run) {
+	s.mu.Lock()
+	s.runs = append(s.runs, r)
+	s.mu.Unlock()
+}
+
+// Runs is the segment's stream table.
+func (s *Segment) Runs() []*Run {
+	s.mu.Lock()
+	runs := slices.Clone(s.runs)
+	s.mu.Unlock()
+	slices.SortFunc(runs, func(a, b *Run) int { return compareStreams(a.Stream, b.Stream) })
+	return runs
+}
+
+func compareStreams(a, b record.Stream) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+// IndexBuilder indexes the frames of one segment, apart from the index of a running log.
+type IndexBuilder struct {
+	*Segment
+	byStream map[record.Stream]*Run
+}
+
+// NewIndexBuilder starts a new description of the same file as s, which it leaves alone.
+func NewIndexBuilder(s *Segment) *IndexBuilder {
+	return &IndexBuilder{NewSegment(s.SegmentHeader, s.Path(), s.First), make(map[record.Stream]*Run)}
+}
+
+// Add indexes the next frame. The error wraps ErrDamaged if the offsets of a stream do not grow.
+func (b *IndexBuilder) Add(f *Frame) error {
+	b.Note(f.Index, f.Pos, f.End(), f.TimeMs)
+	it := f.Iter()
+	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+		if sec.Type != record.SectionRecords {
+			continue
+		}
+		r := b.byStream[sec.Stream]
+		if r == nil {
+			r = b.NewRun(sec.Stream)
+			b.byStream[sec.Stream] = r
+		}
+		if sec.Base < r.Next {
+			return fmt.Errorf("%w: offset %d of %v again", disk.ErrDamaged, sec.Base, sec.Stream)
+		}
+		r.Add(&sec, f.Pos)
+	}
+	return nil
+}

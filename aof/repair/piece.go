@@ -1,0 +1,102 @@
+package repair
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"ayder/aof"
+	"ayder/aof/internal/disk"
+	"ayder/aof/internal/format"
+	"ayder/internal/record"
+)
+
+// SweepPiece visits the good frames in the first size bytes of a segment's copy, also those behind damage. The error
+// wraps ErrDamaged if the header cannot be read.
+func SweepPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos, end int64)) error {
+	c, err := openSource(fsys, path, 0, size)
+	if err != nil || c == nil || c.headless {
+		return cmp.Or[error](err, &aof.Damage{File: path, Reason: "no segment header"})
+	}
+	return c.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {
+		for {
+			f, ok, err := walker.Sweep()
+			if !ok {
+				return err
+			}
+			visit(&f.Frame, f.Pos, f.End())
+		}
+	})
+}
+
+// PieceInfo is what a copy of a segment holds.
+type PieceInfo struct {
+	Log, ID        string
+	Rewritten      bool
+	First, Last    uint64 // indexes; Last 0: no frame
+	End            int64  // bytes: behind the last good frame
+	TimeMs, LastMs uint64 // of the first and the last frame
+	Frames         uint64
+	Reason         error // why nothing follows End, nil at the end of the copy
+}
+
+// ScanPiece verifies a copy of a segment's first size bytes, and visits its frames, if visit is not nil, until that is false. A copy
+// may end anywhere: End is up to where it is good. An error is one of reading, or that of a header that cannot be read.
+func ScanPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos int64) bool) (i PieceInfo, err error) {
+	if fsys == nil {
+		fsys = aof.OS()
+	}
+	f, err := fsys.Open(path, aof.ReadOnly)
+	if err != nil {
+		return i, err
+	}
+	defer f.Close()
+	h, err := format.ReadSegmentHeader(f, path)
+	if err != nil {
+		return i, err
+	}
+	i = PieceInfo{Log: fmt.Sprintf("%x", h.Log), ID: format.SeedID(h.Seed), Rewritten: h.Rewritten(), First: h.Extent.First, End: aof.BlockBytes}
+	size = min(size, h.Size)
+	w := format.NewWalker(f, size, h.Seed)
+	for i.End < size {
+		first, last := i.Last+1, uint64(math.MaxUint64)
+		if i.Frames > 0 && !i.Rewritten {
+			last = first
+		}
+		f, ok, err := w.Next(first, last)
+		if err != nil {
+			return i, fmt.Errorf("%s: %w", path, err)
+		}
+		if !ok {
+			i.Reason = w.Reason
+			break
+		}
+		i.note(&f)
+		if visit != nil && !visit(&f.Frame, f.Pos) {
+			break
+		}
+	}
+	if h.Rewritten() && i.End == h.Extent.End && i.Frames == h.Extent.Frames {
+		i.Last = h.Extent.Last
+	}
+	return i, nil
+}
+
+func (i *PieceInfo) note(f *format.Frame) {
+	if i.Frames == 0 {
+		i.TimeMs = f.TimeMs
+		if !i.Rewritten {
+			i.First = f.Index
+		}
+	}
+	i.Frames++
+	i.Last, i.LastMs, i.End = f.Index, f.TimeMs, f.End()
+}
+
+// VerifyCheckpoint verifies a copy of the checkpoint at index.
+func VerifyCheckpoint(fsys aof.FS, path string, index uint64) error {
+	if _, err := format.VerifyCheckpoint(fsys, path, index); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
