@@ -76,7 +76,7 @@ func TestCopiesAreLogs(t *testing.T) {
 		if err := os.MkdirAll(into, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		copier := repair.NewCopier(nil, into, nil)
+		copier := repair.NewCopier(aof.OS(), into, nil)
 		for i := range c.Pieces {
 			p := &c.Pieces[i]
 			path := copyPiece(t, l, p, c.Index)
@@ -86,7 +86,7 @@ func TestCopiesAreLogs(t *testing.T) {
 				}
 				continue
 			}
-			info, err := repair.ScanPiece(nil, path, p.Size, nil)
+			info, err := repair.ScanPiece(aof.OS(), path, p.Size, nil)
 			if err != nil || info.End != p.Size || info.Last != p.Last || info.First != p.First || info.Rewritten != p.Rewritten || info.ID != p.ID {
 				t.Errorf("%+v of %+v: %v", info, p, err)
 			}
@@ -119,7 +119,7 @@ func TestContentsEndWithTheCommit(t *testing.T) {
 		}
 		last := &c.Pieces[len(c.Pieces)-1]
 		path := copyPiece(t, l, last, committed)
-		info, err := repair.ScanPiece(nil, path, last.Size, nil)
+		info, err := repair.ScanPiece(aof.OS(), path, last.Size, nil)
 		if err != nil || info.Last != committed || info.End != last.Size {
 			t.Errorf("%d: %+v %v", committed, info, err)
 		}

@@ -14,7 +14,7 @@ import (
 // DropBefore removes every segment whose frames all have lower indexes than index, but never one that a restart could
 // need: a segment stays if it is active or has no sidecar yet, or if it holds the frame that the older checkpoint was made at or a later
 // one. (That frame itself, because Raft asks for its term.) Where there is one checkpoint, it is the caller who relies on it; Reclaim does not. FirstIndex
-// and Earliest say what is left. It blocks; any goroutine.
+// and Stream say what is left. It blocks; any goroutine.
 func (l *Log) DropBefore(index uint64) error {
 	limit, err := l.covered(1)
 	if err != nil {
@@ -70,7 +70,6 @@ func (l *Log) unlinkBefore(limit uint64) (gone []*segment) {
 	if n > 0 {
 		l.wholeFrom = l.durable.Load()
 	}
-	l.stats.Segments.Store(int64(len(l.segs)))
 	l.mu.Unlock()
 	for _, s := range gone {
 		l.index.drop(s)

@@ -43,7 +43,7 @@ func TestDropBefore(t *testing.T) {
 	}{{0, 1, 6}, {second - 1, 1, 6}, {second, second, 5}, {second + 1, second, 5}, {third + 5, third, 4}, {5, third, 4}} {
 		x.mustDrop(c.index)
 		x.drop(c.first)
-		if got := x.log.FirstIndex(); got != c.first || x.count(".aof") != c.segments || x.log.Stats().Segments.Load() != int64(c.segments) {
+		if got := x.log.FirstIndex(); got != c.first || x.count(".aof") != c.segments || x.log.Segments() != int64(c.segments) {
 			t.Fatalf("before %d: first index %d, %d segments, want %d and %d", c.index, got, x.count(".aof"), c.first, c.segments)
 		}
 		x.verify()
@@ -112,7 +112,7 @@ func TestDropBeforeKeepsTheCheckpointsFrame(t *testing.T) {
 	x.o.ReplayAfter = sealed
 	x.mustDrop(1 << 40)
 	x.add(300) // not durable
-	mustEqual(t, x.log.Stats().Segments.Load(), 2)
+	mustEqual(t, x.log.Segments(), 2)
 	x.mustDrop(1 << 40)
 	x.verify()
 	x.fs.Crash()

@@ -1,5 +1,7 @@
 package aof
 
+import "ayder/internal/record"
+
 // What the tests, which are in package aof_test because testkit imports this package, reach of the inside.
 
 // Manual makes Open start no goroutines: Step runs what they would do.
@@ -47,4 +49,32 @@ func (l *Log) RewriteAll(live Liveness, o ReclaimOptions) (done Reclaimed, err e
 		}
 	}
 	return done, nil
+}
+
+// Earliest is the first offset of s that the log still has; ok is false if it has none.
+func (l *Log) Earliest(s record.Stream) (offset uint64, ok bool) {
+	u, ok := l.Stream(s)
+	return u.First, ok
+}
+
+// ImageBytes is the memory, off the heap, that mirrors the newest segments and the spare.
+func (l *Log) ImageBytes() int64 { return l.pool.mapped.Load() }
+
+// ReadFrame returns the frame with this index, which must be durable, verified; its bytes are in buf, or in new memory where
+// that is too small. ErrNotFound: not in the log. It may read a file. Any goroutine.
+func (l *Log) ReadFrame(index uint64, buf []byte) (record.Frame, error) {
+	f, err := l.frame(index, buf, false)
+	return f.Frame, err
+}
+
+func (l *Log) Segments() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int64(len(l.segs))
+}
+
+func (l *Log) SparesReady() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int64(len(l.ready))
 }

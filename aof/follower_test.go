@@ -159,7 +159,7 @@ func (x *follower) put(sizes ...int) {
 // fill puts frames of size bytes until the log has n segments. named: the keeper and the indexer have done their work.
 func (x *follower) fill(n int64, size int, named bool) {
 	x.t.Helper()
-	for x.log.Stats().Segments.Load() < n {
+	for x.log.Segments() < n {
 		x.put(size)
 		if named {
 			x.log.Step()
@@ -248,7 +248,7 @@ func (x *follower) count(suffix string) (n int) {
 // mustCheck runs Check on the directory, which must not be in use.
 func mustCheck(t *testing.T, fsys aof.FS) *repair.Report {
 	t.Helper()
-	r, err := repair.Check(fsys, rigDir)
+	r, err := repair.Check(fsys, rigDir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

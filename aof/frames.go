@@ -26,13 +26,6 @@ type frameReader struct {
 	r  *Reader
 }
 
-// ReadFrame returns the frame with this index, which must be durable, verified; its bytes are in buf, or in new memory where
-// that is too small. ErrNotFound: not in the log. It may read a file. Any goroutine.
-func (l *Log) ReadFrame(index uint64, buf []byte) (record.Frame, error) {
-	f, err := l.frame(index, buf, false)
-	return f.Frame, err
-}
-
 // Entry returns header and payload of the frame with this index, durable or not: any that a Thread's Append returned for, or
 // that is durable. The payload is in buf, or in new memory where that is too small. ErrNotFound outside of what the log has. It
 // may read a file, for an old one; what is in memory is taken as it is, as a Reader does. Any goroutine.

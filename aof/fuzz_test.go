@@ -78,7 +78,7 @@ func exercise(t *testing.T, m *testkit.MemFS) {
 	o := aof.Options{Dir: rigDir, FS: m, SegmentBytes: rigSegment, FrameBytesMax: rigFrame}
 	o.Manual()
 	o.Seeds(func() uint64 { return 99 })
-	report, err := repair.Check(m, rigDir)
+	report, err := repair.Check(m, rigDir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,7 +85,7 @@ func TestGoldenFilesOpen(t *testing.T) {
 
 func checkGolden(t *testing.T, dir string) {
 	t.Helper()
-	report, err := repair.Check(nil, dir)
+	report, err := repair.Check(aof.OS(), dir, nil)
 	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches || report.Sidecars != report.Segments-1 || report.Spares != 2 {
 		t.Fatalf("%+v %v", report, err)
 	}
@@ -177,7 +177,7 @@ func rewriteGolden(t *testing.T, dir string) {
 // readRewrittenGolden checks that everything is there that is alive, and every frame from the last rewritten segment on.
 func readRewrittenGolden(t *testing.T, dir string) {
 	t.Helper()
-	report, err := repair.Check(nil, dir)
+	report, err := repair.Check(aof.OS(), dir, nil)
 	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches || report.Sidecars != report.Segments-1 {
 		t.Fatalf("%+v %v", report, err)
 	}

@@ -176,7 +176,7 @@ func (r *rig) put(size int) (index uint64) {
 // fill puts frames of size bytes until the log has n segments.
 func (r *rig) fill(n int64, size int) {
 	r.t.Helper()
-	for r.log.Stats().Segments.Load() < n {
+	for r.log.Segments() < n {
 		r.put(size)
 		r.log.Step()
 	}
@@ -213,7 +213,7 @@ func (r *rig) edit(path string, fn func([]byte)) {
 func (r *rig) positions() (at []string) {
 	r.t.Helper()
 	var b bytes.Buffer
-	if err := repair.Dump(&b, r.fs, rigDir, repair.DumpOptions{}); err != nil {
+	if err := repair.Dump(&b, r.fs, rigDir); err != nil {
 		r.t.Fatal(err)
 	}
 	file := ""

@@ -161,19 +161,14 @@ func (l *Log) addReady(s *segment) {
 	l.ready = slices.Insert(l.ready, at, s)
 	l.countRoom()
 	l.wakeThread()
-	l.stats.SparesReady.Store(int64(len(l.ready)))
 }
 
-// wakeRefused tells the writers that Admit turned away, or the thread's owner, to ask again.
+// wakeRefused tells the writers that Admit turned away to ask again.
 func (l *Log) wakeRefused() {
 	l.mu.Lock()
 	refused := l.refused
 	l.refused = 0
-	thread := l.thread
 	l.mu.Unlock()
-	if thread != nil && thread.o.OnRoom != nil {
-		thread.o.OnRoom()
-	}
 	l.wakeWriters(refused)
 }
 

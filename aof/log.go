@@ -97,7 +97,7 @@ type Log struct {
 	openReaders sync.Mutex
 	readers     map[*Reader]struct{} // those that have a file open; under openReaders
 
-	frames  frameReader // ReadFrame's and Entry's own
+	frames  frameReader // for reads by index
 	keeper  worker
 	indexer worker
 }
@@ -216,18 +216,6 @@ type Usage struct {
 	First, Next uint64 // offsets
 	Messages    uint64
 	Bytes       uint64 // in sections, their headers and padding included
-}
-
-// Earliest is the first offset of s that the log still has; ok is false if it has none.
-func (l *Log) Earliest(s record.Stream) (offset uint64, ok bool) {
-	u, ok := l.Stream(s)
-	return u.First, ok
-}
-
-// StreamBytes is what the records of s occupy in the log.
-func (l *Log) StreamBytes(s record.Stream) uint64 {
-	u, _ := l.Stream(s)
-	return u.Bytes
 }
 
 // segmentOf returns the segment that holds index, or nil.

@@ -86,8 +86,6 @@ func (l *Log) roll() (unused int64) {
 	l.segs = append(l.segs, s)
 	l.unnamed = append(l.unnamed, s)
 	l.stats.Rolls.Add(1)
-	l.stats.Segments.Store(int64(len(l.segs)))
-	l.stats.SparesReady.Store(int64(len(l.ready)))
 	l.keeper.kick()
 	return unused
 }

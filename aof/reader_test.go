@@ -231,7 +231,8 @@ func TestUsage(t *testing.T) {
 		u, ok := r.log.Stream(one)
 		n := r.next[one]
 		mustEqual(t, []any{u, ok}, []any{aof.Usage{First: 0, Next: n, Messages: n, Bytes: n * (3000 - record.FrameHeaderBytes)}, true})
-		mustEqual(t, r.log.StreamBytes(two), record.AlignedSize(1000-record.FrameHeaderBytes))
+		u, _ = r.log.Stream(two)
+		mustEqual(t, u.Bytes, record.AlignedSize(1000-record.FrameHeaderBytes))
 		r.reopen()
 	}
 }
@@ -261,6 +262,7 @@ func TestReadFrameByIndex(t *testing.T) {
 
 // Readers on other goroutines while a writer appends, segments roll and images go: run with -race.
 func TestConcurrentReaders(t *testing.T) {
+	t.Parallel()
 	r := cooled(t)
 	r.put(300)
 	stop := make(chan struct{})

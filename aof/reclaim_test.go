@@ -103,7 +103,7 @@ func (r *rig) settle(want map[record.Stream][]uint64) {
 // mixed puts frames of two streams in turn until the log has n segments.
 func (r *rig) mixed(n int64, size int) {
 	r.t.Helper()
-	for i := 0; r.log.Stats().Segments.Load() < n; i++ {
+	for i := 0; r.log.Segments() < n; i++ {
 		r.add(0, []record.Stream{one, two}[i%2], size)
 		r.loops[0].sub.CompleteAll()
 		r.log.Step()
@@ -160,8 +160,8 @@ func TestReclaimRewrites(t *testing.T) {
 func TestReclaimLeavesNoGap(t *testing.T) {
 	r := newRig(t)
 	for range 3 {
-		r.mixed(r.log.Stats().Segments.Load()+1, 3000) // the first segments have both
-		for n := r.log.Stats().Segments.Load() + 4; r.log.Stats().Segments.Load() < n; r.log.Step() {
+		r.mixed(r.log.Segments()+1, 3000) // the first segments have both
+		for n := r.log.Segments() + 4; r.log.Segments() < n; r.log.Step() {
 			r.add(0, two, 3000)
 			r.loops[0].sub.CompleteAll()
 		}
@@ -172,7 +172,7 @@ func TestReclaimLeavesNoGap(t *testing.T) {
 	if done.Rewritten < 10 {
 		t.Fatalf("%+v", done)
 	}
-	if n := r.log.Stats().Segments.Load(); n > 4 {
+	if n := r.log.Segments(); n > 4 {
 		t.Errorf("%d segments are left", n)
 	}
 	r.settle(map[record.Stream][]uint64{one: from(0, r.next[one]), two: r.offsets(two)})
@@ -235,7 +235,7 @@ func TestReclaimCutsSections(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			r := newRig(t, small)
-			for r.log.Stats().Segments.Load() < 7 {
+			for r.log.Segments() < 7 {
 				r.many(one, 37, 120)
 			}
 			n := r.next[one]
@@ -297,7 +297,7 @@ func TestReclaimWaitsForCheckpoints(t *testing.T) {
 func TestReclaimEndsAFileThatIsFull(t *testing.T) {
 	r := newRig(t, small)
 	const each = 40
-	for r.log.Stats().Segments.Load() < 12 {
+	for r.log.Segments() < 12 {
 		r.many(one, each-1, 12)
 		r.many(one, 1, 6000)
 	}
@@ -486,7 +486,7 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	if _, err := r.log.Reclaim(floors{one: r.next[one] - 2}.live(), aof.ReclaimOptions{}); err == nil {
 		t.Fatal("no segment was rewritten")
 	}
-	mustEqual(t, r.count(".aof"), r.log.Stats().Segments.Load())
+	mustEqual(t, r.count(".aof"), r.log.Segments())
 	fs.noSync = ""
 	r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
 }

@@ -387,7 +387,6 @@ func (r *recovery) resume() error {
 	if len(l.segs) > 0 && (l.segs[0].First > 1 || slices.ContainsFunc(l.segs, func(s *segment) bool { return s.Rewritten() })) {
 		l.wholeFrom = l.last // when that was nobody knows
 	}
-	l.stats.Segments.Store(int64(len(l.segs)))
 	if l.active != nil || len(l.ready) > 0 {
 		return nil
 	}

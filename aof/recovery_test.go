@@ -33,7 +33,7 @@ func (r *rig) mustFail(index uint64, parts ...string) {
 		}
 	}
 	mustEqual(r.t, r.fs.Paths(), before) // nothing was changed
-	report, err := repair.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir, nil)
 	if err != nil || report.OK() {
 		r.t.Errorf("check finds nothing: %+v %v", report, err)
 	}
@@ -75,8 +75,6 @@ func contents(r *rig) string {
 func TestSecondOpenerIsRefused(t *testing.T) {
 	r := newRig(t)
 	_, err := aof.Open(r.o, nil)
-	mustBe(t, err, aof.ErrLocked)
-	_, err = repair.Check(r.fs, rigDir)
 	mustBe(t, err, aof.ErrLocked)
 	r.put(200)
 }

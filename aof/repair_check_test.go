@@ -11,7 +11,7 @@ import (
 
 func (r *rig) mustReport() *repair.Report {
 	r.t.Helper()
-	report, err := repair.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir, nil)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestCheckOfAnEmptyLog(t *testing.T) {
 
 func TestCheckOfNoDirectory(t *testing.T) {
 	dir := t.TempDir() + "/none"
-	if _, err := repair.Check(nil, dir); err == nil {
+	if _, err := repair.Check(aof.OS(), dir, nil); err == nil {
 		t.Error("no error")
 	}
 	if _, err := aof.OS().List(dir); err == nil {
@@ -130,24 +130,22 @@ func TestDump(t *testing.T) {
 	r.loops[0].sub.CompleteAll()
 	r.put(300)
 	r.log.Step()
-	dump := func(o repair.DumpOptions) string {
-		var b bytes.Buffer
-		if err := repair.Dump(&b, r.fs, rigDir, o); err != nil {
-			t.Fatal(err)
+	var b strings.Builder
+	if err := repair.Dump(&b, r.fs, rigDir); err != nil {
+		t.Fatal(err)
+	}
+	for part, want := range map[string]int{
+		"index ":  3,
+		"offset ": 3,
+
+		"segment /log/" + segmentOne + " size 32768 seed 0000000000000007": 1,
+		"section +64 type 1 flags 0 stream 2/7 base 0 count 1 body 104":    1,
+
+		`offset 1 time 0 key "" idem "" headers 0 value 180 "{1 0} 1` + strings.Repeat(".", 57) + `"`: 1,
+	} {
+		if got := strings.Count(b.String(), part); got != want {
+			t.Errorf("%q is there %d times, want %d:\n%s", part, got, want, &b)
 		}
-		return b.String()
-	}
-	frames := dump(repair.DumpOptions{})
-	if strings.Count(frames, "index ") != 3 || strings.Count(frames, "segment /log/"+segmentOne+" size 32768 seed 0000000000000007") != 1 {
-		t.Error(frames)
-	}
-	some := dump(repair.DumpOptions{From: 2, To: 2, Sections: true})
-	if strings.Count(some, "index ") != 1 || !strings.Contains(some, "section +64 type 1 flags 0 stream 2/7 base 0 count 1 body 104") {
-		t.Error(some)
-	}
-	all := dump(repair.DumpOptions{Records: true, ValueMax: 8})
-	if strings.Count(all, "offset ") != 3 || !strings.Contains(all, `offset 1 time 0 key "" idem "" headers 0 value 180 "{1 0} 1."`) {
-		t.Error(all)
 	}
 }
 
@@ -159,7 +157,7 @@ func TestDumpGoesOnBehindDamage(t *testing.T) {
 	r.log.Step()
 	r.edit(r.path(".aof", 0), func(b []byte) { b[4096+3000+10] ^= 1 })
 	var b bytes.Buffer
-	if err := repair.Dump(&b, r.fs, rigDir, repair.DumpOptions{}); err != nil {
+	if err := repair.Dump(&b, r.fs, rigDir); err != nil {
 		t.Fatal(err)
 	}
 	for _, part := range []string{"index 1 ", "byte 7096: bad frame", "index 3 "} {

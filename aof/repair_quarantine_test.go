@@ -254,7 +254,7 @@ func TestQuarantineOfEverything(t *testing.T) {
 	r.mustOpen()
 	mustEqual(t, r.log.LastIndex(), 0)
 	r.mustClose()
-	report, err := repair.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir, nil)
 	var said strings.Builder
 	if err != nil || report.Print(&said) != nil || !strings.Contains(said.String(), fmt.Sprintf("note: %d files of %d bytes are in quarantine", moved, size)) {
 		t.Error(said.String(), err)

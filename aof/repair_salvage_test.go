@@ -79,7 +79,7 @@ func TestASidecarProvesItsMissingSegment(t *testing.T) {
 	r.fs.Delete(r.path(".aof", 3))
 	_, err := aof.Open(r.o, nil)
 	mustBe(t, err, aof.ErrDamaged)
-	report, err := repair.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir, nil)
 	mustEqual(t, err == nil && !report.OK(), true)
 	mustEqual(t, holesOf(mustSalvage(t, r.fs, nil)), "16-20 of 20")
 	loss := r.diagnosed(false)
@@ -100,7 +100,7 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 		s := mustSalvage(t, disk, nil)
 		disk.left = step
 		done = s.Rebuild(cut) == nil
-		report, err := repair.Check(r.fs, rigDir)
+		report, err := repair.Check(r.fs, rigDir, nil)
 		if errors.Is(err, aof.ErrRepairing) {
 			finished++
 			_, err = repair.Finish(r.fs, rigDir)
@@ -110,7 +110,7 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 			err = s.Rebuild(cut)
 		}
 		mustBe(t, err, nil)
-		report, err = repair.Audit(r.fs, rigDir, func(record.Frame) {})
+		report, err = repair.Check(r.fs, rigDir, func(record.Frame) {})
 		if err != nil || !report.OK() || report.Messages != 21 || len(report.Checkpoints) != 2 || report.Quarantined != 1 {
 			t.Fatalf("step %d: %+v, %v", step, report, err)
 		}

@@ -67,7 +67,7 @@ func TestUnreadableBlocks(t *testing.T) {
 			if _, err := aof.Open(o, nil); !errors.Is(err, aof.ErrDamaged) {
 				t.Fatal("the log opens: ", err)
 			}
-			report, err := repair.Check(disk, rigDir)
+			report, err := repair.Check(disk, rigDir, nil)
 			var said strings.Builder
 			if err != nil || report.OK() || report.Print(&said) != nil || !strings.Contains(said.String(), name) {
 				t.Error("check: ", err, said.String())
@@ -107,7 +107,7 @@ func TestUnreadableBlocksAreMended(t *testing.T) {
 		mustEqual(t, s.Blind, c.segment == 4 && c.to > block) // more may have followed what the copy has
 		mustBe(t, s.Rebuild(repair.Rebuilding{}), nil)
 		disk.dead = nil // other blocks hold the file now
-		if report, err := repair.Check(disk, rigDir); err != nil || !report.OK() {
+		if report, err := repair.Check(disk, rigDir, nil); err != nil || !report.OK() {
 			t.Errorf("%+v: %v", c, err)
 		}
 		r.mustOpen()

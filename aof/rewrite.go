@@ -356,7 +356,6 @@ func (l *Log) replace(olds []*segment, now *segment) {
 	l.segs = slices.Replace(slices.Clone(l.segs), i, i+len(olds), now)
 	clear(l.hints[:])
 	l.wholeFrom = l.durable.Load()
-	l.stats.Segments.Store(int64(len(l.segs)))
 }
 
 // discard removes what was made in vain, best effort: the next start does it too.

@@ -29,7 +29,7 @@ func TestRewrittenSegmentsNeedTheirCheckpoint(t *testing.T) {
 			r.fs.Delete(p)
 		}
 	}
-	report, err := repair.Check(r.fs, rigDir)
+	report, err := repair.Check(r.fs, rigDir, nil)
 	if err != nil || report.OK() {
 		t.Errorf("%+v %v", report, err)
 	}
@@ -64,12 +64,12 @@ func TestRewrittenSegmentDamaged(t *testing.T) {
 			path := r.path(".aof", 0)
 			b, _ := r.fs.Get(path)
 			r.fs.Put(path, edit(b))
-			report, err := repair.Check(r.fs, rigDir)
+			report, err := repair.Check(r.fs, rigDir, nil)
 			if err != nil || report.OK() {
 				t.Errorf("check: %+v %v", report, err)
 			}
 			mustBe(t, r.open(), aof.ErrDamaged)
-			if err := repair.Dump(new(bytes.Buffer), r.fs, rigDir, repair.DumpOptions{Records: true}); err != nil {
+			if err := repair.Dump(new(bytes.Buffer), r.fs, rigDir); err != nil {
 				t.Error("dump:", err)
 			}
 		})
@@ -107,7 +107,7 @@ func TestTruncateBehindRewrittenSegments(t *testing.T) {
 	first := x.log.FirstIndex()
 	before, _ := x.log.Earliest(one)
 	x.drop(first)
-	x.fill(x.log.Stats().Segments.Load()+3, 3000, true)
+	x.fill(x.log.Segments()+3, 3000, true)
 	x.cut(keep + 1)
 	x.put(300, 400)
 	x.thread.Close()

@@ -82,7 +82,7 @@ func TestReadSinceFindsTheFirst(t *testing.T) {
 				}
 				return all
 			}
-			for r.log.Stats().Segments.Load() < 8 {
+			for r.log.Segments() < 8 {
 				clock += rng.Uint64N(3)
 				if rng.IntN(40) == 0 {
 					clock += 500
@@ -129,7 +129,7 @@ func TestReadSinceFindsTheFirst(t *testing.T) {
 func TestReadSincePassesOver(t *testing.T) {
 	r := newRig(t, func(o *aof.Options) { o.TailBytes = 1 })
 	clock := uint64(1000)
-	for r.log.Stats().Segments.Load() < 12 {
+	for r.log.Segments() < 12 {
 		clock++
 		r.timed(clock, []uint64{clock}, nil)
 		r.log.Step()

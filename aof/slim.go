@@ -63,7 +63,6 @@ func (l *Log) exchangeSpares(small *segment) (gone []*segment) {
 		l.ready = append(l.ready, small)
 	}
 	l.countRoom()
-	l.stats.SparesReady.Store(int64(len(l.ready)))
 	return gone
 }
 
@@ -76,7 +75,6 @@ func (l *Log) DropSpares() error {
 	gone := l.ready
 	l.ready, l.slimmed = nil, true
 	l.setFull(true)
-	l.stats.SparesReady.Store(0)
 	l.mu.Unlock()
 	return l.removeSpares(gone)
 }

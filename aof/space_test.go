@@ -142,7 +142,7 @@ func TestSpareThatCannotBeUsedIsRemoved(t *testing.T) {
 			for range 5 {
 				r.log.Step()
 			}
-			mustEqual(t, r.count(".ready"), r.log.Stats().SparesReady.Load())
+			mustEqual(t, r.count(".ready"), r.log.SparesReady())
 			fs.noOpen, fs.noSync = false, ""
 			r.log.Step()
 			r.put(7000)

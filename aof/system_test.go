@@ -66,7 +66,7 @@ func TestSystemWriteReopenRead(t *testing.T) {
 				mustHold(t, l, record.Stream{Topic: uint32(old)}, n)
 			}
 			mustCloseLog(t, l)
-			report, err := repair.Check(nil, o.Dir)
+			report, err := repair.Check(aof.OS(), o.Dir, nil)
 			if err != nil || !report.OK() || report.Messages != uint64(n*(round+1)) || report.Last != uint64(n*(round+1)) {
 				t.Fatalf("%+v %v", report, err)
 			}
@@ -181,7 +181,7 @@ func TestSystemDamageOnRealFiles(t *testing.T) {
 	if !errors.As(err, &d) || d.File != segments[1] {
 		t.Errorf("%v", err)
 	}
-	report, err := repair.Check(nil, o.Dir)
+	report, err := repair.Check(aof.OS(), o.Dir, nil)
 	if err != nil || len(report.Damage) != 1 {
 		t.Errorf("%+v %v", report, err)
 	}
@@ -309,7 +309,7 @@ func TestSystemThread(t *testing.T) {
 		x.next = base + kept
 		mustHold(t, x.log, one, int(x.next))
 		x.close()
-		if r, err := repair.Check(nil, dir); err != nil || !r.OK() || r.Last != 2*x.next || r.Messages != x.next {
+		if r, err := repair.Check(aof.OS(), dir, nil); err != nil || !r.OK() || r.Last != 2*x.next || r.Messages != x.next {
 			t.Fatalf("%+v %v", r, err)
 		}
 		x.open(aof.ThreadOptions{})

@@ -23,13 +23,11 @@ import (
 
 // ThreadOptions of a Thread. Each function may be nil.
 type ThreadOptions struct {
-	// OnDurable is called on the thread's goroutine, between two writes, every time the durable prefix grew: it must be short,
+	// OnDurable is called by whoever made the write (the thread, or the caller of AppendHere), between two writes, every time the durable prefix grew: it must be short,
 	// and must not wait for what waits for the thread (Close, Truncate).
 	OnDurable func(index uint64)
 	// OnFail is called once, on the thread's goroutine and as the last thing there, when the log has stopped: it may call Close.
 	OnFail func(err error)
-	// OnRoom is called from any goroutine when Room may have become true; it must not block.
-	OnRoom func()
 	// OpenMax is how many of the largest frames may be on their way to Append on the strength of one Room; 0: 8.
 	OpenMax int
 }

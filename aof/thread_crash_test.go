@@ -165,7 +165,7 @@ func (r *replicaRun) open() error {
 		return fmt.Errorf("checkpoint at %d, at least %d expected", index, r.checkpoint)
 	}
 	r.checkpoint = index
-	report, err := repair.Check(r.fs, crashDir)
+	report, err := repair.Check(r.fs, crashDir, nil)
 	if err != nil {
 		return err
 	}

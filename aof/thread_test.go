@@ -210,14 +210,12 @@ func TestThreadFailure(t *testing.T) {
 // A full disk: Room says so before Append has to wait, Append waits, and goes on when there is space.
 func TestThreadWaitsForRoom(t *testing.T) {
 	var lines lockedBuffer
-	room := make(chan struct{}, 100)
-	x := newThreaded(t, func(o *aof.Options, to *aof.ThreadOptions) {
-		o.Logger = lines.logger()
-		to.OnRoom = func() { room <- struct{}{} }
+	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.Logger = lines.logger() })
+	within(t, "room", func() {
+		for !x.log.Room() {
+			time.Sleep(time.Millisecond)
+		}
 	})
-	for !x.log.Room() {
-		<-room
-	}
 	x.fs.SetSpace(0)
 	n := 0
 	for ; x.log.Room(); n++ {
@@ -347,7 +345,7 @@ func TestRaftsOwnFramesAlone(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	var dump bytes.Buffer
-	if err := repair.Dump(&dump, x.fs, rigDir, repair.DumpOptions{Records: true}); err != nil {
+	if err := repair.Dump(&dump, x.fs, rigDir); err != nil {
 		t.Fatal(err)
 	}
 	if n := strings.Count(dump.String(), " kind 2 sections 0 "); n != int(x.last()-1) {

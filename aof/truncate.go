@@ -261,5 +261,4 @@ func (c *truncation) finish() {
 	l.wakeThread()
 	l.durable.Store(c.last)
 	l.countRoom()
-	l.stats.Segments.Store(int64(len(l.segs)))
 }

@@ -81,7 +81,7 @@ func TestTruncate(t *testing.T) {
 				x.log.Step()
 				x.reopen()
 				x.put(300)
-				x.fill(x.log.Stats().Segments.Load()+2, 2000, true)
+				x.fill(x.log.Segments()+2, 2000, true)
 				x.verify()
 				x.reopen()
 				x.thread.Close()

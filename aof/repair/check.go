@@ -14,11 +14,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Check reads everything: every frame of every segment, every sidecar and checkpoint. It repairs nothing and trusts
-// nothing but checksums, so it also finds what is behind damage. A gap in the indexes is damage if any later frame's mark,
-// a sidecar or a checkpoint says that what is missing had been durable; otherwise it is the hole that a crash leaves
-// among commits in flight, and Open will cut there.
-
 // Report is what Check found.
 type Report struct {
 	Segments, Spares int
@@ -68,26 +63,13 @@ func (r *Report) Print(w io.Writer) error {
 	return err
 }
 
-// Check reads the whole log in dir. fsys nil means the operating system's. The directory must not be in use. The error
-// says that it could not be read; what was found wrong is in the report.
-func Check(fsys aof.FS, dir string) (*Report, error) {
-	if fsys == nil {
-		fsys = aof.OS()
-	}
-	if _, err := fsys.List(dir); err != nil {
-		return nil, fmt.Errorf("aof: check: %w", err)
-	}
-	lock, err := fsys.Lock(dir)
-	if err != nil {
-		return nil, fmt.Errorf("aof: check: %w", err)
-	}
-	r, err := Audit(fsys, dir, func(record.Frame) {})
-	return r, errors.Join(err, lock.Close())
-}
-
-// Audit is Check of a directory that the caller has locked. If it finds no damage, visit has seen the frames that Open
-// would keep, in order.
-func Audit(fsys aof.FS, dir string, visit func(record.Frame)) (*Report, error) {
+// Check reads everything: every frame of every segment, every sidecar and checkpoint. It repairs nothing and trusts
+// nothing but checksums, so it also finds what is behind damage. A gap in the indexes is damage if any later frame's mark,
+// a sidecar or a checkpoint says that what is missing had been durable; otherwise it is the hole that a crash leaves
+// among commits in flight, and Open will cut there.
+//
+// The caller has locked dir. The error says that the log could not be read; what is wrong with it is in the report. If there is no damage, visit (which may be nil) has seen the frames that Open would keep, in order.
+func Check(fsys aof.FS, dir string, visit func(record.Frame)) (*Report, error) {
 	around := &disk.TolerantFS{FS: fsys}
 	a := &audit{fs: around, dir: dir, r: &Report{}, visit: visit}
 	if err := a.run(); err != nil {
@@ -350,7 +332,7 @@ func (a *audit) count(s *format.Segment, f *format.Frame) {
 		a.add(&aof.Damage{File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: err.Error()})
 		return
 	}
-	if a.hole == nil {
+	if a.hole == nil && a.visit != nil {
 		a.visit(f.Frame)
 	}
 	it := f.Iter()

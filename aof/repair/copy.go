@@ -29,9 +29,6 @@ type Copier struct {
 
 // NewCopier begins a log in dir, which has none. change, if not nil, may change the header and bytes of every frame but neither its size, index nor time.
 func NewCopier(fsys aof.FS, dir string, change func(f *record.Frame)) *Copier {
-	if fsys == nil {
-		fsys = aof.OS()
-	}
 	c := &Copier{fs: fsys, dir: dir, change: change}
 	rand.Read(c.id[:])
 	return c

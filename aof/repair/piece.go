@@ -31,21 +31,17 @@ func SweepPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame
 
 // PieceInfo is what a copy of a segment holds.
 type PieceInfo struct {
-	Log, ID        string
-	Rewritten      bool
-	First, Last    uint64 // indexes; Last 0: no frame
-	End            int64  // bytes: behind the last good frame
-	TimeMs, LastMs uint64 // of the first and the last frame
-	Frames         uint64
-	Reason         error // why nothing follows End, nil at the end of the copy
+	Log, ID     string
+	Rewritten   bool
+	First, Last uint64 // indexes; Last 0: no frame
+	End         int64  // bytes: behind the last good frame
+	Frames      uint64
+	Reason      error // why nothing follows End, nil at the end of the copy
 }
 
 // ScanPiece verifies a copy of a segment's first size bytes, and visits its frames, if visit is not nil, until that is false. A copy
 // may end anywhere: End is up to where it is good. An error is one of reading, or that of a header that cannot be read.
 func ScanPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos int64) bool) (i PieceInfo, err error) {
-	if fsys == nil {
-		fsys = aof.OS()
-	}
 	f, err := fsys.Open(path, aof.ReadOnly)
 	if err != nil {
 		return i, err
@@ -83,14 +79,11 @@ func ScanPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame,
 }
 
 func (i *PieceInfo) note(f *format.Frame) {
-	if i.Frames == 0 {
-		i.TimeMs = f.TimeMs
-		if !i.Rewritten {
-			i.First = f.Index
-		}
+	if i.Frames == 0 && !i.Rewritten {
+		i.First = f.Index
 	}
 	i.Frames++
-	i.Last, i.LastMs, i.End = f.Index, f.TimeMs, f.End()
+	i.Last, i.End = f.Index, f.End()
 }
 
 // VerifyCheckpoint verifies a copy of the checkpoint at index.

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
 
+	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/internal/backup"
 )
@@ -60,8 +60,7 @@ func dump(args []string) error {
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriter(os.Stdout)
-	return errors.Join(repair.Dump(out, nil, dir, repair.DumpOptions{Sections: true, Records: true}), out.Flush())
+	return repair.Dump(os.Stdout, aof.OS(), dir)
 }
 
 func oneDir(command string, args []string) (string, error) {

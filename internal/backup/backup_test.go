@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"testing"
@@ -35,18 +36,21 @@ func TestRewrittenSegmentsHideNoTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i, err := repair.ScanPiece(nil, whole.path(dir), int64(len(b)), nil)
+	i, err := repair.ScanPiece(aof.OS(), whole.path(dir), int64(len(b)), func(f *record.Frame, _ int64) bool {
+		whole.TimeMs, whole.LastMs = cmp.Or(whole.TimeMs, f.TimeMs), f.TimeMs
+		return true
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole.Size, whole.Last, whole.TimeMs = i.End, i.Last, i.TimeMs
-	l := &List{Points: []Point{{Index: 2000, TimeMs: i.LastMs + 9}}, Files: []File{
+	whole.Size, whole.Last = i.End, i.Last
+	l := &List{Points: []Point{{Index: 2000, TimeMs: whole.LastMs + 9}}, Files: []File{
 		whole,
-		{Piece: aof.Piece{First: i.Last + 1, Last: 999}, TimeMs: i.LastMs + 1},
-		{Piece: aof.Piece{First: 1, Last: 999, Rewritten: true}, TimeMs: i.TimeMs},
+		{Piece: aof.Piece{First: i.Last + 1, Last: 999}, TimeMs: whole.LastMs + 1},
+		{Piece: aof.Piece{First: 1, Last: 999, Rewritten: true}, TimeMs: whole.TimeMs},
 		{Piece: aof.Piece{First: 1000, Last: 1999, Rewritten: true}},
 	}}
-	if index, err := l.at(dir, i.LastMs); index != i.Last || err != nil {
+	if index, err := l.at(dir, whole.LastMs); index != i.Last || err != nil {
 		t.Errorf("index %d, want %d: %v", index, i.Last, err)
 	}
 }

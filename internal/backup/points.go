@@ -219,7 +219,7 @@ func (l *List) timeOf(dir string, index uint64) string {
 		if f.IsCheckpoint() || f.First > index || f.Last < index || found != 0 {
 			continue
 		}
-		_, _ = repair.ScanPiece(nil, f.path(dir), f.Size, func(f *record.Frame, _ int64) bool {
+		_, _ = repair.ScanPiece(aof.OS(), f.path(dir), f.Size, func(f *record.Frame, _ int64) bool {
 			if f.Index == index {
 				found = f.TimeMs
 			}

@@ -160,7 +160,7 @@ func (w *repairing) audit() (*repair.Report, error) {
 	}
 	t.strict = true
 	var replay error
-	report, err := repair.Audit(w.FS, w.dir, func(f record.Frame) {
+	report, err := repair.Check(w.FS, w.dir, func(f record.Frame) {
 		if replay == nil {
 			replay = t.frame(f)
 		}

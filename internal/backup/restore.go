@@ -198,7 +198,7 @@ func mustBeEmpty(dir string) error {
 
 // copy writes the log and opens it.
 func (r *Restored) copy(w *plan, from, dir string) error {
-	c := repair.NewCopier(nil, dir, forget)
+	c := repair.NewCopier(aof.OS(), dir, forget)
 	for _, f := range w.segments {
 		last, err := c.Segment(f.path(from), f.Size, w.index)
 		if err != nil {

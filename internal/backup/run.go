@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"ayder/aof"
 	"ayder/aof/repair"
@@ -76,7 +75,7 @@ func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error
 
 // noRoom says of a full disk what that means here.
 func noRoom(err error) error {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if aof.NoSpace(err) {
 		return fmt.Errorf("%w: %w", errNoRoom, err)
 	}
 	return err
@@ -230,7 +229,7 @@ func isCopy(c *aof.Contents, p *aof.Piece, path string) bool {
 	if p.IsCheckpoint() {
 		return idOf(path) == p.ID
 	}
-	i, err := repair.ScanPiece(nil, path, aof.BlockBytes, nil)
+	i, err := repair.ScanPiece(aof.OS(), path, aof.BlockBytes, nil)
 	return err == nil && i.Log == c.Log && i.ID == p.ID && i.Rewritten == p.Rewritten
 }
 
