@@ -43,9 +43,6 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 
 // ready waits until the first entry may be shown, and returns how many may.
 func (f *fsm) ready(logs []*raft.Log) int {
-	if f.node.o.unsafe.noR3 {
-		return len(logs)
-	}
 	if !f.node.transport.waitSafe(logs[0].Index) {
 		return 0
 	}
@@ -62,9 +59,6 @@ func (f *fsm) deliver(logs []*raft.Log) {
 	for _, l := range logs {
 		switch l.Type {
 		case raft.LogCommand:
-			if ackEarly && n.early.took(l) {
-				continue
-			}
 			frames = append(frames, committed(l, n.proposals.commit(l.Index)))
 		case raft.LogConfiguration:
 			if err := n.stable.configured(l.Index, raft.DecodeConfiguration(l.Data)); err != nil {

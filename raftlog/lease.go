@@ -42,7 +42,7 @@ func (n *Node) times() times { return times{n.o.Heartbeat, n.o.Lease} }
 // leaseFrom is how long a lease is that counts on a node's word.
 func (t times) leaseFrom(peer times) time.Duration {
 	switch {
-	case leaseBlind || peer.patience >= t.patience:
+	case peer.patience >= t.patience:
 		return t.lease
 	case peer.patience <= 0:
 		return 0
@@ -52,7 +52,7 @@ func (t times) leaseFrom(peer times) time.Duration {
 
 // leaseOn is how long this node's lease counts on a voter's word, itself included.
 func (n *Node) leaseOn(id raft.ServerID) time.Duration {
-	if leaseBlind || string(id) == n.o.NodeID {
+	if string(id) == n.o.NodeID {
 		return n.o.Lease
 	}
 	n.leases.mu.Lock()

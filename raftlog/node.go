@@ -78,11 +78,8 @@ type Options struct {
 
 	Logger *slog.Logger
 
-	unsafe unsafeOptions
+	rewire func(*Node, *wiring)
 }
-
-// unsafeOptions take a gate, or the bound of a damaged log, away, to prove that the simulation would notice.
-type unsafeOptions struct{ noR1, noR2, noR3, noR4, noBound bool }
 
 // Node is a member of a cluster.
 type Node struct {
@@ -93,7 +90,6 @@ type Node struct {
 	store     *store
 	stable    *stable
 	proposals *proposals
-	early     early
 	identity  identity
 	leases    leases
 	clocks    clocks
@@ -184,8 +180,7 @@ func (n *Node) prepare() error {
 	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.durable, OnFail: n.fatal})
 	n.store = &store{
 		log: o.Log, thread: n.thread, cache: newEntryCache(cacheEntries, cacheBytes), proposals: n.proposals,
-		serial: o.SerialSync, unsafe: &o.unsafe, fatal: n.fatal, early: func(l *raft.Log) { n.early.apply(n, l) },
-		prepare: n.beforeStoring, mayCut: n.mayCut,
+		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayCut: n.mayCut,
 	}
 	if index := n.stable.get().Contradicted; index != 0 {
 		return contradicted(index)
@@ -202,11 +197,7 @@ func (n *Node) prepare() error {
 		return err
 	}
 	n.identify()
-	if err := n.keepPromise(fresh); err != nil {
-		return err
-	}
-	n.transport = newTransport(n.transportOptions())
-	return nil
+	return n.keepPromise(fresh)
 }
 
 // found writes the first configuration of a cluster, once.
@@ -332,7 +323,8 @@ func (n *Node) lastEntry() (index, term uint64, err error) {
 
 // startRaft starts raft behind what was applied.
 func (n *Node) startRaft() error {
-	o := &n.o
+	o, w := &n.o, n.newWiring()
+	n.transport = newTransport(w.transport)
 	b, err := n.baseAt(o.Recovery.Applied())
 	if err != nil {
 		return err
@@ -351,17 +343,17 @@ func (n *Node) startRaft() error {
 	c.NoLegacyTelemetry = true
 	c.NotifyCh = n.notify
 	c.Logger = newHclog(o.Logger)
-	return n.newRaft(c, b)
+	return n.newRaft(c, w, b)
 }
 
 // newRaft makes raft. It panics where it cannot read an entry; that is an error like any other.
-func (n *Node) newRaft(c *raft.Config, b base) (err error) {
+func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("raftlog: raft does not start: %v", p)
 		}
 	}()
-	if n.raft, err = raft.NewRaft(c, &fsm{n}, n.store, n.stable, &snapshots{n, b}, n.transport); err != nil {
+	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, &snapshots{n, b}, n.transport); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	n.timeouts.config = liveConfig(n.raft)
@@ -406,24 +398,6 @@ func (n *Node) peer(id string) Peer {
 	p := n.known[id]
 	p.ID = id
 	return p
-}
-
-func (n *Node) transportOptions() transportOptions {
-	o := &n.o
-	wait := n.thread.WaitDurable
-	if o.unsafe.noR1 {
-		wait = func(uint64) bool { return true }
-	}
-	return transportOptions{
-		Listener: o.Listener, Dial: o.Dial, Self: n.hello, Accept: n.accept, Recheck: n.recheck,
-		LocalDurable: o.Log.Durable, WaitDurable: wait, ParallelSync: !o.SerialSync && !o.unsafe.noR2,
-		Voters: n.voters, OnPeerGone: n.peerGone, OnProgress: func() { n.progress(false) }, Bulk: n.bulk, Lease: n.leaseOn, MayElect: n.mayElect, MayStand: n.mayStand, MaySucceed: n.maySucceed,
-		Member: n.isMemberAt, Places: n.places, Committed: n.committed, Clock: n.clocks.heard, Leader: n.led,
-		Shortage: o.Log.Shortage, OnShortage: n.space.heard, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
-		Entry:   n.entryToGoOnFrom,
-		Have:    func(index uint64) bool { return n.Applied() >= index },
-		Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,
-	}
 }
 
 // entryToGoOnFrom is an entry of the log behind which none is missing: segments are rewritten where much is dead, so there are gaps.

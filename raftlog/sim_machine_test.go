@@ -144,7 +144,7 @@ func (l *simLife) start() error {
 		Log: log, Dir: simDir, FS: l.fsys, NodeID: name, Peers: s.peersOf(l.m), Recovery: recovery, Bootstrap: l.m == s.machines[0],
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
-		Apply: l.apply, Leading: l.leading, Fatal: l.fatal, Restart: l.startOver, Logger: s.logger(name), unsafe: s.unsafe,
+		Apply: l.apply, Leading: l.leading, Fatal: l.fatal, Restart: l.startOver, Logger: s.logger(name), rewire: s.unsafe.rewire,
 	}
 	if p := l.m.patience; p != 0 {
 		o.Heartbeat, o.Election, o.Lease = p, p, p

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -31,11 +32,9 @@ type store struct {
 	cache     *entryCache
 	proposals *proposals
 	serial    bool // wait for every entry
-	unsafe    *unsafeOptions
 	fatal     func(error)
 	prepare   func(last uint64) error  // called before entries up to an index are stored
 	mayCut    func(first uint64) error // refuses a truncation from an index on
-	early     func(*raft.Log)          // used with the tag ackearly only
 
 	stopped bool            // the thread was closed, perhaps in the middle of a call: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
@@ -60,22 +59,34 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	if len(ls) == 0 {
 		return nil
 	}
+	if err := s.place(ls); err != nil {
+		return err
+	}
+	wait := ls[len(ls)-1].Index
+	if !s.serial && !slices.ContainsFunc(ls, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) { // gate R4
+		wait -= min(wait, backlogEntriesMax)
+	}
+	if !s.thread.WaitDurable(wait) {
+		return ErrStopped
+	}
+	return nil
+}
+
+// place appends entries without waiting for the disk.
+func (s *store) place(ls []*raft.Log) error {
 	if s.stopped {
 		return ErrStopped
 	}
 	if next := s.log.LastIndex() + 1; ls[0].Index != next {
 		panic(fmt.Sprintf("bug: raft stores index %d, the log goes on at %d", ls[0].Index, next))
 	}
-	last := ls[len(ls)-1].Index
-	if err := s.prepare(last); err != nil {
+	if err := s.prepare(ls[len(ls)-1].Index); err != nil {
 		s.fatal(err)
 		return err
 	}
-	wait := s.serial
 	s.batches = s.batches[:0]
 	for i, l := range ls {
 		s.batches = append(s.batches, s.batch(i, l))
-		wait = wait || l.Type != raft.LogCommand && !s.unsafe.noR4
 	}
 	switch err := s.append(ls[0], s.batches); {
 	case errors.Is(err, aof.ErrClosed): // the node is being stopped
@@ -87,15 +98,6 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	}
 	for i, l := range ls {
 		s.stored(l, s.batches[i])
-		if ackEarly {
-			s.early(l)
-		}
-	}
-	if !wait && last > s.log.Durable()+backlogEntriesMax {
-		last, wait = last-backlogEntriesMax, true
-	}
-	if wait && !s.thread.WaitDurable(last) {
-		return ErrStopped
 	}
 	return nil
 }

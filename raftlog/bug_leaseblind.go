@@ -1,0 +1,16 @@
+//go:build leaseblind
+
+package raftlog
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A deliberate bug that tools/histcheck must find: leases go by this node's settings, whatever the others said.
+func init() {
+	defaultRewire = func(n *Node, w *wiring) {
+		w.transport.Lease = func(raft.ServerID) time.Duration { return n.o.Lease }
+	}
+}

@@ -1,5 +1,0 @@
-//go:build !ackearly
-
-package raftlog
-
-const ackEarly = false

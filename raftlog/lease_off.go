@@ -1,5 +1,0 @@
-//go:build !leaseblind
-
-package raftlog
-
-const leaseBlind = false

@@ -1,0 +1,35 @@
+package raftlog
+
+import "github.com/hashicorp/raft"
+
+// wiring is what raft is started on. It is the seam where tests take a safeguard away, to prove that they would notice: the simulation through Options.rewire, tools/histcheck through the build tags of bug_*.go.
+type wiring struct {
+	transport transportOptions
+	logs      raft.LogStore
+	fsm       raft.BatchingFSM
+}
+
+// defaultRewire is nil except under those build tags.
+var defaultRewire func(*Node, *wiring)
+
+func (n *Node) newWiring() *wiring {
+	o := &n.o
+	w := &wiring{logs: n.store, fsm: &fsm{n}}
+	w.transport = transportOptions{
+		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,
+		Self: n.hello, Accept: n.accept, Recheck: n.recheck,
+		Voters: n.voters, Member: n.isMemberAt, Places: n.places, OnPeerGone: n.peerGone,
+		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
+		Committed: n.committed, OnProgress: func() { n.progress(false) },
+		Lease: n.leaseOn, Leader: n.led, Clock: n.clocks.heard,
+		MayElect: n.mayElect, MayStand: n.mayStand, MaySucceed: n.maySucceed,
+		Shortage: o.Log.Shortage, OnShortage: n.space.heard, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
+		Bulk: n.bulk, Entry: n.entryToGoOnFrom, Have: func(index uint64) bool { return n.Applied() >= index },
+	}
+	if o.rewire != nil {
+		o.rewire(n, w)
+	} else if defaultRewire != nil {
+		defaultRewire(n, w)
+	}
+	return w
+}
