@@ -9,7 +9,7 @@ import (
 	"ayder/aof"
 )
 
-// Errors that callers tell apart.
+// Errors of the cluster. For storage the package returns those of aof: ErrBusy, ErrNoSpace, ErrFailed and so on.
 var (
 	// ErrNotLeader: this node does not lead, or not yet; nothing was proposed.
 	ErrNotLeader = raft.ErrNotLeader

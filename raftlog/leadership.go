@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"syscall"
 	"time"
 
@@ -509,7 +508,4 @@ func (n *Node) votes() bool {
 }
 
 // refused tells that nobody listens there although the machine answers.
-func refused(err error) bool {
-	var op *net.OpError
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.As(err, &op) && errors.Is(op.Err, syscall.ECONNREFUSED)
-}
+func refused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

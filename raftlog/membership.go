@@ -187,25 +187,24 @@ func (r Role) String() string {
 
 // Status is what a node knows of itself and its cluster.
 type Status struct {
-	NodeID        string
-	Cluster       string // hexadecimal, empty until joined
-	Role          Role
-	Term          uint64
-	Leader        string // id, empty if unknown
-	LeaderHTTP    string
-	LeaderHTTPS   string // empty: it serves no TLS, or has not said where
-	CommitIndex   uint64
-	AppliedIndex  uint64
-	DurableIndex  uint64
-	LastIndex     uint64
-	LeaderCommit  uint64 // the leader's commit index as last heard
-	CaughtUp      bool   // since its start, this node has once applied everything that the leader had committed
-	DiskFull      bool   // there is no space for another segment
-	Removed       bool   // others have a later configuration without this node
-	Lost          uint64 // index up to which this node lacks entries that its log had before it was damaged; 0: none
-	FreshQuorum   bool   // a majority answered within the lease (leader), or the leader was heard within the heartbeat timeout
-	Members       []MemberStatus
-	Configuration uint64 // index of the latest
+	NodeID       string
+	Cluster      string // hexadecimal, empty until joined
+	Role         Role
+	Term         uint64
+	Leader       string // id, empty if unknown
+	LeaderHTTP   string
+	LeaderHTTPS  string // empty: it serves no TLS, or has not said where
+	CommitIndex  uint64
+	AppliedIndex uint64
+	DurableIndex uint64
+	LastIndex    uint64
+	LeaderCommit uint64 // the leader's commit index as last heard
+	CaughtUp     bool   // since its start, this node has once applied everything that the leader had committed
+	DiskFull     bool   // there is no space for another segment
+	Removed      bool   // others have a later configuration without this node
+	Lost         uint64 // index up to which this node lacks entries that its log had before it was damaged; 0: none
+	FreshQuorum  bool   // a majority answered within the lease (leader), or the leader was heard within the heartbeat timeout
+	Members      []MemberStatus
 }
 
 // MemberStatus is one member as this node sees it. On a follower only its own numbers are known.

@@ -71,7 +71,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	}
 	if !t.enter(p) || !t.start(p.receive) {
 		_ = p.Close()
-		return nil, errTransportClosed
+		return nil, ErrStopped
 	}
 	return p, nil
 }

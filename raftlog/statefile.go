@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"sync/atomic"
@@ -75,7 +74,7 @@ func (f *stateFile) read() (state, error) {
 }
 
 func (f *stateFile) readCopy(name string) (state, error) {
-	b, err := readWhole(f.fsys, filepath.Join(f.dir, name))
+	b, err := aof.ReadFile(f.fsys, filepath.Join(f.dir, name))
 	if err != nil {
 		return state{}, err
 	}
@@ -104,23 +103,6 @@ func (f *stateFile) write(s *state) error {
 	f.torn = false
 	f.took.Store(int64(2 * min(took[0], took[1]))) // one slow sync does not make a slow disk
 	return nil
-}
-
-func readWhole(fsys aof.FS, path string) ([]byte, error) {
-	f, err := fsys.Open(path, aof.ReadOnly)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, size)
-	if n, err := f.ReadAt(b, 0); n < len(b) && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	return b, nil
 }
 
 func decodeState(b []byte) (s state, err error) {

@@ -67,7 +67,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 		wait -= min(wait, backlogEntriesMax)
 	}
 	if !s.thread.WaitDurable(wait) {
-		return ErrStopped
+		return aof.ErrClosed
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 // place appends entries without waiting for the disk.
 func (s *store) place(ls []*raft.Log) error {
 	if s.stopped {
-		return ErrStopped
+		return aof.ErrClosed
 	}
 	if next := s.log.LastIndex() + 1; ls[0].Index != next {
 		panic(fmt.Sprintf("bug: raft stores index %d, the log goes on at %d", ls[0].Index, next))
@@ -91,7 +91,7 @@ func (s *store) place(ls []*raft.Log) error {
 	switch err := s.append(ls[0], s.batches); {
 	case errors.Is(err, aof.ErrClosed): // the node is being stopped
 		s.stopped = true
-		return ErrStopped
+		return err
 	case err != nil:
 		s.fatal(fmt.Errorf("store index %d: %w", ls[0].Index, err))
 		return err
@@ -199,7 +199,7 @@ func entryOf(h *record.Header, payload []byte, l *raft.Log) error {
 // snapshot instead, nothing is to be done: messages are in those frames, and space comes back by aof.Log.Reclaim.
 func (s *store) DeleteRange(first, last uint64) error {
 	if s.stopped {
-		return ErrStopped
+		return aof.ErrClosed
 	}
 	if last < s.log.LastIndex() {
 		return nil

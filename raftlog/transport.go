@@ -114,9 +114,6 @@ func (o *transportOptions) complete() {
 	}
 }
 
-// errTransportClosed: this node is stopping.
-var errTransportClosed = errors.New("raftlog: the transport is closed")
-
 // transport implements raft.Transport, raft.WithPreVote and raft.WithClose.
 type transport struct {
 	o        transportOptions

@@ -46,7 +46,7 @@ func (t *transport) dial(ctx context.Context, id raft.ServerID, addr raft.Server
 		return nil, fmt.Errorf("raftlog: dial %s: %w", place, err)
 	}
 	if !t.adopt(conn, false) {
-		return nil, errTransportClosed
+		return nil, ErrStopped
 	}
 	c := &outbound{wire: newWire(conn), addr: addr}
 	if err := t.converse(limited, c, id); err != nil {

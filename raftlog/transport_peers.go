@@ -175,7 +175,7 @@ func (l *refusalLog) isNew(k refusalKey, now time.Time) bool {
 func isOrdinaryEnd(err error) bool {
 	for _, ordinary := range []error{
 		io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, context.Canceled, context.DeadlineExceeded,
-		syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, errTransportClosed,
+		syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, ErrStopped,
 	} {
 		if errors.Is(err, ordinary) {
 			return true

@@ -277,7 +277,7 @@ func (c *inbound) hand(rpc raft.RPC, p pending) error {
 	case <-c.gone:
 		return net.ErrClosed
 	case <-c.t.ctx.Done():
-		return errTransportClosed
+		return ErrStopped
 	}
 }
 
@@ -288,7 +288,7 @@ func (c *inbound) expect(p pending) error {
 	case <-c.gone:
 		return net.ErrClosed
 	case <-c.t.ctx.Done():
-		return errTransportClosed
+		return ErrStopped
 	}
 }
 
@@ -317,7 +317,7 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 		p.said <- answer
 		return nil
 	case <-c.t.ctx.Done():
-		return errTransportClosed
+		return ErrStopped
 	}
 }
 
@@ -404,7 +404,7 @@ func (c *inbound) await(p pending) (raft.RPCResponse, error) {
 		case <-c.gone:
 			return raft.RPCResponse{}, net.ErrClosed
 		case <-c.t.ctx.Done():
-			return raft.RPCResponse{}, errTransportClosed
+			return raft.RPCResponse{}, ErrStopped
 		}
 	}
 }

@@ -61,8 +61,6 @@ const (
 	anyBody       = appendBodyMax
 )
 
-var messageTable = crc32.MakeTable(crc32.Castagnoli)
-
 // errMalformed: the peer sent something that no node of ours sends. The connection is of no use any more.
 var errMalformed = errors.New("malformed message")
 
@@ -110,7 +108,7 @@ func (w *wire) receive(limit int) (kind, []byte, error) {
 	if most := min(limit, bodyMax(k)); most < 0 || length == 0 || length-1 > uint32(most) {
 		return 0, nil, fmt.Errorf("%w: kind %d with %d bytes", errMalformed, k, length)
 	}
-	sum := crc32.Checksum(head[wireCovered:], messageTable)
+	sum := crc32.Checksum(head[wireCovered:], castagnoli)
 	if _, err := w.r.Discard(wireHeadBytes); err != nil {
 		return 0, nil, err
 	}
@@ -121,7 +119,7 @@ func (w *wire) receive(limit int) (kind, []byte, error) {
 		}
 		return 0, nil, err
 	}
-	if got := crc32.Update(sum, messageTable, body); got != want {
+	if got := crc32.Update(sum, castagnoli, body); got != want {
 		return 0, nil, fmt.Errorf("%w: kind %d: crc32c is %08x, not %08x", errMalformed, k, got, want)
 	}
 	return k, body, nil
@@ -209,7 +207,7 @@ func seal(b []byte) []byte {
 		panic(fmt.Sprintf("bug: message of kind %d with %d bytes, limit %d", b[wireCovered], len(b)-wireHeadBytes, most))
 	}
 	binary.LittleEndian.PutUint32(b, uint32(len(b)-wireCovered))
-	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[wireCovered:], messageTable))
+	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[wireCovered:], castagnoli))
 	return b
 }
 
