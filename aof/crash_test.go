@@ -66,6 +66,7 @@ type crashLoop struct {
 }
 
 func TestCrash(t *testing.T) {
+	t.Parallel()
 	seeds := crashSeedsMin
 	if testing.Short() {
 		seeds /= 4
@@ -84,11 +85,13 @@ func TestCrashNoticesEarlyAck(t *testing.T) {
 
 // TestCrashNoticesStaleBytes: without the zeroing of step 7 a frame that was cut comes back under an index given out again.
 func TestCrashNoticesStaleBytes(t *testing.T) {
+	t.Parallel()
 	mustNotice(t, keepStale)
 }
 
 // TestCrashNoticesUnsettledWrites: without waiting for a killed process's writes, one lands behind the back of recovery.
 func TestCrashNoticesUnsettledWrites(t *testing.T) {
+	t.Parallel()
 	mustNotice(t, func(o *aof.Options) { o.FS = unsettled{o.FS} })
 }
 

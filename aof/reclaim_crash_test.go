@@ -24,6 +24,7 @@ func reclaiming(r *crashRun) {
 const forever = 1 << 30
 
 func TestReclaimCrash(t *testing.T) {
+	t.Parallel()
 	seeds := crashSeedsMin
 	if testing.Short() {
 		seeds /= 4
@@ -46,6 +47,7 @@ func TestReclaimCrash(t *testing.T) {
 
 // The test has teeth.
 func TestReclaimCrashNotices(t *testing.T) {
+	t.Parallel()
 	for what, bug := range map[string]func(*crashRun){
 		"a file that gets its name before it is durable":    func(r *crashRun) { r.tune = skipRewriteSync },
 		"segments removed before the one that has the rest": func(r *crashRun) { r.tune = removeFirst },

@@ -494,6 +494,7 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 // The power goes at every step. What is found is the log before or the log after, or one that has files of both; afterwards the rest of it can be
 // done.
 func TestReclaimPowerLoss(t *testing.T) {
+	t.Parallel()
 	seeds := uint64(6)
 	if testing.Short() {
 		seeds = 1
@@ -533,6 +534,7 @@ func TestReclaimPowerLoss(t *testing.T) {
 
 // Readers on other goroutines see every live message all the time, whether from memory or from files, and hold no removed file.
 func TestReclaimBesideReaders(t *testing.T) {
+	t.Parallel()
 	for _, tail := range []int64{rigSegment, 60 * rigSegment} {
 		x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.TailBytes = tail })
 		const frames = 400

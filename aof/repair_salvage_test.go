@@ -90,6 +90,7 @@ func TestASidecarProvesItsMissingSegment(t *testing.T) {
 
 // Whenever the power goes, the log is the damaged one or, after FinishRepair, the repaired one.
 func TestPowerCutDuringRebuild(t *testing.T) {
+	t.Parallel()
 	cut := repair.Rebuilding{NewState: []byte("state"), Another: true}
 	finished := 0
 	for step, done := 1, false; !done; step++ {

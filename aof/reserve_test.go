@@ -69,6 +69,7 @@ func TestReserveLetsSpaceComeBack(t *testing.T) {
 
 // Each level leaves room for the next, and a batch of any size that was opened before the last one still fits.
 func TestShortageRisesByLevels(t *testing.T) {
+	t.Parallel()
 	for loops := 1; loops <= 3; loops++ {
 		r := fullRig(t, loops)
 		for level := aof.NoData; level < aof.NoRoom; level++ {

@@ -60,6 +60,7 @@ func (r *rig) since(reader *aof.Reader, s record.Stream, offset, end, ms uint64)
 // TestReadSinceFindsTheFirst compares with a search record by record, whatever times clients set, hot and cold, after a
 // restart, and with the sidecars made anew.
 func TestReadSinceFindsTheFirst(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))

@@ -53,6 +53,7 @@ func mustCloseLog(t testing.TB, l *aof.Log) {
 }
 
 func TestSystemWriteReopenRead(t *testing.T) {
+	t.Parallel()
 	eachKind(t, func(t *testing.T, newLoop func(testing.TB, *aof.Log) *testLoop) {
 		o := sysOptions(t.TempDir())
 		const n = 400
@@ -75,6 +76,7 @@ func TestSystemWriteReopenRead(t *testing.T) {
 }
 
 func TestSystemSeveralLoops(t *testing.T) {
+	t.Parallel()
 	eachKind(t, func(t *testing.T, newLoop func(testing.TB, *aof.Log) *testLoop) {
 		o := sysOptions(t.TempDir())
 		l := mustOpen(t, o)
@@ -107,6 +109,7 @@ func TestSystemSeveralLoops(t *testing.T) {
 
 // Readers of their own while loops write, roll and cool: run with -race.
 func TestSystemReadersBesideWriters(t *testing.T) {
+	t.Parallel()
 	eachKind(t, func(t *testing.T, newLoop func(testing.TB, *aof.Log) *testLoop) {
 		o := sysOptions(t.TempDir())
 		o.TailBytes = sysSegment
@@ -288,6 +291,7 @@ func TestOptionsAreChecked(t *testing.T) {
 
 // A Thread on real files, through all that it can do: rolls, cuts back into a sealed segment, old segments dropped, reopened.
 func TestSystemThread(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) {
 		tail := sysOptions(dir)

@@ -56,6 +56,7 @@ type replicaFrame struct {
 }
 
 func TestReplicaCrash(t *testing.T) {
+	t.Parallel()
 	seeds := crashSeedsMin
 	if testing.Short() {
 		seeds /= 8

@@ -209,6 +209,7 @@ func TestThreadFailure(t *testing.T) {
 
 // A full disk: Room says so before Append has to wait, Append waits, and goes on when there is space.
 func TestThreadWaitsForRoom(t *testing.T) {
+	t.Parallel()
 	var lines lockedBuffer
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.Logger = lines.logger() })
 	within(t, "room", func() {

@@ -68,6 +68,7 @@ func small(o *aof.Options) { o.TailBytes = 3 * rigSegment }
 // After a cut the log is as if what was cut had never been: in memory, after reopening, and after the indexes were given
 // out again, to fewer or to more bytes.
 func TestTruncate(t *testing.T) {
+	t.Parallel()
 	for _, c := range cuts {
 		for _, size := range []int{200, 0, 3500} {
 			t.Run(fmt.Sprintf("%s, then %d bytes", c.name, size), func(t *testing.T) {
@@ -220,6 +221,7 @@ func (f *stepFile) WriteAt(p []byte, off int64) (int, error) {
 // new end and the old, nothing of it damaged; and after a second cut and other frames under the same indexes
 // these are what is found.
 func TestTruncatePowerLoss(t *testing.T) {
+	t.Parallel()
 	seeds := uint64(6)
 	if testing.Short() {
 		seeds = 1

@@ -99,6 +99,7 @@ func stopAll(c *testCluster) {
 
 // A follower whose log was damaged while it was away gets what it lost from the others, which went on.
 func TestADamagedFollowerHeals(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	startAll(c)
 	want := c.writeMuch(0, 90)
@@ -121,6 +122,7 @@ func TestADamagedFollowerHeals(t *testing.T) {
 
 // All restart, and the preferred leader's log is damaged.
 func TestADamagedNodeAmongRestartingOnes(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	startAll(c)
 	want := c.writeMuch(0, 90)
@@ -142,6 +144,7 @@ func TestADamagedNodeAmongRestartingOnes(t *testing.T) {
 
 // Two of three are damaged: the third, which has everything, is elected by them and gives it back.
 func TestTwoDamagedNodesOfThree(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	startAll(c)
 	want := c.writeMuch(0, 90)
@@ -169,6 +172,7 @@ func TestTwoDamagedNodesOfThree(t *testing.T) {
 
 // Two of three are damaged, and the third had not received what they had confirmed: nobody leads, nothing is forgotten.
 func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	startAll(c)
 	want := c.writeMuch(0, 80)
@@ -251,6 +255,7 @@ func restore(t *testing.T, m *member) {
 
 // What one node alone has, or no cluster, is not put aside.
 func TestASingleNodeKeepsItsDamage(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	if err := m.putAside(); !errors.Is(err, aof.ErrDamaged) {
@@ -271,6 +276,7 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 
 // A node that runs finds by itself what has changed on its disk, and starts over.
 func TestScrubbingFindsDamage(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	restarts := make(chan string, 100)
 	for i, m := range c.members {
@@ -376,6 +382,7 @@ func TestTheVoteOfADamagedNode(t *testing.T) {
 
 // A damaged node that needs what the leader has dropped is given files, and is whole when it has what came after them.
 func TestADamagedNodeIsGivenFiles(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	restarts := make(chan string, 10)
 	for i, m := range c.members {
@@ -421,6 +428,7 @@ func TestADamagedNodeIsGivenFiles(t *testing.T) {
 
 // A better leader that does not take over is not asked again at every turn.
 func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i, m := range c.members {
 		m.opts = func(o *Options) { o.PriorityHold = 50 * time.Millisecond }

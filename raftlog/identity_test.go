@@ -14,6 +14,7 @@ import (
 
 // An emptied directory does not count again under its old id until the node was removed and added.
 func TestAWipedNodeIsNotTrusted(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 10)
@@ -38,6 +39,7 @@ func TestAWipedNodeIsNotTrusted(t *testing.T) {
 
 // A founder that was emptied founds another cluster, whose entries nobody takes.
 func TestAWipedFounderIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 10)
@@ -76,6 +78,7 @@ func TestVotesOfANodeThatBelongsNowhere(t *testing.T) {
 }
 
 func TestIncarnationsAreRemembered(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	m.opts = func(o *Options) { // n9 exists in its hello only
@@ -109,6 +112,7 @@ func TestIncarnationsAreRemembered(t *testing.T) {
 
 // Who joins a cluster knows the directory of the leader that took it in: that one may be emptied before they meet again.
 func TestWhoJoinsKnowsItsLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	founder := c.leader()
@@ -157,6 +161,7 @@ func TestANodeJoinsWhoseEntriesItTakes(t *testing.T) {
 
 // A node may be met before this one knows that its membership is committed: that was its directory all the same.
 func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	busy, applying := newValve(), make(chan bool, 1)
@@ -211,6 +216,7 @@ func TestWhatAHelloTeaches(t *testing.T) {
 
 // A leader's restart does not wait for ever, and a node that was never told of a cluster waits.
 func TestANodeAloneWaits(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	m := c.members[2]
 	m.start(false)

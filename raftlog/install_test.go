@@ -88,6 +88,7 @@ func (c *testCluster) dropFront(want []string, drop func(*aof.Log, uint64) error
 
 // A follower that needs entries which are gone receives the leader's files and goes on from there.
 func TestAFollowerTooFarBehindIsGivenFiles(t *testing.T) {
+	t.Parallel()
 	t.Run("dropped", func(t *testing.T) { tooFarBehind(t, (*aof.Log).DropBefore) })
 	t.Run("rewritten", func(t *testing.T) { tooFarBehind(t, rewriteFront) })
 	t.Run("rewritten behind its end", func(t *testing.T) { tooFarBehind(t, rewriteMiddle) })
@@ -148,6 +149,7 @@ func tooFarBehind(t *testing.T, drop func(*aof.Log, uint64) error) {
 
 // A leader that has not filled a segment since its start makes files for a follower that needs them.
 func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	restarts := make(chan string, 10)
 	for i, m := range c.members {
@@ -209,6 +211,7 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 // A node that was away comes back while others write: every segment that they fill brings a new checkpoint, of which two are kept, and
 // what it was given is old when it starts over with it.
 func TestANodeComesBackWhileOthersWrite(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	restarts := make(chan string, 1000)
 	var fetching atomic.Pointer[member]
@@ -276,6 +279,7 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 
 // What was fetched but not put in place, because the program did not start over, is not put there later, over newer entries.
 func TestAnInstallThatWasOvertaken(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	restarts := make(chan string, 1000)
 	for i, m := range c.members {
@@ -362,6 +366,7 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 
 // What came of one file does not go on with another of the same name: not when the leader has put one in its place, and not from another leader.
 func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.members[0].start(true)
 	c.dropFront(c.write(0, 3), rewriteFront)
@@ -415,6 +420,7 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 
 // The term is written before entries of it come, also where they come as files: what a damaged log may have had is judged by it.
 func TestFilesComeBehindTheirTerm(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	m.start(true)
@@ -434,6 +440,7 @@ func TestFilesComeBehindTheirTerm(t *testing.T) {
 
 // Otherwise the founder of another cluster could take the files for the beginning of its own log.
 func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.members[0].start(true)
 	c.members[1].start(false)

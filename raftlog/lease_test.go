@@ -65,6 +65,7 @@ func TestTheEndOfTheLease(t *testing.T) {
 
 // What differs is logged with both values, once; a hello of an older version is understood, and counts for nothing.
 func TestDifferentTimesAreLogged(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	var log bytes.Buffer
@@ -103,6 +104,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 
 // A node that comes back with less patience keeps what it had promised.
 func TestARestartKeepsTheOldPromise(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	m.opts = func(o *Options) { o.Heartbeat, o.Election = 700*ms, 700*ms }
@@ -125,6 +127,7 @@ func TestARestartKeepsTheOldPromise(t *testing.T) {
 
 // Leases work between nodes of this version, and not where a majority does not say its patience.
 func TestNoLeaseFromNodesThatDoNotSayTheirPatience(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 3))
@@ -144,6 +147,7 @@ func TestNoLeaseFromNodesThatDoNotSayTheirPatience(t *testing.T) {
 // Only the node that leads, as far as one knows, can have one stand for election: a word of an earlier leader may have been long
 // under way.
 func TestWhoMayBeSucceeded(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 3))

@@ -147,6 +147,7 @@ func (c *valveConn) Write(p []byte) (int, error) {
 
 // TestALeaderThatDidNotHandOverLeadsOn, with a lease, and says that it hears the others. Nobody was told to stand for election.
 func TestALeaderThatDidNotHandOverLeadsOn(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	links := newValve()
 	to := c.members[2]

@@ -29,18 +29,12 @@ func (n *Node) addresses() map[string]string {
 	return all
 }
 
-// move gives a member a free address.
-func (m *member) move() {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	m.addr = l.Addr().String()
-	_ = l.Close()
-}
+// move gives a member a new address.
+func (m *member) move() { m.addr = reserveAddr(m.t) }
 
 // TestAllNodesMove at once: every one is told all the new addresses, and the configuration follows.
 func TestAllNodesMove(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -69,6 +63,7 @@ func TestAllNodesMove(t *testing.T) {
 
 // TestWhoWasRemovedIsNotCorrected back into the cluster: the correction of an address waits for other changes.
 func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 5))
@@ -84,6 +79,7 @@ func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
 
 // TestOneNodeMoves: the others have its old address in their settings, and learn the new one from it.
 func TestOneNodeMoves(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -97,6 +93,7 @@ func TestOneNodeMoves(t *testing.T) {
 
 // TestAnEmptiedFounderJoins the cluster that there is, although it was told to found one.
 func TestAnEmptiedFounderJoins(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -115,6 +112,7 @@ func TestAnEmptiedFounderJoins(t *testing.T) {
 
 // TestWhoOnlyAskedIsNotRemembered: a node alone that is to found a cluster, learns that there is one, and is emptied as it asks to be, joins it.
 func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	late := c.members[2]
 	late.c = &testCluster{t: t, members: []*member{late}}
@@ -133,7 +131,7 @@ func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", late.addr)
+	l, err := listenReserved(late.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,6 +148,7 @@ func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 
 // TestTwoEmptiedNodesFoundNothing beside the one that has everything.
 func TestTwoEmptiedNodesFoundNothing(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 5))
@@ -172,6 +171,7 @@ func TestTwoEmptiedNodesFoundNothing(t *testing.T) {
 
 // TestACopyIsRefused while the node runs elsewhere.
 func TestACopyIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 5))
@@ -195,6 +195,7 @@ func TestACopyIsRefused(t *testing.T) {
 
 // TestTheLastMajorityStays: with one of three nodes away, the other cannot be removed by mistake.
 func TestTheLastMajorityStays(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -221,6 +222,7 @@ func TestTheLastMajorityStays(t *testing.T) {
 
 // TestACaughtUpNodeHasWhatItMissed: it knows how much that is before it says so.
 func TestACaughtUpNodeHasWhatItMissed(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -238,6 +240,7 @@ func TestACaughtUpNodeHasWhatItMissed(t *testing.T) {
 
 // TestIncarnationsAreToldOn: a leader that has not met a node before it was emptied refuses it all the same.
 func TestIncarnationsAreToldOn(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 5))
@@ -294,6 +297,7 @@ func TestTheMiddleClockCounts(t *testing.T) {
 
 // TestWhatWasCommittedIsNotCut at the word of a leader that has lost it: the node stops, and says so at every start.
 func TestWhatWasCommittedIsNotCut(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	var ended atomic.Pointer[error]
@@ -319,6 +323,7 @@ func TestWhatWasCommittedIsNotCut(t *testing.T) {
 
 // TestAResetIsNoDeath: a firewall resets connections and refuses new ones, too, and its leader lives on.
 func TestAResetIsNoDeath(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	var refuses atomic.Bool
 	for i, m := range c.members {
@@ -379,6 +384,7 @@ func behindAProxy(t *testing.T) (c *testCluster, l, follower *member) {
 
 // TestALeaderBehindAProxyLives although nobody listens where it says that it is.
 func TestALeaderBehindAProxyLives(t *testing.T) {
+	t.Parallel()
 	c, l, follower := behindAProxy(t)
 	c.agree(c.write(0, 5))
 	term := follower.node.raft.CurrentTerm()
@@ -390,6 +396,7 @@ func TestALeaderBehindAProxyLives(t *testing.T) {
 
 // TestFilesComeFromBehindAProxy, too.
 func TestFilesComeFromBehindAProxy(t *testing.T) {
+	t.Parallel()
 	c, l, follower := behindAProxy(t)
 	c.dropFront(c.write(0, 3), (*aof.Log).DropBefore)
 	body, err := l.node.offer(&raft.SnapshotMeta{Index: l.node.checkpoint.Load()})
@@ -408,6 +415,7 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 
 // TestWhoWasRemovedWhileItWasAway learns of it from the others.
 func TestWhoWasRemovedWhileItWasAway(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 5))
@@ -423,6 +431,7 @@ func TestWhoWasRemovedWhileItWasAway(t *testing.T) {
 
 // TestTwoNodesOfOneAddress, as each of them says behind a proxy, do not have one vote both.
 func TestTwoNodesOfOneAddress(t *testing.T) {
+	t.Parallel()
 	c, _, _ := behindAProxy(t)
 	c.agree(c.write(0, 5))
 	voter := c.members[2]

@@ -52,12 +52,8 @@ var payload = record.Stream{Topic: 1}
 func newCluster(t *testing.T, n int) *testCluster {
 	c := &testCluster{t: t}
 	for i := range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.members = append(c.members, &member{t: t, id: fmt.Sprintf("n%d", i+1), dir: filepath.Join(t.TempDir(), "data"), addr: l.Addr().String(), c: c})
-		_ = l.Close()
+		id, dir := fmt.Sprintf("n%d", i+1), filepath.Join(t.TempDir(), "data")
+		c.members = append(c.members, &member{t: t, id: id, dir: dir, addr: reserveAddr(t), c: c})
 	}
 	t.Cleanup(func() {
 		for _, m := range c.members {
@@ -95,7 +91,7 @@ func (m *member) start(bootstrap bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", m.addr)
+	l, err := listenReserved(m.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -283,6 +279,7 @@ func (c *testCluster) agree(want []string) {
 }
 
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 20)
@@ -299,6 +296,7 @@ func TestThreeNodes(t *testing.T) {
 }
 
 func TestAFollowerThatWasAwayCatchesUp(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -316,6 +314,7 @@ func TestAFollowerThatWasAwayCatchesUp(t *testing.T) {
 }
 
 func TestALeaderThatStopsIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -327,6 +326,7 @@ func TestALeaderThatStopsIsReplaced(t *testing.T) {
 }
 
 func TestTransfer(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 5)
@@ -346,6 +346,7 @@ func TestTransfer(t *testing.T) {
 
 // One node's directory, without a cluster's state, is the beginning of a cluster.
 func TestASingleNodeBecomesTheFirst(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	m := c.members[0]
 	log, err := aof.Open(aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
@@ -398,6 +399,7 @@ func TestASingleNodesLogDoesNotJoin(t *testing.T) {
 }
 
 func TestMembership(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	late := c.members[3]
 	c.members = c.members[:3]
@@ -433,6 +435,7 @@ func TestMembership(t *testing.T) {
 
 // A transfer that comes to nothing leaves a leader that is told to begin anew, because batches that came meanwhile were lost.
 func TestATransferThatFails(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	var begun atomic.Int32
 	for i, m := range c.members {

@@ -14,6 +14,7 @@ import (
 
 // TestANewDiskHoldsNothing of what the one held that had its name before, in the same term.
 func TestANewDiskHoldsNothing(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.write(0, 20)
@@ -37,6 +38,7 @@ func TestANewDiskHoldsNothing(t *testing.T) {
 
 // TestALeaderIsRemovedAndAdded again, while its process runs.
 func TestALeaderIsRemovedAndAdded(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	want := c.write(0, 10)
@@ -51,6 +53,7 @@ func TestALeaderIsRemovedAndAdded(t *testing.T) {
 
 // TestOneLoopFillsItsFlight with as many batches as --commits-in-flight allows.
 func TestOneLoopFillsItsFlight(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	m.start(true)

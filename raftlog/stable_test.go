@@ -163,6 +163,7 @@ func TestStateOnAFullDisk(t *testing.T) {
 
 // Whenever the power fails, and again in the next write, no vote that was given is forgotten.
 func TestStateSurvivesPowerCuts(t *testing.T) {
+	t.Parallel()
 	m, rng := testkit.NewMemFS(1), rand.New(rand.NewPCG(1, 1))
 	given, torn := uint64(0), 0
 	for term := uint64(1); term < 500; term++ {

@@ -241,6 +241,7 @@ func TestIntermediateCA(t *testing.T) {
 
 // TestTLSRefusals: each is one line in the log of who refuses, and the other cannot speak.
 func TestTLSRefusals(t *testing.T) {
+	t.Parallel()
 	ca, foreign := newTestCA(t), newTestCA(t)
 	expired := func(c *x509.Certificate) {
 		c.NotBefore, c.NotAfter = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
