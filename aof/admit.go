@@ -80,11 +80,11 @@ func (l *Log) largest() int64 { return disk.BlockUp(int64(l.o.FrameBytesMax)) }
 func (l *Log) capacity(active *segment, spares []*segment) (bytes int64) {
 	last := int64(0)
 	if active != nil {
-		last = active.rest(l.pos)
+		last = active.freeFrom(l.pos)
 	}
 	for _, s := range spares {
 		bytes += max(0, last-l.largest())
-		last = s.rest(BlockBytes)
+		last = s.freeFrom(BlockBytes)
 	}
 	return bytes + last
 }

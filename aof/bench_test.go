@@ -48,7 +48,7 @@ func BenchmarkAppend(b *testing.B) {
 			next := uint64(0)
 			b.ReportAllocs()
 			for b.Loop() {
-				for w.Admit() != nil { // the keeper cannot keep up with a disk that takes no time
+				for w.Admit() != nil { // the allocator cannot keep up with a disk that takes no time
 					b.StopTimer()
 					time.Sleep(time.Millisecond)
 					b.StartTimer()

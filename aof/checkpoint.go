@@ -21,18 +21,18 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	defer l.checkpointing.Unlock()
 	path := format.CheckpointPath(l.dir, index)
 	header := format.EncodeCheckpointHeader(index, l.Durable(), payload, l.id)
-	defer l.keeper.kick() // the reserve follows the size of checkpoints
+	defer l.allocator.kick() // the reserve follows the size of checkpoints
 	if err := l.WithReserve(func() error { return disk.WriteAtomically(l.fs, l.dir, path, header, payload) }); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
 	l.checkpoint.Store(max(index, l.checkpoint.Load()))
-	l.sound[index] = true
+	l.checkpointValid[index] = true
 	return l.dropCheckpoints()
 }
 
 // dropCheckpoints removes all but the newest ones that can be read.
 func (l *Log) dropCheckpoints() error {
-	keep, err := l.soundCheckpoints()
+	keep, err := l.validCheckpoints()
 	if err != nil || len(keep) < format.CheckpointsKept {
 		return err
 	}
@@ -47,20 +47,20 @@ func (l *Log) dropCheckpoints() error {
 		if err := l.fs.Remove(format.CheckpointPath(l.dir, index)); err != nil {
 			return fmt.Errorf("aof: %w", err)
 		}
-		delete(l.sound, index)
+		delete(l.checkpointValid, index)
 	}
 	return l.fs.SyncDir(l.dir)
 }
 
-// soundCheckpoints returns the indexes of the newest checkpoints that can be read, growing, at most as many as are kept. One that this process
+// validCheckpoints returns the indexes of the newest checkpoints that can be read, growing, at most as many as are kept. One that this process
 // has neither written nor loaded is read once. Under checkpointing.
-func (l *Log) soundCheckpoints() (newest []uint64, err error) {
+func (l *Log) validCheckpoints() (newest []uint64, err error) {
 	all, err := listCheckpoints(l.fs, l.dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, index := range slices.Backward(all) {
-		sound, known := l.sound[index]
+		sound, known := l.checkpointValid[index]
 		if !known {
 			path := format.CheckpointPath(l.dir, index)
 			_, err := format.VerifyCheckpoint(l.fs, path, index)
@@ -68,7 +68,7 @@ func (l *Log) soundCheckpoints() (newest []uint64, err error) {
 				return nil, fmt.Errorf("aof: %s: %w", path, err)
 			}
 			sound = err == nil
-			l.sound[index] = sound
+			l.checkpointValid[index] = sound
 		}
 		if sound {
 			newest = append(newest, index)

@@ -15,7 +15,7 @@
 // docs/FORMAT.md draws every byte and numbers the steps of recovery.
 //
 // Ownership: a Writer and its batches belong to one loop, a Thread's Append to one goroutine at a time. Placement and the durable prefix are under Log.mu, held for
-// a few dozen instructions. Files are made, named and retired by two goroutines of the log, the keeper and the indexer.
+// a few dozen instructions. Files are made, named and retired by two goroutines of the log, the allocator and the indexer.
 // Readers are anybody's.
 //
 // What is never done: no sync is tried twice, no acknowledged byte is written over except by the same byte

@@ -20,8 +20,8 @@ func (l *Log) DropBefore(index uint64) error {
 	if err != nil {
 		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
 	}
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	gone := l.unlinkBefore(min(index, limit))
 	for _, s := range gone {
 		if err = l.removeSegment(s); err != nil {
@@ -45,7 +45,7 @@ func (l *Log) DropBefore(index uint64) error {
 func (l *Log) covered(least int) (uint64, error) {
 	l.checkpointing.Lock()
 	defer l.checkpointing.Unlock()
-	newest, err := l.soundCheckpoints()
+	newest, err := l.validCheckpoints()
 	if err != nil || len(newest) < least {
 		return 0, err
 	}
@@ -73,7 +73,7 @@ func (l *Log) unlinkBefore(limit uint64) (gone []*segment) {
 	l.mu.Unlock()
 	for _, s := range gone {
 		l.index.drop(s)
-		l.bury(s)
+		l.markRemoved(s)
 		s.dropImage()
 	}
 	if n > 0 {

@@ -84,7 +84,7 @@ func TestDropBeforeKeeps(t *testing.T) {
 	x.verify()
 }
 
-// A segment that has no sidecar yet is still in the hands of keeper and indexer.
+// A segment that has no sidecar yet is still in the hands of allocator and indexer.
 func TestDropBeforeKeepsWhatHasNoSidecar(t *testing.T) {
 	x := newFollower(t)
 	x.fill(2, 3000, false)

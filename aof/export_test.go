@@ -12,7 +12,7 @@ func (o *Options) Seeds(next func() uint64) { o.newSeed = next }
 
 // Step runs one step of each of the log's goroutines.
 func (l *Log) Step() {
-	l.keep()
+	l.allocate()
 	l.indexSealed()
 }
 
@@ -42,7 +42,7 @@ func (t *Thread) Written(err error) {
 
 // RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.
 func (l *Log) RewriteAll(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
-	segs, _ := l.settled(0, o.KeepBytes)
+	segs, _ := l.sealedSegments(0, o.KeepBytes)
 	for _, s := range segs {
 		if _, err := l.rewrite([]candidate{{s: s}}, live, &done); err != nil {
 			return done, err

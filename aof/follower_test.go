@@ -156,7 +156,7 @@ func (x *follower) put(sizes ...int) {
 	}
 }
 
-// fill puts frames of size bytes until the log has n segments. named: the keeper and the indexer have done their work.
+// fill puts frames of size bytes until the log has n segments. named: the allocator and the indexer have done their work.
 func (x *follower) fill(n int64, size int, named bool) {
 	x.t.Helper()
 	for x.log.Segments() < n {

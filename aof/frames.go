@@ -53,9 +53,9 @@ func (l *Log) frame(index uint64, buf []byte, entry bool) (f format.Frame, err e
 		f, err = l.frames.find(s, from, index, buf)
 	}
 	if err == nil {
-		l.remember(s, format.Mark{Index: index + 1, Pos: f.End()})
+		l.storeHint(s, format.Mark{Index: index + 1, Pos: f.End()})
 	}
-	return f, l.noticed(err)
+	return f, l.reportDamage(err)
 }
 
 // locate returns the segment of an index, nil if the log does not have it, and a mark at or before it; the mark's index is 0
@@ -83,8 +83,8 @@ func (l *Log) locate(index uint64, entry bool) (*segment, format.Mark) {
 	return s, format.MarkBefore(s.Marks, index)
 }
 
-// remember keeps a hint.
-func (l *Log) remember(s *segment, m format.Mark) {
+// storeHint keeps a hint.
+func (l *Log) storeHint(s *segment, m format.Mark) {
 	l.mu.Lock()
 	l.hints[m.Index%hintSlots] = hint{s, m}
 	l.mu.Unlock()

@@ -88,8 +88,8 @@ func (st *stream) attach(seg *segment, r *format.Run) bool {
 	return true
 }
 
-// exchange puts a stream's share of a new segment, none if its run is nil, in the place of its shares of neighbouring ones.
-func (st *stream) exchange(olds []*format.Run, now span) {
+// replace puts a stream's share of a new segment, none if its run is nil, in the place of its shares of neighbouring ones.
+func (st *stream) replace(olds []*format.Run, now span) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	i := slices.IndexFunc(st.spans, func(sp span) bool { return sp.run == olds[0] })
@@ -122,8 +122,8 @@ func (x *index) get(s record.Stream) *stream {
 	return st
 }
 
-// make returns the stream, a new one if need be.
-func (x *index) make(s record.Stream) *stream {
+// getOrAdd returns the stream, a new one if need be.
+func (x *index) getOrAdd(s record.Stream) *stream {
 	if st := x.get(s); st != nil {
 		return st
 	}
@@ -142,15 +142,15 @@ func (x *index) make(s record.Stream) *stream {
 func (x *index) addFrame(seg *segment, f *record.Frame, pos int64) (bad record.Section, ok bool) {
 	it := f.Iter()
 	for sec, more := it.Next(); more; sec, more = it.Next() {
-		if sec.Type == record.SectionRecords && !x.make(sec.Stream).add(seg, &sec, pos) {
+		if sec.Type == record.SectionRecords && !x.getOrAdd(sec.Stream).add(seg, &sec, pos) {
 			return sec, false
 		}
 	}
 	return bad, true
 }
 
-// cool gives up the heap entries of a segment whose sidecar has them.
-func (x *index) cool(seg *segment) {
+// dropHeapEntries gives up the heap entries of a segment whose sidecar has them.
+func (x *index) dropHeapEntries(seg *segment) {
 	for _, r := range seg.Runs() {
 		st := x.get(r.Stream)
 		st.mu.Lock()
@@ -162,12 +162,12 @@ func (x *index) cool(seg *segment) {
 // drop takes a segment out of the index.
 func (x *index) drop(seg *segment) {
 	for _, r := range seg.Runs() {
-		x.get(r.Stream).exchange([]*format.Run{r}, span{})
+		x.get(r.Stream).replace([]*format.Run{r}, span{})
 	}
 }
 
-// exchange puts what a new segment has in the place of what neighbouring ones had.
-func (x *index) exchange(olds []*segment, now *segment) {
+// replace puts what a new segment has in the place of what neighbouring ones had.
+func (x *index) replace(olds []*segment, now *segment) {
 	had := make(map[record.Stream][]*format.Run)
 	for _, s := range olds {
 		for _, r := range s.Runs() {
@@ -179,6 +179,6 @@ func (x *index) exchange(olds []*segment, now *segment) {
 		has[r.Stream] = r
 	}
 	for s, runs := range had {
-		x.get(s).exchange(runs, span{now, has[s]})
+		x.get(s).replace(runs, span{now, has[s]})
 	}
 }

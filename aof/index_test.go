@@ -93,7 +93,7 @@ func TestSidecarOfAGoneSegment(t *testing.T) {
 	s.Note(1, BlockBytes, 2*BlockBytes, 0)
 	c := format.EncodeSidecar(s.Segment)
 	s.side.Store(c)
-	l.bury(s)
+	l.markRemoved(s)
 	if _, err := c.MarkBefore(s.First); !errors.Is(err, format.ErrGone) {
 		t.Error(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 // The indexer is the log's own goroutine for what follows a segment that is full: when its last frame is durable it
 // writes the sidecar, closes the segment's file and tells the owner (OnSealed), who makes a checkpoint. It is apart
-// from the keeper because the owner may take its time, and spares must not wait for that.
+// from the allocator because the owner may take its time, and spares must not wait for that.
 
 // indexSealed is one step of the indexer.
 func (l *Log) indexSealed() time.Duration {
@@ -18,7 +18,7 @@ func (l *Log) indexSealed() time.Duration {
 		if s == nil {
 			return 0
 		}
-		l.keeper.kick()
+		l.allocator.kick()
 		if l.o.OnSealed != nil {
 			l.o.OnSealed(s.Last)
 		}
@@ -27,8 +27,8 @@ func (l *Log) indexSealed() time.Duration {
 
 // indexNext makes the sidecar of the oldest full segment and closes its file; nil if there is none that is ready for it.
 func (l *Log) indexNext() *segment {
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	s := l.nextSealed()
 	if s == nil {
 		return nil
@@ -96,7 +96,7 @@ func (l *Log) sidecar(s *segment) (*format.Sidecar, error) {
 	if c := s.side.Load(); c != nil {
 		return c, nil
 	}
-	if s.gone.Load() {
+	if s.removed.Load() {
 		return nil, format.ErrGone
 	}
 	c, err := format.ReadSidecar(l.fs, format.SidecarPath(l.dir, s.First))

@@ -15,11 +15,11 @@ const (
 	SegmentBytesDefault = 64 << 20
 	SegmentBytesMax     = format.SegmentBytesMax
 	TailBytesDefault    = 256 << 20
-	FrameBytesDefault   = 4 << 20
-	WritersMaxDefault   = 16
+	frameBytesDefault   = 4 << 20
+	writersMaxDefault   = 16
 	WritersMaxLimit     = 64 // one bit each in a word
-	InFlightMaxDefault  = 8
-	InFlightMaxLimit    = 1024
+	inFlightMaxDefault  = 8
+	inFlightMaxLimit    = 1024
 )
 
 // Inner limits.
@@ -29,17 +29,17 @@ const (
 	threadReserve   = 1               // room, in largest frames, that Room keeps for Raft's own entries
 	commitBytesMax  = 1 << 20         // of frames that are merged into one write, for each writer
 	hintSlots       = 64              // frames of which the log remembers where the one behind begins
-	keeperRetry     = time.Second     // between attempts to make a spare while the disk is full
+	allocatorRetry  = time.Second     // between attempts to make a spare while the disk is full
 	zeroChunkBytes  = 128 << 10       // one write of zeros into a spare: longer ones make commits wait behind them
 	readAheadMin    = 64 << 10        // first read of a cold reader, bytes
 	readAheadMax    = 1 << 20         // its reads while it goes on in sequence
 	entriesPerLock  = 32              // index entries a reader copies out at once
 	imagesKept      = 1               // images kept mapped for the next spare
 	closeWait       = 5 * time.Second // Close waits that long for writes in flight
-	poolQueueLength = InFlightMaxLimit
+	poolQueueLength = inFlightMaxLimit
 	deadShare       = 4                      // a segment is rewritten when one part of so many is dead
 	smallFilesMax   = 4                      // neighbouring small segments: so many become one
 	gainBytesMin    = 64 << 10               // that rewriting must free
-	restShare       = 3                      // times as long as it works, rewriting rests
-	restMax         = 100 * time.Millisecond // of one rest while segments are rewritten
+	pauseFactor     = 3                      // times as long as it works, rewriting rests
+	pauseMax        = 100 * time.Millisecond // of one rest while segments are rewritten
 )

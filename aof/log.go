@@ -14,8 +14,8 @@ import (
 	"ayder/internal/record"
 )
 
-// The Log joins the parts: writers, or a thread, place frames and extend the durable prefix (place.go, commit.go, writer.go, thread.go), the keeper and the
-// indexer do what is slow (keeper.go, indexer.go), readers go by the index (reader.go). Its state is small: which segment is
+// The Log joins the parts: writers, or a thread, place frames and extend the durable prefix (place.go, commit.go, writer.go, thread.go), the allocator and the
+// indexer do what is slow (allocator.go, indexer.go), readers go by the index (reader.go). Its state is small: which segment is
 // active and where it ends, which commits are in flight, which spares are ready. One mutex guards it; what readers
 // and Admit need at every call is atomic beside it.
 
@@ -49,41 +49,41 @@ type Log struct {
 	// have gathered meanwhile. Written under mu; Flush reads it without.
 	expected atomic.Uint64
 
-	mu          sync.Mutex
-	segs        []*segment // in log order; the last one is active (if it is not sealed)
-	active      *segment   // nil in an empty log
-	pos         int64      // where the last frame of the active segment ends
-	last        uint64     // index of the last frame placed
-	copied      uint64     // a Thread's frames up to this index are in their images: Entry may read them
-	timeMs      uint64     // its time
-	queue       commitQueue
-	claimed     int64      // bytes that open batches may still take
-	refused     uint64     // writers that wait for room, one bit each
-	ready       []*segment // spares
-	lacking     bool       // the keeper could not do its work at its last attempt
-	full        bool       // and that for want of space
-	awaited     int64      // bytes of the frame for which the Thread waits; 0: it does not
-	writers     []*Writer  // by id; the first writerCount are set, and constant from then on
-	writerCount int
-	truncations uint64          // how often the end was cut
-	thread      *Thread         // instead of writers
-	sequence    uint64          // of the last spare
-	hints       [hintSlots]hint // of readers by index, by index modulo
-	sealed      []*segment      // full segments that have no sidecar yet, oldest first
-	unnamed     []*segment      // in use under a spare's name
-	slimmed     bool            // there are fewer spares than usual, until the next frame
-	slimLast    uint64          // last when slim was called last
-	wholeFrom   uint64          // what was alive at this index, or at a later one, is here: nothing was taken out since. 0: nothing ever was
+	mu                sync.Mutex
+	segs              []*segment // in log order; the last one is active (if it is not sealed)
+	active            *segment   // nil in an empty log
+	pos               int64      // where the last frame of the active segment ends
+	last              uint64     // index of the last frame placed
+	copied            uint64     // a Thread's frames up to this index are in their images: Entry may read them
+	timeMs            uint64     // its time
+	queue             commitQueue
+	claimed           int64      // bytes that open batches may still take
+	refused           uint64     // writers that wait for room, one bit each
+	ready             []*segment // spares
+	allocationFailing bool       // the allocator could not do its work at its last attempt
+	full              bool       // and that for want of space
+	awaited           int64      // bytes of the frame for which the Thread waits; 0: it does not
+	writers           []*Writer  // by id; the first writerCount are set, and constant from then on
+	writerCount       int
+	truncations       uint64          // how often the end was cut
+	thread            *Thread         // instead of writers
+	sequence          uint64          // of the last spare
+	hints             [hintSlots]hint // of readers by index, by index modulo
+	sealed            []*segment      // full segments that have no sidecar yet, oldest first
+	unnamed           []*segment      // in use under a spare's name
+	sparesShrunk      bool            // there are fewer spares than usual, until the next frame
+	lastAtShrink      uint64          // last when slim was called last
+	wholeFrom         uint64          // what was alive at this index, or at a later one, is here: nothing was taken out since. 0: nothing ever was
 
-	checkpointing sync.Mutex      // one checkpoint at a time
-	checkpoint    atomic.Uint64   // index of the newest: what it covers is never cut off the end
-	sound         map[uint64]bool // whether a checkpoint can be read, as far as that is known; under checkpointing
+	checkpointing   sync.Mutex      // one checkpoint at a time
+	checkpoint      atomic.Uint64   // index of the newest: what it covers is never cut off the end
+	checkpointValid map[uint64]bool // whether a checkpoint can be read, as far as that is known; under checkpointing
 
-	// reserving is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after checkpointing, before upkeep.
+	// reserving is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after checkpointing, before maintenance.
 	reserving sync.Mutex
-	// upkeep is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving its
+	// maintenance is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving its
 	// image up, cutting. Taken before mu, and before cuts.
-	upkeep sync.Mutex
+	maintenance sync.Mutex
 	// cuts is held by readers by index while they look, and by what takes frames away from under them.
 	cuts sync.RWMutex
 	// swaps is held by whoever opens a file of a segment by its name, and by the moment in which another file gets that name. Taken
@@ -97,9 +97,9 @@ type Log struct {
 	openReaders sync.Mutex
 	readers     map[*Reader]struct{} // those that have a file open; under openReaders
 
-	frames  frameReader // for reads by index
-	keeper  worker
-	indexer worker
+	frames    frameReader // for reads by index
+	allocator worker
+	indexer   worker
 }
 
 // Durable is the highest index for which it and all before it are on disk.
@@ -233,7 +233,7 @@ func (l *Log) segmentOf(index uint64) *segment {
 func (l *Log) Close() error {
 	l.closeThread()
 	l.EndReclaim()
-	l.keeper.halt()
+	l.allocator.halt()
 	l.indexer.halt()
 	l.reclaiming.Lock()
 	defer l.reclaiming.Unlock()

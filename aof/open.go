@@ -25,17 +25,17 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	}
 	l := &Log{
 		o: o, fs: o.FS, dir: o.Dir, lock: lock, index: newIndex(), readers: make(map[*Reader]struct{}),
-		sound:   map[uint64]bool{o.ReplayAfter: true}, // the caller has loaded it
-		writers: make([]*Writer, o.WritersMax),
-		keeper:  worker{kicks: make(chan struct{}, 1)},
-		indexer: worker{kicks: make(chan struct{}, 1)},
+		checkpointValid: map[uint64]bool{o.ReplayAfter: true}, // the caller has loaded it
+		writers:         make([]*Writer, o.WritersMax),
+		allocator:       worker{kicks: make(chan struct{}, 1)},
+		indexer:         worker{kicks: make(chan struct{}, 1)},
 	}
 	l.frames.l = l
 	if err := l.recover(apply); err != nil {
 		return nil, errors.Join(fmt.Errorf("aof: open %s: %w", o.Dir, err), l.Close())
 	}
 	if !o.manual {
-		l.keeper.start(l.keep)
+		l.allocator.start(l.allocate)
 		l.indexer.start(l.indexSealed)
 	}
 	return l, nil
@@ -48,8 +48,8 @@ func (l *Log) recover(apply func(record.Frame) error) error {
 	if err != nil {
 		return err
 	}
-	l.adopt(v)
-	r := &recovery{l: l, v: v, apply: apply}
+	l.takeIdentity(v)
+	r := &recovery{l: l, files: v, apply: apply}
 	if err := r.walk(); err != nil { // 3, 4
 		return err
 	}
@@ -70,8 +70,8 @@ func (l *Log) recover(apply func(record.Frame) error) error {
 	return nil
 }
 
-// adopt takes over identity and counters.
-func (l *Log) adopt(v *format.Inventory) {
+// takeIdentity takes over identity and counters.
+func (l *Log) takeIdentity(v *format.Inventory) {
 	l.id, l.sequence = v.Id, v.Sequence
 	if l.id == (format.LogID{}) {
 		rand.Read(l.id[:])

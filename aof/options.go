@@ -47,9 +47,9 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, SegmentBytesDefault)
 	o.TailBytes = cmp.Or(o.TailBytes, TailBytesDefault)
-	o.WritersMax = cmp.Or(o.WritersMax, WritersMaxDefault)
-	o.InFlightMax = cmp.Or(o.InFlightMax, InFlightMaxDefault)
-	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, min(FrameBytesDefault, int(o.SegmentBytes-BlockBytes)))
+	o.WritersMax = cmp.Or(o.WritersMax, writersMaxDefault)
+	o.InFlightMax = cmp.Or(o.InFlightMax, inFlightMaxDefault)
+	o.FrameBytesMax = cmp.Or(o.FrameBytesMax, min(frameBytesDefault, int(o.SegmentBytes-BlockBytes)))
 	if o.FS == nil {
 		o.FS = OS()
 	}
@@ -73,8 +73,8 @@ func (o *Options) validate() error {
 		return fmt.Errorf("aof: frame size %d does not fit a segment of %d", o.FrameBytesMax, o.SegmentBytes)
 	case o.WritersMax < 1 || o.WritersMax > WritersMaxLimit:
 		return fmt.Errorf("aof: %d writers: want 1 to %d", o.WritersMax, WritersMaxLimit)
-	case o.InFlightMax < 1 || o.InFlightMax > InFlightMaxLimit:
-		return fmt.Errorf("aof: %d commits in flight: want 1 to %d", o.InFlightMax, InFlightMaxLimit)
+	case o.InFlightMax < 1 || o.InFlightMax > inFlightMaxLimit:
+		return fmt.Errorf("aof: %d commits in flight: want 1 to %d", o.InFlightMax, inFlightMaxLimit)
 	}
 	return nil
 }

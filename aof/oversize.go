@@ -6,7 +6,7 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// A follower may be sent a frame that is larger than its segments, by a leader with other settings. The keeper then makes one segment
+// A follower may be sent a frame that is larger than its segments, by a leader with other settings. The allocator then makes one segment
 // that is large enough.
 
 // oversized is the size of the segment that the Thread waits for, 0 if a usual spare will do or it is there. Under mu.
@@ -20,8 +20,8 @@ func (l *Log) oversized() int64 {
 
 // nextSpareBytes is the size of the spare to make. If an oversized one is to follow an empty active segment, which cannot be sealed, that is removed.
 func (l *Log) nextSpareBytes() (int64, error) {
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	l.mu.Lock()
 	size, s := l.oversized(), l.active
 	var gone []*segment

@@ -44,8 +44,8 @@ func (l *Log) place(n int64, timeMs uint64) place {
 		skipped = l.roll()
 		pos = BlockBytes
 	}
-	if l.slimmed {
-		l.fatten()
+	if l.sparesShrunk {
+		l.restoreSpares()
 	}
 	l.last++
 	l.timeMs = max(l.timeMs, timeMs)
@@ -86,7 +86,7 @@ func (l *Log) roll() (unused int64) {
 	l.segs = append(l.segs, s)
 	l.unnamed = append(l.unnamed, s)
 	l.stats.Rolls.Add(1)
-	l.keeper.kick()
+	l.allocator.kick()
 	return unused
 }
 
@@ -97,16 +97,16 @@ func (l *Log) countRoom() {
 	largest := l.largest()
 	n := int64(0)
 	if l.active != nil {
-		n = l.active.rest(l.pos) / largest
+		n = l.active.freeFrom(l.pos) / largest
 	}
 	for _, s := range l.ready {
-		n += s.rest(BlockBytes) / largest
+		n += s.freeFrom(BlockBytes) / largest
 	}
 	l.room.Store(n)
 	if need := l.need.Load(); need > 0 && n >= need && !l.prepared.Load() {
 		l.prepared.Store(true)
 	}
-	l.shortage.Store(uint32(l.judgeShortage()))
+	l.shortage.Store(uint32(l.computeShortage()))
 }
 
 // header is the frame header of b at p; size, sections and flags come from the batch.

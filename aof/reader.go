@@ -61,7 +61,7 @@ func (l *Log) closeReaders() {
 	l.openReaders.Unlock()
 	for _, r := range all {
 		r.mu.Lock()
-		if r.seg != nil && r.seg.gone.Load() {
+		if r.seg != nil && r.seg.removed.Load() {
 			r.closeFile()
 		}
 		r.mu.Unlock()
@@ -87,11 +87,11 @@ func (r *Reader) Read(s record.Stream, offset, end uint64, block bool, fn func(r
 		before := offset
 		var more bool
 		offset, more, err = r.readSpan(st, sp, offset, end, block, fn)
-		if err != nil && sp.seg.gone.Load() {
+		if err != nil && sp.seg.removed.Load() {
 			continue // what the index has now is elsewhere
 		}
 		if err != nil || !more {
-			return offset, r.log.noticed(err)
+			return offset, r.log.reportDamage(err)
 		}
 		if offset == before {
 			return offset, nil
@@ -237,7 +237,7 @@ func (r *Reader) open(s *segment) error {
 	}
 	r.seg, r.file, r.at = s, f, 0
 	r.w.Seed = s.Seed
-	r.w.Window = format.Window{File: f, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.widen}
+	r.w.Window = format.Window{File: f, Mem: buf, Size: s.Size, Ahead: ahead, OnRead: r.growReadAhead}
 	return nil
 }
 
@@ -245,14 +245,14 @@ func (r *Reader) open(s *segment) error {
 func (l *Log) openSegment(s *segment) (File, error) {
 	l.swaps.RLock()
 	defer l.swaps.RUnlock()
-	if s.gone.Load() {
+	if s.removed.Load() {
 		return nil, format.ErrGone
 	}
 	return l.fs.Open(s.Path(), ReadOnly)
 }
 
-// widen counts a read and makes the next one longer: whoever reads on wants more.
-func (r *Reader) widen(n int) {
+// growReadAhead counts a read and makes the next one longer: whoever reads on wants more.
+func (r *Reader) growReadAhead(n int) {
 	r.log.stats.ColdBytes.Add(uint64(n))
 	r.w.Ahead = min(2*r.w.Ahead, readAheadMax)
 }

@@ -28,9 +28,9 @@ type ReclaimOptions struct {
 	Before uint64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
-	// Slim gives up spares of a log that nothing was appended to since the last Reclaim, as far as there is room without them: a log of
+	// ShrinkSpares gives up spares of a log that nothing was appended to since the last Reclaim, as far as there is room without them: a log of
 	// single nodes' Writers, of which others decide how much it should occupy. The next frame brings them back.
-	Slim bool
+	ShrinkSpares bool
 	// Hold is asked before every step; true ends the pass: somebody needs the files as they are. Nil: never.
 	Hold func() bool
 }
@@ -61,22 +61,22 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 	defer l.reclaiming.Unlock()
 	began, before := time.Now(), l.DiskBytes()
 	full := l.Full()
-	defer l.keeper.kick() // it may be waiting for the space
+	defer l.allocator.kick() // it may be waiting for the space
 	cs, waiting, err := l.candidates(live, &o, full)
 	if err == nil {
 		cs, err = l.dropDead(cs, &done)
 	}
 	if err == nil && full {
-		cs, err = nil, l.relieve(cs, live, &done)
+		cs, err = nil, l.reclaimUrgently(cs, live, &done)
 	}
-	for groups := worthwhile(cs, l.o.SegmentBytes); err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()); {
+	for groups := rewriteGroups(cs, l.o.SegmentBytes); err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()); {
 		var rest []candidate
 		rest, err = l.rewrite(groups[0], live, &done)
-		groups = append(worthwhile(rest, l.o.SegmentBytes), groups[1:]...)
+		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
 	}
 	done.Freed, done.Waiting = before-l.DiskBytes(), waiting
-	if err == nil && o.Slim {
-		err = l.slim()
+	if err == nil && o.ShrinkSpares {
+		err = l.shrinkSpares()
 	}
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("space given back", "dir", l.dir, "bytes", done.Freed, "dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
@@ -118,7 +118,7 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 	if o.Before > 0 {
 		limit = min(limit, o.Before)
 	}
-	segs, covered := l.settled(limit, o.KeepBytes)
+	segs, covered := l.sealedSegments(limit, o.KeepBytes)
 	for i, s := range segs {
 		if err := l.mayReclaim(); err != nil {
 			return nil, 0, err
@@ -130,15 +130,15 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 		switch {
 		case i < covered:
 			cs = append(cs, c)
-		case c.live == 0 || c.gain() >= s.Size/deadShare || full && c.worthRelief():
+		case c.live == 0 || c.gain() >= s.Size/deadShare || full && c.worthUrgentRewrite():
 			waiting += c.gain()
 		}
 	}
 	return cs, waiting, nil
 }
 
-// settled lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first covered of them lie before limit.
-func (l *Log) settled(limit uint64, keep int64) (segs []*segment, covered int) {
+// sealedSegments lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first covered of them lie before limit.
+func (l *Log) sealedSegments(limit uint64, keep int64) (segs []*segment, covered int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.segs)
@@ -181,8 +181,8 @@ func (l *Log) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
 	return cs[n:], l.DropBefore(cs[n-1].s.Last + 1)
 }
 
-// worthwhile groups neighbours that should become one file.
-func worthwhile(cs []candidate, segmentBytes int64) (groups [][]candidate) {
+// rewriteGroups groups neighbours that should become one file.
+func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	var group []candidate
 	sum, wasteful := int64(0), false
 	end := func() {
@@ -193,7 +193,7 @@ func worthwhile(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	}
 	for _, c := range cs {
 		waste := c.gain() >= max(c.s.Size/deadShare, min(gainBytesMin, segmentBytes/8))
-		if c.s.stuck || (!waste && c.s.Size > segmentBytes/4) {
+		if c.s.damaged || (!waste && c.s.Size > segmentBytes/4) {
 			end()
 			continue
 		}
@@ -224,7 +224,7 @@ func (l *Log) rollEarly(need int64) bool {
 	}
 	room := int64(0)
 	for _, s := range l.ready {
-		room += s.rest(BlockBytes) / l.largest()
+		room += s.freeFrom(BlockBytes) / l.largest()
 	}
 	if room < max(1, need) || l.capacity(nil, l.ready) < l.claimed {
 		return false
@@ -244,13 +244,13 @@ type pacer struct {
 	began time.Time
 }
 
-// rest is called between two pieces of work. The error is the end of the log.
-func (p *pacer) rest() error {
+// pause is called between two pieces of work. The error is the end of the log.
+func (p *pacer) pause() error {
 	if err := p.l.mayReclaim(); err != nil {
 		return err
 	}
 	if !p.l.o.manual && !p.l.Full() {
-		time.Sleep(min(restShare*time.Since(p.began), restMax))
+		time.Sleep(min(pauseFactor*time.Since(p.began), pauseMax))
 	}
 	p.began = time.Now()
 	return nil

@@ -695,7 +695,7 @@ func TestRoll(t *testing.T) {
 }
 
 // A log that nobody writes to keeps no more spares than its room needs, and has them again with the first frame.
-func TestReclaimSlims(t *testing.T) {
+func TestReclaimShrinksSpares(t *testing.T) {
 	for fill := range 14 {
 		r := newRig(t, func(o *aof.Options) { o.SegmentBytes = 2 * rigSegment })
 		for range fill {
@@ -704,7 +704,7 @@ func TestReclaimSlims(t *testing.T) {
 		r.log.Step()
 		before := r.log.DiskBytes()
 		for range 3 {
-			if _, err := r.log.Reclaim(floors{}.live(), aof.ReclaimOptions{Slim: true}); err != nil {
+			if _, err := r.log.Reclaim(floors{}.live(), aof.ReclaimOptions{ShrinkSpares: true}); err != nil {
 				t.Fatal(err)
 			}
 			r.log.Step()

@@ -17,7 +17,7 @@ import (
 // between finds the same end, because nothing was appended.
 type recovery struct {
 	l     *Log
-	v     *format.Inventory
+	files *format.Inventory
 	apply func(record.Frame) error
 
 	chain    []*segment     // the log
@@ -25,8 +25,8 @@ type recovery struct {
 	open     bool           // the chain's last segment was scanned, not attached: it can be appended to
 	timeMs   uint64
 	headless *format.Segment   // the segment behind the end, when its name continues the chain and its first frame is missing
-	behind   []*format.Segment // segments behind the end
-	remains  format.Residue    // of the last segment
+	pastEnd  []*format.Segment // segments behind the end
+	residue  format.Residue    // of the last segment
 	empty    map[*format.Segment]bool
 	replayed uint64
 	scanned  int
@@ -36,19 +36,19 @@ type recovery struct {
 func (r *recovery) walk() error {
 	after := r.l.o.ReplayAfter
 	r.end.Expect = after + 1
-	for i, s := range r.v.Segments {
+	for i, s := range r.files.Segments {
 		if s.Rewritten() && s.Last > after {
 			return &Damage{File: s.Path(), Index: s.First, Lost: s.Last, Reason: fmt.Sprintf("what was dead in it is gone, and no state behind it is left: the state to replay into ends at %d", after)}
 		}
 		switch {
 		case i == 0 && s.First > after+1:
 			r.end.Reason = fmt.Errorf("the log starts with index %d, the state to replay into ends at %d", s.First, after)
-			r.behind = r.v.Segments
+			r.pastEnd = r.files.Segments
 			return nil
 		case i == 0:
 			r.end.Expect = s.First
 		case s.First != r.end.Expect:
-			r.behind = append(r.behind, r.v.Segments[i:]...)
+			r.pastEnd = append(r.pastEnd, r.files.Segments[i:]...)
 			return nil
 		}
 		end, open := r.end, r.open
@@ -58,7 +58,7 @@ func (r *recovery) walk() error {
 		}
 		if s.Last == 0 { // named early, nothing in it: not part of the log
 			r.end, r.open, r.headless = end, open, s
-			r.behind = append(r.behind, r.v.Segments[i:]...)
+			r.pastEnd = append(r.pastEnd, r.files.Segments[i:]...)
 			return nil
 		}
 		r.chain = append(r.chain, seg)
@@ -68,7 +68,7 @@ func (r *recovery) walk() error {
 
 // visit attaches a segment by its sidecar or scans it.
 func (r *recovery) visit(s *segment) error {
-	if r.v.Supersedes(s.Segment) {
+	if r.files.Supersedes(s.Segment) {
 		if err := r.scanAlone(s); err != nil { // before those are removed that it stands for
 			return err
 		}
@@ -111,7 +111,7 @@ func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run
 	s.Marks = nil
 	for i := range runs {
 		s.AddRun(&runs[i])
-		if !r.l.index.make(runs[i].Stream).attach(s, &runs[i]) {
+		if !r.l.index.getOrAdd(runs[i].Stream).attach(s, &runs[i]) {
 			return &Damage{File: format.SidecarPath(r.l.dir, s.First), Index: s.First, Reason: fmt.Sprintf("offsets of %v do not grow", runs[i].Stream)}
 		}
 	}
@@ -159,21 +159,21 @@ func (r *recovery) searchWitness() error {
 	}
 	if r.open {
 		s := r.chain[len(r.chain)-1]
-		rest, err := r.l.remainsOf(s.Segment, r.end.Pos, missing)
+		rest, err := r.l.residueOf(s.Segment, r.end.Pos, missing)
 		if err != nil {
 			return err
 		}
 		if rest.Witness != 0 {
 			return r.damage(rest.Acked, fmt.Sprintf("the frame at byte %d says that it was durable", rest.Witness))
 		}
-		r.remains = rest
+		r.residue = rest
 	}
 	r.empty = make(map[*format.Segment]bool)
 	for _, s := range r.discarded() {
 		if h, _, err := format.SidecarOf(r.l.fs, r.l.dir, s); err == nil {
 			return r.damage(h.Last, s.Path()+" has a sidecar, so it was durable")
 		}
-		rest, err := r.l.remainsOf(s, BlockBytes, missing)
+		rest, err := r.l.residueOf(s, BlockBytes, missing)
 		if err != nil {
 			return err
 		}
@@ -182,7 +182,7 @@ func (r *recovery) searchWitness() error {
 		}
 		r.empty[s] = rest.To == 0
 	}
-	for _, h := range r.v.Orphans {
+	for _, h := range r.files.Orphans {
 		if h.Last >= missing {
 			return r.damage(h.Last, format.SegmentPath(r.l.dir, h.First)+" is missing, and its sidecar says that it was durable")
 		}
@@ -192,7 +192,7 @@ func (r *recovery) searchWitness() error {
 
 // discarded is every segment and spare that is not part of the log.
 func (r *recovery) discarded() []*format.Segment {
-	return slices.Concat(r.behind, r.v.Spares)
+	return slices.Concat(r.pastEnd, r.files.Spares)
 }
 
 // damage describes what is missing at the end of the chain, given the highest index that had been durable.
@@ -210,7 +210,7 @@ func (r *recovery) damage(lost uint64, proof string) *Damage {
 	return d
 }
 
-func (l *Log) remainsOf(s *format.Segment, pos int64, missing uint64) (format.Residue, error) {
+func (l *Log) residueOf(s *format.Segment, pos int64, missing uint64) (format.Residue, error) {
 	f, err := disk.OpenSettled(l.fs, s.Path())
 	if err != nil {
 		return format.Residue{}, err
@@ -228,7 +228,7 @@ func (l *Log) remainsOf(s *format.Segment, pos int64, missing uint64) (format.Re
 func (r *recovery) cut() error {
 	l := r.l
 	l.segs = r.chain
-	for _, path := range r.v.Leftovers {
+	for _, path := range r.files.Leftovers {
 		if err := l.fs.Remove(path); err != nil {
 			return err
 		}
@@ -238,7 +238,7 @@ func (r *recovery) cut() error {
 			return err
 		}
 	}
-	for _, s := range r.v.Superseded {
+	for _, s := range r.files.Superseded {
 		l.o.Logger.Info("segment removed that a rewritten one stands for", "segment", s.Path())
 		if err := l.removeSegment(&segment{Segment: s}); err != nil {
 			return err
@@ -307,10 +307,10 @@ func (r *recovery) loadActive(s *segment) (err error) {
 	if s.file, err = l.fs.Open(s.Path(), WriteThrough); err != nil {
 		return err
 	}
-	if r.remains.To == 0 {
+	if r.residue.To == 0 {
 		return nil
 	}
-	l.o.Logger.Warn("bytes zeroed behind the last frame", "segment", s.Path(), "at", r.end.Pos, "bytes", r.remains.To-r.end.Pos, "highest", r.remains.Highest)
+	l.o.Logger.Warn("bytes zeroed behind the last frame", "segment", s.Path(), "at", r.end.Pos, "bytes", r.residue.To-r.end.Pos, "highest", r.residue.Highest)
 	if err := r.zeroRest(s, img.mem); err != nil {
 		return fmt.Errorf("%s: zero the rest: %w", s.Path(), err)
 	}
@@ -319,7 +319,7 @@ func (r *recovery) loadActive(s *segment) (err error) {
 
 // zeroRest writes the tail block as the image has it, and zeros as far as there is anything else.
 func (r *recovery) zeroRest(s *segment, mem []byte) error {
-	pos, to := r.end.Pos, disk.BlockUp(r.remains.To)
+	pos, to := r.end.Pos, disk.BlockUp(r.residue.To)
 	if from := disk.BlockDown(pos); from != pos {
 		if err := disk.WriteBlocks(s.file, mem[from:from+BlockBytes], from); err != nil {
 			return err
@@ -367,7 +367,7 @@ func (r *recovery) index() error {
 			l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
 		}
 		s.indexed = true
-		l.index.cool(s)
+		l.index.dropHeapEntries(s)
 	}
 	return nil
 }
@@ -392,7 +392,7 @@ func (r *recovery) resume() error {
 	}
 	err := l.addSpare()
 	if NoSpace(err) {
-		l.later("prepare a segment", err)
+		l.allocationFailed("prepare a segment", err)
 		return nil
 	}
 	return err

@@ -86,12 +86,12 @@ func TestQuarantine(t *testing.T) {
 		},
 		{
 			"the last header", 0, func(r *rig) { r.edit(r.path(".aof", 4), flip(30)) },
-			repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true},
+			repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true},
 			20, "header",
 		},
 		{
 			"the last header, and a checkpoint", 22, func(r *rig) { r.edit(r.path(".aof", 4), flip(30)) },
-			repair.Loss{From: 21, Index: 22, Seen: 20, Term: 1, Blind: true},
+			repair.Loss{From: 21, Index: 22, Seen: 20, Term: 1, EndUnknown: true},
 			20, "header",
 		},
 		{
@@ -347,13 +347,13 @@ func TestVerify(t *testing.T) {
 	if err := verify(); !errors.As(err, &d) || d.Index != 12 || d.Lost != 15 || len(seen) != 5 {
 		t.Error(d, seen)
 	}
-	if err := r.log.Distrust(12); err != nil {
+	if err := r.log.RemoveSidecar(12); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.log.Distrust(12); err != nil {
+	if err := r.log.RemoveSidecar(12); err != nil {
 		t.Error("twice:", err)
 	}
-	mustBe(t, r.log.Distrust(99), aof.ErrNotFound)
+	mustBe(t, r.log.RemoveSidecar(99), aof.ErrNotFound)
 	if err := r.log.WriteCheckpoint(22, []byte("state")); err != nil {
 		t.Fatal(err)
 	}

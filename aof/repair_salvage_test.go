@@ -17,12 +17,12 @@ import (
 
 const inSecondFrame = aof.BlockBytes + 7500
 
-// donors copies the open log as a backup does.
-func (r *rig) donors() (all []repair.Donor) {
+// backup files copies the open log as a backup does.
+func (r *rig) donors() (all []repair.BackupFile) {
 	listed, err := r.log.Contents(nil)
 	mustBe(r.t, err, nil)
 	for _, p := range listed.Pieces {
-		d := repair.Donor{Path: "/copies/" + p.Name + "@" + p.ID, Piece: p}
+		d := repair.BackupFile{Path: "/copies/" + p.Name + "@" + p.ID, Piece: p}
 		b, _ := r.fs.Get(filepath.Join(rigDir, p.Name))
 		r.fs.Put(d.Path, b)
 		all = append(all, d)
@@ -30,9 +30,9 @@ func (r *rig) donors() (all []repair.Donor) {
 	return all
 }
 
-func mustSalvage(t *testing.T, fsys aof.FS, donors []repair.Donor) *repair.Salvage {
+func mustSalvage(t *testing.T, fsys aof.FS, donors []repair.BackupFile) *repair.Salvage {
 	t.Helper()
-	s, err := repair.NewSalvage(repair.SalvageOptions{FS: fsys, Dir: rigDir, Donors: donors})
+	s, err := repair.NewSalvage(repair.SalvageOptions{FS: fsys, Dir: rigDir, Backup: donors})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,21 +53,21 @@ func TestFramesOutliveTheirSegmentsHeader(t *testing.T) {
 	r.edit(r.path(".aof", 1), func(b []byte) { clear(b[:aof.BlockBytes]) })
 	s := mustSalvage(t, r.fs, nil)
 	mustEqual(t, holesOf(s), "of 22")
-	mustBe(t, s.Rebuild(repair.Rebuilding{}), nil)
+	mustBe(t, s.Rebuild(repair.RebuildOptions{}), nil)
 	r.mustOpen()
 	mustEqual(t, r.log.LastIndex(), uint64(22))
 }
 
-func TestMendDoesNotHideAnUnknownEnd(t *testing.T) {
+func TestPatchDoesNotHideAnUnknownEnd(t *testing.T) {
 	r := damageRig(t)
 	donors := r.donors()
 	r.put(5000)
 	r.mustClose()
 	r.fs.Delete(r.path(".aof", 4))
-	mustBe(t, mustSalvage(t, r.fs, donors).Mend(), nil)
+	mustBe(t, mustSalvage(t, r.fs, donors).Patch(), nil)
 	s := mustSalvage(t, r.fs, nil)
 	mustEqual(t, holesOf(s), "of 22")
-	mustEqual(t, s.Blind, true)
+	mustEqual(t, s.EndUnknown, true)
 	_, err := aof.Open(r.o, nil)
 	mustBe(t, err, aof.ErrDamaged)
 }
@@ -88,10 +88,10 @@ func TestASidecarProvesItsMissingSegment(t *testing.T) {
 	r.mustOpen()
 }
 
-// Whenever the power goes, the log is the damaged one or, after FinishRepair, the repaired one.
+// Whenever the power goes, the log is the damaged one or, after Finish, the repaired one.
 func TestPowerCutDuringRebuild(t *testing.T) {
 	t.Parallel()
-	cut := repair.Rebuilding{NewState: []byte("state"), Another: true}
+	cut := repair.RebuildOptions{NewState: []byte("state"), NewLogID: true}
 	finished := 0
 	for step, done := 1, false; !done; step++ {
 		r := damageRig(t)
@@ -122,7 +122,7 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 }
 
 // A node of a cluster heals by distrusting the index of the damage that Verify finds.
-func TestAllDamageThatVerifyFindsCanBeDistrusted(t *testing.T) {
+func TestAllDamageThatVerifyFindsNamesItsSegment(t *testing.T) {
 	for _, damage := range []string{"unreadable", "short", "missing"} {
 		disk := &deadBlocks{dead: map[string][2]int64{}}
 		r := newRig(t, func(o *aof.Options) { disk.FS, o.FS = o.FS, disk })
@@ -141,7 +141,7 @@ func TestAllDamageThatVerifyFindsCanBeDistrusted(t *testing.T) {
 		if !ok {
 			t.Fatalf("%s: %v", damage, err)
 		}
-		mustBe(t, r.log.Distrust(d.Index), nil)
+		mustBe(t, r.log.RemoveSidecar(d.Index), nil)
 	}
 }
 
@@ -160,11 +160,11 @@ func TestABackupReadsAroundABadBlock(t *testing.T) {
 	mustEqual(t, string(got[:n]) == string(want[aof.BlockBytes:d.Size]), true)
 }
 
-func TestMendTakesAHeaderFromACopy(t *testing.T) {
+func TestPatchTakesAHeaderFromACopy(t *testing.T) {
 	r := damageRig(t)
 	donors := r.donors()
 	r.mustClose()
 	r.edit(r.path(".aof", 1), flip(30))
-	mustBe(t, mustSalvage(t, r.fs, donors).Mend(), nil)
+	mustBe(t, mustSalvage(t, r.fs, donors).Patch(), nil)
 	r.mustOpen()
 }

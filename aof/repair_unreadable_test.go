@@ -53,9 +53,9 @@ func TestUnreadableBlocks(t *testing.T) {
 		{"in the middle of a sealed segment", 2, 3 * block, 4 * block, repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1}, 10},
 		{"the header of a sealed segment", 1, 0, block, repair.Loss{From: 6, Index: 22, Seen: 22, Term: 1}, 5},
 		{"a whole sealed segment behind its header", 3, block, 1 << 30, repair.Loss{From: 16, Index: 22, Seen: 22, Term: 1}, 15},
-		{"the end of the last segment", 4, block + 2*5000, 1 << 30, repair.Loss{From: 21, Index: 21, Seen: 21, Term: 1, Blind: true}, 20},
-		{"the last segment behind its header", 4, block, 1 << 30, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true}, 20},
-		{"the header of the last segment", 4, 0, block, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, Blind: true}, 20},
+		{"the end of the last segment", 4, block + 2*5000, 1 << 30, repair.Loss{From: 21, Index: 21, Seen: 21, Term: 1, EndUnknown: true}, 20},
+		{"the last segment behind its header", 4, block, 1 << 30, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true}, 20},
+		{"the header of the last segment", 4, 0, block, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true}, 20},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := damageRig(t)
@@ -90,7 +90,7 @@ func TestUnreadableBlocks(t *testing.T) {
 }
 
 // What cannot be read is taken from a copy, wherever in a file it is.
-func TestUnreadableBlocksAreMended(t *testing.T) {
+func TestUnreadableBlocksAreRepaired(t *testing.T) {
 	const block = aof.BlockBytes
 	for _, c := range []struct {
 		segment  int
@@ -104,8 +104,8 @@ func TestUnreadableBlocksAreMended(t *testing.T) {
 		disk := &deadBlocks{r.fs, map[string][2]int64{name: {c.from, c.to}}}
 		s := mustSalvage(t, disk, donors)
 		mustEqual(t, s.Exact(), true)
-		mustEqual(t, s.Blind, c.segment == 4 && c.to > block) // more may have followed what the copy has
-		mustBe(t, s.Rebuild(repair.Rebuilding{}), nil)
+		mustEqual(t, s.EndUnknown, c.segment == 4 && c.to > block) // more may have followed what the copy has
+		mustBe(t, s.Rebuild(repair.RebuildOptions{}), nil)
 		disk.dead = nil // other blocks hold the file now
 		if report, err := repair.Check(disk, rigDir, nil); err != nil || !report.OK() {
 			t.Errorf("%+v: %v", c, err)

@@ -11,7 +11,7 @@ import (
 
 // Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that holds that
 // space, against other programs and against the log's own spares, none of which is made while the reserve is incomplete.
-// Its content means nothing, so it need not be synced: after a crash the keeper makes it again.
+// Its content means nothing, so it need not be synced: after a crash the allocator makes it again.
 
 const (
 	reserveName  = "log.reserve"
@@ -109,7 +109,7 @@ func (l *Log) WithReserve(write func() error) error {
 	}
 	l.reserving.Lock()
 	defer l.reserving.Unlock()
-	defer l.keeper.kick() // takes the space back
+	defer l.allocator.kick() // takes the space back
 	if err := l.removeIfThere(l.reservePath()); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (l *Log) Renew(live Liveness) error {
 	if keep+l.o.SegmentBytes > l.reserved() {
 		return nil
 	}
-	defer l.keeper.kick()
+	defer l.allocator.kick()
 	if err := l.setReserve(keep); err != nil {
 		return err
 	}

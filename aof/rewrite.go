@@ -23,14 +23,14 @@ import (
 // ends behind the last. Its header says which indexes the file stands for, so that the log has no gap where frames are missing, even if nothing at all is alive.
 //
 // The one moment that counts is the first renaming: before it the old files are the log, after it the new one is, and b … z are left over from
-// before (survey.go finds them by the header of a). In memory the same moment replaces the segments by another one. Readers that
+// before (inventory.go finds them by the header of a). In memory the same moment replaces the segments by another one. Readers that
 // are in one of the old ones go on from the file or image that they have, or find it gone and look again.
 //
 // Rejected: rewriting in place (holes punched into a file give blocks back, but not what lies between, and every reader's position becomes a
 // question), and sorting by stream (a partition that is read alone would gain; all others, and the order of the log, would lose).
 
-// rewriting is one at work.
-type rewriting struct {
+// rewriter is one at work.
+type rewriter struct {
 	l      *Log
 	in     []*segment
 	out    *segment             // the new one
@@ -49,11 +49,11 @@ type rewriting struct {
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others.
 func (l *Log) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
-	w := &rewriting{l: l, pace: pacer{l, time.Now()}}
+	w := &rewriter{l: l, pace: pacer{l, time.Now()}}
 	for _, c := range group {
 		w.in = append(w.in, c.s)
 	}
-	side, err := w.make(live)
+	side, err := w.writeFiles(live)
 	if err == nil {
 		err = w.install(side)
 	}
@@ -69,9 +69,9 @@ func (l *Log) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest [
 	if errors.Is(err, ErrDamaged) || errors.Is(err, record.ErrMalformed) {
 		l.o.Logger.Error("segments are not rewritten", "first", w.in[0].First, "err", err)
 		for _, s := range w.in {
-			s.stuck = true
+			s.damaged = true
 		}
-		_ = l.noticed(err)
+		_ = l.reportDamage(err)
 		return nil, nil
 	}
 	if errors.Is(err, format.ErrGone) {
@@ -81,16 +81,16 @@ func (l *Log) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest [
 }
 
 // paths of what is being made.
-func (w *rewriting) filePath() string {
+func (w *rewriter) filePath() string {
 	return format.SegmentPath(w.l.dir, w.in[0].First) + disk.TmpSuffix
 }
 
-func (w *rewriting) sidePath() string {
+func (w *rewriter) sidePath() string {
 	return format.SegmentPath(w.l.dir, w.in[0].First) + format.SidecarSuffix + disk.TmpSuffix
 }
 
-// make writes the new segment and its sidecar under temporary names, durably.
-func (w *rewriting) make(live Liveness) (side *format.Sidecar, err error) {
+// writeFiles writes the new segment and its sidecar under temporary names, durably.
+func (w *rewriter) writeFiles(live Liveness) (side *format.Sidecar, err error) {
 	first := w.in[0].First
 	h := format.SegmentHeader{Seed: w.l.o.newSeed(), CreatedMs: uint64(time.Now().UnixMilli()), Log: w.l.id}
 	h.Extent = format.Extent{First: first, End: BlockBytes}
@@ -116,7 +116,7 @@ func (w *rewriting) make(live Liveness) (side *format.Sidecar, err error) {
 	return mapped, nil
 }
 
-func (w *rewriting) writeSegment(live Liveness) (err error) {
+func (w *rewriter) writeSegment(live Liveness) (err error) {
 	w.blocks, err = uring.Anon(zeroChunkBytes)
 	if err != nil {
 		return fmt.Errorf("aof: memory to rewrite a segment: %w", err)
@@ -154,13 +154,13 @@ func (w *rewriting) writeSegment(live Liveness) (err error) {
 }
 
 // full tells whether the file is to end before s. How much is alive was guessed by the number of messages, which says little where they differ in size.
-func (w *rewriting) full(s *segment) bool {
+func (w *rewriter) full(s *segment) bool {
 	end := w.out.Extent.End
 	return end >= w.l.o.SegmentBytes || end+s.End-BlockBytes > SegmentBytesMax
 }
 
 // copyLive adds what is alive in one segment.
-func (w *rewriting) copyLive(s *segment, live Liveness) error {
+func (w *rewriter) copyLive(s *segment, live Liveness) error {
 	w.alive = make(map[record.Stream][]Range)
 	for _, r := range s.Runs() {
 		if all := live.Alive(nil, r.Stream, r.First, r.Next); len(all) > 0 {
@@ -183,10 +183,10 @@ func (w *rewriting) copyLive(s *segment, live Liveness) error {
 }
 
 // copyFrame adds what is alive in a frame.
-func (w *rewriting) copyFrame(f *format.Frame) error {
+func (w *rewriter) copyFrame(f *format.Frame) error {
 	if w.read += int64(f.Size); w.read >= zeroChunkBytes {
 		w.read = 0
-		if err := w.pace.rest(); err != nil {
+		if err := w.pace.pause(); err != nil {
 			return err
 		}
 	}
@@ -216,7 +216,7 @@ func (w *rewriting) copyFrame(f *format.Frame) error {
 }
 
 // copySection adds the parts of a section that are alive, each as a section, and returns how many there are.
-func (w *rewriting) copySection(sec *record.Section) (n uint32, err error) {
+func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
 	all := w.alive[sec.Stream]
 	end := sec.Base + uint64(sec.Count)
 	i := sort.Search(len(all), func(i int) bool { return all[i].Next > sec.Base })
@@ -240,7 +240,7 @@ func (w *rewriting) copySection(sec *record.Section) (n uint32, err error) {
 }
 
 // appendFrame puts the frame behind the last one and indexes it.
-func (w *rewriting) appendFrame(h *record.Header) error {
+func (w *rewriter) appendFrame(h *record.Header) error {
 	pos := w.out.Extent.End
 	end := pos + int64(record.AlignedSize(len(w.frame)))
 	if end > SegmentBytesMax {
@@ -259,7 +259,7 @@ func (w *rewriting) appendFrame(h *record.Header) error {
 }
 
 // write adds bytes to the file.
-func (w *rewriting) write(p []byte) error {
+func (w *rewriter) write(p []byte) error {
 	for len(p) > 0 {
 		n := copy(w.blocks[w.fill:], p)
 		p, w.fill = p[n:], w.fill+n
@@ -273,21 +273,21 @@ func (w *rewriting) write(p []byte) error {
 }
 
 // flush writes what has gathered, in whole blocks, and rests.
-func (w *rewriting) flush() error {
+func (w *rewriter) flush() error {
 	n := disk.BlockUp(int64(w.fill))
 	clear(w.blocks[w.fill:n])
 	if err := disk.WriteBlocks(w.file, w.blocks[:n], w.at); err != nil {
 		return err
 	}
 	w.at, w.fill = w.at+n, 0
-	return w.pace.rest()
+	return w.pace.pause()
 }
 
 // install puts the new file in the place of the old ones.
-func (w *rewriting) install(side *format.Sidecar) error {
+func (w *rewriter) install(side *format.Sidecar) error {
 	l := w.l
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	if err := w.exchange(side); err != nil {
 		return err
 	}
@@ -300,7 +300,7 @@ func (w *rewriting) install(side *format.Sidecar) error {
 }
 
 // removeRest removes the segments that the new one stands for and does not replace.
-func (w *rewriting) removeRest() error {
+func (w *rewriter) removeRest() error {
 	for _, s := range w.in[1:] {
 		if err := w.l.removeSegment(s); err != nil {
 			return err
@@ -313,7 +313,7 @@ func (w *rewriting) removeRest() error {
 }
 
 // exchange is the moment in which the new file becomes the log's, on disk and in memory.
-func (w *rewriting) exchange(side *format.Sidecar) error {
+func (w *rewriter) exchange(side *format.Sidecar) error {
 	l, first := w.l, w.in[0].First
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
@@ -331,9 +331,9 @@ func (w *rewriting) exchange(side *format.Sidecar) error {
 	w.installed = true
 	w.out.side.Store(side)
 	l.replace(w.in, w.out)
-	l.index.exchange(w.in, w.out)
+	l.index.replace(w.in, w.out)
 	for _, s := range w.in {
-		l.bury(s)
+		l.markRemoved(s)
 		s.dropImage()
 	}
 	l.frames.close()
@@ -359,7 +359,7 @@ func (l *Log) replace(olds []*segment, now *segment) {
 }
 
 // discard removes what was made in vain, best effort: the next start does it too.
-func (w *rewriting) discard(side *format.Sidecar) {
+func (w *rewriter) discard(side *format.Sidecar) {
 	if side != nil {
 		side.Close()
 	}

@@ -34,7 +34,7 @@ func (l *Log) Verify(from uint64) (next uint64, err error) {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = &Damage{File: s.Path(), Reason: err.Error()}
 	}
-	if errors.As(err, &d) && d.Index == 0 { // Distrust finds the segment by it
+	if errors.As(err, &d) && d.Index == 0 { // RemoveSidecar finds the segment by it
 		d.Index = s.First
 	}
 	if err != nil {
@@ -57,16 +57,16 @@ func (l *Log) sealedFrom(from uint64) (s *segment, next, cuts uint64) {
 
 // changed tells whether s is not what it was when the end had been cut so many times.
 func (l *Log) changed(s *segment, cuts uint64) bool {
-	l.upkeep.Lock() // a cut that is going on has counted itself afterwards
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock() // a cut that is going on has counted itself afterwards
+	defer l.maintenance.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return s.gone.Load() || l.truncations != cuts
+	return s.removed.Load() || l.truncations != cuts
 }
 
-// Distrust removes the sidecar of the segment that holds index, so that the next Open reads that segment, and finds what is wrong
+// RemoveSidecar removes the sidecar of the segment that holds index, so that the next Open reads that segment, and finds what is wrong
 // with it. The log goes on as it is.
-func (l *Log) Distrust(index uint64) error {
+func (l *Log) RemoveSidecar(index uint64) error {
 	l.mu.Lock()
 	s := l.segmentOf(index)
 	known := s != nil && index <= s.Last
@@ -74,8 +74,8 @@ func (l *Log) Distrust(index uint64) error {
 	if !known {
 		return fmt.Errorf("%w: index %d", ErrNotFound, index)
 	}
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	err := l.fs.Remove(format.SidecarPath(l.dir, s.First))
 	if err == nil || format.SidecarMissing(err) {
 		err = l.fs.SyncDir(l.dir)
@@ -86,8 +86,8 @@ func (l *Log) Distrust(index uint64) error {
 	return nil
 }
 
-// noticed passes on that somebody met damage.
-func (l *Log) noticed(err error) error {
+// reportDamage passes on that somebody met damage.
+func (l *Log) reportDamage(err error) error {
 	if err != nil && l.o.OnDamage != nil && errors.Is(err, ErrDamaged) {
 		l.o.OnDamage(err)
 	}

@@ -20,14 +20,14 @@ type segment struct {
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
 
-	stuck bool // could not be rewritten, being damaged; under Log.reclaiming
+	damaged bool // could not be rewritten, being damaged; under Log.reclaiming
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone
-	gone    atomic.Bool // no longer part of the log; set once, after it was taken out of the index
+	removed atomic.Bool // no longer part of the log; set once, after it was taken out of the index
 }
 
-// rest is what can still be appended from pos on, in whole blocks.
-func (s *segment) rest(pos int64) int64 { return s.Size - disk.BlockUp(pos) }
+// freeFrom is what can still be appended from pos on, in whole blocks.
+func (s *segment) freeFrom(pos int64) int64 { return s.Size - disk.BlockUp(pos) }
 
 // acquireImage returns the segment's image with a reference, or nil.
 func (s *segment) acquireImage() *image {
@@ -45,11 +45,11 @@ func (s *segment) dropImage() {
 	}
 }
 
-// bury marks a segment as gone, once the index has forgotten it, and closes its sidecar.
-func (l *Log) bury(s *segment) {
+// markRemoved marks a segment as gone, once the index has forgotten it, and closes its sidecar.
+func (l *Log) markRemoved(s *segment) {
 	s.loading.Lock()
 	defer s.loading.Unlock()
-	s.gone.Store(true)
+	s.removed.Store(true)
 	if side := s.side.Load(); side != nil {
 		side.Close()
 	}

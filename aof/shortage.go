@@ -1,6 +1,6 @@
 package aof
 
-// The disk counts as full when the keeper cannot make a spare. That is noticed just after a roll, so the active segment is nearly
+// The disk counts as full when the allocator cannot make a spare. That is noticed just after a roll, so the active segment is nearly
 // empty. Its room is kept for the small commands that lead out of the situation, and shared out so that the less urgent ones
 // cannot use up what the more urgent ones need.
 
@@ -39,8 +39,8 @@ func (l *Log) setFull(full bool) {
 	l.countRoom()
 }
 
-// judgeShortage computes the level. Under mu.
-func (l *Log) judgeShortage() Shortage {
+// computeShortage computes the level. Under mu.
+func (l *Log) computeShortage() Shortage {
 	// A disk too small for all spares of a new log would otherwise never take a message.
 	if !l.full || len(l.segs) <= 1 && l.room.Load() >= max(1, l.need.Load()) {
 		return NoShortage
@@ -64,10 +64,10 @@ func (l *Log) slack() int64 {
 	}
 	bytes := -l.largest()
 	if l.active != nil {
-		bytes += l.active.rest(l.pos)
+		bytes += l.active.freeFrom(l.pos)
 	}
 	for _, s := range l.ready {
-		bytes += s.rest(BlockBytes)
+		bytes += s.freeFrom(BlockBytes)
 	}
 	return bytes
 }

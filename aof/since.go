@@ -30,16 +30,16 @@ func (r *Reader) ReadSince(s record.Stream, offset, end, sinceMs uint64, fn func
 			return offset, nil
 		}
 		last := st.endOf(sp)
-		young, err := r.youngFrom(st, sp, last, sinceMs)
+		young, err := r.firstOffsetSince(st, sp, last, sinceMs)
 		more := true
 		if err == nil {
-			offset, more, err = r.readAhead(st, sp, offset, min(end, young), fn)
+			offset, more, err = r.readFlagged(st, sp, offset, min(end, young), fn)
 		}
-		if err != nil && sp.seg.gone.Load() {
+		if err != nil && sp.seg.removed.Load() {
 			continue // what the index has now is elsewhere
 		}
 		if err != nil || !more {
-			return offset, r.log.noticed(err)
+			return offset, r.log.reportDamage(err)
 		}
 		offset = max(offset, young)
 		if young < last {
@@ -49,8 +49,8 @@ func (r *Reader) ReadSince(s record.Stream, offset, end, sinceMs uint64, fn func
 	return offset, nil
 }
 
-// youngFrom is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if there is none.
-func (r *Reader) youngFrom(st *stream, sp span, next, sinceMs uint64) (offset uint64, err error) {
+// firstOffsetSince is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if there is none.
+func (r *Reader) firstOffsetSince(st *stream, sp span, next, sinceMs uint64) (offset uint64, err error) {
 	first := sp.run.First
 	switch oldest, youngest := r.log.times(sp.seg); {
 	case oldest >= sinceMs:
@@ -107,8 +107,8 @@ func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err 
 	return r.frame.TimeMs, nil
 }
 
-// readAhead visits the run's flagged sections that hold offsets of [offset, end). more is false when fn stopped.
-func (r *Reader) readAhead(st *stream, sp span, offset, end uint64, fn func(record.Section) bool) (next uint64, more bool, err error) {
+// readFlagged visits the run's flagged sections that hold offsets of [offset, end). more is false when fn stopped.
+func (r *Reader) readFlagged(st *stream, sp span, offset, end uint64, fn func(record.Section) bool) (next uint64, more bool, err error) {
 	img := sp.seg.acquireImage()
 	if img != nil {
 		defer img.release()

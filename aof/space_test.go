@@ -68,7 +68,7 @@ func TestBusyWhileTheSpareIsMade(t *testing.T) {
 }
 
 // No descriptor left is no reason to stop the log.
-func TestKeeperTriesAgainWithoutDescriptors(t *testing.T) {
+func TestAllocatorTriesAgainWithoutDescriptors(t *testing.T) {
 	r := newRig(t)
 	r.put(7000)
 	r.fs.FailOpens(syscall.EMFILE)
@@ -128,7 +128,7 @@ func (f *poorFS) SyncDir(dir string) error {
 	return f.FS.SyncDir(dir)
 }
 
-// The keeper tries again for as long as descriptors are short: what it made in vain must not stay.
+// The allocator tries again for as long as descriptors are short: what it made in vain must not stay.
 func TestSpareThatCannotBeUsedIsRemoved(t *testing.T) {
 	for what, poor := range map[string]poorFS{"not opened": {noOpen: true}, "not named durably": {noSync: ".ready"}} {
 		t.Run(what, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestEmptyLogOnAFullDisk(t *testing.T) {
 	woken := make(chan bool, 10)
 	w := l.NewWriter(&testkit.Submitter{}, func() { woken <- true })
 	mustBe(t, w.Admit(), aof.ErrNoSpace)
-	m.SetSpace(-1) // the keeper finds out by itself
+	m.SetSpace(-1) // the allocator finds out by itself
 	select {
 	case <-woken:
 	case <-time.After(time.Minute):

@@ -18,7 +18,7 @@ type RingSubmitter struct {
 	kind     uring.Kind
 	paused   uring.Kind // the pause before another attempt is over
 	complete func(token uint64, n int, err error)
-	pending  [InFlightMaxLimit]ringWrite // by token, modulo: to submit again what the kernel did not take
+	pending  [inFlightMaxLimit]ringWrite // by token, modulo: to submit again what the kernel did not take
 }
 
 type ringWrite struct {
@@ -40,12 +40,12 @@ func (s *RingSubmitter) Start(complete func(token uint64, n int, err error)) { s
 
 // Write implements Submitter. The entry goes to the kernel with the loop's next submit.
 func (s *RingSubmitter) Write(token uint64, f File, p []byte, off int64) {
-	s.pending[token%InFlightMaxLimit] = ringWrite{disk.Descriptor(f), p, off}
+	s.pending[token%inFlightMaxLimit] = ringWrite{disk.Descriptor(f), p, off}
 	s.submit(token)
 }
 
 func (s *RingSubmitter) submit(token uint64) {
-	w := &s.pending[token%InFlightMaxLimit]
+	w := &s.pending[token%inFlightMaxLimit]
 	e := s.ring.SQE()
 	e.PrepWriteDSync(w.fd, w.p, w.off)
 	e.UserData = s.kind.UserData(token)

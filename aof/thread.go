@@ -19,11 +19,11 @@ import (
 // One write is under way at a time; what is appended meanwhile becomes the next (commit.go).
 //
 // A caller that has nothing better to do than to wait may lend its own goroutine to a write that would start at once
-// (AppendHere): handing it over costs two wake-ups, a fifth of the whole when the log is quiet.
+// (AppendInline): handing it over costs two wake-ups, a fifth of the whole when the log is quiet.
 
 // ThreadOptions of a Thread. Each function may be nil.
 type ThreadOptions struct {
-	// OnDurable is called by whoever made the write (the thread, or the caller of AppendHere), between two writes, every time the durable prefix grew: it must be short,
+	// OnDurable is called by whoever made the write (the thread, or the caller of AppendInline), between two writes, every time the durable prefix grew: it must be short,
 	// and must not wait for what waits for the thread (Close, Truncate).
 	OnDurable func(index uint64)
 	// OnFail is called once, on the thread's goroutine and as the last thing there, when the log has stopped: it may call Close.
@@ -44,7 +44,7 @@ type Thread struct {
 	work    sync.Cond // the goroutine: a commit has begun, or it is the end
 	grown   sync.Cond // everybody else: durable, room, idle or closed
 	current commit    // is being written; seg nil: nothing is
-	lent    bool      // by the Append that began it
+	inline  bool      // by the Append that began it
 	closing bool
 	closed  bool // the goroutine writes no more
 }
@@ -64,7 +64,7 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 	l.need.Store(int64(o.OpenMax + threadReserve))
 	l.countRoom()
 	l.mu.Unlock()
-	l.keeper.kick()
+	l.allocator.kick()
 	if !l.o.manual {
 		go t.run()
 	}
@@ -77,11 +77,11 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 // until there is. The error wraps ErrClosed or ErrFailed; some of the batches may have been appended then.
 func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 
-// AppendHere is Append, but a write that can start at once is made on the caller's goroutine: what it appended is durable on
+// AppendInline is Append, but a write that can start at once is made on the caller's goroutine: what it appended is durable on
 // return then, unless something else was being written. For callers whom nobody waits for meanwhile.
-func (t *Thread) AppendHere(bs []*record.Batch) error { return t.append(bs, true) }
+func (t *Thread) AppendInline(bs []*record.Batch) error { return t.append(bs, true) }
 
-func (t *Thread) append(bs []*record.Batch, here bool) error {
+func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
 	for len(bs) > 0 {
 		n, err := t.place(bs)
 		if err != nil {
@@ -91,7 +91,7 @@ func (t *Thread) append(bs []*record.Batch, here bool) error {
 			t.log.fill(b, &t.places[i])
 		}
 		bs = bs[n:]
-		if c, lent := t.publish(here && len(bs) == 0); lent {
+		if c, inline := t.publish(wantInline && len(bs) == 0); inline {
 			t.write(&c)
 		}
 	}
@@ -129,7 +129,7 @@ func (t *Thread) frameBytes(b *record.Batch) int64 {
 // fits tells whether a frame of n bytes can be placed now.
 func (t *Thread) fits(n int64) bool {
 	l := t.log
-	if len(l.ready) > 0 && n <= l.ready[0].rest(BlockBytes) {
+	if len(l.ready) > 0 && n <= l.ready[0].freeFrom(BlockBytes) {
 		return true
 	}
 	return l.active != nil && l.nextPos(n)+n <= l.active.Size
@@ -153,7 +153,7 @@ func (t *Thread) awaitRoom(n int64) error {
 			continue
 		}
 		l.awaited = n
-		l.fatten()
+		l.restoreSpares()
 		full := l.full
 		l.mu.Unlock()
 		l.o.Logger.Warn("append waits for the next segment", "dir", l.dir, "disk_full", full)
@@ -163,7 +163,7 @@ func (t *Thread) awaitRoom(n int64) error {
 
 // publish shows what was copied and has it written if nothing is: by the goroutine, or, where here says so, by the caller,
 // who is given the commit then.
-func (t *Thread) publish(here bool) (c commit, lent bool) {
+func (t *Thread) publish(wantInline bool) (c commit, inline bool) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -171,19 +171,19 @@ func (t *Thread) publish(here bool) (c commit, lent bool) {
 		l.queue.at(p.commit).copying--
 	}
 	l.copied = l.last
-	here = here && l.failure.Load() == nil
-	lent = t.begin(here) && here
-	return t.current, lent
+	wantInline = wantInline && l.failure.Load() == nil
+	inline = t.begin(wantInline) && wantInline
+	return t.current, inline
 }
 
 // begin makes the next commit the one that is being written, if one is ready and none is.
-func (t *Thread) begin(lent bool) bool {
+func (t *Thread) begin(inline bool) bool {
 	c, ok := t.log.queue.begin(1)
 	if !ok {
 		return false
 	}
-	t.current, t.lent = c, lent
-	if !lent {
+	t.current, t.inline = c, inline
+	if !inline {
 		t.work.Signal()
 	}
 	return true
@@ -208,7 +208,7 @@ func (t *Thread) next() (commit, bool) {
 	defer l.mu.Unlock()
 	for l.failure.Load() == nil {
 		switch {
-		case t.current.seg != nil && !t.lent:
+		case t.current.seg != nil && !t.inline:
 			return t.current, true
 		case t.closing && len(l.queue.commits) == 0:
 			return commit{}, false
@@ -241,7 +241,7 @@ func (t *Thread) advance(c *commit) bool {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t.current, t.lent = commit{}, false
+	t.current, t.inline = commit{}, false
 	t.grown.Broadcast()
 	if t.closing {
 		t.work.Signal()

@@ -288,7 +288,7 @@ func (r *replicaRun) give(bs []*record.Batch) error {
 	last := r.log.LastIndex()
 	give := r.thread.Append
 	if r.rng.IntN(4) == 0 {
-		give = r.thread.AppendHere
+		give = r.thread.AppendInline
 	}
 	if err := give(bs); err != nil {
 		return err

@@ -225,7 +225,7 @@ func TestThreadWaitsForRoom(t *testing.T) {
 	if n == 0 || !x.thread.WaitDurable(uint64(n)) {
 		t.Fatal("no room to begin with")
 	}
-	within(t, "the keeper", func() {
+	within(t, "the allocator", func() {
 		for !x.log.Full() {
 			time.Sleep(time.Millisecond)
 		}
@@ -268,7 +268,7 @@ func TestThreadCloseEndsWaiting(t *testing.T) {
 			}
 		}
 	}()
-	within(t, "the keeper", func() {
+	within(t, "the allocator", func() {
 		for !x.log.Full() {
 			time.Sleep(time.Millisecond)
 		}
@@ -409,11 +409,11 @@ func TestThreadIsClosed(t *testing.T) {
 }
 
 // A lent goroutine writes what it appended, and what others asked for meanwhile is answered as always.
-func TestAppendHere(t *testing.T) {
+func TestAppendInline(t *testing.T) {
 	x := newThreaded(t, nil)
 	here := func(bs ...*record.Batch) {
 		t.Helper()
-		if err := x.thread.AppendHere(bs); err != nil {
+		if err := x.thread.AppendInline(bs); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -439,7 +439,7 @@ func TestAppendHere(t *testing.T) {
 		t.Fatal("found", x.log.LastIndex(), "of", last)
 	}
 	x.fs.FailWrite(1)
-	err := x.thread.AppendHere([]*record.Batch{x.batch(300)})
+	err := x.thread.AppendInline([]*record.Batch{x.batch(300)})
 	if err != nil || x.log.Err() == nil || x.thread.WaitDurable(last+1) {
 		t.Fatal("a failed write on a lent goroutine goes unnoticed", err)
 	}

@@ -23,7 +23,7 @@ import (
 //
 // What was one write is zeroed by one write, so that a cut takes no longer than the writing did.
 //
-// In memory the segment with the cut becomes a new segment object, the twin, which shares file and image with the old one; whoever still
+// In memory the segment with the cut becomes a new segment object, the shortened segment, which shares file and image with the old one; whoever still
 // has the old one in hand finds it gone and looks again.
 //
 // Rejected: a file that says where the log ends (a new kind of file for recovery to trust), and frames that supersede others
@@ -31,12 +31,12 @@ import (
 
 // truncation is one cut at work.
 type truncation struct {
-	l       *Log
-	last    uint64     // index of the last frame kept
-	removed []*segment // whole ones, in log order
-	old     *segment   // the one with the cut in it, nil if the cut is between two
-	twin    *segment   // what it becomes
-	tail    []cutFrame // its frames behind the cut, in log order
+	l         *Log
+	last      uint64     // index of the last frame kept
+	removed   []*segment // whole ones, in log order
+	old       *segment   // the one with the cut in it, nil if the cut is between two
+	shortened *segment   // what it becomes
+	tail      []cutFrame // its frames behind the cut, in log order
 }
 
 // cutFrame is a frame that goes: where it is, and the mark that it carries.
@@ -53,8 +53,8 @@ func (l *Log) Truncate(last uint64) error {
 	if err := l.quiesce(); err != nil {
 		return fmt.Errorf("aof: truncate: %w", err)
 	}
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	l.cuts.Lock()
 	defer l.cuts.Unlock()
 	c, err := l.planTruncation(last)
@@ -67,13 +67,13 @@ func (l *Log) Truncate(last uint64) error {
 	if c == nil {
 		return nil
 	}
-	c.forget()
-	if err := c.clean(); err != nil {
+	c.unindex()
+	if err := c.writeToDisk(); err != nil {
 		l.fail(fmt.Sprintf("truncate behind index %d", last), err)
 		return l.Err()
 	}
 	c.finish()
-	l.keeper.kick()
+	l.allocator.kick()
 	l.wakeRefused()
 	l.o.Logger.Info("log truncated", "dir", l.dir, "last", last, "segments_removed", len(c.removed), "frames_zeroed", len(c.tail))
 	return nil
@@ -117,11 +117,11 @@ func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	if c.old == nil {
 		return c, nil
 	}
-	return c, c.makeTwin()
+	return c, c.shorten()
 }
 
-// makeTwin makes the object of the segment with the cut: the frames that stay, indexed, and the list of those that go.
-func (c *truncation) makeTwin() error {
+// shorten makes the object of the segment with the cut: the frames that stay, indexed, and the list of those that go.
+func (c *truncation) shorten() error {
 	old := c.old
 	kept := format.NewIndexBuilder(old.Segment)
 	t := &segment{Segment: kept.Segment}
@@ -148,7 +148,7 @@ func (c *truncation) makeTwin() error {
 		return err
 	}
 	t.img.Store(img)
-	c.twin = t
+	c.shortened = t
 	return nil
 }
 
@@ -169,25 +169,25 @@ func (l *Log) imageOf(s *segment) (*image, error) {
 	return img, nil
 }
 
-// forget takes what is cut out of the index, and tells whoever still has one of the segments in hand that it is gone.
-func (c *truncation) forget() {
+// unindex takes what is cut out of the index, and tells whoever still has one of the segments in hand that it is gone.
+func (c *truncation) unindex() {
 	c.l.frames.close()
 	for _, s := range c.removed {
 		c.l.index.drop(s)
-		c.l.bury(s)
+		c.l.markRemoved(s)
 		s.dropImage()
 	}
 	if s := c.old; s != nil {
-		c.l.index.exchange([]*segment{s}, c.twin)
-		c.l.bury(s)
-		if s.img.Load() == c.twin.img.Load() {
-			s.img.Store(nil) // its reference is the twin's now
+		c.l.index.replace([]*segment{s}, c.shortened)
+		c.l.markRemoved(s)
+		if s.img.Load() == c.shortened.img.Load() {
+			s.img.Store(nil) // its reference is the shortened segment's now
 		}
 	}
 }
 
-// clean makes it so on disk.
-func (c *truncation) clean() error {
+// writeToDisk makes it so on disk.
+func (c *truncation) writeToDisk() error {
 	if err := c.removeFiles(); err != nil {
 		return err
 	}
@@ -214,14 +214,14 @@ func (c *truncation) zeroTail() error {
 	if c.old == nil {
 		return nil
 	}
-	mem := c.twin.img.Load().mem
+	mem := c.shortened.img.Load().mem
 	for n := len(c.tail); n > 0; {
 		g := c.groupStart(n)
 		from, to := c.tail[g].pos, c.tail[n-1].end
 		clear(mem[from:to])
 		from, to = disk.BlockDown(from), disk.BlockUp(to)
-		if err := disk.WriteBlocks(c.twin.file, mem[from:to:to], from); err != nil {
-			return fmt.Errorf("zero %s at byte %d: %w", c.twin.Path(), from, err)
+		if err := disk.WriteBlocks(c.shortened.file, mem[from:to:to], from); err != nil {
+			return fmt.Errorf("zero %s at byte %d: %w", c.shortened.Path(), from, err)
 		}
 		n = g
 	}
@@ -247,15 +247,15 @@ func (c *truncation) finish() {
 	l.active, l.pos, l.timeMs = nil, 0, 0
 	if n := len(kept); n > 0 {
 		if c.old != nil {
-			kept[n-1] = c.twin
-			l.active, l.pos = c.twin, c.twin.End
+			kept[n-1] = c.shortened
+			l.active, l.pos = c.shortened, c.shortened.End
 		}
 		l.timeMs = kept[n-1].MaxTime
 	}
 	clear(l.segs[len(kept):])
 	clear(l.hints[:])
 	l.segs = kept
-	l.sealed = slices.DeleteFunc(l.sealed, func(s *segment) bool { return s.gone.Load() })
+	l.sealed = slices.DeleteFunc(l.sealed, func(s *segment) bool { return s.removed.Load() })
 	l.last, l.copied = c.last, c.last
 	l.truncations++
 	l.wakeThread()

@@ -42,8 +42,8 @@ type Writer struct {
 	sub  Submitter
 	wake func() // any thread
 
-	ring       []flight // by position modulo length
-	head, tail uint64   // parked batches are [head, tail)
+	ring       []pendingBatch // by position modulo length
+	head, tail uint64         // parked batches are [head, tail)
 	delivering bool
 	claim      int64 // bytes; written under Log.mu
 
@@ -51,8 +51,8 @@ type Writer struct {
 	writing int     // how many are at the disk
 }
 
-// flight is one batch from Append to Done.
-type flight struct {
+// pendingBatch is one batch from Append to Done.
+type pendingBatch struct {
 	batch *record.Batch
 	index uint64 // 0: was never placed, the log had failed
 }
@@ -74,14 +74,14 @@ func (l *Log) NewWriter(sub Submitter, wake func()) *Writer {
 	}
 	w := &Writer{
 		log: l, bit: 1 << l.writerCount, sub: sub, wake: wake,
-		ring: make([]flight, l.o.InFlightMax), writes: make([]write, l.o.InFlightMax),
+		ring: make([]pendingBatch, l.o.InFlightMax), writes: make([]write, l.o.InFlightMax),
 	}
 	l.writers[l.writerCount] = w
 	l.writerCount++
 	l.need.Store(writersRoom)
 	l.countRoom()
 	sub.Start(w.complete)
-	l.keeper.kick()
+	l.allocator.kick()
 	return w
 }
 
@@ -162,17 +162,17 @@ func (w *Writer) beginWrites() {
 }
 
 // park puts the batch at the end of the ring.
-func (w *Writer) park(b *record.Batch) *flight {
+func (w *Writer) park(b *record.Batch) *pendingBatch {
 	if w.InFlight() == len(w.ring) {
 		panic(fmt.Sprintf("bug: more than %d batches in flight", len(w.ring)))
 	}
 	f := w.at(w.tail)
 	w.tail++
-	*f = flight{batch: b}
+	*f = pendingBatch{batch: b}
 	return f
 }
 
-func (w *Writer) at(position uint64) *flight { return &w.ring[position%uint64(len(w.ring))] }
+func (w *Writer) at(position uint64) *pendingBatch { return &w.ring[position%uint64(len(w.ring))] }
 
 func (w *Writer) write(number uint64) *write { return &w.writes[number%uint64(len(w.writes))] }
 

@@ -102,14 +102,14 @@ func (s *stream) drain() error {
 // pulled is a bulk pull under way. Close ends it, at any time.
 type pulled struct {
 	stream
-	c      *outbound
-	t      *transport
-	forget func() bool // takes the context's hand off the connection
+	c            *outbound
+	t            *transport
+	stopWatching func() bool // takes the context's hand off the connection
 }
 
 func (p *pulled) Close() error {
-	p.forget()
-	p.t.hangUp(p.c)
+	p.stopWatching()
+	p.t.disconnect(p.c)
 	return nil
 }
 
@@ -123,11 +123,11 @@ func (t *transport) pull(ctx context.Context, id raft.ServerID, addr, name strin
 	if err != nil {
 		return nil, 0, fmt.Errorf("raftlog: pull %s: %w", name, err)
 	}
-	forget := context.AfterFunc(ctx, func() { t.hangUp(c) })
+	forget := context.AfterFunc(ctx, func() { t.disconnect(c) })
 	size, err := askPull(c.wire, name, offset, time.Now().Add(t.o.Timeout))
 	if err != nil {
 		forget()
-		t.hangUp(c)
+		t.disconnect(c)
 		return nil, 0, fmt.Errorf("raftlog: pull %s from %s: %w", name, addr, err)
 	}
 	return &pulled{stream{w: c.wire, left: size - offset, timeout: t.o.Timeout}, c, t, forget}, size, nil

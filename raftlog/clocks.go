@@ -26,8 +26,8 @@ type clocks struct {
 	correction atomic.Int64                    // what is to be added to this node's clock, nanoseconds
 }
 
-// heard notes what a node's clock shows; 0: it did not say.
-func (c *clocks) heard(id raft.ServerID, ms uint64) {
+// observe notes what a node's clock shows; 0: it did not say.
+func (c *clocks) observe(id raft.ServerID, ms uint64) {
 	if ms == 0 {
 		return
 	}
@@ -38,7 +38,7 @@ func (c *clocks) heard(id raft.ServerID, ms uint64) {
 		c.ahead = make(map[raft.ServerID]time.Duration)
 	}
 	c.ahead[id] = time.Duration(int64(ms)-time.Now().UnixMilli()) * time.Millisecond
-	correction := c.middle(voters)
+	correction := c.median(voters)
 	if correction.Abs() < clockTolerance {
 		correction = 0
 	}
@@ -51,8 +51,8 @@ func (c *clocks) heard(id raft.ServerID, ms uint64) {
 	}
 }
 
-// middle is by how much the middle one of the voters' clocks is ahead of this node's. Under mu.
-func (c *clocks) middle(voters []raft.ServerID) time.Duration {
+// median is by how much the middle one of the voters' clocks is ahead of this node's. Under mu.
+func (c *clocks) median(voters []raft.ServerID) time.Duration {
 	var known []time.Duration
 	for _, id := range voters {
 		if ahead, ok := c.ahead[id]; ok || id == c.self {

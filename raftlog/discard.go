@@ -35,7 +35,7 @@ type stuckFollower struct {
 	since time.Time
 }
 
-func (s *stuckFollower) look(n *Node) {
+func (s *stuckFollower) check(n *Node) {
 	log := n.o.Log
 	last := log.LastIndex()
 	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last || time.Since(n.raft.LastContact()) > n.o.Heartbeat {
@@ -72,7 +72,7 @@ func bytesIn(dir string) (bytes int64) {
 
 // discard has the next start remove the log. The node stores nothing more.
 func (n *Node) discard() error {
-	if n.space.storingTerm.Load() != n.raft.CurrentTerm() { // its log may contradict this one (mayCut)
+	if n.space.storingTerm.Load() != n.raft.CurrentTerm() { // its log may contradict this one (mayTruncate)
 		return errors.New("there is a new leader: the node starts over to compare their logs first")
 	}
 	n.thread.Close()
@@ -83,7 +83,7 @@ func (n *Node) discard() error {
 	if n.space.leaderCommit.Load() <= index {
 		return errors.New("the node has caught up meanwhile")
 	}
-	if err := n.stable.change(func(s *state) { s.Lost = further(s.Lost, logEnd{index, term}) }); err != nil {
+	if err := n.stable.change(func(s *state) { s.Lost = laterEnd(s.Lost, logEnd{index, term}) }); err != nil {
 		return err
 	}
 	return n.changeIncoming(func(dir string) error {

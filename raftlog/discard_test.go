@@ -63,7 +63,7 @@ func leaderRPC(term uint64, entries []*raft.Log, answer chan raft.RPCResponse) r
 // heartbeat comes from a leader with a tiny log.
 func (s *starved) heartbeat(term, commit uint64) {
 	tr := s.node.transport
-	tr.hear(commit)
+	tr.observeCommit(commit)
 	tr.o.OnOfferBytes(commit, 1)
 	(*tr.beat.Load())(leaderRPC(term, nil, make(chan raft.RPCResponse, 1)))
 }
@@ -82,7 +82,7 @@ func TestDiscard(t *testing.T) {
 	s := newStarved(t)
 	s.heartbeat(1, 1000)
 	until(t, "a restart that fails", s.node.failed.Load)
-	s.node.healed()
+	s.node.checkHealed()
 	if bound := s.node.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
 		t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
 	}
@@ -112,7 +112,7 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 	for name, leader := range map[string]logEnd{"shorter": {Index: 1, Term: 1}, "longer": {Index: 2000, Term: 2}} {
 		t.Run(name, func(t *testing.T) {
 			s := newStarved(t)
-			s.node.transport.hear(1000)
+			s.node.transport.observeCommit(1000)
 			s.heartbeat(leader.Term, leader.Index)
 			if leader.Term > 1 {
 				until(t, "a restart, after which raft compares the logs", s.restarted.Load)

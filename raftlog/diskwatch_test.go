@@ -28,7 +28,7 @@ func TestTheFirstWriteIsNoHungDisk(t *testing.T) {
 	n.o.setDefaults()
 	var d diskWatch
 	for range 3 {
-		d.look(n)
+		d.check(n)
 	}
 	close(release)
 	thread.Close()

@@ -17,7 +17,7 @@ import (
 // A node whose log was damaged: acknowledged entries are unreadable in the middle of it. The others have them, so it need not
 // stay away; but it confirmed what it does not have any more, and majorities were counted on its word.
 //
-// PutAside, before the log is opened, writes down in raft.state what the log had at least (the bound: term and index of its
+// Quarantine, before the log is opened, writes down in raft.state what the log had at least (the bound: term and index of its
 // last entry), and only then moves the damaged segment and all behind it aside (repair.Quarantine). What is left is a log
 // that ends earlier. The node starts with it, and as long as its log does not reach the bound,
 //
@@ -50,16 +50,16 @@ type logEnd struct {
 	Term  uint64 `json:"term"`
 }
 
-// everything is the index of a bound that only a later term reaches.
-const everything = math.MaxUint64
+// unknownIndex is the index of a bound that only a later term reaches.
+const unknownIndex = math.MaxUint64
 
 func (e logEnd) reaches(bound logEnd) bool {
 	return e.Term > bound.Term || e.Term == bound.Term && e.Index >= bound.Index
 }
 
-// PutAside makes a damaged log one that can be opened, if this node is one of several that vote. damage is Open's error; it is
+// Quarantine makes a damaged log one that can be opened, if this node is one of several that vote. damage is Open's error; it is
 // returned, with a reason, if nothing can be done here. all: less was not enough.
-func PutAside(fsys aof.FS, dir, node string, damage error, all bool, logger *slog.Logger) error {
+func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *slog.Logger) error {
 	member, err := HasState(fsys, dir)
 	if err != nil || !member {
 		return errors.Join(damage, err)
@@ -79,7 +79,7 @@ func PutAside(fsys aof.FS, dir, node string, damage error, all bool, logger *slo
 	bound := boundOf(loss, s.Term)
 	logger.Error("the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; the other nodes have it",
 		"dir", dir, "damage", damage, "found", loss.Reason, "files", len(loss.Files), "first_index", loss.From, "had_index", loss.Index, "had_term", bound.Term)
-	if err := st.change(func(s *state) { s.Lost = further(s.Lost, bound) }); err != nil {
+	if err := st.change(func(s *state) { s.Lost = laterEnd(s.Lost, bound) }); err != nil {
 		return errors.Join(damage, err)
 	}
 	return repair.Quarantine(fsys, dir, loss)
@@ -97,16 +97,16 @@ func (s *state) othersVote(node string) bool {
 // boundOf is the end that the lost log had at most, given the node's term.
 func boundOf(l *repair.Loss, term uint64) logEnd {
 	switch {
-	case l.Blind:
-		return logEnd{everything, term}
+	case l.EndUnknown:
+		return logEnd{unknownIndex, term}
 	case l.Index > l.Seen:
 		return logEnd{l.Index, max(term, l.Term)}
 	}
 	return logEnd{l.Seen, l.Term}
 }
 
-// further is the later of two bounds, the first of which may not exist.
-func further(old *logEnd, now logEnd) *logEnd {
+// laterEnd is the later of two bounds, the first of which may not exist.
+func laterEnd(old *logEnd, now logEnd) *logEnd {
 	if old != nil && old.reaches(now) {
 		return old
 	}
@@ -125,8 +125,8 @@ func (n *Node) mayElect(candidate string, end logEnd) error {
 	return fmt.Errorf("raftlog: no vote for %s, whose log ends at index %d of term %d: this node had %v before its log was damaged", candidate, end.Index, end.Term, bound)
 }
 
-// mayStand refuses to be a candidate, or a leader's successor.
-func (n *Node) mayStand() error {
+// mayCampaign refuses to be a candidate, or a leader's successor.
+func (n *Node) mayCampaign() error {
 	if bound := n.lost(); bound != nil {
 		return fmt.Errorf("raftlog: node %s does not stand for election before it has got back %v, which its damaged log had", n.o.NodeID, bound)
 	}
@@ -135,14 +135,14 @@ func (n *Node) mayStand() error {
 
 // String says it for people.
 func (e logEnd) String() string {
-	if e.Index == everything {
+	if e.Index == unknownIndex {
 		return fmt.Sprintf("entries of term %d, nobody knows how many", e.Term)
 	}
 	return fmt.Sprintf("index %d of term %d", e.Index, e.Term)
 }
 
-// healed forgets the bound when the log on disk reaches it.
-func (n *Node) healed() {
+// checkHealed forgets the bound when the log on disk reaches it.
+func (n *Node) checkHealed() {
 	bound := n.lost()
 	if bound == nil || n.failed.Load() { // a failed node's log may be waiting to be discarded
 		return
@@ -159,7 +159,7 @@ func (n *Node) healed() {
 }
 
 // scrub reads all sealed segments, at a tenth of what the disk can do: at the start, then once in scrubEvery, and when
-// somebody met damage. What a start has not read is found here. A damaged log is mended by a start (PutAside), so then the program
+// somebody met damage. What a start has not read is found here. A damaged log is mended by a start (Quarantine), so then the program
 // starts over.
 func (n *Node) scrub() {
 	for {
@@ -178,7 +178,7 @@ func (n *Node) scrub() {
 		select {
 		case <-n.stop:
 			return
-		case <-n.rotten:
+		case <-n.damageSeen:
 		case <-time.After(scrubEvery):
 		}
 	}
@@ -197,7 +197,7 @@ func (n *Node) pause(d time.Duration) bool {
 // Damaged is for aof.Options.OnDamage: somebody met an entry that cannot be read. Never blocks.
 func (r *Recovery) Damaged(error) {
 	select {
-	case r.rotten <- struct{}{}:
+	case r.damageSeen <- struct{}{}:
 	default:
 	}
 }
@@ -213,7 +213,7 @@ func (n *Node) damaged(damage error) {
 	if n.leading.Load() {
 		n.handOver("")
 	}
-	if err := n.o.Log.Distrust(d.Index); err != nil {
+	if err := n.o.Log.RemoveSidecar(d.Index); err != nil {
 		n.o.Logger.Warn("the damage stays", "error", err)
 		return
 	}

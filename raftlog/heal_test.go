@@ -65,7 +65,7 @@ func (m *member) rot(n int) {
 }
 
 func (m *member) putAside() error {
-	return PutAside(aof.OS(), m.dir, m.id, aof.ErrDamaged, false, testLogger(m.t, m.id))
+	return Quarantine(aof.OS(), m.dir, m.id, aof.ErrDamaged, false, testLogger(m.t, m.id))
 }
 
 // mustHeal starts a damaged member and waits until its log is whole.
@@ -327,7 +327,7 @@ func TestBounds(t *testing.T) {
 	}{
 		{repair.Loss{Index: 20, Seen: 20, Term: 3}, logEnd{20, 3}},
 		{repair.Loss{Index: 25, Seen: 20, Term: 3}, logEnd{25, 7}},
-		{repair.Loss{Index: 25, Seen: 20, Term: 3, Blind: true}, logEnd{everything, 7}},
+		{repair.Loss{Index: 25, Seen: 20, Term: 3, EndUnknown: true}, logEnd{unknownIndex, 7}},
 		{repair.Loss{Index: 25}, logEnd{25, 7}},
 	} {
 		if got := boundOf(&c.loss, 7); got != c.want {
@@ -343,17 +343,17 @@ func TestBounds(t *testing.T) {
 		{logEnd{1, 4}, logEnd{20, 3}, true},
 		{logEnd{19, 3}, logEnd{20, 3}, false},
 		{logEnd{99, 2}, logEnd{20, 3}, false},
-		{logEnd{99, 7}, logEnd{everything, 7}, false},
-		{logEnd{1, 8}, logEnd{everything, 7}, true},
+		{logEnd{99, 7}, logEnd{unknownIndex, 7}, false},
+		{logEnd{1, 8}, logEnd{unknownIndex, 7}, true},
 	} {
 		if got := c.end.reaches(c.bound); got != c.want {
 			t.Errorf("%v reaches %v: %v", c.end, c.bound, got)
 		}
 	}
-	if got := further(&logEnd{9, 4}, logEnd{20, 3}); *got != (logEnd{9, 4}) {
+	if got := laterEnd(&logEnd{9, 4}, logEnd{20, 3}); *got != (logEnd{9, 4}) {
 		t.Error("a second loss lowers the bound:", got)
 	}
-	if got := further(nil, logEnd{20, 3}); *got != (logEnd{20, 3}) {
+	if got := laterEnd(nil, logEnd{20, 3}); *got != (logEnd{20, 3}) {
 		t.Error(got)
 	}
 }
@@ -368,14 +368,14 @@ func TestTheVoteOfADamagedNode(t *testing.T) {
 	if err := errors.Join(n.mayElect("n2", logEnd{20, 3}), n.mayElect("n2", logEnd{1, 4})); err != nil {
 		t.Error(err)
 	}
-	if n.mayStand() == nil || n.mayVote("a:1") == nil {
+	if n.mayCampaign() == nil || n.mayVote("a:1") == nil {
 		t.Error("it stands for election")
 	}
 	if err := n.mayVote("b:1"); err != nil {
 		t.Error(err)
 	}
 	n.stable.s.Lost = nil
-	if err := errors.Join(n.mayElect("n2", logEnd{1, 1}), n.mayStand(), n.mayVote("a:1")); err != nil {
+	if err := errors.Join(n.mayElect("n2", logEnd{1, 1}), n.mayCampaign(), n.mayVote("a:1")); err != nil {
 		t.Error("raft decides alone:", err)
 	}
 }
@@ -437,7 +437,7 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 	c.agree(c.write(0, 3))
 	best := c.members[0]
 	until(t, "the best one leads", func() bool { return c.leader() == best })
-	if err := best.node.stable.change(func(s *state) { s.Lost = &logEnd{everything, best.node.raft.CurrentTerm() + 100} }); err != nil {
+	if err := best.node.stable.change(func(s *state) { s.Lost = &logEnd{unknownIndex, best.node.raft.CurrentTerm() + 100} }); err != nil {
 		t.Fatal(err)
 	}
 	until(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })
@@ -445,9 +445,9 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 		err := c.leader().node.Transfer(t.Context(), best.id)
 		return err != nil && strings.Contains(err.Error(), "does not stand for election")
 	})
-	var b betterLeader
-	until(t, "an attempt", func() bool { b.look(c.leader().node); return !b.spared[best.id].IsZero() })
-	if b.look(c.leader().node); b.id == best.id {
+	var b priorityWatch
+	until(t, "an attempt", func() bool { b.check(c.leader().node); return !b.backoffUntil[best.id].IsZero() })
+	if b.check(c.leader().node); b.id == best.id {
 		t.Error("it is wanted again at once")
 	}
 }

@@ -23,7 +23,7 @@ import (
 // The upper half of version is the major version: both must have the same. The lower half is the minor one: a newer
 // node may say more at the end, and an older one does not read it. What a node says, and what is read of another's hello, follows
 // from the minor version in it; so nodes are restarted with a new version one by one (version.go).
-// Patience and lease are milliseconds (lease.go), the clock is Unix milliseconds (clocks.go). The configuration is the index of the newest
+// Heartbeat timeout and lease are milliseconds (lease.go), the clock is Unix milliseconds (clocks.go). The configuration is the index of the newest
 // one that the node knows to be committed, and behind it stand the members' incarnations as it knows them (identity.go).
 //
 // Under TLS (tls.go) the certificate must name the node that the hello claims to come from, so a node with a valid
@@ -79,7 +79,7 @@ func encodeHello(b []byte, h *hello) []byte {
 		b = appendText(b, h.HTTPSAddr)
 	}
 	if h.minor() >= minorTimes {
-		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.patience.Milliseconds()))
+		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.heartbeatTimeout.Milliseconds()))
 		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.lease.Milliseconds()))
 	}
 	if h.minor() >= minorMembers {
@@ -124,7 +124,7 @@ func decodeHello(body []byte) (hello, error) {
 		h.HTTPSAddr = string(f.text())
 	}
 	if h.minor() >= minorTimes {
-		h.Times.patience = time.Duration(f.u32()) * time.Millisecond
+		h.Times.heartbeatTimeout = time.Duration(f.u32()) * time.Millisecond
 		h.Times.lease = time.Duration(f.u32()) * time.Millisecond
 	}
 	if h.minor() >= minorMembers {
@@ -151,8 +151,8 @@ func (h *hello) check() error {
 	return nil
 }
 
-// greet opens the conversation on a connection that this node dialed. expected is the peer's id, "" for any.
-func (t *transport) greet(w *wire, expected raft.ServerID, deadline time.Time) (hello, error) {
+// clientHello opens the conversation on a connection that this node dialed. expected is the peer's id, "" for any.
+func (t *transport) clientHello(w *wire, expected raft.ServerID, deadline time.Time) (hello, error) {
 	own := t.o.Self()
 	if err := own.check(); err != nil {
 		return hello{}, err
@@ -167,17 +167,17 @@ func (t *transport) greet(w *wire, expected raft.ServerID, deadline time.Time) (
 	if expected != "" && string(expected) != peer.NodeID {
 		return peer, fmt.Errorf("%w: the node there is %q, not %q", errRefused, peer.NodeID, expected)
 	}
-	return peer, t.judge(w.conn, &own, peer)
+	return peer, t.checkPeer(w.conn, &own, peer)
 }
 
-// welcome is greet's other side.
-func (t *transport) welcome(w *wire, deadline time.Time) (hello, error) {
+// serverHello is greet's other side.
+func (t *transport) serverHello(w *wire, deadline time.Time) (hello, error) {
 	peer, err := readHello(w, deadline)
 	if err != nil {
 		return hello{}, err
 	}
 	own := t.o.Self()
-	if err := t.judge(w.conn, &own, peer); err != nil {
+	if err := t.checkPeer(w.conn, &own, peer); err != nil {
 		return peer, errors.Join(err, w.send(appendError(begin(nil, kindRefused), err), deadline))
 	}
 	return peer, w.send(encodeHello(nil, &own), deadline)
@@ -201,8 +201,8 @@ func readHello(w *wire, deadline time.Time) (hello, error) {
 	return hello{}, fmt.Errorf("%w: kind %d in place of a hello", errMalformed, k)
 }
 
-// judge decides whether this node speaks with a peer.
-func (t *transport) judge(conn net.Conn, own *hello, peer hello) error {
+// checkPeer decides whether this node speaks with a peer.
+func (t *transport) checkPeer(conn net.Conn, own *hello, peer hello) error {
 	if own.Version>>16 != peer.Version>>16 {
 		return fmt.Errorf("%w: node %q speaks version %d.%d, this node %d.%d", errRefused, peer.NodeID,
 			peer.Version>>16, peer.Version&0xffff, own.Version>>16, own.Version&0xffff)
@@ -222,8 +222,8 @@ func (t *transport) judge(conn net.Conn, own *hello, peer hello) error {
 	return nil
 }
 
-// shakeHands completes the TLS handshake if conn has one, so that its failure is not taken for something else.
-func shakeHands(ctx context.Context, conn net.Conn) error {
+// tlsHandshake completes the TLS handshake if conn has one, so that its failure is not taken for something else.
+func tlsHandshake(ctx context.Context, conn net.Conn) error {
 	if c, ok := conn.(*tls.Conn); ok {
 		return c.HandshakeContext(ctx)
 	}

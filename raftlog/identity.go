@@ -58,18 +58,18 @@ func (n *Node) accept(peer hello) error {
 		return fmt.Errorf("a peer calls itself %q, which is this node", peer.NodeID)
 	case ours != none && peer.Cluster != none && ours != peer.Cluster:
 		return foreign(&peer)
-	case n.running() && n.transport.book.elsewhere(&peer, n.o.Heartbeat):
+	case n.running() && n.transport.peerTable.elsewhere(&peer, n.o.Heartbeat):
 		return fmt.Errorf("node %q answers at another address than %s: if this is a copy of its directory, switch it off", peer.NodeID, peer.RaftAddr)
 	case ours == none && peer.Cluster != none:
 		n.noteCluster(&peer)
 	case ours != none:
-		if err := n.recognize(&peer); err != nil {
+		if err := n.checkIncarnation(&peer); err != nil {
 			return err
 		}
 	}
 	n.compareTimes(peer)
-	n.clocks.heard(raft.ServerID(peer.NodeID), peer.ClockMs)
-	n.learn(&peer)
+	n.clocks.observe(raft.ServerID(peer.NodeID), peer.ClockMs)
+	n.updatePeer(&peer)
 	return nil
 }
 
@@ -107,8 +107,8 @@ func (n *Node) noteCluster(peer *hello) {
 	n.identity.offered.Store(&peer.Cluster)
 }
 
-// learn takes over what a peer says of itself. Of what its version does not say the configuration's word stands.
-func (n *Node) learn(h *hello) {
+// updatePeer takes over what a peer says of itself. Of what its version does not say the configuration's word stands.
+func (n *Node) updatePeer(h *hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -119,8 +119,8 @@ func (n *Node) learn(h *hello) {
 	n.minors.Store(p.ID, int(h.minor()))
 }
 
-// recognize compares a peer's incarnation with the one that is known, and remembers what is new.
-func (n *Node) recognize(peer *hello) error {
+// checkIncarnation compares a peer's incarnation with the one that is known, and remembers what is new.
+func (n *Node) checkIncarnation(peer *hello) error {
 	s := n.stable.get()
 	here, there := s.newestConfiguration(), uint64(0)
 	if peer.Cluster == idBytes(s.Cluster) {
@@ -134,14 +134,14 @@ func (n *Node) recognize(peer *hello) error {
 		return nil // it only asks
 	}
 	if known == "" || known == own || there > here {
-		return n.remember(&s, peer, there >= here)
+		return n.saveIncarnations(&s, peer, there >= here)
 	}
 	return fmt.Errorf("node %q has come back with another data directory and does not know what it had confirmed: "+
 		"remove it from the cluster and add it again (POST /ha/membership/remove, add)", peer.NodeID)
 }
 
-// remember notes a peer's incarnation, and, if its word counts, those of members that this node has not met.
-func (n *Node) remember(s *state, peer *hello, counts bool) error {
+// saveIncarnations notes a peer's incarnation, and, if its word counts, those of members that this node has not met.
+func (n *Node) saveIncarnations(s *state, peer *hello, counts bool) error {
 	learned := map[string]string{peer.NodeID: fmt.Sprintf("%x", peer.Incarnation)}
 	if counts {
 		for _, m := range peer.Members {
@@ -150,7 +150,9 @@ func (n *Node) remember(s *state, peer *hello, counts bool) error {
 			}
 		}
 	}
-	maps.DeleteFunc(learned, func(id, dir string) bool { return s.Peers[id] == dir || !s.names(id) && !n.isMember(raft.ServerID(id)) })
+	maps.DeleteFunc(learned, func(id, dir string) bool {
+		return s.Peers[id] == dir || !s.hasMember(id) && !n.isMember(raft.ServerID(id))
+	})
 	if len(learned) == 0 {
 		return nil
 	}
@@ -161,7 +163,7 @@ func (n *Node) remember(s *state, peer *hello, counts bool) error {
 // itself as long as its log lacks what it had. The candidate is an id, or this node's address (transport_serve.go).
 func (n *Node) mayVote(candidate string) error {
 	if candidate == n.peer(n.o.NodeID).RaftAddr {
-		if err := n.mayStand(); err != nil {
+		if err := n.mayCampaign(); err != nil {
 			return err
 		}
 	}
@@ -186,7 +188,7 @@ func (n *Node) join() error {
 	n.identity.cluster.Store(offered)
 	for _, p := range n.transport.peers() { // they were met when this node had no say
 		if p.Hello.Cluster == *offered {
-			if err := n.recognize(&p.Hello); err != nil {
+			if err := n.checkIncarnation(&p.Hello); err != nil {
 				return err
 			}
 		}

@@ -121,18 +121,6 @@ func (s *snapshots) Create(_ raft.SnapshotVersion, index, _ uint64, c raft.Confi
 	return &sink{node: s.node, index: index, configuration: c, configIndex: configIndex}, nil
 }
 
-// sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries are
-// gone, or go while the founder waits, the others need its files before they can commit anything.
-func (n *Node) sealForOffer(index uint64) error {
-	for end := time.Now().Add(offerWait); n.o.Log.Sealed() < index && !n.o.Log.Roll(); time.Sleep(offerPoll) {
-		if time.Now().After(end) {
-			return errors.New("raftlog: no spare segments could be made to found the cluster: is the disk full?")
-		}
-	}
-	n.o.Recovery.committed = index
-	return n.o.Recovery.passCommitted()
-}
-
 // prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, which began at index from if
 // there was none since, is at the end of a sealed segment.
 func (n *Node) prepareOffer(from uint64) error {
@@ -271,7 +259,7 @@ func (s *sink) Close() error {
 	if err := n.fetch(leader, &o); err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
-	if err := errors.Join(n.stable.settle(), n.join(), n.stable.configured(s.configIndex, s.configuration)); err != nil {
+	if err := errors.Join(n.stable.syncTerm(), n.join(), n.stable.configured(s.configIndex, s.configuration)); err != nil {
 		return err
 	}
 	if err := n.changeIncoming(func(dir string) error { return writeList(dir, s.body) }); err != nil {
@@ -318,9 +306,9 @@ func writeList(dir string, list []byte) error {
 	return errors.Join(aof.OS().SyncDir(dir), aof.OS().SyncDir(filepath.Dir(dir)))
 }
 
-// overtake gives up an install that was to begin with a start that did not happen: what is stored from now on, and confirmed, is not
+// cancelInstall gives up an install that was to begin with a start that did not happen: what is stored from now on, and confirmed, is not
 // in those files. They stay, because another offer may name them.
-func (n *Node) overtake() error {
+func (n *Node) cancelInstall() error {
 	if !n.installable {
 		return nil
 	}

@@ -12,8 +12,8 @@ import (
 
 const ms = time.Millisecond
 
-// A leader counts on each voter for what that voter's patience allows, and on one that did not say it not at all.
-func TestTheLeaseIsAsLongAsTheOthersPatienceAllows(t *testing.T) {
+// A leader counts on each voter for what that voter's heartbeat timeout allows, and on one that did not say it not at all.
+func TestTheLeaseIsAsLongAsTheOthersTimeoutAllows(t *testing.T) {
 	own := times{300 * ms, 200 * ms}
 	for _, c := range []struct {
 		peer times
@@ -102,7 +102,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 	}
 }
 
-// A node that comes back with less patience keeps what it had promised.
+// A node that comes back with less heartbeat timeout keeps what it had promised.
 func TestARestartKeepsTheOldPromise(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
@@ -110,7 +110,7 @@ func TestARestartKeepsTheOldPromise(t *testing.T) {
 	m.opts = func(o *Options) { o.Heartbeat, o.Election = 700*ms, 700*ms }
 	m.start(true)
 	c.leader()
-	if got := m.node.stable.get().PatienceMs; got != 700 {
+	if got := m.node.stable.get().HeartbeatTimeoutMs; got != 700 {
 		t.Fatal(got)
 	}
 	m.stop()
@@ -120,23 +120,23 @@ func TestARestartKeepsTheOldPromise(t *testing.T) {
 	if took := time.Since(began); took < 700*ms {
 		t.Errorf("it listened after %v", took)
 	}
-	if got := m.node.stable.get().PatienceMs; got != heartbeatDefault.Milliseconds() {
+	if got := m.node.stable.get().HeartbeatTimeoutMs; got != heartbeatDefault.Milliseconds() {
 		t.Error(got)
 	}
 }
 
-// Leases work between nodes of this version, and not where a majority does not say its patience.
-func TestNoLeaseFromNodesThatDoNotSayTheirPatience(t *testing.T) {
+// Leases work between nodes of this version, and not where a majority does not say its heartbeat timeout.
+func TestNoLeaseFromNodesThatDoNotSayTheirTimeout(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 3))
 	until(t, "a lease", func() bool { return c.leader().node.Leased() })
-	until(t, "a read that asks the others", func() bool { // a peer that connects anew says its patience again
+	until(t, "a read that asks the others", func() bool { // a peer that connects anew says its heartbeat timeout again
 		l := c.leader()
 		l.node.leases.mu.Lock()
 		for id, p := range l.node.leases.peers {
-			p.count = 0
+			p.lease = 0
 			l.node.leases.peers[id] = p
 		}
 		l.node.leases.mu.Unlock()
@@ -155,7 +155,7 @@ func TestWhoMayBeSucceeded(t *testing.T) {
 		leader := c.leader()
 		term, followers := leader.node.raft.CurrentTerm(), c.others(leader)
 		own := followers[1].node.hello()
-		err := followers[0].node.transport.mayLead(raft.ServerID(own.NodeID), raft.ServerAddress(own.RaftAddr))
+		err := followers[0].node.transport.sendTimeoutNow(raft.ServerID(own.NodeID), raft.ServerAddress(own.RaftAddr))
 		return err != nil && strings.Contains(err.Error(), "does not succeed") && c.leader() == leader && leader.node.raft.CurrentTerm() == term
 	})
 	until(t, "the leader's word", func() bool {

@@ -37,7 +37,7 @@ const (
 
 	rpcTimeout        = 2 * time.Second
 	clockTolerance    = time.Second           // by which clocks may differ: more than a message takes
-	askTimeout        = time.Second           // for an answer to the question whether there is a cluster already
+	probeTimeout      = time.Second           // for an answer to the question whether there is a cluster already
 	barrierPause      = 10 * time.Millisecond // between attempts
 	barrierTimeout    = 5 * time.Second
 	changeTimeout     = 5 * time.Second // a membership change waits as long for its turn
@@ -57,9 +57,9 @@ const (
 	scrubEvery        = 24 * time.Hour        // all sealed segments are read again
 	scrubRest         = 9                     // times as long as reading one took, before the next
 	appliedPoll       = 20 * time.Millisecond
-	tendEvery         = heartbeatDefault * 3 / 10 // with the heartbeats, so that an idle process wakes once for both
+	monitorEvery      = heartbeatDefault * 3 / 10 // with the heartbeats, so that an idle process wakes once for both
 	priorityTicks     = 6                         // looks at priorities every half second
-	spareTime         = 5 * time.Minute           // for which a node that gave leadership away is not given it back
+	handBackDelay     = 5 * time.Minute           // for which a node that gave leadership away is not given it back
 	refusedHolds      = 6                         // times the hold, before a better node is tried again that did not take over
 	fullDiskRetry     = 30 * time.Second          // between attempts to give it away for want of space
 	diskHangsTransfer = 2 * time.Second           // leadership is given away
@@ -84,9 +84,9 @@ const (
 	peersKept          = 64                            // nodes remembered
 	refusalsKept       = 64                            // refusals remembered, so that one is logged once
 	refusalLogEvery    = 10 * time.Second              // the same one again
-	handTimeouts       = 2                             // timeouts of a call, for which a request waits until raft takes it
-	sayAgain           = time.Second                   // what a follower knows already is said again after
-	awayPause          = 100 * time.Millisecond        // between attempts to send entries to a node that is away
+	forwardTimeouts    = 2                             // timeouts of a call, for which a request waits until raft takes it
+	announceEvery      = time.Second                   // what a follower knows already is said again after
+	retryPause         = 100 * time.Millisecond        // between attempts to send entries to a node that is away
 	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use
 	acceptRetryMin     = 5 * time.Millisecond          // after a failed accept; doubled each time
 	acceptRetryMax     = time.Second                   //

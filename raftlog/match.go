@@ -221,8 +221,8 @@ func (m *matches) of(id raft.ServerID) uint64 {
 	return m.peers[id].match
 }
 
-// forget: a peer of that name may have another disk than before.
-func (m *matches) forget(id raft.ServerID) {
+// reset: a peer of that name may have another disk than before.
+func (m *matches) reset(id raft.ServerID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.peers, id)

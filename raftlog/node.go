@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
-	"ayder/internal/record"
 )
 
 // A node: hashicorp/raft over our log and our transport.
@@ -34,53 +31,6 @@ import (
 // (#612: our transport has its own); a failed StoreLogs leads to elections without end (#614: ours ends the process);
 // a transfer to a peer that does not answer can block for ever (#696: only to one that answered just now).
 
-// Peer is another node, or this one, as the configuration names it.
-type Peer struct {
-	ID       string
-	RaftAddr string // host:port
-	HTTPAddr string // host:port
-	// HTTPSAddr is where clients go that speak TLS, host:port; empty: nowhere.
-	HTTPSAddr string
-	Priority  int // the highest leads, if it can
-}
-
-// Options of a node. Times that are zero have defaults (limits.go).
-type Options struct {
-	Log      *aof.Log
-	Dir      string // where raft.state is
-	FS       aof.FS // nil: the operating system's
-	NodeID   string
-	Peers    []Peer // every node that the configuration names, this one included
-	Recovery *Recovery
-	// Bootstrap makes this node found the cluster of Peers if it belongs to none yet.
-	Bootstrap bool
-
-	Listener net.Listener
-	Dial     func(ctx context.Context, addr string) (net.Conn, error)
-
-	Heartbeat, Election, Lease, CommitTimeout time.Duration
-	PriorityHold                              time.Duration // how long a better leader must be fit before it is handed over to
-	SerialSync                                bool          // sync on the leader before replication begins
-
-	// Apply receives committed frames in order, on one goroutine. It may block.
-	Apply func([]Committed)
-	// Leading is called on one goroutine when leadership was won (everything committed before has been given to
-	// Apply) or lost. Writes are admitted after it has returned from won.
-	Leading func(won bool)
-	// Checkpoint makes a checkpoint at the last index of a sealed segment, once it is applied, and reports it by Checkpointed. It
-	// may block. Nil: there are only those that the program makes by itself.
-	Checkpoint func(last uint64)
-	// Restart starts the program over after the log's files were replaced (install.go); it does not return unless it
-	// fails. Nil: such an install is refused.
-	Restart func() error
-	// Fatal is called when the node must not go on: its disk failed or hangs. Nil: panic.
-	Fatal func(error)
-
-	Logger *slog.Logger
-
-	rewire func(*Node, *wiring)
-}
-
 // Node is a member of a cluster.
 type Node struct {
 	o         Options
@@ -99,22 +49,22 @@ type Node struct {
 	incoming  incoming
 
 	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
-	gate       sync.RWMutex
-	accepting  atomic.Bool                     // this node leads and admits writes
-	handing    atomic.Bool                     // leadership is being handed over
-	correcting atomic.Bool                     // a member's address is being changed
-	term       atomic.Uint64                   // of this node's leadership
-	leading    atomic.Bool                     // this node leads and has applied everything before its term
-	connected  atomic.Pointer[map[string]bool] // who was as this node began to lead; never changed once stored, set before leading
-	applied    atomic.Uint64
-	caughtUp   atomic.Bool
-	checkpoint atomic.Uint64             // index of the newest checkpoint
-	fetched    atomic.Pointer[time.Time] // when another node was last given a file, by the monotonic clock
-	notify     chan bool                 // raft's word about this node
-	anew       chan struct{}             // leadership was not handed over
-	changing   chan struct{}             // held while the members are changed
-	offering   chan struct{}             // held while files for another node are prepared
-	rotten     chan struct{}             // the log was found to be damaged
+	gate          sync.RWMutex
+	accepting     atomic.Bool                     // this node leads and admits writes
+	transferring  atomic.Bool                     // leadership is being handed over
+	correcting    atomic.Bool                     // a member's address is being changed
+	term          atomic.Uint64                   // of this node's leadership
+	leading       atomic.Bool                     // this node leads and has applied everything before its term
+	connected     atomic.Pointer[map[string]bool] // who was as this node began to lead; never changed once stored, set before leading
+	applied       atomic.Uint64
+	caughtUp      atomic.Bool
+	checkpoint    atomic.Uint64             // index of the newest checkpoint
+	fetched       atomic.Pointer[time.Time] // when another node was last given a file, by the monotonic clock
+	notify        chan bool                 // raft's word about this node
+	transferEnded chan struct{}             // leadership was not handed over
+	changing      chan struct{}             // held while the members are changed
+	offering      chan struct{}             // held while files for another node are prepared
+	damageSeen    chan struct{}             // the log was found to be damaged
 
 	mu        sync.Mutex
 	proposers []*Proposer
@@ -134,10 +84,10 @@ type Node struct {
 func Start(o Options) (*Node, error) {
 	o.setDefaults()
 	n := &Node{
-		o: o, proposals: newProposals(), stop: make(chan struct{}), notify: make(chan bool, 64), anew: make(chan struct{}, 1),
+		o: o, proposals: newProposals(), stop: make(chan struct{}), notify: make(chan bool, 64), transferEnded: make(chan struct{}, 1),
 		known: make(map[string]Peer), started: make(chan struct{}), changing: make(chan struct{}, 1),
 	}
-	n.rotten, n.offering = n.o.Recovery.rotten, make(chan struct{}, 1)
+	n.damageSeen, n.offering = n.o.Recovery.damageSeen, make(chan struct{}, 1)
 	n.identity.cluster.Store(new([16]byte))
 	n.clocks.self, n.clocks.voters, n.clocks.logger = raft.ServerID(o.NodeID), n.voters, n.o.Logger
 	for _, p := range o.Peers {
@@ -152,7 +102,7 @@ func Start(o Options) (*Node, error) {
 	close(n.started)
 	n.transport.noteLocal() // what was missed
 	n.tasks.Go(n.followLeadership)
-	n.tasks.Go(n.tend)
+	n.tasks.Go(n.monitor)
 	n.tasks.Go(n.sendHeartbeats)
 	n.tasks.Go(n.scrub)
 	return n, nil
@@ -180,7 +130,7 @@ func (n *Node) prepare() error {
 	n.thread = o.Log.NewThread(aof.ThreadOptions{OnDurable: n.durable, OnFail: n.fatal})
 	n.store = &store{
 		log: o.Log, thread: n.thread, cache: newEntryCache(cacheEntries, cacheBytes), proposals: n.proposals,
-		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayCut: n.mayCut,
+		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayTruncate: n.mayTruncate,
 	}
 	if index := n.stable.get().Contradicted; index != 0 {
 		return contradicted(index)
@@ -193,99 +143,11 @@ func (n *Node) prepare() error {
 			return err
 		}
 	}
-	if err := n.found(fresh); err != nil {
+	if err := n.bootstrap(fresh); err != nil {
 		return err
 	}
 	n.identify()
-	return n.keepPromise(fresh)
-}
-
-// found writes the first configuration of a cluster, once.
-func (n *Node) found(fresh bool) error {
-	o := &n.o
-	s := n.stable.get()
-	if s.Cluster != "" {
-		return nil
-	}
-	founds := o.Bootstrap
-	if fresh && founds {
-		if err := n.askAround(); err != nil {
-			o.Logger.Warn("no cluster is founded, because there is one: to belong to it, this node is removed and added there", "node", o.NodeID, "error", err)
-			founds = false
-		}
-	}
-	if !founds {
-		if fresh && o.Log.LastIndex() > 0 {
-			return fmt.Errorf("raftlog: %s holds the log of a single node; with RF_HA_BOOTSTRAP_LEADER=1 it becomes the first node of a cluster, to join another one it must be empty", o.Dir)
-		}
-		return n.stable.change(func(*state) {})
-	}
-	if !fresh {
-		return nil // it has joined, and waits to hear from a leader
-	}
-	var c raft.Configuration
-	for _, p := range o.Peers {
-		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.RaftAddr)})
-	}
-	index, term, err := n.lastEntry()
-	if err != nil {
-		return err
-	}
-	if len(o.Peers) > 1 && index > 0 {
-		if err := n.sealForOffer(index); err != nil {
-			return err
-		}
-	}
-	term = max(term, 1)
-	entry := &raft.Log{Index: index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
-	if err := n.store.StoreLogs([]*raft.Log{entry}); err != nil {
-		return err
-	}
-	if !n.thread.WaitDurable(entry.Index) {
-		return fmt.Errorf("raftlog: the first configuration was not written: %w", o.Log.Err())
-	}
-	o.Logger.Info("cluster founded", "node", o.NodeID, "index", entry.Index, "members", len(o.Peers))
-	return n.stable.change(func(s *state) {
-		s.Cluster, s.Term, s.Founding = randomID(), term, true
-		s.Configurations = nil // the entry is in the log, behind what is applied
-	})
-}
-
-// askAround asks the nodes of the configuration, before this one founds their cluster, whether they belong to one. An error: one does.
-func (n *Node) askAround() error {
-	var asked sync.WaitGroup
-	answers := make([]error, len(n.o.Peers))
-	for i, p := range n.o.Peers {
-		if p.ID != n.o.NodeID {
-			asked.Go(func() { answers[i] = n.ask(p.RaftAddr) })
-		}
-	}
-	asked.Wait()
-	return errors.Join(answers...)
-}
-
-func (n *Node) ask(addr string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
-	defer cancel()
-	conn, err := n.o.Dial(ctx, addr)
-	if err != nil {
-		return nil // nobody is there yet
-	}
-	defer cut(conn)
-	deadline, _ := ctx.Deadline()
-	own, w := n.hello(), newWire(conn)
-	own.Founding = true // and in no cluster yet: nobody is to remember this directory, which may be given up
-	if shakeHands(ctx, conn) != nil || w.send(encodeHello(nil, &own), deadline) != nil {
-		return nil
-	}
-	peer, err := readHello(w, deadline)
-	switch {
-	case errors.Is(err, errRefused):
-		return err
-	case err == nil && peer.Cluster != [16]byte{}:
-		return fmt.Errorf("node %q belongs to a cluster", peer.NodeID)
-	}
-	return nil
+	return n.waitOutOldLeases(fresh)
 }
 
 // beforeStoring is called on raft's goroutine before entries are placed.
@@ -294,12 +156,12 @@ func (n *Node) beforeStoring(last uint64) error {
 		n.transport.noteStored(last)
 	}
 	n.space.storingTerm.Store(n.stable.get().Term)
-	return errors.Join(n.stable.settle(), n.join(), n.overtake())
+	return errors.Join(n.stable.syncTerm(), n.join(), n.cancelInstall())
 }
 
-// mayCut refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed; going on would lose it
+// mayTruncate refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed; going on would lose it
 // here, too. The refusal is remembered, because a restart would not know what was committed.
-func (n *Node) mayCut(first uint64) error {
+func (n *Node) mayTruncate(first uint64) error {
 	if first > n.Applied() {
 		return nil
 	}
@@ -400,8 +262,8 @@ func (n *Node) peer(id string) Peer {
 	return p
 }
 
-// entryToGoOnFrom is an entry of the log behind which none is missing: segments are rewritten where much is dead, so there are gaps.
-func (n *Node) entryToGoOnFrom(index uint64, l *raft.Log) error {
+// contiguousEntry is an entry of the log behind which none is missing: segments are rewritten where much is dead, so there are gaps.
+func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
 	if index < n.o.Log.FirstIndex() {
 		return raft.ErrLogNotFound
 	}
@@ -410,27 +272,27 @@ func (n *Node) entryToGoOnFrom(index uint64, l *raft.Log) error {
 
 // isMember tells whether the latest configuration names a node.
 func (n *Node) isMember(id raft.ServerID) bool {
-	return n.names(func(s raft.Server) bool { return s.ID == id })
+	return n.anyMember(func(s raft.Server) bool { return s.ID == id })
 }
 
 func (n *Node) isMemberAt(id raft.ServerID, addr raft.ServerAddress) bool {
-	return n.names(func(s raft.Server) bool { return s.ID == id && s.Address == addr })
+	return n.anyMember(func(s raft.Server) bool { return s.ID == id && s.Address == addr })
 }
 
-func (n *Node) names(is func(raft.Server) bool) bool {
+func (n *Node) anyMember(is func(raft.Server) bool) bool {
 	return n.running() && slices.ContainsFunc(n.raft.GetConfiguration().Configuration().Servers, is)
 }
 
-// led is called when the node that leads is heard of.
-func (n *Node) led(h *hello) {
-	n.learn(h)
+// onLeaderContact is called when the node that leads is heard of.
+func (n *Node) onLeaderContact(h *hello) {
+	n.updatePeer(h)
 	if n.identity.removed.Load() {
 		n.identity.removed.Store(false)
 	}
 }
 
-// places are where the settings of this node have another one, and where that one says that it is.
-func (n *Node) places(id raft.ServerID) []string {
+// addressesOf are where the settings of this node have another one, and where that one says that it is.
+func (n *Node) addressesOf(id raft.ServerID) []string {
 	listed := ""
 	for _, p := range n.o.Peers {
 		if p.ID == string(id) {
@@ -537,35 +399,4 @@ func (n *Node) release() error {
 		n.thread.Close()
 	}
 	return err
-}
-
-// setDefaults fills in what was left zero.
-func (o *Options) setDefaults() {
-	for _, d := range []struct {
-		p *time.Duration
-		v time.Duration
-	}{
-		{&o.Heartbeat, heartbeatDefault},
-		{&o.Election, electionDefault},
-		{&o.Lease, leaseDefault},
-		{&o.CommitTimeout, commitTimeoutDefault},
-		{&o.PriorityHold, priorityHoldDefault},
-	} {
-		if *d.p == 0 {
-			*d.p = d.v
-		}
-	}
-	if o.FS == nil {
-		o.FS = aof.OS()
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.Leading == nil {
-		o.Leading = func(bool) {}
-	}
-	if o.Recovery == nil {
-		o.Recovery = NewRecovery(0, func(record.Frame) error { return nil })
-	}
-	o.Peers = slices.Clone(o.Peers)
 }

@@ -36,8 +36,8 @@ type pipeline struct {
 	closes sync.Once
 
 	// The sender's own.
-	said   announcement
-	saidAt time.Time
+	announced   announcement
+	announcedAt time.Time
 }
 
 // announcement is what a request without entries says.
@@ -69,15 +69,15 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		t: t, id: id, c: c, sent: make(chan *appendFuture, t.o.InFlight-1), done: make(chan raft.AppendFuture, t.o.InFlight),
 		wake: make(chan struct{}, 1), broken: make(chan struct{}), closed: make(chan struct{}),
 	}
-	if !t.enter(p) || !t.start(p.receive) {
+	if !t.registerPipeline(p) || !t.start(p.receive) {
 		_ = p.Close()
 		return nil, ErrStopped
 	}
 	return p, nil
 }
 
-// enter registers a pipeline, so that pipelinesTo finds it.
-func (t *transport) enter(p *pipeline) bool {
+// registerPipeline registers a pipeline, so that pipelinesTo finds it.
+func (t *transport) registerPipeline(p *pipeline) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -127,11 +127,11 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	}
 	commit := p.t.commitToSend(args)
 	says := announcement{args.Term, args.PrevLogEntry, commit}
-	if len(entries) == 0 && says == p.said && f.start.Sub(p.saidAt) < sayAgain {
+	if len(entries) == 0 && says == p.announced && f.start.Sub(p.announcedAt) < announceEvery {
 		p.sleep(commit)
 		return f, nil
 	}
-	p.said, p.saidAt = says, f.start
+	p.announced, p.announcedAt = says, f.start
 	select {
 	case p.sent <- f:
 	case <-p.broken:
@@ -139,7 +139,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	}
 	p.c.out = encodeAppend(p.c.out, args, commit)
 	err = p.c.wire.push(p.c.out, p.t.o.Timeout)
-	p.c.out = kept(p.c.out)
+	p.c.out = reusable(p.c.out)
 	if err != nil {
 		p.fail()
 		return nil, err
@@ -155,7 +155,7 @@ func (p *pipeline) sleep(commit uint64) {
 	select {
 	case <-p.wake:
 	case <-p.broken:
-	case <-time.After(time.Until(p.saidAt.Add(sayAgain))):
+	case <-time.After(time.Until(p.announcedAt.Add(announceEvery))):
 	}
 }
 
@@ -186,7 +186,7 @@ func (p *pipeline) Close() error {
 func (p *pipeline) fail() {
 	p.breaks.Do(func() {
 		close(p.broken)
-		p.t.hangUp(p.c)
+		p.t.disconnect(p.c)
 		p.t.mu.Lock()
 		delete(p.t.pipes, p)
 		p.t.mu.Unlock()

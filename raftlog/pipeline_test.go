@@ -294,7 +294,7 @@ func TestPipelineToTheDead(t *testing.T) {
 	}
 }
 
-// TestLateHeartbeatBreaksPipelines: the pipeline's own deadline is longer, and TCP's patience longer still.
+// TestLateHeartbeatBreaksPipelines: the pipeline's own deadline is longer, and TCP's heartbeat timeout longer still.
 func TestLateHeartbeatBreaksPipelines(t *testing.T) {
 	onNet(t, 3, func(t *testing.T, nodes ...*wireNode) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
@@ -408,7 +408,7 @@ func TestWhatIsKnownIsNotSaidAgain(t *testing.T) {
 		if announce(9); said.Load() != 2 {
 			t.Error("news was not told")
 		}
-		time.Sleep(sayAgain)
+		time.Sleep(announceEvery)
 		if announce(9); said.Load() != 3 {
 			t.Error("it was not said again after a while")
 		}
@@ -426,8 +426,8 @@ func TestAnIdlePipelineSleeps(t *testing.T) {
 		a.noteStored(r.PrevLogEntry)
 		p := a.pipe()
 		defer p.Close()
-		time.AfterFunc(sayAgain/2, func() { a.noteStored(r.PrevLogEntry + 1) })
-		for i, want := range []time.Duration{0, sayAgain / 2, 0} {
+		time.AfterFunc(announceEvery/2, func() { a.noteStored(r.PrevLogEntry + 1) })
+		for i, want := range []time.Duration{0, announceEvery / 2, 0} {
 			began, own := time.Now(), *r // the pipeline keeps each request
 			if _, err := p.AppendEntries(&own, new(raft.AppendEntriesResponse)); err != nil || time.Since(began) != want {
 				t.Errorf("announcement %d was held for %v, want %v; %v", i, time.Since(began), want, err)

@@ -56,8 +56,8 @@ func (p *proposals) add(x *proposal) {
 	p.byID[x.id] = x
 }
 
-// forget takes a proposal out whose owner has ended it.
-func (p *proposals) forget(id uint64) {
+// remove takes a proposal out whose owner has ended it.
+func (p *proposals) remove(id uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if x := p.byID[id]; x != nil {
@@ -114,8 +114,8 @@ func (p *proposals) commit(index uint64) *record.Batch {
 	return x.batch
 }
 
-// cut gives up the proposals from index on: another leader's entries take their places.
-func (p *proposals) cut(index uint64) {
+// truncate gives up the proposals from index on: another leader's entries take their places.
+func (p *proposals) truncate(index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, x := range p.byIndex {

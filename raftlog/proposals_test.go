@@ -13,7 +13,7 @@ import (
 // outcomes collects what happened to the batches of one proposer, without a node.
 func proposerAlone() (*Proposer, *int) {
 	wakes := new(int)
-	return &Proposer{wake: func() { *wakes++ }, losses: map[uint64]error{}, places: map[uint64]uint64{}}, wakes
+	return &Proposer{wake: func() { *wakes++ }, losses: map[uint64]error{}, indexes: map[uint64]uint64{}}, wakes
 }
 
 // propose enters a batch in term 3.
@@ -81,7 +81,7 @@ func TestACutGivesUpWhatItTakesAway(t *testing.T) {
 		ps.end(id)
 		ids = append(ids, id)
 	}
-	ps.cut(12)
+	ps.truncate(12)
 	if len(p.losses) != 2 || p.losses[ids[2]] == nil || p.losses[ids[3]] == nil || ps.count() != 2 {
 		t.Fatal(p.losses)
 	}

@@ -24,20 +24,20 @@ type Proposer struct {
 	node *Node
 	wake func() // any thread
 
-	flight []*flight // of the loop: appended and not ended, oldest first
-	free   []*flight
+	pending []*pendingBatch // of the loop: appended and not ended, oldest first
+	free    []*pendingBatch
 
 	refused        atomic.Bool   // Admit said no for want of room; the node wakes when there is some
 	wantSynced     atomic.Bool   // a batch in flight has Synced
 	wantEverywhere atomic.Uint64 // index that the loop waits for, 0: none
 
-	mu     sync.Mutex
-	losses map[uint64]error  // by number of the proposal; not yet delivered
-	places map[uint64]uint64 // indexes of those with Synced
+	mu      sync.Mutex
+	losses  map[uint64]error  // by number of the proposal; not yet delivered
+	indexes map[uint64]uint64 // indexes of those with Synced
 }
 
-// flight is a batch between Append and Done.
-type flight struct {
+// pendingBatch is a batch between Append and Done.
+type pendingBatch struct {
 	id     uint64
 	batch  *record.Batch
 	done   func(b *record.Batch, err error) // the loop's
@@ -47,7 +47,7 @@ type flight struct {
 // NewProposer registers a loop; wake makes it call Deliver soon, from any thread. To be called before Start returns to
 // anybody who proposes.
 func (n *Node) NewProposer(wake func()) *Proposer {
-	p := &Proposer{node: n, wake: wake, losses: make(map[uint64]error), places: make(map[uint64]uint64)}
+	p := &Proposer{node: n, wake: wake, losses: make(map[uint64]error), indexes: make(map[uint64]uint64)}
 	n.mu.Lock()
 	n.proposers = append(n.proposers, p)
 	n.mu.Unlock()
@@ -95,28 +95,28 @@ func (p *Proposer) Append(b *record.Batch) {
 	n.raft.ApplyLog(raft.Log{Extensions: number[:]}, 0)
 }
 
-func (p *Proposer) park(b *record.Batch) *flight {
-	var f *flight
+func (p *Proposer) park(b *record.Batch) *pendingBatch {
+	var f *pendingBatch
 	if n := len(p.free); n > 0 {
 		f, p.free = p.free[n-1], p.free[:n-1]
 	} else {
-		f = &flight{}
+		f = &pendingBatch{}
 	}
-	*f = flight{id: p.node.proposals.number(), batch: b, done: b.Done, synced: b.Synced != nil}
+	*f = pendingBatch{id: p.node.proposals.number(), batch: b, done: b.Done, synced: b.Synced != nil}
 	b.Done = p.committed
-	p.flight = append(p.flight, f)
+	p.pending = append(p.pending, f)
 	return f
 }
 
 // committed is the Done of a batch on its way: the loop is about to apply it.
 func (p *Proposer) committed(b *record.Batch, err error) {
-	for len(p.flight) > 0 && p.flight[0].batch != b {
+	for len(p.pending) > 0 && p.pending[0].batch != b {
 		p.end(ErrLeadershipLost)
 	}
-	if len(p.flight) == 0 {
+	if len(p.pending) == 0 {
 		panic("bug: a batch ends that was never appended")
 	}
-	if f := p.flight[0]; f.synced {
+	if f := p.pending[0]; f.synced {
 		p.sync(f)
 	}
 	p.end(err)
@@ -124,12 +124,12 @@ func (p *Proposer) committed(b *record.Batch, err error) {
 
 // end takes the oldest batch out and ends it.
 func (p *Proposer) end(err error) {
-	f := p.flight[0]
-	p.flight = append(p.flight[:0], p.flight[1:]...)
-	p.node.proposals.forget(f.id)
+	f := p.pending[0]
+	p.pending = append(p.pending[:0], p.pending[1:]...)
+	p.node.proposals.remove(f.id)
 	p.mu.Lock()
 	delete(p.losses, f.id)
-	delete(p.places, f.id)
+	delete(p.indexes, f.id)
 	p.mu.Unlock()
 	b, done := f.batch, f.done
 	b.Done = done
@@ -140,9 +140,9 @@ func (p *Proposer) end(err error) {
 
 // Deliver ends the batches that were lost and tells of those that are on this node's disk.
 func (p *Proposer) Deliver() {
-	for len(p.flight) > 0 {
+	for len(p.pending) > 0 {
 		p.mu.Lock()
-		err := p.losses[p.flight[0].id]
+		err := p.losses[p.pending[0].id]
 		p.mu.Unlock()
 		if err == nil {
 			break
@@ -153,12 +153,12 @@ func (p *Proposer) Deliver() {
 		return
 	}
 	durable, more := p.node.o.Log.Durable(), false
-	for _, f := range p.flight {
+	for _, f := range p.pending {
 		if !f.synced {
 			continue
 		}
 		p.mu.Lock()
-		index, placed := p.places[f.id]
+		index, placed := p.indexes[f.id]
 		p.mu.Unlock()
 		if !placed || index > durable {
 			more = true
@@ -169,7 +169,7 @@ func (p *Proposer) Deliver() {
 	p.wantSynced.Store(more)
 }
 
-func (p *Proposer) sync(f *flight) {
+func (p *Proposer) sync(f *pendingBatch) {
 	f.synced = false
 	f.batch.Synced(f.batch)
 }
@@ -180,7 +180,7 @@ func (p *Proposer) placed(x *proposal) {
 		return
 	}
 	p.mu.Lock()
-	p.places[x.id] = x.index
+	p.indexes[x.id] = x.index
 	p.mu.Unlock()
 }
 

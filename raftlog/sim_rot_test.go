@@ -57,7 +57,7 @@ func (l *simLife) openLog() (*aof.Log, *Recovery, error) {
 		if !errors.Is(err, aof.ErrDamaged) {
 			break
 		}
-		if err := PutAside(l.fsys, simDir, l.m.name, err, all, l.m.s.logger(l.m.name)); err != nil {
+		if err := Quarantine(l.fsys, simDir, l.m.name, err, all, l.m.s.logger(l.m.name)); err != nil {
 			return nil, nil, err
 		}
 		log, recovery, err = l.tryLog()

@@ -26,7 +26,7 @@ type space struct {
 	peers map[raft.ServerID]aof.Shortage // only those that are short
 }
 
-func (s *space) heard(id raft.ServerID, level aof.Shortage) {
+func (s *space) observe(id raft.ServerID, level aof.Shortage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if level == aof.NoShortage {
@@ -82,22 +82,22 @@ func (n *Node) majorityShortage() aof.Shortage {
 // fullDisk is the leader's look at the disks. It gives leadership away when its own is all that keeps writes from going on.
 type fullDisk struct{ since, tried time.Time }
 
-// fullDiskPatience is the time for space to come back here, and for disks of the same size to report that they are full as well.
-const fullDiskPatience = 500 * time.Millisecond
+// fullDiskGrace is the time for space to come back here, and for disks of the same size to report that they are full as well.
+const fullDiskGrace = 500 * time.Millisecond
 
-func (f *fullDisk) look(n *Node) {
+func (f *fullDisk) check(n *Node) {
 	own := n.o.Log.Shortage()
-	n.space.heard(raft.ServerID(n.o.NodeID), own)
+	n.space.observe(raft.ServerID(n.o.NodeID), own)
 	majority := n.majorityShortage()
 	n.space.majority.Store(uint32(majority))
 	if !n.leading.Load() || own <= majority {
 		f.since = time.Now()
 	}
-	if time.Since(f.since) < fullDiskPatience || time.Since(f.tried) < fullDiskRetry {
+	if time.Since(f.since) < fullDiskGrace || time.Since(f.tried) < fullDiskRetry {
 		return
 	}
 	for _, m := range n.Status().Members {
-		if m.Voter && n.fit(&m) && n.space.of(m.ID) <= majority {
+		if m.Voter && n.canLead(&m) && n.space.of(m.ID) <= majority {
 			f.tried = time.Now()
 			n.o.Logger.Warn("the disk is full: leadership goes to another node", "node", n.o.NodeID)
 			_ = n.handOver(m.ID)

@@ -24,19 +24,19 @@ import (
 
 // state is the file's content.
 type state struct {
-	Format         int               `json:"format"`
-	Cluster        string            `json:"cluster,omitempty"` // 32 hexadecimal digits; empty until it is known
-	Node           string            `json:"node"`
-	Incarnation    string            `json:"incarnation"` // of this data directory
-	Founding       bool              `json:"founding,omitempty"`
-	Term           uint64            `json:"term"`
-	VoteTerm       uint64            `json:"vote_term"`
-	VoteFor        string            `json:"vote_for"`
-	PatienceMs     int64             `json:"patience_ms,omitempty"`    // what this node last promised (lease.go)
-	Lost           *logEnd           `json:"lost,omitempty"`           // what a damaged log had (heal.go)
-	Contradicted   uint64            `json:"contradicted,omitempty"`   // index of a committed entry that a leader's log does not have
-	Configurations []configuration   `json:"configurations,omitempty"` // ascending; the newest configurationsKept
-	Peers          map[string]string `json:"peers,omitempty"`          // incarnation by node id
+	Format             int               `json:"format"`
+	Cluster            string            `json:"cluster,omitempty"` // 32 hexadecimal digits; empty until it is known
+	Node               string            `json:"node"`
+	Incarnation        string            `json:"incarnation"` // of this data directory
+	Founding           bool              `json:"founding,omitempty"`
+	Term               uint64            `json:"term"`
+	VoteTerm           uint64            `json:"vote_term"`
+	VoteFor            string            `json:"vote_for"`
+	HeartbeatTimeoutMs int64             `json:"patience_ms,omitempty"`    // what this node last promised (lease.go)
+	Lost               *logEnd           `json:"lost,omitempty"`           // what a damaged log had (heal.go)
+	Contradicted       uint64            `json:"contradicted,omitempty"`   // index of a committed entry that a leader's log does not have
+	Configurations     []configuration   `json:"configurations,omitempty"` // ascending; the newest configurationsKept
+	Peers              map[string]string `json:"peers,omitempty"`          // incarnation by node id
 }
 
 // configuration is a committed configuration entry.
@@ -64,9 +64,9 @@ type stable struct {
 	mayVote  func(candidate string) error
 	voteTerm uint64 // raft's goroutine's own: the term of the vote that it is about to give
 
-	mu     sync.Mutex
-	s      state
-	behind bool // the file has an older term than s
+	mu        sync.Mutex
+	s         state
+	termDirty bool // the file has an older term than s
 }
 
 // openStable reads the state in dir. A directory without one gets a new state, not yet written, and fresh is true.
@@ -106,7 +106,7 @@ func (st *stable) change(fn func(*state)) error {
 		return err
 	}
 	st.mu.Lock()
-	st.s, st.behind = s, false
+	st.s, st.termDirty = s, false
 	st.mu.Unlock()
 	return nil
 }
@@ -154,7 +154,7 @@ func (st *stable) SetUint64(key []byte, v uint64) error {
 		defer func() { <-st.turn }()
 		st.mu.Lock()
 		defer st.mu.Unlock()
-		st.s.Term, st.behind = v, st.behind || v != st.s.Term
+		st.s.Term, st.termDirty = v, st.termDirty || v != st.s.Term
 		return nil
 	case keyVoteTerm:
 		st.voteTerm = v // raft gives the candidate next
@@ -174,11 +174,11 @@ func (st *stable) GetUint64(key []byte) (uint64, error) {
 	return 0, fmt.Errorf("raftlog: unknown state %q", key)
 }
 
-// settle writes the term if the file has an older one. Entries of a term are stored only behind it: what a damaged log may have had is
+// syncTerm writes the term if the file has an older one. Entries of a term are stored only behind it: what a damaged log may have had is
 // judged by it (heal.go).
-func (st *stable) settle() error {
+func (st *stable) syncTerm() error {
 	st.mu.Lock()
-	behind := st.behind
+	behind := st.termDirty
 	st.mu.Unlock()
 	if !behind {
 		return nil
@@ -201,7 +201,7 @@ func (st *stable) configured(index uint64, c raft.Configuration) error {
 		s.Configurations = s.Configurations[max(0, len(s.Configurations)-configurationsKept):]
 		s.Founding = false
 		for id := range s.Peers { // who was removed may come back with another directory
-			if !x.names(id) {
+			if !x.hasMember(id) {
 				delete(s.Peers, id)
 			}
 		}
@@ -226,12 +226,12 @@ func (s *state) newestConfiguration() uint64 {
 	return s.Configurations[len(s.Configurations)-1].Index
 }
 
-// names tells whether the newest configuration has a node; without one all may be members.
-func (s *state) names(id string) bool {
-	return len(s.Configurations) == 0 || s.Configurations[len(s.Configurations)-1].names(id)
+// hasMember tells whether the newest configuration has a node; without one all may be members.
+func (s *state) hasMember(id string) bool {
+	return len(s.Configurations) == 0 || s.Configurations[len(s.Configurations)-1].hasMember(id)
 }
 
-func (c *configuration) names(id string) bool {
+func (c *configuration) hasMember(id string) bool {
 	return slices.ContainsFunc(c.Members, func(m server) bool { return m.ID == id })
 }
 

@@ -230,7 +230,7 @@ func TestAVoteIsWrittenOnce(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	// A term without a vote is written before its first entry.
-	if err := errors.Join(st.SetUint64([]byte(keyTerm), 5), st.settle(), st.settle()); err != nil || fs.count != 2 {
+	if err := errors.Join(st.SetUint64([]byte(keyTerm), 5), st.syncTerm(), st.syncTerm()); err != nil || fs.count != 2 {
 		t.Errorf("%d writes, %v", fs.count, err)
 	}
 	if settled, _ := openState(t, dir); settled.get().Term != 5 {

@@ -27,14 +27,14 @@ import (
 // down and be elected again (hashicorp/raft issue 614).
 
 type store struct {
-	log       *aof.Log
-	thread    *aof.Thread
-	cache     *entryCache
-	proposals *proposals
-	serial    bool // wait for every entry
-	fatal     func(error)
-	prepare   func(last uint64) error  // called before entries up to an index are stored
-	mayCut    func(first uint64) error // refuses a truncation from an index on
+	log         *aof.Log
+	thread      *aof.Thread
+	cache       *entryCache
+	proposals   *proposals
+	serial      bool // wait for every entry
+	fatal       func(error)
+	prepare     func(last uint64) error  // called before entries up to an index are stored
+	mayTruncate func(first uint64) error // refuses a truncation from an index on
 
 	stopped bool            // the thread was closed, perhaps in the middle of a call: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
@@ -108,7 +108,7 @@ func (s *store) append(first *raft.Log, bs []*record.Batch) error {
 	quiet := len(first.Extensions) == 0 && first.Type == raft.LogCommand && time.Since(s.last) > quietTime
 	defer func() { s.last = time.Now() }()
 	if quiet {
-		return s.thread.AppendHere(bs)
+		return s.thread.AppendInline(bs)
 	}
 	return s.thread.Append(bs)
 }
@@ -204,12 +204,12 @@ func (s *store) DeleteRange(first, last uint64) error {
 	if last < s.log.LastIndex() {
 		return nil
 	}
-	if err := s.mayCut(first); err != nil {
+	if err := s.mayTruncate(first); err != nil {
 		s.fatal(err)
 		return err
 	}
 	s.cache.truncate(first)
-	s.proposals.cut(first)
+	s.proposals.truncate(first)
 	if err := s.log.Truncate(first - 1); err != nil {
 		s.fatal(fmt.Errorf("truncate to index %d: %w", first-1, err))
 		return err

@@ -74,7 +74,7 @@ func (n *Node) adaptTimeouts() {
 	leads := n.raft.State() == raft.Leader
 	if leads {
 		// On a leader, raft sends a heartbeat of its own after one to two tenths of this: only if sendHeartbeats is late.
-		// It is also the node's patience just after it has stepped down, so it is never less than was promised.
+		// It is also the node's heartbeat timeout just after it has stepped down, so it is never less than was promised.
 		c.HeartbeatTimeout = max(11*n.heartbeatInterval(), n.o.Heartbeat)
 	} else if t.led {
 		// Raft has set the follower's timer by the leader's long timeout. ReloadConfig sets it anew; if it refuses, one wait is longer.
@@ -89,7 +89,7 @@ func (n *Node) adaptTimeouts() {
 // electionTime is how long an election may take that a hand-over waits for. Stalls do not count: writes wait meanwhile.
 func (n *Node) electionTime() time.Duration { return n.o.Election + 2*n.voteTime() }
 
-// heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's patience.
+// heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's heartbeat timeout.
 func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat*3/10, n.o.Lease*9/20) }
 
 // sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the process is most of

@@ -74,7 +74,7 @@ func TestStallsAreForgotten(t *testing.T) {
 }
 
 // A leader that steps down has its timeouts for a moment longer, and the next leader's lease counts on them.
-func TestSimALeaderKeepsItsPatience(t *testing.T) {
+func TestSimALeaderKeepsItsTimeout(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		live := leader.node()
@@ -103,7 +103,7 @@ func TestSimAFormerLeaderStandsInTime(t *testing.T) {
 		for n.raft.State() == raft.Leader {
 			time.Sleep(time.Millisecond)
 		}
-		time.Sleep(tendEvery)
+		time.Sleep(monitorEvery)
 		most := 2 * n.raft.ReloadableConfig().HeartbeatTimeout
 		time.Sleep(most)
 		if state := n.raft.State(); state != raft.Candidate {

@@ -447,7 +447,7 @@ func TestCloseDoesNotSayGoodbye(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	cut(conn) // nobody reads the pipe: goodbye would take its five seconds
+	closeNow(conn) // nobody reads the pipe: goodbye would take its five seconds
 	if took := time.Since(start); took > 4*time.Second {
 		t.Errorf("it took %v", took)
 	}

@@ -59,20 +59,20 @@ type transportOptions struct {
 	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It is
 	// not called before a peer has answered this node's first AppendEntries, except by everywhere, holders and agreedSince.
 	Voters func() []raft.ServerID
-	// MayElect refuses a vote for a candidate whose log ends there, MayStand this node's own candidacy. Must not block.
+	// MayElect refuses a vote for a candidate whose log ends there, MayCampaign this node's own candidacy. Must not block.
 	// Nil: raft alone decides.
-	MayElect func(candidate string, end logEnd) error
-	MayStand func() error
-	// MaySucceed refuses an order to stand for election that a node has given. Must not block. Nil: like MayStand.
-	MaySucceed func(id string) error
+	MayElect    func(candidate string, end logEnd) error
+	MayCampaign func() error
+	// MayTakeOver refuses an order to stand for election that a node has given. Must not block. Nil: like MayCampaign.
+	MayTakeOver func(id string) error
 	// Lease is for how long a lease may count on what a voter, this node included, agreed to. Must not block. Nil: not at all.
 	Lease func(id raft.ServerID) time.Duration
 	// Member tells whether the latest configuration has a node at an address, with a vote or without. Must not block. Nil: what cannot be
 	// sent to a node is not sent again.
 	Member func(id raft.ServerID, addr raft.ServerAddress) bool
-	// Places are where a node may be besides the address that the configuration has for it, host:port, likeliest first; empty ones are
+	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest first; empty ones are
 	// passed over. Must not block. Nil: nobody knows better.
-	Places func(id raft.ServerID) []string
+	Addresses func(id raft.ServerID) []string
 	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. Nil: nobody asks.
 	Leader func(h *hello)
 	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. Nil: nobody asks.
@@ -116,28 +116,28 @@ func (o *transportOptions) complete() {
 
 // transport implements raft.Transport, raft.WithPreVote and raft.WithClose.
 type transport struct {
-	o        transportOptions
-	match    *matches
-	book     peerBook
-	refusals refusalLog
-	consume  chan raft.RPC
-	beat     atomic.Pointer[func(raft.RPC)] // set by raft when it starts
-	streams  chan struct{}                  // one element per pull being served
-	ctx      context.Context                // ends with Close
-	cancel   context.CancelFunc
+	o         transportOptions
+	match     *matches
+	peerTable peerTable
+	refusals  refusalLog
+	consume   chan raft.RPC
+	beat      atomic.Pointer[func(raft.RPC)] // set by raft when it starts
+	streams   chan struct{}                  // one element per pull being served
+	ctx       context.Context                // ends with Close
+	cancel    context.CancelFunc
 
-	stored atomic.Uint64 // the last index that this process has placed in the log
-	heard  atomic.Uint64 // the highest commit index that a leader has told
-	told   atomic.Bool   // since this start a heartbeat has told it, or came from a leader whose version does not
+	stored       atomic.Uint64 // the last index that this process has placed in the log
+	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
+	commitKnown  atomic.Bool   // since this start a heartbeat has told it, or came from a leader whose version does not
 
-	mu      sync.Mutex // never held while anything waits
-	closed  bool
-	running sync.WaitGroup // started under mu while not closed
-	open    map[net.Conn]struct{}
-	inbound int // of them
-	idle    map[raft.ServerAddress][]*outbound
-	pipes   map[*pipeline]struct{}
-	astray  map[raft.ServerID]int // how often a node was not found: which of its places is next
+	mu           sync.Mutex // never held while anything waits
+	closed       bool
+	running      sync.WaitGroup // started under mu while not closed
+	open         map[net.Conn]struct{}
+	inbound      int // of them
+	idle         map[raft.ServerAddress][]*outbound
+	pipes        map[*pipeline]struct{}
+	dialFailures map[raft.ServerID]int // how often a node was not found: which of its places is next
 }
 
 var (
@@ -152,9 +152,9 @@ func newTransport(o transportOptions) *transport {
 	t := &transport{
 		o: o, consume: make(chan raft.RPC), streams: make(chan struct{}, bulkStreamsMax),
 		open: make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound), pipes: make(map[*pipeline]struct{}),
-		astray: make(map[raft.ServerID]int),
+		dialFailures: make(map[raft.ServerID]int),
 	}
-	t.book.epoch = time.Now()
+	t.peerTable.epoch = time.Now()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.match = newMatches(&t.o, t.ctx.Done())
 	t.start(t.accept)
@@ -182,7 +182,7 @@ func (t *transport) Close() error {
 	}
 	t.closed = true
 	for conn := range t.open {
-		cut(conn)
+		closeNow(conn)
 	}
 	t.mu.Unlock()
 	t.cancel()
@@ -205,11 +205,11 @@ func (t *transport) Close() error {
 	}
 }
 
-// hear notes a leader's commit index.
-func (t *transport) hear(commit uint64) {
+// observeCommit notes a leader's commit index.
+func (t *transport) observeCommit(commit uint64) {
 	for {
-		old := t.heard.Load()
-		if commit <= old || t.heard.CompareAndSwap(old, commit) {
+		old := t.leaderCommit.Load()
+		if commit <= old || t.leaderCommit.CompareAndSwap(old, commit) {
 			return
 		}
 	}
@@ -242,19 +242,19 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 	for {
 		err := t.appendEntries(id, addr, args, resp)
 		var remote remoteError
-		if err == nil || errors.As(err, &remote) || isHeartbeat(args) || !t.awaits(id, addr, args.Term) {
+		if err == nil || errors.As(err, &remote) || isHeartbeat(args) || !t.shouldRetry(id, addr, args.Term) {
 			return err
 		}
 	}
 }
 
-// awaits tells, after a pause, whether there is a reason to go on with a node that cannot be reached.
-func (t *transport) awaits(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
+// shouldRetry tells, after a pause, whether there is a reason to go on with a node that cannot be reached.
+func (t *transport) shouldRetry(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
 	if t.o.Member == nil || !t.o.Member(id, addr) || t.match.seen.Load() > term {
 		return false
 	}
 	select {
-	case <-time.After(awayPause):
+	case <-time.After(retryPause):
 		return true
 	case <-t.ctx.Done():
 		return false
@@ -332,18 +332,18 @@ func (t *transport) acknowledged(id raft.ServerID, a *raft.AppendEntriesRequest,
 	t.match.answered(id, a.Term, sent, index)
 }
 
-func (t *transport) mayStand() error {
-	if t.o.MayStand == nil {
+func (t *transport) mayCampaign() error {
+	if t.o.MayCampaign == nil {
 		return nil
 	}
-	return t.o.MayStand()
+	return t.o.MayCampaign()
 }
 
 func (t *transport) beatTimeout() time.Duration { return min(t.o.Timeout, beatTimeoutMax) }
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if err := t.mayStand(); err != nil {
+	if err := t.mayCampaign(); err != nil {
 		return err
 	}
 	return t.call(id, addr, t.beatTimeout()+slackMax, exchange{ // the voter writes to its disk first
@@ -355,7 +355,7 @@ func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, args 
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if err := t.mayStand(); err != nil {
+	if err := t.mayCampaign(); err != nil {
 		return err
 	}
 	return t.call(id, addr, t.beatTimeout(), exchange{
@@ -375,10 +375,10 @@ func (t *transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, args *
 }
 
 // InstallSnapshot implements raft.Transport. There is no deadline for the whole: the data must flow, and while the peer
-// works on it, it says so. The answer makes no lease: the peer may give it without asking its raft (haveThat).
+// works on it, it says so. The answer makes no lease: the peer may give it without asking its raft (skipSnapshot).
 func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.match.observe(args.Term)
-	if t.goesOn(id, addr, args) {
+	if t.entriesSuffice(id, addr, args) {
 		resp.Term, resp.Success = args.Term, true
 		return nil
 	}
@@ -386,7 +386,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	if err != nil {
 		return err
 	}
-	defer t.hangUp(c)
+	defer t.disconnect(c)
 	if err := t.install(c, args, resp, data); err != nil {
 		return fmt.Errorf("raftlog: install a snapshot on %s at %s: %w", id, addr, err)
 	}
@@ -396,11 +396,11 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	return nil
 }
 
-// goesOn tells whether a peer that raft offers a snapshot needs none. It has started over with the files of the last one, and raft
+// entriesSuffice tells whether a peer that raft offers a snapshot needs none. It has started over with the files of the last one, and raft
 // does not know: it would offer it the newest again and again while others write. If the peer has the snapshot's last entry, or
 // takes it, or if its log ends in this one's, entries are enough. Raft then asks for the one behind the snapshot, is told where the log
 // ends, and goes on from there.
-func (t *transport) goesOn(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest) bool {
+func (t *transport) entriesSuffice(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest) bool {
 	var last, before, end raft.Log
 	if t.o.Entry == nil || args.LastLogIndex < 2 || t.o.Entry(args.LastLogIndex, &last) != nil || t.o.Entry(args.LastLogIndex-1, &before) != nil {
 		return false
@@ -443,8 +443,8 @@ func (t *transport) install(c *outbound, args *raft.InstallSnapshotRequest, resp
 	}
 }
 
-// mayLead has a node stand for election at once, in agreement with this one, which leads.
-func (t *transport) mayLead(id raft.ServerID, addr raft.ServerAddress) error {
+// sendTimeoutNow has a node stand for election at once, in agreement with this one, which leads.
+func (t *transport) sendTimeoutNow(id raft.ServerID, addr raft.ServerAddress) error {
 	return t.TimeoutNow(id, addr, &raft.TimeoutNowRequest{RPCHeader: t.header()}, nil)
 }
 

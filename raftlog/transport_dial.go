@@ -27,7 +27,7 @@ type outbound struct {
 	addr   raft.ServerAddress
 	peer   hello
 	record *peerRecord
-	rested bool // has been in the pool
+	reused bool // has been in the pool
 	gone   atomic.Bool
 }
 
@@ -36,61 +36,61 @@ func (t *transport) dial(ctx context.Context, id raft.ServerID, addr raft.Server
 	limited, cancel := context.WithDeadline(ctx, earlier(deadline, time.Now().Add(helloTimeoutMax)))
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
-	place := t.place(id, addr)
-	conn, err := t.o.Dial(limited, place)
+	target := t.dialAddress(id, addr)
+	conn, err := t.o.Dial(limited, target)
 	if err != nil {
-		t.notAt(id, addr, place)
+		t.dialFailed(id, addr, target)
 		if isRefusal(err) {
-			t.refusals.note(t.o.Logger, place, err)
+			t.refusals.note(t.o.Logger, target, err)
 		}
-		return nil, fmt.Errorf("raftlog: dial %s: %w", place, err)
+		return nil, fmt.Errorf("raftlog: dial %s: %w", target, err)
 	}
-	if !t.adopt(conn, false) {
+	if !t.register(conn, false) {
 		return nil, ErrStopped
 	}
 	c := &outbound{wire: newWire(conn), addr: addr}
-	if err := t.converse(limited, c, id); err != nil {
+	if err := t.handshake(limited, c, id); err != nil {
 		t.release(conn, false)
-		t.notAt(id, addr, place)
-		t.refusals.note(t.o.Logger, place, err)
-		return nil, fmt.Errorf("raftlog: connect to %s: %w", place, err)
+		t.dialFailed(id, addr, target)
+		t.refusals.note(t.o.Logger, target, err)
+		return nil, fmt.Errorf("raftlog: connect to %s: %w", target, err)
 	}
-	c.record = t.book.met(c.peer)
-	t.book.found(c.record, place)
+	c.record = t.peerTable.connected(c.peer)
+	t.peerTable.dialed(c.record, target)
 	return c, nil
 }
 
-// place is where to dial a node: the first place where it may be, or, after a failure there, the next.
-func (t *transport) place(id raft.ServerID, addr raft.ServerAddress) string {
-	places := t.places(id, addr)
+// dialAddress is where to dial a node: the first place where it may be, or, after a failure there, the next.
+func (t *transport) dialAddress(id raft.ServerID, addr raft.ServerAddress) string {
+	targets := t.addressesOf(id, addr)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return places[t.astray[id]%len(places)]
+	return targets[t.dialFailures[id]%len(targets)]
 }
 
-// places is where a node may be, likeliest first.
-func (t *transport) places(id raft.ServerID, addr raft.ServerAddress) []string {
-	if t.o.Places == nil || id == "" {
+// addressesOf is where a node may be, likeliest first.
+func (t *transport) addressesOf(id raft.ServerID, addr raft.ServerAddress) []string {
+	if t.o.Addresses == nil || id == "" {
 		return []string{string(addr)}
 	}
-	return slices.Compact(slices.DeleteFunc(append(t.o.Places(id), string(addr)), func(s string) bool { return s == "" }))
+	return slices.Compact(slices.DeleteFunc(append(t.o.Addresses(id), string(addr)), func(s string) bool { return s == "" }))
 }
 
-// notAt has the next attempt go to the next place, unless another one that failed has seen to that.
-func (t *transport) notAt(id raft.ServerID, addr raft.ServerAddress, place string) {
-	places := t.places(id, addr)
+// dialFailed has the next attempt go to the next place, unless another one that failed has seen to that.
+func (t *transport) dialFailed(id raft.ServerID, addr raft.ServerAddress, target string) {
+	targets := t.addressesOf(id, addr)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if id != "" && places[t.astray[id]%len(places)] == place {
-		t.astray[id]++
+	if id != "" && targets[t.dialFailures[id]%len(targets)] == target {
+		t.dialFailures[id]++
 	}
 }
 
-func (t *transport) converse(ctx context.Context, c *outbound, id raft.ServerID) error {
+func (t *transport) handshake(ctx context.Context, c *outbound, id raft.ServerID) error {
 	deadline, _ := ctx.Deadline()
-	err := shakeHands(ctx, c.wire.conn)
+	err := tlsHandshake(ctx, c.wire.conn)
 	if err == nil {
-		c.peer, err = t.greet(c.wire, id, deadline)
+		c.peer, err = t.clientHello(c.wire, id, deadline)
 	}
 	return err
 }
@@ -102,12 +102,12 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// adopt registers a connection, so that Close finds it. false: it was closed instead, too late or too many.
-func (t *transport) adopt(conn net.Conn, inbound bool) bool {
+// register registers a connection, so that Close finds it. false: it was closed instead, too late or too many.
+func (t *transport) register(conn net.Conn, inbound bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed || inbound && t.inbound == inboundMax {
-		cut(conn)
+		closeNow(conn)
 		return false
 	}
 	if c, ok := plain(conn).(*net.TCPConn); ok {
@@ -128,12 +128,12 @@ func plain(conn net.Conn) net.Conn {
 	return conn
 }
 
-// cut closes a connection without a word. TLS would say goodbye first, and wait for a peer that does not read.
-func cut(conn net.Conn) { _ = plain(conn).Close() }
+// closeNow closes a connection without a word. TLS would say goodbye first, and wait for a peer that does not read.
+func closeNow(conn net.Conn) { _ = plain(conn).Close() }
 
 // release closes a connection. It may be called twice.
 func (t *transport) release(conn net.Conn, inbound bool) {
-	cut(conn)
+	closeNow(conn)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.open[conn]; !ok {
@@ -145,10 +145,10 @@ func (t *transport) release(conn net.Conn, inbound bool) {
 	}
 }
 
-// hangUp ends a connection that this node opened. It may be called twice, and by several goroutines.
-func (t *transport) hangUp(c *outbound) {
+// disconnect ends a connection that this node opened. It may be called twice, and by several goroutines.
+func (t *transport) disconnect(c *outbound) {
 	t.release(c.wire.conn, false)
-	t.book.left(c.record, &c.gone)
+	t.peerTable.disconnected(c.record, &c.gone)
 }
 
 // exchange is one request and what becomes of its answer.
@@ -172,12 +172,12 @@ func (t *transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time
 		err := c.exchange(x, timeout, deadline)
 		var remote remoteError
 		if err == nil || errors.As(err, &remote) {
-			t.rest(c)
+			t.putIdle(c)
 			return err
 		}
-		t.hangUp(c)
-		t.hangUpIdle(addr)
-		if !c.rested || isTimeout(err) {
+		t.disconnect(c)
+		t.disconnectIdle(addr)
+		if !c.reused || isTimeout(err) {
 			return fmt.Errorf("raftlog: call %s at %s: %w", id, addr, err)
 		}
 		c = nil
@@ -193,7 +193,7 @@ func (c *outbound) exchange(x exchange, timeout time.Duration, deadline time.Tim
 	} else {
 		err = c.wire.send(c.out, deadline)
 	}
-	c.out = kept(c.out)
+	c.out = reusable(c.out)
 	if err != nil {
 		return err
 	}
@@ -224,13 +224,13 @@ func (t *transport) takeIdle(id raft.ServerID, addr raft.ServerAddress) *outboun
 		if c.peer.NodeID == string(id) {
 			return c
 		}
-		t.hangUp(c)
+		t.disconnect(c)
 	}
 }
 
-// rest puts a connection into the pool if there is room.
-func (t *transport) rest(c *outbound) {
-	c.rested = true
+// putIdle puts a connection into the pool if there is room.
+func (t *transport) putIdle(c *outbound) {
+	c.reused = true
 	t.mu.Lock()
 	room := !t.closed && len(t.idle[c.addr]) < idlePerPeer
 	if room {
@@ -238,17 +238,17 @@ func (t *transport) rest(c *outbound) {
 	}
 	t.mu.Unlock()
 	if !room {
-		t.hangUp(c)
+		t.disconnect(c)
 	}
 }
 
-// hangUpIdle closes what rests to an address.
-func (t *transport) hangUpIdle(addr raft.ServerAddress) {
+// disconnectIdle closes what rests to an address.
+func (t *transport) disconnectIdle(addr raft.ServerAddress) {
 	t.mu.Lock()
 	idle := t.idle[addr]
 	delete(t.idle, addr)
 	t.mu.Unlock()
 	for _, c := range idle {
-		t.hangUp(c)
+		t.disconnect(c)
 	}
 }

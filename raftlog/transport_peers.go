@@ -31,32 +31,32 @@ type peerStatus struct {
 	LastContact time.Time // when a message of it arrived; zero: never
 	Connected   bool      // there is a connection, opened by either
 	Hello       hello     // what it said last
-	Place       string    // where this node has dialed it last, host:port; empty: never
+	DialedAddr  string    // where this node has dialed it last, host:port; empty: never
 }
 
-// peerBook holds a bounded number of peers.
-type peerBook struct {
+// peerTable holds a bounded number of peers.
+type peerTable struct {
 	epoch time.Time
 	mu    sync.Mutex
 	peers map[string]*peerRecord
 }
 
 type peerRecord struct {
-	book    *peerBook
-	hello   hello        // under mu
-	open    int          // connections, under mu
-	place   string       // where it was dialed last, under mu
-	contact atomic.Int64 // nanoseconds after epoch, on the monotonic clock; any connection's goroutine
+	table      *peerTable
+	hello      hello        // under mu
+	open       int          // connections, under mu
+	dialedAddr string       // where it was dialed last, under mu
+	contact    atomic.Int64 // nanoseconds after epoch, on the monotonic clock; any connection's goroutine
 }
 
-// met notes a new connection with a peer. left must follow.
-func (b *peerBook) met(h hello) *peerRecord {
+// connected notes a new connection with a peer. left must follow.
+func (b *peerTable) connected(h hello) *peerRecord {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
 	if r == nil {
-		r = &peerRecord{book: b}
-		b.enter(h.NodeID, r)
+		r = &peerRecord{table: b}
+		b.add(h.NodeID, r)
 	}
 	r.hello = h
 	r.open++
@@ -65,15 +65,15 @@ func (b *peerBook) met(h hello) *peerRecord {
 }
 
 // elsewhere tells whether a peer is connected from another address and was heard of lately.
-func (b *peerBook) elsewhere(h *hello, lately time.Duration) bool {
+func (b *peerTable) elsewhere(h *hello, lately time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
 	return r != nil && r.open > 0 && r.hello.RaftAddr != h.RaftAddr && time.Since(b.epoch)-time.Duration(r.contact.Load()) < lately
 }
 
-// enter adds a record, in place of one that is not connected if there are too many. Under mu.
-func (b *peerBook) enter(id string, r *peerRecord) {
+// add adds a record, in place of one that is not connected if there are too many. Under mu.
+func (b *peerTable) add(id string, r *peerRecord) {
 	if b.peers == nil {
 		b.peers = make(map[string]*peerRecord)
 	}
@@ -88,15 +88,15 @@ func (b *peerBook) enter(id string, r *peerRecord) {
 	b.peers[id] = r
 }
 
-// found notes where a node was dialed.
-func (b *peerBook) found(r *peerRecord, place string) {
+// dialed notes where a node was dialed.
+func (b *peerTable) dialed(r *peerRecord, target string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r.place = place
+	r.dialedAddr = target
 }
 
-// left notes that a connection ended. gone makes that happen once per connection.
-func (b *peerBook) left(r *peerRecord, gone *atomic.Bool) {
+// disconnected notes that a connection ended. gone makes that happen once per connection.
+func (b *peerTable) disconnected(r *peerRecord, gone *atomic.Bool) {
 	if r == nil || gone.Swap(true) {
 		return
 	}
@@ -106,16 +106,16 @@ func (b *peerBook) left(r *peerRecord, gone *atomic.Bool) {
 }
 
 // touch notes that the peer was heard of now.
-func (r *peerRecord) touch() { r.contact.Store(int64(time.Since(r.book.epoch))) }
+func (r *peerRecord) touch() { r.contact.Store(int64(time.Since(r.table.epoch))) }
 
 // peers lists the nodes that this one has met, by id.
 func (t *transport) peers() []peerStatus {
-	b := &t.book
+	b := &t.peerTable
 	b.mu.Lock()
 	list := make([]peerStatus, 0, len(b.peers))
 	for id, r := range b.peers {
 		list = append(list, peerStatus{
-			ID: raft.ServerID(id), LastContact: b.epoch.Add(time.Duration(r.contact.Load())), Connected: r.open > 0, Hello: r.hello, Place: r.place,
+			ID: raft.ServerID(id), LastContact: b.epoch.Add(time.Duration(r.contact.Load())), Connected: r.open > 0, Hello: r.hello, DialedAddr: r.dialedAddr,
 		})
 	}
 	b.mu.Unlock()

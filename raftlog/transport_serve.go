@@ -46,12 +46,12 @@ type inbound struct {
 
 // pending is an answer to come.
 type pending struct {
-	kind   kind // of the answer
-	said   chan raft.RPCResponse
-	last   uint64 // index that must be on the disk before success is answered; 0: none
-	busy   bool   // may take longer than a call's deadline
-	name   string // kindPulled: what of, and from where
-	offset int64
+	kind     kind // of the answer
+	response chan raft.RPCResponse
+	last     uint64 // index that must be on the disk before success is answered; 0: none
+	busy     bool   // may take longer than a call's deadline
+	name     string // kindPulled: what of, and from where
+	offset   int64
 }
 
 func (t *transport) accept() {
@@ -60,7 +60,7 @@ func (t *transport) accept() {
 		conn, err := t.o.Listener.Accept()
 		if err == nil {
 			pause = acceptRetryMin
-			t.take(conn)
+			t.startServing(conn)
 			continue
 		}
 		if t.ctx.Err() != nil {
@@ -76,9 +76,9 @@ func (t *transport) accept() {
 	}
 }
 
-// take starts a connection's life.
-func (t *transport) take(conn net.Conn) {
-	if !t.adopt(conn, true) {
+// startServing starts a connection's life.
+func (t *transport) startServing(conn net.Conn) {
+	if !t.register(conn, true) {
 		if t.ctx.Err() == nil {
 			t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), fmt.Errorf("%w: %d connections are open", errRefused, inboundMax))
 		}
@@ -93,12 +93,12 @@ func (t *transport) serve(conn net.Conn) {
 	defer t.release(conn, true)
 	c := &inbound{t: t, wire: newWire(conn), gone: make(chan struct{}), pending: make(chan pending, answersMax), late: time.NewTimer(t.o.Timeout)}
 	defer c.late.Stop()
-	if err := c.meet(); err != nil {
+	if err := c.handshake(); err != nil {
 		t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
 		return
 	}
-	c.record = t.book.met(c.peer)
-	defer t.book.left(c.record, &c.left)
+	c.record = t.peerTable.connected(c.peer)
+	defer t.peerTable.disconnected(c.record, &c.left)
 	if !t.start(c.respond) {
 		return
 	}
@@ -106,19 +106,19 @@ func (t *transport) serve(conn net.Conn) {
 	c.end()
 	t.release(conn, true)
 	t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
-	c.parted(errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF))
+	c.onDisconnect(errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF))
 }
 
-// meet opens the conversation.
-func (c *inbound) meet() error {
+// handshake opens the conversation.
+func (c *inbound) handshake() error {
 	ctx, cancel := context.WithTimeout(c.t.ctx, min(c.t.o.Timeout, helloTimeoutMax))
 	defer cancel()
-	if err := shakeHands(ctx, c.wire.conn); err != nil {
+	if err := tlsHandshake(ctx, c.wire.conn); err != nil {
 		return err
 	}
 	deadline, _ := ctx.Deadline()
 	var err error
-	c.peer, err = c.t.welcome(c.wire, deadline)
+	c.peer, err = c.t.serverHello(c.wire, deadline)
 	c.name = []byte(c.peer.NodeID)
 	return err
 }
@@ -127,17 +127,17 @@ func (c *inbound) meet() error {
 func (c *inbound) end() {
 	c.once.Do(func() {
 		close(c.gone)
-		cut(c.wire.conn)
+		closeNow(c.wire.conn)
 	})
 }
 
-// parted tells who asked that a leader's connection broke. What rests in the pool to the same node is most likely dead too.
-func (c *inbound) parted(closed bool) {
+// onDisconnect tells who asked that a leader's connection broke. What rests in the pool to the same node is most likely dead too.
+func (c *inbound) onDisconnect(closed bool) {
 	if c.t.ctx.Err() != nil {
 		return
 	}
-	c.t.book.left(c.record, &c.left)
-	c.t.hangUpIdle(raft.ServerAddress(c.peer.RaftAddr))
+	c.t.peerTable.disconnected(c.record, &c.left)
+	c.t.disconnectIdle(raft.ServerAddress(c.peer.RaftAddr))
 	if c.leads && c.t.o.OnPeerGone != nil {
 		c.t.o.OnPeerGone(raft.ServerID(c.peer.NodeID), closed)
 	}
@@ -194,28 +194,28 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 	}
 	c.leads = true
 	c.t.match.observe(a.Term)
-	c.t.hear(a.LeaderCommitIndex)
+	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
 		commit := f.optional()
-		c.t.hear(commit)
+		c.t.observeCommit(commit)
 		if c.t.o.OnOfferBytes != nil {
 			c.t.o.OnOfferBytes(commit, int64(f.optional()))
 		}
-		c.t.told.Store(true)
+		c.t.commitKnown.Store(true)
 		if c.t.o.Leader != nil {
 			c.t.o.Leader(&c.peer)
 		}
 	}
-	p := pending{kind: kindAppended, said: make(chan raft.RPCResponse, 1)}
+	p := pending{kind: kindAppended, response: make(chan raft.RPCResponse, 1)}
 	if n := len(a.Entries); n > 0 {
 		p.last = a.Entries[n-1].Index
 	}
-	rpc := raft.RPC{Command: a, RespChan: p.said}
+	rpc := raft.RPC{Command: a, RespChan: p.response}
 	if handler := c.t.beat.Load(); handler != nil && k == kindHeartbeat {
 		(*handler)(rpc)
-		return c.expect(p)
+		return c.enqueue(p)
 	}
-	return c.hand(rpc, p)
+	return c.forward(rpc, p)
 }
 
 // check refuses what does not decode and what claims to come from another node than the hello said. Raft tells leaders and candidates
@@ -241,22 +241,22 @@ func (c *inbound) dispatch(k kind, f *fields, h *raft.RPCHeader, request any) er
 	if err := c.check(k, f, h); err != nil {
 		return err
 	}
-	p := pending{kind: k + kindAppended - kindAppend, said: make(chan raft.RPCResponse, 1)}
+	p := pending{kind: k + kindAppended - kindAppend, response: make(chan raft.RPCResponse, 1)}
 	if err := c.t.refuse(k, h, request); err != nil {
-		p.said <- raft.RPCResponse{Error: err}
-		return c.expect(p)
+		p.response <- raft.RPCResponse{Error: err}
+		return c.enqueue(p)
 	}
-	return c.hand(raft.RPC{Command: request, RespChan: p.said}, p)
+	return c.forward(raft.RPC{Command: request, RespChan: p.response}, p)
 }
 
 // refuse answers in raft's place where it cannot know what this node had (heal.go).
 func (t *transport) refuse(k kind, from *raft.RPCHeader, request any) error {
 	switch {
 	case k != kindTimeoutNow:
-	case t.o.MaySucceed != nil:
-		return t.o.MaySucceed(string(from.ID))
+	case t.o.MayTakeOver != nil:
+		return t.o.MayTakeOver(string(from.ID))
 	default:
-		return t.mayStand()
+		return t.mayCampaign()
 	}
 	if end, ok := endOf(request); ok && t.o.MayElect != nil {
 		return t.o.MayElect(string(from.ID), end)
@@ -264,14 +264,14 @@ func (t *transport) refuse(k kind, from *raft.RPCHeader, request any) error {
 	return nil
 }
 
-// hand gives raft a request and queues its answer. Where raft waits for its disk for long, who asked has given up and asks again on
+// forward gives raft a request and queues its answer. Where raft waits for its disk for long, who asked has given up and asks again on
 // another connection: this one, which nobody reads meanwhile, would be left.
-func (c *inbound) hand(rpc raft.RPC, p pending) error {
-	c.late.Reset(handTimeouts * c.t.o.Timeout)
+func (c *inbound) forward(rpc raft.RPC, p pending) error {
+	c.late.Reset(forwardTimeouts * c.t.o.Timeout)
 	defer c.late.Stop()
 	select {
 	case c.t.consume <- rpc:
-		return c.expect(p)
+		return c.enqueue(p)
 	case <-c.late.C:
 		return net.ErrClosed
 	case <-c.gone:
@@ -281,7 +281,7 @@ func (c *inbound) hand(rpc raft.RPC, p pending) error {
 	}
 }
 
-func (c *inbound) expect(p pending) error {
+func (c *inbound) enqueue(p pending) error {
 	select {
 	case c.pending <- p:
 		return nil
@@ -302,11 +302,11 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 	c.t.match.observe(r.Term)
 	data := &stream{w: c.wire, left: r.Size, timeout: c.t.o.Timeout}
 	if c.t.o.Have != nil && c.t.o.Have(r.LastLogIndex) {
-		return c.haveThat(r, data)
+		return c.skipSnapshot(r, data)
 	}
 	said := make(chan raft.RPCResponse, 1)
-	p := pending{kind: kindInstalled, said: make(chan raft.RPCResponse, 1), busy: true}
-	if err := c.hand(raft.RPC{Command: r, Reader: data, RespChan: said}, p); err != nil {
+	p := pending{kind: kindInstalled, response: make(chan raft.RPCResponse, 1), busy: true}
+	if err := c.forward(raft.RPC{Command: r, Reader: data, RespChan: said}, p); err != nil {
 		return err
 	}
 	select {
@@ -314,22 +314,22 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 		if err := data.drain(); err != nil {
 			return err
 		}
-		p.said <- answer
+		p.response <- answer
 		return nil
 	case <-c.t.ctx.Done():
 		return ErrStopped
 	}
 }
 
-// haveThat agrees to a snapshot of what this node has applied already, without raft, which would replace its log: the
+// skipSnapshot agrees to a snapshot of what this node has applied already, without raft, which would replace its log: the
 // leader does not know that an earlier one was installed, because that ended with this program starting over.
-func (c *inbound) haveThat(r *raft.InstallSnapshotRequest, data *stream) error {
+func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *stream) error {
 	if err := data.drain(); err != nil {
 		return err
 	}
-	p := pending{kind: kindInstalled, said: make(chan raft.RPCResponse, 1)}
-	p.said <- raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true}}
-	return c.expect(p)
+	p := pending{kind: kindInstalled, response: make(chan raft.RPCResponse, 1)}
+	p.response <- raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true}}
+	return c.enqueue(p)
 }
 
 // pull queues a bulk pull: respond serves it, in its turn.
@@ -341,7 +341,7 @@ func (c *inbound) pull(f *fields) error {
 	if err := f.err(kindPull); err != nil {
 		return err
 	}
-	return c.expect(pending{kind: kindPulled, name: name, offset: offset})
+	return c.enqueue(pending{kind: kindPulled, name: name, offset: offset})
 }
 
 func (c *inbound) respond() {
@@ -394,7 +394,7 @@ func (c *inbound) await(p pending) (raft.RPCResponse, error) {
 	}
 	for {
 		select {
-		case said := <-p.said:
+		case said := <-p.response:
 			return said, nil
 		case <-tick:
 			c.out = begin(c.out, kindBusy)

@@ -396,18 +396,18 @@ func TestAcceptThatFails(t *testing.T) {
 
 // TestManyPeers: the book does not grow with every name that was ever heard.
 func TestManyPeers(t *testing.T) {
-	b := peerBook{epoch: time.Now()}
+	b := peerTable{epoch: time.Now()}
 	var connected outbound
-	b.met(hello{NodeID: "connected"})
+	b.connected(hello{NodeID: "connected"})
 	for i := range 10 * peersKept {
 		var c outbound
-		b.left(b.met(hello{NodeID: strings.Repeat("x", i+1)}), &c.gone)
+		b.disconnected(b.connected(hello{NodeID: strings.Repeat("x", i+1)}), &c.gone)
 	}
 	if len(b.peers) != peersKept || b.peers["connected"] == nil {
 		t.Errorf("%d peers, connected one kept: %v", len(b.peers), b.peers["connected"] != nil)
 	}
-	b.left(b.peers["connected"], &connected.gone)
-	b.left(b.peers["connected"], &connected.gone)
+	b.disconnected(b.peers["connected"], &connected.gone)
+	b.disconnected(b.peers["connected"], &connected.gone)
 	if n := b.peers["connected"].open; n != 0 {
 		t.Errorf("%d connections after its end", n)
 	}

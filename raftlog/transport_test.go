@@ -591,7 +591,7 @@ func TestPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 		heard := time.Now()
-		want := peerStatus{ID: "b", Match: 13, LastContact: heard, Connected: true, Hello: b.opts.Self(), Place: "b:1"}
+		want := peerStatus{ID: "b", Match: 13, LastContact: heard, Connected: true, Hello: b.opts.Self(), DialedAddr: "b:1"}
 		if got := a.peers(); len(got) != 1 || !got[0].LastContact.Equal(heard) || !reflect.DeepEqual(got[0], withContact(want, got[0].LastContact)) {
 			t.Errorf("got %+v, expected %+v", got, want)
 		}
@@ -645,7 +645,7 @@ func TestTwoWhoDoNotFindANode(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
 		a.restart(func(o *transportOptions) {
-			o.Places = func(raft.ServerID) []string { return []string{"nowhere:1"} }
+			o.Addresses = func(raft.ServerID) []string { return []string{"nowhere:1"} }
 		})
 		b.SetHeartbeatHandler(agree)
 		beat := func() { _, _ = a.appendTo("b", a.beats()) }

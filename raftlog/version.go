@@ -13,7 +13,7 @@ import (
 // The minor versions, by what each has added.
 const (
 	minorHTTPS   = 1 + iota // the HTTPS address in the hello
-	minorTimes              // patience and lease in the hello
+	minorTimes              // heartbeat timeout and lease in the hello
 	minorMembers            // the clock, and what the node knows of the members, in the hello
 	minorPieces             // steps of pipelines that read nothing, and states with pending rows
 	minorEnd
@@ -33,7 +33,7 @@ func (n *Node) AllKnowPieces() bool { return n.allKnow(minorPieces) }
 
 // allKnow tells whether the last hello of every other member had at least that minor version.
 func (n *Node) allKnow(minor int) bool {
-	return n.running() && !n.names(func(s raft.Server) bool {
+	return n.running() && !n.anyMember(func(s raft.Server) bool {
 		said, ok := n.minors.Load(string(s.ID))
 		return string(s.ID) != n.o.NodeID && (!ok || said.(int) < minor)
 	})

@@ -86,11 +86,11 @@ type wire struct {
 	r       *bufio.Reader
 	in      []byte       // the body of the last message, unless it was a kindAppend
 	written atomic.Int64 // bytes that the connection took
-	unsent  func() int64 // of these, what the peer's machine has not confirmed
+	unacked func() int64 // of these, what the peer's machine has not confirmed
 }
 
 func newWire(conn net.Conn) *wire {
-	return &wire{conn: conn, r: bufio.NewReaderSize(conn, receiveBufferBytes), unsent: unconfirmed(plain(conn))}
+	return &wire{conn: conn, r: bufio.NewReaderSize(conn, receiveBufferBytes), unacked: unackedBytes(plain(conn))}
 }
 
 // receive waits for a message whose body has at most limit bytes. The body belongs to the caller until the next receive;
@@ -173,7 +173,7 @@ func (w *wire) push(b []byte, timeout time.Duration) error {
 }
 
 // arrived is how many bytes of what was pushed have reached the peer's machine. Any goroutine.
-func (w *wire) arrived() int64 { return w.written.Load() - w.unsent() }
+func (w *wire) arrived() int64 { return w.written.Load() - w.unacked() }
 
 // receiveAnswer receives the answer to a message by the deadline. One to a large message, which another goroutine may still be
 // sending, has a timeout from when the last bytes of it reached the peer's machine.
@@ -211,8 +211,8 @@ func seal(b []byte) []byte {
 	return b
 }
 
-// kept is b as the memory of the next message, unless it grew too large to keep.
-func kept(b []byte) []byte {
+// reusable is b as the memory of the next message, unless it grew too large to keep.
+func reusable(b []byte) []byte {
 	if cap(b) > encodeBytesKept {
 		return nil
 	}

@@ -397,11 +397,11 @@ func TestTrimEntries(t *testing.T) {
 // TestBuffersAreKeptWithinReason: a message of the usual largest size reuses its buffer, a monster's is given up.
 func TestBuffersAreKeptWithinReason(t *testing.T) {
 	full := []*raft.Log{{Data: make([]byte, appendBytesMax)}}
-	b := kept(seal(encodeAppend(make([]byte, 0, appendBytesMax+1<<10), &raft.AppendEntriesRequest{Entries: full}, 0)))
+	b := reusable(seal(encodeAppend(make([]byte, 0, appendBytesMax+1<<10), &raft.AppendEntriesRequest{Entries: full}, 0)))
 	if cap(b) == 0 || len(b) != 0 {
 		t.Error("a usual buffer was given up")
 	}
-	if kept(make([]byte, encodeBytesKept+1)) != nil {
+	if reusable(make([]byte, encodeBytesKept+1)) != nil {
 		t.Error("a monster was kept")
 	}
 }

@@ -18,13 +18,13 @@ func (n *Node) newWiring() *wiring {
 	w.transport = transportOptions{
 		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,
 		Self: n.hello, Accept: n.accept, Recheck: n.recheck,
-		Voters: n.voters, Member: n.isMemberAt, Places: n.places, OnPeerGone: n.peerGone,
+		Voters: n.voters, Member: n.isMemberAt, Addresses: n.addressesOf, OnPeerGone: n.peerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.committed, OnProgress: func() { n.progress(false) },
-		Lease: n.leaseOn, Leader: n.led, Clock: n.clocks.heard,
-		MayElect: n.mayElect, MayStand: n.mayStand, MaySucceed: n.maySucceed,
-		Shortage: o.Log.Shortage, OnShortage: n.space.heard, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
-		Bulk: n.bulk, Entry: n.entryToGoOnFrom, Have: func(index uint64) bool { return n.Applied() >= index },
+		Lease: n.leaseOn, Leader: n.onLeaderContact, Clock: n.clocks.observe,
+		MayElect: n.mayElect, MayCampaign: n.mayCampaign, MayTakeOver: n.mayTakeOver,
+		Shortage: o.Log.Shortage, OnShortage: n.space.observe, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
+		Bulk: n.bulk, Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 	}
 	if o.rewire != nil {
 		o.rewire(n, w)

@@ -70,17 +70,17 @@ func (r *Report) Print(w io.Writer) error {
 //
 // The caller has locked dir. The error says that the log could not be read; what is wrong with it is in the report. If there is no damage, visit (which may be nil) has seen the frames that Open would keep, in order.
 func Check(fsys aof.FS, dir string, visit func(record.Frame)) (*Report, error) {
-	around := &disk.TolerantFS{FS: fsys}
-	a := &audit{fs: around, dir: dir, r: &Report{}, visit: visit}
+	tolerant := &disk.TolerantFS{FS: fsys}
+	a := &checker{fs: tolerant, dir: dir, r: &Report{}, visit: visit}
 	if err := a.run(); err != nil {
 		return nil, fmt.Errorf("aof: check %s: %w", dir, err)
 	}
-	a.r.Damage = append(a.r.Damage, around.BadBlocks...)
+	a.r.Damage = append(a.r.Damage, tolerant.BadBlocks...)
 	return a.r, nil
 }
 
-// audit is Check at work.
-type audit struct {
+// checker is Check at work.
+type checker struct {
 	fs     aof.FS
 	dir    string
 	r      *Report
@@ -92,7 +92,7 @@ type audit struct {
 	rewrittenTo uint64 // last index that a rewritten segment stands for
 }
 
-func (a *audit) run() error {
+func (a *checker) run() error {
 	v, err := format.ReadInventory(a.fs, a.dir, a.collect)
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func (a *audit) run() error {
 }
 
 // order returns the segments by index, among them spares that hold frames although their first one is missing.
-func (a *audit) order(v *format.Inventory) ([]*format.Segment, error) {
+func (a *checker) order(v *format.Inventory) ([]*format.Segment, error) {
 	all := v.Segments
 	a.r.Segments = len(all)
 	for _, s := range v.Spares {
@@ -156,7 +156,7 @@ func (a *audit) order(v *format.Inventory) ([]*format.Segment, error) {
 }
 
 // finish draws the conclusions.
-func (a *audit) finish(newest uint64) {
+func (a *checker) finish(newest uint64) {
 	a.r.Last = a.expect - 1
 	if newest > a.r.Last {
 		a.add(&aof.Damage{File: a.dir, Index: a.r.Last + 1, Lost: newest, Reason: "the log ends before its newest checkpoint"})
@@ -177,7 +177,7 @@ func (a *audit) finish(newest uint64) {
 }
 
 // collect keeps what is damage and passes on what is not.
-func (a *audit) collect(err error) error {
+func (a *checker) collect(err error) error {
 	var d *aof.Damage
 	if !errors.As(err, &d) {
 		return err
@@ -187,7 +187,7 @@ func (a *audit) collect(err error) error {
 }
 
 // segment reads one segment and compares its sidecar with what the segment says.
-func (a *audit) segment(s *format.Segment) error {
+func (a *checker) segment(s *format.Segment) error {
 	if s.Rewritten() {
 		return a.rewritten(s)
 	}
@@ -211,7 +211,7 @@ func (a *audit) segment(s *format.Segment) error {
 }
 
 // rewritten reads a rewritten segment. It stands for all of its indexes, whatever it holds of them, and had been durable as it is.
-func (a *audit) rewritten(s *format.Segment) error {
+func (a *checker) rewritten(s *format.Segment) error {
 	x := s.Extent
 	switch {
 	case x.First < a.expect:
@@ -242,7 +242,7 @@ func (a *audit) rewritten(s *format.Segment) error {
 }
 
 // collectAt keeps damage of a segment.
-func (a *audit) collectAt(s *format.Segment, err error) error {
+func (a *checker) collectAt(s *format.Segment, err error) error {
 	var d *aof.Damage
 	if !errors.As(err, &d) {
 		d = &aof.Damage{File: s.Path(), Index: s.First, Reason: err.Error()}
@@ -252,7 +252,7 @@ func (a *audit) collectAt(s *format.Segment, err error) error {
 }
 
 // sidecar checks the sidecar of s against found, the same segment as it was read.
-func (a *audit) sidecar(s, found *format.Segment, whole bool) error {
+func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 	c, err := format.ReadSidecar(a.fs, format.SidecarPath(a.dir, s.First))
 	if err == nil {
 		defer c.Close()
@@ -280,9 +280,9 @@ func (a *audit) sidecar(s, found *format.Segment, whole bool) error {
 	return nil
 }
 
-func (a *audit) add(d *aof.Damage) { a.r.Damage = append(a.r.Damage, d) }
+func (a *checker) add(d *aof.Damage) { a.r.Damage = append(a.r.Damage, d) }
 
-func (a *audit) warn(s *format.Segment, format string, args ...any) {
+func (a *checker) warn(s *format.Segment, format string, args ...any) {
 	a.r.Warnings = append(a.r.Warnings, s.Path()+": "+fmt.Sprintf(format, args...))
 }
 
@@ -306,7 +306,7 @@ func sweepFile(fsys aof.FS, s *format.Segment, visit func(*format.Frame, *format
 }
 
 // frame accounts for one valid frame; false if it does not fit the order.
-func (a *audit) frame(s *format.Segment, f *format.Frame, walker *format.Walker) bool {
+func (a *checker) frame(s *format.Segment, f *format.Frame, walker *format.Walker) bool {
 	if f.Index < a.expect {
 		a.add(&aof.Damage{File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: fmt.Sprintf("index where %d was expected", a.expect)})
 		return false
@@ -324,7 +324,7 @@ func (a *audit) frame(s *format.Segment, f *format.Frame, walker *format.Walker)
 }
 
 // count adds a frame to the totals and validates what is in it.
-func (a *audit) count(s *format.Segment, f *format.Frame) {
+func (a *checker) count(s *format.Segment, f *format.Frame) {
 	a.r.Frames++
 	a.r.Bytes += uint64(f.Size)
 	a.r.Sections += uint64(f.Sections)
@@ -344,7 +344,7 @@ func (a *audit) count(s *format.Segment, f *format.Frame) {
 }
 
 // gap opens a hole at index, if none is open.
-func (a *audit) gap(s *format.Segment, pos int64, index uint64, reason error) {
+func (a *checker) gap(s *format.Segment, pos int64, index uint64, reason error) {
 	if a.hole != nil {
 		return
 	}
@@ -356,7 +356,7 @@ func (a *audit) gap(s *format.Segment, pos int64, index uint64, reason error) {
 }
 
 // prove turns the hole into damage if what is missing is known to have been durable.
-func (a *audit) prove(durable uint64) {
+func (a *checker) prove(durable uint64) {
 	if a.hole == nil || durable < a.hole.Index {
 		return
 	}
@@ -366,7 +366,7 @@ func (a *audit) prove(durable uint64) {
 }
 
 // checkpoints verifies each one and returns the newest good one's index.
-func (a *audit) checkpoints(all []uint64) (newest uint64, err error) {
+func (a *checker) checkpoints(all []uint64) (newest uint64, err error) {
 	for _, index := range all {
 		path := format.CheckpointPath(a.dir, index)
 		_, err := format.VerifyCheckpoint(a.fs, path, index)

@@ -28,30 +28,30 @@ type agreement struct {
 
 // compareSources compares from the back, so that it mostly reads a single segment of each side.
 func compareSources(fsys aof.FS, ours, theirs []*source) (a agreement, err error) {
-	var pairs [][2]stretch
-	others := stretchesOf(theirs)
-	for _, t := range stretchesOf(ours) {
+	var pairs [][2]span
+	others := spansOf(theirs)
+	for _, t := range spansOf(ours) {
 		for _, u := range others {
 			if u, ok := u.within(t.first, t.last); ok {
-				pairs = append(pairs, [2]stretch{t, u})
+				pairs = append(pairs, [2]span{t, u})
 			}
 		}
 	}
-	slices.SortFunc(pairs, func(p, q [2]stretch) int { return cmp.Compare(q[1].last, p[1].last) })
+	slices.SortFunc(pairs, func(p, q [2]span) int { return cmp.Compare(q[1].last, p[1].last) })
 	for i := 0; err == nil && i < len(pairs) && pairs[i][1].last > a.upTo; i++ {
 		err = a.compare(fsys, pairs[i][0], pairs[i][1])
 	}
 	return a, err
 }
 
-func stretchesOf(sources []*source) (all []stretch) {
+func spansOf(sources []*source) (all []span) {
 	for _, c := range sources {
-		all = append(all, c.stretches...)
+		all = append(all, c.spans...)
 	}
 	return all
 }
 
-func (a *agreement) compare(fsys aof.FS, t, u stretch) error {
+func (a *agreement) compare(fsys aof.FS, t, u span) error {
 	of := func(f *format.Frame) fingerprint {
 		if t.src.Seed != u.src.Seed {
 			return fingerprint{timeMs: f.TimeMs}
@@ -72,40 +72,40 @@ func (a *agreement) compare(fsys aof.FS, t, u stretch) error {
 	})
 }
 
-// compare stops using the donors where they part from the directory's history.
+// compare stops using the backup files where they part from the directory's history.
 func (s *Salvage) compare() error {
 	n := slices.IndexFunc(s.sources, func(c *source) bool { return !c.own })
 	if n < 0 {
 		return nil
 	}
-	own, donors := s.sources[:n], s.sources[n:]
-	a, err := compareSources(s.o.FS, own, donors)
-	for _, t := range stretchesOf(donors) {
-		if t, ok := t.within(a.upTo+1, math.MaxUint64); ok && err == nil && !a.differs && n+len(s.seals) > 0 {
-			a.differs, err = s.misfits(t, stretchesOf(own))
+	own, copies := s.sources[:n], s.sources[n:]
+	a, err := compareSources(s.o.FS, own, copies)
+	for _, t := range spansOf(copies) {
+		if t, ok := t.within(a.upTo+1, math.MaxUint64); ok && err == nil && !a.differs && n+len(s.sidecars) > 0 {
+			a.differs, err = s.contradicts(t, spansOf(own))
 		}
 	}
 	if s.Diverged = a.differs; !s.Diverged {
 		return err
 	}
-	for _, c := range donors {
+	for _, c := range copies {
 		c.acked = 0
-		c.stretches = slices.DeleteFunc(c.stretches, func(t stretch) bool { return t.first > a.upTo })
-		for i := range c.stretches {
-			c.stretches[i].last = min(c.stretches[i].last, a.upTo)
+		c.spans = slices.DeleteFunc(c.spans, func(t span) bool { return t.first > a.upTo })
+		for i := range c.spans {
+			c.spans[i].last = min(c.spans[i].last, a.upTo)
 		}
 	}
-	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return !c.own && c.Reach > a.upTo })
+	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpointFile) bool { return !c.own && c.Reach > a.upTo })
 	return err
 }
 
-// misfits tells whether frames that the directory lacks contradict its sidecars, or the places of its later frames.
-func (s *Salvage) misfits(t stretch, own []stretch) (bad bool, err error) {
+// contradicts tells whether frames that the directory lacks contradict its sidecars, or the places of its later frames.
+func (s *Salvage) contradicts(t span, own []span) (bad bool, err error) {
 	other := func(seed uint64) bool { return seed != t.src.Seed || t.src.Rewritten() }
-	own = slices.DeleteFunc(own, func(u stretch) bool { return other(u.src.Seed) })
-	seals := slices.DeleteFunc(slices.Clone(s.seals), func(h seal) bool { return other(h.Seed) })
+	own = slices.DeleteFunc(own, func(u span) bool { return other(u.src.Seed) })
+	sidecars := slices.DeleteFunc(slices.Clone(s.sidecars), func(h sidecarHead) bool { return other(h.Seed) })
 	err = t.frames(s.o.FS, func(f *format.Frame) error {
-		for _, h := range seals {
+		for _, h := range sidecars {
 			bad = bad || f.Index < h.First || f.Index > h.Last || f.End() > h.End ||
 				f.Index == h.First && f.TimeMs != h.MinTime || f.Index == h.Last && f.TimeMs != h.MaxTime
 		}
@@ -135,10 +135,10 @@ func Diverge(fsys aof.FS, first uint64, a, b string) (bool, error) {
 	return found.differs, err
 }
 
-// Grafted tells whether the frame at index is a donor's while the checkpoint is the directory's. Only the owner of the
+// MixesSources tells whether the frame at index is a backup's while the checkpoint is the directory's. Only the owner of the
 // log can tell whether the two belong together.
-func (s *Salvage) Grafted(index uint64) bool {
-	return s.stateFrom.own && slices.ContainsFunc(s.chosen, func(t stretch) bool {
+func (s *Salvage) MixesSources(index uint64) bool {
+	return s.stateFrom.own && slices.ContainsFunc(s.chosen, func(t span) bool {
 		return !t.src.own && t.first <= index && index <= t.last
 	})
 }

@@ -16,29 +16,29 @@ import (
 
 // A repair changes many files, and a log with half of the changes is worse than the damaged one. So the new files are
 // written under other names first, then a list of all steps. Until the list is durable nothing has changed. From then
-// on the log does not open before FinishRepair has taken the steps, each of which can be repeated.
+// on the log does not open before Finish has taken the steps, each of which can be repeated.
 
 const stagedSuffix = ".new"
 
-// swap is the list. All names are of files in dir.
-type swap struct {
+// journal is the list. All names are of files in dir.
+type journal struct {
 	fs  aof.FS
 	dir string
 
-	Remove  []string          `json:"remove"`
-	Aside   []string          `json:"aside"`
-	Headers map[string][]byte `json:"headers"` // new header blocks of segments that stay
-	Install []string          `json:"install"`
+	Remove     []string          `json:"remove"`
+	Quarantine []string          `json:"aside"`
+	Headers    map[string][]byte `json:"headers"` // new header blocks of segments that stay
+	Install    []string          `json:"install"`
 }
 
 // stage returns the path at which the file that is to get a name is made.
-func (w *swap) stage(name string) string {
+func (w *journal) stage(name string) string {
 	w.Install = append(w.Install, name)
 	return filepath.Join(w.dir, name+stagedSuffix)
 }
 
 // commit takes the steps, unless staging has failed.
-func (w *swap) commit(staging error) error {
+func (w *journal) commit(staging error) error {
 	list, err := json.Marshal(w)
 	if err = errors.Join(staging, err, w.fs.SyncDir(w.dir)); err != nil {
 		for _, name := range w.Install {
@@ -60,7 +60,7 @@ func Finish(fsys aof.FS, dir string) (finished bool, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	w := &swap{fs: fsys, dir: dir}
+	w := &journal{fs: fsys, dir: dir}
 	if err = errors.Join(err, json.Unmarshal(list, w)); err == nil {
 		err = w.run()
 	}
@@ -74,19 +74,19 @@ func Finish(fsys aof.FS, dir string) (finished bool, err error) {
 }
 
 // run goes by the names in the directory, so nothing in the list becomes a path.
-func (w *swap) run() error {
+func (w *journal) run() error {
 	names, err := w.fs.List(w.dir)
 	if err != nil {
 		return err
 	}
-	aside := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+	quarantine := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		if slices.Contains(w.Install, name) {
 			return !slices.Contains(names, name+stagedSuffix) // it is the new file already
 		}
-		return !slices.Contains(w.Aside, name)
+		return !slices.Contains(w.Quarantine, name)
 	})
-	if len(aside) > 0 {
-		err = moveAside(w.fs, w.dir, aside)
+	if len(quarantine) > 0 {
+		err = moveToQuarantine(w.fs, w.dir, quarantine)
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		path := filepath.Join(w.dir, names[i])
@@ -97,13 +97,13 @@ func (w *swap) run() error {
 		case staged || slices.Contains(w.Remove, name):
 			err = w.fs.Remove(path)
 		case w.Headers[name] != nil:
-			err = w.stamp(path, w.Headers[name])
+			err = w.writeHeader(path, w.Headers[name])
 		}
 	}
 	return errors.Join(err, w.fs.SyncDir(w.dir))
 }
 
-func (w *swap) stamp(path string, header []byte) error {
+func (w *journal) writeHeader(path string, header []byte) error {
 	block, free, err := disk.AnonBlocks(1)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // wraps ErrDamaged if the header cannot be read.
 func SweepPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos, end int64)) error {
 	c, err := openSource(fsys, path, 0, size)
-	if err != nil || c == nil || c.headless {
+	if err != nil || c == nil || c.noHeader {
 		return cmp.Or[error](err, &aof.Damage{File: path, Reason: "no segment header"})
 	}
 	return c.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {

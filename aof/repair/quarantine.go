@@ -31,21 +31,21 @@ const quarantineName = "quarantine"
 
 // Loss is what a damaged log will lack without the files that must go.
 type Loss struct {
-	From   uint64 // first index that the log will not have
-	Index  uint64 // highest index that it is known to have had: a frame, or a mark, a sidecar or a checkpoint says so
-	Seen   uint64 // highest index whose frame can be read
-	Term   uint64 // and that frame's term
-	Blind  bool   // something cannot be read that may have held frames behind Seen: a file without a header, a block
-	Files  []string
-	Reason string
+	From       uint64 // first index that the log will not have
+	Index      uint64 // highest index that it is known to have had: a frame, or a mark, a sidecar or a checkpoint says so
+	Seen       uint64 // highest index whose frame can be read
+	Term       uint64 // and that frame's term
+	EndUnknown bool   // something cannot be read that may have held frames behind Seen: a file without a header, a block
+	Files      []string
+	Reason     string
 }
 
-// loss is DiagnoseLoss at work.
-type loss struct {
+// diagnosis is DiagnoseLoss at work.
+type diagnosis struct {
 	fs    aof.FS
 	dir   string
 	r     *Loss
-	v     *format.Inventory
+	files *format.Inventory
 	bad   map[string]*aof.Damage // segments and spares without a readable header, by name
 	kept  int                    // segments from the front that stay
 	end   uint64                 // the index behind them
@@ -61,16 +61,16 @@ func DiagnoseLoss(fsys aof.FS, dir string, everything bool) (*Loss, error) {
 	if err != nil {
 		return nil, fmt.Errorf("aof: %w", err)
 	}
-	x := &loss{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*aof.Damage)}
+	x := &diagnosis{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*aof.Damage)}
 	if err := errors.Join(x.run(everything), lock.Close()); err != nil {
 		return nil, fmt.Errorf("aof: what %s has lost: %w", dir, err)
 	}
 	return x.r, nil
 }
 
-func (x *loss) run(everything bool) error {
+func (x *diagnosis) run(everything bool) error {
 	var err error
-	if x.v, err = format.ReadInventory(x.fs, x.dir, x.collect); err != nil {
+	if x.files, err = format.ReadInventory(x.fs, x.dir, x.collect); err != nil {
 		return err
 	}
 	if err := x.walk(); err != nil {
@@ -87,31 +87,31 @@ func (x *loss) run(everything bool) error {
 		x.kept, x.end = 0, 0
 	}
 	x.r.From = max(x.end, 1)
-	x.r.Blind = x.blind()
+	x.r.EndUnknown = x.endUnknown()
 	return x.list()
 }
 
-// collect keeps the damage that a survey finds.
-func (x *loss) collect(err error) error {
+// collect keeps the damage that an inventory finds.
+func (x *diagnosis) collect(err error) error {
 	var d *aof.Damage
 	if !errors.As(err, &d) {
 		return err
 	}
 	x.bad[filepath.Base(d.File)] = d
-	x.say(d.Reason, d.File)
+	x.noteReason(d.Reason, d.File)
 	return nil
 }
 
-// say keeps the first reason.
-func (x *loss) say(reason, file string) {
+// noteReason keeps the first reason.
+func (x *diagnosis) noteReason(reason, file string) {
 	if x.r.Reason == "" {
 		x.r.Reason = filepath.Base(file) + ": " + reason
 	}
 }
 
 // walk finds the segments that can stay: each good to its end and followed by the next.
-func (x *loss) walk() error {
-	segments := x.v.Segments
+func (x *diagnosis) walk() error {
+	segments := x.files.Segments
 	if len(segments) == 0 {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (x *loss) walk() error {
 	}
 	for i, s := range segments {
 		if s.First != x.end {
-			x.say(fmt.Sprintf("it starts with index %d where %d was expected", s.First, x.end), s.Path())
+			x.noteReason(fmt.Sprintf("it starts with index %d where %d was expected", s.First, x.end), s.Path())
 			return nil
 		}
 		end, whole, err := x.whole(s, segments[i+1:])
@@ -136,7 +136,7 @@ func (x *loss) walk() error {
 }
 
 // whole reads a segment and tells where it ends, and whether nothing that was acknowledged is missing there.
-func (x *loss) whole(s *format.Segment, behind []*format.Segment) (end uint64, ok bool, err error) {
+func (x *diagnosis) whole(s *format.Segment, behind []*format.Segment) (end uint64, ok bool, err error) {
 	f, err := disk.OpenSettled(x.fs, s.Path())
 	if err != nil {
 		return 0, false, err
@@ -145,7 +145,7 @@ func (x *loss) whole(s *format.Segment, behind []*format.Segment) (end uint64, o
 	at, err := s.Scan(s.Walk(f), format.CheckSections)
 	switch {
 	case errors.Is(err, aof.ErrDamaged):
-		x.say(err.Error(), s.Path())
+		x.noteReason(err.Error(), s.Path())
 		return 0, false, nil
 	case err != nil:
 		return 0, false, err
@@ -162,7 +162,7 @@ func (x *loss) whole(s *format.Segment, behind []*format.Segment) (end uint64, o
 	default:
 		rest, err := s.SearchResidue(f, at.Pos, at.Expect)
 		if errors.Is(err, aof.ErrDamaged) {
-			x.say(err.Error(), s.Path())
+			x.noteReason(err.Error(), s.Path())
 			return 0, false, nil
 		} else if err != nil {
 			return 0, false, err
@@ -170,26 +170,26 @@ func (x *loss) whole(s *format.Segment, behind []*format.Segment) (end uint64, o
 		ok = rest.To == 0 || len(behind) == 0 && rest.Witness == 0
 	}
 	if !ok {
-		x.say(fmt.Sprintf("%s at byte %d, index %d", reason, at.Pos, at.Expect), s.Path())
+		x.noteReason(fmt.Sprintf("%s at byte %d, index %d", reason, at.Pos, at.Expect), s.Path())
 	}
 	return at.Expect, ok, nil
 }
 
 // measure finds what the log is known to have had.
-func (x *loss) measure() error {
-	for _, h := range x.v.Orphans {
+func (x *diagnosis) measure() error {
+	for _, h := range x.files.Orphans {
 		x.r.Index = max(x.r.Index, h.Last)
 	}
-	for _, index := range x.v.Checkpoints {
+	for _, index := range x.files.Checkpoints {
 		x.r.Index = max(x.r.Index, index)
 	}
-	for _, s := range append(slices.Clone(x.v.Segments), x.v.Spares...) {
+	for _, s := range append(slices.Clone(x.files.Segments), x.files.Spares...) {
 		if h, _, err := format.SidecarOf(x.fs, x.dir, s); err == nil {
 			x.r.Index = max(x.r.Index, h.Last)
 		}
 		x.r.Index = max(x.r.Index, s.Extent.Last)
-		around, last, end := &disk.TolerantFS{FS: x.fs}, uint64(0), int64(0)
-		err := sweepFile(around, s, func(f *format.Frame, _ *format.Walker) bool {
+		tolerant, last, end := &disk.TolerantFS{FS: x.fs}, uint64(0), int64(0)
+		err := sweepFile(tolerant, s, func(f *format.Frame, _ *format.Walker) bool {
 			last, end = max(last, f.Index), f.End()
 			x.r.Index = max(x.r.Index, f.Index, f.Durable)
 			if f.Index > x.r.Seen {
@@ -200,7 +200,7 @@ func (x *loss) measure() error {
 		if err != nil {
 			return err
 		}
-		if around.BadFrom(end) {
+		if tolerant.BadFrom(end) {
 			x.hidden = append(x.hidden, max(last+1, s.First))
 		}
 	}
@@ -209,18 +209,18 @@ func (x *loss) measure() error {
 
 // base tells whether what would stay is a log that can be opened: it begins at the beginning, whole, or there is a checkpoint in it
 // that covers what is missing before it or was taken out of it (rewrite.go).
-func (x *loss) base() (bool, error) {
+func (x *diagnosis) base() (bool, error) {
 	if x.kept == 0 {
 		return false, nil
 	}
 	covered := x.first - 1
-	for _, s := range x.v.Segments[:x.kept] {
+	for _, s := range x.files.Segments[:x.kept] {
 		covered = max(covered, s.Extent.Last)
 	}
 	if covered == 0 {
 		return true, nil
 	}
-	for _, index := range x.v.Checkpoints {
+	for _, index := range x.files.Checkpoints {
 		if index <= covered || index >= x.end {
 			continue
 		}
@@ -234,8 +234,8 @@ func (x *loss) base() (bool, error) {
 	return false, nil
 }
 
-// blind tells whether a file without a readable header, or blocks that cannot be read, may have had the newest frames.
-func (x *loss) blind() bool {
+// endUnknown tells whether a file without a readable header, or blocks that cannot be read, may have had the newest frames.
+func (x *diagnosis) endUnknown() bool {
 	for _, index := range x.hidden {
 		if index > x.r.Seen {
 			return true
@@ -250,24 +250,24 @@ func (x *loss) blind() bool {
 }
 
 // list names the files that go, in the order in which they do.
-func (x *loss) list() error {
+func (x *diagnosis) list() error {
 	var front, back []string
-	for _, index := range slices.Backward(x.v.Checkpoints) {
+	for _, index := range slices.Backward(x.files.Checkpoints) {
 		if index >= x.end {
 			front = append(front, filepath.Base(format.CheckpointPath(x.dir, index)))
 		}
 	}
-	for _, h := range x.v.Orphans {
+	for _, h := range x.files.Orphans {
 		front = append(front, format.SidecarPath("", h.First))
 	}
 	spares, err := x.used()
 	if err != nil {
 		return err
 	}
-	for _, s := range x.v.Segments[x.kept:] {
+	for _, s := range x.files.Segments[x.kept:] {
 		back = append(back, filepath.Base(s.Path()))
 	}
-	for _, s := range x.v.Superseded {
+	for _, s := range x.files.Superseded {
 		if s.First >= x.end { // what stands for it goes
 			back = append(back, filepath.Base(s.Path()))
 		}
@@ -298,8 +298,8 @@ func (x *loss) list() error {
 }
 
 // used names the spares that are not empty.
-func (x *loss) used() (names []string, err error) {
-	for _, s := range x.v.Spares {
+func (x *diagnosis) used() (names []string, err error) {
+	for _, s := range x.files.Spares {
 		f, err := disk.OpenSettled(x.fs, s.Path())
 		if err != nil {
 			return nil, err
@@ -322,13 +322,13 @@ func (x *loss) used() (names []string, err error) {
 // QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it: what is there may be the only
 // copy of something, so whoever has made sure that the others have it removes the files.
 func QuarantineUsage(fsys aof.FS, dir string) (files int, bytes int64, err error) {
-	aside := filepath.Join(dir, quarantineName)
-	names, err := fsys.List(aside)
+	quarantine := filepath.Join(dir, quarantineName)
+	names, err := fsys.List(quarantine)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, 0, nil
 	}
 	for _, name := range names {
-		size, sizeErr := sizeOf(fsys, filepath.Join(aside, name))
+		size, sizeErr := sizeOf(fsys, filepath.Join(quarantine, name))
 		if errors.Is(sizeErr, fs.ErrNotExist) {
 			continue // removed just now
 		}
@@ -358,30 +358,30 @@ func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	if err != nil {
 		return fmt.Errorf("aof: %w", err)
 	}
-	if err := errors.Join(moveAside(fsys, dir, r.Files), lock.Close()); err != nil {
+	if err := errors.Join(moveToQuarantine(fsys, dir, r.Files), lock.Close()); err != nil {
 		return fmt.Errorf("aof: quarantine in %s: %w", dir, err)
 	}
 	return nil
 }
 
-func moveAside(fsys aof.FS, dir string, files []string) error {
-	aside := filepath.Join(dir, quarantineName)
+func moveToQuarantine(fsys aof.FS, dir string, files []string) error {
+	quarantine := filepath.Join(dir, quarantineName)
 	if m, ok := fsys.(directoryMaker); ok {
-		if err := m.MakeDir(aside); err != nil {
+		if err := m.MakeDir(quarantine); err != nil {
 			return err
 		}
 	}
-	there, err := fsys.List(aside)
+	there, err := fsys.List(quarantine)
 	if err != nil {
 		return err
 	}
 	for _, name := range files {
 		to := freeName(there, name) // one of an earlier time keeps its own
-		if err := fsys.Rename(filepath.Join(dir, name), filepath.Join(aside, to)); err != nil {
+		if err := fsys.Rename(filepath.Join(dir, name), filepath.Join(quarantine, to)); err != nil {
 			return err
 		}
 	}
-	return errors.Join(fsys.SyncDir(aside), fsys.SyncDir(dir))
+	return errors.Join(fsys.SyncDir(quarantine), fsys.SyncDir(dir))
 }
 
 // freeName is a name, with a number behind it if it is taken.

@@ -17,20 +17,20 @@ import (
 // copy, is written as it was. Any other becomes a rewritten segment (rewrite.go), the one kind that may lack frames,
 // and then needs a checkpoint behind it. New files are made beside the old ones and put in place together (swap.go).
 
-// Mended is what is taken from copies for one file.
-type Mended struct {
+// FrameRange is what is taken from copies for one file.
+type FrameRange struct {
 	File        string // its name
 	First, Last uint64 // indexes
 }
 
-// part is neighbouring stretches of one segment, from its own file or copies. It becomes one file.
-type part []stretch
+// part is neighbouring spans of one segment, from its own file or copies. It becomes one file.
+type part []span
 
 func (p part) first() uint64 { return p[0].first }
 func (p part) last() uint64  { return p[len(p)-1].last }
 
-func (p part) donated() bool {
-	return slices.ContainsFunc(p, func(t stretch) bool { return !t.src.own })
+func (p part) fromBackup() bool {
+	return slices.ContainsFunc(p, func(t span) bool { return !t.src.own })
 }
 
 // covers tells whether p has every index from first to last.
@@ -62,7 +62,7 @@ func (s *Salvage) replaced(p part) []*source {
 
 // until is the index before the part that follows p.
 func (s *Salvage) until(p part) uint64 {
-	if i := slices.IndexFunc(s.chosen, func(t stretch) bool { return t.first > p.last() }); i >= 0 {
+	if i := slices.IndexFunc(s.chosen, func(t span) bool { return t.first > p.last() }); i >= 0 {
 		return s.chosen[i].first - 1
 	}
 	return s.End
@@ -81,55 +81,55 @@ func (s *Salvage) Exact() bool {
 		!slices.ContainsFunc(s.parts(), func(p part) bool { return !s.exact(p) })
 }
 
-// Donated lists the frames that come from copies.
-func (s *Salvage) Donated() (all []Mended) {
+// FromBackup lists the frames that come from copies.
+func (s *Salvage) FromBackup() (all []FrameRange) {
 	for _, t := range s.chosen {
 		if !t.src.own {
-			all = append(all, Mended{format.SegmentPath("", t.src.first), t.first, t.last})
+			all = append(all, FrameRange{format.SegmentPath("", t.src.first), t.first, t.last})
 		}
 	}
 	return all
 }
 
-// Rebuilding says how a log is made whole.
-type Rebuilding struct {
+// RebuildOptions says how a log is made whole.
+type RebuildOptions struct {
 	NewState []byte                // the owner's state after End; needed unless the salvage is Exact
-	Another  bool                  // the result is another log, with an id of its own
+	NewLogID bool                  // the result is another log, with an id of its own
 	Change   func(f *record.Frame) // as for NewCopier
 	Damaged  []*aof.Damage         // what Check found: derived files that it names are not kept
 }
 
-// mender writes the new files.
-type mender struct {
+// rebuilder writes the new files.
+type rebuilder struct {
 	*Salvage
-	Rebuilding
-	swap swap
-	log  format.LogID
-	kept map[string]bool // names of files that stay
+	RebuildOptions
+	journal journal
+	log     format.LogID
+	kept    map[string]bool // names of files that stay
 }
 
-func (s *Salvage) newMender(r Rebuilding) *mender {
-	m := &mender{Salvage: s, Rebuilding: r, log: s.id, kept: make(map[string]bool)}
-	m.swap = swap{fs: s.o.FS, dir: s.o.Dir, Headers: make(map[string][]byte)}
-	if r.Another || m.log == (format.LogID{}) {
+func (s *Salvage) newRebuilder(r RebuildOptions) *rebuilder {
+	m := &rebuilder{Salvage: s, RebuildOptions: r, log: s.id, kept: make(map[string]bool)}
+	m.journal = journal{fs: s.o.FS, dir: s.o.Dir, Headers: make(map[string][]byte)}
+	if r.NewLogID || m.log == (format.LogID{}) {
 		rand.Read(m.log[:])
 	}
 	return m
 }
 
 // Rebuild makes the directory a sound log of all that was found. What it replaces goes to quarantine.
-func (s *Salvage) Rebuild(r Rebuilding) error {
-	m := s.newMender(r)
-	return m.swap.commit(m.rebuild())
+func (s *Salvage) Rebuild(r RebuildOptions) error {
+	m := s.newRebuilder(r)
+	return m.journal.commit(m.rebuild())
 }
 
-func (m *mender) rebuild() error {
+func (m *rebuilder) rebuild() error {
 	for _, p := range m.parts() {
 		var err error
 		switch c := p[0].src; {
 		case !m.exact(p):
 			err = m.rewrite(p, m.until(p))
-		case p.donated() || c.faulty || c.last() != p.last() || c.remains:
+		case p.fromBackup() || c.faulty || c.last() != p.last() || c.residue:
 			err = m.inPlace(p, c.Size)
 		default:
 			m.keep(c)
@@ -148,38 +148,38 @@ func (m *mender) rebuild() error {
 	}
 	for _, name := range m.names {
 		empty := slices.ContainsFunc(m.sources, func(c *source) bool {
-			return c.own && c.first == 0 && !c.faulty && !c.remains && filepath.Base(c.path) == name
+			return c.own && c.first == 0 && !c.faulty && !c.residue && filepath.Base(c.path) == name
 		})
 		switch ext := filepath.Ext(name); {
 		case m.kept[name] || !aof.Owns(name):
 		case empty || ext == format.SidecarSuffix || ext == disk.TmpSuffix:
-			m.swap.Remove = append(m.swap.Remove, name)
+			m.journal.Remove = append(m.journal.Remove, name)
 		default:
-			m.swap.Aside = append(m.swap.Aside, name)
+			m.journal.Quarantine = append(m.journal.Quarantine, name)
 		}
 	}
 	return nil
 }
 
 // keep leaves a sound segment where it is. In another log only its header changes.
-func (m *mender) keep(c *source) {
+func (m *rebuilder) keep(c *source) {
 	name := filepath.Base(c.path)
-	m.kept[name], m.kept[format.SidecarPath("", c.first)] = true, !m.Another
-	if m.Another {
-		m.swap.Headers[name] = m.header(c.SegmentHeader)
+	m.kept[name], m.kept[format.SidecarPath("", c.first)] = true, !m.NewLogID
+	if m.NewLogID {
+		m.journal.Headers[name] = m.header(c.SegmentHeader)
 	}
 }
 
-func (m *mender) header(h format.SegmentHeader) []byte {
+func (m *rebuilder) header(h format.SegmentHeader) []byte {
 	h.Log = m.log
 	return h.Block()
 }
 
 // writeState makes the checkpoints. A new state is written twice, behind two empty frames in a segment of their own: a
 // log keeps two checkpoints, and a cluster that is founded on it needs the entry at a checkpoint.
-func (m *mender) writeState() error {
+func (m *rebuilder) writeState() error {
 	if m.NewState == nil {
-		for _, c := range m.states {
+		for _, c := range m.checkpoints {
 			m.kept[filepath.Base(c.path)] = c.own
 		}
 		return m.copyState()
@@ -202,22 +202,22 @@ func (m *mender) writeState() error {
 	})
 }
 
-// copyState brings the checkpoint if it is a donor's.
-func (m *mender) copyState() error {
+// copyState brings the checkpoint if it is a backup's.
+func (m *rebuilder) copyState() error {
 	if m.Checkpoint == 0 || m.stateFrom.own {
 		return nil
 	}
 	return m.checkpoint(m.Checkpoint, m.Reach, m.State)
 }
 
-func (m *mender) checkpoint(index, reach uint64, payload []byte) error {
+func (m *rebuilder) checkpoint(index, reach uint64, payload []byte) error {
 	header := format.EncodeCheckpointHeader(index, reach, payload, m.log)
-	return disk.WriteSynced(m.o.FS, m.swap.stage(format.CheckpointPath("", index)), header, payload)
+	return disk.WriteSynced(m.o.FS, m.journal.stage(format.CheckpointPath("", index)), header, payload)
 }
 
 // writeSegment makes a file of what body writes, and of h as body leaves it.
-func (m *mender) writeSegment(first uint64, h *format.SegmentHeader, body func(*zeroFiller) error) error {
-	f, err := m.o.FS.Open(m.swap.stage(format.SegmentPath("", first)), aof.Create)
+func (m *rebuilder) writeSegment(first uint64, h *format.SegmentHeader, body func(*zeroFiller) error) error {
+	f, err := m.o.FS.Open(m.journal.stage(format.SegmentPath("", first)), aof.Create)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (m *mender) writeSegment(first uint64, h *format.SegmentHeader, body func(*
 }
 
 // inPlace writes the frames of p where they were, and zeros up to size.
-func (m *mender) inPlace(p part, size int64) error {
+func (m *rebuilder) inPlace(p part, size int64) error {
 	h := p[0].src.SegmentHeader
 	return m.writeSegment(p[0].src.first, &h, func(out *zeroFiller) error {
 		for _, t := range p {
@@ -248,7 +248,7 @@ func (m *mender) inPlace(p part, size int64) error {
 }
 
 // rewrite makes p a rewritten segment that stands for the indexes up to last.
-func (m *mender) rewrite(p part, last uint64) error {
+func (m *rebuilder) rewrite(p part, last uint64) error {
 	h := format.SegmentHeader{Seed: format.RandomSeed(), CreatedMs: p[0].src.CreatedMs}
 	h.Extent = format.Extent{First: p.first(), Last: last, End: aof.BlockBytes}
 	return m.writeSegment(p.first(), &h, func(out *zeroFiller) error {
@@ -268,9 +268,9 @@ func (m *mender) rewrite(p part, last uint64) error {
 	})
 }
 
-// Mend takes from the copies what it can without closing a hole: what no file has remains damage that Check finds.
-func (s *Salvage) Mend() error {
-	m := s.newMender(Rebuilding{})
+// Patch takes from the copies what it can without closing a hole: what no file has remains damage that Check finds.
+func (s *Salvage) Patch() error {
+	m := s.newRebuilder(RebuildOptions{})
 	err := m.copyState()
 	for parts := s.parts(); len(parts) > 0 && err == nil; {
 		n := 1 // parts that share a damaged file can only replace it together
@@ -279,21 +279,21 @@ func (s *Salvage) Mend() error {
 		}) {
 			n++
 		}
-		err, parts = m.mend(parts[:n]), parts[n:]
+		err, parts = m.patch(parts[:n]), parts[n:]
 	}
-	return m.swap.commit(err)
+	return m.journal.commit(err)
 }
 
-func (m *mender) mend(parts []part) (err error) {
+func (m *rebuilder) patch(parts []part) (err error) {
 	all := slices.Concat(parts...)
 	old, c := m.replaced(all), all[0].src
-	hidesEnd := m.Blind && m.until(all) == m.End
+	hidesEnd := m.EndUnknown && m.until(all) == m.End
 	first, last := all.first(), all.last()
 	for _, o := range old {
 		last = max(last, o.last())
 	}
 	switch {
-	case !all.donated() && (!c.headless || c.guessed): // the copies have neither a frame nor the header for it
+	case !all.fromBackup() && (!c.noHeader || c.guessed): // the copies have neither a frame nor the header for it
 		return nil
 	case len(parts) == 1 && m.alone(all):
 		size := c.Size
@@ -309,7 +309,7 @@ func (m *mender) mend(parts []part) (err error) {
 		return nil
 	}
 	for _, o := range old {
-		m.swap.Aside = append(m.swap.Aside, filepath.Base(o.path))
+		m.journal.Quarantine = append(m.journal.Quarantine, filepath.Base(o.path))
 	}
 	return err
 }
@@ -317,7 +317,7 @@ func (m *mender) mend(parts []part) (err error) {
 // alone tells whether no other part has indexes of p's segment.
 func (s *Salvage) alone(p part) bool {
 	c := p[0].src
-	return !slices.ContainsFunc(s.chosen, func(t stretch) bool {
+	return !slices.ContainsFunc(s.chosen, func(t span) bool {
 		_, overlaps := t.within(c.first, max(c.Extent.Last, p.last()))
 		return overlaps && t.src.Seed != c.Seed
 	})

@@ -20,8 +20,8 @@ import (
 // it picks one file that has it; what no file has is a hole. Finding this out changes nothing. What the holes cost is
 // for the log's owner to say, who then has the result written (mend.go).
 
-// Donor is a copy of a file of the log.
-type Donor struct {
+// BackupFile is a copy of a file of the log.
+type BackupFile struct {
 	Path string
 	aof.Piece
 }
@@ -29,9 +29,9 @@ type Donor struct {
 // SalvageOptions say where to look.
 type SalvageOptions struct {
 	FS     aof.FS
-	Dir    string  // locked by the caller; empty: there are only donors
-	Donors []Donor // the better ones first
-	End    uint64  // the last index, where that is known; what is behind it is left out
+	Dir    string       // locked by the caller; empty: there are only backup files
+	Backup []BackupFile // the better ones first
+	End    uint64       // the last index, where that is known; what is behind it is left out
 }
 
 // Salvage is what was found.
@@ -40,27 +40,27 @@ type Salvage struct {
 	Reach      uint64 // nothing in it is of a later index
 	State      []byte // its payload
 	End        uint64 // the last index that the log is known to have had
-	Blind      bool   // it may have had more
-	Diverged   bool   // the donors went another way from some index on, and are not used from there
+	EndUnknown bool   // it may have had more
+	Diverged   bool   // the backup files went another way from some index on, and are not used from there
 
-	o         SalvageOptions
-	id        format.LogID
-	names     []string // in Dir
-	sources   []*source
-	seals     []seal
-	states    []savedState
-	stateFrom savedState
-	chosen    []stretch // by index, apart from each other
+	o           SalvageOptions
+	id          format.LogID
+	names       []string // in Dir
+	sources     []*source
+	sidecars    []sidecarHead
+	checkpoints []checkpointFile
+	stateFrom   checkpointFile
+	chosen      []span // by index, apart from each other
 }
 
-// seal is a sound sidecar of the directory. It tells what its segment held, also if that is gone.
-type seal struct {
+// sidecarHead is a sound sidecar of the directory. It tells what its segment held, also if that is gone.
+type sidecarHead struct {
 	format.SidecarHeader
 	runs []format.Run
 }
 
-// savedState is a sound checkpoint.
-type savedState struct {
+// checkpointFile is a sound checkpoint.
+type checkpointFile struct {
 	format.CheckpointInfo
 	path string
 	own  bool
@@ -73,7 +73,7 @@ type Hole struct {
 	Ends        map[record.Stream]uint64 // where streams ended after them, if sidecars say so; else nil
 }
 
-// NewSalvage reads everything. The error wraps ErrForeign if the donors are of another log.
+// NewSalvage reads everything. The error wraps ErrForeign if the backup files are of another log.
 func NewSalvage(o SalvageOptions) (*Salvage, error) {
 	s := &Salvage{o: o}
 	for _, step := range []func() error{s.list, s.identify, s.scan, s.compare, s.loadState} {
@@ -94,11 +94,11 @@ func (s *Salvage) list() (err error) {
 	}
 	slices.Sort(s.names)
 	for _, name := range s.names {
-		if err := s.add(Donor{filepath.Join(s.o.Dir, name), aof.Piece{Name: name}}, true); err != nil {
+		if err := s.add(BackupFile{filepath.Join(s.o.Dir, name), aof.Piece{Name: name}}, true); err != nil {
 			return err
 		}
 	}
-	for _, d := range s.o.Donors {
+	for _, d := range s.o.Backup {
 		if err := s.add(d, false); err != nil {
 			return err
 		}
@@ -106,14 +106,14 @@ func (s *Salvage) list() (err error) {
 	return nil
 }
 
-func (s *Salvage) add(d Donor, own bool) error {
+func (s *Salvage) add(d BackupFile, own bool) error {
 	if index, ok := format.ParseCheckpointName(d.Name); ok {
-		return s.addState(d, index, own)
+		return s.addCheckpoint(d, index, own)
 	}
 	if _, ok := format.ParseSidecarName(d.Name); ok {
 		h, runs, err := format.ReadSidecarHead(&disk.TolerantFS{FS: s.o.FS}, d.Path)
 		if err == nil {
-			s.seals = append(s.seals, seal{h, runs})
+			s.sidecars = append(s.sidecars, sidecarHead{h, runs})
 		}
 		return nil
 	}
@@ -134,24 +134,24 @@ func (s *Salvage) add(d Donor, own bool) error {
 	return err
 }
 
-func (s *Salvage) addState(d Donor, index uint64, own bool) error {
+func (s *Salvage) addCheckpoint(d BackupFile, index uint64, own bool) error {
 	info, err := format.VerifyCheckpoint(s.o.FS, d.Path, index)
 	if errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrVersion) || errors.Is(err, fs.ErrNotExist) {
 		return nil // no checksum covers the version, so a wrong one may be damage
 	}
 	if err == nil {
 		info.Reach = cmp.Or(d.Reach, info.Reach, index)
-		s.states = append(s.states, savedState{info, d.Path, own})
+		s.checkpoints = append(s.checkpoints, checkpointFile{info, d.Path, own})
 	}
 	return err
 }
 
 // identify takes the log id that most files of the directory have, and forgets the files that have another.
 func (s *Salvage) identify() error {
-	votes, donors := make(map[format.LogID]int), format.LogID{}
+	votes, copies := make(map[format.LogID]int), format.LogID{}
 	vote := func(id format.LogID, own bool) {
 		if !own || id == (format.LogID{}) {
-			donors = cmp.Or(donors, id)
+			copies = cmp.Or(copies, id)
 		} else if votes[id]++; votes[id] >= votes[s.id] {
 			s.id = id
 		}
@@ -159,24 +159,24 @@ func (s *Salvage) identify() error {
 	for _, c := range s.sources {
 		vote(c.Log, c.own)
 	}
-	for _, c := range s.states {
+	for _, c := range s.checkpoints {
 		vote(c.Log, c.own)
 	}
-	for _, h := range s.seals {
+	for _, h := range s.sidecars {
 		vote(h.Log, true)
 	}
-	if s.id = cmp.Or(s.id, donors); donors != (format.LogID{}) && donors != s.id {
-		return fmt.Errorf("%w: the backup is of log %x, the directory has log %x", aof.ErrForeign, donors, s.id)
+	if s.id = cmp.Or(s.id, copies); copies != (format.LogID{}) && copies != s.id {
+		return fmt.Errorf("%w: the backup is of log %x, the directory has log %x", aof.ErrForeign, copies, s.id)
 	}
-	s.sources = slices.DeleteFunc(s.sources, func(c *source) bool { return !c.headless && c.Log != s.id })
-	s.states = slices.DeleteFunc(s.states, func(c savedState) bool { return c.Log != s.id })
-	s.seals = slices.DeleteFunc(s.seals, func(c seal) bool { return c.Log != s.id })
+	s.sources = slices.DeleteFunc(s.sources, func(c *source) bool { return !c.noHeader && c.Log != s.id })
+	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpointFile) bool { return c.Log != s.id })
+	s.sidecars = slices.DeleteFunc(s.sidecars, func(c sidecarHead) bool { return c.Log != s.id })
 	return nil
 }
 
 func (s *Salvage) scan() error {
 	for _, c := range s.sources {
-		if c.headless {
+		if c.noHeader {
 			if err := s.guessHeader(c); err != nil {
 				return err
 			}
@@ -191,11 +191,11 @@ func (s *Salvage) scan() error {
 func (s *Salvage) guessHeader(c *source) error {
 	var seeds []uint64
 	for _, o := range s.sources {
-		if !o.headless && o.first == c.first {
+		if !o.noHeader && o.first == c.first {
 			seeds = append(seeds, o.Seed)
 		}
 	}
-	for _, h := range s.seals {
+	for _, h := range s.sidecars {
 		if h.First == c.first {
 			seeds = append(seeds, h.Seed)
 		}
@@ -203,7 +203,7 @@ func (s *Salvage) guessHeader(c *source) error {
 	c.Seed, c.Log, c.Size, c.guessed = format.RandomSeed(), s.id, max(disk.BlockUp(c.length), format.SegmentBytesMin), true
 	err := c.findSeed(s.o.FS, seeds)
 	for _, o := range s.sources {
-		if !o.headless && o.Seed == c.Seed {
+		if !o.noHeader && o.Seed == c.Seed {
 			c.SegmentHeader, c.guessed = o.SegmentHeader, false
 		}
 	}
@@ -211,7 +211,7 @@ func (s *Salvage) guessHeader(c *source) error {
 }
 
 func (s *Salvage) loadState() (err error) {
-	for _, c := range s.states {
+	for _, c := range s.checkpoints {
 		if c.Index > s.Checkpoint && c.Reach <= cmp.Or(s.o.End, math.MaxUint64) {
 			s.Checkpoint, s.Reach, s.stateFrom = c.Index, c.Reach, c
 		}
@@ -229,7 +229,7 @@ func (s *Salvage) replayable(c *source) bool { return c.Extent.Last <= s.Checkpo
 func (s *Salvage) choose() {
 	for _, replayable := range []bool{true, false} {
 		for _, c := range s.sources {
-			for _, t := range c.stretches {
+			for _, t := range c.spans {
 				if t, ok := t.within(1, cmp.Or(s.o.End, math.MaxUint64)); ok && s.replayable(c) == replayable {
 					s.fill(t)
 				}
@@ -239,7 +239,7 @@ func (s *Salvage) choose() {
 }
 
 // fill chooses the parts of t that nothing was chosen for yet.
-func (s *Salvage) fill(t stretch) {
+func (s *Salvage) fill(t span) {
 	i := sort.Search(len(s.chosen), func(i int) bool { return s.chosen[i].last >= t.first })
 	for ; t.first <= t.last; i++ {
 		free := t
@@ -260,11 +260,11 @@ func (s *Salvage) findEnd() {
 	}
 	s.End = s.Reach
 	for _, c := range s.sources {
-		if s.End = max(s.End, c.acked); !c.own && len(c.stretches) > 0 {
-			s.End = max(s.End, c.stretches[len(c.stretches)-1].last)
+		if s.End = max(s.End, c.acked); !c.own && len(c.spans) > 0 {
+			s.End = max(s.End, c.spans[len(c.spans)-1].last)
 		}
 	}
-	for _, h := range s.seals {
+	for _, h := range s.sidecars {
 		s.End = max(s.End, h.Last)
 	}
 	for i, t := range s.chosen {
@@ -274,11 +274,11 @@ func (s *Salvage) findEnd() {
 		}
 		s.End = max(s.End, t.last)
 	}
-	s.Blind = s.blind()
+	s.EndUnknown = s.endUnknown()
 }
 
-// blind tells whether the directory fails to show that nothing came after End.
-func (s *Salvage) blind() bool {
+// endUnknown tells whether the directory fails to show that nothing came after End.
+func (s *Salvage) endUnknown() bool {
 	var tail *source // the file in which the log ends
 	for _, c := range s.sources {
 		switch {
@@ -294,10 +294,10 @@ func (s *Salvage) blind() bool {
 	if tail == nil {
 		return s.End > 0
 	}
-	if slices.ContainsFunc(s.seals, func(h seal) bool { return h.Seed == tail.Seed && h.Last < s.End }) {
+	if slices.ContainsFunc(s.sidecars, func(h sidecarHead) bool { return h.Seed == tail.Seed && h.Last < s.End }) {
 		return true
 	}
-	return tail.hidden || !tail.remains && (tail.last() < s.End || len(tail.stretches) == 0)
+	return tail.hidden || !tail.residue && (tail.last() < s.End || len(tail.spans) == 0)
 }
 
 // Frames visits the frames that were chosen, in order.
@@ -320,8 +320,8 @@ func (s *Salvage) lastTime() (ms uint64, err error) {
 
 // Holes lists what is missing behind the checkpoint.
 func (s *Salvage) Holes() (holes []Hole) {
-	before := stretch{last: s.Checkpoint}
-	for _, t := range append(slices.Clone(s.chosen), stretch{src: &source{}, first: s.End + 1, last: s.End + 1}) {
+	before := span{last: s.Checkpoint}
+	for _, t := range append(slices.Clone(s.chosen), span{src: &source{}, first: s.End + 1, last: s.End + 1}) {
 		if t.last < s.Checkpoint || !s.replayable(t.src) {
 			continue
 		}
@@ -339,7 +339,7 @@ func (s *Salvage) Holes() (holes []Hole) {
 
 func (s *Salvage) endsAfter(hole Hole) map[record.Stream]uint64 {
 	ends := make(map[record.Stream]uint64)
-	for _, h := range s.seals {
+	for _, h := range s.sidecars {
 		rewritten := func(c *source) bool { return c.Seed == h.Seed && c.Rewritten() }
 		if h.First > hole.First || h.Last < hole.First || slices.ContainsFunc(s.sources, rewritten) {
 			continue
@@ -354,7 +354,7 @@ func (s *Salvage) endsAfter(hole Hole) map[record.Stream]uint64 {
 	return nil
 }
 
-// DropFront forgets the donors' segments in front of the log of which nothing is wanted: the log had dropped them.
+// DropFront forgets the backup files' segments in front of the log of which nothing is wanted: the log had dropped them.
 func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
 	for _, p := range s.parts() {
 		keep := p.last() >= s.Checkpoint || len(s.replaced(p)) > 0
@@ -378,7 +378,7 @@ func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
 	return nil
 }
 
-// Contents lists what is left of a log that does not open, for a backup. The salvage has no donors.
+// Contents lists what is left of a log that does not open, for a backup. The salvage has no backup files.
 func (s *Salvage) Contents() (*aof.Contents, error) {
 	timeMs, err := s.lastTime()
 	c := &aof.Contents{Log: fmt.Sprintf("%x", s.id), Index: s.End, TimeMs: timeMs, WholeFrom: s.End, Incomplete: true}
@@ -401,7 +401,7 @@ func (s *Salvage) Contents() (*aof.Contents, error) {
 // ReadPiece reads bytes of a piece that Contents has listed.
 func (s *Salvage) ReadPiece(id string, p []byte, off int64) (int, error) {
 	path := s.stateFrom.path
-	if i := slices.IndexFunc(s.chosen, func(t stretch) bool { return format.SeedID(t.src.Seed) == id }); i >= 0 {
+	if i := slices.IndexFunc(s.chosen, func(t span) bool { return format.SeedID(t.src.Seed) == id }); i >= 0 {
 		c := s.chosen[i].src
 		if path = c.path; off < aof.BlockBytes {
 			return copy(p, c.Block()[off:]), nil

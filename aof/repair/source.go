@@ -13,7 +13,7 @@ import (
 )
 
 // One file as a salvage reads it. Nothing about it need be sound: it may be too short, have blocks that cannot be read,
-// or lack its header. Reading it once yields its stretches, the runs of good frames, which is all that is kept in
+// or lack its header. Reading it once yields its spans, the runs of good frames, which is all that is kept in
 // memory.
 
 // source is a segment or spare of the damaged directory, or a copy from a backup.
@@ -23,18 +23,18 @@ type source struct {
 	own      bool
 	length   int64  // bytes that count
 	first    uint64 // 0: a spare without frames
-	headless bool   // the header cannot be read
+	noHeader bool   // the header cannot be read
 	guessed  bool   // and no copy has it, so nobody knows whether the segment was rewritten
 	faulty   bool   // the file must be replaced even if it has all its frames
 
-	stretches []stretch
-	acked     uint64 // the highest index that it proves to have been durable
-	remains   bool   // something that is no frame follows the last one
-	hidden    bool   // bytes that cannot be read may hold further frames
+	spans   []span
+	acked   uint64 // the highest index that it proves to have been durable
+	residue bool   // something that is no frame follows the last one
+	hidden  bool   // bytes that cannot be read may hold further frames
 }
 
-// stretch is indexes of which a source has all that is needed. In a rewritten segment that may be no frame at all.
-type stretch struct {
+// span is indexes of which a source has all that is needed. In a rewritten segment that may be no frame at all.
+type span struct {
 	src         *source
 	first, last uint64
 	pos, end    int64 // its frames lie between these bytes
@@ -42,8 +42,8 @@ type stretch struct {
 
 // last is the highest index that the source is known to stand for.
 func (c *source) last() uint64 {
-	if n := len(c.stretches); n > 0 {
-		return max(c.Extent.Last, c.stretches[n-1].last)
+	if n := len(c.spans); n > 0 {
+		return max(c.Extent.Last, c.spans[n-1].last)
 	}
 	return max(c.Extent.Last, c.first)
 }
@@ -67,21 +67,21 @@ func openSource(fsys aof.FS, path string, first uint64, length int64) (*source, 
 	}
 	c.SegmentHeader, err = format.ReadSegmentHeader(f, path)
 	if errors.Is(err, aof.ErrDamaged) && !errors.Is(err, aof.ErrVersion) {
-		c.SegmentHeader, c.headless, err = format.SegmentHeader{}, true, nil
+		c.SegmentHeader, c.noHeader, err = format.SegmentHeader{}, true, nil
 	}
 	return c, err
 }
 
 // read calls fn with a walker over the file. A block that cannot be read is zeros to it, and is noted in around.
-func (c *source) read(fsys aof.FS, fn func(walker *format.Walker, around *disk.TolerantFS) error) error {
-	around := &disk.TolerantFS{FS: fsys}
-	f, err := around.Open(c.path, aof.ReadOnly)
+func (c *source) read(fsys aof.FS, fn func(walker *format.Walker, tolerant *disk.TolerantFS) error) error {
+	tolerant := &disk.TolerantFS{FS: fsys}
+	f, err := tolerant.Open(c.path, aof.ReadOnly)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	walker := format.NewWalker(f, c.length, c.Seed)
-	if err := fn(walker, around); err != nil {
+	if err := fn(walker, tolerant); err != nil {
 		return fmt.Errorf("%s: %w", c.path, err)
 	}
 	return nil
@@ -115,11 +115,11 @@ func (c *source) findSeed(fsys aof.FS, seeds []uint64) error {
 	})
 }
 
-// scan finds the stretches.
+// scan finds the spans.
 func (c *source) scan(fsys aof.FS) error {
-	return c.read(fsys, func(walker *format.Walker, around *disk.TolerantFS) error {
+	return c.read(fsys, func(walker *format.Walker, tolerant *disk.TolerantFS) error {
 		if c.Rewritten() {
-			c.stretches = []stretch{{c, c.first, c.first - 1, aof.BlockBytes, aof.BlockBytes}}
+			c.spans = []span{{c, c.first, c.first - 1, aof.BlockBytes, aof.BlockBytes}}
 		}
 		for {
 			f, ok, err := walker.Sweep()
@@ -134,9 +134,9 @@ func (c *source) scan(fsys aof.FS) error {
 			}
 		}
 		short := c.length < c.Size
-		c.faulty = c.headless || short || len(around.BadBlocks) > 0
+		c.faulty = c.noHeader || short || len(tolerant.BadBlocks) > 0
 		if c.Rewritten() {
-			if t := &c.stretches[len(c.stretches)-1]; t.end == c.Extent.End {
+			if t := &c.spans[len(c.spans)-1]; t.end == c.Extent.End {
 				t.last = c.Extent.Last
 			}
 			c.acked = c.Extent.Last
@@ -144,10 +144,10 @@ func (c *source) scan(fsys aof.FS) error {
 		}
 		_, to, err := walker.NonZero(walker.Pos)
 		next := disk.BlockUp(walker.Pos) + record.FrameHeaderBytes // zeros up to here show that no frame follows
-		c.remains = to != 0
-		c.hidden = c.remains && c.guessed || short && (c.remains || c.length < next)
-		for _, d := range around.BadBlocks {
-			c.hidden = c.hidden || d.Pos+aof.BlockBytes > walker.Pos && (c.remains || d.Pos < next)
+		c.residue = to != 0
+		c.hidden = c.residue && c.guessed || short && (c.residue || c.length < next)
+		for _, d := range tolerant.BadBlocks {
+			c.hidden = c.hidden || d.Pos+aof.BlockBytes > walker.Pos && (c.residue || d.Pos < next)
 		}
 		return err
 	})
@@ -158,8 +158,8 @@ func (c *source) note(f *format.Frame) {
 	if c.first == 0 {
 		c.first = f.Index
 	}
-	if n := len(c.stretches); n > 0 {
-		t := &c.stretches[n-1]
+	if n := len(c.spans); n > 0 {
+		t := &c.spans[n-1]
 		if f.Index <= t.last {
 			return
 		}
@@ -168,11 +168,11 @@ func (c *source) note(f *format.Frame) {
 			return
 		}
 	}
-	c.stretches = append(c.stretches, stretch{c, f.Index, f.Index, f.Pos, f.End()})
+	c.spans = append(c.spans, span{c, f.Index, f.Index, f.Pos, f.End()})
 }
 
-// frames visits the frames of a stretch.
-func (t stretch) frames(fsys aof.FS, visit func(*format.Frame) error) error {
+// frames visits the frames of a span.
+func (t span) frames(fsys aof.FS, visit func(*format.Frame) error) error {
 	return t.src.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {
 		walker.Pos = t.pos
 		for before := uint64(0); walker.Pos < t.end; {
@@ -197,7 +197,7 @@ func (t stretch) frames(fsys aof.FS, visit func(*format.Frame) error) error {
 }
 
 // within is the part of t from first to last; ok is false if there is none.
-func (t stretch) within(first, last uint64) (part stretch, ok bool) {
+func (t span) within(first, last uint64) (part span, ok bool) {
 	t.first, t.last = max(t.first, first), min(t.last, last)
 	return t, t.first <= t.last
 }

@@ -21,7 +21,7 @@ import (
 // A pass is slow on purpose, see aof.Reclaim, and what it could not do is done by one of the next.
 
 const (
-	reclaimLook       = time.Second      // between looks at what the engine has freed
+	reclaimTick       = time.Second      // between looks at what the engine has freed
 	reclaimEvery      = 10 * time.Second // between passes without a reason
 	reclaimCheckpoint = 20 * time.Second // between checkpoints made for the sake of space
 	reclaimKeys       = 30 * time.Second // between lists of the keys' values
@@ -48,23 +48,23 @@ type reclaimer struct {
 func (st *store) startReclaiming(snapshots func(done func([]engine.KVSnapshot))) {
 	st.tasks.Go(func() {
 		r := &reclaimer{st: st, passed: time.Now(), snapshots: snapshots}
-		ticker := time.NewTicker(reclaimLook)
+		ticker := time.NewTicker(reclaimTick)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-st.closing:
 				return
 			case <-ticker.C:
-				r.look()
+				r.tick()
 			}
 		}
 	})
 }
 
-// look makes a pass if there is a reason for one.
-func (r *reclaimer) look() {
+// tick makes a pass if there is a reason for one.
+func (r *reclaimer) tick() {
 	if r.st.log.Full() {
-		r.report(r.relieve())
+		r.report(r.urgentPass())
 		return
 	}
 	freed := r.st.engine.Freed()
@@ -86,9 +86,9 @@ func (r *reclaimer) look() {
 	r.report(err)
 }
 
-// relieve is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help, in a cluster too, and nothing
+// urgentPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help, in a cluster too, and nothing
 // is kept for other nodes.
-func (r *reclaimer) relieve() error {
+func (r *reclaimer) urgentPass() error {
 	r.passed = time.Time{} // a usual pass follows as soon as there is space
 	if r.keys == nil {
 		r.keysEnd = 0 // the last list may have been given up before checkpoints let all of it be used
@@ -154,7 +154,7 @@ func (r *reclaimer) keysUsable() bool {
 
 // pass has the log give back what it can; waiting is what a newer checkpoint would add.
 func (r *reclaimer) pass() (waiting int64, err error) {
-	o := aof.ReclaimOptions{Hold: r.held, Slim: r.st.cluster == nil}
+	o := aof.ReclaimOptions{Hold: r.held, ShrinkSpares: r.st.cluster == nil}
 	if r.st.cluster != nil {
 		o.KeepBytes = reclaimLagging * r.st.segmentBytes
 	}

@@ -30,7 +30,7 @@ func check(args []string) int {
 func checkDir(dir string) (sound bool, err error) {
 	found, err := backup.Verify(dir)
 	switch {
-	case errors.Is(err, backup.ErrNotOne):
+	case errors.Is(err, backup.ErrNoBackup):
 		if err := backup.MustHoldLog(dir); err != nil {
 			return false, err
 		}

@@ -13,10 +13,10 @@ import "errors"
 
 // What can go wrong besides what the file system says.
 var (
-	ErrGone    = errors.New("the file is not the log's any more")                                     // a Source's answer: ask for the list again
-	ErrDamaged = errors.New("damaged backup")                                                         // a file is not what the list says
-	ErrForeign = errors.New("a backup of another log")                                                // choose another directory
-	ErrNoPoint = errors.New("no such point in the backup")                                            // names what can be restored
-	ErrNotOne  = errors.New("not a backup")                                                           // the directory holds something else, or nothing
-	errNoRoom  = errors.New("no space left; what was copied stays, and the next run goes on with it") // at the destination
+	ErrGone     = errors.New("the file is not the log's any more")                                     // a Source's answer: ask for the list again
+	errDamaged  = errors.New("damaged backup")                                                         // a file is not what the list says
+	ErrForeign  = errors.New("a backup of another log")                                                // choose another directory
+	errNoPoint  = errors.New("no such point in the backup")                                            // names what can be restored
+	ErrNoBackup = errors.New("not a backup")                                                           // the directory holds something else, or nothing
+	errNoRoom   = errors.New("no space left; what was copied stays, and the next run goes on with it") // at the destination
 )

@@ -61,12 +61,12 @@ type File struct {
 // name is the file's name in the backup.
 func name(p *aof.Piece) string { return p.Name + "@" + p.ID }
 
-// Load reads the list of the backup in dir. ErrNotOne: there is none.
+// Load reads the list of the backup in dir. ErrNoBackup: there is none.
 func Load(dir string) (*List, error) {
 	path := filepath.Join(dir, listName)
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w: it has no %s", dir, ErrNotOne, listName)
+		return nil, fmt.Errorf("%s: %w: it has no %s", dir, ErrNoBackup, listName)
 	}
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func Load(dir string) (*List, error) {
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, listBytesMax))
 	if errors.Is(err, syscall.EIO) {
-		err = fmt.Errorf("%w: %w", ErrDamaged, err)
+		err = fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -84,7 +84,7 @@ func Load(dir string) (*List, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %w", path, ErrDamaged, err)
+		return nil, fmt.Errorf("%s: %w: %w", path, errDamaged, err)
 	}
 	return l, nil
 }
@@ -200,15 +200,15 @@ func (f *File) verify(dir string) error {
 	sum, err := hashFile(path, f.Size)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("%w: %s is shorter than %d bytes", ErrDamaged, path, f.Size)
+		return fmt.Errorf("%w: %s is shorter than %d bytes", errDamaged, path, f.Size)
 	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO):
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: %w", errDamaged, err)
 	case err != nil:
 		return err
 	case sum != f.SHA256:
-		return fmt.Errorf("%w: %s is not what %s says: its SHA-256 is %s", ErrDamaged, path, listName, sum)
+		return fmt.Errorf("%w: %s is not what %s says: its SHA-256 is %s", errDamaged, path, listName, sum)
 	case f.Damaged:
-		return fmt.Errorf("%w: %s was damaged when it was copied", ErrDamaged, path)
+		return fmt.Errorf("%w: %s was damaged when it was copied", errDamaged, path)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func OpenOffline(dir string) (*Offline, error) {
 	}
 	o := &Offline{dir: dir}
 	err := o.open()
-	if unsound(err) {
+	if isDamage(err) {
 		err = o.openDamaged(err)
 	}
 	return o, err
@@ -93,7 +93,7 @@ func (o *Offline) openDamaged(damage error) (err error) {
 }
 
 // Close closes the log.
-func (o *Offline) Close() error { return errors.Join(o.lock.Close(), handOver(o.dir)) }
+func (o *Offline) Close() error { return errors.Join(o.lock.Close(), restoreOwner(o.dir)) }
 
 // Contents implements Source.
 func (o *Offline) Contents(context.Context) (*aof.Contents, error) {

@@ -9,9 +9,9 @@ import (
 	"ayder/aof"
 )
 
-// handOver gives what root has made in a data directory to the directory's owner, as whom the server runs. That user
+// restoreOwner gives what root has made in a data directory to the directory's owner, as whom the server runs. That user
 // can put links there, so none is followed, and a file with a second name is left alone.
-func handOver(dir string) error {
+func restoreOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if os.Geteuid() != 0 || errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -28,13 +28,13 @@ func handOver(dir string) error {
 	for _, e := range entries {
 		ours := aof.Owns(e.Name()) || e.Name() == "LOCK" || e.Name() == "quarantine"
 		if ours && (e.IsDir() || e.Type().IsRegular()) {
-			err = errors.Join(err, give(root, e.Name(), statOf(info)))
+			err = errors.Join(err, chown(root, e.Name(), statOf(info)))
 		}
 	}
 	return err
 }
 
-func give(root *os.Root, name string, to *syscall.Stat_t) error {
+func chown(root *os.Root, name string, to *syscall.Stat_t) error {
 	f, err := root.Open(name)
 	if err != nil {
 		return err

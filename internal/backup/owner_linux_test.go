@@ -28,7 +28,7 @@ func TestHandOverLeavesLinksAlone(t *testing.T) {
 	if err := errors.Join(
 		os.WriteFile(soft, nil, 0o600), os.Symlink(soft, filepath.Join(dir, "00000000000000000002.aof")),
 		os.WriteFile(hard, nil, 0o600), os.Link(hard, filepath.Join(dir, "00000000000000000003.aof")),
-		handOver(dir),
+		restoreOwner(dir),
 	); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestRootThatMayNotChangeOwners(t *testing.T) {
 	if err := unix.Capset(&header, &caps[0]); err != nil {
 		t.Skip(err)
 	}
-	if err := handOver(dir); err != nil {
+	if err := restoreOwner(dir); err != nil {
 		t.Error(err)
 	}
 }

@@ -83,7 +83,7 @@ func (l *List) chain(p *Point, index uint64) (chain []*File) {
 		}
 	}
 	for len(chain) > 0 && chain[len(chain)-1].Last < index {
-		next := l.behind(chain[len(chain)-1].Last)
+		next := l.segmentAfter(chain[len(chain)-1].Last)
 		if next == nil {
 			break
 		}
@@ -92,8 +92,8 @@ func (l *List) chain(p *Point, index uint64) (chain []*File) {
 	return chain
 }
 
-// behind returns a segment with the frames behind index, whole.
-func (l *List) behind(index uint64) *File {
+// segmentAfter returns a segment with the frames behind index, whole.
+func (l *List) segmentAfter(index uint64) *File {
 	for i := range l.Files {
 		if f := &l.Files[i]; !f.IsCheckpoint() && !f.Rewritten && f.First == index+1 {
 			return f
@@ -113,14 +113,14 @@ func coveredOf(segments []*File) uint64 {
 	return covered
 }
 
-// planFor finds files for an index. ErrNoPoint names what can be restored.
+// planFor finds files for an index. errNoPoint names what can be restored.
 func (l *List) planFor(index uint64) (*plan, error) {
 	for i := len(l.Points) - 1; i >= 0; i-- {
 		if r, ok := l.rangeOf(&l.Points[i]); ok && r.First <= index && index <= r.Last {
 			return l.planFrom(&l.Points[i], index), nil
 		}
 	}
-	return nil, fmt.Errorf("index %d: %w; %s", index, ErrNoPoint, l.describe())
+	return nil, fmt.Errorf("index %d: %w; %s", index, errNoPoint, l.describe())
 }
 
 func (l *List) planFrom(p *Point, index uint64) *plan {
@@ -164,7 +164,7 @@ func (l *List) describe() string {
 func (l *List) at(dir string, ms uint64) (uint64, error) {
 	newest := l.newest()
 	if newest == nil {
-		return 0, fmt.Errorf("%w: it is empty", ErrNoPoint)
+		return 0, fmt.Errorf("%w: it is empty", errNoPoint)
 	}
 	if newest.TimeMs <= ms {
 		return newest.Index, nil
@@ -194,9 +194,9 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 		return 0, err
 	}
 	if later != index+1 {
-		return 0, fmt.Errorf("%w: the times of indexes %d to %d cannot be read: use --index", ErrDamaged, index+1, later-1)
+		return 0, fmt.Errorf("%w: the times of indexes %d to %d cannot be read: use --index", errDamaged, index+1, later-1)
 	}
-	if index < in.First || index == in.Last && l.behind(index) == nil { // nobody knows whether there were later ones by then
+	if index < in.First || index == in.Last && l.segmentAfter(index) == nil { // nobody knows whether there were later ones by then
 		return 0, l.noTime(dir, ms)
 	}
 	return index, nil
@@ -208,7 +208,7 @@ func (l *List) noTime(dir string, ms uint64) error {
 	if all := l.Ranges(); len(all) > 0 {
 		text += fmt.Sprintf("; index %d was written at %s, %d at %s", all[0].First, l.timeOf(dir, all[0].First), l.newest().Index, ShowTime(l.newest().TimeMs))
 	}
-	return fmt.Errorf("%s: %w; %s", ShowTime(ms), ErrNoPoint, text)
+	return fmt.Errorf("%s: %w; %s", ShowTime(ms), errNoPoint, text)
 }
 
 // timeOf is the time of a frame, as far as that is known.

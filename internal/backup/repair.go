@@ -32,7 +32,7 @@ func (f *Findings) OK() bool { return len(f.Damage)+len(f.Lost) == 0 }
 
 // note keeps an error that tells of damage, and returns any other.
 func (f *Findings) note(err error) error {
-	if errors.Is(err, ErrDamaged) || errors.Is(err, aof.ErrDamaged) {
+	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) {
 		f.Damage = append(f.Damage, err.Error())
 		return nil
 	}
@@ -60,13 +60,13 @@ type Repair struct {
 	FS    aof.FS // nil: the operating system's
 }
 
-// repairing is a Repair at work.
-type repairing struct {
+// repairRun is a Repair at work.
+type repairRun struct {
 	Repair
-	dir    string
-	out    io.Writer
-	member bool // of a cluster
-	misfit bool // the files are sound, but the frames do not follow from the checkpoint
+	dir      string
+	out      io.Writer
+	member   bool // of a cluster
+	diverged bool // the files are sound, but the frames do not follow from the checkpoint
 }
 
 // Run writes what it finds and does to out, and tells whether the log in dir is sound in the end.
@@ -76,13 +76,13 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, handOver(dir), lock.Close()) }()
+	defer func() { err = errors.Join(err, restoreOwner(dir), lock.Close()) }()
 	if r.From != "" {
 		defer pin(r.From)()
 	}
-	w := &repairing{Repair: r, dir: dir, out: out}
+	w := &repairRun{Repair: r, dir: dir, out: out}
 	if Unfinished(dir) {
-		return false, w.say("damage: a restore into %s was interrupted: empty it and restore again", dir)
+		return false, w.printf("damage: a restore into %s was interrupted: empty it and restore again", dir)
 	}
 	if w.member, err = raftlog.HasState(r.FS, dir); err != nil {
 		return false, err
@@ -96,17 +96,17 @@ func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 		}
 	}
 	if sound, err = w.run(); errors.Is(err, aof.ErrRepairing) {
-		return false, w.say("damage: %v", err)
+		return false, w.printf("damage: %v", err)
 	}
 	return sound, err
 }
 
-func (w *repairing) say(format string, args ...any) error {
+func (w *repairRun) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(w.out, format+"\n", args...)
 	return err
 }
 
-func (w *repairing) run() (sound bool, err error) {
+func (w *repairRun) run() (sound bool, err error) {
 	report, err := w.check()
 	if err != nil {
 		return false, err
@@ -131,9 +131,9 @@ func (w *repairing) run() (sound bool, err error) {
 }
 
 // check reads the log once, and compares it with the state that it gives.
-func (w *repairing) check() (*repair.Report, error) {
+func (w *repairRun) check() (*repair.Report, error) {
 	report, err := w.audit()
-	if unsound(err) {
+	if isDamage(err) {
 		report, err = &repair.Report{Damage: []*aof.Damage{{File: w.dir, Reason: err.Error()}}}, nil
 	}
 	if err == nil && w.member {
@@ -144,17 +144,17 @@ func (w *repairing) check() (*repair.Report, error) {
 	return report, err
 }
 
-// unsound tells an error that damage can cause from one of the machine.
-func unsound(err error) bool {
+// isDamage tells an error that damage can cause from one of the machine.
+func isDamage(err error) bool {
 	return errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrForeign) || errors.Is(err, aof.ErrVersion)
 }
 
-func (w *repairing) audit() (*repair.Report, error) {
+func (w *repairRun) audit() (*repair.Report, error) {
 	index, payload, err := aof.LoadCheckpoint(w.FS, w.dir, nil)
 	if err != nil {
 		return nil, err
 	}
-	t, err := newTally(index, payload)
+	t, err := newLossReport(index, payload)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (w *repairing) audit() (*repair.Report, error) {
 	if err != nil || !report.OK() {
 		return report, err
 	}
-	if w.misfit = errors.Is(replay, engine.ErrDiverged); w.misfit {
+	if w.diverged = errors.Is(replay, engine.ErrDiverged); w.diverged {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: replay.Error()}}
 		return report, nil
 	}
@@ -179,33 +179,33 @@ func (w *repairing) audit() (*repair.Report, error) {
 	return report, err
 }
 
-func (w *repairing) salvage() (s *repair.Salvage, t *tally, err error) {
+func (w *repairRun) salvage() (s *repair.Salvage, t *lossReport, err error) {
 	o := repair.SalvageOptions{FS: w.FS, Dir: w.dir}
 	if w.From != "" {
-		if o.Donors, err = donorsIn(w.From); err != nil {
+		if o.Backup, err = backupFilesIn(w.From); err != nil {
 			return nil, nil, err
 		}
 	}
-	if s, t, err = salvage(o); err == nil && w.misfit && len(t.lost) == 0 {
+	if s, t, err = salvage(o); err == nil && w.diverged && len(t.lost) == 0 {
 		t.lose("any commands and changes of keys that the checkpoint at log index %d lacks", s.Checkpoint)
 	}
 	return s, t, err
 }
 
-func (w *repairing) print(s *repair.Salvage, t *tally) (err error) {
+func (w *repairRun) print(s *repair.Salvage, t *lossReport) (err error) {
 	if s.Diverged {
-		err = w.say("note: the directory was set back since the backup; only the history that they share is used")
+		err = w.printf("note: the directory was set back since the backup; only the history that they share is used")
 	}
-	for _, m := range s.Donated() {
-		err = cmp.Or(err, w.say("from the backup: indexes %d to %d of %s", m.First, m.Last, m.File))
+	for _, m := range s.FromBackup() {
+		err = cmp.Or(err, w.printf("from the backup: indexes %d to %d of %s", m.First, m.Last, m.File))
 	}
 	if len(t.lost) == 0 && !w.Apply {
-		return cmp.Or(err, w.say("note: a repair would lose nothing"))
+		return cmp.Or(err, w.printf("note: a repair would lose nothing"))
 	}
 	return cmp.Or(err, (&Findings{Lost: t.lost}).Print(w.out))
 }
 
-func (w *repairing) apply(s *repair.Salvage, t *tally, report *repair.Report) (sound bool, err error) {
+func (w *repairRun) apply(s *repair.Salvage, t *lossReport, report *repair.Report) (sound bool, err error) {
 	loses := len(t.lost) > 0
 	done := "repaired: nothing is lost"
 	switch healed := !loses && s.Exact(); {
@@ -213,47 +213,47 @@ func (w *repairing) apply(s *repair.Salvage, t *tally, report *repair.Report) (s
 		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up by itself what it confirmed: "+
 			"it gets that from the others when it starts", w.dir)
 	case w.member && !healed:
-		return false, w.say("nothing was changed: start the node, and it gets what is damaged from the others")
+		return false, w.printf("nothing was changed: start the node, and it gets what is damaged from the others")
 	case loses && !w.Cut:
-		if err := s.Mend(); err != nil {
+		if err := s.Patch(); err != nil {
 			return false, err
 		}
-		return false, w.say("the log is still damaged: add --cut to give up what is lost")
+		return false, w.printf("the log is still damaged: add --cut to give up what is lost")
 	case loses:
 		done = "cut: this is another log now; back it up into an empty directory"
 	}
-	if err := t.rebuild(s, repair.Rebuilding{Another: loses, Damaged: report.Damage}); err != nil {
+	if err := t.rebuild(s, repair.RebuildOptions{NewLogID: loses, Damaged: report.Damage}); err != nil {
 		return false, err
 	}
 	if report, err = w.check(); err != nil {
-		return false, w.say("damage: the repaired log cannot be checked: %v", err)
+		return false, w.printf("damage: the repaired log cannot be checked: %v", err)
 	}
 	if !report.OK() {
 		return false, report.Print(w.out)
 	}
-	return true, w.say("%s\nok", done)
+	return true, w.printf("%s\nok", done)
 }
 
-// donorsIn lists the files of a backup. If its list is damaged their names must do.
-func donorsIn(dir string) (donors []repair.Donor, err error) {
+// backupFilesIn lists the files of a backup. If its list is damaged their names must do.
+func backupFilesIn(dir string) (copies []repair.BackupFile, err error) {
 	l, err := Load(dir)
 	if err == nil {
-		return l.donors(dir, nil), nil
+		return l.backupFiles(dir, nil), nil
 	}
-	if !errors.Is(err, ErrDamaged) {
+	if !errors.Is(err, errDamaged) {
 		return nil, err
 	}
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if piece, _, ok := strings.Cut(e.Name(), "@"); ok {
-			donors = append(donors, repair.Donor{Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece}})
+			copies = append(copies, repair.BackupFile{Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece}})
 		}
 	}
-	return donors, err
+	return copies, err
 }
 
-// donors lists the files: the preferred ones, then those of newer points.
-func (l *List) donors(dir string, preferred []*File) []repair.Donor {
+// backupFiles lists the files: the preferred ones, then those of newer points.
+func (l *List) backupFiles(dir string, preferred []*File) []repair.BackupFile {
 	var rest []*File
 	for i := range l.Files {
 		if !slices.Contains(preferred, &l.Files[i]) {
@@ -261,12 +261,12 @@ func (l *List) donors(dir string, preferred []*File) []repair.Donor {
 		}
 	}
 	slices.SortStableFunc(rest, func(a, b *File) int { return cmp.Compare(b.To, a.To) })
-	return donorsOf(dir, slices.Concat(preferred, rest))
+	return backupFiles(dir, slices.Concat(preferred, rest))
 }
 
-func donorsOf(dir string, files []*File) (donors []repair.Donor) {
+func backupFiles(dir string, files []*File) (copies []repair.BackupFile) {
 	for _, f := range files {
-		donors = append(donors, repair.Donor{Path: f.path(dir), Piece: f.Piece})
+		copies = append(copies, repair.BackupFile{Path: f.path(dir), Piece: f.Piece})
 	}
-	return donors
+	return copies
 }

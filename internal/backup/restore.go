@@ -44,7 +44,7 @@ type Restored struct {
 func Restore(from, dir string, t Target) (*Restored, error) {
 	defer pin(from)()
 	r := &Restored{}
-	w, donors, err := r.plan(from, t)
+	w, copies, err := r.plan(from, t)
 	if err != nil {
 		return nil, err
 	}
@@ -59,9 +59,9 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 		err = r.note(r.copy(w, from, dir))
 	}
 	if err == nil && !r.OK() {
-		err = r.salvage(donors, w.index, dir)
+		err = r.salvage(copies, w.index, dir)
 	}
-	if err = errors.Join(err, handOver(dir)); err != nil {
+	if err = errors.Join(err, restoreOwner(dir)); err != nil {
 		return nil, fmt.Errorf("restore into %s: %w", dir, err)
 	}
 	if err := os.Remove(marker); err != nil {
@@ -70,20 +70,20 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	return r, aof.OS().SyncDir(dir)
 }
 
-// plan chooses the files and verifies them. donors are all files, for the case that the chosen ones are not enough.
-func (r *Restored) plan(from string, t Target) (w *plan, donors []repair.Donor, err error) {
+// plan chooses the files and verifies them. backup files are all files, for the case that the chosen ones are not enough.
+func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupFile, err error) {
 	l, err := Load(from)
-	if errors.Is(err, ErrDamaged) && t == (Target{}) {
+	if errors.Is(err, errDamaged) && t == (Target{}) {
 		r.Damage = append(r.Damage, err.Error())
-		donors, err = donorsIn(from)
-		return &plan{}, donors, err
+		copies, err = backupFilesIn(from)
+		return &plan{}, copies, err
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	if p := l.newest(); p != nil && p.Incomplete && t == (Target{}) {
 		r.Damage = append(r.Damage, incompletePoint)
-		return &plan{index: p.Index}, l.donors(from, nil), nil
+		return &plan{index: p.Index}, l.backupFiles(from, nil), nil
 	}
 	if w, err = l.planTo(from, t); err != nil {
 		return nil, nil, err
@@ -93,12 +93,12 @@ func (r *Restored) plan(from string, t Target) (w *plan, donors []repair.Donor, 
 			return nil, nil, err
 		}
 	}
-	return w, l.donors(from, w.files()), nil
+	return w, l.backupFiles(from, w.files()), nil
 }
 
 const incompletePoint = "the newest point is of a damaged log"
 
-// Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNotOne: dir
+// Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNoBackup: dir
 // is no backup.
 func Verify(dir string) (*Findings, error) {
 	defer pin(dir)()
@@ -117,13 +117,13 @@ func Verify(dir string) (*Findings, error) {
 		found.Damage = append(found.Damage, incompletePoint)
 	}
 	if p != nil && !found.OK() {
-		found.Lost, err = lostOf(l.donors(dir, nil), p.Index)
+		found.Lost, err = lostOf(l.backupFiles(dir, nil), p.Index)
 	}
 	return found, err
 }
 
 // salvage makes the log of what can be read. An index of 0 is as far as the files go.
-func (r *Restored) salvage(donors []repair.Donor, index uint64, dir string) error {
+func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string) error {
 	names, err := aof.OS().List(dir)
 	for _, name := range names {
 		if aof.Owns(name) { // of a copy that has met damage
@@ -133,11 +133,11 @@ func (r *Restored) salvage(donors []repair.Donor, index uint64, dir string) erro
 	if err != nil {
 		return err
 	}
-	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: dir, Donors: donors, End: index})
+	s, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Dir: dir, Backup: copies, End: index})
 	if err != nil {
 		return err
 	}
-	if err := t.rebuild(s, repair.Rebuilding{Another: true, Change: forget}); err != nil {
+	if err := t.rebuild(s, repair.RebuildOptions{NewLogID: true, Change: asSingleNode}); err != nil {
 		return err
 	}
 	r.Lost = t.lost
@@ -155,7 +155,7 @@ func (l *List) planTo(from string, t Target) (*plan, error) {
 	newest := l.newest()
 	switch {
 	case newest == nil:
-		return nil, fmt.Errorf("%s: %w: it is empty", from, ErrNoPoint)
+		return nil, fmt.Errorf("%s: %w: it is empty", from, errNoPoint)
 	case t.Index != nil:
 		return l.planFor(*t.Index)
 	case t.Time != nil:
@@ -198,14 +198,14 @@ func mustBeEmpty(dir string) error {
 
 // copy writes the log and opens it.
 func (r *Restored) copy(w *plan, from, dir string) error {
-	c := repair.NewCopier(aof.OS(), dir, forget)
+	c := repair.NewCopier(aof.OS(), dir, asSingleNode)
 	for _, f := range w.segments {
 		last, err := c.Segment(f.path(from), f.Size, w.index)
 		if err != nil {
 			return err
 		}
 		if last != min(f.Last, w.index) {
-			return fmt.Errorf("%w: %s ends with index %d", ErrDamaged, f.path(from), last)
+			return fmt.Errorf("%w: %s ends with index %d", errDamaged, f.path(from), last)
 		}
 	}
 	if w.checkpoint != nil {
@@ -219,10 +219,10 @@ func (r *Restored) copy(w *plan, from, dir string) error {
 	return r.open(dir, w.index)
 }
 
-// forget makes a frame one of a single node's.
-func forget(f *record.Frame) {
+// asSingleNode makes a frame one of a single node's.
+func asSingleNode(f *record.Frame) {
 	f.Term = 1
-	raftlog.Forget(f)
+	raftlog.EraseMembership(f)
 }
 
 // open replays the log, which must reach index, and notes what is in it.
@@ -233,10 +233,10 @@ func (r *Restored) open(dir string, index uint64) (err error) {
 	}
 	defer func() { err = errors.Join(err, o.Close()) }()
 	if last := o.log.LastIndex(); last < index {
-		return fmt.Errorf("%w: the log ends with index %d, not %d", ErrDamaged, last, index)
+		return fmt.Errorf("%w: the log ends with index %d, not %d", errDamaged, last, index)
 	}
 	if o.missing != "" {
-		return fmt.Errorf("%w: it lacks %s", ErrDamaged, o.missing)
+		return fmt.Errorf("%w: it lacks %s", errDamaged, o.missing)
 	}
 	r.Index, r.TimeMs, r.Keys, r.Topics = index, o.log.LastTimeMs(), o.state.KVKeys(), len(o.state.Topics())
 	for _, p := range partitions(o.state) {

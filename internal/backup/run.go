@@ -61,7 +61,7 @@ func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error
 	}
 	defer lock.Close()
 	r := &run{ctx: ctx, src: src, dir: dir, o: o, result: &Result{}}
-	if r.list, err = Load(dir); errors.Is(err, ErrNotOne) {
+	if r.list, err = Load(dir); errors.Is(err, ErrNoBackup) {
 		r.list, err = &List{Format: 1}, mustBeOurs(dir)
 	}
 	if err == nil {
@@ -90,7 +90,7 @@ func mustBeOurs(dir string) error {
 	for _, e := range entries {
 		piece, _, ok := strings.Cut(e.Name(), "@")
 		if ours := ok && aof.Owns(piece); !ours && !slices.Contains([]string{"LOCK", "lost+found", listName + tmpSuffix}, e.Name()) {
-			return fmt.Errorf("%w, and not empty: there is %s", ErrNotOne, e.Name())
+			return fmt.Errorf("%w, and not empty: there is %s", ErrNoBackup, e.Name())
 		}
 	}
 	return nil
@@ -329,7 +329,7 @@ func (r *run) assess(c *aof.Contents) (err error) {
 		}
 	}
 	if c.Incomplete || !r.result.OK() {
-		r.result.Lost, err = lostOf(donorsOf(r.dir, files), c.Index)
+		r.result.Lost, err = lostOf(backupFiles(r.dir, files), c.Index)
 	}
 	return err
 }

@@ -21,7 +21,7 @@ import (
 //
 //	spare-<seq>.tmp    being filled with zeros; worthless after a crash
 //	spare-<seq>.ready  header and zeros are durable; may hold frames already if the crash was early
-//	<first index>.aof  taken into use, renamed by the keeper
+//	<first index>.aof  taken into use, renamed by the allocator
 //
 // The header block, written once with the zeros and never again:
 //

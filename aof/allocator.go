@@ -11,7 +11,7 @@ import (
 	"ayder/internal/uring"
 )
 
-// The keeper is the log's own goroutine for files: it gives segments in use their final names, makes spares ahead of
+// The allocator is the log's own goroutine for files: it gives segments in use their final names, makes spares ahead of
 // need, and holds the memory of images to its bound.
 //
 // A spare is written full of zeros because a synced write into blocks that were written before costs the disk
@@ -19,19 +19,19 @@ import (
 // everything is durable, so that a spare that is "ready" is complete. The writing is paced (it rests as long as it
 // writes) unless room is short, because it shares the disk with the commits.
 //
-// A disk that is full makes Admit refuse before room runs out (shortage.go); the keeper tries again every second until it has its
+// A disk that is full makes Admit refuse before room runs out (shortage.go); the allocator tries again every second until it has its
 // spare, and likewise when descriptors or memory are short. A disk that fails stops the log: one that cannot write zeros will not
 // keep data.
 
-// keep is one step of the keeper. It returns when to try again what could not be done.
-func (l *Log) keep() time.Duration {
+// allocate is one step of the allocator. It returns when to try again what could not be done.
+func (l *Log) allocate() time.Duration {
 	if l.Err() != nil {
 		return 0
 	}
 	if err := l.nameSegments(); err != nil {
-		return l.later("name a segment", err)
+		return l.allocationFailed("name a segment", err)
 	}
-	l.boundImages()
+	l.evictImages()
 	l.reserving.Lock()
 	defer l.reserving.Unlock()
 	err := l.fillReserve()
@@ -40,21 +40,21 @@ func (l *Log) keep() time.Duration {
 			err = l.addSpare()
 		}
 		if err != nil {
-			return l.later("prepare a segment", err)
+			return l.allocationFailed("prepare a segment", err)
 		}
 	}
-	l.supplied()
+	l.allocationSucceeded()
 	if err != nil {
-		return keeperRetry
+		return allocatorRetry
 	}
 	return 0
 }
 
-// supplied notes that all spares are there.
-func (l *Log) supplied() {
+// allocationSucceeded notes that all spares are there.
+func (l *Log) allocationSucceeded() {
 	l.mu.Lock()
 	relieved := l.full && !l.sparesDropped()
-	l.lacking = false
+	l.allocationFailing = false
 	if relieved {
 		l.setFull(false)
 	}
@@ -65,8 +65,8 @@ func (l *Log) supplied() {
 	}
 }
 
-// later decides what an error of the keeper means: the end of the log, or another attempt.
-func (l *Log) later(op string, err error) time.Duration {
+// allocationFailed decides what an error of the allocator means: the end of the log, or another attempt.
+func (l *Log) allocationFailed(op string, err error) time.Duration {
 	switch {
 	case errors.Is(err, ErrClosed):
 		return 0
@@ -75,27 +75,27 @@ func (l *Log) later(op string, err error) time.Duration {
 		return 0
 	}
 	l.mu.Lock()
-	first, changed := !l.lacking, l.full != NoSpace(err)
-	l.lacking = true
+	first, changed := !l.allocationFailing, l.full != NoSpace(err)
+	l.allocationFailing = true
 	l.setFull(NoSpace(err))
 	l.mu.Unlock()
 	if changed {
 		l.wakeRefused() // those that wait get another answer now
 	}
 	if first {
-		l.o.Logger.Warn("cannot "+op+"; trying again", "dir", l.dir, "every", keeperRetry, "err", err)
+		l.o.Logger.Warn("cannot "+op+"; trying again", "dir", l.dir, "every", allocatorRetry, "err", err)
 	}
-	return keeperRetry
+	return allocatorRetry
 }
 
 // nameSegments renames segments in use to their first index.
 func (l *Log) nameSegments() error {
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	return l.nameAll()
 }
 
-// nameAll is nameSegments with upkeep held.
+// nameAll is nameSegments with maintenance held.
 func (l *Log) nameAll() error {
 	for {
 		l.mu.Lock()
@@ -125,7 +125,7 @@ func (l *Log) nameAll() error {
 func (l *Log) spareWanted() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.sparesDropped() || l.slimmed && l.room.Load() >= l.need.Load() {
+	if l.sparesDropped() || l.sparesShrunk && l.room.Load() >= l.need.Load() {
 		return false
 	}
 	return (len(l.ready) < l.sparesWanted() || l.oversized() > 0) && l.failure.Load() == nil
@@ -205,7 +205,7 @@ func (l *Log) makeSpare(size int64) (s *segment, err error) {
 
 // newImage returns the memory of a segment that is to be written to, within the bound if that can be.
 func (l *Log) newImage(size int64) (*image, error) {
-	l.boundImages()
+	l.evictImages()
 	return l.pool.get(size)
 }
 
@@ -258,7 +258,7 @@ func (l *Log) paced(write func() error) error {
 	if l.o.manual || err != nil {
 		return err
 	}
-	if l.keeper.stop != nil && l.keeper.halting() {
+	if l.allocator.stop != nil && l.allocator.halting() {
 		return ErrClosed
 	}
 	if l.room.Load() >= 2*l.need.Load() {
@@ -267,13 +267,13 @@ func (l *Log) paced(write func() error) error {
 	return nil
 }
 
-// boundImages gives up the oldest images while all of them, spares included, are over the bound, and unmaps what nobody
+// evictImages gives up the oldest images while all of them, spares included, are over the bound, and unmaps what nobody
 // needs. Only segments with a sidecar may lose their image: their index entries are on disk.
-func (l *Log) boundImages() {
-	l.upkeep.Lock()
-	defer l.upkeep.Unlock()
+func (l *Log) evictImages() {
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	for _, s := range l.imagesToDrop() {
-		l.index.cool(s)
+		l.index.dropHeapEntries(s)
 		l.mu.Lock()
 		s.Marks = nil // the sidecar has the marks
 		l.mu.Unlock()

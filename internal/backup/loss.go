@@ -18,26 +18,26 @@ import (
 // is the newest checkpoint and a replay of the frames behind it. So damage that a checkpoint covers is known to the
 // offset, and costs nothing if its messages were deleted. Of a hole behind it only later frames and sidecars can tell.
 
-// tally is told a log's frames and says what is lost.
-type tally struct {
+// lossReport is told a log's frames and says what is lost.
+type lossReport struct {
 	state *engine.Salvager
 	after uint64 // index of the checkpoint
-	held  map[record.Stream]*holding
+	held  map[record.Stream]*streamRanges
 	lost  []string // for people, one loss each
 
 	strict bool // replay as a start does, which makes up for nothing that is missing
 }
 
-// holding is the records of one stream that were seen.
-type holding struct {
+// streamRanges is the records of one stream that were seen.
+type streamRanges struct {
 	ranges []aof.Range
 	index  uint64 // of the last frame with any
 }
 
-func newTally(checkpoint uint64, payload []byte) (*tally, error) {
+func newLossReport(checkpoint uint64, payload []byte) (*lossReport, error) {
 	// The server's settings are not known here, so no idempotency key is forgotten: its next start does that.
 	e, err := restoreEngine(engine.Config{IdemWindowMs: 1 << 60, IdemKeysMax: engine.IdemKeysTotalMax}, payload)
-	return &tally{state: engine.NewSalvager(e), after: checkpoint, held: make(map[record.Stream]*holding)}, err
+	return &lossReport{state: engine.NewSalvager(e), after: checkpoint, held: make(map[record.Stream]*streamRanges)}, err
 }
 
 func restoreEngine(c engine.Config, payload []byte) (*engine.Engine, error) {
@@ -48,49 +48,49 @@ func restoreEngine(c engine.Config, payload []byte) (*engine.Engine, error) {
 	return e, e.Restore(payload)
 }
 
-// salvage finds what can be read and tallies it. The tally's state is then that of the log without what is lost.
-func salvage(o repair.SalvageOptions) (*repair.Salvage, *tally, error) {
+// salvage finds what can be read and tallies it. The report's state is then that of the log without what is lost.
+func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	s, err := repair.NewSalvage(o)
 	if err != nil {
 		return nil, nil, err
 	}
-	t, err := newTally(s.Checkpoint, s.State)
+	t, err := newLossReport(s.Checkpoint, s.State)
 	if err != nil {
 		return nil, nil, err
 	}
 	stateMs := t.state.Shard(0).KVTime()
 	err = s.Frames(func(f record.Frame) error {
-		if f.Index == s.Reach && f.TimeMs < stateMs && s.Grafted(f.Index) {
+		if f.Index == s.Reach && f.TimeMs < stateMs && s.MixesSources(f.Index) {
 			return fmt.Errorf("%w: its index %d is older than the directory's checkpoint says", ErrForeign, f.Index)
 		}
 		return t.frame(f)
 	})
 	if err == nil {
-		err = t.finish(s.Holes(), s.End, s.Blind)
+		err = t.finish(s.Holes(), s.End, s.EndUnknown)
 	}
-	if err == nil && len(s.Donated()) > 0 {
+	if err == nil && len(s.FromBackup()) > 0 {
 		err = s.DropFront(t.wanted())
 	}
 	return s, t, err
 }
 
 // lostOf names what files of a backup lack of the log up to index.
-func lostOf(donors []repair.Donor, index uint64) ([]string, error) {
-	_, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Donors: donors, End: index})
+func lostOf(copies []repair.BackupFile, index uint64) ([]string, error) {
+	_, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Backup: copies, End: index})
 	if err != nil {
 		return nil, err
 	}
 	return t.lost, nil
 }
 
-func (t *tally) of(s record.Stream) *holding {
+func (t *lossReport) of(s record.Stream) *streamRanges {
 	if t.held[s] == nil {
-		t.held[s] = &holding{}
+		t.held[s] = &streamRanges{}
 	}
 	return t.held[s]
 }
 
-func (t *tally) frame(f record.Frame) error {
+func (t *lossReport) frame(f record.Frame) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if sec.Type != record.SectionRecords {
@@ -116,12 +116,12 @@ func (t *tally) frame(f record.Frame) error {
 	return t.state.Apply(f)
 }
 
-func (t *tally) lose(format string, args ...any) {
+func (t *lossReport) lose(format string, args ...any) {
 	t.lost = append(t.lost, fmt.Sprintf(format, args...))
 }
 
 // finish names what is lost and gives it up in the state. end and blind are as in repair.Salvage.
-func (t *tally) finish(holes []repair.Hole, end uint64, blind bool) error {
+func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) error {
 	for _, h := range holes {
 		t.lose("log indexes %d to %d, with any commands and changes of keys in them", h.First, h.Last)
 		for s, next := range h.Ends {
@@ -130,7 +130,7 @@ func (t *tally) finish(holes []repair.Hole, end uint64, blind bool) error {
 			}
 		}
 	}
-	if blind {
+	if endUnknown {
 		t.lose("log indexes %d and later, if there were any", end+1)
 	}
 	for _, index := range slices.Compact(t.state.Dropped) {
@@ -150,7 +150,7 @@ func (t *tally) finish(holes []repair.Hole, end uint64, blind bool) error {
 			t.state.GiveUp(p, g)
 		}
 		open, room := t.unknownEnd(p, holes, end)
-		if open || blind {
+		if open || endUnknown {
 			t.lose("%s offsets %d and later", name, p.Next())
 		}
 		if g := (engine.Gap{First: p.Next(), Next: p.Next() + room}); room > 0 {
@@ -160,12 +160,12 @@ func (t *tally) finish(holes []repair.Hole, end uint64, blind bool) error {
 			t.state.GiveUp(p, g)
 		}
 	}
-	t.finishKeys(end, len(holes) > 0 || blind)
+	t.finishKeys(end, len(holes) > 0 || endUnknown)
 	return nil
 }
 
 // unknownEnd tells whether holes may have held a partition's last messages, and how many fit those in the log's middle.
-func (t *tally) unknownEnd(p *engine.Partition, holes []repair.Hole, end uint64) (open bool, room uint64) {
+func (t *lossReport) unknownEnd(p *engine.Partition, holes []repair.Hole, end uint64) (open bool, room uint64) {
 	known := max(t.of(p.Stream()).index, t.state.TopicByID(p.Stream().Topic).Created())
 	for _, h := range holes {
 		if h.Last > known && h.Ends == nil {
@@ -178,7 +178,7 @@ func (t *tally) unknownEnd(p *engine.Partition, holes []repair.Hole, end uint64)
 }
 
 // finishKeys gives up the keys whose values are gone. unknown tells that any bucket may have lost changes.
-func (t *tally) finishKeys(end uint64, unknown bool) {
+func (t *lossReport) finishKeys(end uint64, unknown bool) {
 	for bucket := range uint32(engine.KVBuckets) {
 		gone := missingKeys(t.state.Engine, bucket, t.of(engine.KVStream(bucket)).ranges)
 		for _, full := range slices.Sorted(maps.Keys(gone)) {
@@ -193,7 +193,7 @@ func (t *tally) finishKeys(end uint64, unknown bool) {
 }
 
 // wanted tells whether a section has records that are alive.
-func (t *tally) wanted() func(*record.Section) bool {
+func (t *lossReport) wanted() func(*record.Section) bool {
 	keys := engine.NewKVAlive(t.state.Shard(0).KVSnapshots())
 	return func(sec *record.Section) bool {
 		next := sec.Base + uint64(sec.Count)
@@ -205,8 +205,8 @@ func (t *tally) wanted() func(*record.Section) bool {
 	}
 }
 
-// rebuild writes the salvage, with the tally's state if the checkpoint that it has will not do.
-func (t *tally) rebuild(s *repair.Salvage, r repair.Rebuilding) error {
+// rebuild writes the salvage, with the report's state if the checkpoint that it has will not do.
+func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 	if len(t.lost) > 0 || !s.Exact() {
 		r.NewState = engine.EncodeCaptures([]*engine.Capture{t.state.Shard(0).Capture()})
 		if _, err := restoreEngine(engine.Config{}, r.NewState); err != nil {

@@ -13,15 +13,15 @@ import (
 
 const urgentDeadShare = 16 // on a full disk a segment is rewritten when one part of so many is dead
 
-// worthRelief tells whether rewriting the segment helps a full disk. An unused end alone is no reason unless it is large: most segments have one.
-func (c *candidate) worthRelief() bool {
+// worthUrgentRewrite tells whether rewriting the segment helps a full disk. An unused end alone is no reason unless it is large: most segments have one.
+func (c *candidate) worthUrgentRewrite() bool {
 	dead := c.s.End - BlockBytes - c.live
-	return !c.s.stuck && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
+	return !c.s.damaged && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
 }
 
-// relieve rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the next.
-func (l *Log) relieve(cs []candidate, live Liveness, done *Reclaimed) error {
-	cs = slices.DeleteFunc(cs, func(c candidate) bool { return !c.worthRelief() })
+// reclaimUrgently rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the next.
+func (l *Log) reclaimUrgently(cs []candidate, live Liveness, done *Reclaimed) error {
+	cs = slices.DeleteFunc(cs, func(c candidate) bool { return !c.worthUrgentRewrite() })
 	slices.SortStableFunc(cs, func(a, b candidate) int { return cmp.Compare(a.live, b.live) })
 	for i, c := range cs {
 		if c.gain() < c.s.Size/deadShare && !l.Full() {
@@ -34,7 +34,7 @@ func (l *Log) relieve(cs []candidate, live Liveness, done *Reclaimed) error {
 		if err != nil {
 			return err
 		}
-		l.keeper.kick()
+		l.allocator.kick()
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func (l *Log) activeKeptBytes(live Liveness) (bytes int64) {
 		return 0
 	}
 	for _, r := range s.Runs() {
-		st := l.index.make(r.Stream)
+		st := l.index.getOrAdd(r.Stream)
 		st.mu.Lock()
 		now := format.Run{Stream: r.Stream, First: r.First, Next: r.Next, Messages: r.Messages, Bytes: r.Bytes}
 		st.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unconfirmed tells how many bytes that were written to conn the peer's machine has not confirmed; nothing of what is no socket.
-func unconfirmed(conn net.Conn) func() int64 {
+// unackedBytes tells how many bytes that were written to conn the peer's machine has not confirmed; nothing of what is no socket.
+func unackedBytes(conn net.Conn) func() int64 {
 	c, ok := conn.(syscall.Conn)
 	if !ok {
 		return func() int64 { return 0 }

@@ -4,14 +4,14 @@ import "ayder/aof/internal/format"
 
 // A log that nobody writes to needs no spares beyond the room that Admit promises: with segments of 64 MiB they would be a fifth of what a
 // small log occupies. So they go when the active segment has the room, or else one that is just large enough takes their place. The first frame that
-// is placed ends this state, and the keeper makes what is usual.
+// is placed ends this state, and the allocator makes what is usual.
 //
 // No batch is refused, or left without its place, for that: whatever was admitted fits into the room that stays, as before a segment is
 // sealed early (Roll).
 
-// slim gives up spares if nothing was appended since it was called last.
-func (l *Log) slim() error {
-	size, wanted := l.slimWanted()
+// shrinkSpares gives up spares if nothing was appended since it was called last.
+func (l *Log) shrinkSpares() error {
+	size, wanted := l.shrinkWanted()
 	if !wanted {
 		return nil
 	}
@@ -27,13 +27,13 @@ func (l *Log) slim() error {
 	return l.removeSpares(l.exchangeSpares(small))
 }
 
-// slimWanted tells whether there are spares to give up, and what size the one that stays must have: 0, none has to.
-func (l *Log) slimWanted() (size int64, wanted bool) {
+// shrinkWanted tells whether there are spares to give up, and what size the one that stays must have: 0, none has to.
+func (l *Log) shrinkWanted() (size int64, wanted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	quiet := l.last == l.slimLast && l.thread == nil && !l.full && l.failure.Load() == nil
-	l.slimLast = l.last
-	if !quiet || l.slimmed || len(l.ready) == 0 {
+	quiet := l.last == l.lastAtShrink && l.thread == nil && !l.full && l.failure.Load() == nil
+	l.lastAtShrink = l.last
+	if !quiet || l.sparesShrunk || len(l.ready) == 0 {
 		return 0, false
 	}
 	if l.activeRoom() >= l.need.Load() {
@@ -48,15 +48,15 @@ func (l *Log) activeRoom() int64 {
 	if l.active == nil {
 		return 0
 	}
-	return l.active.rest(l.pos) / l.largest()
+	return l.active.freeFrom(l.pos) / l.largest()
 }
 
 // exchangeSpares puts a spare, or none, in the place of all others, and returns those, unless something was appended meanwhile.
 func (l *Log) exchangeSpares(small *segment) (gone []*segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slimmed = l.last == l.slimLast && l.claimed == 0 && (small != nil || l.activeRoom() >= l.need.Load())
-	if l.slimmed {
+	l.sparesShrunk = l.last == l.lastAtShrink && l.claimed == 0 && (small != nil || l.activeRoom() >= l.need.Load())
+	if l.sparesShrunk {
 		gone, l.ready = l.ready, nil
 	}
 	if small != nil {
@@ -73,14 +73,14 @@ func (l *Log) DropSpares() error {
 	defer l.reserving.Unlock()
 	l.mu.Lock()
 	gone := l.ready
-	l.ready, l.slimmed = nil, true
+	l.ready, l.sparesShrunk = nil, true
 	l.setFull(true)
 	l.mu.Unlock()
 	return l.removeSpares(gone)
 }
 
 // sparesDropped tells whether DropSpares is in effect. Under mu.
-func (l *Log) sparesDropped() bool { return l.slimmed && l.thread != nil }
+func (l *Log) sparesDropped() bool { return l.sparesShrunk && l.thread != nil }
 
 // removeSpares removes spares that nobody can take into use any more.
 func (l *Log) removeSpares(gone []*segment) error {
@@ -96,12 +96,12 @@ func (l *Log) removeSpares(gone []*segment) error {
 	if len(gone) == 0 {
 		return nil
 	}
-	l.keeper.kick() // unmaps the images
+	l.allocator.kick() // unmaps the images
 	return l.fs.SyncDir(l.dir)
 }
 
-// fatten ends the state without spares, with the first frame. Under mu.
-func (l *Log) fatten() {
-	l.slimmed = false
-	l.keeper.kick()
+// restoreSpares ends the state without spares, with the first frame. Under mu.
+func (l *Log) restoreSpares() {
+	l.sparesShrunk = false
+	l.allocator.kick()
 }

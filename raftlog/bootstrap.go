@@ -1,0 +1,111 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// bootstrap writes the first configuration of a cluster, once.
+func (n *Node) bootstrap(fresh bool) error {
+	o := &n.o
+	s := n.stable.get()
+	if s.Cluster != "" {
+		return nil
+	}
+	founds := o.Bootstrap
+	if fresh && founds {
+		if err := n.probePeers(); err != nil {
+			o.Logger.Warn("no cluster is founded, because there is one: to belong to it, this node is removed and added there", "node", o.NodeID, "error", err)
+			founds = false
+		}
+	}
+	if !founds {
+		if fresh && o.Log.LastIndex() > 0 {
+			return fmt.Errorf("raftlog: %s holds the log of a single node; with RF_HA_BOOTSTRAP_LEADER=1 it becomes the first node of a cluster, to join another one it must be empty", o.Dir)
+		}
+		return n.stable.change(func(*state) {})
+	}
+	if !fresh {
+		return nil // it has joined, and waits to hear from a leader
+	}
+	var c raft.Configuration
+	for _, p := range o.Peers {
+		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.RaftAddr)})
+	}
+	index, term, err := n.lastEntry()
+	if err != nil {
+		return err
+	}
+	if len(o.Peers) > 1 && index > 0 {
+		if err := n.sealForOffer(index); err != nil {
+			return err
+		}
+	}
+	term = max(term, 1)
+	entry := &raft.Log{Index: index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
+	if err := n.store.StoreLogs([]*raft.Log{entry}); err != nil {
+		return err
+	}
+	if !n.thread.WaitDurable(entry.Index) {
+		return fmt.Errorf("raftlog: the first configuration was not written: %w", o.Log.Err())
+	}
+	o.Logger.Info("cluster founded", "node", o.NodeID, "index", entry.Index, "members", len(o.Peers))
+	return n.stable.change(func(s *state) {
+		s.Cluster, s.Term, s.Founding = randomID(), term, true
+		s.Configurations = nil // the entry is in the log, behind what is applied
+	})
+}
+
+// probePeers asks the nodes of the configuration, before this one founds their cluster, whether they belong to one. An error: one does.
+func (n *Node) probePeers() error {
+	var asked sync.WaitGroup
+	answers := make([]error, len(n.o.Peers))
+	for i, p := range n.o.Peers {
+		if p.ID != n.o.NodeID {
+			asked.Go(func() { answers[i] = n.probePeer(p.RaftAddr) })
+		}
+	}
+	asked.Wait()
+	return errors.Join(answers...)
+}
+
+func (n *Node) probePeer(addr string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	conn, err := n.o.Dial(ctx, addr)
+	if err != nil {
+		return nil // nobody is there yet
+	}
+	defer closeNow(conn)
+	deadline, _ := ctx.Deadline()
+	own, w := n.hello(), newWire(conn)
+	own.Founding = true // and in no cluster yet: nobody is to remember this directory, which may be given up
+	if tlsHandshake(ctx, conn) != nil || w.send(encodeHello(nil, &own), deadline) != nil {
+		return nil
+	}
+	peer, err := readHello(w, deadline)
+	switch {
+	case errors.Is(err, errRefused):
+		return err
+	case err == nil && peer.Cluster != [16]byte{}:
+		return fmt.Errorf("node %q belongs to a cluster", peer.NodeID)
+	}
+	return nil
+}
+
+// sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries are
+// gone, or go while the founder waits, the others need its files before they can commit anything.
+func (n *Node) sealForOffer(index uint64) error {
+	for end := time.Now().Add(offerWait); n.o.Log.Sealed() < index && !n.o.Log.Roll(); time.Sleep(offerPoll) {
+		if time.Now().After(end) {
+			return errors.New("raftlog: no spare segments could be made to found the cluster: is the disk full?")
+		}
+	}
+	n.o.Recovery.committed = index
+	return n.o.Recovery.passCommitted()
+}

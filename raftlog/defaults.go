@@ -1,7 +1,0 @@
-package raftlog
-
-// DefaultOptions are what the zero Options stand for.
-func DefaultOptions() (o Options) {
-	o.setDefaults()
-	return o
-}

@@ -1,0 +1,86 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ayder/aof"
+)
+
+// monitor looks after what time brings: timeouts, room for refused writers, a better leader, a disk that hangs.
+func (n *Node) monitor() {
+	tick := time.NewTicker(monitorEvery)
+	defer tick.Stop()
+	var better priorityWatch
+	var disk diskWatch
+	var full fullDisk
+	var stuck stuckFollower
+	for i := 0; ; i++ {
+		asleep := time.Now()
+		select {
+		case <-n.stop:
+			return
+		case <-tick.C:
+		}
+		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
+		n.adaptTimeouts()
+		n.wakeRefused()
+		n.checkHealed()
+		disk.check(n)
+		full.check(n)
+		stuck.check(n)
+		if i%priorityTicks == 0 {
+			better.check(n)
+			n.correctAddress()
+		}
+	}
+}
+
+// room tells whether a batch may be proposed: there is a place for it in the log, and the disk is not so far behind that
+// StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
+func (n *Node) room() bool {
+	return n.o.Log.Room() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
+}
+
+// wakeRefused wakes the loops that had no room.
+func (n *Node) wakeRefused() {
+	if !n.room() && n.Shortage() == aof.NoShortage {
+		return
+	}
+	n.mu.Lock()
+	all := n.proposers
+	n.mu.Unlock()
+	for _, p := range all {
+		if p.refused.Swap(false) {
+			p.wake()
+		}
+	}
+}
+
+// diskWatch notices a disk that neither writes nor fails. The leader's own sync is not waited for where others make a
+// majority, so nothing else would.
+type diskWatch struct {
+	durable uint64
+	since   time.Time
+	moved   bool // leadership was given away for this
+}
+
+func (d *diskWatch) check(n *Node) {
+	durable, now := n.o.Log.Durable(), time.Now()
+	if d.since.IsZero() || durable != d.durable || n.o.Log.LastIndex() == durable {
+		*d = diskWatch{durable: durable, since: now}
+		return
+	}
+	switch stuck := now.Sub(d.since); {
+	case stuck > diskHangsExit:
+		n.fatal(fmt.Errorf("no write has reached the disk for %v", stuck.Round(time.Second)))
+	case stuck > diskHangsTransfer && !d.moved && n.leading.Load():
+		d.moved = true
+		n.o.Logger.Warn("the disk hangs: leadership goes to another node", "for", stuck.Round(time.Millisecond))
+		if err := n.handOver(""); errors.Is(err, context.DeadlineExceeded) { // raft itself waits for the disk; without this process the others elect
+			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be handed over: %w", stuck.Round(time.Second), err))
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package raftlog
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/record"
+)
+
+// Peer is another node, or this one, as the configuration names it.
+type Peer struct {
+	ID       string
+	RaftAddr string // host:port
+	HTTPAddr string // host:port
+	// HTTPSAddr is where clients go that speak TLS, host:port; empty: nowhere.
+	HTTPSAddr string
+	Priority  int // the highest leads, if it can
+}
+
+// Options of a node. Times that are zero have defaults (limits.go).
+type Options struct {
+	Log      *aof.Log
+	Dir      string // where raft.state is
+	FS       aof.FS // nil: the operating system's
+	NodeID   string
+	Peers    []Peer // every node that the configuration names, this one included
+	Recovery *Recovery
+	// Bootstrap makes this node found the cluster of Peers if it belongs to none yet.
+	Bootstrap bool
+
+	Listener net.Listener
+	Dial     func(ctx context.Context, addr string) (net.Conn, error)
+
+	Heartbeat, Election, Lease, CommitTimeout time.Duration
+	PriorityHold                              time.Duration // how long a better leader must be fit before it is handed over to
+	SerialSync                                bool          // sync on the leader before replication begins
+
+	// Apply receives committed frames in order, on one goroutine. It may block.
+	Apply func([]Committed)
+	// Leading is called on one goroutine when leadership was won (everything committed before has been given to
+	// Apply) or lost. Writes are admitted after it has returned from won.
+	Leading func(won bool)
+	// Checkpoint makes a checkpoint at the last index of a sealed segment, once it is applied, and reports it by Checkpointed. It
+	// may block. Nil: there are only those that the program makes by itself.
+	Checkpoint func(last uint64)
+	// Restart starts the program over after the log's files were replaced (install.go); it does not return unless it
+	// fails. Nil: such an install is refused.
+	Restart func() error
+	// Fatal is called when the node must not go on: its disk failed or hangs. Nil: panic.
+	Fatal func(error)
+
+	Logger *slog.Logger
+
+	rewire func(*Node, *wiring)
+}
+
+// setDefaults fills in what was left zero.
+func (o *Options) setDefaults() {
+	for _, d := range []struct {
+		p *time.Duration
+		v time.Duration
+	}{
+		{&o.Heartbeat, heartbeatDefault},
+		{&o.Election, electionDefault},
+		{&o.Lease, leaseDefault},
+		{&o.CommitTimeout, commitTimeoutDefault},
+		{&o.PriorityHold, priorityHoldDefault},
+	} {
+		if *d.p == 0 {
+			*d.p = d.v
+		}
+	}
+	if o.FS == nil {
+		o.FS = aof.OS()
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Leading == nil {
+		o.Leading = func(bool) {}
+	}
+	if o.Recovery == nil {
+		o.Recovery = NewRecovery(0, func(record.Frame) error { return nil })
+	}
+	o.Peers = slices.Clone(o.Peers)
+}
+
+// DefaultOptions are what the zero Options stand for.
+func DefaultOptions() (o Options) {
+	o.setDefaults()
+	return o
+}

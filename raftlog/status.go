@@ -1,0 +1,128 @@
+package raftlog
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Role of a node.
+type Role int
+
+// The roles, numbered as operators' scripts know them.
+const (
+	RoleLeader Role = iota
+	RoleFollower
+	RoleCandidate
+	RoleLearner
+)
+
+// String is the role's name.
+func (r Role) String() string {
+	return [...]string{"leader", "follower", "candidate", "learner"}[r]
+}
+
+// Status is what a node knows of itself and its cluster.
+type Status struct {
+	NodeID       string
+	Cluster      string // hexadecimal, empty until joined
+	Role         Role
+	Term         uint64
+	Leader       string // id, empty if unknown
+	LeaderHTTP   string
+	LeaderHTTPS  string // empty: it serves no TLS, or has not said where
+	CommitIndex  uint64
+	AppliedIndex uint64
+	DurableIndex uint64
+	LastIndex    uint64
+	LeaderCommit uint64 // the leader's commit index as last heard
+	CaughtUp     bool   // since its start, this node has once applied everything that the leader had committed
+	DiskFull     bool   // there is no space for another segment
+	Removed      bool   // others have a later configuration without this node
+	Lost         uint64 // index up to which this node lacks entries that its log had before it was damaged; 0: none
+	FreshQuorum  bool   // a majority answered within the lease (leader), or the leader was heard within the heartbeat timeout
+	Members      []MemberStatus
+}
+
+// MemberStatus is one member as this node sees it. On a follower only its own numbers are known.
+type MemberStatus struct {
+	Peer
+	Voter       bool
+	Match       uint64    // highest index known to be on its disk
+	Lag         uint64    // entries behind the leader's last
+	LastContact time.Time // when it last answered; zero: never, or this node
+	Connected   bool
+}
+
+// Status may be called from any goroutine.
+func (n *Node) Status() *Status {
+	s := &Status{
+		NodeID: n.o.NodeID, Role: n.role(), Term: n.raft.CurrentTerm(), CommitIndex: n.committed(),
+		DurableIndex: n.o.Log.Durable(), LastIndex: n.o.Log.LastIndex(),
+	}
+	s.AppliedIndex = n.appliedOf(s.CommitIndex)
+	if bound := n.lost(); bound != nil {
+		s.Lost = bound.Index
+	}
+	s.Removed, s.DiskFull = n.identity.removed.Load(), n.o.Log.Full()
+	if c := *n.identity.cluster.Load(); c != [16]byte{} {
+		s.Cluster = fmt.Sprintf("%x", c)
+	}
+	if p, ok := n.Leader(); ok {
+		s.Leader, s.LeaderHTTP, s.LeaderHTTPS = p.ID, p.HTTPAddr, p.HTTPSAddr
+	}
+	if at := n.raft.LastContact(); s.Role != RoleLeader && !at.IsZero() {
+		s.FreshQuorum = s.Leader != "" && time.Since(at) < n.o.Heartbeat
+	}
+	if s.Role == RoleLeader {
+		asked := n.transport.agreedSince()
+		s.FreshQuorum = !asked.IsZero() && time.Since(asked) < n.o.Heartbeat
+	}
+	s.LeaderCommit = max(s.CommitIndex, n.transport.leaderCommit.Load())
+	// A leader that has committed nothing yet, like a founder whose files are being fetched, gives no measure.
+	known := s.LeaderCommit > 0 && (s.Role == RoleLeader || n.transport.commitKnown.Load())
+	if s.Leader != "" && s.FreshQuorum && known && s.AppliedIndex >= s.LeaderCommit {
+		n.caughtUp.Store(true)
+	}
+	s.CaughtUp = n.caughtUp.Load()
+	n.members(s)
+	return s
+}
+
+func (n *Node) role() Role {
+	switch n.raft.State() {
+	case raft.Leader:
+		return RoleLeader
+	case raft.Candidate:
+		return RoleCandidate
+	}
+	if !n.votes() {
+		return RoleLearner
+	}
+	return RoleFollower
+}
+
+func (n *Node) members(s *Status) {
+	seen := make(map[string]peerStatus)
+	for _, p := range n.transport.peers() {
+		seen[string(p.ID)] = p
+	}
+	for _, m := range n.raft.GetConfiguration().Configuration().Servers {
+		x := MemberStatus{Peer: n.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
+		x.RaftAddr = string(m.Address)
+		if x.ID == n.o.NodeID {
+			x.Match, x.Connected = s.DurableIndex, true
+		} else if p, ok := seen[x.ID]; ok {
+			x.Match, x.Connected, x.LastContact = p.Match, p.Connected, p.LastContact
+		}
+		x.Lag = s.LastIndex - min(x.Match, s.LastIndex)
+		s.Members = append(s.Members, x)
+	}
+}
+
+// Everywhere is the highest index that is on the disks of all voters. Meaningful on the leader.
+func (n *Node) Everywhere() uint64 { return n.transport.everywhere() }
+
+// Holders is how many voters are known to have index on their disks. Meaningful on the leader.
+func (n *Node) Holders(index uint64) int { return n.transport.holders(index) }

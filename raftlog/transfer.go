@@ -1,0 +1,214 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ayder/aof"
+)
+
+// Transfer hands leadership to the node id, or to the best one if id is empty. Errors: ErrNotLeader, or why it failed; then this
+// node leads on.
+func (n *Node) Transfer(ctx context.Context, id string) error {
+	if !n.leading.Load() {
+		return ErrNotLeader
+	}
+	to, err := n.successor(id)
+	if err != nil {
+		return err
+	}
+	if !n.transferring.CompareAndSwap(false, true) {
+		return errors.New("leadership is being handed over already")
+	}
+	defer n.transferring.Store(false)
+	n.stopAccepting()
+	defer n.resumeLeading()
+	for until := time.Now().Add(transferDrain); n.proposals.count() > 0 && time.Now().Before(until); {
+		time.Sleep(transferPoll)
+	}
+	n.o.Logger.Info("handing leadership over", "node", n.o.NodeID, "to", to.ID)
+	if err := n.transferTo(ctx, &to); err != nil {
+		return fmt.Errorf("hand over to %s: %w", to.ID, err)
+	}
+	return nil
+}
+
+// transferTo waits until a node has everything, has it stand for election, and waits for the end of this node's term: for as
+// long as an election may take each time.
+func (n *Node) transferTo(ctx context.Context, to *Peer) error {
+	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
+	if !n.pollUntil(ctx, n.electionTime(), func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
+		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", n.raft.LastIndex()-min(n.transport.match.of(id), n.raft.LastIndex())))
+	}
+	if err := n.transport.sendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
+		return err
+	}
+	if n.pollUntil(ctx, n.electionTime(), func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }) {
+		return nil
+	}
+	// A node whose raft waits for its disk does not hear of another leader: then this does not end before ctx.
+	switch err := n.confirm(ctx); {
+	case errors.Is(err, ErrNotLeader):
+		return nil
+	case err != nil:
+		return err
+	}
+	return errors.New("it was not elected in time")
+}
+
+// pollUntil polls until ok says so, for a time; false: it did not, or ctx or the node has ended.
+func (n *Node) pollUntil(ctx context.Context, most time.Duration, ok func() bool) bool {
+	for until := time.Now().Add(most); !ok(); {
+		select {
+		case <-time.After(transferPoll):
+		case <-ctx.Done():
+			return ok()
+		case <-n.stop:
+			return false
+		}
+		if time.Now().After(until) {
+			return ok()
+		}
+	}
+	return true
+}
+
+// mayTakeOver refuses to stand for election on the word of a node that does not lead, as far as this one knows: it was long under
+// way, and whoever leads by now holds a lease that an election at somebody's word would not wait for.
+func (n *Node) mayTakeOver(id string) error {
+	select {
+	case <-n.started:
+	default:
+		return errors.New("raftlog: the node is still starting")
+	}
+	if leader, _ := n.Leader(); leader.ID != id {
+		return fmt.Errorf("raftlog: node %s does not succeed %q: %q leads", n.o.NodeID, id, leader.ID)
+	}
+	return n.mayCampaign()
+}
+
+// resumeLeading has this node begin its term anew if it still leads after an attempt to hand over: batches that came meanwhile were
+// lost, and the loops write nothing before they are told.
+func (n *Node) resumeLeading() {
+	select {
+	case n.transferEnded <- struct{}{}:
+	default:
+	}
+}
+
+// successor is the node that leadership may go to: a voter that has almost everything and answered within a heartbeat.
+func (n *Node) successor(id string) (Peer, error) {
+	if id == n.o.NodeID {
+		return Peer{}, fmt.Errorf("node %q leads already", id)
+	}
+	var best Peer
+	found := false
+	for _, m := range n.Status().Members {
+		if m.ID == n.o.NodeID || !m.Voter || id != "" && m.ID != id {
+			continue
+		}
+		found = true
+		if n.canLead(&m) && (best.ID == "" || m.Priority > best.Priority) {
+			best = m.Peer
+		}
+	}
+	switch {
+	case !found && id != "":
+		return best, fmt.Errorf("%w: %q", ErrUnknownNode, id)
+	case best.ID == "":
+		return best, errors.New("no other voter is current and answering")
+	}
+	return best, nil
+}
+
+// canLead tells whether leadership can go to m without stopping writes for long.
+func (n *Node) canLead(m *MemberStatus) bool {
+	return m.Connected && time.Since(m.LastContact) < n.o.Heartbeat && m.Lag <= transferLagMax
+}
+
+// handOver is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
+func (n *Node) handOver(id string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*n.voteTime())
+	defer cancel()
+	err := n.Transfer(ctx, id)
+	if err != nil {
+		n.o.Logger.Warn("leadership was not handed over", "to", id, "error", err)
+	}
+	return err
+}
+
+// priorityWatch hands leadership to a node of higher priority that has been fit for a while. One that gave it away itself,
+// because its disk is full or an operator said so, is left in peace for some time.
+type priorityWatch struct {
+	id           string
+	since        time.Time
+	before       string               // who led before this node
+	term         uint64               // that before is of
+	backoffUntil map[string]time.Time // until when
+}
+
+func (b *priorityWatch) check(n *Node) {
+	if !n.leading.Load() {
+		b.id = ""
+		if p, ok := n.Leader(); ok && p.ID != n.o.NodeID {
+			b.before = p.ID
+		}
+		return
+	}
+	s := n.Status()
+	b.updateBackoffs(s, *n.connected.Load())
+	mine, best := n.peer(n.o.NodeID), Peer{}
+	for _, m := range s.Members {
+		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.canLead(&m) && b.backoffUntil[m.ID].IsZero() && n.space.of(m.ID) == aof.NoShortage {
+			best = m.Peer
+		}
+	}
+	switch now := time.Now(); {
+	case best.ID == "":
+		b.id = ""
+	case best.ID != b.id:
+		b.id, b.since = best.ID, now
+	case now.Sub(b.since) >= n.o.PriorityHold:
+		b.id = ""
+		if n.handOver(best.ID) != nil {
+			b.backOff(best.ID, refusedHolds*n.o.PriorityHold)
+		}
+	}
+}
+
+// backOff spares a node that will not, or cannot, be the leader now: every attempt keeps writes waiting for a moment.
+func (b *priorityWatch) backOff(id string, d time.Duration) {
+	if b.backoffUntil == nil {
+		b.backoffUntil = make(map[string]time.Time)
+	}
+	b.backoffUntil[id] = time.Now().Add(d)
+}
+
+// noteConnected notes who is connected as this node begins to lead. Whoever led before and is among them has given
+// leadership away; one whose process had died is not, however soon it comes back.
+func (n *Node) noteConnected() {
+	ids := make(map[string]bool)
+	for _, p := range n.transport.peers() {
+		ids[string(p.ID)] = p.Connected
+	}
+	n.connected.Store(&ids)
+}
+
+// updateBackoffs notes at the beginning of a term that its predecessor was alive then (connected), and forgets who went away or whose
+// time is up.
+func (b *priorityWatch) updateBackoffs(s *Status, connected map[string]bool) {
+	now := time.Now()
+	for _, m := range s.Members {
+		if !m.Connected || now.After(b.backoffUntil[m.ID]) {
+			delete(b.backoffUntil, m.ID)
+		}
+		if s.Term != b.term && m.ID == b.before && m.Connected && connected[m.ID] {
+			b.backOff(m.ID, handBackDelay)
+		}
+	}
+	b.term = s.Term
+}
