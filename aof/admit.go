@@ -2,12 +2,12 @@ package aof
 
 import "ayder/aof/internal/disk"
 
-// A batch must never meet a full disk, so its room is set aside before it is filled. Admit keeps room for two of the largest
-// frames, however many writers there are. Several writers share that room: each claims what its open batch needs.
-// A claim ends when the batch gets its place.
-
 // Admit tells whether a batch may be opened: nil, or ErrNoSpace, ErrBusy (wake is called when it is worth asking
 // again), or the log's failure.
+//
+// A batch must never meet a full disk, so its room is set aside before it is filled. Admit keeps room for two of the
+// largest frames, however many writers there are. Several writers share that room: each claims what its open batch
+// needs. A claim ends when the batch gets its place.
 func (w *Writer) Admit() error {
 	l := w.log
 	if err := l.Err(); err != nil {
@@ -29,8 +29,8 @@ func (w *Writer) Admit() error {
 	return ErrBusy
 }
 
-// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false the earlier
-// claim stands, and wake is called when it is worth asking again. A log's only writer need not ask.
+// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false the
+// earlier claim stands, and wake is called when it is worth asking again. A log's only writer need not ask.
 func (w *Writer) Claim(bytes int) bool {
 	l := w.log
 	want := disk.BlockUp(int64(min(bytes, l.o.FrameBytesMax)))
@@ -39,7 +39,8 @@ func (w *Writer) Claim(bytes int) bool {
 	}
 	l.mu.Lock()
 	others, free := l.claimed-w.claim, l.capacity(l.active, l.ready)
-	// The last room is for deletions on a full disk. Only a new batch may have it: one that is open may still take data.
+	// The last room is for deletions on a full disk. Only a new batch may have it: one that is open may still take
+	// data.
 	if l.claimed > 0 || l.Shortage() == NoShortage {
 		free -= l.largest()
 	}
@@ -75,8 +76,8 @@ func (w *Writer) release() (refused uint64) {
 // largest is the room that the largest frame takes.
 func (l *Log) largest() int64 { return disk.BlockUp(int64(l.o.FrameBytesMax)) }
 
-// capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these spares.
-// A roll leaves less than the largest frame unused. Under mu.
+// capacity is how many bytes of frames are certain to fit, in any order, into the active segment (or nil) and these
+// spares. A roll leaves less than the largest frame unused. Under mu.
 func (l *Log) capacity(active *segment, spares []*segment) (bytes int64) {
 	last := int64(0)
 	if active != nil {

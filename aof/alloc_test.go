@@ -7,8 +7,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Append to Done allocates nothing in steady state, and neither does reading what is in memory. Averages over many runs hide
-// what grows by doubling (index chunks, marks): that is the promise, no more.
+// Append to Done allocates nothing in steady state, and neither does reading what is in memory. Averages over many runs
+// hide what grows by doubling (index chunks, marks): that is the promise, no more.
 func TestAppendAllocatesNothing(t *testing.T) {
 	r := newRig(t, func(o *aof.Options) {
 		o.SegmentBytes = 16 << 20

@@ -11,19 +11,9 @@ import (
 	"ayder/internal/uring"
 )
 
-// The allocator is the log's own goroutine for files: it gives segments in use their final names, makes spares ahead of
-// need, and holds the memory of images to its bound.
-//
-// A spare is written full of zeros because a synced write into blocks that were written before costs the disk
-// half of one into new blocks: no allocation, no metadata. It is made under a temporary name and renamed when
-// everything is durable, so that a spare that is "ready" is complete. The writing is paced (it rests as long as it
-// writes) unless room is short, because it shares the disk with the commits.
-//
-// A disk that is full makes Admit refuse before room runs out (shortage.go); the allocator tries again every second until it has its
-// spare, and likewise when descriptors or memory are short. A disk that fails stops the log: one that cannot write zeros will not
-// keep data.
-
-// allocate is one step of the allocator. It returns when to try again what could not be done.
+// allocate is one step of the allocator, the log's goroutine for files: it renames segments that were taken into use,
+// keeps the memory of images within its limit, and makes spares ahead of need. It returns when to retry what could not
+// be done.
 func (l *Log) allocate() time.Duration {
 	if l.Err() != nil {
 		return 0
@@ -65,7 +55,9 @@ func (l *Log) allocationSucceeded() {
 	}
 }
 
-// allocationFailed decides what an error of the allocator means: the end of the log, or another attempt.
+// allocationFailed stops the log if the disk has failed: one that cannot write zeros will not keep data. If space,
+// descriptors or memory are short it returns the time until the next attempt. On a full disk Admit refuses before the
+// room runs out (shortage.go).
 func (l *Log) allocationFailed(op string, err error) time.Duration {
 	switch {
 	case errors.Is(err, ErrClosed):
@@ -172,8 +164,9 @@ func (l *Log) wakeRefused() {
 	l.wakeWriters(refused)
 }
 
-// makeSpare makes one spare, complete and durable. What is left of a failed attempt is removed, best effort: it may
-// be what fills the disk, and Open removes it anyway. It takes the memory first: where that is short, nothing is written in vain.
+// makeSpare makes one spare under a temporary name and renames it when it is durable, so a "ready" spare is complete.
+// It takes the memory first, so that nothing is written in vain when that is short. What a failed attempt leaves may be
+// what fills the disk, so it is removed.
 func (l *Log) makeSpare(size int64) (s *segment, err error) {
 	img, err := l.newImage(size)
 	if err != nil {
@@ -181,9 +174,12 @@ func (l *Log) makeSpare(size int64) (s *segment, err error) {
 	}
 	l.mu.Lock()
 	l.sequence++
-	h := format.SegmentHeader{Size: size, Seed: l.o.newSeed(), Sequence: l.sequence, CreatedMs: uint64(time.Now().UnixMilli()), Log: l.id}
+	h := format.SegmentHeader{
+		Size: size, Seed: l.o.newSeed(), Sequence: l.sequence, CreatedMs: uint64(time.Now().UnixMilli()), Log: l.id,
+	}
 	l.mu.Unlock()
-	tmp, ready := format.SparePath(l.dir, h.Sequence, disk.TmpSuffix), format.SparePath(l.dir, h.Sequence, format.ReadySuffix)
+	tmp := format.SparePath(l.dir, h.Sequence, disk.TmpSuffix)
+	ready := format.SparePath(l.dir, h.Sequence, format.ReadySuffix)
 	err = l.writeSpare(tmp, &h)
 	if err == nil {
 		err = l.fs.Rename(tmp, ready)
@@ -222,6 +218,9 @@ func (l *Log) openSpare(path string, h format.SegmentHeader, img *image) (*segme
 }
 
 // writeSpare writes the header block and zeros, and syncs.
+//
+// A synced write into blocks that were written before costs half as much as one into new blocks: it needs no allocation
+// and no metadata.
 func (l *Log) writeSpare(path string, h *format.SegmentHeader) (err error) {
 	f, err := l.fs.Open(path, CreateBlocks)
 	if err != nil {
@@ -251,7 +250,7 @@ func (l *Log) writeSpare(path string, h *format.SegmentHeader) (err error) {
 	return nil
 }
 
-// paced runs a write, and rests as long as it took unless room is short.
+// paced runs a write and then pauses for as long as it took, to leave the disk to commits, unless room is short.
 func (l *Log) paced(write func() error) error {
 	started := time.Now()
 	err := write()

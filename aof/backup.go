@@ -12,21 +12,11 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// The log as a backup takes it, while it is in use: a list of pieces that belong together, and ranges of their bytes.
+// Contents lists the pieces of a running log that make a consistent backup: the checkpoints, every segment after the
+// oldest of them up to Index, and the earlier segments with all that was alive when the list was made.
 //
-// A piece is a checkpoint, or a segment up to behind the last frame that counts. All but the last are whole files that do not change any
-// more; the last one is that which is being appended to, and its bytes up to there do not change either. So nobody is
-// held up, and nothing is pinned: whoever copies holds on to a list for as long as he likes, and is told when a piece has gone since,
-// because it was rewritten or dropped; then he asks for a list again, in which most pieces are those that he has.
-//
-// A list is a whole log: checkpoints, every segment behind the oldest of them up to the index that it names, and of what is in front
-// all that was alive when it was made. Contents.WholeFrom is how far back that can be said: of states before it
-// messages may be missing that were alive then.
-//
-// What is read is not verified here. Every frame, header and checkpoint has its checksum, which whoever copies needs to look at anyway
-// (ScanPiece).
-
-// Contents is a list of pieces that belong together.
+// Nothing is pinned for the copier. If a piece has been rewritten or dropped since, ReadPiece says so, and the copier
+// asks for a new list, most of which it has already.
 type Contents struct {
 	Log       string  `json:"log"`        // the log's id; its copies have others
 	Index     uint64  `json:"index"`      // of the last frame
@@ -37,7 +27,8 @@ type Contents struct {
 	Incomplete bool `json:"incomplete,omitempty"` // set by the owner: messages may be missing that are alive
 }
 
-// Piece is one of them.
+// Piece is a checkpoint, or a segment up to the end of the last frame that counts. Those bytes never change, even in
+// the active segment.
 type Piece struct {
 	Name      string `json:"name"` // of the file in a log's directory
 	ID        string `json:"id"`   // what no other file of that name has
@@ -54,8 +45,8 @@ func (p *Piece) IsCheckpoint() bool { return p.Reach != 0 }
 // contentsTries is how often a list is made again because files changed meanwhile.
 const contentsTries = 20
 
-// Contents lists what belongs together up to what is durable and, by committed, nil for a single node, more than that. ErrBusy: files
-// changed all the time. It reads headers; any goroutine that may wait for the disk.
+// Contents lists what belongs together up to what is durable and, by committed, nil for a single node, more than that.
+// ErrBusy: files changed all the time. It reads headers; any goroutine that may wait for the disk.
 func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 	if committed == nil {
 		committed = func() uint64 { return math.MaxUint64 }
@@ -75,7 +66,7 @@ func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 		case err != nil:
 			return nil, err
 		}
-		for i := range checkpoints { // what is in them was applied before, and so is not behind the list's index
+		for i := range checkpoints { // what is in them was applied before, and so is not after the list's index
 			checkpoints[i].Reach = min(checkpoints[i].Reach, c.Index)
 		}
 		c.Pieces = append(checkpoints, c.Pieces...)
@@ -122,7 +113,8 @@ func checkpointPiece(fsys FS, dir string, index uint64) (p Piece, err error) {
 	return Piece{Name: filepath.Base(path), ID: c.ID, Size: size, First: index, Last: index, Reach: c.Reach}, err
 }
 
-// segmentPieces lists the segments up to the last frame that counts; at is the segment that it is in, nil if there is none.
+// segmentPieces lists the segments up to the last frame that counts; at is the segment that it is in, nil if there is
+// none.
 func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,7 +126,8 @@ func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) 
 		}
 		at = s
 		c.Pieces = append(c.Pieces, Piece{
-			Name: filepath.Base(format.SegmentPath(l.dir, s.First)), ID: format.SeedID(s.Seed), Size: s.End, First: s.First, Last: min(s.Last, c.Index), Rewritten: s.Rewritten(),
+			Name: filepath.Base(format.SegmentPath(l.dir, s.First)), ID: format.SeedID(s.Seed),
+			Size: s.End, First: s.First, Last: min(s.Last, c.Index), Rewritten: s.Rewritten(),
 		})
 	}
 	return c, at
@@ -179,8 +172,11 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 	return nil
 }
 
-// ReadPiece reads bytes of a piece of a list into p, as many as there are up to the last frame at or before limit, another list's
-// Index. ErrNotFound: the file is not the log's any more; io.EOF: nothing is there. It may wait for the disk; any goroutine.
+// ReadPiece reads bytes of a piece of a list into p, as many as there are up to the last frame at or before limit,
+// another list's Index. ErrNotFound: the file is not the log's any more; io.EOF: nothing is there. It may wait for the
+// disk; any goroutine.
+//
+// It verifies nothing: the copier has to check the checksums anyway.
 func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int, error) {
 	if index, ok := format.ParseCheckpointName(name); ok {
 		return l.readCheckpointPiece(index, id, p, off)
@@ -238,8 +234,8 @@ func (l *Log) pieceOf(first uint64, id string) (*segment, format.Mark) {
 	return s, format.Mark{Index: s.Last, Pos: s.End}
 }
 
-// readSegmentAt reads from memory where the segment is there, else from its file. The image's first block is not the file's: it may never
-// have been read or written.
+// readSegmentAt reads from memory where the segment is there, else from its file. The image's first block is not the
+// file's: it may never have been read or written.
 func (l *Log) readSegmentAt(s *segment, p []byte, off int64) (int, error) {
 	if off < BlockBytes {
 		return copy(p, s.Block()[off:]), nil

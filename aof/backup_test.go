@@ -56,8 +56,8 @@ func copyPiece(t *testing.T, l *aof.Log, p *aof.Piece, limit uint64) string {
 	return path
 }
 
-// What is listed and read of the golden logs, one of them rewritten in part, is a log with the same frames; of a whole one it can end
-// after any of them.
+// What is listed and read of the golden logs, one of them rewritten in part, is a log with the same frames; of a whole
+// one it can end after any of them.
 func TestCopiesAreLogs(t *testing.T) {
 	for _, version := range []string{"v1", "v2"} {
 		dir := filepath.Join(t.TempDir(), "log")
@@ -87,7 +87,8 @@ func TestCopiesAreLogs(t *testing.T) {
 				continue
 			}
 			info, err := repair.ScanPiece(aof.OS(), path, p.Size, nil)
-			if err != nil || info.End != p.Size || info.Last != p.Last || info.First != p.First || info.Rewritten != p.Rewritten || info.ID != p.ID {
+			if err != nil || info.End != p.Size || info.Last != p.Last || info.First != p.First ||
+				info.Rewritten != p.Rewritten || info.ID != p.ID {
 				t.Errorf("%+v of %+v: %v", info, p, err)
 			}
 			if last, err := copier.Segment(path, p.Size, c.Index); err != nil || last != p.Last {
@@ -124,12 +125,16 @@ func TestContentsEndWithTheCommit(t *testing.T) {
 			t.Errorf("%d: %+v %v", committed, info, err)
 		}
 		text, err := os.ReadFile(path)
-		if err != nil || info.Last < goldenBatches && bytes.Contains(text, fmt.Appendf(nil, "message %d", committed+1)) {
+		if err != nil || info.Last < goldenBatches &&
+			bytes.Contains(text, fmt.Appendf(nil, "message %d", committed+1)) {
 			t.Errorf("%d: what is not committed was read (%v)", committed, err)
 		}
 	}
 	b := make([]byte, 10)
-	for _, name := range []string{"00000000000000000001.aof", "checkpoint-00000000000000000025.ckp", "LOCK", "../x", "00000000000000000001.idx", ""} {
+	for _, name := range []string{
+		"00000000000000000001.aof", "checkpoint-00000000000000000025.ckp",
+		"LOCK", "../x", "00000000000000000001.idx", "",
+	} {
 		if n, err := l.ReadPiece(name, "0123456789abcdef", b, 0, goldenBatches); !errors.Is(err, aof.ErrNotFound) {
 			t.Errorf("%q: %d bytes, %v", name, n, err)
 		}

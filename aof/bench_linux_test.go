@@ -16,13 +16,15 @@ import (
 	"ayder/internal/uring"
 )
 
-// BenchmarkCommit measures Append→Done through io_uring in a loop of its own, one commit in flight, for batches of 1, 64
-// and 400 records of 64 bytes. BenchmarkDiskSync beside it is what the disk itself takes for one durable 4 KiB write.
-// p50 is reported in microseconds; both need TMPDIR on a real disk.
+// BenchmarkCommit measures Append→Done through io_uring in a loop of its own, one commit in flight, for batches of 1,
+// 64 and 400 records of 64 bytes. BenchmarkDiskSync beside it is what the disk itself takes for one durable 4 KiB
+// write. p50 is reported in microseconds; both need TMPDIR on a real disk.
 func BenchmarkCommit(b *testing.B) {
 	for _, records := range []int{1, 64, 400} {
 		for _, flight := range []int{1, 2} {
-			b.Run(fmt.Sprintf("records=%d/inflight=%d", records, flight), func(b *testing.B) { benchCommit(b, records, flight) })
+			b.Run(fmt.Sprintf("records=%d/inflight=%d", records, flight), func(b *testing.B) {
+				benchCommit(b, records, flight)
+			})
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"ayder/internal/record"
 )
 
-// BenchmarkCommitBesideReclaim is one producer's synced commits of 4 KiB, alone and while half of 1 GiB is written again without the other half.
-// Compare p50-µs and p99-µs; MiB/s is the speed of the rewriting.
+// BenchmarkCommitBesideReclaim is one producer's synced commits of 4 KiB, alone and while half of 1 GiB is written
+// again without the other half. Compare p50-µs and p99-µs; MiB/s is the speed of the rewriting.
 func BenchmarkCommitBesideReclaim(b *testing.B) {
 	const segment, filled = 64 << 20, 1 << 30
 	dir := b.TempDir()

@@ -138,11 +138,13 @@ func benchRead(b *testing.B, l *aof.Log, messages uint64) {
 	b.ReportMetric(float64(b.N)*page/b.Elapsed().Seconds(), "msg/s")
 }
 
-// BenchmarkThread is one Append of a frame with 64 records and the wait until it is durable, on the disk that the temporary
-// directory is on: p50 in microseconds, and how much of it is the write itself.
+// BenchmarkThread is one Append of a frame with 64 records and the wait until it is durable, on the disk that the
+// temporary directory is on: p50 in microseconds, and how much of it is the write itself.
 func BenchmarkThread(b *testing.B) {
 	var waited, wrote []int64
-	l, err := aof.Open(aof.Options{Dir: b.TempDir(), OnCommit: func(ns int64, _ int) { wrote = append(wrote, ns) }}, nil)
+	l, err := aof.Open(aof.Options{Dir: b.TempDir(), OnCommit: func(ns int64, _ int) {
+		wrote = append(wrote, ns)
+	}}, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -200,7 +202,8 @@ func fill64(batch *record.Batch, next *uint64) {
 	}
 }
 
-// BenchmarkEntry reads entries in order, as a leader does for its followers: from memory and from files in the page cache.
+// BenchmarkEntry reads entries in order, as a leader does for its followers: from memory and from files in the page
+// cache.
 func BenchmarkEntry(b *testing.B) {
 	for _, c := range []struct {
 		name    string

@@ -11,7 +11,8 @@ import (
 	"ayder/internal/testkit"
 )
 
-// Deliberate bugs, which prove that the crash tests would notice them. Each takes away one of the log's precautions, between the log and its file system.
+// Deliberate bugs, which prove that the crash tests would notice them. Each takes away one of the log's precautions,
+// between the log and its file system.
 
 // buggyFS passes the files that are opened through wrap.
 type buggyFS struct {

@@ -11,8 +11,8 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// WriteCheckpoint makes payload the state after index, durably, and removes all but the newest checkpoints. How large it may be is its owner's to say:
-// it is in memory already. It blocks: never on a loop. index must be durable.
+// WriteCheckpoint makes payload the state after index, durably, and removes all but the newest checkpoints. How large
+// it may be is its owner's to say: it is in memory already. It blocks: never on a loop. index must be durable.
 func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	if index > l.Durable() {
 		return fmt.Errorf("aof: checkpoint at index %d: only %d is durable", index, l.Durable())
@@ -22,7 +22,8 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	path := format.CheckpointPath(l.dir, index)
 	header := format.EncodeCheckpointHeader(index, l.Durable(), payload, l.id)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
-	if err := l.WithReserve(func() error { return disk.WriteAtomically(l.fs, l.dir, path, header, payload) }); err != nil {
+	write := func() error { return disk.WriteAtomically(l.fs, l.dir, path, header, payload) }
+	if err := l.WithReserve(write); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
 	l.checkpoint.Store(max(index, l.checkpoint.Load()))
@@ -52,8 +53,8 @@ func (l *Log) dropCheckpoints() error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// validCheckpoints returns the indexes of the newest checkpoints that can be read, growing, at most as many as are kept. One that this process
-// has neither written nor loaded is read once. Under checkpointing.
+// validCheckpoints returns the indexes of the newest checkpoints that can be read, growing, at most as many as are
+// kept. One that this process has neither written nor loaded is read once. Under checkpointing.
 func (l *Log) validCheckpoints() (newest []uint64, err error) {
 	all, err := listCheckpoints(l.fs, l.dir)
 	if err != nil {

@@ -52,7 +52,9 @@ func TestTwoNewestCheckpointsAreKept(t *testing.T) {
 			names = append(names, p)
 		}
 	}
-	mustEqual(t, names, []string{"/log/checkpoint-00000000000000000004.ckp", "/log/checkpoint-00000000000000000005.ckp"})
+	mustEqual(t, names, []string{
+		"/log/checkpoint-00000000000000000004.ckp", "/log/checkpoint-00000000000000000005.ckp",
+	})
 	r.mustCheckpoint(5, "again") // the same index: replaced
 	r.mustLoad(5, "again")
 }
@@ -222,10 +224,13 @@ func TestOnSealedFromTheLogsOwnGoroutine(t *testing.T) {
 	m := testkit.NewMemFS(1)
 	var sealed atomic.Uint64
 	told := make(chan bool, 100)
-	l, err := aof.Open(aof.Options{Dir: rigDir, FS: m, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, OnSealed: func(last uint64) {
-		sealed.Store(last)
-		told <- true
-	}}, nil)
+	l, err := aof.Open(aof.Options{
+		Dir: rigDir, FS: m, SegmentBytes: rigSegment, FrameBytesMax: rigFrame,
+		OnSealed: func(last uint64) {
+			sealed.Store(last)
+			told <- true
+		},
+	}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,13 +9,7 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// Group commit. Frames that are placed while the disk is busy gather in the last commit of a queue, whoever appends them, and
-// become one write. Writers and the Thread share this queue; they differ only in who makes the write.
-//
-// A commit begins when none of its frames is being copied, and takes no frame after that. So the memory of a write never
-// changes under it, and nobody waits for another's copying.
-
-// commit is one durable write: frames that lie one behind the other in a segment.
+// commit is one durable write: frames that lie one after the other in a segment.
 type commit struct {
 	number   uint64 // counts the commits since the log was opened
 	seg      *segment
@@ -29,7 +23,13 @@ type commit struct {
 // blocks is what the commit writes.
 func (c *commit) blocks() []byte { return c.seg.img.Load().mem[c.from:c.to:c.to] }
 
-// commitQueue holds the commits behind the durable prefix. Guarded by Log.mu.
+// commitQueue holds the commits after the durable prefix. Guarded by Log.mu.
+//
+// This is group commit. Frames that are placed while the disk is busy gather in the last commit of a queue, whoever
+// appends them, and become one write. Writers and the Thread share this queue; they differ only in who makes the write.
+//
+// A commit begins when none of its frames is being copied, and takes no frame after that. So the memory of a write
+// never changes under it, and nobody waits for another's copying.
 type commitQueue struct {
 	commits []commit // in log order
 	first   uint64   // number of commits[0]
@@ -96,8 +96,8 @@ func (l *Log) wrote(c *commit, took time.Duration, err error) {
 	}
 }
 
-// committed marks a commit done and extends the durable prefix, unless the log has failed. It returns the writers that have
-// frames in the extension. Under mu.
+// committed marks a commit done and extends the durable prefix, unless the log has failed. It returns the writers that
+// have frames in the extension. Under mu.
 func (l *Log) committed(number uint64) (writers uint64) {
 	if l.failure.Load() != nil {
 		return 0

@@ -14,8 +14,8 @@ import (
 )
 
 // The crash test: several lives of one log on a file system that loses what was not synced. In each life one to three
-// writers append while the test completes their writes in any order, and then the power goes or the process is killed. The model remembers what
-// was appended at each index and what was acknowledged. After every crash:
+// writers append while the test completes their writes in any order, and then the power goes or the process is killed.
+// The model remembers what was appended at each index and what was acknowledged. After every crash:
 //
 //   - every acknowledged batch is there, byte for byte, in order;
 //   - what else is there was appended, last, at that index: nothing cut in an earlier life comes back;
@@ -83,13 +83,15 @@ func TestCrashNoticesEarlyAck(t *testing.T) {
 	mustNotice(t, ackEarly)
 }
 
-// TestCrashNoticesStaleBytes: without the zeroing of step 7 a frame that was cut comes back under an index given out again.
+// TestCrashNoticesStaleBytes: without the zeroing of step 7 a frame that was cut comes back under an index given out
+// again.
 func TestCrashNoticesStaleBytes(t *testing.T) {
 	t.Parallel()
 	mustNotice(t, keepStale)
 }
 
-// TestCrashNoticesUnsettledWrites: without waiting for a killed process's writes, one lands behind the back of recovery.
+// TestCrashNoticesUnsettledWrites: without waiting for a killed process's writes, one lands behind the back of
+// recovery.
 func TestCrashNoticesUnsettledWrites(t *testing.T) {
 	t.Parallel()
 	mustNotice(t, func(o *aof.Options) { o.FS = unsettled{o.FS} })
@@ -327,7 +329,8 @@ func (r *crashRun) appendBatch(l *crashLoop) error {
 		return nil
 	}
 	switch err := l.w.Admit(); {
-	case errors.Is(err, aof.ErrBusy), r.full && errors.Is(err, aof.ErrNoSpace), r.failed && errors.Is(err, aof.ErrFailed):
+	case errors.Is(err, aof.ErrBusy), r.full && errors.Is(err, aof.ErrNoSpace),
+		r.failed && errors.Is(err, aof.ErrFailed):
 		return nil
 	case err != nil:
 		return fmt.Errorf("admit: %w", err)

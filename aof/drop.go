@@ -6,15 +6,14 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// DropBefore takes segments off the front: what is older than retention wants, or than any peer needs. Files are removed oldest first, each after
-// its sidecar, so that a crash in between leaves a log that begins a little earlier. Readers that are in one of them when
-// it goes look again and find what the log has next; bytes that they have in hand stay as they are, because an image is counted
-// and an open file outlives its name.
-
 // DropBefore removes every segment whose frames all have lower indexes than index, but never one that a restart could
-// need: a segment stays if it is active or has no sidecar yet, or if it holds the frame that the older checkpoint was made at or a later
-// one. (That frame itself, because Raft asks for its term.) Where there is one checkpoint, it is the caller who relies on it; Reclaim does not. FirstIndex
-// and Stream say what is left. It blocks; any goroutine.
+// need: a segment stays if it is active or has no sidecar yet, or if it holds the frame that the older checkpoint was
+// made at or a later one. (That frame itself, because Raft asks for its term.) Where there is one checkpoint, it is the
+// caller who relies on it; Reclaim does not. FirstIndex and Stream say what is left. It blocks; any goroutine.
+//
+// Files are removed oldest first, each after its sidecar, so a crash leaves a log that begins a little earlier. A
+// reader in one of them looks again. The bytes it holds stay valid, because images are reference-counted and an open
+// file outlives its name.
 func (l *Log) DropBefore(index uint64) error {
 	limit, err := l.covered(1)
 	if err != nil {
@@ -40,8 +39,8 @@ func (l *Log) DropBefore(index uint64) error {
 	return nil
 }
 
-// covered is the index of the older checkpoint, or of the only one; 0 while fewer than least can be read. On a full disk, where no further frame
-// may come, the frame at the older one's index is covered as well: replay begins behind it.
+// covered is the index of the older checkpoint, or of the only one; 0 while fewer than least can be read. On a full
+// disk, where no further frame may come, the frame at the older one's index is covered as well: replay begins after it.
 func (l *Log) covered(least int) (uint64, error) {
 	l.checkpointing.Lock()
 	defer l.checkpointing.Unlock()

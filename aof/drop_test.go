@@ -30,7 +30,8 @@ func (x *follower) mustDrop(index uint64) {
 	}
 }
 
-// Whole segments go, with their sidecars, and all that was in them; what follows stays readable, appendable and recoverable.
+// Whole segments go, with their sidecars, and all that was in them; what follows stays readable, appendable and
+// recoverable.
 func TestDropBefore(t *testing.T) {
 	x := newFollower(t, small)
 	x.fill(6, 3000, true) // 9 frames each
@@ -40,11 +41,20 @@ func TestDropBefore(t *testing.T) {
 	for _, c := range []struct {
 		index, first uint64
 		segments     int
-	}{{0, 1, 6}, {second - 1, 1, 6}, {second, second, 5}, {second + 1, second, 5}, {third + 5, third, 4}, {5, third, 4}} {
+	}{
+		{0, 1, 6},
+		{second - 1, 1, 6},
+		{second, second, 5},
+		{second + 1, second, 5},
+		{third + 5, third, 4},
+		{5, third, 4},
+	} {
 		x.mustDrop(c.index)
 		x.drop(c.first)
-		if got := x.log.FirstIndex(); got != c.first || x.count(".aof") != c.segments || x.log.Segments() != int64(c.segments) {
-			t.Fatalf("before %d: first index %d, %d segments, want %d and %d", c.index, got, x.count(".aof"), c.first, c.segments)
+		if got := x.log.FirstIndex(); got != c.first || x.count(".aof") != c.segments ||
+			x.log.Segments() != int64(c.segments) {
+			t.Fatalf("before %d: first index %d, %d segments, want %d and %d",
+				c.index, got, x.count(".aof"), c.first, c.segments)
 		}
 		x.verify()
 	}
@@ -98,8 +108,8 @@ func TestDropBeforeKeepsWhatHasNoSidecar(t *testing.T) {
 	mustEqual(t, x.log.FirstIndex(), x.last())
 }
 
-// The frame that a checkpoint was made at stays, although nothing is replayed from it: Raft asks for its term, and with a checkpoint and no frame
-// a restart would call the log lost.
+// The frame that a checkpoint was made at stays, although nothing is replayed from it: Raft asks for its term, and with
+// a checkpoint and no frame a restart would call the log lost.
 func TestDropBeforeKeepsTheCheckpointsFrame(t *testing.T) {
 	x := newFollower(t)
 	x.fill(2, 3000, true)
@@ -209,7 +219,8 @@ func TestDropBeforeBesideReaders(t *testing.T) {
 			}()
 		}
 		index := uint64(1)
-		for guard := time.Now().Add(hangGuard); index <= frames || x.log.FirstIndex() < 200; index += 7 { // a segment stays until it has its sidecar
+		// a segment stays until it has its sidecar
+		for guard := time.Now().Add(hangGuard); index <= frames || x.log.FirstIndex() < 200; index += 7 {
 			if err := x.log.DropBefore(min(index, frames)); err != nil {
 				t.Fatal(err)
 			}

@@ -7,7 +7,8 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Every error that the package returns wraps one of these or an error of the file system. Package raftlog returns the same ones.
+// Every error that the package returns wraps one of these or an error of the file system. Package raftlog returns the
+// same ones.
 var (
 	// ErrFailed is final: nothing is retried.
 	ErrFailed = errors.New("the log has stopped after a failed write or sync")

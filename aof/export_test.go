@@ -60,8 +60,8 @@ func (l *Log) Earliest(s record.Stream) (offset uint64, ok bool) {
 // ImageBytes is the memory, off the heap, that mirrors the newest segments and the spare.
 func (l *Log) ImageBytes() int64 { return l.pool.mapped.Load() }
 
-// ReadFrame returns the frame with this index, which must be durable, verified; its bytes are in buf, or in new memory where
-// that is too small. ErrNotFound: not in the log. It may read a file. Any goroutine.
+// ReadFrame returns the frame with this index, which must be durable, verified; its bytes are in buf, or in new memory
+// where that is too small. ErrNotFound: not in the log. It may read a file. Any goroutine.
 func (l *Log) ReadFrame(index uint64, buf []byte) (record.Frame, error) {
 	f, err := l.frame(index, buf, false)
 	return f.Frame, err

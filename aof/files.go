@@ -9,19 +9,18 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// The log as files, for another node that is to begin with a copy. Sealed segments do not change any more, and neither does a
-// checkpoint; together they are a whole log that ends where the last of the segments does. One that was rewritten is
-// another file of the same name, and says so by its id.
-
 // FileInfo is one file of a log.
 type FileInfo struct {
 	Name string // in the log's directory
 	Size int64  // bytes
-	ID   string // what no other file of that name has: another may have taken its place since, and every node has its own
+	ID   string // see FileID; differs between nodes, and after a rewrite
 }
 
-// Files lists the segments up to index, oldest first, and the checkpoint at index. ErrNotFound: index is not the last one
-// of a sealed segment, or no checkpoint was made there.
+// Files lists the segments up to index, oldest first, and the checkpoint at index. ErrNotFound: index is not the last
+// one of a sealed segment, or no checkpoint was made there.
+//
+// These files do not change any more, and together they are a whole log, from which another node can start. A rewritten
+// segment is another file of the same name, with another ID.
 func (l *Log) Files(index uint64) ([]FileInfo, error) {
 	files, last := l.sealedUpTo(index)
 	if last != index {

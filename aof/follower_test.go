@@ -13,8 +13,8 @@ import (
 	"ayder/internal/testkit"
 )
 
-// follower is a log written by a Thread, under the test's hand like a rig: no goroutine runs, a write is done when the test
-// says so. The model is the list of what was appended and not cut.
+// follower is a log written by a Thread, under the test's hand like a rig: no goroutine runs, a write is done when the
+// test says so. The model is the list of what was appended and not cut.
 type follower struct {
 	t      *testing.T
 	fs     *testkit.MemFS
@@ -38,7 +38,9 @@ type modelEntry struct {
 func newFollower(t *testing.T, tune ...func(*aof.Options)) *follower {
 	t.Helper()
 	x := &follower{t: t, fs: testkit.NewMemFS(1), term: 1, first: 1}
-	x.o = aof.Options{Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 16 * rigSegment}
+	x.o = aof.Options{
+		Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 16 * rigSegment,
+	}
 	x.o.Manual()
 	seeds := uint64(0)
 	x.o.Seeds(func() uint64 { seeds += 7; return seeds })
@@ -85,7 +87,8 @@ func (x *follower) make(size int) *record.Batch {
 	e := modelEntry{term: x.term, kind: record.KindRaft, payload: fmt.Appendf(nil, "own %d of term %d", index, x.term)}
 	b := record.NewBatch()
 	if size > 0 {
-		e.value = bytes.Repeat([]byte{'.'}, size-record.FrameHeaderBytes-record.SectionHeaderBytes-record.RecordHeaderBytes)
+		e.value = bytes.Repeat([]byte{'.'},
+			size-record.FrameHeaderBytes-record.SectionHeaderBytes-record.RecordHeaderBytes)
 		copy(e.value, fmt.Sprintf("%d of term %d", index, x.term))
 		b.AppendRecord(one, x.records(), &record.Record{Value: e.value})
 		e.kind, e.payload = record.KindBatch, bytes.Clone(b.Bytes()[record.FrameHeaderBytes:])
@@ -156,7 +159,8 @@ func (x *follower) put(sizes ...int) {
 	}
 }
 
-// fill puts frames of size bytes until the log has n segments. named: the allocator and the indexer have done their work.
+// fill puts frames of size bytes until the log has n segments. named: the allocator and the indexer have done their
+// work.
 func (x *follower) fill(n int64, size int, named bool) {
 	x.t.Helper()
 	for x.log.Segments() < n {
@@ -196,7 +200,8 @@ func (x *follower) compare() error {
 	for i, e := range x.model {
 		h, p, err := x.log.Entry(x.first+uint64(i), nil)
 		if err != nil || h.Term != e.term || h.Kind != e.kind || !bytes.Equal(p, e.payload) {
-			return fmt.Errorf("entry %d: %+v %.20q %w, want term %d %.20q", x.first+uint64(i), h, p, err, e.term, e.payload)
+			return fmt.Errorf("entry %d: %+v %.20q %w, want term %d %.20q",
+				x.first+uint64(i), h, p, err, e.term, e.payload)
 		}
 	}
 	for _, index := range []uint64{x.first - 1, x.last() + 1} {
@@ -229,7 +234,8 @@ func (x *follower) compareStream() error {
 	if !slices.EqualFunc(got, want, bytes.Equal) {
 		return fmt.Errorf("%d values read, %d wanted, or they differ", len(got), len(want))
 	}
-	if u, _ := x.log.Stream(one); u.Messages != uint64(len(want)) || (u.Messages > 0 && (u.First != x.gone || u.Next != x.records())) {
+	if u, _ := x.log.Stream(one); u.Messages != uint64(len(want)) ||
+		(u.Messages > 0 && (u.First != x.gone || u.Next != x.records())) {
 		return fmt.Errorf("usage %+v with %d messages", u, len(want))
 	}
 	return nil

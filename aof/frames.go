@@ -8,12 +8,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Reading by index: Raft asks for entries by their place in the log, not by stream and offset. A segment has about one mark
-// (index → position) per 64 KiB, on the heap while it is new and in its sidecar later; from the mark the
-// headers are walked to the frame, without a system call where it is in memory. Who asks for one entry will ask for the next one: so
-// where a frame ends is remembered as a hint of where the next begins, a few of them, for readers at different places.
-
-// hint is where the frame with mark's index is, or where it may be: at the next block boundary.
+// hint is where the frame after one that was just read begins (or the block boundary after that). Raft reads entries in
+// sequence, so the log keeps a few hints, for readers at different positions.
 type hint struct {
 	seg *segment
 	format.Mark
@@ -26,9 +22,10 @@ type frameReader struct {
 	r  *Reader
 }
 
-// Entry returns header and payload of the frame with this index, durable or not: any that a Thread's Append returned for, or
-// that is durable. The payload is in buf, or in new memory where that is too small. ErrNotFound outside of what the log has. It
-// may read a file, for an old one; what is in memory is taken as it is, as a Reader does. Any goroutine.
+// Entry returns header and payload of the frame with this index, durable or not: any that a Thread's Append returned
+// for, or that is durable. The payload is in buf, or in new memory where that is too small. ErrNotFound outside of what
+// the log has. It may read a file, for an old one; what is in memory is taken as it is, as a Reader does. Any
+// goroutine.
 func (l *Log) Entry(index uint64, buf []byte) (record.Header, []byte, error) {
 	f, err := l.frame(index, buf, true)
 	return f.Header, f.Payload, err
@@ -36,6 +33,9 @@ func (l *Log) Entry(index uint64, buf []byte) (record.Header, []byte, error) {
 
 // frame finds a frame and copies its payload to buf. entry: it need not be durable, nor
 // verified if it is in memory.
+//
+// A segment has about one mark (index → position) per 64 KiB, on the heap while it is new and in its sidecar later. The
+// headers are walked from there.
 func (l *Log) frame(index uint64, buf []byte, entry bool) (f format.Frame, err error) {
 	l.cuts.RLock()
 	defer l.cuts.RUnlock()
@@ -58,8 +58,8 @@ func (l *Log) frame(index uint64, buf []byte, entry bool) (f format.Frame, err e
 	return f, l.reportDamage(err)
 }
 
-// locate returns the segment of an index, nil if the log does not have it, and a mark at or before it; the mark's index is 0
-// if only the sidecar has one.
+// locate returns the segment of an index, nil if the log does not have it, and a mark at or before it; the mark's index
+// is 0 if only the sidecar has one.
 func (l *Log) locate(index uint64, entry bool) (*segment, format.Mark) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,7 +90,8 @@ func (l *Log) storeHint(s *segment, m format.Mark) {
 	l.mu.Unlock()
 }
 
-// find reads the frame from the segment's file, from a mark or else by the sidecar: only segments that have one lose their image.
+// find reads the frame from the segment's file, from a mark or else by the sidecar: only segments that have one lose
+// their image.
 func (x *frameReader) find(s *segment, from format.Mark, index uint64, buf []byte) (f format.Frame, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -123,7 +124,9 @@ func (x *frameReader) close() {
 }
 
 // findFrame walks from a mark to index by headers and copies that frame's payload to buf.
-func findFrame(w *format.Walker, s *segment, from format.Mark, index uint64, buf []byte, verify bool) (f format.Frame, err error) {
+func findFrame(
+	w *format.Walker, s *segment, from format.Mark, index uint64, buf []byte, verify bool,
+) (f format.Frame, err error) {
 	w.Pos = from.Pos
 	for at := from.Index; f.Index != index; at++ {
 		var ok bool

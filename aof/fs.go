@@ -32,8 +32,8 @@ func OS() FS { return disk.OS() }
 // ReadFile reads a whole file.
 func ReadFile(fsys FS, path string) ([]byte, error) { return disk.ReadFile(fsys, path) }
 
-// Overwrite makes b, which is whole blocks, the durable content of a small file. A file that has that size already is written in
-// place, so this works on a full disk. A crash meanwhile leaves any mix of old and new.
+// Overwrite makes b, which is whole blocks, the durable content of a small file. A file that has that size already is
+// written in place, so this works on a full disk. A crash meanwhile leaves any mix of old and new.
 func Overwrite(fsys FS, path string, b []byte) error {
 	blocks, free, err := disk.AnonBlocks(len(b) / BlockBytes)
 	if err != nil {
@@ -59,7 +59,8 @@ func Overwrite(fsys FS, path string, b []byte) error {
 	return disk.WriteBlocks(f, blocks, 0)
 }
 
-// createWith makes the name durable first: a file that has its full size needs no sync of the directory, whenever a process was killed.
+// createWith makes the name durable first: a file that has its full size needs no sync of the directory, whenever a
+// process was killed.
 func createWith(fsys FS, path string, blocks []byte) error {
 	f, err := fsys.Open(path, CreateBlocks)
 	if err != nil {

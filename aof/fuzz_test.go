@@ -10,9 +10,9 @@ import (
 	"ayder/internal/testkit"
 )
 
-// FuzzRecovery opens a log whose only segment holds arbitrary bytes behind a good header. Whatever they are: no panic, either
-// damage or a log that opens a second time with the same end, that Check agrees with, that can be read and appended to.
-// Checksums are put right first, or the fuzzer would never get behind them.
+// FuzzRecovery opens a log whose only segment holds arbitrary bytes behind a good header. Whatever they are: no panic,
+// either damage or a log that opens a second time with the same end, that Check agrees with, that can be read and
+// appended to. Checksums are put right first, or the fuzzer would never get behind them.
 func FuzzRecovery(f *testing.F) {
 	f.Add([]byte{}, false)
 	f.Add(goodBody(f, 5), true)

@@ -16,13 +16,13 @@ import (
 	"ayder/internal/record"
 )
 
-// The files in testdata/v1 were written once, by the first version of the format, and are never written again: every later
-// version must open them and find what goldenBatch says. A new format version gets a directory of its own:
+// The files in testdata/v1 were written once, by the first version of the format, and are never written again: every
+// later version must open them and find what goldenBatch says. A new format version gets a directory of its own:
 //
 //	go test ./aof -run TestGolden -golden v2
 //
-// refuses to touch a directory that exists. testdata/v2 is the same log after what is in front of its checkpoints was rewritten without
-// what goldenLive calls dead.
+// refuses to touch a directory that exists. testdata/v2 is the same log after what is in front of its checkpoints was
+// rewritten without what goldenLive calls dead.
 
 var golden = flag.String("golden", "", "write golden files of this version, once")
 
@@ -41,7 +41,8 @@ func goldenBatch(n uint64) *record.Batch {
 	for i := range n % 4 {
 		b.AppendRecord(one, goldenOffset(n)+i, &record.Record{
 			TimeMs: n, HasKey: i == 1, Key: []byte("key")[:3*(i%2)], HasIdem: i == 2, Idem: []byte("once")[:4*(i/2)],
-			Headers: record.AppendHeader(nil, []byte("name"), []byte{byte(n)}), Value: bytes.Repeat([]byte{byte(n)}, int(n*37%1500)),
+			Headers: record.AppendHeader(nil, []byte("name"), []byte{byte(n)}),
+			Value:   bytes.Repeat([]byte{byte(n)}, int(n*37%1500)),
 		})
 	}
 	b.AppendRecord(two, n, &record.Record{Value: fmt.Appendf(nil, "message %d", n)})
@@ -86,7 +87,8 @@ func TestGoldenFilesOpen(t *testing.T) {
 func checkGolden(t *testing.T, dir string) {
 	t.Helper()
 	report, err := repair.Check(aof.OS(), dir, nil)
-	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches || report.Sidecars != report.Segments-1 || report.Spares != 2 {
+	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches ||
+		report.Sidecars != report.Segments-1 || report.Spares != 2 {
 		t.Fatalf("%+v %v", report, err)
 	}
 	mustEqual(t, report.Checkpoints, []uint64{goldenMarked})
@@ -100,7 +102,9 @@ func checkGolden(t *testing.T, dir string) {
 func readGolden(t *testing.T, dir string, after uint64) {
 	t.Helper()
 	expect := after + 1
-	l, err := aof.Open(aof.Options{Dir: dir, ReplayAfter: after, SegmentBytes: format.SegmentBytesMin}, func(f record.Frame) error {
+	l, err := aof.Open(aof.Options{
+		Dir: dir, ReplayAfter: after, SegmentBytes: format.SegmentBytesMin,
+	}, func(f record.Frame) error {
 		if f.Index != expect {
 			return fmt.Errorf("index %d, want %d", f.Index, expect)
 		}
@@ -174,15 +178,19 @@ func rewriteGolden(t *testing.T, dir string) {
 	mustCloseLog(t, l)
 }
 
-// readRewrittenGolden checks that everything is there that is alive, and every frame from the last rewritten segment on.
+// readRewrittenGolden checks that everything is there that is alive, and every frame from the last rewritten segment
+// on.
 func readRewrittenGolden(t *testing.T, dir string) {
 	t.Helper()
 	report, err := repair.Check(aof.OS(), dir, nil)
-	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches || report.Sidecars != report.Segments-1 {
+	if err != nil || !report.OK() || report.First != 1 || report.Last != goldenBatches ||
+		report.Sidecars != report.Segments-1 {
 		t.Fatalf("%+v %v", report, err)
 	}
 	mustEqual(t, report.Checkpoints, []uint64{goldenMarked, goldenMarked + 1})
-	l, err := aof.Open(aof.Options{Dir: dir, ReplayAfter: goldenMarked, SegmentBytes: format.SegmentBytesMin}, func(f record.Frame) error {
+	l, err := aof.Open(aof.Options{
+		Dir: dir, ReplayAfter: goldenMarked, SegmentBytes: format.SegmentBytesMin,
+	}, func(f record.Frame) error {
 		return sameFrame(f, goldenBatch(f.Index))
 	})
 	if err != nil {
@@ -202,7 +210,8 @@ func readRewrittenGolden(t *testing.T, dir string) {
 			it := sec.Records()
 			for n := sec.Base; n < sec.Base+uint64(sec.Count); n++ {
 				rec, _ := it.Next()
-				rec.Value, rec.Key, rec.Idem, rec.Headers = bytes.Clone(rec.Value), bytes.Clone(rec.Key), bytes.Clone(rec.Idem), bytes.Clone(rec.Headers)
+				rec.Value, rec.Key = bytes.Clone(rec.Value), bytes.Clone(rec.Key)
+				rec.Idem, rec.Headers = bytes.Clone(rec.Idem), bytes.Clone(rec.Headers)
 				got[s][n] = rec
 			}
 			return true
@@ -242,7 +251,8 @@ func compareGolden(t *testing.T, sec *record.Section, got map[uint64]record.Reco
 func sameFrame(f record.Frame, want *record.Batch) error {
 	h := record.Header{Index: f.Index, Term: 1, TimeMs: want.TimeMs}
 	want.Seal(h, 0)
-	if f.Term != 1 || f.Kind != record.KindBatch || f.TimeMs != h.TimeMs || !bytes.Equal(f.Payload, want.Frame().Payload) {
+	if f.Term != 1 || f.Kind != record.KindBatch || f.TimeMs != h.TimeMs ||
+		!bytes.Equal(f.Payload, want.Frame().Payload) {
 		return fmt.Errorf("index %d is not what was written: %+v", f.Index, f.Header)
 	}
 	return nil

@@ -60,7 +60,10 @@ func newRig(t *testing.T, tune ...func(*aof.Options)) *rig {
 	t.Helper()
 	r := &rig{t: t, fs: testkit.NewMemFS(1), values: map[uint64][]byte{}, next: map[record.Stream]uint64{}}
 	seeds := uint64(0)
-	r.o = aof.Options{Dir: rigDir, FS: r.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 8 * rigSegment, InFlightMax: 4}
+	r.o = aof.Options{
+		Dir: rigDir, FS: r.fs, SegmentBytes: rigSegment,
+		FrameBytesMax: rigFrame, TailBytes: 8 * rigSegment, InFlightMax: 4,
+	}
 	r.o.Manual()
 	r.o.Seeds(func() uint64 { seeds += 7; return seeds })
 	for _, fn := range tune {
@@ -240,7 +243,8 @@ func (r *rig) read(s record.Stream, end uint64) (cold int) {
 		visit := func(sec record.Section) bool {
 			it := sec.Records()
 			rec, _ := it.Next()
-			if want := fmt.Sprintf("%v %d", s, sec.Base); sec.Base != got || !strings.HasPrefix(string(rec.Value), want) {
+			if want := fmt.Sprintf("%v %d", s, sec.Base); sec.Base != got ||
+				!strings.HasPrefix(string(rec.Value), want) {
 				r.t.Fatalf("at offset %d: section %d with %.20q", got, sec.Base, rec.Value)
 			}
 			got++

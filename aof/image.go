@@ -15,7 +15,7 @@ import (
 // Readers on other threads may hold an image when the log gives it up, so it is counted: the log has one
 // reference, each reader one while it reads. The last one hands the memory to the pool, which the allocator empties
 // (unmapping 64 MiB takes milliseconds: never on a loop). Memory is used again as it is: Append clears the
-// rest of the last block behind each frame, so that no byte of an earlier life is ever written or read. The
+// rest of the last block after each frame, so that no byte of an earlier life is ever written or read. The
 // image object itself is new each time, so that a reader that comes late finds a count of zero, not a stranger.
 
 type image struct {

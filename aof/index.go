@@ -9,19 +9,6 @@ import (
 	"ayder/internal/record"
 )
 
-// The index answers: where are the records of this stream from this offset on? Two steps, both sorted by offset:
-//
-//	stream ──► runs, one per segment that has records of it ──► entries, one per section
-//	           (first, next, messages, bytes)                   (base offset, frame position, section position)
-//
-// Runs of every segment stay on the heap: a few dozen bytes each, read from the sidecars' stream tables at Open.
-// Entries are on the heap as long as the segment has its image, so that a loop finds hot records without touching a
-// file or a mapping; older ones are in the sidecar (sidecar.go).
-//
-// Entries come in Append, before the batch is durable. That is sound because readers never ask beyond what the caller
-// knows to be visible. One stream is appended to by one loop at a time, so its offsets grow; the stream's lock is
-// for the readers.
-
 // span is a run and where it is.
 type span struct {
 	seg *segment
@@ -36,7 +23,7 @@ type stream struct {
 	bytes    uint64
 }
 
-// find returns the span that holds offset, or the first one behind it.
+// find returns the span that holds offset, or the first one after it.
 func (st *stream) find(offset uint64) (span, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -88,7 +75,8 @@ func (st *stream) attach(seg *segment, r *format.Run) bool {
 	return true
 }
 
-// replace puts a stream's share of a new segment, none if its run is nil, in the place of its shares of neighbouring ones.
+// replace puts a stream's share of a new segment, none if its run is nil, in the place of its shares of neighbouring
+// ones.
 func (st *stream) replace(olds []*format.Run, now span) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -107,6 +95,19 @@ func (st *stream) replace(olds []*format.Run, now span) {
 }
 
 // index is the map of streams.
+//
+// The index answers: where are the records of this stream from this offset on? Two steps, both sorted by offset:
+//
+//	stream ──► runs, one per segment that has records of it ──► entries, one per section
+//	           (first, next, messages, bytes)                   (base offset, frame position, section position)
+//
+// Runs of every segment stay on the heap: a few dozen bytes each, read from the sidecars' stream tables at Open.
+// Entries are on the heap as long as the segment has its image, so that a loop finds hot records without touching a
+// file or a mapping; older ones are in the sidecar.
+//
+// Entries come in Append, before the batch is durable. That is sound because readers never ask beyond what the caller
+// knows to be visible. One stream is appended to by one loop at a time, so its offsets grow; the stream's lock is
+// for the readers.
 type index struct {
 	mu      sync.RWMutex
 	streams map[record.Stream]*stream

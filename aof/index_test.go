@@ -26,7 +26,8 @@ func TestOffsetsOfAStreamMustGrow(t *testing.T) {
 	if !st.add(seg, &next, 64) || st.messages != 10 || len(st.spans) != 1 {
 		t.Error("an offset that grows is refused")
 	}
-	if !st.attach(&segment{}, &format.Run{First: 20, Next: 30}) || st.attach(&segment{}, &format.Run{First: 29, Next: 31}) {
+	if !st.attach(&segment{}, &format.Run{First: 20, Next: 30}) ||
+		st.attach(&segment{}, &format.Run{First: 29, Next: 31}) {
 		t.Error("attach goes by something else")
 	}
 }

@@ -7,11 +7,9 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// The indexer is the log's own goroutine for what follows a segment that is full: when its last frame is durable it
-// writes the sidecar, closes the segment's file and tells the owner (OnSealed), who makes a checkpoint. It is apart
-// from the allocator because the owner may take its time, and spares must not wait for that.
-
-// indexSealed is one step of the indexer.
+// indexSealed is one step of the indexer. When the last frame of a full segment is durable, it writes the sidecar,
+// closes the file and calls OnSealed. The indexer has a goroutine of its own because OnSealed may take long, and spares
+// must not wait for it.
 func (l *Log) indexSealed() time.Duration {
 	for {
 		s := l.indexNext()
@@ -25,7 +23,8 @@ func (l *Log) indexSealed() time.Duration {
 	}
 }
 
-// indexNext makes the sidecar of the oldest full segment and closes its file; nil if there is none that is ready for it.
+// indexNext makes the sidecar of the oldest full segment and closes its file; nil if there is none that is ready for
+// it.
 func (l *Log) indexNext() *segment {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
@@ -43,8 +42,8 @@ func (l *Log) indexNext() *segment {
 	return s
 }
 
-// nextSealed returns the oldest full segment if it is durable and named, else nil. Named, because with its sidecar it may lose
-// its image, and then readers open it by a name that must not change under them.
+// nextSealed returns the oldest full segment if it is durable and named, else nil. Named, because with its sidecar it
+// may lose its image, and then readers open it by a name that must not change under them.
 func (l *Log) nextSealed() *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()

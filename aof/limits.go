@@ -25,10 +25,10 @@ const (
 // Inner limits.
 const (
 	writersRoom     = 2               // room, in largest frames, that Admit keeps for all writers together
-	threadOpenMax   = 8               // largest frames on their way to a Thread on the strength of one Room, if not told otherwise
+	threadOpenMax   = 8               // default of ThreadOptions.OpenMax
 	threadReserve   = 1               // room, in largest frames, that Room keeps for Raft's own entries
 	commitBytesMax  = 1 << 20         // of frames that are merged into one write, for each writer
-	hintSlots       = 64              // frames of which the log remembers where the one behind begins
+	hintSlots       = 64              // hints kept for readers by index
 	allocatorRetry  = time.Second     // between attempts to make a spare while the disk is full
 	zeroChunkBytes  = 128 << 10       // one write of zeros into a spare: longer ones make commits wait behind them
 	readAheadMin    = 64 << 10        // first read of a cold reader, bytes

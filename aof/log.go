@@ -14,12 +14,10 @@ import (
 	"ayder/internal/record"
 )
 
-// The Log joins the parts: writers, or a thread, place frames and extend the durable prefix (place.go, commit.go, writer.go, thread.go), the allocator and the
-// indexer do what is slow (allocator.go, indexer.go), readers go by the index (reader.go). Its state is small: which segment is
-// active and where it ends, which commits are in flight, which spares are ready. One mutex guards it; what readers
-// and Admit need at every call is atomic beside it.
-
 // Log is one directory of segments. Writers (one per loop) or a Thread append; any goroutine reads.
+//
+// One mutex guards placement, the commit queue and the spares. What readers and Admit need at every call is atomic
+// beside it.
 type Log struct {
 	o     Options
 	fs    FS
@@ -45,8 +43,8 @@ type Log struct {
 	prepared atomic.Bool
 	// shortage is a Shortage. Written under mu, with room.
 	shortage atomic.Uint32
-	// expected are the writers, one bit each, whose batches have just become durable. The next commit waits for what they
-	// have gathered meanwhile. Written under mu; Flush reads it without.
+	// expected are the writers, one bit each, whose batches have just become durable. The next commit waits for what
+	// they have gathered meanwhile. Written under mu; Flush reads it without.
 	expected atomic.Uint64
 
 	mu                sync.Mutex
@@ -72,22 +70,23 @@ type Log struct {
 	sealed            []*segment      // full segments that have no sidecar yet, oldest first
 	unnamed           []*segment      // in use under a spare's name
 	sparesShrunk      bool            // there are fewer spares than usual, until the next frame
-	lastAtShrink      uint64          // last when slim was called last
-	wholeFrom         uint64          // what was alive at this index, or at a later one, is here: nothing was taken out since. 0: nothing ever was
+	lastAtShrink      uint64          // last at the previous shrinkSpares
+	wholeFrom         uint64          // see Contents.WholeFrom; 0: nothing was ever removed
 
 	checkpointing   sync.Mutex      // one checkpoint at a time
 	checkpoint      atomic.Uint64   // index of the newest: what it covers is never cut off the end
 	checkpointValid map[uint64]bool // whether a checkpoint can be read, as far as that is known; under checkpointing
 
-	// reserving is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after checkpointing, before maintenance.
+	// reserving is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after
+	// checkpointing, before maintenance.
 	reserving sync.Mutex
-	// maintenance is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving its
-	// image up, cutting. Taken before mu, and before cuts.
+	// maintenance is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving
+	// its image up, cutting. Taken before mu, and before cuts.
 	maintenance sync.Mutex
 	// cuts is held by readers by index while they look, and by what takes frames away from under them.
 	cuts sync.RWMutex
-	// swaps is held by whoever opens a file of a segment by its name, and by the moment in which another file gets that name. Taken
-	// before a segment's loading, after cuts.
+	// swaps is held by whoever opens a file of a segment by its name, and by the moment in which another file gets that
+	// name. Taken before a segment's loading, after cuts.
 	swaps sync.RWMutex
 	// reclaiming is held by the one Reclaim that is at work.
 	reclaiming sync.Mutex
@@ -112,8 +111,8 @@ func (l *Log) LastIndex() uint64 {
 	return l.last
 }
 
-// FirstIndex is the index from which on the log has every frame, 0 in an empty log. Messages may be in front of it: in segments that were
-// rewritten, whose frames are not what they were.
+// FirstIndex is the index from which on the log has every frame, 0 in an empty log. Messages may be in front of it: in
+// segments that were rewritten, whose frames are not what they were.
 func (l *Log) FirstIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -228,8 +227,8 @@ func (l *Log) segmentOf(index uint64) *segment {
 }
 
 // Close stops the log's goroutines and gives up files, memory and the directory. The writers' loops must have
-// delivered everything, a Thread is closed, and readers must be gone; writes still in flight are waited for a little, then their memory is
-// left mapped and the error says so.
+// delivered everything, a Thread is closed, and readers must be gone; writes still in flight are waited for a little,
+// then their memory is left mapped and the error says so.
 func (l *Log) Close() error {
 	l.closeThread()
 	l.EndReclaim()

@@ -10,8 +10,8 @@ import (
 	"ayder/internal/uring"
 )
 
-// newRingLoop runs a loop as the server's: a locked thread that waits on its ring, where the log's writes and the wake-ups
-// of other threads arrive.
+// newRingLoop runs a loop as the server's: a locked thread that waits on its ring, where the log's writes and the
+// wake-ups of other threads arrive.
 func newRingLoop(t testing.TB, log *aof.Log) *testLoop {
 	if err := uring.Probe(); err != nil {
 		t.Skip("no io_uring here: ", err)

@@ -11,7 +11,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Open recovers the log in o.Dir, or begins one, and calls apply for every frame behind o.ReplayAfter, in order. The
+// Open recovers the log in o.Dir, or begins one, and calls apply for every frame after o.ReplayAfter, in order. The
 // frame is valid during the call; apply's error ends Open. See docs/FORMAT.md for the numbered steps of recovery, which
 // recover.go follows. An error that wraps ErrDamaged means that acknowledged data is unreadable: nothing was changed.
 func Open(o Options, apply func(record.Frame) error) (*Log, error) {
@@ -65,8 +65,8 @@ func (l *Log) recover(apply func(record.Frame) error) error {
 	if err := r.resume(); err != nil { // 9
 		return err
 	}
-	l.o.Logger.Info("log open", "dir", l.dir, "segments", len(l.segs), "scanned", r.scanned, "first", l.FirstIndex(), "last", l.last,
-		"replayed", r.replayed, "took", time.Since(started))
+	l.o.Logger.Info("log open", "dir", l.dir, "segments", len(l.segs), "scanned", r.scanned,
+		"first", l.FirstIndex(), "last", l.last, "replayed", r.replayed, "took", time.Since(started))
 	return nil
 }
 
@@ -78,8 +78,8 @@ func (l *Log) takeIdentity(v *format.Inventory) {
 	}
 }
 
-// OpenQuiet is Open for a tool that only looks: without goroutines that prepare for writing. Segments of o's size need not be wanted: it
-// takes that of the newest one in the directory.
+// OpenQuiet is Open for a tool that only looks: without goroutines that prepare for writing. Segments of o's size need
+// not be wanted: it takes that of the newest one in the directory.
 func OpenQuiet(o Options, apply func(record.Frame) error) (*Log, error) {
 	o = o.withDefaults()
 	names, err := o.FS.List(o.Dir)

@@ -9,7 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Options of a log. The zero value of a field means its default. Sizes may differ from one start to the next: every segment records its own.
+// Options of a log. The zero value of a field means its default. Sizes may differ from one start to the next: every
+// segment records its own.
 type Options struct {
 	Dir           string
 	SegmentBytes  int64        // size of new segments, a multiple of BlockBytes
@@ -18,15 +19,16 @@ type Options struct {
 	Logger        *slog.Logger // nil: silent
 	ReplayAfter   uint64       // the index of the checkpoint that the caller has loaded
 	WritersMax    int
-	InFlightMax   int // writes at the disk at a time; also the batches of one writer that were appended and not yet delivered
+	InFlightMax   int // writes at the disk at a time; also one writer's undelivered batches
 	FrameBytesMax int // the largest frame that will be appended, header included
 
-	// Committed is the highest index known to be committed by a majority: every frame carries it as it was when the frame
-	// was placed (Header.Staged). Any goroutine; must not block. Nil: there is no majority, what is durable is committed.
+	// Committed is the highest index known to be committed by a majority: every frame carries it as it was when the
+	// frame was placed (Header.Staged). Any goroutine; must not block. Nil: there is no majority, what is durable is
+	// committed.
 	Committed func() uint64
 
-	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve.go). Any goroutine; must
-	// not block. Nil: no reserve is kept.
+	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve.go). Any
+	// goroutine; must not block. Nil: no reserve is kept.
 	CheckpointBytes func() int64
 
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its
@@ -35,8 +37,8 @@ type Options struct {
 	// OnCommit is called on the writer's loop, or the Thread's goroutine, when one of its writes completed well.
 	OnCommit func(ns int64, bytes int)
 
-	// OnDamage is called when a reader, or the log itself, meets a frame that was acknowledged and cannot be read. The error
-	// wraps ErrDamaged. Any goroutine; must not block. Nil: nobody asks.
+	// OnDamage is called when a reader, or the log itself, meets a frame that was acknowledged and cannot be read. The
+	// error wraps ErrDamaged. Any goroutine; must not block. May be nil.
 	OnDamage func(err error)
 
 	manual  bool          // start no background goroutines
@@ -68,8 +70,10 @@ func (o *Options) validate() error {
 	case o.Dir == "":
 		return fmt.Errorf("aof: no directory given")
 	case o.SegmentBytes%BlockBytes != 0 || o.SegmentBytes < format.SegmentBytesMin || o.SegmentBytes > SegmentBytesMax:
-		return fmt.Errorf("aof: segment size %d: want a multiple of %d from %d to %d", o.SegmentBytes, BlockBytes, format.SegmentBytesMin, SegmentBytesMax)
-	case o.FrameBytesMax < record.FrameHeaderBytes || int64(o.FrameBytesMax) > o.SegmentBytes-BlockBytes || o.FrameBytesMax > record.FrameBytesMax:
+		return fmt.Errorf("aof: segment size %d: want a multiple of %d from %d to %d",
+			o.SegmentBytes, BlockBytes, format.SegmentBytesMin, SegmentBytesMax)
+	case o.FrameBytesMax < record.FrameHeaderBytes ||
+		int64(o.FrameBytesMax) > o.SegmentBytes-BlockBytes || o.FrameBytesMax > record.FrameBytesMax:
 		return fmt.Errorf("aof: frame size %d does not fit a segment of %d", o.FrameBytesMax, o.SegmentBytes)
 	case o.WritersMax < 1 || o.WritersMax > WritersMaxLimit:
 		return fmt.Errorf("aof: %d writers: want 1 to %d", o.WritersMax, WritersMaxLimit)

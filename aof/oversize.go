@@ -6,10 +6,10 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// A follower may be sent a frame that is larger than its segments, by a leader with other settings. The allocator then makes one segment
-// that is large enough.
-
 // oversized is the size of the segment that the Thread waits for, 0 if a usual spare will do or it is there. Under mu.
+//
+// A follower may be sent a frame that is larger than its segments, by a leader with other settings. The allocator then
+// makes one segment that is large enough.
 func (l *Log) oversized() int64 {
 	size := BlockBytes + disk.BlockUp(l.awaited)
 	if size <= l.o.SegmentBytes || len(l.ready) > 0 && size <= l.ready[0].Size {
@@ -18,7 +18,8 @@ func (l *Log) oversized() int64 {
 	return size
 }
 
-// nextSpareBytes is the size of the spare to make. If an oversized one is to follow an empty active segment, which cannot be sealed, that is removed.
+// nextSpareBytes is the size of the spare to make. If an oversized one is to follow an empty active segment, which
+// cannot be sealed, that is removed.
 func (l *Log) nextSpareBytes() (int64, error) {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()

@@ -7,16 +7,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Placement decides, under one short lock, where each frame goes; everything costly (checksum, copy, index, the
-// write itself) happens outside it. The rules, whose proof is in docs/FORMAT.md:
-//
-//  1. A frame starts directly behind the last one if it joins that one's commit, or if that commit is done: the tail block
-//     is then written again with its old bytes unchanged.
-//  2. Otherwise the tail block belongs to another write and must not be touched. The frame starts at the next block boundary,
-//     and the rest of the tail block stays zero for ever. No pad is written; the scanner knows both places to look at.
-//  3. A frame that does not fit the rest of the segment starts the next one: a spare that is ready, so that rolling is
-//     an assignment. The spare's name is changed later, in the background; recovery goes by content.
-
 // place is where a frame goes.
 type place struct {
 	seg     *segment
@@ -37,6 +27,17 @@ func (l *Log) nextPos(n int64) int64 {
 }
 
 // place gives a frame of n bytes (a multiple of 8) the next index, its place and its commit. Under mu.
+//
+// Placement decides, under one short lock, where each frame goes; everything costly (checksum, copy, index, the
+// write itself) happens outside it. The rules, whose proof is in docs/FORMAT.md:
+//
+//  1. A frame starts directly after the last one if it joins that one's commit, or if that commit is done: the tail
+//     block is then written again with its old bytes unchanged.
+//  2. Otherwise the tail block belongs to another write and must not be touched. The frame starts at the next block
+//     boundary, and the rest of the tail block stays zero for ever. No pad is written; the scanner knows both places to
+//     look at.
+//  3. A frame that does not fit the rest of the segment starts the next one: a spare that is ready, so that rolling is
+//     an assignment. The spare's name is changed later, in the background; recovery goes by content.
 func (l *Log) place(n int64, timeMs uint64) place {
 	pos := l.nextPos(n)
 	skipped := pos - l.pos
@@ -52,7 +53,8 @@ func (l *Log) place(n int64, timeMs uint64) place {
 	l.pos = pos + n
 	l.active.Note(l.last, pos, l.pos, l.timeMs)
 	l.countRoom()
-	clear(l.active.img.Load().mem[l.pos:disk.BlockUp(l.pos)]) // under the lock: the next frame may be copied there before this one
+	// under the lock: the next frame may be copied there before this one
+	clear(l.active.img.Load().mem[l.pos:disk.BlockUp(l.pos)])
 	return place{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}
 }
 
@@ -111,7 +113,9 @@ func (l *Log) countRoom() {
 
 // header is the frame header of b at p; size, sections and flags come from the batch.
 func (l *Log) header(p *place, b *record.Batch) record.Header {
-	h := record.Header{Index: p.index, Term: b.Term, TimeMs: p.timeMs, Staged: p.durable, Durable: p.durable, Kind: b.Kind}
+	h := record.Header{
+		Index: p.index, Term: b.Term, TimeMs: p.timeMs, Staged: p.durable, Durable: p.durable, Kind: b.Kind,
+	}
 	if h.Term == 0 {
 		h.Term = soloTerm
 	}

@@ -28,7 +28,8 @@ func TestQuietLogIsDense(t *testing.T) {
 	r.put(200)
 	r.log.Step()
 	mustEqual(t, r.positions(), []string{
-		"1@" + segmentOne + ":4096", "2@" + segmentOne + ":4296", "3@" + segmentOne + ":4496", "4@" + segmentOne + ":4696", "5@" + segmentOne + ":4904",
+		"1@" + segmentOne + ":4096", "2@" + segmentOne + ":4296", "3@" + segmentOne + ":4496",
+		"4@" + segmentOne + ":4696", "5@" + segmentOne + ":4904",
 	})
 	mustEqual(t, r.log.Stats().PaddingBytes.Load(), 0)
 }
@@ -42,7 +43,8 @@ func TestTailBlockInFlightIsLeftAlone(t *testing.T) {
 	r.put(200) // all is quiet again
 	r.log.Step()
 	mustEqual(t, r.positions(), []string{
-		"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":12288", "4@" + segmentOne + ":12488",
+		"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192",
+		"3@" + segmentOne + ":12288", "4@" + segmentOne + ":12488",
 	})
 	mustEqual(t, r.log.Stats().PaddingBytes.Load(), 2*(4096-200))
 }
@@ -56,7 +58,9 @@ func TestTailBlockIsFreeWhenTheLastCommitIsDone(t *testing.T) {
 	r.add(0, one, 200)
 	r.loops[0].sub.CompleteAll()
 	r.log.Step()
-	mustEqual(t, r.positions(), []string{"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":8392"})
+	mustEqual(t, r.positions(), []string{
+		"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":8392",
+	})
 	r.reopen()
 	mustEqual(t, r.log.LastIndex(), 3)
 }
@@ -68,7 +72,9 @@ func TestFrameThatEndsAtABlockBoundary(t *testing.T) {
 	r.add(0, one, 300)
 	r.loops[0].sub.CompleteAll()
 	r.log.Step()
-	mustEqual(t, r.positions(), []string{"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":12288"})
+	mustEqual(t, r.positions(), []string{
+		"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":12288",
+	})
 }
 
 // The rest of a block may be smaller than a frame's header.
@@ -80,7 +86,9 @@ func TestRestOfBlockSmallerThanAHeader(t *testing.T) {
 		r.loops[0].sub.CompleteAll()
 		r.put(300)
 		r.reopen()
-		mustEqual(t, r.positions(), []string{"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":8496"})
+		mustEqual(t, r.positions(), []string{
+			"1@" + segmentOne + ":4096", "2@" + segmentOne + ":8192", "3@" + segmentOne + ":8496",
+		})
 		mustEqual(t, r.log.LastIndex(), 3)
 	}
 }
@@ -209,7 +217,8 @@ func mustBeZeroBetweenFrames(t *testing.T, path string, b []byte) {
 		}
 		end := (pos/aof.BlockBytes + 1) * aof.BlockBytes
 		if rest := bytes.TrimLeft(b[pos:end], "\x00"); len(rest) > 0 {
-			t.Errorf("%s: %d bytes that are not zero behind the frame that ends at %d: %.20q", path, len(rest), pos, rest)
+			t.Errorf("%s: %d bytes that are not zero behind the frame that ends at %d: %.20q",
+				path, len(rest), pos, rest)
 		}
 		pos = end
 	}

@@ -10,18 +10,21 @@ import (
 	"ayder/internal/record"
 )
 
-// Reader reads one stream at a time, by offset. It belongs to one goroutine. What is in memory (the newest segments' images,
-// and their index on the heap) is visited in place, without a copy, a lock across the visit, or an allocation; a loop asks for that with
-// block=false. Older segments are read through a window of the Reader's own, which reads ahead and grows while the
-// reading goes on in sequence, so that page after page of a partition costs one system call per megabyte. Bytes from a
-// file are used only after their frame's checksum was verified; images are memory that this process filled.
+// Reader reads one stream at a time, by offset. It belongs to one goroutine. What is in memory (the newest segments'
+// images, and their index on the heap) is visited in place, without a copy, a lock across the visit, or an allocation;
+// a loop asks for that with block=false. Older segments are read through a window of the Reader's own, which reads
+// ahead and grows while the reading goes on in sequence, so that page after page of a partition costs one system call
+// per megabyte. Bytes from a file are used only after their frame's checksum was verified; images are memory that this
+// process filled.
 //
-// Rejected: mapping whole segments (a page fault stops a loop, and an unreadable sector is a SIGBUS instead of an error).
+// Rejected: mapping whole segments (a page fault stops a loop, and an unreadable sector is a SIGBUS instead of an
+// error).
 type Reader struct {
 	log     *Log
 	entries [entriesPerLock]format.Entry // being visited
 
-	// mu guards seg and file: a log that removes or replaces a segment closes the readers' files of it, so that its space is free.
+	// mu guards seg and file: a log that removes or replaces a segment closes the readers' files of it, so that its
+	// space is free.
 	mu    sync.Mutex
 	seg   *segment // whose file is open
 	file  File
@@ -53,8 +56,8 @@ func (r *Reader) closeFile() {
 	r.log.openReaders.Unlock()
 }
 
-// closeReaders closes what readers have open of segments that are gone: a file lives as long as somebody has it open, and a reader may
-// not be asked again for hours.
+// closeReaders closes what readers have open of segments that are gone: a file lives as long as somebody has it open,
+// and a reader may not be asked again for hours.
 func (l *Log) closeReaders() {
 	l.openReaders.Lock()
 	all := slices.Collect(maps.Keys(l.readers))
@@ -68,13 +71,16 @@ func (l *Log) closeReaders() {
 	}
 }
 
-// Read visits, in offset order, the sections of s that hold offsets in [offset, end), where end must not be beyond what is
-// durable. A section may begin below offset and reach beyond end: the caller skips. It is valid during the call of fn,
-// which returns false to stop and must not use this Reader. next is where to go on: behind the last section visited, or
-// offset if there was none. Offsets may be missing, where they were dead and their segment rewritten. With block=false nothing but memory is touched, and ErrCold says that the section at next, or
-// the one behind it, must be read from a file. A nil error without a stop means that the log has nothing more below end: the place to
-// go on is end, even if next is less.
-func (r *Reader) Read(s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool) (next uint64, err error) {
+// Read visits, in offset order, the sections of s that hold offsets in [offset, end), where end must not be beyond what
+// is durable. A section may begin below offset and reach beyond end: the caller skips. It is valid during the call of
+// fn, which returns false to stop and must not use this Reader. next is where to go on: after the last section visited,
+// or offset if there was none. Offsets may be missing, where they were dead and their segment rewritten. With
+// block=false nothing but memory is touched, and ErrCold says that the section at next, or the one after it, must be
+// read from a file. A nil error without a stop means that the log has nothing more below end: the place to go on is
+// end, even if next is less.
+func (r *Reader) Read(
+	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
+) (next uint64, err error) {
 	st := r.log.index.get(s)
 	if st == nil {
 		return offset, nil
@@ -101,7 +107,9 @@ func (r *Reader) Read(s record.Stream, offset, end uint64, block bool, fn func(r
 }
 
 // readSpan visits what one segment has. more is false when fn stopped.
-func (r *Reader) readSpan(st *stream, sp span, offset, end uint64, block bool, fn func(record.Section) bool) (next uint64, more bool, err error) {
+func (r *Reader) readSpan(
+	st *stream, sp span, offset, end uint64, block bool, fn func(record.Section) bool,
+) (next uint64, more bool, err error) {
 	img := sp.seg.acquireImage()
 	if img != nil {
 		defer img.release()
@@ -125,7 +133,9 @@ func (r *Reader) readSpan(st *stream, sp span, offset, end uint64, block bool, f
 }
 
 // visit shows the sections of index entries, as far as they lie in [offset, end).
-func (r *Reader) visit(sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool) (next uint64, more bool, err error) {
+func (r *Reader) visit(
+	sp span, img *image, list []format.Entry, offset, end uint64, fn func(record.Section) bool,
+) (next uint64, more bool, err error) {
 	for _, e := range list {
 		if e.Base >= end {
 			break
@@ -194,7 +204,9 @@ func (r *Reader) coldSection(s *segment, e format.Entry) (sec record.Section, er
 	}
 	at := e.Pos() - record.FrameHeaderBytes
 	if at < 0 || at > len(r.frame.Payload) {
-		return sec, &Damage{File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: "the sidecar points behind the frame"}
+		return sec, &Damage{
+			File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: "the sidecar points behind the frame",
+		}
 	}
 	sec, err = record.ReadSection(r.frame.Payload[at:])
 	if err != nil {

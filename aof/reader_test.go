@@ -140,7 +140,8 @@ func TestReadAmongOtherStreams(t *testing.T) {
 			if rng.IntN(10) == 0 {
 				next[s] += uint64(rng.IntN(100))
 			}
-			b.AppendRecord(record.Stream{Topic: 5, Partition: uint32(s)}, next[s], &record.Record{Value: []byte{byte(next[s])}})
+			b.AppendRecord(record.Stream{Topic: 5, Partition: uint32(s)}, next[s],
+				&record.Record{Value: []byte{byte(next[s])}})
 			offsets[s] = append(offsets[s], next[s])
 			next[s]++
 		}
@@ -230,7 +231,9 @@ func TestUsage(t *testing.T) {
 	for range 2 {
 		u, ok := r.log.Stream(one)
 		n := r.next[one]
-		mustEqual(t, []any{u, ok}, []any{aof.Usage{First: 0, Next: n, Messages: n, Bytes: n * (3000 - record.FrameHeaderBytes)}, true})
+		mustEqual(t, []any{u, ok}, []any{
+			aof.Usage{First: 0, Next: n, Messages: n, Bytes: n * (3000 - record.FrameHeaderBytes)}, true,
+		})
 		u, _ = r.log.Stream(two)
 		mustEqual(t, u.Bytes, record.AlignedSize(1000-record.FrameHeaderBytes))
 		r.reopen()

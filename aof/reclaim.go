@@ -8,28 +8,15 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Giving space back. Floors move and topics go at once, as far as anybody can see; the bytes follow here, a segment at a time:
-//
-//	oldest segments in which nothing is alive    removed (drop.go)
-//	segments of which a good part is dead        rewritten without it (rewrite.go), neighbours into one file
-//	neighbours that became small                 put together, so that the number of files stays in proportion to what is alive
-//
-// A segment is left alone while a restart may need its frames: those at or behind the index of the older of two checkpoints, so that either may be
-// damaged. So space comes back only as checkpoints advance; Reclaimed.Waiting says how much a newer one would free. A replicated log
-// leaves its newest segments alone besides (KeepBytes), because a rewritten frame is no entry that a peer could be sent.
-//
-// When is a segment rewritten? Writing live bytes again costs what it costs, so a file waits until a quarter of it is dead. Were all files
-// just below that, the disk would hold 4/3 of what is alive. (With half, which costs a third of the writing when messages
-// die at random, it would be twice as much.) Messages mostly die from the front, and then only one segment of each topic is ever in between.
-
 // ReclaimOptions of one Reclaim.
 type ReclaimOptions struct {
-	// Before, if not 0, and all indexes behind it stay as they are.
+	// Before, if not 0, and all indexes after it stay as they are.
 	Before uint64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
-	// ShrinkSpares gives up spares of a log that nothing was appended to since the last Reclaim, as far as there is room without them: a log of
-	// single nodes' Writers, of which others decide how much it should occupy. The next frame brings them back.
+	// ShrinkSpares gives up spares of a log that nothing was appended to since the last Reclaim, as far as there is
+	// room without them: a log of single nodes' Writers, of which others decide how much it should occupy. The next
+	// frame brings them back.
 	ShrinkSpares bool
 	// Hold is asked before every step; true ends the pass: somebody needs the files as they are. Nil: never.
 	Hold func() bool
@@ -41,7 +28,7 @@ type Reclaimed struct {
 	Rewritten int   // segments that went into new files
 	Files     int   // new files
 	Freed     int64 // bytes of disk
-	Waiting   int64 // bytes, about, that could be freed if both checkpoints were behind the newest sealed segment
+	Waiting   int64 // bytes, about, that could be freed if both checkpoints were after the newest sealed segment
 }
 
 // candidate is a segment and what rewriting it would come to.
@@ -53,9 +40,25 @@ type candidate struct {
 // gain is what rewriting frees, in bytes.
 func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.live) }
 
-// Reclaim gives space back, as far as live lets it, and returns when nothing more is to be gained now. It is slow on purpose: mostly it
-// rests. One at a time; any goroutine. A log that has failed, or is being closed, ends it with an error; damage that is
-// met in a segment is logged, and that segment left as it is.
+// Reclaim gives space back, as far as live lets it, and returns when nothing more is to be gained now. It is slow on
+// purpose: mostly it rests. One at a time; any goroutine. A log that has failed, or is being closed, ends it with an
+// error; damage that is met in a segment is logged, and that segment left as it is.
+//
+// Floors move and topics go at once, as far as anybody can see; the bytes follow here, a segment at a time:
+//
+//	oldest segments in which nothing is alive    removed (drop.go)
+//	segments of which a good part is dead        rewritten without it (rewrite.go), neighbours into one file
+//	neighbours that became small                 merged, to keep the number of files in proportion
+//
+// A segment is left alone while a restart may need its frames: those at or after the index of the older of two
+// checkpoints, so that either may be damaged. So space comes back only as checkpoints advance; Reclaimed.Waiting says
+// how much a newer one would free. A replicated log leaves its newest segments alone besides (KeepBytes), because a
+// rewritten frame is no entry that a peer could be sent.
+//
+// When is a segment rewritten? Writing live bytes again costs what it costs, so a file waits until a quarter of it is
+// dead. Were all files just below that, the disk would hold 4/3 of what is alive. (With half, which costs a third of
+// the writing when messages die at random, it would be twice as much.) Messages mostly die from the front, and then
+// only one segment of each topic is ever in between.
 func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
 	l.reclaiming.Lock()
 	defer l.reclaiming.Unlock()
@@ -69,7 +72,8 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 	if err == nil && full {
 		cs, err = nil, l.reclaimUrgently(cs, live, &done)
 	}
-	for groups := rewriteGroups(cs, l.o.SegmentBytes); err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()); {
+	groups := rewriteGroups(cs, l.o.SegmentBytes)
+	for err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()) {
 		var rest []candidate
 		rest, err = l.rewrite(groups[0], live, &done)
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
@@ -79,7 +83,8 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 		err = l.shrinkSpares()
 	}
 	if done.Dropped+done.Rewritten > 0 {
-		l.o.Logger.Info("space given back", "dir", l.dir, "bytes", done.Freed, "dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
+		l.o.Logger.Info("space given back", "dir", l.dir, "bytes", done.Freed,
+			"dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
 			"first", l.FirstIndex(), "took", time.Since(began).Round(time.Millisecond))
 	}
 	if disk.Failed(err) {
@@ -92,7 +97,8 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 	return done, nil
 }
 
-// EndReclaim ends a Reclaim that is at work, also in the middle of a segment, and every later one: the log is about to be closed. It does not wait.
+// EndReclaim ends a Reclaim that is at work, also in the middle of a segment, and every later one: the log is about to
+// be closed. It does not wait.
 func (l *Log) EndReclaim() { l.stopping.Store(true) }
 
 // mayReclaim is nil, or what ends a Reclaim.
@@ -106,7 +112,8 @@ func (l *Log) mayReclaim() error {
 	return nil
 }
 
-// candidates weighs the segments that may be touched, oldest first; waiting is what could be freed of sealed segments that may not, for want of a checkpoint.
+// candidates weighs the segments that may be touched, oldest first; waiting is what could be freed of sealed segments
+// that may not, for want of a checkpoint.
 func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []candidate, waiting int64, err error) {
 	if err := l.mayReclaim(); err != nil {
 		return nil, 0, err
@@ -137,7 +144,8 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 	return cs, waiting, nil
 }
 
-// sealedSegments lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first covered of them lie before limit.
+// sealedSegments lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first
+// covered of them lie before limit.
 func (l *Log) sealedSegments(limit uint64, keep int64) (segs []*segment, covered int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,7 +162,8 @@ func (l *Log) sealedSegments(limit uint64, keep int64) (segs []*segment, covered
 	return segs, covered
 }
 
-// liveBytes is about what the frames of s would occupy without what is dead. What is not in sections (headers of frames, commands) is shared out among them.
+// liveBytes is about what the frames of s would occupy without what is dead. What is not in sections (headers of
+// frames, commands) is shared out among them.
 func liveBytes(s *segment, live Liveness) int64 {
 	all, alive := uint64(0), 0.0
 	for _, r := range s.Runs() {
@@ -206,8 +215,9 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	return groups
 }
 
-// Roll seals the active segment although it is not full: its owner wants a checkpoint at the end of a sealed one. What is left of
-// it stays zero until it is rewritten. False: there is nothing in it, or not enough room behind it. Any goroutine.
+// Roll seals the active segment although it is not full: its owner wants a checkpoint at the end of a sealed one. What
+// is left of it stays zero until it is rewritten. False: there is nothing in it, or not enough room after it. Any
+// goroutine.
 func (l *Log) Roll() bool {
 	if l.Full() { // the usual room will not come, and a new node with a larger disk may be waiting for the files
 		return l.rollEarly(l.need.Load() / 2)
@@ -236,9 +246,9 @@ func (l *Log) rollEarly(need int64) bool {
 	return true
 }
 
-// pacer makes background work rest several times as long as it works, so that disk and cores are left to others: half of 1 GiB written anew, at
-// 50 MiB a second, raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left the median where it was; resting just as
-// long it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
+// pacer makes background work rest several times as long as it works, so that disk and cores are left to others: half
+// of 1 GiB written anew, at 50 MiB a second, raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left
+// the median where it was; resting just as long it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
 type pacer struct {
 	l     *Log
 	began time.Time

@@ -8,8 +8,8 @@ import (
 	"ayder/internal/record"
 )
 
-// The crash test with space given back in between: messages die, from the front of a stream or one here and one there, and the power
-// goes at any step of dropping and rewriting. To what TestCrash asks for is added:
+// The crash test with space given back in between: messages die, from the front of a stream or one here and one there,
+// and the power goes at any step of dropping and rewriting. To what TestCrash asks for is added:
 //
 //   - every message that is not dead is there, wherever its segment went, and reads as it was written;
 //   - Check finds nothing wrong at any moment.
@@ -102,7 +102,9 @@ func (r *crashRun) reclaim() error {
 	if r.rewriteAll {
 		reclaim = r.log.RewriteAll
 	}
-	done, err := reclaim(r, aof.ReclaimOptions{KeepBytes: r.rng.Int64N(2) * r.segment, ShrinkSpares: r.rng.IntN(2) == 0})
+	done, err := reclaim(r, aof.ReclaimOptions{
+		KeepBytes: r.rng.Int64N(2) * r.segment, ShrinkSpares: r.rng.IntN(2) == 0,
+	})
 	r.gave.Dropped += done.Dropped
 	r.gave.Rewritten += done.Rewritten
 	r.gave.Files += done.Files

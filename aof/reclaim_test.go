@@ -118,7 +118,8 @@ func TestReclaimRemovesDeadSegmentsFromTheFront(t *testing.T) {
 	before := r.log.DiskBytes()
 	floor := r.next[one] - 5
 	done := r.reclaim(floors{one: floor}.live())
-	if done.Dropped < 5 || done.Rewritten > 1 || before-r.log.DiskBytes() != done.Freed || done.Freed < int64(done.Dropped)*rigSegment {
+	if done.Dropped < 5 || done.Rewritten > 1 || before-r.log.DiskBytes() != done.Freed ||
+		done.Freed < int64(done.Dropped)*rigSegment {
 		t.Fatalf("%+v", done)
 	}
 	mustEqual(t, r.reclaim(floors{one: floor}.live()), aof.Reclaimed{})
@@ -292,8 +293,8 @@ func TestReclaimWaitsForCheckpoints(t *testing.T) {
 	}
 }
 
-// Where small messages die beside large ones, their number says little about how much is alive. No file gets much larger than a segment for
-// that, every segment is done, and the next pass has nothing to do.
+// Where small messages die beside large ones, their number says little about how much is alive. No file gets much
+// larger than a segment for that, every segment is done, and the next pass has nothing to do.
 func TestReclaimEndsAFileThatIsFull(t *testing.T) {
 	r := newRig(t, small)
 	const each = 40
@@ -351,7 +352,8 @@ func TestReclaimEndsInTheMiddleOfASegment(t *testing.T) {
 	}
 }
 
-// Whichever checkpoint is damaged, a start needs nothing that was given back: also while there is only one, or when one that was there before is.
+// Whichever checkpoint is damaged, a start needs nothing that was given back: also while there is only one, or when one
+// that was there before is.
 func TestReclaimSurvivesADamagedCheckpoint(t *testing.T) {
 	spoil := func(b []byte) { b[len(b)-1] ^= 1 }
 	dead := floors{one: aof.AllDead}.live()
@@ -403,7 +405,8 @@ func TestReclaimKeepsAndHolds(t *testing.T) {
 	live := floors{one: r.next[one]}.live()
 	done, err := r.log.Reclaim(live, aof.ReclaimOptions{Hold: func() bool { return true }})
 	mustEqual(t, []any{done.Rewritten, err}, []any{0, nil})
-	if done, err = r.log.Reclaim(live, aof.ReclaimOptions{KeepBytes: 4*rigSegment + 1}); err != nil || done.Rewritten == 0 {
+	if done, err = r.log.Reclaim(live, aof.ReclaimOptions{KeepBytes: 4*rigSegment + 1}); err != nil ||
+		done.Rewritten == 0 {
 		t.Fatal(done, err)
 	}
 	if n := r.log.LastIndex() - r.log.FirstIndex(); n < 4*(rigSegment-aof.BlockBytes)/2000 {
@@ -476,7 +479,8 @@ func TestReclaimOnABadDisk(t *testing.T) {
 	mustEqual(t, r.offsets(two), from(0, r.next[two]))
 }
 
-// Where no descriptor is left to sync names with, the files that a new one stands for go all the same: nobody would remove them later.
+// Where no descriptor is left to sync names with, the files that a new one stands for go all the same: nobody would
+// remove them later.
 func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	fs := &poorFS{}
 	r := newRig(t, small, func(o *aof.Options) { fs.FS, o.FS = o.FS, fs })
@@ -491,8 +495,8 @@ func TestReclaimWithoutADescriptorLeavesNothing(t *testing.T) {
 	r.settle(map[record.Stream][]uint64{two: from(0, r.next[two])})
 }
 
-// The power goes at every step. What is found is the log before or the log after, or one that has files of both; afterwards the rest of it can be
-// done.
+// The power goes at every step. What is found is the log before or the log after, or one that has files of both;
+// afterwards the rest of it can be done.
 func TestReclaimPowerLoss(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(6)
@@ -532,7 +536,8 @@ func TestReclaimPowerLoss(t *testing.T) {
 	}
 }
 
-// Readers on other goroutines see every live message all the time, whether from memory or from files, and hold no removed file.
+// Readers on other goroutines see every live message all the time, whether from memory or from files, and hold no
+// removed file.
 func TestReclaimBesideReaders(t *testing.T) {
 	t.Parallel()
 	for _, tail := range []int64{rigSegment, 60 * rigSegment} {
@@ -622,7 +627,9 @@ func TestReclaimClosesFilesOfReaders(t *testing.T) {
 		t.Skip("no", fds)
 	}
 	dir := t.TempDir()
-	l := mustOpen(t, aof.Options{Dir: dir, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 2 * rigSegment})
+	l := mustOpen(t, aof.Options{
+		Dir: dir, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 2 * rigSegment,
+	})
 	loop := newPoolLoop(t, l)
 	loop.produce(t, one, 300, 2000)
 	for i := range uint64(2) {
@@ -649,7 +656,8 @@ func TestReclaimClosesFilesOfReaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range all {
-		if to, _ := os.Readlink(fds + "/" + e.Name()); strings.HasPrefix(to, dir) && strings.HasSuffix(to, "(deleted)") {
+		if to, _ := os.Readlink(fds + "/" + e.Name()); strings.HasPrefix(to, dir) &&
+			strings.HasSuffix(to, "(deleted)") {
 			t.Error("still open:", to)
 		}
 	}

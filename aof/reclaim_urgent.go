@@ -9,17 +9,19 @@ import (
 	"ayder/internal/record"
 )
 
-// On a full disk Reclaim has other priorities: until writes can go on it does not rest, and takes smaller gains.
-
 const urgentDeadShare = 16 // on a full disk a segment is rewritten when one part of so many is dead
 
-// worthUrgentRewrite tells whether rewriting the segment helps a full disk. An unused end alone is no reason unless it is large: most segments have one.
+// worthUrgentRewrite tells whether rewriting the segment helps a full disk. An unused end alone is no reason unless it
+// is large: most segments have one.
 func (c *candidate) worthUrgentRewrite() bool {
 	dead := c.s.End - BlockBytes - c.live
 	return !c.s.damaged && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
 }
 
-// reclaimUrgently rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the next.
+// reclaimUrgently rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the
+// next.
+//
+// On a full disk Reclaim has other priorities: until writes can go on it does not rest, and takes smaller gains.
 func (l *Log) reclaimUrgently(cs []candidate, live Liveness, done *Reclaimed) error {
 	cs = slices.DeleteFunc(cs, func(c candidate) bool { return !c.worthUrgentRewrite() })
 	slices.SortStableFunc(cs, func(a, b candidate) int { return cmp.Compare(a.live, b.live) })
@@ -39,8 +41,8 @@ func (l *Log) reclaimUrgently(cs []candidate, live Liveness, done *Reclaimed) er
 	return nil
 }
 
-// keptBytes is about what rewriting keeps of s. Unlike liveBytes it counts commands and padding as dead, which is worth the writing
-// only on a full disk.
+// keptBytes is about what rewriting keeps of s. Unlike liveBytes it counts commands and padding as dead, which is worth
+// the writing only on a full disk.
 func keptBytes(s *segment, live Liveness) (bytes int64) {
 	for _, r := range s.Runs() {
 		bytes += runKeptBytes(r, int(r.Count), live)
@@ -51,7 +53,8 @@ func keptBytes(s *segment, live Liveness) (bytes int64) {
 // runKeptBytes is about what rewriting keeps of a run of so many sections, if each has a frame of its own.
 func runKeptBytes(r *format.Run, sections int, live Liveness) int64 {
 	share := min(1, float64(live.Count(r.Stream, r.First, r.Next))/float64(r.Messages))
-	return int64(math.Ceil(share * float64(r.Bytes+uint64(sections)*record.FrameHeaderBytes))) // 0 would have it dropped
+	// 0 would have it dropped
+	return int64(math.Ceil(share * float64(r.Bytes+uint64(sections)*record.FrameHeaderBytes)))
 }
 
 // activeKeptBytes is keptBytes for the active segment, whose runs still grow.

@@ -10,11 +10,11 @@ import (
 	"ayder/internal/uring"
 )
 
-// recovery is Open at work. The walk follows the chain of indexes from segment to segment; where it ends, everything
-// behind is searched for a witness that acknowledged data is missing, and only when there is none anything is changed:
-// first the files behind the end go, then the stale bytes in the last segment are zeroed, both synced, before the
-// first append. So a frame that was never acknowledged cannot come back when its index is given out again. A crash in
-// between finds the same end, because nothing was appended.
+// recovery is the state of one Open. The walk follows the chain of indexes from segment to segment; where it ends,
+// everything after is searched for a witness that acknowledged data is missing, and only when there is none anything is
+// changed: first the files after the end go, then the stale bytes in the last segment are zeroed, both synced, before
+// the first append. So a frame that was never acknowledged cannot come back when its index is given out again. A crash
+// in between finds the same end, because nothing was appended.
 type recovery struct {
 	l     *Log
 	files *format.Inventory
@@ -24,8 +24,8 @@ type recovery struct {
 	end      format.ScanEnd // of the chain
 	open     bool           // the chain's last segment was scanned, not attached: it can be appended to
 	timeMs   uint64
-	headless *format.Segment   // the segment behind the end, when its name continues the chain and its first frame is missing
-	pastEnd  []*format.Segment // segments behind the end
+	headless *format.Segment   // its name continues the chain, but its first frame is missing
+	pastEnd  []*format.Segment // segments after the end
 	residue  format.Residue    // of the last segment
 	empty    map[*format.Segment]bool
 	replayed uint64
@@ -38,11 +38,16 @@ func (r *recovery) walk() error {
 	r.end.Expect = after + 1
 	for i, s := range r.files.Segments {
 		if s.Rewritten() && s.Last > after {
-			return &Damage{File: s.Path(), Index: s.First, Lost: s.Last, Reason: fmt.Sprintf("what was dead in it is gone, and no state behind it is left: the state to replay into ends at %d", after)}
+			return &Damage{
+				File: s.Path(), Index: s.First, Lost: s.Last,
+				Reason: fmt.Sprintf("what was dead in it is gone, and no state behind it is left: "+
+					"the state to replay into ends at %d", after),
+			}
 		}
 		switch {
 		case i == 0 && s.First > after+1:
-			r.end.Reason = fmt.Errorf("the log starts with index %d, the state to replay into ends at %d", s.First, after)
+			r.end.Reason = fmt.Errorf("the log starts with index %d, the state to replay into ends at %d",
+				s.First, after)
 			r.pastEnd = r.files.Segments
 			return nil
 		case i == 0:
@@ -112,7 +117,10 @@ func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run
 	for i := range runs {
 		s.AddRun(&runs[i])
 		if !r.l.index.getOrAdd(runs[i].Stream).attach(s, &runs[i]) {
-			return &Damage{File: format.SidecarPath(r.l.dir, s.First), Index: s.First, Reason: fmt.Sprintf("offsets of %v do not grow", runs[i].Stream)}
+			return &Damage{
+				File: format.SidecarPath(r.l.dir, s.First), Index: s.First,
+				Reason: fmt.Sprintf("offsets of %v do not grow", runs[i].Stream),
+			}
 		}
 	}
 	r.end, r.open = format.ScanEnd{Pos: h.End, Expect: h.Last + 1}, false
@@ -150,7 +158,7 @@ func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 	})
 }
 
-// searchWitness fails if anything behind the end proves that the index missing there had been durable: a later
+// searchWitness fails if anything after the end proves that the index missing there had been durable: a later
 // frame's mark, a sidecar, or the caller's checkpoint.
 func (r *recovery) searchWitness() error {
 	missing := r.end.Expect
@@ -178,13 +186,15 @@ func (r *recovery) searchWitness() error {
 			return err
 		}
 		if rest.Witness != 0 {
-			return r.damage(rest.Acked, fmt.Sprintf("%s, the frame at byte %d, says that it was durable", s.Path(), rest.Witness))
+			return r.damage(rest.Acked,
+				fmt.Sprintf("%s, the frame at byte %d, says that it was durable", s.Path(), rest.Witness))
 		}
 		r.empty[s] = rest.To == 0
 	}
 	for _, h := range r.files.Orphans {
 		if h.Last >= missing {
-			return r.damage(h.Last, format.SegmentPath(r.l.dir, h.First)+" is missing, and its sidecar says that it was durable")
+			path := format.SegmentPath(r.l.dir, h.First)
+			return r.damage(h.Last, path+" is missing, and its sidecar says that it was durable")
 		}
 	}
 	return nil
@@ -224,7 +234,7 @@ func (l *Log) residueOf(s *format.Segment, pos int64, missing uint64) (format.Re
 	return rest, nil
 }
 
-// cut removes what lies behind the end of the log, and then zeroes the stale bytes in its last segment.
+// cut removes what lies after the end of the log, and then zeroes the stale bytes in its last segment.
 func (r *recovery) cut() error {
 	l := r.l
 	l.segs = r.chain
@@ -264,7 +274,8 @@ func (r *recovery) cut() error {
 	return r.loadActive(r.chain[len(r.chain)-1])
 }
 
-// recycle makes a segment that is not part of the log a spare again if it is all zeros and of the right size, and removes it if not.
+// recycle makes a segment that is not part of the log a spare again if it is all zeros and of the right size, and
+// removes it if not.
 func (r *recovery) recycle(s *format.Segment) error {
 	l := r.l
 	if !r.empty[s] || s.Size != l.o.SegmentBytes {
@@ -292,7 +303,7 @@ func (r *recovery) recycle(s *format.Segment) error {
 	return nil
 }
 
-// loadActive reads the last segment into its image and zeroes what is behind its end, in memory and on disk.
+// loadActive reads the last segment into its image and zeroes what is after its end, in memory and on disk.
 func (r *recovery) loadActive(s *segment) (err error) {
 	l := r.l
 	img, err := l.pool.get(s.Size)
@@ -310,7 +321,8 @@ func (r *recovery) loadActive(s *segment) (err error) {
 	if r.residue.To == 0 {
 		return nil
 	}
-	l.o.Logger.Warn("bytes zeroed behind the last frame", "segment", s.Path(), "at", r.end.Pos, "bytes", r.residue.To-r.end.Pos, "highest", r.residue.Highest)
+	l.o.Logger.Warn("bytes zeroed behind the last frame",
+		"segment", s.Path(), "at", r.end.Pos, "bytes", r.residue.To-r.end.Pos, "highest", r.residue.Highest)
 	if err := r.zeroRest(s, img.mem); err != nil {
 		return fmt.Errorf("%s: zero the rest: %w", s.Path(), err)
 	}
@@ -372,7 +384,7 @@ func (r *recovery) index() error {
 	return nil
 }
 
-// resume sets the log's state so that it goes on behind the end, with a spare at hand if nothing else has room.
+// resume sets the log's state so that it goes on after the end, with a spare at hand if nothing else has room.
 func (r *recovery) resume() error {
 	l := r.l
 	l.last, l.timeMs = r.end.Expect-1, r.timeMs
@@ -384,7 +396,7 @@ func (r *recovery) resume() error {
 		l.pos = r.end.Pos
 	}
 	l.countRoom()
-	if len(l.segs) > 0 && (l.segs[0].First > 1 || slices.ContainsFunc(l.segs, func(s *segment) bool { return s.Rewritten() })) {
+	if len(l.segs) > 0 && (l.segs[0].First > 1 || slices.ContainsFunc(l.segs, (*segment).Rewritten)) {
 		l.wholeFrom = l.last // when that was nobody knows
 	}
 	if l.active != nil || len(l.ready) > 0 {

@@ -500,8 +500,8 @@ func TestNoSidecarBeforeTheName(t *testing.T) {
 	r.path("01.idx", 0)
 }
 
-// All that is left of the proof is a sidecar behind the end: the frames there were placed before index 3 was durable, and what
-// came later is gone.
+// All that is left of the proof is a sidecar behind the end: the frames there were placed before index 3 was durable,
+// and what came later is gone.
 func TestSidecarBehindTheEndProvesDamage(t *testing.T) {
 	r := newRig(t)
 	r.put(5000)
@@ -528,7 +528,8 @@ func TestSidecarBehindTheEndProvesDamage(t *testing.T) {
 	r.mustFail(3, segment, "has a sidecar")
 }
 
-// A torn frame that a client filled with headers, each claiming all that follows, must not make recovery compute for minutes.
+// A torn frame that a client filled with headers, each claiming all that follows, must not make recovery compute for
+// minutes.
 func TestTornFrameFullOfHeaders(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(o *aof.Options) {

@@ -72,7 +72,8 @@ func TestCheckFindsEveryDamage(t *testing.T) {
 	mustEqual(t, where, []uint64{2, 6, 13})
 	mustEqual(t, []any{got.Frames, got.Last, got.Unacknowledged}, []any{18 - 4, 18, 0})
 	var b bytes.Buffer
-	if err := got.Print(&b); err != nil || strings.Count(b.String(), "damage:") != 3 || strings.Contains(b.String(), "ok\n") {
+	if err := got.Print(&b); err != nil || strings.Count(b.String(), "damage:") != 3 ||
+		strings.Contains(b.String(), "ok\n") {
 		t.Errorf("%q %v", b.String(), err)
 	}
 }

@@ -55,7 +55,8 @@ func TestQuarantine(t *testing.T) {
 			10, "checksum",
 		},
 		{
-			"two segments", 0, func(r *rig) { r.edit(r.path(".aof", 1), flip(frame)); r.edit(r.path(".aof", 3), flip(frame)) },
+			"two segments", 0,
+			func(r *rig) { r.edit(r.path(".aof", 1), flip(frame)); r.edit(r.path(".aof", 3), flip(frame)) },
 			repair.Loss{From: 6, Index: 22, Seen: 22, Term: 1},
 			5, "checksum",
 		},
@@ -65,12 +66,14 @@ func TestQuarantine(t *testing.T) {
 			0, "checksum",
 		},
 		{
-			"the last segment, and frames behind it", 0, func(r *rig) { r.edit(r.path(".aof", 4), flip(aof.BlockBytes+100)) },
+			"the last segment, and frames behind it", 0,
+			func(r *rig) { r.edit(r.path(".aof", 4), flip(aof.BlockBytes+100)) },
 			repair.Loss{From: 21, Index: 22, Seen: 22, Term: 1},
 			20, "checksum",
 		},
 		{
-			"the last frame, which a checkpoint knows", 22, func(r *rig) { r.edit(r.path(".aof", 4), flip(aof.BlockBytes+5000+100)) },
+			"the last frame, which a checkpoint knows", 22,
+			func(r *rig) { r.edit(r.path(".aof", 4), flip(aof.BlockBytes+5000+100)) },
 			repair.Loss{From: 22, Index: 22, Seen: 21, Term: 1},
 			21, "",
 		},
@@ -211,7 +214,8 @@ func TestQuarantineOfARewrittenLog(t *testing.T) {
 			r.fs.Put(filepath.Join(rigDir, filepath.Base(name)), data)
 		}
 		newest, _ := r.fs.Get(filepath.Join(rigDir, "00000000000000000036.aof"))
-		r.fs.Put(filepath.Join(rigDir, "00000000000000000005.aof"), newest) // left over: the first segment stands for it
+		// left over: the first segment stands for it
+		r.fs.Put(filepath.Join(rigDir, "00000000000000000005.aof"), newest)
 		r.edit(filepath.Join(rigDir, fmt.Sprintf("%020d.aof", c.damaged)), flip(aof.BlockBytes+200))
 		before := files(r)
 		loss := r.diagnosed(false)
@@ -256,12 +260,14 @@ func TestQuarantineOfEverything(t *testing.T) {
 	r.mustClose()
 	report, err := repair.Check(r.fs, rigDir, nil)
 	var said strings.Builder
-	if err != nil || report.Print(&said) != nil || !strings.Contains(said.String(), fmt.Sprintf("note: %d files of %d bytes are in quarantine", moved, size)) {
+	if err != nil || report.Print(&said) != nil ||
+		!strings.Contains(said.String(), fmt.Sprintf("note: %d files of %d bytes are in quarantine", moved, size)) {
 		t.Error(said.String(), err)
 	}
 	for n := range 2 { // names that are taken
 		r.fs.Put(filepath.Join(rigDir, "00000000000000000001.aof"), []byte("x"))
-		if err := repair.Quarantine(r.fs, rigDir, &repair.Loss{Files: []string{"00000000000000000001.aof"}}); err != nil {
+		if err := repair.Quarantine(r.fs, rigDir,
+			&repair.Loss{Files: []string{"00000000000000000001.aof"}}); err != nil {
 			t.Fatal(err)
 		}
 		if _, ok := r.fs.Get(fmt.Sprintf("%s/quarantine/00000000000000000001.aof.%d", rigDir, n+1)); !ok {
@@ -296,8 +302,8 @@ func (f *faultyNames) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
-// However often it is interrupted, by a crash too: what was there is there, the log opens with what is before the damage at
-// most, and no index in it is wrong.
+// However often it is interrupted, by a crash too: what was there is there, the log opens with what is before the
+// damage at most, and no index in it is wrong.
 func TestQuarantineInterrupted(t *testing.T) {
 	for moves := range 12 {
 		r := damageRig(t)

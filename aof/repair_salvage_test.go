@@ -112,7 +112,8 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 		}
 		mustBe(t, err, nil)
 		report, err = repair.Check(r.fs, rigDir, func(record.Frame) {})
-		if err != nil || !report.OK() || report.Messages != 21 || len(report.Checkpoints) != 2 || report.Quarantined != 1 {
+		if err != nil || !report.OK() || report.Messages != 21 || len(report.Checkpoints) != 2 ||
+			report.Quarantined != 1 {
 			t.Fatalf("step %d: %+v, %v", step, report, err)
 		}
 	}
@@ -121,7 +122,7 @@ func TestPowerCutDuringRebuild(t *testing.T) {
 	}
 }
 
-// A node of a cluster heals by distrusting the index of the damage that Verify finds.
+// A node of a cluster heals by removing the sidecar at the index that Verify reports.
 func TestAllDamageThatVerifyFindsNamesItsSegment(t *testing.T) {
 	for _, damage := range []string{"unreadable", "short", "missing"} {
 		disk := &deadBlocks{dead: map[string][2]int64{}}

@@ -39,8 +39,8 @@ func (f *deadFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// A block that the disk does not give back is damage: Open says so, it can be put aside, Check reports it, and the rest of the file is
-// read for what the log had.
+// A block that the disk does not give back is damage: Open says so, it can be put aside, Check reports it, and the rest
+// of the file is read for what the log had.
 func TestUnreadableBlocks(t *testing.T) {
 	const block = aof.BlockBytes
 	for _, c := range []struct {
@@ -50,12 +50,32 @@ func TestUnreadableBlocks(t *testing.T) {
 		want     repair.Loss // From, Index, Seen, Term, Blind
 		last     uint64
 	}{
-		{"in the middle of a sealed segment", 2, 3 * block, 4 * block, repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1}, 10},
+		{
+			"in the middle of a sealed segment", 2, 3 * block, 4 * block,
+			repair.Loss{From: 11, Index: 22, Seen: 22, Term: 1},
+			10,
+		},
 		{"the header of a sealed segment", 1, 0, block, repair.Loss{From: 6, Index: 22, Seen: 22, Term: 1}, 5},
-		{"a whole sealed segment behind its header", 3, block, 1 << 30, repair.Loss{From: 16, Index: 22, Seen: 22, Term: 1}, 15},
-		{"the end of the last segment", 4, block + 2*5000, 1 << 30, repair.Loss{From: 21, Index: 21, Seen: 21, Term: 1, EndUnknown: true}, 20},
-		{"the last segment behind its header", 4, block, 1 << 30, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true}, 20},
-		{"the header of the last segment", 4, 0, block, repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true}, 20},
+		{
+			"a whole sealed segment behind its header", 3, block, 1 << 30,
+			repair.Loss{From: 16, Index: 22, Seen: 22, Term: 1},
+			15,
+		},
+		{
+			"the end of the last segment", 4, block + 2*5000, 1 << 30,
+			repair.Loss{From: 21, Index: 21, Seen: 21, Term: 1, EndUnknown: true},
+			20,
+		},
+		{
+			"the last segment behind its header", 4, block, 1 << 30,
+			repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true},
+			20,
+		},
+		{
+			"the header of the last segment", 4, 0, block,
+			repair.Loss{From: 21, Index: 20, Seen: 20, Term: 1, EndUnknown: true},
+			20,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := damageRig(t)
@@ -95,7 +115,15 @@ func TestUnreadableBlocksAreRepaired(t *testing.T) {
 	for _, c := range []struct {
 		segment  int
 		from, to int64
-	}{{2, 3 * block, 4 * block}, {1, 0, block}, {3, block, 1 << 30}, {4, block + 2*5000, 1 << 30}, {4, block, 1 << 30}, {4, 0, block}, {0, 0, 1 << 30}} {
+	}{
+		{2, 3 * block, 4 * block},
+		{1, 0, block},
+		{3, block, 1 << 30},
+		{4, block + 2*5000, 1 << 30},
+		{4, block, 1 << 30},
+		{4, 0, block},
+		{0, 0, 1 << 30},
+	} {
 		r := damageRig(t)
 		want := strings.Join(r.positions(), "\n")
 		donors := r.donors()
@@ -128,7 +156,8 @@ func TestUnreadableFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.ReadAt(make([]byte, 10), 0); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), path) {
+	if _, err := f.ReadAt(make([]byte, 10), 0); !errors.Is(err, aof.ErrDamaged) ||
+		!strings.Contains(err.Error(), path) {
 		t.Error(err)
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"ayder/internal/uring"
 )
 
-// Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that holds that
-// space, against other programs and against the log's own spares, none of which is made while the reserve is incomplete.
-// Its content means nothing, so it need not be synced: after a crash the allocator makes it again.
+// Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that
+// holds that space, against other programs and against the log's own spares, none of which is made while the reserve is
+// incomplete. Its content means nothing, so it need not be synced: after a crash the allocator makes it again.
 
 const (
 	reserveName  = "log.reserve"
 	reserveShare = 16 // the reserve grows in steps of this fraction of a segment, and has one step for small files
 )
 
-// reserveWanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a quarter more than a
-// segment, for Renew, and less while there is little to copy.
+// reserveWanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
+// quarter more than a segment, for Renew, and less while there is little to copy.
 func (l *Log) reserveWanted() (whole, checkpoints int64) {
 	step := disk.BlockUp(l.o.SegmentBytes / reserveShare)
 	checkpoints = (format.CheckpointsKept*l.o.CheckpointBytes()/step + 2) * step
@@ -56,8 +56,8 @@ func (l *Log) reserved() int64 {
 	return size
 }
 
-// setReserve gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a moment, could be
-// taken by whatever else fills the disk.
+// setReserve gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a
+// moment, could be taken by whatever else fills the disk.
 func (l *Log) setReserve(size int64) error {
 	had, mode := disk.BlockDown(l.reserved()), WriteThrough
 	if had == size {
@@ -77,7 +77,8 @@ func (l *Log) setReserve(size int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// occupy extends a file from end to size, by writing where the file system cannot allocate ahead, and returns how far it came.
+// occupy extends a file from end to size, by writing where the file system cannot allocate ahead, and returns how far
+// it came.
 func occupy(f File, end, size int64) (int64, error) {
 	zeros, err := uring.Anon(zeroChunkBytes)
 	if err != nil {
@@ -100,8 +101,8 @@ func occupy(f File, end, size int64) (int64, error) {
 	return size, nil
 }
 
-// WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for what leads to space being
-// given back. It blocks; any goroutine.
+// WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for what
+// leads to space being given back. It blocks; any goroutine.
 func (l *Log) WithReserve(write func() error) error {
 	err := write()
 	if !NoSpace(err) {
@@ -116,9 +117,9 @@ func (l *Log) WithReserve(write func() error) error {
 	return write()
 }
 
-// Renew keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a new one is made
-// from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. Renew does nothing unless enough
-// space remains for that. Not at the same time as Reclaim.
+// Renew keeps commands flowing on a full disk. When they have used up the active segment, it is sealed and a new one is
+// made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. Renew does nothing
+// unless enough space remains for that. Not at the same time as Reclaim.
 func (l *Log) Renew(live Liveness) error {
 	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.Starved() {
 		return nil

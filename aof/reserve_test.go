@@ -51,7 +51,8 @@ func fullRig(t *testing.T, loops int) *rig {
 // command appends a frame of size bytes that has no message.
 func (r *rig) command(l *rigLoop, size int) {
 	b := record.NewBatch()
-	b.AppendCommand(record.SectionTopicCreate, one, 0, make([]byte, size-record.FrameHeaderBytes-record.SectionHeaderBytes))
+	b.AppendCommand(record.SectionTopicCreate, one, 0,
+		make([]byte, size-record.FrameHeaderBytes-record.SectionHeaderBytes))
 	b.Done = func(_ *record.Batch, err error) { mustBe(r.t, err, nil) }
 	l.w.Append(b)
 	r.finishAll()

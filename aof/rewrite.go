@@ -13,23 +13,24 @@ import (
 	"ayder/internal/uring"
 )
 
-// Rewriting: one or more neighbouring sealed segments become one file that has what is alive in them, and takes their place.
+// rewriter replaces neighbouring sealed segments by one file with what is alive in them.
 //
 //	segments a … z ──► read, verify, keep live sections ──► a.aof.tmp ──► synced ──► renamed to a.aof ──► b … z removed
 //	                   index them                      ──► a.aof.idx.tmp ──► synced ──► renamed to a.idx
 //
-// A frame keeps index, term, time, marks and kind, and loses the sections that are dead, commands (a checkpoint has what they did), and, where
-// only a part of a section is alive, the rest of that section. One of which nothing is left is left out. Frames stand one behind the other, and the file
-// ends behind the last. Its header says which indexes the file stands for, so that the log has no gap where frames are missing, even if nothing at all is alive.
+// A frame keeps index, term, time, marks and kind, and loses the sections that are dead, commands (a checkpoint has
+// what they did), and, where only a part of a section is alive, the rest of that section. One of which nothing is left
+// is left out. Frames stand one after the other, and the file ends after the last. Its header says which indexes the
+// file stands for, so that the log has no gap where frames are missing, even if nothing at all is alive.
 //
-// The one moment that counts is the first renaming: before it the old files are the log, after it the new one is, and b … z are left over from
-// before (inventory.go finds them by the header of a). In memory the same moment replaces the segments by another one. Readers that
-// are in one of the old ones go on from the file or image that they have, or find it gone and look again.
+// The one moment that counts is the first renaming: before it the old files are the log, after it the new one is, and b
+// … z are left over from before (inventory.go finds them by the header of a). In memory the same moment replaces the
+// segments by another one. Readers that are in one of the old ones go on from the file or image that they have, or find
+// it gone and look again.
 //
-// Rejected: rewriting in place (holes punched into a file give blocks back, but not what lies between, and every reader's position becomes a
-// question), and sorting by stream (a partition that is read alone would gain; all others, and the order of the log, would lose).
-
-// rewriter is one at work.
+// Rejected: rewriting in place (holes punched into a file give blocks back, but not what lies between, and every
+// reader's position becomes a question), and sorting by stream (a partition that is read alone would gain; all others,
+// and the order of the log, would lose).
 type rewriter struct {
 	l      *Log
 	in     []*segment
@@ -153,7 +154,8 @@ func (w *rewriter) writeSegment(live Liveness) (err error) {
 	return nil
 }
 
-// full tells whether the file is to end before s. How much is alive was guessed by the number of messages, which says little where they differ in size.
+// full tells whether the file is to end before s. How much is alive was guessed by the number of messages, which says
+// little where they differ in size.
 func (w *rewriter) full(s *segment) bool {
 	end := w.out.Extent.End
 	return end >= w.l.o.SegmentBytes || end+s.End-BlockBytes > SegmentBytesMax
@@ -239,12 +241,13 @@ func (w *rewriter) copySection(sec *record.Section) (n uint32, err error) {
 	return n, nil
 }
 
-// appendFrame puts the frame behind the last one and indexes it.
+// appendFrame puts the frame after the last one and indexes it.
 func (w *rewriter) appendFrame(h *record.Header) error {
 	pos := w.out.Extent.End
 	end := pos + int64(record.AlignedSize(len(w.frame)))
 	if end > SegmentBytesMax {
-		return fmt.Errorf("more than a segment may hold: %w", record.ErrMalformed) // the headers of what is left of its sections make it larger than it was
+		// the headers of what is left of its sections make it larger than it was
+		return fmt.Errorf("more than a segment may hold: %w", record.ErrMalformed)
 	}
 	w.out.Extent.End = end
 	w.out.Extent.Frames++
@@ -296,7 +299,8 @@ func (w *rewriter) install(side *format.Sidecar) error {
 	if disk.Failed(err) {
 		return err
 	}
-	return errors.Join(err, w.removeRest()) // also without a descriptor to sync with: names change in order, and nobody would come back for these files
+	// also without a descriptor to sync with: names change in order, and nobody would come back for these files
+	return errors.Join(err, w.removeRest())
 }
 
 // removeRest removes the segments that the new one stands for and does not replace.

@@ -40,11 +40,19 @@ func TestRewrittenSegmentDamaged(t *testing.T) {
 	reseal := func(b []byte) { binary.LittleEndian.PutUint32(b[4092:], castagnoli(b[:4092])) }
 	le := binary.LittleEndian
 	for what, edit := range map[string]func(b []byte) []byte{
-		"a frame":                   func(b []byte) []byte { b[aof.BlockBytes+100] ^= 1; return b },
-		"the header":                func(b []byte) []byte { b[70] ^= 1; return b },
-		"cut short":                 func(b []byte) []byte { return b[:len(b)-aof.BlockBytes] },
-		"frames in the header":      func(b []byte) []byte { le.PutUint64(b[88:], le.Uint64(b[88:])+1); reseal(b); return b },
-		"end in the header":         func(b []byte) []byte { le.PutUint64(b[80:], le.Uint64(b[80:])-8); reseal(b); return b },
+		"a frame":    func(b []byte) []byte { b[aof.BlockBytes+100] ^= 1; return b },
+		"the header": func(b []byte) []byte { b[70] ^= 1; return b },
+		"cut short":  func(b []byte) []byte { return b[:len(b)-aof.BlockBytes] },
+		"frames in the header": func(b []byte) []byte {
+			le.PutUint64(b[88:], le.Uint64(b[88:])+1)
+			reseal(b)
+			return b
+		},
+		"end in the header": func(b []byte) []byte {
+			le.PutUint64(b[80:], le.Uint64(b[80:])-8)
+			reseal(b)
+			return b
+		},
 		"first index in the header": func(b []byte) []byte { le.PutUint64(b[64:], 2); reseal(b); return b },
 		"last index in the header":  func(b []byte) []byte { le.PutUint64(b[72:], 0); reseal(b); return b },
 	} {
@@ -101,7 +109,8 @@ func TestTruncateBehindRewrittenSegments(t *testing.T) {
 	x.fill(8, 3000, true)
 	keep := x.last()
 	x.checkpoint(keep)
-	if _, err := x.log.Reclaim(aof.Floors(func(record.Stream) uint64 { return x.records() - 12 }), aof.ReclaimOptions{}); err != nil {
+	if _, err := x.log.Reclaim(aof.Floors(func(record.Stream) uint64 { return x.records() - 12 }),
+		aof.ReclaimOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	first := x.log.FirstIndex()

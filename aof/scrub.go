@@ -10,12 +10,11 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Scrubbing: a start believes the sidecars of segments that a checkpoint covers and does not read them, and nobody reads an
-// old segment for months. Whoever has other copies wants to know early that this one has changed: with every day it is more
-// likely that the next one changes, too.
-
-// Verify reads the oldest sealed segment that begins at or behind index from, and returns where the one after it begins, 0
-// if there is none. The error wraps ErrDamaged if what was acknowledged is unreadable. It blocks; any goroutine.
+// Verify reads the oldest sealed segment that begins at or after index from, and returns where the one after it begins,
+// 0 if there is none. The error wraps ErrDamaged if what was acknowledged is unreadable. It blocks; any goroutine.
+//
+// Open trusts the sidecars of segments that a checkpoint covers, and an old segment may go unread for months. A replica
+// wants to find damage early, before a second copy is damaged too.
 func (l *Log) Verify(from uint64) (next uint64, err error) {
 	s, next, cuts := l.sealedFrom(from)
 	if s == nil {
@@ -64,8 +63,8 @@ func (l *Log) changed(s *segment, cuts uint64) bool {
 	return s.removed.Load() || l.truncations != cuts
 }
 
-// RemoveSidecar removes the sidecar of the segment that holds index, so that the next Open reads that segment, and finds what is wrong
-// with it. The log goes on as it is.
+// RemoveSidecar removes the sidecar of the segment that holds index, so that the next Open reads that segment, and
+// finds what is wrong with it. The log goes on as it is.
 func (l *Log) RemoveSidecar(index uint64) error {
 	l.mu.Lock()
 	s := l.segmentOf(index)

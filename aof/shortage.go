@@ -1,10 +1,11 @@
 package aof
 
-// The disk counts as full when the allocator cannot make a spare. That is noticed just after a roll, so the active segment is nearly
-// empty. Its room is kept for the small commands that lead out of the situation, and shared out so that the less urgent ones
-// cannot use up what the more urgent ones need.
-
-// Shortage says what must be refused for lack of space. Each level includes those before it. The numbers travel between nodes.
+// Shortage says what must be refused for lack of space. Each level includes those before it. The numbers travel between
+// nodes.
+//
+// The disk counts as full when the allocator cannot make a spare. That is noticed just after a roll, so the active
+// segment is nearly empty. Its room is kept for the small commands that lead out of the situation, and shared out so
+// that the less urgent ones cannot use up what the more urgent ones need.
 type Shortage uint8
 
 // The levels.
@@ -23,8 +24,8 @@ const (
 	levelShare = 16 // one level keeps this fraction of a segment for the next
 )
 
-// Shortage is the present level. Where Admit answers ErrNoSpace, a writer that has no batch open may still open one for what the level
-// allows. Any goroutine; cheap.
+// Shortage is the present level. Where Admit answers ErrNoSpace, a writer that has no batch open may still open one for
+// what the level allows. Any goroutine; cheap.
 func (l *Log) Shortage() Shortage { return Shortage(l.shortage.Load()) }
 
 // hasRoom tells whether batches of any kind may be opened.
@@ -57,7 +58,8 @@ func (l *Log) computeShortage() Shortage {
 	return NoRoom
 }
 
-// slack is how many bytes can be appended with room still left for the largest frame; negative if there is none now. Under mu.
+// slack is how many bytes can be appended with room still left for the largest frame; negative if there is none now.
+// Under mu.
 func (l *Log) slack() int64 {
 	if l.room.Load() == 0 {
 		return -1

@@ -6,20 +6,22 @@ import (
 	"ayder/internal/record"
 )
 
-// Looking for a time. Records carry a time of their own, which clients may set: in any order, years ago, ahead of our clock.
+// ReadSince is Read with block, but for sections all of whose records are certainly older than sinceMs, which it may
+// pass over. next is where to go on, as Read has it; sections passed over count as visited.
+//
+// Records carry a time of their own, which clients may set: in any order, years ago, ahead of our clock.
 // So "the first record that is no older than T" must be looked for record by record, and most of that can be left out:
 //
 //   - A frame's time never decreases along the log, and sidecars have every segment's first and last.
 //   - A record is no younger than its frame, unless its section is flagged (record.FlagSectionAhead), and the index has
 //     that flag of every section.
 //
-// So of a segment whose last time is before T only flagged sections are looked at; in the one that T falls into, a binary
-// search over the sections finds the first frame that is not older; behind that every section is. Where clients set no
-// times, the very first section that is shown holds what was looked for, however long the log is.
-
-// ReadSince is Read with block, but for sections all of whose records are certainly older than sinceMs, which it may pass
-// over. next is where to go on, as Read has it; sections passed over count as visited.
-func (r *Reader) ReadSince(s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool) (next uint64, err error) {
+// So of a segment whose last time is before T only flagged sections are looked at; in the one that T falls into, a
+// binary search over the sections finds the first frame that is not older; after that every section is. Where clients
+// set no times, the very first section that is shown holds what was looked for, however long the log is.
+func (r *Reader) ReadSince(
+	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
+) (next uint64, err error) {
 	st := r.log.index.get(s)
 	if st == nil {
 		return offset, nil
@@ -49,7 +51,8 @@ func (r *Reader) ReadSince(s record.Stream, offset, end, sinceMs uint64, fn func
 	return offset, nil
 }
 
-// firstOffsetSince is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if there is none.
+// firstOffsetSince is the first offset of the run, which ends at next, whose frame is no older than sinceMs; next if
+// there is none.
 func (r *Reader) firstOffsetSince(st *stream, sp span, next, sinceMs uint64) (offset uint64, err error) {
 	first := sp.run.First
 	switch oldest, youngest := r.log.times(sp.seg); {
@@ -108,7 +111,9 @@ func (r *Reader) timeAt(st *stream, sp span, offset uint64) (timeMs uint64, err 
 }
 
 // readFlagged visits the run's flagged sections that hold offsets of [offset, end). more is false when fn stopped.
-func (r *Reader) readFlagged(st *stream, sp span, offset, end uint64, fn func(record.Section) bool) (next uint64, more bool, err error) {
+func (r *Reader) readFlagged(
+	st *stream, sp span, offset, end uint64, fn func(record.Section) bool,
+) (next uint64, more bool, err error) {
 	img := sp.seg.acquireImage()
 	if img != nil {
 		defer img.release()

@@ -34,7 +34,8 @@ func (r *rig) timed(batchMs uint64, ones, twos []uint64) {
 	l.sub.CompleteAll()
 }
 
-// since is the first record of s in [offset, end) that is no older than ms, as ReadSince and its caller find it; end if there is none.
+// since is the first record of s in [offset, end) that is no older than ms, as ReadSince and its caller find it; end if
+// there is none.
 func (r *rig) since(reader *aof.Reader, s record.Stream, offset, end, ms uint64) (found uint64, shown int) {
 	r.t.Helper()
 	found = end

@@ -101,7 +101,8 @@ func TestHalfMadeSpareIsRemoved(t *testing.T) {
 	}
 }
 
-// poorFS has no descriptor left when a spare that is complete is to be opened, or a new name that ends so to be made durable.
+// poorFS has no descriptor left when a spare that is complete is to be opened, or a new name that ends so to be made
+// durable.
 type poorFS struct {
 	aof.FS
 	noOpen  bool

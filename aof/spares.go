@@ -2,14 +2,11 @@ package aof
 
 import "ayder/aof/internal/format"
 
-// A log that nobody writes to needs no spares beyond the room that Admit promises: with segments of 64 MiB they would be a fifth of what a
-// small log occupies. So they go when the active segment has the room, or else one that is just large enough takes their place. The first frame that
-// is placed ends this state, and the allocator makes what is usual.
-//
-// No batch is refused, or left without its place, for that: whatever was admitted fits into the room that stays, as before a segment is
-// sealed early (Roll).
-
 // shrinkSpares gives up spares if nothing was appended since it was called last.
+//
+// With segments of 64 MiB, spares would be a fifth of what a small idle log occupies. They go if the active segment has
+// the room that Admit promises; otherwise one that is just large enough replaces them. So whatever was admitted still
+// fits. The next frame brings the usual spares back.
 func (l *Log) shrinkSpares() error {
 	size, wanted := l.shrinkWanted()
 	if !wanted {
@@ -51,7 +48,8 @@ func (l *Log) activeRoom() int64 {
 	return l.active.freeFrom(l.pos) / l.largest()
 }
 
-// exchangeSpares puts a spare, or none, in the place of all others, and returns those, unless something was appended meanwhile.
+// exchangeSpares puts a spare, or none, in the place of all others, and returns those, unless something was appended
+// meanwhile.
 func (l *Log) exchangeSpares(small *segment) (gone []*segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -66,8 +64,8 @@ func (l *Log) exchangeSpares(small *segment) (gone []*segment) {
 	return gone
 }
 
-// DropSpares gives up the spares of a Thread's log until the next Append, because files that are to replace the log found no space. The disk
-// counts as full meanwhile. Not at the same time as Append.
+// DropSpares gives up the spares of a Thread's log until the next Append, because files that are to replace the log
+// found no space. The disk counts as full meanwhile. Not at the same time as Append.
 func (l *Log) DropSpares() error {
 	l.reserving.Lock()
 	defer l.reserving.Unlock()

@@ -2,12 +2,9 @@ package aof
 
 import "sync"
 
-// Loops without io_uring hand their durable writes to threads. The loop must not block, so a few goroutines do, one write
-// each; the outcome is posted back to the loop, because everything about a writer happens there. A write's object, and the
-// function that is posted for it, are made once and used again.
-
 // PoolSubmitter does the durable writes of one writer with blocking calls on a few goroutines, for loops without
-// io_uring: each commit costs two hand-offs between threads, 50 to 100 µs.
+// io_uring: each commit costs two hand-offs between threads, 50 to 100 µs. The loop must not block, and a writer
+// belongs to its loop, so each outcome is posted back there.
 type PoolSubmitter struct {
 	post     func(func())
 	complete func(token uint64, n int, err error)

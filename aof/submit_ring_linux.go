@@ -54,9 +54,9 @@ func (s *RingSubmitter) submit(token uint64) {
 // workerPause is the wait before a write that got no worker thread is submitted again.
 var workerPause = unix.NsecToTimespec(int64(10 * time.Millisecond))
 
-// handle takes a completion. EINTR and EAGAIN mean that nothing was begun: the same write is submitted again. So does ECANCELED:
-// we never cancel a write, and the kernel only does when it cannot start a worker for it (RLIMIT_NPROC, pids.max). A write that
-// has run reports its own result, so no failed sync is repeated here.
+// handle takes a completion. EINTR and EAGAIN mean that nothing was begun: the same write is submitted again. So does
+// ECANCELED: we never cancel a write, and the kernel only does when it cannot start a worker for it (RLIMIT_NPROC,
+// pids.max). A write that has run reports its own result, so no failed sync is repeated here.
 func (s *RingSubmitter) handle(token uint64, res int32, _ uint32) {
 	switch errno := unix.Errno(-res); {
 	case res >= 0:

@@ -41,7 +41,8 @@ func TestWriteWithoutAWorkerIsRepeated(t *testing.T) {
 		}
 	}
 	took := time.Since(began)
-	if got, _ := os.ReadFile(f.Name()); results[0] != nil || string(got) != "frame" || int64(took) < workerPause.Nano() {
+	if got, _ := os.ReadFile(f.Name()); results[0] != nil || string(got) != "frame" ||
+		int64(took) < workerPause.Nano() {
 		t.Errorf("%v after %v, the file holds %q", results[0], took, got)
 	}
 	if s.handle(7, -int32(unix.EIO), 0); len(results) != 2 || !errors.Is(results[1], unix.EIO) {

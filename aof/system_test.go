@@ -14,8 +14,8 @@ import (
 	"ayder/internal/record"
 )
 
-// The same suite over the operating system's files, with every kind of Submitter: what the tests on MemFS show of the log's
-// logic, these show of the system calls under it.
+// The same suite over the operating system's files, with every kind of Submitter: what the tests on MemFS show of the
+// log's logic, these show of the system calls under it.
 
 // loopKinds makes a loop of each kind; "ring" exists on Linux.
 var loopKinds = map[string]func(testing.TB, *aof.Log) *testLoop{"pool": newPoolLoop}
@@ -68,7 +68,8 @@ func TestSystemWriteReopenRead(t *testing.T) {
 			}
 			mustCloseLog(t, l)
 			report, err := repair.Check(aof.OS(), o.Dir, nil)
-			if err != nil || !report.OK() || report.Messages != uint64(n*(round+1)) || report.Last != uint64(n*(round+1)) {
+			if err != nil || !report.OK() || report.Messages != uint64(n*(round+1)) ||
+				report.Last != uint64(n*(round+1)) {
 				t.Fatalf("%+v %v", report, err)
 			}
 		}
@@ -289,7 +290,8 @@ func TestOptionsAreChecked(t *testing.T) {
 	}
 }
 
-// A Thread on real files, through all that it can do: rolls, cuts back into a sealed segment, old segments dropped, reopened.
+// A Thread on real files, through all that it can do: rolls, cuts back into a sealed segment, old segments dropped,
+// reopened.
 func TestSystemThread(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -313,7 +315,8 @@ func TestSystemThread(t *testing.T) {
 		x.next = base + kept
 		mustHold(t, x.log, one, int(x.next))
 		x.close()
-		if r, err := repair.Check(aof.OS(), dir, nil); err != nil || !r.OK() || r.Last != 2*x.next || r.Messages != x.next {
+		if r, err := repair.Check(aof.OS(), dir, nil); err != nil || !r.OK() || r.Last != 2*x.next ||
+			r.Messages != x.next {
 			t.Fatalf("%+v %v", r, err)
 		}
 		x.open(aof.ThreadOptions{})
@@ -332,7 +335,8 @@ func TestSystemThread(t *testing.T) {
 		t.Error(err)
 	}
 	for index := first; index <= x.log.LastIndex(); index++ {
-		if h, _, err := x.log.Entry(index, nil); err != nil || h.Index != index || (index%2 == 0) != (h.Kind == record.KindRaft) {
+		if h, _, err := x.log.Entry(index, nil); err != nil || h.Index != index ||
+			(index%2 == 0) != (h.Kind == record.KindRaft) {
 			t.Fatalf("entry %d: %+v %v", index, h, err)
 		}
 	}

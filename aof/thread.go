@@ -10,6 +10,19 @@ import (
 	"ayder/internal/record"
 )
 
+// ThreadOptions of a Thread. Each function may be nil.
+type ThreadOptions struct {
+	// OnDurable is called by whoever made the write (the thread, or the caller of AppendInline), between two writes,
+	// every time the durable prefix grew: it must be short, and must not wait for what waits for the thread (Close,
+	// Truncate).
+	OnDurable func(index uint64)
+	// OnFail is called once, on the thread's goroutine and as the last thing there, when the log has stopped: it may
+	// call Close.
+	OnFail func(err error)
+	// OpenMax is how many of the largest frames may be on their way to Append on the strength of one Room; 0: 8.
+	OpenMax int
+}
+
 // A Thread appends for a replicated log: one goroutine (Raft's) gives it frames, one of its own makes them durable.
 //
 //	Append: place all under one lock ─► seal, copy, index ─► publish: Entry sees them
@@ -20,19 +33,6 @@ import (
 //
 // A caller that has nothing better to do than to wait may lend its own goroutine to a write that would start at once
 // (AppendInline): handing it over costs two wake-ups, a fifth of the whole when the log is quiet.
-
-// ThreadOptions of a Thread. Each function may be nil.
-type ThreadOptions struct {
-	// OnDurable is called by whoever made the write (the thread, or the caller of AppendInline), between two writes, every time the durable prefix grew: it must be short,
-	// and must not wait for what waits for the thread (Close, Truncate).
-	OnDurable func(index uint64)
-	// OnFail is called once, on the thread's goroutine and as the last thing there, when the log has stopped: it may call Close.
-	OnFail func(err error)
-	// OpenMax is how many of the largest frames may be on their way to Append on the strength of one Room; 0: 8.
-	OpenMax int
-}
-
-// Thread is a replicated log's access to the log, instead of Writers.
 type Thread struct {
 	log  *Log
 	o    ThreadOptions
@@ -71,14 +71,15 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 	return t
 }
 
-// Append places, seals, copies and indexes the batches' frames, in order, and queues them; it sets every batch's Index. When it
-// returns, LastIndex and Entry see them and the batches may be used again; durable they are later (WaitDurable), and
-// Done is not called. It is for one goroutine at a time. Where there is no room it says so in the log and waits
-// until there is. The error wraps ErrClosed or ErrFailed; some of the batches may have been appended then.
+// Append places, seals, copies and indexes the batches' frames, in order, and queues them; it sets every batch's Index.
+// When it returns, LastIndex and Entry see them and the batches may be used again; durable they are later
+// (WaitDurable), and Done is not called. It is for one goroutine at a time. Where there is no room it says so in the
+// log and waits until there is. The error wraps ErrClosed or ErrFailed; some of the batches may have been appended
+// then.
 func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 
-// AppendInline is Append, but a write that can start at once is made on the caller's goroutine: what it appended is durable on
-// return then, unless something else was being written. For callers whom nobody waits for meanwhile.
+// AppendInline is Append, but a write that can start at once is made on the caller's goroutine: what it appended is
+// durable on return then, unless something else was being written. For callers whom nobody waits for meanwhile.
 func (t *Thread) AppendInline(bs []*record.Batch) error { return t.append(bs, true) }
 
 func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
@@ -161,8 +162,8 @@ func (t *Thread) awaitRoom(n int64) error {
 	}
 }
 
-// publish shows what was copied and has it written if nothing is: by the goroutine, or, where here says so, by the caller,
-// who is given the commit then.
+// publish shows what was copied and has it written if nothing is: by the goroutine, or, if wantInline is set, by the
+// caller, who is given the commit then.
 func (t *Thread) publish(wantInline bool) (c commit, inline bool) {
 	l := t.log
 	l.mu.Lock()
@@ -273,9 +274,9 @@ func (t *Thread) wake() {
 	t.grown.Broadcast()
 }
 
-// WaitDurable waits until index is durable. False means that it will not be: the log has failed, the thread was closed, or the log has
-// no such index, for instance because it was cut off. (If that happens meanwhile the answer is true: Truncate
-// waits until everything is durable.) Any goroutine.
+// WaitDurable waits until index is durable. False means that it will not be: the log has failed, the thread was closed,
+// or the log has no such index, for instance because it was cut off. (If that happens meanwhile the answer is true:
+// Truncate waits until everything is durable.) Any goroutine.
 func (t *Thread) WaitDurable(index uint64) bool {
 	l := t.log
 	if index <= l.durable.Load() {
@@ -293,7 +294,8 @@ func (t *Thread) WaitDurable(index uint64) bool {
 	return true
 }
 
-// Close has everything written that was appended and ends the goroutine. An Append that waits for room, and every later one, returns ErrClosed.
+// Close has everything written that was appended and ends the goroutine. An Append that waits for room, and every later
+// one, returns ErrClosed.
 func (t *Thread) Close() {
 	l := t.log
 	l.mu.Lock()
@@ -312,8 +314,8 @@ func (t *Thread) Close() {
 	l.mu.Unlock()
 }
 
-// Room tells whether one of the largest frames can be given to Append without making it wait. It keeps room for those that
-// are on their way already, and for Raft's own. Any goroutine; cheap.
+// Room tells whether one of the largest frames can be given to Append without making it wait. It keeps room for those
+// that are on their way already, and for Raft's own. Any goroutine; cheap.
 func (l *Log) Room() bool { return l.hasRoom() && l.failure.Load() == nil }
 
 // Full tells whether the disk has no space for another segment: then Room will not become true before space is made.

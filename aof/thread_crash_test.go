@@ -13,9 +13,9 @@ import (
 	"ayder/internal/testkit"
 )
 
-// The crash test of a replicated log: like TestCrash, with a Thread instead of writers, and with what only Raft does: frames
-// of its own, cuts of the end (during which the power may go, too), cuts of the front, marks of what is committed. A
-// cut never goes behind what is committed, as Raft never does. After every crash:
+// The crash test of a replicated log: like TestCrash, with a Thread instead of writers, and with what only Raft does:
+// frames of its own, cuts of the end (during which the power may go, too), cuts of the front, marks of what is
+// committed. A cut never goes behind what is committed, as Raft never does. After every crash:
 //
 //   - every frame that was durable, and not cut, is there: by index, by offset, and as it is replayed;
 //   - after a cut that was interrupted the log ends between the new end and the old;
@@ -95,7 +95,8 @@ func runReplica(seed uint64, tune func(*aof.Options), early bool) (err error) {
 	}()
 	segments := [...]int64{16 << 10, 32 << 10, 64 << 10}
 	r := &replicaRun{
-		fs: &stepFS{MemFS: testkit.NewMemFS(seed), left: 1 << 30}, rng: rand.New(rand.NewPCG(seed, 2)), tune: tune, early: early,
+		fs:  &stepFS{MemFS: testkit.NewMemFS(seed), left: 1 << 30},
+		rng: rand.New(rand.NewPCG(seed, 2)), tune: tune, early: early,
 		appended: map[uint64]replicaFrame{}, first: 1,
 	}
 	r.segment = segments[r.rng.IntN(len(segments))]
@@ -144,7 +145,8 @@ func (r *replicaRun) life() error {
 
 func (r *replicaRun) options() aof.Options {
 	o := aof.Options{
-		Dir: crashDir, FS: r.fs, SegmentBytes: r.segment, FrameBytesMax: r.frameMax, TailBytes: (2 + r.rng.Int64N(3)) * r.segment,
+		Dir: crashDir, FS: r.fs, SegmentBytes: r.segment,
+		FrameBytesMax: r.frameMax, TailBytes: (2 + r.rng.Int64N(3)) * r.segment,
 		ReplayAfter: r.checkpoint, Committed: func() uint64 { return r.committed },
 	}
 	o.Manual()
@@ -183,7 +185,8 @@ func (r *replicaRun) open() error {
 	}
 	last := r.log.LastIndex()
 	if last != expect-1 || last < r.acked || last < r.committed {
-		return fmt.Errorf("last index %d, replayed up to %d, durable was %d, committed %d", last, expect-1, r.acked, r.committed)
+		return fmt.Errorf("last index %d, replayed up to %d, durable was %d, committed %d",
+			last, expect-1, r.acked, r.committed)
 	}
 	if !report.OK() || (report.Last != last && !r.killed) {
 		return fmt.Errorf("check found %+v, open found %d", report, last)
@@ -208,8 +211,10 @@ func (r *replicaRun) open() error {
 // same compares a frame with what was appended at its index.
 func (r *replicaRun) same(h record.Header, payload []byte) error {
 	f, ok := r.appended[h.Index]
-	if !ok || h.Term != f.term || h.TimeMs != f.timeMs || h.Staged != f.staged || h.Kind != f.kind || !bytes.Equal(payload, f.payload) {
-		return fmt.Errorf("index %d is not what was appended there last: %+v, want term %d time %d staged %d kind %d", h.Index, h, f.term, f.timeMs, f.staged, f.kind)
+	if !ok || h.Term != f.term || h.TimeMs != f.timeMs || h.Staged != f.staged || h.Kind != f.kind ||
+		!bytes.Equal(payload, f.payload) {
+		return fmt.Errorf("index %d is not what was appended there last: %+v, want term %d time %d staged %d kind %d",
+			h.Index, h, f.term, f.timeMs, f.staged, f.kind)
 	}
 	return nil
 }
@@ -299,7 +304,9 @@ func (r *replicaRun) give(bs []*record.Batch) error {
 		if last++; h.Index != last || b.Index != last || h.TimeMs != want {
 			return fmt.Errorf("frame %d of an append: %+v, want index %d time %d", i, h, last, want)
 		}
-		r.appended[last] = replicaFrame{h.Term, h.TimeMs, r.committed, h.Kind, bytes.Clone(b.Bytes()[record.FrameHeaderBytes:])}
+		r.appended[last] = replicaFrame{
+			h.Term, h.TimeMs, r.committed, h.Kind, bytes.Clone(b.Bytes()[record.FrameHeaderBytes:]),
+		}
 	}
 	if r.early {
 		r.acked = last
@@ -461,7 +468,8 @@ func (r *replicaRun) readStreams(want map[record.Stream][]record.Record, earlies
 		for partition := range uint32(2) {
 			s := record.Stream{Topic: topic, Partition: partition}
 			from, ok := r.log.Earliest(s)
-			if u, _ := r.log.Stream(s); ok != (len(want[s]) > 0) || from != earliest[s] || u.Messages != uint64(len(want[s])) {
+			if u, _ := r.log.Stream(s); ok != (len(want[s]) > 0) || from != earliest[s] ||
+				u.Messages != uint64(len(want[s])) {
 				return fmt.Errorf("stream %v: %+v, want %d messages from %d", s, u, len(want[s]), earliest[s])
 			}
 			if err := sameValues(reader, s, from, want[s]); err != nil {

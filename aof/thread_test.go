@@ -30,7 +30,9 @@ type threaded struct {
 func newThreaded(t *testing.T, tune func(*aof.Options, *aof.ThreadOptions)) *threaded {
 	t.Helper()
 	x := &threaded{t: t, fs: testkit.NewMemFS(1)}
-	x.o = aof.Options{Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 8 * rigSegment}
+	x.o = aof.Options{
+		Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 8 * rigSegment,
+	}
 	o := aof.ThreadOptions{OpenMax: 1}
 	if tune != nil {
 		tune(&x.o, &o)
@@ -125,10 +127,16 @@ func TestThreadAppendsAndSyncs(t *testing.T) {
 		index, term, staged, timeMs uint64
 		kind                        record.Kind
 		sections                    uint32
-	}{{1, 3, 0, 0, record.KindBatch, 1}, {2, 2, 0, 0, record.KindRaft, 0}, {3, 3, 0, 0, record.KindBatch, 1}, {4, 5, 2, 77, record.KindBatch, 1}} {
+	}{
+		{1, 3, 0, 0, record.KindBatch, 1},
+		{2, 2, 0, 0, record.KindRaft, 0},
+		{3, 3, 0, 0, record.KindBatch, 1},
+		{4, 5, 2, 77, record.KindBatch, 1},
+	} {
 		h, p, err := x.log.Entry(want.index, nil)
-		if err != nil || h.Index != want.index || h.Term != want.term || h.Staged != want.staged || h.Kind != want.kind ||
-			h.Sections != want.sections || h.TimeMs != want.timeMs || len(p) != int(h.Size)-record.FrameHeaderBytes {
+		if err != nil || h.Index != want.index || h.Term != want.term || h.Staged != want.staged ||
+			h.Kind != want.kind || h.Sections != want.sections || h.TimeMs != want.timeMs ||
+			len(p) != int(h.Size)-record.FrameHeaderBytes {
 			t.Errorf("entry %d: %+v, %d bytes, %v", want.index, h, len(p), err)
 		}
 	}
@@ -151,7 +159,8 @@ func TestThreadAppendsAndSyncs(t *testing.T) {
 	}
 	x.open(aof.ThreadOptions{})
 	mustEqual(t, x.log.LastIndex(), 4)
-	if h, p, err := x.log.Entry(2, nil); err != nil || h.Kind != record.KindRaft || h.Term != 2 || string(p) != "no-op" {
+	if h, p, err := x.log.Entry(2, nil); err != nil || h.Kind != record.KindRaft || h.Term != 2 ||
+		string(p) != "no-op" {
 		t.Errorf("after reopening: %+v %q %v", h, p, err)
 	}
 	x.close()
@@ -169,7 +178,9 @@ func TestThreadMergesWrites(t *testing.T) {
 		t.Fatal("not durable")
 	}
 	s := x.log.Stats()
-	mustEqual(t, []uint64{s.Commits.Load(), s.AppendedBytes.Load(), s.PaddingBytes.Load(), s.WrittenBytes.Load()}, []uint64{1, 20 * 304, 0, 8192})
+	mustEqual(t, []uint64{
+		s.Commits.Load(), s.AppendedBytes.Load(), s.PaddingBytes.Load(), s.WrittenBytes.Load(),
+	}, []uint64{1, 20 * 304, 0, 8192})
 	x.close()
 }
 
@@ -234,7 +245,9 @@ func TestThreadWaitsForRoom(t *testing.T) {
 	x.append(raftEntry("configuration"))
 	done := make(chan error)
 	go func() {
-		done <- x.thread.Append([]*record.Batch{x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame)})
+		done <- x.thread.Append([]*record.Batch{
+			x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame), x.batch(rigFrame),
+		})
 	}()
 	within(t, "the log line", func() {
 		for !strings.Contains(lines.String(), "append waits for the next segment") {
@@ -354,8 +367,8 @@ func TestRaftsOwnFramesAlone(t *testing.T) {
 	}
 }
 
-// Who waits for an index is answered, also if it is cut off before or while the waiter looks, and when nothing is written any
-// more. What is not in the log is not waited for.
+// Who waits for an index is answered, also if it is cut off before or while the waiter looks, and when nothing is
+// written any more. What is not in the log is not waited for.
 func TestWaitDurableEnds(t *testing.T) {
 	for round := range 200 {
 		x := newFollower(t)

@@ -9,34 +9,32 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Truncate takes frames off the end, durably: a follower does that with what a deposed leader gave it and no
-// majority ever had. Their indexes are given out again, so nothing of them may be found by a later recovery; and since they
-// were durable here, later ones among them say so of earlier ones (the durable mark), which recovery would call
-// damage if it found the later without the earlier. So everything goes from the back, and every moment's disk is a log that
-// ends somewhere between the new end and the old one:
+// truncation takes frames off the end, durably. A follower does that with what a deposed leader gave it and no
+// majority ever had. Their indexes are given out again, so nothing of them may be found by a later recovery; and since
+// they were durable here, later ones among them say so of earlier ones (the durable mark), which recovery would call
+// damage if it found the later without the earlier. So everything goes from the back, and every moment's disk is a log
+// that ends somewhere between the new end and the old one:
 //
-//  1. Segments behind the one that the cut is in are removed, last first, each after its sidecar; and the sidecar of the segment
-//     with the cut. Names reach the disk in that order; one sync of the directory ends this step.
-//  2. In the segment with the cut, frames are zeroed in groups, last group first, one durable write each. A group goes as far
-//     back as its last frame's durable mark allows: none of its frames says anything about another of the group, because
-//     marks grow with the index.
+//  1. Segments after the one that the cut is in are removed, last first, each after its sidecar; and the sidecar of the
+//     segment with the cut. Names reach the disk in that order; one sync of the directory ends this step.
+//  2. In the segment with the cut, frames are zeroed in groups, last group first, one durable write each. A group goes
+//     as far back as its last frame's durable mark allows: none of its frames says anything about another of the group,
+//     because marks grow with the index.
 //
 // What was one write is zeroed by one write, so that a cut takes no longer than the writing did.
 //
-// In memory the segment with the cut becomes a new segment object, the shortened segment, which shares file and image with the old one; whoever still
-// has the old one in hand finds it gone and looks again.
+// In memory the segment with the cut becomes a new segment object, which shares file and image with the old one;
+// whoever still has the old one in hand finds it gone and looks again.
 //
-// Rejected: a file that says where the log ends (a new kind of file for recovery to trust), and frames that supersede others
-// (a scanner that must look at everything before it knows what counts).
-
-// truncation is one cut at work.
+// Rejected: a file that says where the log ends (a new kind of file for recovery to trust), and frames that supersede
+// others (a scanner that must look at everything before it knows what counts).
 type truncation struct {
 	l         *Log
 	last      uint64     // index of the last frame kept
 	removed   []*segment // whole ones, in log order
 	old       *segment   // the one with the cut in it, nil if the cut is between two
 	shortened *segment   // what it becomes
-	tail      []cutFrame // its frames behind the cut, in log order
+	tail      []cutFrame // its frames after the cut, in log order
 }
 
 // cutFrame is a frame that goes: where it is, and the mark that it carries.
@@ -45,10 +43,10 @@ type cutFrame struct {
 	durable  uint64
 }
 
-// Truncate removes every frame with a higher index than last, in memory and on disk; the next frame appended has index last+1. It
-// waits until everything appended is durable. After a crash in the middle the log ends at last or later, at most where it did.
-// Nothing that a checkpoint covers is cut, nor the first frame of a log that does not begin with index 1. It blocks,
-// and is not for use at the same time as Append.
+// Truncate removes every frame with a higher index than last, in memory and on disk; the next frame appended has index
+// last+1. It waits until everything appended is durable. After a crash in the middle the log ends at last or later, at
+// most where it did. Nothing that a checkpoint covers is cut, nor the first frame of a log that does not begin with
+// index 1. It blocks, and is not for use at the same time as Append.
 func (l *Log) Truncate(last uint64) error {
 	if err := l.quiesce(); err != nil {
 		return fmt.Errorf("aof: truncate: %w", err)
@@ -75,7 +73,8 @@ func (l *Log) Truncate(last uint64) error {
 	c.finish()
 	l.allocator.kick()
 	l.wakeRefused()
-	l.o.Logger.Info("log truncated", "dir", l.dir, "last", last, "segments_removed", len(c.removed), "frames_zeroed", len(c.tail))
+	l.o.Logger.Info("log truncated",
+		"dir", l.dir, "last", last, "segments_removed", len(c.removed), "frames_zeroed", len(c.tail))
 	return nil
 }
 
@@ -228,8 +227,8 @@ func (c *truncation) zeroTail() error {
 	return nil
 }
 
-// groupStart returns where the group begins that ends with the n-th frame of the tail: behind the index that this frame's mark
-// says was durable.
+// groupStart returns where the group begins that ends with the n-th frame of the tail: after the index that this
+// frame's mark says was durable.
 func (c *truncation) groupStart(n int) int {
 	index, durable := c.last+uint64(n), c.tail[n-1].durable
 	if durable >= index {
@@ -238,7 +237,7 @@ func (c *truncation) groupStart(n int) int {
 	return int(max(durable, c.last) - c.last)
 }
 
-// finish sets the log's state so that it goes on behind the cut.
+// finish sets the log's state so that it goes on after the cut.
 func (c *truncation) finish() {
 	l := c.l
 	l.mu.Lock()

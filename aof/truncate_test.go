@@ -37,12 +37,17 @@ var cuts = []struct {
 	{"across a roll, sidecars made", func(x *follower) { x.fill(3, 6000, true); x.put(300) }, lastIs(3)},
 	{"across a roll, spares not named", func(x *follower) { x.fill(2, 6000, false); x.put(300) }, lastIs(3)},
 	{"the whole active segment, sidecar made", func(x *follower) { x.fill(3, 6000, true) }, lastBefore(1)},
-	{"the whole active segment, spare not named", func(x *follower) { x.fill(2, 6000, false); x.put(300, 0) }, lastBefore(1)},
+	{"the whole active segment, spare not named", func(x *follower) {
+		x.fill(2, 6000, false)
+		x.put(300, 0)
+	}, lastBefore(1)},
 	{"back to a cold segment", func(x *follower) {
 		x.fill(6, 3000, true)
 		x.log.Step()
 	}, lastIs(15)},
-	{"a sealed segment's last frame", func(x *follower) { x.fill(3, 1000, true) }, func(x *follower) uint64 { return lastBefore(1)(x) - 1 }},
+	{"a sealed segment's last frame", func(x *follower) { x.fill(3, 1000, true) }, func(x *follower) uint64 {
+		return lastBefore(1)(x) - 1
+	}},
 }
 
 func lastIs(n uint64) func(*follower) uint64 { return func(*follower) uint64 { return n } }
@@ -65,8 +70,8 @@ func lastBefore(n int) func(*follower) uint64 {
 // small makes images few, so that older segments are cold.
 func small(o *aof.Options) { o.TailBytes = 3 * rigSegment }
 
-// After a cut the log is as if what was cut had never been: in memory, after reopening, and after the indexes were given
-// out again, to fewer or to more bytes.
+// After a cut the log is as if what was cut had never been: in memory, after reopening, and after the indexes were
+// given out again, to fewer or to more bytes.
 func TestTruncate(t *testing.T) {
 	t.Parallel()
 	for _, c := range cuts {
@@ -217,9 +222,9 @@ func (f *stepFile) WriteAt(p []byte, off int64) (int, error) {
 	return f.File.WriteAt(p, off)
 }
 
-// TestTruncatePowerLoss cuts the power at every step of every cut, several times: what is found is a log that ends between the
-// new end and the old, nothing of it damaged; and after a second cut and other frames under the same indexes
-// these are what is found.
+// TestTruncatePowerLoss cuts the power at every step of every cut, several times: what is found is a log that ends
+// between the new end and the old, nothing of it damaged; and after a second cut and other frames under the same
+// indexes these are what is found.
 func TestTruncatePowerLoss(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(6)
@@ -239,7 +244,10 @@ func TestTruncatePowerLoss(t *testing.T) {
 }
 
 // powerLoss is one run; false when the cut takes fewer steps.
-func powerLoss(t *testing.T, name string, state func(*follower), cut func(*follower) uint64, seed uint64, step int, ends map[bool]int) bool {
+func powerLoss(
+	t *testing.T, name string, state func(*follower),
+	cut func(*follower) uint64, seed uint64, step int, ends map[bool]int,
+) bool {
 	t.Helper()
 	s := &stepFS{MemFS: testkit.NewMemFS(seed), left: 1 << 30}
 	x := newFollower(t, small, func(o *aof.Options) { o.FS = s })
@@ -260,7 +268,8 @@ func powerLoss(t *testing.T, name string, state func(*follower), cut func(*follo
 	}
 	got := x.log.LastIndex()
 	if got < last || got > before || got != check.Last {
-		t.Fatalf("%s, seed %d, step %d: last index %d, check says %d, cut behind %d of %d", name, seed, step, got, check.Last, last, before)
+		t.Fatalf("%s, seed %d, step %d: last index %d, check says %d, cut behind %d of %d",
+			name, seed, step, got, check.Last, last, before)
 	}
 	ends[got == last || got == before]++
 	x.forget(got)
@@ -357,8 +366,8 @@ func TestTruncateBehindWriters(t *testing.T) {
 	r.read(one, 2)
 }
 
-// Readers by offset and by index go on while the end is cut and grows again, over and over; Truncate itself waits for the
-// thread's writes.
+// Readers by offset and by index go on while the end is cut and grows again, over and over; Truncate itself waits for
+// the thread's writes.
 func TestTruncateBesideReaders(t *testing.T) {
 	x := newThreaded(t, func(o *aof.Options, _ *aof.ThreadOptions) { o.TailBytes = rigSegment })
 	const kept = 40
@@ -385,7 +394,8 @@ func TestTruncateBesideReaders(t *testing.T) {
 					return
 				}
 				for index := uint64(kept - 3); index < kept+3; index++ {
-					if h, _, err := x.log.Entry(index, nil); err == nil && h.Index != index || err != nil && (index <= kept || !errors.Is(err, aof.ErrNotFound)) {
+					if h, _, err := x.log.Entry(index, nil); err == nil && h.Index != index ||
+						err != nil && (index <= kept || !errors.Is(err, aof.ErrNotFound)) {
 						t.Errorf("entry %d: %+v %v", index, h, err)
 						return
 					}

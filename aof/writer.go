@@ -11,17 +11,6 @@ import (
 	"ayder/internal/record"
 )
 
-// A Writer appends batches for one loop; all its methods belong to that loop. The life of a batch:
-//
-//	Admit, Claim ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index
-//	                                                   │ one write with the frames of other loops (commit.go)
-//	                                                   ▼
-//	              Done, in log order  ◄── Deliver ◄── the durable prefix grows
-//
-// No thread stands between a loop and the disk: whichever loop finds a commit ready writes it through its own submitter. The
-// completion wakes the other loops with frames in it. They deliver, and append what they have gathered meanwhile; the last
-// of them begins the next write. Each writer keeps its batches in a ring in log order, so delivering needs no lock.
-
 // Submitter starts the durable writes of one writer. Two kinds exist: RingSubmitter and PoolSubmitter (and the tests').
 type Submitter interface {
 	// Start is called once, by NewWriter: complete must be called on the writer's loop, once per Write, never from
@@ -35,7 +24,17 @@ type Submitter interface {
 // soloTerm is the term of every frame written without Raft.
 const soloTerm = 1
 
-// Writer is one loop's access to the log.
+// A Writer appends batches for one loop; all its methods belong to that loop. The life of a batch:
+//
+//	Admit, Claim ─► (the owner fills the batch) ─► Append: place, seal, copy into the image, index
+//	                                                   │ one write with the frames of other loops (commit.go)
+//	                                                   ▼
+//	              Done, in log order  ◄── Deliver ◄── the durable prefix grows
+//
+// No thread stands between a loop and the disk: whichever loop finds a commit ready writes it through its own
+// submitter. The completion wakes the other loops with frames in it. They deliver, and append what they have gathered
+// meanwhile; the last of them begins the next write. Each writer keeps its batches in a ring in log order, so
+// delivering needs no lock.
 type Writer struct {
 	log  *Log
 	bit  uint64 // in sets of writers
@@ -98,8 +97,8 @@ func (l *Log) Delivered() bool {
 // Writing tells whether a write is at the disk through this writer's submitter. It may hold only other writers' frames.
 func (w *Writer) Writing() bool { return w.writing > 0 }
 
-// Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after Admit
-// and Claim, never fails for space. More than InFlightMax undelivered batches are a bug.
+// Append takes the batch; its Done is called later, once, in log order, on this loop. Append never blocks and, after
+// Admit and Claim, never fails for space. More than InFlightMax undelivered batches are a bug.
 func (w *Writer) Append(b *record.Batch) {
 	l := w.log
 	f := w.park(b)
@@ -133,8 +132,8 @@ func (w *Writer) place(b *record.Batch) (p place, refused uint64) {
 	return p, w.release()
 }
 
-// Flush says that the loop has appended what it has. It must be called at the end of every turn: the frames of other writers
-// may wait for it.
+// Flush says that the loop has appended what it has. It must be called at the end of every turn: the frames of other
+// writers may wait for it.
 func (w *Writer) Flush() {
 	if l := w.log; l.expected.Load()&w.bit != 0 {
 		l.mu.Lock()
@@ -143,8 +142,8 @@ func (w *Writer) Flush() {
 	}
 }
 
-// beginWrites submits the commits that are ready, unless another writer is about to add to them. It is called under Log.mu,
-// and lets go of it around each submission.
+// beginWrites submits the commits that are ready, unless another writer is about to add to them. It is called under
+// Log.mu, and lets go of it around each submission.
 func (w *Writer) beginWrites() {
 	l := w.log
 	l.expected.And(^w.bit)
@@ -251,7 +250,7 @@ func (l *Log) outcome(index uint64) (err error, known bool) {
 	if err = l.Err(); err == nil {
 		return nil, false
 	}
-	// durable may have moved between the two looks; behind a failure it stands still.
+	// durable may have moved between the two looks; after a failure it stands still.
 	if index != 0 && index <= l.durable.Load() {
 		return nil, true
 	}

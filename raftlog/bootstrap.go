@@ -20,13 +20,16 @@ func (n *Node) bootstrap(fresh bool) error {
 	founds := o.Bootstrap
 	if fresh && founds {
 		if err := n.probePeers(); err != nil {
-			o.Logger.Warn("no cluster is founded, because there is one: to belong to it, this node is removed and added there", "node", o.NodeID, "error", err)
+			o.Logger.Warn("no cluster is founded, because there is one: to belong to it, "+
+				"this node is removed and added there", "node", o.NodeID, "error", err)
 			founds = false
 		}
 	}
 	if !founds {
 		if fresh && o.Log.LastIndex() > 0 {
-			return fmt.Errorf("raftlog: %s holds the log of a single node; with RF_HA_BOOTSTRAP_LEADER=1 it becomes the first node of a cluster, to join another one it must be empty", o.Dir)
+			return fmt.Errorf("raftlog: %s holds the log of a single node; "+
+				"with RF_HA_BOOTSTRAP_LEADER=1 it becomes the first node of a cluster, "+
+				"to join another one it must be empty", o.Dir)
 		}
 		return n.stable.change(func(*state) {})
 	}
@@ -57,11 +60,12 @@ func (n *Node) bootstrap(fresh bool) error {
 	o.Logger.Info("cluster founded", "node", o.NodeID, "index", entry.Index, "members", len(o.Peers))
 	return n.stable.change(func(s *state) {
 		s.Cluster, s.Term, s.Founding = randomID(), term, true
-		s.Configurations = nil // the entry is in the log, behind what is applied
+		s.Configurations = nil // the entry is in the log, after what is applied
 	})
 }
 
-// probePeers asks the nodes of the configuration, before this one founds their cluster, whether they belong to one. An error: one does.
+// probePeers asks the nodes of the configuration, before this one founds their cluster, whether they belong to one. An
+// error: one does.
 func (n *Node) probePeers() error {
 	var asked sync.WaitGroup
 	answers := make([]error, len(n.o.Peers))
@@ -98,8 +102,8 @@ func (n *Node) probePeer(addr string) error {
 	return nil
 }
 
-// sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries are
-// gone, or go while the founder waits, the others need its files before they can commit anything.
+// sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries
+// are gone, or go while the founder waits, the others need its files before they can commit anything.
 func (n *Node) sealForOffer(index uint64) error {
 	for end := time.Now().Add(offerWait); n.o.Log.Sealed() < index && !n.o.Log.Roll(); time.Sleep(offerPoll) {
 		if time.Now().After(end) {

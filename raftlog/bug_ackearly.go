@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A deliberate bug that tools/histcheck must find: a leader applies and acknowledges its own entries as soon as they are in its log, before any other node has them.
+// A deliberate bug that tools/histcheck must find: a leader applies and acknowledges its own entries as soon as they
+// are in its log, before any other node has them.
 func init() {
 	defaultRewire = func(n *Node, w *wiring) {
 		e := &earlyAck{store: n.store, fsm: &fsm{n}}

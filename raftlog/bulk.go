@@ -11,12 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Streams: bytes too many for one message. A stream is chunks, each with its crc like any message, and an empty chunk at
-// the end, so that a stream that was cut is never taken for a whole one. A sender that fails in the middle says why.
+// Streams: bytes too many for one message. A stream is chunks, each with its crc like any message, and an empty chunk
+// at the end, so that a stream that was cut is never taken for a whole one. A sender that fails in the middle says why.
 // There is no window: TCP's is enough, because a stream has its connection for itself.
 //
-// Two things are streams: raft's InstallSnapshot, and bulk pulls, by which a node fetches files of another (a checkpoint,
-// segments) by name, from any offset, so that a broken pull goes on where it stopped. A pull is a conversation of its own:
+// Two things are streams: raft's InstallSnapshot, and bulk pulls, by which a node fetches files of another (a
+// checkpoint, segments) by name, from any offset, so that a broken pull goes on where it stopped. A pull is a
+// conversation of its own:
 //
 //	pull:    | offset 8 | name text                     answer: | error text | size of the whole 8 |, then the stream
 
@@ -115,7 +116,9 @@ func (p *pulled) Close() error {
 
 // pull opens the named thing of the node id at an offset. size is that of the whole; the reader gives what follows
 // offset and then io.EOF, or an error if that is not all. The end of ctx ends the pull.
-func (t *transport) pull(ctx context.Context, id raft.ServerID, addr, name string, offset int64) (io.ReadCloser, int64, error) {
+func (t *transport) pull(
+	ctx context.Context, id raft.ServerID, addr, name string, offset int64,
+) (io.ReadCloser, int64, error) {
 	if len(name) > textBytesMax {
 		return nil, 0, fmt.Errorf("raftlog: pull: a name of %d bytes, the limit is %d", len(name), textBytesMax)
 	}

@@ -55,7 +55,9 @@ func (s *shelf) open(peer hello, name string, offset int64) (io.ReadCloser, int6
 func onShelf(t *testing.T, fn func(t *testing.T, s *shelf, a, b *wireNode)) {
 	t.Helper()
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
-		s := &shelf{files: map[string][]byte{"empty": nil, "small": []byte("small"), "large": make([]byte, 8*chunkBytes+17)}}
+		s := &shelf{
+			files: map[string][]byte{"empty": nil, "small": []byte("small"), "large": make([]byte, 8*chunkBytes+17)},
+		}
 		for i := range s.files["large"] {
 			s.files["large"][i] = byte(i * 7 / 5)
 		}
@@ -285,7 +287,9 @@ func TestStreamsThatAreNone(t *testing.T) {
 		"cut before the end":   {chunk("12345"), io.ErrUnexpectedEOF},
 		"cut in a chunk":       {chunk("12345")[:10], io.ErrUnexpectedEOF},
 		"something in between": {append(chunk("123"), seal(begin(nil, kindBusy))...), errMalformed},
-		"broken off":           {append(chunk("123"), seal(appendText(begin(nil, kindBroken), "why"))...), remoteError("why")},
+		"broken off": {
+			append(chunk("123"), seal(appendText(begin(nil, kindBroken), "why"))...), remoteError("why"),
+		},
 	} {
 		s := &stream{w: arrived(c.sent), left: 5, timeout: testTimeout}
 		if b, err := io.ReadAll(s); !errors.Is(err, c.want) {
@@ -327,7 +331,8 @@ func TestInstallSnapshot(t *testing.T) {
 		if err != nil || !resp.Success || resp.Term != 2 {
 			t.Fatalf("%+v, %v", resp, err)
 		}
-		if !bytes.Equal(got, data) || seen.LastLogIndex != 50 || string(seen.Configuration) != "members" || string(seen.ID) != "a" {
+		if !bytes.Equal(got, data) || seen.LastLogIndex != 50 ||
+			string(seen.Configuration) != "members" || string(seen.ID) != "a" {
 			t.Errorf("%d bytes arrived, %+v", len(got), seen)
 		}
 		if a.match.of("b") != 50 || !a.agreedSince().IsZero() {
@@ -340,8 +345,8 @@ func TestInstallSnapshot(t *testing.T) {
 	})
 }
 
-// TestInstallOfWhatIsThere is agreed to without raft, whose goroutine may be busy, and makes no lease: raft might know of a
-// newer leader.
+// TestInstallOfWhatIsThere is agreed to without raft, whose goroutine may be busy, and makes no lease: raft might know
+// of a newer leader.
 func TestInstallOfWhatIsThere(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -393,7 +398,8 @@ func TestInstallThatFails(t *testing.T) {
 				a, b := nodes[0], nodes[1]
 				b.raft(c.raft)
 				resp, err := a.installs(c.data, len(data))
-				if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) || resp.Success {
+				if c.want == "" && err != nil ||
+					c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) || resp.Success {
 					t.Errorf("%+v, %v", resp, err)
 				}
 				if a.match.of("b") != 0 {

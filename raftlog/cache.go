@@ -23,7 +23,7 @@ func newEntryCache(entries, bytes int) *entryCache {
 
 func (c *entryCache) at(index uint64) *raft.Log { return &c.ring[index%uint64(len(c.ring))] }
 
-// put adds the entry behind the last one; a gap empties the cache first.
+// put adds the entry after the last one; a gap empties the cache first.
 func (c *entryCache) put(l *raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

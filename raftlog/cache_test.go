@@ -38,7 +38,8 @@ func TestCacheAgainstAModel(t *testing.T) {
 		var got raft.Log
 		probe := last - min(last, rng.Uint64N(20))
 		if c.get(probe, &got) && (got.Index != probe || !bytes.Equal(got.Data, model[probe])) {
-			t.Fatalf("index %d: got %d with %d bytes, want %d bytes", probe, got.Index, len(got.Data), len(model[probe]))
+			t.Fatalf("index %d: got %d with %d bytes, want %d bytes",
+				probe, got.Index, len(got.Data), len(model[probe]))
 		}
 		if held := sizeOf(c); held != c.bytes || c.bytes > 1000 && c.first < c.last {
 			t.Fatalf("%d bytes held, %d counted", held, c.bytes)

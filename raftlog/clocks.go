@@ -10,12 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The others' clocks. What expires does so by the leader's clock, so a leader whose clock is an hour ahead would delete what is to be
-// kept for half an hour. Every node says in its hello, and in its answer to a heartbeat, what its clock shows. A leader whose own differs
-// much from the middle one of the voters' goes by that one, and says so. Of two that differ the earlier one counts: what is deleted too
-// late is no loss.
-
-// clocks is what a node knows of them.
+// clocks tracks the other nodes' clocks, which they report in hellos and in answers to heartbeats. Things expire by the
+// leader's clock, so a leader that is an hour ahead would delete too early. One whose clock is far from the voters'
+// median goes by the median, and logs that. Of two clocks the earlier counts: deleting late loses nothing.
 type clocks struct {
 	self   raft.ServerID
 	voters func() []raft.ServerID
@@ -46,7 +43,8 @@ func (c *clocks) observe(id raft.ServerID, ms uint64) {
 		if correction == 0 {
 			c.logger.Info("this node's clock agrees with the others' again")
 		} else {
-			c.logger.Warn("this node's clock differs from the others': set it; as a leader this node goes by theirs", "ahead", -correction)
+			c.logger.Warn("this node's clock differs from the others': set it; as a leader this node goes by theirs",
+				"ahead", -correction)
 		}
 	}
 }

@@ -9,18 +9,21 @@ import (
 	"ayder/aof"
 )
 
-// A follower whose disk alone is full falls behind, and cannot store the entries that lie between it and the deletion that would free
-// its disk. Once the leader's log is small enough to fit in the place of its own, it discards its own and fetches the leader's files.
+// A follower whose disk alone is full falls behind, and cannot store the entries that lie between it and the deletion
+// that would free its disk. Once the leader's log is small enough to fit in the place of its own, it discards its own
+// and fetches the leader's files.
 //
-// It does so only when an entry beyond its last is committed: a majority without this node then holds every committed entry that it has. Until
-// it has caught up it votes as if it still had its log, like a node whose log was damaged (heal.go).
+// It does so only when an entry beyond its last is committed: a majority without this node then holds every committed
+// entry that it has. Until it has caught up it votes as if it still had its log, like a node whose log was damaged
+// (heal.go).
 //
 // Discarding is an install of no files (install.go), so whichever version starts next carries it out.
 
 const discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
 
-// offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a node would be sent entries
-// instead, which take as much space as they did before, and on a simulated disk, whose files cannot be fetched.
+// offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a
+// node would be sent entries instead, which take as much space as they did before, and on a simulated disk, whose files
+// cannot be fetched.
 func (n *Node) offerBytes() int64 {
 	if n.o.Log.FirstIndex() <= 1 || n.o.FS != aof.OS() {
 		return 0
@@ -38,7 +41,8 @@ type stuckFollower struct {
 func (s *stuckFollower) check(n *Node) {
 	log := n.o.Log
 	last := log.LastIndex()
-	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last || time.Since(n.raft.LastContact()) > n.o.Heartbeat {
+	if n.o.Restart == nil || !log.Starved() || last == 0 || n.space.leaderCommit.Load() <= last ||
+		time.Since(n.raft.LastContact()) > n.o.Heartbeat {
 		*s = stuckFollower{}
 		return
 	}
@@ -53,7 +57,8 @@ func (s *stuckFollower) check(n *Node) {
 	if err := n.discard(); err != nil {
 		n.o.Logger.Warn("the log was not discarded", "error", err)
 	} else {
-		n.o.Logger.Warn("the disk is full and the leader's log is smaller: this node discards its log and fetches the leader's",
+		n.o.Logger.Warn("the disk is full and the leader's log is smaller: "+
+			"this node discards its log and fetches the leader's",
 			"node", n.o.NodeID, "last_index", last, "bytes", bytes, "leader_bytes", needed)
 	}
 	n.fatal(n.o.Restart())

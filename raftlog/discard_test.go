@@ -57,7 +57,9 @@ func newStarved(t *testing.T) *starved {
 
 func leaderRPC(term uint64, entries []*raft.Log, answer chan raft.RPCResponse) raft.RPC {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
-	return raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: entries}, RespChan: answer}
+	return raft.RPC{
+		Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: entries}, RespChan: answer,
+	}
 }
 
 // heartbeat comes from a leader with a tiny log.
@@ -126,7 +128,8 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 	}
 }
 
-// Entries from before a gap would take the space that the files need, and the node would discard its log again and again.
+// Entries from before a gap would take the space that the files need, and the node would discard its log again and
+// again.
 func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
 	c := newCluster(t, 1)
 	c.startAll()

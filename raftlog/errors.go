@@ -15,7 +15,8 @@ var (
 	ErrNotLeader = raft.ErrNotLeader
 	// ErrLeadershipLost: proposed, but this node stopped leading before it learned the outcome.
 	ErrLeadershipLost = errors.New("leadership was lost before the commit was known")
-	// ErrNotProposed is the ErrLeadershipLost of a batch that reached no log, and never will. Neither did a later one of its term.
+	// ErrNotProposed is the ErrLeadershipLost of a batch that reached no log, and never will. Neither did a later one
+	// of its term.
 	ErrNotProposed = fmt.Errorf("%w: nothing was proposed", ErrLeadershipLost)
 	// ErrUnknownNode: no member has that id.
 	ErrUnknownNode = errors.New("no such member")

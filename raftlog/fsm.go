@@ -11,13 +11,9 @@ import (
 	"ayder/internal/record"
 )
 
-// Where raft delivers committed entries, on one goroutine, in batches. Gate R3 is here: an entry goes on only when a
-// majority of disks is known to hold it (on a follower: its own), because raft counts the leader's copy before it is synced.
-//
-// A command becomes a Committed: with the batch that this node proposed it in, if the proposal is still waited for, else with
-// the frame alone. Configurations are remembered in raft.state. Raft's own entries (no-op, barrier) do not come here.
-
-// fsm implements raft.BatchingFSM.
+// fsm implements raft.BatchingFSM, and gate R3: an entry is delivered only when a majority of disks is known to hold it
+// (on a follower: its own), because raft counts the leader's copy before it is synced. Commands go to Options.Apply and
+// configurations to raft.state. No-ops and barriers do not come here.
 type fsm struct{ node *Node }
 
 // Committed is one committed frame on its way to the engine. Its memory stays valid.
@@ -86,8 +82,8 @@ func committed(l *raft.Log, own *record.Batch) Committed {
 	return Committed{Frame: record.Frame{Header: h, Payload: l.Data[record.FrameHeaderBytes:]}}
 }
 
-// appliedOf is how much of what is committed up to index was given to Apply: index itself if all that is missing are raft's
-// own entries, which never come here.
+// appliedOf is how much of what is committed up to index was given to Apply: index itself if all that is missing are
+// raft's own entries, which never come here.
 func (n *Node) appliedOf(index uint64) uint64 {
 	applied := n.Applied()
 	for i := index; i > applied; i-- {

@@ -14,35 +14,40 @@ import (
 	"ayder/aof/repair"
 )
 
-// A node whose log was damaged: acknowledged entries are unreadable in the middle of it. The others have them, so it need not
-// stay away; but it confirmed what it does not have any more, and majorities were counted on its word.
+// A node whose log was damaged: acknowledged entries are unreadable in the middle of it. The others have them, so it
+// need not stay away; but it confirmed what it does not have any more, and majorities were counted on its word.
 //
-// Quarantine, before the log is opened, writes down in raft.state what the log had at least (the bound: term and index of its
-// last entry), and only then moves the damaged segment and all behind it aside (repair.Quarantine). What is left is a log
-// that ends earlier. The node starts with it, and as long as its log does not reach the bound,
+// Quarantine, before the log is opened, writes down in raft.state what the log had at least (the bound: term and index
+// of its last entry), and only then moves the damaged segment and all after it aside (repair.Quarantine). What is left
+// is a log that ends earlier. The node starts with it, and as long as its log does not reach the bound,
 //
 //	it votes as if it still had the log that it lost: only for a candidate whose log is at least as good as the bound;
 //	it is no candidate, because it lacks what it may have been the last to have;
 //	it confirms what it has, and nothing else, as ever (gate R1), and is not ready.
 //
-// Why that is safe. Of a voter Raft asks three things: that it votes once in a term (raft.state, which is whole), that a
-// confirmed entry is on its disk (of what it confirms from now on that is true), and that it elects nobody who lacks an entry that
-// it confirmed. The last is decided by comparing the candidate's last entry with the voter's, and there the bound stands for
-// the log that was lost. So an entry that a majority has confirmed, this node among them, is in the log of everyone who can be
-// elected, as if nothing had been lost. And as it is no candidate, it cannot itself be elected without it.
+// Why that is safe. Of a voter Raft asks three things: that it votes once in a term (raft.state, which is whole), that
+// a confirmed entry is on its disk (of what it confirms from now on that is true), and that it elects nobody who lacks
+// an entry that it confirmed. The last is decided by comparing the candidate's last entry with the voter's, and there
+// the bound stands for the log that was lost. So an entry that a majority has confirmed, this node among them, is in
+// the log of everyone who can be elected, as if nothing had been lost. And as it is no candidate, it cannot itself be
+// elected without it.
 //
-// When the last entry on its disk is not less than the bound, in Raft's order, nothing more is needed: that entry came from a
-// leader, whose log up to there is this one's (log matching). If its term is the bound's, the log is the one that was lost,
-// at least up to where it ended. If it is a later one, its leader had everything that had been committed before.
+// When the last entry on its disk is not less than the bound, in Raft's order, nothing more is needed: that entry came
+// from a leader, whose log up to there is this one's (log matching). If its term is the bound's, the log is the one
+// that was lost, at least up to where it ended. If it is a later one, its leader had everything that had been committed
+// before.
 //
-// Where the last entry's term cannot be read the bound is the node's term, which is not less; where it cannot even be told
-// how far the log went, the bound ends with that term: only a later one is enough. All this makes the bound too high, which costs
-// time and harms nothing. A cluster in which no log reaches the bounds that its voters hold elects nobody and says so.
+// Where the last entry's term cannot be read the bound is the node's term, which is not less; where it cannot even be
+// told how far the log went, the bound ends with that term: only a later one is enough. All this makes the bound too
+// high, which costs time and harms nothing. A cluster in which no log reaches the bounds that its voters hold elects
+// nobody and says so.
 //
-// The entries come as to any follower that lags: one by one, or, where the others have dropped them, as files (install.go).
+// The entries come as to any follower that lags: one by one, or, where the others have dropped them, as files
+// (install.go).
 //
-// Rejected: filling the gap in the place where it is, from entries that others know to be committed. It moves fewer bytes, but
-// needs a second way for entries to travel, and a rule for damage in what is not known to be committed; this needs none.
+// Rejected: filling the gap in the place where it is, from entries that others know to be committed. It moves fewer
+// bytes, but needs a second way for entries to travel, and a rule for damage in what is not known to be committed; this
+// needs none.
 
 // logEnd is the place of a log's last entry, in Raft's order: by term, then by index.
 type logEnd struct {
@@ -57,8 +62,8 @@ func (e logEnd) reaches(bound logEnd) bool {
 	return e.Term > bound.Term || e.Term == bound.Term && e.Index >= bound.Index
 }
 
-// Quarantine makes a damaged log one that can be opened, if this node is one of several that vote. damage is Open's error; it is
-// returned, with a reason, if nothing can be done here. all: less was not enough.
+// Quarantine makes a damaged log one that can be opened, if this node is one of several that vote. damage is Open's
+// error; it is returned, with a reason, if nothing can be done here. all: less was not enough.
 func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *slog.Logger) error {
 	member, err := HasState(fsys, dir)
 	if err != nil || !member {
@@ -77,8 +82,10 @@ func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *s
 		return errors.Join(damage, err)
 	}
 	bound := boundOf(loss, s.Term)
-	logger.Error("the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; the other nodes have it",
-		"dir", dir, "damage", damage, "found", loss.Reason, "files", len(loss.Files), "first_index", loss.From, "had_index", loss.Index, "had_term", bound.Term)
+	logger.Error("the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; "+
+		"the other nodes have it",
+		"dir", dir, "damage", damage, "found", loss.Reason, "files", len(loss.Files),
+		"first_index", loss.From, "had_index", loss.Index, "had_term", bound.Term)
 	if err := st.change(func(s *state) { s.Lost = laterEnd(s.Lost, bound) }); err != nil {
 		return errors.Join(damage, err)
 	}
@@ -122,13 +129,15 @@ func (n *Node) mayElect(candidate string, end logEnd) error {
 	if bound == nil || end.reaches(*bound) {
 		return nil
 	}
-	return fmt.Errorf("raftlog: no vote for %s, whose log ends at index %d of term %d: this node had %v before its log was damaged", candidate, end.Index, end.Term, bound)
+	return fmt.Errorf("raftlog: no vote for %s, whose log ends at index %d of term %d: "+
+		"this node had %v before its log was damaged", candidate, end.Index, end.Term, bound)
 }
 
 // mayCampaign refuses to be a candidate, or a leader's successor.
 func (n *Node) mayCampaign() error {
 	if bound := n.lost(); bound != nil {
-		return fmt.Errorf("raftlog: node %s does not stand for election before it has got back %v, which its damaged log had", n.o.NodeID, bound)
+		return fmt.Errorf("raftlog: node %s does not stand for election before it has got back %v, "+
+			"which its damaged log had", n.o.NodeID, bound)
 	}
 	return nil
 }
@@ -159,8 +168,8 @@ func (n *Node) checkHealed() {
 }
 
 // scrub reads all sealed segments, at a tenth of what the disk can do: at the start, then once in scrubEvery, and when
-// somebody met damage. What a start has not read is found here. A damaged log is mended by a start (Quarantine), so then the program
-// starts over.
+// somebody met damage. What a start has not read is found here. A damaged log is repaired by a start (Quarantine), so
+// then the program starts over.
 func (n *Node) scrub() {
 	for {
 		for next := uint64(1); next != 0; {
@@ -202,7 +211,8 @@ func (r *Recovery) Damaged(error) {
 	}
 }
 
-// damaged has the next start find the damage, and starts the program over, unless the others could not do without this node.
+// damaged has the next start find the damage, and starts the program over, unless the others could not do without this
+// node.
 func (n *Node) damaged(damage error) {
 	n.o.Logger.Error("the log is damaged", "node", n.o.NodeID, "error", damage)
 	var d *aof.Damage

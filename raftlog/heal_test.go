@@ -64,14 +64,14 @@ func (m *member) rot(n int) {
 	}
 }
 
-func (m *member) putAside() error {
+func (m *member) quarantine() error {
 	return Quarantine(aof.OS(), m.dir, m.id, aof.ErrDamaged, false, testLogger(m.t, m.id))
 }
 
 // mustHeal starts a damaged member and waits until its log is whole.
 func (m *member) mustHeal() {
 	m.t.Helper()
-	if err := m.putAside(); err != nil {
+	if err := m.quarantine(); err != nil {
 		m.t.Fatal(err)
 	}
 	m.start(false)
@@ -130,7 +130,7 @@ func TestADamagedNodeAmongRestartingOnes(t *testing.T) {
 	stopAll(c)
 	damaged := c.members[0]
 	damaged.rot(0)
-	if err := damaged.putAside(); err != nil {
+	if err := damaged.quarantine(); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range c.members {
@@ -152,7 +152,7 @@ func TestTwoDamagedNodesOfThree(t *testing.T) {
 	stopAll(c)
 	for i, m := range c.members[:2] {
 		m.rot(i)
-		if err := m.putAside(); err != nil {
+		if err := m.quarantine(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -190,7 +190,7 @@ func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
 	stopAll(c)
 	for i, m := range c.members[:2] {
 		m.rot(i)
-		if err := m.putAside(); err != nil {
+		if err := m.quarantine(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -258,7 +258,7 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
-	if err := m.putAside(); !errors.Is(err, aof.ErrDamaged) {
+	if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) {
 		t.Error("no state:", err)
 	}
 	m.start(true)
@@ -266,7 +266,7 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 	until(t, "a configuration", func() bool { return len(m.node.stable.get().Configurations) > 0 })
 	m.stop()
 	m.rot(0)
-	if err := m.putAside(); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), "no other node") {
+	if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), "no other node") {
 		t.Error("the only voter:", err)
 	}
 	if _, err := os.Stat(filepath.Join(m.dir, "quarantine")); err == nil {
@@ -304,7 +304,9 @@ func TestScrubbingFindsDamage(t *testing.T) {
 		t.Fatal("nothing was found")
 	}
 	m.stop()
-	if _, err := aof.Open(aof.Options{Dir: m.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil); !errors.Is(err, aof.ErrDamaged) {
+	if _, err := aof.Open(aof.Options{
+		Dir: m.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10,
+	}, nil); !errors.Is(err, aof.ErrDamaged) {
 		t.Fatal("a start does not find it:", err)
 	}
 	m.mustHeal()
@@ -360,7 +362,10 @@ func TestBounds(t *testing.T) {
 
 // A damaged node votes as the log that it lost would have, whoever asks, and is no candidate, whoever wants it.
 func TestTheVoteOfADamagedNode(t *testing.T) {
-	n := &Node{o: Options{NodeID: "n1"}, stable: &stable{s: state{Lost: &logEnd{20, 3}}}, known: map[string]Peer{"n1": {RaftAddr: "a:1"}}}
+	n := &Node{
+		o: Options{NodeID: "n1"}, stable: &stable{s: state{Lost: &logEnd{20, 3}}},
+		known: map[string]Peer{"n1": {RaftAddr: "a:1"}},
+	}
 	n.identity.cluster.Store(&[16]byte{1})
 	if n.mayElect("n2", logEnd{19, 3}) == nil || n.mayElect("n2", logEnd{50, 2}) == nil {
 		t.Error("a vote for a log that lacks something")
@@ -398,7 +403,7 @@ func TestADamagedNodeIsGivenFiles(t *testing.T) {
 	away.stop()
 	want = c.dropFront(want, (*aof.Log).DropBefore)
 	away.rot(0)
-	if err := away.putAside(); err != nil {
+	if err := away.quarantine(); err != nil {
 		t.Fatal(err)
 	}
 	away.start(false)
@@ -437,7 +442,8 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 	c.agree(c.write(0, 3))
 	best := c.members[0]
 	until(t, "the best one leads", func() bool { return c.leader() == best })
-	if err := best.node.stable.change(func(s *state) { s.Lost = &logEnd{unknownIndex, best.node.raft.CurrentTerm() + 100} }); err != nil {
+	bound := &logEnd{unknownIndex, best.node.raft.CurrentTerm() + 100}
+	if err := best.node.stable.change(func(s *state) { s.Lost = bound }); err != nil {
 		t.Fatal(err)
 	}
 	until(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })

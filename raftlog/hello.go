@@ -12,29 +12,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// hello is what a node says of itself.
+//
 // The hello is the first message each way on every connection. Who opened the connection speaks first; the other
 // answers with its own, or with a refusal that says why and ends the conversation. The opener may still find that the
 // other is not whom it expected.
 //
-//	| "ayder-ha" 8 | version 4 | cluster 16 | incarnation 16 | flags 1 | priority 4 | id text | raft address text | HTTP address text |
+//	| "ayder-ha" 8 | version 4 | cluster 16 | incarnation 16 | flags 1 | priority 4 |
+//	| id text | raft address text | HTTP address text |
 //	| HTTPS address text (1.1) | patience 4 | lease 4 (1.2) |
 //	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) (1.3) | …
 //
 // The upper half of version is the major version: both must have the same. The lower half is the minor one: a newer
-// node may say more at the end, and an older one does not read it. What a node says, and what is read of another's hello, follows
-// from the minor version in it; so nodes are restarted with a new version one by one (version.go).
-// Heartbeat timeout and lease are milliseconds (lease.go), the clock is Unix milliseconds (clocks.go). The configuration is the index of the newest
-// one that the node knows to be committed, and behind it stand the members' incarnations as it knows them (identity.go).
+// node may say more at the end, and an older one does not read it. What a node says, and what is read of another's
+// hello, follows from the minor version in it; so nodes are restarted with a new version one by one (version.go).
+// Heartbeat timeout and lease are milliseconds (lease.go), the clock is Unix milliseconds (clocks.go). The
+// configuration is the index of the newest one that the node knows to be committed, and after it stand the members'
+// incarnations as it knows them (identity.go).
 //
 // Under TLS (tls.go) the certificate must name the node that the hello claims to come from, so a node with a valid
 // certificate cannot pose as another.
-
-// hello is what a node says of itself.
 type hello struct {
 	Cluster [16]byte // zero: it belongs to none yet
 	// Incarnation tells one data directory from another under the same node id (identity.go).
 	Incarnation [16]byte
-	Founding    bool // it founds the cluster, in which nothing has been committed before; without one: it asks whether it may
+	Founding    bool // it founds the cluster, which has committed nothing yet; if Cluster is zero, it only probes
 	NodeID      string
 	RaftAddr    string // host:port
 	HTTPAddr    string // host:port
@@ -170,7 +172,7 @@ func (t *transport) clientHello(w *wire, expected raft.ServerID, deadline time.T
 	return peer, t.checkPeer(w.conn, &own, peer)
 }
 
-// serverHello is greet's other side.
+// serverHello is clientHello's other side.
 func (t *transport) serverHello(w *wire, deadline time.Time) (hello, error) {
 	peer, err := readHello(w, deadline)
 	if err != nil {

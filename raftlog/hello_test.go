@@ -13,8 +13,11 @@ import (
 )
 
 var testHello = hello{
-	Cluster: [16]byte{1, 15: 16}, Incarnation: [16]byte{2, 15: 3}, Founding: true, NodeID: "node-1", RaftAddr: "10.0.0.1:7001", HTTPAddr: "[::1]:7002", HTTPSAddr: "[::1]:7003", Priority: -3, Version: 1<<16 | minorMembers,
-	Times: times{300 * time.Millisecond, 200 * time.Millisecond}, ClockMs: 1234, Configuration: 17, Members: []incarnation{{"node-2", [16]byte{4}}, {"node-3", [16]byte{5}}},
+	Cluster: [16]byte{1, 15: 16}, Incarnation: [16]byte{2, 15: 3}, Founding: true,
+	NodeID: "node-1", RaftAddr: "10.0.0.1:7001", HTTPAddr: "[::1]:7002",
+	HTTPSAddr: "[::1]:7003", Priority: -3, Version: 1<<16 | minorMembers,
+	Times: times{300 * time.Millisecond, 200 * time.Millisecond}, ClockMs: 1234,
+	Configuration: 17, Members: []incarnation{{"node-2", [16]byte{4}}, {"node-3", [16]byte{5}}},
 }
 
 func TestNoHello(t *testing.T) {
@@ -75,7 +78,8 @@ func TestWhoMaySpeak(t *testing.T) {
 			there: func(o *transportOptions) { self(o, func(h *hello) { h.Version = 1<<16 | 9 }) },
 		},
 		{
-			name: "another major version", as: "b", refused: "speaks version 1.3, this node 2.0", logsB: "speaks version 1.3",
+			name: "another major version", as: "b",
+			refused: "speaks version 1.3, this node 2.0", logsB: "speaks version 1.3",
 			there: func(o *transportOptions) { self(o, func(h *hello) { h.Version = 2 << 16 }) },
 		},
 		{
@@ -111,7 +115,8 @@ func TestWhoMaySpeak(t *testing.T) {
 					t.Errorf("got %v, expected %q", err, c.refused)
 				}
 				time.Sleep(10 * travel)
-				if here, there := a.connections(), b.connections(); c.refused != "" && (here.open != 0 || there.open != 0) {
+				if here, there := a.connections(), b.connections(); c.refused != "" &&
+					(here.open != 0 || there.open != 0) {
 					t.Errorf("connections: %+v and %+v", here, there)
 				}
 				if c.logsB != "" {
@@ -144,7 +149,8 @@ func TestAcceptHearsEverything(t *testing.T) {
 		if _, err := nodes[0].dialOnce("b"); err != nil {
 			t.Fatal(err)
 		}
-		if !reflect.DeepEqual(heard["a"], nodes[1].opts.Self()) || !reflect.DeepEqual(heard["b"], nodes[0].opts.Self()) {
+		if !reflect.DeepEqual(heard["a"], nodes[1].opts.Self()) ||
+			!reflect.DeepEqual(heard["b"], nodes[0].opts.Self()) {
 			t.Errorf("heard %+v", heard)
 		}
 	})
@@ -165,7 +171,8 @@ func TestSilentPeer(t *testing.T) {
 			t.Fatal(err)
 		}
 		start := time.Now()
-		if _, err := a.dial(a.ctx, "", "mute:1", start.Add(testTimeout)); !isTimeout(err) || time.Since(start) != testTimeout {
+		if _, err := a.dial(a.ctx, "", "mute:1", start.Add(testTimeout)); !isTimeout(err) ||
+			time.Since(start) != testTimeout {
 			t.Errorf("dialing a mute: %v after %v", err, time.Since(start))
 		}
 		if err := ln.Close(); err != nil {

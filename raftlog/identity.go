@@ -10,22 +10,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Who is who. A cluster has an id, made when it is founded; a data directory has one too, its incarnation. Both are in every
-// hello, and both guard against a node that is not what it was:
+// identity guards against a node that is not what it was. A cluster gets an id when it is founded, and so does a data
+// directory: its incarnation. Both are in every hello.
 //
-//	another cluster's node      is refused; two nodes at a time under one id, too
-//	an emptied directory        has forgotten votes and entries that this node had confirmed; counted again as if nothing
-//	                            had happened it could make a majority without them. Who knows the old incarnation
-//	                            refuses the new one until the node was removed from the cluster and added again. Nodes tell each
-//	                            other what they know, so that a leader need not have met it itself; and who was away
-//	                            meanwhile believes a node that knows of a later configuration
-//	a node that belongs nowhere gives its vote to none but the founder, and belongs to the cluster whose leader gives it
-//	                            its first entries; so an emptied node cannot vote before a leader has judged it
+//   - A node of another cluster is refused, and so is a second node under the same id.
+//   - An emptied directory has forgotten votes and entries that its node confirmed, and could make a majority without
+//     them. Nodes that know the old incarnation refuse the new one until the node is removed and added again. They tell
+//     each other what they know, so a leader need not have met it; one that was away believes a node with a later
+//     configuration.
+//   - A node without a cluster votes only for the founder, and joins the cluster whose leader sends its first entries.
+//     So an emptied node cannot vote before a leader has checked it.
 type identity struct {
 	cluster atomic.Pointer[[16]byte] // zero: none yet
 	offered atomic.Pointer[[16]byte] // the cluster of the peers met before that
 	founder atomic.Pointer[string]   // id of the peer that founds it, if it is not there yet
-	removed atomic.Bool              // a peer knows a later configuration, and does not know this node; no leader has been heard since
+	removed atomic.Bool              // a peer's later configuration lacks this node; no leader was heard since
 }
 
 // identify takes over what the state says.
@@ -40,7 +39,8 @@ func (n *Node) hello() hello {
 	p, s := n.peer(n.o.NodeID), n.stable.get()
 	h := hello{
 		Cluster: *n.identity.cluster.Load(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
-		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr, HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: protocolVersion,
+		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
+		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: protocolVersion,
 		Times: n.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
@@ -59,7 +59,8 @@ func (n *Node) accept(peer hello) error {
 	case ours != none && peer.Cluster != none && ours != peer.Cluster:
 		return foreign(&peer)
 	case n.running() && n.transport.peerTable.elsewhere(&peer, n.o.Heartbeat):
-		return fmt.Errorf("node %q answers at another address than %s: if this is a copy of its directory, switch it off", peer.NodeID, peer.RaftAddr)
+		return fmt.Errorf("node %q answers at another address than %s: if this is a copy of its directory, "+
+			"switch it off", peer.NodeID, peer.RaftAddr)
 	case ours == none && peer.Cluster != none:
 		n.noteCluster(&peer)
 	case ours != none:
@@ -78,7 +79,8 @@ func foreign(peer *hello) error {
 		"start it empty without RF_HA_BOOTSTRAP_LEADER and add it again", peer.NodeID)
 }
 
-// recheck judges a peer by its cluster whenever it asks for something. A node that belongs nowhere will join the one whose entries it takes.
+// recheck judges a peer by its cluster whenever it asks for something. A node that belongs nowhere will join the one
+// whose entries it takes.
 func (n *Node) recheck(peer *hello, entries bool) error {
 	ours, none := *n.identity.cluster.Load(), [16]byte{}
 	switch {
@@ -92,7 +94,8 @@ func (n *Node) recheck(peer *hello, entries bool) error {
 	return nil
 }
 
-// noteCluster notes a cluster that this node may come to belong to. One that is being founded does not count beside one that there is.
+// noteCluster notes a cluster that this node may come to belong to. One that is being founded does not count beside one
+// that there is.
 func (n *Node) noteCluster(peer *hello) {
 	offered := n.identity.offered.Load()
 	another := offered != nil && *offered != peer.Cluster
@@ -159,8 +162,8 @@ func (n *Node) saveIncarnations(s *state, peer *hello, counts bool) error {
 	return n.stable.change(func(s *state) { maps.Copy(s.Peers, learned) })
 }
 
-// mayVote refuses a vote of a node that belongs to no cluster, unless the candidate is founding one; and this node's for
-// itself as long as its log lacks what it had. The candidate is an id, or this node's address (transport_serve.go).
+// mayVote refuses a vote of a node that belongs to no cluster, unless the candidate is founding one; and this node's
+// for itself as long as its log lacks what it had. The candidate is an id, or this node's address (transport_serve.go).
 func (n *Node) mayVote(candidate string) error {
 	if candidate == n.peer(n.o.NodeID).RaftAddr {
 		if err := n.mayCampaign(); err != nil {

@@ -110,7 +110,8 @@ func TestIncarnationsAreRemembered(t *testing.T) {
 	}
 }
 
-// Who joins a cluster knows the directory of the leader that took it in: that one may be emptied before they meet again.
+// Who joins a cluster knows the directory of the leader that took it in: that one may be emptied before they meet
+// again.
 func TestWhoJoinsKnowsItsLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -118,30 +119,37 @@ func TestWhoJoinsKnowsItsLeader(t *testing.T) {
 	founder := c.leader()
 	c.agree(c.write(0, 1))
 	for _, m := range c.members {
-		if s, f := m.node.stable.get(), founder.node.stable.get(); m != founder && s.Peers[founder.id] != f.Incarnation {
+		if s, f := m.node.stable.get(), founder.node.stable.get(); m != founder &&
+			s.Peers[founder.id] != f.Incarnation {
 			t.Errorf("%s knows %v", m.id, s.Peers)
 		}
 	}
 }
 
-// Two nodes that found a cluster each may both reach a third one. It belongs to the one whose entries it took, and hears the other no more.
+// Two nodes that found a cluster each may both reach a third one. It belongs to the one whose entries it took, and
+// hears the other no more.
 func TestANodeJoinsWhoseEntriesItTakes(t *testing.T) {
 	c := newCluster(t, 3)
 	m := c.members[2]
 	m.start(false)
 	founder := func(i int) func(term uint64, entries ...*raft.Log) error {
-		h := hello{NodeID: c.members[i].id, RaftAddr: c.members[i].addr, Cluster: [16]byte{byte(i + 1)}, Founding: true, Version: protocolVersion}
+		h := hello{
+			NodeID: c.members[i].id, RaftAddr: c.members[i].addr,
+			Cluster: [16]byte{byte(i + 1)}, Founding: true, Version: protocolVersion,
+		}
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		leader := newTransport(transportOptions{
-			Listener: l, Dial: dialTCP, Self: func() hello { return h }, LocalDurable: func() uint64 { return 0 }, Voters: func() []raft.ServerID { return nil },
+			Listener: l, Dial: dialTCP, Self: func() hello { return h },
+			LocalDurable: func() uint64 { return 0 }, Voters: func() []raft.ServerID { return nil },
 		})
 		t.Cleanup(func() { _ = leader.Close() })
 		return func(term uint64, entries ...*raft.Log) error {
 			a := &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: term, Entries: entries}
-			return leader.AppendEntries(raft.ServerID(m.id), raft.ServerAddress(m.addr), a, new(raft.AppendEntriesResponse))
+			return leader.AppendEntries(raft.ServerID(m.id), raft.ServerAddress(m.addr), a,
+				new(raft.AppendEntriesResponse))
 		}
 	}
 	first, second := founder(0), founder(1)

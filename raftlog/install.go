@@ -20,18 +20,18 @@ import (
 	"ayder/aof"
 )
 
-// Catching up from too far behind: the leader no longer has the entries that a follower needs, so the follower takes the
-// leader's checkpoint and sealed segments as files and goes on from there.
+// Catching up from too far behind: the leader no longer has the entries that a follower needs, so the follower takes
+// the leader's checkpoint and sealed segments as files and goes on from there.
 //
-// Raft's snapshot is only the offer: a list of files with their sizes. The follower pulls each over the transport's bulk
-// stream into a directory beside its log, going on where a broken connection stopped, syncs them, and writes the list there
-// last: from that moment on the directory is complete. Then the program starts over (Options.Restart), because
-// everything it has in memory is of the log that goes away, and FinishInstall puts the files in place before the log is
-// opened. A crash at any point leaves either the old log or a complete list to finish by. What the files hold is verified by
-// whoever opens them: every frame has its checksum.
+// Raft's snapshot is only the offer: a list of files with their sizes. The follower pulls each over the transport's
+// bulk stream into a directory beside its log, going on where a broken connection stopped, syncs them, and writes the
+// list there last: from that moment on the directory is complete. Then the program starts over (Options.Restart),
+// because everything it has in memory is of the log that goes away, and FinishInstall puts the files in place before
+// the log is opened. A crash at any point leaves either the old log or a complete list to finish by. What the files
+// hold is verified by whoever opens them: every frame has its checksum.
 //
-// A checkpoint at the end of a sealed segment is made whenever one is full. A leader that has no such pair when somebody needs it,
-// because it started lately, seals the segment that it writes to and makes one (prepareOffer).
+// A checkpoint at the end of a sealed segment is made whenever one is full. A leader that has no such pair when
+// somebody needs it, because it started lately, seals the segment that it writes to and makes one (prepareOffer).
 
 const (
 	installDir    = "incoming"
@@ -53,8 +53,9 @@ type offerFile struct {
 	ID   string `json:"id,omitempty"`
 }
 
-// request is how the file is asked for, and its name among what has come: by its id too, because a leader gives space back by putting another file in
-// the place of a segment, and another leader's file of that name is another one. What came of one must not go on with the other.
+// request is how the file is asked for, and its name among what has come: by its id too, because a leader gives space
+// back by putting another file in the place of a segment, and another leader's file of that name is another one. What
+// came of one must not go on with the other.
 func (f *offerFile) request() string {
 	if f.ID == "" {
 		return f.Name
@@ -117,12 +118,14 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 // Create implements raft.SnapshotStore: a leader sends an offer.
-func (s *snapshots) Create(_ raft.SnapshotVersion, index, _ uint64, c raft.Configuration, configIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshots) Create(
+	_ raft.SnapshotVersion, index, _ uint64, c raft.Configuration, configIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	return &sink{node: s.node, index: index, configuration: c, configIndex: configIndex}, nil
 }
 
-// prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, which began at index from if
-// there was none since, is at the end of a sealed segment.
+// prepareOffer makes sure, on a leader, that there are files to offer: the newest checkpoint, which began at index from
+// if there was none since, is at the end of a sealed segment.
 func (n *Node) prepareOffer(from uint64) error {
 	founding := n.stable.get().Founding // it will lead once another node has the files
 	if !n.running() || !n.leading.Load() && !founding || n.o.Checkpoint == nil {
@@ -164,8 +167,8 @@ func (n *Node) offer(m *raft.SnapshotMeta) ([]byte, error) {
 	return json.Marshal(&o)
 }
 
-// Offering tells that a node fetched one of this node's files a moment ago: they should stay as they are for now. (An offer alone says
-// nothing, for raft makes one again and again to a node that is not there.)
+// Offering tells that a node fetched one of this node's files a moment ago: they should stay as they are for now. (An
+// offer alone says nothing, for raft makes one again and again to a node that is not there.)
 func (n *Node) Offering() bool {
 	at := n.fetched.Load()
 	return at != nil && time.Since(*at) < offerPause
@@ -254,12 +257,14 @@ func (s *sink) Close() error {
 	if !ok {
 		return errors.New("raftlog: an offer from nobody")
 	}
-	n.o.Logger.Info("too far behind: the leader's files are fetched", "node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
+	n.o.Logger.Info("too far behind: the leader's files are fetched",
+		"node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
 	n.space.storingTerm.Store(n.raft.CurrentTerm())
 	if err := n.fetch(leader, &o); err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
-	if err := errors.Join(n.stable.syncTerm(), n.join(), n.stable.configured(s.configIndex, s.configuration)); err != nil {
+	err := errors.Join(n.stable.syncTerm(), n.join(), n.stable.configured(s.configIndex, s.configuration))
+	if err != nil {
 		return err
 	}
 	if err := n.changeIncoming(func(dir string) error { return writeList(dir, s.body) }); err != nil {
@@ -294,7 +299,8 @@ func (n *Node) changeIncoming(change func(dir string) error) error {
 	})
 }
 
-// writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the node from starting.
+// writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the
+// node from starting.
 func writeList(dir string, list []byte) error {
 	path := filepath.Join(dir, installList)
 	if err := aof.WriteSynced(path+".tmp", list); err != nil {
@@ -306,8 +312,8 @@ func writeList(dir string, list []byte) error {
 	return errors.Join(aof.OS().SyncDir(dir), aof.OS().SyncDir(filepath.Dir(dir)))
 }
 
-// cancelInstall gives up an install that was to begin with a start that did not happen: what is stored from now on, and confirmed, is not
-// in those files. They stay, because another offer may name them.
+// cancelInstall gives up an install that was to begin with a start that did not happen: what is stored from now on, and
+// confirmed, is not in those files. They stay, because another offer may name them.
 func (n *Node) cancelInstall() error {
 	if !n.installable {
 		return nil
@@ -324,7 +330,8 @@ func (n *Node) cancelInstall() error {
 	return nil
 }
 
-// fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer is the same.
+// fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer
+// is the same.
 func (n *Node) fetch(from Peer, o *offer) error {
 	if err := n.changeIncoming(func(dir string) error { return removeOthers(dir, o) }); err != nil {
 		return err
@@ -411,8 +418,8 @@ func (n *Node) fetchFile(path string, from Peer, f offerFile) (err error) {
 	return nil
 }
 
-// FinishInstall puts files that were fetched completely in the place of the log in dir. To be called before anything in dir
-// is opened. It can be interrupted and called again. After a discard it removes the log and installs nothing.
+// FinishInstall puts files that were fetched completely in the place of the log in dir. To be called before anything in
+// dir is opened. It can be interrupted and called again. After a discard it removes the log and installs nothing.
 func FinishInstall(dir string) (installed bool, err error) {
 	from := filepath.Join(dir, installDir)
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {

@@ -205,11 +205,14 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 	away.start(false)
 	until(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
 	c.commit("after", len(want))
-	until(t, "what comes after", func() bool { got := away.values(); return len(got) > 0 && got[len(got)-1] == "after" })
+	until(t, "what comes after", func() bool {
+		got := away.values()
+		return len(got) > 0 && got[len(got)-1] == "after"
+	})
 }
 
-// A node that was away comes back while others write: every segment that they fill brings a new checkpoint, of which two are kept, and
-// what it was given is old when it starts over with it.
+// A node that was away comes back while others write: every segment that they fill brings a new checkpoint, of which
+// two are kept, and what it was given is old when it starts over with it.
 func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -271,13 +274,17 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 		t.Fatal(installed, err)
 	}
 	away.start(false)
-	until(t, "the rest", func() bool { got := away.values(); return len(got) > 0 && got[len(got)-1] == want[len(want)-1] })
+	until(t, "the rest", func() bool {
+		got := away.values()
+		return len(got) > 0 && got[len(got)-1] == want[len(want)-1]
+	})
 	if len(restarts) > 0 {
 		t.Error("it was given files again")
 	}
 }
 
-// What was fetched but not put in place, because the program did not start over, is not put there later, over newer entries.
+// What was fetched but not put in place, because the program did not start over, is not put there later, over newer
+// entries.
 func TestAnInstallThatWasOvertaken(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -325,13 +332,17 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 // An interruption at any point of an install leaves something that can be finished.
 func TestAnInstallCanBeInterrupted(t *testing.T) {
 	files := []string{"00000000000000000005.aof", "00000000000000000009.aof", "checkpoint-00000000000000000012.ckp"}
-	old := []string{"00000000000000000001.aof", "00000000000000000001.idx", "spare-00000000000000000003.ready", "checkpoint-00000000000000000002.ckp"}
+	old := []string{
+		"00000000000000000001.aof", "00000000000000000001.idx",
+		"spare-00000000000000000003.ready", "checkpoint-00000000000000000002.ckp",
+	}
 	for moved := 0; moved <= len(files); moved++ {
 		dir := t.TempDir()
 		from := filepath.Join(dir, installDir)
 		var o offer
 		write := func(path, s string) {
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(s), 0o644)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
+				os.WriteFile(path, []byte(s), 0o644)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -347,7 +358,8 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 			write(filepath.Join(dir, name), "old")
 		}
 		write(filepath.Join(dir, stateName), "state")
-		write(filepath.Join(from, installList), `{"files":[{"name":"`+strings.Join(files, `","size":3},{"name":"`)+`","size":3}]}`)
+		write(filepath.Join(from, installList),
+			`{"files":[{"name":"`+strings.Join(files, `","size":3},{"name":"`)+`","size":3}]}`)
 		if ok, err := FinishInstall(dir); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
@@ -364,7 +376,8 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 	}
 }
 
-// What came of one file does not go on with another of the same name: not when the leader has put one in its place, and not from another leader.
+// What came of one file does not go on with another of the same name: not when the leader has put one in its place, and
+// not from another leader.
 func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
@@ -418,7 +431,8 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 	}
 }
 
-// The term is written before entries of it come, also where they come as files: what a damaged log may have had is judged by it.
+// The term is written before entries of it come, also where they come as files: what a damaged log may have had is
+// judged by it.
 func TestFilesComeBehindTheirTerm(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)

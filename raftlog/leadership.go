@@ -9,17 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Leadership: what is done when it is won and lost, handed over, or missing.
-//
-// Handing over is done here, not by raft's LeadershipTransfer: that one waits for the follower's replication in a way that
-// never ends when the term does meanwhile (a follower whose disk is slow, twice), and until the process ends raft then refuses
-// every entry, in later terms too: a leader that holds its lease and can do nothing.
-//
-// Won: a barrier brings everything that was committed before to the state machine; then reads are linearizable and writes
-// admitted. Lost: proposals under way end with an unknown outcome. Handed over: proposals are stopped first, so that
-// none is refused by raft for being late. Missing: a follower whose leader's connection is closed and whose dial is refused
-// knows that the process is dead, and stands for election at once instead of waiting for its heartbeat timeout to end.
-
 // followLeadership acts on raft's word about this node, in order.
 func (n *Node) followLeadership() {
 	for {
@@ -36,6 +25,8 @@ func (n *Node) followLeadership() {
 	}
 }
 
+// lead follows a change of leadership. After a win, a barrier brings everything committed earlier to the state machine;
+// only then are reads linearizable and writes admitted. After a loss, proposals under way end with an unknown outcome.
 func (n *Node) lead(won bool) {
 	n.adaptTimeouts()
 	if !won {
@@ -125,8 +116,9 @@ func (n *Node) ReadBarrier(ctx context.Context) error {
 	return nil
 }
 
-// confirm returns when a majority has agreed that this node leads to requests that were sent from now on. Raft's VerifyLeader
-// alone counts answers to requests that were under way: while such an answer is late, another node can be elected.
+// confirm returns when a majority has agreed that this node leads to requests that were sent from now on. Raft's
+// VerifyLeader alone counts answers to requests that were under way: while such an answer is late, another node can be
+// elected.
 func (n *Node) confirm(ctx context.Context) error {
 	for asked := time.Now(); ; {
 		if err := n.verify(ctx); err != nil {
@@ -166,9 +158,10 @@ func (n *Node) Leader() (Peer, bool) {
 	return n.peer(string(id)), id != ""
 }
 
-// peerGone is called when the connection that a leader used broke. If its machine closed it and refuses a new one, its process is
-// dead, and this node stands for election: the better its rank the sooner. A connection that was reset, and a dial that is refused, may be
-// a firewall's work: then the leader lives and has its lease, and this node waits like any follower.
+// peerGone is called when the connection that a leader used broke. If its machine closed it and refuses a new one, its
+// process is dead, and this node stands for election: the better its rank the sooner. A connection that was reset, and
+// a dial that is refused, may be a firewall's work: then the leader lives and has its lease, and this node waits like
+// any follower.
 func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if !n.running() || !closed {
 		return
@@ -176,10 +169,9 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if _, leader := n.raft.LeaderWithID(); leader != id || n.failed.Load() {
 		return
 	}
-	select {
-	case <-n.stop:
+	turn := candidacyStagger + n.voteTime() // a candidate may store its own vote before it asks
+	if !n.pause(time.Duration(n.rankAmongOthers(string(id))) * turn) {
 		return
-	case <-time.After(time.Duration(n.rankAmongOthers(string(id))) * (candidacyStagger + n.voteTime())): // a candidate may store its own vote before it asks
 	}
 	if !n.refusedEverywhere(n.transport.addressesOf(id, raft.ServerAddress(n.peer(string(id)).RaftAddr))) {
 		return
@@ -190,7 +182,8 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	}
 }
 
-// refusedEverywhere tells whether nobody listens in any of the places where a node may be, although their machines answer.
+// refusedEverywhere tells whether nobody listens in any of the places where a node may be, although their machines
+// answer.
 func (n *Node) refusedEverywhere(targets []string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), n.o.Heartbeat)
 	defer cancel()

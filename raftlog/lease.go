@@ -8,19 +8,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// How long a lease is. A node that has heard from a leader votes for nobody else within its heartbeat timeout, which is its
-// heartbeat timeout. A leader's lease counts on that: within the lease after it asked, a majority cannot elect another
-// leader, so a read needs no round to the others. The configuration of one node holds lease and heartbeat timeout in order; but the
-// lease is the leader's setting and the heartbeat timeout each follower's own, and an operator may give them different ones. A lease
-// that outlasts the others' heartbeat timeout lets a leader that is cut off serve what is no longer true.
+// A node that has heard from a leader votes for nobody else within its heartbeat timeout. A leader's lease counts on
+// that: within the lease after it asked, a majority cannot elect another leader, so a read needs no round to the
+// others. The configuration of one node holds lease and heartbeat timeout in order; but the lease is the leader's
+// setting and the heartbeat timeout each follower's own, and an operator may give them different ones. A lease that
+// outlasts the others' heartbeat timeout lets a leader that is cut off serve what is no longer true.
 //
-// So every node says in its hello how patient it is, and a leader counts on a node that is less patient than itself for the
-// same share of that node's heartbeat timeout as its lease is of its own. On a node that has not said it (an older version) it does
-// not count at all: where such nodes are needed for a majority there is no lease, and reads ask the others. A difference is
-// logged, once for each pair of values.
+// So every node reports its timeout in its hello, and a leader counts on a node with a shorter one for the
+// same share of that node's heartbeat timeout as its lease is of its own. On a node that has not said it (an older
+// version) it does not count at all: where such nodes are needed for a majority there is no lease, and reads ask the
+// others. A difference is logged, once for each pair of values.
 //
-// A heartbeat timeout is a promise, and a restart with a shorter one must not break it: the last one is kept in raft.state, and a
-// node waits for as long, if that is longer than its new one, before it listens and can vote.
+// A heartbeat timeout is a promise, and a restart with a shorter one must not break it: the last one is kept in
+// raft.state, and a node waits for as long, if that is longer than its new one, before it listens and can vote.
 
 // times are what a node says of its heartbeat timeout, and of its lease for the others' logs. Zero: it did not say.
 type times struct{ heartbeatTimeout, lease time.Duration }
@@ -78,26 +78,32 @@ func (n *Node) compareTimes(peer hello) {
 	}
 	switch said := peer.Times; {
 	case said.heartbeatTimeout <= 0:
-		n.o.Logger.Warn("a node does not say how long it waits for a leader: no lease counts on it, reads ask the others", "peer", peer.NodeID)
+		n.o.Logger.Warn("a node does not say how long it waits for a leader: no lease counts on it, "+
+			"reads ask the others", "peer", peer.NodeID)
 	case said.lease > own.heartbeatTimeout:
-		n.o.Logger.Warn("a node's lease is longer than this one waits for a leader: it will count on a shorter one; set the same on all nodes",
-			"peer", peer.NodeID, "its raft-lease-ms", said.lease.Milliseconds(), "raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds())
+		n.o.Logger.Warn("a node's lease is longer than this one waits for a leader: it will count on a shorter one; "+
+			"set the same on all nodes",
+			"peer", peer.NodeID, "its raft-lease-ms", said.lease.Milliseconds(),
+			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds())
 	case said.heartbeatTimeout < own.heartbeatTimeout:
-		n.o.Logger.Warn("a node waits less long for a leader than this one: leases that count on it are shorter; set the same on all nodes",
-			"peer", peer.NodeID, "its raft-heartbeat-ms", said.heartbeatTimeout.Milliseconds(), "raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds(), "lease", now.lease)
+		n.o.Logger.Warn("a node waits less long for a leader than this one: leases that count on it are shorter; "+
+			"set the same on all nodes",
+			"peer", peer.NodeID, "its raft-heartbeat-ms", said.heartbeatTimeout.Milliseconds(),
+			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds(), "lease", now.lease)
 	}
 }
 
-// waitOutOldLeases waits until no lease can count any more on what this node promised before it stopped, and writes down what
-// it promises now.
+// waitOutOldLeases waits until no lease can count any more on what this node promised before it stopped, and writes
+// down what it promises now.
 func (n *Node) waitOutOldLeases(fresh bool) error {
 	before := time.Duration(n.stable.get().HeartbeatTimeoutMs) * time.Millisecond
-	// Written even if it is the same: that mends a torn copy, and measures the disk before the first election.
-	if err := n.stable.change(func(s *state) { s.HeartbeatTimeoutMs = max(n.o.Heartbeat, before).Milliseconds() }); err != nil {
+	longest := max(n.o.Heartbeat, before)
+	// Written even if it is the same: that repairs a torn copy, and measures the disk before the first election.
+	if err := n.stable.change(func(s *state) { s.HeartbeatTimeoutMs = longest.Milliseconds() }); err != nil {
 		return fmt.Errorf("raftlog: the promise to leaders: %w", err)
 	}
 	if !fresh {
-		time.Sleep(max(n.o.Heartbeat, before))
+		time.Sleep(longest)
 	}
 	if before <= n.o.Heartbeat {
 		return nil

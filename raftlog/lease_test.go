@@ -12,7 +12,8 @@ import (
 
 const ms = time.Millisecond
 
-// A leader counts on each voter for what that voter's heartbeat timeout allows, and on one that did not say it not at all.
+// A leader counts on each voter for what that voter's heartbeat timeout allows, and on one that did not say it not at
+// all.
 func TestTheLeaseIsAsLongAsTheOthersTimeoutAllows(t *testing.T) {
 	own := times{300 * ms, 200 * ms}
 	for _, c := range []struct {
@@ -42,11 +43,36 @@ func TestTheEndOfTheLease(t *testing.T) {
 		voters  []raft.ServerID
 		want    time.Duration // -1: none
 	}{
-		{map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 200 * ms}, map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms}, []raft.ServerID{"a", "b", "c"}, 207 * ms},
-		{map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 20 * ms}, map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms}, []raft.ServerID{"a", "b", "c"}, 205 * ms},
-		{map[raft.ServerID]time.Duration{"a": 1e15, "c": 20 * ms}, map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms}, []raft.ServerID{"a", "b", "c"}, 27 * ms},
-		{map[raft.ServerID]time.Duration{"a": 1e15}, map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms}, []raft.ServerID{"a", "b", "c"}, -1},
-		{map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 200 * ms}, nil, []raft.ServerID{"a", "b", "c"}, -1},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 200 * ms},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			207 * ms,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 20 * ms},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			205 * ms,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "c": 20 * ms},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			27 * ms,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			-1,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 200 * ms},
+			nil,
+			[]raft.ServerID{"a", "b", "c"},
+			-1,
+		},
 	} {
 		m := newMatchTable(c.voters...)
 		m.lease = func(id raft.ServerID) time.Duration { return c.lengths[id] }
@@ -72,7 +98,9 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 	m.opts = func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) }
 	m.start(true)
 	c.leader()
-	old := encodeHello(nil, &hello{Cluster: *m.node.identity.cluster.Load(), NodeID: "old", Version: protocolMajor<<16 | minorTimes - 1})
+	old := encodeHello(nil, &hello{
+		Cluster: *m.node.identity.cluster.Load(), NodeID: "old", Version: protocolMajor<<16 | minorTimes - 1,
+	})
 	said, err := decodeHello(old[wireHeadBytes:])
 	if err != nil || said.Times != (times{}) {
 		t.Fatal(said, err)
@@ -86,13 +114,18 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for id, want := range map[raft.ServerID]time.Duration{"old": 0, "patient": leaseDefault, "hasty": 60 * ms, "same": leaseDefault, "never met": 0, "n1": leaseDefault} {
+	for id, want := range map[raft.ServerID]time.Duration{
+		"old": 0, "patient": leaseDefault, "hasty": 60 * ms, "same": leaseDefault, "never met": 0, "n1": leaseDefault,
+	} {
 		if got := m.node.leaseOn(id); got != want {
 			t.Errorf("%s is counted on for %v, want %v", id, got, want)
 		}
 	}
 	m.stop()
-	for _, line := range []string{`peer=patient "its raft-lease-ms"=3900 "raft-heartbeat-ms here"=300`, `peer=hasty "its raft-heartbeat-ms"=90 "raft-heartbeat-ms here"=300`, "peer=old"} {
+	for _, line := range []string{
+		`peer=patient "its raft-lease-ms"=3900 "raft-heartbeat-ms here"=300`,
+		`peer=hasty "its raft-heartbeat-ms"=90 "raft-heartbeat-ms here"=300`, "peer=old",
+	} {
 		if n := strings.Count(log.String(), line); n != 1 {
 			t.Errorf("%d times %s in\n%s", n, line, log.String())
 		}
@@ -144,8 +177,8 @@ func TestNoLeaseFromNodesThatDoNotSayTheirTimeout(t *testing.T) {
 	})
 }
 
-// Only the node that leads, as far as one knows, can have one stand for election: a word of an earlier leader may have been long
-// under way.
+// Only the node that leads, as far as one knows, can have one stand for election: a word of an earlier leader may have
+// been long under way.
 func TestWhoMayBeSucceeded(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -156,7 +189,8 @@ func TestWhoMayBeSucceeded(t *testing.T) {
 		term, followers := leader.node.raft.CurrentTerm(), c.others(leader)
 		own := followers[1].node.hello()
 		err := followers[0].node.transport.sendTimeoutNow(raft.ServerID(own.NodeID), raft.ServerAddress(own.RaftAddr))
-		return err != nil && strings.Contains(err.Error(), "does not succeed") && c.leader() == leader && leader.node.raft.CurrentTerm() == term
+		return err != nil && strings.Contains(err.Error(), "does not succeed") &&
+			c.leader() == leader && leader.node.raft.CurrentTerm() == term
 	})
 	until(t, "the leader's word", func() bool {
 		leader := c.leader()

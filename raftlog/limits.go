@@ -6,18 +6,14 @@ import (
 	"ayder/internal/record"
 )
 
-// Limits of a node and of its transport. What a client sees of them is in the HTTP face's own; what the log allows is in
-// package aof. Every queue has one here, and every wait: a full queue is an answer, and a wait that ends
-// says what it waited for.
-
-// Limits and defaults of a node.
+// Limits and defaults of a node. Every queue and every wait has one.
 const (
 	backlogEntriesMax    = 4096                   // entries placed and not yet on this disk
 	backlogAdmitMax      = 256                    // at which no more are proposed here
 	cacheEntries         = 8192                   // newest entries kept in memory as raft uses them
 	cacheBytes           = 32 << 20               // and their bytes
 	loadedBytesKept      = 512 << 10              // memory of a batch that held another node's frame
-	quietTime            = 100 * time.Microsecond // between entries, from which on a follower writes without handing over
+	quietTime            = 100 * time.Microsecond // between entries, above which a follower writes inline
 	entriesPerMessageMax = 64                     // entries in one AppendEntries; raft's queue of proposals is as long
 	appendsInFlight      = 4                      // AppendEntries to one peer that were sent and not answered
 	configurationsKept   = 64                     // committed configurations in raft.state
@@ -60,7 +56,7 @@ const (
 	monitorEvery      = heartbeatDefault * 3 / 10 // with the heartbeats, so that an idle process wakes once for both
 	priorityTicks     = 6                         // looks at priorities every half second
 	handBackDelay     = 5 * time.Minute           // for which a node that gave leadership away is not given it back
-	refusedHolds      = 6                         // times the hold, before a better node is tried again that did not take over
+	refusedHolds      = 6                         // times PriorityHold, before a failed transfer is tried again
 	fullDiskRetry     = 30 * time.Second          // between attempts to give it away for want of space
 	diskHangsTransfer = 2 * time.Second           // leadership is given away
 	diskHangsExit     = 10 * time.Second          // the process ends
@@ -84,7 +80,7 @@ const (
 	peersKept          = 64                            // nodes remembered
 	refusalsKept       = 64                            // refusals remembered, so that one is logged once
 	refusalLogEvery    = 10 * time.Second              // the same one again
-	forwardTimeouts    = 2                             // timeouts of a call, for which a request waits until raft takes it
+	forwardTimeouts    = 2                             // call timeouts that a request waits for raft to take it
 	announceEvery      = time.Second                   // what a follower knows already is said again after
 	retryPause         = 100 * time.Millisecond        // between attempts to send entries to a node that is away
 	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use

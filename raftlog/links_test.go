@@ -77,7 +77,8 @@ func TestALargeMessageOverASlowLink(t *testing.T) {
 	})
 }
 
-// TestALateHeartbeatLeavesWhatMoves: on a link that is full of one message heartbeats are late, and the message would begin anew.
+// TestALateHeartbeatLeavesWhatMoves: on a link that is full of one message heartbeats are late, and the message would
+// begin anew.
 func TestALateHeartbeatLeavesWhatMoves(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -145,7 +146,8 @@ func (c *valveConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestALeaderThatDidNotHandOverLeadsOn, with a lease, and says that it hears the others. Nobody was told to stand for election.
+// TestALeaderThatDidNotHandOverLeadsOn, with a lease, and says that it hears the others. Nobody was told to stand for
+// election.
 func TestALeaderThatDidNotHandOverLeadsOn(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)

@@ -12,11 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Raft's messages on their way to slog. Its warnings and errors keep their level, what it calls info is of interest to
-// nobody but us. Raft reports a node that does not answer at every attempt, many times a second: of lines that
-// say the same of the same node only one in ten seconds is kept, the others are for debugging.
-
-// hclogger implements hclog.Logger.
+// hclogger passes raft's messages to slog. Warnings and errors keep their level; raft's info is debug here. Raft
+// reports an unreachable node many times a second, so a repeated line about the same node is demoted to debug for
+// logRepeat.
 type hclogger struct {
 	to     *slog.Logger
 	name   string
@@ -109,7 +107,9 @@ func (h *hclogger) ImpliedArgs() []any { return h.with }
 
 // With implements hclog.Logger.
 func (h *hclogger) With(args ...any) hclog.Logger {
-	return &hclogger{to: h.to.With(args...), name: h.name, recent: h.recent, with: append(h.with[:len(h.with):len(h.with)], args...)}
+	return &hclogger{
+		to: h.to.With(args...), name: h.name, recent: h.recent, with: append(h.with[:len(h.with):len(h.with)], args...),
+	}
 }
 
 // Name implements hclog.Logger.

@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What this node knows, as a leader, of the others' disks: per peer the highest index that it acknowledged (gate R1 makes
-// that a promise of its disk) and when the request was sent that it answered last. All of it belongs to one term: an
-// acknowledgement of an older one may speak of entries that were replaced since, so a newer term, wherever it is seen,
-// empties the table.
+// What this node knows, as a leader, of the others' disks: per peer the highest index that it acknowledged (gate R1
+// makes that a promise of its disk) and when the request was sent that it answered last. All of it belongs to one term:
+// an acknowledgement of an older one may speak of entries that were replaced since, so a newer term, wherever it is
+// seen, empties the table.
 //
 // Three things are read off the table. Safe is the larger of the local durable index and the index that a majority of
 // the voters' disks hold: an entry that raft has committed (which needs a majority, this node's unsynced copy counted)
@@ -21,8 +21,8 @@ import (
 // asking, because the follower's promise begins when the request arrives, which is not earlier. Its end is found in the
 // same way, from the ends of the promises, because not all need be of the same length (lease.go).
 //
-// Within a term Safe never goes back, even if a change of the membership lowers the median: the old and the new majority
-// overlap, so what was safe stays safe.
+// Within a term Safe never goes back, even if a change of the membership lowers the median: the old and the new
+// majority overlap, so what was safe stays safe.
 //
 // Waiters wait for a channel that is closed at the next progress, not for a sync.Cond: they must end with the node.
 
@@ -51,7 +51,8 @@ type peerMatch struct {
 
 func newMatches(o *transportOptions, stop <-chan struct{}) *matches {
 	return &matches{
-		self: raft.ServerID(o.Self().NodeID), voters: o.Voters, local: o.LocalDurable, lease: o.Lease, progress: o.OnProgress, stop: stop,
+		self: raft.ServerID(o.Self().NodeID), voters: o.Voters,
+		local: o.LocalDurable, lease: o.Lease, progress: o.OnProgress, stop: stop,
 		peers: make(map[raft.ServerID]peerMatch),
 	}
 }
@@ -228,8 +229,8 @@ func (m *matches) reset(id raft.ServerID) {
 	delete(m.peers, id)
 }
 
-// agreedSince is the latest instant such that a majority agreed to requests of this term that were sent at or after it: nobody
-// else had been elected by then. Zero: there is none. A voter without others is its own majority at any time.
+// agreedSince is the latest instant such that a majority agreed to requests of this term that were sent at or after it:
+// nobody else had been elected by then. Zero: there is none. A voter without others is its own majority at any time.
 func (m *matches) agreedSince() time.Time {
 	voters := m.voters()
 	m.mu.Lock()

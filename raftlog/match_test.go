@@ -174,8 +174,11 @@ func TestProgressIsTold(t *testing.T) {
 // TestWaitSafe is what gate R3 waits with.
 func TestWaitSafe(t *testing.T) {
 	for name, step := range map[string]func(m *matchTable){
-		"this disk":         func(m *matchTable) { m.holds(10) },
-		"the others' disks": func(m *matchTable) { m.answered("b", 2, time.Now(), 10); m.answered("c", 2, time.Now(), 11) },
+		"this disk": func(m *matchTable) { m.holds(10) },
+		"the others' disks": func(m *matchTable) {
+			m.answered("b", 2, time.Now(), 10)
+			m.answered("c", 2, time.Now(), 11)
+		},
 		"one disk and this": func(m *matchTable) { m.answered("b", 2, time.Now(), 10); m.holds(10) },
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,14 +11,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Membership and what can be seen of it. Changes go through the log, one node at a time, and are the leader's to make. A node
-// comes in without a vote, receives the log, and is promoted when it has almost all of it: a voter that lacks much would
-// count in every majority and help in none.
-//
-// Status is put together from raft, the transport and the log at every call; nothing of it is kept.
-
-// changeMembers runs one change of the members at a time, so that what it has checked still holds when it is made. A change keeps its turn
-// when ctx ends, because raft goes on with it.
+// changeMembers runs one change of the members at a time, so that what it has checked still holds when it is made. A
+// change keeps its turn when ctx ends, because raft goes on with it.
 func (n *Node) changeMembers(ctx context.Context, change func() error) error {
 	select {
 	case n.changing <- struct{}{}:
@@ -32,6 +26,8 @@ func (n *Node) changeMembers(ctx context.Context, change func() error) error {
 }
 
 // Add makes p a member that receives everything and does not vote. Errors: ErrNotLeader, or why not.
+//
+// It is promoted when it has nearly the whole log: a voter that lags would count in every majority and help in none.
 func (n *Node) Add(ctx context.Context, p Peer) error {
 	return n.changeMembers(ctx, func() error { return n.add(p) })
 }
@@ -47,7 +43,8 @@ func (n *Node) add(p Peer) error {
 	case err != nil: // what an earlier disk of that name held is gone
 		n.transport.match.reset(raft.ServerID(p.ID))
 	}
-	if err := n.change(n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)); err != nil {
+	added := n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)
+	if err := n.change(added); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -92,8 +89,8 @@ func (n *Node) remove(id string) error {
 	return n.stable.change(func(s *state) { delete(s.Peers, id) })
 }
 
-// correctAddress has the configuration name a member where it was found, if that is another place than before: machines get new
-// addresses, and a list may have been wrong at the beginning.
+// correctAddress has the configuration name a member where it was found, if that is another place than before: machines
+// get new addresses, and a list may have been wrong at the beginning.
 func (n *Node) correctAddress() {
 	s := n.stable.get()
 	at := s.newestConfiguration()
@@ -111,7 +108,8 @@ func (n *Node) correctAddress() {
 		if target == "" || target == string(m.Address) {
 			continue
 		}
-		n.o.Logger.Info("a node has another address: the cluster's configuration is corrected", "peer", m.ID, "was", m.Address, "is", target)
+		n.o.Logger.Info("a node has another address: the cluster's configuration is corrected",
+			"peer", m.ID, "was", m.Address, "is", target)
 		n.correcting.Store(true)
 		n.tasks.Go(func() {
 			defer n.correcting.Store(false)
@@ -123,8 +121,8 @@ func (n *Node) correctAddress() {
 	}
 }
 
-// correct gives a member another address, unless the configuration is another one by then than that at an index: who was removed
-// meanwhile would be added again.
+// correct gives a member another address, unless the configuration is another one by then than that at an index: who
+// was removed meanwhile would be added again.
 func (n *Node) correct(m raft.Server, target string, at uint64) error {
 	change := n.raft.AddVoter
 	if m.Suffrage != raft.Voter {
@@ -133,8 +131,8 @@ func (n *Node) correct(m raft.Server, target string, at uint64) error {
 	return n.change(change(m.ID, raft.ServerAddress(target), at, changeTimeout))
 }
 
-// mayRemove refuses a removal after which those that answer would be no majority: nothing could be written then, not even another change
-// of the members.
+// mayRemove refuses a removal after which those that answer would be no majority: nothing could be written then, not
+// even another change of the members.
 func (n *Node) mayRemove(id string) error {
 	gone, err := n.member(id)
 	if err != nil || !gone.Voter {
@@ -156,8 +154,9 @@ func (n *Node) mayRemove(id string) error {
 	if answer > voters/2 || !n.leading.Load() {
 		return nil
 	}
-	return fmt.Errorf("%w: without node %q only %d of the %d others would answer, which is no majority, and nothing could be written any more; "+
-		"first start or remove %s", ErrConflict, id, answer, voters, strings.Join(silent, ", "))
+	return fmt.Errorf("%w: without node %q only %d of the %d others would answer, which is no majority, "+
+		"and nothing could be written any more; first start or remove %s",
+		ErrConflict, id, answer, voters, strings.Join(silent, ", "))
 }
 
 func (n *Node) change(f raft.IndexFuture) error { return n.wait(context.Background(), f.Error) }
@@ -171,8 +170,8 @@ func (n *Node) member(id string) (MemberStatus, error) {
 	return MemberStatus{}, fmt.Errorf("%w: %q", ErrUnknownNode, id)
 }
 
-// EraseMembership makes of a frame that says who is in the cluster one that says nothing, of the same size: for a copy of the log that is to begin
-// a life of its own. Other frames stay as they are.
+// EraseMembership turns a frame of raft's own into a no-op of the same size, for a copy of the log that is to leave its
+// cluster. Other frames stay as they are.
 func EraseMembership(f *record.Frame) {
 	if f.Kind == record.KindRaft && len(f.Payload) > 0 && raft.LogType(f.Payload[0]) != raft.LogNoop {
 		clear(f.Payload)

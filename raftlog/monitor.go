@@ -38,8 +38,8 @@ func (n *Node) monitor() {
 	}
 }
 
-// room tells whether a batch may be proposed: there is a place for it in the log, and the disk is not so far behind that
-// StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
+// room tells whether a batch may be proposed: there is a place for it in the log, and the disk is not so far behind
+// that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
 func (n *Node) room() bool {
 	return n.o.Log.Room() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
 }
@@ -79,8 +79,10 @@ func (d *diskWatch) check(n *Node) {
 	case stuck > diskHangsTransfer && !d.moved && n.leading.Load():
 		d.moved = true
 		n.o.Logger.Warn("the disk hangs: leadership goes to another node", "for", stuck.Round(time.Millisecond))
-		if err := n.handOver(""); errors.Is(err, context.DeadlineExceeded) { // raft itself waits for the disk; without this process the others elect
-			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be handed over: %w", stuck.Round(time.Second), err))
+		// A timeout means that raft itself waits for the disk. Once this process is gone the others can elect.
+		if err := n.handOver(""); errors.Is(err, context.DeadlineExceeded) {
+			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be handed over: %w",
+				stuck.Round(time.Second), err))
 		}
 	}
 }

@@ -72,7 +72,9 @@ func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
 	s := l.node.stable.get()
 	at := s.newestConfiguration()
 	until(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
-	if err := l.node.correct(raft.Server{ID: raft.ServerID(gone.id), Suffrage: raft.Voter}, gone.addr, at); err == nil || l.node.isMember(raft.ServerID(gone.id)) {
+	if err := l.node.correct(raft.Server{
+		ID: raft.ServerID(gone.id), Suffrage: raft.Voter,
+	}, gone.addr, at); err == nil || l.node.isMember(raft.ServerID(gone.id)) {
 		t.Errorf("it is a member again: %v", err)
 	}
 }
@@ -105,12 +107,15 @@ func TestAnEmptiedFounderJoins(t *testing.T) {
 	ctx := context.Background()
 	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, founder.id) == nil })
 	founder.start(true)
-	until(t, "adding", func() bool { return c.leader().node.Add(ctx, Peer{ID: founder.id, RaftAddr: founder.addr}) == nil })
+	until(t, "adding", func() bool {
+		return c.leader().node.Add(ctx, Peer{ID: founder.id, RaftAddr: founder.addr}) == nil
+	})
 	c.agree(want)
 	until(t, "a vote", func() bool { return c.leader().node.Promote(ctx, founder.id) == nil })
 }
 
-// TestWhoOnlyAskedIsNotRemembered: a node alone that is to found a cluster, learns that there is one, and is emptied as it asks to be, joins it.
+// TestWhoOnlyAskedIsNotRemembered: a node alone that is to found a cluster, learns that there is one, and is emptied as
+// it asks to be, joins it.
 func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -135,7 +140,9 @@ func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = Start(Options{Log: log, Dir: late.dir, NodeID: late.id, Peers: c.peers(), Bootstrap: true, Listener: l, Dial: dialTCP})
+	_, err = Start(Options{
+		Log: log, Dir: late.dir, NodeID: late.id, Peers: c.peers(), Bootstrap: true, Listener: l, Dial: dialTCP,
+	})
 	if err == nil || !strings.Contains(err.Error(), "must be empty") {
 		t.Fatal(err)
 	}
@@ -348,7 +355,9 @@ func TestAResetIsNoDeath(t *testing.T) {
 		t.Error("after a reset it is a", state)
 	}
 	follower.node.peerGone(raft.ServerID(l.id), true)
-	until(t, "an election after a death", func() bool { return follower.node.raft.State() != raft.Follower || !l.node.Leading() })
+	until(t, "an election after a death", func() bool {
+		return follower.node.raft.State() != raft.Follower || !l.node.Leading()
+	})
 	refuses.Store(false)
 }
 
@@ -390,7 +399,8 @@ func TestALeaderBehindAProxyLives(t *testing.T) {
 	term := follower.node.raft.CurrentTerm()
 	follower.node.peerGone(raft.ServerID(l.id), true)
 	if state := follower.node.raft.State(); state != raft.Follower || follower.node.raft.CurrentTerm() != term {
-		t.Errorf("it stood for election and is a %v in term %d, after %d", state, follower.node.raft.CurrentTerm(), term)
+		t.Errorf("it stood for election and is a %v in term %d, after %d",
+			state, follower.node.raft.CurrentTerm(), term)
 	}
 }
 
@@ -446,7 +456,9 @@ func TestTwoNodesOfOneAddress(t *testing.T) {
 		}
 		candidate := newTransport(transportOptions{Listener: l, Dial: dialTCP, Self: func() hello { return h }})
 		defer candidate.Close()
-		request := &raft.RequestVoteRequest{RPCHeader: candidate.header(), Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true}
+		request := &raft.RequestVoteRequest{
+			RPCHeader: candidate.header(), Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+		}
 		var r raft.RequestVoteResponse
 		until(t, "an answer", func() bool {
 			return candidate.RequestVote(raft.ServerID(voter.id), raft.ServerAddress(voter.addr), request, &r) == nil

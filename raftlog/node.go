@@ -14,24 +14,24 @@ import (
 	"ayder/aof"
 )
 
-// A node: hashicorp/raft over our log and our transport.
+// Node is a member of a cluster: hashicorp/raft over our log and our transport.
 //
-// The leader's sync runs beside the followers', not before (Raft's dissertation, 10.2.1): StoreLogs returns when entries are
-// placed, and raft counts this node's copy at once. What raft believes is therefore too much, and four gates keep it harmless:
+// The leader's sync runs beside the followers', not before (Raft's dissertation, 10.2.1): StoreLogs returns when
+// entries are placed, and raft counts this node's copy at once. What raft believes is therefore too much, and four
+// gates keep it harmless:
 //
-//	R1  a node answers an AppendEntries with success only when its own disk holds the last entry     transport, server side
-//	R2  a leader tells others at most Safe() as commit index                                        transport, client side
-//	R3  nothing is applied, acknowledged or shown beyond Safe()                                      fsm.go
-//	R4  no-op, barrier and configuration entries are synced before StoreLogs returns                store.go
+//	R1  a node answers an AppendEntries with success only when its own disk holds the last entry (transport_serve.go)
+//	R2  a leader tells others at most Safe() as commit index (transport.go)
+//	R3  nothing is applied, acknowledged or shown beyond Safe() (fsm.go)
+//	R4  no-op, barrier and configuration entries are synced before StoreLogs returns (store.go)
 //
 // Safe() is the larger of this disk's durable index and the median of what the voters' disks are known to hold in this
 // term: an entry that raft has committed and that is not beyond Safe is on a majority of disks.
 //
-// Known defects of hashicorp/raft 1.8.0 and how they are avoided: its pipeline can lock up after a refused AppendEntries
-// (#612: our transport has its own); a failed StoreLogs leads to elections without end (#614: ours ends the process);
-// a transfer to a peer that does not answer can block for ever (#696: only to one that answered just now).
-
-// Node is a member of a cluster.
+// Known defects of hashicorp/raft 1.8.0 and how they are avoided: its pipeline can lock up after a refused
+// AppendEntries (#612: our transport has its own); a failed StoreLogs leads to elections without end (#614: ours ends
+// the process); a transfer to a peer that does not answer can block for ever (#696: only to one that answered just
+// now).
 type Node struct {
 	o         Options
 	raft      *raft.Raft
@@ -55,7 +55,7 @@ type Node struct {
 	correcting    atomic.Bool                     // a member's address is being changed
 	term          atomic.Uint64                   // of this node's leadership
 	leading       atomic.Bool                     // this node leads and has applied everything before its term
-	connected     atomic.Pointer[map[string]bool] // who was as this node began to lead; never changed once stored, set before leading
+	connected     atomic.Pointer[map[string]bool] // peers connected when this node won; immutable, set before leading
 	applied       atomic.Uint64
 	caughtUp      atomic.Bool
 	checkpoint    atomic.Uint64             // index of the newest checkpoint
@@ -84,7 +84,8 @@ type Node struct {
 func Start(o Options) (*Node, error) {
 	o.setDefaults()
 	n := &Node{
-		o: o, proposals: newProposals(), stop: make(chan struct{}), notify: make(chan bool, 64), transferEnded: make(chan struct{}, 1),
+		o: o, proposals: newProposals(), stop: make(chan struct{}),
+		notify: make(chan bool, 64), transferEnded: make(chan struct{}, 1),
 		known: make(map[string]Peer), started: make(chan struct{}), changing: make(chan struct{}, 1),
 	}
 	n.damageSeen, n.offering = n.o.Recovery.damageSeen, make(chan struct{}, 1)
@@ -159,8 +160,8 @@ func (n *Node) beforeStoring(last uint64) error {
 	return errors.Join(n.stable.syncTerm(), n.join(), n.cancelInstall())
 }
 
-// mayTruncate refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed; going on would lose it
-// here, too. The refusal is remembered, because a restart would not know what was committed.
+// mayTruncate refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed;
+// going on would lose it here, too. The refusal is remembered, because a restart would not know what was committed.
 func (n *Node) mayTruncate(first uint64) error {
 	if first > n.Applied() {
 		return nil
@@ -169,8 +170,9 @@ func (n *Node) mayTruncate(first uint64) error {
 }
 
 func contradicted(index uint64) error {
-	return fmt.Errorf("raftlog: the leader's log contradicts this node's at index %d, which is known to be committed: the directory of another node was put back "+
-		"to an earlier state, say by a snapshot of its machine. This node may be the only one that has the newest messages: save its directory. "+
+	return fmt.Errorf("raftlog: the leader's log contradicts this node's at index %d, which is known to be committed: "+
+		"the directory of another node was put back to an earlier state, say by a snapshot of its machine. "+
+		"This node may be the only one that has the newest messages: save its directory. "+
 		"To go on without them, remove the node from the cluster, empty the directory and add it again", index)
 }
 
@@ -183,7 +185,7 @@ func (n *Node) lastEntry() (index, term uint64, err error) {
 	return index, h.Term, err
 }
 
-// startRaft starts raft behind what was applied.
+// startRaft starts raft after what was applied.
 func (n *Node) startRaft() error {
 	o, w := &n.o, n.newWiring()
 	n.transport = newTransport(w.transport)
@@ -222,7 +224,7 @@ func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 	return nil
 }
 
-// baseAt is the point behind index, which must be applied.
+// baseAt is the point after index, which must be applied.
 func (n *Node) baseAt(index uint64) (base, error) {
 	b := base{index: index}
 	if index == 0 {
@@ -262,7 +264,8 @@ func (n *Node) peer(id string) Peer {
 	return p
 }
 
-// contiguousEntry is an entry of the log behind which none is missing: segments are rewritten where much is dead, so there are gaps.
+// contiguousEntry is an entry of the log after which none is missing: segments are rewritten where much is dead, so
+// there are gaps.
 func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
 	if index < n.o.Log.FirstIndex() {
 		return raft.ErrLogNotFound
@@ -360,8 +363,8 @@ func (n *Node) fatal(err error) {
 // Applied is the index up to which committed frames were given to Apply.
 func (n *Node) Applied() uint64 { return n.applied.Load() }
 
-// Shutdown stops the node: leadership is not handed over (see Transfer), proposals end with ErrLeadershipLost, the log's
-// thread writes what is queued, if the disk does that before ctx ends. The log stays open.
+// Shutdown stops the node: leadership is not handed over (see Transfer), proposals end with ErrLeadershipLost, the
+// log's thread writes what is queued, if the disk does that before ctx ends. The log stays open.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.stopAccepting()
 	n.leading.Store(false)

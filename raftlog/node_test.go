@@ -74,7 +74,8 @@ func testLogger(t *testing.T, id string) *slog.Logger {
 	if os.Getenv("AYDER_TEST_LOG") == "" {
 		return slog.New(slog.DiscardHandler)
 	}
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", id, "test", t.Name())
+	h := slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})
+	return slog.New(h).With("node", id, "test", t.Name())
 }
 
 // start opens the log and starts the node; what was applied before is forgotten and comes again.
@@ -87,7 +88,10 @@ func (m *member) start(bootstrap bool) {
 		t.Fatal(err)
 	}
 	rec := NewRecovery(mark, func(f record.Frame) error { m.apply(f); return nil })
-	log, err := aof.Open(aof.Options{Dir: m.dir, FS: m.fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10, Logger: testLogger(t, m.id), ReplayAfter: mark, OnSealed: m.sealed.Store}, rec.Frame)
+	log, err := aof.Open(aof.Options{
+		Dir: m.dir, FS: m.fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10,
+		Logger: testLogger(t, m.id), ReplayAfter: mark, OnSealed: m.sealed.Store,
+	}, rec.Frame)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -433,7 +437,8 @@ func TestMembership(t *testing.T) {
 	}
 }
 
-// A transfer that comes to nothing leaves a leader that is told to begin anew, because batches that came meanwhile were lost.
+// A transfer that comes to nothing leaves a leader that is told to begin anew, because batches that came meanwhile were
+// lost.
 func TestATransferThatFails(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)

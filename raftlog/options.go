@@ -36,7 +36,7 @@ type Options struct {
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
 
 	Heartbeat, Election, Lease, CommitTimeout time.Duration
-	PriorityHold                              time.Duration // how long a better leader must be fit before it is handed over to
+	PriorityHold                              time.Duration // how long a preferred node must be current before it leads
 	SerialSync                                bool          // sync on the leader before replication begins
 
 	// Apply receives committed frames in order, on one goroutine. It may block.
@@ -44,8 +44,8 @@ type Options struct {
 	// Leading is called on one goroutine when leadership was won (everything committed before has been given to
 	// Apply) or lost. Writes are admitted after it has returned from won.
 	Leading func(won bool)
-	// Checkpoint makes a checkpoint at the last index of a sealed segment, once it is applied, and reports it by Checkpointed. It
-	// may block. Nil: there are only those that the program makes by itself.
+	// Checkpoint makes a checkpoint at the last index of a sealed segment, once it is applied, and reports it by
+	// Checkpointed. It may block. Nil: there are only those that the program makes by itself.
 	Checkpoint func(last uint64)
 	// Restart starts the program over after the log's files were replaced (install.go); it does not return unless it
 	// fails. Nil: such an install is refused.

@@ -7,22 +7,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A pipeline is a connection on which several AppendEntries are under way: raft's replication goroutine sends, a goroutine
-// of the pipeline receives the answers, in order, and gives them to raft's decoder.
+// A pipeline is a connection on which several AppendEntries are under way: raft's replication goroutine sends, a
+// goroutine of the pipeline receives the answers, in order, and gives them to raft's decoder.
 //
 //	AppendEntries ──► sent (InFlight-1 places) ──► receive ──► done (InFlight places) ──► raft's decoder
 //
 // In hashicorp's own pipeline (raft issue 612) raft's decoder leaves after the first refusal, the receiving goroutine
 // blocks on done, which nobody reads any more, and the sender blocks on sent: the peer is never replicated to again.
-// Here the receiver breaks the pipeline before it hands over an answer that will make raft's decoder leave. From then on
-// AppendEntries fails instead of waiting, and raft falls back to single calls. done has a place for everything under way,
-// so that the receiver hardly ever waits for the decoder; if it does, Close ends the wait.
-
-// Raft announces the commit index every few milliseconds, changed or not, which was most of what the nodes of an idle cluster did. What a
-// follower knows already is not sent, and brings no answer; raft misses none, because it does not count them, and heartbeats keep the
-// contact. When a follower knows everything, raft's goroutine is held until there is a new entry, so that its timer rests, too.
-
-// pipeline implements raft.AppendPipeline.
+// Here the receiver breaks the pipeline before it hands over an answer that will make raft's decoder leave. From then
+// on AppendEntries fails instead of waiting, and raft falls back to single calls. done has a place for everything under
+// way, so that the receiver hardly ever waits for the decoder; if it does, Close ends the wait.
+//
+// Raft announces the commit index every few milliseconds, changed or not, which was most of what the nodes of an idle
+// cluster did. What a follower knows already is not sent, and brings no answer; raft misses none, because it does not
+// count them, and heartbeats keep the contact. When a follower knows everything, raft's goroutine is held until there
+// is a new entry, so that its timer rests, too.
 type pipeline struct {
 	t      *transport
 	id     raft.ServerID
@@ -66,7 +65,8 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 		}
 	}
 	p := &pipeline{
-		t: t, id: id, c: c, sent: make(chan *appendFuture, t.o.InFlight-1), done: make(chan raft.AppendFuture, t.o.InFlight),
+		t: t, id: id, c: c, sent: make(chan *appendFuture, t.o.InFlight-1),
+		done: make(chan raft.AppendFuture, t.o.InFlight),
 		wake: make(chan struct{}, 1), broken: make(chan struct{}), closed: make(chan struct{}),
 	}
 	if !t.registerPipeline(p) || !t.start(p.receive) {
@@ -100,8 +100,8 @@ func (t *transport) pipelinesTo(id raft.ServerID) map[*pipeline]int64 {
 	return found
 }
 
-// breakStuck closes those pipelines by which nothing has arrived since. What moves is slow, not dead: its message would have to
-// begin anew.
+// breakStuck closes those pipelines by which nothing has arrived since. What moves is slow, not dead: its message would
+// have to begin anew.
 func breakStuck(since map[*pipeline]int64) {
 	for p, before := range since {
 		if p.c.wire.arrived() <= before {
@@ -112,7 +112,9 @@ func breakStuck(since map[*pipeline]int64) {
 
 // AppendEntries sends a request. It waits while InFlight are under way; that is raft's back-pressure. It may shorten
 // args.Entries.
-func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p *pipeline) AppendEntries(
+	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	entries, err := trimEntries(args.Entries)
 	if err != nil {
 		return nil, err

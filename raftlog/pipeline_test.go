@@ -22,7 +22,9 @@ func (n *wireNode) pipe() raft.AppendPipeline {
 
 // numbered is an AppendEntries with one entry.
 func (n *wireNode) numbered(index uint64) *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{RPCHeader: n.header(), Term: 2, PrevLogEntry: index - 1, PrevLogTerm: 2, Entries: entries(index, 1)}
+	return &raft.AppendEntriesRequest{
+		RPCHeader: n.header(), Term: 2, PrevLogEntry: index - 1, PrevLogTerm: 2, Entries: entries(index, 1),
+	}
 }
 
 // TestPipeline: answers come in order, one per request, and count.
@@ -43,7 +45,8 @@ func TestPipeline(t *testing.T) {
 		})
 		for i := uint64(1); i <= 100; i++ {
 			f := <-p.Consumer()
-			if err := f.Error(); err != nil || !f.Response().Success || f.Response().LastLog != i || f.Request().Entries[0].Index != i {
+			if err := f.Error(); err != nil || !f.Response().Success || f.Response().LastLog != i ||
+				f.Request().Entries[0].Index != i {
 				t.Fatalf("answer %d: %+v, %v", i, f.Response(), err)
 			}
 			if a.match.of("b") < i {
@@ -85,8 +88,8 @@ func TestPipelineIsClamped(t *testing.T) {
 	})
 }
 
-// TestACommitReachesAsFarAsItsEntries: behind what a message brings the follower may hold entries of another leader, and raft there
-// would apply them.
+// TestACommitReachesAsFarAsItsEntries: behind what a message brings the follower may hold entries of another leader,
+// and raft there would apply them.
 func TestACommitReachesAsFarAsItsEntries(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -172,7 +175,8 @@ func TestPipelineIsBounded(t *testing.T) {
 }
 
 // TestRefusalEndsThePipeline is the situation of hashicorp/raft#612: requests are under way, the sender is about to
-// wait for a place, the first answer is a refusal, and raft's decoder leaves when it reads it. The sender must not wait.
+// wait for a place, the first answer is a refusal, and raft's decoder leaves when it reads it. The sender must not
+// wait.
 func TestRefusalEndsThePipeline(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -364,7 +368,8 @@ func TestPipelineTrims(t *testing.T) {
 		p := a.pipe()
 		r := a.request(entriesPerMessageMax + 10)
 		f, err := p.AppendEntries(r, new(raft.AppendEntriesResponse))
-		if err != nil || f.Error() != nil || len(r.Entries) != entriesPerMessageMax || a.match.of("b") != 10+entriesPerMessageMax {
+		if err != nil || f.Error() != nil || len(r.Entries) != entriesPerMessageMax ||
+			a.match.of("b") != 10+entriesPerMessageMax {
 			t.Errorf("%v, %d entries left, match index %d", err, len(r.Entries), a.match.of("b"))
 		}
 		r = a.request(1)
@@ -381,7 +386,8 @@ func TestPipelineTrims(t *testing.T) {
 	})
 }
 
-// TestWhatIsKnownIsNotSaidAgain: raft announces the same commit index many times a second, and an idle cluster should do nothing.
+// TestWhatIsKnownIsNotSaidAgain: raft announces the same commit index many times a second, and an idle cluster should
+// do nothing.
 func TestWhatIsKnownIsNotSaidAgain(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -429,7 +435,8 @@ func TestAnIdlePipelineSleeps(t *testing.T) {
 		time.AfterFunc(announceEvery/2, func() { a.noteStored(r.PrevLogEntry + 1) })
 		for i, want := range []time.Duration{0, announceEvery / 2, 0} {
 			began, own := time.Now(), *r // the pipeline keeps each request
-			if _, err := p.AppendEntries(&own, new(raft.AppendEntriesResponse)); err != nil || time.Since(began) != want {
+			if _, err := p.AppendEntries(&own, new(raft.AppendEntriesResponse)); err != nil ||
+				time.Since(began) != want {
 				t.Errorf("announcement %d was held for %v, want %v; %v", i, time.Since(began), want, err)
 			}
 		}

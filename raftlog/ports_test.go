@@ -11,7 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserveAddr returns a loopback address that stays the test's until it ends. A port that was merely free a moment ago may go to any other socket on the machine while its node is down. So a socket stays bound to it without listening: the kernel hands the port to nobody else, and dials are refused, as they are when a process has died.
+// reserveAddr returns a loopback address that stays the test's until it ends. A port that was merely free a moment ago
+// may go to any other socket on the machine while its node is down. So a socket stays bound to it without listening:
+// the kernel hands the port to nobody else, and dials are refused, as they are when a process has died.
 func reserveAddr(t *testing.T) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)

@@ -6,12 +6,6 @@ import (
 	"ayder/internal/record"
 )
 
-// Proposals under way on this node, from a loop's Append to the outcome. An outcome is decided once, under the lock, by
-// whoever comes first: the state machine (committed) or the loss of leadership (unknown to us, whatever becomes of it).
-// While StoreLogs reads a batch, the loss of leadership only leaves a note: the loop would use the batch again.
-//
-// A proposal belongs to the term in which its offsets were given. If raft comes to it in a later one, it is refused.
-
 type proposalState uint8
 
 const (
@@ -20,6 +14,7 @@ const (
 	replicate                      // in the log, not committed
 )
 
+// A proposal belongs to the term in which its offsets were assigned. If raft gets to it in a later one, it is refused.
 type proposal struct {
 	id    uint64
 	term  uint64
@@ -30,6 +25,9 @@ type proposal struct {
 	lost  error // found while storing
 }
 
+// proposals are those under way on this node, from a loop's Append to the outcome. The outcome is decided once, under
+// the lock, by whichever comes first: the state machine (committed) or the loss of leadership (unknown). While
+// StoreLogs reads a batch, a loss is only noted, because the loop would reuse the batch.
 type proposals struct {
 	mu      sync.Mutex
 	next    uint64

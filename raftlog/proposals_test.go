@@ -107,7 +107,9 @@ func TestALossInTheMiddleOfStoreLogs(t *testing.T) {
 		if lost {
 			s.proposals.loseAll(ErrLeadershipLost)
 		}
-		b := s.batch(i, &raft.Log{Index: uint64(10 + i), Term: 3, Extensions: binary.LittleEndian.AppendUint64(nil, id)})
+		b := s.batch(i, &raft.Log{
+			Index: uint64(10 + i), Term: 3, Extensions: binary.LittleEndian.AppendUint64(nil, id),
+		})
 		if stored := b == own; stored == lost {
 			t.Errorf("entry %d: lost %v, stored %v", i, lost, stored)
 		}

@@ -16,10 +16,8 @@ import (
 //	Admit ─► (the loop fills it) ─► Append ─► raft ─► StoreLogs ─► the disks of a majority ─► fsm ─► the loop: Done
 //	                                            └─ leadership lost: Deliver ─► Done with an error
 //
-// Batches end in the order in which they were appended: one that raft refused and one that it lost leave by Deliver, and a
-// committed one takes everything before it along.
-
-// Proposer implements the HTTP face's Log for a node of a cluster.
+// Batches end in the order in which they were appended: one that raft refused and one that it lost leave by Deliver,
+// and a committed one takes everything before it along.
 type Proposer struct {
 	node *Node
 	wake func() // any thread
@@ -54,8 +52,8 @@ func (n *Node) NewProposer(wake func()) *Proposer {
 	return p
 }
 
-// Admit tells whether a batch may be opened: nil, ErrNotLeader, aof.ErrBusy or aof.ErrNoSpace (wake follows when it is worth
-// asking again), or why the log has stopped.
+// Admit tells whether a batch may be opened: nil, ErrNotLeader, aof.ErrBusy or aof.ErrNoSpace (wake follows when it is
+// worth asking again), or why the log has stopped.
 func (p *Proposer) Admit() error {
 	n := p.node
 	if err := n.o.Log.Err(); err != nil {
@@ -75,8 +73,8 @@ func (p *Proposer) Admit() error {
 	return aof.ErrBusy
 }
 
-// Append proposes the batch and returns at once. Its Done is called later, once, in order, on this loop: with nil when the batch
-// is committed and to be applied, else with an error that wraps ErrLeadershipLost.
+// Append proposes the batch and returns at once. Its Done is called later, once, in order, on this loop: with nil when
+// the batch is committed and to be applied, else with an error that wraps ErrLeadershipLost.
 func (p *Proposer) Append(b *record.Batch) {
 	f := p.park(b)
 	n := p.node
@@ -212,7 +210,8 @@ func (p *Proposer) progress(durable bool) {
 		p.wake()
 		return
 	}
-	if want := p.wantEverywhere.Load(); want != 0 && p.Everywhere() >= want && p.wantEverywhere.CompareAndSwap(want, 0) {
+	if want := p.wantEverywhere.Load(); want != 0 && p.Everywhere() >= want &&
+		p.wantEverywhere.CompareAndSwap(want, 0) {
 		p.wake()
 	}
 }

@@ -30,7 +30,7 @@ type foundConfiguration struct {
 	configuration raft.Configuration
 }
 
-// NewRecovery passes committed frames behind index after to apply.
+// NewRecovery passes committed frames after index after to apply.
 func NewRecovery(after uint64, apply func(record.Frame) error) *Recovery {
 	r := &Recovery{apply: apply, last: after, committed: after, damageSeen: make(chan struct{}, 1)}
 	r.known.Store(after)

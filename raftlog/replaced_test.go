@@ -27,7 +27,9 @@ func TestANewDiskHoldsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, replaced.id) == nil })
-	until(t, "adding", func() bool { return c.leader().node.Add(ctx, Peer{ID: replaced.id, RaftAddr: replaced.addr}) == nil })
+	until(t, "adding", func() bool {
+		return c.leader().node.Add(ctx, Peer{ID: replaced.id, RaftAddr: replaced.addr}) == nil
+	})
 	if l.node.Status().Term != term {
 		t.Skip("another term began")
 	}

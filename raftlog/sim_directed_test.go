@@ -126,8 +126,8 @@ func TestSimStopOnAFullDisk(t *testing.T) {
 	})
 }
 
-// Handing over again and again to a node whose disk hangs comes to nothing, and leaves nothing behind: the leader, deposed
-// meanwhile, can lead again.
+// Handing over again and again to a node whose disk hangs comes to nothing, and leaves nothing behind: the leader,
+// deposed meanwhile, can lead again.
 func TestSimHandOverToAHungDisk(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
@@ -145,8 +145,9 @@ func TestSimHandOverToAHungDisk(t *testing.T) {
 	})
 }
 
-// A leader whose lease of its own is long is cut off at the moment when the others have agreed to a heartbeat and it has not
-// heard so: it hears it when they have elected another. What they agreed to before a read began does not confirm the read.
+// A leader whose lease of its own is long is cut off at the moment when the others have agreed to a heartbeat and it
+// has not heard so: it hears it when they have elected another. What they agreed to before a read began does not
+// confirm the read.
 func TestSimAnswersThatComeLate(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, _ *simMachine) {
@@ -206,7 +207,8 @@ func TestSimPromotedWhileRemoved(t *testing.T) {
 		brief, cancel := context.WithTimeout(ctx, time.Millisecond)
 		defer cancel()
 		removal := n.Remove(brief, p.ID) // goes on without its caller
-		if err := n.Promote(ctx, p.ID); !errors.Is(removal, context.DeadlineExceeded) || !errors.Is(err, ErrUnknownNode) {
+		if err := n.Promote(ctx, p.ID); !errors.Is(removal, context.DeadlineExceeded) ||
+			!errors.Is(err, ErrUnknownNode) {
 			s.ledger.reportHarm("removal: %v; promotion behind it: %v", removal, err)
 		}
 		if err := n.Add(ctx, p); err != nil {

@@ -13,11 +13,11 @@ import (
 	"ayder/internal/testkit"
 )
 
-// simDisk is a node's disk: it survives the node's lives. A write takes 0.1 to 0.5 ms and whatever a fault adds; a hung one
-// takes until the disk recovers or the machine is gone. Only what the log's thread writes and the node's state take
-// time: aof and raftlog may hold a mutex while they do other things to files, and a goroutine that waits for a mutex stops
-// virtual time. So that the power can fail in the middle of those, too, a power failure may be set to come with the n-th
-// operation from now, whatever that is.
+// simDisk is a node's disk: it survives the node's lives. A write takes 0.1 to 0.5 ms and whatever a fault adds; a hung
+// one takes until the disk recovers or the machine is gone. Only what the log's thread writes and the node's state take
+// time: aof and raftlog may hold a mutex while they do other things to files, and a goroutine that waits for a mutex
+// stops virtual time. So that the power can fail in the middle of those, too, a power failure may be set to come with
+// the n-th operation from now, whatever that is.
 type simDisk struct {
 	fs *testkit.MemFS
 
@@ -203,7 +203,8 @@ func (f simFile) Size() (int64, error) {
 	return n, err
 }
 
-// endApplying ends the goroutine if it is raft's and reads a committed entry on a machine that is gone: there it would panic.
+// endApplying ends the goroutine if it is raft's and reads a committed entry on a machine that is gone: there it would
+// panic.
 func endApplying(err error) {
 	if errors.Is(err, testkit.ErrCrashed) && calledBy(applyEntries) != "" {
 		runtime.Goexit()

@@ -6,8 +6,8 @@ import (
 )
 
 // faults is a random schedule: every few hundred milliseconds one thing happens to one node, the leader more
-// often than its share. Faults overlap and pile up; all that is promised is that crashes leave a majority a chance to run: a
-// node too many that is down is booted.
+// often than its share. Faults overlap and pile up; all that is promised is that crashes leave a majority a chance to
+// run: a node too many that is down is booted.
 type faults struct {
 	lasting  time.Duration // virtual
 	pauseMin time.Duration // between two faults
@@ -214,8 +214,8 @@ func isolate(s *sim, m *simMachine) {
 	}
 }
 
-// depose cuts a leader off from everybody, in both directions, for about long enough that it has a successor. What it was
-// given meanwhile is cut off its log when it comes back.
+// depose cuts a leader off from everybody, in both directions, for about long enough that it has a successor. What it
+// was given meanwhile is cut off its log when it comes back.
 func depose(s *sim, m *simMachine) {
 	if l := s.leader(); l != nil {
 		m = l

@@ -8,24 +8,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The controls: without any one of the four gates that make a parallel sync safe (node.go), the same judge must find harm,
-// something a user would see. For R1 to R3 random faults find it, with dice loaded towards what the gate is there for:
-// crashes while disks are slow. R4 protects changes of membership, which the random schedules do not make; its schedule
-// is written out.
+// The controls: without any one of the four gates that make a parallel sync safe (node.go), the same judge must find
+// harm, something a user would see. For R1 to R3 random faults find it, with dice loaded towards what the gate is there
+// for: crashes while disks are slow. R4 protects changes of membership, which the random schedules do not make; its
+// schedule is written out.
 
-// loaded is faults of several nodes at a time, in the orders that hurt, while disks are slow and the network is partly cut.
+// loaded is faults of several nodes at a time, in the orders that hurt, while disks are slow and the network is partly
+// cut.
 func loaded(more ...odd) faults {
 	return faults{
 		lasting: 20 * time.Second, pauseMin: 10 * time.Millisecond, pauseMax: 250 * time.Millisecond,
-		odds: append(more, odd{2, crashOrBoot}, odd{3, bootAll}, odd{3, slowDisk}, odd{1, hangDisk}, odd{4, healDisks}, odd{2, isolate}, odd{4, healNetwork}),
+		odds: append(more, odd{2, crashOrBoot}, odd{3, bootAll}, odd{3, slowDisk}, odd{1, hangDisk},
+			odd{4, healDisks}, odd{2, isolate}, odd{4, healNetwork}),
 	}
 }
 
 // slowAndDead is all of them.
 var slowAndDead = loaded(odd{2, leaderLate}, odd{2, otherLate}, odd{2, oneWitness})
 
-// leaderLate cuts everybody's power and boots the leader, if there is one, long after the others: they go on with what their disks
-// have. Before, theirs were slow for a while.
+// leaderLate cuts everybody's power and boots the leader, if there is one, long after the others: they go on with what
+// their disks have. Before, theirs were slow for a while.
 func leaderLate(s *sim, m *simMachine) {
 	if l := s.leader(); l != nil {
 		m = l
@@ -48,8 +50,8 @@ func leaderLate(s *sim, m *simMachine) {
 	s.late(m)
 }
 
-// otherLate cuts the power of m, which often is the leader, and of another one, and boots m at once: it goes on, with the
-// rest, with what its disk has.
+// otherLate cuts the power of m, which often is the leader, and of another one, and boots m at once: it goes on, with
+// the rest, with what its disk has.
 func otherLate(s *sim, m *simMachine) {
 	x := s.machines[s.rng.IntN(len(s.machines))]
 	if x == m {
@@ -63,8 +65,8 @@ func otherLate(s *sim, m *simMachine) {
 	s.late(x)
 }
 
-// oneWitness is otherLate after a time in which m's disk was slow and it had only the other one to talk to: nobody else has what
-// was acknowledged then.
+// oneWitness is otherLate after a time in which m's disk was slow and it had only the other one to talk to: nobody else
+// has what was acknowledged then.
 func oneWitness(s *sim, m *simMachine) {
 	x := s.machines[s.rng.IntN(len(s.machines))]
 	if x == m {
@@ -137,8 +139,9 @@ func TestSimSlowAndDead(t *testing.T) {
 }
 
 // Without R4 two changes of membership can be made on the strength of a leader's copy that its disk does not have. The
-// schedule: n3 is cut off, the leader's log stops being written, n4 and n5 become voters; then the leader loses its power, and with it
-// both changes. Now the old leader and n3 are a majority of the three they know of, and the others one of five.
+// schedule: n3 is cut off, the leader's log stops being written, n4 and n5 become voters; then the leader loses its
+// power, and with it both changes. Now the old leader and n3 are a majority of the three they know of, and the others
+// one of five.
 func TestSimGateR4(t *testing.T) {
 	t.Parallel()
 	for _, noR4 := range []bool{true, false} {

@@ -10,8 +10,9 @@ import (
 )
 
 // A bubble ends when all its goroutines have ended, but hashicorp/raft leaves futures unanswered at shutdown: what
-// waits in its channels then. A goroutine that waits for one stays for ever: harmless in a process that is about to end, fatal
-// to a simulation that starts and stops hundreds of nodes. So what was left behind is answered here, by reflection.
+// waits in its channels then. A goroutine that waits for one stays for ever: harmless in a process that is about to
+// end, fatal to a simulation that starts and stops hundreds of nodes. So what was left behind is answered here, by
+// reflection.
 
 var errSimStuck = errors.New("raft stopped and left this unanswered")
 

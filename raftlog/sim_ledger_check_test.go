@@ -29,14 +29,23 @@ func TestLedgerSeesHarm(t *testing.T) {
 		do   func(l *ledger)
 		want string
 	}{
-		"agreement":             {func(l *ledger) { l.applied("n1", 1, a); l.applied("n2", 1, a) }, ""},
-		"other bytes":           {func(l *ledger) { l.applied("n1", 1, a); l.applied("n2", 1, b) }, "n2 applied [b]"},
-		"other term":            {func(l *ledger) { l.applied("n1", 1, a); l.applied("n2", 1, later) }, "of term 2"},
-		"twice":                 {func(l *ledger) { l.applied("n1", 1, a); l.applied("n1", 2, later) }, "at index 1 and at index 2"},
-		"acknowledged":          {func(l *ledger) { l.applied("n1", 1, a); l.acknowledge("n1", "a", 1) }, ""},
-		"acknowledged too soon": {func(l *ledger) { l.acknowledge("n1", "a", 1); l.applied("n1", 1, a) }, "acknowledged a at index 1"},
-		"acknowledged wrongly":  {func(l *ledger) { l.applied("n1", 1, a); l.acknowledge("n1", "a", 2) }, "applied at 1"},
-		"lost":                  {func(l *ledger) { l.acknowledge("n1", "a", 1) }, "is lost"},
+		"agreement":   {func(l *ledger) { l.applied("n1", 1, a); l.applied("n2", 1, a) }, ""},
+		"other bytes": {func(l *ledger) { l.applied("n1", 1, a); l.applied("n2", 1, b) }, "n2 applied [b]"},
+		"other term":  {func(l *ledger) { l.applied("n1", 1, a); l.applied("n2", 1, later) }, "of term 2"},
+		"twice": {func(l *ledger) {
+			l.applied("n1", 1, a)
+			l.applied("n1", 2, later)
+		}, "at index 1 and at index 2"},
+		"acknowledged": {func(l *ledger) { l.applied("n1", 1, a); l.acknowledge("n1", "a", 1) }, ""},
+		"acknowledged too soon": {func(l *ledger) {
+			l.acknowledge("n1", "a", 1)
+			l.applied("n1", 1, a)
+		}, "acknowledged a at index 1"},
+		"acknowledged wrongly": {func(l *ledger) {
+			l.applied("n1", 1, a)
+			l.acknowledge("n1", "a", 2)
+		}, "applied at 1"},
+		"lost": {func(l *ledger) { l.acknowledge("n1", "a", 1) }, "is lost"},
 		"behind": {func(l *ledger) {
 			l.applied("n1", 1, a)
 			l.judge("n2", 0, 1, func(uint64) (fact, error) { return a, nil })

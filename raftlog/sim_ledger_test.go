@@ -10,8 +10,9 @@ import (
 	"ayder/internal/record"
 )
 
-// The ledger is what an observer who sees all nodes at once writes down during a simulation, and the judge of it. It knows
-// nothing of raft: only which bytes some node applied at which index, what clients were told, and what must follow:
+// The ledger is what an observer who sees all nodes at once writes down during a simulation, and the judge of it. It
+// knows nothing of raft: only which bytes some node applied at which index, what clients were told, and what must
+// follow:
 //
 //   - at one index every node, in every life, applies the same frame (state machine safety);
 //   - a node applies indexes in ascending order and skips no command that others applied;
@@ -43,7 +44,9 @@ type fact struct {
 }
 
 func newLedger() *ledger {
-	return &ledger{frames: map[uint64]fact{}, indexOf: map[string]uint64{}, acked: map[string]uint64{}, started: time.Now()}
+	return &ledger{
+		frames: map[uint64]fact{}, indexOf: map[string]uint64{}, acked: map[string]uint64{}, started: time.Now(),
+	}
 }
 
 // factOf reads a frame.
@@ -77,7 +80,8 @@ func (l *ledger) applied(node string, index uint64, x fact) {
 	first, known := l.frames[index]
 	if known {
 		if !first.same(&x) {
-			l.harmf("index %d: %s applied %v of term %d, %s had applied %v of term %d", index, node, x.values, x.term, first.node, first.values, first.term)
+			l.harmf("index %d: %s applied %v of term %d, %s had applied %v of term %d", index, node,
+				x.values, x.term, first.node, first.values, first.term)
 		}
 		return
 	}
@@ -116,7 +120,8 @@ func (l *ledger) acknowledged() uint64 {
 	return l.newest
 }
 
-// judge compares what a node has applied in its life, and what its log holds from an index on, with what is known at the end.
+// judge compares what a node has applied in its life, and what its log holds from an index on, with what is known at
+// the end.
 func (l *ledger) judge(node string, applied, from uint64, entry func(index uint64) (fact, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +137,8 @@ func (l *ledger) judge(node string, applied, from uint64, entry func(index uint6
 		if got, err := entry(index); err != nil {
 			l.harmf("%s: the log's index %d: %v", node, index, err)
 		} else if !got.same(&want) {
-			l.harmf("%s: the log's index %d holds %v of term %d, applied was %v of term %d", node, index, got.values, got.term, want.values, want.term)
+			l.harmf("%s: the log's index %d holds %v of term %d, applied was %v of term %d", node, index,
+				got.values, got.term, want.values, want.term)
 		}
 	}
 }

@@ -21,7 +21,8 @@ type simLog struct {
 func (s *sim) logger(name string) *slog.Logger {
 	h := slog.DiscardHandler
 	if os.Getenv("AYDER_SIM_LOG") != "" {
-		h = slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}).WithAttrs([]slog.Attr{slog.String("machine", name)})
+		h = slog.NewTextHandler(os.Stderr,
+			&slog.HandlerOptions{Level: slog.LevelDebug}).WithAttrs([]slog.Attr{slog.String("machine", name)})
 	}
 	return slog.New(simLog{h, s})
 }

@@ -10,8 +10,8 @@ import (
 	"ayder/internal/record"
 )
 
-// simLoop is a node's event loop: one goroutine that owns the Proposer and the assigned offsets, fills batches from what
-// clients ask for and answers them from the batches' Done, as the product's loops do.
+// simLoop is a node's event loop: one goroutine that owns the Proposer and the assigned offsets, fills batches from
+// what clients ask for and answers them from the batches' Done, as the product's loops do.
 type simLoop struct {
 	life *simLife
 
@@ -200,7 +200,9 @@ func (c *simClient) leader() (leader *simLife) {
 }
 
 func (c *simClient) propose(l *simLife, value string) {
-	r := &simRequest{value: value, stream: record.Stream{Topic: uint32(1 + c.rng.IntN(3))}, answer: make(chan simAnswer, 1)}
+	r := &simRequest{
+		value: value, stream: record.Stream{Topic: uint32(1 + c.rng.IntN(3))}, answer: make(chan simAnswer, 1),
+	}
 	l.loop.ask(r)
 	select {
 	case a := <-r.answer:

@@ -14,9 +14,9 @@ import (
 	"ayder/internal/testkit/simnet"
 )
 
-// A simMachine is one computer of a simulation: a disk that stays, and a process that comes and goes. What runs in the process is
-// real: aof.Log, Start, its transport, one loop with its Proposer. Only the engine is replaced by a model: a counter per
-// stream that assigns offsets at propose time and checks them at apply time.
+// A simMachine is one computer of a simulation: a disk that stays, and a process that comes and goes. What runs in the
+// process is real: aof.Log, Start, its transport, one loop with its Proposer. Only the engine is replaced by a model: a
+// counter per stream that assigns offsets at propose time and checks them at apply time.
 //
 // A crash is one instant: from then on nothing that the process still does counts (its disk and its network refuse, its
 // callbacks are ignored), and its goroutines are shut down in the background while the next life may already begin.
@@ -141,10 +141,12 @@ func (l *simLife) start() error {
 		return err
 	}
 	o := Options{
-		Log: log, Dir: simDir, FS: l.fsys, NodeID: name, Peers: s.peersOf(l.m), Recovery: recovery, Bootstrap: l.m == s.machines[0],
+		Log: log, Dir: simDir, FS: l.fsys, NodeID: name, Peers: s.peersOf(l.m),
+		Recovery: recovery, Bootstrap: l.m == s.machines[0],
 		Listener: listener, Dial: l.host.Dial,
 		PriorityHold: simPriorityHold, SerialSync: s.serial(l.m),
-		Apply: l.apply, Leading: l.leading, Fatal: l.fatal, Restart: l.startOver, Logger: s.logger(name), rewire: s.unsafe.rewire,
+		Apply: l.apply, Leading: l.leading, Fatal: l.fatal,
+		Restart: l.startOver, Logger: s.logger(name), rewire: s.unsafe.rewire,
 	}
 	if p := l.m.patience; p != 0 {
 		o.Heartbeat, o.Election, o.Lease = p, p, p
@@ -198,7 +200,8 @@ func (l *simLife) sealed(last uint64) {
 	}
 }
 
-// reclaim gives up what all machines have: by dropping it, or, in every other run, by rewriting it, with some of it alive.
+// reclaim gives up what all machines have: by dropping it, or, in every other run, by rewriting it, with some of it
+// alive.
 func (l *simLife) reclaim(log *aof.Log) error {
 	floor := l.m.s.floor()
 	if l.m.s.seed%2 == 0 || floor == 0 {
@@ -246,7 +249,8 @@ func (m *simMachine) end(l *simLife, cut func(*simnet.Host), lose func(*simDisk)
 	l.resume()
 }
 
-// breakDisk makes the n-th write from now fail, if there is a process that is past its start: that it ends then is no harm.
+// breakDisk makes the n-th write from now fail, if there is a process that is past its start: that it ends then is no
+// harm.
 func (m *simMachine) breakDisk(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -257,8 +261,8 @@ func (m *simMachine) breakDisk(n int) {
 	m.disk.breakAt(n)
 }
 
-// restart ends the process as an operator does: leadership is handed over first, then everything is closed. A new process
-// follows.
+// restart ends the process as an operator does: leadership is handed over first, then everything is closed. A new
+// process follows.
 func (m *simMachine) restart() {
 	l := m.current()
 	if l == nil || l.node.Load() == nil {
@@ -274,8 +278,8 @@ func (m *simMachine) restart() {
 	m.boot()
 }
 
-// pause stops the process as far as others can see: network, disk, loop and state machine stand still. Its timers do not: it
-// may become a candidate, or step down, while it is paused.
+// pause stops the process as far as others can see: network, disk, loop and state machine stand still. Its timers do
+// not: it may become a candidate, or step down, while it is paused.
 func (l *simLife) pause() {
 	l.pausing.Lock()
 	defer l.pausing.Unlock()
@@ -359,6 +363,7 @@ func (m *simMachine) describe() string {
 	if n == nil {
 		return m.name + ": starting"
 	}
-	return fmt.Sprintf("%s: %v term %d leader %q, last %d durable %d commit %d applied %d", m.name, n.raft.State(), n.raft.CurrentTerm(),
+	return fmt.Sprintf("%s: %v term %d leader %q, last %d durable %d commit %d applied %d",
+		m.name, n.raft.State(), n.raft.CurrentTerm(),
 		n.raft.Leader(), log.LastIndex(), log.Durable(), n.raft.CommitIndex(), l.state.index())
 }

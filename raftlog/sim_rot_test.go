@@ -12,11 +12,12 @@ import (
 	"ayder/internal/testkit/simnet"
 )
 
-// Bits that rot: while a machine is down, a byte of one of its sealed segments changes. Its next life puts the damage aside and
-// goes on by the bound in raft.state (heal.go), or finds it while it runs and starts over. It is always the same machine, or
-// what two had forgotten could have been acknowledged by them alone; and it waits until all have heard from a leader, because one that has
-// not gives no vote, so that there would be two that cannot be asked for what is committed. Nothing is dropped from any log in such a run: files, by which a node
-// too far behind would be helped, do not travel on simulated disks.
+// Bits that rot: while a machine is down, a byte of one of its sealed segments changes. Its next life puts the damage
+// aside and goes on by the bound in raft.state (heal.go), or finds it while it runs and starts over. It is always the
+// same machine, or what two had forgotten could have been acknowledged by them alone; and it waits until all have heard
+// from a leader, because one that has not gives no vote, so that there would be two that cannot be asked for what is
+// committed. Nothing is dropped from any log in such a run: files, by which a node too far behind would be helped, do
+// not travel on simulated disks.
 
 // rotDisk ends the last machine's process, changes a byte, and boots it after a while.
 func rotDisk(s *sim, _ *simMachine) {
@@ -30,7 +31,8 @@ func rotDisk(s *sim, _ *simMachine) {
 	fs := m.disk.fs
 	var sealed []string
 	for _, path := range fs.Paths() {
-		if side := strings.TrimSuffix(path, ".aof") + ".idx"; strings.HasSuffix(path, ".aof") && filepath.Dir(path) == simDir {
+		if side := strings.TrimSuffix(path, ".aof") + ".idx"; strings.HasSuffix(path, ".aof") &&
+			filepath.Dir(path) == simDir {
 			if _, ok := fs.Get(side); ok {
 				sealed = append(sealed, path)
 			}
@@ -75,8 +77,10 @@ func (l *simLife) tryLog() (*aof.Log, *Recovery, error) {
 	}
 	recovery := NewRecovery(index, func(f record.Frame) error { l.state.take(&f); return nil })
 	log, err := aof.Open(aof.Options{
-		Dir: simDir, FS: l.fsys, SegmentBytes: simSegmentBytes, FrameBytesMax: simFrameBytes, TailBytes: 4 * simSegmentBytes,
-		Logger: l.m.s.logger(l.m.name), Committed: recovery.Committed, ReplayAfter: index, OnSealed: l.sealed, OnDamage: recovery.Damaged,
+		Dir: simDir, FS: l.fsys, SegmentBytes: simSegmentBytes,
+		FrameBytesMax: simFrameBytes, TailBytes: 4 * simSegmentBytes,
+		Logger: l.m.s.logger(l.m.name), Committed: recovery.Committed,
+		ReplayAfter: index, OnSealed: l.sealed, OnDamage: recovery.Damaged,
 	}, recovery.Frame)
 	return log, recovery, err
 }
@@ -113,7 +117,7 @@ func TestSimRot(t *testing.T) {
 			seen[what] += n
 		}
 	}
-	for _, what := range []string{putAsideLine, wholeLine} {
+	for _, what := range []string{quarantineLine, wholeLine} {
 		t.Logf("%d times: %s", seen[what], what)
 		if seen[what] == 0 && !simRace {
 			t.Errorf("never: %s", what)
@@ -122,8 +126,9 @@ func TestSimRot(t *testing.T) {
 }
 
 const (
-	putAsideLine = "the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; the other nodes have it"
-	wholeLine    = "the damaged log is whole again"
+	quarantineLine = "the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; " +
+		"the other nodes have it"
+	wholeLine = "the damaged log is whole again"
 )
 
 // Without the bound the same faults lose what was acknowledged.
@@ -144,8 +149,8 @@ func TestSimRotWithoutTheBound(t *testing.T) {
 	t.Errorf("%d seeds showed no harm", simControlRuns)
 }
 
-// witnessRots lets only the last machine and one other receive anything for a while; then everybody stops, the last one rots, and the
-// other comes late.
+// witnessRots lets only the last machine and one other receive anything for a while; then everybody stops, the last one
+// rots, and the other comes late.
 func witnessRots(s *sim, _ *simMachine) {
 	last, other, late := s.machines[2], s.machines[0], s.machines[1]
 	if s.rng.IntN(2) == 0 {

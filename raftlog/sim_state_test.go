@@ -9,8 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// simState is a node's state machine: the next offset of every stream. It checks what it is given against what it has and
-// tells the ledger; and it can be kept in a checkpoint, so that a restart replays only what is behind it.
+// simState is a node's state machine: the next offset of every stream. It checks what it is given against what it has
+// and tells the ledger; and it can be kept in a checkpoint, so that a restart replays only what is behind it.
 type simState struct {
 	m *simMachine
 
@@ -80,7 +80,8 @@ func (st *simState) take(f *record.Frame) {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if want := st.next[sec.Stream.Topic]; sec.Base != want {
-			st.m.s.ledger.reportHarm("%s applies index %d with offset %d of %v, next is %d", st.m.name, f.Index, sec.Base, sec.Stream, want)
+			st.m.s.ledger.reportHarm("%s applies index %d with offset %d of %v, next is %d", st.m.name,
+				f.Index, sec.Base, sec.Stream, want)
 		}
 		st.next[sec.Stream.Topic] = sec.Base + uint64(sec.Count)
 	}

@@ -20,9 +20,10 @@ import (
 )
 
 // A cluster in virtual time. Three or five nodes run in one process and one synctest bubble: the real aof.Log, the real
-// Node, the real transport and hashicorp/raft, on disks that forget what was not synced (testkit.MemFS) and a network that
-// partitions (testkit/simnet). A seed makes the schedule of faults, the disks' and the network's delays and what is lost in a power failure;
-// the order in which goroutines run it does not make, so a seed finds a violation again often, not always.
+// Node, the real transport and hashicorp/raft, on disks that forget what was not synced (testkit.MemFS) and a network
+// that partitions (testkit/simnet). A seed makes the schedule of faults, the disks' and the network's delays and what
+// is lost in a power failure; the order in which goroutines run it does not make, so a seed finds a violation again
+// often, not always.
 //
 //	sim_test.go           a cluster: run it, heal it, judge it; the tests
 //	sim_faults_test.go    random faults
@@ -38,8 +39,8 @@ import (
 //	sim_log_test.go       what nodes log, counted
 //	sim_leaks_test.go     what raft leaves behind
 //
-// Twenty virtual seconds take well under a real one. `go test` runs a few seeds; AYDER_SIM_RUNS=n runs n seeds a test, from AYDER_SIM_SEED
-// on (both optional), and AYDER_SIM_LOG=1 prints what the nodes log.
+// Twenty virtual seconds take well under a real one. `go test` runs a few seeds; AYDER_SIM_RUNS=n runs n seeds a test,
+// from AYDER_SIM_SEED on (both optional), and AYDER_SIM_LOG=1 prints what the nodes log.
 //
 // Every goroutine of a bubble must block durably for time to move, and a mutex does not count: no code that runs
 // here may hold a mutex, that somebody else wants, while it waits for disk, network or clock.
@@ -204,7 +205,8 @@ func (s *sim) agreed() bool {
 	var index uint64
 	for i, m := range s.machines {
 		n := m.node()
-		if n == nil || n.o.Log.Durable() != n.o.Log.LastIndex() || n.Applied() != n.o.Log.LastIndex() || i > 0 && n.Applied() != index {
+		if n == nil || n.o.Log.Durable() != n.o.Log.LastIndex() || n.Applied() != n.o.Log.LastIndex() ||
+			i > 0 && n.Applied() != index {
 			return false
 		}
 		index = n.Applied()
@@ -227,12 +229,15 @@ func (s *sim) judge() {
 	}
 	for _, m := range s.machines {
 		log := m.node().o.Log
-		s.ledger.judge(m.name, m.current().state.index(), from, func(index uint64) (fact, error) { return entryFact(log, index) })
+		s.ledger.judge(m.name, m.current().state.index(), from, func(index uint64) (fact, error) {
+			return entryFact(log, index)
+		})
 		for index := from; index <= first.LastIndex(); index++ {
 			a, errA := entryFact(first, index)
 			b, errB := entryFact(log, index)
 			if errA != nil || errB != nil || !a.same(&b) {
-				s.ledger.reportHarm("index %d: %s has %v (%v), %s has %v (%v)", index, s.machines[0].name, a, errA, m.name, b, errB)
+				s.ledger.reportHarm("index %d: %s has %v (%v), %s has %v (%v)", index, s.machines[0].name,
+					a, errA, m.name, b, errB)
 			}
 		}
 	}
@@ -337,7 +342,8 @@ func runSims(t *testing.T, nodes, short int, f faults) {
 		}
 		t.Logf("seed %d: %d nodes, %d crashes, %d acknowledged: %s", seed, nodes, r.crashes, r.acks, verdict)
 	}
-	t.Logf("%d runs of %d nodes: %d crashes, %d acknowledged, answers %v", n, nodes, total.crashes, total.acks, total.answers)
+	t.Logf("%d runs of %d nodes: %d crashes, %d acknowledged, answers %v",
+		n, nodes, total.crashes, total.acks, total.answers)
 	t.Logf("%s", total.events())
 	if missing := total.unseen(); n >= simManyRuns && len(missing) > 0 {
 		t.Errorf("never seen in %d runs: %q", n, missing)

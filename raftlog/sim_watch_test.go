@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// What nodes say of themselves is checked against what the observer knows, every few milliseconds while a simulation runs:
+// What nodes say of themselves is checked against what the observer knows, every few milliseconds while a simulation
+// runs:
 //
 //	a lease, a read barrier   everything acknowledged before is applied here: a read now is linearizable
 //	Everywhere, Holders       so many disks have it indeed: what sync-all and acked_nodes stand for
@@ -82,7 +83,8 @@ func (m *simMachine) checkHolders(l *simLife, n *Node) {
 			have++
 		}
 	}
-	if holders > len(m.s.machines)/2 && have < holders && !l.over() && !m.s.rotting.Load() { // fewer may have been cut by another leader
+	// fewer may have been cut by another leader
+	if holders > len(m.s.machines)/2 && have < holders && !l.over() && !m.s.rotting.Load() {
 		m.s.ledger.reportDanger("%s says that index %d is on %d disks, it is on %d", m.name, durable, holders, have)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"ayder/aof"
 )
 
-// A deletion must be stored by a majority before it frees anything, so the leader has to stop taking data while a majority still has room
-// for commands. Followers report their shortage in their answers to heartbeats. A minority that is full holds nobody up:
-// it falls behind, and has its own way out (discard.go).
-
 // space is what this node has heard of the others' disks.
+//
+// A deletion must be stored by a majority before it frees anything, so the leader has to stop taking data while a
+// majority still has room for commands. Followers report their shortage in their answers to heartbeats. A minority that
+// is full holds nobody up: it falls behind, and has its own way out (discard.go).
 type space struct {
 	majority     atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
 	leaderBytes  atomic.Int64  // offerBytes of the leader
@@ -56,7 +56,8 @@ func (s *space) anyShort() bool {
 	return len(s.peers) > 0
 }
 
-// Shortage is what this node refuses for lack of space: on its own disk or, as the leader, on those of a majority. Any goroutine; cheap.
+// Shortage is what this node refuses for lack of space: on its own disk or, as the leader, on those of a majority. Any
+// goroutine; cheap.
 func (n *Node) Shortage() aof.Shortage {
 	return max(n.o.Log.Shortage(), aof.Shortage(n.space.majority.Load()))
 }
@@ -79,10 +80,12 @@ func (n *Node) majorityShortage() aof.Shortage {
 	return aof.NoShortage
 }
 
-// fullDisk is the leader's look at the disks. It gives leadership away when its own is all that keeps writes from going on.
+// fullDisk is the leader's look at the disks. It gives leadership away when its own is all that keeps writes from going
+// on.
 type fullDisk struct{ since, tried time.Time }
 
-// fullDiskGrace is the time for space to come back here, and for disks of the same size to report that they are full as well.
+// fullDiskGrace is the time for space to come back here, and for disks of the same size to report that they are full as
+// well.
 const fullDiskGrace = 500 * time.Millisecond
 
 func (f *fullDisk) check(n *Node) {

@@ -15,14 +15,7 @@ import (
 	"ayder/aof"
 )
 
-// What a node must remember besides the log: its term and vote, the configurations of the cluster, whose cluster it
-// belongs to, and which incarnation of each peer it has met. It changes at elections and membership changes only;
-// statefile.go says how it is stored.
-//
-// An election waits for this file on every node, so it is written once for it: with the vote, its term and the node's term. A term in
-// which a node neither votes nor stores anything may be forgotten; it is written before the first entry of that term (settle).
-
-// state is the file's content.
+// state is what a node must remember besides the log. It changes only at elections and membership changes.
 type state struct {
 	Format             int               `json:"format"`
 	Cluster            string            `json:"cluster,omitempty"` // 32 hexadecimal digits; empty until it is known
@@ -34,7 +27,7 @@ type state struct {
 	VoteFor            string            `json:"vote_for"`
 	HeartbeatTimeoutMs int64             `json:"patience_ms,omitempty"`    // what this node last promised (lease.go)
 	Lost               *logEnd           `json:"lost,omitempty"`           // what a damaged log had (heal.go)
-	Contradicted       uint64            `json:"contradicted,omitempty"`   // index of a committed entry that a leader's log does not have
+	Contradicted       uint64            `json:"contradicted,omitempty"`   // a committed index that a leader lacks
 	Configurations     []configuration   `json:"configurations,omitempty"` // ascending; the newest configurationsKept
 	Peers              map[string]string `json:"peers,omitempty"`          // incarnation by node id
 }
@@ -52,13 +45,18 @@ type server struct {
 }
 
 // stable is raft.StableStore and the rest of the state.
+//
+// An election waits for the file on every node, so it is written once: with the vote, its term and the node's term. A
+// term in which a node neither votes nor stores anything may be forgotten; it is written before the first entry of that
+// term (syncTerm).
 type stable struct {
 	file stateFile
 
 	// turn is held by whoever changes the state, sync included; mu only while s is read or set, so that nobody who
 	// asks waits for the disk. turn is a channel because goroutines that wait for it must let virtual time go on.
 	turn chan struct{}
-	// fatal ends a node whose state cannot be written: raft would go on with a term or vote that a restart forgets. Nil in tests.
+	// fatal ends a node whose state cannot be written: raft would go on with a term or vote that a restart forgets. Nil
+	// in tests.
 	fatal func(error)
 	// mayVote refuses votes that this node must not give; nil: none.
 	mayVote  func(candidate string) error
@@ -174,8 +172,8 @@ func (st *stable) GetUint64(key []byte) (uint64, error) {
 	return 0, fmt.Errorf("raftlog: unknown state %q", key)
 }
 
-// syncTerm writes the term if the file has an older one. Entries of a term are stored only behind it: what a damaged log may have had is
-// judged by it (heal.go).
+// syncTerm writes the term if the file has an older one. Entries of a term are stored only after it: what a damaged log
+// may have had is judged by it (heal.go).
 func (st *stable) syncTerm() error {
 	st.mu.Lock()
 	behind := st.termDirty
@@ -242,7 +240,9 @@ func (c *configuration) raft() raft.Configuration {
 		if s.Voter {
 			suffrage = raft.Voter
 		}
-		r.Servers = append(r.Servers, raft.Server{ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address), Suffrage: suffrage})
+		r.Servers = append(r.Servers, raft.Server{
+			ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address), Suffrage: suffrage,
+		})
 	}
 	return r
 }

@@ -25,7 +25,8 @@ func openState(t *testing.T, dir string) (*stable, bool) {
 
 // vote is what raft does when a node gives its vote in a new term.
 func (st *stable) vote(term uint64) error {
-	return errors.Join(st.SetUint64([]byte(keyTerm), term), st.SetUint64([]byte(keyVoteTerm), term), st.Set([]byte(keyVoteFor), []byte("n2")))
+	return errors.Join(st.SetUint64([]byte(keyTerm), term), st.SetUint64([]byte(keyVoteTerm), term),
+		st.Set([]byte(keyVoteFor), []byte("n2")))
 }
 
 func TestStateSurvivesARestart(t *testing.T) {
@@ -38,9 +39,12 @@ func TestStateSurvivesARestart(t *testing.T) {
 		t.Fatal("nothing was written yet:", ok, err)
 	}
 	for _, err := range []error{
-		st.SetUint64([]byte(keyTerm), 7), st.SetUint64([]byte(keyVoteTerm), 6), st.Set([]byte(keyVoteFor), []byte("n2")),
+		st.SetUint64([]byte(keyTerm), 7), st.SetUint64([]byte(keyVoteTerm), 6),
+		st.Set([]byte(keyVoteFor), []byte("n2")),
 		st.configured(10, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}}}),
-		st.configured(20, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:1", Suffrage: raft.Nonvoter}}}),
+		st.configured(20, raft.Configuration{
+			Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:1", Suffrage: raft.Nonvoter}},
+		}),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -62,7 +66,8 @@ func TestStateSurvivesARestart(t *testing.T) {
 	if c, at, _ := again.configurationAt(19); at != 10 || len(c.Servers) != 1 {
 		t.Fatal(at, c)
 	}
-	if c, at, _ := again.configurationAt(99); at != 20 || len(c.Servers) != 2 || c.Servers[1].Suffrage != raft.Nonvoter {
+	if c, at, _ := again.configurationAt(99); at != 20 || len(c.Servers) != 2 ||
+		c.Servers[1].Suffrage != raft.Nonvoter {
 		t.Fatal(at, c)
 	}
 }
@@ -85,11 +90,14 @@ func TestConfigurationsGrow(t *testing.T) {
 
 func TestStateThatCannotBeRead(t *testing.T) {
 	for name, damage := range map[string]func(string) string{
-		"a changed digit":   func(s string) string { return strings.Replace(s, `"term": 7`, `"term": 8`, 1) },
-		"no checksum":       func(s string) string { return s[strings.Index(s, "{"):] },
-		"nothing":           func(string) string { return "" },
-		"another node's":    nil,
-		"a foreign version": func(string) string { b, _ := encodeState(&state{Format: 2, Node: "n1"}); return string(b) },
+		"a changed digit": func(s string) string { return strings.Replace(s, `"term": 7`, `"term": 8`, 1) },
+		"no checksum":     func(s string) string { return s[strings.Index(s, "{"):] },
+		"nothing":         func(string) string { return "" },
+		"another node's":  nil,
+		"a foreign version": func(string) string {
+			b, _ := encodeState(&state{Format: 2, Node: "n1"})
+			return string(b)
+		},
 	} {
 		dir := t.TempDir()
 		st, _ := openState(t, dir)
@@ -181,7 +189,9 @@ func TestStateSurvivesPowerCuts(t *testing.T) {
 			}
 		})
 		// Long enough to differ in several sectors, and at times to change the files' size.
-		if st.change(func(s *state) { s.VoteTerm, s.VoteFor = term, strings.Repeat("n", rng.IntN(stateBytesMin*5/4)) }) == nil {
+		if st.change(func(s *state) {
+			s.VoteTerm, s.VoteFor = term, strings.Repeat("n", rng.IntN(stateBytesMin*5/4))
+		}) == nil {
 			given = term
 		}
 	}

@@ -14,11 +14,6 @@ import (
 	"ayder/aof"
 )
 
-// The state on disk is text: a checksum in hexadecimal, a newline, JSON, blanks up to a fixed size.
-//
-// A full disk must not keep a node from voting: without a leader nobody could delete anything. So the state is stored twice, and the
-// two files are overwritten in place, one after the other. That needs no space, and a crash tears one of them at most.
-
 const (
 	stateName   = "raft.state"
 	reserveName = "raft.reserve" // the second copy
@@ -32,6 +27,12 @@ var (
 )
 
 // stateFile is the two copies. One goroutine writes at a time.
+//
+// The state on disk is text: a checksum in hexadecimal, a newline, JSON, blanks up to a fixed size.
+//
+// A full disk must not keep a node from voting: without a leader nobody could delete anything. So the state is stored
+// twice, and the two files are overwritten in place, one after the other. That needs no space, and a crash tears one of
+// them at most.
 type stateFile struct {
 	fsys aof.FS
 	dir  string
@@ -126,7 +127,8 @@ func encodeState(s *state) ([]byte, error) {
 	}
 	size := stateBytesMin
 	for size < checksumLineBytes+len(body) {
-		// Never 64 KiB: versions that keep one copy erase a reserve of any other size, so a downgrade leaves no stale vote in it.
+		// Never 64 KiB: versions that keep one copy erase a reserve of any other size, so a downgrade leaves no stale
+		// vote in it.
 		size *= 4
 	}
 	body = append(body, bytes.Repeat([]byte{' '}, size-checksumLineBytes-len(body))...)

@@ -41,7 +41,7 @@ type Status struct {
 	DiskFull     bool   // there is no space for another segment
 	Removed      bool   // others have a later configuration without this node
 	Lost         uint64 // index up to which this node lacks entries that its log had before it was damaged; 0: none
-	FreshQuorum  bool   // a majority answered within the lease (leader), or the leader was heard within the heartbeat timeout
+	FreshQuorum  bool   // the leader (on the leader: a majority) was heard within the heartbeat timeout
 	Members      []MemberStatus
 }
 
@@ -55,7 +55,7 @@ type MemberStatus struct {
 	Connected   bool
 }
 
-// Status may be called from any goroutine.
+// Status is put together from raft, the transport and the log at every call. Any goroutine.
 func (n *Node) Status() *Status {
 	s := &Status{
 		NodeID: n.o.NodeID, Role: n.role(), Term: n.raft.CurrentTerm(), CommitIndex: n.committed(),

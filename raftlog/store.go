@@ -20,8 +20,8 @@ import (
 //
 // StoreLogs places entries and returns; the log's thread writes them. That is safe because of the gates in node.go,
 // and it is what lets the leader's sync overlap the followers'. Entries that raft itself depends on (no-op, barrier,
-// configuration) are waited for: gate R4. A proposal comes as an empty command with a number, and is filled in here, where
-// index and term are known: so a batch's bytes are sealed once and in place.
+// configuration) are waited for: gate R4. A proposal comes as an empty command with a number, and is filled in here,
+// where index and term are known: so a batch's bytes are sealed once and in place.
 //
 // Nothing here fails: a log that cannot go on ends the process, because raft's answer to a failed StoreLogs is to step
 // down and be elected again (hashicorp/raft issue 614).
@@ -36,7 +36,7 @@ type store struct {
 	prepare     func(last uint64) error  // called before entries up to an index are stored
 	mayTruncate func(first uint64) error // refuses a truncation from an index on
 
-	stopped bool            // the thread was closed, perhaps in the middle of a call: raft does not know where the log ends
+	stopped bool            // the thread was closed, perhaps mid-call: raft does not know where the log ends
 	last    time.Time       // when the newest entries were placed
 	batches []*record.Batch // of the call that is going on
 	loaded  []*record.Batch // hold foreign entries during a call
@@ -102,8 +102,8 @@ func (s *store) place(ls []*raft.Log) error {
 	return nil
 }
 
-// append places the batches. A follower to whom little comes has nothing to do but to wait for its disk: it writes on this
-// goroutine, which spares two wake-ups. When much comes, entries gather behind a write and share the next one.
+// append places the batches. A follower to whom little comes has nothing to do but to wait for its disk: it writes on
+// this goroutine, which spares two wake-ups. When much comes, entries gather after a write and share the next one.
 func (s *store) append(first *raft.Log, bs []*record.Batch) error {
 	quiet := len(first.Extensions) == 0 && first.Type == raft.LogCommand && time.Since(s.last) > quietTime
 	defer func() { s.last = time.Now() }()
@@ -160,7 +160,8 @@ func (s *store) stored(l *raft.Log, b *record.Batch) {
 // GetLog implements raft.LogStore. Recent entries come from memory without copying.
 func (s *store) GetLog(index uint64, l *raft.Log) error {
 	if index == 1 && s.log.FirstIndex() > 1 {
-		return raft.ErrLogNotFound // an empty node is offered files at once: entries up to the gap would only take their space
+		// an empty node is offered files at once: entries up to the gap would only take their space
+		return raft.ErrLogNotFound
 	}
 	if s.cache.get(index, l) {
 		return nil
@@ -195,8 +196,8 @@ func entryOf(h *record.Header, payload []byte, l *raft.Log) error {
 	return nil
 }
 
-// DeleteRange implements raft.LogStore: of a suffix, when a leader's log differs from ours. Of a prefix, when raft has a
-// snapshot instead, nothing is to be done: messages are in those frames, and space comes back by aof.Log.Reclaim.
+// DeleteRange implements raft.LogStore: of a suffix, when a leader's log differs from ours. Of a prefix, when raft has
+// a snapshot instead, nothing is to be done: messages are in those frames, and space comes back by aof.Log.Reclaim.
 func (s *store) DeleteRange(first, last uint64) error {
 	if s.stopped {
 		return aof.ErrClosed

@@ -10,14 +10,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Timeouts that follow the machine. The settings are the least that a node waits, and it adds what it measures:
+// timeouts adapts raft's timeouts to the machine. The settings are the least that a node waits, and it adds what it
+// measures:
 //
-//	a slow disk        a vote is synced by the candidate and then by each voter; an election must last long enough for both
+//	a slow disk        a vote is synced by the candidate and then by each voter; an election must cover both
 //	a stalled process  on an overloaded machine nobody runs for a while, and silence does not mean that a node is gone
 //
 // Waiting longer is always safe. The lease for reads (lease.go) counts on the settings alone.
-
-// timeouts are raft's, as they are now.
 type timeouts struct {
 	config *atomic.Value // holds the running raft's raft.Config
 
@@ -27,8 +26,8 @@ type timeouts struct {
 	led    bool             // config has a leader's timeouts
 }
 
-// liveConfig finds the configuration that a running raft reads before each wait. Raft's ReloadConfig will not do: it cannot change
-// when a leader steps down, which is the first timeout that a stall runs into.
+// liveConfig finds the configuration that a running raft reads before each wait. Raft's ReloadConfig will not do: it
+// cannot change when a leader steps down, which is the first timeout that a stall runs into.
 func liveConfig(r *raft.Raft) *atomic.Value {
 	field := reflect.ValueOf(r).Elem().FieldByName("conf")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[atomic.Value]() {
@@ -54,14 +53,16 @@ func (n *Node) voteTime() time.Duration {
 	return min(time.Duration(n.stable.file.took.Load()), slackMax)
 }
 
-// setTimeouts works them out for a process that has stalled for so long. The better a node's priority, the sooner it becomes a candidate.
+// setTimeouts works them out for a process that has stalled for so long. The better a node's priority, the sooner it
+// becomes a candidate.
 func (n *Node) setTimeouts(c *raft.Config, stall time.Duration) {
 	o, vote := &n.o, n.voteTime()
 	slack := min(vote+stallFactor*stall, slackMax)
 	turn := time.Duration(n.rank()) * (o.Election + vote) / rankShare
 	c.HeartbeatTimeout = o.Heartbeat + slack + turn
 	c.ElectionTimeout = o.Election + slack + turn + vote
-	c.LeaderLeaseTimeout = min(o.Lease+n.heartbeatInterval(), o.Heartbeat) + slack // silence begins when the next answer is due
+	// silence begins when the next answer is due
+	c.LeaderLeaseTimeout = min(o.Lease+n.heartbeatInterval(), o.Heartbeat) + slack
 }
 
 // adaptTimeouts gives the running raft those that fit now.
@@ -73,11 +74,13 @@ func (n *Node) adaptTimeouts() {
 	n.setTimeouts(&c, max(t.stalls[0], t.stalls[1]))
 	leads := n.raft.State() == raft.Leader
 	if leads {
-		// On a leader, raft sends a heartbeat of its own after one to two tenths of this: only if sendHeartbeats is late.
-		// It is also the node's heartbeat timeout just after it has stepped down, so it is never less than was promised.
+		// On a leader, raft sends a heartbeat of its own after one to two tenths of this: only if sendHeartbeats is
+		// late. It is also the node's heartbeat timeout just after it has stepped down, so it is never less than was
+		// promised.
 		c.HeartbeatTimeout = max(11*n.heartbeatInterval(), n.o.Heartbeat)
 	} else if t.led {
-		// Raft has set the follower's timer by the leader's long timeout. ReloadConfig sets it anew; if it refuses, one wait is longer.
+		// Raft has set the follower's timer by the leader's long timeout. ReloadConfig sets it anew; if it refuses, one
+		// wait is longer.
 		rc := n.raft.ReloadableConfig()
 		rc.HeartbeatTimeout, rc.ElectionTimeout = c.HeartbeatTimeout, c.ElectionTimeout
 		_ = n.raft.ReloadConfig(rc)
@@ -89,11 +92,12 @@ func (n *Node) adaptTimeouts() {
 // electionTime is how long an election may take that a hand-over waits for. Stalls do not count: writes wait meanwhile.
 func (n *Node) electionTime() time.Duration { return n.o.Election + 2*n.voteTime() }
 
-// heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's heartbeat timeout.
+// heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's heartbeat
+// timeout.
 func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat*3/10, n.o.Lease*9/20) }
 
-// sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the process is most of
-// what an idle node costs.
+// sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the
+// process is most of what an idle node costs.
 func (n *Node) sendHeartbeats() {
 	tick := time.NewTicker(n.heartbeatInterval())
 	defer tick.Stop()

@@ -7,7 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all the same.
+// On disks that take longer for a vote than the settings allow for an election, a leader that is gone is replaced all
+// the same.
 func TestSimFailOverOnSlowDisks(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, _ *simMachine) {
@@ -78,7 +79,10 @@ func TestSimALeaderKeepsItsTimeout(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		live := leader.node()
-		n := &Node{o: Options{Heartbeat: time.Second, Election: time.Second, Lease: 50 * time.Millisecond}, raft: live.raft, stable: live.stable}
+		n := &Node{
+			o:    Options{Heartbeat: time.Second, Election: time.Second, Lease: 50 * time.Millisecond},
+			raft: live.raft, stable: live.stable,
+		}
 		n.timeouts.config = live.timeouts.config
 		live.timeouts.mu.Lock()
 		defer live.timeouts.mu.Unlock()
@@ -122,14 +126,16 @@ func TestASlowVoteCounts(t *testing.T) {
 			rpc.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
 		}()
 		var r raft.RequestVoteResponse
-		if err := a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, &r); err != nil || !r.Granted {
+		if err := a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, &r); err != nil ||
+			!r.Granted {
 			t.Errorf("granted %v, %v", r.Granted, err)
 		}
 		time.Sleep(slackMax)
 	})
 }
 
-// When all disks hang for a few seconds, a leader that has stalled lately does not take the failed hand-over for a reason to end.
+// When all disks hang for a few seconds, a leader that has stalled lately does not take the failed hand-over for a
+// reason to end.
 func TestSimAllDisksHangAfterAStall(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {

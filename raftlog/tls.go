@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// TLS is a node's certificate and the CA that it trusts, read from files. A Reload takes effect with the next
+// connection; those that exist go on.
+//
 // TLS between nodes: version 1.3 alone, both sides show a certificate, and the cluster's own CA is the only one that
 // counts; what the operating system trusts does not. The certificate must name the node's id, as a DNS name or as its
 // common name. Host names are not looked at: which node is meant is known when it has said its hello, and only then is
@@ -19,11 +22,8 @@ import (
 //
 // Sessions are not resumed: a resumed one would not look at the certificate's dates again, and connections are few.
 //
-// A refusal is one line in the log of the node that refuses (refusalText): foreign CA, expired, none, another's name, no TLS
-// at all. A repeated refusal is repeated in the log every ten seconds.
-
-// TLS is what a node shows and believes, read from files, and again when it is told to. Both take effect with the next
-// connection; those that exist go on.
+// A refusal is one line in the log of the node that refuses (refusalText): foreign CA, expired, none, another's name,
+// no TLS at all. A repeated refusal is repeated in the log every ten seconds.
 type TLS struct {
 	caFile, certFile, keyFile, nodeID string
 
@@ -61,7 +61,7 @@ func (t *TLS) Server() *tls.Config {
 // Client is for the next connection that is dialed.
 func (t *TLS) Client() *tls.Config { return t.now.Load().client }
 
-// NotAfter tells when this node's certificate expires, and when the first of those that vouch for it does.
+// NotAfter tells when this node's certificate expires, and when the first of its issuers does.
 func (t *TLS) NotAfter() (node, authority time.Time) {
 	chains := t.now.Load().chains
 	for _, chain := range chains { // several where a CA was renewed; the one that lasts longest counts
@@ -74,9 +74,9 @@ func (t *TLS) NotAfter() (node, authority time.Time) {
 	return chains[0][0].NotAfter, authority
 }
 
-// loadConfigs reads PEM files: the CA's certificate, this node's certificate, with those between it and the CA behind it if
-// there are any, and its key. server is for the listener,
-// client for the dialer. A certificate of this node's own that the others would refuse is an error.
+// loadConfigs reads PEM files: the CA's certificate, this node's certificate, with those between it and the CA after it
+// if there are any, and its key. server is for the listener, client for the dialer. A certificate of this node's own
+// that the others would refuse is an error.
 func loadConfigs(caFile, certFile, keyFile, nodeID string) (*tlsConfigs, error) {
 	pool, err := loadCA(caFile)
 	if err != nil {
@@ -146,7 +146,9 @@ func verifyChain(certs []*x509.Certificate, pool *x509.CertPool, use x509.ExtKey
 	for _, c := range certs[1:] {
 		between.AddCert(c)
 	}
-	chains, err := certs[0].Verify(x509.VerifyOptions{Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}})
+	chains, err := certs[0].Verify(x509.VerifyOptions{
+		Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use},
+	})
 	if err != nil {
 		return nil, &tls.CertificateVerificationError{UnverifiedCertificates: certs, Err: err}
 	}
@@ -175,17 +177,20 @@ func checkName(cert *x509.Certificate, nodeID string) error {
 	if cert.Subject.CommonName == nodeID || slices.Contains(cert.DNSNames, nodeID) {
 		return nil
 	}
-	return fmt.Errorf("the certificate names %q and %q, not the node %q", cert.Subject.CommonName, cert.DNSNames, nodeID)
+	return fmt.Errorf("the certificate names %q and %q, not the node %q",
+		cert.Subject.CommonName, cert.DNSNames, nodeID)
 }
 
-// isRefusal tells, of an error of a dialer that completes the TLS handshake itself, that this node or the other refused.
+// isRefusal tells, of an error of a dialer that completes the TLS handshake itself, that this node or the other
+// refused.
 func isRefusal(err error) bool {
 	var (
 		certificate *tls.CertificateVerificationError
 		noTLS       tls.RecordHeaderError
 		alert       *net.OpError
 	)
-	return errors.As(err, &certificate) || errors.As(err, &noTLS) || errors.As(err, &alert) && alert.Op == "remote error"
+	return errors.As(err, &certificate) || errors.As(err, &noTLS) ||
+		errors.As(err, &alert) && alert.Op == "remote error"
 }
 
 // refusalText says in an operator's words why a connection was refused.

@@ -77,9 +77,11 @@ func (ca *testCA) write(name, kind string, der []byte) string {
 func (ca *testCA) node(id string, change func(c *x509.Certificate)) (cert, key string) {
 	ca.t.Helper()
 	c := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "some machine"}, DNSNames: []string{id, "localhost"},
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "some machine"},
+		DNSNames:  []string{id, "localhost"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	if change != nil {
 		change(c)
@@ -112,7 +114,9 @@ func (ca *testCA) forged(id string, change func(c *x509.Certificate)) *tls.Confi
 	if err != nil {
 		ca.t.Fatal(err)
 	}
-	return &tls.Config{Certificates: []tls.Certificate{own}, InsecureSkipVerify: true, ClientAuth: tls.RequestClientCert}
+	return &tls.Config{
+		Certificates: []tls.Certificate{own}, InsecureSkipVerify: true, ClientAuth: tls.RequestClientCert,
+	}
 }
 
 // tlsNode is a transport on a loopback socket.
@@ -145,7 +149,8 @@ func newTLSNode(t *testing.T, id string, server, client *tls.Config) *tlsNode {
 	n.transport = newTransport(transportOptions{
 		Listener: ln, Dial: dial, Self: func() hello { return hello{NodeID: id, RaftAddr: string(n.addr)} },
 		LocalDurable: func() uint64 { return 0 }, WaitDurable: func(uint64) bool { return true },
-		Voters: func() []raft.ServerID { return []raft.ServerID{"a", "b"} }, Logger: slog.New(n.lines), Timeout: 10 * time.Second,
+		Voters: func() []raft.ServerID { return []raft.ServerID{"a", "b"} },
+		Logger: slog.New(n.lines), Timeout: 10 * time.Second,
 	})
 	n.SetHeartbeatHandler(agree)
 	t.Cleanup(func() {
@@ -358,18 +363,26 @@ func TestOwnCertificate(t *testing.T) {
 		{"no certificate", ca.file, [2]string{"/nowhere", key}, "no such file"},
 		{"key of another", ca.file, [2]string{cert, key}, "private key does not match"},
 		{"foreign", ca.file, make(foreign, nil), "was not signed by this cluster's CA"},
-		{"expired", ca.file, make(ca, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }), "is valid from"},
+		{"expired", ca.file, make(ca, func(c *x509.Certificate) {
+			c.NotAfter = time.Now().Add(-time.Minute)
+		}), "is valid from"},
 		{"another's name", ca.file, make(ca, func(c *x509.Certificate) { c.DNSNames = nil }), `not the node "a"`},
-		{"for clients alone", ca.file, make(ca, func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[1:] }), "key usage"},
-		{"for servers alone", ca.file, make(ca, func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }), "key usage"},
+		{"for clients alone", ca.file, make(ca, func(c *x509.Certificate) {
+			c.ExtKeyUsage = c.ExtKeyUsage[1:]
+		}), "key usage"},
+		{"for servers alone", ca.file, make(ca, func(c *x509.Certificate) {
+			c.ExtKeyUsage = c.ExtKeyUsage[:1]
+		}), "key usage"},
 	} {
-		if _, _, err := bothSides(c.ca, c.files[0], c.files[1], "a"); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, _, err := bothSides(c.ca, c.files[0], c.files[1], "a"); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 }
 
-// TestTLSIsReadAgain: the next connection shows what the files hold, from both ends, and files that are no good change nothing.
+// TestTLSIsReadAgain: the next connection shows what the files hold, from both ends, and files that are no good change
+// nothing.
 func TestTLSIsReadAgain(t *testing.T) {
 	ca := newTestCA(t)
 	cert, key := ca.node("a", nil)

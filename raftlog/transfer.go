@@ -11,8 +11,12 @@ import (
 	"ayder/aof"
 )
 
-// Transfer hands leadership to the node id, or to the best one if id is empty. Errors: ErrNotLeader, or why it failed; then this
-// node leads on.
+// Transfer hands leadership to the node id, or to the best one if id is empty. Errors: ErrNotLeader, or why it failed;
+// then this node leads on.
+//
+// Proposals are stopped first, so that raft refuses none for being late. Raft's own LeadershipTransfer is not used: if
+// the term ends while it waits for a slow follower it never returns, and raft then refuses every entry until the
+// process ends, in later terms too.
 func (n *Node) Transfer(ctx context.Context, id string) error {
 	if !n.leading.Load() {
 		return ErrNotLeader
@@ -37,17 +41,20 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 	return nil
 }
 
-// transferTo waits until a node has everything, has it stand for election, and waits for the end of this node's term: for as
-// long as an election may take each time.
+// transferTo waits until a node has everything, has it stand for election, and waits for the end of this node's term:
+// for as long as an election may take each time.
 func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
 	if !n.pollUntil(ctx, n.electionTime(), func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
-		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", n.raft.LastIndex()-min(n.transport.match.of(id), n.raft.LastIndex())))
+		last := n.raft.LastIndex()
+		missing := last - min(n.transport.match.of(id), last)
+		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", missing))
 	}
 	if err := n.transport.sendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
 		return err
 	}
-	if n.pollUntil(ctx, n.electionTime(), func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }) {
+	ended := func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }
+	if n.pollUntil(ctx, n.electionTime(), ended) {
 		return nil
 	}
 	// A node whose raft waits for its disk does not hear of another leader: then this does not end before ctx.
@@ -77,8 +84,8 @@ func (n *Node) pollUntil(ctx context.Context, most time.Duration, ok func() bool
 	return true
 }
 
-// mayTakeOver refuses to stand for election on the word of a node that does not lead, as far as this one knows: it was long under
-// way, and whoever leads by now holds a lease that an election at somebody's word would not wait for.
+// mayTakeOver refuses to stand for election on the word of a node that does not lead, as far as this one knows: it was
+// long under way, and whoever leads by now holds a lease that an election at somebody's word would not wait for.
 func (n *Node) mayTakeOver(id string) error {
 	select {
 	case <-n.started:
@@ -91,8 +98,8 @@ func (n *Node) mayTakeOver(id string) error {
 	return n.mayCampaign()
 }
 
-// resumeLeading has this node begin its term anew if it still leads after an attempt to hand over: batches that came meanwhile were
-// lost, and the loops write nothing before they are told.
+// resumeLeading has this node begin its term anew if it still leads after an attempt to hand over: batches that came
+// meanwhile were lost, and the loops write nothing before they are told.
 func (n *Node) resumeLeading() {
 	select {
 	case n.transferEnded <- struct{}{}:
@@ -141,8 +148,8 @@ func (n *Node) handOver(id string) error {
 	return err
 }
 
-// priorityWatch hands leadership to a node of higher priority that has been fit for a while. One that gave it away itself,
-// because its disk is full or an operator said so, is left in peace for some time.
+// priorityWatch hands leadership to a node of higher priority that has been fit for a while. One that gave it away
+// itself, because its disk is full or an operator said so, is left in peace for some time.
 type priorityWatch struct {
 	id           string
 	since        time.Time
@@ -163,7 +170,8 @@ func (b *priorityWatch) check(n *Node) {
 	b.updateBackoffs(s, *n.connected.Load())
 	mine, best := n.peer(n.o.NodeID), Peer{}
 	for _, m := range s.Members {
-		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.canLead(&m) && b.backoffUntil[m.ID].IsZero() && n.space.of(m.ID) == aof.NoShortage {
+		if m.Voter && m.Priority > mine.Priority && m.Priority > best.Priority && n.canLead(&m) &&
+			b.backoffUntil[m.ID].IsZero() && n.space.of(m.ID) == aof.NoShortage {
 			best = m.Peer
 		}
 	}
@@ -198,8 +206,8 @@ func (n *Node) noteConnected() {
 	n.connected.Store(&ids)
 }
 
-// updateBackoffs notes at the beginning of a term that its predecessor was alive then (connected), and forgets who went away or whose
-// time is up.
+// updateBackoffs notes at the beginning of a term that its predecessor was alive then (connected), and forgets who went
+// away or whose time is up.
 func (b *priorityWatch) updateBackoffs(s *Status, connected map[string]bool) {
 	now := time.Now()
 	for _, m := range s.Members {

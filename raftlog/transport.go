@@ -20,22 +20,23 @@ import (
 // The transport: how raft speaks to other nodes, and where three of the cluster's promises are kept.
 //
 //	R1  the server side answers an AppendEntries with success only when this node's disk holds its last entry. Raft has
-//	    placed the entries by then; its answer waits here, and the answers behind it too, in order (transport_serve.go)
+//	    placed the entries by then; its answer waits here, and the answers after it too, in order (transport_serve.go)
 //	R2  the client side lowers the commit index that it sends to what is safe (match.go)
 //	lease  begins when a request was sent that a majority agreed to (match.go)
 //
-// A call takes a connection from a small pool, or dials, and has it for itself: one request, one answer. Replication uses
-// a pipeline (pipeline.go): a connection with several requests under way. On the other side every connection has two
-// goroutines: one reads requests and hands them to raft, one waits for raft's answers, and for the disk, and sends them. So
-// a follower receives the next entries while the last ones are being synced.
+// A call takes a connection from a small pool, or dials, and has it for itself: one request, one answer. Replication
+// uses a pipeline (pipeline.go): a connection with several requests under way. On the other side every connection has
+// two goroutines: one reads requests and hands them to raft, one waits for raft's answers, and for the disk, and sends
+// them. So a follower receives the next entries while the last ones are being synced.
 //
-// Heartbeats do not wait for the disk, nor for raft's goroutine: they travel on connections of their own, and go straight
-// to the handler that raft gave for them. Their deadline is short. A heartbeat that misses it closes the pipelines to that
-// peer by which nothing has arrived meanwhile: TCP, which waits longer after each loss, would keep a connection still long
-// after the network is back.
+// Heartbeats do not wait for the disk, nor for raft's goroutine: they travel on connections of their own, and go
+// straight to the handler that raft gave for them. Their deadline is short. A heartbeat that misses it closes the
+// pipelines to that peer by which nothing has arrived meanwhile: TCP, which waits longer after each loss, would keep a
+// connection still long after the network is back.
 //
-// For a large message the deadline is one for progress, not for the whole: as long as bytes reach the peer's machine, the link
-// is slow and the peer is there. A message that is given up is sent again from its first byte, on the same link.
+// For a large message the deadline is one for progress, not for the whole: as long as bytes reach the peer's machine,
+// the link is slow and the peer is there. A message that is given up is sent again from its first byte, on the same
+// link.
 //
 // hashicorp's NetworkTransport was not extended but replaced: its pipeline can lock up (pipeline.go), it answers before
 // the disk, and it allocates for every field.
@@ -48,52 +49,55 @@ type transportOptions struct {
 	Self func() hello
 	// Accept refuses a peer; nil accepts all. Concurrent calls happen. May block for a while (a handshake's deadline).
 	Accept func(peer hello) error
-	// Recheck refuses a request of a peer that Accept took: this node may have joined another cluster since. entries: it brings some.
-	// Must not block. Nil: never.
+	// Recheck refuses a request of a peer that Accept took: this node may have joined another cluster since. entries:
+	// it brings some. Must not block. Nil: never.
 	Recheck func(peer *hello, entries bool) error
 	// LocalDurable is the index up to which this node's disk holds the log. Must not block.
 	LocalDurable func() uint64
 	// WaitDurable waits until this node's disk holds index; false: it never will. It must end when the log is closed.
 	WaitDurable  func(index uint64) bool
 	ParallelSync bool // R2
-	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It is
-	// not called before a peer has answered this node's first AppendEntries, except by everywhere, holders and agreedSince.
+	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It
+	// is not called before a peer has answered this node's first AppendEntries, except by everywhere, holders and
+	// agreedSince.
 	Voters func() []raft.ServerID
-	// MayElect refuses a vote for a candidate whose log ends there, MayCampaign this node's own candidacy. Must not block.
-	// Nil: raft alone decides.
+	// MayElect refuses a vote for a candidate whose log ends there, MayCampaign this node's own candidacy. Must not
+	// block. Nil: raft alone decides.
 	MayElect    func(candidate string, end logEnd) error
 	MayCampaign func() error
 	// MayTakeOver refuses an order to stand for election that a node has given. Must not block. Nil: like MayCampaign.
 	MayTakeOver func(id string) error
-	// Lease is for how long a lease may count on what a voter, this node included, agreed to. Must not block. Nil: not at all.
+	// Lease is for how long a lease may count on what a voter, this node included, agreed to. Must not block. Nil: not
+	// at all.
 	Lease func(id raft.ServerID) time.Duration
-	// Member tells whether the latest configuration has a node at an address, with a vote or without. Must not block. Nil: what cannot be
-	// sent to a node is not sent again.
+	// Member tells whether the latest configuration has a node at an address, with a vote or without. Must not block.
+	// Nil: what cannot be sent to a node is not sent again.
 	Member func(id raft.ServerID, addr raft.ServerAddress) bool
-	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest first; empty ones are
-	// passed over. Must not block. Nil: nobody knows better.
+	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest
+	// first; empty ones are passed over. Must not block. Nil: nobody knows better.
 	Addresses func(id raft.ServerID) []string
-	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. Nil: nobody asks.
+	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. May be nil.
 	Leader func(h *hello)
-	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. Nil: nobody asks.
+	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
 	Clock func(id raft.ServerID, ms uint64)
-	// Shortage goes with answers to heartbeats, to the leader's OnShortage; OfferBytes with heartbeats, to the followers' OnOfferBytes.
-	// An older version says nothing, which counts as 0. None may block; each may be nil.
+	// Shortage goes with answers to heartbeats, to the leader's OnShortage; OfferBytes with heartbeats, to the
+	// followers' OnOfferBytes. An older version says nothing, which counts as 0. None may block; each may be nil.
 	Shortage     func() aof.Shortage
 	OnShortage   func(id raft.ServerID, level aof.Shortage)
 	OfferBytes   func() int64
 	OnOfferBytes func(commit uint64, bytes int64)
 	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
 	Committed func() uint64
-	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft offers a snapshot is
-	// always sent it.
+	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
+	// offers a snapshot is always sent it.
 	Entry func(index uint64, l *raft.Log) error
 	// Have tells that this node has applied index: a snapshot up to there is agreed to and not installed. Nil: never.
 	Have func(index uint64) bool
-	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block until
-	// the node is stopped. closed: the peer's machine said so, as it does when a process ends; no firewall does. Nil: nobody asks.
+	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block
+	// until the node is stopped. closed: the peer's machine said so, as it does when a process ends; no firewall does.
+	// May be nil.
 	OnPeerGone func(id raft.ServerID, closed bool)
-	// OnProgress: safe or everywhere may have grown. Must not block. Nil: nobody asks.
+	// OnProgress: safe or everywhere may have grown. Must not block. May be nil.
 	OnProgress func()
 	// Bulk opens what another node pulls, at an offset; size is that of the whole. Nil: nothing is served.
 	Bulk     func(peer hello, name string, offset int64) (r io.ReadCloser, size int64, err error)
@@ -151,8 +155,8 @@ func newTransport(o transportOptions) *transport {
 	o.complete()
 	t := &transport{
 		o: o, consume: make(chan raft.RPC), streams: make(chan struct{}, bulkStreamsMax),
-		open: make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound), pipes: make(map[*pipeline]struct{}),
-		dialFailures: make(map[raft.ServerID]int),
+		open: make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
+		pipes: make(map[*pipeline]struct{}), dialFailures: make(map[raft.ServerID]int),
 	}
 	t.peerTable.epoch = time.Now()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
@@ -235,10 +239,12 @@ func (t *transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 // SetHeartbeatHandler implements raft.Transport. Before it is called, heartbeats go raft's usual way.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) { t.beat.Store(&f) }
 
-// AppendEntries implements raft.Transport. It may shorten args.Entries; raft goes by what is left. What does not reach a member is
-// sent again: after an error raft would pause, for up to ten seconds, and a member that comes back would wait as long for what it
-// has missed.
-func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+// AppendEntries implements raft.Transport. It may shorten args.Entries; raft goes by what is left. What does not reach
+// a member is sent again: after an error raft would pause, for up to ten seconds, and a member that comes back would
+// wait as long for what it has missed.
+func (t *transport) AppendEntries(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	for {
 		err := t.appendEntries(id, addr, args, resp)
 		var remote remoteError
@@ -261,7 +267,9 @@ func (t *transport) shouldRetry(id raft.ServerID, addr raft.ServerAddress, term 
 	}
 }
 
-func (t *transport) appendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) appendEntries(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	entries, err := trimEntries(args.Entries)
 	if err != nil {
 		return err
@@ -306,7 +314,8 @@ func (t *transport) appendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 	return err
 }
 
-// commitToSend is gate R2. Behind what the request brings its receiver may hold other entries, which raft there would apply.
+// commitToSend is gate R2. After what the request brings its receiver may hold other entries, which raft there would
+// apply.
 func (t *transport) commitToSend(a *raft.AppendEntriesRequest) uint64 {
 	last := a.PrevLogEntry
 	if n := len(a.Entries); n > 0 {
@@ -321,7 +330,9 @@ func (t *transport) commitToSend(a *raft.AppendEntriesRequest) uint64 {
 
 // acknowledged notes what an answer says about its sender. A refusal says nothing: a follower that refused has not
 // promised to stay.
-func (t *transport) acknowledged(id raft.ServerID, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, sent time.Time) {
+func (t *transport) acknowledged(
+	id raft.ServerID, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, sent time.Time,
+) {
 	if !r.Success || r.Term != a.Term {
 		return
 	}
@@ -342,7 +353,9 @@ func (t *transport) mayCampaign() error {
 func (t *transport) beatTimeout() time.Duration { return min(t.o.Timeout, beatTimeoutMax) }
 
 // RequestVote implements raft.Transport.
-func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t *transport) RequestVote(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	if err := t.mayCampaign(); err != nil {
 		return err
 	}
@@ -354,7 +367,9 @@ func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, args 
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	if err := t.mayCampaign(); err != nil {
 		return err
 	}
@@ -366,7 +381,9 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 }
 
 // TimeoutNow implements raft.Transport. The lease is over before the peer can hear of it.
-func (t *transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+func (t *transport) TimeoutNow(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse,
+) error {
 	t.match.voidLease()
 	return t.call(id, addr, t.beatTimeout(), exchange{
 		request: func(b []byte) []byte { return encodeTimeoutNow(b, args) },
@@ -376,7 +393,10 @@ func (t *transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, args *
 
 // InstallSnapshot implements raft.Transport. There is no deadline for the whole: the data must flow, and while the peer
 // works on it, it says so. The answer makes no lease: the peer may give it without asking its raft (skipSnapshot).
-func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	t.match.observe(args.Term)
 	if t.entriesSuffice(id, addr, args) {
 		resp.Term, resp.Success = args.Term, true
@@ -396,19 +416,21 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	return nil
 }
 
-// entriesSuffice tells whether a peer that raft offers a snapshot needs none. It has started over with the files of the last one, and raft
-// does not know: it would offer it the newest again and again while others write. If the peer has the snapshot's last entry, or
-// takes it, or if its log ends in this one's, entries are enough. Raft then asks for the one behind the snapshot, is told where the log
-// ends, and goes on from there.
+// entriesSuffice tells whether a peer that raft offers a snapshot needs none. It has started over with the files of the
+// last one, and raft does not know: it would offer it the newest again and again while others write. If the peer has
+// the snapshot's last entry, or takes it, or if its log ends in this one's, entries are enough. Raft then asks for the
+// one after the snapshot, is told where the log ends, and goes on from there.
 func (t *transport) entriesSuffice(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest) bool {
 	var last, before, end raft.Log
-	if t.o.Entry == nil || args.LastLogIndex < 2 || t.o.Entry(args.LastLogIndex, &last) != nil || t.o.Entry(args.LastLogIndex-1, &before) != nil {
+	if t.o.Entry == nil || args.LastLogIndex < 2 || t.o.Entry(args.LastLogIndex, &last) != nil ||
+		t.o.Entry(args.LastLogIndex-1, &before) != nil {
 		return false
 	}
 	follows := func(previous *raft.Log, entries ...*raft.Log) (*raft.AppendEntriesResponse, bool) {
 		r := new(raft.AppendEntriesResponse)
 		err := t.appendEntries(id, addr, &raft.AppendEntriesRequest{
-			RPCHeader: args.RPCHeader, Term: args.Term, PrevLogEntry: previous.Index, PrevLogTerm: previous.Term, Entries: entries,
+			RPCHeader: args.RPCHeader, Term: args.Term, PrevLogEntry: previous.Index,
+			PrevLogTerm: previous.Term, Entries: entries,
 		}, r)
 		return r, err == nil && r.Term == args.Term && r.Success
 	}
@@ -420,7 +442,9 @@ func (t *transport) entriesSuffice(id raft.ServerID, addr raft.ServerAddress, ar
 	return ok
 }
 
-func (t *transport) install(c *outbound, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) install(
+	c *outbound, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	c.out = encodeInstall(c.out, args)
 	err := c.wire.send(c.out, time.Now().Add(t.o.Timeout))
 	if err == nil {
@@ -484,8 +508,8 @@ func (t *transport) everywhere() uint64 { return t.match.everywhere() }
 // holders is how many voters' disks are known to hold index. It means something on a leader.
 func (t *transport) holders(index uint64) int { return t.match.holders(index) }
 
-// agreedSince is the latest instant such that a majority agreed to requests of the current term that were sent at or after
-// it; zero: none. Whoever uses it knows that this node leads.
+// agreedSince is the latest instant such that a majority agreed to requests of the current term that were sent at or
+// after it; zero: none. Whoever uses it knows that this node leads.
 func (t *transport) agreedSince() time.Time { return t.match.agreedSince() }
 
 // leaseEnd is the instant up to which a majority has promised to elect nobody else, as far as each

@@ -14,12 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Connections that this node opens, the pool of those at rest, and calls: one request, one answer.
-//
-// A connection that rested may be dead without anybody knowing: the peer was restarted. So a call that fails on one for
-// another reason than time is made once more on a new connection. Raft's requests may arrive twice; without the second
-// try, the first vote asked of a restarted node would be lost. After any failure all that rest to that address are closed.
-
 // outbound is a connection that this node opened. It belongs to one call, pipeline, stream, or the pool.
 type outbound struct {
 	wire   *wire
@@ -32,7 +26,9 @@ type outbound struct {
 }
 
 // dial opens a connection and the conversation. id is who should be there, "" for anybody.
-func (t *transport) dial(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, deadline time.Time) (*outbound, error) {
+func (t *transport) dial(
+	ctx context.Context, id raft.ServerID, addr raft.ServerAddress, deadline time.Time,
+) (*outbound, error) {
 	limited, cancel := context.WithDeadline(ctx, earlier(deadline, time.Now().Add(helloTimeoutMax)))
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
@@ -73,7 +69,8 @@ func (t *transport) addressesOf(id raft.ServerID, addr raft.ServerAddress) []str
 	if t.o.Addresses == nil || id == "" {
 		return []string{string(addr)}
 	}
-	return slices.Compact(slices.DeleteFunc(append(t.o.Addresses(id), string(addr)), func(s string) bool { return s == "" }))
+	all := append(t.o.Addresses(id), string(addr))
+	return slices.Compact(slices.DeleteFunc(all, func(s string) bool { return s == "" }))
 }
 
 // dialFailed has the next attempt go to the next place, unless another one that failed has seen to that.
@@ -159,6 +156,10 @@ type exchange struct {
 }
 
 // call makes an exchange with the node id at addr. The error of the peer's raft is a remoteError.
+//
+// An idle connection may be dead because the peer restarted. So a call that fails on one, other than by a timeout, is
+// repeated once on a new connection; otherwise the first vote asked of a restarted node would be lost. Raft's requests
+// may safely arrive twice. After any failure all idle connections to that address are closed.
 func (t *transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration, x exchange) error {
 	deadline := time.Now().Add(timeout)
 	c := t.takeIdle(id, addr)
@@ -242,7 +243,7 @@ func (t *transport) putIdle(c *outbound) {
 	}
 }
 
-// disconnectIdle closes what rests to an address.
+// disconnectIdle closes the idle connections to an address.
 func (t *transport) disconnectIdle(addr raft.ServerAddress) {
 	t.mu.Lock()
 	idle := t.idle[addr]

@@ -17,9 +17,9 @@ import (
 	"ayder/internal/testkit/simnet"
 )
 
-// What the tests of the transport share: nodes that are a transport with a raft and a disk that do as the test says, on a
-// network in memory and in virtual time. A bubble ends only when every goroutine in it has, so each of these tests also
-// shows that Close leaves none behind.
+// What the tests of the transport share: nodes that are a transport with a raft and a disk that do as the test says, on
+// a network in memory and in virtual time. A bubble ends only when every goroutine in it has, so each of these tests
+// also shows that Close leaves none behind.
 
 const (
 	travel      = time.Millisecond // of every message
@@ -61,7 +61,8 @@ type wireNode struct {
 
 func newWireNode(t *testing.T, network *simnet.Network, id string, count int) *wireNode {
 	n := &wireNode{
-		t: t, network: network, id: id, disk: newScriptedDisk(), lines: new(logLines), gone: make(chan raft.ServerID, 64),
+		t: t, network: network, id: id, disk: newScriptedDisk(),
+		lines: new(logLines), gone: make(chan raft.ServerID, 64),
 	}
 	var voters []raft.ServerID
 	for i := range count {
@@ -69,7 +70,10 @@ func newWireNode(t *testing.T, network *simnet.Network, id string, count int) *w
 	}
 	n.opts = transportOptions{
 		Self: func() hello {
-			return hello{Cluster: [16]byte{7}, NodeID: id, RaftAddr: id + ":1", HTTPAddr: id + ":2", Priority: 5, Version: 1<<16 | 3}
+			return hello{
+				Cluster: [16]byte{7}, NodeID: id, RaftAddr: id + ":1",
+				HTTPAddr: id + ":2", Priority: 5, Version: 1<<16 | 3,
+			}
 		},
 		LocalDurable: n.disk.durable, WaitDurable: n.disk.wait, ParallelSync: true,
 		Voters:     func() []raft.ServerID { return voters },
@@ -134,7 +138,9 @@ func (n *wireNode) raft(f func(rpc raft.RPC)) {
 // agree answers every AppendEntries with success.
 func agree(rpc raft.RPC) {
 	a := rpc.Command.(*raft.AppendEntriesRequest)
-	rpc.Respond(&raft.AppendEntriesResponse{Term: a.Term, LastLog: a.PrevLogEntry + uint64(len(a.Entries)), Success: true}, nil)
+	rpc.Respond(&raft.AppendEntriesResponse{
+		Term: a.Term, LastLog: a.PrevLogEntry + uint64(len(a.Entries)), Success: true,
+	}, nil)
 }
 
 // entries are count entries from an index on.
@@ -162,7 +168,9 @@ func (t *transport) connections() connections {
 
 // request is an AppendEntries of term 2 with count entries from index 11 on.
 func (n *wireNode) request(count int) *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{RPCHeader: n.header(), Term: 2, PrevLogEntry: 10, PrevLogTerm: 1, Entries: entries(11, count)}
+	return &raft.AppendEntriesRequest{
+		RPCHeader: n.header(), Term: 2, PrevLogEntry: 10, PrevLogTerm: 1, Entries: entries(11, count),
+	}
 }
 
 // beats is a heartbeat of term 2.

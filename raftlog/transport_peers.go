@@ -17,13 +17,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What the transport remembers of its peers, for those who ask how the cluster is: what each said of itself, how many
-// connections it has with this node, and when it was last heard of, on the monotonic clock. Each connection holds its
-// peer's record and touches it without a lock; names are bounded, because anybody can say hello under a new one.
-//
-// And the log of refusals, which would be the loudest of all logs if it said the same thing every time: a node that is
-// refused tries again for ever.
-
 // peerStatus is a peer as this node knows it.
 type peerStatus struct {
 	ID          raft.ServerID
@@ -34,7 +27,8 @@ type peerStatus struct {
 	DialedAddr  string    // where this node has dialed it last, host:port; empty: never
 }
 
-// peerTable holds a bounded number of peers.
+// peerTable is what the transport knows of its peers. Its size is limited, because anybody can say hello under a new
+// name. Each connection holds its peer's record and touches it without a lock.
 type peerTable struct {
 	epoch time.Time
 	mu    sync.Mutex
@@ -49,7 +43,7 @@ type peerRecord struct {
 	contact    atomic.Int64 // nanoseconds after epoch, on the monotonic clock; any connection's goroutine
 }
 
-// connected notes a new connection with a peer. left must follow.
+// connected notes a new connection with a peer. disconnected must follow.
 func (b *peerTable) connected(h hello) *peerRecord {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,7 +63,8 @@ func (b *peerTable) elsewhere(h *hello, lately time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
-	return r != nil && r.open > 0 && r.hello.RaftAddr != h.RaftAddr && time.Since(b.epoch)-time.Duration(r.contact.Load()) < lately
+	return r != nil && r.open > 0 && r.hello.RaftAddr != h.RaftAddr &&
+		time.Since(b.epoch)-time.Duration(r.contact.Load()) < lately
 }
 
 // add adds a record, in place of one that is not connected if there are too many. Under mu.
@@ -115,7 +110,8 @@ func (t *transport) peers() []peerStatus {
 	list := make([]peerStatus, 0, len(b.peers))
 	for id, r := range b.peers {
 		list = append(list, peerStatus{
-			ID: raft.ServerID(id), LastContact: b.epoch.Add(time.Duration(r.contact.Load())), Connected: r.open > 0, Hello: r.hello, DialedAddr: r.dialedAddr,
+			ID: raft.ServerID(id), LastContact: b.epoch.Add(time.Duration(r.contact.Load())),
+			Connected: r.open > 0, Hello: r.hello, DialedAddr: r.dialedAddr,
 		})
 	}
 	b.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Connections that others open. Each has two goroutines:
+// inbound is a connection that another node opened. It has two goroutines:
 //
 //	read     receives requests and hands them to raft           ─┐ pending, in order, at most answersMax
 //	respond  waits for raft's answer, then for the disk, sends  ◄┘
@@ -22,9 +22,8 @@ import (
 // The gate R1 is in respond: an AppendEntries that raft agreed to is answered when the disk holds its last entry. If it
 // never will, the connection ends without an answer, and the leader goes on without this node.
 //
-// A request that does not decode ends its connection and no other: what follows it cannot be trusted. It is logged once.
-
-// inbound is a connection that another node opened.
+// A request that does not decode ends its connection and no other: what follows it cannot be trusted. It is logged
+// once.
 type inbound struct {
 	t      *transport
 	wire   *wire
@@ -37,7 +36,7 @@ type inbound struct {
 	// read's own
 	name  []byte      // the peer's id
 	leads bool        // AppendEntries came
-	late  *time.Timer // of hand
+	late  *time.Timer // of forward
 
 	// respond's own
 	out     []byte
@@ -80,7 +79,8 @@ func (t *transport) accept() {
 func (t *transport) startServing(conn net.Conn) {
 	if !t.register(conn, true) {
 		if t.ctx.Err() == nil {
-			t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), fmt.Errorf("%w: %d connections are open", errRefused, inboundMax))
+			t.refusals.note(t.o.Logger, conn.RemoteAddr().String(),
+				fmt.Errorf("%w: %d connections are open", errRefused, inboundMax))
 		}
 		return
 	}
@@ -91,7 +91,10 @@ func (t *transport) startServing(conn net.Conn) {
 
 func (t *transport) serve(conn net.Conn) {
 	defer t.release(conn, true)
-	c := &inbound{t: t, wire: newWire(conn), gone: make(chan struct{}), pending: make(chan pending, answersMax), late: time.NewTimer(t.o.Timeout)}
+	c := &inbound{
+		t: t, wire: newWire(conn), gone: make(chan struct{}),
+		pending: make(chan pending, answersMax), late: time.NewTimer(t.o.Timeout),
+	}
 	defer c.late.Stop()
 	if err := c.handshake(); err != nil {
 		t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
@@ -131,7 +134,8 @@ func (c *inbound) end() {
 	})
 }
 
-// onDisconnect tells who asked that a leader's connection broke. What rests in the pool to the same node is most likely dead too.
+// onDisconnect tells who asked that a leader's connection broke. Idle connections to the same node are most likely dead
+// too.
 func (c *inbound) onDisconnect(closed bool) {
 	if c.t.ctx.Err() != nil {
 		return
@@ -218,8 +222,9 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 	return c.forward(rpc, p)
 }
 
-// check refuses what does not decode and what claims to come from another node than the hello said. Raft tells leaders and candidates
-// apart by their addresses, but two nodes behind proxies may say the same one: here a node's address is its id.
+// check refuses what does not decode and what claims to come from another node than the hello said. Raft tells leaders
+// and candidates apart by their addresses, but two nodes behind proxies may say the same one: here a node's address is
+// its id.
 func (c *inbound) check(k kind, f *fields, h *raft.RPCHeader) error {
 	if err := f.err(k); err != nil {
 		return err
@@ -264,8 +269,8 @@ func (t *transport) refuse(k kind, from *raft.RPCHeader, request any) error {
 	return nil
 }
 
-// forward gives raft a request and queues its answer. Where raft waits for its disk for long, who asked has given up and asks again on
-// another connection: this one, which nobody reads meanwhile, would be left.
+// forward gives raft a request and queues its answer. Where raft waits for its disk for long, who asked has given up
+// and asks again on another connection: this one, which nobody reads meanwhile, would be left.
 func (c *inbound) forward(rpc raft.RPC, p pending) error {
 	c.late.Reset(forwardTimeouts * c.t.o.Timeout)
 	defer c.late.Stop()
@@ -321,14 +326,16 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 	}
 }
 
-// skipSnapshot agrees to a snapshot of what this node has applied already, without raft, which would replace its log: the
-// leader does not know that an earlier one was installed, because that ended with this program starting over.
+// skipSnapshot agrees to a snapshot of what this node has applied already, without raft, which would replace its log:
+// the leader does not know that an earlier one was installed, because that ended with this program starting over.
 func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *stream) error {
 	if err := data.drain(); err != nil {
 		return err
 	}
 	p := pending{kind: kindInstalled, response: make(chan raft.RPCResponse, 1)}
-	p.response <- raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true}}
+	p.response <- raft.RPCResponse{
+		Response: &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: true},
+	}
 	return c.enqueue(p)
 }
 

@@ -26,8 +26,9 @@ func TestGarbage(t *testing.T) {
 	cut := encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, Entries: entries(1, 2)}, 0)
 	install := encodeInstall(nil, &raft.InstallSnapshotRequest{RPCHeader: x, Size: -1})
 	for name, message := range map[string][]byte{
-		"noise":                       bytes.Repeat([]byte("noise"), 100),
-		"a wrong crc":                 append(seal(encodeTimeoutNow(nil, &raft.TimeoutNowRequest{RPCHeader: x}))[:20], "xxxxxxxxxxxx"...),
+		"noise": bytes.Repeat([]byte("noise"), 100),
+		"a wrong crc": append(seal(encodeTimeoutNow(nil, &raft.TimeoutNowRequest{RPCHeader: x}))[:20],
+			"xxxxxxxxxxxx"...),
 		"a second hello":              seal(encodeHello(nil, &testHello)),
 		"an answer":                   seal(encodeAnswer(nil, kindVoted, raft.RPCResponse{})),
 		"a chunk out of place":        seal(append(begin(nil, kindChunk), 1)),
@@ -40,8 +41,9 @@ func TestGarbage(t *testing.T) {
 		"half a pre-vote":             seal(begin(nil, kindPreVote)),
 		"half a timeout":              seal(begin(nil, kindTimeoutNow)),
 		"half a pull":                 seal(begin(nil, kindPull)),
-		"a negative offset":           seal(appendText(append(begin(nil, kindPull), bytes.Repeat([]byte{0xff}, 8)...), "x")),
-		"a negative size":             seal(install),
+		"a negative offset": seal(appendText(append(begin(nil, kindPull), bytes.Repeat([]byte{0xff}, 8)...),
+			"x")),
+		"a negative size": seal(install),
 	} {
 		t.Run(name, func(t *testing.T) {
 			onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
@@ -115,7 +117,9 @@ func TestSlowRaftHoldsItsConnectionBack(t *testing.T) {
 		b := nodes[0]
 		w := b.conversation()
 		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x:1")}
-		m := seal(encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, Entries: []*raft.Log{{Index: 1, Data: make([]byte, 1<<20)}}}, 0))
+		m := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
+			RPCHeader: x, Term: 2, Entries: []*raft.Log{{Index: 1, Data: make([]byte, 1<<20)}},
+		}, 0))
 		written := 0
 		ended := later(func() {
 			for range 10 {
@@ -148,7 +152,9 @@ func TestAnswersAreBounded(t *testing.T) {
 		})
 		w := b.conversation()
 		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x:1")}
-		ask := seal(encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, PrevLogEntry: 1, Entries: entries(2, 1)}, 0))
+		ask := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
+			RPCHeader: x, Term: 2, PrevLogEntry: 1, Entries: entries(2, 1),
+		}, 0))
 		ended := later(func() {
 			for {
 				if _, err := w.conn.Write(ask); err != nil {
@@ -221,7 +227,8 @@ func TestAddressThatChangedHands(t *testing.T) {
 	})
 }
 
-// TestDeadlines: an answer that does not come, a peer that does not answer the dial. Heartbeats and votes wait less long.
+// TestDeadlines: an answer that does not come, a peer that does not answer the dial. Heartbeats and votes wait less
+// long.
 func TestDeadlines(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -232,13 +239,16 @@ func TestDeadlines(t *testing.T) {
 			"AppendEntries": {func() error { _, err := a.appendTo("b", a.request(1)); return err }, testTimeout},
 			"heartbeat":     {func() error { _, err := a.appendTo("b", a.beats()); return err }, beatTimeoutMax},
 			"vote": {func() error {
-				return a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, new(raft.RequestVoteResponse))
+				return a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()},
+					new(raft.RequestVoteResponse))
 			}, beatTimeoutMax + slackMax},
 			"pre-vote": {func() error {
-				return a.RequestPreVote("b", "b:1", &raft.RequestPreVoteRequest{RPCHeader: a.header()}, new(raft.RequestPreVoteResponse))
+				return a.RequestPreVote("b", "b:1", &raft.RequestPreVoteRequest{RPCHeader: a.header()},
+					new(raft.RequestPreVoteResponse))
 			}, beatTimeoutMax},
 			"timeout now": {func() error {
-				return a.TimeoutNow("b", "b:1", &raft.TimeoutNowRequest{RPCHeader: a.header()}, new(raft.TimeoutNowResponse))
+				return a.TimeoutNow("b", "b:1", &raft.TimeoutNowRequest{RPCHeader: a.header()},
+					new(raft.TimeoutNowResponse))
 			}, beatTimeoutMax},
 		}
 		for _, there := range []func(){func() {}, func() { b.host.PowerOff() }} {
@@ -271,7 +281,8 @@ func TestPeerGone(t *testing.T) {
 		})
 		vote := func(n *wireNode) {
 			t.Helper()
-			if err := n.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: n.header()}, new(raft.RequestVoteResponse)); err != nil {
+			if err := n.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: n.header()},
+				new(raft.RequestVoteResponse)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -433,7 +444,8 @@ func TestRefusalsAreLoggedOnce(t *testing.T) {
 		n.wantLines("peer=h:1 reason=foreign", "peer=h:1 reason=expired", "peer=i:1 reason=foreign")
 		time.Sleep(refusalLogEvery)
 		note("h:3", "foreign")
-		n.wantLines("peer=h:1 reason=foreign", "peer=h:3 reason=foreign", "peer=h:1 reason=expired", "peer=i:1 reason=foreign")
+		n.wantLines("peer=h:1 reason=foreign", "peer=h:3 reason=foreign", "peer=h:1 reason=expired",
+			"peer=i:1 reason=foreign")
 		for i := range 10 * refusalsKept {
 			note("h:1", strings.Repeat("x", i))
 		}

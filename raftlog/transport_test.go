@@ -32,8 +32,12 @@ func TestCalls(t *testing.T) {
 			call            func(request any) (any, error)
 		}{
 			{
-				&raft.AppendEntriesRequest{RPCHeader: header, Term: 2, PrevLogEntry: 10, PrevLogTerm: 1, Entries: entries(11, 3)},
-				&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: 3}, Term: 2, LastLog: 13, Success: true},
+				&raft.AppendEntriesRequest{
+					RPCHeader: header, Term: 2, PrevLogEntry: 10, PrevLogTerm: 1, Entries: entries(11, 3),
+				},
+				&raft.AppendEntriesResponse{
+					RPCHeader: raft.RPCHeader{ProtocolVersion: 3}, Term: 2, LastLog: 13, Success: true,
+				},
 				func(r any) (any, error) { return a.appendTo("b", r.(*raft.AppendEntriesRequest)) },
 			},
 			{
@@ -42,7 +46,9 @@ func TestCalls(t *testing.T) {
 				func(r any) (any, error) { return a.appendTo("b", r.(*raft.AppendEntriesRequest)) },
 			},
 			{
-				&raft.RequestVoteRequest{RPCHeader: header, Term: 7, LastLogIndex: 8, LastLogTerm: 6, LeadershipTransfer: true},
+				&raft.RequestVoteRequest{
+					RPCHeader: header, Term: 7, LastLogIndex: 8, LastLogTerm: 6, LeadershipTransfer: true,
+				},
 				&raft.RequestVoteResponse{Term: 7, Granted: true},
 				func(r any) (any, error) {
 					resp := new(raft.RequestVoteResponse)
@@ -91,7 +97,8 @@ func TestErrorOfThePeersRaft(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 		}
-		if here, there := a.connections(), b.connections(); here != (connections{open: 1, idle: 1}) || there.inbound != 1 {
+		if here, there := a.connections(), b.connections(); here != (connections{open: 1, idle: 1}) ||
+			there.inbound != 1 {
 			t.Errorf("connections: %+v and %+v", here, there)
 		}
 	})
@@ -180,7 +187,8 @@ func TestAnswersAreInOrder(t *testing.T) {
 			for range 2 {
 				k, body, err := w.receive(anyBody)
 				resp := new(raft.AppendEntriesResponse)
-				if err := errors.Join(err, decodeAnswer(k, kindAppended, body, func(f *fields) { decodeAppended(f, resp) })); err != nil {
+				if err := errors.Join(err,
+					decodeAnswer(k, kindAppended, body, func(f *fields) { decodeAppended(f, resp) })); err != nil {
 					t.Error(err)
 					return
 				}
@@ -379,7 +387,9 @@ func TestInjectTimeoutNow(t *testing.T) {
 		a := nodes[0]
 		ended := later(a.injectTimeoutNow)
 		rpc := <-a.Consumer()
-		want := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a:1")}}
+		want := &raft.TimeoutNowRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a:1")},
+		}
 		if !reflect.DeepEqual(rpc.Command, want) || ended() {
 			t.Errorf("got %+v, returned early: %v", rpc.Command, ended())
 		}
@@ -508,7 +518,9 @@ func overLoopback(t testing.TB) (a, b *transport) {
 // sendAll sends requests of 64 entries on a pipeline, from index 2 on.
 func sendAll(t testing.TB, p raft.AppendPipeline, requests int, data []byte) {
 	for i := range requests {
-		r := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("a")}, Term: 2, PrevLogEntry: uint64(1 + i*64)}
+		r := &raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("a")}, Term: 2, PrevLogEntry: uint64(1 + i*64),
+		}
 		for k := range 64 {
 			r.Entries = append(r.Entries, &raft.Log{Index: uint64(2 + i*64 + k), Term: 2, Data: data})
 		}
@@ -591,11 +603,15 @@ func TestPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 		heard := time.Now()
-		want := peerStatus{ID: "b", Match: 13, LastContact: heard, Connected: true, Hello: b.opts.Self(), DialedAddr: "b:1"}
-		if got := a.peers(); len(got) != 1 || !got[0].LastContact.Equal(heard) || !reflect.DeepEqual(got[0], withContact(want, got[0].LastContact)) {
+		want := peerStatus{
+			ID: "b", Match: 13, LastContact: heard, Connected: true, Hello: b.opts.Self(), DialedAddr: "b:1",
+		}
+		if got := a.peers(); len(got) != 1 || !got[0].LastContact.Equal(heard) ||
+			!reflect.DeepEqual(got[0], withContact(want, got[0].LastContact)) {
 			t.Errorf("got %+v, expected %+v", got, want)
 		}
-		if got := b.peers(); len(got) != 1 || got[0].ID != "a" || !got[0].Connected || !reflect.DeepEqual(got[0].Hello, a.opts.Self()) {
+		if got := b.peers(); len(got) != 1 || got[0].ID != "a" || !got[0].Connected ||
+			!reflect.DeepEqual(got[0].Hello, a.opts.Self()) {
 			t.Errorf("the other side: %+v", got)
 		}
 		time.Sleep(time.Second)

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unackedBytes tells how many bytes that were written to conn the peer's machine has not confirmed; nothing of what is no socket.
+// unackedBytes tells how many bytes that were written to conn the peer's machine has not confirmed; nothing of what is
+// no socket.
 func unackedBytes(conn net.Conn) func() int64 {
 	c, ok := conn.(syscall.Conn)
 	if !ok {
@@ -19,7 +20,8 @@ func unackedBytes(conn net.Conn) func() int64 {
 	}
 	return func() int64 {
 		queued := 0
-		_ = raw.Control(func(fd uintptr) { queued, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) }) // closed: nothing is under way
+		// closed: nothing is under way
+		_ = raw.Control(func(fd uintptr) { queued, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) })
 		return int64(queued)
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The version of the messages between nodes. Nodes of the same major version make a cluster; a minor version adds what the
-// others need not understand. So a cluster goes from one release to the next by restarting its nodes one after the other.
-// TestUpgradeNodeByNode in cmd/ayder does that with the last release, and goes back to it.
+// The version of the messages between nodes. Nodes of the same major version make a cluster; a minor version adds what
+// the others need not understand. So a cluster goes from one release to the next by restarting its nodes one after the
+// other. TestUpgradeNodeByNode in cmd/ayder does that with the last release, and goes back to it.
 
 // The minor versions, by what each has added.
 const (

@@ -18,8 +18,8 @@ import (
 //	| length | crc32c | kind | body …
 //
 // length counts the kind and the body, crc32c (Castagnoli) covers the same bytes. Inside a body a text is its length in
-// two bytes and itself, bytes have a length of four. Who opened the connection sends requests, the other answers them in
-// the order in which they came; the first message each way is a hello (hello.go).
+// two bytes and itself, bytes have a length of four. Who opened the connection sends requests, the other answers them
+// in the order in which they came; the first message each way is a hello (hello.go).
 //
 // Two nodes of one major version understand each other: a body may grow at its end, and whoever reads it ignores what
 // follows the fields that it knows. A new kind is sent only to a peer whose hello says that it knows it.
@@ -93,9 +93,9 @@ func newWire(conn net.Conn) *wire {
 	return &wire{conn: conn, r: bufio.NewReaderSize(conn, receiveBufferBytes), unacked: unackedBytes(plain(conn))}
 }
 
-// receive waits for a message whose body has at most limit bytes. The body belongs to the caller until the next receive;
-// that of a kindAppend for ever, because raft keeps the entries that lie in it. Errors: io.EOF between two messages, wrapped
-// errMalformed, the connection's.
+// receive waits for a message whose body has at most limit bytes. The body belongs to the caller until the next
+// receive; that of a kindAppend for ever, because raft keeps the entries that lie in it. Errors: io.EOF between two
+// messages, wrapped errMalformed, the connection's.
 func (w *wire) receive(limit int) (kind, []byte, error) {
 	head, err := w.r.Peek(wireHeadBytes)
 	if err != nil {
@@ -175,8 +175,8 @@ func (w *wire) push(b []byte, timeout time.Duration) error {
 // arrived is how many bytes of what was pushed have reached the peer's machine. Any goroutine.
 func (w *wire) arrived() int64 { return w.written.Load() - w.unacked() }
 
-// receiveAnswer receives the answer to a message by the deadline. One to a large message, which another goroutine may still be
-// sending, has a timeout from when the last bytes of it reached the peer's machine.
+// receiveAnswer receives the answer to a message by the deadline. One to a large message, which another goroutine may
+// still be sending, has a timeout from when the last bytes of it reached the peer's machine.
 func (w *wire) receiveAnswer(large bool, deadline time.Time, timeout time.Duration) (kind, []byte, error) {
 	if !large {
 		return w.receiveBy(deadline, smallBodyMax)
@@ -204,7 +204,8 @@ func begin(b []byte, k kind) []byte {
 // seal fills in what can be known only at the end.
 func seal(b []byte) []byte {
 	if most := bodyMax(kind(b[wireCovered])); len(b)-wireHeadBytes > most {
-		panic(fmt.Sprintf("bug: message of kind %d with %d bytes, limit %d", b[wireCovered], len(b)-wireHeadBytes, most))
+		panic(fmt.Sprintf("bug: message of kind %d with %d bytes, limit %d",
+			b[wireCovered], len(b)-wireHeadBytes, most))
 	}
 	binary.LittleEndian.PutUint32(b, uint32(len(b)-wireCovered))
 	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[wireCovered:], castagnoli))

@@ -14,15 +14,17 @@ import (
 //	entry:  | index 8 | term 8 | appended at 8 | type 1 | data 4 | extensions 4 | data … | extensions …
 //	header: | protocol version 4 | id text | address text
 //
-// A heartbeat, which raft makes without a commit index, has the leader's at its end, 8 bytes: a node that was away learns from it how
-// much it has missed. Its answer ends with the follower's clock, 8 bytes of Unix milliseconds. Behind these come the size
-// of the leader's log and the follower's shortage of space, 8 bytes each. Older versions end earlier, and ignore what they do not know.
+// A heartbeat, which raft makes without a commit index, has the leader's at its end, 8 bytes: a node that was away
+// learns from it how much it has missed. Its answer ends with the follower's clock, 8 bytes of Unix milliseconds. After
+// these come the size of the leader's log and the follower's shortage of space, 8 bytes each. Older versions end
+// earlier, and ignore what they do not know.
 //
-// The fields of raft's messages that the header's address replaced (Leader, Candidate) do not travel: raft reads them only
-// where that is empty. appended at is nanoseconds since 1970, 0 for none.
+// The fields of raft's messages that the header's address replaced (Leader, Candidate) do not travel: raft reads them
+// only where that is empty. appended at is nanoseconds since 1970, 0 for none.
 //
 // A message with entries is decoded in place: three allocations, the two slices that raft wants and the request, no
-// matter how many entries. The data of the entries are parts of the message's own memory, which is used for nothing else.
+// matter how many entries. The data of the entries are parts of the message's own memory, which is used for nothing
+// else.
 
 // optional reads a number at the end of a message, 0 if the sender's version has none there.
 func (f *fields) optional() uint64 {

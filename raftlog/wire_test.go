@@ -49,7 +49,10 @@ func appendRequests() map[kind]*raft.AppendEntriesRequest {
 	full := &raft.AppendEntriesRequest{
 		RPCHeader: testHeader, Term: 1 << 60, PrevLogEntry: 2, PrevLogTerm: 3, LeaderCommitIndex: 4,
 		Entries: []*raft.Log{
-			{Index: 3, Term: 3, Type: raft.LogCommand, Data: bytes.Repeat([]byte{7}, 100_000), AppendedAt: time.Unix(1, 2)},
+			{
+				Index: 3, Term: 3, Type: raft.LogCommand,
+				Data: bytes.Repeat([]byte{7}, 100_000), AppendedAt: time.Unix(1, 2),
+			},
 			{Index: 4, Term: 1 << 60, Type: raft.LogNoop},
 			{Index: 5, Term: 1 << 60, Type: raft.LogConfiguration, Data: []byte("d"), Extensions: []byte("ext")},
 		},
@@ -72,7 +75,8 @@ func TestAppendRoundTrip(t *testing.T) {
 			}
 		}
 		if k != want || f.err(k) != nil || len(f.b) != 0 || !reflect.DeepEqual(got, request) {
-			t.Errorf("kind %d: got kind %d, %v, %d bytes left\n%+v\nexpected\n%+v", want, k, f.err(k), len(f.b), got, request)
+			t.Errorf("kind %d: got kind %d, %v, %d bytes left\n%+v\nexpected\n%+v",
+				want, k, f.err(k), len(f.b), got, request)
 		}
 	}
 }
@@ -93,7 +97,9 @@ func rare() []struct {
 	want    any
 	decode  func(k kind, f *fields) (any, error)
 } {
-	vote := &raft.RequestVoteRequest{RPCHeader: testHeader, Term: 1, LastLogIndex: 2, LastLogTerm: 3, LeadershipTransfer: true}
+	vote := &raft.RequestVoteRequest{
+		RPCHeader: testHeader, Term: 1, LastLogIndex: 2, LastLogTerm: 3, LeadershipTransfer: true,
+	}
 	preVote := &raft.RequestPreVoteRequest{RPCHeader: testHeader, Term: 1, LastLogIndex: 2, LastLogTerm: 3}
 	timeoutNow := &raft.TimeoutNowRequest{RPCHeader: testHeader}
 	install := &raft.InstallSnapshotRequest{
@@ -127,14 +133,19 @@ func rare() []struct {
 			decodeInstall(f, r)
 			return r, f.err(k)
 		}},
-		{encodeAnswer(nil, kindAppended, raft.RPCResponse{Response: appended}), appended, func(k kind, f *fields) (any, error) {
-			r := new(raft.AppendEntriesResponse)
-			err := decodeAnswer(k, kindAppended, f.b, func(f *fields) { decodeAppended(f, r) })
-			return r, err
-		}},
+		{
+			encodeAnswer(nil, kindAppended, raft.RPCResponse{Response: appended}), appended,
+			func(k kind, f *fields) (any, error) {
+				r := new(raft.AppendEntriesResponse)
+				err := decodeAnswer(k, kindAppended, f.b, func(f *fields) { decodeAppended(f, r) })
+				return r, err
+			},
+		},
 		{encodeAnswer(nil, kindVoted, raft.RPCResponse{Response: voted}), voted, func(k kind, f *fields) (any, error) {
 			r := new(raft.RequestVoteResponse)
-			err := decodeAnswer(k, kindVoted, f.b, func(f *fields) { decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted) })
+			err := decodeAnswer(k, kindVoted, f.b, func(f *fields) {
+				decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted)
+			})
 			return r, err
 		}},
 		{encodeHello(nil, &testHello), &testHello, func(_ kind, f *fields) (any, error) {
@@ -207,7 +218,9 @@ func TestAnswersWithErrors(t *testing.T) {
 	} {
 		k, f := opened(t, encodeAnswer(nil, kindVoted, c.said))
 		var r raft.RequestVoteResponse
-		err := decodeAnswer(k, kindVoted, f.b, func(f *fields) { decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted) })
+		err := decodeAnswer(k, kindVoted, f.b, func(f *fields) {
+			decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted)
+		})
 		var remote remoteError
 		if !errors.As(err, &remote) || string(remote) != c.want || r.Term != c.term {
 			t.Errorf("got %v, term %d, expected %q, %d", err, r.Term, c.want, c.term)
@@ -300,7 +313,8 @@ func TestTooLongToSend(t *testing.T) {
 	seal(append(begin(nil, kindVote), make([]byte, smallBodyMax+1)...))
 }
 
-// TestEntriesLieInTheMessage: an entry costs no memory of its own, and what one message brought is not touched by the next.
+// TestEntriesLieInTheMessage: an entry costs no memory of its own, and what one message brought is not touched by the
+// next.
 func TestEntriesLieInTheMessage(t *testing.T) {
 	first, second := entries(1, 2), entries(3, 2)
 	b := seal(encodeAppend(nil, &raft.AppendEntriesRequest{Entries: first}, 0))
@@ -332,7 +346,9 @@ func TestEntriesLieInTheMessage(t *testing.T) {
 // TestAllocations: nothing per entry when receiving, nothing at all when sending.
 func TestAllocations(t *testing.T) {
 	decode := func(count int) float64 {
-		message := seal(encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, count)}, 0))
+		message := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
+			RPCHeader: testHeader, Entries: entries(1, count),
+		}, 0))
 		conn := &bytesConn{r: bytes.NewReader(nil)}
 		w := newWire(conn)
 		var a raft.AppendEntriesRequest
@@ -397,7 +413,8 @@ func TestTrimEntries(t *testing.T) {
 // TestBuffersAreKeptWithinReason: a message of the usual largest size reuses its buffer, a monster's is given up.
 func TestBuffersAreKeptWithinReason(t *testing.T) {
 	full := []*raft.Log{{Data: make([]byte, appendBytesMax)}}
-	b := reusable(seal(encodeAppend(make([]byte, 0, appendBytesMax+1<<10), &raft.AppendEntriesRequest{Entries: full}, 0)))
+	b := reusable(seal(encodeAppend(make([]byte, 0, appendBytesMax+1<<10),
+		&raft.AppendEntriesRequest{Entries: full}, 0)))
 	if cap(b) == 0 || len(b) != 0 {
 		t.Error("a usual buffer was given up")
 	}

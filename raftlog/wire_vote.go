@@ -14,13 +14,14 @@ import (
 //	vote:        | term 8 | last index 8 | last term 8 | header | flags 1
 //	pre-vote:    the same without flags
 //	timeout now: | header
-//	install:     | term 8 | last index 8 | last term 8 | header | snapshot version 4 | configuration index 8 | size 8 | configuration bytes
+//	install:     | term 8 | last index 8 | last term 8 | header | snapshot version 4
+//	             | configuration index 8 | size 8 | configuration bytes
 //	answer:      | error text | fields of its kind …
 //	vote's:      | protocol version 4 | term 8 | granted 1
 //	install's:   | protocol version 4 | term 8 | success 1
 //
-// Who answers is known from the connection, so an answer carries no id or address. InstallSnapshot's Peers are not sent:
-// raft reads them only in snapshots of a version before ours.
+// Who answers is known from the connection, so an answer carries no id or address. InstallSnapshot's Peers are not
+// sent: raft reads them only in snapshots of a version before ours.
 
 func encodeVote(b []byte, r *raft.RequestVoteRequest) []byte {
 	b = encodeCandidacy(begin(b, kindVote), r.Term, r.LastLogIndex, r.LastLogTerm, &r.RPCHeader)
@@ -85,7 +86,8 @@ func boolByte(v bool) byte {
 	return 0
 }
 
-// encodeAnswer makes the message that answers with what raft said. Where raft said only that it failed, the rest is zero.
+// encodeAnswer makes the message that answers with what raft said. Where raft said only that it failed, the rest is
+// zero.
 func encodeAnswer(b []byte, k kind, said raft.RPCResponse) []byte {
 	b = appendError(begin(b, k), said.Error)
 	switch r := said.Response.(type) {

@@ -2,7 +2,8 @@ package raftlog
 
 import "github.com/hashicorp/raft"
 
-// wiring is what raft is started on. It is the seam where tests take a safeguard away, to prove that they would notice: the simulation through Options.rewire, tools/histcheck through the build tags of bug_*.go.
+// wiring is what raft is started on. It is the seam where tests take a safeguard away, to prove that they would notice:
+// the simulation through Options.rewire, tools/histcheck through the build tags of bug_*.go.
 type wiring struct {
 	transport transportOptions
 	logs      raft.LogStore

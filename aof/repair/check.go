@@ -22,7 +22,7 @@ type Report struct {
 	Messages         uint64
 	Bytes            uint64 // of frames
 	First, Last      uint64 // indexes; Last is that of the frames which Open would keep, were there no damage
-	Unacknowledged   uint64 // frames behind a hole, which Open cuts
+	Unacknowledged   uint64 // frames after a hole, which Open cuts
 	Sidecars         int    // good ones
 	Checkpoints      []uint64
 	Quarantined      int   // files in quarantine, which nothing reads
@@ -37,10 +37,13 @@ func (r *Report) OK() bool { return len(r.Damage) == 0 }
 
 // Print writes the report for people.
 func (r *Report) Print(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "segments %d, spares %d, sidecars %d, checkpoints %d\nframes %d, sections %d, messages %d, bytes %d\nindexes %d to %d\n",
-		r.Segments, r.Spares, r.Sidecars, len(r.Checkpoints), r.Frames, r.Sections, r.Messages, r.Bytes, r.First, r.Last)
+	_, err := fmt.Fprintf(w, "segments %d, spares %d, sidecars %d, checkpoints %d\n"+
+		"frames %d, sections %d, messages %d, bytes %d\nindexes %d to %d\n",
+		r.Segments, r.Spares, r.Sidecars, len(r.Checkpoints),
+		r.Frames, r.Sections, r.Messages, r.Bytes, r.First, r.Last)
 	if r.Unacknowledged > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("%d frames behind a hole were never acknowledged and will be cut", r.Unacknowledged))
+		r.Warnings = append(r.Warnings,
+			fmt.Sprintf("%d frames behind a hole were never acknowledged and will be cut", r.Unacknowledged))
 	}
 	if r.Quarantined > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf(
@@ -64,11 +67,12 @@ func (r *Report) Print(w io.Writer) error {
 }
 
 // Check reads everything: every frame of every segment, every sidecar and checkpoint. It repairs nothing and trusts
-// nothing but checksums, so it also finds what is behind damage. A gap in the indexes is damage if any later frame's mark,
-// a sidecar or a checkpoint says that what is missing had been durable; otherwise it is the hole that a crash leaves
-// among commits in flight, and Open will cut there.
+// nothing but checksums, so it also finds what is after damage. A gap in the indexes is damage if any later frame's
+// mark, a sidecar or a checkpoint says that what is missing had been durable; otherwise it is the hole that a crash
+// leaves among commits in flight, and Open will cut there.
 //
-// The caller has locked dir. The error says that the log could not be read; what is wrong with it is in the report. If there is no damage, visit (which may be nil) has seen the frames that Open would keep, in order.
+// The caller has locked dir. The error says that the log could not be read; what is wrong with it is in the report. If
+// there is no damage, visit (which may be nil) has seen the frames that Open would keep, in order.
 func Check(fsys aof.FS, dir string, visit func(record.Frame)) (*Report, error) {
 	tolerant := &disk.TolerantFS{FS: fsys}
 	a := &checker{fs: tolerant, dir: dir, r: &Report{}, visit: visit}
@@ -79,7 +83,7 @@ func Check(fsys aof.FS, dir string, visit func(record.Frame)) (*Report, error) {
 	return a.r, nil
 }
 
-// checker is Check at work.
+// checker is the state of one Check.
 type checker struct {
 	fs     aof.FS
 	dir    string
@@ -87,7 +91,7 @@ type checker struct {
 	visit  func(record.Frame)
 	expect uint64      // next index
 	hole   *aof.Damage // a gap that nothing has proven to be damage yet
-	tail   uint64      // frames behind the hole
+	tail   uint64      // frames after the hole
 
 	rewrittenTo uint64 // last index that a rewritten segment stands for
 }
@@ -121,7 +125,9 @@ func (a *checker) run() error {
 	a.finish(newest)
 	for _, h := range v.Orphans {
 		if h.Last > a.r.Last {
-			a.add(&aof.Damage{File: format.SegmentPath(a.dir, h.First), Index: h.First, Lost: h.Last, Reason: "the file is missing"})
+			a.add(&aof.Damage{
+				File: format.SegmentPath(a.dir, h.First), Index: h.First, Lost: h.Last, Reason: "the file is missing",
+			})
 		}
 	}
 	for _, s := range v.Superseded {
@@ -159,13 +165,18 @@ func (a *checker) order(v *format.Inventory) ([]*format.Segment, error) {
 func (a *checker) finish(newest uint64) {
 	a.r.Last = a.expect - 1
 	if newest > a.r.Last {
-		a.add(&aof.Damage{File: a.dir, Index: a.r.Last + 1, Lost: newest, Reason: "the log ends before its newest checkpoint"})
+		a.add(&aof.Damage{
+			File: a.dir, Index: a.r.Last + 1, Lost: newest, Reason: "the log ends before its newest checkpoint",
+		})
 	}
 	if newest > 0 && a.r.Frames == 0 && a.rewrittenTo == 0 {
 		a.add(&aof.Damage{File: a.dir, Index: 1, Lost: newest, Reason: "there is a checkpoint, and no log"})
 	}
 	if a.rewrittenTo > newest {
-		a.add(&aof.Damage{File: a.dir, Index: a.r.First, Lost: a.rewrittenTo, Reason: "segments were rewritten, and there is no good checkpoint behind them"})
+		a.add(&aof.Damage{
+			File: a.dir, Index: a.r.First, Lost: a.rewrittenTo,
+			Reason: "segments were rewritten, and there is no good checkpoint behind them",
+		})
 	}
 	a.prove(newest)
 	if a.hole != nil {
@@ -210,7 +221,8 @@ func (a *checker) segment(s *format.Segment) error {
 	return a.sidecar(s, found.Segment, whole)
 }
 
-// rewritten reads a rewritten segment. It stands for all of its indexes, whatever it holds of them, and had been durable as it is.
+// rewritten reads a rewritten segment. It stands for all of its indexes, whatever it holds of them, and had been
+// durable as it is.
 func (a *checker) rewritten(s *format.Segment) error {
 	x := s.Extent
 	switch {
@@ -273,7 +285,10 @@ func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 	}
 	a.prove(c.Last)
 	if whole && c.Last <= found.Last && !bytes.Equal(c.Data, format.EncodeSidecar(found).Data) {
-		a.add(&aof.Damage{File: format.SidecarPath(a.dir, s.First), Index: s.First, Reason: "the sidecar does not say what the segment holds; remove it"})
+		a.add(&aof.Damage{
+			File: format.SidecarPath(a.dir, s.First), Index: s.First,
+			Reason: "the sidecar does not say what the segment holds; remove it",
+		})
 		return nil
 	}
 	a.r.Sidecars++
@@ -286,7 +301,7 @@ func (a *checker) warn(s *format.Segment, format string, args ...any) {
 	a.r.Warnings = append(a.r.Warnings, s.Path()+": "+fmt.Sprintf(format, args...))
 }
 
-// sweepFile visits every valid frame of a segment, also behind damage, until visit returns false.
+// sweepFile visits every valid frame of a segment, also after damage, until visit returns false.
 func sweepFile(fsys aof.FS, s *format.Segment, visit func(*format.Frame, *format.Walker) bool) error {
 	f, err := fsys.Open(s.Path(), aof.ReadOnly)
 	if err != nil {
@@ -308,7 +323,9 @@ func sweepFile(fsys aof.FS, s *format.Segment, visit func(*format.Frame, *format
 // frame accounts for one valid frame; false if it does not fit the order.
 func (a *checker) frame(s *format.Segment, f *format.Frame, walker *format.Walker) bool {
 	if f.Index < a.expect {
-		a.add(&aof.Damage{File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: fmt.Sprintf("index where %d was expected", a.expect)})
+		a.add(&aof.Damage{
+			File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: fmt.Sprintf("index where %d was expected", a.expect),
+		})
 		return false
 	}
 	if f.Index > a.expect || walker.Jumped {

@@ -12,14 +12,11 @@ import (
 	"ayder/internal/record"
 )
 
-// Making a log of a backup's pieces. The new log is another one: it has an id of its own and its segments have seeds of their own, because it
-// will go on differently from the one that it was copied from, and files of the two must never be taken for each other's. So every
-// frame is verified, and sealed anew in the place that it had; positions, indexes and times stay, and what was not appended when the last
-// frame was is not there.
+// Copier makes a new log from the pieces of a backup. The new log gets its own id and seeds: it will diverge from the
+// original, and their files must never be confused. So every frame is verified and sealed again at the same position,
+// with the same index and time.
 //
-// Every frame says that all before it had been durable and committed, which is so, and makes any later damage provable.
-
-// Copier writes the files of a new log.
+// Each copied frame says that all before it are durable and committed, which makes any later damage provable.
 type Copier struct {
 	fs     aof.FS
 	dir    string
@@ -27,15 +24,16 @@ type Copier struct {
 	change func(f *record.Frame)
 }
 
-// NewCopier begins a log in dir, which has none. change, if not nil, may change the header and bytes of every frame but neither its size, index nor time.
+// NewCopier begins a log in dir, which has none. change, if not nil, may change the header and bytes of every frame but
+// neither its size, index nor time.
 func NewCopier(fsys aof.FS, dir string, change func(f *record.Frame)) *Copier {
 	c := &Copier{fs: fsys, dir: dir, change: change}
 	rand.Read(c.id[:])
 	return c
 }
 
-// Segment copies the first size bytes of a segment's copy at from, up to the frame with index upTo, and syncs. last is the index of the last frame;
-// what is missing or damaged before upTo is an error.
+// Segment copies the first size bytes of a segment's copy at from, up to the frame with index upTo, and syncs. last is
+// the index of the last frame; what is missing or damaged before upTo is an error.
 func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err error) {
 	in, err := c.fs.Open(from, aof.ReadOnly)
 	if err != nil {
@@ -71,7 +69,9 @@ func (c *Copier) Segment(from string, size int64, upTo uint64) (last uint64, err
 }
 
 // frames copies the frames.
-func (c *Copier) frames(out *zeroFiller, h *format.SegmentHeader, from string, size int64, upTo uint64) (PieceInfo, error) {
+func (c *Copier) frames(
+	out *zeroFiller, h *format.SegmentHeader, from string, size int64, upTo uint64,
+) (PieceInfo, error) {
 	var failed error
 	info, err := ScanPiece(c.fs, from, size, func(f *record.Frame, pos int64) bool {
 		if f.Index > upTo {

@@ -13,8 +13,9 @@ import (
 	"ayder/internal/record"
 )
 
-// Dump prints the log in dir, also what lies after damage: one line for each segment, frame, section and record, with every field named so that scripts can grep. It changes nothing and takes no lock,
-// so on a log in use the newest frames may be missing.
+// Dump prints the log in dir, also what lies after damage: one line for each segment, frame, section and record, with
+// every field named so that scripts can grep. It changes nothing and takes no lock, so on a log in use the newest
+// frames may be missing.
 func Dump(w io.Writer, fsys aof.FS, dir string) (err error) {
 	fsys = &disk.TolerantFS{FS: fsys}
 	d := &dumper{w: bufio.NewWriter(w)}
@@ -52,7 +53,8 @@ func (d *dumper) segment(fsys aof.FS, s *format.Segment) error {
 	defer f.Close()
 	fmt.Fprintf(d.w, "segment %s size %d seed %016x sequence %d log %x\n", s.Path(), s.Size, s.Seed, s.Sequence, s.Log)
 	if x := s.Extent; s.Rewritten() {
-		fmt.Fprintf(d.w, "  rewritten: stands for indexes %d to %d, holds %d frames up to byte %d\n", x.First, x.Last, x.Frames, x.End)
+		fmt.Fprintf(d.w, "  rewritten: stands for indexes %d to %d, holds %d frames up to byte %d\n",
+			x.First, x.Last, x.Frames, x.End)
 	}
 	walker := s.Walk(f)
 	for {

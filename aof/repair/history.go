@@ -135,8 +135,8 @@ func Diverge(fsys aof.FS, first uint64, a, b string) (bool, error) {
 	return found.differs, err
 }
 
-// MixesSources tells whether the frame at index is a backup's while the checkpoint is the directory's. Only the owner of the
-// log can tell whether the two belong together.
+// MixesSources tells whether the frame at index is a backup's while the checkpoint is the directory's. Only the owner
+// of the log can tell whether the two belong together.
 func (s *Salvage) MixesSources(index uint64) bool {
 	return s.stateFrom.own && slices.ContainsFunc(s.chosen, func(t span) bool {
 		return !t.src.own && t.first <= index && index <= t.last

@@ -14,13 +14,13 @@ import (
 	"ayder/aof/internal/format"
 )
 
+const stagedSuffix = ".new"
+
+// journal lists the steps of a repair. All names are of files in dir.
+//
 // A repair changes many files, and a log with half of the changes is worse than the damaged one. So the new files are
 // written under other names first, then a list of all steps. Until the list is durable nothing has changed. From then
 // on the log does not open before Finish has taken the steps, each of which can be repeated.
-
-const stagedSuffix = ".new"
-
-// journal is the list. All names are of files in dir.
 type journal struct {
 	fs  aof.FS
 	dir string

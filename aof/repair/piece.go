@@ -11,7 +11,7 @@ import (
 	"ayder/internal/record"
 )
 
-// SweepPiece visits the good frames in the first size bytes of a segment's copy, also those behind damage. The error
+// SweepPiece visits the good frames in the first size bytes of a segment's copy, also those after damage. The error
 // wraps ErrDamaged if the header cannot be read.
 func SweepPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos, end int64)) error {
 	c, err := openSource(fsys, path, 0, size)
@@ -34,14 +34,17 @@ type PieceInfo struct {
 	Log, ID     string
 	Rewritten   bool
 	First, Last uint64 // indexes; Last 0: no frame
-	End         int64  // bytes: behind the last good frame
+	End         int64  // bytes: after the last good frame
 	Frames      uint64
 	Reason      error // why nothing follows End, nil at the end of the copy
 }
 
-// ScanPiece verifies a copy of a segment's first size bytes, and visits its frames, if visit is not nil, until that is false. A copy
-// may end anywhere: End is up to where it is good. An error is one of reading, or that of a header that cannot be read.
-func ScanPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos int64) bool) (i PieceInfo, err error) {
+// ScanPiece verifies a copy of a segment's first size bytes, and visits its frames, if visit is not nil, until that is
+// false. A copy may end anywhere: End is up to where it is good. An error is one of reading, or that of a header that
+// cannot be read.
+func ScanPiece(
+	fsys aof.FS, path string, size int64, visit func(f *record.Frame, pos int64) bool,
+) (i PieceInfo, err error) {
 	f, err := fsys.Open(path, aof.ReadOnly)
 	if err != nil {
 		return i, err
@@ -51,7 +54,10 @@ func ScanPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame,
 	if err != nil {
 		return i, err
 	}
-	i = PieceInfo{Log: fmt.Sprintf("%x", h.Log), ID: format.SeedID(h.Seed), Rewritten: h.Rewritten(), First: h.Extent.First, End: aof.BlockBytes}
+	i = PieceInfo{
+		Log: fmt.Sprintf("%x", h.Log), ID: format.SeedID(h.Seed),
+		Rewritten: h.Rewritten(), First: h.Extent.First, End: aof.BlockBytes,
+	}
 	size = min(size, h.Size)
 	w := format.NewWalker(f, size, h.Seed)
 	for i.End < size {

@@ -13,34 +13,21 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Quarantine is for a log whose owner can get its frames again from elsewhere. Where Open finds that acknowledged data is
-// unreadable it changes nothing and fails; whoever has other copies then asks for a Loss, which says what is unreadable and
-// what it takes with it, remembers that, and moves the files aside. Then the log opens, and ends before the damage.
-//
-// What goes is the first segment that cannot be read to its end and everything behind it: the log is a chain, and a segment
-// behind a gap is not part of it. Nothing is deleted: the files keep their names in the directory quarantine beside the
-// log, for people. They go from the back: checkpoints, then spares that hold something, then the last segment first; so a crash
-// in between leaves a shorter log, or one that is found damaged again, but never one with a gap whose far side Open would take
-// for the rest of a crash and remove.
-//
-// Every segment is read whole here, also where a checkpoint covers it and Open would believe its sidecar: bytes that
-// have changed are found once for all of them.
-
 // quarantineName is the directory beside the log.
 const quarantineName = "quarantine"
 
 // Loss is what a damaged log will lack without the files that must go.
 type Loss struct {
 	From       uint64 // first index that the log will not have
-	Index      uint64 // highest index that it is known to have had: a frame, or a mark, a sidecar or a checkpoint says so
+	Index      uint64 // highest index that it is known to have had, by a frame, mark, sidecar or checkpoint
 	Seen       uint64 // highest index whose frame can be read
 	Term       uint64 // and that frame's term
-	EndUnknown bool   // something cannot be read that may have held frames behind Seen: a file without a header, a block
+	EndUnknown bool   // something cannot be read that may have held frames after Seen: a file without a header, a block
 	Files      []string
 	Reason     string
 }
 
-// diagnosis is DiagnoseLoss at work.
+// diagnosis is the state of one DiagnoseLoss.
 type diagnosis struct {
 	fs    aof.FS
 	dir   string
@@ -48,14 +35,17 @@ type diagnosis struct {
 	files *format.Inventory
 	bad   map[string]*aof.Damage // segments and spares without a readable header, by name
 	kept  int                    // segments from the front that stay
-	end   uint64                 // the index behind them
+	end   uint64                 // the index after them
 	first uint64                 // of the log
 
-	hidden []uint64 // first indexes of what blocks that cannot be read may have held, behind the last frame of their file
+	hidden []uint64 // first indexes of what unreadable blocks may have held, after the last frame of their file
 }
 
-// DiagnoseLoss reads the whole log in dir, which must not be in use, and says what has to go for the rest to be opened: all of it
-// if nothing else will do, or if everything is asked for. It changes nothing.
+// DiagnoseLoss reads the whole log in dir, which must not be in use, and says what has to go for the rest to be opened:
+// all of it if nothing else will do, or if everything is asked for. It changes nothing.
+//
+// What goes is the first segment that cannot be read to its end, and everything after it. Unlike Open it also reads the
+// segments that a checkpoint covers, so that all damage is found at once.
 func DiagnoseLoss(fsys aof.FS, dir string, everything bool) (*Loss, error) {
 	lock, err := fsys.Lock(dir)
 	if err != nil {
@@ -207,8 +197,8 @@ func (x *diagnosis) measure() error {
 	return nil
 }
 
-// base tells whether what would stay is a log that can be opened: it begins at the beginning, whole, or there is a checkpoint in it
-// that covers what is missing before it or was taken out of it (rewrite.go).
+// base tells whether what would stay is a log that can be opened: it begins at the beginning, whole, or there is a
+// checkpoint in it that covers what is missing before it or was taken out of it by rewriting.
 func (x *diagnosis) base() (bool, error) {
 	if x.kept == 0 {
 		return false, nil
@@ -234,7 +224,8 @@ func (x *diagnosis) base() (bool, error) {
 	return false, nil
 }
 
-// endUnknown tells whether a file without a readable header, or blocks that cannot be read, may have had the newest frames.
+// endUnknown tells whether a file without a readable header, or blocks that cannot be read, may have had the newest
+// frames.
 func (x *diagnosis) endUnknown() bool {
 	for _, index := range x.hidden {
 		if index > x.r.Seen {
@@ -281,7 +272,8 @@ func (x *diagnosis) list() error {
 	}
 	slices.Sort(spares)
 	x.r.Files = append(front, spares...)
-	slices.SortStableFunc(back, func(a, b string) int { return -strings.Compare(a, b) }) // spares in use are the newest, and sort last
+	// spares in use are the newest, and sort last
+	slices.SortStableFunc(back, func(a, b string) int { return -strings.Compare(a, b) })
 	names, err := x.fs.List(x.dir)
 	if err != nil {
 		return err
@@ -319,8 +311,8 @@ func (x *diagnosis) used() (names []string, err error) {
 	return names, nil
 }
 
-// QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it: what is there may be the only
-// copy of something, so whoever has made sure that the others have it removes the files.
+// QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it:
+// what is there may be the only copy of something, so whoever has made sure that the others have it removes the files.
 func QuarantineUsage(fsys aof.FS, dir string) (files int, bytes int64, err error) {
 	quarantine := filepath.Join(dir, quarantineName)
 	names, err := fsys.List(quarantine)
@@ -352,7 +344,12 @@ func sizeOf(fsys aof.FS, path string) (int64, error) {
 // directoryMaker is an FS in which directories must be made.
 type directoryMaker interface{ MakeDir(path string) error }
 
-// Quarantine moves the files of a Loss aside. It can be interrupted; then DiagnoseLoss finds what is left to do.
+// Quarantine moves the files of a Loss to the quarantine directory, where they keep their names. The log then opens and
+// ends before the damage. It is for an owner that can get the frames from elsewhere, and has recorded the Loss first.
+//
+// Files go from the back: checkpoints, spares that hold something, then segments, last first. So a crash leaves a
+// shorter log or one that DiagnoseLoss finds damaged again, but never a gap whose far side Open would take for a torn
+// tail and remove.
 func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	lock, err := fsys.Lock(dir)
 	if err != nil {
@@ -384,7 +381,7 @@ func moveToQuarantine(fsys aof.FS, dir string, files []string) error {
 	return errors.Join(fsys.SyncDir(quarantine), fsys.SyncDir(dir))
 }
 
-// freeName is a name, with a number behind it if it is taken.
+// freeName is a name, with a number after it if it is taken.
 func freeName(there []string, name string) string {
 	to := name
 	for n := 1; slices.Contains(there, to); n++ {

@@ -13,11 +13,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Writing what a salvage found. Files that are sound stay. A segment whose frames are all there, in its own file or a
-// copy, is written as it was. Any other becomes a rewritten segment (rewrite.go), the one kind that may lack frames,
-// and then needs a checkpoint behind it. New files are made beside the old ones and put in place together (swap.go).
-
-// FrameRange is what is taken from copies for one file.
+// FrameRange is consecutive frames of one file.
 type FrameRange struct {
 	File        string // its name
 	First, Last uint64 // indexes
@@ -118,6 +114,10 @@ func (s *Salvage) newRebuilder(r RebuildOptions) *rebuilder {
 }
 
 // Rebuild makes the directory a sound log of all that was found. What it replaces goes to quarantine.
+//
+// Sound files stay. A segment whose frames are all there, in its own file or a copy, is written as it was. Any other
+// becomes a rewritten segment, the only kind that may lack frames, and then needs a checkpoint after it. New files are
+// made beside the old ones and put in place together (journal.go).
 func (s *Salvage) Rebuild(r RebuildOptions) error {
 	m := s.newRebuilder(r)
 	return m.journal.commit(m.rebuild())
@@ -175,7 +175,7 @@ func (m *rebuilder) header(h format.SegmentHeader) []byte {
 	return h.Block()
 }
 
-// writeState makes the checkpoints. A new state is written twice, behind two empty frames in a segment of their own: a
+// writeState makes the checkpoints. A new state is written twice, after two empty frames in a segment of their own: a
 // log keeps two checkpoints, and a cluster that is founded on it needs the entry at a checkpoint.
 func (m *rebuilder) writeState() error {
 	if m.NewState == nil {

@@ -16,10 +16,6 @@ import (
 	"ayder/internal/record"
 )
 
-// A salvage finds all that can be read of a damaged log, in its directory and in copies of its files. For every index
-// it picks one file that has it; what no file has is a hole. Finding this out changes nothing. What the holes cost is
-// for the log's owner to say, who then has the result written (mend.go).
-
 // BackupFile is a copy of a file of the log.
 type BackupFile struct {
 	Path string
@@ -31,10 +27,12 @@ type SalvageOptions struct {
 	FS     aof.FS
 	Dir    string       // locked by the caller; empty: there are only backup files
 	Backup []BackupFile // the better ones first
-	End    uint64       // the last index, where that is known; what is behind it is left out
+	End    uint64       // the last index, where that is known; what is after it is left out
 }
 
-// Salvage is what was found.
+// Salvage is all that can be read of a damaged log, in its directory and in a backup. For every index it picks one file
+// that has it; what no file has is a hole. The log's owner judges what the holes cost, and nothing is changed until it
+// calls Rebuild or Patch.
 type Salvage struct {
 	Checkpoint uint64 // index of the newest checkpoint that can be read, 0: none
 	Reach      uint64 // nothing in it is of a later index
@@ -200,7 +198,8 @@ func (s *Salvage) guessHeader(c *source) error {
 			seeds = append(seeds, h.Seed)
 		}
 	}
-	c.Seed, c.Log, c.Size, c.guessed = format.RandomSeed(), s.id, max(disk.BlockUp(c.length), format.SegmentBytesMin), true
+	c.Seed, c.Log, c.guessed = format.RandomSeed(), s.id, true
+	c.Size = max(disk.BlockUp(c.length), format.SegmentBytesMin)
 	err := c.findSeed(s.o.FS, seeds)
 	for _, o := range s.sources {
 		if !o.noHeader && o.Seed == c.Seed {
@@ -318,7 +317,7 @@ func (s *Salvage) lastTime() (ms uint64, err error) {
 	return ms, err
 }
 
-// Holes lists what is missing behind the checkpoint.
+// Holes lists what is missing after the checkpoint.
 func (s *Salvage) Holes() (holes []Hole) {
 	before := span{last: s.Checkpoint}
 	for _, t := range append(slices.Clone(s.chosen), span{src: &source{}, first: s.End + 1, last: s.End + 1}) {
@@ -354,7 +353,7 @@ func (s *Salvage) endsAfter(hole Hole) map[record.Stream]uint64 {
 	return nil
 }
 
-// DropFront forgets the backup files' segments in front of the log of which nothing is wanted: the log had dropped them.
+// DropFront forgets the backup's segments before the log's start that hold nothing wanted: the log had dropped them.
 func (s *Salvage) DropFront(wanted func(*record.Section) bool) error {
 	for _, p := range s.parts() {
 		keep := p.last() >= s.Checkpoint || len(s.replaced(p)) > 0

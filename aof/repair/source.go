@@ -12,11 +12,10 @@ import (
 	"ayder/internal/record"
 )
 
-// One file as a salvage reads it. Nothing about it need be sound: it may be too short, have blocks that cannot be read,
-// or lack its header. Reading it once yields its spans, the runs of good frames, which is all that is kept in
-// memory.
-
 // source is a segment or spare of the damaged directory, or a copy from a backup.
+//
+// It may be too short, have unreadable blocks or lack its header. Only its spans, the runs of good frames, are kept in
+// memory.
 type source struct {
 	format.SegmentHeader
 	path     string

@@ -14,10 +14,6 @@ import (
 	"ayder/internal/manual"
 )
 
-// Backups: the store as one that can be copied while it serves (the client's `ayder backup` asks for it, package cli), and the commands that
-// work on directories of which no server is running. Each of those has its flags in its own table, from which help, the manual and
-// completions are made; what they do is in package backup.
-
 // Contents implements api.Backup.
 func (st *store) Contents() (any, error) {
 	c, err := st.log.Contents(st.committed())
@@ -37,7 +33,8 @@ func (st *store) noteMissing() {
 		return
 	}
 	if st.cluster != nil {
-		st.logger.Warn("messages are missing, unless entries yet to be applied delete them; see ayder check", "first", what)
+		st.logger.Warn("messages are missing, unless entries yet to be applied delete them; see ayder check",
+			"first", what)
 		return
 	}
 	st.logger.Error("messages are missing from the log; stop the server and run ayder repair", "first", what)
@@ -73,7 +70,10 @@ type dirTool struct {
 
 // newTool begins a tool.
 func newTool(name, args, help string) *dirTool {
-	t := &dirTool{Command: manual.Command{Name: name, Args: args, Help: help}, flags: pflag.NewFlagSet(name, pflag.ContinueOnError)}
+	t := &dirTool{
+		Command: manual.Command{Name: name, Args: args, Help: help},
+		flags:   pflag.NewFlagSet(name, pflag.ContinueOnError),
+	}
 	t.flags.SortFlags = false
 	t.flags.Usage = func() {}
 	return t
@@ -120,7 +120,9 @@ func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s 
 
 // restoreTool makes a data directory of a backup, or tells what can be restored.
 func restoreTool() *dirTool {
-	t := newTool("restore", "DEST [DATA_DIR]", "Make a data directory of a backup, as it was at its end, an index or a time; without DATA_DIR, tell what can be restored")
+	t := newTool("restore", "DEST [DATA_DIR]",
+		"Make a data directory of a backup, as it was at its end, an index or a time; "+
+			"without DATA_DIR, tell what can be restored")
 	index := t.flags.Uint64("index", 0, "the last log `index` that is restored")
 	at := t.flags.String("time", "", "the last `time` that is restored, like 2026-01-02T15:04:05.678Z")
 	t.run = func(args []string) (int, error) {
@@ -169,7 +171,8 @@ func describeBackup(dir string) error {
 
 // repairTool says what is damaged, and mends or cuts it.
 func repairTool() *dirTool {
-	t := newTool("repair", "DIR", "Say what is damaged in a stopped server's data and what it would cost to mend it; with --yes, do it")
+	t := newTool("repair", "DIR",
+		"Say what is damaged in a stopped server's data and what it would cost to mend it; with --yes, do it")
 	from := t.flags.String("from", "", "put good frames from this `backup` in the place of damaged ones")
 	cut := t.flags.Bool("cut", false, "give up what cannot be read and keep the rest; the result is another log")
 	yes := t.flags.Bool("yes", false, "do it; files that are replaced go to DIR/quarantine")

@@ -9,14 +9,16 @@ import (
 	"ayder/internal/record"
 )
 
-// Giving disk space back: the engine knows what is dead, the log where it lies. A goroutine has the log look every few seconds,
-// and at once when floors moved or a topic went. The log touches only what both checkpoints cover; where that holds much back, a single node makes one
-// (its loops write their part of the state, which is work: not often). A node of a cluster makes them at the ends of segments
-// only, for they are what it gives to a node that is too far behind, and it keeps its newest segments as they are for nodes that lag a little.
+// Giving disk space back: the engine knows what is dead, the log where it lies. A goroutine has the log look every few
+// seconds, and at once when floors moved or a topic went. The log touches only what both checkpoints cover; where that
+// holds much back, a single node makes one (its loops write their part of the state, which is work: not often). A node
+// of a cluster makes them at the ends of segments only, for they are what it gives to a node that is too far behind,
+// and it keeps its newest segments as they are for nodes that lag a little.
 //
-// Of keys and values, what is alive is their present values: a list that is made of snapshots of the loops' trees, which takes a second for ten
-// million keys, so it is not made at every pass. A node of a cluster uses such a list only when a checkpoint is behind it: a restarted follower
-// begins with what the checkpoint says, and for a moment, until it has heard what is committed, that is what its readers see.
+// Of keys and values, what is alive is their present values: a list that is made of snapshots of the loops' trees,
+// which takes a second for ten million keys, so it is not made at every pass. A node of a cluster uses such a list only
+// when a checkpoint is after it: a restarted follower begins with what the checkpoint says, and for a moment, until it
+// has heard what is committed, that is what its readers see.
 //
 // A pass is slow on purpose, see aof.Reclaim, and what it could not do is done by one of the next.
 
@@ -86,8 +88,8 @@ func (r *reclaimer) tick() {
 	r.report(err)
 }
 
-// urgentPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help, in a cluster too, and nothing
-// is kept for other nodes.
+// urgentPass is the pass on a full disk. Writers are waiting, so lists and checkpoints are made as soon as they help,
+// in a cluster too, and nothing is kept for other nodes.
 func (r *reclaimer) urgentPass() error {
 	r.passed = time.Time{} // a usual pass follows as soon as there is space
 	if r.keys == nil {
@@ -139,7 +141,7 @@ func (r *reclaimer) listKeys() {
 	}
 }
 
-// applied is an index behind which nothing has been applied yet.
+// applied is an index after which nothing has been applied yet.
 func (r *reclaimer) applied() uint64 {
 	if r.st.cluster != nil {
 		return r.st.cluster.node.Applied()

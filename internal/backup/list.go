@@ -18,17 +18,14 @@ import (
 	"ayder/aof"
 )
 
-// The list of a backup: backup.json. Its first line is the SHA-256 of the rest, in hexadecimal; the rest is JSON. It is
-// replaced as a whole: written under another name, synced, renamed, the directory synced. Nothing in it is believed for being in a
-// file of ours: names and ids are checked before they become paths.
-
 const (
 	listName   = "backup.json"
 	tmpSuffix  = ".tmp"
 	partSuffix = ".part" // of a piece that has not come whole
 )
 
-// List is what a backup holds.
+// List is the content of backup.json: a line with the SHA-256 of the rest in hexadecimal, then JSON. The file is
+// replaced atomically. Names and ids in it are checked before they become paths.
 type List struct {
 	Format int     `json:"format"` // 1
 	Log    string  `json:"log"`    // id of the log that was copied
@@ -121,7 +118,8 @@ func sumOf(b []byte) []byte {
 
 // checkPiece makes sure that a piece that somebody names is a file of a log and nothing else.
 func checkPiece(p *aof.Piece) error {
-	ok := p.Name == filepath.Base(p.Name) && aof.Owns(p.Name) && p.ID != "" && strings.Trim(p.ID, "0123456789abcdef") == "" && p.Size > 0
+	ok := p.Name == filepath.Base(p.Name) && aof.Owns(p.Name) && p.ID != "" &&
+		strings.Trim(p.ID, "0123456789abcdef") == "" && p.Size > 0
 	if p.IsCheckpoint() {
 		ok = ok && strings.HasSuffix(p.Name, ".ckp") && p.First == p.Last && p.Reach >= p.Last
 	} else {

@@ -14,11 +14,11 @@ import (
 	"ayder/internal/record"
 )
 
-// What is lost is the difference between two things: what the state says a log has, and what its frames hold. The state
-// is the newest checkpoint and a replay of the frames behind it. So damage that a checkpoint covers is known to the
-// offset, and costs nothing if its messages were deleted. Of a hole behind it only later frames and sidecars can tell.
-
 // lossReport is told a log's frames and says what is lost.
+//
+// What is lost is the difference between two things: what the state says a log has, and what its frames hold. The state
+// is the newest checkpoint and a replay of the frames after it. So damage that a checkpoint covers is known to the
+// offset, and costs nothing if its messages were deleted. Of a hole after it only later frames and sidecars can tell.
 type lossReport struct {
 	state *engine.Salvager
 	after uint64 // index of the checkpoint
@@ -37,7 +37,9 @@ type streamRanges struct {
 func newLossReport(checkpoint uint64, payload []byte) (*lossReport, error) {
 	// The server's settings are not known here, so no idempotency key is forgotten: its next start does that.
 	e, err := restoreEngine(engine.Config{IdemWindowMs: 1 << 60, IdemKeysMax: engine.IdemKeysTotalMax}, payload)
-	return &lossReport{state: engine.NewSalvager(e), after: checkpoint, held: make(map[record.Stream]*streamRanges)}, err
+	return &lossReport{
+		state: engine.NewSalvager(e), after: checkpoint, held: make(map[record.Stream]*streamRanges),
+	}, err
 }
 
 func restoreEngine(c engine.Config, payload []byte) (*engine.Engine, error) {
@@ -120,7 +122,7 @@ func (t *lossReport) lose(format string, args ...any) {
 	t.lost = append(t.lost, fmt.Sprintf(format, args...))
 }
 
-// finish names what is lost and gives it up in the state. end and blind are as in repair.Salvage.
+// finish names what is lost and gives it up in the state. end and endUnknown are as in repair.Salvage.
 func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) error {
 	for _, h := range holes {
 		t.lose("log indexes %d to %d, with any commands and changes of keys in them", h.First, h.Last)

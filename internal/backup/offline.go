@@ -14,9 +14,9 @@ import (
 	"ayder/raftlog"
 )
 
-// Offline is the log of a server that does not run, as a Source. It is opened as a start opens it, so what a crash left at its end is cut. Of
-// a node of a cluster what is known to be committed counts. Of a log that is too damaged to open, all that can
-// be read does.
+// Offline is the log of a server that does not run, as a Source. It is opened as a start opens it, so what a crash left
+// at its end is cut. Of a node of a cluster what is known to be committed counts. Of a log that is too damaged to open,
+// all that can be read does.
 type Offline struct {
 	log       *aof.Log
 	committed func() uint64

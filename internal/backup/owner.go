@@ -9,8 +9,8 @@ import (
 	"ayder/aof"
 )
 
-// restoreOwner gives what root has made in a data directory to the directory's owner, as whom the server runs. That user
-// can put links there, so none is followed, and a file with a second name is left alone.
+// restoreOwner gives what root has made in a data directory to the directory's owner, as whom the server runs. That
+// user can put links there, so none is followed, and a file with a second name is left alone.
 func restoreOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if os.Geteuid() != 0 || errors.Is(err, fs.ErrNotExist) {

@@ -6,11 +6,11 @@ import (
 	"syscall"
 )
 
+// pin keeps the files of the backup in dir until release is called.
+//
 // A restore may take hours. Backups go on meanwhile, but must not remove its files. So readers share a lock on the
 // directory itself, which needs no right to write, and a run removes files only if it can have that lock alone. Where
 // the file system has no such locks, both go ahead.
-
-// pin keeps the files of the backup in dir until release is called.
 func pin(dir string) (release func()) {
 	release, _ = lockDir(dir, syscall.LOCK_SH)
 	return release

@@ -13,16 +13,17 @@ import (
 	"ayder/internal/record"
 )
 
-// What can be restored. A state is the log up to an index: a checkpoint at or before it, all frames behind that up to the index, and of what is
-// in front the messages that were alive then. The first two are looked up. For the third a point of the backup answers: it lists
-// segments of which nothing was missing that was alive at its index, or at any since its WholeFrom; and what came after its
-// index is in the frames that have to be there anyway. So from one point on can be restored
+// What can be restored. A state is the log up to an index: a checkpoint at or before it, all frames after that up to
+// the index, and of what is in front the messages that were alive then. The first two are looked up. For the third a
+// point of the backup answers: it lists segments of which nothing was missing that was alive at its index, or at any
+// since its WholeFrom; and what came after its index is in the frames that have to be there anyway. So from one point
+// on can be restored
 //
 //	WholeFrom … Index          with the point's own files, from the first checkpoint that is usable on
 //	Index … as far as frames   with segments that later points brought, if they had not been rewritten by then
 //
-// A checkpoint is usable for an index if nothing in it is of a later one (its Reach), and nothing is missing behind it: no segment that was
-// rewritten, none that was dropped.
+// A checkpoint is usable for an index if nothing in it is of a later one (its Reach), and nothing is missing after it:
+// no segment that was rewritten, none that was dropped.
 
 // Range is indexes that can be restored, both included.
 type Range struct{ First, Last uint64 }
@@ -92,7 +93,7 @@ func (l *List) chain(p *Point, index uint64) (chain []*File) {
 	return chain
 }
 
-// segmentAfter returns a segment with the frames behind index, whole.
+// segmentAfter returns a segment with the frames after index, whole.
 func (l *List) segmentAfter(index uint64) *File {
 	for i := range l.Files {
 		if f := &l.Files[i]; !f.IsCheckpoint() && !f.Rewritten && f.First == index+1 {
@@ -136,7 +137,8 @@ func (l *List) planFrom(p *Point, index uint64) *plan {
 	covered := coveredOf(w.segments)
 	for i := range l.Files {
 		f := &l.Files[i]
-		if f.IsCheckpoint() && f.Reach <= index && f.Last >= covered && (w.checkpoint == nil || f.Last > w.checkpoint.Last) {
+		if f.IsCheckpoint() && f.Reach <= index && f.Last >= covered &&
+			(w.checkpoint == nil || f.Last > w.checkpoint.Last) {
 			w.checkpoint = f
 		}
 	}
@@ -194,10 +196,11 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 		return 0, err
 	}
 	if later != index+1 {
-		return 0, fmt.Errorf("%w: the times of indexes %d to %d cannot be read: use --index", errDamaged, index+1, later-1)
+		return 0, fmt.Errorf("%w: the times of indexes %d to %d cannot be read: use --index",
+			errDamaged, index+1, later-1)
 	}
-	if index < in.First || index == in.Last && l.segmentAfter(index) == nil { // nobody knows whether there were later ones by then
-		return 0, l.noTime(dir, ms)
+	if index < in.First || index == in.Last && l.segmentAfter(index) == nil {
+		return 0, l.noTime(dir, ms) // there may have been later frames by then
 	}
 	return index, nil
 }
@@ -206,7 +209,8 @@ func (l *List) at(dir string, ms uint64) (uint64, error) {
 func (l *List) noTime(dir string, ms uint64) error {
 	text := l.describe()
 	if all := l.Ranges(); len(all) > 0 {
-		text += fmt.Sprintf("; index %d was written at %s, %d at %s", all[0].First, l.timeOf(dir, all[0].First), l.newest().Index, ShowTime(l.newest().TimeMs))
+		text += fmt.Sprintf("; index %d was written at %s, %d at %s",
+			all[0].First, l.timeOf(dir, all[0].First), l.newest().Index, ShowTime(l.newest().TimeMs))
 	}
 	return fmt.Errorf("%s: %w; %s", ShowTime(ms), errNoPoint, text)
 }

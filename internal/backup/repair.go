@@ -17,10 +17,6 @@ import (
 	"ayder/raftlog"
 )
 
-// Checking and repairing the directory of a stopped server. A repair keeps every frame that can be read there or in a
-// backup. If nothing is lost then, the result is the same log. Otherwise it stays damaged until the operator gives
-// the rest up with a cut, and what comes of that is another log.
-
 // Findings are what is wrong with a log or a backup.
 type Findings struct {
 	Damage []string
@@ -52,7 +48,10 @@ func (f *Findings) Print(w io.Writer) error {
 	return err
 }
 
-// Repair says what to do about damage. The zero value only checks.
+// Repair checks and repairs the directory of a stopped server. The zero value only checks.
+//
+// A repair keeps every frame that can be read there or in a backup. If nothing is lost, the result is the same log.
+// Otherwise it stays damaged until the operator gives the rest up with a cut, which makes it another log.
 type Repair struct {
 	From  string // a backup; empty: none
 	Cut   bool   // give up what cannot be read
@@ -60,7 +59,7 @@ type Repair struct {
 	FS    aof.FS // nil: the operating system's
 }
 
-// repairRun is a Repair at work.
+// repairRun is the state of one Repair.Run.
 type repairRun struct {
 	Repair
 	dir      string
@@ -122,7 +121,9 @@ func (w *repairRun) run() (sound bool, err error) {
 		return true, report.Print(w.out)
 	}
 	if report.OK() {
-		report.Damage = []*aof.Damage{{File: w.dir, Index: report.Last + 1, Lost: s.End, Reason: "the backup goes further"}}
+		report.Damage = []*aof.Damage{
+			{File: w.dir, Index: report.Last + 1, Lost: s.End, Reason: "the backup goes further"},
+		}
 	}
 	if err := errors.Join(report.Print(w.out), w.print(s, t)); err != nil || !w.Apply {
 		return false, err
@@ -138,7 +139,9 @@ func (w *repairRun) check() (*repair.Report, error) {
 	}
 	if err == nil && w.member {
 		if bad := raftlog.VerifyState(w.FS, w.dir); bad != nil {
-			report.Damage = append(report.Damage, &aof.Damage{File: filepath.Join(w.dir, "raft.state"), Reason: bad.Error()})
+			report.Damage = append(report.Damage, &aof.Damage{
+				File: filepath.Join(w.dir, "raft.state"), Reason: bad.Error(),
+			})
 		}
 	}
 	return report, err
@@ -210,8 +213,8 @@ func (w *repairRun) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 	done := "repaired: nothing is lost"
 	switch healed := !loses && s.Exact(); {
 	case w.member && !healed && w.Cut:
-		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up by itself what it confirmed: "+
-			"it gets that from the others when it starts", w.dir)
+		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up by itself "+
+			"what it confirmed: it gets that from the others when it starts", w.dir)
 	case w.member && !healed:
 		return false, w.printf("nothing was changed: start the node, and it gets what is damaged from the others")
 	case loses && !w.Cut:
@@ -246,7 +249,9 @@ func backupFilesIn(dir string) (copies []repair.BackupFile, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if piece, _, ok := strings.Cut(e.Name(), "@"); ok {
-			copies = append(copies, repair.BackupFile{Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece}})
+			copies = append(copies, repair.BackupFile{
+				Path: filepath.Join(dir, e.Name()), Piece: aof.Piece{Name: piece},
+			})
 		}
 	}
 	return copies, err

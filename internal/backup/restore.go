@@ -14,13 +14,6 @@ import (
 	"ayder/raftlog"
 )
 
-// Restoring: what is needed is verified first, then a log is made of it in a directory that has none, and that log is opened and replayed, which
-// is what the next start will do. Until that has gone well a file in the directory says that it is not a whole log, and a server
-// does not start from it. If the backup is damaged, all that can be read of it is restored, and the rest is named.
-//
-// The log is a single node's, whatever it was: terms are 1, and entries in which a cluster wrote down its members say nothing any more. Who is
-// whom, and who voted for whom, is in no segment and no checkpoint.
-
 // Marker is the name of the file that a directory has while something is being restored into it.
 const Marker = "RESTORING"
 
@@ -41,6 +34,12 @@ type Restored struct {
 }
 
 // Restore makes a data directory of the backup in from.
+//
+// It verifies the files, writes the log, and replays it as the next start will. Until that has succeeded, Marker keeps
+// a server from starting there. Of a damaged backup it restores what can be read and names the rest.
+//
+// The result is always a single node's log: terms are 1 and membership entries are erased. Identities and votes are in
+// no segment or checkpoint.
 func Restore(from, dir string, t Target) (*Restored, error) {
 	defer pin(from)()
 	r := &Restored{}
@@ -52,7 +51,8 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 		return nil, err
 	}
 	marker := filepath.Join(dir, Marker)
-	if err := aof.WriteSynced(marker, []byte("A log is being restored into this directory. If that was interrupted, empty it and begin again.\n")); err != nil {
+	const text = "A log is being restored into this directory. If that was interrupted, empty it and begin again.\n"
+	if err := aof.WriteSynced(marker, []byte(text)); err != nil {
 		return nil, err
 	}
 	if r.OK() {
@@ -70,7 +70,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	return r, aof.OS().SyncDir(dir)
 }
 
-// plan chooses the files and verifies them. backup files are all files, for the case that the chosen ones are not enough.
+// plan chooses the files and verifies them. copies are all files, in case the chosen ones are not enough.
 func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupFile, err error) {
 	l, err := Load(from)
 	if errors.Is(err, errDamaged) && t == (Target{}) {
@@ -98,8 +98,8 @@ func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupF
 
 const incompletePoint = "the newest point is of a damaged log"
 
-// Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNoBackup: dir
-// is no backup.
+// Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNoBackup:
+// dir is no backup.
 func Verify(dir string) (*Findings, error) {
 	defer pin(dir)()
 	found := &Findings{}

@@ -17,15 +17,6 @@ import (
 	"ayder/internal/record"
 )
 
-// A run: ask the source for a list of pieces, copy what is not there, verify it, replace backup.json. A piece that is
-// listed with its checksum is not looked at again. One that is not begins where its good frames end, whoever was interrupted
-// there; so a run that was killed costs what it had not synced, and the next one needs to know nothing of it.
-//
-// What has gone at the source before it was copied was rewritten or dropped there; then the source's present list counts, most of which has come
-// already.
-//
-// A piece that is damaged at the source is kept as it came, for its good frames. Every run asks for the others again.
-
 // Source is a log that is to be copied.
 type Source interface {
 	// Contents lists what belongs together now.
@@ -51,6 +42,10 @@ type Options struct {
 }
 
 // Run adds a point to the backup in dir, which is made if it is missing.
+//
+// A piece that is listed with its checksum is not looked at again. Any other continues where its good frames end, so a
+// killed run costs only what it had not synced. If a piece has gone at the source, the source's new list counts. A
+// piece that is damaged at the source is kept for its good frames, and every run asks for the others again.
 func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error) {
 	lock, err := aof.OS().Lock(dir)
 	if err != nil {
@@ -89,14 +84,15 @@ func mustBeOurs(dir string) error {
 	}
 	for _, e := range entries {
 		piece, _, ok := strings.Cut(e.Name(), "@")
-		if ours := ok && aof.Owns(piece); !ours && !slices.Contains([]string{"LOCK", "lost+found", listName + tmpSuffix}, e.Name()) {
+		ours := ok && aof.Owns(piece)
+		if !ours && !slices.Contains([]string{"LOCK", "lost+found", listName + tmpSuffix}, e.Name()) {
 			return fmt.Errorf("%w, and not empty: there is %s", ErrNoBackup, e.Name())
 		}
 	}
 	return nil
 }
 
-// run is one at work.
+// run is the state of one Run.
 type run struct {
 	ctx    context.Context
 	src    Source

@@ -18,7 +18,7 @@ type Damage struct {
 	File   string // path
 	Pos    int64  // bytes from the start of the file
 	Index  uint64 // first index that is unreadable, 0 if not known
-	Lost   uint64 // highest acknowledged index known to lie at or behind it, 0 if not known
+	Lost   uint64 // highest acknowledged index known to lie at or after it, 0 if not known
 	Reason string
 }
 
@@ -51,7 +51,9 @@ func NoSpace(err error) bool {
 // Failed tells whether an error is the device's or the file system's own, after which nothing there can be relied on.
 // Anything else (no descriptor or memory left, say) may go away.
 func Failed(err error) bool {
-	for _, e := range [...]error{syscall.EIO, syscall.EROFS, syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, ErrShortWrite} {
+	for _, e := range [...]error{
+		syscall.EIO, syscall.EROFS, syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, ErrShortWrite,
+	} {
 		if errors.Is(err, e) {
 			return true
 		}

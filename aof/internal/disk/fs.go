@@ -1,4 +1,5 @@
-// Package disk is how the log reaches files: the FS interface, its implementation for the operating system, and durable writes on top of it. It knows nothing of what is in the files.
+// Package disk is how the log reaches files: the FS interface, its implementation for the operating system, and durable
+// writes on top of it. It knows nothing of what is in the files.
 package disk
 
 import (
@@ -43,8 +44,8 @@ const (
 
 // File is an open file. The caller keeps the slices; they are free again when the call returns.
 type File interface {
-	// ReadAt fills p from off; a short count comes with an error, io.EOF at the end of the file, a *Damage where the disk does not give
-	// back what was written.
+	// ReadAt fills p from off; a short count comes with an error, io.EOF at the end of the file, a *Damage where the
+	// disk does not give back what was written.
 	ReadAt(p []byte, off int64) (int, error)
 	// WriteAt writes p at off. A short count without an error is possible.
 	WriteAt(p []byte, off int64) (int, error)
@@ -65,13 +66,13 @@ type Mapper interface {
 // cacheDropper is a File whose pages in the system's cache can be given up.
 type cacheDropper interface{ DropCache() }
 
-// settler is an FS under which writes of a process that was killed may still be on their way to a file. Settle waits for
-// them.
+// settler is an FS under which writes of a process that was killed may still be on their way to a file. Settle waits
+// for them.
 type settler interface{ Settle(path string) error }
 
-// Settle makes sure that what is read from the file now stays true. An io_uring write that was in flight when its process
-// was killed completes on its own, after the process is gone and its lock with it: read too early, the log would end before
-// a frame that then appears.
+// Settle makes sure that what is read from the file now stays true. An io_uring write that was in flight when its
+// process was killed completes on its own, after the process is gone and its lock with it: read too early, the log
+// would end before a frame that then appears.
 func Settle(fsys FS, path string) error {
 	s, ok := fsys.(settler)
 	if !ok {

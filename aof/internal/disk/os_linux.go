@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// openBlocks opens for whole-block writes, durable ones if dsync is set, direct ones where the file system allows it.
+//
 // On Linux segments are written past the page cache (O_DIRECT) with the sync in the same call (O_DSYNC):
 // one system call, or one io_uring entry, per commit. File systems that refuse O_DIRECT (tmpfs, some
 // network and FUSE ones) get the same writes through the cache; O_DSYNC alone makes them durable. The
 // open flag is used instead of pwritev2's RWF_DSYNC because every kernel has it and plain pwrite then does.
-
-// openBlocks opens for whole-block writes, durable ones if dsync is set, direct ones where the file system allows it.
 func openBlocks(path string, flags int, dsync bool) (File, error) {
 	if dsync {
 		flags |= unix.O_DSYNC
@@ -33,8 +33,8 @@ func openBlocks(path string, flags int, dsync bool) (File, error) {
 // noCOWFlag is FS_NOCOW_FL of linux/fs.h.
 const noCOWFlag = 0x00800000
 
-// overwriteInPlace turns copy-on-write off for an empty file, as chattr +C does: otherwise btrfs needs new space for each commit into
-// a segment, and a full disk fails the write. Other file systems refuse or ignore the flag.
+// overwriteInPlace turns copy-on-write off for an empty file, as chattr +C does: otherwise btrfs needs new space for
+// each commit into a segment, and a full disk fails the write. Other file systems refuse or ignore the flag.
 func overwriteInPlace(f *osFile) {
 	fd := int(f.Fd())
 	if flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS); err == nil {
@@ -65,8 +65,8 @@ func takesDirect(f *osFile, path string, flags int) (File, error) {
 // DropCache drops the file's clean pages from the page cache.
 func (f *osFile) DropCache() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) }
 
-// Settle waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it looks at the
-// range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File systems
+// Settle waits for direct writes to the file that are in flight, whoever began them: fallocate(2) does so before it
+// looks at the range, on ext4 and XFS alike, and there is nothing for it to do where every block exists. File systems
 // without fallocate have no asynchronous direct writes either.
 func (osFS) Settle(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)

@@ -7,11 +7,7 @@ import (
 	"syscall"
 )
 
-// Blocks that a disk does not give back any more: reading them fails with EIO. That is damage like any other (a File says so by a
-// *Damage), so a node that can get its frames again puts the file aside. Whoever looks for what is left of a log reads around
-// such blocks: they are taken for zeros, and remembered, because what they held may have been the newest there was.
-
-// readError makes a failure to read a block one that wraps ErrDamaged.
+// readError turns EIO into damage like any other, so that a node that can get its frames again quarantines the file.
 func readError(err error, file string, pos int64) error {
 	if errors.Is(err, syscall.EIO) {
 		return &Damage{File: file, Pos: pos, Reason: "it cannot be read: " + err.Error()}
@@ -19,7 +15,8 @@ func readError(err error, file string, pos int64) error {
 	return err
 }
 
-// TolerantFS is an FS whose files read as zeros where they cannot be read.
+// TolerantFS is an FS whose files read as zeros where the disk cannot read them. It remembers those blocks, because
+// they may have held the newest frames.
 type TolerantFS struct {
 	FS
 	BadBlocks []*Damage // those that were met
@@ -37,7 +34,7 @@ func (s *TolerantFS) Open(path string, mode Mode) (File, error) {
 // Settle implements settler.
 func (s *TolerantFS) Settle(path string) error { return Settle(s.FS, path) }
 
-// BadFrom tells whether a block at or behind pos was met.
+// BadFrom tells whether a block at or after pos was met.
 func (s *TolerantFS) BadFrom(pos int64) bool {
 	return slices.ContainsFunc(s.BadBlocks, func(d *Damage) bool { return d.Pos+BlockBytes > pos })
 }

@@ -12,10 +12,10 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// Inventory is what a directory holds, by names, header blocks and first frames. Recovery, Check and Dump start from it;
-// making one changes nothing. A spare whose first frame is valid counts as a segment: it was in use and not yet renamed. One
-// whose first frame is missing stays a spare, whatever else it holds: nothing in it can have been acknowledged, unless a
-// witness says so (scan.go).
+// Inventory is what a directory holds, by names, header blocks and first frames. Recovery, Check and Dump start from
+// it; making one changes nothing. A spare whose first frame is valid counts as a segment: it was in use and not yet
+// renamed. One whose first frame is missing stays a spare, whatever else it holds: nothing in it can have been
+// acknowledged, unless a witness says so (scan.go).
 type Inventory struct {
 	Segments    []*Segment      // hold frames, or have a segment's name; by first index
 	Spares      []*Segment      // ready spares without a first frame
@@ -27,8 +27,8 @@ type Inventory struct {
 	Sequence    uint64          // highest of a spare
 }
 
-// ReadInventory lists dir. What is wrong with one file goes to bad: a *Damage when a header block is unreadable, or an error that
-// wraps ErrVersion or ErrForeign; if bad returns it, that is the end, else the file is left out.
+// ReadInventory lists dir. What is wrong with one file goes to bad: a *Damage when a header block is unreadable, or an
+// error that wraps ErrVersion or ErrForeign; if bad returns it, that is the end, else the file is left out.
 func ReadInventory(fsys disk.FS, dir string, bad func(error) error) (*Inventory, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -53,7 +53,10 @@ func ReadInventory(fsys disk.FS, dir string, bad func(error) error) (*Inventory,
 	v.findOrphans(fsys, dir, names)
 	for i, s := range v.Segments {
 		if i > 0 && s.First == v.Segments[i-1].First {
-			d := &disk.Damage{File: s.Path(), Pos: disk.BlockBytes, Index: s.First, Reason: "two segments start with this index; the other is " + v.Segments[i-1].Path()}
+			d := &disk.Damage{
+				File: s.Path(), Pos: disk.BlockBytes, Index: s.First,
+				Reason: "two segments start with this index; the other is " + v.Segments[i-1].Path(),
+			}
 			if err := bad(d); err != nil {
 				return nil, err
 			}
@@ -75,8 +78,8 @@ func (v *Inventory) findOrphans(fsys disk.FS, dir string, sorted []string) {
 	}
 }
 
-// supersede sets apart the segments that a rewritten one stands for: what was alive in them is in that one. They are left when the power goes
-// before they are removed.
+// supersede sets apart the segments that a rewritten one stands for: what was alive in them is in that one. They are
+// left when the power goes before they are removed.
 func (v *Inventory) supersede() {
 	var by *Segment
 	v.Segments = slices.DeleteFunc(v.Segments, func(s *Segment) bool {
@@ -105,7 +108,10 @@ func (v *Inventory) add(fsys disk.FS, dir, name string) error {
 			return err
 		}
 		if s.Rewritten() && s.Extent.First != first {
-			return &disk.Damage{File: path, Index: first, Reason: fmt.Sprintf("its header says that it begins with index %d", s.Extent.First)}
+			return &disk.Damage{
+				File: path, Index: first,
+				Reason: fmt.Sprintf("its header says that it begins with index %d", s.Extent.First),
+			}
 		}
 		s.First, s.Named = first, true
 		v.Segments = append(v.Segments, s)
@@ -175,7 +181,9 @@ func (v *Inventory) open(fsys disk.FS, path string) (*Segment, error) {
 	case err != nil:
 		return nil, &disk.Damage{File: path, Reason: err.Error()}
 	case size < h.Size:
-		return nil, &disk.Damage{File: path, Pos: size, Reason: fmt.Sprintf("the file ends here, its header says %d bytes", h.Size)}
+		return nil, &disk.Damage{
+			File: path, Pos: size, Reason: fmt.Sprintf("the file ends here, its header says %d bytes", h.Size),
+		}
 	}
 	if v.Id == (LogID{}) {
 		v.Id = h.Log

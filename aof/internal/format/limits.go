@@ -16,7 +16,7 @@ const (
 // Limits of reading and indexing.
 const (
 	ScanAheadBytes   = 1 << 20  // one read while a whole file is scanned
-	searchSegments   = 8        // a search for frames may compute checksums in vain over so many times the segment's size
+	searchSegments   = 8        // times a segment's size that a search may checksum in vain
 	entryChunkMin    = 8        // entries in a run's first chunk
 	entryChunkMax    = 512      // entries in a run's later chunks: 8 KiB
 	sidecarHeadBytes = 16 << 10 // first read of a sidecar: the header and, usually, the stream table

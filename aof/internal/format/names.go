@@ -76,7 +76,12 @@ func numberIn(name, prefix, suffix string) (uint64, bool) {
 func Owns(name string) bool {
 	name = strings.TrimSuffix(name, disk.TmpSuffix)
 	for _, n := range [...]struct{ prefix, suffix string }{
-		{"", SegmentSuffix}, {"", SidecarSuffix}, {"", SegmentSuffix + SidecarSuffix}, {sparePrefix, ReadySuffix}, {sparePrefix, ""}, {checkpointPrefix, checkpointSuffix},
+		{"", SegmentSuffix},
+		{"", SidecarSuffix},
+		{"", SegmentSuffix + SidecarSuffix},
+		{sparePrefix, ReadySuffix},
+		{sparePrefix, ""},
+		{checkpointPrefix, checkpointSuffix},
 	} {
 		if _, ok := numberIn(name, n.prefix, n.suffix); ok {
 			return true

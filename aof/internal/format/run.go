@@ -38,7 +38,7 @@ func newEntry(sec *record.Section, frame int64) Entry {
 type Run struct {
 	Stream   record.Stream
 	First    uint64 // first offset
-	Next     uint64 // one behind the last offset
+	Next     uint64 // one past the last offset
 	Messages uint64
 	Bytes    uint64 // of sections, headers and padding included
 

@@ -23,7 +23,9 @@ func TestEntryListFindsLikeASlice(t *testing.T) {
 		}
 		dst := make([]Entry, 0, 32)
 		for offset := uint64(0); offset <= base+1; offset++ {
-			i, _ := slices.BinarySearchFunc(all, offset+1, func(e Entry, o uint64) int { return cmp.Compare(e.Base, o) })
+			i, _ := slices.BinarySearchFunc(all, offset+1, func(e Entry, o uint64) int {
+				return cmp.Compare(e.Base, o)
+			})
 			want := all[max(i-1, 0):]
 			want = want[:min(len(want), cap(dst))]
 			if got := l.From(offset, dst); !slices.Equal(got, want) {
@@ -51,7 +53,12 @@ func TestEntryListNeverMovesWhatItHas(t *testing.T) {
 }
 
 func TestCompareStreams(t *testing.T) {
-	sorted := []record.Stream{{Topic: 0, Partition: 9}, {Topic: 1, Partition: 0}, {Topic: 1, Partition: 1}, {Topic: 2, Partition: 0}}
+	sorted := []record.Stream{
+		{Topic: 0, Partition: 9},
+		{Topic: 1, Partition: 0},
+		{Topic: 1, Partition: 1},
+		{Topic: 2, Partition: 0},
+	}
 	for i, a := range sorted {
 		for j, b := range sorted {
 			if compareStreams(a, b) != cmp.Compare(uint64(i), uint64(j)) {

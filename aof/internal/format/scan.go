@@ -8,7 +8,7 @@ import (
 
 // ScanEnd is where a scan ended and why.
 type ScanEnd struct {
-	Pos    int64  // behind the last frame
+	Pos    int64  // after the last frame
 	Expect uint64 // the index that was looked for
 	Reason error
 }
@@ -16,7 +16,8 @@ type ScanEnd struct {
 // Walk starts at the first frame of the segment's file.
 func (h *SegmentHeader) Walk(f disk.File) *Walker { return NewWalker(f, h.Size, h.Seed) }
 
-// Scan visits the segment's frames until one with the next index is missing. Whether that is the end of the log or damage is for the caller to find out (SearchResidue).
+// Scan visits the segment's frames until one with the next index is missing. Whether that is the end of the log or
+// damage is for the caller to find out (SearchResidue).
 func (s *Segment) Scan(w *Walker, visit func(*Frame) error) (ScanEnd, error) {
 	if s.Rewritten() {
 		return ScanEnd{Pos: s.Extent.End, Expect: s.Extent.Last + 1}, s.scanRewritten(w, visit)
@@ -44,7 +45,8 @@ func (s *Segment) ScanAll(w *Walker, visit func(*Frame) error) error {
 	return &disk.Damage{File: s.Path(), Pos: end.Pos, Index: end.Expect, Lost: s.Last, Reason: fmt.Sprint(end.Reason)}
 }
 
-// scanRewritten is Scan for a rewritten segment. All of it was durable before the file got its name, so anything that is not as the header says is damage.
+// scanRewritten is Scan for a rewritten segment. All of it was durable before the file got its name, so anything that
+// is not as the header says is damage.
 func (s *Segment) scanRewritten(w *Walker, visit func(*Frame) error) error {
 	x := s.Extent
 	next, frames := x.First, uint64(0)
@@ -75,7 +77,8 @@ func (s *Segment) frameError(f *Frame, err error) error {
 	return fmt.Errorf("%s: index %d at byte %d: %w", s.Path(), f.Index, f.Pos, err)
 }
 
-// CheckSections makes sure that the sections of a frame can be walked: a good checksum over nonsense is a bug or a newer version.
+// CheckSections makes sure that the sections of a frame can be walked: a good checksum over nonsense is a bug or a
+// newer version.
 func CheckSections(f *Frame) error {
 	it := f.Iter()
 	for _, ok := it.Next(); ok; _, ok = it.Next() {
@@ -83,7 +86,7 @@ func CheckSections(f *Frame) error {
 	return it.Err()
 }
 
-// Residue is what a file holds behind the end of the log.
+// Residue is what a file holds after the end of the log.
 type Residue struct {
 	From, To int64  // first and last byte that is not zero; to is exclusive, both 0 if all is zero
 	Witness  int64  // where a frame is that proves the missing index to have been durable, 0 if there is none
@@ -91,7 +94,8 @@ type Residue struct {
 	Highest  uint64 // the highest index of a valid frame
 }
 
-// SearchResidue looks at everything from pos on for bytes that are not zero, for valid frames, and for a witness: a frame whose Durable mark says that the missing index was on disk when the frame was made.
+// SearchResidue looks at everything from pos on for bytes that are not zero, for valid frames, and for a witness: a
+// frame whose Durable mark says that the missing index was on disk when the frame was made.
 func (h *SegmentHeader) SearchResidue(file disk.File, pos int64, missing uint64) (r Residue, err error) {
 	w := h.Walk(file)
 	if r.From, r.To, err = w.NonZero(pos); err != nil {

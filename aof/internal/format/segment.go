@@ -28,7 +28,7 @@ import (
 //	 0 magic "AYDERSEG" | 8 version u32 | 12 header size u32 | 16 segment size u64 | 24 seed u64
 //	32 sequence u64 | 40 created ms u64 | 48 log id [16] | 64 zero … | 4092 crc32c of bytes 0 … 4091
 //
-// A segment that was rewritten (rewrite.go) has version 2 and says besides what it stands for:
+// A segment that was rewritten (aof/rewrite.go) has version 2 and says besides what it stands for:
 //
 //	64 first index u64 | 72 last index u64 | 80 end u64 | 88 frames u64
 //
@@ -59,11 +59,12 @@ type SegmentHeader struct {
 // Extent says which part of the log a rewritten segment stands for, and what it holds of it. All zero in any other.
 type Extent struct {
 	First, Last uint64 // indexes, both inclusive
-	End         int64  // bytes: behind the last frame
+	End         int64  // bytes: after the last frame
 	Frames      uint64
 }
 
-// Rewritten tells that what was dead in this part of the log may be missing: its frames are no entries of a replicated log any more.
+// Rewritten tells that what was dead in this part of the log may be missing: its frames are no entries of a replicated
+// log any more.
 func (h *SegmentHeader) Rewritten() bool { return h.Extent.Last != 0 }
 
 // Put writes the header into one block.
@@ -103,7 +104,8 @@ func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
 	}
 	version := le.Uint32(b[8:])
 	if version != formatVersion && version != rewrittenVersion {
-		return h, fmt.Errorf("%w: segment format %d, this program reads %d and %d", ErrVersion, version, formatVersion, rewrittenVersion)
+		return h, fmt.Errorf("%w: segment format %d, this program reads %d and %d",
+			ErrVersion, version, formatVersion, rewrittenVersion)
 	}
 	h = SegmentHeader{
 		Size: int64(le.Uint64(b[16:])), Seed: le.Uint64(b[24:]), Sequence: le.Uint64(b[32:]),
@@ -117,8 +119,12 @@ func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
 	if h.Size%disk.BlockBytes != 0 || h.Size < smallest || h.Size > SegmentBytesMax {
 		return h, fmt.Errorf("segment size %d in the header", h.Size)
 	}
-	if x := h.Extent; version == rewrittenVersion && (x.First == 0 || x.Last < x.First || disk.BlockUp(x.End) != h.Size || (x.End == disk.BlockBytes) != (x.Frames == 0)) {
-		return h, fmt.Errorf("a rewritten segment of indexes %d to %d with %d frames up to byte %d in the header", x.First, x.Last, x.Frames, x.End)
+	x := h.Extent
+	consistent := x.First != 0 && x.First <= x.Last && disk.BlockUp(x.End) == h.Size &&
+		(x.End == disk.BlockBytes) == (x.Frames == 0)
+	if version == rewrittenVersion && !consistent {
+		return h, fmt.Errorf("a rewritten segment of indexes %d to %d with %d frames up to byte %d in the header",
+			x.First, x.Last, x.Frames, x.End)
 	}
 	return h, nil
 }

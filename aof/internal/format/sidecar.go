@@ -68,7 +68,8 @@ func (c *Sidecar) Close() {
 	c.Data = nil
 }
 
-// EncodeSidecar writes the index of a sealed segment whose entries are on the heap. It sets where each run's entries are.
+// EncodeSidecar writes the index of a sealed segment whose entries are on the heap. It sets where each run's entries
+// are.
 func EncodeSidecar(s *Segment) *Sidecar {
 	runs := s.Runs()
 	h := SidecarHeader{
@@ -166,7 +167,8 @@ func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
 	for i := range runs {
 		runs[i] = readStream(b[sidecarHeaderBytes+i*streamBytes:])
 		r := &runs[i]
-		if r.Next < r.First || uint64(r.start)+uint64(r.Count) > uint64(h.entries) || (i > 0 && compareStreams(runs[i-1].Stream, r.Stream) >= 0) {
+		if r.Next < r.First || uint64(r.start)+uint64(r.Count) > uint64(h.entries) ||
+			(i > 0 && compareStreams(runs[i-1].Stream, r.Stream) >= 0) {
 			return h, nil, fmt.Errorf("%w: stream %d does not make sense", ErrSidecar, i)
 		}
 	}

@@ -19,7 +19,10 @@ func sampleSegment(streams, sections int) *Segment {
 	pos := int64(disk.BlockBytes)
 	for i := range sections {
 		st := record.Stream{Topic: uint32(rng.IntN(streams)), Partition: 3}
-		sec := record.Section{Type: record.SectionRecords, Stream: st, Base: next[st], Count: 1 + uint32(rng.IntN(9)), Pos: record.FrameHeaderBytes, Body: make([]byte, 40)}
+		sec := record.Section{
+			Type: record.SectionRecords, Stream: st, Base: next[st],
+			Count: 1 + uint32(rng.IntN(9)), Pos: record.FrameHeaderBytes, Body: make([]byte, 40),
+		}
 		next[st] += uint64(sec.Count)
 		if runs[st] == nil {
 			runs[st] = s.NewRun(st)
@@ -50,7 +53,8 @@ func TestSidecarSaysWhatTheHeapSaid(t *testing.T) {
 	dst, other := make([]Entry, 0, 32), make([]Entry, 0, 32)
 	for i, r := range s.Runs() {
 		got := runs[i]
-		if got.Stream != r.Stream || got.First != r.First || got.Next != r.Next || got.Messages != r.Messages || got.Bytes != r.Bytes || int(got.Count) != r.Heap.n {
+		if got.Stream != r.Stream || got.First != r.First || got.Next != r.Next ||
+			got.Messages != r.Messages || got.Bytes != r.Bytes || int(got.Count) != r.Heap.n {
 			t.Fatalf("run %+v, want %+v", got, r)
 		}
 		for offset := range r.Next + 2 {
@@ -133,7 +137,8 @@ func FuzzCheckpoint(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again := append(EncodeCheckpointHeader(index, binary.LittleEndian.Uint64(b[56:]), payload, LogID(b[40:56])), payload...)
+		again := append(EncodeCheckpointHeader(index, binary.LittleEndian.Uint64(b[56:]), payload, LogID(b[40:56])),
+			payload...)
 		if string(again[16:56]) != string(b[16:56]) {
 			t.Errorf("decoded and encoded again it differs: %x", b[:checkpointHeaderBytes])
 		}

@@ -21,9 +21,11 @@ func (f *Frame) End() int64 { return f.Pos + int64(record.AlignedSize(int(f.Size
 // Precedes tells whether the next frame may start at pos.
 func (f *Frame) Precedes(pos int64) bool { return pos == f.End() || pos == disk.BlockUp(f.End()) }
 
-// Walker goes through the frames of a segment in log order. A frame starts where the one before it ends or, if the writer found that block in flight, at the next block boundary.
+// Walker goes through the frames of a segment in log order. A frame starts where the one before it ends or, if the
+// writer found that block in flight, at the next block boundary.
 //
-// Its methods return ok false where they find no frame, and an error only if they cannot read. A frame is valid until the next call.
+// Its methods return ok false where they find no frame, and an error only if they cannot read. A frame is valid until
+// the next call.
 type Walker struct {
 	Window
 	Seed uint64
@@ -113,7 +115,9 @@ func (w *Walker) search(first uint64) (f Frame, ok bool, err error) {
 	}
 }
 
-// plausible reads the frame at pos if its header makes sense. A client may have filled a torn frame with headers that each claim megabytes, so checksums computed in vain come out of a budget, and when that is spent nothing is plausible. Only a damaged disk and such a client together could then hide a witness.
+// plausible reads the frame at pos if its header makes sense. A client may have filled a torn frame with headers that
+// each claim megabytes, so checksums computed in vain come out of a budget, and when that is spent nothing is
+// plausible. Only a damaged disk and such a client together could then hide a witness.
 func (w *Walker) plausible(pos int64, first uint64) (f Frame, ok bool, err error) {
 	h, bad, err := w.header(pos)
 	if err != nil || bad != nil {

@@ -74,7 +74,8 @@ func (w *Window) header(pos int64) (h record.Header, bad, err error) {
 	return h, bad, err
 }
 
-// Frame reads and verifies the frame at pos. The frame aliases the window. bad says why there is none; err is a failure to read.
+// Frame reads and verifies the frame at pos. The frame aliases the window. bad says why there is none; err is a failure
+// to read.
 func (w *Window) Frame(pos int64, seed uint64) (f record.Frame, bad, err error) {
 	h, bad, err := w.header(pos)
 	if bad != nil || err != nil {
@@ -88,7 +89,8 @@ func (w *Window) Frame(pos int64, seed uint64) (f record.Frame, bad, err error) 
 	return f, bad, nil
 }
 
-// NonZero returns the range from the first to behind the last byte from pos on that is not zero, 0 and 0 if there is none.
+// NonZero returns the range from the first to after the last byte from pos on that is not zero, 0 and 0 if there is
+// none.
 func (w *Window) NonZero(pos int64) (from, to int64, err error) {
 	for pos < w.Size {
 		n := int(min(disk.BlockDown(pos)+disk.BlockBytes, w.Size) - pos)
