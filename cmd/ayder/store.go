@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/repair"
 	"ayder/api"
 	"ayder/engine"
 	"ayder/internal/backup"
@@ -57,7 +58,7 @@ func openStore(c *config.Config, logger *slog.Logger) (*store, error) {
 		if c.HA == nil || !errors.Is(err, aof.ErrDamaged) {
 			break
 		}
-		if err := raftlog.PutAside(aof.OS(), c.DataDir, c.HA.NodeID, err, all, logger); err != nil {
+		if err := raftlog.Quarantine(aof.OS(), c.DataDir, c.HA.NodeID, err, all, logger); err != nil {
 			return nil, err
 		}
 		st, err = openOnce(c, logger)
@@ -263,7 +264,7 @@ func (st *store) observe(s *metrics.Sample) {
 	stats := st.log.Stats()
 	s.Log.Writes, s.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
 	s.Log.FreeBytes, s.Log.SizeBytes = diskSpace(st.dir)
-	if _, bytes, err := aof.Aside(aof.OS(), st.dir); err == nil { // else what is known is less
+	if _, bytes, err := repair.QuarantineUsage(aof.OS(), st.dir); err == nil { // else what is known is less
 		s.Log.AsideBytes = uint64(bytes)
 	}
 }

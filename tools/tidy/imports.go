@@ -17,7 +17,7 @@ import (
 var arrows = map[string][]string{
 	// The only place that reads flags and the environment and wires everything together.
 	"cmd/ayder/...": {
-		"api", "engine", "netpoll", "httpparse", "aof", "raftlog", "internal/...", "cmd/ayder/...",
+		"api", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog", "internal/...", "cmd/ayder/...",
 	},
 	// The HTTP face. It hands record.Batch from the engine to the log, without knowing either's
 	// inside.
@@ -35,9 +35,12 @@ var arrows = map[string][]string{
 	// The documents that the server shows.
 	"docs": {},
 	// Segments, group commit, recovery, reading; knows no topics.
-	"aof": {"internal/record", "internal/uring"},
+	"aof":                 {"aof/internal/...", "internal/record", "internal/uring"},
+	"aof/repair":          {"aof", "aof/internal/...", "internal/record"},
+	"aof/internal/format": {"aof/internal/disk", "internal/record"},
+	"aof/internal/disk":   {"internal/uring"},
 	// Raft around the same log.
-	"raftlog": {"aof", "internal/record"},
+	"raftlog": {"aof", "aof/repair", "internal/record"},
 	// Reads each limit and default from the package that enforces it.
 	"internal/config": {"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual", "internal/record", "internal/units"},
 
@@ -47,7 +50,7 @@ var arrows = map[string][]string{
 	"internal/timing":      {},
 	"internal/metrics":     {"internal/timing"},                                             // renders its snapshots
 	"internal/cli":         {"internal/manual", "internal/backup", "internal/units", "aof"}, // describes its commands
-	"internal/backup":      {"aof", "engine", "raftlog", "internal/record"},                 // copies logs, and makes them again
+	"internal/backup":      {"aof/...", "engine", "raftlog", "internal/record"},             // copies logs, and makes them again
 	"internal/manual":      {},
 	"internal/auth":        {"internal/units"},
 	"internal/units":       {},
@@ -79,7 +82,7 @@ var modules = map[string][]string{
 	"github.com/klauspost/compress":           {"api", "internal/schema"}, // gzip bodies, Avro files
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
-	"golang.org/x/sys":                        {"internal/uring", "internal/testkit/...", "netpoll", "aof", "raftlog", "cmd/ayder/...", "bench/...", "tools/..."},
+	"golang.org/x/sys":                        {"internal/uring", "internal/testkit/...", "netpoll", "aof/...", "raftlog", "cmd/ayder/...", "bench/...", "tools/..."},
 	"go.yaml.in/yaml/v3":                      {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":                      {},       // what queries are compared with, in test files
 	"github.com/chromedp/chromedp":            {},       // drives the browser that the console is tested in, in test files
