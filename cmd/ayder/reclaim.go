@@ -23,7 +23,7 @@ import (
 // A pass is slow on purpose, see aof.Reclaim, and what it could not do is done by one of the next.
 
 const (
-	reclaimTick       = time.Second      // between looks at what the engine has freed
+	reclaimLook       = time.Second      // between looks at what the engine has freed
 	reclaimEvery      = 10 * time.Second // between passes without a reason
 	reclaimCheckpoint = 20 * time.Second // between checkpoints made for the sake of space
 	reclaimKeys       = 30 * time.Second // between lists of the keys' values
@@ -50,7 +50,7 @@ type reclaimer struct {
 func (st *store) startReclaiming(snapshots func(done func([]engine.KVSnapshot))) {
 	st.tasks.Go(func() {
 		r := &reclaimer{st: st, passed: time.Now(), snapshots: snapshots}
-		ticker := time.NewTicker(reclaimTick)
+		ticker := time.NewTicker(reclaimLook)
 		defer ticker.Stop()
 		for {
 			select {
