@@ -63,9 +63,9 @@ func TestImports(t *testing.T) {
 		"api/a.go", importing("github.com/tidwall/evio", "ayder/internal/auth", "ayder/internal/authority"),
 		"api/a_test.go", importing("github.com/pawelgaczynski/giouring"),
 		"aof/a.go", importing("golang.org/x/sys/unix", "github.com/hashicorp/raft-boltdb/v2"),
-		"bench/run/a.go", importing("ayder/bench/hgrm", "ayder/internal/timing", "ayder/aof", "github.com/nats-io/nats.go/jetstream"),
-		"tools/tidy/a.go", importing("ayder/aof"),
-		"tools/crashtest/a.go", importing("ayder/aof"),
+		"bench/run/a.go", importing("ayder/bench/hgrm", "golang.org/x/sys/unix", "ayder/aof"),
+		"tools/tidy/a.go", importing("ayder/internal/record"),
+		"tools/crashtest/a.go", importing("ayder/internal/record"),
 		"cmd/ayder/a.go", importing("ayder/api", "ayder/internal/config", "ayder/bench"),
 		"elsewhere/a.go", importing("ayder/api"),
 		"internal/elsewhere/a.go", importing("os"),
@@ -79,7 +79,7 @@ func TestImports(t *testing.T) {
 		"api/a_test.go:4: api may not import github.com/pawelgaczynski/giouring",
 		"aof/a.go:5: module of github.com/hashicorp/raft-boltdb/v2 has no row",
 		"bench/run/a.go:6: bench/run may not import aof",
-		"tools/tidy/a.go:4: tools/tidy may not import aof",
+		"tools/tidy/a.go:4: tools/tidy may not import internal/record",
 		"cmd/ayder/a.go:6: cmd/ayder may not import bench",
 		"elsewhere/a.go:4: package elsewhere has no row",
 	)
@@ -109,46 +109,47 @@ func lines(n int, line string) string { return strings.Repeat(line+"\n", n) }
 func TestSizes(t *testing.T) {
 	long := func(name string, n int) string { return "func " + name + "() {\n" + lines(n-2, "\tprintln()") + "}\n" }
 	root := load(t,
-		"a/a.go", "package a\n\n"+long("fits", 70)+long("(t T[K]) over", 71)+long("(t *T) listed", 90)+long("(*T) grown", 91),
+		"a/a.go", "package a\n\n"+long("fits", 70)+long("(t T[K]) over", 71),
 		"a/a_test.go", "package a\n\n"+long("TestTable", 300),
 		"a/b.go", "package a\n"+lines(800, "//"),
 		"a/c.go", "package a\n"+lines(799, "//"),
 		"a/d_test.go", "package a\n"+lines(900, "//"),
 	)
 	wantFaults(
-		t, checkSizes(root, []allowance{
-			{"a/a.go:T.listed", 90, "a state machine"},
-			{"a/a.go:T.grown", 90, "a state machine"},
-			{"a/c.go", 900, "no longer needed"},
-			{"a/d_test.go", 901, ""},
-		}),
-		"a/a.go:73: a/a.go:T.over has 71 lines, the limit is 70",
-		"a/a.go:234: a/a.go:T.grown has 91 lines, the limit is 90",
-		"a/b.go:1: a/b.go has 801 lines, the limit is 800",
-		"a/c.go:1: is allowed to be large and no longer is",
-		"a/d_test.go:1: is allowed to be large without a reason",
+		t, checkSizes(root),
+		"a/a.go:73: T.over has 71 lines, the limit is 70",
+		"a/b.go:1: the file has 801 lines, the limit is 800",
+		"a/d_test.go:1: the file has 901 lines",
 	)
 }
 
-func TestOpenings(t *testing.T) {
-	body := lines(80, "// x\n")
+func TestMethods(t *testing.T) {
+	methods := func(from, to int) string {
+		text := "package a\n"
+		for i := from; i < to; i++ {
+			text += fmt.Sprintf("func (*T) m%d() {}\n", i)
+		}
+		return text
+	}
 	root := load(t,
-		"a/package.go", "// Package a is\n// this\n// and that.\npackage a\n\n"+body,
-		"a/essay.go", "package a\n\n// This is\n// an\n// essay.\n\nimport \"os\"\n\nvar x = os.Args\n"+body,
-		"a/below.go", "package a\n\nimport \"os\"\n\n// This is\n// an\n// essay.\n\nvar x = os.Args\n"+body,
-		"a/noun.go", "package a\n\nimport \"os\"\n\n// x is\n// a long\n// story.\nvar x = os.Args\n"+body,
-		"a/short.go", "package a\n\nvar x = 1\n"+lines(70, "//"),
-		"a/a_test.go", "package a\n\nvar x = 1\n"+body,
-		"a/none.go", "package a\n\nvar x = 1\n\n// Too\n// late\n// now.\n"+body,
-		"a/two.go", "// Package a.\n// Two.\npackage a\n\nvar x = 1\n"+body,
-		"a/build.go", "//go:build linux\n//go:build amd64\n//go:build cgo\n\npackage a\n\nvar x = 1\n"+body,
+		"a/a.go", methods(0, 60), "a/b.go", methods(60, 102),
+		"b/a_linux.go", methods(0, 100), "b/a_other.go", methods(0, 100), "b/a_test.go", methods(100, 110),
 	)
-	wantFaults(
-		t, checkOpenings(root),
-		"a/none.go:1: 167 lines, and opens with a comment of 0",
-		"a/two.go:1: 165 lines, and opens with a comment of 2",
-		"a/build.go:1: 167 lines, and opens with a comment of 0",
+	wantFaults(t, checkMethods(root), "a/b.go:42: a.T has more than 100 methods")
+}
+
+func TestWidth(t *testing.T) {
+	words := strings.Repeat(" é", 57) // 114 columns
+	root := load(t,
+		"fits.go", "package a\n\t//"+words,
+		"over_test.go", "package a\n\t//"+words+"x",
+		"string.go", "package a\nvar x = `"+words+"`",
+		"raw.go", "package a\nvar x = `\n"+words+words+"\n`",
+		"tag.go", "package a\ntype T struct {\n\tX int `"+words+"`\n\tY int `y` //"+words+"\n}",
+		"url.go", "package a\n// https://"+strings.Repeat("x", 110),
+		"text.md", words+words,
 	)
+	wantFaults(t, checkWidth(root), "over_test.go:2: 121 columns", "string.go:2: 124 columns", "tag.go:4: 130 columns")
 }
 
 func TestPackageComments(t *testing.T) {

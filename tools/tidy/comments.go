@@ -1,67 +1,12 @@
 package tidy
 
-// The rules about comments: what a file opens with, that a package says what it is, that what others
-// use is documented. Internal packages may leave an identifier bare where its name says it all, public
-// ones may not, not even a String. Whether a comment is worth reading is for the reviewer.
-
 import (
-	"fmt"
 	"go/ast"
 	"go/token"
 	"maps"
 	"path"
 	"slices"
 )
-
-const (
-	openingFromLines = 80 // a longer file opens with an essay
-	openingLinesMin  = 3
-)
-
-// checkOpenings finds long files that do not begin by saying what they are.
-func checkOpenings(t *tree) []fault {
-	var faults []fault
-	t.parsed(func(s *source) {
-		if s.isTest() || s.lines() <= openingFromLines {
-			return
-		}
-		if n := openingLines(s); n < openingLinesMin {
-			faults = append(faults, fault{s.path, 1, fmt.Sprintf("%d lines, and opens with a comment of %d: want %d or more",
-				s.lines(), n, openingLinesMin)})
-		}
-	})
-	return faults
-}
-
-// openingLines returns the lines of the longest comment that opens the file: the package comment, an
-// essay below the package clause, or the comment of the first declaration, which in a file about one
-// thing says what that thing is.
-func openingLines(s *source) int {
-	end := s.file.End()
-	for _, decl := range s.file.Decls {
-		if g, ok := decl.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
-			continue
-		}
-		end = decl.Pos() // which is behind its own comment
-		break
-	}
-	longest := 0
-	for _, group := range s.file.Comments {
-		if group.Pos() < end {
-			longest = max(longest, textLines(s, group))
-		}
-	}
-	return longest
-}
-
-// textLines counts the lines of a comment that a reader sees; build constraints and other
-// directives have none.
-func textLines(s *source, group *ast.CommentGroup) int {
-	if group.Text() == "" {
-		return 0
-	}
-	return s.line(group.End()) - s.line(group.Pos()) + 1
-}
 
 // checkPackageComments finds packages in which no file has a package comment.
 func checkPackageComments(t *tree) []fault {
@@ -80,7 +25,8 @@ func checkPackageComments(t *tree) []fault {
 	return faults
 }
 
-// checkExported finds exported identifiers of public packages without a comment.
+// checkExported finds exported identifiers of public packages without a comment. Internal packages may leave
+// a name bare where it says it all.
 func checkExported(t *tree) []fault {
 	var faults []fault
 	t.parsed(func(s *source) {

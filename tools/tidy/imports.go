@@ -61,10 +61,10 @@ var arrows = map[string][]string{
 	"internal/query":       {"internal/jsonscan", "internal/strictjson"}, // records in, rows out
 	"internal/schema":      {"internal/query", "internal/jsonscan"},      // decodes messages for it
 	"internal/invariant":   {},
-	"internal/testkit/...": {"aof", "internal/record", "internal/uring"}, // for tests: implements aof.FS, runs real servers
+	"internal/testkit/...": {"aof"}, // for tests: implements aof.FS, runs real servers
 
-	"bench/...":  {"internal/timing", "internal/testkit/throttle", "bench/..."},
-	"tools/...":  {"aof", "internal/record", "internal/testkit/...", "tools/..."}, // crashtest drives servers as tests do
+	"bench/...":  {"internal/testkit/throttle", "bench/..."},
+	"tools/...":  {"internal/record", "internal/testkit/...", "tools/..."}, // crashtest drives servers as tests do
 	"tools/tidy": {},
 }
 
@@ -75,14 +75,13 @@ var modules = map[string][]string{
 	"github.com/tidwall/evio":                 {"netpoll"},
 	"github.com/hashicorp/raft":               {"raftlog"},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
-	"github.com/hashicorp/go-metrics":         {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
-	"github.com/spf13/pflag":                  {"internal/config", "internal/cli", "cmd/ayder/...", "bench/...", "tools/..."},
+	"github.com/spf13/pflag":                  {"internal/config", "internal/cli", "cmd/ayder/..."},
 	"github.com/klauspost/compress":           {"api", "internal/schema"}, // gzip bodies, Avro files
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
-	"golang.org/x/sys":                        {"internal/uring", "internal/testkit/...", "netpoll", "aof/...", "raftlog", "cmd/ayder/...", "bench/...", "tools/..."},
+	"golang.org/x/sys":                        {"internal/uring", "netpoll", "aof", "raftlog", "cmd/ayder/...", "bench/...", "tools/..."},
 	"go.yaml.in/yaml/v3":                      {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":                      {},       // what queries are compared with, in test files
 	"github.com/chromedp/chromedp":            {},       // drives the browser that the console is tested in, in test files
@@ -92,8 +91,6 @@ var modules = map[string][]string{
 	"github.com/bufbuild/protocompile":        {"internal/schema"},
 	"google.golang.org/protobuf":              {"internal/schema"},
 	"github.com/yuin/goldmark":                {"docs"}, // the guide
-	"github.com/nats-io/nats.go":              {"bench/..."},
-	"github.com/redis/go-redis/v9":            {"bench/..."},
 	"github.com/hanwen/go-fuse/v2":            {"bench/slowdisk"},
 	"go.etcd.io/etcd/client/v3":               {"bench/..."},
 }

@@ -1,69 +1,112 @@
 package tidy
 
-// Limits of size, with a ratchet. An exception is listed with the size it has and the reason; it may not
-// grow, and once it fits the limit its entry must go, so that the list never holds more than is true.
-// Test functions are free: a long table of cases is easier to read in one piece.
-
 import (
 	"fmt"
 	"go/ast"
+	"slices"
+	"strings"
+	"unicode/utf8"
 )
 
 const (
-	functionLinesMax = 70  // lines of a function, its signature included; test functions are free
-	fileLinesMax     = 800 // lines of a Go file, tests included
+	functionLinesMax = 70  // with its signature; test functions are free: a table of cases reads best in one piece
+	fileLinesMax     = 800 // of a Go file, tests included
+	columnsMax       = 120 // of a line of Go, tests included
+	tabColumns       = 4
+	methodsMax       = 100 // of a type, without those that tests add
 )
 
-// large lists what may be larger, up to a size, and why. "path" is a file, "path:Name" or
-// "path:Type.Name" a function.
-var large = []allowance{}
-
-// allowance is one exception from a limit.
-type allowance struct {
-	name   string
-	lines  int    // what it has now; it may shrink, not grow
-	reason string // why splitting it would make it worse
+// checkSizes finds functions and files that are too long.
+func checkSizes(t *tree) []fault {
+	var faults []fault
+	t.parsed(func(s *source) {
+		measure := func(name string, line, lines, limit int) {
+			if lines > limit {
+				text := fmt.Sprintf("%s has %d lines, the limit is %d", name, lines, limit)
+				faults = append(faults, fault{s.path, line, text})
+			}
+		}
+		measure("the file", 1, s.lines(), fileLinesMax)
+		for _, fn := range s.functions() {
+			first, last := s.line(fn.Pos()), s.line(fn.End())
+			measure(functionName(fn), first, last-first+1, functionLinesMax)
+		}
+	})
+	return faults
 }
 
-// checkSizes finds functions and files over their limit that are not allowed to be, and allowances
-// that nothing needs any more.
-func checkSizes(t *tree, allowed []allowance) []fault {
+// checkMethods finds types with too many methods. One that is written once for each system counts once.
+func checkMethods(t *tree) []fault {
 	var faults []fault
-	limits := make(map[string]int)
-	for _, a := range allowed {
-		limits[a.name] = a.lines
-		if a.reason == "" {
-			faults = append(faults, fault{a.name, 1, "is allowed to be large without a reason"})
-		}
-	}
-	needed := make(map[string]bool)
-	measure := func(s *source, name string, line, lines, most int) {
-		if lines <= most {
-			return
-		}
-		needed[name] = true
-		if lines > limits[name] {
-			faults = append(faults, fault{s.path, line, fmt.Sprintf("%s has %d lines, the limit is %d", name, lines, max(most, limits[name]))})
-		}
-	}
+	methods := make(map[string][]string) // by directory and type
 	t.parsed(func(s *source) {
-		measure(s, s.path, 1, s.lines(), fileLinesMax)
-		if s.isTest() {
-			return
-		}
-		for _, decl := range s.file.Decls {
-			if fn, ok := decl.(*ast.FuncDecl); ok {
-				first, last := s.line(fn.Pos()), s.line(fn.End())
-				measure(s, s.path+":"+functionName(fn), first, last-first+1, functionLinesMax)
+		for _, fn := range s.functions() {
+			key := s.dir() + "." + receiverName(fn)
+			if fn.Recv == nil || slices.Contains(methods[key], fn.Name.Name) {
+				continue
+			}
+			if methods[key] = append(methods[key], fn.Name.Name); len(methods[key]) == methodsMax+1 {
+				text := fmt.Sprintf("%s has more than %d methods", key, methodsMax)
+				faults = append(faults, fault{s.path, s.line(fn.Pos()), text})
 			}
 		}
 	})
-	for _, a := range allowed {
-		if !needed[a.name] {
-			faults = append(faults, fault{a.name, 1, "is allowed to be large and no longer is: remove it from the list"})
+	return faults
+}
+
+// checkWidth finds lines that are too wide and could be broken.
+func checkWidth(t *tree) []fault {
+	var faults []fault
+	t.parsed(func(s *source) {
+		verbatim := verbatimLines(s)
+		for i, line := range strings.Split(string(s.text), "\n") {
+			if n := columns(line); n > columnsMax && !verbatim[i+1] && !hasUnbreakableWord(line) {
+				faults = append(faults, fault{s.path, i + 1, fmt.Sprintf("%d columns, the limit is %d", n, columnsMax)})
+			}
+		}
+	})
+	return faults
+}
+
+func columns(text string) int {
+	return utf8.RuneCountInString(text) + (tabColumns-1)*strings.Count(text, "\t")
+}
+
+// verbatimLines returns the lines of multi-line raw strings, and those with a struct tag and no comment after it.
+func verbatimLines(s *source) map[int]bool {
+	lines := make(map[int]bool)
+	ast.Inspect(s.file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.Field:
+			if n.Tag != nil && n.Comment == nil {
+				lines[s.line(n.Tag.Pos())] = true
+			}
+		case *ast.BasicLit:
+			first, last := s.line(n.Pos()), s.line(n.End())
+			for line := first; first < last && line <= last; line++ {
+				lines[line] = true
+			}
+		}
+		return true
+	})
+	return lines
+}
+
+// hasUnbreakableWord reports whether a word, such as a URL or a hash, would not fit on a continuation line either.
+func hasUnbreakableWord(line string) bool {
+	indent := columns(line) - columns(strings.TrimLeft(line, "\t")) + tabColumns
+	return slices.ContainsFunc(strings.Fields(line), func(w string) bool { return indent+columns(w) > columnsMax })
+}
+
+// functions returns the functions and methods of a file, and none for a test file.
+func (s *source) functions() []*ast.FuncDecl {
+	var list []*ast.FuncDecl
+	for _, decl := range s.file.Decls {
+		if fn, ok := decl.(*ast.FuncDecl); ok && !s.isTest() {
+			list = append(list, fn)
 		}
 	}
-	return faults
+	return list
 }
 
 // functionName is "Name" or "Type.Name".

@@ -20,8 +20,9 @@ func TestTree(t *testing.T) {
 	}{
 		{"syntax", unparsed},
 		{"imports", checkImports(root)},
-		{"sizes", checkSizes(root, large)},
-		{"openings", checkOpenings(root)},
+		{"sizes", checkSizes(root)},
+		{"width", checkWidth(root)},
+		{"methods", checkMethods(root)},
 		{"package comments", checkPackageComments(root)},
 		{"exported", checkExported(root)},
 		{"texts", checkTexts(root)},
