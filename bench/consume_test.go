@@ -11,6 +11,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
+	"ayder/internal/testkit/proc"
 )
 
 // BenchmarkConsume serves pages of 100 messages (64 bytes, base64) from ayder and from
@@ -42,7 +43,7 @@ func build(b *testing.B, packages ...string) string {
 
 func freeAddr(b *testing.B) string {
 	b.Helper()
-	addr, err := peers.FreeAddr()
+	addr, err := proc.FreeAddr()
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func pages(b *testing.B, bin string, spec peers.Spec) {
 	}()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command(
-		filepath.Join(bin, "ayder-bench"), "-addr", p.Addr, "-pid", strconv.Itoa(p.PID()), "-workload", "consume",
+		filepath.Join(bin, "ayder-bench"), "-addr", p.Addr, "-pid", strconv.Itoa(p.Pid()), "-workload", "consume",
 		"-prefill", "100000", "-c", "64", "-warmup", "200ms", "-n", strconv.Itoa(b.N), "-json", "-",
 	)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

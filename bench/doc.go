@@ -7,7 +7,7 @@
 //	nethttp/       the consume page served the usual way, for comparison
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
-//	proc/          processor time and memory of a process
+//	procfs/        processor time and memory of a process
 //	plot/          .hgrm files to one SVG picture
 //	wrk/           scripts for wrk and wrk2, to check ayder-bench against another client
 //	run.sh         builds and runs suite; `make bench` calls it

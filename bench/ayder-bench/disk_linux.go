@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ayder/bench/proc"
+	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
 
@@ -42,7 +42,7 @@ func measureDisk(c *config) (*measurement, error) {
 	if _, err := writeBlocks(f, block, c.warmup, 0); err != nil {
 		return nil, err
 	}
-	cpu, err := proc.Begin()
+	cpu, err := procfs.Begin()
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ import (
 	"io"
 	"os"
 
-	"ayder/bench/proc"
+	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
 
@@ -112,7 +112,7 @@ func measured(c *config, l *loop, d dialect) (*measurement, error) {
 		return nil, err
 	}
 	r := newRecorder(names(d), c.rate > 0)
-	cpu, err := proc.Begin(c.pids()...)
+	cpu, err := procfs.Begin(c.pids()...)
 	if err != nil {
 		return nil, err
 	}

@@ -3,46 +3,22 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"net"
-	"os/exec"
-	"path/filepath"
+	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit/proc"
 )
+
+func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 // TestAgainstTheProduct measures the product as it is built here, in the shortest form. What is measured is not looked at.
 func TestAgainstTheProduct(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts the product")
 	}
-	dir := t.TempDir()
-	bin := filepath.Join(dir, "ayder")
-	if text, err := exec.Command("go", "build", "-o", bin, "../../cmd/ayder").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, text)
-	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := free.Addr().String()
-	_ = free.Close()
-	server := exec.Command(bin, "--listen", addr, "--data-dir", filepath.Join(dir, "data"))
-	var said bytes.Buffer
-	server.Stderr = &said
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = server.Process.Kill(), server.Wait() }()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if c, err := net.Dial("tcp", addr); err == nil {
-			_ = c.Close()
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the server does not listen")
-		}
-	}
+	addr := proc.Run(t, proc.Options{}).Addr
 	var out, errs bytes.Buffer
 	if code := run([]string{"-addr", addr, "-followers", "20", "-rate", "200", "-seconds", "1", "-wakes", "20"}, &out, &errs); code != 0 {
 		t.Fatalf("exit %d: %s", code, errs.String())

@@ -1,12 +1,13 @@
 package peers
 
 import (
+	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
+
+	"ayder/internal/testkit/proc"
 )
 
 // How clusters are started: each node a process with a directory of its own, all on this machine and this disk, in
@@ -15,33 +16,17 @@ import (
 //
 // A node's Spec holds all that it needs, so a node that was killed comes back by starting the same Spec again.
 
-// node is where one member of a cluster is.
-type node struct {
-	id     string
-	client string // host:port for clients
-	peer   string // host:port for the other nodes
-	dir    string
-}
-
-// place gives count nodes addresses, and directories below dir.
-func place(dir string, count int) ([]node, error) {
-	addrs, err := freeAddrs(2 * count)
-	if err != nil {
-		return nil, err
+// place gives count nodes addresses, and directories below dir that are named after them.
+func place(dir string, count int) (proc.Cluster, error) {
+	nodes, err := proc.LocalCluster(count)
+	for _, n := range nodes {
+		err = errors.Join(err, os.MkdirAll(filepath.Join(dir, n.ID), 0o755))
 	}
-	nodes := make([]node, count)
-	for i := range nodes {
-		id := "n" + strconv.Itoa(i+1)
-		nodes[i] = node{id: id, client: addrs[2*i], peer: addrs[2*i+1], dir: filepath.Join(dir, id)}
-		if err := os.MkdirAll(nodes[i].dir, 0o755); err != nil {
-			return nil, err
-		}
-	}
-	return nodes, nil
+	return nodes, err
 }
 
 // list joins a text of every node.
-func list(nodes []node, text func(n node) string) string {
+func list(nodes proc.Cluster, text func(n proc.Node) string) string {
 	texts := make([]string, len(nodes))
 	for i, n := range nodes {
 		texts[i] = text(n)
@@ -50,7 +35,7 @@ func list(nodes []node, text func(n node) string) string {
 }
 
 // specs makes a Spec of every node. The first node of a cluster has the first Spec.
-func specs(nodes []node, spec func(i int, n node) (Spec, error)) ([]Spec, error) {
+func specs(nodes proc.Cluster, spec func(i int, n proc.Node) (Spec, error)) ([]Spec, error) {
 	all := make([]Spec, len(nodes))
 	for i, n := range nodes {
 		s, err := spec(i, n)
@@ -69,35 +54,14 @@ func AyderCluster(name, binary, dir, certs string, count int, flags ...string) (
 	if err != nil {
 		return nil, err
 	}
-	return specs(nodes, func(i int, n node) (Spec, error) {
-		s := Ayder(name+"-"+n.id, binary, n.client, n.dir, flags...)
-		s.Env, err = ayderEnvironment(nodes, i, certs)
-		return s, err
-	})
-}
-
-// ayderEnvironment is the settings of a node, as README.md has them.
-func ayderEnvironment(nodes []node, self int, certs string) ([]string, error) {
-	rank := len(nodes)
-	var err error
-	members := list(nodes, func(n node) string {
-		_, port, bad := net.SplitHostPort(n.client)
-		if bad != nil {
-			err = bad
+	return specs(nodes, func(i int, n proc.Node) (Spec, error) {
+		s := Ayder(name+"-"+n.ID, binary, n.Addr(), filepath.Join(dir, n.ID), flags...)
+		s.Env = nodes.Env(i)
+		if certs != "" {
+			s.Env = append(s.Env, n.TLSEnv(certs)...)
 		}
-		text := fmt.Sprintf("%s:%s:%d:%s", n.id, n.peer, 10*rank, port)
-		rank--
-		return text
+		return s, nil
 	})
-	env := []string{"RF_HA_ENABLED=1", "RF_HA_NODE_ID=" + nodes[self].id, "RF_HA_NODES=" + members}
-	if self == 0 {
-		env = append(env, "RF_HA_BOOTSTRAP_LEADER=1")
-	}
-	if certs != "" {
-		file := filepath.Join(certs, nodes[self].id)
-		env = append(env, "RF_HA_TLS=1", "RF_HA_TLS_CA="+filepath.Join(certs, "ca.crt"), "RF_HA_TLS_CERT="+file+".crt", "RF_HA_TLS_KEY="+file+".key")
-	}
-	return env, err
 }
 
 // NATSCluster is count JetStream servers that sync every message.
@@ -106,14 +70,14 @@ func NATSCluster(binary, dir string, count int) ([]Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	routes := list(nodes, func(n node) string { return fmt.Sprintf("%q", "nats://"+n.peer) })
-	return specs(nodes, func(_ int, n node) (Spec, error) {
-		s, err := NATS(binary, n.client, n.dir)
+	routes := list(nodes, func(n proc.Node) string { return fmt.Sprintf("%q", "nats://"+n.RaftAddr()) })
+	return specs(nodes, func(_ int, n proc.Node) (Spec, error) {
+		s, err := NATS(binary, n.Addr(), filepath.Join(dir, n.ID))
 		if err != nil {
 			return s, err
 		}
-		s.Name += "-" + n.id
-		text := fmt.Sprintf("server_name: %q\ncluster {\n  name: \"bench\"\n  listen: %q\n  routes: [%s]\n}\n", n.id, n.peer, routes)
+		s.Name += "-" + n.ID
+		text := fmt.Sprintf("server_name: %q\ncluster {\n  name: \"bench\"\n  listen: %q\n  routes: [%s]\n}\n", n.ID, n.RaftAddr(), routes)
 		return s, appendTo(s.Argv[len(s.Argv)-1], text)
 	})
 }
@@ -137,11 +101,11 @@ func EtcdCluster(binary, dir string, count int) ([]Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	members := list(nodes, func(n node) string { return n.id + "=http://" + n.peer })
-	return specs(nodes, func(_ int, n node) (Spec, error) {
-		client, peer := "http://"+n.client, "http://"+n.peer
-		return Spec{Name: "etcd-" + n.id, Addr: n.client, Ready: etcdReady, Argv: []string{
-			binary, "--name", n.id, "--data-dir", filepath.Join(n.dir, "data"), "--log-level", "warn",
+	members := list(nodes, func(n proc.Node) string { return n.ID + "=http://" + n.RaftAddr() })
+	return specs(nodes, func(_ int, n proc.Node) (Spec, error) {
+		client, peer := "http://"+n.Addr(), "http://"+n.RaftAddr()
+		return Spec{Name: "etcd-" + n.ID, Addr: n.Addr(), Ready: etcdReady, Argv: []string{
+			binary, "--name", n.ID, "--data-dir", filepath.Join(dir, n.ID, "data"), "--log-level", "warn",
 			"--listen-client-urls", client, "--advertise-client-urls", client,
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--initial-cluster", members, "--initial-cluster-state", "new",

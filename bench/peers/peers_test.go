@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit/proc"
 )
 
 // The tests start this very test binary as the server, with a role in its
@@ -38,7 +41,7 @@ func fake(t *testing.T, role string) Spec {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr, err := FreeAddr()
+	addr, err := proc.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +54,7 @@ func TestStartAndEnd(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if p.PID() <= 0 || httpReady(p.Addr) != nil {
+		if p.Pid() <= 0 || httpReady(p.Addr) != nil {
 			t.Errorf("%s: not serving", name)
 		}
 		if err := end(p); err != nil {
@@ -69,7 +72,7 @@ func TestStartAndEnd(t *testing.T) {
 func TestStartFails(t *testing.T) {
 	dir := t.TempDir()
 	_, err := Start(context.Background(), fake(t, "fail"), dir)
-	if err == nil || !strings.Contains(err.Error(), "ended before") {
+	if !errors.Is(err, proc.ErrEnded) {
 		t.Errorf("error %v, want that it ended", err)
 	}
 	text, err := os.ReadFile(filepath.Join(dir, "fake.log"))
@@ -172,7 +175,7 @@ func TestRealRedis(t *testing.T) {
 	if err != nil {
 		t.Skip("no redis-server here")
 	}
-	addr, err := FreeAddr()
+	addr, err := proc.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}

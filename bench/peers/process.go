@@ -1,22 +1,17 @@
-// Package peers starts the servers that are measured, each as a real process with
-// its own command line, data directory and log file, and ends them again.
-//
-// A Spec says how (specs.go; clusters.go for several that belong together), a Process is one that runs. Nothing is
-// ever ended by name: every signal goes to the process id that this package was
-// given when it started the process, and only while that process has not been
-// waited for, so the id cannot have been given to another one meanwhile.
+// Package peers describes how each measured server is started (Spec), and runs it with a data directory and a log file
+// of its own.
 package peers
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"ayder/internal/testkit/proc"
 )
 
 // Waiting times.
@@ -40,10 +35,8 @@ type Spec struct {
 // Process is a running server.
 type Process struct {
 	Spec
-	cmd     *exec.Cmd
-	log     *os.File
-	ended   chan struct{} // closed once the process was waited for
-	waitErr error         // valid after ended is closed
+	*proc.Process
+	logFile string
 }
 
 // Start runs the server and waits until it is ready. Its output is appended to
@@ -86,120 +79,42 @@ func Launch(all []Spec, logDir string) ([]*Process, error) {
 	return list, nil
 }
 
-// launch starts the process without waiting.
 func launch(s Spec, logDir string) (*Process, error) {
-	log, err := os.OpenFile(filepath.Join(logDir, s.Name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	env := append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}, s.Env...)
+	logFile := filepath.Join(logDir, s.Name+".log")
+	p, err := proc.Spawn(proc.Command{Argv: s.Argv, Env: env, LogFile: logFile})
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Name, err)
 	}
-	cmd := exec.Command(s.Argv[0], s.Argv[1:]...)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}, s.Env...)
-	if err := cmd.Start(); err != nil {
-		log.Close()
-		return nil, fmt.Errorf("start %s: %w", s.Name, err)
-	}
-	p := &Process{Spec: s, cmd: cmd, log: log, ended: make(chan struct{})}
-	go p.wait()
-	return p, nil
+	return &Process{s, p, logFile}, nil
 }
-
-// wait reaps the process.
-func (p *Process) wait() {
-	p.waitErr = p.cmd.Wait()
-	p.log.Close()
-	close(p.ended)
-}
-
-// PID is the process id.
-func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // WaitReady asks until the server answers, the process ends, or time is up.
 func (p *Process) WaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, ReadyMax)
 	defer cancel()
-	step := time.NewTicker(readyStep)
-	defer step.Stop()
-	for {
-		err := p.Ready(p.Addr)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-p.ended:
-			return fmt.Errorf("%s ended before it was ready (%v); see %s", p.Name, p.waitErr, p.log.Name())
-		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready: %w", p.Name, err)
-		case <-step.C:
-		}
+	var last error
+	if err := p.Await(ctx, readyStep, func() bool { last = p.Ready(p.Addr); return last == nil }); err != nil {
+		return fmt.Errorf("%s is not ready (%w): %w; see %s", p.Name, last, err, p.logFile)
 	}
-}
-
-// Kill ends the process with SIGKILL, as a crash would, and waits for it.
-func (p *Process) Kill() error {
-	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("kill %s: %w", p.Name, err)
-	}
-	<-p.ended
 	return nil
 }
 
 // KillAll ends processes with SIGKILL: first all signals, so that no node sees another one die and acts on it.
-func KillAll(list []*Process) error {
-	var faults []error
+func KillAll(list []*Process) (err error) {
 	for _, p := range list {
-		if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			faults = append(faults, fmt.Errorf("kill %s: %w", p.Name, err))
-		}
+		err = errors.Join(err, p.SignalIfAlive(syscall.SIGKILL))
 	}
 	for _, p := range list {
-		<-p.ended
+		<-p.Done()
 	}
-	return errors.Join(faults...)
-}
-
-// Alive tells whether the process has not ended.
-func (p *Process) Alive() bool {
-	select {
-	case <-p.ended:
-		return false
-	default:
-		return true
-	}
+	return err
 }
 
 // Stop ends the process with SIGTERM and waits; if it does not end, it is killed.
 func (p *Process) Stop() error {
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("stop %s: %w", p.Name, err)
+	if _, err := p.Terminate(stopMax); err != nil && p.Alive() {
+		return errors.Join(fmt.Errorf("%s does not stop; see %s", p.Name, p.logFile), p.Kill())
 	}
-	select {
-	case <-p.ended:
-		return nil
-	case <-time.After(stopMax):
-		return errors.Join(fmt.Errorf("%s does not stop", p.Name), p.Kill())
-	}
-}
-
-// FreeAddr is a loopback address whose port nobody listens on now.
-func FreeAddr() (string, error) {
-	addrs, err := freeAddrs(1)
-	if err != nil {
-		return "", err
-	}
-	return addrs[0], nil
-}
-
-// freeAddrs is several of them, all different.
-func freeAddrs(count int) ([]string, error) {
-	var addrs []string
-	for range count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, fmt.Errorf("find a free port: %w", err)
-		}
-		defer l.Close() // all are held until the last one is found
-		addrs = append(addrs, l.Addr().String())
-	}
-	return addrs, nil
+	return nil
 }

@@ -1,16 +1,17 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
 
-// The audit of acknowledged messages: each must be where its acknowledgement said, and nowhere else. What a writer was
-// at when it was stopped may be there as well, so numbers that were never acknowledged are counted and no fault.
+	"ayder/internal/testkit/audit"
+)
 
 // verdict counts what was found in the log; several add up.
 type verdict struct {
 	messages int64 // in the log
 	lost     int64 // acknowledged, and not at their offsets
 	twice    int64 // copies beyond the first
-	unasked  int64 // never acknowledged, which is no fault
+	unasked  int64 // never acknowledged, which is no fault: a writer may be stopped in the middle of a request
 }
 
 func (v *verdict) add(o verdict) {
@@ -31,30 +32,28 @@ func (ws *writers) audit(addr string) (v verdict, err error) {
 
 // audit reads one partition.
 func (w *writer) audit(addr string) (v verdict, err error) {
-	seen := make([]bool, len(w.acked))
-	unasked := map[int]bool{}
-	v.lost = int64(len(w.acked))
+	writes := make(map[int]*audit.Write, len(w.acked))
+	for number, offset := range w.acked {
+		writes[number] = &audit.Write{Partition: w.partition, Lines: 1, Acked: true, Offset: uint64(offset)}
+	}
 	v.messages, err = readMessages(addr, writersTopic, w.partition, func(offset int64, message string) error {
 		number, err := numberOf(w.partition, message)
 		if err != nil || number < 0 {
 			return fmt.Errorf("offset %d: %w", offset, err)
 		}
-		if number >= len(w.acked) {
-			if unasked[number] {
-				v.twice++
-			}
-			unasked[number] = true
-			return nil
+		if writes[number] == nil {
+			writes[number] = &audit.Write{Partition: w.partition, Lines: 1}
+			v.unasked++
 		}
-		if seen[number] {
+		if writes[number].Saw(w.partition, uint64(offset), 0) != nil {
 			v.twice++
-		}
-		seen[number] = true
-		if w.acked[number] == offset {
-			v.lost--
 		}
 		return nil
 	})
-	v.unasked = int64(len(unasked))
+	for _, write := range writes {
+		if write.Check() != nil {
+			v.lost++
+		}
+	}
 	return v, err
 }

@@ -119,7 +119,7 @@ func (g *group) addrs() (list []string) {
 func (g *group) target() []string {
 	var addrs, pids []string
 	for _, p := range g.alive() {
-		addrs, pids = append(addrs, p.Addr), append(pids, strconv.Itoa(p.PID()))
+		addrs, pids = append(addrs, p.Addr), append(pids, strconv.Itoa(p.Pid()))
 	}
 	return []string{"-addr", strings.Join(addrs, ","), "-pid", strings.Join(pids, ",")}
 }

@@ -15,6 +15,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
+	"ayder/internal/testkit/proc"
 )
 
 // lab is where measurements are made: it starts servers in fresh directories, runs
@@ -119,7 +120,7 @@ func (l *lab) startIn(name, dir string) error {
 	if isCluster {
 		return l.startGroup(name, specs)
 	}
-	addr, err := peers.FreeAddr()
+	addr, err := proc.FreeAddr()
 	if err != nil {
 		return err
 	}
@@ -234,7 +235,7 @@ func (l *lab) target(server string) []string {
 		return g.target()
 	}
 	p := l.servers[server]
-	args := []string{"-addr", p.Addr, "-pid", strconv.Itoa(p.PID())}
+	args := []string{"-addr", p.Addr, "-pid", strconv.Itoa(p.Pid())}
 	switch server {
 	case redis, nats, floor:
 		args = append(args, "-target", server)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ayder/bench/peers"
-	"ayder/bench/proc"
+	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
 
@@ -64,7 +64,7 @@ func idlePercents(during time.Duration, processes ...*peers.Process) ([]float64,
 	percents := make([]float64, len(processes))
 	add := func(sign float64) error {
 		for i, p := range processes {
-			used, err := proc.RunTime(p.PID())
+			used, err := procfs.RunTime(p.Pid())
 			if err != nil {
 				return err
 			}
@@ -85,7 +85,7 @@ func (l *lab) sampleIdle(server, state string) error {
 	if err != nil {
 		return err
 	}
-	rss, _, err := proc.Memory(l.servers[server].PID())
+	rss, _, err := procfs.Memory(l.servers[server].Pid())
 	if err != nil {
 		return err
 	}

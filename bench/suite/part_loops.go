@@ -12,6 +12,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
+	"ayder/internal/testkit/proc"
 	"ayder/internal/testkit/throttle"
 )
 
@@ -91,7 +92,7 @@ func (l *lab) loopsRound(disks *throttle.Disks, round int) error {
 
 func (l *lab) startLoops(n int, disks *throttle.Disks) error {
 	name := loopsServer(n)
-	addr, err := peers.FreeAddr()
+	addr, err := proc.FreeAddr()
 	if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (l *lab) startLoops(n int, disks *throttle.Disks) error {
 		return err
 	}
 	if disks != nil {
-		return disks.Join(0, p.PID())
+		return disks.Join(0, p.Pid())
 	}
 	return nil
 }

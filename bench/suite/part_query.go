@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"ayder/bench/proc"
+	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
 
@@ -126,8 +126,8 @@ func (q *queryBench) fill(topic string, messages int) error {
 
 // timed notes how long do takes, and what of it the server's processors.
 func (q *queryBench) timed(name string, messages int, do func() error) error {
-	pid := q.servers[uring].PID()
-	before, err := proc.RunTime(pid)
+	pid := q.servers[uring].Pid()
+	before, err := procfs.RunTime(pid)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (q *queryBench) timed(name string, messages int, do func() error) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	took := time.Since(begin)
-	after, err := proc.RunTime(pid)
+	after, err := procfs.RunTime(pid)
 	if err != nil {
 		return err
 	}

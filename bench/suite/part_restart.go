@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/bench/proc"
+	"ayder/bench/procfs"
 )
 
 // Restart: how long a crashed server with a large log needs until it serves again,
@@ -62,7 +62,7 @@ func (l *lab) crash(dir string) error {
 		return err
 	}
 	l.fact("restart seconds", time.Since(begin).Seconds())
-	rss, _, err := proc.Memory(l.servers[uring].PID())
+	rss, _, err := procfs.Memory(l.servers[uring].Pid())
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (l *lab) readEverything(want int64) error {
 		}
 		got += n
 	}
-	rss, _, err := proc.Memory(l.servers[uring].PID())
+	rss, _, err := procfs.Memory(l.servers[uring].Pid())
 	if err != nil {
 		return err
 	}

@@ -1,9 +1,6 @@
 package console_test
 
 import (
-	"fmt"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"ayder/internal/testkit/proc"
@@ -15,32 +12,15 @@ import (
 // under load does not make another node the leader.
 func cluster(t *testing.T) []*proc.Server {
 	t.Helper()
-	var options []proc.Options
-	var members []string
-	dir := t.TempDir()
-	for i := range 3 {
-		http, err := proc.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		raft, err := proc.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		id := fmt.Sprintf("n%d", i+1)
-		members = append(members, fmt.Sprintf("%s:127.0.0.1:%d:%d:%d", id, raft, 30-10*i, http))
-		options = append(options, proc.Options{
-			Bin: proc.Binary(t), Dir: filepath.Join(dir, id), Port: http, Args: smallSegments,
-			Env: append([]string{"RF_HA_ENABLED=1", "RF_HA_NODE_ID=" + id, "AYDER_RAFT_HEARTBEAT_MS=2000", "AYDER_RAFT_ELECTION_MS=2000", "AYDER_RAFT_LEASE_MS=1500"}, tokens...),
-		})
+	c, err := proc.LocalCluster(3)
+	if err != nil {
+		t.Fatal(err)
 	}
+	timeouts := []string{"AYDER_RAFT_HEARTBEAT_MS=2000", "AYDER_RAFT_ELECTION_MS=2000", "AYDER_RAFT_LEASE_MS=1500"}
+	o := proc.Options{Bin: proc.Binary(t), Dir: t.TempDir(), Args: smallSegments, Env: append(timeouts, tokens...)}
 	var nodes []*proc.Server
-	for i, o := range options {
-		o.Env = append(o.Env, "RF_HA_NODES="+strings.Join(members, ","))
-		if i == 0 {
-			o.Env = append(o.Env, "RF_HA_BOOTSTRAP_LEADER=1")
-		}
-		s, err := proc.Launch(o)
+	for i := range c {
+		s, err := proc.Launch(c.Options(i, o))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,26 +29,15 @@ func cluster(t *testing.T) []*proc.Server {
 	}
 	for _, s := range nodes {
 		if err := s.WaitReady(proc.HangGuard); err != nil {
-			t.Fatalf("%v\n%s", err, s.Log())
-		}
-	}
-	return leaderFirst(t, nodes)
-}
-
-func leaderFirst(t *testing.T, nodes []*proc.Server) []*proc.Server {
-	t.Helper()
-	for i, s := range nodes {
-		r, err := s.Connect(t).Get("/metrics_ha")
-		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(r.Body), "ramforge_ha_role 0\n") {
-			nodes[0], nodes[i] = nodes[i], nodes[0]
-			return nodes
-		}
 	}
-	t.Skip("the leader changed while it was looked for")
-	return nil
+	leader, _ := c.Leader(proc.Dial, proc.HangGuard)
+	if leader < 0 {
+		t.Skip("the leader changed while it was looked for")
+	}
+	nodes[0], nodes[leader] = nodes[leader], nodes[0]
+	return nodes
 }
 
 func TestCluster(t *testing.T) {

@@ -6,12 +6,6 @@
 // for clients, all on 127.0.0.1. The first node founds the cluster and has the highest priority. The nodes speak TLS with each other, with
 // certificates made on the spot (tools/certs). Without -dir everything is in a temporary directory that is removed at the end.
 //
-//	main.go     the command line, and the order of things
-//	member.go   one node: its settings, its process, its end
-//	standing.go who leads, as the nodes' own /metrics_ha says
-//	watch.go    what is printed, and when
-//	spawn_*.go  children that do not outlive this program
-//
 // It prints where the nodes are, then every change: another leader, a node that ended and what it said last. SIGINT (^C)
 // and SIGTERM end all nodes, by their process ids; a second one does not wait for them. Exit status: 0 ended as asked, 1 failed or every
 // node is gone, 2 wrong usage.

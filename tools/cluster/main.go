@@ -6,22 +6,19 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"ayder/internal/testkit/proc"
 	"ayder/tools/certs/authority"
 )
 
-// The order of things: see that the ports are free, make certificates, start the nodes, wait until one leads, say where
-// they are, watch them until a signal or the end of the last one, end them. Whatever fails on the way ends the nodes that were
-// started, so that nothing is left behind.
+const nodesMax = 9
 
 func main() {
 	signals := make(chan os.Signal, 2)
@@ -31,8 +28,6 @@ func main() {
 
 // run is the program. What arrives on signals ends it.
 func run(args []string, signals <-chan os.Signal, stdout, stderr io.Writer) int {
-	runtime.LockOSThread() // children end with the thread that started them (spawn_linux.go)
-	defer runtime.UnlockOSThread()
 	o, err := parse(args, stderr)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -52,7 +47,7 @@ func run(args []string, signals <-chan os.Signal, stdout, stderr io.Writer) int 
 type options struct {
 	bin          string
 	dir          string
-	ports        []int
+	nodes        proc.Cluster
 	tls          bool
 	writeConcern string
 	args         []string // for every server
@@ -70,11 +65,11 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		return o, err
 	}
 	o.args = f.Args()
-	o.ports, err = parsePorts(*ports)
+	o.nodes, err = parsePorts(*ports)
 	return o, err
 }
 
-func parsePorts(list string) (ports []int, err error) {
+func parsePorts(list string) (nodes proc.Cluster, err error) {
 	taken := make(map[int]bool)
 	for _, text := range strings.Split(list, ",") {
 		port, err := strconv.Atoi(text)
@@ -82,15 +77,16 @@ func parsePorts(list string) (ports []int, err error) {
 			return nil, fmt.Errorf("-ports %s: %q is not a port from 1 to 65534", list, text)
 		}
 		if taken[port] || taken[port+1] {
-			return nil, fmt.Errorf("-ports %s: %d and %d, which node %d needs, are not both free", list, port, port+1, len(ports)+1)
+			return nil, fmt.Errorf("-ports %s: %d and %d, which node %d needs, are not both free", list, port, port+1, len(nodes)+1)
 		}
 		taken[port], taken[port+1] = true, true
-		ports = append(ports, port)
+		id := "node" + strconv.Itoa(len(nodes)+1)
+		nodes = append(nodes, proc.Node{ID: id, Host: proc.Loopback, RaftPort: port, HTTPPort: port + 1})
 	}
-	if len(ports) > nodesMax {
-		return nil, fmt.Errorf("-ports: %d nodes, the limit is %d", len(ports), nodesMax)
+	if len(nodes) > nodesMax {
+		return nil, fmt.Errorf("-ports: %d nodes, the limit is %d", len(nodes), nodesMax)
 	}
-	return ports, nil
+	return nodes, nil
 }
 
 // serve runs the cluster until a signal.
@@ -104,17 +100,19 @@ func (o *options) serve(signals <-chan os.Signal, stdout io.Writer) (err error) 
 	if err != nil {
 		return err
 	}
-	members := membersOf(o.ports, o.dir)
-	if err := o.prepare(members); err != nil {
+	if err := o.prepare(); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "starting %d nodes; their logs are %s\n", len(members), filepath.Join(o.dir, "*.log"))
-	for _, m := range members {
-		if err := m.start(o.bin, o.args, o.settings(m, members)); err != nil {
+	fmt.Fprintf(stdout, "starting %d nodes; their logs are %s\n", len(o.nodes), filepath.Join(o.dir, "*.log"))
+	var members []*member
+	for i := range o.nodes {
+		m, err := o.start(i)
+		if err != nil {
 			return errors.Join(err, stopAll(members, signals))
 		}
+		members = append(members, m)
 	}
-	w := watcher{o: o, members: members, out: stdout, client: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	w := watcher{o: o, members: members, out: stdout}
 	err = w.watch(signals)
 	fmt.Fprintln(stdout, "stopping the nodes")
 	return errors.Join(err, stopAll(members, signals))
@@ -124,12 +122,12 @@ func (o *options) serve(signals <-chan os.Signal, stdout io.Writer) (err error) 
 func (o *options) certs() string { return filepath.Join(o.dir, "certs") }
 
 // prepare sees that the ports are free and makes the certificates; those of an earlier run are renewed, by the same authority.
-func (o *options) prepare(members []*member) error {
-	for _, m := range members {
-		for _, addr := range []string{m.raftAddr(), m.httpAddr()} {
+func (o *options) prepare() error {
+	for _, m := range o.nodes {
+		for _, addr := range []string{m.RaftAddr(), m.Addr()} {
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
-				return fmt.Errorf("%s needs %s: %w; -ports gives others", m.id, addr, err)
+				return fmt.Errorf("%s needs %s: %w; -ports gives others", m.ID, addr, err)
 			}
 			if err := l.Close(); err != nil {
 				return err
@@ -144,8 +142,8 @@ func (o *options) prepare(members []*member) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range members {
-		n := authority.Node{ID: m.id, Hosts: []string{host}, From: time.Now().Add(-time.Hour), Valid: year, Replace: true}
+	for _, m := range o.nodes {
+		n := authority.Node{ID: m.ID, Hosts: []string{m.Host}, From: time.Now().Add(-time.Hour), Valid: year, Replace: true}
 		if _, err := a.Issue(n); err != nil {
 			return err
 		}

@@ -248,7 +248,8 @@ func TestThreeNodesAreStartedAndStopped(t *testing.T) {
 			t.Errorf("%s: %s", id, log)
 		}
 	}
-	if !regexp.MustCompile(`RF_HA_NODES=node1:127\.0\.0\.1:\d+:30,node2:127\.0\.0\.1:\d+:20,node3:127\.0\.0\.1:\d+:10\n`).MatchString(r.log("node2")) {
+	const nodes = `node1:127\.0\.0\.1:\d+:30:\d+,node2:127\.0\.0\.1:\d+:20:\d+,node3:127\.0\.0\.1:\d+:10:\d+\n`
+	if !regexp.MustCompile("RF_HA_NODES=" + nodes).MatchString(r.log("node2")) {
 		t.Error(r.log("node2"))
 	}
 }
@@ -343,7 +344,7 @@ func TestATakenPortIsNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := net.JoinHostPort(host, strconv.Itoa(port+1))
+	taken := net.JoinHostPort(proc.Loopback, strconv.Itoa(port+1))
 	l, err := net.Listen("tcp", taken)
 	if err != nil {
 		t.Fatal(err)
@@ -376,25 +377,5 @@ func TestWrongUsage(t *testing.T) {
 	}
 	if code := run([]string{"-bin", "/nonexistent", "-ports", freePorts(t, 2)}, nil, &out, &said); code != 1 || !strings.Contains(said.String(), "start node1: ") {
 		t.Errorf("%d %s", code, said.String())
-	}
-}
-
-func TestStandings(t *testing.T) {
-	for _, tt := range []struct {
-		text string
-		want standing
-	}{
-		{"ramforge_ha_role 0\nramforge_ha_term 7\n", standing{"0", 7}},
-		{"# TYPE ramforge_ha_role gauge\nramforge_ha_term{a=\"b\"} 7\nx 1\nramforge_ha_role{a=\"b\"} 2", standing{"2", 7}},
-		{"ramforge_ha_role 0\n", standing{}},
-		{"ramforge_ha_term 7\n", standing{}},
-		{"ramforge_ha_role 0\nramforge_ha_term -1\n", standing{}},
-		{"ramforge_ha_roles 0\nramforge_ha_terms 1\n", standing{}},
-		{"", standing{}},
-	} {
-		got, err := readStanding(tt.text)
-		if got != tt.want || (err == nil) != (tt.want.role != "") {
-			t.Errorf("%q: %+v, %v", tt.text, got, err)
-		}
 	}
 }

@@ -1,29 +1,29 @@
 package main
 
-// The watcher looks at everything a few times a second and prints what has changed since the last time: processes that
-// ended, another leader. The cluster is up with its first leader; a node that ends before means that it cannot start, one that
-// ends later is part of the show.
-
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"time"
+
+	"ayder/internal/testkit/proc"
 )
 
-// watcher prints what happens.
+const (
+	pollEvery  = 250 * time.Millisecond
+	askTimeout = 2 * time.Second // for one node's answer
+)
+
+// watcher prints changes: a node that has ended, another leader. The cluster is up with its first leader.
 type watcher struct {
 	o       *options
 	members []*member
 	out     io.Writer
-	client  *http.Client
 
 	leader *member
 	term   uint64
-	greet  bool // the addresses are printed
+	up     bool // the addresses are printed
 	gone   map[*member]bool
 }
 
@@ -34,10 +34,8 @@ func (w *watcher) watch(signals <-chan os.Signal) error {
 	w.gone = make(map[*member]bool)
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
 	for {
-		if err := w.look(ctx); err != nil {
+		if err := w.look(); err != nil {
 			return err
 		}
 		select {
@@ -49,21 +47,25 @@ func (w *watcher) watch(signals <-chan os.Signal) error {
 }
 
 // look prints what has changed since the last time.
-func (w *watcher) look(ctx context.Context) error {
+func (w *watcher) look() error {
 	for _, m := range w.members {
-		if !m.ended() || w.gone[m] {
+		if m.Alive() || w.gone[m] {
 			continue
 		}
 		w.gone[m] = true
-		fmt.Fprintf(w.out, "%s (pid %d) has ended: %s; it said last:\n%s\n", m.id, m.pid(), how(m.err), m.lastWords())
+		fmt.Fprintf(w.out, "%s (pid %d) has ended: %s; it said last:\n%s\n", m.ID, m.Pid(), m.State(), m.logTail())
 		switch {
 		case len(w.gone) == len(w.members):
 			return errAllGone
-		case !w.greet:
-			return fmt.Errorf("%s ended before the cluster was up", m.id)
+		case !w.up:
+			return fmt.Errorf("%s ended before the cluster was up", m.ID)
 		}
 	}
-	leader, term := leader(ctx, w.client, w.members)
+	var leader *member
+	i, term := w.o.nodes.Leader(proc.Dial, askTimeout)
+	if i >= 0 {
+		leader = w.members[i]
+	}
 	if leader == w.leader && term == w.term {
 		return nil
 	}
@@ -71,21 +73,13 @@ func (w *watcher) look(ctx context.Context) error {
 	switch {
 	case leader == nil:
 		fmt.Fprintln(w.out, "no node leads")
-	case !w.greet:
-		w.greet = true
+	case !w.up:
+		w.up = true
 		w.introduce()
 	default:
-		fmt.Fprintf(w.out, "%s leads, term %d\n", leader.id, term)
+		fmt.Fprintf(w.out, "%s leads, term %d\n", leader.ID, term)
 	}
 	return nil
-}
-
-// how says how a process ended.
-func how(err error) string {
-	if err == nil {
-		return "exit status 0"
-	}
-	return err.Error()
 }
 
 // introduce says where everything is, once there is a leader.
@@ -100,7 +94,7 @@ func (w *watcher) introduce() {
 		if m == w.leader {
 			role = fmt.Sprintf("  leads, term %d", w.term)
 		}
-		fmt.Fprintf(w.out, "  %s  http://%s  raft %s  pid %d%s\n", m.id, m.httpAddr(), m.raftAddr(), m.pid(), role)
+		fmt.Fprintf(w.out, "  %s  http://%s  raft %s  pid %d%s\n", m.ID, m.Addr(), m.RaftAddr(), m.Pid(), role)
 	}
 	fmt.Fprintf(w.out, `
 write through any node (a follower redirects to the leader, --location-trusted keeps the token), read from any:
@@ -110,5 +104,5 @@ write through any node (a follower redirects to the leader, --location-trusted k
   curl -s -H 'Authorization: Bearer dev' -H 'Accept: application/json' 'http://%[1]s/metrics_ha'
 
 kill -9 %[2]d shows what happens when the leader dies; ^C ends all
-`, w.members[len(w.members)-1].httpAddr(), w.leader.pid())
+`, w.members[len(w.members)-1].Addr(), w.leader.Pid())
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -25,17 +26,17 @@ func newWorld() *world {
 	for range 2 {
 		for _, p := range w.ledger.open(3) {
 			for i := range 40 {
-				r := request{partition: uint8(i / 2 % partitions), lines: 1, acked: i%5 != 0}
+				r := request{Write: audit.Write{Partition: i / 2 % partitions, Lines: 1, Acked: i%5 != 0}}
 				if i%3 == 0 {
-					r.ndjson, r.lines = true, uint16(1+i%7)
+					r.ndjson, r.Lines = true, uint16(1+i%7)
 				}
 				p.requests = append(p.requests, r)
 			}
 		}
 	}
 	w.ledger.each(func(p *page, number int, r *request) {
-		if r.acked || number%2 == 0 {
-			r.offset = w.append(p, number, r)
+		if r.Acked || number%2 == 0 {
+			r.Offset = w.append(p, number, r)
 		}
 	})
 	return w
@@ -43,9 +44,9 @@ func newWorld() *world {
 
 // append puts a request's messages at the end of its partition.
 func (w *world) append(p *page, number int, r *request) (offset uint64) {
-	part := &w.log[r.partition]
+	part := &w.log[r.Partition]
 	offset = uint64(len(*part))
-	for line := range r.lines {
+	for line := range r.Lines {
 		n := name{p.round, p.conn, uint32(number), line}
 		*part = append(*part, proc.Message{
 			Offset: uint64(len(*part)), ValueB64: appendPayload(nil, testSeed, n, r.ndjson),
@@ -76,9 +77,9 @@ func (w *world) read(partition int, from uint64, visit func(*proc.Message) error
 	return end, nil
 }
 
-func (w *world) audit(t *testing.T) *audit {
+func (w *world) audit(t *testing.T) *auditor {
 	t.Helper()
-	a := &audit{seed: testSeed, ledger: &w.ledger}
+	a := &auditor{seed: testSeed, ledger: &w.ledger}
 	if _, err := a.run(w.read, [partitions]uint64{}); err != nil {
 		t.Fatal(err)
 	}
@@ -101,14 +102,14 @@ func (w *world) place(t *testing.T, ok func(r *request) bool) (index int, r *req
 	return 0, nil
 }
 
-func single(r *request) bool    { return r.acked && !r.ndjson }
-func batch(r *request) bool     { return r.acked && r.lines > 2 }
-func unsettled(r *request) bool { return !r.acked && r.lines == 1 }
+func single(r *request) bool    { return r.Acked && !r.ndjson }
+func batch(r *request) bool     { return r.Acked && r.Lines > 2 }
+func unsettled(r *request) bool { return !r.Acked && r.Lines == 1 }
 
 func TestAuditFindsNothingWrongInARightLog(t *testing.T) {
 	w := newWorld()
 	a := w.audit(t)
-	if err := a.faults.err(); err != nil {
+	if err := a.faults.Err(); err != nil {
 		t.Error(err)
 	}
 	want := 0
@@ -118,8 +119,8 @@ func TestAuditFindsNothingWrongInARightLog(t *testing.T) {
 	if a.messages != want || a.late == 0 {
 		t.Errorf("%d messages of %d, %d unanswered ones found", a.messages, want, a.late)
 	}
-	if again := w.audit(t); again.faults.total != 0 {
-		t.Error("a second audit of the same log finds faults:", again.faults.err())
+	if again := w.audit(t); again.faults.Count() != 0 {
+		t.Error("a second audit of the same log finds faults:", again.faults.Err())
 	}
 }
 
@@ -128,15 +129,15 @@ func TestAuditNotices(t *testing.T) {
 		want  string
 		spoil func(t *testing.T, w *world)
 	}{
-		"a message that is lost": {"lost", func(t *testing.T, w *world) {
+		"a message that is lost": {"LOST", func(t *testing.T, w *world) {
 			i, _ := w.place(t, single)
 			w.log[1] = slices.Delete(w.log[1], i, i+1)
 			w.number(1)
 		}},
-		"the end of the log cut off": {"lost", func(_ *testing.T, w *world) {
+		"the end of the log cut off": {"LOST", func(_ *testing.T, w *world) {
 			w.log[2] = w.log[2][:len(w.log[2])/2]
 		}},
-		"a whole partition gone": {"lost", func(_ *testing.T, w *world) { w.log[3] = nil }},
+		"a whole partition gone": {"LOST", func(_ *testing.T, w *world) { w.log[3] = nil }},
 		"a gap": {"follows", func(t *testing.T, w *world) {
 			i, _ := w.place(t, unsettled)
 			w.log[1] = slices.Delete(w.log[1], i, i+1)
@@ -167,7 +168,7 @@ func TestAuditNotices(t *testing.T) {
 		}},
 		"a message at another offset than promised": {"found at", func(t *testing.T, w *world) {
 			_, r := w.place(t, single)
-			r.offset++
+			r.Offset++
 		}},
 		"two messages exchanged": {"found at", func(t *testing.T, w *world) {
 			i, _ := w.place(t, single)
@@ -176,7 +177,7 @@ func TestAuditNotices(t *testing.T) {
 		}},
 		"half a batch": {"lines are there", func(t *testing.T, w *world) {
 			i, r := w.place(t, batch)
-			w.log[1] = slices.Delete(w.log[1], i+1, i+int(r.lines))
+			w.log[1] = slices.Delete(w.log[1], i+1, i+int(r.Lines))
 			w.number(1)
 		}},
 		"a batch with another message inside": {"torn batch", func(t *testing.T, w *world) {
@@ -184,12 +185,12 @@ func TestAuditNotices(t *testing.T) {
 			w.log[1] = slices.Insert(w.log[1], i+1, w.log[1][0])
 			w.number(1)
 		}},
-		"a message in another partition": {"not sent here", func(t *testing.T, w *world) {
+		"a message in another partition": {"found in partition 2", func(t *testing.T, w *world) {
 			i, _ := w.place(t, unsettled)
 			w.log[2] = append(w.log[2], w.log[1][i])
 			w.number(2)
 		}},
-		"a message that nobody sent": {"not sent here", func(_ *testing.T, w *world) {
+		"a message that nobody sent": {"never sent", func(_ *testing.T, w *world) {
 			w.log[2] = append(w.log[2], proc.Message{ValueB64: appendName(nil, testSeed, name{request: 999_999})})
 			w.number(2)
 		}},
@@ -203,8 +204,8 @@ func TestAuditNotices(t *testing.T) {
 			w.log[1] = append(slices.Delete(w.log[1], i, i+1), m)
 			w.number(1)
 			w.ledger.each(func(_ *page, _ int, other *request) {
-				if other != r && other.acked && other.partition == 1 && other.offset > uint64(i) {
-					other.offset--
+				if other != r && other.Acked && other.Partition == 1 && other.Offset > uint64(i) {
+					other.Offset--
 				}
 			})
 		}},
@@ -213,7 +214,7 @@ func TestAuditNotices(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			w := newWorld()
 			c.spoil(t, w)
-			err := w.audit(t).faults.err()
+			err := w.audit(t).faults.Err()
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("the audit says %v, want something with %q", err, c.want)
 			}
@@ -224,54 +225,39 @@ func TestAuditNotices(t *testing.T) {
 // An audit that begins where the last one ended must still notice what concerns earlier rounds.
 func TestAuditOfWhatIsNewBuildsOnTheLastOne(t *testing.T) {
 	w := newWorld()
-	from, err := (&audit{seed: testSeed, ledger: &w.ledger}).run(w.read, [partitions]uint64{})
+	from, err := (&auditor{seed: testSeed, ledger: &w.ledger}).run(w.read, [partitions]uint64{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	more := func() *audit {
-		a := &audit{seed: testSeed, ledger: &w.ledger}
+	more := func() *auditor {
+		a := &auditor{seed: testSeed, ledger: &w.ledger}
 		if _, err := a.run(w.read, from); err != nil {
 			t.Fatal(err)
 		}
 		return a
 	}
-	if a := more(); a.faults.total != 0 || a.messages != 0 {
-		t.Errorf("nothing is new: %d messages, %v", a.messages, a.faults.err())
+	if a := more(); a.faults.Count() != 0 || a.messages != 0 {
+		t.Errorf("nothing is new: %d messages, %v", a.messages, a.faults.Err())
 	}
 	p := w.ledger.open(1)[0]
-	p.requests = []request{{partition: 1, lines: 1, acked: true}}
-	p.requests[0].offset = w.append(p, 0, &p.requests[0])
-	if a := more(); a.faults.total != 0 || a.messages != 1 {
-		t.Errorf("one message is new: %d messages, %v", a.messages, a.faults.err())
+	p.requests = []request{{Write: audit.Write{Partition: 1, Lines: 1, Acked: true}}}
+	p.requests[0].Offset = w.append(p, 0, &p.requests[0])
+	if a := more(); a.faults.Count() != 0 || a.messages != 1 {
+		t.Errorf("one message is new: %d messages, %v", a.messages, a.faults.Err())
 	}
-	p.requests[0].found = 0
+	p.requests[0].Reset()
 	w.log[1] = append(w.log[1], w.log[1][0])
 	w.number(1)
-	if a := more(); a.faults.err() == nil || !strings.Contains(a.faults.err().Error(), "duplicate") {
-		t.Errorf("an old message is there again: %v", a.faults.err())
+	if a := more(); a.faults.Err() == nil || !strings.Contains(a.faults.Err().Error(), "duplicate") {
+		t.Errorf("an old message is there again: %v", a.faults.Err())
 	}
 }
 
 func TestAuditGivesUpWhenReadingFails(t *testing.T) {
 	w, broken := newWorld(), errors.New("no answer")
-	a := &audit{seed: testSeed, ledger: &w.ledger}
+	a := &auditor{seed: testSeed, ledger: &w.ledger}
 	_, err := a.run(func(int, uint64, func(*proc.Message) error) (uint64, error) { return 0, broken }, [partitions]uint64{})
 	if !errors.Is(err, broken) {
 		t.Errorf("the audit says %v", err)
-	}
-}
-
-func TestFaultsTellTheFirstFewAndCountAll(t *testing.T) {
-	var a, b faults
-	for i := range 3 * faultsMax {
-		a.addf("a%d", i)
-		b.addf("b%d", i)
-	}
-	a.merge(&b)
-	if a.total != 6*faultsMax || len(a.texts) != faultsMax || a.texts[0] != "a0" {
-		t.Errorf("%d counted, %d told, the first is %q", a.total, len(a.texts), a.texts[0])
-	}
-	if (&faults{}).err() != nil {
-		t.Error("no fault is an error")
 	}
 }

@@ -1,20 +1,15 @@
 package main
 
+import "ayder/internal/testkit/audit"
+
 // The ledger is what the clients know: every request that was sent, and for those that were
 // answered the offset that the server promised. Each connection writes its own page, so nothing is
 // shared while the load runs; the audit reads when all connections have ended.
 
 // request is one produce, of one message or of a batch.
 type request struct {
-	partition uint8
-	ndjson    bool
-	acked     bool
-	lines     uint16
-	offset    uint64 // of the first message; valid if acked
-
-	// Filled by an audit.
-	found uint16 // lines seen so far
-	at    uint64 // offset at which line 0 was seen
+	audit.Write
+	ndjson bool
 }
 
 // page is what one connection sent in one round.
@@ -48,7 +43,7 @@ func (l *ledger) find(n name) *request {
 		return nil
 	}
 	r := &p.requests[n.request]
-	if n.line >= r.lines {
+	if n.line >= r.Lines {
 		return nil
 	}
 	return r
@@ -74,9 +69,9 @@ type count struct {
 func (l *ledger) count(round int) (c count) {
 	for _, p := range l.rounds[round] {
 		for i := range p.requests {
-			if r := &p.requests[i]; r.acked {
+			if r := &p.requests[i]; r.Acked {
 				c.requests++
-				c.messages += int(r.lines)
+				c.messages += int(r.Lines)
 			} else {
 				c.open++
 			}

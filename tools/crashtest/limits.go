@@ -4,7 +4,7 @@ import "time"
 
 const (
 	partitions     = 4
-	loadMin        = 30 * time.Millisecond // shortest time between the first produce and the blow
+	loadMin        = 30 * time.Millisecond // shortest time between the first produce and the crash
 	burstMax       = 8                     // requests that a connection sends before it reads the answers
 	linesMax       = 20                    // messages in one NDJSON request
 	smallBytes     = 200                   // most payloads are shorter,
@@ -12,9 +12,8 @@ const (
 	mediumEvery    = 64
 	largeBytes     = 100 << 10 // and one in largeEvery up to this, longer than any buffer of a connection
 	largeEvery     = 2000
-	ndjsonEvery    = 4 // one request in so many is NDJSON
-	repeatEvery    = 8 // with keys, one request in so many is sent twice in a row
-	faultsMax      = 20
+	ndjsonEvery    = 4       // one request in so many is NDJSON
+	repeatEvery    = 8       // with keys, one request in so many is sent twice in a row
 	fullAuditEvery = 5       // rounds
 	diskBytes      = 3 << 30 // of the file system in mode fs; the file is sparse
 	replyWait      = 60 * time.Second

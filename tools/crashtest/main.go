@@ -3,7 +3,7 @@
 //	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-backend uring|evio] [-seed N]
 //
 // In every round, connections produce unique messages, single ones and NDJSON batches, into several
-// partitions, until at a random moment the blow falls:
+// partitions, until at a random moment the server crashes:
 //
 //	kill9       SIGKILL to the server
 //	idempotent  the same, but every request has an idempotency key, and what was not answered is
@@ -14,7 +14,7 @@
 // After the restart the whole log is read through the consume call and compared with what was sent
 // and what was answered (audit.go). One acknowledged message that is missing, moved or altered, one
 // gap, one duplicate, one batch in pieces: exit status 1. The seed is printed first; the same seed
-// sends the same requests, though where the blow falls among them is up to the machine.
+// sends the same requests, though where the server crashes among them is up to the machine.
 package main
 
 import (
@@ -42,7 +42,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "crashtest:", err)
 		return 2
 	}
-	if err := crash(o, stdout); err != nil {
+	if err := runTrial(o, stdout); err != nil {
 		fmt.Fprintln(stdout, "FAILED:", err)
 		return 1
 	}
@@ -60,7 +60,7 @@ type options struct {
 	bin     string
 	dir     string // for the data and, in mode fs, the disk's file
 	args    []string
-	loadMax time.Duration // longest time between the first produce and the blow
+	loadMax time.Duration // longest time between the first produce and the crash
 }
 
 const (
@@ -76,7 +76,7 @@ const serverArgs = "--segment-bytes 8MiB --body-bytes 1MiB --tail-bytes 8MiB"
 func parse(args []string, stderr io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("crashtest", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.IntVar(&o.rounds, "rounds", 20, "how often the blow falls")
+	f.IntVar(&o.rounds, "rounds", 20, "how often the server crashes")
 	f.IntVar(&o.conns, "conns", 16, "connections that produce at the same time")
 	f.Uint64Var(&o.seed, "seed", 0, "of everything that is random; 0: a new one")
 	f.StringVar(&o.mode, "mode", modeKill, "kill9, idempotent or fs")
@@ -109,9 +109,9 @@ func (o *options) check(rest []string) error {
 	return nil
 }
 
-// crash prepares program and directory, runs the rounds and cleans up. What a failed run wrote is
+// runTrial prepares program and directory, runs the rounds and cleans up. What a failed run wrote is
 // kept: it is the evidence.
-func crash(o options, out io.Writer) (err error) {
+func runTrial(o options, out io.Writer) (err error) {
 	work := o.dir
 	if work == "" {
 		if work, err = os.MkdirTemp("", "crashtest-"); err != nil {
@@ -131,7 +131,7 @@ func crash(o options, out io.Writer) (err error) {
 		}
 	}
 	fmt.Fprintf(out, "crashtest: mode %s, %d rounds, %d connections, seed %d\n", o.mode, o.rounds, o.conns, o.seed)
-	b, err := newBlow(&o, work)
+	b, err := newCrash(&o, work)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 // read. Then it is killed, or stopped with SIGTERM in every other round, and the disk is mounted again.
 type powerLoss struct{ disk *proc.Disk }
 
-func newPowerLoss(work string) (blow, error) {
+func newPowerLoss(work string) (crash, error) {
 	if err := proc.DiskTools("xfs_io"); err != nil {
 		return nil, fmt.Errorf("mode fs is not possible here: %w", err)
 	}
@@ -31,8 +31,8 @@ func (powerLoss) name() string      { return "file system shut down" }
 func (p powerLoss) dataDir() string { return filepath.Join(p.disk.Mount, "data") }
 func (p powerLoss) close() error    { return p.disk.Unmount() }
 
-// strike flushes the journal in every third round before it stops the file system.
-func (p powerLoss) strike(s *proc.Server, round int) error {
+// trigger flushes the journal in every third round before it stops the file system.
+func (p powerLoss) trigger(s *proc.Server, round int) error {
 	err := p.disk.Shutdown(round%3 == 2)
 	if err == nil {
 		err = refusesWrites(s)

@@ -6,11 +6,12 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
 // A producer is one connection. It sends bursts of one to burstMax requests in one write and then
-// reads their answers, so that at the moment of the blow some requests are unsent, some on the way,
+// reads their answers, so that at the moment of the crash some requests are unsent, some on the way,
 // some half read, some durable but not answered. In mode idempotent it sends some requests twice in a
 // row: the second must be answered as a duplicate of the first, which is not durable yet.
 
@@ -18,22 +19,22 @@ const topic = "crash"
 
 // producer writes one page of the ledger.
 type producer struct {
-	seed   uint64
-	keyed  bool // requests have idempotency keys
-	page   *page
-	random *rand.Rand
-	client *proc.Client
-	struck *atomic.Bool // the blow has fallen or is falling: errors are expected from here on
+	seed    uint64
+	keyed   bool // requests have idempotency keys
+	page    *page
+	random  *rand.Rand
+	client  *proc.Client
+	crashed *atomic.Bool // the crash has begun: errors are expected from here on
 
 	out    []byte
 	body   []byte
 	burst  []int // requests of the burst, in the order of their answers
-	faults faults
+	faults *audit.Faults
 }
 
-func newProducer(seed uint64, keyed bool, p *page, struck *atomic.Bool) *producer {
+func newProducer(seed uint64, keyed bool, p *page, crashed *atomic.Bool, f *audit.Faults) *producer {
 	r := rand.New(rand.NewPCG(seed, uint64(p.round)<<32|uint64(p.conn)))
-	return &producer{seed: seed, keyed: keyed, page: p, random: r, struck: struck}
+	return &producer{seed: seed, keyed: keyed, page: p, random: r, crashed: crashed, faults: f}
 }
 
 // run produces until the connection breaks or the server refuses.
@@ -76,9 +77,9 @@ func (p *producer) compose() {
 	p.out, p.burst = p.out[:0], p.burst[:0]
 	for range 1 + p.random.IntN(burstMax) {
 		number := len(p.page.requests)
-		r := request{partition: uint8(p.random.IntN(partitions)), lines: 1}
+		r := request{Write: audit.Write{Partition: p.random.IntN(partitions), Lines: 1}}
 		if p.random.IntN(ndjsonEvery) == 0 {
-			r.ndjson, r.lines = true, uint16(1+p.random.IntN(linesMax))
+			r.ndjson, r.Lines = true, uint16(1+p.random.IntN(linesMax))
 		}
 		p.page.requests = append(p.page.requests, r)
 		p.append(number)
@@ -103,11 +104,11 @@ func describe(b []byte, seed uint64, keyed bool, p *page, number int) (target st
 	if r.ndjson {
 		call = "produce-ndjson"
 	}
-	target = fmt.Sprintf("/broker/topics/%s/%s?partition=%d", topic, call, r.partition)
+	target = fmt.Sprintf("/broker/topics/%s/%s?partition=%d", topic, call, r.Partition)
 	if keyed {
 		target += "&idempotency_key=" + string(appendName(nil, seed, n))
 	}
-	for ; n.line < r.lines; n.line++ {
+	for ; n.line < r.Lines; n.line++ {
 		b = appendPayload(b, seed, n, r.ndjson)
 		if r.ndjson {
 			b = append(b, '\n')
@@ -119,8 +120,8 @@ func describe(b []byte, seed uint64, keyed bool, p *page, number int) (target st
 // settle notes an answer; false ends the producer.
 func (p *producer) settle(number int, repeated bool, answer *proc.Response) bool {
 	if answer.Status != 200 {
-		if !p.struck.Load() || answer.ErrorCode() != "storage_failed" {
-			p.faults.addf("connection %d, request %d: %s", p.page.conn, number, answer.String())
+		if !p.crashed.Load() || answer.ErrorCode() != "storage_failed" {
+			p.faults.Addf("connection %d, request %d: %s", p.page.conn, number, answer.String())
 		}
 		return false
 	}
@@ -130,7 +131,7 @@ func (p *producer) settle(number int, repeated bool, answer *proc.Response) bool
 		err = errDuplicate
 	}
 	if err != nil {
-		p.faults.addf("connection %d, request %d: %v", p.page.conn, number, err)
+		p.faults.Addf("connection %d, request %d: %v", p.page.conn, number, err)
 		return false
 	}
 	return true
@@ -154,20 +155,20 @@ func (r *request) accept(answer *proc.Response, repeated bool) (duplicate bool, 
 		offset, lines = a.First, a.Count
 	}
 	switch {
-	case !a.OK || a.Partition != int(r.partition) || lines != int(r.lines) || !a.Durable:
+	case !a.OK || a.Partition != r.Partition || lines != int(r.Lines) || !a.Durable:
 		return false, fmt.Errorf("a wrong answer: %s", answer.String())
 	case repeated && !a.Duplicate:
 		return false, errNotDuplicate
-	case repeated && offset != r.offset:
+	case repeated && offset != r.Offset:
 		return true, errOtherOffset
 	}
-	r.acked, r.offset = true, offset
+	r.Acked, r.Offset = true, offset
 	return a.Duplicate, nil
 }
 
-// broken notes the end of the connection, which before the blow is a fault of the server.
+// broken notes the end of the connection, which before the crash is a fault of the server.
 func (p *producer) broken(err error) {
-	if !p.struck.Load() {
-		p.faults.addf("connection %d broke before the blow: %v", p.page.conn, err)
+	if !p.crashed.Load() {
+		p.faults.Addf("connection %d broke before the crash: %v", p.page.conn, err)
 	}
 }

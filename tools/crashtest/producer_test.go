@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -16,13 +17,13 @@ func answer(format string, args ...any) *proc.Response {
 const singleAnswer = `{"ok":true,"offset":%d,"partition":2,"batch_id":9,"sealed":true,"durable":true,"mode":"sealed","synced":true}`
 
 func TestAcceptTakesTheOffset(t *testing.T) {
-	r := request{partition: 2, lines: 1}
-	if _, err := r.accept(answer(singleAnswer, 41), false); err != nil || !r.acked || r.offset != 41 {
+	r := request{Write: audit.Write{Partition: 2, Lines: 1}}
+	if _, err := r.accept(answer(singleAnswer, 41), false); err != nil || !r.Acked || r.Offset != 41 {
 		t.Errorf("%+v, %v", r, err)
 	}
-	r = request{partition: 2, lines: 3, ndjson: true}
+	r = request{Write: audit.Write{Partition: 2, Lines: 3}, ndjson: true}
 	many := `{"ok":true,"first_offset":7,"count":3,"partition":2,"durable":true,"synced":true}`
-	if _, err := r.accept(answer("%s", many), false); err != nil || !r.acked || r.offset != 7 {
+	if _, err := r.accept(answer("%s", many), false); err != nil || !r.Acked || r.Offset != 7 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -34,12 +35,12 @@ func TestAcceptRefusesWrongAnswers(t *testing.T) {
 		"another partition": `{"ok":true,"offset":1,"partition":3,"durable":true}`,
 		"not durable":       `{"ok":true,"offset":1,"partition":2,"durable":false,"synced":false}`,
 	} {
-		r := request{partition: 2, lines: 1}
-		if _, err := r.accept(answer("%s", text), false); err == nil || r.acked {
+		r := request{Write: audit.Write{Partition: 2, Lines: 1}}
+		if _, err := r.accept(answer("%s", text), false); err == nil || r.Acked {
 			t.Errorf("%s: accepted", what)
 		}
 	}
-	r := request{partition: 2, lines: 3, ndjson: true}
+	r := request{Write: audit.Write{Partition: 2, Lines: 3}, ndjson: true}
 	if _, err := r.accept(answer(`{"ok":true,"first_offset":1,"count":2,"partition":2,"durable":true}`), false); err == nil {
 		t.Error("an answer for two of three lines is accepted")
 	}
@@ -47,7 +48,7 @@ func TestAcceptRefusesWrongAnswers(t *testing.T) {
 
 func TestAcceptHoldsDuplicatesToTheFirstAnswer(t *testing.T) {
 	duplicate := strings.Replace(singleAnswer, `"synced":true`, `"duplicate":true,"synced":null`, 1)
-	r := request{partition: 2, lines: 1, acked: true, offset: 41}
+	r := request{Write: audit.Write{Partition: 2, Lines: 1, Acked: true, Offset: 41}}
 	if is, err := r.accept(answer(duplicate, 41), true); !is || err != nil {
 		t.Error(is, err)
 	}
@@ -62,29 +63,29 @@ func TestAcceptHoldsDuplicatesToTheFirstAnswer(t *testing.T) {
 // Under load a request that was sent once cannot be a duplicate; after a restart it can.
 func TestSettleNoticesADuplicateThatIsNone(t *testing.T) {
 	p := composed(t, 1)
-	p.page.requests = []request{{partition: 2, lines: 1}}
+	p.page.requests = []request{{Write: audit.Write{Partition: 2, Lines: 1}}}
 	duplicate := answer(strings.Replace(singleAnswer, `"synced":true`, `"duplicate":true,"synced":null`, 1), 41)
-	if p.settle(0, false, duplicate) || p.faults.total != 1 {
+	if p.settle(0, false, duplicate) || p.faults.Count() != 1 {
 		t.Error("not noticed")
 	}
-	if !p.settle(0, true, duplicate) || p.faults.total != 1 {
-		t.Error("a real one is taken for a fault:", p.faults.err())
+	if !p.settle(0, true, duplicate) || p.faults.Count() != 1 {
+		t.Error("a real one is taken for a fault:", p.faults.Err())
 	}
 }
 
 func TestSettleExpectsErrorsOnlyAfterTheBlow(t *testing.T) {
 	failed := &proc.Response{Status: 500, Body: []byte(`{"ok":false,"error":"storage_failed"}`)}
 	p := composed(t, 1)
-	if p.settle(0, false, failed) || p.faults.total != 1 {
-		t.Error("a failure before the blow is not noticed")
+	if p.settle(0, false, failed) || p.faults.Count() != 1 {
+		t.Error("a failure before the crash is not noticed")
 	}
-	p.struck.Store(true)
-	if p.settle(0, false, failed) || p.faults.total != 1 {
-		t.Error("a failure after the blow is taken for a fault")
+	p.crashed.Store(true)
+	if p.settle(0, false, failed) || p.faults.Count() != 1 {
+		t.Error("a failure after the crash is taken for a fault")
 	}
 	failed.Body = []byte(`{"ok":false,"error":"internal"}`)
-	if p.settle(0, false, failed) || p.faults.total != 2 {
-		t.Error("another failure after the blow is not noticed")
+	if p.settle(0, false, failed) || p.faults.Count() != 2 {
+		t.Error("another failure after the crash is not noticed")
 	}
 }
 
@@ -133,7 +134,7 @@ func TestComposeNotesEveryRequestInTheOrderOfItsAnswers(t *testing.T) {
 // composed is a producer that has composed some bursts and sent none.
 func composed(t *testing.T, bursts int) *producer {
 	t.Helper()
-	p := newProducer(testSeed, true, (&ledger{}).open(1)[0], &atomic.Bool{})
+	p := newProducer(testSeed, true, (&ledger{}).open(1)[0], &atomic.Bool{}, &audit.Faults{})
 	p.client = &proc.Client{Header: proc.DevToken}
 	for range bursts {
 		p.compose()

@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os/exec"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
-// A trial is a sequence of rounds over one data directory: load, blow, restart, settle, audit.
+// A trial is a sequence of rounds over one data directory: load, crash, restart, settle, audit.
 // Everything produced since the first round is audited again and again, so what an early recovery spoiled
 // cannot hide behind a later one.
 
@@ -21,7 +21,7 @@ const group = "audit"
 // trial is one run of the program.
 type trial struct {
 	options
-	blow   blow
+	crash  crash
 	out    io.Writer
 	ledger ledger
 	random *rand.Rand
@@ -29,8 +29,8 @@ type trial struct {
 	ends   [partitions]uint64 // what the last audit committed for its group
 }
 
-func newTrial(o options, b blow, out io.Writer) *trial {
-	return &trial{options: o, blow: b, out: out, random: rand.New(rand.NewPCG(o.seed, 0))}
+func newTrial(o options, b crash, out io.Writer) *trial {
+	return &trial{options: o, crash: b, out: out, random: rand.New(rand.NewPCG(o.seed, 0))}
 }
 
 func (t *trial) keyed() bool { return t.mode == modeIdempotent }
@@ -68,7 +68,7 @@ func (t *trial) rounds() error {
 
 // start starts the server, on the port it had before if there was one.
 func (t *trial) start(port int) (err error) {
-	t.server, err = proc.Start(proc.Options{Bin: t.bin, Dir: t.blow.dataDir(), Port: port, Backend: t.backend, Args: t.args})
+	t.server, err = proc.Start(proc.Options{Bin: t.bin, Dir: t.crash.dataDir(), Port: port, Backend: t.backend, Args: t.args})
 	return err
 }
 
@@ -88,7 +88,7 @@ func (t *trial) round(number int) error {
 	if err != nil {
 		return err
 	}
-	if err := found.err(); err != nil {
+	if err := found.Err(); err != nil {
 		return fmt.Errorf("under load: %w", err)
 	}
 	began := time.Now()
@@ -108,29 +108,23 @@ func (t *trial) round(number int) error {
 	}
 	fmt.Fprintf(t.out, "round %3d: %s after %4d ms; %6d requests with %7d messages acknowledged, %3d requests unanswered; "+
 		"restart %4d ms; %8d messages audited; %d requests so far are there although they were never answered\n",
-		number, t.blow.name(), span.Milliseconds(), sum.requests, sum.messages, sum.open, up.Milliseconds(), a.messages, a.late)
+		number, t.crash.name(), span.Milliseconds(), sum.requests, sum.messages, sum.open, up.Milliseconds(), a.messages, a.late)
 	return nil
 }
 
-// load lets the connections produce for a while, then the blow falls. The faults are those that
+// load lets the connections produce for a while, then the server crashes. The faults are those that
 // happened before it.
-func (t *trial) load(number int, span time.Duration) (*faults, error) {
-	var struck atomic.Bool
+func (t *trial) load(number int, span time.Duration) (*audit.Faults, error) {
+	var crashed atomic.Bool
 	var running sync.WaitGroup
-	pages := t.ledger.open(t.conns)
-	producers := make([]*producer, len(pages))
-	for i, p := range pages {
-		producers[i] = newProducer(t.seed, t.keyed(), p, &struck)
-		running.Go(func() { producers[i].run(t.server.Addr) })
+	var all audit.Faults
+	for _, p := range t.ledger.open(t.conns) {
+		running.Go(func() { newProducer(t.seed, t.keyed(), p, &crashed, &all).run(t.server.Addr) })
 	}
 	time.Sleep(span)
-	struck.Store(true)
-	err := t.blow.strike(t.server, number)
+	crashed.Store(true)
+	err := t.crash.trigger(t.server, number)
 	running.Wait()
-	var all faults
-	for _, p := range producers {
-		all.merge(&p.faults)
-	}
 	return &all, err
 }
 
@@ -143,7 +137,7 @@ func (t *trial) settle(number int) error {
 		for _, p := range t.ledger.rounds[number] {
 			for i := range p.requests {
 				r := &p.requests[i]
-				if r.acked && t.random.IntN(repeatEvery) != 0 {
+				if r.Acked && t.random.IntN(repeatEvery) != 0 {
 					continue
 				}
 				target, body = describe(body[:0], t.seed, true, p, i)
@@ -154,7 +148,7 @@ func (t *trial) settle(number int) error {
 				if answer.Status != 200 {
 					return fmt.Errorf("connection %d, request %d: %s", p.conn, i, answer.String())
 				}
-				if _, err := r.accept(&answer, r.acked); err != nil {
+				if _, err := r.accept(&answer, r.Acked); err != nil {
 					return fmt.Errorf("connection %d, request %d: %w", p.conn, i, err)
 				}
 			}
@@ -164,8 +158,8 @@ func (t *trial) settle(number int) error {
 }
 
 // audit reads back what is new or everything, checks the group's commits and commits anew.
-func (t *trial) audit(everything bool) (*audit, error) {
-	a := &audit{seed: t.seed, ledger: &t.ledger}
+func (t *trial) audit(everything bool) (*auditor, error) {
+	a := &auditor{seed: t.seed, ledger: &t.ledger}
 	from := t.ends
 	if everything {
 		from = [partitions]uint64{}
@@ -184,7 +178,7 @@ func (t *trial) audit(everything bool) (*audit, error) {
 		return t.commit(c)
 	})
 	if err == nil {
-		err = a.faults.err()
+		err = a.faults.Err()
 	}
 	return a, err
 }
@@ -199,7 +193,7 @@ func (t *trial) commit(c *proc.Client) error {
 }
 
 // committed checks that the offsets committed after the last audit have survived.
-func (t *trial) committed(c *proc.Client, f *faults) error {
+func (t *trial) committed(c *proc.Client, f *audit.Faults) error {
 	for p, want := range t.ends {
 		answer, err := c.Get(fmt.Sprintf("/broker/consume/%s/%s/%d?limit=1&encoding=b64&offset=0", topic, group, p))
 		if err != nil {
@@ -213,7 +207,7 @@ func (t *trial) committed(c *proc.Client, f *faults) error {
 			return err
 		}
 		if got.Committed != want {
-			f.addf("partition %d: the group's committed offset is %d, was %d", p, got.Committed, want)
+			f.Addf("partition %d: the group's committed offset is %d, was %d", p, got.Committed, want)
 		}
 	}
 	return nil
@@ -222,30 +216,18 @@ func (t *trial) committed(c *proc.Client, f *faults) error {
 // end stops the server as an operator would, audits once more after a last start, and has the
 // directory checked by the program's own tool.
 func (t *trial) end() error {
-	if err := t.stop(); err != nil {
+	if err := t.server.Stop(); err != nil {
 		return err
 	}
 	if err := t.start(t.server.Port); err != nil {
 		return fmt.Errorf("start after a clean stop: %w", err)
 	}
 	_, err := t.audit(true)
-	if stopErr := t.stop(); err == nil {
+	if stopErr := t.server.Stop(); err == nil {
 		err = stopErr
 	}
 	if err != nil {
 		return fmt.Errorf("after a clean stop: %w", err)
 	}
-	out, err := exec.Command(t.bin, "check", t.blow.dataDir()).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("ayder check: %w\n%s", err, out)
-	}
-	return nil
-}
-
-func (t *trial) stop() error {
-	code, err := t.server.Terminate(proc.HangGuard)
-	if err == nil && code != 0 {
-		err = fmt.Errorf("SIGTERM: exit status %d\n%s", code, t.server.Log())
-	}
-	return err
+	return t.server.CheckData()
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit/audit"
 )
 
 // Each thing that the audit must notice is planted here into a log that is otherwise right.
@@ -47,18 +49,18 @@ func (c contents) clone() contents {
 }
 
 // look audits three nodes that hold the log, the last one as spoilt.
-func look(h history, log, last contents) *faults {
-	f := &faults{}
+func look(h history, log, last contents) *audit.Faults {
+	f := &audit.Faults{}
 	compare(f, "the leader's answer", "n1", log, log.clone())
 	compare(f, "the leader's answer", "n3", log, last)
-	h.promises(f, log.index(f, testSeed))
+	h.audit(f, log, testSeed)
 	h.followers(f, log.ids(testSeed))
 	return f
 }
 
 func TestAuditFindsNothingWrongInARightLog(t *testing.T) {
 	h, log := right()
-	if err := look(h, log, log.clone()).err(); err != nil {
+	if err := look(h, log, log.clone()).Err(); err != nil {
 		t.Error(err)
 	}
 }
@@ -94,7 +96,7 @@ func TestAuditNotices(t *testing.T) {
 			last[0] = slices.Clone(log[0])
 			return h
 		}},
-		"a message twice": {"its message is at offset", func(h history, log, last contents) history {
+		"a message twice": {"a duplicate", func(h history, log, last contents) history {
 			log[0] = append(log[0], message{10, 1, log[0][3].value})
 			last[0] = slices.Clone(log[0])
 			return h
@@ -110,7 +112,7 @@ func TestAuditNotices(t *testing.T) {
 			last[0] = slices.Clone(log[0])
 			return h
 		}},
-		"a declined message that is there": {"declined, found at offset 10", func(h history, log, last contents) history {
+		"a declined message that is there": {"refused, found at offset 10", func(h history, log, last contents) history {
 			log[0] = append(log[0], message{10, 1, string(appendValue(nil, testSeed, 12))})
 			last[0] = slices.Clone(log[0])
 			return h
@@ -120,7 +122,7 @@ func TestAuditNotices(t *testing.T) {
 			last[0] = slices.Clone(log[0])
 			return h
 		}},
-		"a message that no client of this run sent": {"1 messages are there that no client sent", func(h history, log, last contents) history {
+		"a message that no client of this run sent": {"no client sent", func(h history, log, last contents) history {
 			log[0] = append(log[0], message{10, 1, string(appendValue(nil, testSeed, 7777))})
 			last[0] = slices.Clone(log[0])
 			return h
@@ -147,21 +149,9 @@ func TestAuditNotices(t *testing.T) {
 		last := log.clone()
 		h = c.spoil(h, log, last)
 		f := look(h, log, last)
-		if err := f.err(); err == nil || !strings.Contains(err.Error(), c.want) {
+		if err := f.Err(); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want something with %q", name, err, c.want)
 		}
-	}
-}
-
-func TestFaultsAreCountedWhenTheyAreNoLongerTold(t *testing.T) {
-	var f, g faults
-	for i := range 3 * faultsMax {
-		f.addf("number %d", i)
-	}
-	g.addf("another")
-	f.merge(&g)
-	if f.total != 3*faultsMax+1 || len(f.texts) != faultsMax || f.err() == nil || (&faults{}).err() != nil {
-		t.Errorf("%d faults, %d told", f.total, len(f.texts))
 	}
 }
 

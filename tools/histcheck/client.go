@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -25,10 +26,10 @@ type caller struct {
 	dial   func(address string) (*proc.Client, error)
 	conns  map[string]*proc.Client
 	shun   map[string]time.Time // a node that did not answer is left alone until then
-	faults *shared
+	faults *audit.Faults
 }
 
-func newCaller(dial func(string) (*proc.Client, error), f *shared) *caller {
+func newCaller(dial func(string) (*proc.Client, error), f *audit.Faults) *caller {
 	return &caller{dial: dial, conns: make(map[string]*proc.Client), shun: make(map[string]time.Time), faults: f}
 }
 
@@ -80,7 +81,7 @@ func (c *caller) ask(address, method, target string, body []byte) (proc.Response
 			return r, c.judge(address, target, &r)
 		}
 		if address, err = elsewhere(&r, target); err != nil {
-			c.faults.addf("redirect of %s: %v", target, err)
+			c.faults.Addf("redirect of %s: %v", target, err)
 			return r, outcomeRefused
 		}
 	}
@@ -99,7 +100,7 @@ func (c *caller) judge(address, target string, r *proc.Response) outcome {
 	case r.Status == 404 && !strings.Contains(target, "produce"):
 		return outcomeRefused
 	case r.Status != 500 && r.Status != 503 && r.Status != 504:
-		c.faults.addf("%s answers %s with %s", address, target, r)
+		c.faults.Addf("%s answers %s with %s", address, target, r)
 	}
 	return outcomeUnknown
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -73,14 +74,14 @@ func TestAnswersAreJudged(t *testing.T) {
 		"broken off":       {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "/broker/consume/t", outcomeUnknown, false},
 	}
 	for name, c := range cases {
-		f := &shared{}
+		f := &audit.Faults{}
 		caller := newCaller(proc.Dial, f)
-		if _, got := caller.ask(paper(t, c.node), "POST", c.target, []byte("x")); got != c.want || f.total != 0 != c.fault {
-			t.Errorf("%s: %s, %v", name, got, f.err())
+		if _, got := caller.ask(paper(t, c.node), "POST", c.target, []byte("x")); got != c.want || f.Count() != 0 != c.fault {
+			t.Errorf("%s: %s, %v", name, got, f.Err())
 		}
 		caller.close()
 	}
-	caller := newCaller(proc.Dial, &shared{})
+	caller := newCaller(proc.Dial, &audit.Faults{})
 	if _, got := caller.ask(silent(t), "POST", "/", nil); got != outcomeRefused {
 		t.Errorf("nobody there: %s", got)
 	}
@@ -92,24 +93,24 @@ func TestRedirectsAreFollowed(t *testing.T) {
 		asked.Add(1)
 		fmt.Fprint(w, r.Method, " ", r.URL.RequestURI())
 	})
-	f := &shared{}
+	f := &audit.Faults{}
 	c := newCaller(proc.Dial, f)
 	defer c.close()
 	const target = "/broker/topics/t/produce?partition=1&idempotency_key=a%20b"
 	r, out := c.ask(paper(t, redirect(&leader, "")), "POST", target, []byte("x"))
-	if out != outcomeOK || string(r.Body) != "POST "+target || asked.Load() != 1 || f.total != 0 {
-		t.Errorf("%s: %s, asked %d times, %v", out, &r, asked.Load(), f.err())
+	if out != outcomeOK || string(r.Body) != "POST "+target || asked.Load() != 1 || f.Count() != 0 {
+		t.Errorf("%s: %s, asked %d times, %v", out, &r, asked.Load(), f.Err())
 	}
 	var self string
 	self = paper(t, func(w http.ResponseWriter, r *http.Request) { redirect(&self, "")(w, r) })
-	if _, out := c.ask(self, "POST", target, nil); out != outcomeRefused || f.total != 0 {
-		t.Errorf("sent round in circles: %s, %v", out, f.err())
+	if _, out := c.ask(self, "POST", target, nil); out != outcomeRefused || f.Count() != 0 {
+		t.Errorf("sent round in circles: %s, %v", out, f.Err())
 	}
-	if _, out := c.ask(paper(t, redirect(&leader, "&more=1")), "POST", target, nil); out != outcomeRefused || f.total != 1 {
-		t.Errorf("another target: %s, %v", out, f.err())
+	if _, out := c.ask(paper(t, redirect(&leader, "&more=1")), "POST", target, nil); out != outcomeRefused || f.Count() != 1 {
+		t.Errorf("another target: %s, %v", out, f.Err())
 	}
-	if _, out := c.ask(paper(t, answer(307, "")), "POST", target, nil); out != outcomeRefused || f.total != 2 {
-		t.Errorf("nowhere: %s, %v", out, f.err())
+	if _, out := c.ask(paper(t, answer(307, "")), "POST", target, nil); out != outcomeRefused || f.Count() != 2 {
+		t.Errorf("nowhere: %s, %v", out, f.Err())
 	}
 	if asked.Load() != 1 {
 		t.Error("a redirect to another target was followed")
@@ -119,7 +120,7 @@ func TestRedirectsAreFollowed(t *testing.T) {
 // A node that did not answer is left alone for a while, if there are others.
 func TestSilentNodesAreShunned(t *testing.T) {
 	broken := paper(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	w := newWorld(1, []string{broken, "elsewhere"}, 1, 1, &shared{})
+	w := newWorld(1, []string{broken, "elsewhere"}, 1, 1, &audit.Faults{})
 	c := newClient(w, 0, proc.Dial)
 	c.caller.ask(broken, "GET", "/", nil)
 	for range 100 {
@@ -135,7 +136,7 @@ func TestSilentNodesAreShunned(t *testing.T) {
 // perform runs one operation of a kind against a node of paper.
 func perform(t *testing.T, k kind, node http.HandlerFunc) (client, *op) {
 	t.Helper()
-	w := newWorld(testSeed, []string{paper(t, node)}, 1, 1, &shared{})
+	w := newWorld(testSeed, []string{paper(t, node)}, 1, 1, &audit.Faults{})
 	w.began = time.Now()
 	w.learn(0, 5)
 	c := newClient(w, 0, proc.Dial)
@@ -161,8 +162,8 @@ func TestOperationsAreRecorded(t *testing.T) {
 		}
 		fmt.Fprint(w, appended)
 	})
-	if o.outcome != outcomeOK || o.offset != 7 || o.call >= o.ret || c.known[0].Load() != 8 || c.faults.total != 0 {
-		t.Errorf("append: %+v, %v", o, c.faults.err())
+	if o.outcome != outcomeOK || o.offset != 7 || o.call >= o.ret || c.known[0].Load() != 8 || c.faults.Count() != 0 {
+		t.Errorf("append: %+v, %v", o, c.faults.Err())
 	}
 	_, o = perform(t, kindSwap, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(412)
@@ -179,24 +180,24 @@ func TestOperationsAreRecorded(t *testing.T) {
 		}
 		fmt.Fprint(w, strings.Replace(appended, `"synced":true`, `"duplicate":true,"synced":null`, 1))
 	})
-	if o.outcome != outcomeOK || o.offset != 7 || tries.Load() != 3 || c.faults.total != 0 {
-		t.Errorf("keyed: %+v after %d tries, %v", o, tries.Load(), c.faults.err())
+	if o.outcome != outcomeOK || o.offset != 7 || tries.Load() != 3 || c.faults.Count() != 0 {
+		t.Errorf("keyed: %+v after %d tries, %v", o, tries.Load(), c.faults.Err())
 	}
-	if c, _ = perform(t, kindKeyed, answer(200, strings.Replace(appended, `"synced":true`, `"duplicate":true,"synced":null`, 1))); c.faults.total != 1 {
-		t.Errorf("a duplicate at the first try: %v", c.faults.err())
+	if c, _ = perform(t, kindKeyed, answer(200, strings.Replace(appended, `"synced":true`, `"duplicate":true,"synced":null`, 1))); c.faults.Count() != 1 {
+		t.Errorf("a duplicate at the first try: %v", c.faults.Err())
 	}
-	if c, _ = perform(t, kindSwap, answer(200, strings.Replace(appended, `"durable":true,"synced":true`, `"durable":true,"synced":false`, 1))); c.faults.total != 1 {
-		t.Errorf("an answer that promises nothing: %v", c.faults.err())
+	if c, _ = perform(t, kindSwap, answer(200, strings.Replace(appended, `"durable":true,"synced":true`, `"durable":true,"synced":false`, 1))); c.faults.Count() != 1 {
+		t.Errorf("an answer that promises nothing: %v", c.faults.Err())
 	}
 	c, o = perform(t, kindRead, pages("", ""))
 	if o.outcome != outcomeOK || o.next != o.from || len(c.ops) != 2 || c.ops[1].kind != kindCommitted || c.ops[1].offset != 3 || c.ops[1].ret == 0 {
 		t.Errorf("read: %+v", c.ops)
 	}
-	if c, _ = perform(t, kindRead, pages(`,"role":"follower"`, "")); c.faults.total != 1 {
-		t.Errorf("a follower's answer instead of the leader's: %v", c.faults.err())
+	if c, _ = perform(t, kindRead, pages(`,"role":"follower"`, "")); c.faults.Count() != 1 {
+		t.Errorf("a follower's answer instead of the leader's: %v", c.faults.Err())
 	}
-	if c, o = perform(t, kindFollower, pages(`,"role":"follower"`, "")); len(c.ops) != 1 || o.kind != kindFollower || c.faults.total != 0 {
-		t.Errorf("follower read: %+v, %v", c.ops, c.faults.err())
+	if c, o = perform(t, kindFollower, pages(`,"role":"follower"`, "")); len(c.ops) != 1 || o.kind != kindFollower || c.faults.Count() != 0 {
+		t.Errorf("follower read: %+v, %v", c.ops, c.faults.Err())
 	}
 	if _, o = perform(t, kindFollower, pages("", "")); o.kind != kindRead {
 		t.Errorf("a leader's answer is held to more: %+v", o)
@@ -204,23 +205,23 @@ func TestOperationsAreRecorded(t *testing.T) {
 	c, o = perform(t, kindFollower, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"messages":[{"offset":%s,"value_b64":%q}],"next_offset":6,"role":"follower"}`, r.FormValue("offset"), value)
 	})
-	if c.faults.total != 1 {
-		t.Errorf("a message that is not this run's: %v, %+v", c.faults.err(), o)
+	if c.faults.Count() != 1 {
+		t.Errorf("a message that is not this run's: %v, %+v", c.faults.Err(), o)
 	}
-	if c, o = perform(t, kindRead, answer(416, `{"next_offset":2}`)); o.next != 2 || o.outcome != outcomeOK || c.faults.total != 0 {
+	if c, o = perform(t, kindRead, answer(416, `{"next_offset":2}`)); o.next != 2 || o.outcome != outcomeOK || c.faults.Count() != 0 {
 		t.Errorf("read beyond the end: %+v", o)
 	}
 	if c, o = perform(t, kindCommit, answer(200, `{"ok":true}`)); o.outcome != outcomeOK || o.offset > 5 {
 		t.Errorf("commit: %+v", o)
 	}
-	if c, _ = perform(t, kindCommit, answer(416, `{}`)); c.faults.total != 1 {
+	if c, _ = perform(t, kindCommit, answer(416, `{}`)); c.faults.Count() != 1 {
 		t.Error("a commit declined that must not be")
 	}
 }
 
 // Clients meet on few partitions, and each partition's share is limited.
 func TestPartitionsTakeTurns(t *testing.T) {
-	w := newWorld(1, []string{"a"}, 1, 1, &shared{})
+	w := newWorld(1, []string{"a"}, 1, 1, &audit.Faults{})
 	c := newClient(w, 0, proc.Dial)
 	var worked [partitionsAll]int
 	for range 20 * partitionOps {
@@ -238,7 +239,7 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	if used < 20 || used > 20+activeMax {
 		t.Errorf("%d partitions", used)
 	}
-	if w := newWorld(1, nil, 1_000_000, 1, &shared{}); w.share*(partitionsAll-activeMax) < 1_000_000 {
+	if w := newWorld(1, nil, 1_000_000, 1, &audit.Faults{}); w.share*(partitionsAll-activeMax) < 1_000_000 {
 		t.Errorf("a long run has too few partitions for %d operations each", w.share)
 	}
 }

@@ -13,25 +13,22 @@ import (
 	"syscall"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 	"ayder/internal/testkit/throttle"
 )
 
-// A cluster is the real program, one process per node, with its settings in the environment as an operator would
-// give them. The first node's bootstrap flag stays set at every start, as in a deployment. A process that ends
-// although nobody ended it is a fault of its own.
-
-// cluster is the nodes under test.
+// cluster is the nodes under test. A process that ends although nobody ended it is a fault.
 type cluster struct {
 	net    network
+	layout proc.Cluster
 	slow   *throttle.Disks // nil: disks cannot be slowed here
 	nodes  []*node
-	faults *shared
+	faults *audit.Faults
 }
 
 // node is one member. Its lock is held while it is started and ended.
 type node struct {
-	number  int // from 0
 	options proc.Options
 	address string
 
@@ -41,33 +38,18 @@ type node struct {
 	said   strings.Builder // by the processes before
 }
 
-// shared are faults that several goroutines may find.
-type shared struct {
-	mu sync.Mutex
-	faults
-}
-
-func (s *shared) addf(format string, args ...any) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.faults.addf(format, args...)
-}
-
 // newCluster prepares nodes that are not started yet.
-func newCluster(o *options, n network, slow *throttle.Disks, f *shared) *cluster {
+func newCluster(o *options, n network, slow *throttle.Disks, f *audit.Faults) *cluster {
 	c := &cluster{net: n, slow: slow, faults: f}
 	for i := range o.nodes {
-		e := n.endpoint(i)
-		c.nodes = append(c.nodes, &node{
-			number: i, address: e.address(),
-			options: proc.Options{
-				Bin: o.bin, Dir: filepath.Join(o.dir, fmt.Sprintf("node-%d", i+1)), Backend: o.backend, Port: e.http,
-				// The last of two flags wins; the first is for servers on loopback.
-				Args: append([]string{"--listen", e.address(), "--dev"}, o.argsOf(i)...),
-				Env:  environment(n, i, o.nodes),
-				Wrap: n.wrap(i),
-			},
-		})
+		c.layout = append(c.layout, n.endpoint(i))
+	}
+	env := []string{fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", o.nodes/2+1), "RF_COMMIT_TIMEOUT_MS=" + commitTimeout}
+	for i, e := range c.layout {
+		c.nodes = append(c.nodes, &node{address: e.Addr(), options: c.layout.Options(i, proc.Options{
+			Bin: o.bin, Dir: o.dir, Backend: o.backend, Env: env, Wrap: n.wrap(i),
+			Args: append([]string{"--dev"}, o.argsOf(i)...),
+		})})
 	}
 	return c
 }
@@ -78,23 +60,6 @@ func (o *options) argsOf(node int) []string {
 		return o.args
 	}
 	return append(slices.Clone(o.args), o.firstArgs...)
-}
-
-// environment is what makes a server a node of the cluster.
-func environment(n network, self, nodes int) []string {
-	var members []string
-	for i := range nodes {
-		e := n.endpoint(i)
-		members = append(members, fmt.Sprintf("%s:%s:%d:%d:%d", name(i), e.host, e.raft, 10*(nodes-i), e.http))
-	}
-	env := []string{
-		"RF_HA_ENABLED=1", "RF_HA_NODE_ID=" + name(self), "RF_HA_NODES=" + strings.Join(members, ","),
-		fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", nodes/2+1), "RF_COMMIT_TIMEOUT_MS=" + commitTimeout,
-	}
-	if self == 0 {
-		env = append(env, "RF_HA_BOOTSTRAP_LEADER=1")
-	}
-	return env
 }
 
 // name is a node's id.
@@ -120,7 +85,6 @@ func (c *cluster) start(number int) error {
 	if err != nil {
 		return err
 	}
-	s.Addr = n.address
 	n.server, n.down = s, false
 	if c.slow != nil {
 		return c.slow.Join(number, s.Pid())
@@ -138,7 +102,7 @@ func (c *cluster) stop(number int) error {
 	return c.end(number, func(s *proc.Server) error {
 		code, err := s.Terminate(stopWait)
 		if began := strings.Contains(s.Log(), "msg=serving"); (err != nil || code != 0) && began {
-			c.faults.addf("%s was asked to stop: exit status %d, %v\n%s", name(number), code, err, tail(s.Log()))
+			c.faults.Addf("%s was asked to stop: exit status %d, %v\n%s", name(number), code, err, tail(s.Log()))
 		}
 		return s.Kill()
 	})
@@ -152,13 +116,13 @@ func (c *cluster) end(number int, how func(*proc.Server) error) error {
 		return nil
 	}
 	if !n.server.Alive() {
-		c.faults.addf("%s ended by itself:\n%s", name(number), tail(n.server.Log()))
+		c.faults.Addf("%s ended by itself:\n%s", name(number), tail(n.server.Log()))
 	}
 	n.down = true
 	err := how(n.server)
 	fmt.Fprintf(&n.said, "%s\n", n.server.Log())
 	if errors.Is(err, proc.ErrBug) { // which is no reason not to judge what it did
-		c.faults.addf("%s: %v:\n%s", name(number), proc.ErrBug, tail(n.server.Log()))
+		c.faults.Addf("%s: %v:\n%s", name(number), proc.ErrBug, tail(n.server.Log()))
 		return nil
 	}
 	return err
@@ -184,10 +148,7 @@ func (c *cluster) signal(number int, sig syscall.Signal) error {
 	if n.server == nil || n.down {
 		return nil
 	}
-	if err := n.server.Signal(sig); !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	return nil
+	return n.server.SignalIfAlive(sig)
 }
 
 // each runs f for every node, all at once.
@@ -238,41 +199,10 @@ func (c *cluster) waitReady() error {
 	})
 }
 
-// leader is the node that says it leads, in the newest term if several do; -1 without one.
+// leader is the node that leads, -1 without one.
 func (c *cluster) leader() int {
-	var mu sync.Mutex
-	leader, newest := -1, -1.0
-	_ = c.each(func(number int) error { // a node that does not answer does not lead
-		return c.with(number, leaderWait, func(client *proc.Client) error {
-			r, err := client.Get("/metrics_ha")
-			if err != nil || r.Status != 200 {
-				return err
-			}
-			role, term := gauge(r.Body, "ramforge_ha_role"), gauge(r.Body, "ramforge_ha_term")
-			mu.Lock()
-			defer mu.Unlock()
-			if role == 0 && term > newest {
-				leader, newest = number, term
-			}
-			return nil
-		})
-	})
+	leader, _ := c.layout.Leader(c.net.dial, leaderWait)
 	return leader
-}
-
-// gauge finds a value in Prometheus's text format; -1 if it is not there.
-func gauge(text []byte, name string) float64 {
-	for line := range strings.Lines(string(text)) {
-		rest, found := strings.CutPrefix(line, name)
-		if !found || rest == "" || rest[0] != ' ' && rest[0] != '{' {
-			continue
-		}
-		fields := strings.Fields(rest)
-		if v, err := strconv.ParseFloat(fields[len(fields)-1], 64); err == nil {
-			return v
-		}
-	}
-	return -1
 }
 
 // transfer asks the leader to give its place to a node, and returns what became of that. Any answer will do.

@@ -1,11 +1,10 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -121,15 +120,15 @@ func (c contents) add(partition int, p *proc.Page) {
 // only is one partition of the contents.
 func (c contents) only(partition int) contents { return contents{partition: c[partition]} }
 
-// audit holds all that is known against one another.
-func (r *trial) audit(all []contents) *faults {
-	f := &faults{}
+// audit compares the nodes' logs with each other and with what clients were told. Unlike the search for a
+// linearization, it says by itself what went wrong.
+func (r *trial) audit(all []contents) *audit.Faults {
+	f := &audit.Faults{}
 	leading := all[0]
 	for node, log := range all[1:] {
 		compare(f, "the leader's answer", name(node), leading, log)
 	}
-	r.places = leading.index(f, r.seed)
-	r.history.promises(f, r.places)
+	r.places = r.history.audit(f, leading, r.seed)
 	r.history.followers(f, leading.ids(r.seed))
 	return f
 }
@@ -139,14 +138,7 @@ func (r *trial) stop() error {
 	if err := r.cluster.each(r.cluster.stop); err != nil {
 		return err
 	}
-	return r.cluster.each(func(node int) error {
-		dir := r.cluster.nodes[node].options.Dir
-		out, err := exec.Command(r.bin, "check", dir).CombinedOutput()
-		if err != nil {
-			return errors.Join(fmt.Errorf("ayder check of %s: %w", name(node), err), errors.New(string(out)))
-		}
-		return nil
-	})
+	return r.cluster.each(func(node int) error { return r.cluster.nodes[node].options.CheckData() })
 }
 
 // create makes the topic, with as many tries as it takes for a leader to be there.

@@ -162,14 +162,14 @@ func (c *kvClient) settle(o *kvOp, r *proc.Response) {
 	}
 	var a kvAnswer
 	if err := json.Unmarshal(r.Body, &a); err != nil || a.Role != "" {
-		c.faults.addf("key %d: a wrong answer to %s: %s", o.key, kvNames[o.kind], r)
+		c.faults.Addf("key %d: a wrong answer to %s: %s", o.key, kvNames[o.kind], r)
 		o.outcome = outcomeUnknown
 		return
 	}
 	o.cas = a.CAS
 	switch {
 	case r.Status == 409 && (o.kind != kvSwap || a.Current == nil), r.Status == 404 && o.kind != kvGet, o.kind <= kvSwap && r.Status == 200 && !a.Durable:
-		c.faults.addf("key %d: a wrong answer to %s: %s", o.key, kvNames[o.kind], r)
+		c.faults.Addf("key %d: a wrong answer to %s: %s", o.key, kvNames[o.kind], r)
 	case r.Status == 409:
 		o.cas = *a.Current
 	case o.kind == kvDelete && (a.Deleted == nil || !*a.Deleted):
@@ -177,7 +177,7 @@ func (c *kvClient) settle(o *kvOp, r *proc.Response) {
 	case o.kind == kvGet && r.Status == 200:
 		id, err := parseValue(c.seed, a.Value)
 		if err != nil {
-			c.faults.addf("key %d: %v", o.key, err)
+			c.faults.Addf("key %d: %v", o.key, err)
 		}
 		o.id = id
 	}

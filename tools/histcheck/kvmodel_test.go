@@ -3,6 +3,8 @@ package main
 import (
 	"testing"
 	"time"
+
+	"ayder/internal/testkit/audit"
 )
 
 func putOp(call, ret int64, id, cas uint64, ttl time.Duration) kvOp {
@@ -70,28 +72,28 @@ func TestUnansweredPutsAreSettled(t *testing.T) {
 func TestWatchersAreHeldToTheChanges(t *testing.T) {
 	all := []kvEvent{{0, "put", "k", 1, 7}, {1, "put", "k", 2, 8}, {2, "delete", "k", 3, 0}}
 	for name, events := range map[string][]kvEvent{"missed": {all[0], all[2]}, "twice": {all[0], all[1], all[1], all[2]}, "other": {all[0], {1, "put", "k", 2, 9}, all[2]}} {
-		f := &shared{}
+		f := &audit.Faults{}
 		w := &kvWatcher{events: events}
 		w.last.Store(2)
 		w.seen(f, all)
-		if f.err() == nil {
+		if f.Err() == nil {
 			t.Error(name, "is no fault")
 		}
 	}
-	f := &shared{}
+	f := &audit.Faults{}
 	w := &kvWatcher{events: all[:2]}
 	w.last.Store(1)
 	w.seen(f, all)
 	promisedKV(f, []kvOp{putOp(1, 2, 8, 2, 0)}, all)
-	if err := f.err(); err != nil {
+	if err := f.Err(); err != nil {
 		t.Error(err)
 	}
 	for name, o := range map[string]kvOp{
 		"lost": putOp(1, 2, 9, 3, 0), "another cas": putOp(1, 2, 8, 3, 0), "refused and there": {kind: kvPut, outcome: outcomeRefused, id: 8},
 	} {
-		f := &shared{}
+		f := &audit.Faults{}
 		promisedKV(f, []kvOp{o}, all)
-		if f.err() == nil {
+		if f.Err() == nil {
 			t.Error(name, "is no fault")
 		}
 	}

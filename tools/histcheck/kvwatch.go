@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -51,7 +52,7 @@ func (w *kvWatcher) run(done <-chan struct{}) {
 		}
 		err := w.follow(w.addresses[w.random.IntN(len(w.addresses))], done, -1)
 		if errors.Is(err, errReset) {
-			w.faults.addf("a watcher behind %d: %v", w.last.Load(), err)
+			w.faults.Addf("a watcher behind %d: %v", w.last.Load(), err)
 			return
 		}
 		w.broken++
@@ -138,7 +139,7 @@ func (w *kvWatcher) data(e *kvEvent, text string) error {
 	if e.name == "put" {
 		id, err := parseValue(w.seed, d.Value)
 		if err != nil {
-			w.faults.addf("event %d: %v", e.id, err)
+			w.faults.Addf("event %d: %v", e.id, err)
 		}
 		e.value = id
 	}
@@ -154,7 +155,7 @@ func (w *kvWatcher) take(e kvEvent) error {
 	case e.name == "":
 		return nil // a comment
 	case e.id <= w.last.Load():
-		w.faults.addf("a watcher is told of %d behind %d", e.id, w.last.Load())
+		w.faults.Addf("a watcher is told of %d behind %d", e.id, w.last.Load())
 	}
 	w.last.Store(e.id)
 	w.events = append(w.events, e)
@@ -211,7 +212,7 @@ func (r *trial) finalChanges(last int64) (all []kvEvent, err error) {
 			all = w.until(last)
 		}
 		if changes := w.until(last); !slices.Equal(all, changes) {
-			r.faults.addf("%s has %d changes, there are %d others", n.address, len(changes), len(all))
+			r.faults.Addf("%s has %d changes, there are %d others", n.address, len(changes), len(all))
 		}
 	}
 	if compacted > 0 {
@@ -227,7 +228,7 @@ func (w *kvWatcher) until(last int64) []kvEvent {
 }
 
 // seen holds what watchers saw against what there was.
-func (w *kvWatcher) seen(f *shared, all []kvEvent) {
+func (w *kvWatcher) seen(f *audit.Faults, all []kvEvent) {
 	want := all
 	for len(want) > 0 && want[len(want)-1].id > w.last.Load() {
 		want = want[:len(want)-1]
@@ -241,23 +242,23 @@ func (w *kvWatcher) seen(f *shared, all []kvEvent) {
 		for at < min(len(want), len(w.events)) && want[at] == w.events[at] {
 			at++
 		}
-		f.addf("a watcher saw %d changes up to %d, there are %d; they differ from number %d on", len(w.events), w.last.Load(), len(want), at)
+		f.Addf("a watcher saw %d changes up to %d, there are %d; they differ from number %d on", len(w.events), w.last.Load(), len(want), at)
 	}
 }
 
 // promisedKV holds the changes that were acknowledged against those that there are.
-func promisedKV(f *shared, ops []kvOp, all []kvEvent) {
+func promisedKV(f *audit.Faults, ops []kvOp, all []kvEvent) {
 	cas := make(map[uint64]uint64)
 	versions := make(map[string]uint64)
 	for _, e := range all {
 		if e.name == "put" {
 			if cas[e.value] != 0 {
-				f.addf("%s: the value %d was put twice", e.key, e.value)
+				f.Addf("%s: the value %d was put twice", e.key, e.value)
 			}
 			cas[e.value] = e.cas
 		}
 		if e.cas != versions[e.key]+1 {
-			f.addf("%s: cas %d behind %d", e.key, e.cas, versions[e.key])
+			f.Addf("%s: cas %d behind %d", e.key, e.cas, versions[e.key])
 		}
 		versions[e.key] = e.cas
 	}
@@ -266,9 +267,9 @@ func promisedKV(f *shared, ops []kvOp, all []kvEvent) {
 			continue
 		}
 		if got := cas[o.id]; o.outcome == outcomeOK && got != o.cas {
-			f.addf("key %d: LOST or changed: put %d had cas %d, now %d", o.key, o.id, o.cas, got)
+			f.Addf("key %d: LOST or changed: put %d had cas %d, now %d", o.key, o.id, o.cas, got)
 		} else if o.outcome != outcomeOK && got != 0 {
-			f.addf("key %d: put %d was %s and is there", o.key, o.id, o.outcome)
+			f.Addf("key %d: put %d was %s and is there", o.key, o.id, o.outcome)
 		}
 	}
 }

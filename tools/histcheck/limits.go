@@ -64,6 +64,5 @@ const (
 
 // Of what is told.
 const (
-	faultsMax    = 20   // faults told in full
 	logTailBytes = 3000 // of a node's log, in a message
 )

@@ -94,7 +94,9 @@ func (n *namespaces) join(node int) error {
 
 func host(node int) string { return fmt.Sprintf("10.77.%d.2", node+1) }
 
-func (n *namespaces) endpoint(node int) endpoint { return endpoint{host(node), 1109, 7000} }
+func (n *namespaces) endpoint(node int) proc.Node {
+	return proc.Node{ID: name(node), Host: host(node), RaftPort: 7000, HTTPPort: 1109}
+}
 
 func (n *namespaces) wrap(node int) []string { return enter(n.nodes[node]) }
 

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"ayder/internal/testkit/proc"
 )
 
@@ -11,7 +9,7 @@ import (
 
 // network says where nodes live, how to start a process there and how to reach it.
 type network interface {
-	endpoint(node int) endpoint
+	endpoint(node int) proc.Node
 	wrap(node int) []string                    // words before a command that is to run as this node
 	dial(address string) (*proc.Client, error) // from where the clients are
 	cut(links []link) error                    // drops what goes along these links, and nothing else any more
@@ -19,33 +17,15 @@ type network interface {
 	close() error
 }
 
-// endpoint is a node's address.
-type endpoint struct {
-	host string
-	http int
-	raft int
-}
-
-func (e endpoint) address() string { return fmt.Sprintf("%s:%d", e.host, e.http) }
-
 // loopback is a network of ports on 127.0.0.1.
-type loopback []endpoint
+type loopback proc.Cluster
 
 func newLoopback(nodes int) (loopback, error) {
-	l := make(loopback, nodes)
-	for i := range l {
-		l[i].host = "127.0.0.1"
-		for _, port := range []*int{&l[i].http, &l[i].raft} {
-			var err error
-			if *port, err = proc.FreePort(); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return l, nil
+	c, err := proc.LocalCluster(nodes)
+	return loopback(c), err
 }
 
-func (l loopback) endpoint(node int) endpoint              { return l[node] }
+func (l loopback) endpoint(node int) proc.Node             { return l[node] }
 func (loopback) wrap(int) []string                         { return nil }
 func (loopback) dial(address string) (*proc.Client, error) { return proc.Dial(address) }
 func (loopback) cut([]link) error                          { return nil }

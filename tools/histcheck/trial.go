@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/throttle"
 )
 
@@ -31,7 +32,7 @@ type trial struct {
 	cluster *cluster
 	world   *world
 	keys    *kvWorld
-	faults  *shared
+	faults  *audit.Faults
 	tracks  [][]step
 	made    map[faultKind]int
 
@@ -47,7 +48,7 @@ type trial struct {
 
 // newTrial makes the places where nodes live, and the plan.
 func newTrial(o options, out io.Writer) (r *trial, err error) {
-	r = &trial{options: o, out: out, faults: &shared{}, made: make(map[faultKind]int)}
+	r = &trial{options: o, out: out, faults: &audit.Faults{}, made: make(map[faultKind]int)}
 	wantedSlow := o.faults[faultSlow]
 	if o.netns {
 		r.network, err = newNamespaces(o.nodes)
@@ -89,10 +90,10 @@ func drop(kinds []faultKind, k faultKind) (rest []faultKind) {
 func (r *trial) run() error {
 	all, err := r.record()
 	if err != nil {
-		return errors.Join(err, r.faults.err(), r.evidence())
+		return errors.Join(err, r.faults.Err(), r.evidence())
 	}
 	err = r.stop()
-	return errors.Join(err, r.faults.err(), r.audit(all).err(), r.judge(), r.evidence())
+	return errors.Join(err, r.faults.Err(), r.audit(all).Err(), r.judge(), r.evidence())
 }
 
 // record makes the history, and what the nodes hold in the end.
@@ -213,17 +214,17 @@ func (r *trial) judge() error {
 	printKV(r.out, r.kvOps)
 	badKeys, keys := searchKV(resolveKV(r.kvOps, r.changes), r.dir)
 	fmt.Fprintf(r.out, "%d keys searched, %d not found linearizable\n", keys, len(badKeys))
-	var f faults
+	var f audit.Faults
 	for _, text := range badKeys {
-		f.addf("%s", text)
+		f.Addf("%s", text)
 	}
 	for _, v := range bad {
-		f.addf("%s", v)
+		f.Addf("%s", v)
 	}
 	if t := r.history.tally(); t[kindAppend][outcomeOK] == 0 || t[kindRead][outcomeOK] == 0 {
-		f.addf("nothing was shown: no append or no read was answered")
+		f.Addf("nothing was shown: no append or no read was answered")
 	}
-	return errors.Join(err, f.err())
+	return errors.Join(err, f.Err())
 }
 
 // evidence leaves the nodes' logs and the history beside the data, which is kept if the run failed or was given a

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -20,7 +21,7 @@ type world struct {
 	addresses []string
 	share     int64 // operations of a partition before the next takes its place
 	pause     time.Duration
-	faults    *shared
+	faults    *audit.Faults
 
 	// Atomic because all clients use them; nothing else is ordered by them.
 	ids    atomic.Uint64                // of operations
@@ -31,7 +32,7 @@ type world struct {
 }
 
 // newWorld begins with the first partitions. operations is how many there will be, at most.
-func newWorld(seed uint64, addresses []string, operations int64, pause time.Duration, f *shared) *world {
+func newWorld(seed uint64, addresses []string, operations int64, pause time.Duration, f *audit.Faults) *world {
 	w := &world{seed: seed, addresses: addresses, pause: pause, faults: f}
 	w.share = max(partitionOps, operations/(partitionsAll-activeMax)+1)
 	for i := range w.active {
@@ -177,7 +178,7 @@ func (c *client) writeKeyed(o *op) {
 		o.outcome = out
 		if out == outcomeOK {
 			if a := c.accept(o, &r); a.Duplicate && !uncertain {
-				c.faults.addf("%s: answered as a duplicate at its first try", o.where())
+				c.faults.Addf("%s: answered as a duplicate at its first try", o.where())
 			}
 			break
 		}
@@ -206,7 +207,7 @@ func (c *client) accept(o *op, r *proc.Response) (a proc.Append) {
 	err := r.JSON(&a)
 	switch synced := a.Synced != nil && *a.Synced; {
 	case err != nil || !a.OK || a.Partition != o.partition || !synced && !a.Duplicate:
-		c.faults.addf("%s: a wrong answer: %s, %v", o.where(), r, err)
+		c.faults.Addf("%s: a wrong answer: %s, %v", o.where(), r, err)
 	case !a.Durable: // async
 		o.outcome = outcomeUnknown
 		return a
@@ -222,7 +223,7 @@ func (c *client) told(o *op, r *proc.Response) uint64 {
 		Next *uint64 `json:"next_offset"`
 	}
 	if err := r.JSON(&body); err != nil || body.Next == nil {
-		c.faults.addf("%s: a refusal without next_offset: %s", o.where(), r)
+		c.faults.Addf("%s: a refusal without next_offset: %s", o.where(), r)
 		return 0
 	}
 	return *body.Next
@@ -234,7 +235,7 @@ func (c *client) commit(o *op) {
 	body := fmt.Appendf(nil, `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, topic, group, o.partition, o.offset)
 	r, out := c.caller.ask(c.addresses[o.node], "POST", "/broker/commit", body)
 	if o.outcome = out; out == outcomeFailed {
-		c.faults.addf("%s: offset %d, which exists: %s", o.where(), o.offset, &r)
+		c.faults.Addf("%s: offset %d, which exists: %s", o.where(), o.offset, &r)
 	}
 	c.record(o)
 }
@@ -268,20 +269,20 @@ func (c *client) read(o *op) {
 func (c *client) view(o *op, r *proc.Response) {
 	var p page
 	if err := r.JSON(&p); err != nil {
-		c.faults.addf("%s: %v", o.where(), err)
+		c.faults.Addf("%s: %v", o.where(), err)
 		return
 	}
 	if o.kind == kindFollower && p.Role != "follower" {
 		o.kind = kindRead // the node leads: its answer is held to that
 	}
 	if o.kind == kindRead && p.Role == "follower" {
-		c.faults.addf("%s: asked for what the leader has, and a follower answered", o.where())
+		c.faults.Addf("%s: asked for what the leader has, and a follower answered", o.where())
 		return
 	}
 	for i, m := range p.Messages {
 		id, err := parseValue(c.seed, m.ValueB64)
 		if err != nil || m.Offset != o.from+uint64(i) {
-			c.faults.addf("%s: offset %d in place %d of a page from %d: %v", o.where(), m.Offset, i, o.from, err)
+			c.faults.Addf("%s: offset %d in place %d of a page from %d: %v", o.where(), m.Offset, i, o.from, err)
 		}
 		o.ids = append(o.ids, id)
 	}

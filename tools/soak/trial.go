@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -61,10 +60,7 @@ func (t *trial) run() (err error) {
 	if err := errors.Join(t.err(), t.stop()); err != nil {
 		return fmt.Errorf("after a restart: %w", err)
 	}
-	if out, err := exec.Command(t.bin, "check", t.dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("ayder check: %w\n%s", err, out)
-	}
-	return nil
+	return t.server.CheckData()
 }
 
 func (t *trial) start(port int) (err error) {
@@ -73,13 +69,7 @@ func (t *trial) start(port int) (err error) {
 	return err
 }
 
-func (t *trial) stop() error {
-	code, err := t.server.Terminate(proc.HangGuard)
-	if err == nil && code != 0 {
-		err = fmt.Errorf("SIGTERM: exit status %d\n%s", code, t.server.Log())
-	}
-	return errors.Join(err, t.complaints())
-}
+func (t *trial) stop() error { return errors.Join(t.server.Stop(), t.complaints()) }
 
 func (t *trial) kill() error {
 	if t.server == nil {

@@ -63,7 +63,7 @@ var arrows = map[string][]string{
 	"internal/invariant":   {},
 	"internal/testkit/...": {"aof"}, // for tests: implements aof.FS, runs real servers
 
-	"bench/...":  {"internal/testkit/throttle", "bench/..."},
+	"bench/...":  {"internal/testkit/...", "bench/..."},
 	"tools/...":  {"internal/record", "internal/testkit/...", "tools/..."}, // crashtest drives servers as tests do
 	"tools/tidy": {},
 }

@@ -30,7 +30,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/bench/proc"
+	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
 
@@ -131,7 +131,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if c.warmup > 0 {
 		l.phase(ctx, c.warmup)
 	}
-	cpu, err := proc.Begin(c.leaderFirst(leader)...)
+	cpu, err := procfs.Begin(c.leaderFirst(leader)...)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,15 @@ var portsDir = filepath.Join(os.TempDir(), "ayder-test-ports")
 
 var errNoPorts = errors.New("no free ports")
 
+// Loopback is where servers listen unless they are told otherwise.
+const Loopback = "127.0.0.1"
+
+// FreeAddr is host:port of a FreePort.
+func FreeAddr() (string, error) {
+	port, err := FreePort()
+	return net.JoinHostPort(Loopback, strconv.Itoa(port)), err
+}
+
 // FreePort finds a loopback port that nothing listens on and that neither this process nor another has been given.
 func FreePort() (int, error) { return FreePorts(1) }
 
@@ -47,7 +56,7 @@ func FreePorts(n int) (first int, err error) {
 
 func allFree(first, n int) bool {
 	for port := first; port < first+n; port++ {
-		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
+		l, err := net.Listen("tcp", net.JoinHostPort(Loopback, strconv.Itoa(port)))
 		if err != nil {
 			return false
 		}

@@ -1,8 +1,8 @@
 package proc
 
 import (
-	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,22 +11,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// A server is a child process with everything known about it: where it listens, what it said, how
-// it ended. Its environment is this process's without the product's own variables, so that a
-// developer's settings do not leak into a test. Waiting for the child is done by one goroutine;
-// everybody else waits for that goroutine.
-
 // Options say how to start a server.
 type Options struct {
 	Bin     string   // the program; see Binary and Build
 	Dir     string   // its data directory
-	Host    string   // a loopback address; empty: 127.0.0.1
+	Host    string   // where it listens; empty: 127.0.0.1
 	Port    int      // 0: a free one
 	Backend string   // "uring", "evio" or empty for the program's own choice
 	Args    []string // further flags
@@ -34,15 +28,11 @@ type Options struct {
 	Wrap    []string // a command that starts the program: its words are put before the program's
 }
 
-// Server is one server process.
+// Server is one process of ayder.
 type Server struct {
+	*Process
 	Options
 	Addr string // host:port of HTTP
-
-	cmd  *exec.Cmd
-	said output
-	done chan struct{} // closed when the process has ended
-	err  error         // what Wait returned; valid after done
 }
 
 // Start starts a server and waits until it is ready.
@@ -66,16 +56,12 @@ func Launch(o Options) (*Server, error) {
 		}
 		o.Port = port
 	}
-	s := &Server{Options: o, Addr: net.JoinHostPort(cmp.Or(o.Host, "127.0.0.1"), strconv.Itoa(o.Port)), done: make(chan struct{})}
-	words := append(append([]string(nil), o.Wrap...), o.command(s.Addr)...)
-	s.cmd = exec.Command(words[0], words[1:]...)
-	s.cmd.Env = append(Environment(), o.Env...)
-	s.cmd.Stdout, s.cmd.Stderr = &s.said, &s.said
-	if err := spawn(s.cmd); err != nil {
-		return nil, fmt.Errorf("start %s: %w", words[0], err)
+	addr := net.JoinHostPort(cmp.Or(o.Host, Loopback), strconv.Itoa(o.Port))
+	p, err := Spawn(Command{Argv: slices.Concat(o.Wrap, o.command(addr)), Env: append(Environment(), o.Env...)})
+	if err != nil {
+		return nil, fmt.Errorf("start a server: %w", err)
 	}
-	go s.reap()
-	return s, nil
+	return &Server{Process: p, Options: o, Addr: addr}, nil
 }
 
 func (o *Options) command(addr string) []string {
@@ -89,7 +75,7 @@ func (o *Options) command(addr string) []string {
 	return append(words, o.Args...) // the last of a flag's values counts: a test's own
 }
 
-// Environment is this process's, without the settings of the product.
+// Environment is this process's, without the product's variables, so that a developer's settings do not leak in.
 func Environment() []string {
 	var env []string
 	for _, v := range os.Environ() {
@@ -99,14 +85,6 @@ func Environment() []string {
 	}
 	return env
 }
-
-func (s *Server) reap() {
-	s.err = s.cmd.Wait()
-	close(s.done)
-}
-
-// ErrEnded is in the error of everything that needs a server that has ended.
-var ErrEnded = errors.New("the server has ended")
 
 // WaitReady waits until /ready answers 200, or says that all the server lacks is disk space.
 func (s *Server) WaitReady(timeout time.Duration) error {
@@ -132,72 +110,30 @@ func (s *Server) askReady() (Response, error) {
 }
 
 func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error {
-	deadline := time.Now().Add(timeout)
-	for !ok() {
-		select {
-		case <-s.done:
-			return fmt.Errorf("%w: %v\n%s", ErrEnded, s.err, s.Log())
-		case <-time.After(pollEvery):
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("the server %s after %v\n%s", what, timeout, s.Log())
-		}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	if err := s.Await(ctx, pollEvery, ok); err != nil {
+		return fmt.Errorf("the server %s (limit %v): %w\n%s", what, timeout, err, s.Log())
 	}
 	return nil
 }
 
-// Kill ends the server with SIGKILL and waits until it is gone. Killing one that has ended is fine.
-func (s *Server) Kill() error {
-	if err := s.Signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
+// Stop asks the server to stop, which it must do with exit status 0.
+func (s *Server) Stop() error {
+	code, err := s.Terminate(HangGuard)
+	if err == nil && code != 0 {
+		err = fmt.Errorf("SIGTERM: exit status %d\n%s", code, s.Log())
 	}
-	_, err := s.Exit(HangGuard)
 	return err
 }
 
-// Terminate asks the server to stop and returns its exit status.
-func (s *Server) Terminate(timeout time.Duration) (code int, err error) {
-	if err := s.Signal(syscall.SIGTERM); err != nil {
-		return 0, err
+// CheckData runs "ayder check" on the data directory of a server that has ended.
+func (o *Options) CheckData() error {
+	if out, err := exec.Command(o.Bin, "check", o.Dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("ayder check %s: %w\n%s", o.Dir, err, out)
 	}
-	return s.Exit(timeout)
+	return nil
 }
-
-// Signal sends sig to the process.
-func (s *Server) Signal(sig os.Signal) error { return s.cmd.Process.Signal(sig) }
-
-// ErrBug is the error of Exit, and of whatever ends a server, if it has shown a race or has crashed.
-var ErrBug = errors.New("the server has a bug")
-
-// Exit waits for the end and returns the exit status, -1 for a signal. A server that has shown a bug is an error however it ended: a
-// test that kills its servers, and starts them again, would not notice.
-func (s *Server) Exit(timeout time.Duration) (code int, err error) {
-	select {
-	case <-s.done:
-		if s.said.hasBug() {
-			err = fmt.Errorf("%w:\n%s", ErrBug, s.Log())
-		}
-		return s.cmd.ProcessState.ExitCode(), err
-	case <-time.After(timeout):
-		return 0, fmt.Errorf("the server still runs after %v\n%s", timeout, s.Log())
-	}
-}
-
-// Alive tells whether the process has not ended yet.
-func (s *Server) Alive() bool {
-	select {
-	case <-s.done:
-		return false
-	default:
-		return true
-	}
-}
-
-// Pid is the child's process id; with Wrap it is the wrapper's.
-func (s *Server) Pid() int { return s.cmd.Process.Pid }
-
-// Log is what the server said last.
-func (s *Server) Log() string { return s.said.String() }
 
 // WaitLog waits until the server has said text.
 func (s *Server) WaitLog(text string, timeout time.Duration) error {
@@ -254,44 +190,4 @@ func (s *Server) End(tb testing.TB) error {
 		_, _ = s.Exit(dumpWait)
 	}
 	return s.Kill()
-}
-
-// output keeps the last logBytesMax bytes written to it. The child's output is copied here by a
-// goroutine of exec, while tests read it.
-type output struct {
-	mu   sync.Mutex
-	kept []byte
-	bug  bool // one of bugs was said, maybe long ago
-}
-
-// bugs begin the race detector's report, after which a program goes on, and the last words of one that has crashed.
-var bugs = []string{"WARNING: DATA RACE\n", "panic: ", "fatal error: "}
-
-// Write keeps p.
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.kept = append(o.kept, p...)
-	news := o.kept[max(0, len(o.kept)-len(p)-len(bugs[0])):] // and the end of what came before: words may come in two pieces
-	o.bug = o.bug || slices.ContainsFunc(bugs, func(bug string) bool { return bytes.Contains(news, []byte(bug)) })
-	if over := len(o.kept) - logBytesMax; over > 0 {
-		o.kept = append(o.kept[:0], o.kept[over:]...)
-	}
-	if os.Getenv("AYDER_SERVER_LOG") != "" {
-		return os.Stderr.Write(p)
-	}
-	return len(p), nil
-}
-
-func (o *output) hasBug() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.bug
-}
-
-// String returns what is kept.
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return string(o.kept)
 }

@@ -21,13 +21,13 @@ type spawnRequest struct {
 	done chan error
 }
 
-// spawn is cmd.Start for a child that must not survive this process.
-func spawn(cmd *exec.Cmd) error {
+// startChild is cmd.Start for a child that must not survive this process.
+func startChild(cmd *exec.Cmd) error {
 	spawner.once.Do(func() {
 		spawner.requests = make(chan spawnRequest)
 		go spawnAll()
 	})
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	r := spawnRequest{cmd: cmd, done: make(chan error)}
 	spawner.requests <- r
 	return <-r.done

@@ -4,5 +4,5 @@ package proc
 
 import "os/exec"
 
-// spawn is cmd.Start: without a death signal a test run that is cut off may leave a server behind.
-func spawn(cmd *exec.Cmd) error { return cmd.Start() }
+// startChild is cmd.Start: without a death signal a test run that is cut off may leave a server behind.
+func startChild(cmd *exec.Cmd) error { return cmd.Start() }

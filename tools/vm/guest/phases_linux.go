@@ -147,9 +147,8 @@ func (g *guest) verify() error {
 
 // stop stops the server as an operator would.
 func (g *guest) stop() error {
-	code, err := g.server.Terminate(proc.HangGuard)
-	if err != nil || code != 0 {
-		return fmt.Errorf("SIGTERM: exit status %d, %w\n%s", code, err, g.server.Log())
+	if err := g.server.Stop(); err != nil {
+		return err
 	}
 	g.w.Note("SIGTERM: exit status 0")
 	return nil

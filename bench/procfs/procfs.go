@@ -1,4 +1,4 @@
-// Package proc reads what Linux tells about a running process: processor time and
+// Package procfs reads what Linux tells about a running process: processor time and
 // memory, from /proc/PID (proc(5)). ayder-bench reads it around a run, suite for idle
 // servers and after a restart.
 //
@@ -7,7 +7,7 @@
 // They include threads which have ended. For a server that does nothing 10 ms is too
 // coarse; RunTime adds up the threads' own clocks, which are in nanoseconds but lose
 // a thread that ends.
-package proc
+package procfs
 
 import (
 	"bytes"
