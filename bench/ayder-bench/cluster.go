@@ -12,13 +12,6 @@ import (
 	"time"
 )
 
-// A cluster is given as the addresses of its nodes. The load goes to the leader alone, over connections that stay there: what
-// is compared is what a write costs, and a client that knows its cluster writes there. For ayder every node says in
-// /metrics_ha whether it leads. In NATS each stream has a leader of its own, which $JS.API.STREAM.INFO
-// names, so the stream is made before anything else; any node could take the publish, at the price of a hop.
-//
-// Who leads is asked again when the run is over. A result of two leaders says so.
-
 // node is one server of a cluster; pid is 0 where nobody wants to know what it used.
 type node struct {
 	addr string
@@ -106,7 +99,14 @@ func await[T any](ask func() (T, error)) (T, error) {
 	}
 }
 
-// leader asks once.
+// leader asks once who leads.
+//
+// The load goes to the leader alone, over connections that stay there: what is compared is what a write costs, and a
+// client that knows its cluster writes there. For ayder every node says in /metrics_ha whether it leads. In NATS each
+// stream has a leader of its own, which $JS.API.STREAM.INFO names, so the stream is made before anything else; any node
+// could take the publish, at the price of a hop.
+//
+// Who leads is asked again when the run is over. A result of two leaders says so.
 func (c *config) leader() (string, error) {
 	if c.target == "nats" {
 		return c.streamLeader()

@@ -2,10 +2,10 @@ package main
 
 import "fmt"
 
-// shot is one request on its way: what must be remembered of it until its answer
+// inFlight is one request on its way: what must be remembered of it until its answer
 // comes. Answers come in the order of requests on every protocol here, so a queue
 // per connection is enough and nothing has to be looked up.
-type shot struct {
+type inFlight struct {
 	start int64 // ns; its latency is counted from here
 	op    int
 }
@@ -21,7 +21,7 @@ type conn struct {
 	fd    int
 	free  bool // stands in loop.free
 
-	shots        []shot // a ring of the pipeline's depth
+	shots        []inFlight // a ring of the pipeline's depth
 	first, count int
 
 	in   []byte // unread input of a cut answer
@@ -30,14 +30,14 @@ type conn struct {
 }
 
 func newConn(index, depth int) *conn {
-	return &conn{index: index, fd: -1, shots: make([]shot, depth)}
+	return &conn{index: index, fd: -1, shots: make([]inFlight, depth)}
 }
 
 // room says whether one more request may be outstanding.
 func (c *conn) room() bool { return c.count < len(c.shots) }
 
 // push notes a request that is about to be sent.
-func (c *conn) push(s shot) {
+func (c *conn) push(s inFlight) {
 	if !c.room() {
 		panic("bug: more requests outstanding than the pipeline is deep")
 	}
@@ -46,7 +46,7 @@ func (c *conn) push(s shot) {
 }
 
 // pop takes the oldest request without an answer.
-func (c *conn) pop() shot {
+func (c *conn) pop() inFlight {
 	if c.count == 0 {
 		panic("bug: an answer without a request")
 	}
@@ -67,8 +67,8 @@ func (c *conn) oldest() int {
 
 // sink is what parsing hands its findings to.
 type sink interface {
-	answered(s shot, failure string)
-	aside(c *conn, answer []byte)
+	answered(s inFlight, failure string)
+	unsolicited(c *conn, answer []byte)
 }
 
 // consume parses every whole reply in buf and returns how much of it was taken.
@@ -84,8 +84,8 @@ func (c *conn) consume(buf []byte, d dialect, to sink) (used int, err error) {
 			return used, nil
 		}
 		used += r.used
-		if r.aside {
-			to.aside(c, r.answer)
+		if r.unsolicited {
+			to.unsolicited(c, r.answer)
 			continue
 		}
 		if c.count == 0 {

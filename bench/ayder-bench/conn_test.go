@@ -12,7 +12,7 @@ func TestOutstandingQueue(t *testing.T) {
 			if !c.room() {
 				t.Fatal("no room")
 			}
-			c.push(shot{start: round*10 + i, op: int(i)})
+			c.push(inFlight{start: round*10 + i, op: int(i)})
 		}
 		if c.room() {
 			t.Fatal("room for a fourth")
@@ -33,7 +33,7 @@ func TestOutstandingQueue(t *testing.T) {
 
 func TestQueueBugsPanic(t *testing.T) {
 	for name, f := range map[string]func(*conn){
-		"push": func(c *conn) { c.push(shot{}); c.push(shot{}) },
+		"push": func(c *conn) { c.push(inFlight{}); c.push(inFlight{}) },
 		"pop":  func(c *conn) { c.pop() },
 	} {
 		func() {

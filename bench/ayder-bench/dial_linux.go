@@ -8,11 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Connecting is blocking with a deadline: it happens before the clock runs, and
-// again only when a connection broke, which is an error of the run anyway. Sockets
-// are made by hand and not through net.Dial, whose descriptors belong to the
-// runtime's own poller.
-
 // resolve turns host:port into a socket address.
 func resolve(addr string) (unix.Sockaddr, error) {
 	tcp, err := net.ResolveTCPAddr("tcp", addr)
@@ -56,7 +51,11 @@ func (s blockingSocket) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// connect opens c, greets, and hands it to the mover.
+// connect opens c, greets, and hands it to the transport.
+//
+// Connecting is blocking with a deadline: it happens before the clock runs, and again only when a connection broke,
+// which is an error of the run anyway. Sockets are made by hand and not through net.Dial, whose descriptors belong to
+// the runtime's own poller.
 func (l *loop) connect(c *conn) error {
 	fd, err := dial(l.addr)
 	if err != nil {
@@ -67,7 +66,7 @@ func (l *loop) connect(c *conn) error {
 		return err
 	}
 	c.fd = fd
-	return l.mover.add(c)
+	return l.transport.add(c)
 }
 
 // dial opens a blocking socket whose operations give up after handshakeMax.

@@ -34,11 +34,11 @@ type operation struct {
 
 // reply is what the head of the input turned out to be.
 type reply struct {
-	used    int    // bytes of it; 0: not all there yet
-	need    int    // with used 0: do not look again before so many bytes are there
-	failure string // not empty: the answer is not the expected one
-	aside   bool   // not an answer (a greeting, a ping)
-	answer  []byte // with aside: to be sent back
+	used        int    // bytes of it; 0: not all there yet
+	need        int    // with used 0: do not look again before so many bytes are there
+	failure     string // not empty: the answer is not the expected one
+	unsolicited bool   // not an answer (a greeting, a ping)
+	answer      []byte // with aside: to be sent back
 }
 
 // errUnanswered ends a phase whose last answers never came.

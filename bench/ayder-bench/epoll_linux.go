@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// epollMover moves bytes by epoll, one write and one read per request: for kernels
+// epollTransport moves bytes by epoll, one write and one read per request: for kernels
 // that are too old for the ring, and hosts and containers that forbid it.
 //
 // Connections are non-blocking and edge-triggered, registered once: edges cost the
 // kernel one look at the socket per event, levels two.
-type epollMover struct {
+type epollTransport struct {
 	fd      int
 	to      inbox
 	conns   []*conn // by index
@@ -23,19 +23,19 @@ type epollMover struct {
 
 const interest = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET
 
-func newEpollMover(connections int, to inbox) (*epollMover, error) {
+func newEpollTransport(connections int, to inbox) (*epollTransport, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("epoll_create1: %w", err)
 	}
-	return &epollMover{
+	return &epollTransport{
 		fd: fd, to: to, conns: make([]*conn, connections), events: make([]unix.EpollEvent, eventsMax), recv: make([]byte, recvBytes),
 	}, nil
 }
 
-func (m *epollMover) name() string { return "epoll" }
+func (m *epollTransport) name() string { return "epoll" }
 
-func (m *epollMover) add(c *conn) error {
+func (m *epollTransport) add(c *conn) error {
 	if err := unix.SetNonblock(c.fd, true); err != nil {
 		return fmt.Errorf("set non-blocking: %w", err)
 	}
@@ -48,7 +48,7 @@ func (m *epollMover) add(c *conn) error {
 }
 
 // send writes at once what the socket takes, and keeps the rest.
-func (m *epollMover) send(c *conn, p []byte) error {
+func (m *epollTransport) send(c *conn, p []byte) error {
 	if len(c.out) > 0 {
 		c.out = append(c.out, p...)
 		return nil
@@ -64,14 +64,14 @@ func (m *epollMover) send(c *conn, p []byte) error {
 }
 
 // resume continues a short write.
-func (m *epollMover) resume(c *conn) {
+func (m *epollTransport) resume(c *conn) {
 	if n, err := unix.Write(c.fd, c.out); err == nil {
 		c.out = c.out[:copy(c.out, c.out[n:])]
 	}
 }
 
 // wait sleeps and handles every connection that something happened to.
-func (m *epollMover) wait(ns int64) error {
+func (m *epollTransport) wait(ns int64) error {
 	n, err := m.poll(ns)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (m *epollMover) wait(ns int64) error {
 }
 
 // poll is epoll_pwait2, whose timeout is in nanoseconds (Linux 5.11).
-func (m *epollMover) poll(ns int64) (int, error) {
+func (m *epollTransport) poll(ns int64) (int, error) {
 	m.timeout = unix.NsecToTimespec(ns)
 	// The kernel reads the timespec and writes the events during the call only;
 	// both belong to m, which outlives it. A signal set of 0 is allowed.
@@ -111,7 +111,7 @@ func (m *epollMover) poll(ns int64) (int, error) {
 
 // drain reads all input of c. A short read means that nothing is left (epoll(7),
 // question 9), except for the end of the input when the event announced one.
-func (m *epollMover) drain(c *conn, ended bool) error {
+func (m *epollTransport) drain(c *conn, ended bool) error {
 	for fd := c.fd; fd == c.fd; { // input may have replaced the connection
 		n, err := unix.Read(fd, m.recv)
 		if err == unix.EINTR {
@@ -133,6 +133,6 @@ func (m *epollMover) drain(c *conn, ended bool) error {
 	return nil
 }
 
-func (m *epollMover) drop(c *conn) { _ = unix.Close(c.fd) } // leaves the epoll set with it
+func (m *epollTransport) drop(c *conn) { _ = unix.Close(c.fd) } // leaves the epoll set with it
 
-func (m *epollMover) close() { _ = unix.Close(m.fd) }
+func (m *epollTransport) close() { _ = unix.Close(m.fd) }

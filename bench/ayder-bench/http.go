@@ -5,17 +5,13 @@ import (
 	"io"
 )
 
-// The HTTP dialect sends requests that were formatted before the run and reads
-// as little of an answer as framing needs: the status and Content-Length. Two
-// things are left out on purpose. Chunked answers are refused, since no measured
-// call sends one; and header fields are compared by their first letters before
-// anything else, which is what keeps the client cheaper than the server.
+// httpDialect sends requests that were formatted before the run and reads as little of an answer as framing needs: the
+// status and Content-Length. Two things are left out on purpose. Chunked answers are refused, since no measured call
+// sends one; and header fields are compared by their first letters before anything else, which is what keeps the client
+// cheaper than the server.
 //
-// Framing alone would let a server that answers 200 to everything look fast, so
-// an operation may name a text which every answer must contain near its end
-// (`"synced":true` for a produce that waits, `"count":100` for a page).
-
-// httpDialect implements dialect over a rotation of operations.
+// Framing alone would let a server that answers 200 to everything look fast, so an operation may name a text which
+// every answer must contain near its end (`"synced":true` for a produce that waits, `"count":100` for a page).
 type httpDialect struct {
 	ops   []httpOperation
 	order []int // indexes into ops, walked round and round
@@ -62,7 +58,7 @@ func (d *httpDialect) reply(buf []byte, op int) (reply, error) {
 		return reply{}, err
 	}
 	if h.status < 200 {
-		return reply{used: h.size, aside: true}, nil
+		return reply{used: h.size, unsolicited: true}, nil
 	}
 	total := h.size + h.body
 	if total > len(buf) {

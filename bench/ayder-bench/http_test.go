@@ -14,8 +14,11 @@ type collector struct {
 	answers  []string // sent back
 }
 
-func (k *collector) answered(_ shot, failure string) { k.failures = append(k.failures, failure) }
-func (k *collector) aside(_ *conn, answer []byte)    { k.answers = append(k.answers, string(answer)) }
+func (k *collector) answered(_ inFlight, failure string) { k.failures = append(k.failures, failure) }
+
+func (k *collector) unsolicited(_ *conn, answer []byte) {
+	k.answers = append(k.answers, string(answer))
+}
 
 // feed gives input to a connection with outstanding requests, in pieces, as the
 // loop would: kept input and new input joined, need respected.
@@ -23,7 +26,7 @@ func feed(t *testing.T, d dialect, outstanding int, pieces ...string) (*collecto
 	t.Helper()
 	c := newConn(0, max(outstanding, 1))
 	for range outstanding {
-		c.push(shot{})
+		c.push(inFlight{})
 	}
 	k := &collector{}
 	for _, piece := range pieces {
@@ -149,7 +152,7 @@ func fuzzReply(t *testing.T, d dialect, text []byte) {
 	if r.used < 0 || r.used > len(text) {
 		t.Fatalf("took %d of %d bytes", r.used, len(text))
 	}
-	if r.used == 0 && (r.aside || r.failure != "" || r.need != 0 && r.need <= len(text)) {
+	if r.used == 0 && (r.unsolicited || r.failure != "" || r.need != 0 && r.need <= len(text)) {
 		t.Fatalf("nothing taken, and yet %+v", r)
 	}
 	if r.used > 0 {

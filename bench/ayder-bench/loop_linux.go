@@ -31,11 +31,11 @@ type loop struct {
 	spin     int64     // ns
 	patience int64     // ns, for answers that are late; drainMax outside of tests
 
-	mover  mover
-	conns  []*conn
-	free   []*conn // a ring of connections with room, longest free first
-	freeAt int
-	freeN  int
+	transport transport
+	conns     []*conn
+	free      []*conn // a ring of connections with room, longest free first
+	freeAt    int
+	freeN     int
 
 	send     []byte
 	inFlight int
@@ -46,9 +46,9 @@ type loop struct {
 	reconnects int
 }
 
-// A mover carries bytes between connections and the loop; everything runs on the
+// A transport carries bytes between connections and the loop; everything runs on the
 // loop's thread.
-type mover interface {
+type transport interface {
 	// name is for the report.
 	name() string
 	// add takes over c, whose blocking socket is fresh.
@@ -63,7 +63,7 @@ type mover interface {
 	close()
 }
 
-// An inbox is told what a mover found; it may add and drop connections meanwhile.
+// An inbox is told what a transport found; it may add and drop connections meanwhile.
 type inbox interface {
 	// input is called with bytes in order; p is valid during the call.
 	input(c *conn, p []byte) error
@@ -88,7 +88,7 @@ func newLoop(c *config, d dialect) (*loop, error) {
 		dialect: d, ops: d.operations(), addr: addr, base: time.Now(),
 		spin: int64(c.spin), patience: int64(drainMax), free: make([]*conn, c.connections),
 	}
-	if l.mover, err = newMover(c, l); err != nil {
+	if l.transport, err = newTransport(c, l); err != nil {
 		return nil, err
 	}
 	for i := range c.connections {
@@ -101,10 +101,10 @@ func newLoop(c *config, d dialect) (*loop, error) {
 	return l, nil
 }
 
-// newMover is the one that c names; auto takes the ring where there is one.
-func newMover(c *config, to inbox) (mover, error) {
+// newTransport is the one that c names; auto takes the ring where there is one.
+func newTransport(c *config, to inbox) (transport, error) {
 	if c.engine != "epoll" {
-		m, err := newUringMover(c.connections, to)
+		m, err := newUringTransport(c.connections, to)
 		if err == nil {
 			return m, nil
 		}
@@ -112,21 +112,21 @@ func newMover(c *config, to inbox) (mover, error) {
 			return nil, err
 		}
 	}
-	return newEpollMover(c.connections, to)
+	return newEpollTransport(c.connections, to)
 }
 
-// engine names the mover.
-func (l *loop) engine() string { return l.mover.name() }
+// engine names the transport.
+func (l *loop) engine() string { return l.transport.name() }
 
 // close ends all connections.
 func (l *loop) close() {
 	for _, c := range l.conns {
 		if c.fd >= 0 {
-			l.mover.drop(c)
+			l.transport.drop(c)
 			c.fd = -1
 		}
 	}
-	l.mover.close()
+	l.transport.close()
 	runtime.UnlockOSThread()
 }
 
@@ -154,7 +154,7 @@ func (l *loop) run(p pacer, r *recorder) error {
 		if l.overdue() > 0 {
 			return l.abandon()
 		}
-		if err := l.mover.wait(l.sleep()); err != nil {
+		if err := l.transport.wait(l.sleep()); err != nil {
 			return err
 		}
 	}
@@ -215,7 +215,7 @@ func (l *loop) release(c *conn) {
 // add appends one request and notes that it is on its way.
 func (l *loop) add(dst []byte, c *conn, start int64) []byte {
 	dst, op := l.dialect.request(dst, c.index)
-	c.push(shot{start: start, op: op})
+	c.push(inFlight{start: start, op: op})
 	if l.inFlight++; l.inFlight == 1 {
 		l.progress = l.now // patience begins with the request
 	}
@@ -244,7 +244,7 @@ func (l *loop) flush(c *conn) error {
 		return nil
 	}
 	l.recorder.sent += int64(len(l.send))
-	return l.mover.send(c, l.send)
+	return l.transport.send(c, l.send)
 }
 
 // sleep is how long there is nothing to do but wait for input: until a request is due
@@ -260,7 +260,7 @@ func (l *loop) sleep() int64 {
 	return ns
 }
 
-// input is called by the mover: it parses, and sends the next requests.
+// input is called by the transport: it parses, and sends the next requests.
 func (l *loop) input(c *conn, p []byte) error {
 	l.progress = l.clock()
 	l.recorder.received += int64(len(p))
@@ -270,7 +270,7 @@ func (l *loop) input(c *conn, p []byte) error {
 	return l.refill(c)
 }
 
-// broken is called by the mover.
+// broken is called by the transport.
 func (l *loop) broken(c *conn) error { return l.lose(c, "connection closed") }
 
 // parse hands input to the connection, joined with what was kept of a cut answer.
@@ -288,7 +288,7 @@ func (l *loop) parse(c *conn, input []byte) error {
 }
 
 // answered is called by consume for every answer.
-func (l *loop) answered(s shot, failure string) {
+func (l *loop) answered(s inFlight, failure string) {
 	l.inFlight--
 	if failure != "" {
 		l.recorder.failed(failure, l.now)
@@ -297,8 +297,8 @@ func (l *loop) answered(s shot, failure string) {
 	l.recorder.answer(s.op, l.ops[s.op].messages, s.start, l.now)
 }
 
-// aside is called by consume for input that is no answer; some want one.
-func (l *loop) aside(c *conn, answer []byte) {
+// unsolicited is called by consume for input that is no answer; some want one.
+func (l *loop) unsolicited(c *conn, answer []byte) {
 	if len(answer) > 0 {
 		l.send = append(l.send[:0], answer...)
 		_ = l.flush(c) // a ring that cannot be entered is reported by the next wait
@@ -312,7 +312,7 @@ func (l *loop) lose(c *conn, cause string) error {
 		l.inFlight--
 		l.recorder.failed(cause, l.now)
 	}
-	l.mover.drop(c)
+	l.transport.drop(c)
 	c.fd, c.need, c.in, c.out = -1, 0, c.in[:0], c.out[:0]
 	if l.reconnects++; l.reconnects > reconnectsMax {
 		return fmt.Errorf("%w: %d connections broke, the last by: %s", errServerGone, l.reconnects, cause)

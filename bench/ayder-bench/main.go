@@ -67,7 +67,7 @@ func measure(c *config) (*measurement, error) {
 	if c.target == "disk" {
 		return measureDisk(c)
 	}
-	d, err := approach(c)
+	d, err := prepareTarget(c)
 	if err != nil {
 		return nil, err
 	}
@@ -87,15 +87,15 @@ func measure(c *config) (*measurement, error) {
 	return measured(c, l, d)
 }
 
-// approach finds the server, and makes what the load is sent to.
-func approach(c *config) (dialect, error) {
+// prepareTarget finds the server, and makes what the load is sent to.
+func prepareTarget(c *config) (dialect, error) {
 	if len(c.nodes) > 1 {
-		return await(func() (dialect, error) { return approachOnce(c) }) // who led a moment ago need not lead now
+		return await(func() (dialect, error) { return tryPrepareTarget(c) }) // who led a moment ago need not lead now
 	}
-	return approachOnce(c)
+	return tryPrepareTarget(c)
 }
 
-func approachOnce(c *config) (dialect, error) {
+func tryPrepareTarget(c *config) (dialect, error) {
 	if err := c.pin(); err != nil {
 		return nil, err
 	}

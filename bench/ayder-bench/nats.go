@@ -9,19 +9,16 @@ import (
 	"time"
 )
 
-// The NATS dialect publishes to a JetStream stream and waits for the PubAck. A
-// publish carries a reply subject; the server answers there once the message is
-// stored, which with `sync_interval: always` means synced. Each connection has an
-// inbox of its own, and one connection's acks come in the order of its publishes,
-// so the oldest outstanding request is the one that is answered.
+// natsDialect publishes to a JetStream stream and waits for the PubAck. A publish carries a reply subject; the server
+// answers there once the message is stored, which with `sync_interval: always` means synced. Each connection has an
+// inbox of its own, and one connection's acks come in the order of its publishes, so the oldest outstanding request is
+// the one that is answered.
 //
 //	PUB bench _INBOX.ab12.7 64\r\n…\r\n
 //	MSG _INBOX.ab12.7 1 30\r\n{"stream":"BENCH", "seq":1}\r\n
 //
-// The official client would do the same with a goroutine and a channel per
-// message; measured against it, this loop is the cheaper and so the kinder one.
-
-// natsDialect implements dialect for nats-server.
+// The official client would do the same with a goroutine and a channel per message; measured against it, this loop is
+// the cheaper and so the kinder one.
 type natsDialect struct {
 	stream, subject string
 	prefix          string // of all inboxes; differs from run to run
@@ -108,11 +105,11 @@ func (d *natsDialect) reply(buf []byte, _ int) (reply, error) {
 	case bytes.HasPrefix(line, []byte("MSG ")), bytes.HasPrefix(line, []byte("HMSG ")):
 		return natsMessage(buf, line, used)
 	case bytes.HasPrefix(line, []byte("PING")):
-		return reply{used: used, aside: true, answer: natsPong}, nil
+		return reply{used: used, unsolicited: true, answer: natsPong}, nil
 	case bytes.HasPrefix(line, []byte("-ERR")):
 		return reply{}, fmt.Errorf("nats says %q", line)
 	case bytes.HasPrefix(line, []byte("+OK")), bytes.HasPrefix(line, []byte("PONG")), bytes.HasPrefix(line, []byte("INFO")):
-		return reply{used: used, aside: true}, nil
+		return reply{used: used, unsolicited: true}, nil
 	default:
 		return reply{}, errNotNATS
 	}

@@ -13,12 +13,8 @@ import (
 	"ayder/bench/result"
 )
 
-// A measurement is printed in up to three forms: a table for a person, JSON for
-// suite and for keeping, and the whole distribution for a plot. With JSON on
-// standard output the table moves to standard error, so that a pipe gets one value
-// and nothing else.
-
-// write puts the measurement where the flags say.
+// write puts the measurement where the flags say. With JSON on standard output the table moves to standard error, so
+// that a pipe gets one value and nothing else.
 func (m *measurement) write(c *config, stdout, stderr io.Writer) error {
 	table := stdout
 	if c.json == "-" {

@@ -6,15 +6,12 @@ import (
 	"io"
 )
 
-// The Redis dialect (RESP2) appends to a stream, one XADD per request. With
-// `appendfsync always` the server answers after its append-only file is synced,
-// once per turn of its loop: the same group commit as ours, which makes it the
-// fair peer. XADD answers with the entry's id, a bulk string.
+// respDialect speaks RESP2 to Redis. It appends to a stream, one XADD per request. With `appendfsync always` the server
+// answers after its append-only file is synced, once per turn of its loop: the same group commit as ours, which makes
+// it the fair peer. XADD answers with the entry's id, a bulk string.
 //
 //	*5\r\n $4\r\nXADD\r\n $5\r\nbench\r\n $1\r\n*\r\n $1\r\nv\r\n $64\r\n…\r\n
 //	$15\r\n1700000000000-0\r\n
-
-// respDialect implements dialect for redis-server.
 type respDialect struct {
 	command []byte
 	name    string

@@ -9,23 +9,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The least of io_uring that a client needs: a ring, sends, and multishot receives
-// into a group of provided buffers (io_uring_setup(2), io_uring_enter(2),
-// io_uring_register(2)).
+// ring is the least of io_uring that a client needs, used only by the thread that made it: a ring, sends, and multishot
+// receives into a group of provided buffers (io_uring_setup(2), io_uring_enter(2), io_uring_register(2)).
 //
 //	submission queue   sqes[tail & mask], then tail is published and entered
 //	completion queue   cqes[head & mask] up to the kernel's tail, then head is published
 //	buffers            16-byte entries {addr 8, len 4, id 2, –}, the tail in entry 0
 //
-// ayder's own internal/uring could do this and more. It is left alone on purpose: a
-// fault in it would then be on both sides of every measurement, and cancel out.
+// ayder's own internal/uring could do this and more. It is left alone on purpose: a fault in it would then be on both
+// sides of every measurement, and cancel out.
 //
-// Memory that the kernel writes or reads on its own is mapped, never allocated: the
-// collector need not know of it, and it stays where it is. The unsafe conversions
-// below turn offsets into such mappings into pointers; the offsets come from the
-// kernel's answer to setup, and the mappings live until close.
-
-// ring is one io_uring, used by the thread that made it.
+// Memory that the kernel writes or reads on its own is mapped, never allocated: the collector need not know of it, and
+// it stays where it is. The unsafe conversions below turn offsets into such mappings into pointers; the offsets come
+// from the kernel's answer to setup, and the mappings live until close.
 type ring struct {
 	fd int
 

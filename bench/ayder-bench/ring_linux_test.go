@@ -171,7 +171,7 @@ func (d deaf) broken(*conn) error { d.t.Error("end of a connection that is gone"
 // be reported.
 func TestDroppedConnectionIsSilent(t *testing.T) {
 	openRing(t)
-	m, err := newUringMover(1, deaf{t})
+	m, err := newUringTransport(1, deaf{t})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestDroppedConnectionIsSilent(t *testing.T) {
 func TestEngineIsChosen(t *testing.T) {
 	openRing(t)
 	for engine, want := range map[string]string{"auto": "uring", "uring": "uring", "epoll": "epoll"} {
-		m, err := newMover(&config{engine: engine, connections: 1}, deaf{t})
+		m, err := newTransport(&config{engine: engine, connections: 1}, deaf{t})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,11 +12,11 @@ import (
 	"ayder/bench/result"
 )
 
-// What happens before and after the measured phase goes through net/http: it is
-// not timed and may be as comfortable as it likes. Only the prefill uses the loop,
-// since a comparison over millions of messages should not wait for its preparation.
-
 // setUp creates the topic or stream.
+//
+// What happens before and after the measured phase goes through net/http: it is not timed and may be as comfortable as
+// it likes. Only the prefill uses the loop, since a comparison over millions of messages should not wait for its
+// preparation.
 func setUp(c *config, d dialect) error {
 	if nats, ok := d.(*natsDialect); ok {
 		return nats.createStream(c.addr)

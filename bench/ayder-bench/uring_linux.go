@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// uringMover moves bytes by io_uring: one system call per turn of the loop submits
+// uringTransport moves bytes by io_uring: one system call per turn of the loop submits
 // every send and collects every answer. Receives are multishot, so after connecting no
 // request costs a receive of its own. It takes about a quarter less processor time per
 // request than epoll, which on few cores is the server's gain.
@@ -23,7 +23,7 @@ import (
 //
 // A broken connection is replaced under the same number; completions which still
 // belong to the old one are known by their generation.
-type uringMover struct {
+type uringTransport struct {
 	ring  *ring
 	to    inbox
 	slots []slot
@@ -44,29 +44,29 @@ const (
 	generationMask = 1<<24 - 1
 )
 
-// newUringMover sets the ring up; the error is errNoRing where that is impossible.
-func newUringMover(connections int, to inbox) (*uringMover, error) {
+// newUringTransport sets the ring up; the error is errNoRing where that is impossible.
+func newUringTransport(connections int, to inbox) (*uringTransport, error) {
 	r, err := newRing()
 	if err != nil {
 		return nil, err
 	}
-	return &uringMover{ring: r, to: to, slots: make([]slot, connections)}, nil
+	return &uringTransport{ring: r, to: to, slots: make([]slot, connections)}, nil
 }
 
-func (m *uringMover) name() string { return "uring" }
+func (m *uringTransport) name() string { return "uring" }
 
 // add arms the receive. The socket stays blocking: on a non-blocking one the ring
 // would answer EAGAIN instead of waiting.
-func (m *uringMover) add(c *conn) error {
+func (m *uringTransport) add(c *conn) error {
 	m.slots[c.index].c = c
 	return m.receive(c)
 }
 
-func (m *uringMover) mark(kind uint64, c *conn) uint64 {
+func (m *uringTransport) mark(kind uint64, c *conn) uint64 {
 	return kind<<56 | uint64(m.slots[c.index].generation)<<32 | uint64(c.index)
 }
 
-func (m *uringMover) receive(c *conn) error {
+func (m *uringTransport) receive(c *conn) error {
 	s, err := m.ring.submission()
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (m *uringMover) receive(c *conn) error {
 }
 
 // send queues p; it goes out with the next wait.
-func (m *uringMover) send(c *conn, p []byte) error {
+func (m *uringTransport) send(c *conn, p []byte) error {
 	at := &m.slots[c.index]
 	if at.sending > 0 {
 		c.out = append(c.out, p...)
@@ -114,7 +114,7 @@ func (at *slot) lend(p []byte) error {
 }
 
 // wait submits, sleeps, and hands over what completed.
-func (m *uringMover) wait(ns int64) error {
+func (m *uringTransport) wait(ns int64) error {
 	least := uint32(1)
 	if ns <= 0 {
 		least = 0
@@ -135,7 +135,7 @@ func (m *uringMover) wait(ns int64) error {
 }
 
 // complete finds the connection of a completion and acts on it.
-func (m *uringMover) complete(e cqe) error {
+func (m *uringTransport) complete(e cqe) error {
 	at := &m.slots[uint32(e.userData)]
 	stale := uint32(e.userData>>32)&generationMask != at.generation
 	switch {
@@ -149,7 +149,7 @@ func (m *uringMover) complete(e cqe) error {
 }
 
 // received passes input on. The buffer goes back in any case.
-func (m *uringMover) received(at *slot, e cqe, stale bool) error {
+func (m *uringTransport) received(at *slot, e cqe, stale bool) error {
 	if e.res <= 0 {
 		return m.receiveEnded(at, e, stale)
 	}
@@ -168,7 +168,7 @@ func (m *uringMover) received(at *slot, e cqe, stale bool) error {
 
 // receiveEnded tells a lack of buffers, after which the receive is armed again, from
 // the end of a connection.
-func (m *uringMover) receiveEnded(at *slot, e cqe, stale bool) error {
+func (m *uringTransport) receiveEnded(at *slot, e cqe, stale bool) error {
 	switch {
 	case stale:
 		return nil
@@ -181,7 +181,7 @@ func (m *uringMover) receiveEnded(at *slot, e cqe, stale bool) error {
 }
 
 // sent takes the memory back and sends what came meanwhile.
-func (m *uringMover) sent(at *slot, e cqe) error {
+func (m *uringTransport) sent(at *slot, e cqe) error {
 	whole := int(e.res) == at.sending
 	at.sending = 0
 	if !whole {
@@ -198,7 +198,7 @@ func (m *uringMover) sent(at *slot, e cqe) error {
 // drop forgets a connection. If a send of it is still under way the kernel may yet
 // read the lent memory, so it is left to it, mapped until the process ends; that
 // happens on errors only.
-func (m *uringMover) drop(c *conn) {
+func (m *uringTransport) drop(c *conn) {
 	at := &m.slots[c.index]
 	at.generation = (at.generation + 1) & generationMask
 	if at.sending > 0 {
@@ -208,4 +208,4 @@ func (m *uringMover) drop(c *conn) {
 	_ = unix.Close(c.fd)
 }
 
-func (m *uringMover) close() { m.ring.close() }
+func (m *uringTransport) close() { m.ring.close() }

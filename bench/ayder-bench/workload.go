@@ -8,12 +8,9 @@ import (
 	"time"
 )
 
-// Workloads of the HTTP targets. Each is a list of preformatted requests that
-// take turns: over partitions, over keys, over the pages of a topic, over consumer
-// groups. What a good answer must contain is decided here too, since it depends on
+// newHTTPDialect prepares a workload: a list of preformatted requests that take turns: over partitions, over keys, over
+// the pages of a topic, over consumer groups. What a good answer must contain is decided here too, since it depends on
 // what was asked: a produce that does not wait cannot promise that it is synced.
-
-// newHTTPDialect builds the operations that c asks for.
 func newHTTPDialect(c *config) (*httpDialect, error) {
 	weights := []weight{{c.workload, 1}}
 	if c.workload == "mixed" {

@@ -15,12 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The followers: their sockets are taken from the runtime's poller and read by one thread.
-//
-// Of the bytes only two things are looked for: "\nid: N\n", which must be the next offset, and the value that follows. An
-// event that a read has cut in two is kept until the rest is there. Chunk sizes stand between events or inside them, on
-// lines of their own, and are passed over as lines that are not known.
-
 // followers is all streams.
 type followers struct {
 	epoll   int
@@ -148,6 +142,10 @@ var (
 )
 
 // take counts the complete events in b and returns what is left.
+//
+// Of the bytes only two things are looked for: "\nid: N\n", which must be the next offset, and the value that follows.
+// An event that a read has cut in two is kept until the rest is there. Chunk sizes stand between events or inside them,
+// on lines of their own, and are passed over as lines that are not known.
 func (f *followers) take(s *followed, b []byte, now time.Duration) ([]byte, error) {
 	for {
 		at := bytes.Index(b, idField)

@@ -16,11 +16,9 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// The producing side, and the long-polls, over plain connections with requests written as text: the client must not be what
-// is measured. Messages of the fan-out go out when they are due, whatever the server does; their answers are read beside
-// that. The wake-ups are a closed loop of one message at a time.
-
-// client is one connection that sends requests as text.
+// client is a plain connection with requests written as text: the client must not be what is measured. Messages of the
+// fan-out go out when they are due, whatever the server does; their answers are read beside that. The wake-ups are a
+// closed loop of one message at a time.
 type client struct {
 	conn   net.Conn
 	r      *bufio.Reader

@@ -10,12 +10,6 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// How clusters are started: each node a process with a directory of its own, all on this machine and this disk, in
-// one group. As with single servers, every one of them answers a write after it is synced, here by a majority, and
-// is left at its defaults otherwise.
-//
-// A node's Spec holds all that it needs, so a node that was killed comes back by starting the same Spec again.
-
 // place gives count nodes addresses, and directories below dir that are named after them.
 func place(dir string, count int) (proc.Cluster, error) {
 	nodes, err := proc.LocalCluster(count)
@@ -34,7 +28,8 @@ func list(nodes proc.Cluster, text func(n proc.Node) string) string {
 	return strings.Join(texts, ",")
 }
 
-// specs makes a Spec of every node. The first node of a cluster has the first Spec.
+// specs makes a Spec of every node. The first node of a cluster has the first Spec. A node's Spec holds all that it
+// needs, so a node that was killed comes back by starting the same Spec again.
 func specs(nodes proc.Cluster, spec func(i int, n proc.Node) (Spec, error)) ([]Spec, error) {
 	all := make([]Spec, len(nodes))
 	for i, n := range nodes {

@@ -16,12 +16,13 @@ import (
 
 // Waiting times.
 const (
-	ReadyMax  = 120 * time.Second // from start to ready; recovery of a large log included
+	readyMax  = 120 * time.Second // from start to ready; recovery of a large log included
 	stopMax   = 15 * time.Second  // from SIGTERM to the end; then SIGKILL
 	readyStep = 2 * time.Millisecond
 )
 
-// Spec describes a server that can be started.
+// Spec describes a server that can be started. Every one answers a write after it is synced (in a cluster: by a
+// majority), on the same disk, and keeps its defaults otherwise; an exception in its favour is named where it is made.
 type Spec struct {
 	Name string
 	Addr string // host:port for the load generator
@@ -91,7 +92,7 @@ func launch(s Spec, logDir string) (*Process, error) {
 
 // WaitReady asks until the server answers, the process ends, or time is up.
 func (p *Process) WaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, ReadyMax)
+	ctx, cancel := context.WithTimeout(ctx, readyMax)
 	defer cancel()
 	var last error
 	if err := p.Await(ctx, readyStep, func() bool { last = p.Ready(p.Addr); return last == nil }); err != nil {

@@ -13,10 +13,6 @@ import (
 	"time"
 )
 
-// How each server is started. All of them answer a write after it is synced, on
-// the same disk, and each is left at its defaults otherwise, with one exception in
-// its favour that is named where it is made.
-
 // askMax bounds one question of a Ready.
 const askMax = time.Second
 

@@ -7,10 +7,6 @@ import (
 	"strings"
 )
 
-// The picture is a frame with a grid, one polyline per distribution, and the names
-// below. Everything is placed by chart.place; colours of lines are attributes, all
-// other colours come from the style sheet, so that the mode can change them.
-
 // The picture's measures, in SVG units.
 const (
 	width, height            = 860, 460
@@ -37,7 +33,8 @@ const style = `
   }
 `
 
-// chart is a picture about to be written.
+// chart is a picture about to be written. Everything is placed by chart.place; colours of lines are attributes, all
+// other colours come from the style sheet, so that the mode can change them.
 type chart struct {
 	title string
 	lines []line

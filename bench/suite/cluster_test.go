@@ -125,7 +125,7 @@ func (c *trio) set(change func()) {
 
 func TestPatientFindsTheLeader(t *testing.T) {
 	c := startTrio(t)
-	p := newPatient(c.addrs())
+	p := newFailoverClient(c.addrs())
 	defer p.close()
 	for leader := range 3 {
 		c.set(func() { c.leader = leader })
@@ -149,7 +149,7 @@ func TestPatienceEnds(t *testing.T) {
 	c.refuse[503] = 1 << 30
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
-	p := newPatient(c.addrs())
+	p := newFailoverClient(c.addrs())
 	if _, err := p.do(ctx, "POST", "/broker/topics/x/produce", nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("error %v", err)
 	}
@@ -174,7 +174,7 @@ func TestRedirectsInACircle(t *testing.T) {
 		defer s.Close()
 		servers = append(servers, s)
 	}
-	p := newPatient([]string{hostOf(servers[0].URL), hostOf(servers[1].URL)})
+	p := newFailoverClient([]string{hostOf(servers[0].URL), hostOf(servers[1].URL)})
 	begin := time.Now()
 	if _, err := p.do(context.Background(), "POST", "/", nil); err != nil {
 		t.Error(err)
@@ -199,7 +199,7 @@ func TestWritersOutliveLeaders(t *testing.T) {
 		}
 		c.set(func() { c.leader, c.refuse[503] = (i+1)%3, 5 })
 	}
-	longest, slowest := ws.pulse.observed()
+	longest, slowest := ws.ackGaps.observed()
 	if err := ws.stop(); err != nil || longest <= 0 || slowest <= 0 || ws.acked() < 180 {
 		t.Errorf("%v; %d acknowledged, longest gap %v, slowest %v", err, ws.acked(), longest, slowest)
 	}
@@ -264,16 +264,16 @@ func TestWriterStopsAtARefusal(t *testing.T) {
 func TestPulse(t *testing.T) {
 	t0 := time.Now()
 	at := func(ms int) time.Time { return t0.Add(time.Duration(ms) * time.Millisecond) }
-	p := pulse{last: t0}
-	p.beat(at(0), at(10))
-	p.beat(at(5), at(40))
-	p.beat(at(41), at(42))
-	p.beat(at(1), at(41)) // told late
+	p := ackGaps{last: t0}
+	p.record(at(0), at(10))
+	p.record(at(5), at(40))
+	p.record(at(41), at(42))
+	p.record(at(1), at(41)) // told late
 	if longest, slowest := p.observed(); longest != 30*time.Millisecond || slowest != 40*time.Millisecond || p.count() != 4 {
 		t.Errorf("longest %v, slowest %v, %d", longest, slowest, p.count())
 	}
 	p.reset()
-	p.beat(at(50), at(60))
+	p.record(at(50), at(60))
 	if longest, slowest := p.observed(); longest != 18*time.Millisecond || slowest != 10*time.Millisecond {
 		t.Errorf("after a reset: longest %v, slowest %v; the gap begins before the reset", longest, slowest)
 	}

@@ -16,10 +16,6 @@ import (
 	"ayder/bench/peers"
 )
 
-// Clusters in the lab: three processes that are started, measured and stopped as one server. Load generators get the
-// addresses and processes of all nodes that live, and look for the leader themselves; the parts that kill nodes ask
-// ayder's own /metrics_ha here.
-
 // Names of the clusters, as they stand in tables.
 const (
 	threePlain = "ayder ×3"
@@ -38,7 +34,8 @@ const (
 	pollStep    = 2 * time.Millisecond
 )
 
-// group is a cluster that runs.
+// group is a cluster that runs. Load generators get the addresses and processes of all nodes that live, and look for
+// the leader themselves; the parts that kill nodes ask ayder's own /metrics_ha here.
 type group struct {
 	nodes []*peers.Process // some may have been killed
 }
@@ -134,8 +131,8 @@ func (g *group) restart(ctx context.Context, i int, logDir string) error {
 	return nil
 }
 
-// standing is what matters here of a node's /metrics_ha.
-type standing struct {
+// nodeStatus is what matters here of a node's /metrics_ha.
+type nodeStatus struct {
 	Role    string `json:"role"`
 	Term    uint64 `json:"term"`
 	Fresh   bool   `json:"fresh_quorum"`
@@ -144,8 +141,8 @@ type standing struct {
 	Lag     uint64 `json:"lag"`
 }
 
-// standingOf asks one node of ayder.
-func standingOf(addr string) (s standing, err error) {
+// statusOf asks one node of ayder.
+func statusOf(addr string) (s nodeStatus, err error) {
 	text, err := get(addr, "/metrics_ha")
 	if err != nil {
 		return s, err
@@ -175,13 +172,13 @@ func get(addr, target string) ([]byte, error) {
 }
 
 // leader waits until a node of ayder leads, and returns its index.
-func (g *group) leader(ctx context.Context) (leader int, s standing, err error) {
+func (g *group) leader(ctx context.Context) (leader int, s nodeStatus, err error) {
 	err = eventually(ctx, "a node leads", func() (bool, error) {
 		for i, p := range g.nodes {
 			if !p.Alive() {
 				continue
 			}
-			if s, err = standingOf(p.Addr); err == nil && s.Role == "leader" && s.Fresh {
+			if s, err = statusOf(p.Addr); err == nil && s.Role == "leader" && s.Fresh {
 				leader = i
 				return true, nil
 			}
@@ -204,7 +201,7 @@ func (g *group) quiet(ctx context.Context) (index uint64, err error) {
 // caughtUp waits until a node is ready, has applied everything up to an index, and knows of nothing that it lacks.
 func caughtUp(ctx context.Context, addr string, index uint64) error {
 	return eventually(ctx, addr+" has caught up", func() (bool, error) {
-		s, err := standingOf(addr)
+		s, err := statusOf(addr)
 		if err != nil || s.Lag > 0 || s.Applied < index {
 			return false, err
 		}

@@ -9,10 +9,8 @@ import (
 	"time"
 )
 
-// The machine is half of every figure, so each report begins with it. Everything is
-// read from /proc or asked of the programs; what cannot be found out is left out.
-
-// host writes the report's first lines.
+// host writes the report's first lines. Everything is read from /proc or asked of the programs; what cannot be found
+// out is left out.
 func (l *lab) host(b *strings.Builder) {
 	fmt.Fprintf(b, "# Measured %s\n\n", time.Now().UTC().Format("2006-01-02 15:04 MST"))
 	for _, fact := range [][2]string{

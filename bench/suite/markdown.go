@@ -5,11 +5,7 @@ import (
 	"strings"
 )
 
-// Tables of the report, in the Markdown that BENCHMARKS.md uses. A figure that was not
-// measured is a dash, never a zero. Promises stand below the figures they are about,
-// with a verdict that is made from the printed digits, so that no reader finds "1.30
-// measured, 1.30 wanted, missed".
-
+// missing stands for a figure that was not measured, which is never shown as a zero.
 const missing = "–"
 
 // table writes a Markdown table; all columns but the first are right-aligned.
@@ -62,7 +58,7 @@ type target struct {
 	decimal int
 }
 
-// met compares what is printed, so that a table never contradicts itself.
+// met judges by the printed digits, so that no reader finds "1.30 measured, 1.30 wanted, missed".
 func (t target) met() bool {
 	shown, limit := t.number(t.value), t.number(t.limit)
 	if shown == limit {

@@ -8,11 +8,6 @@ import (
 	"strings"
 )
 
-// Clusters of three, beside a single node: synced produce again, where a write is answered when a majority has it on
-// disk. In every round each cluster is started anew, measured under all loads, and ended before the next one starts:
-// leaders go on talking to their followers when nobody asks them for anything, and ten idle processes would be a
-// load of their own on a small machine. So what is interleaved here is clusters and not single loads.
-
 // clusterServers are in the order of a round: what is compared closest runs one after the other.
 var clusterServers = []string{uring, threePlain, threeTLS, etcdThree, natsR3}
 
@@ -23,6 +18,10 @@ const (
 	concernConns = 64
 )
 
+// runCluster measures synced produce on clusters of three, beside a single node. In every round each cluster is started
+// anew, measured under all loads, and ended before the next one starts: leaders go on talking to their followers when
+// nobody asks them for anything, and ten idle processes would be a load of their own on a small machine. So what is
+// interleaved here is clusters and not single loads.
 func runCluster(l *lab) error {
 	var faults []error
 	for round := range l.rounds {

@@ -10,17 +10,17 @@ import (
 	"ayder/bench/result"
 )
 
-// kill -9 of the leader under load, again and again. A gap is the time between the last write that was acknowledged
-// before the others have a leader, and the first one after; clients come by themselves, by redirects and by trying the
-// next node. What the same load shows before the kill stands beside it, for the noise of the machine. When the killed node is back and has caught up, the next leader is killed. In the end every node
-// is asked for everything that was acknowledged.
-
 const (
 	failoverWriters = 8
 	failoverMore    = 200                    // acknowledgements before and after a kill
 	failoverCalm    = 500 * time.Millisecond // under load, before and after a kill
 )
 
+// runFailover kills the leader under load, again and again. A gap is the time between the last write that was
+// acknowledged before the others have a leader, and the first one after; clients come by themselves, by redirects and
+// by trying the next node. What the same load shows before the kill stands beside it, for the noise of the machine.
+// When the killed node is back and has caught up, the next leader is killed. In the end every node is asked for
+// everything that was acknowledged.
 func runFailover(l *lab) error {
 	if err := l.start(threePlain); err != nil {
 		return err
@@ -45,7 +45,7 @@ func runFailover(l *lab) error {
 
 // killLeader is one trial.
 func (l *lab) killLeader(g *group, ws *writers) error {
-	ws.pulse.reset()
+	ws.ackGaps.reset()
 	usual, _, err := l.observe(ws)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (l *lab) killLeader(g *group, ws *writers) error {
 	if err != nil {
 		return err
 	}
-	ws.pulse.reset()
+	ws.ackGaps.reset()
 	if err := g.nodes[i].Kill(); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (l *lab) observe(ws *writers) (longest, slowest time.Duration, err error) {
 		return 0, 0, err
 	}
 	time.Sleep(failoverCalm)
-	longest, slowest = ws.pulse.observed()
+	longest, slowest = ws.ackGaps.observed()
 	return longest, slowest, nil
 }
 

@@ -8,10 +8,6 @@ import (
 	"ayder/bench/result"
 )
 
-// The other closed-loop parts: produce without waiting, NDJSON batches, and pages.
-// Each is a list of loads on one or both backends, beside what the targets compare
-// them with.
-
 var backends = []string{uring, evio}
 
 const (

@@ -11,10 +11,6 @@ import (
 	"ayder/bench/result"
 )
 
-// A server that nobody talks to should cost nothing: no timer that ticks, no thread
-// that polls. Its threads' own clocks are read ten seconds apart; the clock ticks that
-// /proc/PID/stat counts would be half of the promise each.
-
 const (
 	idleTime    = 10 * time.Second
 	idleSettle  = 2 * time.Second // for what starting or the load has left to do
@@ -58,7 +54,8 @@ func (l *lab) idle(server string) error {
 	return l.sampleIdle(server, "after a load")
 }
 
-// idlePercents is how much of one core each process uses during a time.
+// idlePercents is how much of one core each process uses during a time. Its threads' own clocks are read ten seconds
+// apart; the clock ticks that /proc/PID/stat counts would be half of the promise each.
 func idlePercents(during time.Duration, processes ...*peers.Process) ([]float64, error) {
 	time.Sleep(idleSettle)
 	percents := make([]float64, len(processes))

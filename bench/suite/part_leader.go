@@ -11,16 +11,15 @@ import (
 	"ayder/bench/result"
 )
 
-// A leader at a moderate rate for a minute. What is looked for is not speed but calm: nobody may lose leadership over a
-// commit that takes long, and no request may fail. Where the time of the slowest requests goes is told by the server.
-// It runs once, whatever -rounds says: the rarest latencies of one long run are what is asked for.
-
 const (
 	leaderRate  = 5_000
 	leaderLoad  = "5 k/s at the leader"
 	leaderConns = 64
 )
 
+// runLeader loads a leader at a moderate rate for a minute. It looks for stability, not speed: nobody may lose
+// leadership over a commit that takes long, and no request may fail. Where the time of the slowest requests goes is
+// told by the server. It runs once, whatever -rounds says: the rarest latencies of one long run are what is asked for.
 func runLeader(l *lab) error {
 	if err := l.start(threePlain); err != nil {
 		return err

@@ -11,10 +11,6 @@ import (
 	"ayder/bench/result"
 )
 
-// How soon those who wait have a message: a thousand followers, and one long-poll. The load is not ayder-bench's, whose
-// loop is made for requests and their answers, but bench/live's. Every percentile of every run is kept as a fact; the report
-// has their medians.
-
 const (
 	liveFollowers = 1000
 	liveAbout     = "One producer, 1000 messages/s by the clock, 64 bytes, synced, and 1000 followers of the one partition over server-sent events: from the " +
@@ -30,6 +26,9 @@ var (
 	}
 )
 
+// runLive measures how soon those who wait have a message: a thousand followers, and one long-poll. The load is not
+// ayder-bench's, whose loop is made for requests and their answers, but bench/live's. Every percentile of every run is
+// kept as a fact; the report has their medians.
 func runLive(l *lab) error {
 	if l.live == "" {
 		fmt.Fprintln(l.log, "no -live program: left out")

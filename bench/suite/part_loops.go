@@ -16,10 +16,6 @@ import (
 	"ayder/internal/testkit/throttle"
 )
 
-// More loops must not make a server slower where the disk is the limit. One server for each number of loops runs during a
-// whole round, so that the figures of a row are taken one right after the other. Limited disks need root, and are left out
-// without it.
-
 const loopsAbout = "Synced produce of 64 bytes on one node. With eight partitions every connection goes round all of them, so " +
 	"it cannot move to one loop and most requests are forwarded. Disks are limited by a control group, which lets a tenth of a " +
 	"second's writes through at once and then stalls. Segments are 256 MiB, so that few cells meet the making of a " +
@@ -52,6 +48,9 @@ func (d loopsLoad) String() string { return strings.Join(d.columns(), " ") }
 
 func loopsServer(n int) string { return fmt.Sprintf("loops-%d", n) }
 
+// runLoops checks that more loops do not make a server slower where the disk is the limit. One server for each number
+// of loops runs during a whole round, so that the figures of a row are taken one right after the other. Limited disks
+// need root, and are left out without it.
 func runLoops(l *lab) (err error) {
 	disks, err := throttle.New(l.work, 1)
 	if err != nil {

@@ -11,10 +11,6 @@ import (
 	"ayder/bench/result"
 )
 
-// Latency at fixed rates. Throughput at full load says little about the latency that
-// a service sees, which runs its log at a fraction of that. Each server is asked for
-// the same rates; ayder also tells where its time went, stage by stage.
-
 // openRates are requests per second.
 var openRates = []int{5_000, 20_000, 50_000}
 
@@ -26,6 +22,9 @@ func rateLoad(rate int) string { return fmt.Sprintf("%d k/s", rate/1000) }
 // measured maximum of a few thousand per second 50 k/s would queue for minutes.
 const natsRateMax = 5_000
 
+// runOpen measures latency at fixed rates. Throughput at full load says little about the latency that a service sees,
+// which runs its log at a fraction of that. Each server is asked for the same rates; ayder also tells where its time
+// went, stage by stage.
 func runOpen(l *lab) error {
 	if err := l.start(openServers...); err != nil {
 		return err

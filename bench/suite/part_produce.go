@@ -8,10 +8,6 @@ import (
 	"ayder/bench/result"
 )
 
-// The main comparison: one message per request, durable before the answer, against
-// servers that promise the same. NATS goes last in every round: it leaves the disk
-// the busiest.
-
 // produceConnections are the loads that the targets name.
 var produceConnections = []int{1, 64, 400}
 
@@ -21,6 +17,8 @@ const diskLoad = "4 KiB write"
 
 func connectionsLoad(n int) string { return strconv.Itoa(n) }
 
+// runProduce is the main comparison: one message per request, durable before the answer, against servers that promise
+// the same. NATS goes last in every round: it leaves the disk the busiest.
 func runProduce(l *lab) error {
 	if err := l.start(produceServers...); err != nil {
 		return err

@@ -15,10 +15,6 @@ import (
 	"ayder/bench/result"
 )
 
-// Queries: how fast a million messages are filtered and aggregated, and two streams joined, and what producers notice while queries follow one
-// another without a pause. The answers are checked, so that what was measured is what was asked. The last is measured with and without queries in turns,
-// in both orders, because what disturbs a machine for a while would otherwise be taken for the queries' doing.
-
 const (
 	queryLimit   = 100_000 // messages that one query looks at, at most
 	queryLines   = 5000    // of one NDJSON request
@@ -38,6 +34,10 @@ var queryLoads = []cell{
 
 const besideQueries = ", beside queries"
 
+// runQuery measures how fast a million messages are filtered and aggregated, and two streams joined, and what producers
+// notice while queries follow one another without a pause. The answers are checked, so that what was measured is what
+// was asked. The last is measured with and without queries in turns, in both orders, because what disturbs a machine
+// for a while would otherwise be taken for the queries' doing.
 func runQuery(l *lab) error {
 	if err := l.start(uring); err != nil {
 		return err

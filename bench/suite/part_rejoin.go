@@ -11,10 +11,6 @@ import (
 	"ayder/bench/peers"
 )
 
-// Coming back. First one follower, which was killed before a million messages were written: how long until it says that
-// it is ready and has nothing left to apply. Then all three nodes at once, with a large log: how long until a write
-// is acknowledged. The clock runs from the start of the processes.
-
 const (
 	rejoinSecondsMax  = 5.0 // the promises
 	outageSecondsMax  = 5.0
@@ -22,6 +18,9 @@ const (
 	fillTries         = 20
 )
 
+// runRejoin measures how nodes come back. First one follower, which was killed before a million messages were written:
+// how long until it says that it is ready and has nothing left to apply. Then all three nodes at once, with a large
+// log: how long until a write is acknowledged. The clock runs from the start of the processes.
 func runRejoin(l *lab) error {
 	if err := l.start(threePlain); err != nil {
 		return err
@@ -121,7 +120,7 @@ func (l *lab) outage(g *group) error {
 	if err != nil {
 		return err
 	}
-	p := newPatient(g.addrs())
+	p := newFailoverClient(g.addrs())
 	defer p.close()
 	if _, err := p.do(l.ctx, http.MethodPost, "/broker/topics/after/produce?partition=0", []byte("accepted")); err != nil {
 		return fmt.Errorf("first write: %w", err)

@@ -13,11 +13,6 @@ import (
 	"ayder/bench/procfs"
 )
 
-// Restart: how long a crashed server with a large log needs until it serves again,
-// what memory it then holds, and whether every message is still there. The log is
-// filled through the NDJSON call, killed, and started on the same directory; only
-// the part between the start of the process and GET /ready counts.
-
 const (
 	restartPartitions = 8
 	restartLines      = 1000
@@ -26,6 +21,9 @@ const (
 	restartRSSMiBMax  = 300.0
 )
 
+// runRestart measures how long a crashed server with a large log needs until it serves again, what memory it then
+// holds, and whether every message is still there. The log is filled through the NDJSON call, killed, and started on
+// the same directory; only the part between the start of the process and GET /ready counts.
 func runRestart(l *lab) error {
 	if err := l.start(uring); err != nil {
 		return err

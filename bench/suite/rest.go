@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// A server that has just started, or has just been under load, goes on for a while: ayder fills spare segments with
-// zeros, etcd allocates the next files of its log. On a shared disk that is the next measurement's noise. So each one
-// begins when the server's files are at rest.
-
 const (
 	restMax  = 60 * time.Second // then it is measured as it is, and the log says so
 	restStep = 100 * time.Millisecond
 )
 
 // settle waits until nothing below dir has changed for a while, and ayder has no spare segment half made.
+//
+// A server that has just started, or has just been under load, goes on for a while: ayder fills spare segments with
+// zeros, etcd allocates the next files of its log. On a shared disk that is the next measurement's noise. So each one
+// begins when the server's files are at rest.
 func (l *lab) settle(dir string) error {
 	if l.calm <= 0 {
 		return nil

@@ -6,11 +6,9 @@ import (
 	"ayder/bench/result"
 )
 
-// Medians. Each figure of a cell gets its own, so a row of a table need not be any
-// round that really happened; raw.json has those. A mean was rejected: one round in
-// which something else used the machine would shift it.
-
-// summary is the median of one cell's rounds, every figure on its own.
+// summary is the median of one cell's rounds, every figure on its own, so a row of a table need not be any round that
+// really happened; raw.json has those. A mean was rejected: one round in which something else used the machine would
+// shift it.
 type summary struct {
 	rounds       int
 	errors       int64 // of all rounds together

@@ -12,10 +12,6 @@ import (
 	"time"
 )
 
-// The load under which leaders are killed: writers, each with a partition of its own, that append numbered messages of
-// 64 bytes, one after the other, and never give one up. Every message carries an idempotency key, so trying again
-// is safe, and what was acknowledged must be in the log exactly once.
-
 const (
 	writersTopic = "failover"
 	messageBytes = 64
@@ -23,35 +19,37 @@ const (
 
 // writer appends to one partition. Its fields are its goroutine's until the load has ended.
 type writer struct {
-	client    *patient
+	client    *failoverClient
 	partition int
 	run       int64   // makes keys different from those of other runs
 	acked     []int64 // offsets by number
 	err       error   // what ended it, if nobody asked it to end
 }
 
-// writers is all of them.
+// writers are the load under which leaders are killed: clients, each with a partition of its own, that append numbered
+// messages of 64 bytes, one after the other, and never give one up. Every message carries an idempotency key, so trying
+// again is safe, and what was acknowledged must be in the log exactly once.
 type writers struct {
 	list    []*writer
-	pulse   pulse
+	ackGaps ackGaps
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
 // startWriters makes the topic and begins.
 func startWriters(ctx context.Context, addrs []string, count int) (*writers, error) {
-	p := newPatient(addrs)
+	p := newFailoverClient(addrs)
 	defer p.close()
 	settings := fmt.Sprintf(`{"name":%q,"partitions":%d}`, writersTopic, count)
 	if _, err := p.do(ctx, http.MethodPost, "/broker/topics", []byte(settings)); err != nil {
 		return nil, fmt.Errorf("create topic: %w", err)
 	}
-	ws := &writers{pulse: pulse{last: time.Now()}}
+	ws := &writers{ackGaps: ackGaps{last: time.Now()}}
 	ctx, ws.cancel = context.WithCancel(ctx)
 	for i := range count {
-		w := &writer{client: newPatient(addrs), partition: i, run: time.Now().UnixNano()}
+		w := &writer{client: newFailoverClient(addrs), partition: i, run: time.Now().UnixNano()}
 		ws.list = append(ws.list, w)
-		ws.running.Go(func() { w.write(ctx, &ws.pulse) })
+		ws.running.Go(func() { w.write(ctx, &ws.ackGaps) })
 	}
 	return ws, nil
 }
@@ -78,12 +76,12 @@ func (ws *writers) acked() (n int64) {
 
 // more waits until count more messages are acknowledged.
 func (ws *writers) more(ctx context.Context, count int64) error {
-	want := ws.pulse.count() + count
-	return eventually(ctx, "writes are acknowledged", func() (bool, error) { return ws.pulse.count() >= want, nil })
+	want := ws.ackGaps.count() + count
+	return eventually(ctx, "writes are acknowledged", func() (bool, error) { return ws.ackGaps.count() >= want, nil })
 }
 
 // write appends until ctx is over.
-func (w *writer) write(ctx context.Context, p *pulse) {
+func (w *writer) write(ctx context.Context, p *ackGaps) {
 	for number := 0; ; number++ {
 		begin := time.Now()
 		offset, err := w.append(ctx, number)
@@ -95,7 +93,7 @@ func (w *writer) write(ctx context.Context, p *pulse) {
 			return
 		}
 		w.acked = append(w.acked, offset)
-		p.beat(begin, time.Now())
+		p.record(begin, time.Now())
 	}
 }
 
@@ -134,8 +132,8 @@ func numberOf(partition int, message string) (int, error) {
 	return strconv.Atoi(words[1])
 }
 
-// pulse is how acknowledgements follow each other, whoever they are for.
-type pulse struct {
+// ackGaps is how acknowledgements follow each other, whoever they are for.
+type ackGaps struct {
 	mu      sync.Mutex
 	beats   int64
 	last    time.Time     // of the latest one
@@ -143,8 +141,8 @@ type pulse struct {
 	slowest time.Duration // from a first try to its acknowledgement, since reset
 }
 
-// beat notes an acknowledgement now of what was first tried at begin.
-func (p *pulse) beat(begin, now time.Time) {
+// record notes an acknowledgement now of what was first tried at begin.
+func (p *ackGaps) record(begin, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.beats++
@@ -154,21 +152,21 @@ func (p *pulse) beat(begin, now time.Time) {
 	}
 }
 
-func (p *pulse) count() int64 {
+func (p *ackGaps) count() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.beats
 }
 
 // reset begins a new observation with the latest acknowledgement.
-func (p *pulse) reset() {
+func (p *ackGaps) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.longest, p.slowest = 0, 0
 }
 
 // observed is what was seen since reset.
-func (p *pulse) observed() (longest, slowest time.Duration) {
+func (p *ackGaps) observed() (longest, slowest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.longest, p.slowest

@@ -12,11 +12,6 @@ import (
 	"ayder/aof"
 )
 
-// Tests that cut the power of one machine of several, while its goroutines run on, need two things of its disk: that it
-// takes time, so that the power can fail in the middle of a write, and that those goroutines do no harm to the next
-// life. Files know the life they were opened in; a mount gives that knowledge to names, too. A MemFS used
-// as an aof.FS itself is a mount of whatever life it is in.
-
 // Pace makes every durable write, Sync and SyncDir take as long as the function blocks; it is called without locks
 // held, between a durable write's beginning and its end, and before a Sync does anything. bytes is the size of the
 // write, 0 for the others. Nil: no time.
@@ -39,6 +34,11 @@ func (m *MemFS) Mount() aof.FS {
 const everyLife = -1
 
 // mount is a MemFS during one life. It implements aof.FS, and Settle.
+//
+// Tests that cut the power of one machine of several, while its goroutines run on, need two things of its disk: that it
+// takes time, so that the power can fail in the middle of a write, and that those goroutines do no harm to the next
+// life. Files know the life they were opened in; a mount gives that knowledge to names, too. A MemFS used as an aof.FS
+// itself is a mount of whatever life it is in.
 type mount struct {
 	m    *MemFS
 	life int

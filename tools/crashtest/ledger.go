@@ -2,10 +2,6 @@ package main
 
 import "ayder/internal/testkit/audit"
 
-// The ledger is what the clients know: every request that was sent, and for those that were
-// answered the offset that the server promised. Each connection writes its own page, so nothing is
-// shared while the load runs; the audit reads when all connections have ended.
-
 // request is one produce, of one message or of a batch.
 type request struct {
 	audit.Write
@@ -18,7 +14,9 @@ type page struct {
 	requests    []request
 }
 
-// ledger has a page per round and connection.
+// ledger is what the clients know: every request that was sent, and for those that were answered the offset that the
+// server promised. Each connection writes its own page, so nothing is shared while the load runs; the audit reads when
+// all connections have ended.
 type ledger struct {
 	rounds [][]*page
 }

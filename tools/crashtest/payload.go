@@ -6,14 +6,6 @@ import (
 	"strconv"
 )
 
-// Every message says who it is, and everything else in it follows from that: so millions of them
-// can be compared byte by byte without being kept.
-//
-//	single   NNNNRRRRCCCCQQQQQQQQLLLL followed by random bytes
-//	NDJSON  "NNNNRRRRCCCCQQQQQQQQLLLL followed by letters"      (a JSON string)
-//
-// in hexadecimal: a check of the seed, round, connection, request of the connection, line of the request.
-
 // name identifies a message.
 type name struct {
 	round, conn uint16
@@ -69,6 +61,14 @@ func parseName(seed uint64, message []byte) (n name, err error) {
 }
 
 // appendPayload appends the message called n: JSON for a line of an NDJSON request, any bytes else.
+//
+// Every message says who it is, and everything else in it follows from that: so millions of them can be compared byte
+// by byte without being kept.
+//
+//	single   NNNNRRRRCCCCQQQQQQQQLLLL followed by random bytes
+//	NDJSON  "NNNNRRRRCCCCQQQQQQQQLLLL followed by letters"      (a JSON string)
+//
+// in hexadecimal: a check of the seed, round, connection, request of the connection, line of the request.
 func appendPayload(b []byte, seed uint64, n name, ndjson bool) []byte {
 	r := rand.New(rand.NewPCG(seed, uint64(n.round)<<48|uint64(n.conn)<<32|uint64(n.request)^uint64(n.line)<<20))
 	size := payloadSize(r, ndjson)

@@ -10,14 +10,12 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A producer is one connection. It sends bursts of one to burstMax requests in one write and then
-// reads their answers, so that at the moment of the crash some requests are unsent, some on the way,
-// some half read, some durable but not answered. In mode idempotent it sends some requests twice in a
-// row: the second must be answered as a duplicate of the first, which is not durable yet.
-
 const topic = "crash"
 
-// producer writes one page of the ledger.
+// producer is one connection, which writes one page of the ledger. It sends bursts of one to burstMax requests in one
+// write and then reads their answers, so that at the moment of the crash some requests are unsent, some on the way,
+// some half read, some durable but not answered. In mode idempotent it sends some requests twice in a row: the second
+// must be answered as a duplicate of the first, which is not durable yet.
 type producer struct {
 	seed    uint64
 	keyed   bool // requests have idempotency keys

@@ -12,13 +12,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A trial is a sequence of rounds over one data directory: load, crash, restart, settle, audit.
-// Everything produced since the first round is audited again and again, so what an early recovery spoiled
-// cannot hide behind a later one.
-
 const group = "audit"
 
-// trial is one run of the program.
+// trial is a sequence of rounds over one data directory: load, crash, restart, settle, audit. Everything produced since
+// the first round is audited again and again, so what an early recovery spoiled cannot hide behind a later one.
 type trial struct {
 	options
 	crash  crash

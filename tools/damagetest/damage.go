@@ -43,7 +43,7 @@ func (r *round) damage(dir string) *survey {
 		r.did("target with rewritten segments", "%s", dir)
 	}
 	for range 1 + r.rand.IntN(blowsMax) {
-		if f, at, ok := r.aim(s); ok {
+		if f, at, ok := r.pickByte(s); ok {
 			r.strike(dir, f.name, at)
 			s = surveyOf(r.path(dir))
 		}
@@ -51,8 +51,8 @@ func (r *round) damage(dir string) *survey {
 	return s
 }
 
-// aim picks a byte, mostly in a frame: a segment can be nearly all zeros.
-func (r *round) aim(s *survey) (f file, at int, ok bool) {
+// pickByte picks a byte, mostly in a frame: a segment can be nearly all zeros.
+func (r *round) pickByte(s *survey) (f file, at int, ok bool) {
 	inFrame := !r.oneIn(4)
 	files := slices.DeleteFunc(slices.Clone(s.files), func(f file) bool {
 		return f.size == 0 || inFrame && len(f.frames) == 0

@@ -1,9 +1,5 @@
 package main
 
-// A real EIO for an unchanged program, without root or a mount. The child inherits a seccomp filter
-// that has the kernel ask this process about each pread (seccomp_unotify(2)). The answer is EIO if
-// the read touches a bad block; otherwise the call goes ahead.
-
 import (
 	"bytes"
 	"errors"
@@ -32,8 +28,10 @@ type response struct {
 	flags uint32
 }
 
-// withBadBlocks calls run. It and the processes that it starts cannot read a badBlock at any of
-// the positions, in whatever file.
+// withBadBlocks calls run. It and the processes that it starts cannot read a badBlock at any of the positions, in
+// whatever file. That needs neither root nor a mount: the child inherits a seccomp filter that has the kernel ask this
+// process about each pread (seccomp_unotify(2)). The answer is EIO if the read touches a bad block; otherwise the call
+// goes ahead.
 func withBadBlocks(positions []int64, run func() error) error {
 	listening, done := make(chan int), make(chan error)
 	go func() {

@@ -1,9 +1,5 @@
 package main
 
-// What happens to a log between two accidents. Requests go out one at a time, so the ledger is
-// exact at every crash; crashes under load are crashtest's job. Small messages and keys stay, and
-// large ones fill segments and are deleted, which leaves the server segments to drop and to rewrite.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -15,6 +11,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
+// live is what happens to a log between two accidents. Requests go out one at a time, so the ledger is exact at every
+// crash; crashes under load are crashtest's job. Small messages and keys stay, and large ones fill segments and are
+// deleted, which leaves the server segments to drop and to rewrite.
 func (r *round) live() {
 	steps := []func(){r.write, r.write, r.trim, r.reclaim, r.restart, r.backUp, r.backUp, r.snapshot, r.rollBack}
 	r.write()

@@ -1,9 +1,5 @@
 package main
 
-// The ledger is what the server has acknowledged. Every value is random, so its hash identifies it
-// wherever it turns up: in an answer, a segment or a backup. A key of the key-value store counts as
-// a place like an offset, except that it is written more than once.
-
 import (
 	"fmt"
 	"hash/maphash"
@@ -43,6 +39,9 @@ type write struct {
 	index uint64 // of its frame
 }
 
+// ledger is what the server has acknowledged. Every value is random, so its hash identifies it wherever it turns up: in
+// an answer, a segment or a backup. A key of the key-value store counts as a place like an offset, except that it is
+// written more than once.
 type ledger struct {
 	live    map[place]write   // what a reader must get
 	past    map[sum]write     // also what was deleted or replaced: it returns if the frame that did so is lost

@@ -1,9 +1,5 @@
 package main
 
-// What an operator does on the day of the damage: check, copy what is left, repair from the backup,
-// cut if that was not enough, and start the server. Each tool is judged by the files as it found
-// them, so that one's fault is not blamed on the next.
-
 import (
 	"errors"
 	"fmt"
@@ -13,6 +9,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
+// accident plays what an operator does on the day of the damage: check, copy what is left, repair from the backup, cut
+// if that was not enough, and start the server. Each tool is judged by the files as it found them, so that one's fault
+// is not blamed on the next.
 func (r *round) accident() {
 	r.stop()
 	if r.backedUp != nil && r.oneIn(4) {
@@ -87,7 +86,7 @@ func (r *round) check(left *survey) (o outcome) {
 			}
 		}
 		r.report(who, v)
-		if o.status == exitRefused && r.ledger.owed(left) {
+		if o.status == exitRefused && r.ledger.mustKeepAny(left) {
 			r.find(who, "does nothing", o)
 		}
 	}
@@ -122,7 +121,7 @@ func (r *round) mend(who string, before *survey) (o outcome, after *survey) {
 	v := verdict{}
 	for p, w := range r.ledger.live {
 		switch {
-		case after.values[w.sum] || before.untold(w):
+		case after.values[w.sum] || before.inUnprovenTail(w):
 		case before.values[w.sum]:
 			v.add(givenUp, w)
 		case !r.forked && r.backedUp.live[p] == w:
@@ -154,7 +153,7 @@ func (r *round) salvage(left *survey) {
 		o = r.tool("backup", r.path(dirSalvage), "--data-dir", r.path(dirCopy))
 	}
 	if o.status == exitRefused {
-		if left.gap() > left.proven && r.ledger.owed(left) { // a log that needs a cut may be refused
+		if left.gap() > left.proven && r.ledger.mustKeepAny(left) { // a log that needs a cut may be refused
 			r.find(who, "does nothing", o)
 		}
 		return
@@ -170,7 +169,7 @@ func (r *round) restore(who, dir string, want *ledger, left *survey, said string
 	r.remove(dirRestored)
 	o := r.tool("restore", r.path(dir), r.path(dirRestored))
 	if o.status == exitRefused || o.status == exitDamaged && left == nil {
-		if left == nil || want.owed(left) {
+		if left == nil || want.mustKeepAny(left) {
 			r.find(who, "cannot be restored", o)
 		}
 		return

@@ -1,9 +1,5 @@
 package main
 
-// A round and its means: the server, the tools, and the story that is printed with a finding.
-// A round reads as a script without error handling. Whatever ends it early, a finding or a
-// failure of the test itself, unwinds to play as an abort.
-
 import (
 	"bytes"
 	"context"
@@ -19,7 +15,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// round is the life of one log.
+// round is the life of one log. A round reads as a script without error handling. Whatever ends it early, a finding or
+// a failure of the test itself, unwinds to play as an abort.
 type round struct {
 	*trial
 	seed  uint64

@@ -1,9 +1,5 @@
 package main
 
-// The oracle's own reading of a data directory or a backup, by docs/FORMAT.md and without package
-// aof, whose judgement is under test. A frame is readable if its checksum is right and so is the
-// header of its segment. An unreadable block needs no special case: its bytes are overwritten too.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -16,7 +12,9 @@ import (
 	"ayder/internal/record"
 )
 
-// survey is what can be read in a directory.
+// survey is the oracle's own reading of a data directory or a backup, by docs/FORMAT.md and without package aof, whose
+// judgement is under test. A frame is readable if its checksum is right and so is the header of its segment. An
+// unreadable block needs no special case: its bytes are overwritten too.
 type survey struct {
 	files     []file
 	values    map[sum]bool
@@ -141,11 +139,11 @@ func (s *survey) gapAfter(index uint64) uint64 {
 	return index
 }
 
-// untold tells that w is in an end of the log that looks as if it had never been acknowledged
+// inUnprovenTail tells that w is in an end of the log that looks as if it had never been acknowledged
 // (docs/FORMAT.md, "What cannot be told").
-func (s *survey) untold(w write) bool {
+func (s *survey) inUnprovenTail(w write) bool {
 	return w.index > s.proven && w.index >= s.gapAfter(s.proven)
 }
 
-// owes tells that not even a cut may give up w.
-func (s *survey) owes(w write) bool { return s.values[w.sum] && !s.untold(w) }
+// mustKeep tells that not even a cut may give up w.
+func (s *survey) mustKeep(w write) bool { return s.values[w.sum] && !s.inUnprovenTail(w) }

@@ -1,9 +1,5 @@
 package main
 
-// The rules by which the tools are judged, as functions of the ledger, the survey and what the
-// tools printed. Naming a loss does not excuse it if the message could have been kept, and being
-// unreadable does not excuse a loss that nobody named.
-
 import (
 	"fmt"
 	"math"
@@ -29,8 +25,9 @@ func (v verdict) add(rule string, w write) {
 	}
 }
 
-// judge compares what a server has with the ledger. left is what damage had left to the tools, nil
-// if there was none, and said is their output.
+// judge compares what a server has with the ledger. left is what damage had left to the tools, nil if there was none,
+// and said is their output. Naming a loss does not excuse it if the message could have been kept, and being unreadable
+// does not excuse a loss that nobody named.
 func (l *ledger) judge(got contents, left *survey, said string) verdict {
 	v := verdict{}
 	renamed := map[sum]bool{} // kept in a topic whose name was lost
@@ -51,9 +48,9 @@ func (l *ledger) judge(got contents, left *survey, said string) verdict {
 		case got.values[p] == w.sum || renamed[w.sum] && l.created[w.topic] >= left.gap():
 		case left == nil:
 			v.add(missing, w)
-		case left.owes(w):
+		case left.mustKeep(w):
 			v.add(givenUp, w)
-		case !left.untold(w) && !l.named(w, left, said):
+		case !left.inUnprovenTail(w) && !l.named(w, left, said):
 			v.add(unnamed, w)
 		}
 	}
@@ -82,17 +79,17 @@ func (l *ledger) named(w write, left *survey, said string) bool {
 // destroyed lists the writes that cannot be read, and of which the files show that they are missing.
 func (l *ledger) destroyed(left *survey) (all []write) {
 	for _, w := range l.live {
-		if !left.values[w.sum] && !left.unsure[w.sum] && !left.untold(w) {
+		if !left.values[w.sum] && !left.unsure[w.sum] && !left.inUnprovenTail(w) {
 			all = append(all, w)
 		}
 	}
 	return all
 }
 
-// owed tells whether there is anything that the tools must keep.
-func (l *ledger) owed(left *survey) bool {
+// mustKeepAny tells whether there is anything that the tools must keep.
+func (l *ledger) mustKeepAny(left *survey) bool {
 	for _, w := range l.live {
-		if left.owes(w) {
+		if left.mustKeep(w) {
 			return true
 		}
 	}

@@ -12,11 +12,6 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The search: is there an order of a partition's operations, in keeping with their times, in which its
-// model gives the answers that were given? Partitions share nothing, so each is searched by itself, as many
-// at a time as there are processors. A history that has no such order is searched once more with the
-// longest partial orders kept, which makes the picture.
-
 // verdict is what the search says about one object of one partition.
 type verdict struct {
 	partition int
@@ -50,8 +45,13 @@ func objects() []object {
 	}
 }
 
-// search checks every partition of a resolved history and returns what is not linearizable, and how many
-// searches there were. Pictures go to dir.
+// search asks porcupine: is there an order of a partition's operations, in keeping with their times, in which its model
+// gives the answers that were given? Partitions share nothing, so each is searched by itself, as many at a time as
+// there are processors. A history that has no such order is searched once more with the longest partial orders kept,
+// which makes the picture.
+//
+// It takes a resolved history, and returns what is not linearizable and how many searches there were. Pictures go to
+// dir.
 func search(h history, dir string) (bad []verdict, count int, err error) {
 	var mu sync.Mutex
 	var running sync.WaitGroup

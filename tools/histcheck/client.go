@@ -10,9 +10,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A caller is one client's way to the cluster: a connection per node, redirects followed by itself, and a judgement
-// of every answer: did it take effect, did it certainly not, or can nobody say. The judgement leans to "unknown":
-// only answers that promise to be without effect count as refused, because the audit holds the server to that.
+// caller is one client's way to the cluster, for one goroutine: a connection per node, redirects followed by itself,
+// and a judgement of every answer: did it take effect, did it certainly not, or can nobody say. The judgement leans to
+// "unknown": only answers that promise to be without effect count as refused, because the audit holds the server to
+// that.
 //
 //	no connection, 429, 507, 503 but leadership_lost    refused
 //	200, 201                                            ok
@@ -20,8 +21,6 @@ import (
 //	404 on a follower                                   refused: it has not heard of the topic yet
 //	500, 504, 503 leadership_lost, a broken connection  unknown
 //	anything else                                       unknown, and a fault
-
-// caller is for one goroutine.
 type caller struct {
 	dial   func(address string) (*proc.Client, error)
 	conns  map[string]*proc.Client

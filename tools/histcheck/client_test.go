@@ -16,8 +16,8 @@ import (
 
 // Nodes of paper: what a client makes of every kind of answer.
 
-// paper starts a node that answers with f, and returns its address.
-func paper(t *testing.T, f http.HandlerFunc) string {
+// fakeNode starts a node that answers with f, and returns its address.
+func fakeNode(t *testing.T, f http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(f)
 	t.Cleanup(s.Close)
@@ -76,7 +76,7 @@ func TestAnswersAreJudged(t *testing.T) {
 	for name, c := range cases {
 		f := &audit.Faults{}
 		caller := newCaller(proc.Dial, f)
-		if _, got := caller.ask(paper(t, c.node), "POST", c.target, []byte("x")); got != c.want || f.Count() != 0 != c.fault {
+		if _, got := caller.ask(fakeNode(t, c.node), "POST", c.target, []byte("x")); got != c.want || f.Count() != 0 != c.fault {
 			t.Errorf("%s: %s, %v", name, got, f.Err())
 		}
 		caller.close()
@@ -89,7 +89,7 @@ func TestAnswersAreJudged(t *testing.T) {
 
 func TestRedirectsAreFollowed(t *testing.T) {
 	var asked atomic.Int64
-	leader := paper(t, func(w http.ResponseWriter, r *http.Request) {
+	leader := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		asked.Add(1)
 		fmt.Fprint(w, r.Method, " ", r.URL.RequestURI())
 	})
@@ -97,19 +97,19 @@ func TestRedirectsAreFollowed(t *testing.T) {
 	c := newCaller(proc.Dial, f)
 	defer c.close()
 	const target = "/broker/topics/t/produce?partition=1&idempotency_key=a%20b"
-	r, out := c.ask(paper(t, redirect(&leader, "")), "POST", target, []byte("x"))
+	r, out := c.ask(fakeNode(t, redirect(&leader, "")), "POST", target, []byte("x"))
 	if out != outcomeOK || string(r.Body) != "POST "+target || asked.Load() != 1 || f.Count() != 0 {
 		t.Errorf("%s: %s, asked %d times, %v", out, &r, asked.Load(), f.Err())
 	}
 	var self string
-	self = paper(t, func(w http.ResponseWriter, r *http.Request) { redirect(&self, "")(w, r) })
+	self = fakeNode(t, func(w http.ResponseWriter, r *http.Request) { redirect(&self, "")(w, r) })
 	if _, out := c.ask(self, "POST", target, nil); out != outcomeRefused || f.Count() != 0 {
 		t.Errorf("sent round in circles: %s, %v", out, f.Err())
 	}
-	if _, out := c.ask(paper(t, redirect(&leader, "&more=1")), "POST", target, nil); out != outcomeRefused || f.Count() != 1 {
+	if _, out := c.ask(fakeNode(t, redirect(&leader, "&more=1")), "POST", target, nil); out != outcomeRefused || f.Count() != 1 {
 		t.Errorf("another target: %s, %v", out, f.Err())
 	}
-	if _, out := c.ask(paper(t, answer(307, "")), "POST", target, nil); out != outcomeRefused || f.Count() != 2 {
+	if _, out := c.ask(fakeNode(t, answer(307, "")), "POST", target, nil); out != outcomeRefused || f.Count() != 2 {
 		t.Errorf("nowhere: %s, %v", out, f.Err())
 	}
 	if asked.Load() != 1 {
@@ -119,7 +119,7 @@ func TestRedirectsAreFollowed(t *testing.T) {
 
 // A node that did not answer is left alone for a while, if there are others.
 func TestSilentNodesAreShunned(t *testing.T) {
-	broken := paper(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	broken := fakeNode(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	w := newWorld(1, []string{broken, "elsewhere"}, 1, 1, &audit.Faults{})
 	c := newClient(w, 0, proc.Dial)
 	c.caller.ask(broken, "GET", "/", nil)
@@ -136,7 +136,7 @@ func TestSilentNodesAreShunned(t *testing.T) {
 // perform runs one operation of a kind against a node of paper.
 func perform(t *testing.T, k kind, node http.HandlerFunc) (client, *op) {
 	t.Helper()
-	w := newWorld(testSeed, []string{paper(t, node)}, 1, 1, &audit.Faults{})
+	w := newWorld(testSeed, []string{fakeNode(t, node)}, 1, 1, &audit.Faults{})
 	w.began = time.Now()
 	w.learn(0, 5)
 	c := newClient(w, 0, proc.Dial)

@@ -8,10 +8,6 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// The end of a run: everything is mended and every node is to become ready. Then the leader's log is read once more,
-// as an operation of the history like any other, every node's log through its own consume call, and at last
-// the nodes are asked to stop, and the program's own check looks over what they leave on disk.
-
 // settle waits until the cluster is whole and takes writes.
 func (r *trial) settle() error {
 	if err := r.cluster.waitReady(); err != nil {

@@ -111,8 +111,8 @@ func faulty(t *testing.T, tag string) string {
 	return bin
 }
 
-// patient are settings of one node whose lease is longer than the other nodes' patience.
-const patient = "--raft-heartbeat-ms 4000 --raft-election-ms 4000 --raft-lease-ms 4000"
+// longLease are settings of one node whose lease is longer than the other nodes' patience.
+const longLease = "--raft-heartbeat-ms 4000 --raft-election-ms 4000 --raft-lease-ms 4000"
 
 // A lease that does not mind the other nodes' patience lets a leader that is cut off serve stale reads. Nothing is lost by
 // that, so nothing but the search can find it.
@@ -126,7 +126,7 @@ func TestStaleReadsAreCaught(t *testing.T) {
 	}
 	bin := faulty(t, "leaseblind")
 	for _, seed := range []string{"1", "4", "5", "7", "8"} {
-		output, code := histories(t, bin, append(args, "-duration", "10s", "-faults", "split", "-seed", seed, "-first-args", patient)...)
+		output, code := histories(t, bin, append(args, "-duration", "10s", "-faults", "split", "-seed", seed, "-first-args", longLease)...)
 		if strings.Contains(output, "LOST") {
 			t.Error("messages were lost")
 		}
@@ -147,7 +147,7 @@ func TestUnequalTimesAreHarmless(t *testing.T) {
 		t.Skip("the long form")
 	}
 	for _, seed := range []string{"1", "4"} {
-		if _, code := histories(t, proc.Binary(t), append(args, "-duration", "10s", "-faults", "split", "-seed", seed, "-first-args", patient)...); code != 0 {
+		if _, code := histories(t, proc.Binary(t), append(args, "-duration", "10s", "-faults", "split", "-seed", seed, "-first-args", longLease)...); code != 0 {
 			t.Errorf("seed %s: exit status %d", seed, code)
 		}
 	}

@@ -5,19 +5,6 @@ import (
 	"slices"
 )
 
-// The history: what every client asked for, when, and what it was told when. Times are nanoseconds of this
-// process's monotonic clock, taken before the first byte goes out and after the last one came in.
-//
-// An operation whose outcome is unknown (a broken connection, a timeout, 504, leadership_lost) may have taken
-// effect at any time after its call, or never. Most such operations leave a trace: a message has unique bytes,
-// so the log at the end of the run tells whether it is there, and at which offset. resolve uses that:
-//
-//	found in the final log      it returns "for ever later", with the offset at which it was found
-//	not found                   it never took effect: messages are not removed, so it is left out
-//
-// That is exact, not an approximation, and it keeps the search short. An acknowledged operation is never
-// changed by it. Commits leave no such trace and stay open.
-
 // kind is what an operation does.
 type kind uint8
 
@@ -54,7 +41,8 @@ var outcomeNames = [outcomeCount]string{"ok", "declined", "refused", "unknown"}
 
 func (o outcome) String() string { return outcomeNames[o] }
 
-// op is one operation.
+// op is one operation. Its times are nanoseconds of this process's monotonic clock, taken before the first byte goes
+// out and after the last one came in.
 type op struct {
 	client    int
 	node      int // that was asked first
@@ -97,8 +85,17 @@ type place struct {
 	offset    uint64
 }
 
-// resolve settles the writes of unknown outcome by the final log, and leaves out what had no effect and told
-// nothing.
+// resolve settles the writes of unknown outcome by the final log, and leaves out what had no effect and told nothing.
+//
+// An operation whose outcome is unknown (a broken connection, a timeout, 504, leadership_lost) may have taken effect at
+// any time after its call, or never. Most such operations leave a trace: a message has unique bytes, so the log at the
+// end of the run tells whether it is there, and at which offset. resolve uses that:
+//
+//	found in the final log      it returns "for ever later", with the offset at which it was found
+//	not found                   it never took effect: messages are not removed, so it is left out
+//
+// That is exact, not an approximation, and it keeps the search short. An acknowledged operation is never changed by it.
+// Commits leave no such trace and stay open.
 func (h history) resolve(final map[uint64]place) history {
 	settled := make(history, 0, len(h))
 	for _, o := range h {

@@ -10,11 +10,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// The load on the key-value store: clients that put, compare and set, delete and read keys of one namespace through
-// all nodes. A few keys are worked on at a time, and a key that has had its share makes room for the next, as partitions do.
-// Some values live for a second or so only, and nobody takes them away.
-
-// kvWorld is what these clients share.
+// kvWorld is what the clients of the key-value store share. A few keys are worked on at a time, and a key that has had
+// its share makes room for the next, as partitions do. Some values live for a second or so only, and nobody takes them
+// away.
 type kvWorld struct {
 	*world
 	keys   [kvActive]atomic.Int64 // the key in each place

@@ -11,13 +11,11 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// What a key must behave like, for porcupine: a register with a version, which grows by one with every change.
+// kvRegister is a key's state: a register with a version, which grows by one with every change.
 //
-// A value with a time to live may end by itself, which is a change like any other that nobody asked for. So after such a
-// put there are two states as long as nobody has looked; a look decides. It may not have ended before its time, counted
-// from when the put was called, and must have ended once its time has passed since the put was answered.
-
-// kvRegister is a key's state.
+// A value with a time to live may end by itself, which is a change like any other that nobody asked for. So after such
+// a put there are two states as long as nobody has looked; a look decides. It may not have ended before its time,
+// counted from when the put was called, and must have ended once its time has passed since the put was answered.
 type kvRegister struct {
 	cas   uint64
 	live  bool

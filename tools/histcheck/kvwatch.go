@@ -18,10 +18,6 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Watchers: each reads the namespace's changes as events, from one node until that fails or is stopped, then from another
-// one behind the last event it had. In the end what each has seen must be what every node's log has: every change,
-// once, in order.
-
 // kvEvent is one change as a watcher was told of it.
 type kvEvent struct {
 	id    int64
@@ -33,7 +29,9 @@ type kvEvent struct {
 
 var errReset = errors.New("the history was compacted")
 
-// kvWatcher is one goroutine.
+// kvWatcher reads the namespace's changes as events, from one node until that fails or is stopped, then from another
+// one behind the last event it had. In the end what each has seen must be what every node's log has: every change,
+// once, in order.
 type kvWatcher struct {
 	*world
 	dial   func(string) (*proc.Client, error)

@@ -10,11 +10,9 @@ import (
 	"time"
 )
 
-// The nemesis carries out a plan: it finds the node that a step is about, makes the fault, holds it, and takes it
-// back. What it did is printed as it happens, because which node it was does not follow from the seed. At the end
-// everything is mended, whether it was broken or not.
-
-// nemesis makes faults.
+// nemesis carries out a plan: it finds the node that a step is about, makes the fault, holds it, and takes it back.
+// What it did is printed as it happens, because which node it was does not follow from the seed. At the end everything
+// is mended, whether it was broken or not.
 type nemesis struct {
 	cluster *cluster
 	began   time.Time
@@ -28,7 +26,7 @@ type nemesis struct {
 func (n *nemesis) play(steps []step) error {
 	for _, s := range steps {
 		time.Sleep(time.Until(n.began.Add(s.at)))
-		undo, err := n.strike(s)
+		undo, err := n.inject(s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.kind, err)
 		}
@@ -65,8 +63,8 @@ func (n *nemesis) find(s step) (node int, text string) {
 
 func nothing() error { return nil }
 
-// strike makes one fault; undo takes it back.
-func (n *nemesis) strike(s step) (undo func() error, err error) {
+// inject makes one fault; undo takes it back.
+func (n *nemesis) inject(s step) (undo func() error, err error) {
 	node, text := n.find(s)
 	c := n.cluster
 	undo = func() error { return c.start(node) }
@@ -125,8 +123,8 @@ func describe(links []link) (text string) {
 	return text
 }
 
-// mend takes everything back that may still be there.
-func (n *nemesis) mend() error {
+// heal takes everything back that may still be there.
+func (n *nemesis) heal() error {
 	c := n.cluster
 	errs := []error{c.net.cut(nil)}
 	errs = append(errs, c.each(func(node int) error {

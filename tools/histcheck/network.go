@@ -4,10 +4,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A network is where nodes and clients live. There are two: namespaces, where what one node sends to another can be
-// dropped (netns_linux.go), and the loopback interface, where it cannot.
-
-// network says where nodes live, how to start a process there and how to reach it.
+// network says where nodes live, how to start a process there and how to reach it. There are two: namespaces, where
+// what one node sends to another can be dropped (netns_linux.go), and the loopback interface, where it cannot.
 type network interface {
 	endpoint(node int) proc.Node
 	wrap(node int) []string                    // words before a command that is to run as this node

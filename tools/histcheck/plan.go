@@ -8,11 +8,6 @@ import (
 	"time"
 )
 
-// The plan says which faults happen when. It follows from the seed alone; which node is the leader at that
-// moment is found out when the time comes. Two tracks run beside each other, one for processes and disks, one for
-// the network, each one fault at a time, so a node may be killed while another is cut off. A fault is made, held,
-// and taken back; then it is quiet for a while.
-
 // faultKind is one kind of fault.
 type faultKind string
 
@@ -57,6 +52,10 @@ type step struct {
 }
 
 // newTrack plans one track until the end. stream tells the tracks of one seed apart. No kinds, no faults.
+//
+// The plan follows from the seed alone; which node is the leader at that moment is found out when the time comes. Two
+// tracks run beside each other, one for processes and disks, one for the network, each one fault at a time, so a node
+// may be killed while another is cut off. A fault is made, held, and taken back; then it is quiet for a while.
 func newTrack(seed, stream uint64, kinds []faultKind, length time.Duration) (steps []step) {
 	random := rand.New(rand.NewPCG(seed, stream))
 	if len(kinds) == 0 {

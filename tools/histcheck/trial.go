@@ -15,15 +15,13 @@ import (
 	"ayder/internal/testkit/throttle"
 )
 
-// A trial is one run from an empty directory to the verdict:
+// trial is one run from an empty directory to the verdict:
 //
 //	start the nodes, create the topic
 //	load and faults for a while, recorded
 //	mend everything, wait for the cluster to be whole, write once more to every partition
 //	read the leader and every node, stop the nodes, check their directories
 //	audit what is there; settle what nobody was told; search every partition's history
-
-// trial is the state of one run.
 type trial struct {
 	options
 	out     io.Writer
@@ -159,7 +157,7 @@ func (r *trial) drive() error {
 	tracks.Wait()
 	close(end)
 	clients.Wait()
-	errs[len(r.tracks)] = n.mend()
+	errs[len(r.tracks)] = n.heal()
 	r.history, r.kvOps = join(lists), slices.Concat(kvLists...)
 	return errors.Join(errs...)
 }

@@ -10,11 +10,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// The load: clients that do one thing after the other, each through a node picked anew, on the few partitions
-// that are being worked on at the moment. A partition that has had its share of operations makes room for a
-// fresh one, so that each history stays short while clients still meet on the same partition all the time.
-
-// world is what the clients share.
+// world is what the clients share. A partition that has had its share of operations makes room for a fresh one, so that
+// each history stays short while clients still meet on the same partition all the time.
 type world struct {
 	seed      uint64
 	began     time.Time
@@ -200,7 +197,7 @@ func (c *client) accept(o *op, r *proc.Response) (a proc.Append) {
 		return a
 	}
 	if o.outcome == outcomeFailed {
-		o.next = c.told(o, r)
+		o.next = c.nextOffset(o, r)
 		c.learn(o.partition, o.next)
 		return a
 	}
@@ -217,8 +214,8 @@ func (c *client) accept(o *op, r *proc.Response) (a proc.Append) {
 	return a
 }
 
-// told is the next offset in a refusal.
-func (c *client) told(o *op, r *proc.Response) uint64 {
+// nextOffset is the next offset in a refusal.
+func (c *client) nextOffset(o *op, r *proc.Response) uint64 {
 	var body struct {
 		Next *uint64 `json:"next_offset"`
 	}
@@ -299,7 +296,7 @@ func (c *client) view(o *op, r *proc.Response) {
 // beyond records a read that began behind the end. What is known to be there is there for the leader, so the model
 // will hardly accept it; a follower may not have it yet.
 func (c *client) beyond(o *op, r *proc.Response) {
-	o.next = c.told(o, r)
+	o.next = c.nextOffset(o, r)
 	o.outcome = outcomeOK
 	if o.kind == kindFollower {
 		o.outcome = outcomeFailed

@@ -15,11 +15,10 @@ import (
 	"strings"
 )
 
-// Binaries and archives. The flags are the Makefile's, so that what is released is what was tested, but the build knows
-// nothing of the directory it is in (no -buildvcs): a copy of the tree gives the same bytes as a clone. Archives are written here and
-// not by tar, whose versions and filesystems differ in order, owners and headers.
-
 // build returns the binary for a target.
+//
+// The flags are the Makefile's, so that what is released is what was tested, but the build knows nothing of the
+// directory it is in (no -buildvcs): a copy of the tree gives the same bytes as a clone.
 func (r *release) build(t target) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "ayder-release-")
 	if err != nil {
@@ -80,7 +79,8 @@ func (r *release) common() error {
 	return nil
 }
 
-// archive is a .tar.gz of files below a directory.
+// archive is a .tar.gz of files below a directory. It is written here and not by tar, whose versions and file systems
+// differ in order, owners and headers.
 func (r *release) archive(dir string, files []file) ([]byte, error) {
 	files = slices.Clone(files)
 	slices.SortFunc(files, func(a, b file) int { return strings.Compare(a.name, b.name) })

@@ -12,10 +12,6 @@ import (
 	"strings"
 )
 
-// The Debian package: the binary, the unit, the manual and completions where Debian has them, and deploy/debian's
-// scripts, which make the user and a token at the first installation and restart the service at the next ones. dpkg-deb takes every
-// time from SOURCE_DATE_EPOCH and is told who owns the files, so packages are as reproducible as archives.
-
 // debianFiles are the pages' places in the package.
 var debianFiles = map[string]string{
 	"completions/ayder.bash": "usr/share/bash-completion/completions/ayder",
@@ -25,7 +21,8 @@ var debianFiles = map[string]string{
 	"README.md":              "usr/share/doc/ayder/README.md",
 }
 
-// debian makes a package and returns its file's name.
+// debian makes a package and returns its file's name. dpkg-deb takes every time from SOURCE_DATE_EPOCH and is told who
+// owns the files, so packages are as reproducible as archives.
 func (r *release) debian(t target, binary []byte) (string, error) {
 	root, err := os.MkdirTemp("", "ayder-deb-")
 	if err != nil {

@@ -122,7 +122,7 @@ func (r *release) one(t target) (made []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := r.bill(t, binary)
+	list, err := r.sbom(t, binary)
 	if err != nil {
 		return nil, err
 	}

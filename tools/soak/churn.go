@@ -11,7 +11,7 @@ type churner struct {
 	n int
 }
 
-func newChurner(c *client) player { return &churner{client: c} }
+func newChurner(c *client) workload { return &churner{client: c} }
 
 func (c *churner) step() error {
 	topic := fmt.Sprintf("churn%d", c.random.IntN(churnTopics))

@@ -8,10 +8,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// eventer sends CloudEvents into topics that its first event creates. Some are sent again, alone or with others: they are
+// eventClient sends CloudEvents into topics that its first event creates. Some are sent again, alone or with others: they are
 // stored once. In the end each is read where the answer said that it is, with its attributes and its data, which
 // both say which event it is.
-type eventer struct {
+type eventClient struct {
 	*client
 	topics int
 	n      int // events so far
@@ -21,12 +21,12 @@ type eventer struct {
 // place is where an event is.
 type place struct{ partition, offset int }
 
-func newEventer(c *client) player { return &eventer{client: c, places: map[place]int{}} }
+func newEventClient(c *client) workload { return &eventClient{client: c, places: map[place]int{}} }
 
-func (e *eventer) topic() string   { return fmt.Sprintf("%s.%d", e.name, e.topics) }
-func (e *eventer) id(n int) string { return fmt.Sprintf("%s-%d", e.name, n) }
+func (e *eventClient) topic() string   { return fmt.Sprintf("%s.%d", e.name, e.topics) }
+func (e *eventClient) id(n int) string { return fmt.Sprintf("%s-%d", e.name, n) }
 
-func (e *eventer) step() error {
+func (e *eventClient) step() error {
 	switch n := len(e.places); {
 	case n > eventsMax:
 		return e.next()
@@ -37,7 +37,7 @@ func (e *eventer) step() error {
 }
 
 // next turns to a new topic.
-func (e *eventer) next() error {
+func (e *eventClient) next() error {
 	if err := e.audit(); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (e *eventer) next() error {
 }
 
 // binary sends an event whose attributes are headers. One that is large when inflated waits for that before it is stored.
-func (e *eventer) binary() error {
+func (e *eventClient) binary() error {
 	e.n++
 	id, pad := e.id(e.n), eventLargePad
 	if e.one(8) {
@@ -78,7 +78,7 @@ func (e *eventer) binary() error {
 }
 
 // batch sends some events again, with one that is new.
-func (e *eventer) batch() error {
+func (e *eventClient) batch() error {
 	partition := -1
 	var places []place
 	var events []string
@@ -118,7 +118,7 @@ func (e *eventer) batch() error {
 }
 
 // audit reads all events of the topic.
-func (e *eventer) audit() error {
+func (e *eventClient) audit() error {
 	if len(e.places) == 0 {
 		return nil
 	}

@@ -11,7 +11,7 @@ type expirer struct {
 	life int
 }
 
-func newExpirer(c *client) player { return &expirer{client: c} }
+func newExpirer(c *client) workload { return &expirer{client: c} }
 
 func (e *expirer) step() error {
 	e.life++

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// filterer asks how many messages of a topic of its own concern certain people. It has written them, so it knows. Values
+// queryClient asks how many messages of a topic of its own concern certain people. It has written them, so it knows. Values
 // are JSON, Avro or Protobuf, the latter two read with a registered schema. Beside the queries it goes on producing.
 // What a filter asks for are strings, and a query may have to wait for a thread.
-type filterer struct {
+type queryClient struct {
 	*client
 	topic  string
 	format format
@@ -43,9 +43,9 @@ var formats = []format{
 
 var people = []string{"alice", "bob", "carol", "dave", "a much longer name than those of the others, which has to be kept somewhere"}
 
-func newFilterer(c *client) player { return &filterer{client: c, topic: c.name} }
+func newQueryClient(c *client) workload { return &queryClient{client: c, topic: c.name} }
 
-func (f *filterer) step() error {
+func (f *queryClient) step() error {
 	if f.counts == nil || f.one(200) {
 		return f.fill()
 	}
@@ -56,7 +56,7 @@ func (f *filterer) step() error {
 }
 
 // add produces one more message.
-func (f *filterer) add() error {
+func (f *queryClient) add() error {
 	who := f.random.IntN(len(people))
 	f.counts[who]++
 	_, err := f.do(post("/broker/topics/"+f.topic+"/produce", "%s", f.format.encode(who)), 200)
@@ -64,7 +64,7 @@ func (f *filterer) add() error {
 }
 
 // fill makes the topic anew, with some thousand messages.
-func (f *filterer) fill() error {
+func (f *queryClient) fill() error {
 	if f.counts != nil {
 		if _, err := f.do(request{method: "DELETE", target: "/broker/topics/" + f.topic}, 200); err != nil {
 			return err
@@ -95,7 +95,7 @@ func (f *filterer) fill() error {
 	return nil
 }
 
-func (f *filterer) ask() error {
+func (f *queryClient) ask() error {
 	var asked []string
 	want := 0
 	for i, n := range f.counts {
@@ -138,7 +138,7 @@ func (f *filterer) ask() error {
 	return nil
 }
 
-func (f *filterer) audit() error {
+func (f *queryClient) audit() error {
 	if f.counts == nil {
 		return nil
 	}

@@ -22,7 +22,7 @@ type follower struct {
 	resume string // the id with which a stream goes on behind what was read, also in a topic made anew; empty: none
 }
 
-func newFollower(c *client) player { return &follower{client: c, owned: owned{topic: c.name}} }
+func newFollower(c *client) workload { return &follower{client: c, owned: owned{topic: c.name}} }
 
 func (f *follower) audit() error { return f.compareAll(f.client) }
 
@@ -76,7 +76,7 @@ func (f *follower) step() error {
 		if err := json.Unmarshal([]byte(line), &m); err != nil {
 			return false, err
 		}
-		return f.came(m)
+		return f.receive(m)
 	})
 }
 
@@ -99,8 +99,8 @@ func (f *follower) produce() error {
 	return f.stored([]note{n}, a.Partition, a.Offset, a.Durable)
 }
 
-// came takes the next message, and tells whether the stream has done enough.
-func (f *follower) came(m proc.Message) (done bool, err error) {
+// receive takes the next message, and tells whether the stream has done enough.
+func (f *follower) receive(m proc.Message) (done bool, err error) {
 	if err := f.compare(0, f.read, []proc.Message{m}); err != nil {
 		return false, err
 	}

@@ -7,10 +7,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// grouper plays all members of a coordinated group, one after the other, and produces what they read. No partition may
+// groupClient plays all members of a coordinated group, one after the other, and produces what they read. No partition may
 // belong to two of them at once, and each poll goes on where the group has committed. Members leave, or fall silent for
 // so long that they are out.
-type grouper struct {
+type groupClient struct {
 	*client
 	owned
 	n       int
@@ -34,11 +34,11 @@ type assignment struct {
 
 const sessionMs = 2000
 
-func newGrouper(c *client) player { return &grouper{client: c, owned: owned{topic: c.name}} }
+func newGroupClient(c *client) workload { return &groupClient{client: c, owned: owned{topic: c.name}} }
 
-func (g *grouper) audit() error { return g.compareAll(g.client) }
+func (g *groupClient) audit() error { return g.compareAll(g.client) }
 
-func (g *grouper) step() error {
+func (g *groupClient) step() error {
 	if g.parts == nil {
 		g.parts = make([]part, 1+g.random.IntN(6))
 		_, err := g.do(post("/broker/topics", `{"name":%q,"partitions":%d}`, g.topic, len(g.parts)), 201)
@@ -50,7 +50,7 @@ func (g *grouper) step() error {
 	case g.one(3):
 		return g.produce(g.random.IntN(len(g.parts)))
 	case !m.joined:
-		return g.hear(m, post("/broker/groups/"+g.name+"/join", `{"member":"m%d","topics":[%q],"session_ms":%d}`, i, g.topic, sessionMs), nil)
+		return g.callAsMember(m, post("/broker/groups/"+g.name+"/join", `{"member":"m%d","topics":[%q],"session_ms":%d}`, i, g.topic, sessionMs), nil)
 	case g.one(20):
 		*m = handler{}
 		_, err := g.do(post("/broker/groups/"+g.name+"/leave", `{"member":"m%d"}`, i), 200, 409)
@@ -58,12 +58,12 @@ func (g *grouper) step() error {
 	case g.one(100):
 		time.Sleep(time.Duration(g.random.IntN(2*sessionMs)) * time.Millisecond)
 	case g.one(4):
-		return g.hear(m, post("/broker/groups/"+g.name+"/heartbeat", `{"member":"m%d","generation":%d}`, i, m.generation), nil)
+		return g.callAsMember(m, post("/broker/groups/"+g.name+"/heartbeat", `{"member":"m%d","generation":%d}`, i, m.generation), nil)
 	}
 	return g.poll(m, i)
 }
 
-func (g *grouper) produce(partition int) error {
+func (g *groupClient) produce(partition int) error {
 	g.n++
 	n := note{Topic: g.topic, Writer: g.name, N: g.n, Pad: g.random.IntN(padMax)}
 	var a proc.Append
@@ -73,8 +73,8 @@ func (g *grouper) produce(partition int) error {
 	return g.stored([]note{n}, a.Partition, a.Offset, a.Durable)
 }
 
-// hear asks for a member, and notes what it has to do from now on. A member that was silent for too long has to join again.
-func (g *grouper) hear(m *handler, q request, page *proc.Page) error {
+// callAsMember asks for a member, and notes what it has to do from now on. A member that was silent for too long has to join again.
+func (g *groupClient) callAsMember(m *handler, q request, page *proc.Page) error {
 	asked, late := time.Now(), m.until
 	r, err := g.do(q, 200, 409)
 	if err != nil {
@@ -111,14 +111,14 @@ func (g *grouper) hear(m *handler, q request, page *proc.Page) error {
 }
 
 // poll reads as a member, and commits some of what came.
-func (g *grouper) poll(m *handler, i int) error {
+func (g *groupClient) poll(m *handler, i int) error {
 	var page proc.Page
 	q := get("/broker/groups/%s/poll?member=m%d&encoding=b64&limit=20&wait_ms=%d", g.name, i, g.random.IntN(20))
 	named := g.one(2)
 	if named {
 		q.target += fmt.Sprintf("&generation=%d", m.generation)
 	}
-	if err := g.hear(m, q, &page); err != nil {
+	if err := g.callAsMember(m, q, &page); err != nil {
 		return err
 	}
 	if !named && len(page.Messages) > 0 { // the commits below give up what was revoked

@@ -9,11 +9,11 @@ import (
 // kind is a sort of client. Of each there are as many as of any other.
 type kind struct {
 	name string
-	open func(c *client) player
+	open func(c *client) workload
 }
 
-// player is what a client does.
-type player interface {
+// workload is what a client does.
+type workload interface {
 	// step does one thing, and returns what was wrong with the answers. After an error the client has ended.
 	step() error
 	// audit compares everything that the client owns with what it knows. It is called when all clients have come to their
@@ -22,17 +22,17 @@ type player interface {
 }
 
 var kinds = []kind{
-	{"log", newLogger},
-	{"filter", newFilterer},
-	{"events", newEventer},
+	{"log", newLogClient},
+	{"filter", newQueryClient},
+	{"events", newEventClient},
 	{"churn", newChurner},
 	{"wait", newWaiter},
-	{"kv", newKeeper},
+	{"kv", newKvClient},
 	{"follow", newFollower},
-	{"group", newGrouper},
-	{"pipe", newPiper},
+	{"group", newGroupClient},
+	{"pipe", newPipelineClient},
 	{"expire", newExpirer},
-	{"look", newLooker},
+	{"look", newStatusClient},
 }
 
 func names(list []kind) string {

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// keeper has keys of its own in namespaces that all share. It knows their values, and the cas that a change will give them.
+// kvClient has keys of its own in namespaces that all share. It knows their values, and the cas that a change will give them.
 // Now and then it asks for a stream of what has changed since it asked last, which has to bring its own changes, each once
 // and in order.
-type keeper struct {
+type kvClient struct {
 	*client
 	space   string
 	n       int // changes so far
@@ -34,15 +34,15 @@ type change struct {
 	Value []byte `json:"value"`
 }
 
-func newKeeper(c *client) player {
-	return &keeper{client: c, space: fmt.Sprintf("space%d", c.random.IntN(2)), keys: map[string]held{}}
+func newKvClient(c *client) workload {
+	return &kvClient{client: c, space: fmt.Sprintf("space%d", c.random.IntN(2)), keys: map[string]held{}}
 }
 
-func (k *keeper) value(n int) []byte {
+func (k *kvClient) value(n int) []byte {
 	return bytes.Repeat([]byte(fmt.Sprint(k.name, "-", n, ".")), 1+n%300)
 }
 
-func (k *keeper) step() error {
+func (k *kvClient) step() error {
 	key := fmt.Sprintf("%s/%d", k.name, k.random.IntN(20))
 	switch n := k.random.IntN(100); {
 	case n < 50:
@@ -54,12 +54,12 @@ func (k *keeper) step() error {
 	case n < 98:
 		return k.watch()
 	}
-	return k.lend()
+	return k.putExpiring()
 }
 
-func (k *keeper) target(key string) string { return "/kv/" + k.space + "/" + key }
+func (k *kvClient) target(key string) string { return "/kv/" + k.space + "/" + key }
 
-func (k *keeper) put(key string) error {
+func (k *kvClient) put(key string) error {
 	was := k.keys[key]
 	k.n++
 	q := post(k.target(key), "%s", k.value(k.n))
@@ -86,7 +86,7 @@ func (k *keeper) put(key string) error {
 	return k.changed(q, key, held{n: k.n, cas: was.cas + 1})
 }
 
-func (k *keeper) remove(key string) error {
+func (k *kvClient) remove(key string) error {
 	was := k.keys[key]
 	q := request{method: "DELETE", target: k.target(key)}
 	if was.n == 0 {
@@ -96,7 +96,7 @@ func (k *keeper) remove(key string) error {
 	return k.changed(q, key, held{cas: was.cas + 1})
 }
 
-func (k *keeper) changed(q request, key string, now held) error {
+func (k *kvClient) changed(q request, key string, now held) error {
 	var a struct{ Cas int }
 	if err := k.json(q, &a); err != nil {
 		return err
@@ -113,7 +113,7 @@ func (k *keeper) changed(q request, key string, now held) error {
 	return nil
 }
 
-func (k *keeper) look(key string) error {
+func (k *kvClient) look(key string) error {
 	h, want := k.keys[key], 200
 	if h.n == 0 {
 		want = 404
@@ -133,8 +133,8 @@ func (k *keeper) look(key string) error {
 	return nil
 }
 
-// lend stores a key that expires, not before its time, and some time.
-func (k *keeper) lend() error {
+// putExpiring stores a key that expires, not before its time, and some time.
+func (k *kvClient) putExpiring() error {
 	const ttl = 500 * time.Millisecond
 	k.n++
 	target := fmt.Sprintf("/kv/%s/lent-%s-%d", k.space, k.name, k.n)
@@ -157,7 +157,7 @@ func (k *keeper) lend() error {
 }
 
 // watch reads what has changed since it was called last.
-func (k *keeper) watch() error {
+func (k *kvClient) watch() error {
 	if k.watched == "" {
 		k.changes = nil
 		var list struct {
@@ -197,7 +197,7 @@ func (k *keeper) watch() error {
 }
 
 // audit compares the keys that there are, and their values.
-func (k *keeper) audit() error {
+func (k *kvClient) audit() error {
 	var list struct {
 		Keys []struct {
 			Key string

@@ -9,10 +9,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// logger produces into a topic of its own in every way that there is, several requests in one piece, and reads it in
+// logClient produces into a topic of its own in every way that there is, several requests in one piece, and reads it in
 // every way. Now and then it deletes what is old, adds partitions, or makes the topic anew, which may be a rocket topic
 // then.
-type logger struct {
+type logClient struct {
 	*client
 	owned
 	n int // messages so far, of all topics
@@ -24,9 +24,9 @@ var (
 	errCount     = errors.New("messages are missing")
 )
 
-func newLogger(c *client) player { return &logger{client: c, owned: owned{topic: c.name}} }
+func newLogClient(c *client) workload { return &logClient{client: c, owned: owned{topic: c.name}} }
 
-func (l *logger) step() error {
+func (l *logClient) step() error {
 	switch n := l.random.IntN(100); {
 	case len(l.parts) == 0 || l.messages() > logMessagesMax:
 		return l.anew()
@@ -44,9 +44,9 @@ func (l *logger) step() error {
 	return l.describe()
 }
 
-func (l *logger) audit() error { return l.compareAll(l.client) }
+func (l *logClient) audit() error { return l.compareAll(l.client) }
 
-func (l *logger) anew() error {
+func (l *logClient) anew() error {
 	if l.parts != nil {
 		if err := l.compareAll(l.client); err != nil {
 			return err
@@ -72,7 +72,7 @@ type appending struct {
 	misplaced bool // with an expected_offset that is not the next
 }
 
-func (l *logger) produce() error {
+func (l *logClient) produce() error {
 	var all []appending
 	var requests []request
 	for range 1 + l.random.IntN(5) {
@@ -98,7 +98,7 @@ func (l *logger) produce() error {
 	return nil
 }
 
-func (l *logger) compose(partition int) (a appending) {
+func (l *logClient) compose(partition int) (a appending) {
 	n := note{Topic: l.topic, Writer: l.name, Key: l.one(2), Header: l.one(2), Pad: l.random.IntN(padMax)}
 	call, lines := "produce", 1
 	if l.one(20) {
@@ -139,7 +139,7 @@ func (l *logger) compose(partition int) (a appending) {
 	return l.finish(a, query)
 }
 
-func (l *logger) finish(a appending, query []string) appending {
+func (l *logClient) finish(a appending, query []string) appending {
 	if l.one(8) {
 		query = append(query, fmt.Sprintf("timeout_ms=%d", l.random.IntN(3)))
 	}
@@ -165,7 +165,7 @@ func envelopes(notes []note) []byte {
 	return b.Bytes()
 }
 
-func (l *logger) judge(a *appending, r *proc.Response) error {
+func (l *logClient) judge(a *appending, r *proc.Response) error {
 	if r.Status == 503 || a.misplaced && r.Status == 412 {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (l *logger) judge(a *appending, r *proc.Response) error {
 }
 
 // consume reads from a place that the client chooses, as one of the many ways of saying so has it.
-func (l *logger) consume(partition int) error {
+func (l *logClient) consume(partition int) error {
 	p := &l.parts[partition]
 	if p.sure == p.floor {
 		return l.await(partition)
@@ -232,7 +232,7 @@ func (l *logger) consume(partition int) error {
 }
 
 // await waits at the end of a partition, where nothing comes, unless an answer came before its message was stored.
-func (l *logger) await(partition int) error {
+func (l *logClient) await(partition int) error {
 	p := &l.parts[partition]
 	page, err := l.page(get("/broker/consume/%s/%s/%d?encoding=b64&offset=latest&wait_ms=%d", l.topic, l.name, partition, l.random.IntN(50)))
 	if err == nil && (int(page.Next) < p.sure || int(page.Next) > len(p.notes)) {
@@ -244,7 +244,7 @@ func (l *logger) await(partition int) error {
 	return l.compare(partition, int(page.Next)-page.Count, page.Messages)
 }
 
-func (l *logger) commit(partition int) error {
+func (l *logClient) commit(partition int) error {
 	p := &l.parts[partition]
 	offset := l.random.IntN(p.sure + 1)
 	_, err := l.do(post("/broker/commit", `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, l.topic, l.name, partition, offset), 200)
@@ -252,7 +252,7 @@ func (l *logger) commit(partition int) error {
 	return err
 }
 
-func (l *logger) cut(partition int) error {
+func (l *logClient) cut(partition int) error {
 	p := &l.parts[partition]
 	offset := l.random.IntN(p.sure + 1)
 	var cut struct {
@@ -266,13 +266,13 @@ func (l *logger) cut(partition int) error {
 	return err
 }
 
-func (l *logger) grow() error {
+func (l *logClient) grow() error {
 	l.parts = append(l.parts, part{})
 	_, err := l.do(post("/broker/topics/"+l.topic+"/partitions", `{"partitions":%d}`, len(l.parts)), 200)
 	return err
 }
 
-func (l *logger) describe() error {
+func (l *logClient) describe() error {
 	var d struct {
 		List []struct {
 			Floor int `json:"earliest_offset"`

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// piper has a pipeline that takes somebody's messages out of one topic and writes them into another. Both are its own, so
+// pipelineClient has a pipeline that takes somebody's messages out of one topic and writes them into another. Both are its own, so
 // it knows each row: every message that concerns him gives one, once. It also joins the first topic with itself, where
 // each message has one partner.
-type piper struct {
+type pipelineClient struct {
 	*client
 	life int   // of the topics, which are made anew
 	who  int   // whom the pipeline is for
@@ -18,11 +18,13 @@ type piper struct {
 	n    int   // messages
 }
 
-func newPiper(c *client) player { return &piper{client: c} }
+func newPipelineClient(c *client) workload { return &pipelineClient{client: c} }
 
-func (p *piper) called(what string) string { return fmt.Sprintf("%s.%s%d", p.name, what, p.life) }
+func (p *pipelineClient) called(what string) string {
+	return fmt.Sprintf("%s.%s%d", p.name, what, p.life)
+}
 
-func (p *piper) step() error {
+func (p *pipelineClient) step() error {
 	switch {
 	case p.n == 0:
 		return p.begin()
@@ -37,7 +39,7 @@ func (p *piper) step() error {
 	return p.produce(1 + p.random.IntN(50))
 }
 
-func (p *piper) begin() error {
+func (p *pipelineClient) begin() error {
 	for _, what := range []string{"from", "into"} {
 		if _, err := p.do(post("/broker/topics", `{"name":%q,"partitions":1}`, p.called(what)), 201); err != nil {
 			return err
@@ -52,7 +54,7 @@ func (p *piper) begin() error {
 	return p.produce(1)
 }
 
-func (p *piper) produce(lines int) error {
+func (p *pipelineClient) produce(lines int) error {
 	var body strings.Builder
 	for range lines {
 		p.n++
@@ -67,7 +69,7 @@ func (p *piper) produce(lines int) error {
 }
 
 // audit waits until the pipeline has come to the end, and reads its rows.
-func (p *piper) audit() error {
+func (p *pipelineClient) audit() error {
 	if p.n == 0 {
 		return nil
 	}
@@ -105,7 +107,7 @@ func (p *piper) audit() error {
 	return nil
 }
 
-func (p *piper) end() error {
+func (p *pipelineClient) end() error {
 	for _, what := range []string{"/broker/pipelines/" + p.called("pipe"), "/broker/topics/" + p.called("from"), "/broker/topics/" + p.called("into")} {
 		if _, err := p.do(request{method: "DELETE", target: what}, 200); err != nil {
 			return err
@@ -117,7 +119,7 @@ func (p *piper) end() error {
 }
 
 // join pairs the topic with itself: each message with itself, and with nothing else.
-func (p *piper) join() error {
+func (p *pipelineClient) join() error {
 	var got struct {
 		Rows      []struct{ Left, Right struct{ N int } }
 		Truncated bool

@@ -37,8 +37,8 @@ func (t *trial) run() (err error) {
 		return err
 	}
 	t.began = time.Now()
-	clients := t.players()
-	t.all(clients, func(c *client, p player) error {
+	clients := t.newMembers()
+	t.all(clients, func(c *client, p workload) error {
 		for time.Since(t.began) < t.duration && t.sound() {
 			if err := p.step(); err != nil {
 				return err
@@ -80,10 +80,10 @@ func (t *trial) kill() error {
 
 type member struct {
 	*client
-	player
+	workload
 }
 
-func (t *trial) players() []member {
+func (t *trial) newMembers() []member {
 	all := make([]member, t.clients)
 	for i := range all {
 		k := t.kinds[i%len(t.kinds)]
@@ -91,23 +91,23 @@ func (t *trial) players() []member {
 			trial: t, name: fmt.Sprintf("%s%d", k.name, i/len(t.kinds)),
 			random: rand.New(rand.NewPCG(t.seed, uint64(i))), patience: patienceMax,
 		}
-		all[i] = member{client: c, player: k.open(c)}
+		all[i] = member{client: c, workload: k.open(c)}
 	}
 	return all
 }
 
 // all runs something for every client that has not failed, at the same time, and tells what was wrong.
-func (t *trial) all(members []member, do func(*client, player) error) {
+func (t *trial) all(members []member, do func(*client, workload) error) {
 	var running sync.WaitGroup
 	for i := range members {
 		m := &members[i]
-		if m.player == nil {
+		if m.workload == nil {
 			continue
 		}
 		running.Go(func() {
-			if err := do(m.client, m.player); err != nil {
+			if err := do(m.client, m.workload); err != nil {
 				t.fault(m.name, err)
-				m.player = nil
+				m.workload = nil
 			}
 			m.hangUp()
 		})
@@ -122,7 +122,7 @@ func (t *trial) audit(members []member) {
 	if err := t.rest(); err != nil {
 		t.fault("rest", err)
 	}
-	t.all(members, func(_ *client, p player) error { return p.audit() })
+	t.all(members, func(_ *client, p workload) error { return p.audit() })
 }
 
 func (t *trial) since() time.Duration { return time.Since(t.began).Round(time.Millisecond) }

@@ -8,7 +8,7 @@ type waiter struct {
 	n int
 }
 
-func newWaiter(c *client) player {
+func newWaiter(c *client) workload {
 	c.patience = waitPatience
 	return &waiter{client: c}
 }

@@ -1,9 +1,5 @@
 package tidy
 
-// Who may import whom. The table is the architecture: what is not in it is not allowed. It is read
-// from the source text and not from the build, so that files of other systems and tags are held to
-// it as well.
-
 import (
 	"path"
 	"slices"
@@ -101,7 +97,8 @@ var exclusive = []string{
 	"github.com/pawelgaczynski/giouring", "github.com/tidwall/evio", "github.com/hashicorp/raft",
 }
 
-// checkImports finds arrows that the tables do not have.
+// checkImports finds arrows that the tables do not have. It reads the source text and not the build, so that files of
+// other systems and tags are checked as well.
 func checkImports(t *tree) []fault {
 	var faults []fault
 	t.parsed(func(s *source) {

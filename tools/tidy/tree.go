@@ -1,9 +1,5 @@
 package tidy
 
-// Reading the tree. Files come from an fs.FS, so that the checks can be tested on trees in memory.
-// A file that does not parse is a fault like any other, and one that disappears while we read is
-// skipped: others may be at work in the same checkout.
-
 import (
 	"bytes"
 	"errors"
@@ -46,8 +42,9 @@ type fault struct {
 
 func (f fault) String() string { return fmt.Sprintf("%s:%d: %s", f.path, f.line, f.text) }
 
-// loadTree reads all text files of fsys and parses those that are Go. What does not parse is
-// reported.
+// loadTree reads all text files of fsys and parses those that are Go. Files come from an fs.FS, so that the checks can
+// be tested on trees in memory. A file that does not parse is a fault like any other, and one that disappears while we
+// read is skipped: others may be at work in the same checkout.
 func loadTree(fsys fs.FS) (*tree, []fault, error) {
 	t := &tree{fset: token.NewFileSet()}
 	var faults []fault

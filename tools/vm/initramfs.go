@@ -7,15 +7,6 @@ import (
 	"path"
 )
 
-// The first file system of a guest is a cpio archive, format "newc" of the kernel's
-// Documentation/driver-api/early-userspace/buffer-format.rst: for each file a header of 110 characters, its name with a zero
-// byte, and its bytes, each padded to four:
-//
-//	"070701" ino mode uid gid nlink mtime filesize devmajor devminor rdevmajor rdevminor namesize check     13 fields of 8 hex digits
-//
-// It ends with a file TRAILER!!!. It is written here so that making one needs no other program and no root, which mknod
-// would need for /dev/console: without that the first process has nobody to talk to.
-
 // Modes of files besides permissions, as in stat(2).
 const (
 	modeDirectory = 0o040000
@@ -32,7 +23,14 @@ type file struct {
 	data         []byte
 }
 
-// writeCPIO writes an archive of files, and of the directories that they are in.
+// writeCPIO writes the first file system of a guest, the files and their directories, as a cpio archive, format "newc"
+// of the kernel's Documentation/driver-api/early-userspace/buffer-format.rst: for each file a header of 110 characters,
+// its name with a zero byte, and its bytes, each padded to four:
+//
+//	"070701" ino mode uid gid nlink mtime filesize devmajor devminor rdevmajor rdevminor namesize check     13 fields of 8 hex digits
+//
+// It ends with a file TRAILER!!!. It is written here so that making one needs no other program and no root, which mknod
+// would need for /dev/console: without that the first process has nobody to talk to.
 func writeCPIO(out io.Writer, files []file) error {
 	w := &cpio{out: bufio.NewWriterSize(out, cpioBufferBytes), dirs: map[string]bool{".": true, "/": true}}
 	for _, f := range files {

@@ -13,16 +13,14 @@ import (
 	"strings"
 )
 
-// A kernel is one of Debian's, taken out of its package and never installed: apt is told to live in a directory of ours, for
-// arm64 alone, so that this machine's packages and lists stay as they are; its keyring is the machine's, so what comes is signed by
-// Debian. What the disk needs is in modules there, and which modules those need in turn is in the modules themselves (section
-// .modinfo, "depends="), so depmod is not needed either.
-
 // wanted are the modules for a virtio disk with ext4, loaded with what they depend on. ext4 asks for a checksum by its name and not
 // as a symbol, so that one is named too. What is not there is built in, or the mount will tell.
 var wanted = []string{"virtio_mmio", "virtio_blk", "crc32c_generic", "ext4"}
 
-// kernel is an unpacked one.
+// kernel is one of Debian's, taken out of its package and never installed: apt is told to live in a directory of ours,
+// for arm64 alone, so that this machine's packages and lists stay as they are; its keyring is the machine's, so what
+// comes is signed by Debian. What the disk needs is in modules there, and which modules those need in turn is in the
+// modules themselves (section .modinfo, "depends="), so depmod is not needed either.
 type kernel struct {
 	image   string // path
 	release string // as uname -r says

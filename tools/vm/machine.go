@@ -14,11 +14,6 @@ import (
 	"ayder/tools/vm/console"
 )
 
-// One boot of the guest: a qemu process whose standard output is the guest's serial console. Two processors run in two threads, so
-// that the guest's threads are as concurrent as on a machine. The disk is a plain file behind the host's page cache: to kill qemu
-// is, for the guest, the loss of everything it had not written to its disk, its own page cache first of all. What the disk had
-// accepted stays (a disk with a volatile cache is crashtest's subject, not this one's).
-
 // machine is what all boots share.
 type machine struct {
 	qemu, cpu string
@@ -40,7 +35,13 @@ func (m *machine) arguments(phase string) []string {
 	}
 }
 
-// boot runs a phase. What the guest acknowledges and holds goes to the ledger. If enough is not nil and becomes true, the machine is
+// boot runs the guest once, in a qemu process whose standard output is the guest's serial console. Two processors run
+// in two threads, so that the guest's threads are as concurrent as on a machine. The disk is a plain file behind the
+// host's page cache: to kill qemu is, for the guest, the loss of everything it had not written to its disk, its own
+// page cache first of all. What the disk had accepted stays (a disk with a volatile cache is crashtest's subject, not
+// this one's).
+//
+// What the guest acknowledges and holds goes to the ledger. If enough is not nil and becomes true, the machine is
 // killed, which is then how the phase has to end.
 func (m *machine) boot(ctx context.Context, phase string, l *ledger, enough func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)

@@ -9,9 +9,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Who leads: every member knows, and also knows its own id. Asked over connections of their own, before and after
-// the load.
-
 // Waiting times.
 const (
 	dialMax      = 10 * time.Second

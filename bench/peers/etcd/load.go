@@ -16,10 +16,6 @@ import (
 	"ayder/bench/result"
 )
 
-// The closed loop: a goroutine for each client, which puts, waits for the answer, and puts again. Each counts for
-// itself, so that they share nothing but the number of the next key. Latencies of puts that failed stay out of the
-// histogram, as in ayder-bench; they are counted by their cause.
-
 // putter is one client's connection.
 type putter interface {
 	Put(ctx context.Context, key, value string, options ...clientv3.OpOption) (*clientv3.PutResponse, error)
@@ -77,7 +73,9 @@ func newTally() *tally {
 	return &tally{latency: hdrhistogram.New(1, latencyNsMax, latencyDigits), errors: map[string]int64{}}
 }
 
-// phase runs all clients for a while, each at least once.
+// phase runs all clients for a while, each at least once. Each counts for itself, so that they share nothing but the
+// number of the next key. Latencies of puts that failed stay out of the histogram, as in ayder-bench; they are counted
+// by their cause.
 func (l *load) phase(ctx context.Context, duration time.Duration) *tally {
 	tallies := make([]*tally, len(l.putters))
 	begin := time.Now()

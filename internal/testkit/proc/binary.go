@@ -11,10 +11,6 @@ import (
 	"testing"
 )
 
-// The program under test is built once per test run, into a directory that Main removes. The Go
-// build cache makes the second package's build cheap; sharing one file between packages would need
-// a lock and an owner.
-
 var built struct {
 	once sync.Once
 	bin  string
@@ -45,7 +41,8 @@ func Scratch() (string, error) {
 	return scratch.dir, scratch.err
 }
 
-// Binary returns the path of the program, built at the first call.
+// Binary returns the path of the program, built at the first call. The Go build cache makes the second package's build
+// cheap; sharing one file between packages would need a lock and an owner.
 func Binary(tb testing.TB) string {
 	tb.Helper()
 	built.once.Do(buildOnce)

@@ -5,10 +5,6 @@ import (
 	"strconv"
 )
 
-// The few calls that every test of the broker makes. Anything but success is an error here that
-// shows the answer; a test that expects a refusal uses Do. The types hold what the contract
-// promises of an answer and ignore the rest.
-
 // Append is the answer to a produce, of one message or of many.
 type Append struct {
 	OK        bool   `json:"ok"`
@@ -69,6 +65,8 @@ func (c *Client) Commit(topic, group string, partition int, offset uint64) error
 	return c.call("/broker/commit", body, &a)
 }
 
+// call posts a body and decodes the answer. Anything but success is an error here that shows the answer; a test that
+// expects a refusal uses Do. The types hold what the contract promises of an answer and ignore the rest.
 func (c *Client) call(target string, body []byte, v any) error {
 	r, err := c.Post(target, body)
 	if err != nil {

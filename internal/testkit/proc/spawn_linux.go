@@ -7,10 +7,6 @@ import (
 	"syscall"
 )
 
-// Children get a death signal, so that a test run that panics or is killed leaves no server
-// behind. The kernel sends that signal when the *thread* that started the child ends, and Go's
-// threads come and go; so one thread that never ends starts them all.
-
 var spawner struct {
 	once     sync.Once
 	requests chan spawnRequest
@@ -22,6 +18,10 @@ type spawnRequest struct {
 }
 
 // startChild is cmd.Start for a child that must not survive this process.
+//
+// Children get a death signal, so that a test run that panics or is killed leaves no server behind. The kernel sends
+// that signal when the *thread* that started the child ends, and Go's threads come and go; so one thread that never
+// ends starts them all.
 func startChild(cmd *exec.Cmd) error {
 	spawner.once.Do(func() {
 		spawner.requests = make(chan spawnRequest)

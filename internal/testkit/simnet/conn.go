@@ -1,9 +1,5 @@
 package simnet
 
-// One end of a connection: net.Conn over two pipes. Every call looks at the state, acts or waits for the state to
-// change, and looks again; a paused process's calls wait until it goes on. The checks are in the order in which
-// a kernel would make them: closed, deadline, data, end.
-
 import (
 	"io"
 	"net"
@@ -12,7 +8,9 @@ import (
 	"time"
 )
 
-// conn is one end of a connection. All fields are guarded by the network's lock.
+// conn is one end of a connection: net.Conn over two pipes. Every call looks at the state, acts or waits for the state
+// to change, and looks again; a paused process's calls wait until it goes on. The checks are in the order in which a
+// kernel would make them: closed, deadline, data, end. All fields are guarded by the network's lock.
 type conn struct {
 	host    *Host
 	in, out *pipe

@@ -1,9 +1,5 @@
 package simnet
 
-// A Host is one life of one process: what it holds in its hands (listeners, connections) dies with it, and whatever its
-// goroutines try afterwards fails, so that a test may leave them running. How a life ends decides what the others see:
-// a live machine resets and refuses, a dark one is silent.
-
 import (
 	"context"
 	"fmt"
@@ -15,8 +11,9 @@ import (
 	"time"
 )
 
-// Host is one process on one machine, from its Boot to its end. When it has ended, by Kill or PowerOff, everything that its
-// goroutines still try fails with net.ErrClosed; what the others see differs.
+// Host is one process on one machine, from Boot to Kill or PowerOff. Its listeners and connections end with it, and
+// whatever its goroutines try afterwards fails with net.ErrClosed, so that a test may leave them running. How a life
+// ends decides what the others see: a live machine resets and refuses, a dark one is silent.
 type Host struct {
 	net       *Network
 	name      string

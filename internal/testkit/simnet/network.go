@@ -6,10 +6,6 @@ import (
 	"time"
 )
 
-// A direction is blocked or open. What was sent in a blocked direction is not lost: as with TCP it is sent again, and
-// arrives some time after the direction opened. Connections live through partitions until somebody's deadline
-// ends them.
-
 // Network is a set of machines that can reach each other until somebody blocks it.
 type Network struct {
 	mu       sync.Mutex
@@ -88,7 +84,9 @@ func (n *Network) Boot(name string) *Host {
 	return m.host
 }
 
-// Block stops everything from one machine to another, one way.
+// Block stops everything from one machine to another, one way. What was sent in a blocked direction is not lost: as
+// with TCP it is sent again, and arrives some time after the direction opened. Connections live through partitions
+// until somebody's deadline ends them.
 func (n *Network) Block(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

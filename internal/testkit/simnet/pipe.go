@@ -1,9 +1,5 @@
 package simnet
 
-// The bytes on their way in one direction. A write becomes a chunk with the time at which it arrives; the reader takes what
-// has arrived, and whoever waits at the pipe is woken when there may be more. A direction that is blocked or was blocked
-// a moment ago delivers nothing, and loses nothing.
-
 import (
 	"slices"
 	"sync"
@@ -12,6 +8,10 @@ import (
 )
 
 // pipe is what is on its way from one end of a connection to the other. All fields are guarded by the network's lock.
+//
+// A write becomes a chunk with the time at which it arrives; the reader takes what has arrived, and whoever waits at
+// the pipe is woken when there may be more. A direction that is blocked or was blocked a moment ago delivers nothing,
+// and loses nothing.
 type pipe struct {
 	net      *Network
 	from, to string // machines

@@ -1,9 +1,5 @@
 package authority
 
-// A node's certificate. It names the node twice: as the subject's common name and as a DNS name, because it is the id that
-// the others check, not the address (a node that moves keeps its certificate). The hosts are for clients that check
-// addresses, as curl does. It is good for both roles, since every node is server and client of every other.
-
 import (
 	"crypto/tls"
 	"crypto/x509"
@@ -27,6 +23,10 @@ type Node struct {
 
 // Issue makes a key and a certificate for a node, and their files, and returns when the certificate expires. A node
 // that has either already is an error that is fs.ErrExist, unless n.Replace is set.
+//
+// The certificate names the node twice: as the subject's common name and as a DNS name, because it is the id that the
+// others check, not the address (a node that moves keeps its certificate). The hosts are for clients that check
+// addresses, as curl does. It is good for both roles, since every node is server and client of every other.
 func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 	template, err := n.template()
 	if err != nil {

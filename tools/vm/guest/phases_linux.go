@@ -13,10 +13,6 @@ import (
 	"ayder/tools/vm/console"
 )
 
-// What is done with the server. A partition has one producer, and the message at offset o of partition p is payload(p, o): a
-// producer begins at the end that it finds. So nobody needs to remember what was sent to know what must be there, and a message
-// that was stored but not answered, because somebody was killed, fits in too.
-
 const (
 	topic      = "vm"
 	partitions = 4
@@ -33,6 +29,10 @@ type guest struct {
 }
 
 // payload is the message at an offset.
+//
+// A partition has one producer, and the message at offset o of partition p is payload(p, o): a producer begins at the
+// end that it finds. So nobody needs to remember what was sent to know what must be there, and a message that was
+// stored but not answered, because somebody was killed, fits in too.
 func payload(partition int, offset uint64) []byte {
 	b := fmt.Appendf(nil, "partition %d offset %d ", partition, offset)
 	return append(b, bytes.Repeat([]byte{byte('a' + offset%26)}, int(offset*37%900))...)

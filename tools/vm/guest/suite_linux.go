@@ -40,14 +40,14 @@ func runTests(w *console.Writer, path, name string) error {
 	if err == nil {
 		return nil
 	}
-	for _, line := range telling(string(out)) {
+	for _, line := range failureSummary(string(out)) {
 		w.Note("    %s", line)
 	}
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-// telling is what of a failed run's output tells why: the tests that failed, and the end.
-func telling(out string) (lines []string) {
+// failureSummary is what of a failed run's output tells why: the tests that failed, and the end.
+func failureSummary(out string) (lines []string) {
 	parts := strings.Split(strings.TrimSpace(out), "\n=== RUN   ")
 	for i, part := range parts {
 		own := strings.Split(part, "\n")

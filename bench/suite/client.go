@@ -12,38 +12,36 @@ import (
 	"time"
 )
 
-// A patient client is one that outlives its cluster's leaders: it asks the node that it believes leads, goes where a
-// redirect sends it, and to the next node when one is gone or knows no leader. It does not wait out Retry-After; the longest pause
-// is to be the cluster's and not the client's.
-
 const (
 	tryMax  = 2 * time.Second      // one node's answer
 	tryRest = 2 * time.Millisecond // before the next node
 	moves   = 4                    // redirects in a row that are believed
 )
 
-// patient is used by one goroutine.
-type patient struct {
+// failoverClient is for one goroutine. It outlives its cluster's leaders: it asks the node that it believes leads, goes where
+// a redirect sends it, and to the next node when one is gone or knows no leader. It does not wait out Retry-After; the
+// longest pause is to be the cluster's and not the client's.
+type failoverClient struct {
 	client http.Client
 	addrs  []string
 	at     int // the node to ask
 }
 
-func newPatient(addrs []string) *patient {
-	return &patient{addrs: addrs, client: http.Client{
+func newFailoverClient(addrs []string) *failoverClient {
+	return &failoverClient{addrs: addrs, client: http.Client{
 		Timeout: tryMax, Transport: &http.Transport{MaxIdleConnsPerHost: 1},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
 
 // close ends its connections.
-func (p *patient) close() { p.client.CloseIdleConnections() }
+func (p *failoverClient) close() { p.client.CloseIdleConnections() }
 
 // errRefused is a final answer that is no success.
 var errRefused = errors.New("refused")
 
 // do asks until somebody answers with success, or refuses for good, or ctx is over.
-func (p *patient) do(ctx context.Context, method, target string, body []byte) ([]byte, error) {
+func (p *failoverClient) do(ctx context.Context, method, target string, body []byte) ([]byte, error) {
 	for turn := 0; ; turn++ {
 		text, moved, err := p.once(ctx, method, target, body)
 		if err == nil || errors.Is(err, errRefused) {
@@ -61,7 +59,7 @@ func (p *patient) do(ctx context.Context, method, target string, body []byte) ([
 }
 
 // once asks one node. After an error p.at is the node to ask next; moved tells that it was named.
-func (p *patient) once(ctx context.Context, method, target string, body []byte) (text []byte, moved bool, err error) {
+func (p *failoverClient) once(ctx context.Context, method, target string, body []byte) (text []byte, moved bool, err error) {
 	here := p.at
 	status, location, text, err := p.exchange(ctx, method, target, body)
 	switch {
@@ -84,7 +82,7 @@ func (p *patient) once(ctx context.Context, method, target string, body []byte) 
 }
 
 // exchange is one request and its answer.
-func (p *patient) exchange(ctx context.Context, method, target string, body []byte) (status int, location string, text []byte, err error) {
+func (p *failoverClient) exchange(ctx context.Context, method, target string, body []byte) (status int, location string, text []byte, err error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+p.addrs[p.at]+target, bytes.NewReader(body))
 	if err != nil {
 		return 0, "", nil, err

@@ -2,17 +2,17 @@ package main
 
 import "encoding/json"
 
-// looker asks for everything that describes the server and what others have in it.
-type looker struct{ *client }
+// statusClient asks for everything that describes the server and what others have in it.
+type statusClient struct{ *client }
 
-func newLooker(c *client) player { return looker{c} }
+func newStatusClient(c *client) workload { return statusClient{c} }
 
 var sights = []string{
 	"/broker/topics", "/broker/groups", "/broker/groups/log0", "/broker/groups/group0", "/broker/pipelines", "/broker/schemas", "/broker/topics/log0",
 	"/broker/topics/churn0", "/kv/space0", "/metrics_ha", "/admin/timing", "/admin/backup", "/health", "/ready", "/openapi.json",
 }
 
-func (l looker) step() error {
+func (l statusClient) step() error {
 	if l.one(10) {
 		_, err := l.metrics()
 		return err

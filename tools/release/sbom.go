@@ -9,10 +9,6 @@ import (
 	"strings"
 )
 
-// The list of what is inside: SPDX 2.3 as JSON (https://spdx.github.io/spdx-spec/v2.3/), from what Go writes into every binary
-// about the modules that it was built of, with their checksums (go.sum's, base64, so they stand in a comment: SPDX knows no h1).
-// The namespace ends in the binary's hash and not in something random, so that the same binary has the same list.
-
 type spdxDocument struct {
 	Version       string             `json:"spdxVersion"`
 	License       string             `json:"dataLicense"`
@@ -62,8 +58,11 @@ type spdxRelationship struct {
 
 const spdxNone = "NOASSERTION"
 
-// bill lists what a binary was made of.
-func (r *release) bill(t target, binary []byte) ([]byte, error) {
+// sbom lists what a binary was made of, in SPDX 2.3 as JSON (https://spdx.github.io/spdx-spec/v2.3/), from what Go
+// writes into every binary about the modules that it was built of, with their checksums (go.sum's, base64, so they
+// stand in a comment: SPDX knows no h1). The namespace ends in the binary's hash and not in something random, so that
+// the same binary has the same list.
+func (r *release) sbom(t target, binary []byte) ([]byte, error) {
 	info, err := buildinfo.Read(bytes.NewReader(binary))
 	if err != nil {
 		return nil, fmt.Errorf("what is in the binary: %w", err)
