@@ -33,7 +33,7 @@ help: ## list the targets
 build: ## build bin/ayder, static, with giouring
 	CGO_ENABLED=0 $(GO) build -trimpath -tags '$(RING_TAGS)' -ldflags='$(LDFLAGS)' -o bin/ayder ./cmd/ayder
 
-test: ## run all tests, or those of PACKAGES
+test: ## run all tests, or those of PACKAGES; with AYDER_TEST_LONG=1 their long runs, as in CI
 	$(GO) test -timeout $(TEST_MAX) $(TESTFLAGS) $(PACKAGES)
 
 race: ## their short form under the race detector, with the checks of invariants and servers of four loops; needs a C compiler
@@ -70,6 +70,7 @@ cluster: build ## start a cluster of three on this machine; ^C stops it
 soak: ## use a server in every way at once, for an hour, and check every answer
 	$(GO) run ./tools/soak $(SOAK)
 
+verify: export AYDER_TEST_LONG = 1
 verify: build lint test giouring ## all that must pass before a change is handed in
 	$(MAKE) fuzz FUZZTIME=3s
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit/proc"
 )
 
 // TestRealCluster runs the parts that need the product itself: queries, and a cluster which really loses nodes, in their shortest form, on the product
@@ -21,7 +23,7 @@ func TestRealCluster(t *testing.T) {
 	l := testLab(t, settings{
 		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"), nodeFlags: []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"},
 		rounds: 1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1, rejoinMessages: 2000, messages: 5000,
-		parts: []string{"query", "leader", "failover", "rejoin"}, queryMessages: 20_000,
+		parts: proc.BriefOrLong([]string{"failover"}, []string{"query", "leader", "failover", "rejoin"}), queryMessages: 20_000,
 	})
 	for _, name := range l.parts {
 		p, _ := findPart(name)
@@ -29,13 +31,18 @@ func TestRealCluster(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 	}
+	wants := map[string][]string{
+		"query":    {"| filter and aggregate |", "| closed loop, beside queries |"},
+		"leader":   {"## A leader at a fixed rate", "| commit |", "leader-5000.svg"},
+		"failover": {"| 1 kills |", "missing on any node | ≤ 0 | 0 | met |"},
+		"rejoin":   {"missed 2000 messages", "| messages still there | ≥ 5000 | 5000 | met |"},
+	}
 	text := l.report(nil)
-	for _, want := range []string{
-		"| filter and aggregate |", "| closed loop, beside queries |", "## A leader at a fixed rate", "| commit |", "leader-5000.svg", "| 1 kills |", "missing on any node | ≤ 0 | 0 | met |",
-		"missed 2000 messages", "| messages still there | ≥ 5000 | 5000 | met |",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
+	for _, name := range l.parts {
+		for _, want := range wants[name] {
+			if !strings.Contains(text, want) {
+				t.Errorf("no %q in\n%s", want, text)
+			}
 		}
 	}
 }

@@ -64,7 +64,7 @@ func TestNothingScrollsSideways(t *testing.T) {
 	p := newTab(t)
 	p.open(s.Addr, "dev", "#/")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
-	for _, width := range []int64{320, 700, 1280} {
+	for _, width := range proc.BriefOrLong([]int64{320}, []int64{320, 700, 1280}) {
 		p.size(width, 700)
 		for _, view := range views {
 			p.shown(view)
@@ -180,7 +180,8 @@ func TestAxeDocs(t *testing.T) {
 	axe := axeCore(t)
 	s := ownServer(t)
 	p := newTab(t)
-	for _, name := range append(docs.Names(), "errors") {
+	names := docs.Names()
+	for _, name := range proc.BriefOrLong(names[:2], append(names, "errors")) {
 		p.do(chromedp.Navigate("http://" + s.Addr + strings.TrimSuffix("/docs/"+name, "/")))
 		p.run(axe)
 		for _, theme := range themes {
@@ -198,8 +199,8 @@ func TestAxeDocs(t *testing.T) {
 }
 
 var (
-	themes = []string{"light", "dark"}
-	widths = []int64{1280, 320}
+	themes = proc.BriefOrLong([]string{"dark"}, []string{"light", "dark"})
+	widths = proc.BriefOrLong([]int64{320}, []int64{1280, 320})
 )
 
 // axeCore is the text of axe-core, without which the test is skipped.

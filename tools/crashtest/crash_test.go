@@ -5,7 +5,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"ayder/internal/testkit/proc"
 )
@@ -44,7 +43,7 @@ func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 func crashes(t *testing.T, args ...string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	args = append(args, "-bin", proc.Binary(t), "-dir", t.TempDir(), "-load", (600 * time.Millisecond).String())
+	args = append(args, "-bin", proc.Binary(t), "-dir", t.TempDir(), "-load", proc.BriefOrLong("200ms", "600ms"))
 	code := run(args, &out, &errs)
 	t.Logf("crashtest %s\n%s%s", strings.Join(args, " "), out.String(), errs.String())
 	if code != 0 {
@@ -54,17 +53,21 @@ func crashes(t *testing.T, args ...string) {
 
 func TestKill9(t *testing.T) {
 	for _, backend := range proc.Backends(t) {
-		t.Run(backend, func(t *testing.T) { crashes(t, "-mode", modeKill, "-rounds", "3", "-backend", backend) })
+		t.Run(backend, func(t *testing.T) {
+			crashes(t, "-mode", modeKill, "-rounds", proc.BriefOrLong("2", "3"), "-backend", backend)
+		})
 	}
 }
 
 func TestKill9WithSeveralLoops(t *testing.T) {
-	crashes(t, "-mode", modeIdempotent, "-rounds", "2", "-args", serverArgs+" --loops 3")
+	crashes(t, "-mode", modeIdempotent, "-rounds", proc.BriefOrLong("1", "2"), "-args", serverArgs+" --loops 3")
 }
 
 func TestIdempotentRetries(t *testing.T) {
 	for _, backend := range proc.Backends(t) {
-		t.Run(backend, func(t *testing.T) { crashes(t, "-mode", modeIdempotent, "-rounds", "2", "-backend", backend) })
+		t.Run(backend, func(t *testing.T) {
+			crashes(t, "-mode", modeIdempotent, "-rounds", proc.BriefOrLong("1", "2"), "-backend", backend)
+		})
 	}
 }
 

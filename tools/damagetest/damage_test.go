@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit/proc"
 )
 
 // Every finding rests on judge, so each thing that it must notice, or excuse, is planted here. The
@@ -55,12 +57,13 @@ func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 }
 
 // The rounds are limited so that a fast machine does not reach seeds that nobody has tried.
-func TestAMinuteOfDamage(t *testing.T) {
+func TestRoundsOfDamage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes up to a minute")
 	}
 	var out bytes.Buffer
-	if code := run([]string{"-seed", "1", "-rounds", "20", "-dir", t.TempDir()}, &out, &out); code != 0 {
+	rounds := proc.BriefOrLong("1", "20")
+	if code := run([]string{"-seed", "1", "-rounds", rounds, "-dir", t.TempDir()}, &out, &out); code != 0 {
 		t.Errorf("exit status %d:\n%s", code, &out)
 	}
 }

@@ -68,15 +68,37 @@ func histories(t *testing.T, bin string, args ...string) (output string, code in
 
 func TestThreeNodes(t *testing.T) {
 	args, _ := faultsHere(t)
-	if _, code := histories(t, proc.Binary(t), append(args, "-duration", "12s")...); code != 0 {
+	args = append(args, "-duration", proc.BriefOrLong("8s", "12s")) // 8 s hold a fault of each track
+	if _, code := histories(t, proc.Binary(t), args...); code != 0 {
 		t.Errorf("exit status %d", code)
 	}
 }
 
-func TestFiveNodesWithoutNamespaces(t *testing.T) {
-	if testing.Short() {
-		t.Skip("five nodes")
+// longOnly skips a test of which TestThreeNodes and the planted faults of the audit and the models are the brief form.
+func longOnly(t *testing.T) {
+	t.Helper()
+	if !proc.Long() || testing.Short() {
+		t.Skip("runs with AYDER_TEST_LONG=1 and without -short")
 	}
+}
+
+// needSplits skips a test that calls splits, unless this is a long run in which a leader can be cut off.
+func needSplits(t *testing.T) {
+	t.Helper()
+	longOnly(t)
+	if _, cut := faultsHere(t); !cut {
+		t.Skip("a leader must be cut off for this")
+	}
+}
+
+// splits runs a cluster whose only faults are network partitions.
+func splits(t *testing.T, bin, seed string, args ...string) (output string, code int) {
+	t.Helper()
+	return histories(t, bin, append(args, "-duration", "10s", "-faults", "split", "-seed", seed)...)
+}
+
+func TestFiveNodesWithoutNamespaces(t *testing.T) {
+	longOnly(t)
 	if _, code := histories(t, proc.Binary(t), "-nodes", "5", "-netns=false", "-duration", "6s", "-faults", "kill,pause,restart,kill-all"); code != 0 {
 		t.Errorf("exit status %d", code)
 	}
@@ -85,13 +107,10 @@ func TestFiveNodesWithoutNamespaces(t *testing.T) {
 // A server that acknowledges before the commit is found out, by the messages that it loses and by its histories. What
 // meets what is up to the machine, so there are several tries.
 func TestAcknowledgingEarlyIsCaught(t *testing.T) {
-	args, cut := faultsHere(t)
-	if !cut {
-		t.Skip("a leader must be cut off for this")
-	}
+	needSplits(t)
 	bin := faulty(t, "ackearly")
 	for _, seed := range []string{"1", "4", "5", "7", "8"} {
-		output, code := histories(t, bin, append(args, "-duration", "10s", "-faults", "split", "-seed", seed)...)
+		output, code := splits(t, bin, seed)
 		if code != 0 && strings.Contains(output, "LOST") && strings.Contains(output, "NOT linearizable") {
 			return
 		}
@@ -117,16 +136,10 @@ const longLease = "--raft-heartbeat-ms 4000 --raft-election-ms 4000 --raft-lease
 // A lease that does not mind the other nodes' patience lets a leader that is cut off serve stale reads. Nothing is lost by
 // that, so nothing but the search can find it.
 func TestStaleReadsAreCaught(t *testing.T) {
-	args, cut := faultsHere(t)
-	if !cut {
-		t.Skip("a leader must be cut off for this")
-	}
-	if testing.Short() {
-		t.Skip("one of the two controls is enough")
-	}
+	needSplits(t)
 	bin := faulty(t, "leaseblind")
 	for _, seed := range []string{"1", "4", "5", "7", "8"} {
-		output, code := histories(t, bin, append(args, "-duration", "10s", "-faults", "split", "-seed", seed, "-first-args", longLease)...)
+		output, code := splits(t, bin, seed, "-first-args", longLease)
 		if strings.Contains(output, "LOST") {
 			t.Error("messages were lost")
 		}
@@ -139,15 +152,9 @@ func TestStaleReadsAreCaught(t *testing.T) {
 
 // The same settings do no harm as the server is: a lease counts on the others for no longer than they wait.
 func TestUnequalTimesAreHarmless(t *testing.T) {
-	args, cut := faultsHere(t)
-	if !cut {
-		t.Skip("a leader must be cut off for this")
-	}
-	if testing.Short() {
-		t.Skip("the long form")
-	}
+	needSplits(t)
 	for _, seed := range []string{"1", "4"} {
-		if _, code := histories(t, proc.Binary(t), append(args, "-duration", "10s", "-faults", "split", "-seed", seed, "-first-args", longLease)...); code != 0 {
+		if _, code := splits(t, proc.Binary(t), seed, "-first-args", longLease); code != 0 {
 			t.Errorf("seed %s: exit status %d", seed, code)
 		}
 	}

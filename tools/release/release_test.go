@@ -11,14 +11,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/internal/testkit/proc"
 )
 
 // The same source, in another directory and at another time, gives the same bytes.
 func TestTheSameSourceGivesTheSameFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the program four times")
+	if !proc.Long() {
+		t.Skip("builds the program four times: AYDER_TEST_LONG=1")
 	}
 	root := inTree(t)
 	var sums [2]string
@@ -47,6 +48,37 @@ func TestTheSameSourceGivesTheSameFiles(t *testing.T) {
 	}
 	if sums[0] != sums[1] || strings.Count(sums[0], "\n") < 2 {
 		t.Errorf("here\n%sin a copy\n%s", sums[0], sums[1])
+	}
+}
+
+// The brief form of the same: this test's own binary stands in for the program, so nothing is built.
+func TestTheSameBinaryGivesTheSameFiles(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	binary, err := os.ReadFile(self)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pack := func(seconds int64) []byte {
+		r := &release{version: "v9.8.7", at: time.Unix(seconds, 0)}
+		archive, err := r.archive("ayder", []file{{"ayder", 0o755, binary[:1<<16]}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		sbom, err := r.sbom(target{"linux", "amd64"}, binary)
+		if err != nil || !json.Valid(sbom) || !bytes.Contains(sbom, []byte("SPDXRef-ayder")) {
+			t.Fatalf("%v: %s", err, sbom)
+		}
+		return append(archive, sbom...)
+	}
+	first := pack(1700000000)
+	if !bytes.Equal(first, pack(1700000000)) {
+		t.Error("two runs give different files")
+	}
+	if bytes.Equal(first, pack(1700000001)) {
+		t.Error("the files do not have the release's time")
 	}
 }
 

@@ -71,14 +71,15 @@ func TestAtRest(t *testing.T) {
 	}
 }
 
-// A minute of everything.
 func TestSoak(t *testing.T) {
-	for _, backend := range proc.Backends(t) {
-		for _, loops := range []string{"4", "1"} {
+	duration := proc.BriefOrLong("2s", "15s")
+	loopCounts := []string{"4", "1"}
+	for i, backend := range proc.Backends(t) {
+		for _, loops := range proc.BriefOrLong(loopCounts[i:i+1], loopCounts) {
 			t.Run(backend+" "+loops, func(t *testing.T) {
 				t.Setenv("TMPDIR", t.TempDir())
 				var out, errs bytes.Buffer
-				code := run([]string{"-bin", proc.Binary(t), "-duration", "15s", "-backend", backend, "-loops", loops}, &out, &errs)
+				code := run([]string{"-bin", proc.Binary(t), "-duration", duration, "-backend", backend, "-loops", loops}, &out, &errs)
 				if t.Logf("%s%s", out.String(), errs.String()); code != 0 {
 					t.Errorf("exit status %d", code)
 				}

@@ -4,7 +4,7 @@ package differential
 
 // What tests against SQLite have in common: cases by seed, values that JSON and SQLite hold alike, tables.
 //
-// AYDER_QUERY_CASES is how many cases each test runs (300). AYDER_QUERY_SEED runs the case of one seed only; it is the number that a failure
+// AYDER_QUERY_CASES is how many cases each test runs (60, or 300 in a long run). AYDER_QUERY_SEED runs the case of one seed only; it is the number that a failure
 // names. Case n of a test is the same on every machine.
 //
 // SQLite is compiled once: not again for other systems when their code is vetted, nor for the race detector, which has nothing to find here.
@@ -25,15 +25,14 @@ import (
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"ayder/internal/query"
+	"ayder/internal/testkit/proc"
 )
-
-const casesDefault = 300
 
 // eachCase runs test with the random numbers of one seed after the other, inside of a transaction that leaves nothing behind.
 func eachCase(t *testing.T, test func(t testing.TB, rng *rand.Rand, db *sql.Tx)) {
 	t.Helper()
 	db := openSQLite(t)
-	first, n := uint64(0), setting(t, "AYDER_QUERY_CASES", casesDefault)
+	first, n := uint64(0), setting(t, "AYDER_QUERY_CASES", proc.BriefOrLong[uint64](60, 300))
 	if text := os.Getenv("AYDER_QUERY_SEED"); text != "" {
 		first, n = setting(t, "AYDER_QUERY_SEED", 0), 1
 	}

@@ -200,7 +200,7 @@ func aggregate(groupBy string, measures ...string) string {
 
 func TestServedQueriesAreThoseOfSQLite(t *testing.T) {
 	if os.Getenv("AYDER_QUERY_CASES") == "" {
-		t.Setenv("AYDER_QUERY_CASES", "60") // each waits for the disk
+		t.Setenv("AYDER_QUERY_CASES", proc.BriefOrLong("10", "60")) // each waits for the disk
 	}
 	client, lines := startServer(t), 0
 	eachCase(t, func(t testing.TB, rng *rand.Rand, db *sql.Tx) {
