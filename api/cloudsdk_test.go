@@ -17,7 +17,8 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 )
 
-// The CloudEvents project's own SDK, both ways: what its client sends is stored, and its reader understands what is given back.
+// The CloudEvents project's own SDK, both ways: what its client sends is stored, and its reader understands what is
+// given back.
 
 // bearer puts the token on what the SDK sends.
 type bearer struct{ next http.RoundTripper }
@@ -72,7 +73,9 @@ func TestCloudEventsSDK(t *testing.T) {
 			t.Fatal(err)
 		}
 		var sent []cloudevents.Event
-		modes := map[string]func(context.Context) context.Context{"structured": binding.WithForceStructured, "binary": binding.WithForceBinary}
+		modes := map[string]func(context.Context) context.Context{
+			"structured": binding.WithForceStructured, "binary": binding.WithForceBinary,
+		}
 		for _, mode := range []string{"structured", "binary"} {
 			for _, e := range sdkEvents(t, mode) {
 				if result := c.Send(modes[mode](t.Context()), e); !protocol.IsACK(result) {
@@ -127,7 +130,8 @@ func sameEvent(t *testing.T, got, sent *cloudevents.Event) {
 			t.Errorf("%s: %q instead of %q", sent.ID(), pair[0], pair[1])
 		}
 	}
-	if !got.Time().Equal(sent.Time()) || len(got.Extensions()) != 2 || got.Extensions()["comexample"] != "value" || got.Extensions()["partitionkey"] != "k" {
+	if !got.Time().Equal(sent.Time()) || len(got.Extensions()) != 2 || got.Extensions()["comexample"] != "value" ||
+		got.Extensions()["partitionkey"] != "k" {
 		t.Errorf("%s: %v, %v", sent.ID(), got.Time(), got.Extensions())
 	}
 	var a, b any

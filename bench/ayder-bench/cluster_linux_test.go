@@ -62,8 +62,10 @@ func startTrio(t *testing.T) *trio {
 		b := (&broker{}).handler()
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch leads := g.leader.Load() == i; {
-			case r.URL.Path == "/metrics_ha" && r.Header.Get("Accept") == "application/json" && r.Header.Get("Authorization") == "Bearer dev":
-				fmt.Fprintf(w, `{"ok":true,"role":%q,"fresh_quorum":%t}`, map[bool]string{true: "leader", false: "follower"}[leads], g.fresh.Load())
+			case r.URL.Path == "/metrics_ha" && r.Header.Get("Accept") == "application/json" &&
+				r.Header.Get("Authorization") == "Bearer dev":
+				fmt.Fprintf(w, `{"ok":true,"role":%q,"fresh_quorum":%t}`,
+					map[bool]string{true: "leader", false: "follower"}[leads], g.fresh.Load())
 			case leads && r.URL.Path == "/broker/topics" && g.unsure.Add(-1) >= 0:
 				w.WriteHeader(http.StatusServiceUnavailable)
 			case !leads:
@@ -150,7 +152,8 @@ func fakeNATSNode(t *testing.T, name string, leader *atomic.Pointer[string], ref
 			case left.Add(-1) == 0:
 				fmt.Fprintf(s, "HMSG %s 1 16 16\r\n%s", words[2], natsNobody)
 				continue
-			case left.Load() > 0 || strings.HasPrefix(words[1], "$JS.API.STREAM.CREATE.") && !strings.Contains(string(settings), `"num_replicas":3`):
+			case left.Load() > 0 || strings.HasPrefix(words[1], "$JS.API.STREAM.CREATE.") &&
+				!strings.Contains(string(settings), `"num_replicas":3`):
 				body = `{"error":{"code":503}}`
 			}
 			fmt.Fprintf(s, "MSG %s 1 %d\r\n%s\r\n", words[2], len(body), body)

@@ -89,19 +89,23 @@ func parseConfig(args []string, stderr io.Writer) (*config, error) {
 
 // defaultAddr also names the targets.
 var defaultAddr = map[string]string{
-	"ayder": "127.0.0.1:1109", "redis": "127.0.0.1:6379", "nats": "127.0.0.1:4222", "floor": "127.0.0.1:1109", "disk": "-",
+	"ayder": "127.0.0.1:1109", "redis": "127.0.0.1:6379", "nats": "127.0.0.1:4222",
+	"floor": "127.0.0.1:1109", "disk": "-",
 }
 
 func (c *config) targetFlags(f *flag.FlagSet) {
 	f.StringVar(&c.target, "target", "ayder", "ayder, redis, nats, floor or disk")
-	f.StringVar(&c.addr, "addr", "", "`host:port` (default the target's usual one); several, separated by commas, are a cluster, whose leader is measured")
+	f.StringVar(&c.addr, "addr", "",
+		"`host:port` (default the target's usual one); several, separated by commas, are a cluster, "+
+			"whose leader is measured")
 	f.StringVar(&c.dir, "dir", ".", "for -target disk: `directory` of the file")
 	f.StringVar(&c.token, "token", "dev", "bearer token; empty sends none")
 	f.StringVar(&c.topic, "topic", "bench", "topic, stream or subject; created if missing")
 	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume, commit, kv, kv-get, health or mixed")
 	f.StringVar(&c.mix, "mix", "produce=8,consume=1,commit=1", "shares of -workload mixed")
 	f.StringVar(&c.query, "query", "", "added to the query of every call, such as timeout_ms=0")
-	f.StringVar(&c.expect, "expect", "", "`text` that the last 512 bytes of every good answer contain (default by workload; none: the status is enough)")
+	f.StringVar(&c.expect, "expect", "",
+		"`text` that the last 512 bytes of every good answer contain (default by workload; none: the status is enough)")
 }
 
 func (c *config) loadFlags(f *flag.FlagSet) {
@@ -125,7 +129,8 @@ func (c *config) loadFlags(f *flag.FlagSet) {
 
 func (c *config) outputFlags(f *flag.FlagSet) {
 	f.BoolVar(&c.stages, "stages", false, "print the server's own stage percentiles")
-	f.StringVar(&c.json, "json", "", "write the result to `file` (- is standard output; the table then goes to standard error)")
+	f.StringVar(&c.json, "json", "",
+		"write the result to `file` (- is standard output; the table then goes to standard error)")
 	f.StringVar(&c.hgrm, "hgrm", "", "write the percentile distribution, in ms, to `file`")
 	f.BoolVar(&c.allowErrors, "allow-errors", false, "exit 0 in spite of failed requests")
 }
@@ -178,7 +183,8 @@ func (c *config) checkWorkload() error {
 		return fmt.Errorf("-size %d: an NDJSON line is a JSON string of at least 2 bytes", c.size)
 	}
 	if bytes := int64(c.lines) * int64(c.size+1); lines && bytes > bodyBytesMax {
-		return fmt.Errorf("-lines %d of -size %d: a request of %d bytes, at most %d", c.lines, c.size, bytes, bodyBytesMax)
+		return fmt.Errorf("-lines %d of -size %d: a request of %d bytes, at most %d",
+			c.lines, c.size, bytes, bodyBytesMax)
 	}
 	if strings.ContainsAny(c.topic, "\r\n \"\\") || strings.ContainsAny(c.token+c.query, "\r\n ") {
 		return errors.New("-topic, -token and -query must not hold blanks or line ends")

@@ -33,7 +33,8 @@ func TestParseConfigDefaults(t *testing.T) {
 func TestParseConfigRefuses(t *testing.T) {
 	for _, args := range []string{
 		"-target mysql", "-c 0", "-c 100000", "-pipeline 0", "-size -1", "-limit 0", "-rate -1", "-d 0s", "-lines 0",
-		"-workload ndjson -size 1", "-prefill 10 -size 0", "-stages -target redis", "-topic a\r\nb", "-partitions 5000", "stray",
+		"-workload ndjson -size 1", "-prefill 10 -size 0", "-stages -target redis", "-topic a\r\nb",
+		"-partitions 5000", "stray",
 		"-n -1", "-nonsense", "-engine kqueue", "-workload ndjson -lines 1000000 -size 1000",
 	} {
 		list := strings.Split(args, " ")
@@ -59,7 +60,9 @@ func TestHelpShowsExamplesAndFlags(t *testing.T) {
 }
 
 func TestDialectOfTarget(t *testing.T) {
-	for target, want := range map[string]string{"ayder": "produce", "redis": "XADD", "nats": "publish", "floor": "floor"} {
+	for target, want := range map[string]string{
+		"ayder": "produce", "redis": "XADD", "nats": "publish", "floor": "floor",
+	} {
 		c := testConfig("produce")
 		c.target = target
 		d, err := c.dialect()

@@ -50,7 +50,9 @@ func measureDisk(c *config) (*measurement, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &measurement{total: r.all(), result: &result.Result{Target: "disk", Workload: "write", Connections: 1, Pipeline: 1}}
+	m := &measurement{
+		total: r.all(), result: &result.Result{Target: "disk", Workload: "write", Connections: 1, Pipeline: 1},
+	}
 	r.fill(m.result, 0)
 	return m, cpu.End(m.result)
 }

@@ -29,7 +29,8 @@ func newEpollTransport(connections int, to inbox) (*epollTransport, error) {
 		return nil, fmt.Errorf("epoll_create1: %w", err)
 	}
 	return &epollTransport{
-		fd: fd, to: to, conns: make([]*conn, connections), events: make([]unix.EpollEvent, eventsMax), recv: make([]byte, recvBytes),
+		fd: fd, to: to, conns: make([]*conn, connections), events: make([]unix.EpollEvent, eventsMax),
+		recv: make([]byte, recvBytes),
 	}, nil
 }
 

@@ -132,7 +132,8 @@ func parseLength(lines []byte) (int, error) {
 			return 0, errNoLength
 		}
 		lines = lines[end+1:]
-		if lines[0]|0x20 != 'c' || len(lines) < len(lengthField) || !bytes.EqualFold(lines[:len(lengthField)], lengthField) {
+		if lines[0]|0x20 != 'c' || len(lines) < len(lengthField) ||
+			!bytes.EqualFold(lines[:len(lengthField)], lengthField) {
 			continue
 		}
 		stop := bytes.IndexByte(lines, '\r')

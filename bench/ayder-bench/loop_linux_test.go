@@ -28,7 +28,7 @@ type broker struct {
 	produced, pages, commits, resets atomic.Int64
 	stall                            sync.RWMutex // held for writing: nobody is answered
 	refuse                           atomic.Bool
-	stallAt                          int64 // the request that holds all others up for stallTime before it is answered; 0: none
+	stallAt                          int64 // the request that holds all up for stallTime; 0: none
 }
 
 const stallTime = 400 * time.Millisecond
@@ -65,7 +65,8 @@ func (b *broker) handler() http.Handler {
 	})
 	mux.HandleFunc("GET /broker/consume/{topic}/{group}/{partition}", func(w http.ResponseWriter, r *http.Request) {
 		b.pages.Add(1)
-		answer(w, `{"messages":[%s],"count":%s,"next_offset":1}`, strings.Repeat("x", 300_000), r.URL.Query().Get("limit"))
+		answer(w, `{"messages":[%s],"count":%s,"next_offset":1}`,
+			strings.Repeat("x", 300_000), r.URL.Query().Get("limit"))
 	})
 	mux.HandleFunc("POST /broker/commit", func(w http.ResponseWriter, _ *http.Request) {
 		b.commits.Add(1)
@@ -176,7 +177,8 @@ func TestWorkloads(t *testing.T) { eachEngine(t, workloads) }
 
 func workloads(t *testing.T) {
 	b, addr := startBroker(t)
-	consume := bench(t, 0, "-addr", addr, "-workload", "consume", "-prefill", "5000", "-c", "3", "-n", "50", "-warmup", "0s")
+	consume := bench(t, 0, "-addr", addr, "-workload", "consume", "-prefill", "5000", "-c", "3",
+		"-n", "50", "-warmup", "0s")
 	if b.produced.Load() != 5000 || b.pages.Load() != 50 || consume.Messages != 5000 {
 		t.Errorf("prefilled %d, served %d pages, %d messages", b.produced.Load(), b.pages.Load(), consume.Messages)
 	}
@@ -187,7 +189,8 @@ func workloads(t *testing.T) {
 	if ndjson.Messages != 70 || b.produced.Load() != 5070 {
 		t.Errorf("%d messages, the server has %d", ndjson.Messages, b.produced.Load())
 	}
-	mixed := bench(t, 0, "-addr", addr, "-workload", "mixed", "-n", "100", "-c", "2", "-warmup", "0s", "-query", "timeout_ms=0")
+	mixed := bench(t, 0, "-addr", addr, "-workload", "mixed", "-n", "100", "-c", "2", "-warmup", "0s",
+		"-query", "timeout_ms=0")
 	if len(mixed.Operations) != 3 || b.commits.Load() != 10 || mixed.Operations[0].Requests != 80 {
 		t.Errorf("%+v, %d commits", mixed.Operations, b.commits.Load())
 	}
@@ -236,7 +239,9 @@ func TestStallIsSeenByEveryScheduledRequest(t *testing.T) {
 func stallIsSeenByEveryScheduledRequest(t *testing.T) {
 	b, addr := startBroker(t)
 	b.stallAt = 50
-	c, err := parseConfig([]string{"-engine", engine, "-addr", addr, "-c", "2", "-rate", "1000", "-n", "1000", "-warmup", "0s"}, io.Discard)
+	c, err := parseConfig([]string{
+		"-engine", engine, "-addr", addr, "-c", "2", "-rate", "1000", "-n", "1000", "-warmup", "0s",
+	}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}

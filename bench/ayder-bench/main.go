@@ -121,7 +121,8 @@ func measured(c *config, l *loop, d dialect) (*measurement, error) {
 		return nil, err
 	}
 	m := &measurement{total: r.all(), result: &result.Result{
-		Engine: l.engine(), Target: c.target, Workload: c.workload, Connections: c.connections, Pipeline: c.pipeline, RatePerS: c.rate,
+		Engine: l.engine(), Target: c.target, Workload: c.workload, Connections: c.connections,
+		Pipeline: c.pipeline, RatePerS: c.rate,
 	}}
 	r.fill(m.result, begin)
 	if err := cpu.End(m.result); err != nil {

@@ -108,7 +108,8 @@ func (d *natsDialect) reply(buf []byte, _ int) (reply, error) {
 		return reply{used: used, unsolicited: true, answer: natsPong}, nil
 	case bytes.HasPrefix(line, []byte("-ERR")):
 		return reply{}, fmt.Errorf("nats says %q", line)
-	case bytes.HasPrefix(line, []byte("+OK")), bytes.HasPrefix(line, []byte("PONG")), bytes.HasPrefix(line, []byte("INFO")):
+	case bytes.HasPrefix(line, []byte("+OK")), bytes.HasPrefix(line, []byte("PONG")),
+		bytes.HasPrefix(line, []byte("INFO")):
 		return reply{used: used, unsolicited: true}, nil
 	default:
 		return reply{}, errNotNATS
@@ -162,7 +163,8 @@ func errorCode(body []byte) string {
 // createStream makes the stream over the JetStream API, with a replica on every node. Making the same one again is not
 // an error there.
 func (d *natsDialect) createStream(addr string) error {
-	settings := fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"file","retention":"limits","num_replicas":%d}`, d.stream, d.subject, d.replicas)
+	settings := fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"file","retention":"limits","num_replicas":%d}`,
+		d.stream, d.subject, d.replicas)
 	if _, err := d.ask(addr, "$JS.API.STREAM.CREATE."+d.stream, []byte(settings)); err != nil {
 		return fmt.Errorf("create stream: %w", err)
 	}

@@ -18,7 +18,8 @@ func TestNATSRepliesCutAnywhere(t *testing.T) {
 	header := "NATS/1.0 503\r\n\r\n"
 	text := message(`{"stream":"BENCH", "seq":1}`) +
 		"PING\r\n+OK\r\n" +
-		message(`{"error":{"code":503,"err_code":10077,"description":"maximum messages exceeded"},"stream":"BENCH","seq":0}`) +
+		message(`{"error":{"code":503,"err_code":10077,"description":"maximum messages exceeded"},`+
+			`"stream":"BENCH","seq":0}`) +
 		fmt.Sprintf("HMSG _INBOX.a.0 1 %d %d\r\n%s\r\n", len(header), len(header), header) +
 		"INFO {\"server_id\":\"x\"}\r\n" +
 		message(`{}`) +
@@ -47,7 +48,8 @@ func TestNATSBroken(t *testing.T) {
 			t.Errorf("%s: error %v, want %v", name, err, errNotNATS)
 		}
 	}
-	if _, err := feed(t, &natsDialect{}, 1, "-ERR 'Authorization Violation'\r\n"); err == nil || !strings.Contains(err.Error(), "Authorization") {
+	_, err := feed(t, &natsDialect{}, 1, "-ERR 'Authorization Violation'\r\n")
+	if err == nil || !strings.Contains(err.Error(), "Authorization") {
 		t.Errorf("error %v, want the server's words", err)
 	}
 	if _, err := feed(t, &natsDialect{}, 1, "MSG a 1 999999999\r\n"); !errors.Is(err, errTooLarge) {

@@ -131,7 +131,8 @@ func (r *recorder) fill(out *result.Result, begin int64) {
 	if len(r.ops) > 1 {
 		for i := range r.ops {
 			o := &r.ops[i]
-			out.Operations = append(out.Operations, result.Operation{Name: o.name, Requests: o.answered, Latency: o.summary()})
+			out.Operations = append(out.Operations,
+				result.Operation{Name: o.name, Requests: o.answered, Latency: o.summary()})
 		}
 	}
 }

@@ -141,7 +141,8 @@ func printTotals(w io.Writer, r *result.Result) error {
 	printCPU(&b, strings.TrimSpace("client "+r.Engine), r.ClientCPU)
 	if r.Server != nil {
 		printCPU(&b, "server", r.Server.CPU)
-		fmt.Fprintf(&b, "server memory %.1f MiB resident, %.1f MiB at most\n", mib(r.Server.RSSBytes), mib(r.Server.RSSPeak))
+		fmt.Fprintf(&b, "server memory %.1f MiB resident, %.1f MiB at most\n",
+			mib(r.Server.RSSBytes), mib(r.Server.RSSPeak))
 	}
 	for _, f := range r.Followers {
 		printCPU(&b, "follower", f.CPU)
@@ -154,7 +155,8 @@ func printTotals(w io.Writer, r *result.Result) error {
 }
 
 func printCPU(b *strings.Builder, side string, c result.CPU) {
-	fmt.Fprintf(b, "%s CPU %.2f s user, %.2f s system, %.2f s per million requests\n", side, c.UserS, c.SystemS, c.PerMillionS)
+	fmt.Fprintf(b, "%s CPU %.2f s user, %.2f s system, %.2f s per million requests\n",
+		side, c.UserS, c.SystemS, c.PerMillionS)
 }
 
 func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }

@@ -22,7 +22,10 @@ func example() *measurement {
 	r.failed("503", 2e9)
 	r.late(1500)
 	r.sent, r.received = 120_000, 200_000
-	m := &measurement{total: r.all(), result: &result.Result{Target: "ayder", Workload: "mixed", Connections: 64, Pipeline: 2, RatePerS: 5000}}
+	m := &measurement{
+		total:  r.all(),
+		result: &result.Result{Target: "ayder", Workload: "mixed", Connections: 64, Pipeline: 2, RatePerS: 5000},
+	}
 	r.fill(m.result, 0)
 	m.result.ClientCPU = result.CPU{UserS: 0.1, SystemS: 0.3, PerMillionS: 4}
 	m.result.Server = &result.Server{PID: 7, RSSBytes: 64 << 20, RSSPeak: 65 << 20}

@@ -110,7 +110,10 @@ var errNoRing = errors.New("io_uring is not available")
 // newRing sets up a ring with a group of buffers. It wants Linux 6.1; on older kernels,
 // and where io_uring is forbidden, the error is errNoRing.
 func newRing() (*ring, error) {
-	p := params{cqEntries: ringCompletions, flags: setupCQSize | setupClamp | setupSubmitAll | setupSingleIssuer | setupDeferTaskrun}
+	p := params{
+		cqEntries: ringCompletions,
+		flags:     setupCQSize | setupClamp | setupSubmitAll | setupSingleIssuer | setupDeferTaskrun,
+	}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, ringSubmissions, uintptr(unsafe.Pointer(&p)), 0)
 	if errno != 0 {
 		return nil, fmt.Errorf("%w: io_uring_setup: %w", errNoRing, errno)
@@ -188,7 +191,8 @@ func (r *ring) openBuffers(count, size uint32) (err error) {
 		_, _  uint16
 		_     [3]uint64
 	}{addr: uint64(uintptr(unsafe.Pointer(&r.entries[0]))), count: count}
-	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerBufferRing, uintptr(unsafe.Pointer(&registration)), 1, 0, 0)
+	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerBufferRing,
+		uintptr(unsafe.Pointer(&registration)), 1, 0, 0)
 	if errno != 0 {
 		return fmt.Errorf("register buffers: %w", errno)
 	}

@@ -11,7 +11,9 @@ import (
 )
 
 func TestFill(t *testing.T) {
-	for n, want := range map[uint64]string{0: "0000000000000000", 255: "00000000000000ff", 1<<64 - 1: "ffffffffffffffff"} {
+	for n, want := range map[uint64]string{
+		0: "0000000000000000", 255: "00000000000000ff", 1<<64 - 1: "ffffffffffffffff",
+	} {
 		field := []byte(numberField)
 		if fillHex(field, n); string(field) != want {
 			t.Errorf("%d in hex is %q, want %q", n, field, want)
@@ -158,7 +160,8 @@ func TestConsumePagesSpread(t *testing.T) {
 	requests, _ := sent(t, c, 128)
 	pages := map[string]bool{}
 	for _, r := range requests {
-		if r.Method != "GET" || !strings.HasPrefix(r.URL.Path, "/broker/consume/bench/bench/") || r.URL.Query().Get("encoding") != "b64" {
+		if r.Method != "GET" || !strings.HasPrefix(r.URL.Path, "/broker/consume/bench/bench/") ||
+			r.URL.Query().Get("encoding") != "b64" {
 			t.Fatalf("request %s %s", r.Method, r.URL)
 		}
 		pages[r.URL.Path+r.URL.Query().Get("offset")] = true
@@ -214,7 +217,8 @@ func TestHealthAndFloorRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, _ := d.request(nil, 0)
-	if !bytes.Contains(text, []byte("\r\nContent-Length: 64\r\n\r\n")) || bytes.Contains(text, []byte("Authorization")) {
+	if !bytes.Contains(text, []byte("\r\nContent-Length: 64\r\n\r\n")) ||
+		bytes.Contains(text, []byte("Authorization")) {
 		t.Errorf("floor request %q", text)
 	}
 }

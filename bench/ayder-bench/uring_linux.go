@@ -104,7 +104,8 @@ func (at *slot) lend(p []byte) error {
 		}
 		size := max(1<<bits.Len(uint(len(p)-1)), unix.Getpagesize())
 		var err error
-		if at.lent, err = unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE); err != nil {
+		at.lent, err = unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+		if err != nil {
 			at.lent = nil
 			return fmt.Errorf("map %d bytes to send from: %w", size, err)
 		}

@@ -53,7 +53,8 @@ func newOperation(c *config, name string) (httpOperation, error) {
 	case "floor":
 		op.templates, op.expect = []template{newTemplate(c, "POST", "/", payload(c.size))}, []byte(`"durable":true`)
 	default:
-		return op, fmt.Errorf("unknown workload %q: produce, ndjson, consume, commit, kv, kv-get, health or mixed", name)
+		return op, fmt.Errorf("unknown workload %q: produce, ndjson, consume, commit, kv, kv-get, health or mixed",
+			name)
 	}
 	if c.expect != "" {
 		op.expect = []byte(strings.TrimPrefix(c.expect, "none"))
@@ -109,7 +110,8 @@ func consumeTemplates(c *config) []template {
 	return list
 }
 
-// kvTemplates has one request per key of -keys; without, every put has a key of its own, in no order, the same ones in every run.
+// kvTemplates has one request per key of -keys; without, every put has a key of its own, in no order, the same ones in
+// every run.
 func kvTemplates(c *config, method string, body []byte) []template {
 	var list []template
 	path := "/kv/" + url.PathEscape(c.topic) + "/"

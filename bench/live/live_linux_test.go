@@ -13,14 +13,17 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
-// TestAgainstTheProduct measures the product as it is built here, in the shortest form. What is measured is not looked at.
+// TestAgainstTheProduct measures the product as it is built here, in the shortest form. What is measured is not looked
+// at.
 func TestAgainstTheProduct(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts the product")
 	}
 	addr := proc.Run(t, proc.Options{}).Addr
 	var out, errs bytes.Buffer
-	if code := run([]string{"-addr", addr, "-followers", "20", "-rate", "200", "-seconds", "1", "-wakes", "20"}, &out, &errs); code != 0 {
+	code := run([]string{"-addr", addr, "-followers", "20", "-rate", "200", "-seconds", "1", "-wakes", "20"}, &out,
+		&errs)
+	if code != 0 {
 		t.Fatalf("exit %d: %s", code, errs.String())
 	}
 	for _, want := range []string{"load      n 200 ", "delivery  n 4000 ", "produce   n 20 ", "wake-up   n 20 "} {

@@ -1,8 +1,8 @@
 // Command live measures how fast what is produced reaches those who wait for it:
 //
 //	fan-out    one producer at a fixed rate, many followers of one partition over server-sent events. The value of a
-//	           message is the moment at which it was due, so that a delivery's latency includes whatever kept it from being
-//	           sent on time (no coordinated omission)
+//	           message is the moment at which it was due, so that a delivery's latency includes whatever kept it from
+//	           being sent on time (no coordinated omission)
 //	wake-up    one consumer with wait_ms, one message at a time: from the produce being sent until the answer to the
 //	           waiting request is there, beside the time until the produce's own answer
 //
@@ -80,7 +80,7 @@ func (c *config) check() error {
 }
 
 const (
-	stampBytes   = 20                      // of the time at the start of a value: nanoseconds, decimal, with zeros in front
+	stampBytes   = 20                      // of the time that starts a value: zero-padded decimal nanoseconds
 	latencyNsMax = int64(60 * time.Second) // of the histograms
 	answerWait   = 30 * time.Second        // for one answer, or for the last events
 )
@@ -93,8 +93,9 @@ func record(h *hdrhistogram.Histogram, d time.Duration) {
 	}
 }
 
-// figures are what was measured: "load" is from a message's due time to its answer while followers are fed, "delivery" to
-// its arrival at each of them, "produce" and "wake-up" from sending to the producer's and the waiting consumer's answer.
+// figures are what was measured: "load" is from a message's due time to its answer while followers are fed, "delivery"
+// to its arrival at each of them, "produce" and "wake-up" from sending to the producer's and the waiting consumer's
+// answer.
 type figures map[string]result.Percentiles
 
 var figureNames = []string{"load", "delivery", "produce", "wake-up"}
@@ -105,7 +106,8 @@ func (f figures) print(c *config, w io.Writer) error {
 	}
 	for _, name := range figureNames {
 		if p, ok := f[name]; ok {
-			fmt.Fprintf(w, "%-9s n %d  p50 %.0f µs  p90 %.0f µs  p99 %.0f µs  p99.9 %.0f µs  max %.0f µs\n", name, p.Count, p.P50, p.P90, p.P99, p.P999, p.Max)
+			fmt.Fprintf(w, "%-9s n %d  p50 %.0f µs  p90 %.0f µs  p99 %.0f µs  p99.9 %.0f µs  max %.0f µs\n",
+				name, p.Count, p.P50, p.P90, p.P99, p.P999, p.Max)
 		}
 	}
 	return nil

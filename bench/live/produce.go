@@ -30,7 +30,9 @@ func (c *config) dial() (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &client{conn, bufio.NewReader(conn), "Host: " + c.addr + "\r\nAuthorization: Bearer " + c.token + "\r\n"}, nil
+	return &client{
+		conn, bufio.NewReader(conn), "Host: " + c.addr + "\r\nAuthorization: Bearer " + c.token + "\r\n",
+	}, nil
 }
 
 // answer reads the next answer, which must be a success.
@@ -49,7 +51,8 @@ func (k *client) answer(method string) ([]byte, error) {
 }
 
 func (k *client) post(target string, body []byte) error {
-	_, err := fmt.Fprintf(k.conn, "POST %s HTTP/1.1\r\n%sContent-Length: %d\r\n\r\n%s", target, k.header, len(body), body)
+	_, err := fmt.Fprintf(k.conn, "POST %s HTTP/1.1\r\n%sContent-Length: %d\r\n\r\n%s",
+		target, k.header, len(body), body)
 	return err
 }
 
@@ -81,7 +84,8 @@ func stamp(value []byte, d time.Duration) {
 	}
 }
 
-// produceAt sends count messages, each when it is due, and reads the answers beside that; acked is from due to answered.
+// produceAt sends count messages, each when it is due, and reads the answers beside that; acked is from due to
+// answered.
 func (c *config) produceAt(topic string, zero time.Time, count int, acked *hdrhistogram.Histogram) error {
 	k, err := c.dial()
 	if err != nil {

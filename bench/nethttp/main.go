@@ -85,8 +85,12 @@ func newBroker() *broker { return &broker{streams: map[stream][]record{}} }
 
 func (b *broker) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) { answer(w, 200, map[string]bool{"ready": true}) })
-	mux.HandleFunc("POST /broker/topics", func(w http.ResponseWriter, _ *http.Request) { answer(w, 201, map[string]bool{"ok": true}) })
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, 200, map[string]bool{"ready": true})
+	})
+	mux.HandleFunc("POST /broker/topics", func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, 201, map[string]bool{"ok": true})
+	})
 	mux.HandleFunc("POST /broker/topics/{topic}/produce-ndjson", b.produce)
 	mux.HandleFunc("GET /broker/consume/{topic}/{group}/{partition}", b.consume)
 	return mux
@@ -164,7 +168,9 @@ func newPage(list []record, partition, offset, limit int) page {
 }
 
 func newMessage(r record, partition, offset int) message {
-	m := message{Offset: offset, Partition: partition, ValueB64: base64.StdEncoding.EncodeToString(r.value), TsMs: r.tsMs}
+	m := message{
+		Offset: offset, Partition: partition, ValueB64: base64.StdEncoding.EncodeToString(r.value), TsMs: r.tsMs,
+	}
 	if r.key != nil {
 		key := base64.StdEncoding.EncodeToString(r.key)
 		m.KeyB64 = &key

@@ -81,7 +81,8 @@ func TestPages(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &p); err != nil {
 			t.Fatal(err)
 		}
-		if p.Count != test.count || len(p.Messages) != test.count || p.NextOffset != test.next || p.Truncated != test.truncated {
+		if p.Count != test.count || len(p.Messages) != test.count || p.NextOffset != test.next ||
+			p.Truncated != test.truncated {
 			t.Errorf("%s: %d messages, next %d, truncated %v", test.query, p.Count, p.NextOffset, p.Truncated)
 		}
 	}
@@ -95,7 +96,9 @@ func TestOtherCalls(t *testing.T) {
 	if status := post(t, url+"/broker/topics", `{"name":"x"}`); status != 201 {
 		t.Errorf("topics: %d", status)
 	}
-	for _, path := range []string{"/broker/consume/x/g/1?offset=-1", "/broker/consume/x/g/1?limit=x", "/broker/consume/x/g/y"} {
+	for _, path := range []string{
+		"/broker/consume/x/g/1?offset=-1", "/broker/consume/x/g/1?limit=x", "/broker/consume/x/g/y",
+	} {
 		if status, _ := get(t, url+path); status != 400 {
 			t.Errorf("%s: %d", path, status)
 		}

@@ -43,7 +43,8 @@ func specs(nodes proc.Cluster, spec func(i int, n proc.Node) (Spec, error)) ([]S
 }
 
 // AyderCluster is count nodes of the server under test, of which the first founds the cluster and has the highest
-// priority. With certs, a directory with ca.crt and ID.crt and ID.key of every node n1, n2, …, they speak TLS with each other.
+// priority. With certs, a directory with ca.crt and ID.crt and ID.key of every node n1, n2, …, they speak TLS with each
+// other.
 func AyderCluster(name, binary, dir, certs string, count int, flags ...string) ([]Spec, error) {
 	nodes, err := place(dir, count)
 	if err != nil {
@@ -72,7 +73,8 @@ func NATSCluster(binary, dir string, count int) ([]Spec, error) {
 			return s, err
 		}
 		s.Name += "-" + n.ID
-		text := fmt.Sprintf("server_name: %q\ncluster {\n  name: \"bench\"\n  listen: %q\n  routes: [%s]\n}\n", n.ID, n.RaftAddr(), routes)
+		text := fmt.Sprintf("server_name: %q\ncluster {\n  name: \"bench\"\n  listen: %q\n  routes: [%s]\n}\n",
+			n.ID, n.RaftAddr(), routes)
 		return s, appendTo(s.Argv[len(s.Argv)-1], text)
 	})
 }

@@ -18,11 +18,13 @@ func TestAyderCluster(t *testing.T) {
 	members := ""
 	for i, s := range all {
 		id := []string{"n1", "n2", "n3"}[i]
-		if s.Name != "ayder-3-"+id || !strings.Contains(strings.Join(s.Argv, " "), "--data-dir "+filepath.Join(dir, id)+" --listen "+s.Addr+" --backend uring") {
+		if s.Name != "ayder-3-"+id || !strings.Contains(strings.Join(s.Argv, " "),
+			"--data-dir "+filepath.Join(dir, id)+" --listen "+s.Addr+" --backend uring") {
 			t.Errorf("%+v", s)
 		}
 		text := strings.Join(s.Env, "\n") + "\n"
-		if !strings.Contains(text, "RF_HA_NODE_ID="+id+"\n") || strings.Contains(text, "BOOTSTRAP") != (i == 0) || strings.Contains(text, "TLS") {
+		if !strings.Contains(text, "RF_HA_NODE_ID="+id+"\n") || strings.Contains(text, "BOOTSTRAP") != (i == 0) ||
+			strings.Contains(text, "TLS") {
 			t.Errorf("%s: environment %q", id, s.Env)
 		}
 		_, list, _ := strings.Cut(text, "RF_HA_NODES=")
@@ -35,11 +37,13 @@ func TestAyderCluster(t *testing.T) {
 	for i, s := range all {
 		_, port, _ := strings.Cut(s.Addr, ":")
 		priority := []string{":30:", ":20:", ":10:"}[i]
-		if !strings.HasPrefix(entries[i], "n"+string(rune('1'+i))+":127.0.0.1:") || !strings.HasSuffix(entries[i], priority+port) {
+		if !strings.HasPrefix(entries[i], "n"+string(rune('1'+i))+":127.0.0.1:") ||
+			!strings.HasSuffix(entries[i], priority+port) {
 			t.Errorf("entry %q of %s", entries[i], s.Addr)
 		}
 	}
-	if all, err = AyderCluster("x", "bin/ayder", dir, "/certs", 3); err != nil || !slices.Contains(all[1].Env, "RF_HA_TLS_KEY=/certs/n2.key") {
+	all, err = AyderCluster("x", "bin/ayder", dir, "/certs", 3)
+	if err != nil || !slices.Contains(all[1].Env, "RF_HA_TLS_KEY=/certs/n2.key") {
 		t.Errorf("%v, %v", all, err)
 	}
 }
@@ -54,7 +58,9 @@ func TestNATSCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []string{"sync_interval: always", "server_name: \"n" + string(rune('1'+i)), s.Addr, "routes: [\"nats://127.0.0.1:"} {
+		for _, want := range []string{
+			"sync_interval: always", "server_name: \"n" + string(rune('1'+i)), s.Addr, "routes: [\"nats://127.0.0.1:",
+		} {
 			if !strings.Contains(string(text), want) {
 				t.Errorf("no %q in\n%s", want, text)
 			}
@@ -71,7 +77,8 @@ func TestEtcdCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	line := strings.Join(all[2].Argv, " ")
-	if !strings.Contains(line, "--name n3") || !strings.Contains(line, "--listen-client-urls http://"+all[2].Addr) || strings.Count(line, "=http://") != 3 {
+	if !strings.Contains(line, "--name n3") || !strings.Contains(line, "--listen-client-urls http://"+all[2].Addr) ||
+		strings.Count(line, "=http://") != 3 {
 		t.Errorf("etcd: %s", line)
 	}
 }
@@ -82,7 +89,8 @@ func TestNoPlaceForACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, err := range map[string]error{
-		"ayder": second(AyderCluster("x", "ayder", file, "", 3)), "nats": second(NATSCluster("nats", file, 3)), "etcd": second(EtcdCluster("etcd", file, 3)),
+		"ayder": second(AyderCluster("x", "ayder", file, "", 3)), "nats": second(NATSCluster("nats", file, 3)),
+		"etcd": second(EtcdCluster("etcd", file, 3)),
 	} {
 		if err == nil {
 			t.Errorf("%s: a file was taken for a directory", name)

@@ -28,7 +28,8 @@ func TestMain(m *testing.M) {
 		fmt.Println("no such option")
 		os.Exit(3)
 	case "serve":
-		if err := http.ListenAndServe(os.Args[1], http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})); err != nil {
+		err := http.ListenAndServe(os.Args[1], http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		if err != nil {
 			os.Exit(1)
 		}
 	}
@@ -45,7 +46,10 @@ func fake(t *testing.T, role string) Spec {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Spec{Name: "fake", Addr: addr, Argv: []string{self, addr}, Env: []string{roleVariable + "=" + role}, Ready: httpReady}
+	return Spec{
+		Name: "fake", Addr: addr, Argv: []string{self, addr},
+		Env: []string{roleVariable + "=" + role}, Ready: httpReady,
+	}
 }
 
 func TestStartAndEnd(t *testing.T) {
@@ -105,7 +109,8 @@ func TestArguments(t *testing.T) {
 		t.Errorf("ayder: %s", got)
 	}
 	r, err := Redis("redis-server", "127.0.0.1:8", "dir")
-	if got := strings.Join(r.Argv, " "); err != nil || !strings.Contains(got, "--port 8") || !strings.Contains(got, "--appendfsync always") {
+	got := strings.Join(r.Argv, " ")
+	if err != nil || !strings.Contains(got, "--port 8") || !strings.Contains(got, "--appendfsync always") {
 		t.Errorf("redis: %s, %v", got, err)
 	}
 	f, err := Floor("floor", "127.0.0.1:9", "dir", 1024)
@@ -118,7 +123,8 @@ func TestArguments(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(n.Argv[2])
-	if err != nil || !strings.Contains(string(text), "sync_interval: always") || !strings.Contains(string(text), "127.0.0.1:10") {
+	if err != nil || !strings.Contains(string(text), "sync_interval: always") ||
+		!strings.Contains(string(text), "127.0.0.1:10") {
 		t.Errorf("nats: %s, %v", text, err)
 	}
 	if _, err := NATS("nats-server", "127.0.0.1:10", filepath.Join(dir, "missing")); err == nil {

@@ -44,7 +44,8 @@ func Redis(binary, addr, dir string) (Spec, error) {
 // NATS is a JetStream server that syncs every message.
 func NATS(binary, addr, dir string) (Spec, error) {
 	file := filepath.Join(dir, "nats.conf")
-	text := fmt.Sprintf("listen: %q\njetstream {\n  store_dir: %q\n  sync_interval: always\n}\n", addr, filepath.Join(dir, "store"))
+	text := fmt.Sprintf("listen: %q\njetstream {\n  store_dir: %q\n  sync_interval: always\n}\n",
+		addr, filepath.Join(dir, "store"))
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return Spec{}, fmt.Errorf("nats: %w", err)
 	}

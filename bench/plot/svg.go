@@ -66,7 +66,9 @@ func (c *chart) place(nines, ms float64) (x, y float64) {
 // svg writes the picture.
 func (c *chart) svg() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="img">`+"\n", width, height, width, height)
+	fmt.Fprintf(&b,
+		`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" role="img">`+"\n",
+		width, height, width, height)
 	fmt.Fprintf(&b, "<title>%s</title>\n<style>%s</style>\n", html.EscapeString(c.title), style)
 	fmt.Fprintf(&b, `<rect class="ground" width="%d" height="%d"/>`+"\n", width, height)
 	label(&b, "title", "middle", width/2, 26, c.title)
@@ -114,7 +116,8 @@ func (c *chart) draw(b *strings.Builder, l line, colour string) {
 func (c *chart) legend(b *strings.Builder, index int, name string) {
 	x := float64(left + legendColumn*(index%legendColumns))
 	y := float64(height - 32 + 20*(index/legendColumns))
-	fmt.Fprintf(b, `<line class="line" stroke="%s" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`+"\n", colours[index], x, y-4, x+22, y-4)
+	fmt.Fprintf(b, `<line class="line" stroke="%s" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`+"\n", colours[index],
+		x, y-4, x+22, y-4)
 	label(b, "", "start", x+28, y, name)
 }
 
@@ -126,5 +129,6 @@ func label(b *strings.Builder, class, anchor string, x, y float64, text string) 
 	if class != "" {
 		class = ` class="` + class + `"`
 	}
-	fmt.Fprintf(b, `<text%s text-anchor="%s" x="%.1f" y="%.1f">%s</text>`+"\n", class, anchor, x, y, html.EscapeString(text))
+	fmt.Fprintf(b, `<text%s text-anchor="%s" x="%.1f" y="%.1f">%s</text>`+"\n", class, anchor, x, y,
+		html.EscapeString(text))
 }

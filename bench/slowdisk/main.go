@@ -1,10 +1,12 @@
 //go:build linux
 
-// Command slowdisk shows a directory through FUSE with syncs that take a set time, as on an SD card or a network volume:
+// Command slowdisk shows a directory through FUSE with syncs that take a set time, as on an SD card or a network
+// volume:
 //
 //	slowdisk -sync 30ms DIR MOUNTPOINT
 //
-// It runs until it is unmounted. Syncs only wait: nothing is durable. It is a module of its own to keep FUSE out of the server's.
+// It runs until it is unmounted. Syncs only wait: nothing is durable. It is a module of its own to keep FUSE out of the
+// server's.
 package main
 
 import (
@@ -29,7 +31,9 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	options := &fs.Options{MountOptions: fuse.MountOptions{DirectMount: true, DisabledCapabilities: fuse.CAP_PASSTHROUGH}}
+	options := &fs.Options{
+		MountOptions: fuse.MountOptions{DirectMount: true, DisabledCapabilities: fuse.CAP_PASSTHROUGH},
+	}
 	server, err := fs.Mount(flag.Arg(1), &node{root.(*fs.LoopbackNode)}, options)
 	if err != nil {
 		log.Fatal(err)

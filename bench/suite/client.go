@@ -18,9 +18,9 @@ const (
 	moves   = 4                    // redirects in a row that are believed
 )
 
-// failoverClient is for one goroutine. It outlives its cluster's leaders: it asks the node that it believes leads, goes where
-// a redirect sends it, and to the next node when one is gone or knows no leader. It does not wait out Retry-After; the
-// longest pause is to be the cluster's and not the client's.
+// failoverClient is for one goroutine. It outlives its cluster's leaders: it asks the node that it believes leads, goes
+// where a redirect sends it, and to the next node when one is gone or knows no leader. It does not wait out
+// Retry-After; the longest pause is to be the cluster's and not the client's.
 type failoverClient struct {
 	client http.Client
 	addrs  []string
@@ -59,7 +59,9 @@ func (p *failoverClient) do(ctx context.Context, method, target string, body []b
 }
 
 // once asks one node. After an error p.at is the node to ask next; moved tells that it was named.
-func (p *failoverClient) once(ctx context.Context, method, target string, body []byte) (text []byte, moved bool, err error) {
+func (p *failoverClient) once(
+	ctx context.Context, method, target string, body []byte,
+) (text []byte, moved bool, err error) {
 	here := p.at
 	status, location, text, err := p.exchange(ctx, method, target, body)
 	switch {
@@ -82,7 +84,9 @@ func (p *failoverClient) once(ctx context.Context, method, target string, body [
 }
 
 // exchange is one request and its answer.
-func (p *failoverClient) exchange(ctx context.Context, method, target string, body []byte) (status int, location string, text []byte, err error) {
+func (p *failoverClient) exchange(
+	ctx context.Context, method, target string, body []byte,
+) (status int, location string, text []byte, err error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+p.addrs[p.at]+target, bytes.NewReader(body))
 	if err != nil {
 		return 0, "", nil, err

@@ -20,8 +20,8 @@ import (
 	"ayder/bench/result"
 )
 
-// trio is a cluster of three in this process: one log in memory, which every node serves and the leader alone writes. It knows
-// the calls that the writers, the audit and the lab make.
+// trio is a cluster of three in this process: one log in memory, which every node serves and the leader alone writes.
+// It knows the calls that the writers, the audit and the lab make.
 type trio struct {
 	t       *testing.T
 	mu      sync.Mutex
@@ -36,13 +36,17 @@ type trio struct {
 
 func startTrio(t *testing.T) *trio {
 	t.Helper()
-	c := &trio{t: t, log: map[string][]string{}, keys: map[string]int{}, refuse: map[int]int{}, twist: func(m []string) []string { return m }}
+	c := &trio{
+		t: t, log: map[string][]string{}, keys: map[string]int{}, refuse: map[int]int{},
+		twist: func(m []string) []string { return m },
+	}
 	for i := range 3 {
 		mux := http.NewServeMux()
 		mux.HandleFunc("GET /ready", func(http.ResponseWriter, *http.Request) {})
 		mux.HandleFunc("GET /metrics_ha", func(w http.ResponseWriter, _ *http.Request) { c.metrics(w, i) })
 		mux.HandleFunc("POST /broker/topics", func(w http.ResponseWriter, r *http.Request) { c.write(w, r, i) })
-		mux.HandleFunc("POST /broker/topics/{topic}/produce", func(w http.ResponseWriter, r *http.Request) { c.write(w, r, i) })
+		mux.HandleFunc("POST /broker/topics/{topic}/produce",
+			func(w http.ResponseWriter, r *http.Request) { c.write(w, r, i) })
 		mux.HandleFunc("GET /broker/consume/{topic}/{group}/{partition}", c.read)
 		s := httptest.NewServer(mux)
 		t.Cleanup(s.Close)
@@ -65,7 +69,8 @@ func (c *trio) metrics(w http.ResponseWriter, node int) {
 	if node == c.leader {
 		role, lag = "leader", 0
 	}
-	fmt.Fprintf(w, `{"role":%q,"term":%d,"fresh_quorum":true,"last_index":10,"applied_index":%d,"lag":%d}`, role, c.leader+1, 10-lag, lag)
+	fmt.Fprintf(w, `{"role":%q,"term":%d,"fresh_quorum":true,"last_index":10,"applied_index":%d,"lag":%d}`,
+		role, c.leader+1, 10-lag, lag)
 }
 
 func (c *trio) write(w http.ResponseWriter, r *http.Request, node int) {
@@ -129,13 +134,15 @@ func TestPatientFindsTheLeader(t *testing.T) {
 	defer p.close()
 	for leader := range 3 {
 		c.set(func() { c.leader = leader })
-		if text, err := p.do(context.Background(), "POST", "/broker/topics/x/produce?partition=0", []byte("m")); err != nil || p.at != leader {
+		text, err := p.do(context.Background(), "POST", "/broker/topics/x/produce?partition=0", []byte("m"))
+		if err != nil || p.at != leader {
 			t.Errorf("leader %d: %q, %v; at node %d", leader, text, err, p.at)
 		}
 	}
 	c.servers[2].Close()
 	c.set(func() { c.leader, c.refuse[503], c.refuse[429], c.refuse[504] = 0, 3, 2, 1 })
-	if _, err := p.do(context.Background(), "POST", "/broker/topics/x/produce?partition=0", []byte("m")); err != nil || p.at != 0 {
+	if _, err := p.do(context.Background(), "POST", "/broker/topics/x/produce?partition=0", []byte("m")); err != nil ||
+		p.at != 0 {
 		t.Errorf("after the leader's end: %v, at node %d", err, p.at)
 	}
 	c.set(func() { c.refuse[400] = 1 })
@@ -221,20 +228,29 @@ func TestAuditFindsWhatIsWrong(t *testing.T) {
 		twist func([]string) []string
 		want  verdict
 	}{
-		"as it should be":   {func(m []string) []string { return m }, verdict{messages: 4}},
-		"one more, unasked": {func(m []string) []string { return append(m, numbered(0, 4)) }, verdict{messages: 5, unasked: 1}},
-		"unasked twice":     {func(m []string) []string { return append(m, numbered(0, 4), numbered(0, 4)) }, verdict{messages: 6, unasked: 1, twice: 1}},
-		"the last is lost":  {func(m []string) []string { return m[:3] }, verdict{messages: 3, lost: 1}},
-		"all are lost":      {func([]string) []string { return nil }, verdict{lost: 4}},
-		"one in the middle": {func(m []string) []string { return slices.Delete(m, 1, 2) }, verdict{messages: 3, lost: 3}},
-		"one again":         {func(m []string) []string { return append(m, m[2]) }, verdict{messages: 5, twice: 1}},
+		"as it should be": {func(m []string) []string { return m }, verdict{messages: 4}},
+		"one more, unasked": {
+			func(m []string) []string { return append(m, numbered(0, 4)) }, verdict{messages: 5, unasked: 1},
+		},
+		"unasked twice": {
+			func(m []string) []string { return append(m, numbered(0, 4), numbered(0, 4)) },
+			verdict{messages: 6, unasked: 1, twice: 1},
+		},
+		"the last is lost": {func(m []string) []string { return m[:3] }, verdict{messages: 3, lost: 1}},
+		"all are lost":     {func([]string) []string { return nil }, verdict{lost: 4}},
+		"one in the middle": {
+			func(m []string) []string { return slices.Delete(m, 1, 2) }, verdict{messages: 3, lost: 3},
+		},
+		"one again": {func(m []string) []string { return append(m, m[2]) }, verdict{messages: 5, twice: 1}},
 	} {
 		c.set(func() { c.twist = test.twist })
 		if v, err := w.audit(c.addrs()[0]); err != nil || v != test.want {
 			t.Errorf("%s: %+v, %v; want %+v", name, v, err, test.want)
 		}
 	}
-	for name, text := range map[string]string{"somebody else's": numbered(1, 0), "not ours": "x", "no number": "0 x", "below 0": "0 -1 x"} {
+	for name, text := range map[string]string{
+		"somebody else's": numbered(1, 0), "not ours": "x", "no number": "0 x", "below 0": "0 -1 x",
+	} {
 		c.set(func() { c.twist = func([]string) []string { return []string{text} } })
 		if _, err := w.audit(c.addrs()[0]); err == nil {
 			t.Errorf("%s: no error", name)
@@ -261,7 +277,7 @@ func TestWriterStopsAtARefusal(t *testing.T) {
 	}
 }
 
-func TestPulse(t *testing.T) {
+func TestAckGaps(t *testing.T) {
 	t0 := time.Now()
 	at := func(ms int) time.Time { return t0.Add(time.Duration(ms) * time.Millisecond) }
 	p := ackGaps{last: t0}
@@ -269,7 +285,8 @@ func TestPulse(t *testing.T) {
 	p.record(at(5), at(40))
 	p.record(at(41), at(42))
 	p.record(at(1), at(41)) // told late
-	if longest, slowest := p.observed(); longest != 30*time.Millisecond || slowest != 40*time.Millisecond || p.count() != 4 {
+	longest, slowest := p.observed()
+	if longest != 30*time.Millisecond || slowest != 40*time.Millisecond || p.count() != 4 {
 		t.Errorf("longest %v, slowest %v, %d", longest, slowest, p.count())
 	}
 	p.reset()
@@ -355,7 +372,8 @@ func TestClusterSpecs(t *testing.T) {
 // TestClusterRounds plays the part with everything faked but the orchestration.
 func TestClusterRounds(t *testing.T) {
 	l := testLab(t, settings{
-		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), certs: role(t, "certs-role"), rounds: 2, duration: time.Second,
+		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), certs: role(t, "certs-role"), rounds: 2,
+		duration: time.Second,
 	})
 	p, _ := findPart("cluster")
 	if err := l.runPart(p); err != nil {
@@ -366,14 +384,17 @@ func TestClusterRounds(t *testing.T) {
 		order = append(order, fmt.Sprint(r.Round, " ", r.Server, " ", r.Load))
 	}
 	want := []string{
-		"0 ayder uring 1", "0 ayder uring 64", "0 ayder uring 400", "0 ayder ×3 1", "0 ayder ×3 64", "0 ayder ×3 400", "0 ayder ×3 async",
+		"0 ayder uring 1", "0 ayder uring 64", "0 ayder uring 400", "0 ayder ×3 1", "0 ayder ×3 64", "0 ayder ×3 400",
+		"0 ayder ×3 async",
 		"0 ayder ×3 sync-all", "0 ayder ×3, mTLS 1", "0 ayder ×3, mTLS 64", "0 ayder ×3, mTLS 400",
 	}
 	if len(order) != 2*len(want) || !slices.Equal(order[:len(want)], want) || order[len(want)] != "1 ayder uring 1" {
 		t.Errorf("order %q", order)
 	}
 	args := l.runs[4].Result.Workload
-	if addrs := strings.Split(strings.Fields(args)[1], ","); len(addrs) != 3 || strings.Count(strings.Fields(args)[3], ",") != 2 || !strings.Contains(args, `"durable":true`) {
+	addrs := strings.Split(strings.Fields(args)[1], ",")
+	if len(addrs) != 3 || strings.Count(strings.Fields(args)[3], ",") != 2 ||
+		!strings.Contains(args, `"durable":true`) {
 		t.Errorf("arguments %q", args)
 	}
 	if len(l.groups) != 0 || len(l.servers) != 0 {
@@ -386,7 +407,10 @@ func TestClusterRounds(t *testing.T) {
 
 // TestClusterGoesOnWithoutOne: a cluster that fails is told and does not cost the others.
 func TestClusterGoesOnWithoutOne(t *testing.T) {
-	l := testLab(t, settings{bench: role(t, "bench-role"), ayder: role(t, "serve-role"), certs: "/no/such/program", rounds: 1, duration: time.Second})
+	l := testLab(t, settings{
+		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), certs: "/no/such/program", rounds: 1,
+		duration: time.Second,
+	})
 	if err := runCluster(l); err == nil || !strings.Contains(err.Error(), threeTLS) {
 		t.Errorf("error %v", err)
 	}
@@ -404,7 +428,8 @@ func TestTargetsOfAGroup(t *testing.T) {
 	if err := g.nodes[1].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if args := g.target(); strings.Contains(args[1], g.nodes[1].Addr) || strings.Count(args[1], ",") != 1 || len(g.addrs()) != 3 {
+	args := g.target()
+	if strings.Contains(args[1], g.nodes[1].Addr) || strings.Count(args[1], ",") != 1 || len(g.addrs()) != 3 {
 		t.Errorf("without a node: %q", args)
 	}
 	if err := g.restart(context.Background(), 1, l.out); err != nil || len(g.alive()) != 3 {
@@ -432,8 +457,9 @@ func TestClusterReport(t *testing.T) {
 	l := testLab(t, settings{bench: "x"})
 	add := func(server, load string, rate, p50 float64, followers ...float64) {
 		r := &result.Result{
-			RequestsPerS: rate, Latency: result.Percentiles{P50: p50, P99: 2 * p50}, ClientCPU: result.CPU{PerMillionS: 3},
-			Server: &result.Server{CPU: result.CPU{PerMillionS: 12}},
+			RequestsPerS: rate, Latency: result.Percentiles{P50: p50, P99: 2 * p50},
+			ClientCPU: result.CPU{PerMillionS: 3},
+			Server:    &result.Server{CPU: result.CPU{PerMillionS: 12}},
 		}
 		for _, f := range followers {
 			r.Followers = append(r.Followers, result.Server{CPU: result.CPU{PerMillionS: f}})
@@ -488,18 +514,24 @@ func TestFailoverAndRejoinReports(t *testing.T) {
 	l.fact("leader changes", 0)
 	l.fact("leader seconds", 60)
 	l.runs = append(l.runs, sample{"leader", threePlain, leaderLoad, 0, &result.Result{
-		RequestsPerS: 5000, Stages: []result.Route{{Route: "POST /p", Stages: map[string]result.Percentiles{"commit": {Count: 9, P50: 400}}}},
+		RequestsPerS: 5000, Stages: []result.Route{
+			{Route: "POST /p", Stages: map[string]result.Percentiles{"commit": {Count: 9, P50: 400}}},
+		},
 	}})
 	var b strings.Builder
 	reportFailover(l, &b)
 	reportRejoin(l, &b)
 	reportLeader(l, &b)
 	for _, want := range []string{
-		"| 3 kills | median | max |", "| without any acknowledgement | 48.0 ms | 620.0 ms |", "sorted: 44, 48, 620. 12345 messages",
+		"| 3 kills | median | max |", "| without any acknowledgement | 48.0 ms | 620.0 ms |",
+		"sorted: 44, 48, 620. 12345 messages",
 		"| acknowledged and missing on any node | ≤ 0 | 0 | met |",
-		"missed 1000000 messages: start to ready, nothing left to apply | 2 | 3.500 s | 5.500 s |", "| follower healthy, slowest | ≤ 5.00 s | 5.50 s | **missed** |",
-		"| cluster accepts writes, slowest | ≤ 5.00 s | 2.00 s | met |", "killed with 8000000 messages", "| messages still there | ≥ 8000000 | 8000000 | met |",
-		"| ayder ×3 | 5.0 k |", "| commit |  | 400 µs |", "| changes of leadership | ≤ 0 | 0 | met |", "| failed requests | ≤ 0 | 0 | met |",
+		"missed 1000000 messages: start to ready, nothing left to apply | 2 | 3.500 s | 5.500 s |",
+		"| follower healthy, slowest | ≤ 5.00 s | 5.50 s | **missed** |",
+		"| cluster accepts writes, slowest | ≤ 5.00 s | 2.00 s | met |", "killed with 8000000 messages",
+		"| messages still there | ≥ 8000000 | 8000000 | met |",
+		"| ayder ×3 | 5.0 k |", "| commit |  | 400 µs |", "| changes of leadership | ≤ 0 | 0 | met |",
+		"| failed requests | ≤ 0 | 0 | met |",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
@@ -507,7 +539,8 @@ func TestFailoverAndRejoinReports(t *testing.T) {
 	}
 	l.facts["failover lost"] = []float64{0, 2} // and the audit of the third node failed
 	b.Reset()
-	if reportFailover(l, &b); !strings.Contains(b.String(), "| acknowledged and missing on any node | ≤ 0 | 2 | **missed** |") {
+	if reportFailover(l, &b); !strings.Contains(b.String(),
+		"| acknowledged and missing on any node | ≤ 0 | 2 | **missed** |") {
 		t.Errorf("two lost messages:\n%s", b.String())
 	}
 }

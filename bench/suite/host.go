@@ -24,13 +24,17 @@ func (l *lab) host(b *strings.Builder) {
 		{"redis", firstLine(output(l.redis, "--version"))},
 		{"nats", firstLine(output(l.nats, "--version"))},
 		{"etcd", firstLine(output(l.etcd, "--version"))},
-		{"rounds", fmt.Sprintf("%d of %v after %v of warming up, servers interleaved, medians", l.rounds, l.duration, l.warmup)},
+		{
+			"rounds", fmt.Sprintf("%d of %v after %v of warming up, servers interleaved, medians",
+				l.rounds, l.duration, l.warmup),
+		},
 	} {
 		if fact[1] != "" {
 			fmt.Fprintf(b, "- %s: %s\n", fact[0], fact[1])
 		}
 	}
-	b.WriteString("\nClient and servers share the machine. `ayder-bench` is one thread; its processor time is given beside the server's.\n")
+	b.WriteString("\nClient and servers share the machine. `ayder-bench` is one thread; " +
+		"its processor time is given beside the server's.\n")
 }
 
 // output is what a program prints, "" if it cannot be run.

@@ -8,16 +8,15 @@
 //	parts.go    the list of parts, on one screen
 //	lab.go      starting servers, running the load generator, keeping every run
 //	group.go    clusters; rest.go waits until they have nothing to do
-//	writers.go  a load that outlives its leaders, through patient.go; audit.go looks for what it wrote
+//	writers.go  a load that outlives its leaders, through client.go; audit.go looks for what it wrote
 //	summary.go  medians
 //	part_*.go   what each part measures, and the tables it makes of it
 //	markdown.go tables and the comparison with the targets
 //	host.go     on what machine it was
 //
-// In bench/out (or -out) it leaves report.md to paste into BENCHMARKS.md, raw.json
-// with every single run, facts.json with what was measured otherwise, percentile files with their pictures, and the servers' logs.
-// A part that fails does not stop the others; the report says what failed, and the
-// exit code is 1.
+// In bench/out (or -out) it leaves report.md to paste into BENCHMARKS.md, raw.json with every single run, facts.json
+// with what was measured otherwise, percentile files with their pictures, and the servers' logs. A part that fails does
+// not stop the others; the report says what failed, and the exit code is 1.
 package main
 
 import (
@@ -103,7 +102,8 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 
 // clusterFlags are those of the parts with clusters.
 func (s *settings) clusterFlags(f *flag.FlagSet) {
-	f.DurationVar(&s.calm, "calm", time.Second, "files are unchanged for so long before a cluster is measured; 0: do not wait")
+	f.DurationVar(&s.calm, "calm", time.Second,
+		"files are unchanged for so long before a cluster is measured; 0: do not wait")
 	f.DurationVar(&s.leaderTime, "leader-d", time.Minute, "of the leader part")
 	f.IntVar(&s.kills, "kills", 20, "of leaders in the failover part")
 	f.Int64Var(&s.rejoinMessages, "rejoin-messages", 1_000_000, "that a follower misses")

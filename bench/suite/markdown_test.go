@@ -17,7 +17,9 @@ func TestTable(t *testing.T) {
 }
 
 func TestPerSecond(t *testing.T) {
-	for v, want := range map[float64]string{0: missing, 950: "950", 4_512: "4.5 k", 111_400: "111 k", 1_234_567: "1.23 M"} {
+	for v, want := range map[float64]string{
+		0: missing, 950: "950", 4_512: "4.5 k", 111_400: "111 k", 1_234_567: "1.23 M",
+	} {
 		if got := perSecond(v); got != want {
 			t.Errorf("%v prints as %q, want %q", v, got, want)
 		}
@@ -102,7 +104,8 @@ func TestIdleReport(t *testing.T) {
 
 func TestHostFields(t *testing.T) {
 	text := "processor\t: 0\nmodel name\t: AMD EPYC\nMemTotal:  24684084 kB\n"
-	if field(text, "model name") != "AMD EPYC" || field(text, "MemTotal") != "24684084 kB" || field(text, "nothing") != "" {
+	if field(text, "model name") != "AMD EPYC" || field(text, "MemTotal") != "24684084 kB" ||
+		field(text, "nothing") != "" {
 		t.Error("a field is not found")
 	}
 	if output("") != "" || output("/no/such/program") != "" || contents("/no/such/file") != "" {

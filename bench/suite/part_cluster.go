@@ -18,6 +18,13 @@ const (
 	concernConns = 64
 )
 
+const clusterAbout = "Three processes of each on this one machine and disk, 64-byte messages, one per request, sent " +
+	"to the leader, answered when a majority has them on disk; every connection has one request outstanding. " +
+	"`" + natsR3 + "` is a JetStream stream with three replicas and `sync_interval: always`; `" + etcdThree + "` is " +
+	"gRPC puts by etcd's own client. Each round starts every cluster with fresh data, one at a time; medians. CPU is " +
+	"seconds of the leader and of a follower (the mean of both) per million requests, of the client in brackets. The " +
+	"single node is measured in the same rounds."
+
 // runCluster measures synced produce on clusters of three, beside a single node. In every round each cluster is started
 // anew, measured under all loads, and ended before the next one starts: leaders go on talking to their followers when
 // nobody asks them for anything, and ten idle processes would be a load of their own on a small machine. So what is
@@ -74,7 +81,11 @@ func clusterLoads(server string) []cell {
 		cells = append(
 			cells,
 			cell{server, asyncConcern, []string{"-c", conns, "-query", "concern=async"}},
-			cell{server, allConcern, []string{"-c", conns, "-query", "concern=sync-all", "-expect", fmt.Sprintf(`"acked_nodes":%d`, clusterNodes)}},
+			cell{
+				server, allConcern, []string{
+					"-c", conns, "-query", "concern=sync-all", "-expect", fmt.Sprintf(`"acked_nodes":%d`, clusterNodes),
+				},
+			},
 		)
 	}
 	return cells
@@ -111,7 +122,10 @@ func (l *lab) concernTable(b *strings.Builder) {
 			rows = append(rows, append([]string{c.about}, produceColumns(s)...))
 		}
 	}
-	table(b, []string{fmt.Sprintf("%s, %d connections", threePlain, concernConns), "requests/s", "p50", "p99", "CPU s/M leader + follower (client)"}, rows)
+	table(b, []string{
+		fmt.Sprintf("%s, %d connections", threePlain, concernConns), "requests/s", "p50", "p99",
+		"CPU s/M leader + follower (client)",
+	}, rows)
 }
 
 // clusterRatios are the promises against other clusters at 1, 64 and 400 connections; 0 is no promise.
@@ -131,17 +145,21 @@ func (l *lab) clusterTargets() []target {
 			if r.want[i] == 0 {
 				continue
 			}
-			ours, theirs := l.find("cluster", threePlain, connectionsLoad(n)), l.find("cluster", r.peer, connectionsLoad(n))
+			load := connectionsLoad(n)
+			ours, theirs := l.find("cluster", threePlain, load), l.find("cluster", r.peer, load)
 			list = append(list, target{
-				text: fmt.Sprintf("requests/s ÷ %s, %d connections", r.peer, n), limit: r.want[i], unit: " ×", decimal: 2,
+				text: fmt.Sprintf("requests/s ÷ %s, %d connections", r.peer, n), limit: r.want[i],
+				unit: " ×", decimal: 2,
 				value: ratio(ours.requestsPerS, theirs.requestsPerS),
 			})
 		}
 	}
 	p50 := func(server string) float64 { return l.find("cluster", server, connectionsLoad(1)).latency.P50 }
 	return append(list, target{
-		text: "p50 at 1 connection ÷ single node's", limit: 3, atMost: true, unit: " ×", decimal: 2, value: ratio(p50(threePlain), p50(uring)),
+		text: "p50 at 1 connection ÷ single node's", limit: 3, atMost: true, unit: " ×", decimal: 2,
+		value: ratio(p50(threePlain), p50(uring)),
 	}, target{
-		text: "p50 at 1 connection ÷ " + natsR3 + "'s", limit: 1, atMost: true, unit: " ×", decimal: 2, value: ratio(p50(threePlain), p50(natsR3)),
+		text: "p50 at 1 connection ÷ " + natsR3 + "'s", limit: 1, atMost: true, unit: " ×", decimal: 2,
+		value: ratio(p50(threePlain), p50(natsR3)),
 	})
 }

@@ -16,6 +16,10 @@ const (
 	failoverCalm    = 500 * time.Millisecond // under load, before and after a kill
 )
 
+const failoverAbout = "Eight clients write without pause, follow redirects and try the next node; the leader's " +
+	"process gets SIGKILL, and comes back when writes go on. In the end every node is asked for everything that was " +
+	"acknowledged."
+
 // runFailover kills the leader under load, again and again. A gap is the time between the last write that was
 // acknowledged before the others have a leader, and the first one after; clients come by themselves, by redirects and
 // by trying the next node. What the same load shows before the kill stands beside it, for the noise of the machine.
@@ -65,7 +69,8 @@ func (l *lab) killLeader(g *group, ws *writers) error {
 	l.fact("failover usual ms", ms(usual))
 	l.fact("failover gap ms", ms(longest))
 	l.fact("failover slowest ms", ms(slowest))
-	fmt.Fprintf(l.log, "kill -9 of %s: %.1f ms without an acknowledgement, slowest write %.1f ms\n", g.nodes[i].Name, ms(longest), ms(slowest))
+	fmt.Fprintf(l.log, "kill -9 of %s: %.1f ms without an acknowledgement, slowest write %.1f ms\n",
+		g.nodes[i].Name, ms(longest), ms(slowest))
 	return g.restart(l.ctx, i, l.out)
 }
 
@@ -126,7 +131,8 @@ func reportFailover(l *lab, b *strings.Builder) {
 	for _, gap := range gaps {
 		texts = append(texts, fmt.Sprintf("%.0f", gap))
 	}
-	fmt.Fprintf(b, "All gaps in ms, sorted: %s. %.0f messages were acknowledged.\n\n", strings.Join(texts, ", "), l.median("failover acknowledged"))
+	fmt.Fprintf(b, "All gaps in ms, sorted: %s. %.0f messages were acknowledged.\n\n",
+		strings.Join(texts, ", "), l.median("failover acknowledged"))
 	audited := len(l.facts["failover lost"]) == clusterNodes // 0 is a verdict only then
 	targets(b, []target{
 		{text: "acknowledged and missing on any node", value: l.most("failover lost"), zero: audited, atMost: true},

@@ -16,6 +16,9 @@ const (
 	pageLoad   = "pages"
 )
 
+const asyncAbout = "`timeout_ms=0` answers before the sync; `GET /health` is what the same loop can do at most. 64 " +
+	"connections."
+
 func runAsync(l *lab) error {
 	if err := l.start(backends...); err != nil {
 		return err
@@ -35,7 +38,8 @@ func reportAsync(l *lab, b *strings.Builder) {
 	l.flowTable(b, "async", backends, []string{healthLoad, asyncLoad}, false)
 	health, async := l.find("async", uring, healthLoad), l.find("async", uring, asyncLoad)
 	targets(b, []target{{
-		text: "timeout_ms=0 ÷ GET /health", limit: 0.7, unit: " ×", decimal: 2, value: ratio(async.requestsPerS, health.requestsPerS),
+		text: "timeout_ms=0 ÷ GET /health", limit: 0.7, unit: " ×", decimal: 2,
+		value: ratio(async.requestsPerS, health.requestsPerS),
 	}})
 }
 
@@ -44,6 +48,8 @@ var ndjsonLines = []int{10, 100, 1000}
 
 func linesLoad(n int) string { return fmt.Sprintf("%d lines", n) }
 
+const ndjsonAbout = "Lines of 64 bytes, one request = one atomic batch, synced; 16 connections."
+
 func runNDJSON(l *lab) error {
 	if err := l.start(backends...); err != nil {
 		return err
@@ -51,7 +57,9 @@ func runNDJSON(l *lab) error {
 	var cells []cell
 	for _, n := range ndjsonLines {
 		for _, server := range backends {
-			cells = append(cells, cell{server, linesLoad(n), []string{"-workload", "ndjson", "-c", "16", "-lines", strconv.Itoa(n)}})
+			cells = append(cells, cell{
+				server, linesLoad(n), []string{"-workload", "ndjson", "-c", "16", "-lines", strconv.Itoa(n)},
+			})
 		}
 	}
 	return l.interleave("ndjson", cells)
@@ -70,13 +78,18 @@ var pageServers = []string{uring, evio, netHTTP}
 // pagePrefill is how many messages the pages are spread over.
 const pagePrefill = 100_000
 
+const consumeAbout = "Pages of 100 messages of 64 bytes, values in base64, 64 connections, 64 different pages. " +
+	"`nethttp` is the same page served from memory by net/http and encoding/json."
+
 func runConsume(l *lab) error {
 	if err := l.start(pageServers...); err != nil {
 		return err
 	}
 	var cells []cell
 	for _, server := range pageServers {
-		cells = append(cells, cell{server, pageLoad, []string{"-workload", "consume", "-prefill", strconv.Itoa(pagePrefill)}})
+		cells = append(cells, cell{
+			server, pageLoad, []string{"-workload", "consume", "-prefill", strconv.Itoa(pagePrefill)},
+		})
 	}
 	return l.interleave("consume", cells)
 }
@@ -84,7 +97,12 @@ func runConsume(l *lab) error {
 func reportConsume(l *lab, b *strings.Builder) {
 	l.flowTable(b, "consume", pageServers, []string{pageLoad}, true)
 	ours, theirs := l.find("consume", uring, pageLoad), l.find("consume", netHTTP, pageLoad)
-	targets(b, []target{{text: "pages/s ÷ nethttp", limit: 5, unit: " ×", decimal: 2, value: ratio(ours.requestsPerS, theirs.requestsPerS)}})
+	targets(b, []target{
+		{
+			text: "pages/s ÷ nethttp", limit: 5, unit: " ×", decimal: 2,
+			value: ratio(ours.requestsPerS, theirs.requestsPerS),
+		},
+	})
 }
 
 // flowTable has one row per server and load.
@@ -112,7 +130,8 @@ func flowRow(server, load string, s summary, messages bool) []string {
 		row = append(row, perSecond(s.messagesPerS))
 	}
 	return append(
-		row, result.FormatMicros(s.latency.P50), result.FormatMicros(s.latency.P99), result.FormatMicros(s.latency.P999),
+		row, result.FormatMicros(s.latency.P50), result.FormatMicros(s.latency.P99),
+		result.FormatMicros(s.latency.P999),
 		fmt.Sprintf("%.1f (%.1f)", s.serverCPU, s.clientCPU), fmt.Sprintf("%.0f", s.rssMiB),
 	)
 }

@@ -21,6 +21,9 @@ const (
 	idleClusterPercent = 1.0 // for each node
 )
 
+const idleAbout = "Processor time of a server with nothing to do, over ten seconds, fresh and with 64 idle " +
+	"connections after a load."
+
 func runIdle(l *lab) error {
 	for _, server := range backends {
 		if err := l.start(server); err != nil {
@@ -109,12 +112,17 @@ func reportIdle(l *lab, b *strings.Builder) {
 			}
 			percent, rss := l.median("idle percent "+server+" "+state), l.median("idle rss "+server+" "+state)
 			rows = append(rows, []string{server, state, fmt.Sprintf("%.3f %%", percent), fmt.Sprintf("%.1f", rss)})
-			list = append(list, target{text: server + ", " + state, value: percent, zero: true, limit: idlePercent, atMost: true, unit: " %", decimal: 3})
+			list = append(list, target{
+				text: server + ", " + state, value: percent, zero: true, limit: idlePercent, atMost: true,
+				unit: " %", decimal: 3,
+			})
 		}
 	}
 	table(b, []string{"server", "state", "of one core", "RSS MiB"}, rows)
 	targets(b, list)
 }
+
+const idleClusterAbout = "Processor time of each of three nodes with nothing to do, over a minute."
 
 // runIdleCluster measures each of three nodes, which keep in touch although nobody writes.
 func runIdleCluster(l *lab) error {
@@ -147,7 +155,10 @@ func runIdleCluster(l *lab) error {
 func reportIdleCluster(l *lab, b *strings.Builder) {
 	var list []target
 	for _, role := range []string{"leader", "follower"} {
-		list = append(list, target{text: role, value: l.most("idle percent " + role), limit: idleClusterPercent, atMost: true, unit: " %", decimal: 2})
+		list = append(list, target{
+			text: role, value: l.most("idle percent " + role), limit: idleClusterPercent, atMost: true,
+			unit: " %", decimal: 2,
+		})
 	}
 	targets(b, list)
 }

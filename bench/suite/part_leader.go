@@ -17,6 +17,9 @@ const (
 	leaderConns = 64
 )
 
+const leaderAbout = "Open loop, 5000 requests/s by the clock at the leader of three, 64 connections, 64-byte " +
+	"messages, answered when a majority has them on disk."
+
 // runLeader loads a leader at a moderate rate for a minute. It looks for stability, not speed: nobody may lose
 // leadership over a commit that takes long, and no request may fail. Where the time of the slowest requests goes is
 // told by the server. It runs once, whatever -rounds says: the rarest latencies of one long run are what is asked for.
@@ -58,7 +61,10 @@ func (l *lab) drawLeader() error {
 	if l.plot == "" {
 		return nil
 	}
-	args := []string{"-o", l.leaderPicture(), "-title", "Produce to a majority of three, 64 B, 5000 requests/s by the clock", threePlain + "=" + l.leaderFile()}
+	args := []string{
+		"-o", l.leaderPicture(), "-title", "Produce to a majority of three, 64 B, 5000 requests/s by the clock",
+		threePlain + "=" + l.leaderFile(),
+	}
 	if text, err := exec.CommandContext(l.ctx, l.plot, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("plot: %w: %s", err, text)
 	}
@@ -78,7 +84,8 @@ func reportLeader(l *lab, b *strings.Builder) {
 	if _, err := os.Stat(l.leaderPicture()); err == nil {
 		fmt.Fprintf(b, "![latency by percentile](%s)\n\n", filepath.Base(l.leaderPicture()))
 	}
-	fmt.Fprintf(b, "%.0f seconds; CPU s/M of the leader, a follower and the client: %s.\n\n", l.median("leader seconds"), cpuText(s))
+	fmt.Fprintf(b, "%.0f seconds; CPU s/M of the leader, a follower and the client: %s.\n\n",
+		l.median("leader seconds"), cpuText(s))
 	l.errorsNote(b, "leader")
 	measured := len(l.facts["leader changes"]) > 0
 	targets(b, []target{

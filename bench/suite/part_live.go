@@ -13,16 +13,18 @@ import (
 
 const (
 	liveFollowers = 1000
-	liveAbout     = "One producer, 1000 messages/s by the clock, 64 bytes, synced, and 1000 followers of the one partition over server-sent events: from the " +
-		"moment a message was due until each has it, and until the producer has its answer. The client's one thread that reads all streams and the server " +
-		"share the machine. Below, one message at a time: from sending it until its producer has the answer, and until a consumer has it that waits with " +
-		"`wait_ms`. Medians of the rounds; every follower got every offset once and in order."
+	liveAbout     = "One producer, 1000 messages/s by the clock, 64 bytes, synced, and 1000 followers of the one " +
+		"partition over server-sent events: from the moment a message was due until each has it, and until the " +
+		"producer has its answer. The client's one thread that reads all streams and the server share the machine. " +
+		"Below, one message at a time: from sending it until its producer has the answer, and until a consumer has " +
+		"it that waits with `wait_ms`. Medians of the rounds; every follower got every offset once and in order."
 )
 
 var (
 	liveLoads = []string{"load", "delivery", "produce", "wake-up"}
 	liveTexts = map[string]string{
-		"load": "produce, with 1000 followers", "delivery": "delivery to 1000 followers", "produce": "produce, alone", "wake-up": "wake-up of a long-poll",
+		"load": "produce, with 1000 followers", "delivery": "delivery to 1000 followers", "produce": "produce, alone",
+		"wake-up": "wake-up of a long-poll",
 	}
 )
 
@@ -54,7 +56,8 @@ func runLive(l *lab) error {
 func (l *lab) follow(server string) error {
 	addr, seconds := l.servers[server].Addr, strconv.Itoa(max(int(l.duration.Seconds()), 1))
 	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(l.ctx, l.live, "-addr", addr, "-followers", strconv.Itoa(liveFollowers), "-seconds", seconds, "-json")
+	cmd := exec.CommandContext(l.ctx, l.live, "-addr", addr, "-followers", strconv.Itoa(liveFollowers),
+		"-seconds", seconds, "-json")
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("live: %w: %s", err, stderr.Bytes())

@@ -16,11 +16,11 @@ import (
 	"ayder/internal/testkit/throttle"
 )
 
-const loopsAbout = "Synced produce of 64 bytes on one node. With eight partitions every connection goes round all of them, so " +
-	"it cannot move to one loop and most requests are forwarded. Disks are limited by a control group, which lets a tenth of a " +
-	"second's writes through at once and then stalls. Segments are 256 MiB, so that few cells meet the making of a " +
-	"spare, which takes eight writes for each MiB. A cell is messages a second · p99 · bytes of log for a message · " +
-	"µs of the server's processor time for a message."
+const loopsAbout = "Synced produce of 64 bytes on one node. With eight partitions every connection goes round all of " +
+	"them, so it cannot move to one loop and most requests are forwarded. Disks are limited by a control group, " +
+	"which lets a tenth of a second's writes through at once and then stalls. Segments are 256 MiB, so that few " +
+	"cells meet the making of a spare, which takes eight writes for each MiB. A cell is messages a second · p99 · " +
+	"bytes of log for a message · µs of the server's processor time for a message."
 
 var loopCounts = []int{1, 2, 4, 7, 15}
 
@@ -137,7 +137,8 @@ func (l *lab) loopsCell(server string, load loopsLoad, disks *throttle.Disks, ro
 		return err
 	}
 	grown := func(name string) float64 { return after[name] - before[name] }
-	l.fact(logBytesFact(server, load), grown("ayder_log_appended_bytes_total")/max(1, grown("ayder_messages_appended_total")))
+	l.fact(logBytesFact(server, load),
+		grown("ayder_log_appended_bytes_total")/max(1, grown("ayder_messages_appended_total")))
 	return nil
 }
 

@@ -22,6 +22,10 @@ func rateLoad(rate int) string { return fmt.Sprintf("%d k/s", rate/1000) }
 // measured maximum of a few thousand per second 50 k/s would queue for minutes.
 const natsRateMax = 5_000
 
+const openAbout = "Open loop: requests are scheduled by the clock whatever the server does, on 64 connections, and " +
+	"latency counts from the scheduled moment (no coordinated omission). 64-byte messages, synced. A server whose " +
+	"queue grows for the whole run cannot keep the rate."
+
 // runOpen measures latency at fixed rates. Throughput at full load says little about the latency that a service sees,
 // which runs its log at a fraction of that. Each server is asked for the same rates; ayder also tells where its time
 // went, stage by stage.
@@ -59,7 +63,9 @@ func (l *lab) draw() error {
 		return nil
 	}
 	for _, rate := range openRates {
-		args := []string{"-o", l.picture(rate), "-title", fmt.Sprintf("Synced produce, 64 B, %d requests/s by the clock", rate)}
+		args := []string{
+			"-o", l.picture(rate), "-title", fmt.Sprintf("Synced produce, 64 B, %d requests/s by the clock", rate),
+		}
 		for _, server := range openServers {
 			if round := l.typicalRound("open", server, rateLoad(rate)); round >= 0 {
 				args = append(args, server+"="+l.hgrmFile(server, rate, strconv.Itoa(round)))

@@ -17,6 +17,10 @@ const diskLoad = "4 KiB write"
 
 func connectionsLoad(n int) string { return strconv.Itoa(n) }
 
+const produceAbout = "64-byte messages, one per request, answered after they are synced; every connection has one " +
+	"request outstanding. Median of the rounds, servers interleaved. CPU is seconds of the server per million " +
+	"requests, of the client in brackets."
+
 // runProduce is the main comparison: one message per request, durable before the answer, against servers that promise
 // the same. NATS goes last in every round: it leaves the disk the busiest.
 func runProduce(l *lab) error {
@@ -99,7 +103,8 @@ func (l *lab) produceTargets() []target {
 			}
 			ours, theirs := l.find("produce", uring, connectionsLoad(n)), l.find("produce", r.peer, connectionsLoad(n))
 			list = append(list, target{
-				text: fmt.Sprintf("requests/s ÷ %s, %d connections", r.peer, n), limit: r.want[i], unit: " ×", decimal: 2,
+				text: fmt.Sprintf("requests/s ÷ %s, %d connections", r.peer, n), limit: r.want[i],
+				unit: " ×", decimal: 2,
 				value: ratio(ours.requestsPerS, theirs.requestsPerS),
 			})
 		}

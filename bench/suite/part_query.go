@@ -19,10 +19,11 @@ const (
 	queryLimit   = 100_000 // messages that one query looks at, at most
 	queryLines   = 5000    // of one NDJSON request
 	queryTwoMany = 2       // queries asked at the same time: one is always waiting
-	queryAbout   = "1 million JSON messages of 200 bytes in one partition: `amount > 10`, count and sum by one of four countries, 100 000 messages a query. " +
-		"Two streams of 100 000 such messages, joined by a key of which each stream has one message, within a window of 5 s, every row in the answer. " +
-		"One client, one query at a time; seconds of processor are the whole server's. Below, 64-byte messages from 64 connections, synced, without and beside queries like the first that " +
-		"follow one another without a pause. Medians of the rounds."
+	queryAbout   = "1 million JSON messages of 200 bytes in one partition: `amount > 10`, count and sum by one of " +
+		"four countries, 100 000 messages a query. Two streams of 100 000 such messages, joined by a key of which " +
+		"each stream has one message, within a window of 5 s, every row in the answer. One client, one query at a " +
+		"time; seconds of processor are the whole server's. Below, 64-byte messages from 64 connections, synced, " +
+		"without and beside queries like the first that follow one another without a pause. Medians of the rounds."
 )
 
 // queryLoads are what producers do, without and beside queries.
@@ -111,7 +112,8 @@ func (q *queryBench) fill(topic string, messages int) error {
 		var body []byte
 		for range min(queryLines, messages-i) {
 			from := len(body)
-			body = fmt.Appendf(body, `{"id":%d,"country":%q,"amount":%d,"ts":%d,"customer":{"name":"somebody","vip":%t},"note":"`,
+			body = fmt.Appendf(body,
+				`{"id":%d,"country":%q,"amount":%d,"ts":%d,"customer":{"name":"somebody","vip":%t},"note":"`,
 				i, queryCountries[i%len(queryCountries)], i%1000, 1_700_000_000_000+i, i%7 == 0)
 			body = append(body, strings.Repeat("x", max(0, 200-(len(body)-from)-len(`"}`)))...)
 			body = append(body, '"', '}', '\n')
@@ -144,7 +146,8 @@ func (q *queryBench) timed(name string, messages int, do func() error) error {
 	q.fact(name+" messages/s", float64(messages)/took.Seconds())
 	q.fact(name+" cpu", (after - before).Seconds())
 	q.fact(name+" messages/s of a core", float64(messages)/(after-before).Seconds())
-	fmt.Fprintf(q.log, "%-6s %.3f s, %.0f messages/s, %.0f/s of a core\n", name, took.Seconds(), float64(messages)/took.Seconds(), float64(messages)/(after-before).Seconds())
+	fmt.Fprintf(q.log, "%-6s %.3f s, %.0f messages/s, %.0f/s of a core\n",
+		name, took.Seconds(), float64(messages)/took.Seconds(), float64(messages)/(after-before).Seconds())
 	return nil
 }
 
@@ -264,7 +267,8 @@ func reportQuery(l *lab, b *strings.Builder) {
 				if len(l.facts["queries/s "+load]) > 0 {
 					queries = fmt.Sprintf("%.1f", l.median("queries/s "+load))
 				}
-				rows = append(rows, append([]string{load, perSecond(s.requestsPerS), queries}, percentileTexts(s.latency)...))
+				rows = append(rows,
+					append([]string{load, perSecond(s.requestsPerS), queries}, percentileTexts(s.latency)...))
 			}
 		}
 	}

@@ -18,6 +18,9 @@ const (
 	fillTries         = 20
 )
 
+const rejoinAbout = "SIGKILL, and a start on the same data: of a follower that misses messages meanwhile, then of " +
+	"all three nodes at once."
+
 // runRejoin measures how nodes come back. First one follower, which was killed before a million messages were written:
 // how long until it says that it is ready and has nothing left to apply. Then all three nodes at once, with a large
 // log: how long until a write is acknowledged. The clock runs from the start of the processes.
@@ -75,12 +78,13 @@ func (l *lab) rejoin(g *group) (int64, error) {
 		return n, err
 	}
 	l.fact("rejoin seconds", time.Since(begin).Seconds())
-	fmt.Fprintf(l.log, "%s missed %d messages and was healthy %.3f s after its start\n", g.nodes[i].Name, n, time.Since(begin).Seconds())
+	fmt.Fprintf(l.log, "%s missed %d messages and was healthy %.3f s after its start\n",
+		g.nodes[i].Name, n, time.Since(begin).Seconds())
 	return n, nil
 }
 
-// fill writes messages through the leader, in batches. What a change of leaders has left unanswered is written again, so
-// that there may be more in the end.
+// fill writes messages through the leader, in batches. What a change of leaders has left unanswered is written again,
+// so that there may be more in the end.
 func (l *lab) fill(g *group, messages int64) (written int64, err error) {
 	for range fillTries {
 		requests := (messages - written) / restartLines
@@ -88,7 +92,8 @@ func (l *lab) fill(g *group, messages int64) (written int64, err error) {
 			return written, nil
 		}
 		r, err := l.generate(append(
-			g.target(), "-workload", "ndjson", "-lines", strconv.Itoa(restartLines), "-c", strconv.Itoa(rejoinConnections), "-warmup", "0s",
+			g.target(), "-workload", "ndjson", "-lines", strconv.Itoa(restartLines),
+			"-c", strconv.Itoa(rejoinConnections), "-warmup", "0s",
 			"-partitions", strconv.Itoa(restartPartitions), "-n", strconv.FormatInt(requests, 10),
 		))
 		if err != nil {
@@ -122,7 +127,8 @@ func (l *lab) outage(g *group) error {
 	}
 	p := newFailoverClient(g.addrs())
 	defer p.close()
-	if _, err := p.do(l.ctx, http.MethodPost, "/broker/topics/after/produce?partition=0", []byte("accepted")); err != nil {
+	const target = "/broker/topics/after/produce?partition=0"
+	if _, err := p.do(l.ctx, http.MethodPost, target, []byte("accepted")); err != nil {
 		return fmt.Errorf("first write: %w", err)
 	}
 	l.fact("outage seconds", time.Since(begin).Seconds())
@@ -169,8 +175,14 @@ func reportRejoin(l *lab, b *strings.Builder) {
 	inS := func(v float64) string { return fmt.Sprintf("%.3f s", v) }
 	var rows [][]string
 	for _, r := range []struct{ fact, about string }{
-		{"rejoin seconds", fmt.Sprintf("a follower that missed %d messages: start to ready, nothing left to apply", l.rejoinMessages)},
-		{"outage seconds", fmt.Sprintf("all nodes killed with %.0f messages: start to the first write acknowledged", l.median("rejoin written"))},
+		{
+			"rejoin seconds", fmt.Sprintf("a follower that missed %d messages: start to ready, nothing left to apply",
+				l.rejoinMessages),
+		},
+		{
+			"outage seconds", fmt.Sprintf("all nodes killed with %.0f messages: start to the first write acknowledged",
+				l.median("rejoin written")),
+		},
 	} {
 		if n := len(l.facts[r.fact]); n > 0 {
 			rows = append(rows, []string{r.about, strconv.Itoa(n), inS(l.median(r.fact)), inS(l.most(r.fact))})
@@ -178,8 +190,14 @@ func reportRejoin(l *lab, b *strings.Builder) {
 	}
 	table(b, []string{"", "times", "median", "max"}, rows)
 	targets(b, []target{
-		{text: "follower healthy, slowest", value: l.most("rejoin seconds"), limit: rejoinSecondsMax, atMost: true, unit: " s", decimal: 2},
-		{text: "cluster accepts writes, slowest", value: l.most("outage seconds"), limit: outageSecondsMax, atMost: true, unit: " s", decimal: 2},
+		{
+			text: "follower healthy, slowest", value: l.most("rejoin seconds"), limit: rejoinSecondsMax, atMost: true,
+			unit: " s", decimal: 2,
+		},
+		{
+			text: "cluster accepts writes, slowest", value: l.most("outage seconds"), limit: outageSecondsMax,
+			atMost: true, unit: " s", decimal: 2,
+		},
 		{text: "messages still there", value: l.median("rejoin found"), limit: l.median("rejoin written")},
 	})
 }

@@ -21,6 +21,9 @@ const (
 	restartRSSMiBMax  = 300.0
 )
 
+const restartAbout = "A log of 64-byte messages in 8 partitions; SIGKILL, start, time until `GET /ready` says so. " +
+	"Then every message is read."
+
 // runRestart measures how long a crashed server with a large log needs until it serves again, what memory it then
 // holds, and whether every message is still there. The log is filled through the NDJSON call, killed, and started on
 // the same directory; only the part between the start of the process and GET /ready counts.
@@ -65,7 +68,8 @@ func (l *lab) crash(dir string) error {
 		return err
 	}
 	l.fact("restart rss", float64(rss)/(1<<20))
-	fmt.Fprintf(l.log, "ready %.3f s after the start, %.1f MiB\n", l.facts["restart seconds"][len(l.facts["restart seconds"])-1], float64(rss)/(1<<20))
+	fmt.Fprintf(l.log, "ready %.3f s after the start, %.1f MiB\n",
+		l.facts["restart seconds"][len(l.facts["restart seconds"])-1], float64(rss)/(1<<20))
 	return nil
 }
 
@@ -101,17 +105,20 @@ func readPartition(addr string, partition int) (int64, error) {
 func readMessages(addr, topic string, partition int, visit func(offset int64, message string) error) (int64, error) {
 	client := http.Client{Timeout: time.Minute}
 	for offset := int64(0); ; {
-		target := fmt.Sprintf("http://%s/broker/consume/%s/verify/%d?offset=%d&limit=%d", addr, topic, partition, offset, restartPage)
+		target := fmt.Sprintf("http://%s/broker/consume/%s/verify/%d?offset=%d&limit=%d",
+			addr, topic, partition, offset, restartPage)
 		p, err := readPage(&client, target)
 		if err != nil {
 			return offset, fmt.Errorf("partition %d at %d: %w", partition, offset, err)
 		}
 		if p.NextOffset != offset+int64(len(p.Messages)) {
-			return offset, fmt.Errorf("partition %d: a page of %d messages at %d ends at %d", partition, len(p.Messages), offset, p.NextOffset)
+			return offset, fmt.Errorf("partition %d: a page of %d messages at %d ends at %d",
+				partition, len(p.Messages), offset, p.NextOffset)
 		}
 		for i, m := range p.Messages {
 			if m.Offset != offset+int64(i) {
-				return offset, fmt.Errorf("partition %d: message %d of the page at %d has offset %d", partition, i, offset, m.Offset)
+				return offset, fmt.Errorf("partition %d: message %d of the page at %d has offset %d",
+					partition, i, offset, m.Offset)
 			}
 			if err := visit(m.Offset, m.Value); err != nil {
 				return offset, err
@@ -163,12 +170,21 @@ func reportRestart(l *lab, b *strings.Builder) {
 		{"messages", fmt.Sprintf("%.0f", l.median("restart messages"))},
 		{"start to /ready, median", fmt.Sprintf("%.3f s", l.median("restart seconds"))},
 		{"RSS then", fmt.Sprintf("%.1f MiB", l.median("restart rss"))},
-		{"messages read back", fmt.Sprintf("%.0f in %.1f s", l.median("restart read"), l.median("restart read seconds"))},
+		{
+			"messages read back",
+			fmt.Sprintf("%.0f in %.1f s", l.median("restart read"), l.median("restart read seconds")),
+		},
 		{"RSS after reading all", fmt.Sprintf("%.1f MiB", l.median("restart read rss"))},
 	})
 	targets(b, []target{
-		{text: "start to /ready", value: l.median("restart seconds"), limit: restartSecondsMax, atMost: true, unit: " s", decimal: 2},
-		{text: "RSS after restart", value: l.median("restart rss"), limit: restartRSSMiBMax, atMost: true, unit: " MiB", decimal: 0},
+		{
+			text: "start to /ready", value: l.median("restart seconds"), limit: restartSecondsMax, atMost: true,
+			unit: " s", decimal: 2,
+		},
+		{
+			text: "RSS after restart", value: l.median("restart rss"), limit: restartRSSMiBMax, atMost: true,
+			unit: " MiB", decimal: 0,
+		},
 		{text: "messages readable", value: l.median("restart read"), limit: l.median("restart messages")},
 	})
 }

@@ -10,20 +10,25 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// TestRealCluster runs the parts that need the product itself: queries, and a cluster which really loses nodes, in their shortest form, on the product
-// and its load generator as they are built here. What they measure is not looked at.
+// TestRealCluster runs the parts that need the product itself: queries, and a cluster which really loses nodes, in
+// their shortest form, on the product and its load generator as they are built here. What they measure is not looked
+// at.
 func TestRealCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts the product")
 	}
 	bin := t.TempDir()
-	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench", "../plot", "../../cmd/ayder").CombinedOutput(); err != nil {
+	if text, err := exec.Command("go", "build", "-o", bin+"/", "../ayder-bench", "../plot",
+		"../../cmd/ayder").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, text)
 	}
 	l := testLab(t, settings{
-		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"), nodeFlags: []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"},
-		rounds: 1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1, rejoinMessages: 2000, messages: 5000,
-		parts: proc.BriefOrLong([]string{"failover"}, []string{"query", "leader", "failover", "rejoin"}), queryMessages: 20_000,
+		ayder: filepath.Join(bin, "ayder"), bench: filepath.Join(bin, "ayder-bench"), plot: filepath.Join(bin, "plot"),
+		nodeFlags: []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"},
+		rounds:    1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1,
+		rejoinMessages: 2000, messages: 5000,
+		parts:         proc.BriefOrLong([]string{"failover"}, []string{"query", "leader", "failover", "rejoin"}),
+		queryMessages: 20_000,
 	})
 	for _, name := range l.parts {
 		p, _ := findPart(name)

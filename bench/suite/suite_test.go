@@ -107,14 +107,18 @@ func TestParse(t *testing.T) {
 }
 
 func TestRoundsAreInterleaved(t *testing.T) {
-	l := testLab(t, settings{bench: role(t, "bench-role"), ayder: role(t, "serve-role"), rounds: 2, duration: time.Second})
+	l := testLab(t, settings{
+		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), rounds: 2, duration: time.Second,
+	})
 	if err := l.start(uring, evio, redis, nats, floor); err != nil {
 		t.Fatal(err)
 	}
 	if len(l.servers) != 2 {
 		t.Errorf("%d servers, want those whose program is here", len(l.servers))
 	}
-	cells := []cell{{uring, "a", nil}, {evio, "a", []string{"-hgrm", "x-" + roundMark}}, {redis, "a", nil}, {disk, "d", nil}}
+	cells := []cell{
+		{uring, "a", nil}, {evio, "a", []string{"-hgrm", "x-" + roundMark}}, {redis, "a", nil}, {disk, "d", nil},
+	}
 	if err := l.interleave("produce", cells); err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +129,8 @@ func TestRoundsAreInterleaved(t *testing.T) {
 	if got := strings.Join(order, ","); got != "ayder uring0,ayder evio0,disk0,ayder uring1,ayder evio1,disk1" {
 		t.Errorf("order %s", got)
 	}
-	if args := l.runs[4].Result.Workload; !strings.Contains(args, "-hgrm x-1") || !strings.Contains(args, "-d 1s") || !strings.Contains(args, "-pid ") {
+	args := l.runs[4].Result.Workload
+	if !strings.Contains(args, "-hgrm x-1") || !strings.Contains(args, "-d 1s") || !strings.Contains(args, "-pid ") {
 		t.Errorf("arguments %q", args)
 	}
 	for name := range l.servers {
@@ -136,7 +141,9 @@ func TestRoundsAreInterleaved(t *testing.T) {
 }
 
 func TestPartFailureIsReported(t *testing.T) {
-	l := testLab(t, settings{bench: role(t, "bench-role"), ayder: role(t, "serve-role"), rounds: 1, duration: time.Second})
+	l := testLab(t, settings{
+		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), rounds: 1, duration: time.Second,
+	})
 	err := l.runPart(part{name: "x", run: func(l *lab) error {
 		if err := l.start(uring); err != nil {
 			return err
@@ -155,7 +162,8 @@ func TestPartFailureIsReported(t *testing.T) {
 func TestWholeRun(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	err := run(context.Background(), []string{
-		"-bench", role(t, "bench-role"), "-ayder", role(t, "serve-role"), "-parts", "async ndjson", "-rounds", "1", "-d", "1s", "-pause", "0s", "-out", out,
+		"-bench", role(t, "bench-role"), "-ayder", role(t, "serve-role"), "-parts", "async ndjson", "-rounds", "1",
+		"-d", "1s", "-pause", "0s", "-out", out,
 	}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +172,9 @@ func TestWholeRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"## Produce without waiting", "## NDJSON", "| ayder uring | timeout_ms=0 | 1.0 k |", "≥ 0.70 ×", "met"} {
+	for _, want := range []string{
+		"## Produce without waiting", "## NDJSON", "| ayder uring | timeout_ms=0 | 1.0 k |", "≥ 0.70 ×", "met",
+	} {
 		if !strings.Contains(string(report), want) {
 			t.Errorf("no %q in\n%s", want, report)
 		}
@@ -190,7 +200,8 @@ func TestEveryPartReportsWithoutData(t *testing.T) {
 			t.Errorf("part %s is not in the report", p.name)
 		}
 	}
-	if strings.Contains(text, "NaN") || strings.Contains(text, "Inf") || !strings.Contains(text, "**Failed:** unexpected EOF") {
+	if strings.Contains(text, "NaN") || strings.Contains(text, "Inf") ||
+		!strings.Contains(text, "**Failed:** unexpected EOF") {
 		t.Errorf("report\n%s", text)
 	}
 }
@@ -200,7 +211,8 @@ func servePages(t *testing.T, n int64, twist func(*page)) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var offset, limit int64
-		if _, err := fmt.Sscan(r.URL.Query().Get("offset")+" "+r.URL.Query().Get("limit"), &offset, &limit); err != nil {
+		_, err := fmt.Sscan(r.URL.Query().Get("offset")+" "+r.URL.Query().Get("limit"), &offset, &limit)
+		if err != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}

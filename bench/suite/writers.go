@@ -99,7 +99,8 @@ func (w *writer) write(ctx context.Context, p *ackGaps) {
 
 // append puts one message into the log and returns its offset.
 func (w *writer) append(ctx context.Context, number int) (int64, error) {
-	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d-%d-%d", writersTopic, w.partition, w.run, w.partition, number)
+	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d-%d-%d",
+		writersTopic, w.partition, w.run, w.partition, number)
 	text, err := w.client.do(ctx, http.MethodPost, target, []byte(numbered(w.partition, number)))
 	if err != nil {
 		return 0, err

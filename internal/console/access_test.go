@@ -18,14 +18,16 @@ import (
 
 // views are all pages, as a server has them that furnish has filled.
 var views = []string{
-	"#/", "#/topics", "#/topics/orders", "#/groups", "#/groups/billing", "#/tail/orders/0", "#/produce/orders", "#/kv", "#/kv/settings/theme", "#/latency",
+	"#/", "#/topics", "#/topics/orders", "#/groups", "#/groups/billing", "#/tail/orders/0", "#/produce/orders", "#/kv",
+	"#/kv/settings/theme", "#/latency",
 }
 
 // furnish gives a server something of everything.
 func furnish(t *testing.T, s *proc.Server) {
 	t.Helper()
 	for i := range 5 {
-		post(t, s, "/broker/topics/orders/produce?partition=0&key=customer-7", fmt.Sprintf(`{"order":%d,"amount":12.5}`, i))
+		post(t, s, "/broker/topics/orders/produce?partition=0&key=customer-7",
+			fmt.Sprintf(`{"order":%d,"amount":12.5}`, i))
 	}
 	post(t, s, "/broker/topics/a-topic-with-a-name-that-is-rather-long-for-a-phone.events.v2/produce?partition=0", "x")
 	post(t, s, "/broker/commit", `{"topic":"orders","group":"billing","partition":0,"offset":2}`)
@@ -41,8 +43,9 @@ func (p *tab) shown(view string) {
 	p.until(`document.querySelector("main").dataset.view === "overview"`)
 	p.view(view)
 	ready := map[string]string{
-		"#/": "Commit index", "#/topics": "orders", "#/topics/orders": "billing", "#/groups": "billing", "#/groups/billing": "worker-1",
-		"#/tail/orders/0": "Following", "#/produce/orders": "Add a header", "#/kv": "theme", "#/kv/settings/theme": "Value (JSON)", "#/latency": "The same as a table",
+		"#/": "Commit index", "#/topics": "orders", "#/topics/orders": "billing", "#/groups": "billing",
+		"#/groups/billing": "worker-1", "#/tail/orders/0": "Following", "#/produce/orders": "Add a header",
+		"#/kv": "theme", "#/kv/settings/theme": "Value (JSON)", "#/latency": "The same as a table",
 	}[view]
 	p.sees(ready)
 	switch view {
@@ -69,7 +72,9 @@ func TestNothingScrollsSideways(t *testing.T) {
 		for _, view := range views {
 			p.shown(view)
 			if wide := p.ask(`document.documentElement.scrollWidth > innerWidth`); wide != "false" {
-				t.Errorf("%s at %d is too wide: %s", view, width, p.ask(`[...document.querySelectorAll("*")].filter((e) => e.getBoundingClientRect().right > innerWidth + 1).map((e) => e.tagName + "." + e.className).slice(0, 5).join(" ")`))
+				t.Errorf("%s at %d is too wide: %s", view, width, p.ask(`[...document.querySelectorAll("*")]
+					.filter((e) => e.getBoundingClientRect().right > innerWidth + 1)
+					.map((e) => e.tagName + "." + e.className).slice(0, 5).join(" ")`))
 			}
 		}
 	}
@@ -135,10 +140,12 @@ func (p *tab) to(label string) {
 		if at != label {
 			continue
 		}
-		if p.ask(`!document.activeElement.matches(":focus-visible") || getComputedStyle(document.activeElement).outlineStyle === "none"`) == "true" {
+		if p.ask(`!document.activeElement.matches(":focus-visible") || `+
+			`getComputedStyle(document.activeElement).outlineStyle === "none"`) == "true" {
 			p.Fatalf("the focus on %q cannot be seen", label)
 		}
-		if p.ask(`!!document.activeElement.closest("main") || document.activeElement.closest("nav") !== null && `+quoted(label)+` === "Topics"`) == "true" {
+		if p.ask(`!!document.activeElement.closest("main") || document.activeElement.closest("nav") !== null && `+
+			quoted(label)+` === "Topics"`) == "true" {
 			return
 		}
 	}
@@ -224,7 +231,9 @@ func axeCore(t *testing.T) string {
 // prefers has the system prefer a colour scheme.
 func (p *tab) prefers(scheme string) {
 	p.Helper()
-	media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}
+	media := emulation.SetEmulatedMediaParams{
+		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
+	}
 	if _, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, media); err != nil {
 		p.Fatal(err)
 	}

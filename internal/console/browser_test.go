@@ -18,9 +18,9 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// A headless Chromium for the tests of this package, and real servers. The browser starts with the first test that needs it;
-// each test has a tab of its own. Nothing here waits for a time: a test waits until a condition holds, for as long as
-// a machine under load may need.
+// A headless Chromium for the tests of this package, and real servers. The browser starts with the first test that
+// needs it; each test has a tab of its own. Nothing here waits for a time: a test waits until a condition holds, for as
+// long as a machine under load may need.
 
 const patience = 60 * time.Second
 
@@ -53,7 +53,8 @@ func startChromium() {
 	}
 	options := append(
 		chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.DisableGPU, chromedp.UserDataDir(dir),
-		chromedp.Flag("disable-quic", true), chromedp.Flag("force-prefers-reduced-motion", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1280, 900),
+		chromedp.Flag("disable-quic", true), chromedp.Flag("force-prefers-reduced-motion", true),
+		chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1280, 900),
 	)
 	ctx, stopAllocator := chromedp.NewExecAllocator(context.Background(), options...)
 	ctx, stopBrowser := chromedp.NewContext(ctx)
@@ -144,7 +145,8 @@ func (p *tab) ask(expression string) string {
 func (p *tab) try(expression string) (string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
-	return chromedp.Run(ctx, chromedp.Evaluate[string](`Promise.resolve(`+expression+`).then(String)`, chromedp.EvalAwaitPromise))
+	return chromedp.Run(ctx,
+		chromedp.Evaluate[string](`Promise.resolve(`+expression+`).then(String)`, chromedp.EvalAwaitPromise))
 }
 
 // until waits until an expression is true.
@@ -262,7 +264,9 @@ func server(t *testing.T) *proc.Server {
 	shared.once.Do(func() {
 		dir, err := proc.Scratch()
 		if err == nil {
-			shared.s, err = proc.Start(proc.Options{Bin: bin, Dir: filepath.Join(dir, "console"), Args: smallSegments, Env: tokens})
+			shared.s, err = proc.Start(proc.Options{
+				Bin: bin, Dir: filepath.Join(dir, "console"), Args: smallSegments, Env: tokens,
+			})
 		}
 		shared.err = err
 	})

@@ -8,8 +8,8 @@ import (
 
 // The console of a cluster: all nodes at a glance, and on a follower the way to the leader.
 
-// cluster starts three nodes and returns them, the leader first. They wait for each other longer than usual, so that a machine
-// under load does not make another node the leader.
+// cluster starts three nodes and returns them, the leader first. They wait for each other longer than usual, so that a
+// machine under load does not make another node the leader.
 func cluster(t *testing.T) []*proc.Server {
 	t.Helper()
 	c, err := proc.LocalCluster(3)
@@ -49,7 +49,8 @@ func TestCluster(t *testing.T) {
 	p.until(`document.querySelectorAll("tbody tr").length === 3 && document.querySelectorAll("tbody a").length === 2`)
 	p.sees("leader · ready")
 	p.open(follower.Addr, "dev", "#/")
-	p.until(`[...document.querySelectorAll("tbody tr")].filter((row) => row.textContent.includes("only the leader knows")).length === 2`)
+	p.until(`[...document.querySelectorAll("tbody tr")]
+		.filter((row) => row.textContent.includes("only the leader knows")).length === 2`)
 	p.open(follower.Addr, "dev", "#/topics")
 	p.sees("it shows what it has, and changes are made there")
 	p.sees("orders")

@@ -1,13 +1,13 @@
 // Package console holds the web console: the pages, styles and scripts that a browser gets at /console.
 //
-// The files below assets are served as they are written: no framework, no build step, nothing from elsewhere. The page is
-// an empty frame; what it shows comes over the public HTTP API, with a token that its user types once and that stays in
-// the session storage of the tab. So the files are for everybody, and reading them tells nothing about the server.
+// The files below assets are served as they are written: no framework, no build step, nothing from elsewhere. The page
+// is an empty frame; what it shows comes over the public HTTP API, with a token that its user types once and that stays
+// in the session storage of the tab. So the files are for everybody, and reading them tells nothing about the server.
 //
-// The browser is told to hold the page to that (Policy). Only this server may be asked for anything, so the token cannot
-// leave for another origin, not even for the cluster's leader: from a follower the console links to the leader's console.
-// Trusted types are demanded and no policy may be made, so a script that gave a string to innerHTML would fail: all
-// text of the server goes into the page as text.
+// The browser is told to hold the page to that (Policy). Only this server may be asked for anything, so the token
+// cannot leave for another origin, not even for the cluster's leader: from a follower the console links to the leader's
+// console. Trusted types are demanded and no policy may be made, so a script that gave a string to innerHTML would
+// fail: all text of the server goes into the page as text.
 package console
 
 import (
@@ -22,9 +22,12 @@ import (
 )
 
 // Policy are the header lines that every file is sent with.
-const Policy = "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'\r\n" +
-	"X-Content-Type-Options: nosniff\r\nReferrer-Policy: no-referrer\r\nCross-Origin-Opener-Policy: same-origin\r\n"
+const Policy = "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types 'none'\r\n" +
+	"X-Content-Type-Options: nosniff\r\n" +
+	"Referrer-Policy: no-referrer\r\n" +
+	"Cross-Origin-Opener-Policy: same-origin\r\n"
 
 // Index is the name of the page itself.
 const Index = "index.html"

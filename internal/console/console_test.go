@@ -52,7 +52,8 @@ func TestEveryFileIsServedBothWays(t *testing.T) {
 
 // What the policy forbids is not written either: other origins, HTML from strings, styles and scripts inside the page.
 func TestFilesKeepToThePolicy(t *testing.T) {
-	banned := regexp.MustCompile(`https?://|innerHTML|outerHTML|insertAdjacent|document\.write|eval\(|new Function|style=|\son[a-z]+="|<style|<script>|\.cookie`)
+	banned := regexp.MustCompile(`https?://|innerHTML|outerHTML|insertAdjacent|document\.write|eval\(|` +
+		`new Function|style=|\son[a-z]+="|<style|<script>|\.cookie`)
 	imports := regexp.MustCompile(`(?:from|import) '\./([a-z]+\.js)'`)
 	entries, _ := fs.ReadDir(os.DirFS("assets"), ".")
 	for _, e := range entries {

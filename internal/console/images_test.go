@@ -37,7 +37,8 @@ func TestImages(t *testing.T) {
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
 	shoot := func(name, theme, view string, width, height int64, ready string) {
 		p.size(width, height)
-		p.run(`document.documentElement.dataset.theme = ` + quoted(theme) + `; document.getElementById("theme").lastChild.textContent = ` + quoted(theme))
+		p.run(`document.documentElement.dataset.theme = ` + quoted(theme) +
+			`; document.getElementById("theme").lastChild.textContent = ` + quoted(theme))
 		p.view(view)
 		p.until(ready)
 		p.run(`document.activeElement.blur(); document.getElementById("news").textContent = ""`)
@@ -53,7 +54,8 @@ func TestImages(t *testing.T) {
 	for _, theme := range []string{"light", "dark"} {
 		for _, width := range []int64{1280, 320} {
 			for i, view := range views {
-				shoot(fmt.Sprintf("all-%s-%d-%d", theme, width, i), theme, view, width, 900, `document.querySelector("h1")`)
+				shoot(fmt.Sprintf("all-%s-%d-%d", theme, width, i), theme, view, width, 900,
+					`document.querySelector("h1")`)
 			}
 		}
 	}
@@ -127,18 +129,23 @@ func mostOf(times map[color.RGBA]int, count int) (p color.Palette) {
 func atWork(t *testing.T, s *proc.Server) {
 	t.Helper()
 	for _, topic := range []string{
-		`{"name":"orders","partitions":6}`, `{"name":"payments","partitions":4,"ttl_ms":604800000}`, `{"name":"shipments","partitions":3}`,
+		`{"name":"orders","partitions":6}`, `{"name":"payments","partitions":4,"ttl_ms":604800000}`,
+		`{"name":"shipments","partitions":3}`,
 		`{"name":"page-views","partitions":8,"ttl_ms":86400000}`, `{"name":"prices","partitions":2,"mode":"rocket"}`,
 	} {
 		post(t, s, "/broker/topics", topic)
 	}
-	for _, key := range []string{"checkout/currency", "checkout/express", "theme/colour", "theme/font", "limits/basket"} {
+	for _, key := range []string{
+		"checkout/currency", "checkout/express", "theme/colour", "theme/font", "limits/basket",
+	} {
 		post(t, s, "/kv/settings/"+key, `{"value":"`+key+`","by":"ana"}`)
 	}
 	for part := range 6 {
-		post(t, s, "/broker/commit", fmt.Sprintf(`{"topic":"orders","group":"billing","partition":%d,"offset":0}`, part))
+		post(t, s, "/broker/commit",
+			fmt.Sprintf(`{"topic":"orders","group":"billing","partition":%d,"offset":0}`, part))
 	}
-	post(t, s, "/broker/groups/warehouse/join", `{"member":"picker-1","topics":["orders","shipments"],"session_ms":300000}`)
+	post(t, s, "/broker/groups/warehouse/join",
+		`{"member":"picker-1","topics":["orders","shipments"],"session_ms":300000}`)
 	for topic, perSecond := range map[string]int{"orders": 90, "payments": 60, "page-views": 300, "prices": 120} {
 		go produceUntil(t.Context(), s.Connect(t), topic, perSecond)
 	}
@@ -148,7 +155,8 @@ func atWork(t *testing.T, s *proc.Server) {
 func produceUntil(ctx context.Context, c *proc.Client, topic string, perSecond int) {
 	countries := []string{"DE", "FR", "IT", "PT", "NO", "JP"}
 	for i := 0; ctx.Err() == nil; i++ {
-		body := fmt.Sprintf(`{"id":%d,"country":%q,"amount":%d.%02d,"items":%d}`, 10000+i, countries[rand.IntN(6)], rand.IntN(400), rand.IntN(100), 1+rand.IntN(9))
+		body := fmt.Sprintf(`{"id":%d,"country":%q,"amount":%d.%02d,"items":%d}`,
+			10000+i, countries[rand.IntN(6)], rand.IntN(400), rand.IntN(100), 1+rand.IntN(9))
 		key := fmt.Sprintf("customer-%d", rand.IntN(900))
 		if _, err := c.Post("/broker/topics/"+topic+"/produce?key="+key+partition(i, topic), []byte(body)); err != nil {
 			return

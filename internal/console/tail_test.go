@@ -93,7 +93,8 @@ func TestTailIsBounded(t *testing.T) {
 	p.sees("Following")
 	p.fill("From", "earliest")
 	p.sees("3,000 messages, of which the last 200 are shown")
-	p.until(`document.querySelectorAll(".messages li").length === 200 && document.querySelector(".offset").textContent === "2,999"`)
+	p.until(`document.querySelectorAll(".messages li").length === 200 && ` +
+		`document.querySelector(".offset").textContent === "2,999"`)
 }
 
 // The server is killed and comes back: every message is shown once, in order.
@@ -114,5 +115,6 @@ func TestTailSurvivesTheServer(t *testing.T) {
 	post(t, again, "/broker/topics/orders/produce?partition=0", "second")
 	p.sees("2 messages. Following")
 	p.until(`[...document.querySelectorAll(".messages .offset")].map((o) => o.textContent).join() === "1,0"`)
-	p.until(`document.querySelector("#node").className.includes("good") && document.querySelector("main > .notice").hidden`)
+	p.until(`document.querySelector("#node").className.includes("good") && ` +
+		`document.querySelector("main > .notice").hidden`)
 }

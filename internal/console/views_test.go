@@ -86,7 +86,8 @@ func TestTopics(t *testing.T) {
 	p.fill("Type orders to confirm", "orders")
 	p.press("Delete the topic")
 	p.sees("Topic orders is deleted.")
-	p.until(`document.querySelector("h1").textContent === "Topics" && ![...document.querySelectorAll("tbody a")].some((a) => a.textContent === "orders")`)
+	p.until(`document.querySelector("h1").textContent === "Topics" && ` +
+		`![...document.querySelectorAll("tbody a")].some((a) => a.textContent === "orders")`)
 	p.mustBeClean()
 }
 
@@ -144,7 +145,8 @@ func TestProduce(t *testing.T) {
 		t.Fatal(page, err)
 	}
 	r, err := c.Get("/broker/consume/letters/g/2?offset=0")
-	if err != nil || !strings.Contains(string(r.Body), `"value":"{\"a\": 1}","key":"café & co"`) || !strings.Contains(string(r.Body), `{"Source":"web"}`) {
+	if err != nil || !strings.Contains(string(r.Body), `"value":"{\"a\": 1}","key":"café & co"`) ||
+		!strings.Contains(string(r.Body), `{"Source":"web"}`) {
 		t.Fatalf("%s %v", r.Body, err)
 	}
 	p.fill("Value is", "hex")
@@ -251,7 +253,8 @@ func TestHostileTexts(t *testing.T) {
 	p.until(`document.querySelector("h1").textContent.includes("onerror")`)
 	p.view("#/" + escaped)
 	p.sees("Commit index")
-	if p.ask(`String(window.hit) + document.querySelectorAll("main img, main script, dialog script").length`) != "undefined0" {
+	const injected = `String(window.hit) + document.querySelectorAll("main img, main script, dialog script").length`
+	if p.ask(injected) != "undefined0" {
 		t.Error("a text of the server became a part of the page")
 	}
 	p.mustBeClean()

@@ -98,7 +98,8 @@ func (f *memFile) writable(p []byte, off int64) error {
 
 // aligned tells whether a direct write would be taken by a disk with 4 KiB blocks.
 func aligned(p []byte, off int64) bool {
-	return off%aof.BlockBytes == 0 && len(p)%aof.BlockBytes == 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%aof.BlockBytes == 0
+	return off%aof.BlockBytes == 0 && len(p)%aof.BlockBytes == 0 &&
+		uintptr(unsafe.Pointer(unsafe.SliceData(p)))%aof.BlockBytes == 0
 }
 
 func (f *memFile) Sync() error {
@@ -149,7 +150,8 @@ func (f *memFile) Begin(p []byte, off int64) (*Pending, error) {
 	}
 	for _, o := range f.n.pending {
 		if off < o.off+int64(len(o.shot)) && o.off < off+int64(len(p)) {
-			panic(fmt.Sprintf("bug: write of %d bytes at %d overlaps one of %d at %d in flight", len(p), off, len(o.shot), o.off))
+			panic(fmt.Sprintf("bug: write of %d bytes at %d overlaps one of %d at %d in flight",
+				len(p), off, len(o.shot), o.off))
 		}
 	}
 	w := &Pending{f: f, p: p, shot: slices.Clone(p), off: off}

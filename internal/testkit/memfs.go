@@ -63,7 +63,8 @@ func NewMemFS(seed uint64) *MemFS {
 	}
 }
 
-// SetSpace sets how many bytes files may still grow by; removing a file gives its bytes back. A negative n means no limit.
+// SetSpace sets how many bytes files may still grow by; removing a file gives its bytes back. A negative n means no
+// limit.
 func (m *MemFS) SetSpace(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,8 +130,8 @@ func (m *MemFS) Crash() {
 	m.names = maps.Clone(m.durable)
 }
 
-// Kill ends the process, not the machine: files in use are dead and locks gone, but whatever was written stays, and durable
-// writes in flight land later: when somebody waits for them (Settle), at the latest when the file is next
+// Kill ends the process, not the machine: files in use are dead and locks gone, but whatever was written stays, and
+// durable writes in flight land later: when somebody waits for them (Settle), at the latest when the file is next
 // opened for durable writes. They land without their sync.
 func (m *MemFS) Kill() {
 	m.mu.Lock()

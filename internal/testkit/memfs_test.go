@@ -12,7 +12,8 @@ import (
 	"ayder/internal/uring"
 )
 
-// What MemFS promises, and what it refuses to promise, each in a test: a lenient one would make every crash test worthless.
+// What MemFS promises, and what it refuses to promise, each in a test: a lenient one would make every crash test
+// worthless.
 
 func mustOpen(t *testing.T, m *MemFS, path string, mode aof.Mode) *memFile {
 	t.Helper()

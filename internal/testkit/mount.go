@@ -23,7 +23,8 @@ func (m *MemFS) wait(bytes int) {
 	}
 }
 
-// Mount returns the file system as a machine sees it until its next crash or kill: from then on every call answers ErrCrashed.
+// Mount returns the file system as a machine sees it until its next crash or kill: from then on every call answers
+// ErrCrashed.
 func (m *MemFS) Mount() aof.FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -19,7 +19,10 @@ func TestMountEndsWithItsLife(t *testing.T) {
 		_, errOpen := old.Open("/d/new", aof.Create)
 		_, errList := old.List("/d")
 		_, errLock := old.Lock("/d")
-		errs := []error{errOpen, errList, errLock, old.Rename("/d/a", "/d/b"), old.Remove("/d/a"), old.SyncDir("/d"), old.(*mount).Settle("/d/a")}
+		errs := []error{
+			errOpen, errList, errLock, old.Rename("/d/a", "/d/b"), old.Remove("/d/a"), old.SyncDir("/d"),
+			old.(*mount).Settle("/d/a"),
+		}
 		for i, err := range errs {
 			if !errors.Is(err, ErrCrashed) {
 				t.Errorf("call %d: error %v", i, err)

@@ -2,7 +2,8 @@ package testkit
 
 import "ayder/aof"
 
-// Submitter implements aof.Submitter: it holds every write until the test completes it. Not for use by several goroutines.
+// Submitter implements aof.Submitter: it holds every write until the test completes it. Not for use by several
+// goroutines.
 type Submitter struct {
 	complete func(token uint64, n int, err error)
 	held     []heldWrite

@@ -2,8 +2,8 @@
 //
 //	go run ./tools/certs -dir DIR node1=10.0.0.1 node2=10.0.0.2,db2.example.org node3=[fd00::3] …
 //
-// Each argument is a node's id, as in RF_HA_NODES, and the names and addresses under which it is reached. DIR gets ca.crt, ca.key,
-// and ID.crt and ID.key for each node. A node needs ca.crt and its own two files:
+// Each argument is a node's id, as in RF_HA_NODES, and the names and addresses under which it is reached. DIR gets
+// ca.crt, ca.key, and ID.crt and ID.key for each node. A node needs ca.crt and its own two files:
 //
 //	RF_HA_TLS=1 RF_HA_TLS_CA=DIR/ca.crt RF_HA_TLS_CERT=DIR/node1.crt RF_HA_TLS_KEY=DIR/node1.key
 //
@@ -60,7 +60,9 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("certs", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	f.StringVar(&o.dir, "dir", "", "directory of the certificates, made if it is missing")
-	f.BoolVar(&o.newCA, "new-ca", false, "make a new authority even if there is one; certificates that it signed are worthless then, and those of the given nodes are renewed")
+	f.BoolVar(&o.newCA, "new-ca", false,
+		"make a new authority even if there is one; certificates that it signed are worthless then, "+
+			"and those of the given nodes are renewed")
 	f.BoolVar(&o.renew, "renew", false, "replace the certificates and keys that nodes have already")
 	f.BoolVar(&o.keep, "keep", false, "keep certificates that are good for another 30 days, and replace the others")
 	caDays := f.Int("ca-days", 3650, "validity of a new authority")
@@ -76,7 +78,8 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		}
 	}
 	if o.dir == "" || f.NArg() == 0 || *days < 1 || *caDays < 1 {
-		return o, errors.New("want -dir DIR and nodes, as in -dir certs node1=10.0.0.1 node2=10.0.0.2; validities are one day or more")
+		return o, errors.New("want -dir DIR and nodes, as in -dir certs node1=10.0.0.1 node2=10.0.0.2; " +
+			"validities are one day or more")
 	}
 	o.caValid = time.Duration(*caDays) * day
 	for _, arg := range f.Args() {
@@ -138,7 +141,8 @@ func (o *options) make(stdout io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(stdout, "%s: %s, valid until %s\n", n.ID, authority.CertFile(o.dir, n.ID), expires.Format(time.DateOnly))
+		fmt.Fprintf(stdout, "%s: %s, valid until %s\n",
+			n.ID, authority.CertFile(o.dir, n.ID), expires.Format(time.DateOnly))
 	}
 	return nil
 }

@@ -31,11 +31,13 @@ func leaf(t *testing.T, dir, id string) tls.Certificate {
 func TestCertificatesAreMade(t *testing.T) {
 	dir := t.TempDir() + "/made"
 	code, out, said := certs("-dir", dir, "node1=127.0.0.1,localhost", "node2=[::1]", "node3")
-	if code != 0 || said != "" || strings.Count(out, "\n") != 4 || !strings.HasPrefix(out, "made the authority \"Ayder cluster ") {
+	if code != 0 || said != "" || strings.Count(out, "\n") != 4 ||
+		!strings.HasPrefix(out, "made the authority \"Ayder cluster ") {
 		t.Fatalf("%d %s %s", code, out, said)
 	}
 	first := leaf(t, dir, "node1").Leaf
-	if !slices.Equal(first.DNSNames, []string{"node1", "localhost"}) || len(first.IPAddresses) != 1 || first.Subject.CommonName != "node1" {
+	if !slices.Equal(first.DNSNames, []string{"node1", "localhost"}) || len(first.IPAddresses) != 1 ||
+		first.Subject.CommonName != "node1" {
 		t.Errorf("%v %v", first.DNSNames, first.IPAddresses)
 	}
 	if second := leaf(t, dir, "node2").Leaf; len(second.IPAddresses) != 1 || second.IPAddresses[0].String() != "::1" {
@@ -72,13 +74,15 @@ func TestReplacingIsAskedFor(t *testing.T) {
 		t.Errorf("not renewed: %d %s", code, said)
 	}
 	code, out, said := certs("-dir", dir, "-new-ca", "node1")
-	if code != 0 || !strings.HasPrefix(out, "made the authority") || leaf(t, dir, "node1").Leaf.Issuer.String() == old.Issuer.String() {
+	if code != 0 || !strings.HasPrefix(out, "made the authority") ||
+		leaf(t, dir, "node1").Leaf.Issuer.String() == old.Issuer.String() {
 		t.Errorf("%d %s %s", code, out, said)
 	}
 	if err := os.Remove(dir + "/ca.key"); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, said := certs("-dir", dir, "node5"); code != 1 || !strings.Contains(said, "ca.key: no such file or directory; -new-ca replaces it") {
+	if code, _, said := certs("-dir", dir, "node5"); code != 1 ||
+		!strings.Contains(said, "ca.key: no such file or directory; -new-ca replaces it") {
 		t.Errorf("%d %s", code, said)
 	}
 }
@@ -86,7 +90,9 @@ func TestReplacingIsAskedFor(t *testing.T) {
 func TestExpiredOnesCanBeMade(t *testing.T) {
 	dir := t.TempDir()
 	code, out, said := certs("-dir", dir, "-from", "2020-02-01", "-days", "2", "node1")
-	if l := leaf(t, dir, "node1").Leaf; code != 0 || l.NotAfter.Format(time.DateOnly) != "2020-02-03" || !strings.Contains(out, "valid until 2020-02-03") {
+	l := leaf(t, dir, "node1").Leaf
+	if code != 0 || l.NotAfter.Format(time.DateOnly) != "2020-02-03" ||
+		!strings.Contains(out, "valid until 2020-02-03") {
 		t.Errorf("%d %s %s %v", code, out, said, l.NotAfter)
 	}
 	if _, err := authority.Open(dir); err != nil {

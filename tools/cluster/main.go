@@ -57,7 +57,8 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("cluster", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	f.StringVar(&o.bin, "bin", "bin/ayder", "the server")
-	f.StringVar(&o.dir, "dir", "", "where data, logs and certificates are kept; default a temporary directory, removed at the end")
+	f.StringVar(&o.dir, "dir", "",
+		"where data, logs and certificates are kept; default a temporary directory, removed at the end")
 	ports := f.String("ports", "7000,8000,9000", "a port for each node; clients use the one after it")
 	f.BoolVar(&o.tls, "tls", true, "mutual TLS between the nodes")
 	f.StringVar(&o.writeConcern, "write-concern", "", "RF_HA_WRITE_CONCERN; default the majority")
@@ -77,7 +78,8 @@ func parsePorts(list string) (nodes proc.Cluster, err error) {
 			return nil, fmt.Errorf("-ports %s: %q is not a port from 1 to 65534", list, text)
 		}
 		if taken[port] || taken[port+1] {
-			return nil, fmt.Errorf("-ports %s: %d and %d, which node %d needs, are not both free", list, port, port+1, len(nodes)+1)
+			return nil, fmt.Errorf("-ports %s: %d and %d, which node %d needs, are not both free",
+				list, port, port+1, len(nodes)+1)
 		}
 		taken[port], taken[port+1] = true, true
 		id := "node" + strconv.Itoa(len(nodes)+1)
@@ -121,7 +123,8 @@ func (o *options) serve(signals <-chan os.Signal, stdout io.Writer) (err error) 
 // certs is where the certificates are.
 func (o *options) certs() string { return filepath.Join(o.dir, "certs") }
 
-// prepare sees that the ports are free and makes the certificates; those of an earlier run are renewed, by the same authority.
+// prepare sees that the ports are free and makes the certificates; those of an earlier run are renewed, by the same
+// authority.
 func (o *options) prepare() error {
 	for _, m := range o.nodes {
 		for _, addr := range []string{m.RaftAddr(), m.Addr()} {
@@ -143,7 +146,9 @@ func (o *options) prepare() error {
 		return err
 	}
 	for _, m := range o.nodes {
-		n := authority.Node{ID: m.ID, Hosts: []string{m.Host}, From: time.Now().Add(-time.Hour), Valid: year, Replace: true}
+		n := authority.Node{
+			ID: m.ID, Hosts: []string{m.Host}, From: time.Now().Add(-time.Hour), Valid: year, Replace: true,
+		}
 		if _, err := a.Issue(n); err != nil {
 			return err
 		}

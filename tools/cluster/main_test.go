@@ -60,7 +60,9 @@ func playServer() int {
 	term := make(chan os.Signal, 1)
 	signal.Notify(term, syscall.SIGTERM)
 	fmt.Println(played)
-	http.HandleFunc("/metrics_ha", func(w http.ResponseWriter, r *http.Request) { answerMetrics(w, r, id, filepath.Dir(dir)) })
+	http.HandleFunc("/metrics_ha", func(w http.ResponseWriter, r *http.Request) {
+		answerMetrics(w, r, id, filepath.Dir(dir))
+	})
 	failed := make(chan error, 1)
 	go func() { failed <- http.ListenAndServe(playedAddr(id), nil) }()
 	for {
@@ -90,7 +92,8 @@ func answerMetrics(w http.ResponseWriter, r *http.Request, id, dir string) {
 	if err == nil {
 		term = its
 	}
-	fmt.Fprintf(w, "# HELP ramforge_ha_role it\nramforge_ha_role{node=\"%s\"} %d\nramforge_ha_term %s\n", id, role, term)
+	fmt.Fprintf(w, "# HELP ramforge_ha_role it\nramforge_ha_role{node=\"%s\"} %d\nramforge_ha_term %s\n",
+		id, role, term)
 }
 
 // playedAddr is where the node serves HTTP according to RF_HA_NODES.
@@ -244,7 +247,8 @@ func TestThreeNodesAreStartedAndStopped(t *testing.T) {
 		if strings.Contains(log, "RF_HA_BOOTSTRAP_LEADER=1") != want {
 			t.Errorf("%s: %s", id, log)
 		}
-		if strings.Contains(log, "TOKENS") || strings.Contains(log, "AYDER_LOOPS") || !strings.Contains(log, "--loops 1]") || !strings.Contains(log, "RF_HA_WRITE_CONCERN=3") {
+		if strings.Contains(log, "TOKENS") || strings.Contains(log, "AYDER_LOOPS") ||
+			!strings.Contains(log, "--loops 1]") || !strings.Contains(log, "RF_HA_WRITE_CONCERN=3") {
 			t.Errorf("%s: %s", id, log)
 		}
 	}
@@ -258,7 +262,10 @@ func TestChangesArePrinted(t *testing.T) {
 	r := start(t, "-tls=false")
 	r.says(`3 nodes, no TLS between the nodes`)
 	for _, step := range []struct{ file, want string }{
-		{"node3 7", `\nnode3 leads, term 7\n`}, {"node3 8", `\nnode3 leads, term 8\n`}, {"nobody 9", `\nno node leads\n`}, {"node2 10", `\nnode2 leads, term 10\n`},
+		{"node3 7", `\nnode3 leads, term 7\n`},
+		{"node3 8", `\nnode3 leads, term 8\n`},
+		{"nobody 9", `\nno node leads\n`},
+		{"node2 10", `\nnode2 leads, term 10\n`},
 	} {
 		if err := os.WriteFile(filepath.Join(r.dir, ".new"), []byte(step.file), 0o600); err != nil {
 			t.Fatal(err)
@@ -351,7 +358,8 @@ func TestATakenPortIsNamed(t *testing.T) {
 	}
 	defer l.Close()
 	var said strings.Builder
-	if code := run([]string{"-ports", ports}, nil, &said, &said); code != 1 || !strings.Contains(said.String(), "node1 needs "+taken) {
+	code := run([]string{"-ports", ports}, nil, &said, &said)
+	if code != 1 || !strings.Contains(said.String(), "node1 needs "+taken) {
 		t.Errorf("%d %s", code, said.String())
 	}
 }
@@ -367,7 +375,8 @@ func TestWrongUsage(t *testing.T) {
 		{"-nonsense", "flag provided but not defined: -nonsense"},
 	} {
 		var out, said strings.Builder
-		if code := run(strings.Fields(tt.args), nil, &out, &said); code != 2 || out.String() != "" || !strings.HasPrefix(said.String(), tt.want) {
+		code := run(strings.Fields(tt.args), nil, &out, &said)
+		if code != 2 || out.String() != "" || !strings.HasPrefix(said.String(), tt.want) {
 			t.Errorf("%s: %d %s", tt.args, code, said.String())
 		}
 	}
@@ -375,7 +384,8 @@ func TestWrongUsage(t *testing.T) {
 	if code := run([]string{"-h"}, nil, &out, &said); code != 0 || !strings.Contains(said.String(), "-ports") {
 		t.Errorf("%d %s", code, said.String())
 	}
-	if code := run([]string{"-bin", "/nonexistent", "-ports", freePorts(t, 2)}, nil, &out, &said); code != 1 || !strings.Contains(said.String(), "start node1: ") {
+	if code := run([]string{"-bin", "/nonexistent", "-ports", freePorts(t, 2)}, nil, &out, &said); code != 1 ||
+		!strings.Contains(said.String(), "start node1: ") {
 		t.Errorf("%d %s", code, said.String())
 	}
 }

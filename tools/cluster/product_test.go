@@ -28,12 +28,14 @@ func TestTheProduct(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	if next := r.says(`(?s)` + leader + ` \(pid \d+\) has ended: signal: killed.*\n(node\d) leads, term \d+\n`)[1]; next == leader {
+	next := r.says(`(?s)` + leader + ` \(pid \d+\) has ended: signal: killed.*\n(node\d) leads, term \d+\n`)[1]
+	if next == leader {
 		t.Errorf("%s leads although it is dead", next)
 	}
 	r.stops()
 	for _, id := range []string{"node1", "node2", "node3"} {
-		if log := r.log(id); id != leader && !strings.Contains(log, "handing leadership over") && !strings.Contains(log, "stopping") {
+		log := r.log(id)
+		if id != leader && !strings.Contains(log, "handing leadership over") && !strings.Contains(log, "stopping") {
 			t.Errorf("%s was not stopped as asked:\n%s", id, log)
 		}
 		if _, err := os.Stat(filepath.Join(r.dir, id)); err != nil {

@@ -108,7 +108,8 @@ func (a *auditor) orderOf(p *page) {
 			continue
 		}
 		if at < next[r.Partition] {
-			a.faults.Addf("round %d, connection %d: request %d lies at offset %d of partition %d, before the one sent before it",
+			a.faults.Addf("round %d, connection %d: request %d lies at offset %d of partition %d, "+
+				"before the one sent before it",
 				p.round, p.conn, i, at, r.Partition)
 		}
 		next[r.Partition] = at + uint64(r.Lines)

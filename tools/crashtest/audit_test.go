@@ -256,7 +256,8 @@ func TestAuditOfWhatIsNewBuildsOnTheLastOne(t *testing.T) {
 func TestAuditGivesUpWhenReadingFails(t *testing.T) {
 	w, broken := newWorld(), errors.New("no answer")
 	a := &auditor{seed: testSeed, ledger: &w.ledger}
-	_, err := a.run(func(int, uint64, func(*proc.Message) error) (uint64, error) { return 0, broken }, [partitions]uint64{})
+	_, err := a.run(func(int, uint64, func(*proc.Message) error) (uint64, error) { return 0, broken },
+		[partitions]uint64{})
 	if !errors.Is(err, broken) {
 		t.Errorf("the audit says %v", err)
 	}

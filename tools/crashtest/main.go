@@ -46,7 +46,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, "FAILED:", err)
 		return 1
 	}
-	fmt.Fprintln(stdout, "PASSED: every acknowledged message was at its offset with its bytes; no gap, no duplicate, no torn batch")
+	fmt.Fprintln(stdout,
+		"PASSED: every acknowledged message was at its offset with its bytes; no gap, no duplicate, no torn batch")
 	return 0
 }
 

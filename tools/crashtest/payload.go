@@ -57,7 +57,9 @@ func parseName(seed uint64, message []byte) (n name, err error) {
 	if fields[0] != seed&nameFieldMax {
 		return n, errName
 	}
-	return name{round: uint16(fields[1]), conn: uint16(fields[2]), request: uint32(fields[3]), line: uint16(fields[4])}, nil
+	return name{
+		round: uint16(fields[1]), conn: uint16(fields[2]), request: uint32(fields[3]), line: uint16(fields[4]),
+	}, nil
 }
 
 // appendPayload appends the message called n: JSON for a line of an NDJSON request, any bytes else.

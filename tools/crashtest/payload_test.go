@@ -58,7 +58,9 @@ func TestPayloadsDifferAndVaryInSize(t *testing.T) {
 
 func TestParseNameRefusesWhatIsNotOurs(t *testing.T) {
 	good := appendName(nil, testSeed, name{1, 2, 3, 4})
-	for _, text := range []string{"", `"`, "hello", string(good[:nameBytes-1]), "x" + string(good[1:]), `""` + string(good)} {
+	for _, text := range []string{
+		"", `"`, "hello", string(good[:nameBytes-1]), "x" + string(good[1:]), `""` + string(good),
+	} {
 		if n, err := parseName(testSeed, []byte(text)); err == nil {
 			t.Errorf("%q is taken for %+v", text, n)
 		}

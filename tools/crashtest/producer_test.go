@@ -14,7 +14,8 @@ func answer(format string, args ...any) *proc.Response {
 	return &proc.Response{Status: 200, Body: fmt.Appendf(nil, format, args...)}
 }
 
-const singleAnswer = `{"ok":true,"offset":%d,"partition":2,"batch_id":9,"sealed":true,"durable":true,"mode":"sealed","synced":true}`
+const singleAnswer = `{"ok":true,"offset":%d,"partition":2,"batch_id":9,"sealed":true,"durable":true,"mode":"sealed",` +
+	`"synced":true}`
 
 func TestAcceptTakesTheOffset(t *testing.T) {
 	r := request{Write: audit.Write{Partition: 2, Lines: 1}}
@@ -41,7 +42,8 @@ func TestAcceptRefusesWrongAnswers(t *testing.T) {
 		}
 	}
 	r := request{Write: audit.Write{Partition: 2, Lines: 3}, ndjson: true}
-	if _, err := r.accept(answer(`{"ok":true,"first_offset":1,"count":2,"partition":2,"durable":true}`), false); err == nil {
+	_, err := r.accept(answer(`{"ok":true,"first_offset":1,"count":2,"partition":2,"durable":true}`), false)
+	if err == nil {
 		t.Error("an answer for two of three lines is accepted")
 	}
 }

@@ -65,7 +65,9 @@ func (t *trial) rounds() error {
 
 // start starts the server, on the port it had before if there was one.
 func (t *trial) start(port int) (err error) {
-	t.server, err = proc.Start(proc.Options{Bin: t.bin, Dir: t.crash.dataDir(), Port: port, Backend: t.backend, Args: t.args})
+	t.server, err = proc.Start(proc.Options{
+		Bin: t.bin, Dir: t.crash.dataDir(), Port: port, Backend: t.backend, Args: t.args,
+	})
 	return err
 }
 
@@ -103,9 +105,11 @@ func (t *trial) round(number int) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.out, "round %3d: %s after %4d ms; %6d requests with %7d messages acknowledged, %3d requests unanswered; "+
-		"restart %4d ms; %8d messages audited; %d requests so far are there although they were never answered\n",
-		number, t.crash.name(), span.Milliseconds(), sum.requests, sum.messages, sum.open, up.Milliseconds(), a.messages, a.late)
+	fmt.Fprintf(t.out,
+		"round %3d: %s after %4d ms; %6d requests with %7d messages acknowledged, %3d requests unanswered; "+
+			"restart %4d ms; %8d messages audited; %d requests so far are there although they were never answered\n",
+		number, t.crash.name(), span.Milliseconds(), sum.requests, sum.messages, sum.open, up.Milliseconds(),
+		a.messages, a.late)
 	return nil
 }
 

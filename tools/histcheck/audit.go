@@ -97,7 +97,8 @@ func (h history) followers(f *audit.Faults, final map[int][]uint64) {
 		}
 		for j, id := range o.ids {
 			if at := o.from + uint64(j); log[at] != id {
-				f.Addf("%s: a follower showed the message of operation %d at offset %d, where the log has that of %d", o.where(), id, at, log[at])
+				f.Addf("%s: a follower showed the message of operation %d at offset %d, where the log has that of %d",
+					o.where(), id, at, log[at])
 				break
 			}
 		}

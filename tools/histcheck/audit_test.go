@@ -91,7 +91,7 @@ func TestAuditNotices(t *testing.T) {
 			log[0], last[0] = log[0][:9], last[0][:9]
 			return h
 		}},
-		"an acknowledged message at another offset": {"acknowledged at offset 0, found at 1", func(h history, log, last contents) history {
+		"another offset": {"acknowledged at offset 0, found at 1", func(h history, log, last contents) history {
 			log[0][0].value, log[0][1].value = log[0][1].value, log[0][0].value
 			last[0] = slices.Clone(log[0])
 			return h
@@ -112,7 +112,7 @@ func TestAuditNotices(t *testing.T) {
 			last[0] = slices.Clone(log[0])
 			return h
 		}},
-		"a declined message that is there": {"refused, found at offset 10", func(h history, log, last contents) history {
+		"a declined message": {"refused, found at offset 10", func(h history, log, last contents) history {
 			log[0] = append(log[0], message{10, 1, string(appendValue(nil, testSeed, 12))})
 			last[0] = slices.Clone(log[0])
 			return h
@@ -137,10 +137,10 @@ func TestAuditNotices(t *testing.T) {
 			last[0] = slices.Clone(log[0])
 			return h
 		}},
-		"a follower that showed what is not there": {"a follower showed messages up to offset 11", func(h history, _, _ contents) history {
+		"a follower beyond the end": {"showed messages up to offset 11", func(h history, _, _ contents) history {
 			return append(h, op{kind: kindFollower, from: 9, ids: []uint64{10, 4}})
 		}},
-		"a follower that showed something else": {"a follower showed the message of operation 4 at offset 2", func(h history, _, _ contents) history {
+		"a follower that showed something else": {"of operation 4 at offset 2", func(h history, _, _ contents) history {
 			return append(h, op{kind: kindFollower, from: 2, ids: []uint64{4}})
 		}},
 	}
@@ -182,7 +182,9 @@ func TestValues(t *testing.T) {
 }
 
 func TestWriteGap(t *testing.T) {
-	h := history{appended(0, 30, 1, 0), appended(0, 10, 2, 1), seen(0, 60, 0), appended(0, 100, 3, 2), appended(0, 110, 4, 3)}
+	h := history{
+		appended(0, 30, 1, 0), appended(0, 10, 2, 1), seen(0, 60, 0), appended(0, 100, 3, 2), appended(0, 110, 4, 3),
+	}
 	h = append(h, op{kind: kindAppend, outcome: outcomeUnknown, ret: 50})
 	if gap, at := h.writeGap(); gap != 70 || at != 30 {
 		t.Errorf("a gap of %d from %d on", gap, at)

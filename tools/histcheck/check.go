@@ -88,7 +88,9 @@ func search(h history, dir string) (bad []verdict, count int, err error) {
 func (h history) operations(owns func(*op) bool) (list []porcupine.Operation) {
 	for i := range h {
 		if o := &h[i]; owns(o) {
-			list = append(list, porcupine.Operation{ClientId: o.client, Input: o, Call: o.call, Output: o, Return: o.ret})
+			list = append(list, porcupine.Operation{
+				ClientId: o.client, Input: o, Call: o.call, Output: o, Return: o.ret,
+			})
 		}
 	}
 	return list
@@ -126,7 +128,8 @@ func cutForever(operations []porcupine.Operation) {
 // printTally shows how many operations of which kind ended how.
 func printTally(out io.Writer, h history) {
 	t := h.tally()
-	fmt.Fprintf(out, "%-16s %9s %9s %9s %9s\n", "operations", outcomeNames[0], outcomeNames[1], outcomeNames[2], outcomeNames[3])
+	fmt.Fprintf(out, "%-16s %9s %9s %9s %9s\n",
+		"operations", outcomeNames[0], outcomeNames[1], outcomeNames[2], outcomeNames[3])
 	for k := range kindCount {
 		fmt.Fprintf(out, "%-16s %9d %9d %9d %9d\n", k, t[k][0], t[k][1], t[k][2], t[k][3])
 	}

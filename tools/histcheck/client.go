@@ -92,7 +92,8 @@ func (c *caller) judge(address, target string, r *proc.Response) outcome {
 	switch {
 	case r.Status == 200 || r.Status == 201:
 		return outcomeOK
-	case r.Status == 412 || r.Status == 416 || strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409):
+	case r.Status == 412 || r.Status == 416 ||
+		strings.HasPrefix(target, "/kv/") && (r.Status == 404 || r.Status == 409):
 		return outcomeFailed
 	case r.Status == 503 && r.ErrorCode() != "leadership_lost", r.Status == 429, r.Status == 507:
 		return outcomeRefused

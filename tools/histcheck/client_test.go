@@ -58,25 +58,31 @@ func TestAnswersAreJudged(t *testing.T) {
 		want   outcome
 		fault  bool
 	}{
-		"ok":               {answer(200, "{}"), "/broker/topics/t/produce", outcomeOK, false},
-		"created":          {answer(201, "{}"), "/broker/topics", outcomeOK, false},
-		"declined":         {answer(412, "{}"), "/broker/topics/t/produce", outcomeFailed, false},
-		"beyond the end":   {answer(416, "{}"), "/broker/consume", outcomeFailed, false},
-		"no leader":        {answer(503, refusal("no_leader")), "/broker/topics/t/produce", outcomeRefused, false},
-		"overloaded":       {answer(503, refusal("overloaded")), "/broker/topics/t/produce", outcomeRefused, false},
-		"leadership lost":  {answer(503, refusal("leadership_lost")), "/broker/topics/t/produce", outcomeUnknown, false},
+		"ok":             {answer(200, "{}"), "/broker/topics/t/produce", outcomeOK, false},
+		"created":        {answer(201, "{}"), "/broker/topics", outcomeOK, false},
+		"declined":       {answer(412, "{}"), "/broker/topics/t/produce", outcomeFailed, false},
+		"beyond the end": {answer(416, "{}"), "/broker/consume", outcomeFailed, false},
+		"no leader":      {answer(503, refusal("no_leader")), "/broker/topics/t/produce", outcomeRefused, false},
+		"overloaded":     {answer(503, refusal("overloaded")), "/broker/topics/t/produce", outcomeRefused, false},
+		"leadership lost": {
+			answer(503, refusal("leadership_lost")), "/broker/topics/t/produce", outcomeUnknown, false,
+		},
 		"timeout":          {answer(504, refusal("commit_timeout")), "/broker/topics/t/produce", outcomeUnknown, false},
 		"storage failed":   {answer(500, refusal("storage_failed")), "/broker/topics/t/produce", outcomeUnknown, false},
 		"disk full":        {answer(507, refusal("disk_full")), "/broker/topics/t/produce", outcomeRefused, false},
 		"not heard of yet": {answer(404, refusal("unknown_topic")), "/broker/consume/t", outcomeRefused, false},
 		"gone":             {answer(404, refusal("unknown_topic")), "/broker/topics/t/produce", outcomeUnknown, true},
 		"bad parameter":    {answer(400, refusal("bad_parameter")), "/broker/consume/t", outcomeUnknown, true},
-		"broken off":       {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "/broker/consume/t", outcomeUnknown, false},
+		"broken off": {
+			func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "/broker/consume/t",
+			outcomeUnknown, false,
+		},
 	}
 	for name, c := range cases {
 		f := &audit.Faults{}
 		caller := newCaller(proc.Dial, f)
-		if _, got := caller.ask(fakeNode(t, c.node), "POST", c.target, []byte("x")); got != c.want || f.Count() != 0 != c.fault {
+		_, got := caller.ask(fakeNode(t, c.node), "POST", c.target, []byte("x"))
+		if got != c.want || f.Count() != 0 != c.fault {
 			t.Errorf("%s: %s, %v", name, got, f.Err())
 		}
 		caller.close()
@@ -106,7 +112,8 @@ func TestRedirectsAreFollowed(t *testing.T) {
 	if _, out := c.ask(self, "POST", target, nil); out != outcomeRefused || f.Count() != 0 {
 		t.Errorf("sent round in circles: %s, %v", out, f.Err())
 	}
-	if _, out := c.ask(fakeNode(t, redirect(&leader, "&more=1")), "POST", target, nil); out != outcomeRefused || f.Count() != 1 {
+	if _, out := c.ask(fakeNode(t, redirect(&leader, "&more=1")), "POST", target, nil); out != outcomeRefused ||
+		f.Count() != 1 {
 		t.Errorf("another target: %s, %v", out, f.Err())
 	}
 	if _, out := c.ask(fakeNode(t, answer(307, "")), "POST", target, nil); out != outcomeRefused || f.Count() != 2 {
@@ -153,7 +160,8 @@ func TestOperationsAreRecorded(t *testing.T) {
 	value := appendValue(nil, testSeed, 1)
 	pages := func(role, rest string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprintf(w, `{"messages":[],"count":0,"next_offset":%s,"committed_offset":3,"truncated":false%s%s}`, r.FormValue("offset"), role, rest)
+			fmt.Fprintf(w, `{"messages":[],"count":0,"next_offset":%s,"committed_offset":3,"truncated":false%s%s}`,
+				r.FormValue("offset"), role, rest)
 		}
 	}
 	c, o := perform(t, kindAppend, func(w http.ResponseWriter, r *http.Request) {
@@ -167,7 +175,8 @@ func TestOperationsAreRecorded(t *testing.T) {
 	}
 	_, o = perform(t, kindSwap, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(412)
-		fmt.Fprintf(w, `{"ok":false,"error":"unexpected_offset","next_offset":9,"said":%s}`, r.FormValue("expected_offset"))
+		fmt.Fprintf(w, `{"ok":false,"error":"unexpected_offset","next_offset":9,"said":%s}`,
+			r.FormValue("expected_offset"))
 	})
 	if o.outcome != outcomeFailed || o.expect != 5 || o.next != 9 {
 		t.Errorf("swap: %+v", o)
@@ -183,32 +192,40 @@ func TestOperationsAreRecorded(t *testing.T) {
 	if o.outcome != outcomeOK || o.offset != 7 || tries.Load() != 3 || c.faults.Count() != 0 {
 		t.Errorf("keyed: %+v after %d tries, %v", o, tries.Load(), c.faults.Err())
 	}
-	if c, _ = perform(t, kindKeyed, answer(200, strings.Replace(appended, `"synced":true`, `"duplicate":true,"synced":null`, 1))); c.faults.Count() != 1 {
+	c, _ = perform(t, kindKeyed,
+		answer(200, strings.Replace(appended, `"synced":true`, `"duplicate":true,"synced":null`, 1)))
+	if c.faults.Count() != 1 {
 		t.Errorf("a duplicate at the first try: %v", c.faults.Err())
 	}
-	if c, _ = perform(t, kindSwap, answer(200, strings.Replace(appended, `"durable":true,"synced":true`, `"durable":true,"synced":false`, 1))); c.faults.Count() != 1 {
+	c, _ = perform(t, kindSwap,
+		answer(200, strings.Replace(appended, `"durable":true,"synced":true`, `"durable":true,"synced":false`, 1)))
+	if c.faults.Count() != 1 {
 		t.Errorf("an answer that promises nothing: %v", c.faults.Err())
 	}
 	c, o = perform(t, kindRead, pages("", ""))
-	if o.outcome != outcomeOK || o.next != o.from || len(c.ops) != 2 || c.ops[1].kind != kindCommitted || c.ops[1].offset != 3 || c.ops[1].ret == 0 {
+	if o.outcome != outcomeOK || o.next != o.from || len(c.ops) != 2 || c.ops[1].kind != kindCommitted ||
+		c.ops[1].offset != 3 || c.ops[1].ret == 0 {
 		t.Errorf("read: %+v", c.ops)
 	}
 	if c, _ = perform(t, kindRead, pages(`,"role":"follower"`, "")); c.faults.Count() != 1 {
 		t.Errorf("a follower's answer instead of the leader's: %v", c.faults.Err())
 	}
-	if c, o = perform(t, kindFollower, pages(`,"role":"follower"`, "")); len(c.ops) != 1 || o.kind != kindFollower || c.faults.Count() != 0 {
+	c, o = perform(t, kindFollower, pages(`,"role":"follower"`, ""))
+	if len(c.ops) != 1 || o.kind != kindFollower || c.faults.Count() != 0 {
 		t.Errorf("follower read: %+v, %v", c.ops, c.faults.Err())
 	}
 	if _, o = perform(t, kindFollower, pages("", "")); o.kind != kindRead {
 		t.Errorf("a leader's answer is held to more: %+v", o)
 	}
 	c, o = perform(t, kindFollower, func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, `{"messages":[{"offset":%s,"value_b64":%q}],"next_offset":6,"role":"follower"}`, r.FormValue("offset"), value)
+		fmt.Fprintf(w, `{"messages":[{"offset":%s,"value_b64":%q}],"next_offset":6,"role":"follower"}`,
+			r.FormValue("offset"), value)
 	})
 	if c.faults.Count() != 1 {
 		t.Errorf("a message that is not this run's: %v, %+v", c.faults.Err(), o)
 	}
-	if c, o = perform(t, kindRead, answer(416, `{"next_offset":2}`)); o.next != 2 || o.outcome != outcomeOK || c.faults.Count() != 0 {
+	c, o = perform(t, kindRead, answer(416, `{"next_offset":2}`))
+	if o.next != 2 || o.outcome != outcomeOK || c.faults.Count() != 0 {
 		t.Errorf("read beyond the end: %+v", o)
 	}
 	if c, o = perform(t, kindCommit, answer(200, `{"ok":true}`)); o.outcome != outcomeOK || o.offset > 5 {

@@ -99,7 +99,9 @@ func splits(t *testing.T, bin, seed string, args ...string) (output string, code
 
 func TestFiveNodesWithoutNamespaces(t *testing.T) {
 	longOnly(t)
-	if _, code := histories(t, proc.Binary(t), "-nodes", "5", "-netns=false", "-duration", "6s", "-faults", "kill,pause,restart,kill-all"); code != 0 {
+	_, code := histories(t, proc.Binary(t), "-nodes", "5", "-netns=false", "-duration", "6s",
+		"-faults", "kill,pause,restart,kill-all")
+	if code != 0 {
 		t.Errorf("exit status %d", code)
 	}
 }
@@ -133,8 +135,8 @@ func faulty(t *testing.T, tag string) string {
 // longLease are settings of one node whose lease is longer than the other nodes' patience.
 const longLease = "--raft-heartbeat-ms 4000 --raft-election-ms 4000 --raft-lease-ms 4000"
 
-// A lease that does not mind the other nodes' patience lets a leader that is cut off serve stale reads. Nothing is lost by
-// that, so nothing but the search can find it.
+// A lease that does not mind the other nodes' patience lets a leader that is cut off serve stale reads. Nothing is lost
+// by that, so nothing but the search can find it.
 func TestStaleReadsAreCaught(t *testing.T) {
 	needSplits(t)
 	bin := faulty(t, "leaseblind")

@@ -19,7 +19,9 @@ const (
 	kindCount
 )
 
-var kindNames = [kindCount]string{"append", "keyed append", "compare-and-set", "read", "commit", "committed", "follower read"}
+var kindNames = [kindCount]string{
+	"append", "keyed append", "compare-and-set", "read", "commit", "committed", "follower read",
+}
 
 func (k kind) String() string { return kindNames[k] }
 

@@ -92,7 +92,8 @@ type kvClient struct {
 
 func newKVClient(w *kvWorld, number int, dial func(string) (*proc.Client, error)) *kvClient {
 	return &kvClient{
-		kvWorld: w, number: number, random: rand.New(rand.NewPCG(w.seed, kvStream+uint64(number))), caller: newCaller(dial, w.faults),
+		kvWorld: w, number: number, random: rand.New(rand.NewPCG(w.seed, kvStream+uint64(number))),
+		caller: newCaller(dial, w.faults),
 	}
 }
 
@@ -132,7 +133,8 @@ func (c *kvClient) perform() kvOp {
 		body = c.value
 		if c.random.IntN(4) == 0 {
 			o.ttl = time.Duration(50+c.random.IntN(1500)) * time.Millisecond
-			target += map[bool]string{true: "?", false: "&"}[o.kind == kvPut] + fmt.Sprintf("ttl_ms=%d", o.ttl.Milliseconds())
+			target += map[bool]string{true: "?", false: "&"}[o.kind == kvPut] +
+				fmt.Sprintf("ttl_ms=%d", o.ttl.Milliseconds())
 		}
 	}
 	o.call = c.now()
@@ -166,7 +168,9 @@ func (c *kvClient) settle(o *kvOp, r *proc.Response) {
 	}
 	o.cas = a.CAS
 	switch {
-	case r.Status == 409 && (o.kind != kvSwap || a.Current == nil), r.Status == 404 && o.kind != kvGet, o.kind <= kvSwap && r.Status == 200 && !a.Durable:
+	case r.Status == 409 && (o.kind != kvSwap || a.Current == nil),
+		r.Status == 404 && o.kind != kvGet,
+		o.kind <= kvSwap && r.Status == 200 && !a.Durable:
 		c.faults.Addf("key %d: a wrong answer to %s: %s", o.key, kvNames[o.kind], r)
 	case r.Status == 409:
 		o.cas = *a.Current

@@ -122,7 +122,9 @@ func searchKV(ops []kvOp, dir string) (bad []string, count int) {
 	byKey := make(map[int][]porcupine.Operation)
 	for i := range ops {
 		o := &ops[i]
-		byKey[o.key] = append(byKey[o.key], porcupine.Operation{ClientId: o.client, Input: o, Call: o.call, Output: o, Return: o.ret})
+		byKey[o.key] = append(byKey[o.key], porcupine.Operation{
+			ClientId: o.client, Input: o, Call: o.call, Output: o, Return: o.ret,
+		})
 	}
 	var mu sync.Mutex
 	var running sync.WaitGroup

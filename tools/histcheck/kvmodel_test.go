@@ -29,25 +29,55 @@ func TestKVModel(t *testing.T) {
 		ops  []kvOp
 		good bool
 	}{
-		"put and get":                {[]kvOp{putOp(1, 2, 7, 1, 0), getOp(3, 4, 7, 1)}, true},
-		"stale get":                  {[]kvOp{putOp(1, 2, 7, 1, 0), putOp(3, 4, 8, 2, 0), getOp(5, 6, 7, 1)}, false},
-		"get of a put in flight":     {[]kvOp{putOp(1, 9, 7, 1, 0), missOp(2, 3), getOp(4, 5, 7, 1)}, true},
-		"seen and gone":              {[]kvOp{putOp(1, 9, 7, 1, 0), getOp(2, 3, 7, 1), missOp(4, 5)}, false},
-		"the same cas twice":         {[]kvOp{putOp(1, 2, 7, 1, 0), putOp(3, 4, 8, 1, 0)}, false},
-		"two swaps of one version":   {[]kvOp{putOp(1, 2, 7, 1, 0), swap(3, 9, 8, 1, 2, outcomeOK), swap(3, 9, 9, 1, 3, outcomeOK)}, false},
-		"one swap declined":          {[]kvOp{putOp(1, 2, 7, 1, 0), swap(3, 9, 8, 1, 2, outcomeOK), swap(3, 9, 9, 1, 2, outcomeFailed)}, true},
-		"declined for nothing":       {[]kvOp{putOp(1, 2, 7, 1, 0), swap(3, 9, 9, 1, 1, outcomeFailed)}, false},
-		"delete and create":          {[]kvOp{putOp(1, 2, 7, 1, 0), {kind: kvDelete, call: 3, ret: 4, cas: 2}, swap(5, 6, 8, 0, 3, outcomeOK)}, true},
-		"cas again after a delete":   {[]kvOp{putOp(1, 2, 7, 1, 0), {kind: kvDelete, call: 3, ret: 4, cas: 2}, swap(5, 6, 8, 0, 1, outcomeOK)}, false},
-		"delete of nothing":          {[]kvOp{{kind: kvDelete, outcome: outcomeFailed, call: 3, ret: 4}, putOp(5, 6, 7, 1, 0)}, true},
-		"nothing where something is": {[]kvOp{putOp(1, 2, 7, 1, 0), {kind: kvDelete, outcome: outcomeFailed, call: 3, ret: 4}}, false},
-		"expired":                    {[]kvOp{putOp(1, 2, 7, 1, time.Second), getOp(3, 4, 7, 1), missOp(2*second, 2*second+1), putOp(3*second, 3*second+1, 8, 3, 0)}, true},
-		"expired and back":           {[]kvOp{putOp(1, 2, 7, 1, time.Second), missOp(second, second+1), getOp(second+2, second+3, 7, 1)}, false},
-		"expired too early":          {[]kvOp{putOp(1, 2, 7, 1, time.Second), missOp(second/2, second/2+1)}, false},
-		"expired too late":           {[]kvOp{putOp(1, 2, 7, 1, time.Second), getOp(2*second, 2*second+1, 7, 1)}, false},
-		"expiry without a change":    {[]kvOp{putOp(1, 2, 7, 1, time.Second), missOp(2*second, 2*second+1), putOp(3*second, 3*second+1, 8, 2, 0)}, false},
-		"unanswered and seen":        {[]kvOp{{kind: kvPut, outcome: outcomeUnknown, call: 1, ret: forever, id: 7}, missOp(2, 3), getOp(4, 5, 7, 1)}, true},
-		"unanswered and unseen":      {[]kvOp{{kind: kvPut, outcome: outcomeUnknown, call: 1, ret: forever, id: 7}, missOp(2, 3)}, true},
+		"put and get":            {[]kvOp{putOp(1, 2, 7, 1, 0), getOp(3, 4, 7, 1)}, true},
+		"stale get":              {[]kvOp{putOp(1, 2, 7, 1, 0), putOp(3, 4, 8, 2, 0), getOp(5, 6, 7, 1)}, false},
+		"get of a put in flight": {[]kvOp{putOp(1, 9, 7, 1, 0), missOp(2, 3), getOp(4, 5, 7, 1)}, true},
+		"seen and gone":          {[]kvOp{putOp(1, 9, 7, 1, 0), getOp(2, 3, 7, 1), missOp(4, 5)}, false},
+		"the same cas twice":     {[]kvOp{putOp(1, 2, 7, 1, 0), putOp(3, 4, 8, 1, 0)}, false},
+		"two swaps of one version": {
+			[]kvOp{putOp(1, 2, 7, 1, 0), swap(3, 9, 8, 1, 2, outcomeOK), swap(3, 9, 9, 1, 3, outcomeOK)}, false,
+		},
+		"one swap declined": {
+			[]kvOp{putOp(1, 2, 7, 1, 0), swap(3, 9, 8, 1, 2, outcomeOK), swap(3, 9, 9, 1, 2, outcomeFailed)}, true,
+		},
+		"declined for nothing": {[]kvOp{putOp(1, 2, 7, 1, 0), swap(3, 9, 9, 1, 1, outcomeFailed)}, false},
+		"delete and create": {
+			[]kvOp{putOp(1, 2, 7, 1, 0), {kind: kvDelete, call: 3, ret: 4, cas: 2}, swap(5, 6, 8, 0, 3, outcomeOK)},
+			true,
+		},
+		"cas again after a delete": {
+			[]kvOp{putOp(1, 2, 7, 1, 0), {kind: kvDelete, call: 3, ret: 4, cas: 2}, swap(5, 6, 8, 0, 1, outcomeOK)},
+			false,
+		},
+		"delete of nothing": {
+			[]kvOp{{kind: kvDelete, outcome: outcomeFailed, call: 3, ret: 4}, putOp(5, 6, 7, 1, 0)}, true,
+		},
+		"nothing where something is": {
+			[]kvOp{putOp(1, 2, 7, 1, 0), {kind: kvDelete, outcome: outcomeFailed, call: 3, ret: 4}}, false,
+		},
+		"expired": {
+			[]kvOp{
+				putOp(1, 2, 7, 1, time.Second), getOp(3, 4, 7, 1), missOp(2*second, 2*second+1),
+				putOp(3*second, 3*second+1, 8, 3, 0),
+			}, true,
+		},
+		"expired and back": {
+			[]kvOp{putOp(1, 2, 7, 1, time.Second), missOp(second, second+1), getOp(second+2, second+3, 7, 1)}, false,
+		},
+		"expired too early": {[]kvOp{putOp(1, 2, 7, 1, time.Second), missOp(second/2, second/2+1)}, false},
+		"expired too late":  {[]kvOp{putOp(1, 2, 7, 1, time.Second), getOp(2*second, 2*second+1, 7, 1)}, false},
+		"expiry without a change": {
+			[]kvOp{putOp(1, 2, 7, 1, time.Second), missOp(2*second, 2*second+1), putOp(3*second, 3*second+1, 8, 2, 0)},
+			false,
+		},
+		"unanswered and seen": {
+			[]kvOp{
+				{kind: kvPut, outcome: outcomeUnknown, call: 1, ret: forever, id: 7}, missOp(2, 3), getOp(4, 5, 7, 1),
+			}, true,
+		},
+		"unanswered and unseen": {
+			[]kvOp{{kind: kvPut, outcome: outcomeUnknown, call: 1, ret: forever, id: 7}, missOp(2, 3)}, true,
+		},
 	} {
 		bad, _ := searchKV(c.ops, t.TempDir())
 		if (len(bad) == 0) != c.good {
@@ -71,7 +101,10 @@ func TestUnansweredPutsAreSettled(t *testing.T) {
 // A watcher that missed a change, or saw it twice, and an acknowledged put that is not there are faults.
 func TestWatchersAreHeldToTheChanges(t *testing.T) {
 	all := []kvEvent{{0, "put", "k", 1, 7}, {1, "put", "k", 2, 8}, {2, "delete", "k", 3, 0}}
-	for name, events := range map[string][]kvEvent{"missed": {all[0], all[2]}, "twice": {all[0], all[1], all[1], all[2]}, "other": {all[0], {1, "put", "k", 2, 9}, all[2]}} {
+	for name, events := range map[string][]kvEvent{
+		"missed": {all[0], all[2]}, "twice": {all[0], all[1], all[1], all[2]},
+		"other": {all[0], {1, "put", "k", 2, 9}, all[2]},
+	} {
 		f := &audit.Faults{}
 		w := &kvWatcher{events: events}
 		w.last.Store(2)
@@ -89,7 +122,8 @@ func TestWatchersAreHeldToTheChanges(t *testing.T) {
 		t.Error(err)
 	}
 	for name, o := range map[string]kvOp{
-		"lost": putOp(1, 2, 9, 3, 0), "another cas": putOp(1, 2, 8, 3, 0), "refused and there": {kind: kvPut, outcome: outcomeRefused, id: 8},
+		"lost": putOp(1, 2, 9, 3, 0), "another cas": putOp(1, 2, 8, 3, 0),
+		"refused and there": {kind: kvPut, outcome: outcomeRefused, id: 8},
 	} {
 		f := &audit.Faults{}
 		promisedKV(f, []kvOp{o}, all)

@@ -58,7 +58,8 @@ func (w *kvWatcher) run(done <-chan struct{}) {
 	}
 }
 
-// follow reads events until the stream breaks, done is closed, or the event until was seen. Silence is a fault of the stream.
+// follow reads events until the stream breaks, done is closed, or the event until was seen. Silence is a fault of the
+// stream.
 func (w *kvWatcher) follow(address string, done <-chan struct{}, until int64) error {
 	c, err := w.dial(address)
 	if err != nil {
@@ -240,7 +241,8 @@ func (w *kvWatcher) seen(f *audit.Faults, all []kvEvent) {
 		for at < min(len(want), len(w.events)) && want[at] == w.events[at] {
 			at++
 		}
-		f.Addf("a watcher saw %d changes up to %d, there are %d; they differ from number %d on", len(w.events), w.last.Load(), len(want), at)
+		f.Addf("a watcher saw %d changes up to %d, there are %d; they differ from number %d on",
+			len(w.events), w.last.Load(), len(want), at)
 	}
 }
 

@@ -22,7 +22,8 @@
 // others keep it, which serves stale reads and loses nothing:
 //
 //	histcheck -faults split -build-flags "-tags ackearly"
-//	histcheck -faults split -build-flags "-tags leaseblind" -first-args "--raft-heartbeat-ms 4000 --raft-election-ms 4000 --raft-lease-ms 4000"
+//	histcheck -faults split -build-flags "-tags leaseblind" \
+//		-first-args "--raft-heartbeat-ms 4000 --raft-election-ms 4000 --raft-lease-ms 4000"
 package main
 
 import (
@@ -55,7 +56,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, "FAILED:", err)
 		return 1
 	}
-	fmt.Fprintln(stdout, "PASSED: every history is linearizable; every acknowledged message is on every node, at its offset, with its bytes, once")
+	fmt.Fprintln(stdout, "PASSED: every history is linearizable; every acknowledged message is on every node, "+
+		"at its offset, with its bytes, once")
 	return 0
 }
 
@@ -92,7 +94,8 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	f.IntVar(&o.rate, "rate", 500, "operations a second that all clients together aim at")
 	f.DurationVar(&o.duration, "duration", time.Minute, "how long faults are made")
 	f.Uint64Var(&o.seed, "seed", 0, "of the plan and the load; 0: a new one")
-	wanted := f.String("faults", "all", "all, none or a list of kill kill-all pause restart slow transfer split mute deaf one-way bridge")
+	wanted := f.String("faults", "all",
+		"all, none or a list of kill kill-all pause restart slow transfer split mute deaf one-way bridge")
 	f.BoolVar(&o.netns, "netns", true, "nodes in network namespaces; false: on loopback, without network faults")
 	f.StringVar(&o.backend, "backend", "", "uring or evio; without one, what the server chooses")
 	f.StringVar(&o.bin, "bin", "", "the server's program; without one it is built")
@@ -151,7 +154,8 @@ func check(o options, out io.Writer) (err error) {
 			return err
 		}
 	}
-	fmt.Fprintf(out, "histcheck: seed %d, %d nodes, %d clients, %d operations a second, %v\n", o.seed, o.nodes, o.clients, o.rate, o.duration)
+	fmt.Fprintf(out, "histcheck: seed %d, %d nodes, %d clients, %d operations a second, %v\n",
+		o.seed, o.nodes, o.clients, o.rate, o.duration)
 	r, err := newTrial(o, out)
 	if err != nil {
 		return err

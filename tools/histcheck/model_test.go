@@ -48,38 +48,95 @@ func TestHistories(t *testing.T) {
 		h    history
 	}{
 		{"empty reads of an empty log", porcupine.Ok, history{seen(1, 2, 0), seen(3, 4, 0), committed(5, 6, 0)}},
-		{"one after the other", porcupine.Ok, history{appended(1, 2, 10, 0), seen(3, 4, 0, 10), appended(5, 6, 11, 1), seen(7, 8, 1, 11)}},
-		{"a read beside an append sees it or not", porcupine.Ok, history{appended(1, 9, 10, 0), seen(2, 3, 0), seen(4, 5, 0, 10)}},
-		{"… but does not forget it", porcupine.Illegal, history{appended(1, 9, 10, 0), seen(2, 3, 0, 10), seen(4, 5, 0)}},
+		{
+			"one after the other", porcupine.Ok,
+			history{appended(1, 2, 10, 0), seen(3, 4, 0, 10), appended(5, 6, 11, 1), seen(7, 8, 1, 11)},
+		},
+		{
+			"a read beside an append sees it or not", porcupine.Ok,
+			history{appended(1, 9, 10, 0), seen(2, 3, 0), seen(4, 5, 0, 10)},
+		},
+		{
+			"… but does not forget it", porcupine.Illegal,
+			history{appended(1, 9, 10, 0), seen(2, 3, 0, 10), seen(4, 5, 0)},
+		},
 		{"a stale read", porcupine.Illegal, history{appended(1, 2, 10, 0), seen(3, 4, 0)}},
-		{"a stale read of the second message", porcupine.Illegal, history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), seen(5, 6, 0, 10)}},
-		{"a page that ends early and says so", porcupine.Ok, history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), truncated(seen(5, 6, 0, 10))}},
+		{
+			"a stale read of the second message", porcupine.Illegal,
+			history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), seen(5, 6, 0, 10)},
+		},
+		{
+			"a page that ends early and says so", porcupine.Ok,
+			history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), truncated(seen(5, 6, 0, 10))},
+		},
 		{"a message that nobody wrote", porcupine.Illegal, history{appended(1, 2, 10, 0), seen(3, 4, 0, 77)}},
-		{"a message at another offset", porcupine.Illegal, history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), seen(5, 6, 0, 11, 10)}},
+		{
+			"a message at another offset", porcupine.Illegal,
+			history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), seen(5, 6, 0, 11, 10)},
+		},
 		{"two at one offset", porcupine.Illegal, history{appended(1, 9, 10, 0), appended(1, 9, 11, 0)}},
 		{"an offset left out", porcupine.Illegal, history{appended(1, 2, 10, 0), appended(3, 4, 11, 2)}},
 		{"offsets against time", porcupine.Illegal, history{appended(1, 2, 10, 1), appended(3, 4, 11, 0)}},
-		{"offsets in either order at the same time", porcupine.Ok, history{appended(1, 9, 10, 1), appended(2, 8, 11, 0)}},
-		{"an acknowledged message lost, another in its place", porcupine.Illegal, history{appended(1, 2, 10, 0), appended(3, 4, 11, 0), seen(5, 6, 0, 11)}},
-		{"unanswered, and there much later", porcupine.Ok, history{appended(1, forever, 10, 1), appended(2, 3, 11, 0), seen(4, 5, 0, 11), seen(6, 7, 0, 11, 10)}},
-		{"unanswered, there, and gone again", porcupine.Illegal, history{appended(1, forever, 10, 0), seen(2, 3, 0, 10), seen(4, 5, 0)}},
-		{"a read beyond the end says where it is", porcupine.Ok, history{appended(1, 2, 10, 0), {kind: kindRead, call: 3, ret: 4, from: 5, next: 1}}},
-		{"… or is wrong", porcupine.Illegal, history{appended(1, 2, 10, 0), {kind: kindRead, call: 3, ret: 4, from: 5, next: 0}}},
+		{
+			"offsets in either order at the same time", porcupine.Ok,
+			history{appended(1, 9, 10, 1), appended(2, 8, 11, 0)},
+		},
+		{
+			"an acknowledged message lost, another in its place", porcupine.Illegal,
+			history{appended(1, 2, 10, 0), appended(3, 4, 11, 0), seen(5, 6, 0, 11)},
+		},
+		{
+			"unanswered, and there much later", porcupine.Ok,
+			history{appended(1, forever, 10, 1), appended(2, 3, 11, 0), seen(4, 5, 0, 11), seen(6, 7, 0, 11, 10)},
+		},
+		{
+			"unanswered, there, and gone again", porcupine.Illegal,
+			history{appended(1, forever, 10, 0), seen(2, 3, 0, 10), seen(4, 5, 0)},
+		},
+		{
+			"a read beyond the end says where it is", porcupine.Ok,
+			history{appended(1, 2, 10, 0), {kind: kindRead, call: 3, ret: 4, from: 5, next: 1}},
+		},
+		{
+			"… or is wrong", porcupine.Illegal,
+			history{appended(1, 2, 10, 0), {kind: kindRead, call: 3, ret: 4, from: 5, next: 0}},
+		},
 
 		{"compare and set, twice", porcupine.Ok, history{swapped(1, 2, 10, 0), swapped(3, 4, 11, 1)}},
 		{"two win", porcupine.Illegal, history{swapped(1, 9, 10, 0), swapped(1, 9, 11, 0)}},
 		{"one wins, the other hears why not", porcupine.Ok, history{swapped(1, 9, 10, 0), declined(1, 9, 0, 1)}},
-		{"declined although it would have fitted", porcupine.Illegal, history{swapped(1, 2, 10, 0), declined(3, 4, 1, 1)}},
-		{"declined by what was there before", porcupine.Illegal, history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), declined(5, 6, 0, 1)}},
+		{
+			"declined although it would have fitted", porcupine.Illegal,
+			history{swapped(1, 2, 10, 0), declined(3, 4, 1, 1)},
+		},
+		{
+			"declined by what was there before", porcupine.Illegal,
+			history{appended(1, 2, 10, 0), appended(3, 4, 11, 1), declined(5, 6, 0, 1)},
+		},
 		{"declined by what is never seen", porcupine.Illegal, history{declined(1, 2, 0, 1), seen(3, 4, 0)}},
-		{"declined by what is on its way", porcupine.Ok, history{appended(1, 9, 10, 0), declined(2, 3, 0, 1), seen(4, 5, 0, 10)}},
-		{"declined by what is on its way, which is not seen afterwards", porcupine.Illegal, history{appended(1, 9, 10, 0), declined(2, 3, 0, 1), seen(4, 5, 0)}},
+		{
+			"declined by what is on its way", porcupine.Ok,
+			history{appended(1, 9, 10, 0), declined(2, 3, 0, 1), seen(4, 5, 0, 10)},
+		},
+		{
+			"declined by what is on its way, which is not seen afterwards", porcupine.Illegal,
+			history{appended(1, 9, 10, 0), declined(2, 3, 0, 1), seen(4, 5, 0)},
+		},
 
 		{"commits grow", porcupine.Ok, history{committing(1, 2, 5), committing(3, 4, 3), committed(5, 6, 5)}},
 		{"a commit lost", porcupine.Illegal, history{committing(1, 2, 5), committed(3, 4, 0)}},
-		{"a commit goes backward", porcupine.Illegal, history{committing(1, 2, 5), committing(3, 4, 3), committed(5, 6, 3)}},
-		{"commits at the same time", porcupine.Ok, history{committing(1, 9, 5), committing(1, 9, 3), committed(2, 3, 3), committed(4, 5, 5)}},
-		{"an unanswered commit may come late", porcupine.Ok, history{committing(1, forever, 5), committed(2, 3, 0), committed(4, 5, 5)}},
+		{
+			"a commit goes backward", porcupine.Illegal,
+			history{committing(1, 2, 5), committing(3, 4, 3), committed(5, 6, 3)},
+		},
+		{
+			"commits at the same time", porcupine.Ok,
+			history{committing(1, 9, 5), committing(1, 9, 3), committed(2, 3, 3), committed(4, 5, 5)},
+		},
+		{
+			"an unanswered commit may come late", porcupine.Ok,
+			history{committing(1, forever, 5), committed(2, 3, 0), committed(4, 5, 5)},
+		},
 		{"… or never", porcupine.Ok, history{committing(1, forever, 5), committed(2, 3, 0)}},
 		{"… and stays", porcupine.Illegal, history{committing(1, forever, 5), committed(2, 3, 5), committed(4, 5, 0)}},
 		{"a committed offset out of nowhere", porcupine.Illegal, history{committed(1, 2, 7)}},
@@ -87,7 +144,8 @@ func TestHistories(t *testing.T) {
 	for _, c := range cases {
 		result := porcupine.CheckResult(porcupine.Ok)
 		for _, ob := range objects() {
-			if operations := c.h.operations(ob.owns); porcupine.CheckOperationsTimeout(ob.model, operations, searchWait) != porcupine.Ok {
+			operations := c.h.operations(ob.owns)
+			if porcupine.CheckOperationsTimeout(ob.model, operations, searchWait) != porcupine.Ok {
 				result = porcupine.Illegal
 			}
 		}
@@ -145,7 +203,8 @@ func TestResolve(t *testing.T) {
 		t.Errorf("found, but: %+v", o)
 	}
 	for i, want := range map[int]op{1: h[3], 3: h[7], 4: h[8]} {
-		if got := settled[i]; got.id != want.id || got.ret != want.ret || got.outcome != want.outcome || got.offset != want.offset {
+		got := settled[i]
+		if got.id != want.id || got.ret != want.ret || got.outcome != want.outcome || got.offset != want.offset {
 			t.Errorf("changed: %+v, was %+v", got, want)
 		}
 	}
@@ -181,7 +240,8 @@ func TestSearchDrawsWhatIsWrong(t *testing.T) {
 	}
 	for i, object := range []string{"log", "committed"} {
 		picture, err := os.ReadFile(bad[i].picture)
-		if err != nil || !strings.Contains(string(picture), "<html") || !strings.Contains(bad[i].String(), "NOT linearizable") {
+		if err != nil || !strings.Contains(string(picture), "<html") ||
+			!strings.Contains(bad[i].String(), "NOT linearizable") {
 			t.Error(bad[i], err)
 		}
 		if filepath.Dir(bad[i].picture) != dir || bad[i].object != object {
@@ -198,14 +258,20 @@ func TestLongHistoriesAreSearched(t *testing.T) {
 	var ids []uint64
 	for i := range int64(operations) {
 		id := uint64(i)
-		o := op{kind: kindAppend, client: int(i % clients), id: id, offset: uint64(len(ids)), call: i * 10, ret: i*10 + 10*clients}
+		o := op{
+			kind: kindAppend, client: int(i % clients), id: id, offset: uint64(len(ids)), call: i * 10,
+			ret: i*10 + 10*clients,
+		}
 		if i%7 == 0 {
 			o.ret = forever
 		}
 		ids = append(ids, id)
 		h = append(h, o)
 		if i > clients && i%3 == 0 {
-			h = append(h, op{kind: kindRead, call: i*10 + 1, ret: i*10 + 10*clients, from: uint64(i - clients), ids: ids[i-clients : i], next: uint64(i), more: true})
+			h = append(h, op{
+				kind: kindRead, call: i*10 + 1, ret: i*10 + 10*clients, from: uint64(i - clients),
+				ids: ids[i-clients : i], next: uint64(i), more: true,
+			})
 		}
 	}
 	operationsOfLog := h.operations((*op).ofLog)

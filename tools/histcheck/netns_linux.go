@@ -36,7 +36,8 @@ type namespaces struct {
 func newNamespaces(nodes int) (network, error) {
 	for _, tool := range []string{"ip", "nsenter"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return nil, fmt.Errorf("network namespaces need %s (packages iproute2, util-linux); -netns=false does without them: %w", tool, err)
+			return nil, fmt.Errorf("network namespaces need %s (packages iproute2, util-linux); "+
+				"-netns=false does without them: %w", tool, err)
 		}
 	}
 	n := &namespaces{}

@@ -44,7 +44,9 @@ func station(t *testing.T, n *namespaces, node int) *net.UDPConn {
 // hears tells which of the others reach node: everybody sends to it, the clients' side last, which is never
 // cut, so that what does not come need not be waited for. What is wanted is waited for: packets may overtake, and the
 // first ones over a new line may be dropped, so they are sent again.
-func hears(t *testing.T, n *namespaces, stations []*net.UDPConn, node int, round byte, wanted map[byte]bool) (from map[byte]bool) {
+func hears(
+	t *testing.T, n *namespaces, stations []*net.UDPConn, node int, round byte, wanted map[byte]bool,
+) (from map[byte]bool) {
 	t.Helper()
 	from = make(map[byte]bool)
 	call(t, n, stations, node, round)

@@ -28,7 +28,9 @@ const (
 
 // The tracks. What occurs twice is twice as likely.
 var (
-	processFaults = []faultKind{faultKill, faultKill, faultPause, faultPause, faultStop, faultSlow, faultMove, faultKillAll}
+	processFaults = []faultKind{
+		faultKill, faultKill, faultPause, faultPause, faultStop, faultSlow, faultMove, faultKillAll,
+	}
 	networkFaults = []faultKind{faultSplit, faultSplit, faultMute, faultDeaf, faultOneWay, faultBridge}
 )
 

@@ -14,7 +14,8 @@ func TestPlansFollowFromTheSeed(t *testing.T) {
 	if !reflect.DeepEqual(a, newTrack(7, 1, processFaults, length)) {
 		t.Error("the same seed makes another plan")
 	}
-	if reflect.DeepEqual(a, newTrack(8, 1, processFaults, length)) || reflect.DeepEqual(a, newTrack(7, 2, processFaults, length)) {
+	if reflect.DeepEqual(a, newTrack(8, 1, processFaults, length)) ||
+		reflect.DeepEqual(a, newTrack(7, 2, processFaults, length)) {
 		t.Error("another seed, or another track, makes the same plan")
 	}
 	end := warmUp
@@ -41,7 +42,8 @@ func TestPlansFollowFromTheSeed(t *testing.T) {
 
 func TestFaultLists(t *testing.T) {
 	all, err := parseFaults("all")
-	if err != nil || len(choose(processFaults, all)) != len(processFaults) || len(choose(networkFaults, all)) != len(networkFaults) {
+	if err != nil || len(choose(processFaults, all)) != len(processFaults) ||
+		len(choose(networkFaults, all)) != len(networkFaults) {
 		t.Error(all, err)
 	}
 	if none, err := parseFaults("none"); err != nil || len(choose(processFaults, none)) != 0 {
@@ -64,18 +66,23 @@ func TestCuts(t *testing.T) {
 			for node := range count {
 				s := step{pick: pick}
 				both := func(links []link) bool {
-					return !slices.ContainsFunc(links, func(l link) bool { return !slices.Contains(links, link{l.to, l.from}) })
+					return !slices.ContainsFunc(links, func(l link) bool {
+						return !slices.Contains(links, link{l.to, l.from})
+					})
 				}
 				s.kind = faultSplit
 				if links := s.cut(node, count); !both(links) || reach(node, count, links) > count/2 {
-					t.Errorf("%d nodes, split %d: %s leaves it with %d", count, node+1, describe(links), reach(node, count, links))
+					t.Errorf("%d nodes, split %d: %s leaves it with %d",
+						count, node+1, describe(links), reach(node, count, links))
 				}
 				s.kind = faultMute
-				if links := s.cut(node, count); len(links) != count-1 || slices.ContainsFunc(links, func(l link) bool { return l.from != node }) {
+				if links := s.cut(node, count); len(links) != count-1 ||
+					slices.ContainsFunc(links, func(l link) bool { return l.from != node }) {
 					t.Errorf("mute: %s", describe(links))
 				}
 				s.kind = faultDeaf
-				if links := s.cut(node, count); len(links) != count-1 || slices.ContainsFunc(links, func(l link) bool { return l.to != node }) {
+				if links := s.cut(node, count); len(links) != count-1 ||
+					slices.ContainsFunc(links, func(l link) bool { return l.to != node }) {
 					t.Errorf("deaf: %s", describe(links))
 				}
 				s.kind = faultOneWay
@@ -83,7 +90,8 @@ func TestCuts(t *testing.T) {
 					t.Errorf("one-way: %s", describe(links))
 				}
 				s.kind = faultBridge
-				if links := s.cut(node, count); !both(links) || reach(node, count, links) != count || bridges(count, links) != 1 {
+				if links := s.cut(node, count); !both(links) || reach(node, count, links) != count ||
+					bridges(count, links) != 1 {
 					t.Errorf("bridge: %s", describe(links))
 				}
 			}

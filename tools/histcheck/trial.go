@@ -196,7 +196,8 @@ func (r *trial) collectKV() (err error) {
 		broken += w.broken
 	}
 	promisedKV(r.faults, r.kvOps, r.changes)
-	fmt.Fprintf(r.out, "%d changes of keys; %d watchers, whose streams broke %d times\n", len(r.changes), len(r.watching), broken)
+	fmt.Fprintf(r.out, "%d changes of keys; %d watchers, whose streams broke %d times\n",
+		len(r.changes), len(r.watching), broken)
 	return nil
 }
 
@@ -208,7 +209,8 @@ func (r *trial) judge() error {
 		time.Duration(gap).Round(time.Millisecond), time.Duration(at).Seconds(), r.used(), len(r.places))
 	began := time.Now()
 	bad, count, err := search(r.history.resolve(r.places), r.dir)
-	fmt.Fprintf(r.out, "%d histories searched in %v, %d not found linearizable\n", count, time.Since(began).Round(time.Millisecond), len(bad))
+	fmt.Fprintf(r.out, "%d histories searched in %v, %d not found linearizable\n",
+		count, time.Since(began).Round(time.Millisecond), len(bad))
 	printKV(r.out, r.kvOps)
 	badKeys, keys := searchKV(resolveKV(r.kvOps, r.changes), r.dir)
 	fmt.Fprintf(r.out, "%d keys searched, %d not found linearizable\n", keys, len(badKeys))
@@ -234,7 +236,8 @@ func (r *trial) evidence() error {
 	}
 	for i := range r.history {
 		o := &r.history[i]
-		fmt.Fprintf(f, "%10.6f %10.6f partition %d client %d %s id %d: %s, %s\n", time.Duration(o.call).Seconds(), time.Duration(o.ret).Seconds(),
+		fmt.Fprintf(f, "%10.6f %10.6f partition %d client %d %s id %d: %s, %s\n",
+			time.Duration(o.call).Seconds(), time.Duration(o.ret).Seconds(),
 			o.partition, o.client, name(o.node), o.id, o.outcome, o.describe())
 	}
 	return errors.Join(f.Close(), r.cluster.logs(r.dir))

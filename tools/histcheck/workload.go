@@ -168,7 +168,8 @@ func (c *client) write(o *op) {
 // writeKeyed is a produce with an idempotency key, which is sent, to one node after the other, until it is answered.
 func (c *client) writeKeyed(o *op) {
 	c.value = appendValue(c.value[:0], c.seed, o.id)
-	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d-%d", topic, o.partition, c.seed, o.id)
+	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d-%d",
+		topic, o.partition, c.seed, o.id)
 	uncertain, node := false, o.node
 	for deadline := time.Now().Add(operationWait); ; node = c.pickNode() {
 		r, out := c.caller.ask(c.addresses[node], "POST", target, c.value)
@@ -247,7 +248,8 @@ type page struct {
 func (c *client) read(o *op) {
 	known := c.known[o.partition].Load()
 	o.from = known - min(known, uint64(c.random.IntN(readBackMax)))
-	target := fmt.Sprintf("/broker/consume/%s/%s/%d?encoding=b64&offset=%d&limit=%d", topic, group, o.partition, o.from, pageLimit)
+	target := fmt.Sprintf("/broker/consume/%s/%s/%d?encoding=b64&offset=%d&limit=%d",
+		topic, group, o.partition, o.from, pageLimit)
 	if o.kind == kindRead {
 		target += "&consistency=leader"
 	}
@@ -288,7 +290,8 @@ func (c *client) view(o *op, r *proc.Response) {
 	if o.kind == kindRead {
 		c.learn(o.partition, p.Next)
 		c.record(&op{
-			client: o.client, node: o.node, partition: o.partition, kind: kindCommitted, call: o.call, id: o.id, offset: p.Committed,
+			client: o.client, node: o.node, partition: o.partition, kind: kindCommitted, call: o.call, id: o.id,
+			offset: p.Committed,
 		})
 	}
 }

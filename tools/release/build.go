@@ -31,8 +31,10 @@ func (r *release) build(t target) ([]byte, error) {
 		tags = "giouring"
 	}
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", tags, "-ldflags",
-		fmt.Sprintf("-checklinkname=0 -s -w -buildid= -X main.version=%s -X main.revision=%s", r.version, r.revision), "-o", out, "./cmd/ayder")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+t.os, "GOARCH="+t.arch, "GOFLAGS=", "GOAMD64=v1", "GOARM64=v8.0")
+		fmt.Sprintf("-checklinkname=0 -s -w -buildid= -X main.version=%s -X main.revision=%s", r.version, r.revision),
+		"-o", out, "./cmd/ayder")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+t.os, "GOARCH="+t.arch, "GOFLAGS=",
+		"GOAMD64=v1", "GOARM64=v8.0")
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("go build: %w: %s", err, text)
 	}
@@ -91,7 +93,10 @@ func (r *release) archive(dir string, files []file) ([]byte, error) {
 	}
 	w := tar.NewWriter(z)
 	for _, f := range files {
-		h := &tar.Header{Name: path.Join(dir, f.name), Mode: f.mode, Size: int64(len(f.data)), ModTime: r.at, Typeflag: tar.TypeReg, Format: tar.FormatUSTAR}
+		h := &tar.Header{
+			Name: path.Join(dir, f.name), Mode: f.mode, Size: int64(len(f.data)), ModTime: r.at, Typeflag: tar.TypeReg,
+			Format: tar.FormatUSTAR,
+		}
 		if err := w.WriteHeader(h); err != nil {
 			return nil, err
 		}

@@ -73,11 +73,16 @@ func (r *release) debianTree(t target, binary []byte) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := strings.NewReplacer("@VERSION@", debianVersion(r.version), "@ARCH@", t.arch, "@SIZE@", fmt.Sprint(len(binary)>>10)).Replace(string(control))
+	text := strings.NewReplacer(
+		"@VERSION@", debianVersion(r.version), "@ARCH@", t.arch, "@SIZE@", fmt.Sprint(len(binary)>>10),
+	).Replace(string(control))
 	files := []file{
 		{"DEBIAN/control", 0o644, []byte(text)},
 		{"usr/bin/ayder", 0o755, binary},
-		{"lib/systemd/system/ayder.service", 0o644, bytes.ReplaceAll(unit, []byte("/usr/local/bin/"), []byte("/usr/bin/"))},
+		{
+			"lib/systemd/system/ayder.service", 0o644,
+			bytes.ReplaceAll(unit, []byte("/usr/local/bin/"), []byte("/usr/bin/")),
+		},
 	}
 	for _, script := range []string{"postinst", "prerm", "postrm"} {
 		data, err := os.ReadFile("deploy/debian/" + script)
@@ -107,8 +112,8 @@ func (r *release) debianTree(t target, binary []byte) ([]file, error) {
 // afterTag matches what git describe appends to a tag, which may be nothing.
 var afterTag = regexp.MustCompile(`(-\d+-g[0-9a-f]+)?(-dirty)?$`)
 
-// debianVersion is a version as Debian wants it: it begins with a digit, a pre-release sorts before its release, and a commit after a
-// tag sorts after that.
+// debianVersion is a version as Debian wants it: it begins with a digit, a pre-release sorts before its release, and a
+// commit after a tag sorts after that.
 func debianVersion(v string) string {
 	v = strings.TrimPrefix(v, "v")
 	if i := strings.IndexAny(v, "-+"); i >= 0 && v[i] == '-' && i < afterTag.FindStringIndex(v)[0] {

@@ -14,13 +14,14 @@ import (
 	"time"
 )
 
-// The Debian package on a bare Debian: debootstrap's minimum and systemd, in a tmpfs, started in namespaces of its own (mounts,
-// processes, network, cgroups), so that the unit runs as on a machine: its user, its sandbox, its system-call filter, restarted by the
-// package's own scripts. Nothing of the host but its kernel is in there.
+// The Debian package on a bare Debian: debootstrap's minimum and systemd, in a tmpfs, started in namespaces of its own
+// (mounts, processes, network, cgroups), so that the unit runs as on a machine: its user, its sandbox, its system-call
+// filter, restarted by the package's own scripts. Nothing of the host but its kernel is in there.
 //
-// It needs root, cgroup v2, debootstrap and Debian's mirror, and runs when AYDER_DEBIAN is set: AYDER_DEBIAN=1 go test -v -run
-// TestOnABareDebian -timeout 1h ./tools/release. AYDER_DEBIAN_CACHE is a directory for downloads, AYDER_DEBIAN_PACKAGES one where ayder_1.0.0_amd64.deb and
-// ayder_1.1.0_amd64.deb are already. Its output is a transcript.
+// It needs root, cgroup v2, debootstrap and Debian's mirror, and runs when AYDER_DEBIAN is set: AYDER_DEBIAN=1 go test
+// -v -run TestOnABareDebian -timeout 1h ./tools/release. AYDER_DEBIAN_CACHE is a directory for downloads,
+// AYDER_DEBIAN_PACKAGES one where ayder_1.0.0_amd64.deb and ayder_1.1.0_amd64.deb are already. Its output is a
+// transcript.
 
 const (
 	bareWait  = 5 * time.Minute // for anything on the bare system; no test passes or fails by this
@@ -161,7 +162,8 @@ func (b *bare) until(what string, ok func() bool) {
 
 // try runs a shell command on the system.
 func (b *bare) try(command string) (string, error) {
-	cmd := exec.Command("nsenter", "-t", fmt.Sprint(b.pid), "-m", "-n", "-p", "-u", "-i", "-C", "-r", "/usr/bin/env", "-i",
+	cmd := exec.Command("nsenter", "-t", fmt.Sprint(b.pid),
+		"-m", "-n", "-p", "-u", "-i", "-C", "-r", "/usr/bin/env", "-i",
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive", "sh", "-c", command)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -205,7 +207,9 @@ func packages(t *testing.T, root string) {
 		if dir == "" {
 			dir = t.TempDir()
 			var said bytes.Buffer
-			if code := run([]string{"-version", version, "-revision", "test", "-out", dir, "-targets", "linux/amd64"}, &said, &said); code != 0 {
+			code := run([]string{"-version", version, "-revision", "test", "-out", dir, "-targets", "linux/amd64"},
+				&said, &said)
+			if code != 0 {
 				t.Fatal(said.String())
 			}
 		}
@@ -246,13 +250,16 @@ func (b *bare) installs() {
 	b.sh("grep PRETTY /etc/os-release; uname -r; dpkg -l | grep -c ^ii; ls /root")
 	b.sh("dpkg -i /root/ayder_1.0.0_amd64.deb")
 	b.sh("dpkg -V ayder; id ayder; stat -c '%A %U:%G %n' /etc/ayder /etc/ayder/ayder.env /var/lib/ayder")
-	b.sh("systemd-analyze verify --man=no ayder.service && systemd-analyze security --no-pager ayder.service | tail -n 1")
+	b.sh("systemd-analyze verify --man=no ayder.service && systemd-analyze security --no-pager ayder.service " +
+		"| tail -n 1")
 	b.ready()
-	b.sh("systemctl is-enabled ayder; systemctl is-active ayder; ps -o user= -p $(systemctl show -P MainPID ayder) 2>/dev/null || stat -c %U /proc/$(systemctl show -P MainPID ayder)")
+	b.sh("systemctl is-enabled ayder; systemctl is-active ayder; ps -o user= -p $(systemctl show -P MainPID ayder) " +
+		"2>/dev/null || stat -c %U /proc/$(systemctl show -P MainPID ayder)")
 	b.sh("journalctl -u ayder -o cat --no-pager | grep serving")
 	b.sh("systemctl reload ayder && systemctl is-active ayder")
 	b.client("seq 1 1000 | ayder produce -q first && ayder consume -q first --limit 1000 | sort -n | uniq | wc -l")
-	if out := b.client("ayder consume -q first --limit 1000 | sort -n | md5sum; seq 1 1000 | md5sum"); strings.Count(out, strings.Fields(out)[0]) != 2 {
+	out := b.client("ayder consume -q first --limit 1000 | sort -n | md5sum; seq 1 1000 | md5sum")
+	if strings.Count(out, strings.Fields(out)[0]) != 2 {
 		b.t.Error("what is consumed is not what was produced")
 	}
 }
@@ -292,7 +299,8 @@ while [ ! -e /root/stop ]; do i=$((i+1)); if echo message $i | ayder produce -q 
 			b.t.Errorf("%q was acknowledged and is not there", line)
 		}
 	}
-	fmt.Printf("(%d messages were acknowledged while it was upgraded, %d were lost)\n", strings.Count(string(acked), "\n"), lost)
+	fmt.Printf("(%d messages were acknowledged while it was upgraded, %d were lost)\n",
+		strings.Count(string(acked), "\n"), lost)
 	if n := strings.Count(b.consumed("first"), "\n"); n != 1000 {
 		b.t.Errorf("%d of the first 1000 messages are there", n)
 	}

@@ -1,11 +1,12 @@
-// Command release builds what is published: for each target a static binary in a .tar.gz with the manual and completions, a Debian
-// package for Linux, a list of everything that is inside (SPDX), and SHA256SUMS of all.
+// Command release builds what is published: for each target a static binary in a .tar.gz with the manual and
+// completions, a Debian package for Linux, a list of everything that is inside (SPDX), and SHA256SUMS of all.
 //
 //	go run ./tools/release -version v1.2.3 [-out dist] [-targets linux/amd64,linux/arm64,darwin/arm64]
 //
-// The same commit gives the same bytes, wherever and whenever it is built with the same Go: paths are trimmed, nothing carries the
-// time but that of the commit (SOURCE_DATE_EPOCH, or git's), and files are ordered and owned by nobody in particular. It runs in the root of
-// the tree. Packages are made by dpkg-deb; -deb=false does without. Exit status: 0 done, 1 failed, 2 wrong usage.
+// The same commit gives the same bytes, wherever and whenever it is built with the same Go: paths are trimmed, nothing
+// carries the time but that of the commit (SOURCE_DATE_EPOCH, or git's), and files are ordered and owned by nobody in
+// particular. It runs in the root of the tree. Packages are made by dpkg-deb; -deb=false does without. Exit status: 0
+// done, 1 failed, 2 wrong usage.
 package main
 
 import (
@@ -73,7 +74,8 @@ func parse(args []string, stderr io.Writer) (*release, error) {
 	f.StringVar(&r.version, "version", "", "what the program calls itself, and the files")
 	f.StringVar(&r.revision, "revision", "", "commit that is built")
 	f.BoolVar(&r.deb, "deb", true, "make Debian packages, by dpkg-deb")
-	targets := f.String("targets", "linux/amd64,linux/arm64,darwin/arm64", "what to build for, os/arch, joined by commas")
+	targets := f.String("targets", "linux/amd64,linux/arm64,darwin/arm64",
+		"what to build for, os/arch, joined by commas")
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}

@@ -118,7 +118,9 @@ func lookInside(t *testing.T, out string) {
 		_, name, _ := strings.Cut(h.Name, "/")
 		names = append(names, name)
 	}
-	if want := "CHANGELOG.md LICENSE README.md ayder completions/_ayder completions/ayder.bash completions/ayder.fish man/ayder.1"; strings.Join(names, " ") != want {
+	want := "CHANGELOG.md LICENSE README.md ayder completions/_ayder completions/ayder.bash completions/ayder.fish " +
+		"man/ayder.1"
+	if strings.Join(names, " ") != want {
 		t.Errorf("the archive holds %v", names)
 	}
 	text, err := os.ReadFile(filepath.Join(out, "ayder_v9.8.7-3-gabc_linux_amd64.spdx.json"))
@@ -136,15 +138,17 @@ func lookInside(t *testing.T, out string) {
 		}
 		ids[p.ID] = true
 	}
-	if !ids["SPDXRef-ayder"] || !strings.Contains(string(text), "pkg:golang/github.com/hashicorp/raft@v") || len(d.Relationships) != len(d.Packages) {
+	if !ids["SPDXRef-ayder"] || !strings.Contains(string(text), "pkg:golang/github.com/hashicorp/raft@v") ||
+		len(d.Relationships) != len(d.Packages) {
 		t.Errorf("%d packages, %d relationships: %.300s", len(d.Packages), len(d.Relationships), text)
 	}
 }
 
 func TestVersionsSort(t *testing.T) {
 	for v, want := range map[string]string{
-		"v1.0.0-rc1": "1.0.0~rc1", "v1.0.0-rc.1-4-gabc-dirty": "1.0.0~rc.1+4+gabc+dirty", "v1.0.0+my-build": "1.0.0+my+build",
-		"v1.2.3": "1.2.3", "v1.2.3-4-gabc": "1.2.3+4+gabc", "devel": "0~devel", "ab12-dirty": "0~ab12+dirty",
+		"v1.0.0-rc1": "1.0.0~rc1", "v1.0.0-rc.1-4-gabc-dirty": "1.0.0~rc.1+4+gabc+dirty",
+		"v1.0.0+my-build": "1.0.0+my+build",
+		"v1.2.3":          "1.2.3", "v1.2.3-4-gabc": "1.2.3+4+gabc", "devel": "0~devel", "ab12-dirty": "0~ab12+dirty",
 	} {
 		if got := debianVersion(v); got != want {
 			t.Errorf("%s: %s, want %s", v, got, want)
@@ -154,7 +158,9 @@ func TestVersionsSort(t *testing.T) {
 
 func TestUsage(t *testing.T) {
 	var said bytes.Buffer
-	for _, args := range [][]string{{}, {"-version", "a b"}, {"-version", "v1", "-targets", "linux"}, {"-version", "v1", "more"}, {"-nothing"}} {
+	for _, args := range [][]string{
+		{}, {"-version", "a b"}, {"-version", "v1", "-targets", "linux"}, {"-version", "v1", "more"}, {"-nothing"},
+	} {
 		if code := run(args, &said, &said); code != 2 {
 			t.Errorf("%v: exit status %d", args, code)
 		}

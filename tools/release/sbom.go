@@ -93,7 +93,10 @@ func (r *release) sbom(t target, binary []byte) ([]byte, error) {
 }
 
 func (r *release) spdx(id, name, version string) spdxPackage {
-	return spdxPackage{ID: id, Name: name, Version: version, Location: spdxNone, Concluded: spdxNone, Declared: spdxNone, Copyright: spdxNone}
+	return spdxPackage{
+		ID: id, Name: name, Version: version, Location: spdxNone, Concluded: spdxNone, Declared: spdxNone,
+		Copyright: spdxNone,
+	}
 }
 
 // module is a Go module; its purl is how databases of vulnerabilities know it.

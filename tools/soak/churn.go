@@ -5,7 +5,8 @@ import (
 	"net/url"
 )
 
-// churner produces into topics that others delete, make anew and let grow. What it reads there was written there, at least.
+// churner produces into topics that others delete, make anew and let grow. What it reads there was written there, at
+// least.
 type churner struct {
 	*client
 	n int
@@ -27,7 +28,8 @@ func (c *churner) step() error {
 	case n < 7:
 		q = post("/broker/commit", `{"topic":%q,"group":%q,"partition":%d,"offset":0}`, topic, c.name, partition)
 	case n < 8:
-		q = post("/broker/query", `{"source":{"topic":%q},"filter":[{"field":"writer","op":"eq","value":%q}]}`, topic, c.name)
+		q = post("/broker/query", `{"source":{"topic":%q},"filter":[{"field":"writer","op":"eq","value":%q}]}`,
+			topic, c.name)
 	case n < 90:
 		q = c.produce(topic, partition)
 	}

@@ -8,9 +8,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// eventClient sends CloudEvents into topics that its first event creates. Some are sent again, alone or with others: they are
-// stored once. In the end each is read where the answer said that it is, with its attributes and its data, which
-// both say which event it is.
+// eventClient sends CloudEvents into topics that its first event creates. Some are sent again, alone or with others:
+// they are stored once. In the end each is read where the answer said that it is, with its attributes and its data,
+// which both say which event it is.
 type eventClient struct {
 	*client
 	topics int
@@ -47,7 +47,8 @@ func (e *eventClient) next() error {
 	return err
 }
 
-// binary sends an event whose attributes are headers. One that is large when inflated waits for that before it is stored.
+// binary sends an event whose attributes are headers. One that is large when inflated waits for that before it is
+// stored.
 func (e *eventClient) binary() error {
 	e.n++
 	id, pad := e.id(e.n), eventLargePad
@@ -55,7 +56,8 @@ func (e *eventClient) binary() error {
 		pad = 0
 	}
 	q := post("/cloudevents/"+e.topic(), `{"id":%q,"pad":%q}`, id, strings.Repeat("x", pad))
-	q.header = fmt.Sprintf("Content-Type: application/json\r\nce-specversion: 1.0\r\nce-type: t\r\nce-source: /%s\r\nce-id: %s\r\nce-subject: %s\r\n", e.name, id, id)
+	q.header = fmt.Sprintf("Content-Type: application/json\r\nce-specversion: 1.0\r\nce-type: t\r\nce-source: /%s\r\n"+
+		"ce-id: %s\r\nce-subject: %s\r\n", e.name, id, id)
 	if pad > 0 {
 		q = q.zipped()
 	}
@@ -83,7 +85,9 @@ func (e *eventClient) batch() error {
 	var places []place
 	var events []string
 	add := func(n int) {
-		events = append(events, fmt.Sprintf(`{"specversion":"1.0","type":"t","source":"/%s","id":%q,"subject":%q,"data":{"id":%q}}`, e.name, e.id(n), e.id(n), e.id(n)))
+		events = append(events,
+			fmt.Sprintf(`{"specversion":"1.0","type":"t","source":"/%s","id":%q,"subject":%q,"data":{"id":%q}}`,
+				e.name, e.id(n), e.id(n), e.id(n)))
 	}
 	for at, n := range e.places {
 		if partition < 0 {
@@ -138,7 +142,8 @@ func (e *eventClient) audit() error {
 		for offset, g := range got {
 			at := place{partition, offset}
 			if id := e.id(e.places[at]); g.ID != id || g.Source != "/"+e.name || g.Subject != id || g.Data.ID != id {
-				return fmt.Errorf("%s has at %v not event %s, but one with the id %q, source %q, subject %q and the data of %q",
+				return fmt.Errorf("%s has at %v not event %s, but one with the id %q, source %q, "+
+					"subject %q and the data of %q",
 					e.topic(), at, id, g.ID, g.Source, g.Subject, g.Data.ID)
 			}
 		}

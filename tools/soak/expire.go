@@ -16,7 +16,8 @@ func newExpirer(c *client) workload { return &expirer{client: c} }
 func (e *expirer) step() error {
 	e.life++
 	topic := fmt.Sprintf("%s.%d", e.name, e.life)
-	if _, err := e.do(post("/broker/topics", `{"name":%q,"partitions":1,"ttl_ms":%d}`, topic, expireAfter.Milliseconds()), 201); err != nil {
+	create := post("/broker/topics", `{"name":%q,"partitions":1,"ttl_ms":%d}`, topic, expireAfter.Milliseconds())
+	if _, err := e.do(create, 201); err != nil {
 		return err
 	}
 	began := time.Now()

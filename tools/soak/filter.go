@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// queryClient asks how many messages of a topic of its own concern certain people. It has written them, so it knows. Values
-// are JSON, Avro or Protobuf, the latter two read with a registered schema. Beside the queries it goes on producing.
-// What a filter asks for are strings, and a query may have to wait for a thread.
+// queryClient asks how many messages of a topic of its own concern certain people. It has written them, so it knows.
+// Values are JSON, Avro or Protobuf, the latter two read with a registered schema. Beside the queries it goes on
+// producing. What a filter asks for are strings, and a query may have to wait for a thread.
 type queryClient struct {
 	*client
 	topic  string
@@ -26,11 +26,17 @@ type format struct {
 }
 
 var formats = []format{
-	{kind: "json", encode: func(who int) []byte { return fmt.Appendf(nil, `{"number":%d,"who":%q}`, who, people[who]) }},
 	{
-		kind: "avro", schema: `{"type":"record","name":"Person","fields":[{"name":"number","type":"long"},{"name":"who","type":"string"}]}`,
+		kind:   "json",
+		encode: func(who int) []byte { return fmt.Appendf(nil, `{"number":%d,"who":%q}`, who, people[who]) },
+	},
+	{
+		kind: "avro",
+		schema: `{"type":"record","name":"Person",` +
+			`"fields":[{"name":"number","type":"long"},{"name":"who","type":"string"}]}`,
 		encode: func(who int) []byte {
-			return append(binary.AppendVarint(binary.AppendVarint(nil, int64(who)), int64(len(people[who]))), people[who]...)
+			b := binary.AppendVarint(nil, int64(who))
+			return append(binary.AppendVarint(b, int64(len(people[who]))), people[who]...)
 		},
 	},
 	{
@@ -41,7 +47,9 @@ var formats = []format{
 	},
 }
 
-var people = []string{"alice", "bob", "carol", "dave", "a much longer name than those of the others, which has to be kept somewhere"}
+var people = []string{
+	"alice", "bob", "carol", "dave", "a much longer name than those of the others, which has to be kept somewhere",
+}
 
 func newQueryClient(c *client) workload { return &queryClient{client: c, topic: c.name} }
 
@@ -73,7 +81,8 @@ func (f *queryClient) fill() error {
 	f.counts, f.format = make([]int, len(people)), formats[f.random.IntN(len(formats))]
 	if f.format.schema != "" {
 		var a struct{ ID int }
-		if err := f.json(post("/broker/schemas", `{"type":%q,"schema_text":%q}`, f.format.kind, f.format.schema), &a); err != nil {
+		err := f.json(post("/broker/schemas", `{"type":%q,"schema_text":%q}`, f.format.kind, f.format.schema), &a)
+		if err != nil {
 			return err
 		}
 		f.schema = a.ID
@@ -88,7 +97,9 @@ func (f *queryClient) fill() error {
 			f.counts[who]++
 			fmt.Fprintf(&lines, `{"value_b64":%q}`+"\n", base64.StdEncoding.EncodeToString(f.format.encode(who)))
 		}
-		if _, err := f.do(post(fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", f.topic, partition), "%s", lines.String()), 200); err != nil {
+		_, err := f.do(post(fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", f.topic, partition),
+			"%s", lines.String()), 200)
+		if err != nil {
 			return err
 		}
 	}
@@ -119,7 +130,8 @@ func (f *queryClient) ask() error {
 	if f.format.schema != "" {
 		decode = fmt.Sprintf(`{"type":%q,"schema_id":%d}`, f.format.kind, f.schema)
 	}
-	q := post("/broker/query", `{"source":{"topic":%q,"limit":100000,"decode":%s},"filter":[%s],"aggregate":{"measures":[{"op":"count"}],"group_by":["who"]}}`,
+	q := post("/broker/query", `{"source":{"topic":%q,"limit":100000,"decode":%s},"filter":[%s],`+
+		`"aggregate":{"measures":[{"op":"count"}],"group_by":["who"]}}`,
 		f.topic, decode, filter)
 	if err := f.result(q, &got); err != nil {
 		return err

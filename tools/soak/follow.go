@@ -93,7 +93,8 @@ func (f *follower) begin() error {
 func (f *follower) produce() error {
 	n := note{Topic: f.topic, Writer: f.name, N: len(f.parts[0].notes) + 1, Pad: f.random.IntN(padMax)}
 	var a proc.Append
-	if err := f.json(request{method: "POST", target: "/broker/topics/" + f.topic + "/produce", body: n.value()}, &a); err != nil {
+	err := f.json(request{method: "POST", target: "/broker/topics/" + f.topic + "/produce", body: n.value()}, &a)
+	if err != nil {
 		return err
 	}
 	return f.stored([]note{n}, a.Partition, a.Offset, a.Durable)

@@ -7,9 +7,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// groupClient plays all members of a coordinated group, one after the other, and produces what they read. No partition may
-// belong to two of them at once, and each poll goes on where the group has committed. Members leave, or fall silent for
-// so long that they are out.
+// groupClient plays all members of a coordinated group, one after the other, and produces what they read. No partition
+// may belong to two of them at once, and each poll goes on where the group has committed. Members leave, or fall silent
+// for so long that they are out.
 type groupClient struct {
 	*client
 	owned
@@ -50,7 +50,8 @@ func (g *groupClient) step() error {
 	case g.one(3):
 		return g.produce(g.random.IntN(len(g.parts)))
 	case !m.joined:
-		return g.callAsMember(m, post("/broker/groups/"+g.name+"/join", `{"member":"m%d","topics":[%q],"session_ms":%d}`, i, g.topic, sessionMs), nil)
+		return g.callAsMember(m, post("/broker/groups/"+g.name+"/join",
+			`{"member":"m%d","topics":[%q],"session_ms":%d}`, i, g.topic, sessionMs), nil)
 	case g.one(20):
 		*m = handler{}
 		_, err := g.do(post("/broker/groups/"+g.name+"/leave", `{"member":"m%d"}`, i), 200, 409)
@@ -58,7 +59,8 @@ func (g *groupClient) step() error {
 	case g.one(100):
 		time.Sleep(time.Duration(g.random.IntN(2*sessionMs)) * time.Millisecond)
 	case g.one(4):
-		return g.callAsMember(m, post("/broker/groups/"+g.name+"/heartbeat", `{"member":"m%d","generation":%d}`, i, m.generation), nil)
+		return g.callAsMember(m,
+			post("/broker/groups/"+g.name+"/heartbeat", `{"member":"m%d","generation":%d}`, i, m.generation), nil)
 	}
 	return g.poll(m, i)
 }
@@ -67,13 +69,18 @@ func (g *groupClient) produce(partition int) error {
 	g.n++
 	n := note{Topic: g.topic, Writer: g.name, N: g.n, Pad: g.random.IntN(padMax)}
 	var a proc.Append
-	if err := g.json(request{method: "POST", target: fmt.Sprintf("/broker/topics/%s/produce?partition=%d", g.topic, partition), body: n.value()}, &a); err != nil {
+	err := g.json(request{
+		method: "POST",
+		target: fmt.Sprintf("/broker/topics/%s/produce?partition=%d", g.topic, partition), body: n.value(),
+	}, &a)
+	if err != nil {
 		return err
 	}
 	return g.stored([]note{n}, a.Partition, a.Offset, a.Durable)
 }
 
-// callAsMember asks for a member, and notes what it has to do from now on. A member that was silent for too long has to join again.
+// callAsMember asks for a member, and notes what it has to do from now on. A member that was silent for too long has to
+// join again.
 func (g *groupClient) callAsMember(m *handler, q request, page *proc.Page) error {
 	asked, late := time.Now(), m.until
 	r, err := g.do(q, 200, 409)
@@ -91,7 +98,9 @@ func (g *groupClient) callAsMember(m *handler, q request, page *proc.Page) error
 	if err := r.JSON(&a); err != nil {
 		return err
 	}
-	*m = handler{joined: true, generation: a.Generation, handles: map[int]bool{}, until: asked.Add(sessionMs * time.Millisecond)}
+	*m = handler{
+		joined: true, generation: a.Generation, handles: map[int]bool{}, until: asked.Add(sessionMs * time.Millisecond),
+	}
 	for _, p := range a.Assigned {
 		for i := range g.members {
 			if o := &g.members[i]; o != m && o.handles[p.Partition] && time.Now().Before(o.until) {
@@ -141,7 +150,8 @@ func (g *groupClient) poll(m *handler, i int) error {
 		next[p]++
 	}
 	for p, offset := range next {
-		r, err := g.do(post("/broker/commit", `{"topic":%q,"group":%q,"partition":%d,"offset":%d,"member":"m%d","generation":%d}`,
+		r, err := g.do(post("/broker/commit",
+			`{"topic":%q,"group":%q,"partition":%d,"offset":%d,"member":"m%d","generation":%d}`,
 			g.topic, g.name, p, offset, i, m.generation), 200, 409)
 		switch {
 		case err != nil:

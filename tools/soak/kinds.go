@@ -16,8 +16,8 @@ type kind struct {
 type workload interface {
 	// step does one thing, and returns what was wrong with the answers. After an error the client has ended.
 	step() error
-	// audit compares everything that the client owns with what it knows. It is called when all clients have come to their
-	// ends, and again after a restart.
+	// audit compares everything that the client owns with what it knows. It is called when all clients have come to
+	// their ends, and again after a restart.
 	audit() error
 }
 

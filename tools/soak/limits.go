@@ -4,7 +4,7 @@ import "time"
 
 const (
 	answerWait     = 60 * time.Second        // beyond anything that works, also on a busy machine
-	busyWait       = 5 * time.Minute         // the same for a server that says that it is busy, or has no time for a query
+	busyWait       = 5 * time.Minute         // the same for a server that is busy, or has no time for a query
 	busyPause      = 20 * time.Millisecond   // after a 503
 	patienceMax    = 20 * time.Millisecond   // before most clients hang up
 	waitPatience   = 2500 * time.Millisecond // and those that wait for messages

@@ -234,9 +234,11 @@ func (l *logClient) consume(partition int) error {
 // await waits at the end of a partition, where nothing comes, unless an answer came before its message was stored.
 func (l *logClient) await(partition int) error {
 	p := &l.parts[partition]
-	page, err := l.page(get("/broker/consume/%s/%s/%d?encoding=b64&offset=latest&wait_ms=%d", l.topic, l.name, partition, l.random.IntN(50)))
+	page, err := l.page(get("/broker/consume/%s/%s/%d?encoding=b64&offset=latest&wait_ms=%d",
+		l.topic, l.name, partition, l.random.IntN(50)))
 	if err == nil && (int(page.Next) < p.sure || int(page.Next) > len(p.notes)) {
-		err = fmt.Errorf("%s, partition %d: the end is %d, not %d to %d", l.topic, partition, page.Next, p.sure, len(p.notes))
+		err = fmt.Errorf("%s, partition %d: the end is %d, not %d to %d",
+			l.topic, partition, page.Next, p.sure, len(p.notes))
 	}
 	if err != nil {
 		return err
@@ -247,7 +249,8 @@ func (l *logClient) await(partition int) error {
 func (l *logClient) commit(partition int) error {
 	p := &l.parts[partition]
 	offset := l.random.IntN(p.sure + 1)
-	_, err := l.do(post("/broker/commit", `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`, l.topic, l.name, partition, offset), 200)
+	_, err := l.do(post("/broker/commit", `{"topic":%q,"group":%q,"partition":%d,"offset":%d}`,
+		l.topic, l.name, partition, offset), 200)
 	p.committed = max(p.committed, offset)
 	return err
 }
@@ -258,9 +261,11 @@ func (l *logClient) cut(partition int) error {
 	var cut struct {
 		Deleted int `json:"deleted_count"`
 	}
-	err := l.json(post("/broker/delete-before", `{"topic":%q,"partition":%d,"before_offset":%d}`, l.topic, partition, offset), &cut)
+	err := l.json(post("/broker/delete-before", `{"topic":%q,"partition":%d,"before_offset":%d}`,
+		l.topic, partition, offset), &cut)
 	if err == nil && cut.Deleted != max(0, offset-p.floor) {
-		err = fmt.Errorf("%s, partition %d: %d messages were deleted between %d and %d", l.topic, partition, cut.Deleted, p.floor, offset)
+		err = fmt.Errorf("%s, partition %d: %d messages were deleted between %d and %d",
+			l.topic, partition, cut.Deleted, p.floor, offset)
 	}
 	p.floor = max(p.floor, offset)
 	return err
@@ -287,7 +292,8 @@ func (l *logClient) describe() error {
 	}
 	for i := range l.parts {
 		if p := &l.parts[i]; d.List[i].Floor != p.floor || d.List[i].End < p.sure || d.List[i].End > len(p.notes) {
-			return fmt.Errorf("%s, partition %d: described as %+v, not from %d to %d", l.topic, i, d.List[i], p.floor, p.sure)
+			return fmt.Errorf("%s, partition %d: described as %+v, not from %d to %d",
+				l.topic, i, d.List[i], p.floor, p.sure)
 		}
 	}
 	return nil

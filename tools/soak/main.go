@@ -90,7 +90,8 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	return o, nil
 }
 
-// soak prepares program and directory, runs the trial and cleans up. What a failed run wrote is kept: it is the evidence.
+// soak prepares program and directory, runs the trial and cleans up. What a failed run wrote is kept: it is the
+// evidence.
 func soak(o options, out io.Writer) (err error) {
 	fmt.Fprintf(out, "soak: seed %d, %v, %d clients (%s), %d loops, back end %s\n",
 		o.seed, o.duration, o.clients, names(o.kinds), o.loops, strings.TrimSpace(o.backend+" "))

@@ -6,8 +6,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// owned is a topic that a single client writes to: it knows every message, and every offset before it is given. Messages
-// that were answered before they were durable are there or will be; those below them, and all that a durable
+// owned is a topic that a single client writes to: it knows every message, and every offset before it is given.
+// Messages that were answered before they were durable are there or will be; those below them, and all that a durable
 // answer was given for, are there.
 type owned struct {
 	topic  string
@@ -37,7 +37,8 @@ func (o *owned) stored(notes []note, partition int, offset uint64, durable bool)
 	}
 	p := &o.parts[partition]
 	if int(offset) != len(p.notes) {
-		return fmt.Errorf("%s, partition %d: %s was given offset %d, not %d", o.topic, partition, notes[0].id(), offset, len(p.notes))
+		return fmt.Errorf("%s, partition %d: %s was given offset %d, not %d",
+			o.topic, partition, notes[0].id(), offset, len(p.notes))
 	}
 	p.notes = append(p.notes, notes...)
 	if durable || o.rocket {
@@ -56,9 +57,11 @@ func (o *owned) compare(partition, offset int, messages []proc.Message) error {
 		case err != nil:
 			return err
 		case int(m.Offset) != offset+i || m.Partition != partition:
-			return fmt.Errorf("%s: partition %d, offset %d came in place of %d, %d", o.topic, m.Partition, m.Offset, partition, offset+i)
+			return fmt.Errorf("%s: partition %d, offset %d came in place of %d, %d",
+				o.topic, m.Partition, m.Offset, partition, offset+i)
 		case offset+i >= len(p.notes) || p.notes[offset+i] != n:
-			return fmt.Errorf("%s, partition %d, offset %d: %s should not be there", o.topic, partition, m.Offset, n.id())
+			return fmt.Errorf("%s, partition %d, offset %d: %s should not be there",
+				o.topic, partition, m.Offset, n.id())
 		}
 	}
 	return nil

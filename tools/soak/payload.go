@@ -31,7 +31,8 @@ func (n *note) value() []byte {
 // read takes a message apart that was read from a topic, and tells whether all of it belongs together.
 func read(topic string, m *proc.Message) (n note, err error) {
 	if json.Unmarshal(m.ValueB64, &n) != nil || n.Topic != topic || !bytes.Equal(n.value(), m.ValueB64) {
-		return n, fmt.Errorf("%s, offset %d: not a message as it was written there: %.300q", topic, m.Offset, m.ValueB64)
+		return n, fmt.Errorf("%s, offset %d: not a message as it was written there: %.300q",
+			topic, m.Offset, m.ValueB64)
 	}
 	var key, header string
 	if n.Key {
@@ -41,7 +42,8 @@ func read(topic string, m *proc.Message) (n note, err error) {
 		header = n.id()
 	}
 	if string(m.KeyB64) != key || m.Headers["Id"] != header {
-		return n, fmt.Errorf("%s, offset %d: message %s has the key %q and the headers %v", topic, m.Offset, n.id(), m.KeyB64, m.Headers)
+		return n, fmt.Errorf("%s, offset %d: message %s has the key %q and the headers %v",
+			topic, m.Offset, n.id(), m.KeyB64, m.Headers)
 	}
 	return n, nil
 }

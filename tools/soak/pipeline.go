@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// pipelineClient has a pipeline that takes somebody's messages out of one topic and writes them into another. Both are its own, so
-// it knows each row: every message that concerns him gives one, once. It also joins the first topic with itself, where
-// each message has one partner.
+// pipelineClient has a pipeline that takes somebody's messages out of one topic and writes them into another. Both are
+// its own, so it knows each row: every message that concerns him gives one, once. It also joins the first topic with
+// itself, where each message has one partner.
 type pipelineClient struct {
 	*client
 	life int   // of the topics, which are made anew
@@ -46,7 +46,9 @@ func (p *pipelineClient) begin() error {
 		}
 	}
 	p.who, p.want = p.random.IntN(len(people)), nil
-	_, err := p.do(post("/broker/pipelines", `{"name":%q,"into":%q,"query":{"source":{"topic":%q},"filter":[{"field":"who","op":"eq","value":%q}],"transform":{"left_fields":["n"]}}}`,
+	_, err := p.do(post("/broker/pipelines",
+		`{"name":%q,"into":%q,"query":{"source":{"topic":%q},"filter":[{"field":"who","op":"eq","value":%q}],`+
+			`"transform":{"left_fields":["n"]}}}`,
 		p.called("pipe"), p.called("into"), p.called("from"), people[p.who]), 201)
 	if err != nil {
 		return err
@@ -99,7 +101,8 @@ func (p *pipelineClient) audit() error {
 		for _, m := range page.Messages {
 			var row struct{ N int }
 			if err := json.Unmarshal(m.ValueB64, &row); err != nil || next >= len(p.want) || row.N != p.want[next] {
-				return fmt.Errorf("%s, row %d: %.100s, not %v", p.called("into"), next, m.ValueB64, p.want[next:min(next+1, len(p.want))])
+				return fmt.Errorf("%s, row %d: %.100s, not %v",
+					p.called("into"), next, m.ValueB64, p.want[next:min(next+1, len(p.want))])
 			}
 			next++
 		}
@@ -108,7 +111,10 @@ func (p *pipelineClient) audit() error {
 }
 
 func (p *pipelineClient) end() error {
-	for _, what := range []string{"/broker/pipelines/" + p.called("pipe"), "/broker/topics/" + p.called("from"), "/broker/topics/" + p.called("into")} {
+	for _, what := range []string{
+		"/broker/pipelines/" + p.called("pipe"), "/broker/topics/" + p.called("from"),
+		"/broker/topics/" + p.called("into"),
+	} {
 		if _, err := p.do(request{method: "DELETE", target: what}, 200); err != nil {
 			return err
 		}
@@ -125,7 +131,9 @@ func (p *pipelineClient) join() error {
 		Truncated bool
 	}
 	side := fmt.Sprintf(`{"topic":%q,"limit":100000}`, p.called("from"))
-	if err := p.result(post("/broker/join", `{"left":%s,"right":%s,"on":{"left_key":"n","right_key":"n"},"emit":{"max_rows":100000}}`, side, side), &got); err != nil {
+	err := p.result(post("/broker/join",
+		`{"left":%s,"right":%s,"on":{"left_key":"n","right_key":"n"},"emit":{"max_rows":100000}}`, side, side), &got)
+	if err != nil {
 		return err
 	}
 	seen := map[int]bool{}

@@ -10,8 +10,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// restful is the most that metrics are when nobody uses the server but the connection that asks for them. Heap and goroutines
-// are bounds for what grows for ever: a server that was busy keeps memory that is free.
+// restful is the most that metrics are when nobody uses the server but the connection that asks for them. Heap and
+// goroutines are bounds for what grows for ever: a server that was busy keeps memory that is free.
 var restful = map[string]float64{
 	"ayder_http_connections":       1,
 	"ayder_long_polls_waiting":     0,

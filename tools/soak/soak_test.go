@@ -39,7 +39,9 @@ func TestMessagesThatAreMixedUpShow(t *testing.T) {
 	other := one
 	other.N = 2
 	message := func(n, key, header note) *proc.Message {
-		return &proc.Message{ValueB64: n.value(), KeyB64: []byte(key.id()), Headers: map[string]string{"Id": header.id()}}
+		return &proc.Message{
+			ValueB64: n.value(), KeyB64: []byte(key.id()), Headers: map[string]string{"Id": header.id()},
+		}
 	}
 	if got, err := read("t", message(one, one, one)); err != nil || got != one {
 		t.Errorf("%+v, %v", got, err)
@@ -64,7 +66,9 @@ func TestAtRest(t *testing.T) {
 	if err := atRest("ayder_http_connections 1\nayder_streams_open 0\nayder_topics 7\n"); err != nil {
 		t.Error(err)
 	}
-	for _, held := range []string{"ayder_http_connections 2", "ayder_streams_open 1", `ayder_queue_depth{loop="0",queue="parked_replies"} 3`} {
+	for _, held := range []string{
+		"ayder_http_connections 2", "ayder_streams_open 1", `ayder_queue_depth{loop="0",queue="parked_replies"} 3`,
+	} {
 		if err := atRest(held + "\n"); err == nil || !strings.Contains(err.Error(), held) {
 			t.Errorf("%s: %v", held, err)
 		}
@@ -79,7 +83,9 @@ func TestSoak(t *testing.T) {
 			t.Run(backend+" "+loops, func(t *testing.T) {
 				t.Setenv("TMPDIR", t.TempDir())
 				var out, errs bytes.Buffer
-				code := run([]string{"-bin", proc.Binary(t), "-duration", duration, "-backend", backend, "-loops", loops}, &out, &errs)
+				code := run([]string{
+					"-bin", proc.Binary(t), "-duration", duration, "-backend", backend, "-loops", loops,
+				}, &out, &errs)
 				if t.Logf("%s%s", out.String(), errs.String()); code != 0 {
 					t.Errorf("exit status %d", code)
 				}

@@ -8,8 +8,9 @@ type statusClient struct{ *client }
 func newStatusClient(c *client) workload { return statusClient{c} }
 
 var sights = []string{
-	"/broker/topics", "/broker/groups", "/broker/groups/log0", "/broker/groups/group0", "/broker/pipelines", "/broker/schemas", "/broker/topics/log0",
-	"/broker/topics/churn0", "/kv/space0", "/metrics_ha", "/admin/timing", "/admin/backup", "/health", "/ready", "/openapi.json",
+	"/broker/topics", "/broker/groups", "/broker/groups/log0", "/broker/groups/group0", "/broker/pipelines",
+	"/broker/schemas", "/broker/topics/log0", "/broker/topics/churn0", "/kv/space0", "/metrics_ha", "/admin/timing",
+	"/admin/backup", "/health", "/ready", "/openapi.json",
 }
 
 func (l statusClient) step() error {

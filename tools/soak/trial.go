@@ -16,8 +16,8 @@ import (
 )
 
 // trial is one run: clients at work, rest, audit, restart, audit, check. A client that has found a fault has ended, for
-// what it knows is no longer so; the others go on, as long as the server does. What the server says is looked through for
-// faults that no client can see.
+// what it knows is no longer so; the others go on, as long as the server does. What the server says is looked through
+// for faults that no client can see.
 type trial struct {
 	options
 	out       io.Writer
@@ -47,7 +47,8 @@ func (t *trial) run() (err error) {
 		}
 		return nil
 	})
-	fmt.Fprintf(t.out, "%v: %d steps; %d requests were refused by a busy server\n", t.since(), t.steps.Load(), t.refused.Load())
+	fmt.Fprintf(t.out, "%v: %d steps; %d requests were refused by a busy server\n",
+		t.since(), t.steps.Load(), t.refused.Load())
 	t.audit(clients)
 	if err := t.err(); err != nil {
 		return err

@@ -2,7 +2,8 @@ package main
 
 import "fmt"
 
-// waiter waits for messages in topics that have few, and that are deleted and made anew meanwhile. Often it hangs up before anything has come.
+// waiter waits for messages in topics that have few, and that are deleted and made anew meanwhile. Often it hangs up
+// before anything has come.
 type waiter struct {
 	*client
 	n int
@@ -39,7 +40,8 @@ func (w *waiter) step() error {
 }
 
 func (w *waiter) wait(topic string) request {
-	q := get("/broker/consume/%s/%s/%d?encoding=b64&offset=latest&wait_ms=%d", topic, w.name, w.random.IntN(2), w.random.IntN(3000))
+	q := get("/broker/consume/%s/%s/%d?encoding=b64&offset=latest&wait_ms=%d",
+		topic, w.name, w.random.IntN(2), w.random.IntN(3000))
 	if w.one(4) {
 		q.target += "&from_ts_ms=1"
 	}

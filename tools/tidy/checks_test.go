@@ -85,7 +85,8 @@ func TestImports(t *testing.T) {
 	)
 }
 
-// TestArrowsHaveNoCycle keeps the table itself a design: an arrow back would be refused by the compiler only once both were used.
+// TestArrowsHaveNoCycle keeps the table itself a design: an arrow back would be refused by the compiler only once both
+// were used.
 func TestArrowsHaveNoCycle(t *testing.T) {
 	var visit func(name string, above []string)
 	visit = func(name string, above []string) {
@@ -206,7 +207,8 @@ type (
 
 func TestExported(t *testing.T) {
 	root := load(t,
-		"a/a.go", exportedText, "a/a_test.go", exportedText, "internal/a/a.go", exportedText, "bench/internal/a/a.go", exportedText,
+		"a/a.go", exportedText, "a/a_test.go", exportedText, "internal/a/a.go", exportedText,
+		"bench/internal/a/a.go", exportedText,
 		"cmd/a/main.go", strings.Replace(exportedText, "package a", "package main", 1),
 	)
 	var want []string
@@ -240,8 +242,10 @@ func TestASecondWorktreeIsATreeToo(t *testing.T) {
 }
 
 func TestPackageNames(t *testing.T) {
-	root := load(t, "a/util/a.go", "package a\n", "b/b.go", "package helpers\n", "c/c.go", "package c\n", "utility/u.go", "package utility\n")
-	wantFaults(t, checkPackageNames(root), "a/util/a.go:1: no package is called util", "b/b.go:1: no package is called helpers")
+	root := load(t, "a/util/a.go", "package a\n", "b/b.go", "package helpers\n", "c/c.go", "package c\n",
+		"utility/u.go", "package utility\n")
+	wantFaults(t, checkPackageNames(root), "a/util/a.go:1: no package is called util",
+		"b/b.go:1: no package is called helpers")
 }
 
 func TestFormat(t *testing.T) {

@@ -35,7 +35,9 @@ func checkExported(t *tree) []fault {
 		}
 		for _, decl := range s.file.Decls {
 			for _, name := range undocumented(s, decl) {
-				faults = append(faults, fault{s.path, s.line(name.Pos()), name.Name + " is exported and has no comment"})
+				faults = append(faults, fault{
+					s.path, s.line(name.Pos()), name.Name + " is exported and has no comment",
+				})
 			}
 		}
 	})

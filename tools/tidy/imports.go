@@ -19,8 +19,8 @@ var arrows = map[string][]string{
 	// inside.
 	"api": {
 		"engine", "netpoll", "httpparse", "docs",
-		"internal/auth", "internal/cloudevent", "internal/console", "internal/metrics", "internal/jsonscan", "internal/query", "internal/schema", "internal/timing", "internal/record",
-		"internal/strictjson",
+		"internal/auth", "internal/cloudevent", "internal/console", "internal/metrics", "internal/jsonscan",
+		"internal/query", "internal/schema", "internal/timing", "internal/record",
 	},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine": {"internal/record"},
@@ -38,7 +38,10 @@ var arrows = map[string][]string{
 	// Raft around the same log.
 	"raftlog": {"aof", "aof/repair", "internal/record"},
 	// Reads each limit and default from the package that enforces it.
-	"internal/config": {"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual", "internal/record", "internal/units"},
+	"internal/config": {
+		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual",
+		"internal/record",
+	},
 
 	"internal/record":      {},
 	"internal/uring":       {},
@@ -77,18 +80,20 @@ var modules = map[string][]string{
 	"github.com/klauspost/compress":           {"api", "internal/schema"}, // gzip bodies, Avro files
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
-	"golang.org/x/sys":                        {"internal/uring", "netpoll", "aof", "raftlog", "cmd/ayder/...", "bench/...", "tools/..."},
-	"go.yaml.in/yaml/v3":                      {"docs"}, // the OpenAPI document
-	"modernc.org/sqlite":                      {},       // what queries are compared with, in test files
-	"github.com/chromedp/chromedp":            {},       // drives the browser that the console is tested in, in test files
-	"github.com/chromedp/cdproto":             {},       // what chromedp has no action for, in the same test files
-	"github.com/cloudevents/sdk-go/v2":        {},       // what reads and writes events in test files
-	"github.com/twmb/avro":                    {"internal/schema"},
-	"github.com/bufbuild/protocompile":        {"internal/schema"},
-	"google.golang.org/protobuf":              {"internal/schema"},
-	"github.com/yuin/goldmark":                {"docs"}, // the guide
-	"github.com/hanwen/go-fuse/v2":            {"bench/slowdisk"},
-	"go.etcd.io/etcd/client/v3":               {"bench/..."},
+	"golang.org/x/sys": {
+		"internal/uring", "netpoll", "aof", "raftlog", "cmd/ayder/...", "bench/...", "tools/...",
+	},
+	"go.yaml.in/yaml/v3":               {"docs"}, // the OpenAPI document
+	"modernc.org/sqlite":               {},       // what queries are compared with, in test files
+	"github.com/chromedp/chromedp":     {},       // drives the browser that the console is tested in, in test files
+	"github.com/chromedp/cdproto":      {},       // what chromedp has no action for, in the same test files
+	"github.com/cloudevents/sdk-go/v2": {},       // what reads and writes events in test files
+	"github.com/twmb/avro":             {"internal/schema"},
+	"github.com/bufbuild/protocompile": {"internal/schema"},
+	"google.golang.org/protobuf":       {"internal/schema"},
+	"github.com/yuin/goldmark":         {"docs"}, // the guide
+	"github.com/hanwen/go-fuse/v2":     {"bench/slowdisk"},
+	"go.etcd.io/etcd/client/v3":        {"bench/..."},
 }
 
 // exclusive are the modules that even test files must not import elsewhere: what hides them is a

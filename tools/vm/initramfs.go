@@ -27,7 +27,8 @@ type file struct {
 // of the kernel's Documentation/driver-api/early-userspace/buffer-format.rst: for each file a header of 110 characters,
 // its name with a zero byte, and its bytes, each padded to four:
 //
-//	"070701" ino mode uid gid nlink mtime filesize devmajor devminor rdevmajor rdevminor namesize check     13 fields of 8 hex digits
+//	"070701" ino mode uid gid nlink mtime filesize devmajor devminor rdevmajor rdevminor namesize check
+//	         13 fields of 8 hex digits
 //
 // It ends with a file TRAILER!!!. It is written here so that making one needs no other program and no root, which mknod
 // would need for /dev/console: without that the first process has nobody to talk to.

@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// wanted are the modules for a virtio disk with ext4, loaded with what they depend on. ext4 asks for a checksum by its name and not
-// as a symbol, so that one is named too. What is not there is built in, or the mount will tell.
+// wanted are the modules for a virtio disk with ext4, loaded with what they depend on. ext4 asks for a checksum by its
+// name and not as a symbol, so that one is named too. What is not there is built in, or the mount will tell.
 var wanted = []string{"virtio_mmio", "virtio_blk", "crc32c_generic", "ext4"}
 
 // kernel is one of Debian's, taken out of its package and never installed: apt is told to live in a directory of ours,
@@ -29,17 +29,22 @@ type kernel struct {
 
 // aptConfig keeps apt within dir.
 func aptConfig(dir, mirror, suite string) error {
-	for _, d := range []string{"etc/preferences.d", "etc/trusted.gpg.d", "etc/apt.conf.d", "etc/sources.list.d", "state/lists/partial", "cache/archives/partial"} {
+	for _, d := range []string{
+		"etc/preferences.d", "etc/trusted.gpg.d", "etc/apt.conf.d", "etc/sources.list.d", "state/lists/partial",
+		"cache/archives/partial",
+	} {
 		if err := os.MkdirAll(filepath.Join(dir, d), 0o755); err != nil {
 			return err
 		}
 	}
 	for name, text := range map[string]string{
-		"status":           "",
-		"etc/sources.list": fmt.Sprintf("deb [arch=arm64 signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] %s %s main\n", mirror, suite),
+		"status": "",
+		"etc/sources.list": fmt.Sprintf("deb [arch=arm64 signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] "+
+			"%s %s main\n", mirror, suite),
 		"apt.conf": fmt.Sprintf("Dir::Etc %q;\nDir::State %q;\nDir::State::status %q;\nDir::Cache %q;\n"+
 			"APT::Architecture \"arm64\";\nAPT::Architectures \"arm64\";\nAPT::Sandbox::User \"root\";\n",
-			filepath.Join(dir, "etc"), filepath.Join(dir, "state"), filepath.Join(dir, "status"), filepath.Join(dir, "cache")),
+			filepath.Join(dir, "etc"), filepath.Join(dir, "state"), filepath.Join(dir, "status"),
+			filepath.Join(dir, "cache")),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
@@ -48,8 +53,8 @@ func aptConfig(dir, mirror, suite string) error {
 	return nil
 }
 
-// fetch downloads a kernel's package, following one that only depends on it, and returns the file's path. A file that is there already
-// is not downloaded again.
+// fetch downloads a kernel's package, following one that only depends on it, and returns the file's path. A file that
+// is there already is not downloaded again.
 func (o *options) fetch(suite, name string) (string, error) {
 	dir, err := filepath.Abs(filepath.Join(o.cache, suite))
 	if err != nil {
@@ -192,7 +197,8 @@ func dependsIn(info []byte) (names []string) {
 	return names
 }
 
-// inOrder puts modules behind what they need. read returns no data for one that is not there, which is then taken as built in.
+// inOrder puts modules behind what they need. read returns no data for one that is not there, which is then taken as
+// built in.
 func inOrder(names []string, read func(name string) ([]byte, []string, error)) (order []file, err error) {
 	seen := map[string]bool{}
 	var visit func(name string) error
@@ -211,7 +217,9 @@ func inOrder(names []string, read func(name string) ([]byte, []string, error)) (
 			}
 		}
 		if data != nil {
-			order = append(order, file{name: fmt.Sprintf("modules/%02d-%s.ko", len(order), name), mode: 0o100600, data: data})
+			order = append(order, file{
+				name: fmt.Sprintf("modules/%02d-%s.ko", len(order), name), mode: 0o100600, data: data,
+			})
 		}
 		return nil
 	}

@@ -27,7 +27,8 @@ type machine struct {
 // arguments are qemu's for a boot into a phase of the guest.
 func (m *machine) arguments(phase string) []string {
 	return []string{
-		"-M", "virt", "-cpu", m.cpu, "-smp", fmt.Sprint(processors), "-m", fmt.Sprint(memoryMiB), "-accel", "tcg,thread=multi",
+		"-M", "virt", "-cpu", m.cpu, "-smp", fmt.Sprint(processors), "-m", fmt.Sprint(memoryMiB),
+		"-accel", "tcg,thread=multi",
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio",
 		"-kernel", m.kernel.image, "-initrd", m.initramfs,
 		"-append", "console=ttyAMA0 loglevel=4 panic=-1 phase=" + phase,

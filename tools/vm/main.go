@@ -1,19 +1,22 @@
-// Command vm boots a whole machine of another kind, ARM64, and lets the server show there what it shows here: io_uring on a real
-// kernel of that kind, durable writes on a disk, recovery after the process is killed and after the machine is.
+// Command vm boots a whole machine of another kind, ARM64, and lets the server show there what it shows here: io_uring
+// on a real kernel of that kind, durable writes on a disk, recovery after the process is killed and after the machine
+// is.
 //
-//	go run ./tools/vm [-suite bookworm] [-package linux-image-arm64] [-deb FILE] [-tests ./internal/uring,./netpoll] [-log FILE]
+//	go run ./tools/vm [-suite bookworm] [-package linux-image-arm64] [-deb FILE]
+//	                  [-tests ./internal/uring,./netpoll] [-log FILE]
 //
-// It fetches a kernel of Debian's (kernel.go), builds the server, the guest's first process (guest) and test binaries, packs them into a
-// first file system (initramfs.go), makes an ext4 disk, and boots qemu-system-aarch64 (machine.go):
+// It fetches a kernel of Debian's (kernel.go), builds the server, the guest's first process (guest) and test binaries,
+// packs them into a first file system (initramfs.go), makes an ext4 disk, and boots qemu-system-aarch64 (machine.go):
 //
-//	kill     the server starts; producers write until it gets SIGKILL under load; it starts again and must have every acknowledged
-//	         message with its bytes; it stops as an operator would stop it
+//	kill     the server starts; producers write until it gets SIGKILL under load; it starts again and must have every
+//	         acknowledged message with its bytes; it stops as an operator would stop it
 //	power    it starts on what is there, producers write, and the host kills the machine
-//	verify   it starts on what the machine left and reads everything: the host compares with every acknowledgement that it saw
+//	verify   it starts on what the machine left and reads everything: the host compares with every acknowledgement
+//	         that it saw
 //	suite    the tests that -tests names, with io_uring through both implementations
 //
-// It prints a transcript; everything that the consoles said goes to -log. It needs qemu-system-arm, e2fsprogs, apt, dpkg and xz, no root.
-// Exit status: 0 all held, 1 not, 2 wrong usage.
+// It prints a transcript; everything that the consoles said goes to -log. It needs qemu-system-arm, e2fsprogs, apt,
+// dpkg and xz, no root. Exit status: 0 all held, 1 not, 2 wrong usage.
 package main
 
 import (
@@ -67,7 +70,8 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	}
 	f.StringVar(&o.mirror, "mirror", "http://deb.debian.org/debian", "where Debian is")
 	f.StringVar(&o.suite, "suite", "bookworm", "release of Debian")
-	f.StringVar(&o.pack, "package", "linux-image-arm64", "kernel's package there; trixie has linux-image-arm64-16k, with pages of 16 KiB")
+	f.StringVar(&o.pack, "package", "linux-image-arm64",
+		"kernel's package there; trixie has linux-image-arm64-16k, with pages of 16 KiB")
 	f.StringVar(&o.deb, "deb", "", "a kernel's package that is here already, instead")
 	f.StringVar(&o.cache, "cache", filepath.Join(cache, "ayder-vm"), "directory of downloads")
 	f.StringVar(&o.cpu, "cpu", "cortex-a76", "the guest's processor, as qemu names it")
@@ -154,9 +158,13 @@ func (o *options) prepare(dir string) (*machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &machine{qemu: qemu, cpu: o.cpu, kernel: k, initramfs: filepath.Join(dir, "initramfs"), disk: filepath.Join(dir, "disk"), say: o.say}
+	m := &machine{
+		qemu: qemu, cpu: o.cpu, kernel: k, initramfs: filepath.Join(dir, "initramfs"),
+		disk: filepath.Join(dir, "disk"), say: o.say,
+	}
 	first, _, _ := strings.Cut(string(version), "\n")
-	o.say("%s\nprocessor %s, %d of them, %d MiB; kernel %s of %s", first, o.cpu, processors, memoryMiB, k.release, filepath.Base(deb))
+	o.say("%s\nprocessor %s, %d of them, %d MiB; kernel %s of %s",
+		first, o.cpu, processors, memoryMiB, k.release, filepath.Base(deb))
 	files, err := o.contents(dir)
 	if err != nil {
 		return nil, err

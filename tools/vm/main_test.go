@@ -85,7 +85,9 @@ type full struct{}
 func (full) Write([]byte) (int, error) { return 0, errFull }
 
 func TestModulesInOrder(t *testing.T) {
-	needs := map[string][]string{"ext4": {"jbd2", "mbcache"}, "jbd2": {"crc"}, "mbcache": {"crc"}, "crc": nil, "blk": {"virtio"}, "virtio": nil}
+	needs := map[string][]string{
+		"ext4": {"jbd2", "mbcache"}, "jbd2": {"crc"}, "mbcache": {"crc"}, "crc": nil, "blk": {"virtio"}, "virtio": nil,
+	}
 	order, err := inOrder([]string{"blk", "builtin", "ext4", "jbd2"}, func(name string) ([]byte, []string, error) {
 		if depends, ok := needs[name]; ok {
 			return []byte(name), depends, nil
@@ -99,11 +101,14 @@ func TestModulesInOrder(t *testing.T) {
 	for _, f := range order {
 		got = append(got, f.name)
 	}
-	if want := "modules/00-virtio.ko modules/01-blk.ko modules/02-crc.ko modules/03-jbd2.ko modules/04-mbcache.ko modules/05-ext4.ko"; strings.Join(got, " ") != want {
+	want := "modules/00-virtio.ko modules/01-blk.ko modules/02-crc.ko modules/03-jbd2.ko modules/04-mbcache.ko " +
+		"modules/05-ext4.ko"
+	if strings.Join(got, " ") != want {
 		t.Errorf("%v", got)
 	}
 	bad := errors.New("bad")
-	if _, err := inOrder([]string{"ext4"}, func(string) ([]byte, []string, error) { return nil, nil, bad }); !errors.Is(err, bad) {
+	if _, err := inOrder([]string{"ext4"},
+		func(string) ([]byte, []string, error) { return nil, nil, bad }); !errors.Is(err, bad) {
 		t.Errorf("a module that cannot be read: %v", err)
 	}
 }
@@ -113,7 +118,8 @@ func modinfo(text string) []byte {
 	const head = 64
 	names := "\x00.modinfo\x00.shstrtab\x00"
 	h := elf.Header64{
-		Type: uint16(elf.ET_REL), Machine: uint16(elf.EM_AARCH64), Version: 1, Shoff: uint64(head + len(text) + len(names)),
+		Type: uint16(elf.ET_REL), Machine: uint16(elf.EM_AARCH64), Version: 1,
+		Shoff:  uint64(head + len(text) + len(names)),
 		Ehsize: head, Shentsize: 64, Shnum: 3, Shstrndx: 2,
 	}
 	copy(h.Ident[:], elf.ELFMAG)
@@ -150,7 +156,9 @@ func TestDependency(t *testing.T) {
 	if got := dependency(text); got != "linux-image-6.1.0-50-arm64" {
 		t.Errorf("%q", got)
 	}
-	if got := dependency("Package: linux-image-6.1.0-50-arm64\nDepends: kmod, initramfs-tools\nDescription: linux-image-z\n"); got != "" {
+	got := dependency("Package: linux-image-6.1.0-50-arm64\nDepends: kmod, initramfs-tools\n" +
+		"Description: linux-image-z\n")
+	if got != "" {
 		t.Errorf("%q", got)
 	}
 }
@@ -166,11 +174,13 @@ func TestUnpack(t *testing.T) {
 	write := func(name, text string) {
 		t.Helper()
 		path := filepath.Join(root, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	write("DEBIAN/control", "Package: k\nVersion: 1\nArchitecture: all\nMaintainer: nobody <n@example.org>\nDescription: k\n")
+	write("DEBIAN/control",
+		"Package: k\nVersion: 1\nArchitecture: all\nMaintainer: nobody <n@example.org>\nDescription: k\n")
 	write("boot/vmlinuz-9.9-test", "kernel")
 	write("lib/modules/9.9-test/kernel/virtio_blk.ko", string(modinfo("depends=\x00")))
 	write("lib/modules/9.9-test/kernel/ext4.ko", string(modinfo("depends=mb-cache\x00")))
@@ -191,7 +201,8 @@ func TestUnpack(t *testing.T) {
 	for _, m := range k.modules {
 		names = append(names, m.name)
 	}
-	if k.release != "9.9-test" || strings.Join(names, " ") != "modules/00-virtio_blk.ko modules/01-mb_cache.ko modules/02-ext4.ko" {
+	if k.release != "9.9-test" ||
+		strings.Join(names, " ") != "modules/00-virtio_blk.ko modules/01-mb_cache.ko modules/02-ext4.ko" {
 		t.Errorf("%s with %v", k.release, names)
 	}
 	if _, err := unpack(root+".none", t.TempDir()); err == nil {
@@ -204,9 +215,14 @@ func TestJudge(t *testing.T) {
 		said string
 		want string
 	}{
-		"all is there":          {"@acked 0 8\n@acked 0 16\n@acked 1 8\n@holds 0 17\n@holds 1 8\n", ""},
-		"one is missing":        {"@acked 0 8\n@acked 1 16\n@holds 0 8\n@holds 1 15\n", "partition 1: 16 messages were acknowledged, 15 are there"},
-		"a partition is gone":   {"@acked 0 8\n@acked 1 8\n@holds 0 8\n", "partition 1: 8 messages were acknowledged, 0 are there"},
+		"all is there": {"@acked 0 8\n@acked 0 16\n@acked 1 8\n@holds 0 17\n@holds 1 8\n", ""},
+		"one is missing": {
+			"@acked 0 8\n@acked 1 16\n@holds 0 8\n@holds 1 15\n",
+			"partition 1: 16 messages were acknowledged, 15 are there",
+		},
+		"a partition is gone": {
+			"@acked 0 8\n@acked 1 8\n@holds 0 8\n", "partition 1: 8 messages were acknowledged, 0 are there",
+		},
 		"nothing was tried":     {"@holds 0 8\n", "nothing was acknowledged"},
 		"torn lines are no say": {"@acked 0 8\n@holds 0 8\n@acked 0 ", ""},
 	} {
@@ -216,7 +232,8 @@ func TestJudge(t *testing.T) {
 				l.add(line)
 			}
 		}
-		if err := l.judge(); c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		err := l.judge()
+		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -271,7 +288,8 @@ func TestBoots(t *testing.T) {
 		if c.enough > 0 {
 			enough = func() bool { return l.total() >= c.enough }
 		}
-		if err := m.boot(context.Background(), "kill", l, enough); c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		err := m.boot(context.Background(), "kill", l, enough)
+		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -286,7 +304,8 @@ func TestPhases(t *testing.T) {
 esac`
 	m, said := played(t, guest)
 	t.Setenv("HELD", "1001")
-	if err := m.phases(context.Background()); err != nil || !strings.Contains(said.String(), "partition 0: 1000 acknowledged, 1001 there") {
+	err := m.phases(context.Background())
+	if err != nil || !strings.Contains(said.String(), "partition 0: 1000 acknowledged, 1001 there") {
 		t.Errorf("%v\n%s", err, said)
 	}
 	t.Setenv("HELD", "999")

@@ -3,9 +3,10 @@
 //
 //	etcd-bench -addr 127.0.0.1:2379,127.0.0.1:3379,127.0.0.1:4379 -pid 11,12,13 -c 64 -d 5s
 //
-// It is etcd's own Go client, because gRPC is not a protocol to be spoken in passing. That costs more than
-// ayder-bench does, in its own processor time, which is printed, and where client and server share the processor therefore in the
-// server's rate. Keys are eight bytes and in sequence, as in etcd's own published measurements; values are what -size says.
+// It is etcd's own Go client, because gRPC is not a protocol to be spoken in passing. That costs more than ayder-bench
+// does, in its own processor time, which is printed, and where client and server share the processor therefore in the
+// server's rate. Keys are eight bytes and in sequence, as in etcd's own published measurements; values are what -size
+// says.
 //
 //	main.go   the command line, and the order of things
 //	load.go   the closed loop

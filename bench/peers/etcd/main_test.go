@@ -74,7 +74,8 @@ func TestClosedLoop(t *testing.T) {
 	if int(r.Requests+r.ErrorCount()) != len(m.keys) || m.bytes != 8*len(m.keys) {
 		t.Errorf("%d answered and %v of %d different keys, %d bytes", r.Requests, r.Errors, len(m.keys), m.bytes)
 	}
-	if r.Errors["refused"] == 0 || r.Errors["unanswered"] == 0 || r.Latency.P50 < 50 || r.Latency.Max < r.Latency.P50 || r.RequestsPerS <= 0 {
+	if r.Errors["refused"] == 0 || r.Errors["unanswered"] == 0 || r.Latency.P50 < 50 || r.Latency.Max < r.Latency.P50 ||
+		r.RequestsPerS <= 0 {
 		t.Errorf("%+v", r)
 	}
 	before := len(m.keys)
@@ -98,7 +99,8 @@ func TestNobodyThere(t *testing.T) {
 func TestRealServer(t *testing.T) {
 	dir := t.TempDir()
 	program := filepath.Join(dir, "etcd")
-	if text, err := exec.Command("go", "build", "-o", program, "go.etcd.io/etcd/server/v3").CombinedOutput(); err != nil {
+	text, err := exec.Command("go", "build", "-o", program, "go.etcd.io/etcd/server/v3").CombinedOutput()
+	if err != nil {
 		t.Skipf("no etcd: %v\n%s", err, text)
 	}
 	client, peer := "http://"+freeAddr(t), "http://"+freeAddr(t)
@@ -116,7 +118,10 @@ func TestRealServer(t *testing.T) {
 		_ = server.Wait()
 	}()
 	var out bytes.Buffer
-	args := []string{"-addr", client[len("http://"):], "-pid", strconv.Itoa(server.Process.Pid), "-c", "2", "-d", "100ms", "-warmup", "1ms"}
+	args := []string{
+		"-addr", client[len("http://"):], "-pid", strconv.Itoa(server.Process.Pid), "-c", "2",
+		"-d", "100ms", "-warmup", "1ms",
+	}
 	if err := run(context.Background(), args, &out, io.Discard); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,8 @@ var earthquakeQuestions = []question{
 	},
 	{
 		"How many of each type were there on each day?",
-		`"window":{"size_ms":86400000,"ts_field":"p.time"},` + aggregate("p.type", "count"), "window_start_ms p.type count",
+		`"window":{"size_ms":86400000,"ts_field":"p.time"},` + aggregate("p.type", "count"),
+		"window_start_ms p.type count",
 		"SELECT ms/86400000*86400000, type, count(*) FROM e GROUP BY 1, 2 ORDER BY 1, 2",
 	},
 	{
@@ -65,12 +66,15 @@ var earthquakeQuestions = []question{
 		"How often was each magnitude confirmed by California's networks?",
 		`"filter":[{"field":"p.net","op":"in","value":["ci","nc"]},
 			{"not":{"field":"p.status","op":"eq","value":"automatic"}}],` + aggregate("p.mag", "count"),
-		"p.mag count", "SELECT mag, count(*) FROM e WHERE net IN ('ci','nc') AND status <> 'automatic' GROUP BY 1 ORDER BY 1",
+		"p.mag count",
+		"SELECT mag, count(*) FROM e WHERE net IN ('ci','nc') AND status <> 'automatic' GROUP BY 1 ORDER BY 1",
 	},
 	{
 		"Where were the blasts, and how many stations saw them?",
-		`"filter":[{"field":"p.type","op":"ne","value":"earthquake"}],` + aggregate("geometry.coordinates", "sum p.nst"),
-		"geometry.coordinates sum_p.nst", "SELECT coordinates, sum(nst) FROM e WHERE type <> 'earthquake' GROUP BY 1 ORDER BY 1",
+		`"filter":[{"field":"p.type","op":"ne","value":"earthquake"}],` +
+			aggregate("geometry.coordinates", "sum p.nst"),
+		"geometry.coordinates sum_p.nst",
+		"SELECT coordinates, sum(nst) FROM e WHERE type <> 'earthquake' GROUP BY 1 ORDER BY 1",
 	},
 	{
 		"Which series did Hawaii have, with less than two hours between events?",

@@ -4,10 +4,11 @@ package differential
 
 // What tests against SQLite have in common: cases by seed, values that JSON and SQLite hold alike, tables.
 //
-// AYDER_QUERY_CASES is how many cases each test runs (60, or 300 in a long run). AYDER_QUERY_SEED runs the case of one seed only; it is the number that a failure
-// names. Case n of a test is the same on every machine.
+// AYDER_QUERY_CASES is how many cases each test runs (60, or 300 in a long run). AYDER_QUERY_SEED runs the case of one
+// seed only; it is the number that a failure names. Case n of a test is the same on every machine.
 //
-// SQLite is compiled once: not again for other systems when their code is vetted, nor for the race detector, which has nothing to find here.
+// SQLite is compiled once: not again for other systems when their code is vetted, nor for the race detector, which has
+// nothing to find here.
 
 import (
 	"database/sql"
@@ -28,7 +29,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// eachCase runs test with the random numbers of one seed after the other, inside of a transaction that leaves nothing behind.
+// eachCase runs test with the random numbers of one seed after the other, inside of a transaction that leaves nothing
+// behind.
 func eachCase(t *testing.T, test func(t testing.TB, rng *rand.Rand, db *sql.Tx)) {
 	t.Helper()
 	db := openSQLite(t)
@@ -78,12 +80,14 @@ func setting(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// datum is a value as both know it: nil (null), int64, float64 (dyadic, so that sums of a few are exact), string. missing is null to SQLite.
+// datum is a value as both know it: nil (null), int64, float64 (dyadic, so that sums of a few are exact), string.
+// missing is null to SQLite.
 type datum any
 
 type missing struct{}
 
-// randomDatum makes a value of a few, so that equal ones are frequent: extremes of 64 bits, whole floats, fractions, texts, null, missing.
+// randomDatum makes a value of a few, so that equal ones are frequent: extremes of 64 bits, whole floats, fractions,
+// texts, null, missing.
 func randomDatum(rng *rand.Rand) datum {
 	switch rng.IntN(8) {
 	case 0:

@@ -44,7 +44,9 @@ func randomJoinCase(t testing.TB, rng *rand.Rand, db *sql.Tx) *joinCase {
 	}
 	for side, table := range []string{"l", "r"} {
 		c.fields[side] = slices.Clone(joinColumns)
-		rng.Shuffle(len(joinColumns), func(i, j int) { c.fields[side][i], c.fields[side][j] = c.fields[side][j], c.fields[side][i] })
+		rng.Shuffle(len(joinColumns), func(i, j int) {
+			c.fields[side][i], c.fields[side][j] = c.fields[side][j], c.fields[side][i]
+		})
 		c.fields[side] = c.fields[side][:1+rng.IntN(len(joinColumns))]
 		c.fill(t, rng, db, side, table)
 	}
@@ -69,7 +71,9 @@ func (c *joinCase) fill(t testing.TB, rng *rand.Rand, db *sql.Tx, side int, tabl
 			args[i] = sqlOf(values[i])
 		}
 		exec(t, db, fmt.Sprintf("INSERT INTO %s VALUES (?,?,?,?,?)", table), args...)
-		m := query.Message{Partition: partition, Offset: uint64(id), TimeMs: uint64(ts), Value: []byte(document(joinColumns, values))}
+		m := query.Message{
+			Partition: partition, Offset: uint64(id), TimeMs: uint64(ts), Value: []byte(document(joinColumns, values)),
+		}
 		if c.tsField {
 			m.TimeMs = uint64(rng.IntN(5000))
 		}
@@ -226,7 +230,8 @@ func TestJoinsAreSQLites(t *testing.T) {
 		slices.Sort(got)
 		slices.Sort(want)
 		if !slices.Equal(got, want) {
-			t.Errorf("%s\n%s\nrows:\n%s\nSQLite:\n%s", c.request(), c.statement(), strings.Join(got, "\n"), strings.Join(want, "\n"))
+			t.Errorf("%s\n%s\nrows:\n%s\nSQLite:\n%s",
+				c.request(), c.statement(), strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 		if result.Truncated || result.Left.Late+result.Right.Late > 0 {
 			t.Errorf("truncated %v, late %d and %d", result.Truncated, result.Left.Late, result.Right.Late)

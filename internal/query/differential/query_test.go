@@ -18,13 +18,15 @@ import (
 
 // Queries against SQLite: filters, projections, aggregates, and the three kinds of windows.
 //
-// The messages go into SQLite as text, and SQLite's own JSON functions take them apart, so that decoding is compared as well. Where SQL means
-// something else than we do (NULL is not a value, sums overflow in the middle, types order otherwise) the SQL says what we mean.
+// The messages go into SQLite as text, and SQLite's own JSON functions take them apart, so that decoding is compared as
+// well. Where SQL means something else than we do (NULL is not a value, sums overflow in the middle, types order
+// otherwise) the SQL says what we mean.
 
 // sampleFields are the fields of the random messages; those with a dot are inside of objects.
 var sampleFields = []string{"a", "b", "n.x", "n.y.z"}
 
-// sampleMessages are random messages: numbers of all sizes, fractions whose sums are exact, text, nulls, what is missing, what is broken.
+// sampleMessages are random messages: numbers of all sizes, fractions whose sums are exact, text, nulls, what is
+// missing, what is broken.
 func sampleMessages(rng *rand.Rand) (messages []query.Message) {
 	values := sampleValue
 	if rng.IntN(10) == 0 {
@@ -35,7 +37,9 @@ func sampleMessages(rng *rand.Rand) (messages []query.Message) {
 		if rng.IntN(30) == 0 {
 			text = pick(rng, "", "{", `{"a":01}`, `{"a":1}}`, `{'a':1}`, `nul`, `{"a":"`+"\x01"+`"}`)
 		}
-		messages = append(messages, query.Message{Offset: uint64(i), TimeMs: uint64(rng.IntN(500)), Value: []byte(text)})
+		messages = append(messages, query.Message{
+			Offset: uint64(i), TimeMs: uint64(rng.IntN(500)), Value: []byte(text),
+		})
 	}
 	return messages
 }
@@ -69,7 +73,8 @@ func sampleValue(rng *rand.Rand) string {
 	case 2:
 		return pick(rng, "true", "false")
 	case 3:
-		return pick(rng, "9223372036854775807", "-9223372036854775808", "9007199254740993", "9007199254740992", "9007199254740992.0", "-1")
+		return pick(rng, "9223372036854775807", "-9223372036854775808", "9007199254740993", "9007199254740992",
+			"9007199254740992.0", "-1")
 	case 4, 5:
 		return pick(rng, "0.5", "1.0", "-2.25", "1e2", "100", "0.0", "9223372036854775808.0")
 	case 6:
@@ -145,7 +150,8 @@ func sampleCondition(rng *rand.Rand, depth int) (ours, sql string) {
 		literal = pick(rng, "true", "false")
 		sql = "(" + kind + " IS NOT NULL) = " + literal
 	case "contains":
-		sql = "CASE WHEN " + kind + "='text' THEN " + sqlContained(value, literal) + " WHEN " + kind + "='array' THEN EXISTS(SELECT 1 FROM json_each(body," +
+		sql = "CASE WHEN " + kind + "='text' THEN " + sqlContained(value, literal) + " WHEN " + kind +
+			"='array' THEN EXISTS(SELECT 1 FROM json_each(body," +
 			quoted("$."+field) + ") WHERE " + sqlCompare("type", "value", "=", literal) + ") ELSE 0 END"
 	case "eq":
 		sql = sqlCompare(kind, value, "=", literal)
@@ -204,7 +210,8 @@ const sqlTime = `CASE json_type(body,'$.t')
 
 // sqlRank orders types as we do; missing is null.
 func sqlRank(kind string) string {
-	return "CASE " + kind + " WHEN 'true' THEN 1 WHEN 'false' THEN 1 WHEN 'integer' THEN 2 WHEN 'real' THEN 2 WHEN 'text' THEN 3 WHEN 'array' THEN 4 WHEN 'object' THEN 4 ELSE 0 END"
+	return "CASE " + kind + " WHEN 'true' THEN 1 WHEN 'false' THEN 1 WHEN 'integer' THEN 2 WHEN 'real' THEN 2 " +
+		"WHEN 'text' THEN 3 WHEN 'array' THEN 4 WHEN 'object' THEN 4 ELSE 0 END"
 }
 
 // sampleQuery is a request, and the same in SQL.
@@ -242,7 +249,8 @@ func newSampleQuery(rng *rand.Rand) *sampleQuery {
 		s.groupBy = slices.Clone(sampleFields[:rng.IntN(3)])
 	}
 	s.project = slices.Clone(sampleFields[:1+rng.IntN(len(sampleFields))])
-	s.request = fmt.Sprintf(`{"source":{"topic":"t","limit":1000},"filter":%s,%s"aggregate":{"group_by":%s,"measures":[%s]},"transform":{"left_fields":%s,"emit_rows":1000}}`,
+	s.request = fmt.Sprintf(`{"source":{"topic":"t","limit":1000},"filter":%s,%s"aggregate":{"group_by":%s,`+
+		`"measures":[%s]},"transform":{"left_fields":%s,"emit_rows":1000}}`,
 		filter, s.sampleWindow(rng), jsonList(s.groupBy), strings.Join(measures, ","), jsonList(s.project))
 	return s
 }
@@ -276,7 +284,8 @@ func jsonList(names []string) string {
 	return string(text)
 }
 
-// relation is the WITH clause: rows (off, body, tms, ts) that decode, those of them that match, and those in their windows.
+// relation is the WITH clause: rows (off, body, tms, ts) that decode, those of them that match, and those in their
+// windows.
 func (s *sampleQuery) relation() string {
 	ts := "tms"
 	if s.byField {
@@ -286,7 +295,8 @@ func (s *sampleQuery) relation() string {
 	if s.timed() {
 		matched = "(" + matched + ") AND ts IS NOT NULL"
 	}
-	text := "WITH decoded AS (SELECT off, body, " + ts + " AS ts FROM m WHERE json_valid(body)), matched AS (SELECT * FROM decoded WHERE " + matched + "), "
+	text := "WITH decoded AS (SELECT off, body, " + ts +
+		" AS ts FROM m WHERE json_valid(body)), matched AS (SELECT * FROM decoded WHERE " + matched + "), "
 	switch s.window {
 	case "":
 		return text + "windows AS (SELECT *, 0 AS start, 0 AS stop FROM matched)"
@@ -297,14 +307,19 @@ func (s *sampleQuery) relation() string {
 			by = append(by, sqlRank(kind), value)
 		}
 		partition := strings.Join(append(by, "1"), ",")
-		return text + fmt.Sprintf("gaps AS (SELECT *, coalesce(ts-lag(ts) OVER (PARTITION BY %s ORDER BY ts)>=%d,1) AS fresh FROM matched), "+
-			"numbered AS (SELECT *, sum(fresh) OVER (PARTITION BY %s ORDER BY ts ROWS UNBOUNDED PRECEDING) AS number FROM gaps), "+
-			"windows AS (SELECT *, min(ts) OVER (PARTITION BY %[3]s, number) AS start, max(ts) OVER (PARTITION BY %[3]s, number)+%[2]d AS stop FROM numbered)",
+		return text + fmt.Sprintf(`
+			gaps AS (SELECT *, coalesce(ts-lag(ts) OVER (PARTITION BY %s ORDER BY ts)>=%d,1) AS fresh FROM matched),
+			numbered AS (SELECT *, sum(fresh) OVER (PARTITION BY %s ORDER BY ts ROWS UNBOUNDED PRECEDING) AS number
+				FROM gaps),
+			windows AS (SELECT *, min(ts) OVER (PARTITION BY %[3]s, number) AS start,
+				max(ts) OVER (PARTITION BY %[3]s, number)+%[2]d AS stop FROM numbered)`,
 			partition, s.size, partition)
 	}
-	return text + fmt.Sprintf("steps AS (WITH RECURSIVE k(n) AS (SELECT 0 UNION ALL SELECT n+1 FROM k WHERE n<%d) SELECT n FROM k), "+
-		"starts AS (SELECT *, ts-((ts%%%[2]d)+%[2]d)%%%[2]d-n*%[2]d AS start FROM matched, steps), "+
-		"windows AS (SELECT *, start+%[3]d AS stop FROM starts WHERE ts-start<%[3]d)", s.size/s.advance+1, s.advance, s.size)
+	return text + fmt.Sprintf(`
+		steps AS (WITH RECURSIVE k(n) AS (SELECT 0 UNION ALL SELECT n+1 FROM k WHERE n<%d) SELECT n FROM k),
+		starts AS (SELECT *, ts-((ts%%%[2]d)+%[2]d)%%%[2]d-n*%[2]d AS start FROM matched, steps),
+		windows AS (SELECT *, start+%[3]d AS stop FROM starts WHERE ts-start<%[3]d)`,
+		s.size/s.advance+1, s.advance, s.size)
 }
 
 // timed tells whether a message has to have a time.
@@ -321,7 +336,8 @@ func (s *sampleQuery) aggregates(o *oracle) (lines []string) {
 	for i, f := range s.fields {
 		columns = append(columns, s.sqlMeasure(s.ops[i], f)...)
 	}
-	text := s.relation() + " SELECT " + strings.Join(columns, ",") + " FROM windows GROUP BY " + strings.Join(by, ",") + " ORDER BY " + strings.Join(slices.Delete(by, 1, 2), ",")
+	text := s.relation() + " SELECT " + strings.Join(columns, ",") + " FROM windows GROUP BY " + strings.Join(by, ",") +
+		" ORDER BY " + strings.Join(slices.Delete(by, 1, 2), ",")
 	if s.window == "" && len(s.groupBy) == 0 {
 		text = s.relation() + " SELECT 0, 0," + strings.Join(columns[2:], ",") + " FROM windows"
 	}
@@ -344,7 +360,8 @@ func (s *sampleQuery) aggregates(o *oracle) (lines []string) {
 	return lines
 }
 
-// sqlMeasure is ten columns: what all the measures need. Sums are of parts, so that none of them overflows or is rounded.
+// sqlMeasure is ten columns: what all the measures need. Sums are of parts, so that none of them overflows or is
+// rounded.
 func (s *sampleQuery) sqlMeasure(op, field string) []string {
 	if field == "" {
 		return []string{"count(*)", "0", "0", "0", "0", "NULL", "NULL", "NULL", "NULL", "0"}
@@ -362,7 +379,8 @@ func (s *sampleQuery) sqlMeasure(op, field string) []string {
 	list := []string{
 		"count(" + fmt.Sprintf("CASE WHEN %s>0 THEN 1 END", sqlRank(kind)) + ")",
 		"coalesce(sum(" + whole(value+">>32") + "),0)", "coalesce(sum(" + whole(value+"&4294967295") + "),0)",
-		"sum(" + real(value+"-CAST("+value+"/4294967296.0 AS INTEGER)*4294967296.0") + ")", "count(" + only(2, "1") + ")",
+		"sum(" + real(value+"-CAST("+value+"/4294967296.0 AS INTEGER)*4294967296.0") + ")",
+		"count(" + only(2, "1") + ")",
 	}
 	for rank := 1; rank <= 4; rank++ {
 		list = append(list, best+"("+only(rank, value)+")")
@@ -370,8 +388,8 @@ func (s *sampleQuery) sqlMeasure(op, field string) []string {
 	return append(list, "coalesce(sum("+real("CAST("+value+"/4294967296.0 AS INTEGER)")+"),0)")
 }
 
-// measureOf computes a measure from what sqlMeasure selects: count, two halves of the sum of whole numbers, the lower half of that of the others, the
-// count of numbers, the best of each rank, the upper half of the others.
+// measureOf computes a measure from what sqlMeasure selects: count, two halves of the sum of whole numbers, the lower
+// half of that of the others, the count of numbers, the best of each rank, the upper half of the others.
 func measureOf(op string, c []any) string {
 	switch op {
 	case "count":
@@ -383,7 +401,9 @@ func measureOf(op string, c []any) string {
 		}
 		for _, rank := range ranks {
 			if v := c[4+rank]; v != nil {
-				return sqlText([]any{nil, map[any]any{int64(0): "false", int64(1): "true"}[v], "number", "text", "object"}[rank], v)
+				return sqlText([]any{
+					nil, map[any]any{int64(0): "false", int64(1): "true"}[v], "number", "text", "object",
+				}[rank], v)
 			}
 		}
 		return "null"
@@ -428,7 +448,8 @@ func (s *sampleQuery) skipped(o *oracle) int {
 	if s.timed() {
 		where = "(" + s.where + ") AND ts IS NULL"
 	}
-	row := o.rows(s.relation() + " SELECT (SELECT count(*) FROM m WHERE NOT json_valid(body))+(SELECT count(*) FROM decoded WHERE " + where + ")")[0]
+	row := o.rows(s.relation() + " SELECT (SELECT count(*) FROM m WHERE NOT json_valid(body))+" +
+		"(SELECT count(*) FROM decoded WHERE " + where + ")")[0]
 	return int(row[0].(int64))
 }
 
@@ -508,11 +529,14 @@ func TestQueriesAreThoseOfSQLite(t *testing.T) {
 		}
 		rows, aggregates := s.ourLines(t, result)
 		rowCount, groupCount = rowCount+len(rows), groupCount+len(aggregates)
-		if slices.Equal(rows, wantRows) && slices.Equal(aggregates, wantAggregates) && result.Skipped == wantSkipped && result.Matched == len(wantRows) && result.Scanned == len(all) {
+		if slices.Equal(rows, wantRows) && slices.Equal(aggregates, wantAggregates) && result.Skipped == wantSkipped &&
+			result.Matched == len(wantRows) && result.Scanned == len(all) {
 			return
 		}
-		t.Errorf("%s\n%s\nrows %s\naggregates %s\nskipped %d, matched %d, scanned %d; SQLite has %d skipped, %d matched", s.request, s.relation(),
-			difference(rows, wantRows), difference(aggregates, wantAggregates), result.Skipped, result.Matched, result.Scanned, wantSkipped, len(wantRows))
+		t.Errorf("%s\n%s\nrows %s\naggregates %s\nskipped %d, matched %d, scanned %d; "+
+			"SQLite has %d skipped, %d matched", s.request, s.relation(),
+			difference(rows, wantRows), difference(aggregates, wantAggregates), result.Skipped, result.Matched,
+			result.Scanned, wantSkipped, len(wantRows))
 		for i := range all {
 			t.Logf("%s", all[i].Value)
 		}

@@ -160,7 +160,8 @@ func orderQuestions(rng *rand.Rand) []question {
 			"by " + field,
 			filter + aggregate(field, "count", "sum price", "avg price", "max price", "sum nothing"),
 			field + " count sum_price avg_price max_price sum_nothing",
-			"SELECT " + column + ", count(*), sum(body->>'cents')||'e-2', sum(body->>'cents')/100.0/count(body->>'cents'), " +
+			"SELECT " + column +
+				", count(*), sum(body->>'cents')||'e-2', sum(body->>'cents')/100.0/count(body->>'cents'), " +
 				"max(body->>'cents')||'e-2', sum(body->>'nothing')" + from + " GROUP BY 1 ORDER BY 1",
 		}
 	}
@@ -180,7 +181,8 @@ func orderQuestions(rng *rand.Rand) []question {
 		{
 			"by day", filter + `"window":{"size_ms":86400000,"ts_field":"at"},` + aggregate("", "count"),
 			"window_start_ms count",
-			"SELECT unixepoch(date(body->>'at'))*1000 AS day, count(*)" + from + " AND day NOT NULL GROUP BY 1 ORDER BY 1",
+			"SELECT unixepoch(date(body->>'at'))*1000 AS day, count(*)" + from +
+				" AND day NOT NULL GROUP BY 1 ORDER BY 1",
 		},
 		{
 			"rows", filter + `"transform":{"left_fields":["id","price","items[1].n"]}`, "id price items[1].n",
@@ -195,7 +197,8 @@ func aggregate(groupBy string, measures ...string) string {
 	for _, m := range measures {
 		list = append(list, `{"op":"`+strings.Replace(m, " ", `","field":"`, 1)+`"}`)
 	}
-	return `"aggregate":{"group_by":` + jsonList(strings.Fields(groupBy)) + `,"measures":[` + strings.Join(list, ",") + `]}`
+	return `"aggregate":{"group_by":` + jsonList(strings.Fields(groupBy)) + `,"measures":[` +
+		strings.Join(list, ",") + `]}`
 }
 
 func TestServedQueriesAreThoseOfSQLite(t *testing.T) {

@@ -4,8 +4,8 @@ package differential
 
 // Values and fields, as SQLite has them and as we show them.
 //
-// What both give is compared as typed values: sameText of our JSON, sqlText of what json_type and json_extract gave. Numbers are the same
-// however they are written.
+// What both give is compared as typed values: sameText of our JSON, sqlText of what json_type and json_extract gave.
+// Numbers are the same however they are written.
 
 import (
 	"encoding/json"

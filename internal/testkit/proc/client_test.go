@@ -41,12 +41,17 @@ func TestReceive(t *testing.T) {
 		text, method, body string
 		status             int
 	}{
-		"a length":            {"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "GET", "hello", 200},
-		"no body to HEAD":     {"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", "HEAD", "", 200},
-		"no body with 204":    {"HTTP/1.1 204 No Content\r\n\r\n", "GET", "", 204},
-		"chunks":              {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nhel\r\n2\r\nlo\r\n0\r\n\r\n", "GET", "hello", 200},
-		"until the end":       {"HTTP/1.0 404 Not Found\r\n\r\nhello", "GET", "hello", 404},
-		"after an interim":    {"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 413 X\r\ncontent-length: 0\r\n\r\n", "POST", "", 413},
+		"a length":         {"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "GET", "hello", 200},
+		"no body to HEAD":  {"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", "HEAD", "", 200},
+		"no body with 204": {"HTTP/1.1 204 No Content\r\n\r\n", "GET", "", 204},
+		"chunks": {
+			"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nhel\r\n2\r\nlo\r\n0\r\n\r\n",
+			"GET", "hello", 200,
+		},
+		"until the end": {"HTTP/1.0 404 Not Found\r\n\r\nhello", "GET", "hello", 404},
+		"after an interim": {
+			"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 413 X\r\ncontent-length: 0\r\n\r\n", "POST", "", 413,
+		},
 		"without a reason":    {"HTTP/1.1 200 \r\nContent-Length:0\r\n\r\n", "GET", "", 200},
 		"a protocol upgraded": {"HTTP/1.1 101 Switching\r\nContent-Length: 0\r\n\r\n", "GET", "", 101},
 	} {
@@ -127,7 +132,8 @@ func TestEachNoticesAPageThatDoesNotAdvance(t *testing.T) {
 
 func TestEachFollowsPagesAndStopsAtTheVisitorsError(t *testing.T) {
 	page := func(offset, next int, truncated string) string {
-		b := `{"messages":[{"offset":` + strconv.Itoa(offset) + `,"partition":0,"value_b64":"aGk="}],"count":1,"next_offset":` + strconv.Itoa(next) +
+		b := `{"messages":[{"offset":` + strconv.Itoa(offset) +
+			`,"partition":0,"value_b64":"aGk="}],"count":1,"next_offset":` + strconv.Itoa(next) +
 			`,"committed_offset":0,"truncated":` + truncated + `}`
 		return "HTTP/1.1 200 OK\r\nContent-Length: " + strconv.Itoa(len(b)) + "\r\n\r\n" + b
 	}
@@ -140,7 +146,8 @@ func TestEachFollowsPagesAndStopsAtTheVisitorsError(t *testing.T) {
 		t.Errorf("offsets %v up to %d, %v", seen, end, err)
 	}
 	stop := errors.New("enough")
-	if _, err := scripted(t, page(0, 1, "true")).Each("t", 0, 0, func(*Message) error { return stop }); !errors.Is(err, stop) {
+	refuse := func(*Message) error { return stop }
+	if _, err := scripted(t, page(0, 1, "true")).Each("t", 0, 0, refuse); !errors.Is(err, stop) {
 		t.Error(err)
 	}
 }

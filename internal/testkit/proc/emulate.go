@@ -8,19 +8,19 @@ import (
 	"testing"
 )
 
-// Emulator is the command that programs of this test run need in front of them, empty on a machine of their own kind.
+// emulator is the command that programs of this test run need in front of them, empty on a machine of their own kind.
 //
 // `GOARCH=arm64 go test -exec qemu-aarch64-static` runs a test binary under the emulator, but what that starts goes to
 // this machine's kernel, which refuses it unless somebody has registered the emulator with binfmt_misc: a setting of
 // the whole machine, so not one for tests. Instead AYDER_TEST_EXEC names the emulator, and what tests start is a script
 // of two lines that puts it in front. exec keeps the process id, so signals, death signals and exit statuses are the
 // program's.
-func Emulator() string { return os.Getenv("AYDER_TEST_EXEC") }
+func emulator() string { return os.Getenv("AYDER_TEST_EXEC") }
 
 // NotEmulated skips a test that cannot work under an emulator of single processes, and says why.
 func NotEmulated(tb testing.TB, why string) {
 	tb.Helper()
-	if e := Emulator(); e != "" {
+	if e := emulator(); e != "" {
 		tb.Skipf("under %s: %s", e, why)
 	}
 }
@@ -40,12 +40,11 @@ func Self(tb testing.TB) string {
 
 // runnable is a path under which bin can be started: its own, or that of a script in dir.
 func runnable(dir, bin string) (string, error) {
-	emulator := Emulator()
-	if emulator == "" {
+	if emulator() == "" {
 		return bin, nil
 	}
 	script := filepath.Join(dir, filepath.Base(bin)+".sh")
 	quoted := "'" + strings.ReplaceAll(bin, "'", `'\''`) + "'"
-	text := fmt.Sprintf("#!/bin/sh\nexec %s %s \"$@\"\n", emulator, quoted)
+	text := fmt.Sprintf("#!/bin/sh\nexec %s %s \"$@\"\n", emulator(), quoted)
 	return script, os.WriteFile(script, []byte(text), 0o755)
 }

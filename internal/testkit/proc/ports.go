@@ -12,8 +12,9 @@ import (
 	"syscall"
 )
 
-// Ports come in blocks, each of which one process has until it ends: a port that was handed out, and on which nobody listens yet or
-// between two runs of a server, is not taken by the tests of another package. A block's owner holds a lock on a file.
+// Ports come in blocks, each of which one process has until it ends: a port that was handed out, and on which nobody
+// listens yet or between two runs of a server, is not taken by the tests of another package. A block's owner holds a
+// lock on a file.
 var ports struct {
 	mu        sync.Mutex
 	next, end int

@@ -112,8 +112,8 @@ func (p *Process) SignalIfAlive(sig os.Signal) error {
 // ErrBug is the error of Exit, and of whatever ends a server, if it has shown a race or has crashed.
 var ErrBug = errors.New("the server has a bug")
 
-// Exit waits for the end and returns the exit status, -1 for a signal. A server that has shown a bug is an error however it ended: a
-// test that kills its servers, and starts them again, would not notice.
+// Exit waits for the end and returns the exit status, -1 for a signal. A server that has shown a bug is an error
+// however it ended: a test that kills its servers, and starts them again, would not notice.
 func (p *Process) Exit(timeout time.Duration) (code int, err error) {
 	select {
 	case <-p.done:
@@ -167,7 +167,8 @@ func (o *output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.kept = append(o.kept, p...)
-	news := o.kept[max(0, len(o.kept)-len(p)-len(bugs[0])):] // and the end of what came before: words may come in two pieces
+	// With the end of what came before: a word may come in two pieces.
+	news := o.kept[max(0, len(o.kept)-len(p)-len(bugs[0])):]
 	o.bug = o.bug || slices.ContainsFunc(bugs, func(bug string) bool { return bytes.Contains(news, []byte(bug)) })
 	if over := len(o.kept) - logBytesMax; over > 0 {
 		o.kept = append(o.kept[:0], o.kept[over:]...)

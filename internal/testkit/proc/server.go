@@ -183,8 +183,8 @@ func end(tb testing.TB, s *Server) {
 	}
 }
 
-// End kills the server at the end of a test. In one that has failed it is asked first, by SIGQUIT, what its goroutines are at:
-// what hung once on a busy machine may not do so again.
+// End kills the server at the end of a test. In one that has failed it is asked first, by SIGQUIT, what its goroutines
+// are at: what hung once on a busy machine may not do so again.
 func (s *Server) End(tb testing.TB) error {
 	if tb.Failed() && s.Alive() && s.Signal(syscall.SIGQUIT) == nil {
 		_, _ = s.Exit(dumpWait)

@@ -43,7 +43,8 @@ func TestLoopsByTheVariable(t *testing.T) {
 		t.Errorf("a server is started by %s", got)
 	}
 	t.Setenv("AYDER_TEST_LOOPS", "")
-	if got := strings.Join(o.command("here:1"), " "); strings.Contains(got, "--loops 4") || strings.Contains(got, "--loops  ") {
+	got := strings.Join(o.command("here:1"), " ")
+	if strings.Contains(got, "--loops 4") || strings.Contains(got, "--loops  ") {
 		t.Errorf("without the variable a server is started by %s", got)
 	}
 }
@@ -66,7 +67,9 @@ func TestTerminateReturnsTheExitStatus(t *testing.T) {
 
 // A server that reports a data race goes on, and one that has crashed may be started again: neither may pass for sound.
 func TestABugIsAnErrorOfTheEnd(t *testing.T) {
-	for _, said := range []string{"WARNING: DATA RACE", "panic: bug: one is two", "fatal error: concurrent map writes"} {
+	for _, said := range []string{
+		"WARNING: DATA RACE", "panic: bug: one is two", "fatal error: concurrent map writes",
+	} {
 		o := options(t)
 		o.Env = []string{envSay + "=" + said}
 		s, err := Start(o)
@@ -143,7 +146,8 @@ func TestServersDoNotInheritTheProductsSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(r.Body)
-	if strings.Contains(text, "AYDER_LOOPS") || strings.Contains(text, "RF_") || !strings.Contains(text, "AYDER_CONNS=5") {
+	if strings.Contains(text, "AYDER_LOOPS") || strings.Contains(text, "RF_") ||
+		!strings.Contains(text, "AYDER_CONNS=5") {
 		t.Errorf("the server's environment: %s", text)
 	}
 }

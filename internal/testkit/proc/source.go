@@ -13,8 +13,8 @@ import (
 // notSource are directories in which there is nothing that a build needs, most of it made by those who use the tree.
 var notSource = []string{"bin", "data", "dist", "node_modules", "out", "run", "testdata"}
 
-// CopySource copies what a build of the module needs to a directory: the named files and directories of the module's root, all of them
-// if none is named. A temporary file of somebody else that goes meanwhile is left out.
+// CopySource copies what a build of the module needs to a directory: the named files and directories of the module's
+// root, all of them if none is named. A temporary file of somebody else that goes meanwhile is left out.
 func CopySource(tb testing.TB, to string, names ...string) {
 	tb.Helper()
 	root, err := ModuleRoot()

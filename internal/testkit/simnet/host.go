@@ -31,8 +31,8 @@ func (h *Host) Kill() {
 	h.end(true)
 }
 
-// PowerOff ends the process and the machine: the others hear nothing, until the machine has booted again and refuses what it
-// does not know. Of what was under way from it, some arrives.
+// PowerOff ends the process and the machine: the others hear nothing, until the machine has booted again and refuses
+// what it does not know. Of what was under way from it, some arrives.
 func (h *Host) PowerOff() {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()

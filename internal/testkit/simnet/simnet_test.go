@@ -237,7 +237,8 @@ func TestKill(t *testing.T) {
 	})
 }
 
-// A machine without power says nothing: reads and dials wait. Booted again it refuses the connections of its earlier life.
+// A machine without power says nothing: reads and dials wait. Booted again it refuses the connections of its earlier
+// life.
 func TestPowerOff(t *testing.T) {
 	onPair(t, func(p *pair) {
 		p.b.PowerOff()
@@ -384,7 +385,8 @@ func TestListen(t *testing.T) {
 		}
 		p.ln = listen(t, p.b, "b:1")
 		here, there := p.connect()
-		if here.RemoteAddr().String() != "b:1" || there.LocalAddr().String() != "b:1" || here.LocalAddr().Network() != "mem" {
+		if here.RemoteAddr().String() != "b:1" || there.LocalAddr().String() != "b:1" ||
+			here.LocalAddr().Network() != "mem" {
 			t.Error(here.RemoteAddr(), there.LocalAddr())
 		}
 	})

@@ -71,7 +71,8 @@ func TestADiskIsSlowed(t *testing.T) {
 	if err := d.Limit(0, 50); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("sh", "-c", fmt.Sprintf("read go; exec dd if=/dev/zero of=%s/x bs=4k count=50 oflag=direct,dsync", dir))
+	cmd := exec.Command("sh", "-c",
+		fmt.Sprintf("read go; exec dd if=/dev/zero of=%s/x bs=4k count=50 oflag=direct,dsync", dir))
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)

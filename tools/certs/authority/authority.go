@@ -25,9 +25,9 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// Create makes an authority that is valid for the given time from now on, and its two files in dir, which is made if it is
-// missing. Where there is one already the error is fs.ErrExist, unless replace is set: every certificate of the old one is
-// worthless then.
+// Create makes an authority that is valid for the given time from now on, and its two files in dir, which is made if it
+// is missing. Where there is one already the error is fs.ErrExist, unless replace is set: every certificate of the old
+// one is worthless then.
 func Create(dir string, valid time.Duration, replace bool) (*Authority, error) {
 	now := time.Now()
 	serial, err := newSerial()
@@ -94,7 +94,9 @@ func KeyFile(dir, id string) string { return filepath.Join(dir, id+".key") }
 func CAFile(dir string) string { return CertFile(dir, name) }
 
 // sign makes the certificate that template describes.
-func sign(template, parent *x509.Certificate, public *ecdsa.PublicKey, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
+func sign(
+	template, parent *x509.Certificate, public *ecdsa.PublicKey, key *ecdsa.PrivateKey,
+) (*x509.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, public, key)
 	if err != nil {
 		return nil, fmt.Errorf("sign the certificate of %s: %w", template.Subject.CommonName, err)

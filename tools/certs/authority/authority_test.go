@@ -116,7 +116,9 @@ func TestForeignAndExpiredCertificatesAreRefused(t *testing.T) {
 	good := side(t, a, "node1", "node1")
 	foreign := side(t, a, "node1", "node1")
 	foreign.Certificates = side(t, other, "node1", "node1").Certificates
-	for name, bad := range map[string]*tls.Config{"foreign": foreign, "expired": side(t, a, "old", "node1"), "not yet valid": side(t, a, "early", "node1")} {
+	for name, bad := range map[string]*tls.Config{
+		"foreign": foreign, "expired": side(t, a, "old", "node1"), "not yet valid": side(t, a, "early", "node1"),
+	} {
 		if err, _ := handshake(t, good, bad); err == nil {
 			t.Errorf("a client with a certificate that is %s got in", name)
 		}
@@ -147,7 +149,8 @@ func TestOpenFindsWhatCreateMade(t *testing.T) {
 	}
 	issue(t, again, "node1")
 	issue(t, a, "node2")
-	if serverErr, clientErr := handshake(t, side(t, a, "node1", ""), side(t, a, "node2", "node1")); serverErr != nil || clientErr != nil {
+	serverErr, clientErr := handshake(t, side(t, a, "node1", ""), side(t, a, "node2", "node1"))
+	if serverErr != nil || clientErr != nil {
 		t.Error(serverErr, clientErr)
 	}
 	fresh, created, err := OpenOrCreate(t.TempDir()+"/a/b", year)
@@ -199,7 +202,8 @@ func TestKeysAreForTheirOwnerAlone(t *testing.T) {
 	a := create(t)
 	issue(t, a, "node1")
 	for path, want := range map[string]fs.FileMode{
-		KeyFile(a.dir, name): 0o600, KeyFile(a.dir, "node1"): 0o600, CAFile(a.dir): 0o644, CertFile(a.dir, "node1"): 0o644,
+		KeyFile(a.dir, name): 0o600, KeyFile(a.dir, "node1"): 0o600, CAFile(a.dir): 0o644,
+		CertFile(a.dir, "node1"): 0o644,
 	} {
 		if info, err := os.Stat(path); err != nil || info.Mode() != want {
 			t.Errorf("%s: %v, %v", path, info, err)
@@ -230,7 +234,10 @@ func TestOpenTellsWhatIsWrong(t *testing.T) {
 	if err := os.Remove(KeyFile(keyless.dir, name)); err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]string{expired: "expired on", node.dir: "is not the certificate of an authority", mixed.dir: "private key does not match", keyless.dir: "no such file"} {
+	for dir, want := range map[string]string{
+		expired: "expired on", node.dir: "is not the certificate of an authority",
+		mixed.dir: "private key does not match", keyless.dir: "no such file",
+	} {
 		if _, _, err := OpenOrCreate(dir, year); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
@@ -270,7 +277,8 @@ func TestNodesAreChecked(t *testing.T) {
 		if tt.host == "" {
 			n.Hosts = nil
 		}
-		if err := n.Check(); tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.want)) {
+		err := n.Check()
+		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.want)) {
 			t.Errorf("%q %q: %v, want %s", tt.id, tt.host, err, tt.want)
 		}
 	}
@@ -288,7 +296,8 @@ func TestOpenSSLAgrees(t *testing.T) {
 	a := create(t)
 	issue(t, a, "node1", "127.0.0.1")
 	for _, purpose := range []string{"sslserver", "sslclient"} {
-		out, err := exec.Command("openssl", "verify", "-x509_strict", "-purpose", purpose, "-CAfile", CAFile(a.dir), CertFile(a.dir, "node1")).CombinedOutput()
+		out, err := exec.Command("openssl", "verify", "-x509_strict", "-purpose", purpose, "-CAfile", CAFile(a.dir),
+			CertFile(a.dir, "node1")).CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: %v\n%s", purpose, err, out)
 		}

@@ -1,5 +1,5 @@
-// Package authority is a certificate authority for one cluster: it signs, for every node, a certificate with which the node is
-// both server and client to the others.
+// Package authority is a certificate authority for one cluster: it signs, for every node, a certificate with which the
+// node is both server and client to the others.
 //
 //	authority.go  the authority: made, kept in a directory, found again there
 //	node.go       what a node's certificate says

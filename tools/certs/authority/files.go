@@ -37,8 +37,8 @@ func writePair(dir, id string, cert *x509.Certificate, key *ecdsa.PrivateKey, re
 	return writePEM(certFile, "CERTIFICATE", cert.Raw, 0o644)
 }
 
-// writePEM writes one block beside the file and renames it, so that nobody sees a half and an old file stays whole until
-// the new one is.
+// writePEM writes one block beside the file and renames it, so that nobody sees a half and an old file stays whole
+// until the new one is.
 func writePEM(path, kind string, der []byte, mode fs.FileMode) error {
 	var text bytes.Buffer
 	if err := pem.Encode(&text, &pem.Block{Type: kind, Bytes: der}); err != nil {

@@ -1,5 +1,5 @@
-// Package console is what a guest and its host say to each other: lines on the guest's serial console, which also carries the kernel's
-// messages, so ours begin with "@".
+// Package console is what a guest and its host say to each other: lines on the guest's serial console, which also
+// carries the kernel's messages, so ours begin with "@".
 //
 //	@ TEXT          for the transcript
 //	@acked P N      messages 0 to N-1 of partition P were answered as durable
@@ -60,7 +60,6 @@ func Parse(text string) (l Line, ok bool) {
 type Writer struct {
 	mu  sync.Mutex
 	out io.Writer
-	err error // the first one
 }
 
 // NewWriter writes to out.
@@ -87,17 +86,8 @@ func (w *Writer) End(err error) {
 	w.line(string(Failed) + " " + strings.ReplaceAll(err.Error(), "\n", " / "))
 }
 
-// Err is the first error of writing.
-func (w *Writer) Err() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.err
-}
-
 func (w *Writer) line(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if _, err := io.WriteString(w.out, text+"\n"); err != nil && w.err == nil {
-		w.err = err
-	}
+	_, _ = io.WriteString(w.out, text+"\n") // the console is the only place to report its own failure
 }

@@ -38,13 +38,13 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 			t.Errorf("%+v, want %+v", got[i], want[i])
 		}
 	}
-	if w.Err() != nil {
-		t.Error(w.Err())
-	}
 }
 
 func TestWhatIsNotOursIsNotRead(t *testing.T) {
-	for _, text := range []string{"", "[    0.000000] Booting Linux", "@acked", "@acked 1", "@acked 1 ", "@acked x 1", "@acked 1 2 3", "@acked -1 2", "@done now", "@ackedx 1 2", "x@done"} {
+	for _, text := range []string{
+		"", "[    0.000000] Booting Linux", "@acked", "@acked 1", "@acked 1 ", "@acked x 1", "@acked 1 2 3",
+		"@acked -1 2", "@done now", "@ackedx 1 2", "x@done",
+	} {
 		if l, ok := Parse(text); ok {
 			t.Errorf("%q is read as %+v", text, l)
 		}

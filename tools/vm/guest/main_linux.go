@@ -1,7 +1,9 @@
-// Command guest is the first process of a machine that tools/vm boots: it loads modules, mounts the disk, runs the phase that the kernel's
-// command line names, and switches the machine off. It speaks with its host in lines of package console.
+// Command guest is the first process of a machine that tools/vm boots: it loads modules, mounts the disk, runs the
+// phase that the kernel's command line names, and switches the machine off. It speaks with its host in lines of package
+// console.
 //
-// There is no other program in the machine but the server and tests, so everything that an init does is a system call here.
+// There is no other program in the machine but the server and tests, so everything that an init does is a system call
+// here.
 package main
 
 import (
@@ -60,7 +62,9 @@ func phase(w *console.Writer, name string) error {
 
 // boot makes a system of the bare machine.
 func boot(w *console.Writer) error {
-	for _, m := range []struct{ kind, on string }{{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"tmpfs", "/tmp"}} {
+	for _, m := range []struct{ kind, on string }{
+		{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"tmpfs", "/tmp"},
+	} {
 		if err := unix.Mount(m.kind, m.on, m.kind, 0, ""); err != nil {
 			return fmt.Errorf("mount %s: %w", m.on, err)
 		}
@@ -87,7 +91,8 @@ func boot(w *console.Writer) error {
 	if err := unix.Uname(&u); err != nil {
 		return err
 	}
-	w.Note("%s %s %s %s; pages of %d bytes; %d modules", unix.ByteSliceToString(u.Sysname[:]), unix.ByteSliceToString(u.Release[:]),
+	w.Note("%s %s %s %s; pages of %d bytes; %d modules",
+		unix.ByteSliceToString(u.Sysname[:]), unix.ByteSliceToString(u.Release[:]),
 		unix.ByteSliceToString(u.Version[:]), unix.ByteSliceToString(u.Machine[:]), os.Getpagesize(), len(modules))
 	return nil
 }

@@ -170,8 +170,8 @@ func (g *guest) prepare() error {
 	return nil
 }
 
-// produce writes into every partition until the context ends or a producer fails. tick hears of every acknowledgement: its partition, and
-// how many the producer has.
+// produce writes into every partition until the context ends or a producer fails. tick hears of every acknowledgement:
+// its partition, and how many the producer has.
 func (g *guest) produce(ctx context.Context, tick func(partition int, fresh uint64)) error {
 	errs := make([]error, partitions)
 	var stop atomic.Bool
@@ -236,7 +236,8 @@ func (g *guest) check() error {
 		next := uint64(0)
 		end, err := c.Each(topic, p, 0, func(m *proc.Message) error {
 			if want := payload(p, next); m.Offset != next || !bytes.Equal(m.ValueB64, want) {
-				return fmt.Errorf("partition %d offset %d: message %d is %q, want %q", p, next, m.Offset, m.ValueB64, want)
+				return fmt.Errorf("partition %d offset %d: message %d is %q, want %q",
+					p, next, m.Offset, m.ValueB64, want)
 			}
 			next++
 			return nil
@@ -262,6 +263,7 @@ func (g *guest) check() error {
 	if err != nil || r.Status != 200 || string(r.Body) != "green" {
 		return fmt.Errorf("the key: %s, %w", r.String(), err)
 	}
-	g.w.Note("consumed, every message has its bytes, partitions end at %s; the key and the groups are as they were", strings.Join(ends, ", "))
+	g.w.Note("consumed, every message has its bytes, partitions end at %s; the key and the groups are as they were",
+		strings.Join(ends, ", "))
 	return nil
 }

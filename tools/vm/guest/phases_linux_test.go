@@ -13,8 +13,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
-// host plays the machine's other side: it keeps what is said and can end a phase by killing the server, which is the nearest to a
-// machine's death that a test has.
+// host plays the machine's other side: it keeps what is said and can end a phase by killing the server, which is the
+// nearest to a machine's death that a test has.
 type host struct {
 	mu    sync.Mutex
 	text  strings.Builder
@@ -49,7 +49,9 @@ func TestPhases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guest{w: console.NewWriter(h), options: proc.Options{Bin: proc.Binary(t), Dir: t.TempDir(), Port: port, Args: flags}}
+	g := &guest{
+		w: console.NewWriter(h), options: proc.Options{Bin: proc.Binary(t), Dir: t.TempDir(), Port: port, Args: flags},
+	}
 	t.Cleanup(func() {
 		if g.server != nil && g.server.Kill() != nil {
 			t.Error("the server does not end")
@@ -65,7 +67,8 @@ func TestPhases(t *testing.T) {
 	if err := g.verify(); err != nil {
 		t.Fatal(err, h)
 	}
-	if !strings.Contains(h.String(), "and it takes more") || !strings.Contains(h.String(), "ayder_backend_info{") || strings.Count(h.String(), "@holds") != 3*partitions {
+	if !strings.Contains(h.String(), "and it takes more") || !strings.Contains(h.String(), "ayder_backend_info{") ||
+		strings.Count(h.String(), "@holds") != 3*partitions {
 		t.Errorf("it said\n%s", h)
 	}
 	// Anything that is not what was produced is found: verify has put a message there.
@@ -92,7 +95,10 @@ func TestSuiteTellsWhatFailed(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "bad.test") || strings.Contains(err.Error(), "good.test") {
 		t.Error(err)
 	}
-	for _, want := range []string{"@ good.test: 1 tests passed, 1 skipped, 0 failed\n", "@ bad.test: 0 tests passed, 0 skipped, 1 failed\n", "@     why\n"} {
+	for _, want := range []string{
+		"@ good.test: 1 tests passed, 1 skipped, 0 failed\n",
+		"@ bad.test: 0 tests passed, 0 skipped, 1 failed\n", "@     why\n",
+	} {
 		if !strings.Contains(h.String(), want) {
 			t.Errorf("%q is not in\n%s", want, h)
 		}
@@ -103,8 +109,10 @@ func TestSuiteTellsWhatFailed(t *testing.T) {
 }
 
 func TestTellingLines(t *testing.T) {
-	out := "=== RUN   TestA\n--- PASS: TestA\n=== RUN   TestB\n    b_test.go:1: why\n--- FAIL: TestB\n=== RUN   TestC\n--- PASS: TestC\n=== RUN   TestD\n--- PASS: TestD\nFAIL\n"
-	if got := strings.Join(failureSummary(out), "|"); got != "TestB|    b_test.go:1: why|--- FAIL: TestB|TestD|--- PASS: TestD|FAIL" {
+	out := "=== RUN   TestA\n--- PASS: TestA\n=== RUN   TestB\n    b_test.go:1: why\n--- FAIL: TestB\n" +
+		"=== RUN   TestC\n--- PASS: TestC\n=== RUN   TestD\n--- PASS: TestD\nFAIL\n"
+	got := strings.Join(failureSummary(out), "|")
+	if got != "TestB|    b_test.go:1: why|--- FAIL: TestB|TestD|--- PASS: TestD|FAIL" {
 		t.Error(got)
 	}
 }

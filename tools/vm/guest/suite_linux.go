@@ -16,7 +16,8 @@ import (
 
 const tailLines = 40 // of the output of one failed test
 
-// suite runs every test binary below root, in its own directory, where its testdata is. All are run, also after one that fails.
+// suite runs every test binary below root, in its own directory, where its testdata is. All are run, also after one
+// that fails.
 func suite(w *console.Writer, root string) error {
 	var errs []error
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -36,7 +37,8 @@ func runTests(w *console.Writer, path, name string) error {
 	cmd.Stdout, cmd.Stderr = both, both
 	err := cmd.Run()
 	out := all.Bytes()
-	w.Note("%s: %d tests passed, %d skipped, %d failed", name, count(out, "--- PASS"), count(out, "--- SKIP"), count(out, "--- FAIL"))
+	w.Note("%s: %d tests passed, %d skipped, %d failed",
+		name, count(out, "--- PASS"), count(out, "--- SKIP"), count(out, "--- FAIL"))
 	if err == nil {
 		return nil
 	}
