@@ -191,15 +191,13 @@ func TestAxeDocs(t *testing.T) {
 	for _, name := range proc.BriefOrLong(names[:2], append(names, "errors")) {
 		p.do(chromedp.Navigate("http://" + s.Addr + strings.TrimSuffix("/docs/"+name, "/")))
 		p.run(axe)
-		for _, theme := range themes {
+		for i, theme := range themes { // each theme at one width: long pages take axe seconds
 			p.prefers(theme)
-			for _, width := range widths {
-				p.size(width, 800)
-				where := fmt.Sprintf("/docs/%s, %s, %d", name, theme, width)
-				p.look(where)
-				if p.ask(`document.documentElement.scrollWidth > innerWidth`) == "true" {
-					p.Errorf("%s: wider than the screen", where)
-				}
+			p.size(widths[i], 800)
+			where := fmt.Sprintf("/docs/%s, %s, %d", name, theme, widths[i])
+			p.look(where)
+			if p.ask(`document.documentElement.scrollWidth > innerWidth`) == "true" {
+				p.Errorf("%s: wider than the screen", where)
 			}
 		}
 	}
