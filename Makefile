@@ -41,6 +41,8 @@ race: TEST_MAX = 40m
 race: TESTFLAGS = -short $(AYDER_BUILD_FLAGS)
 race: export AYDER_BUILD_FLAGS = -race -tags invariants
 race: export AYDER_TEST_LOOPS = 4
+# Without this every program that a test starts sleeps for a second when it ends.
+race: export GORACE = atexit_sleep_ms=0
 race: test
 
 lint: ## vet (also the modules below bench), format, staticcheck, builds for arm64 and darwin, go.mod is tidy
