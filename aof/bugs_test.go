@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/aof/aoftest"
 )
 
 // Deliberate bugs, which prove that the crash tests would notice them. Each takes away one of the log's precautions,
@@ -81,7 +81,7 @@ func keepStale(o *aof.Options) {
 // asyncFile is a file of a MemFS. The tests make commits with Begin; the log zeroes with WriteAt.
 type asyncFile interface {
 	aof.File
-	Begin(p []byte, off int64) (*testkit.Pending, error)
+	Begin(p []byte, off int64) (*aoftest.Pending, error)
 }
 
 type commitsOnly struct{ asyncFile }

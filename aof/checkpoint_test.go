@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
-	"ayder/internal/testkit"
 )
 
 func (r *rig) mustCheckpoint(index uint64, payload string) {
@@ -221,7 +221,7 @@ func TestOnSealed(t *testing.T) {
 }
 
 func TestOnSealedFromTheLogsOwnGoroutine(t *testing.T) {
-	m := testkit.NewMemFS(1)
+	m := aoftest.NewMemFS(1)
 	var sealed atomic.Uint64
 	told := make(chan bool, 100)
 	l, err := aof.Open(aof.Options{

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // The crash test: several lives of one log on a file system that loses what was not synced. In each life one to three
@@ -34,7 +34,7 @@ const (
 
 // crashRun is one run.
 type crashRun struct {
-	fs       *testkit.MemFS
+	fs       *aoftest.MemFS
 	rng      *rand.Rand
 	tune     func(*aof.Options)
 	log      *aof.Log
@@ -61,7 +61,7 @@ type crashRun struct {
 type crashLoop struct {
 	id    uint32
 	w     *aof.Writer
-	sub   *testkit.Submitter
+	sub   *aoftest.Submitter
 	woken bool
 }
 
@@ -123,7 +123,7 @@ func runCrashOf(seed uint64, tune func(*aof.Options), prepare func(*crashRun)) (
 	}()
 	segments := [...]int64{16 << 10, 32 << 10, 64 << 10}
 	r := &crashRun{
-		fs: testkit.NewMemFS(seed), rng: rand.New(rand.NewPCG(seed, 1)), tune: tune,
+		fs: aoftest.NewMemFS(seed), rng: rand.New(rand.NewPCG(seed, 1)), tune: tune,
 		appended: map[uint64][]byte{},
 	}
 	r.segment = segments[r.rng.IntN(len(segments))]
@@ -260,7 +260,7 @@ func (r *crashRun) recovered() (last uint64, err error) {
 func (r *crashRun) begin() {
 	r.loops, r.failed, r.full = nil, false, false
 	for id := range 1 + r.rng.IntN(3) {
-		l := &crashLoop{id: uint32(id), sub: &testkit.Submitter{}}
+		l := &crashLoop{id: uint32(id), sub: &aoftest.Submitter{}}
 		l.w = r.log.NewWriter(l.sub, func() { l.woken = true })
 		r.loops = append(r.loops, l)
 	}

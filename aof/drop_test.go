@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // checkpoint makes one after index, and after one frame less the one before.
@@ -136,7 +136,7 @@ func TestDropBeforeKeepsTheCheckpointsFrame(t *testing.T) {
 func TestDropBeforePowerLoss(t *testing.T) {
 	for seed := range uint64(4) {
 		for step := 1; ; step++ {
-			s := &stepFS{MemFS: testkit.NewMemFS(seed), left: 1 << 30}
+			s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: 1 << 30}
 			x := newFollower(t, small, func(o *aof.Options) { o.FS = s })
 			x.fs = s.MemFS
 			x.fill(5, 3000, true)

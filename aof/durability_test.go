@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 func indexes(done []outcome) (all []uint64) {
@@ -172,7 +172,7 @@ func TestShortWriteIsContinued(t *testing.T) {
 
 // strictSubmitter lets the test say how each write ends.
 type strictSubmitter struct {
-	testkit.Submitter
+	aoftest.Submitter
 	complete func(token uint64, n int, err error)
 	token    uint64
 	size     int
@@ -249,7 +249,7 @@ func mustPanic(t *testing.T, want string, fn func()) {
 
 func TestMisuseIsABug(t *testing.T) {
 	r := newRig(t, func(o *aof.Options) { o.WritersMax = 1 })
-	mustPanic(t, "more than 1 writers", func() { r.log.NewWriter(&testkit.Submitter{}, nil) })
+	mustPanic(t, "more than 1 writers", func() { r.log.NewWriter(&aoftest.Submitter{}, nil) })
 	b := record.NewBatch()
 	mustPanic(t, "batch of 64 bytes", func() { r.loops[0].w.Append(b) })
 	r = newRig(t)

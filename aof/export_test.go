@@ -2,7 +2,7 @@ package aof
 
 import "ayder/internal/record"
 
-// What the tests, which are in package aof_test because testkit imports this package, reach of the inside.
+// What the tests, which are in package aof_test because aoftest imports this package, reach of the inside.
 
 // Manual makes Open start no goroutines: Step runs what they would do.
 func (o *Options) Manual() { o.manual = true }

@@ -8,16 +8,16 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // follower is a log written by a Thread, under the test's hand like a rig: no goroutine runs, a write is done when the
 // test says so. The model is the list of what was appended and not cut.
 type follower struct {
 	t      *testing.T
-	fs     *testkit.MemFS
+	fs     *aoftest.MemFS
 	o      aof.Options
 	log    *aof.Log
 	thread *aof.Thread
@@ -37,7 +37,7 @@ type modelEntry struct {
 
 func newFollower(t *testing.T, tune ...func(*aof.Options)) *follower {
 	t.Helper()
-	x := &follower{t: t, fs: testkit.NewMemFS(1), term: 1, first: 1}
+	x := &follower{t: t, fs: aoftest.NewMemFS(1), term: 1, first: 1}
 	x.o = aof.Options{
 		Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 16 * rigSegment,
 	}

@@ -8,7 +8,7 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// The log reaches files only through these. Besides OS there is testkit.MemFS, which loses what was not synced.
+// The log reaches files only through these. Besides OS there is aoftest.MemFS, which loses what was not synced.
 type (
 	// FS is a file system as the log needs it.
 	FS = disk.FS

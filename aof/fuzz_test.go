@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // FuzzRecovery opens a log whose only segment holds arbitrary bytes behind a good header. Whatever they are: no panic,
@@ -21,7 +21,7 @@ func FuzzRecovery(f *testing.F) {
 		if len(body) > rigSegment-aof.BlockBytes {
 			return
 		}
-		m := testkit.NewMemFS(1)
+		m := aoftest.NewMemFS(1)
 		file := make([]byte, rigSegment)
 		putSegmentHeader(file)
 		copy(file[aof.BlockBytes:], body)
@@ -74,7 +74,7 @@ func repairFrames(file []byte) {
 	}
 }
 
-func exercise(t *testing.T, m *testkit.MemFS) {
+func exercise(t *testing.T, m *aoftest.MemFS) {
 	o := aof.Options{Dir: rigDir, FS: m, SegmentBytes: rigSegment, FrameBytesMax: rigFrame}
 	o.Manual()
 	o.Seeds(func() uint64 { return 99 })
@@ -88,7 +88,7 @@ func exercise(t *testing.T, m *testkit.MemFS) {
 	}
 	last := l.LastIndex()
 	readEverything(t, l)
-	sub := &testkit.Submitter{}
+	sub := &aoftest.Submitter{}
 	w := l.NewWriter(sub, func() {})
 	l.Step()
 	if report.OK() && report.Last != last {

@@ -11,16 +11,16 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // rig is a log on a MemFS with its writers under the test's hand: nothing happens that the test does not ask for. Each
 // batch has one record, whose value says which it is.
 type rig struct {
 	t     *testing.T
-	fs    *testkit.MemFS
+	fs    *aoftest.MemFS
 	o     aof.Options
 	log   *aof.Log
 	loops []*rigLoop
@@ -33,7 +33,7 @@ type rig struct {
 
 type rigLoop struct {
 	w     *aof.Writer
-	sub   *testkit.Submitter
+	sub   *aoftest.Submitter
 	wakes int
 	done  []outcome
 }
@@ -58,7 +58,7 @@ var (
 // newRig opens an empty log with one writer and two spares at hand.
 func newRig(t *testing.T, tune ...func(*aof.Options)) *rig {
 	t.Helper()
-	r := &rig{t: t, fs: testkit.NewMemFS(1), values: map[uint64][]byte{}, next: map[record.Stream]uint64{}}
+	r := &rig{t: t, fs: aoftest.NewMemFS(1), values: map[uint64][]byte{}, next: map[record.Stream]uint64{}}
 	seeds := uint64(0)
 	r.o = aof.Options{
 		Dir: rigDir, FS: r.fs, SegmentBytes: rigSegment,
@@ -113,7 +113,7 @@ func valueOf(f record.Frame) []byte {
 }
 
 func (r *rig) addLoop() *rigLoop {
-	l := &rigLoop{sub: &testkit.Submitter{}}
+	l := &rigLoop{sub: &aoftest.Submitter{}}
 	l.w = r.log.NewWriter(l.sub, func() { l.wakes++ })
 	r.loops = append(r.loops, l)
 	return l

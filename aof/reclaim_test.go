@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // floors is a Liveness by floors that the test moves.
@@ -446,9 +446,9 @@ func TestReclaimMeetsDamage(t *testing.T) {
 
 // A full disk, a disk that fails, no descriptors: nothing is lost, and what can go on goes on.
 func TestReclaimOnABadDisk(t *testing.T) {
-	for what, fault := range map[string]func(*testkit.MemFS){
-		"full":           func(m *testkit.MemFS) { m.SetSpace(9000) },
-		"no descriptors": func(m *testkit.MemFS) { m.FailOpens(errors.New("too many")) },
+	for what, fault := range map[string]func(*aoftest.MemFS){
+		"full":           func(m *aoftest.MemFS) { m.SetSpace(9000) },
+		"no descriptors": func(m *aoftest.MemFS) { m.FailOpens(errors.New("too many")) },
 	} {
 		r := newRig(t, small)
 		r.mixed(8, 2000)
@@ -506,7 +506,7 @@ func TestReclaimPowerLoss(t *testing.T) {
 	left := 0
 	for seed := range seeds {
 		for step := 1; ; step++ {
-			s := &stepFS{MemFS: testkit.NewMemFS(seed), left: forever}
+			s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: forever}
 			r := newRig(t, small, func(o *aof.Options) { o.FS = s })
 			r.fs = s.MemFS
 			r.mixed(9, 2000)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/aof/aoftest"
 )
 
 // fillDisk leaves no room for another spare and appends until Admit refuses.
@@ -174,7 +174,7 @@ func TestOpenOnAFullDiskServesReads(t *testing.T) {
 }
 
 func TestEmptyLogOnAFullDisk(t *testing.T) {
-	m := testkit.NewMemFS(1)
+	m := aoftest.NewMemFS(1)
 	m.SetSpace(100)
 	l, err := aof.Open(aof.Options{Dir: rigDir, FS: m, SegmentBytes: rigSegment, FrameBytesMax: rigFrame}, nil)
 	if err != nil {
@@ -182,7 +182,7 @@ func TestEmptyLogOnAFullDisk(t *testing.T) {
 	}
 	defer l.Close()
 	woken := make(chan bool, 10)
-	w := l.NewWriter(&testkit.Submitter{}, func() { woken <- true })
+	w := l.NewWriter(&aoftest.Submitter{}, func() { woken <- true })
 	mustBe(t, w.Admit(), aof.ErrNoSpace)
 	m.SetSpace(-1) // the allocator finds out by itself
 	select {

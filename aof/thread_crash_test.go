@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // The crash test of a replicated log: like TestCrash, with a Thread instead of writers, and with what only Raft does:
@@ -29,7 +29,7 @@ type replicaRun struct {
 	early  bool // a bug on purpose: takes for durable what was only appended
 	log    *aof.Log
 	thread *aof.Thread
-	sub    *testkit.Submitter
+	sub    *aoftest.Submitter
 	p      []byte // of the write under way, not yet durable
 	off    int64
 
@@ -95,7 +95,7 @@ func runReplica(seed uint64, tune func(*aof.Options), early bool) (err error) {
 	}()
 	segments := [...]int64{16 << 10, 32 << 10, 64 << 10}
 	r := &replicaRun{
-		fs:  &stepFS{MemFS: testkit.NewMemFS(seed), left: 1 << 30},
+		fs:  &stepFS{MemFS: aoftest.NewMemFS(seed), left: 1 << 30},
 		rng: rand.New(rand.NewPCG(seed, 2)), tune: tune, early: early,
 		appended: map[uint64]replicaFrame{}, first: 1,
 	}
@@ -203,7 +203,7 @@ func (r *replicaRun) open() error {
 		r.first = got
 	}
 	r.thread = r.log.NewThread(aof.ThreadOptions{OpenMax: 1})
-	r.sub, r.p, r.term = &testkit.Submitter{}, nil, r.term+1
+	r.sub, r.p, r.term = &aoftest.Submitter{}, nil, r.term+1
 	r.sub.Start(r.complete)
 	return r.readAll()
 }

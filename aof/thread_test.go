@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // threaded is a log on a MemFS with its goroutines running, written by a Thread.
 type threaded struct {
 	t      *testing.T
-	fs     *testkit.MemFS
+	fs     *aoftest.MemFS
 	o      aof.Options
 	log    *aof.Log
 	thread *aof.Thread
@@ -29,7 +29,7 @@ type threaded struct {
 
 func newThreaded(t *testing.T, tune func(*aof.Options, *aof.ThreadOptions)) *threaded {
 	t.Helper()
-	x := &threaded{t: t, fs: testkit.NewMemFS(1)}
+	x := &threaded{t: t, fs: aoftest.NewMemFS(1)}
 	x.o = aof.Options{
 		Dir: rigDir, FS: x.fs, SegmentBytes: rigSegment, FrameBytesMax: rigFrame, TailBytes: 8 * rigSegment,
 	}

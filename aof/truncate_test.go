@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // The states that a cut can find, by name: each leaves the log with more frames than the cut keeps.
@@ -124,7 +124,7 @@ func TestTruncateThenReopen(t *testing.T) {
 
 // stepFS ends the machine's life at the n-th step that changes something: a durable write leaves any of its sectors.
 type stepFS struct {
-	*testkit.MemFS
+	*aoftest.MemFS
 	left int // steps; 0: dead
 }
 
@@ -207,10 +207,10 @@ type stepFile struct {
 	s *stepFS
 }
 
-// Begin makes a write that testkit.Submitter holds.
-func (f *stepFile) Begin(p []byte, off int64) (*testkit.Pending, error) {
+// Begin makes a write that aoftest.Submitter holds.
+func (f *stepFile) Begin(p []byte, off int64) (*aoftest.Pending, error) {
 	return f.File.(interface {
-		Begin(p []byte, off int64) (*testkit.Pending, error)
+		Begin(p []byte, off int64) (*aoftest.Pending, error)
 	}).Begin(p, off)
 }
 
@@ -249,7 +249,7 @@ func powerLoss(
 	cut func(*follower) uint64, seed uint64, step int, ends map[bool]int,
 ) bool {
 	t.Helper()
-	s := &stepFS{MemFS: testkit.NewMemFS(seed), left: 1 << 30}
+	s := &stepFS{MemFS: aoftest.NewMemFS(seed), left: 1 << 30}
 	x := newFollower(t, small, func(o *aof.Options) { o.FS = s })
 	x.fs = s.MemFS
 	state(x)
@@ -333,9 +333,9 @@ func TestTruncateRefuses(t *testing.T) {
 
 // A failed step of a cut stops the log: who knows what is on disk.
 func TestTruncateFails(t *testing.T) {
-	for what, fail := range map[string]func(*testkit.MemFS){
-		"write": func(m *testkit.MemFS) { m.FailWrite(2) },
-		"sync":  func(m *testkit.MemFS) { m.FailSync(1) },
+	for what, fail := range map[string]func(*aoftest.MemFS){
+		"write": func(m *aoftest.MemFS) { m.FailWrite(2) },
+		"sync":  func(m *aoftest.MemFS) { m.FailSync(1) },
 	} {
 		x := newFollower(t)
 		x.put(300, 300, 300, 300)

@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 )
 
 // The first look at an empty log whose first entry is on its way to the disk is no sign of a disk that hangs.
 func TestTheFirstWriteIsNoHungDisk(t *testing.T) {
-	fs := testkit.NewMemFS(1)
+	fs := aoftest.NewMemFS(1)
 	release := make(chan struct{})
 	log, err := aof.Open(aof.Options{Dir: "/d", FS: fs, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
 	if err != nil {

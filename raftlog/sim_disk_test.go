@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/aof/aoftest"
 )
 
 // simDisk is a node's disk: it survives the node's lives. A write takes 0.1 to 0.5 ms and whatever a fault adds; a hung
@@ -19,7 +19,7 @@ import (
 // stops virtual time. So that the power can fail in the middle of those, too, a power failure may be set to come with
 // the n-th operation from now, whatever that is.
 type simDisk struct {
-	fs *testkit.MemFS
+	fs *aoftest.MemFS
 
 	mu     sync.Mutex
 	change *sync.Cond
@@ -35,7 +35,7 @@ type simDisk struct {
 }
 
 func newSimDisk(seed uint64) *simDisk {
-	d := &simDisk{fs: testkit.NewMemFS(seed), rng: rand.New(rand.NewPCG(seed, 0x6469736b))}
+	d := &simDisk{fs: aoftest.NewMemFS(seed), rng: rand.New(rand.NewPCG(seed, 0x6469736b))}
 	d.change = sync.NewCond(&d.mu)
 	d.fs.Pace(d.pace)
 	return d
@@ -171,14 +171,14 @@ func (o simMount) Open(path string, mode aof.Mode) (aof.File, error) {
 	if !isState(path) || mode == aof.ReadOnly {
 		return simFile{f}, err
 	}
-	if errors.Is(err, testkit.ErrCrashed) {
+	if errors.Is(err, aoftest.ErrCrashed) {
 		return blackHole{}, nil
 	}
 	return simStateFile{f}, err
 }
 
 func (o simMount) SyncDir(dir string) error {
-	if err := o.FS.SyncDir(dir); !errors.Is(err, testkit.ErrCrashed) {
+	if err := o.FS.SyncDir(dir); !errors.Is(err, aoftest.ErrCrashed) {
 		return err
 	}
 	return nil
@@ -206,7 +206,7 @@ func (f simFile) Size() (int64, error) {
 // endApplying ends the goroutine if it is raft's and reads a committed entry on a machine that is gone: there it would
 // panic.
 func endApplying(err error) {
-	if errors.Is(err, testkit.ErrCrashed) && calledBy(applyEntries) != "" {
+	if errors.Is(err, aoftest.ErrCrashed) && calledBy(applyEntries) != "" {
 		runtime.Goexit()
 	}
 }
@@ -216,21 +216,21 @@ type simStateFile struct{ aof.File }
 
 func (f simStateFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
-	if errors.Is(err, testkit.ErrCrashed) {
+	if errors.Is(err, aoftest.ErrCrashed) {
 		return len(p), nil
 	}
 	return n, err
 }
 
 func (f simStateFile) Size() (int64, error) {
-	if n, err := f.File.Size(); !errors.Is(err, testkit.ErrCrashed) {
+	if n, err := f.File.Size(); !errors.Is(err, aoftest.ErrCrashed) {
 		return n, err
 	}
 	return 0, nil
 }
 
 func (f simStateFile) Sync() error {
-	if err := f.File.Sync(); !errors.Is(err, testkit.ErrCrashed) {
+	if err := f.File.Sync(); !errors.Is(err, aoftest.ErrCrashed) {
 		return err
 	}
 	return nil

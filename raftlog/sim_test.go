@@ -20,7 +20,7 @@ import (
 )
 
 // A cluster in virtual time. Three or five nodes run in one process and one synctest bubble: the real aof.Log, the real
-// Node, the real transport and hashicorp/raft, on disks that forget what was not synced (testkit.MemFS) and a network
+// Node, the real transport and hashicorp/raft, on disks that forget what was not synced (aoftest.MemFS) and a network
 // that partitions (testkit/simnet). A seed makes the schedule of faults, the disks' and the network's delays and what
 // is lost in a power failure; the order in which goroutines run it does not make, so a seed finds a violation again
 // often, not always.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
-	"ayder/internal/testkit"
+	"ayder/aof/aoftest"
 )
 
 func openState(t *testing.T, dir string) (*stable, bool) {
@@ -148,7 +148,7 @@ func TestStateThatCannotBeWritten(t *testing.T) {
 
 // A full disk keeps nobody from voting, even if another program takes every byte that becomes free.
 func TestStateOnAFullDisk(t *testing.T) {
-	m := testkit.NewMemFS(1)
+	m := aoftest.NewMemFS(1)
 	st, _, err := openStable(m, "/d", "n1")
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +172,7 @@ func TestStateOnAFullDisk(t *testing.T) {
 // Whenever the power fails, and again in the next write, no vote that was given is forgotten.
 func TestStateSurvivesPowerCuts(t *testing.T) {
 	t.Parallel()
-	m, rng := testkit.NewMemFS(1), rand.New(rand.NewPCG(1, 1))
+	m, rng := aoftest.NewMemFS(1), rand.New(rand.NewPCG(1, 1))
 	given, torn := uint64(0), 0
 	for term := uint64(1); term < 500; term++ {
 		m.Pace(func(int) {})

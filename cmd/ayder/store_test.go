@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/engine"
 	"ayder/internal/config"
 	"ayder/internal/record"
-	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -79,7 +79,7 @@ func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 		return st
 	}
 	st := open()
-	var disk [2]testkit.Submitter
+	var disk [2]aoftest.Submitter
 	woken := make(chan struct{}, 16)
 	staying := st.log.NewWriter(&disk[0], func() { woken <- struct{}{} })
 	ended := st.log.NewWriter(&disk[1], func() {})

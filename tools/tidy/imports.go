@@ -60,7 +60,8 @@ var arrows = map[string][]string{
 	"internal/query":       {"internal/jsonscan", "internal/strictjson"}, // records in, rows out
 	"internal/schema":      {"internal/query", "internal/jsonscan"},      // decodes messages for it
 	"internal/invariant":   {},
-	"internal/testkit/...": {"aof"}, // for tests: implements aof.FS, runs real servers
+	"internal/testkit/...": {},      // for tests and tools: real servers, a simulated network, slow disks
+	"aof/aoftest":          {"aof"}, // for tests: an aof.FS in memory
 
 	"bench/...":  {"internal/testkit/...", "bench/..."},
 	"tools/...":  {"internal/record", "internal/testkit/...", "tools/..."}, // crashtest drives servers as tests do
