@@ -82,9 +82,7 @@ func TestBackupClientIsKilled(t *testing.T) {
 		<-killed
 	})
 	cmd.Env = append(proc.Environment(), "AYDER_SERVER="+through)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	close(started)
 	if err := cmd.Wait(); err == nil {
 		t.Error("it ended well")
@@ -135,9 +133,7 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	b := stocked(t)
 	want := b.stopped()
 	src, err := backup.OpenOffline(b.server.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer src.Close()
 	runs, had := 0, int64(-1)
 	for ; ; runs++ {
@@ -175,18 +171,14 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 func flipBit(t *testing.T, path string, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer f.Close()
 	b := make([]byte, 1)
 	if _, err = f.ReadAt(b, at); err == nil {
 		b[0] ^= 8
 		_, err = f.WriteAt(b, at)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 }
 
 // A bit that has changed in any file of a backup is found, by that file's name.
@@ -199,9 +191,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 		t.Fatal(files, err)
 	}
 	l, err := backup.Load(b.dest)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	newest := uint64(0)
 	for _, f := range l.Files {
 		if f.IsCheckpoint() {
@@ -213,9 +203,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 			continue // the end does not need it
 		}
 		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		flipBit(t, path, info.Size()/2)
 		dir := filepath.Join(t.TempDir(), "x")
 		r, err := backup.Restore(b.dest, dir, backup.Target{})
@@ -225,9 +213,7 @@ func TestRestoreNamesDamage(t *testing.T) {
 		flipBit(t, path, info.Size()/2)
 	}
 	// What was lost is fetched again.
-	if err := os.Remove(files[0]); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(files[0]))
 	if out := b.backup(); strings.Contains(out, "fetched 0 files") {
 		t.Error(out)
 	}
@@ -242,24 +228,18 @@ func TestBackupIntoTheWrongPlace(t *testing.T) {
 	b := stocked(t)
 	b.backup()
 	lock, err := aof.OS().Lock(b.dest)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if out, code := ask(t, b.server.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "another backup") {
 		t.Errorf("two at once: %d %s", code, out)
 	}
-	if err := lock.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, lock.Close())
 	other := proc.Run(t, proc.Options{})
 	mustProduce(t, other.Connect(t), "t", 0, []byte("x"))
 	if out, code := ask(t, other.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "another log") {
 		t.Errorf("another log: %d %s", code, out)
 	}
 	full := t.TempDir()
-	if err := os.WriteFile(filepath.Join(full, "letter.txt"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(full, "letter.txt"), nil, 0o600))
 	if out, code := ask(t, b.server.Addr, "", "backup", full); code != 1 || !strings.Contains(out, "letter.txt") {
 		t.Errorf("a directory in use: %d %s", code, out)
 	}
@@ -269,9 +249,7 @@ func TestBackupIntoTheWrongPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	src, err := backup.OpenOffline(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer src.Close()
 	if _, err := backup.Run(t.Context(), src, b.dest, backup.Options{}); !errors.Is(err, backup.ErrForeign) {
 		t.Error(err)
@@ -372,21 +350,12 @@ func TestRepairFromABackup(t *testing.T) {
 	mustRepair(t, 1, "holds no log", t.TempDir())
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Any node of a cluster can be asked; what it has becomes a single node's log, or a new cluster's first node.
 func TestBackupOfAClustersFollower(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})
 	c, err := proc.Dial(g.leader().http)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	b := &backupTest{T: t, c: c, server: g.leader().Server, dest: filepath.Join(t.TempDir(), "dest")}
 	b.fill()
 	b.change(1)

@@ -5,24 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"ayder/internal/testkit/proc"
 )
 
 // A destination that runs full keeps what has come, and the next run goes on with it. It needs root, to have a small disk.
 func TestBackupFillsItsDisk(t *testing.T) {
-	if err := proc.DiskTools(); err != nil {
-		t.Skip("no disk to fill here: ", err)
-	}
-	d, err := proc.NewMemoryDisk(t.TempDir(), 64<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { must(t, d.Remove()) })
+	d := memoryDisk(t, 64<<20)
 	b := stocked(t)
 	b.dest = filepath.Join(d.Mount, "dest")
-	ballast := filepath.Join(d.Mount, "ballast")
-	must(t, os.WriteFile(ballast, make([]byte, 58<<20), 0o600))
+	ballast := putBallast(t, d, 58<<20)
 	if out, code := ask(t, b.server.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "goes on with it") {
 		t.Errorf("%d %s", code, out)
 	}

@@ -33,9 +33,7 @@ var passing = regexp.MustCompile(`"ttl_ms":[0-9]+,?|"state":"[a-z]+",?|"role":"[
 func show(t *testing.T, addr string) visible {
 	t.Helper()
 	c, err := proc.Dial(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	s := visible{}
 	get := func(path string) []byte {
@@ -129,10 +127,7 @@ type backupTest struct {
 
 func newBackupTest(t *testing.T, s *proc.Server) *backupTest {
 	t.Helper()
-	c, err := proc.Dial(s.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := s.Connect(t)
 	b := &backupTest{T: t, server: s, c: c, dest: filepath.Join(t.TempDir(), "dest")}
 	b.fill()
 	return b
@@ -330,13 +325,9 @@ func digest(t *testing.T, dir string) []byte {
 	if err == nil && payload != nil {
 		err = e.Restore(payload)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	l, err := aof.OpenQuiet(aof.Options{Dir: dir, ReplayAfter: index}, e.ApplyReplay)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer l.Close()
 	return e.AppendState(nil)
 }
@@ -355,9 +346,7 @@ func TestBackupOfADirectory(t *testing.T) {
 	if out, code := ask(t, b.server.Addr, "", "backup", b.dest, "--data-dir", b.server.Dir); code == 0 || !strings.Contains(out, "in use") {
 		t.Errorf("of a running server: %d %s", code, out)
 	}
-	if err := b.server.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, b.server.Kill())
 	out := b.backup("--data-dir", b.server.Dir)
 	if b.backup("--data-dir", b.server.Dir) == out {
 		t.Errorf("twice: %s", out)
@@ -372,9 +361,7 @@ func TestBackupOfADirectory(t *testing.T) {
 	same(t, "restored", b.restored(), want)
 
 	// An interrupted restore is no directory to start from.
-	if err := os.WriteFile(filepath.Join(dir, backup.Marker), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(dir, backup.Marker), nil, 0o600))
 	if out, code := ayder(t, nil, "--data-dir", dir); code == 0 || !strings.Contains(out, "restore again") {
 		t.Errorf("%d %s", code, out)
 	}

@@ -23,9 +23,7 @@ const mib = 1 << 20
 func memory(t *testing.T, s *proc.Server, when string, bound int64) proc.Usage {
 	t.Helper()
 	u, err := proc.UsageOf(s.Pid())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Logf("%s: %s (bound %d MiB)", when, u, bound/mib)
 	// The race detector's shadow of the memory is several times what it shadows.
 	if u.RSSPeak > bound && !raced() {
@@ -88,9 +86,7 @@ func TestSlowReadersCostABoundedAmount(t *testing.T) {
 			for range requests {
 				all = r.AppendRequest(all, "GET", "/broker/consume/wide/g/0?offset=0&limit=1000&max_bytes=16777216&encoding=b64", nil)
 			}
-			if err := r.Send(all); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.Send(all))
 			slow = append(slow, r)
 		}
 		steady(t, s)
@@ -108,9 +104,7 @@ func steady(t *testing.T, s *proc.Server) {
 	last := proc.Usage{}
 	for range 100 {
 		u, err := proc.UsageOf(s.Pid())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if u.RSSPeak-last.RSSPeak < 4*mib {
 			return
 		}
@@ -139,9 +133,7 @@ func mustReadSlowly(t *testing.T, c *proc.Client, count int) {
 func TestTenThousandIdleConnections(t *testing.T) {
 	const wanted, bound, each = 10_000, 400 * mib, 8 << 10
 	files, err := proc.RaiseFiles(2*wanted + 5_000)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	count := min(wanted, int(files)-500)
 	t.Logf("%d connections (%d files may be open)", count, files)
 	eachBackend(t, func(t *testing.T, o proc.Options) {
@@ -240,9 +232,7 @@ func upload(t *testing.T, s *proc.Server, head string) (accepted int64, status i
 	t.Helper()
 	c := s.Connect(t)
 	defer c.Close()
-	if err := c.Send([]byte("POST /broker/topics/giga/produce-ndjson?partition=0 HTTP/1.1\r\n" + c.Header + head)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.Send([]byte("POST /broker/topics/giga/produce-ndjson?partition=0 HTTP/1.1\r\n"+c.Header+head)))
 	piece := bytes.Repeat([]byte(`"`+strings.Repeat("x", 1021)+`"`+"\n"), 64)
 	if strings.Contains(head, "chunked") {
 		piece = append(fmt.Appendf(nil, "%x\r\n", len(piece)), append(piece, '\r', '\n')...)
@@ -282,9 +272,7 @@ func TestThreeHundredHalfOpenHeads(t *testing.T) {
 		for i := range count {
 			c := s.Connect(t)
 			head := "GET /health HTTP/1.1\r\n" + c.Header + "X-Long: " + strings.Repeat("x", 100*(i%300))
-			if err := c.Send([]byte(head[:1+i*(len(head)-1)/count])); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send([]byte(head[:1+i*(len(head)-1)/count])))
 			half = append(half, c)
 		}
 		for i, c := range half {
@@ -329,12 +317,8 @@ func TestResetsInTheMiddle(t *testing.T) {
 		for i := range count {
 			c := s.Connect(t)
 			request := c.AppendRequest(nil, "POST", "/broker/topics/reset/produce?partition=0", counted(i, 200_000))
-			if err := c.Send(request[:1+i*(len(request)-2)/count]); err != nil {
-				t.Fatal(err)
-			}
-			if err := c.Conn.SetLinger(0); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send(request[:1+i*(len(request)-2)/count]))
+			must(t, c.Conn.SetLinger(0))
 			c.Close()
 		}
 		stop()

@@ -15,18 +15,14 @@ func TestRefusedChunkedRequestsKeepTheConnection(t *testing.T) {
 			c := s.Connect(t)
 			head := "POST " + target + " HTTP/1.1\r\n" + c.Header + "Transfer-Encoding: chunked\r\n\r\n"
 			request := head + "5;a=b\r\nhello\r\n0\r\nTrailer: x\r\n\r\n"
-			if err := c.Send([]byte(request + request)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send([]byte(request+request)))
 			for i := range 2 {
 				if r, err := c.Receive("POST"); err != nil || r.Status/100 != 4 {
 					t.Errorf("%s, answer %d: %s, %v", target, i, r.String(), err)
 				}
 			}
 			c = s.Connect(t)
-			if err := c.Send([]byte(head + "-5\r\nhello\r\n0\r\n\r\n")); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send([]byte(head+"-5\r\nhello\r\n0\r\n\r\n")))
 			if r, err := c.Receive("POST"); err != nil || r.Status != 400 {
 				t.Errorf("%s with a bad chunk: %s, %v", target, r.String(), err)
 			}

@@ -221,9 +221,7 @@ func TestClientOutlivesAFailOver(t *testing.T) {
 	producer := startClient(t, servers, "produce t --batch 100 --retry 5m")
 	fmt.Fprint(producer.in, countedLines(1, 1500))
 	got := consumer.line() + consumer.line()
-	if err := leader.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	must(t, leader.Signal(syscall.SIGSTOP))
 	fmt.Fprint(producer.in, countedLines(1500, 3000))
 	producer.in.Close()
 	mustKill(t, leader.Server)

@@ -94,9 +94,7 @@ func TestClientSplitsKeys(t *testing.T) {
 			Key       []byte `json:"key_b64"`
 			Value     []byte `json:"value_b64"`
 		}
-		if err := json.Unmarshal([]byte(line), &m); err != nil {
-			t.Fatal(err)
-		}
+		must(t, json.Unmarshal([]byte(line), &m))
 		if before, ok := last[string(m.Key)]; ok && (before.partition != m.Partition || before.value >= string(m.Value)) {
 			t.Errorf("key %s: %s in partition %d after %v", m.Key, m.Value, m.Partition, before)
 		}
@@ -114,9 +112,7 @@ func TestClientSendsFilesWhole(t *testing.T) {
 	s := proc.Run(t, proc.Options{})
 	file := filepath.Join(t.TempDir(), "message")
 	body := bytes.Repeat([]byte("a\x00\n\xff"), 50_000)
-	if err := os.WriteFile(file, body, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(file, body, 0o600))
 	mustAsk(t, s.Addr, "", "produce", "files", file, "--whole", "--header", "name=message", "--partition", "2")
 	if got := mustAsk(t, s.Addr, "", "consume", "files", "--format", "raw", "--partition", "2"); got != string(body) {
 		t.Errorf("%d bytes came back, not the %d of the file", len(got), len(body))
@@ -173,10 +169,10 @@ func TestClientExitCodes(t *testing.T) {
 			t.Errorf("ayder %v: exit status %d, want %d with %q: %s", c.args, code, c.code, c.want, out)
 		}
 	}
-	if out, code := ask(t, "127.0.0.1:1", "", "topic", "list", "--retry", "0s"); code != 1 || !strings.Contains(out, "refused") {
+	if out, code := ask(t, freeAddr(t), "", "topic", "list", "--retry", "0s"); code != 1 || !strings.Contains(out, "refused") {
 		t.Errorf("nobody there: exit status %d: %s", code, out)
 	}
-	if out, code := ask(t, "127.0.0.1:1", "", "health"); code != 1 || !strings.Contains(out, "refused") {
+	if out, code := ask(t, freeAddr(t), "", "health"); code != 1 || !strings.Contains(out, "refused") {
 		t.Errorf("nobody is healthy: exit status %d: %s", code, out)
 	}
 }
@@ -224,7 +220,7 @@ func TestClientFollowsRedirects(t *testing.T) {
 		return code == 0 && out == "a\nb\nc\n"
 	})
 	// Several servers, the first of which is not there.
-	mustAsk(t, "127.0.0.1:1,"+f.Addr, "d\n", "produce", "t")
+	mustAsk(t, freeAddr(t)+","+f.Addr, "d\n", "produce", "t")
 }
 
 func TestClientKeepsKeysAndValues(t *testing.T) {

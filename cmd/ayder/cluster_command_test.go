@@ -77,7 +77,7 @@ func TestClusterCommands(t *testing.T) {
 	if out, code := ask(t, g.nodes[0].http, "", "cluster", "remove", "nobody"); code != 4 {
 		t.Errorf("remove nobody: exit status %d: %s", code, out)
 	}
-	if out, code := ask(t, g.nodes[0].http, "", "cluster", "add", "n1", "127.0.0.1:1"); code != 5 {
+	if out, code := ask(t, g.nodes[0].http, "", "cluster", "add", "n1", freeAddr(t)); code != 5 {
 		t.Errorf("add a voter: exit status %d: %s", code, out)
 	}
 }
@@ -102,7 +102,7 @@ func TestClusterStatusWithoutAMajority(t *testing.T) {
 // The token is not shown in the open: who comes over TLS has the others asked over TLS, and hears of those that have none.
 func TestClusterStatusOverTLS(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
+	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
 	dir := t.TempDir()
 	a := mustAuthority(t, dir)
 	for _, n := range g.nodes[1:] {

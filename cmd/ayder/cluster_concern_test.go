@@ -136,9 +136,7 @@ func TestAsyncIsNotPromised(t *testing.T) {
 	}
 	for range 5 {
 		r, err := leader.ask("POST", "/broker/topics/concern/produce?partition=0&concern=async", []byte("perhaps"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if r.Status == 200 && strings.Contains(string(r.Body), `"durable":true`) {
 			t.Errorf("durable without a majority: %s", &r)
 		}

@@ -21,19 +21,6 @@ const (
 	damagedBytes = 120_000 // each: three segments are full
 )
 
-// putForRot appends large messages.
-func (g *group) putForRot(topic string, from, count int) (all [][]byte) {
-	g.t.Helper()
-	for i := range count {
-		body := counted(from+i, damagedBytes)
-		if a := g.put(topic, 0, body); a.Offset != uint64(from+i) {
-			g.t.Fatalf("message %d is at offset %d", from+i, a.Offset)
-		}
-		all = append(all, body)
-	}
-	return all
-}
-
 // rot changes some bytes of a node's n-th segment.
 func (g *group) rot(node *groupNode, n int) {
 	g.t.Helper()
@@ -43,9 +30,7 @@ func (g *group) rot(node *groupNode, n int) {
 	}
 	slices.Sort(paths)
 	f, err := os.OpenFile(paths[n], os.O_RDWR, 0)
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, err)
 	defer f.Close()
 	if _, err := f.WriteAt([]byte("these are not the bytes that were written"), 1<<20+100); err != nil {
 		g.t.Fatal(err)
@@ -75,7 +60,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 	for _, how := range []string{"stopped", "killed"} {
 		t.Run(how, func(t *testing.T) {
 			g := runGroup(t, 3, proc.Options{})
-			want := g.putForRot("slabs", 0, damagedSlabs)
+			want := g.putSized("slabs", 0, damagedSlabs, damagedBytes)
 			g.mustAllHold("slabs", 0, want)
 			n := g.follower()
 			if how == "killed" {
@@ -83,7 +68,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 			} else if code, err := n.Terminate(proc.HangGuard); err != nil || code != 0 {
 				t.Fatal(code, err)
 			}
-			want = append(want, g.putForRot("slabs", len(want), 5)...)
+			want = append(want, g.putSized("slabs", len(want), 5, damagedBytes)...)
 			g.rot(n, 1)
 			if out, code := ayder(t, nil, "check", n.options.Dir); code != 3 || !strings.Contains(out, "damage:") {
 				t.Errorf("check: exit status %d: %s", code, out)
@@ -95,7 +80,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 			g.launch(n)
 			g.mustHeal(n)
 			g.mustAllHold("slabs", 0, want)
-			want = append(want, g.putForRot("slabs", len(want), 3)...)
+			want = append(want, g.putSized("slabs", len(want), 3, damagedBytes)...)
 			g.mustAllHold("slabs", 0, want)
 			if code, err := n.Terminate(proc.HangGuard); err != nil || code != 0 {
 				t.Fatal(code, err)
@@ -113,7 +98,7 @@ func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 	for _, damaged := range []int{1, 2} {
 		t.Run([]string{"", "one", "two"}[damaged], func(t *testing.T) {
 			g := runGroup(t, 3, proc.Options{})
-			want := g.putForRot("slabs", 0, damagedSlabs)
+			want := g.putSized("slabs", 0, damagedSlabs, damagedBytes)
 			g.mustAllHold("slabs", 0, want)
 			for _, n := range g.nodes {
 				mustKill(t, n.Server)
@@ -128,7 +113,7 @@ func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 				g.mustHeal(n)
 			}
 			g.mustAllHold("slabs", 0, want)
-			want = append(want, g.putForRot("slabs", len(want), 3)...)
+			want = append(want, g.putSized("slabs", len(want), 3, damagedBytes)...)
 			g.mustAllHold("slabs", 0, want)
 		})
 	}
@@ -137,12 +122,12 @@ func TestDamagedNodesAmongRestartingOnes(t *testing.T) {
 // Two are damaged and the third lacks what they had confirmed: nobody leads, and each says why.
 func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
-	want := g.putForRot("slabs", 0, damagedSlabs)
+	g := runGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
+	want := g.putSized("slabs", 0, damagedSlabs, damagedBytes)
 	g.mustAllHold("slabs", 0, want)
 	late := g.follower()
 	mustKill(t, late.Server)
-	g.putForRot("slabs", len(want), 3)
+	g.putSized("slabs", len(want), 3, damagedBytes)
 	for i, n := range g.others(late) {
 		mustKill(t, n.Server)
 		g.rot(n, i)
@@ -168,7 +153,7 @@ func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 	volume(t)
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})
-	want := g.putForRot("slabs", 0, damagedSlabs/2)
+	want := g.putSized("slabs", 0, damagedSlabs/2, damagedBytes)
 	g.mustAllHold("slabs", 0, want)
 	n := g.follower()
 	dir := n.options.Dir
@@ -176,26 +161,20 @@ func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 		paths, _ := filepath.Glob(filepath.Join(dir, pattern))
 		return paths
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	g.eventually("a checkpoint at the end of a segment", func() bool { return len(files("*.ckp")) > 0 })
 	mustStop(t, n.Server)
 	for _, newer := range files("*.ckp")[1:] {
-		must(os.Remove(newer))
+		must(t, os.Remove(newer))
 	}
 	index, _, err := aof.LoadCheckpoint(nil, dir, nil)
-	must(err)
+	must(t, err)
 	log, err := aof.Open(aof.Options{Dir: dir, SegmentBytes: 4 << 20, FrameBytesMax: 1 << 20, ReplayAfter: index}, nil)
-	must(err)
-	must(errors.Join(log.Truncate(index+1), log.Close()))
+	must(t, err)
+	must(t, errors.Join(log.Truncate(index+1), log.Close()))
 	segments := files("0*.aof")
 	for _, path := range files("0*") {
 		if path < segments[len(segments)-1] {
-			must(os.Remove(path))
+			must(t, os.Remove(path))
 		}
 	}
 	g.launch(n)

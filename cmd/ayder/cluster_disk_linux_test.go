@@ -17,32 +17,13 @@ const (
 	weightBytes = 44 << 20 // takes most of the room that a small disk has
 )
 
-// putWeight takes room that removing the file gives back.
-func putWeight(t *testing.T, d *proc.Disk) (path string) {
-	t.Helper()
-	path = filepath.Join(d.Mount, "weight")
-	if err := os.WriteFile(path, make([]byte, weightBytes), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // memoryDisk mounts a file system in memory, or skips.
 func memoryDisk(t *testing.T, bytes int64) *proc.Disk {
 	t.Helper()
 	if err := proc.DiskTools(); err != nil {
 		t.Skip("no disk to fill here: ", err)
 	}
-	d, err := proc.NewMemoryDisk(t.TempDir(), bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Remove(); err != nil {
-			t.Error(err)
-		}
-	})
-	return d
+	return mount(t, proc.NewMemoryDisk, bytes)
 }
 
 // runWithSmallDisk starts three nodes, one of which, not the founder, has a small disk.
@@ -50,7 +31,7 @@ func runWithSmallDisk(t *testing.T) (g *group, small *groupNode, d *proc.Disk) {
 	t.Helper()
 	d = memoryDisk(t, diskBytes)
 	large := memoryDisk(t, 8*diskBytes)
-	g = newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
+	g = newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
 	for _, n := range g.nodes {
 		n.options.Dir = filepath.Join(large.Mount, n.id)
 	}
@@ -60,17 +41,7 @@ func runWithSmallDisk(t *testing.T) (g *group, small *groupNode, d *proc.Disk) {
 	return g, small, d
 }
 
-// putSlabs appends counted messages of a fixed size, and insists on their offsets.
-func (g *group) putSlabs(from, count int) {
-	g.t.Helper()
-	for i := from; i < from+count; i++ {
-		if a := g.put("fill", 0, counted(i, slabBytes)); a.Offset != uint64(i) {
-			g.t.Fatalf("message %d is at offset %d", i, a.Offset)
-		}
-	}
-}
-
-// slabs are what putSlabs has appended.
+// slabs are the first counted messages of slabBytes.
 func slabs(count int) (all [][]byte) {
 	for i := range count {
 		all = append(all, counted(i, slabBytes))
@@ -85,15 +56,13 @@ func TestFullDiskOfAFollower(t *testing.T) {
 	t.Parallel()
 	g, small, d := runWithSmallDisk(t)
 	g.lead(g.nodes[0])
-	weight := putWeight(t, d)
+	weight := putBallast(t, d, weightBytes)
 	const count = (diskBytes - weightBytes*3/4) / slabBytes // more than fits beside the weight, less than fits without
-	g.putSlabs(0, count)
+	g.putSized("fill", 0, count, slabBytes)
 	if !small.running() {
 		t.Fatalf("the node with the full disk has ended: %s", small.Log())
 	}
-	if err := os.Remove(weight); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(weight))
 	g.mustAllHold("fill", 0, slabs(count))
 }
 
@@ -102,8 +71,8 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 	t.Parallel()
 	g, small, d := runWithSmallDisk(t)
 	g.lead(small)
-	weight := putWeight(t, d)
-	g.putSlabs(0, overfull)
+	weight := putBallast(t, d, weightBytes)
+	g.putSized("fill", 0, overfull, slabBytes)
 	if leader := g.leader(); leader == small {
 		t.Error("the node without room leads")
 	}
@@ -113,11 +82,9 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 		}
 	}
 	mustKill(t, small.Server)
-	if err := os.Remove(weight); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(weight))
 	g.start(small)
-	g.putSlabs(overfull, 5)
+	g.putSized("fill", overfull, 5, slabBytes)
 	g.mustAllHold("fill", 0, slabs(overfull+5))
 }
 
@@ -135,14 +102,12 @@ func TestFullDisksEverywhere(t *testing.T) {
 	g.start(g.nodes...)
 	var weights []string
 	for _, d := range disks {
-		weights = append(weights, putWeight(t, d))
+		weights = append(weights, putBallast(t, d, weightBytes))
 	}
 	count := 0
 	full := func() bool {
 		r, err := followFor(proc.HangGuard, g.leader().http, "POST", "/broker/topics/fill/produce?partition=0", counted(count, slabBytes))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if r.Status == 507 {
 			mustBeDiskFull(t, &r)
 			return true
@@ -156,9 +121,7 @@ func TestFullDisksEverywhere(t *testing.T) {
 	}
 	g.eventually("the disks are full", full)
 	for _, path := range weights {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Remove(path))
 	}
 	g.put("fill", 1, []byte("there is room again"))
 	for _, n := range g.nodes {

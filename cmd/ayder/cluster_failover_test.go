@@ -63,9 +63,7 @@ func TestSIGTERMHandsLeadershipOver(t *testing.T) {
 	for range 3 { // on a loaded machine, nobody may be fit to take over in time
 		leader := g.leader()
 		before, err := leader.status()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		mustStop(t, leader.Server)
 		handed = handed || !strings.Contains(leader.Log(), "was not handed over")
 		next := g.leader()
@@ -85,7 +83,7 @@ func TestSIGTERMHandsLeadershipOver(t *testing.T) {
 
 func TestTransferOnDemand(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
+	g := runGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
 	want := g.putMany("demand", 0, 3)
 	for range 2 {
 		f := g.follower()
@@ -123,9 +121,7 @@ func TestPausedLeaderServesNoStaleReads(t *testing.T) {
 	for round := range scale(20, 3, 1) {
 		leader := g.leader()
 		waiting := leader.Connect(t) // open before, so that the request is the first thing that the process finds
-		if err := leader.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.Signal(syscall.SIGSTOP))
 		g.eventually("another node leads", func() bool {
 			return slices.ContainsFunc(g.others(leader), func(n *groupNode) bool {
 				s, err := n.status()
@@ -139,17 +135,11 @@ func TestPausedLeaderServesNoStaleReads(t *testing.T) {
 			t.Fatalf("message %d: %s", number, &r)
 		}
 		request := waiting.AppendRequest(nil, "GET", fmt.Sprintf("/broker/consume/pause/g/0?offset=%d", number), nil)
-		if err := waiting.Send(append(request, request...)); err != nil {
-			t.Fatal(err)
-		}
-		if err := leader.Signal(syscall.SIGCONT); err != nil {
-			t.Fatal(err)
-		}
+		must(t, waiting.Send(append(request, request...)))
+		must(t, leader.Signal(syscall.SIGCONT))
 		for range 2 {
 			r, err := waiting.Receive("GET")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			fresh := r.Status == 200 && strings.Contains(string(r.Body), fmt.Sprintf(`"offset":%d,`, number))
 			follower := strings.Contains(string(r.Body), `"role":"follower"`) || r.Status == 416 || r.Status == 503 || r.Status == 307
 			if !fresh && !follower {
@@ -170,13 +160,9 @@ func TestPausedFollowerCatchesUp(t *testing.T) {
 	l.more(10)
 	for range 2 {
 		f := g.follower()
-		if err := f.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
+		must(t, f.Signal(syscall.SIGSTOP))
 		l.more(30)
-		if err := f.Signal(syscall.SIGCONT); err != nil {
-			t.Fatal(err)
-		}
+		must(t, f.Signal(syscall.SIGCONT))
 		l.more(10)
 	}
 	l.stop()

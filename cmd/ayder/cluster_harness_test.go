@@ -42,6 +42,9 @@ type groupNode struct {
 
 func (n *groupNode) running() bool { return n.Server != nil && n.Alive() }
 
+// ignorePriorities keeps a node with a higher priority from taking leadership back.
+const ignorePriorities = "--raft-priority-hold-ms=1h"
+
 // newGroup prepares nodes; nothing is started. o is what all have in common.
 func newGroup(t *testing.T, count int, o proc.Options) *group {
 	t.Helper()
@@ -74,11 +77,7 @@ func (g *group) environment(self *groupNode, nodes []*groupNode) []string {
 
 func freeAddr(t *testing.T) string {
 	t.Helper()
-	port, err := proc.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return "127.0.0.1:" + strconv.Itoa(port)
+	return "127.0.0.1:" + strconv.Itoa(freePort(t))
 }
 
 func portOf(addr string) int {
@@ -110,9 +109,7 @@ func (g *group) start(nodes ...*groupNode) {
 func (g *group) launch(n *groupNode) {
 	g.t.Helper()
 	s, err := proc.Launch(n.options)
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, err)
 	n.Server = s
 	g.t.Cleanup(func() {
 		if err := s.End(g.t); err != nil {
@@ -363,9 +360,7 @@ func (g *group) put(topic string, partition int, body []byte) proc.Append {
 	g.t.Helper()
 	first := 0
 	a, err := g.tryPut(topic, partition, body, &first)
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, err)
 	return a
 }
 
@@ -384,11 +379,17 @@ func (g *group) tryPut(topic string, partition int, body []byte, node *int) (a p
 	return a, nil
 }
 
-// putMany appends counted messages and returns them.
-func (g *group) putMany(topic string, from, count int) (all [][]byte) {
+// putMany appends small counted messages and returns them.
+func (g *group) putMany(topic string, from, count int) [][]byte {
+	g.t.Helper()
+	return g.putSized(topic, from, count, 50)
+}
+
+// putSized appends counted messages of one size, checks their offsets, and returns them.
+func (g *group) putSized(topic string, from, count, size int) (all [][]byte) {
 	g.t.Helper()
 	for i := range count {
-		body := counted(from+i, 50)
+		body := counted(from+i, size)
 		if a := g.put(topic, 0, body); a.Offset != uint64(from+i) {
 			g.t.Fatalf("message %d is at offset %d", from+i, a.Offset)
 		}

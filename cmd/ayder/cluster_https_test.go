@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -31,10 +30,7 @@ func (n *groupNode) serveHTTPS(t *testing.T, a *authority.Authority, dir string)
 // httpsClient trusts the authority, and follows redirects, or shows them.
 func httpsClient(t *testing.T, dir string, follow bool) *http.Client {
 	t.Helper()
-	text, err := os.ReadFile(authority.CAFile(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, authority.CAFile(dir))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(text)
 	c := &http.Client{Timeout: proc.HangGuard, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, DisableKeepAlives: true}}
@@ -48,19 +44,13 @@ func httpsClient(t *testing.T, dir string, follow bool) *http.Client {
 func post(t *testing.T, c *http.Client, url, body string) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequest("POST", url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	req.Header.Set("Authorization", "Bearer dev")
 	r, err := c.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer r.Body.Close()
 	text, err := io.ReadAll(r.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return r, string(text)
 }
 
@@ -68,7 +58,7 @@ func post(t *testing.T, c *http.Client, url, body string) (*http.Response, strin
 func TestRedirectsOverTLS(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		o.Args = append(o.Args, "--raft-priority-hold-ms", "3600000")
+		o.Args = append(o.Args, ignorePriorities)
 		g := newGroup(t, 3, o)
 		dir := t.TempDir()
 		a := mustAuthority(t, dir)

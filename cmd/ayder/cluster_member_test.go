@@ -22,9 +22,7 @@ func (g *group) members(n *groupNode) map[string]haPeer {
 	var list struct {
 		Nodes []haPeer `json:"nodes"`
 	}
-	if err := r.JSON(&list); err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, r.JSON(&list))
 	byID := make(map[string]haPeer)
 	for _, p := range list.Nodes {
 		byID[p.NodeID] = p
@@ -153,9 +151,7 @@ func TestWipedDisk(t *testing.T) {
 				wiped = g.nodes[0]
 			}
 			mustKill(t, wiped.Server)
-			if err := os.RemoveAll(wiped.options.Dir); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.RemoveAll(wiped.options.Dir))
 			g.launch(wiped)
 			g.eventually("the others refuse it in their logs", func() bool {
 				return slices.ContainsFunc(g.others(wiped), func(n *groupNode) bool {
@@ -168,9 +164,7 @@ func TestWipedDisk(t *testing.T) {
 			}
 			mustKill(t, wiped.Server)
 			g.change("remove", named(wiped))
-			if err := os.RemoveAll(wiped.options.Dir); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.RemoveAll(wiped.options.Dir))
 			wiped.options.Env = append(wiped.options.Env, "RF_HA_BOOTSTRAP_LEADER=0")
 			g.launch(wiped)
 			g.change("add", addition(wiped))

@@ -20,16 +20,8 @@ func runWithDisk(t *testing.T, tools ...string) (g *group, sick *groupNode, d *p
 	if err := proc.DiskTools(tools...); err != nil {
 		t.Skip("no disk to make ill here: ", err)
 	}
-	d, err := proc.NewDisk(t.TempDir(), 256<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := d.Remove(); err != nil {
-			t.Error(err)
-		}
-	})
-	g = newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
+	d = mount(t, proc.NewDisk, 256<<20)
+	g = newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
 	sick = g.nodes[1]
 	sick.options.Dir = filepath.Join(d.Mount, "data")
 	g.start(g.nodes...)
@@ -42,9 +34,7 @@ func TestLeadersDiskDies(t *testing.T) {
 	t.Parallel()
 	g, sick, d := runWithDisk(t, "xfs_io")
 	want := g.putMany("sick", 0, 10)
-	if err := d.Shutdown(false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.Shutdown(false))
 	want = append(want, g.putMany("sick", 10, 10)...)
 	if code, err := sick.Exit(proc.HangGuard); err != nil || code != 1 {
 		t.Errorf("a node without a disk: exit status %d, %v", code, err)
@@ -52,9 +42,7 @@ func TestLeadersDiskDies(t *testing.T) {
 	if leader := g.leader(); leader == sick {
 		t.Error("the node without a disk leads")
 	}
-	if err := d.Remount(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.Remount())
 	g.start(sick)
 	g.mustAllHold("sick", 0, append(want, g.putMany("sick", 20, 5)...))
 }
@@ -114,11 +102,7 @@ func TestDamagedLogOfAFollower(t *testing.T) {
 		t.Run(part, func(t *testing.T) {
 			g := runGroup(t, 3, proc.Options{})
 			f := g.follower()
-			var want [][]byte
-			for i := range 60 {
-				want = append(want, counted(i, size))
-				g.put("sick", 0, want[i])
-			}
+			want := g.putSized("sick", 0, 60, size)
 			g.mustAllHold("sick", 0, want)
 			mustKill(t, f.Server)
 			flip(t, f.options.Dir, number, size)
@@ -129,7 +113,7 @@ func TestDamagedLogOfAFollower(t *testing.T) {
 			})
 			mustNotShowDamage(t, f, number, want[number])
 			mustKill(t, f.Server)
-			g.mustAllHold("sick", 0, append(want, g.putLarge(60, 5, size)...))
+			g.mustAllHold("sick", 0, append(want, g.putSized("sick", 60, 5, size)...))
 		})
 	}
 }
@@ -158,14 +142,4 @@ func mustNotShowDamage(t *testing.T, n *groupNode, number int, want []byte) {
 	default:
 		t.Log("it has the message from the others")
 	}
-}
-
-// putLarge appends large messages.
-func (g *group) putLarge(from, count, size int) (all [][]byte) {
-	g.t.Helper()
-	for i := from; i < from+count; i++ {
-		all = append(all, counted(i, size))
-		g.put("sick", 0, all[len(all)-1])
-	}
-	return all
 }

@@ -84,9 +84,7 @@ func TestSingleNodeBecomesTheFirstOfACluster(t *testing.T) {
 	single.Env = nil
 	s := proc.Run(t, single)
 	c := s.Connect(t)
-	if err := c.CreateTopic("old", 3); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.CreateTopic("old", 3))
 	var want [][]byte
 	for i := range 300 {
 		body := counted(i, 5000)
@@ -97,9 +95,7 @@ func TestSingleNodeBecomesTheFirstOfACluster(t *testing.T) {
 	if r, err := c.Post(keyed, []byte("once")); err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
-	if err := c.Commit("old", "readers", 2, 123); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.Commit("old", "readers", 2, 123))
 	mustKill(t, s)
 	g.start(g.nodes...)
 	g.mustAllHold("old", 2, want)
@@ -127,9 +123,7 @@ func TestBootstrapIsHarmlessWhenRepeated(t *testing.T) {
 	want := g.putMany("boot", 0, 5)
 	for range 2 {
 		before, err := g.leader().status()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		mustKill(t, g.nodes[0].Server)
 		g.start(g.nodes[0])
 		g.leader()

@@ -41,9 +41,7 @@ func (g *group) secure(t *testing.T) (dir string) {
 func mustAuthority(t *testing.T, dir string) *authority.Authority {
 	t.Helper()
 	a, err := authority.Create(dir, 48*time.Hour, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return a
 }
 
@@ -84,13 +82,9 @@ func TestStrangersAreRefused(t *testing.T) {
 	foreign := t.TempDir()
 	issue(t, mustAuthority(t, foreign), "n2", time.Now(), time.Hour)
 	old := filepath.Join(t.TempDir(), "old")
-	if err := os.CopyFS(old, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(old, os.DirFS(dir)))
 	a, err := authority.Open(old)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	expired(t, a, "n2")
 	for name, c := range map[string]struct {
 		certs string // directory of the stranger's certificate, empty for none
@@ -123,9 +117,7 @@ func stranger(t *testing.T, addr, certs string) error {
 	config := &tls.Config{InsecureSkipVerify: true}
 	if certs != "" {
 		cert, err := tls.LoadX509KeyPair(authority.CertFile(certs, "n2"), authority.KeyFile(certs, "n2"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		// Certificates would be left out where they do not fit what the server asks for.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 	}
@@ -157,9 +149,7 @@ func TestNodesWithWrongCertificatesDoNotStart(t *testing.T) {
 	t.Parallel()
 	g, dir := securedGroup(t)
 	a, err := authority.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	third := g.nodes[2]
 	foreign := t.TempDir()
 	issue(t, mustAuthority(t, foreign), "n3", time.Now(), time.Hour)
@@ -176,9 +166,7 @@ func TestNodesWithWrongCertificatesDoNotStart(t *testing.T) {
 			"RF_HA_TLS_CERT="+authority.CertFile(c.dir, c.id), "RF_HA_TLS_KEY="+authority.KeyFile(c.dir, c.id))
 		o.Dir = t.TempDir()
 		s, err := proc.Launch(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		code, err := s.Exit(proc.HangGuard)
 		if err != nil || code == 0 || !strings.Contains(s.Log(), c.want) {
 			t.Errorf("%s: exit status %d, %v: %s", name, code, err, s.Log())
@@ -194,20 +182,13 @@ func TestCertificatesAreOfTheAuthority(t *testing.T) {
 	t.Parallel()
 	g, dir := securedGroup(t)
 	g.start(g.nodes...)
-	text, err := os.ReadFile(authority.CAFile(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, authority.CAFile(dir))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(text)
 	cert, err := tls.LoadX509KeyPair(authority.CertFile(dir, "n2"), authority.KeyFile(dir, "n2"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	c, err := tls.Dial("tcp", g.nodes[0].raft, &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{cert}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	if v := c.ConnectionState().Version; v != tls.VersionTLS13 {
 		t.Errorf("TLS version %x", v)

@@ -25,9 +25,7 @@ func released(t *testing.T) string {
 		t.Skipf("needs git and a clone that has the released commit %.7s: %v %s", releasedCommit, err, out)
 	}
 	bin, err := buildReleased()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return bin
 }
 
@@ -62,7 +60,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 	newer, older := proc.Binary(t), released(t)
 	t.Parallel() // only now: the build would starve the clusters of other tests
-	g := newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000"}})
+	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
 	for _, n := range g.nodes {
 		n.options.Bin = older
 	}

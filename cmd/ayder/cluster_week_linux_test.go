@@ -48,9 +48,7 @@ func TestOperatorsWeek(t *testing.T) {
 
 	founder := all[0] // the hard case: its settings still say that it may found a cluster
 	mustKill(t, founder.Server)
-	if err := os.RemoveAll(founder.options.Dir); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.RemoveAll(founder.options.Dir))
 	g.remove(founder)
 	g.join(founder)
 	done("replaced a node")
@@ -134,9 +132,7 @@ func (g *group) remove(n *groupNode) {
 func (g *group) stopAll() {
 	g.t.Helper()
 	for _, n := range g.nodes {
-		if err := n.Signal(syscall.SIGTERM); err != nil {
-			g.t.Fatal(err)
-		}
+		must(g.t, n.Signal(syscall.SIGTERM))
 	}
 	for _, n := range g.nodes {
 		if code, err := n.Exit(proc.HangGuard); code != 0 || err != nil {

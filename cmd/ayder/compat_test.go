@@ -23,10 +23,7 @@ const releasedFiles = "./testdata/2e756b0/"
 
 func TestReleasedDataGivesTheSameAnswers(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(releasedFiles + "answers.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, releasedFiles+"answers.json")
 	var calls []recordedCall
 	if err := json.Unmarshal(text, &calls); err != nil || len(calls) == 0 {
 		t.Fatal(len(calls), err)
@@ -63,14 +60,10 @@ func TestProgramForReleasedPackagesRuns(t *testing.T) {
 func releasedData(t *testing.T) string {
 	t.Helper()
 	files, err := zip.OpenReader(releasedFiles + "data.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer files.Close()
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, files); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(dir, files))
 	return dir
 }
 

@@ -20,10 +20,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("changing the root takes root")
 	}
-	text, err := os.ReadFile(deployed(t, "Dockerfile"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, deployed(t, "Dockerfile"))
 	for _, line := range []string{"FROM scratch", "USER 65532:65532", `ENTRYPOINT ["/ayder"]`, `CMD ["serve"]`, `CMD ["/ayder", "health"]`, "VOLUME /data"} {
 		if !strings.Contains(string(text), line) {
 			t.Fatalf("the Dockerfile lacks %q", line)
@@ -33,12 +30,8 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 	// without cgo: nothing is there to link with
 	mustRun(t, deployed(t, "."), "env", "CGO_ENABLED=0", "go", "build", "-o", filepath.Join(root, "ayder"), "./cmd/ayder")
 	for _, dir := range []string{"data", "tmp"} {
-		if err = os.Mkdir(filepath.Join(root, dir), 0o777); err == nil {
-			err = os.Chown(filepath.Join(root, dir), 65532, 65532)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Mkdir(filepath.Join(root, dir), 0o777))
+		must(t, os.Chown(filepath.Join(root, dir), 65532, 65532))
 	}
 	addr := freeAddr(t)
 	environment := []string{"AYDER_LISTEN=" + addr, "RF_BEARER_TOKENS=dev", "AYDER_SERVER=http://" + addr}
@@ -51,9 +44,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 	}
 	server := command("serve")
 	server.Stderr = os.Stderr
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, server.Start())
 	t.Cleanup(func() {
 		_ = server.Process.Kill()
 		_ = server.Wait()
@@ -70,9 +61,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 	if out, err := command("consume", "t").CombinedOutput(); err != nil || !strings.Contains(string(out), "a\nb\n") {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if err := server.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	must(t, server.Process.Signal(syscall.SIGTERM))
 	if err := server.Wait(); err != nil {
 		t.Fatal("it does not stop as a container is stopped: ", err)
 	}

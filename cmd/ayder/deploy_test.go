@@ -21,11 +21,7 @@ import (
 // deployed is the path of a file of the repository.
 func deployed(t *testing.T, path string) string {
 	t.Helper()
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return filepath.Join(root, path)
+	return filepath.Join(moduleRoot(t), path)
 }
 
 // tool is the path of a program, or the test is skipped.
@@ -88,10 +84,7 @@ func TestDashboardsAndAlertsNameMetricsThatThereAre(t *testing.T) {
 			t.Fatal(pattern, files, err)
 		}
 		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			text := mustRead(t, file)
 			named := metricName.FindAllString(string(text), -1)
 			for _, name := range named {
 				if !there[name] && !there[metricSuffix.ReplaceAllString(name, "")] {
@@ -107,10 +100,7 @@ func TestDashboardsAndAlertsNameMetricsThatThereAre(t *testing.T) {
 
 // The dashboard is what Grafana expects: every panel has its place, a query, and an id of its own.
 func TestDashboardIsWhole(t *testing.T) {
-	text, err := os.ReadFile(deployed(t, "deploy/grafana/dashboards/ayder.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, deployed(t, "deploy/grafana/dashboards/ayder.json"))
 	var d struct {
 		UID, Title string
 		Panels     []struct {
@@ -120,9 +110,7 @@ func TestDashboardIsWhole(t *testing.T) {
 			Targets     []struct{ Expr string }
 		}
 	}
-	if err := json.Unmarshal(text, &d); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(text, &d))
 	ids, places := map[int]bool{}, map[string]string{}
 	for _, p := range d.Panels {
 		if ids[p.ID] || p.Title == "" || p.Type != "row" && (len(p.Targets) == 0 || p.Targets[0].Expr == "") || p.GridPos.X+p.GridPos.W > 24 {
@@ -157,25 +145,16 @@ func TestPrometheusScrapesWithTheShippedConfiguration(t *testing.T) {
 	prometheus := tool(t, "prometheus")
 	s := proc.Run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev"}})
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(deployed(t, "deploy/prometheus"))); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(dir, os.DirFS(deployed(t, "deploy/prometheus"))))
 	config := filepath.Join(dir, "prometheus.yml")
-	text, err := os.ReadFile(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, config)
 	if strings.Count(string(text), "ayder:1109") < 2 {
 		t.Fatal("the configuration names no server")
 	}
-	if err := os.WriteFile(config, []byte(strings.ReplaceAll(string(text), "ayder:1109", s.Addr)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(config, []byte(strings.ReplaceAll(string(text), "ayder:1109", s.Addr)), 0o600))
 	addr := freeAddr(t)
 	cmd := exec.CommandContext(t.Context(), prometheus, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "tsdb"), "--web.listen-address="+addr)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -217,19 +196,14 @@ var straced = regexp.MustCompile(`(?m)^\d+ +(?:<\.\.\. )?([a-z0-9_]+)(?:\(| resu
 func TestSeccompProfile(t *testing.T) {
 	t.Parallel()
 	strace := tool(t, "strace")
-	text, err := os.ReadFile(deployed(t, "deploy/seccomp.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, deployed(t, "deploy/seccomp.json"))
 	var profile struct {
 		Syscalls []struct {
 			Names  []string
 			Action string
 		}
 	}
-	if err := json.Unmarshal(text, &profile); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(text, &profile))
 	allowed := map[string]bool{}
 	for _, s := range profile.Syscalls {
 		for _, name := range s.Names {
@@ -240,9 +214,7 @@ func TestSeccompProfile(t *testing.T) {
 		s := proc.Run(t, proc.Options{Backend: backend})
 		trace := filepath.Join(t.TempDir(), "trace")
 		tracer := exec.CommandContext(t.Context(), strace, "-f", "-qq", "-o", trace, "-p", fmt.Sprint(s.Pid()))
-		if err := tracer.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tracer.Start())
 		deadline(t, "the tracer", func() bool { _, err := os.Stat(trace); return err == nil })
 		c := s.Connect(t)
 		for i := range 50 {
@@ -253,10 +225,7 @@ func TestSeccompProfile(t *testing.T) {
 		}
 		mustStop(t, s)
 		_ = tracer.Wait()
-		calls, err := os.ReadFile(trace)
-		if err != nil {
-			t.Fatal(err)
-		}
+		calls := mustRead(t, trace)
 		seen := map[string]bool{}
 		for _, m := range straced.FindAllStringSubmatch(string(calls), -1) {
 			if seen[m[1]] = true; !allowed[m[1]] {
@@ -275,10 +244,7 @@ func TestImageContextHasWhatTheBuildNeeds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the program from a copy of the tree")
 	}
-	text, err := os.ReadFile(deployed(t, ".dockerignore"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, deployed(t, ".dockerignore"))
 	dir := t.TempDir()
 	for line := range strings.Lines(string(text)) {
 		name, ok := strings.CutPrefix(strings.TrimSpace(line), "!")

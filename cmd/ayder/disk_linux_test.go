@@ -21,24 +21,28 @@ const (
 	pieceBytes   = 200_000
 )
 
+// diskKind makes and mounts a file system below dir.
+type diskKind func(dir string, bytes int64) (*proc.Disk, error)
+
+// mount makes a disk that is removed when the test ends.
+func mount(t *testing.T, kind diskKind, bytes int64) *proc.Disk {
+	t.Helper()
+	d, err := kind(t.TempDir(), bytes)
+	must(t, err)
+	t.Cleanup(func() { must(t, d.Remove()) })
+	return d
+}
+
 // eachDisk runs a test on every small disk with every backend.
 func eachDisk(t *testing.T, test func(t *testing.T, d *proc.Disk, o proc.Options)) {
 	t.Helper()
 	if err := proc.DiskTools(); err != nil {
 		t.Skip("no disk to fill here: ", err)
 	}
-	for kind, make := range map[string]func(string, int64) (*proc.Disk, error){"tmpfs": proc.NewMemoryDisk, "ext4": proc.NewDisk} {
+	for kind, make := range map[string]diskKind{"tmpfs": proc.NewMemoryDisk, "ext4": proc.NewDisk} {
 		t.Run(kind, func(t *testing.T) {
 			eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-				d, err := make(t.TempDir(), diskBytes)
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(func() {
-					if err := d.Remove(); err != nil {
-						t.Error(err)
-					}
-				})
+				d := mount(t, make, diskBytes)
 				o.Dir = filepath.Join(d.Mount, "data")
 				o.Args = smallSegments
 				test(t, d, o)
@@ -48,12 +52,10 @@ func eachDisk(t *testing.T, test func(t *testing.T, d *proc.Disk, o proc.Options
 }
 
 // putBallast takes room that removing the file gives back.
-func putBallast(t *testing.T, d *proc.Disk) (path string) {
+func putBallast(t *testing.T, d *proc.Disk, bytes int) (path string) {
 	t.Helper()
 	path = filepath.Join(d.Mount, "ballast")
-	if err := os.WriteFile(path, make([]byte, ballastBytes), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, make([]byte, bytes), 0o600))
 	return path
 }
 
@@ -62,9 +64,7 @@ func fill(t *testing.T, c *proc.Client, from int) (count int) {
 	t.Helper()
 	for count = from; ; count++ {
 		r, err := c.Post("/broker/topics/fill/produce?partition=0", counted(count, pieceBytes))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		switch {
 		case r.Status == 507:
 			mustBeDiskFull(t, &r)
@@ -89,9 +89,7 @@ func resume(t *testing.T, c *proc.Client, number int) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		r, err := c.Post("/broker/topics/fill/produce?partition=0", counted(number, pieceBytes))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if r.Status == 200 {
 			if !strings.Contains(string(r.Body), fmt.Sprintf(`"offset":%d,`, number)) {
 				t.Fatalf("message %d: %s", number, r.String())
@@ -121,7 +119,7 @@ func TestFullDisk(t *testing.T) {
 	eachDisk(t, func(t *testing.T, d *proc.Disk, o proc.Options) {
 		s := proc.Run(t, o)
 		c := s.Connect(t)
-		ballast := putBallast(t, d)
+		ballast := putBallast(t, d, ballastBytes)
 		count := fill(t, c, 0)
 		mustHold(t, c, count)
 		if status, err := s.Ready(); err != nil || status != 200 && status != 503 {
@@ -129,9 +127,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		again := fill(t, c, count) // at most a few small ones more, and it stays an answer
 		t.Logf("%d messages of %d bytes on %d MiB, %d after the first refusal", again, pieceBytes, (diskBytes-ballastBytes)>>20, again-count)
-		if err := os.Remove(ballast); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Remove(ballast))
 		resume(t, c, again)
 		more := fill(t, c, again+1)
 		if more == again+1 {
@@ -162,9 +158,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 		mustKill(t, s)
 		ballast := filepath.Join(d.Mount, "ballast")
 		f, err := os.Create(ballast)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for zeros := make([]byte, 64<<10); err == nil; {
 			_, err = f.Write(zeros)
 		}
@@ -175,9 +169,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 		c = s.Connect(t)
 		mustHold(t, c, 10)
 		count := fill(t, c, 10)
-		if err := os.Remove(ballast); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Remove(ballast))
 		resume(t, c, count)
 		mustHold(t, c, count+1)
 		mustKill(t, s)

@@ -40,9 +40,7 @@ func TestExpiryOfTheHTTPSCertificateIsTold(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	a, err := authority.Create(dir, 3*expiryNotice, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	expired(t, a, "server")
 	s := proc.Run(t, proc.Options{Args: httpsArgs(t, dir)})
 	mustExpireIn(t, s, "https", -2, "has expired")

@@ -15,32 +15,18 @@ func TestDiskThatDiesBetweenWrites(t *testing.T) {
 		t.Skip("no disk to shut down here: ", err)
 	}
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		d, err := proc.NewDisk(t.TempDir(), diskBytes)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := d.Remove(); err != nil {
-				t.Error(err)
-			}
-		})
+		d := mount(t, proc.NewDisk, diskBytes)
 		o.Dir = filepath.Join(d.Mount, "data")
 		o.Args = []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"}
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		count := fill(t, c, 0)
-		if err := d.Shutdown(false); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.WaitLog("log stopped", proc.HangGuard); err != nil {
-			t.Fatal(err)
-		}
+		must(t, d.Shutdown(false))
+		must(t, s.WaitLog("log stopped", proc.HangGuard))
 		mustRefuseWrites(t, s, c)
 		mustFind(t, c, "fill", 0, uint64(count-1), counted(count-1, pieceBytes))
 		mustKill(t, s)
-		if err := d.Remount(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, d.Remount())
 		mustHold(t, s.Again(t).Connect(t), count)
 	})
 }

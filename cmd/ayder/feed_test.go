@@ -166,9 +166,7 @@ func TestFeedSurvivesFailOver(t *testing.T) {
 	})
 	f.ask = func(method, target string, body []byte) proc.Response { // everywhere, also where one may be behind
 		r, err := g.nodes[rand.IntN(3)].ask(method, target, body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return r
 	}
 	clear(f.read)

@@ -49,10 +49,7 @@ func TestFirstMessageWithCurl(t *testing.T) {
 
 // The calls of README's table, word for word but for the address.
 func TestCallsOfTheReadme(t *testing.T) {
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
 	before, _, after := cutReadme(t, root) // a single node's
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("no curl here: ", err)
@@ -136,23 +133,15 @@ func TestStopFinishesARequestThatHasBegun(t *testing.T) {
 		c := s.Connect(t)
 		mustProduce(t, c, "drain", 0, []byte("first"))
 		request := c.AppendRequest(nil, "POST", "/broker/topics/drain/produce?partition=0", []byte("second"))
-		if err := c.Send(request[:len(request)-3]); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.Send(request[:len(request)-3]))
 		waiting := s.Connect(t)
-		if err := waiting.Send(waiting.AppendRequest(nil, "GET", "/broker/consume/drain/g/0?offset=1&wait_ms=30000", nil)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, waiting.Send(waiting.AppendRequest(nil, "GET", "/broker/consume/drain/g/0?offset=1&wait_ms=30000", nil)))
 		settled(t, s)
-		if err := s.Signal(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Signal(syscall.SIGTERM))
 		if r, err := waiting.Receive("GET"); err != nil || r.Status != 200 { // the loop that stops lets nobody wait
 			t.Fatalf("%s, %v\n%s", r.String(), err, s.Log())
 		}
-		if err := c.Send(request[len(request)-3:]); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.Send(request[len(request)-3:]))
 		r, err := c.Receive("POST")
 		if err != nil || r.Status != 200 {
 			t.Fatalf("%s, %v\n%s", r.String(), err, s.Log())
@@ -189,9 +178,7 @@ func TestDataSurvivesKill9(t *testing.T) {
 		for i := range 50 {
 			mustProduce(t, c, "kept", 1, counted(i, 100))
 		}
-		if err := c.Commit("kept", "test", 1, 17); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.Commit("kept", "test", 1, 17))
 		mustKill(t, s)
 		c = s.Again(t).Connect(t)
 		for i := range 50 {

@@ -23,11 +23,8 @@ var rewrite = flag.Bool("rewrite", false, "write the answers that come into the 
 // guidePages are the pages that are executed, by their paths in the repository.
 func guidePages(t *testing.T) (root string, pages []string) {
 	t.Helper()
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages, err = filepath.Glob(filepath.Join(root, "docs", "guide", "*.md"))
+	root = moduleRoot(t)
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "guide", "*.md"))
 	if err != nil || len(pages) == 0 {
 		t.Fatal(len(pages), err)
 	}
@@ -42,10 +39,7 @@ func TestGuideWordForWord(t *testing.T) {
 	root, pages := guidePages(t)
 	for _, name := range pages {
 		t.Run(strings.TrimSuffix(filepath.Base(name), ".md"), func(t *testing.T) {
-			text, err := os.ReadFile(filepath.Join(root, name))
-			if err != nil {
-				t.Fatal(err)
-			}
+			text := mustRead(t, filepath.Join(root, name))
 			m := readPage(name, string(text))
 			if len(m.steps) == 0 {
 				t.Skip("it has no commands")
@@ -70,9 +64,7 @@ func rewritePage(t *testing.T, path, text string, m *commandPage) {
 		answer := strings.Split(shownAs(s.kind, s.got), "\n")
 		lines = slices.Replace(lines, s.from, s.to, answer...)
 	}
-	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644))
 }
 
 // names is what a page may name within its sentences.
@@ -98,14 +90,9 @@ var foreign = []string{"--location-trusted", "--max-time", "/etc/ayder/ayder.env
 // guide name do exist.
 func TestPagesNameWhatThereIs(t *testing.T) {
 	root, pages := guidePages(t)
-	openapi, err := os.ReadFile(filepath.Join(root, "docs", "openapi.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	openapi := mustRead(t, filepath.Join(root, "docs", "openapi.yaml"))
 	man, err := exec.CommandContext(t.Context(), proc.Binary(t), "man").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	n := names{root, strings.ReplaceAll(string(man), `\-`, "-"), string(openapi), metricsThatThereAre(t)}
 	for _, none := range []string{"--no-such-flag", "AYDER_NO_SUCH", "RF_NO_SUCH=1", "ayder_no_such_total", "GET /no/such", "no_such_code", "deploy/none.yml", "ayder nonesuch"} {
 		if n.has(t, none) {
@@ -113,10 +100,7 @@ func TestPagesNameWhatThereIs(t *testing.T) {
 		}
 	}
 	for _, page := range pages {
-		text, err := os.ReadFile(filepath.Join(root, page))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := mustRead(t, filepath.Join(root, page))
 		m := readPage(page, string(text))
 		for _, code := range m.inline {
 			if !slices.Contains(foreign, code) && !n.has(t, code) {

@@ -46,9 +46,7 @@ func TestPipelinedAnswersComeInOrder(t *testing.T) {
 		for i := 1; i <= rounds; i++ {
 			mustReceiveRound(t, c, i)
 		}
-		if err := <-sent; err != nil {
-			t.Fatal(err)
-		}
+		must(t, <-sent)
 	})
 }
 
@@ -91,13 +89,9 @@ func TestHeadHasTheHeaderOfGet(t *testing.T) {
 	mustProduce(t, c, "headed", 0, []byte("x"))
 	for _, target := range []string{"/health", "/ready", "/broker/topics", "/broker/topics/headed", "/broker/consume/headed/g/0?offset=0", "/docs/errors", "/nowhere"} {
 		get, err := c.Get(target)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		head, err := c.Do("HEAD", target, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if head.Status != get.Status || head.Header.Get("Content-Length") != fmt.Sprint(len(get.Body)) ||
 			head.Header.Get("Content-Type") != get.Header.Get("Content-Type") {
 			t.Errorf("HEAD %s: %d %v; GET: %d %v", target, head.Status, head.Header, get.Status, get.Header)
@@ -151,16 +145,12 @@ func TestHTTP10(t *testing.T) {
 			{"GET /health HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n", false},
 		} {
 			c := s.Connect(t)
-			if err := c.Send([]byte(version.request)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send([]byte(version.request)))
 			if r, err := c.Receive("GET"); err != nil || r.Status != 200 {
 				t.Fatalf("%q: %s, %v", version.request, r.String(), err)
 			}
 			if version.stays {
-				if err := c.Send([]byte(version.request)); err != nil {
-					t.Fatal(err)
-				}
+				must(t, c.Send([]byte(version.request)))
 				if r, err := c.Receive("GET"); err != nil || r.Status != 200 {
 					t.Errorf("%q again: %s, %v", version.request, r.String(), err)
 				}
@@ -179,19 +169,13 @@ func TestExpectContinue(t *testing.T) {
 		c := s.Connect(t)
 		head := "POST /broker/topics/expect/produce?partition=0 HTTP/1.1\r\n" + c.Header + "Expect: 100-continue\r\nContent-Length: 5\r\n\r\n"
 		for i := range 3 {
-			if err := c.Send([]byte(head)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send([]byte(head)))
 			interim := make([]byte, len("HTTP/1.1 100 Continue\r\n\r\n"))
-			if err := c.Conn.SetReadDeadline(time.Now().Add(proc.HangGuard)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Conn.SetReadDeadline(time.Now().Add(proc.HangGuard)))
 			if _, err := io.ReadFull(c.Conn, interim); err != nil || !bytes.HasPrefix(interim, []byte("HTTP/1.1 100 ")) {
 				t.Fatalf("%q, %v", interim, err)
 			}
-			if err := c.Send([]byte("hello")); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Send([]byte("hello")))
 			if r, err := c.Receive("POST"); err != nil || r.Status != 200 {
 				t.Fatalf("request %d: %s, %v", i, r.String(), err)
 			}
@@ -263,9 +247,7 @@ func TestTokensAndRoles(t *testing.T) {
 func TestTokensAreReadAgainOnSIGHUP(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens")
 	write := func(text string) {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	write("first@read\n")
 	s := proc.Run(t, proc.Options{Args: []string{"--bearer-tokens-file", file}})
@@ -285,9 +267,7 @@ func TestTokensAreReadAgainOnSIGHUP(t *testing.T) {
 func hangUp(t *testing.T, s *proc.Server, said string) {
 	t.Helper()
 	before := strings.Count(s.Log(), said)
-	if err := s.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Signal(syscall.SIGHUP))
 	for began := time.Now(); strings.Count(s.Log(), said) == before; time.Sleep(5 * time.Millisecond) {
 		if time.Since(began) > proc.HangGuard {
 			t.Fatalf("the log does not say %q:\n%s", said, s.Log())
@@ -332,19 +312,13 @@ func TestTLS(t *testing.T) {
 func overTLS(t *testing.T, client *http.Client, method, url string, body []byte) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	request.Header.Set("Authorization", "Bearer dev")
 	answer, err := client.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return answer.StatusCode, string(text)
 }
 
@@ -352,13 +326,9 @@ func overTLS(t *testing.T, client *http.Client, method, url string, body []byte)
 func mustRefusePlain(t *testing.T, port int) {
 	t.Helper()
 	c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(proc.HangGuard)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.SetDeadline(time.Now().Add(proc.HangGuard)))
 	if _, err := io.WriteString(c, "GET /health HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -371,32 +341,22 @@ func mustRefusePlain(t *testing.T, port int) {
 func certificate(t *testing.T, dir string) *x509.CertPool {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	form := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ayder test"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, form, form, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for name, block := range map[string]*pem.Block{
 		"cert.pem": {Type: "CERTIFICATE", Bytes: der}, "key.pem": {Type: "PRIVATE KEY", Bytes: secret},
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600))
 	}
 	parsed, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pool := x509.NewCertPool()
 	pool.AddCert(parsed)
 	return pool

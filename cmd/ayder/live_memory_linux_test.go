@@ -18,9 +18,7 @@ func TestTenThousandWait(t *testing.T) {
 		count := waitersPossible(t)
 		s := proc.Run(t, o)
 		k := s.Connect(t)
-		if err := k.CreateTopic("live", 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, k.CreateTopic("live", 1))
 		conns := make([]*liveConn, count)
 		for i := range conns {
 			c, err := net.Dial("tcp", s.Addr)
@@ -114,9 +112,7 @@ func awaitMessage(t *testing.T, c *liveConn, header string) {
 func waitersPossible(t *testing.T) int {
 	t.Helper()
 	files, err := proc.RaiseFiles(25_000)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return min(10_000, int(files)*3/4-500)
 }
 
@@ -124,8 +120,6 @@ func waitersPossible(t *testing.T) int {
 func memoryOf(t *testing.T, s *proc.Server) int64 {
 	t.Helper()
 	u, err := proc.UsageOf(s.Pid())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return u.RSS
 }

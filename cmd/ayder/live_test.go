@@ -211,9 +211,7 @@ func TestFollowersSurviveKills(t *testing.T) {
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		const producers, each, kills = 3, 1500, 6
 		s := proc.Run(t, o)
-		if err := s.Connect(t).CreateTopic("live", 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Connect(t).CreateTopic("live", 1))
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 		defer cancel()
 		all := liveConsumers(producers * each)
@@ -235,9 +233,7 @@ func TestFollowersSurviveKills(t *testing.T) {
 			for ctx.Err() == nil && slowest(all) < int64(i*producers*each/(kills+1)) {
 				time.Sleep(time.Millisecond)
 			}
-			if err := s.Kill(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.Kill())
 			s = s.Again(t)
 			if s.Addr != addr {
 				t.Fatal("another port")

@@ -19,17 +19,13 @@ import (
 // A server without a terminal, whose output nobody reads any more, goes on.
 func TestNobodyReadsTheLog(t *testing.T) {
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	o := withBinary(t, proc.Options{})
 	o.Port = freePort(t)
 	cmd := exec.Command(o.Bin, "serve", "--data-dir", o.Dir, "--listen", "127.0.0.1:"+strconv.Itoa(o.Port), "--log-level", "debug")
 	cmd.Env = proc.Environment()
 	cmd.Stderr = w
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it has ended already if the test failed
 		_ = cmd.Wait()
@@ -57,9 +53,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 func namedPipe(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pipe")
-	if err := syscall.Mkfifo(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, syscall.Mkfifo(path, 0o600))
 	return path
 }
 
@@ -67,9 +61,7 @@ func TestFullStderrStopsNothing(t *testing.T) {
 	t.Parallel()
 	pipe := namedPipe(t)
 	fd, err := syscall.Open(pipe, syscall.O_RDWR|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer syscall.Close(fd)
 	for err == nil {
 		_, err = syscall.Write(fd, make([]byte, 4096))
@@ -111,9 +103,7 @@ func TestSIGHUPDuringTheStart(t *testing.T) {
 		return w != nil
 	})
 	_, err := w.WriteString("old\n")
-	if err := errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600), s.Signal(syscall.SIGHUP), w.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600), s.Signal(syscall.SIGHUP), w.Close()))
 	mustSay(t, s, "tokens read again")
 	mustServe(t, s)
 }

@@ -19,9 +19,7 @@ func TestManyLoopsShareTwoSpares(t *testing.T) {
 		t.Errorf("the server is ready with %d bytes of spares", n)
 	}
 	c := s.Connect(t)
-	if err := c.CreateTopic("t", partitions); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.CreateTopic("t", partitions))
 	message := func(p int) []byte { return bytes.Repeat([]byte{byte('a' + p)}, 60_000*(p+1)) }
 	var producers sync.WaitGroup
 	for p := range partitions {

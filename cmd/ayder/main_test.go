@@ -85,13 +85,32 @@ func ayder(t *testing.T, env []string, args ...string) (output string, code int)
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func mustRead(t *testing.T, path string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	must(t, err)
+	return text
+}
+
+func moduleRoot(t *testing.T) string {
+	t.Helper()
+	root, err := proc.ModuleRoot()
+	must(t, err)
+	return root
+}
+
 // mustProduce appends a message and insists that it is durable.
 func mustProduce(t *testing.T, c *proc.Client, topic string, partition int, body []byte) proc.Append {
 	t.Helper()
 	a, err := c.Produce(topic, partition, body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !a.OK || !a.Durable || a.Synced == nil || !*a.Synced {
 		t.Fatalf("not durable: %+v", a)
 	}
@@ -102,9 +121,7 @@ func mustProduce(t *testing.T, c *proc.Client, topic string, partition int, body
 func mustFind(t *testing.T, c *proc.Client, topic string, partition int, offset uint64, want []byte) {
 	t.Helper()
 	p, err := c.Consume(topic, partition, offset, "&limit=1&max_bytes=16777216")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if p.Count != 1 || p.Messages[0].Offset != offset || !bytes.Equal(p.Messages[0].ValueB64, want) {
 		t.Fatalf("at offset %d of %s/%d is not what was produced: count %d, next %d", offset, topic, partition, p.Count, p.Next)
 	}
@@ -131,9 +148,7 @@ func mustStop(t *testing.T, s *proc.Server) {
 // mustKill ends a server with SIGKILL.
 func mustKill(t *testing.T, s *proc.Server) {
 	t.Helper()
-	if err := s.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Kill())
 }
 
 // keptUp is a server that is started again, and asked again, when it was killed.

@@ -38,9 +38,7 @@ func TestManualPage(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "ayder.1")
-	if err := os.WriteFile(file, []byte(page), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(file, []byte(page), 0o600))
 	if mandoc, err := exec.LookPath("mandoc"); err == nil {
 		out, _ := exec.CommandContext(t.Context(), mandoc, "-Tlint", "-W", "warning", file).CombinedOutput()
 		for line := range strings.Lines(string(out)) {
@@ -89,9 +87,7 @@ func TestCompletionParses(t *testing.T) {
 			continue
 		}
 		file := filepath.Join(t.TempDir(), "script")
-		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file, []byte(script), 0o600))
 		mustRun(t, filepath.Dir(file), path, "-n", file)
 	}
 	if out, code := ayder(t, nil, "completion", "cmd.exe"); code != 2 || !strings.Contains(out, "bash|zsh|fish") {

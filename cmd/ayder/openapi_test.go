@@ -185,10 +185,7 @@ type documentTest struct {
 
 func TestOpenAPIDocument(t *testing.T) {
 	s := proc.Run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
-	c, err := proc.Dial(s.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := s.Connect(t)
 	d := newDocumentTest(t, c)
 	for _, call := range singleCalls {
 		d.call(call)
@@ -245,10 +242,6 @@ var (
 		{200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`, ""},
 		{200, "GET", "/metrics_ha", "", "Accept: application/json"},
 		{200, "GET", "/ha/membership", "", ""},
-		{200, "POST", "/ha/membership/add", `{"node_id":"nobody","advertise_addr":"127.0.0.1:1","priority":1}`, ""},
-		{409, "POST", "/ha/membership/promote", `{"node_id":"nobody"}`, ""},
-		{200, "POST", "/ha/membership/remove", `{"node_id":"nobody"}`, ""},
-		{404, "POST", "/ha/membership/remove", `{"node_id":"nobody"}`, ""},
 	}
 	followerCalls = []documentCall{
 		{200, "GET", "/broker/topics", "", ""},
@@ -273,14 +266,22 @@ var (
 	}
 )
 
+// memberCalls add and remove a node that never starts.
+func memberCalls(addr string) []documentCall {
+	return []documentCall{
+		{200, "POST", "/ha/membership/add", `{"node_id":"nobody","advertise_addr":"` + addr + `","priority":1}`, ""},
+		{409, "POST", "/ha/membership/promote", `{"node_id":"nobody"}`, ""},
+		{200, "POST", "/ha/membership/remove", `{"node_id":"nobody"}`, ""},
+		{404, "POST", "/ha/membership/remove", `{"node_id":"nobody"}`, ""},
+	}
+}
+
 func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	g := runGroup(t, 3, proc.Options{})
 	var d *documentTest
 	on := func(n *groupNode) {
 		c, err := proc.Dial(n.http)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if d == nil {
 			d = newDocumentTest(t, c)
 		}
@@ -288,7 +289,7 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	}
 	leader := g.leader()
 	on(leader)
-	for _, call := range leaderCalls {
+	for _, call := range slices.Concat(leaderCalls, memberCalls(freeAddr(t))) {
 		d.call(call)
 	}
 	follower := g.others(leader)[0]
@@ -338,9 +339,7 @@ func newDocumentTest(t *testing.T, c *proc.Client) *documentTest {
 		t.Fatalf("%d %v", r.Status, err)
 	}
 	doc, err := parseDocument(r.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return &documentTest{t, doc, c, map[string]bool{}, map[string]bool{}, map[string]bool{}}
 }
 

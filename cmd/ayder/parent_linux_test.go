@@ -22,9 +22,7 @@ func TestOnlyTheParentKilled(t *testing.T) {
 		t.Cleanup(func() { killPid(t, child) })
 		body := []byte("before")
 		offset := mustProduce(t, parent.Connect(t), "orphan", 0, body).Offset
-		if err := parent.Signal(syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
+		must(t, parent.Signal(syscall.SIGKILL))
 		waitParent(t, parent)
 		again := withBinary(t, o)
 		again.Dir, again.Wrap, again.Port = parent.Dir, nil, 0

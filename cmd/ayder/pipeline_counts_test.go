@@ -197,7 +197,7 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 	}
 	newer, older := proc.Binary(t), released(t)
 	t.Parallel()
-	g := newGroup(t, 3, proc.Options{Args: []string{"--raft-priority-hold-ms", "3600000", "--body-bytes", "64KiB"}})
+	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities, "--body-bytes", "64KiB"}})
 	g.nodes[0].options.Bin = older
 	g.start(g.nodes...)
 	g.lead(g.nodes[0])

@@ -282,9 +282,7 @@ func TestSpaceOfPipelinesComesBack(t *testing.T) {
 			t.Fatal(r.String(), err)
 		}
 	}
-	if err := c.CreateTopic("in", 1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.CreateTopic("in", 1))
 	post("/broker/pipelines", `{"name":"p","query":{"source":{"topic":"in"},"window":{"size_ms":10,"ts_field":"n","allowed_lateness_ms":100},"aggregate":{"measures":[{"op":"count"}]}},"into":"rows","into_partition":1}`, 201)
 	n := 0
 	produce := func(count int) {
@@ -302,9 +300,7 @@ func TestSpaceOfPipelinesComesBack(t *testing.T) {
 		if err != nil || r.Status != 200 {
 			t.Fatal(r.String(), err)
 		}
-		if err := r.JSON(&d); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.JSON(&d))
 		return d
 	}
 	readAll := func() {
@@ -314,9 +310,7 @@ func TestSpaceOfPipelinesComesBack(t *testing.T) {
 	produce(400)
 	readAll()
 	full := logBytes(t, s.Dir)
-	if err := deleteBelow(c, "in", 0, 400); err != nil {
-		t.Fatal(err)
-	}
+	must(t, deleteBelow(c, "in", 0, 400))
 	deadline(t, "most of it", func() bool { return logBytes(t, s.Dir) < full/2 })
 	before := progress()
 	mustKill(t, s)

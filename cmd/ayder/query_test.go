@@ -29,9 +29,7 @@ func wantJSON(t *testing.T, what string, answer []byte, member, want string) {
 	if err := json.Compact(&got, m[member]); err != nil {
 		t.Fatalf("%s: %s: %v in %.500s", what, member, err, answer)
 	}
-	if err := json.Compact(&compact, []byte(want)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Compact(&compact, []byte(want)))
 	if got.String() != compact.String() {
 		t.Errorf("%s: %s is %s\nwant %s", what, member, got.Bytes(), compact.Bytes())
 	}
@@ -77,9 +75,7 @@ func TestQueryExample(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		s := proc.Run(t, o)
 		c := s.Connect(t)
-		if err := c.CreateTopic("orders", 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.CreateTopic("orders", 1))
 		for _, order := range orders {
 			mustProduce(t, c, "orders", 0, []byte(order))
 		}
@@ -149,9 +145,7 @@ func TestJoinExample(t *testing.T) {
 		s := proc.Run(t, o)
 		c := s.Connect(t)
 		for _, topic := range []string{"orders", "pays"} {
-			if err := c.CreateTopic(topic, 1); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.CreateTopic(topic, 1))
 		}
 		produceJoinExample(func(topic string, body []byte) { mustProduce(t, c, topic, 0, body) })
 		r, err := c.Post("/broker/join", []byte(joinExample))
@@ -274,9 +268,7 @@ func TestPoisonedStream(t *testing.T) {
 		o.Args = append(o.Args, "--body-bytes=16MiB")
 		s := proc.Run(t, o)
 		c := s.Connect(t)
-		if err := c.CreateTopic("p", 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.CreateTopic("p", 1))
 		bad, good := poison(), 0
 		for _, message := range bad {
 			mustProduce(t, c, "p", 0, message)
@@ -317,9 +309,7 @@ func TestClientQueries(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	mustAsk(t, s.Addr, "", "topic", "create", "orders", "--partitions", "1")

@@ -169,12 +169,8 @@ func newPageReader(t *testing.T) *pageReader {
 	}
 	r := &pageReader{t: t, dir: t.TempDir()}
 	proc.CopySource(t, r.dir)
-	if err := os.Mkdir(filepath.Join(r.dir, "bin"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(proc.Binary(t), filepath.Join(r.dir, "bin", "ayder")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir(filepath.Join(r.dir, "bin"), 0o755))
+	must(t, os.Symlink(proc.Binary(t), filepath.Join(r.dir, "bin", "ayder")))
 	return r
 }
 
@@ -189,9 +185,7 @@ func (r *pageReader) alone(f func()) {
 	if err != nil {
 		r.t.Skip("the port is taken: ", err)
 	}
-	if err := l.Close(); err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, l.Close())
 	f()
 }
 

@@ -24,19 +24,14 @@ func readCluster(t *testing.T, root string) *commandPage {
 }
 
 func TestReadmeClusterCommandsAreReal(t *testing.T) {
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
 	r := readCluster(t, root)
 	if len(r.steps) != 10 {
 		t.Fatalf("%d commands", len(r.steps))
 	}
 	noCommand := regexp.MustCompile(`^(RF_[A-Z_]+(=1)?|id:host:raft_port:priority\[:http_port\[:https_port\]\]|[a-z]+_(port|key)|ca\.crt|durable|synced|"durable":true|Retry-After|Connection: close)$`)
 	var help strings.Builder
-	if err := config.Help(&help); err != nil {
-		t.Fatal(err)
-	}
+	must(t, config.Help(&help))
 	for _, code := range r.inline {
 		words := strings.Fields(code)
 		switch {
@@ -60,14 +55,8 @@ func TestReadmeClusterCommandsAreReal(t *testing.T) {
 
 // TestClusterEnvironment reads the example's settings as the server does.
 func TestClusterEnvironment(t *testing.T) {
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(filepath.Join(root, "deploy", "cluster", "cluster.env"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
+	text := mustRead(t, filepath.Join(root, "deploy", "cluster", "cluster.env"))
 	env := map[string]string{"RF_HA_NODE_ID": "node2", "RF_HA_TLS_CA": "/dev/zero", "RF_HA_TLS_CERT": "/dev/zero", "RF_HA_TLS_KEY": "/dev/zero"}
 	for line := range strings.Lines(string(text)) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(name, "#") {
@@ -78,9 +67,7 @@ func TestClusterEnvironment(t *testing.T) {
 	if err == nil {
 		err = c.Resolve()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if w := c.Warnings(); w != nil || c.HA == nil || len(c.HA.Nodes) != 3 || c.HA.WriteConcern != 2 || c.HA.TLS == nil || c.Listen != "127.0.0.1:8001" {
 		t.Errorf("%+v, listening on %s, %q", c.HA, c.Listen, w)
 	}
@@ -91,19 +78,11 @@ func TestUnit(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("no systemd here: ", err)
 	}
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(filepath.Join(root, "deploy", "systemd", "ayder.service"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
+	text := mustRead(t, filepath.Join(root, "deploy", "systemd", "ayder.service"))
 	unit := filepath.Join(t.TempDir(), "ayder.service")
 	text = []byte(strings.Replace(string(text), "/usr/local/bin/ayder", proc.Binary(t), 1))
-	if err := os.WriteFile(unit, text, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(unit, text, 0o644))
 	if out, err := exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", unit).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -113,10 +92,7 @@ func TestReadmeClusterWordForWord(t *testing.T) {
 	t.Parallel()
 	proc.NotEmulated(t, "the lines run what they build themselves")
 	r := newPageReader(t)
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
 	m := readCluster(t, root)
 	if err := inOwnNetwork(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeCluster(ctx, m) }) }); err != nil {
 		t.Skip("the ports of the example may be taken in the network that is there: ", err)

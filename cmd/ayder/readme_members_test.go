@@ -12,10 +12,7 @@ import (
 
 // Two workers that join and poll with README's own commands read all partitions between them.
 func TestReadmeWithTwoMembers(t *testing.T) {
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
 	readme, _, _ := cutReadme(t, root)
 	s := proc.Run(t, proc.Options{})
 	const partitions = 8

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -32,10 +31,7 @@ func readReadme(t *testing.T, root string) *commandPage {
 // cutReadme cuts README at the section about clusters.
 func cutReadme(t *testing.T, root string) (before, cluster, after string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := mustRead(t, filepath.Join(root, "README.md"))
 	before, rest, _ := strings.Cut(string(text), "\n## Cluster\n")
 	cluster, after, _ = strings.Cut(rest, "\n## ")
 	return before, cluster, "\n## " + after
@@ -44,10 +40,7 @@ func cutReadme(t *testing.T, root string) (before, cluster, after string) {
 // TestReadmeCommandsAreReal knows every piece of code in README: it is executed below, or it is
 // checked here, or it is not a command.
 func TestReadmeCommandsAreReal(t *testing.T) {
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
 	r := readReadme(t, root)
 	if len(r.steps) < 20 || r.steps[0].script != "go run ./cmd/ayder" || r.find("go test").script != "go test -timeout 25m ./..." {
 		t.Errorf("%d commands, starting is %q, testing is %q", len(r.steps), r.steps[0].script, r.find("go test").script)
@@ -88,10 +81,7 @@ func TestReadmeWordForWord(t *testing.T) {
 	t.Parallel()
 	proc.NotEmulated(t, "the lines run what they build themselves")
 	r := newPageReader(t)
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := moduleRoot(t)
 	m := readReadme(t, root)
 	r.alone(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeReadme(ctx, m) }) })
 }

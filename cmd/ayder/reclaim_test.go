@@ -27,17 +27,13 @@ func logBytes(t *testing.T, dir string) int64 {
 func bytesIn(t *testing.T, dir string, suffixes ...string) (total int64) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, e := range entries {
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // removed just now
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(e.Name(), s) }) {
 			total += info.Size()
 		}
@@ -150,9 +146,7 @@ func deleteBelow(c *proc.Client, topic string, partition int, offset uint64) err
 func mustHaveFrom(t *testing.T, addr, topic string, floor, end uint64, want func(uint64) []byte) {
 	t.Helper()
 	c, err := proc.Dial(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	at := floor
 	next, err := c.Each(topic, 0, floor, func(m *proc.Message) error {
@@ -191,9 +185,7 @@ func TestSpaceComesBack(t *testing.T) {
 	floor := uint64(0)
 	for range 4 {
 		floor += reclaimCount/4 - 3
-		if err := deleteBelow(c, "cut", 0, floor); err != nil {
-			t.Fatal(err)
-		}
+		must(t, deleteBelow(c, "cut", 0, floor))
 		goal := full - int64(floor)*reclaimSize*3/4
 		deadline(t, "half way", func() bool { return logBytes(t, s.Dir) < full-int64(floor)*reclaimSize/8 })
 		mustKill(t, s)

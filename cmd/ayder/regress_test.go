@@ -118,16 +118,12 @@ func sendCut(t *testing.T, c *proc.Client, raw []byte, sizes []int) {
 	t.Helper()
 	for _, n := range sizes {
 		n = min(n, len(raw))
-		if err := c.Send(raw[:n]); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.Send(raw[:n]))
 		raw = raw[n:]
 		time.Sleep(3 * time.Millisecond) // long enough to be a segment of its own; if it is not, nothing breaks
 	}
 	if len(raw) > 0 {
-		if err := c.Send(raw); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.Send(raw))
 	}
 }
 

@@ -24,12 +24,10 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 	mustStop(t, s) // which makes a checkpoint at the last frame
 	checkpoints, _ := filepath.Glob(filepath.Join(dir, "*.ckp"))
 	for _, older := range checkpoints[:len(checkpoints)-1] { // whether there is one depends on timing
-		if err := os.Remove(older); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Remove(older))
 	}
 	s.Again(t)
-	u.until("the value is taken", put)
+	deadline(u.t, "the value is taken", put)
 }
 
 // A pipeline lets go of deleted messages with its next step, and on a full disk there is none.

@@ -21,9 +21,7 @@ func shown(t *testing.T, addr string, cert *tls.Certificate) string {
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
 	}
 	c, err := tls.Dial("tcp", addr, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	return c.ConnectionState().PeerCertificates[0].SerialNumber.String()
 }
@@ -58,10 +56,7 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 			t.Error("the new certificate is not shown")
 		}
 
-		good, err := os.ReadFile(keyFile)
-		if err != nil {
-			t.Fatal(err)
-		}
+		good := mustRead(t, keyFile)
 		for name, spoil := range map[string]func(){
 			"no key": func() { mustWrite(t, keyFile, []byte("nonsense")) },
 			"another's key": func() {
@@ -91,18 +86,12 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 
 func mustWrite(t *testing.T, path string, text []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, text, 0o600))
 }
 
 func mustCopy(t *testing.T, from, to string) {
 	t.Helper()
-	text, err := os.ReadFile(from)
-	if err != nil {
-		t.Fatal(err)
-	}
-	mustWrite(t, to, text)
+	mustWrite(t, to, mustRead(t, from))
 }
 
 // The cluster changes to another authority without a restart: first all believe both, then all show certificates of the new
@@ -117,9 +106,7 @@ func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
 		issue(t, a, n.id, time.Now().Add(-time.Hour), 24*time.Hour)
 	}
 	old, err := tls.LoadX509KeyPair(authority.CertFile(dir, "n2"), authority.KeyFile(dir, "n2"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	before := shown(t, g.nodes[0].raft, &old)
 	everywhere := func() {
 		for _, n := range g.nodes {
@@ -127,14 +114,8 @@ func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
 		}
 		want = append(want, g.putMany("rotate", len(want), 3)...)
 	}
-	oldCA, err := os.ReadFile(authority.CAFile(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
-	newCA, err := os.ReadFile(authority.CAFile(next))
-	if err != nil {
-		t.Fatal(err)
-	}
+	oldCA := mustRead(t, authority.CAFile(dir))
+	newCA := mustRead(t, authority.CAFile(next))
 
 	mustWrite(t, authority.CAFile(dir), newCA) // too early: its own certificate would not be believed
 	hangUp(t, g.nodes[0].Server, refusedNodes)

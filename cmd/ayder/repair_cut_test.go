@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -23,8 +22,7 @@ func (r repairTest) crashAndCut(text, want string) {
 	files, err := filepath.Glob(filepath.Join(r.server.Dir, "*[0-9].[ar]*"))
 	must(r.T, err)
 	for _, path := range files {
-		b, err := os.ReadFile(path)
-		must(r.T, err)
+		b := mustRead(r.T, path)
 		if at := bytes.Index(b, []byte(text)); at >= 0 {
 			flipBit(r.T, path, int64(at))
 		}

@@ -54,8 +54,7 @@ func (r repairTest) rot(words string) {
 	files, err := filepath.Glob(filepath.Join(r.server.Dir, "*[0-9].[ar]*"))
 	must(r.T, err)
 	for _, path := range files {
-		b, err := os.ReadFile(path)
-		must(r.T, err)
+		b := mustRead(r.T, path)
 		for word := range strings.FieldsSeq(words) {
 			if at := bytes.Index(b, fmt.Appendf(nil, ":%q}", word)); at >= 0 {
 				flipBit(r.T, path, int64(at))

@@ -14,7 +14,7 @@ func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 	volume(t)
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{Args: []string{"--tail-bytes=1MiB", "--head-timeout=1h", "--shutdown-timeout=1h"}})
-	g.putForRot("slabs", 0, damagedSlabs)
+	g.putSized("slabs", 0, damagedSlabs, damagedBytes)
 	n := g.follower()
 	g.eventually("the follower has everything", func() bool {
 		r, err := n.get("/broker/consume/slabs/g/0?offset=99")
@@ -22,14 +22,10 @@ func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 	})
 	reader, holder := n.Connect(t), n.Connect(t) // unfinished requests hold up the stop
 	read := reader.AppendRequest(nil, "GET", "/broker/consume/slabs/g/0?offset=6&limit=6", nil)
-	if err := errors.Join(reader.Send(read[:1]), holder.Send(read[:1]), n.Signal(syscall.SIGTERM)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(reader.Send(read[:1]), holder.Send(read[:1]), n.Signal(syscall.SIGTERM)))
 	mustSay(t, n.Server, "open requests are finished first")
 	g.rot(n, 0)
-	if err := reader.Send(read[1:]); err != nil {
-		t.Fatal(err)
-	}
+	must(t, reader.Send(read[1:]))
 	mustSay(t, n.Server, "the damage stays until the next start")
 	reader.Close()
 	holder.Close()

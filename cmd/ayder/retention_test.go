@@ -194,9 +194,7 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 	fill, most, segment := scale[int64](2<<30, 96<<20, 48<<20), scale[int64](256<<20, 16<<20, 16<<20), scale[int64](64<<20, 4<<20, 4<<20)
 	s := proc.Run(t, proc.Options{Args: []string{"--segment-bytes", fmt.Sprint(segment), "--body-bytes", "1048576", "--loops", "1"}})
 	c := s.Connect(t)
-	if err := c.CreateTopic("big", 1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.CreateTopic("big", 1))
 	line := bytes.Repeat(append(bytes.Repeat([]byte("1"), 1023), '\n'), 1024)
 	for n := int64(0); n < fill; n += int64(len(line)) {
 		if _, err := c.ProduceLines("big", 0, line); err != nil {

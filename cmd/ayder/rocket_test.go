@@ -40,9 +40,7 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 			if err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first)) {
 				t.Fatalf("life %d: %s %v", life, p.String(), err)
 			}
-			if err := c.Commit("r", "g", 0, first+200); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.Commit("r", "g", 0, first+200))
 			if p, err = c.Get("/broker/consume/r/g/0?limit=1"); err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first+200)) {
 				t.Fatalf("life %d: %s %v", life, p.String(), err)
 			}
@@ -51,9 +49,7 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 			} else {
 				_, err = s.Terminate(proc.HangGuard)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			mustNotBeOnDisk(t, o.Dir, []byte(marker))
 		}
 	})
@@ -71,7 +67,5 @@ func mustNotBeOnDisk(t *testing.T, dir string, what []byte) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 }

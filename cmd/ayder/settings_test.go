@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,9 +18,7 @@ var tinyLog = []string{"--segment-bytes=4MiB", "--body-bytes=64KiB"}
 func mustSay(t *testing.T, s *proc.Server, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
-		if err := s.WaitLog(text, proc.HangGuard); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.WaitLog(text, proc.HangGuard))
 	}
 }
 
@@ -29,9 +26,7 @@ func mustSay(t *testing.T, s *proc.Server, texts ...string) {
 func launched(t *testing.T, o proc.Options) *proc.Server {
 	t.Helper()
 	s, err := proc.Launch(withBinary(t, o))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { mustKill(t, s) })
 	return s
 }
@@ -96,10 +91,7 @@ func TestBlankTokensAreNotDevMode(t *testing.T) {
 }
 
 func TestUnitRestartsACrashButNotWrongSettings(t *testing.T) {
-	unit, err := os.ReadFile(deployed(t, "deploy/systemd/ayder.service"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	unit := mustRead(t, deployed(t, "deploy/systemd/ayder.service"))
 	_, wrong := ayder(t, nil, "--loops=many")
 	s := proc.Run(t, proc.Options{Args: tinyLog})
 	if err := s.Signal(syscall.SIGQUIT); err != nil { // ends a Go program as a panic does

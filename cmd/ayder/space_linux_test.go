@@ -24,21 +24,12 @@ type tenant struct {
 // ask repeats a request while leaders change.
 func (u *tenant) ask(method, target string, body []byte) (r proc.Response) {
 	u.t.Helper()
-	u.until(method+" "+target+" is answered", func() bool {
+	deadline(u.t, method+" "+target+" is answered", func() bool {
 		var err error
 		r, err = followFor(proc.HangGuard, u.addr, method, target, body)
 		return err == nil && (final(&r) || r.Status == 507 || r.Status == 500)
 	})
 	return r
-}
-
-func (u *tenant) until(what string, ok func() bool) {
-	u.t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > proc.HangGuard {
-			u.t.Fatal("waited in vain until", what)
-		}
-	}
 }
 
 func (u *tenant) must(method, target, body string) {
@@ -82,8 +73,8 @@ func (u *tenant) fill(target string) (count int) {
 
 func (u *tenant) fillTopic(name string) int {
 	target := "/broker/topics/" + name + "/produce?partition=0&idempotency_key="
-	u.until("the topic is there", func() bool { return u.write(target+"first", []byte("x")) })
-	u.until("groups have something to commit", func() bool {
+	deadline(u.t, "the topic is there", func() bool { return u.write(target+"first", []byte("x")) })
+	deadline(u.t, "groups have something to commit", func() bool {
 		return u.write("/broker/topics/read/produce-ndjson?partition=0", bytes.Repeat([]byte("{}\n"), 256))
 	})
 	return 1 + u.fill(target)
@@ -92,13 +83,13 @@ func (u *tenant) fillTopic(name string) int {
 func (u *tenant) resumes(after string) {
 	u.t.Helper()
 	began := time.Now()
-	u.until("writes go on after "+after, u.keep)
+	deadline(u.t, "writes go on after "+after, u.keep)
 	u.t.Logf("writes went on %v after %s", time.Since(began).Round(100*time.Millisecond), after)
 }
 
 func (u *tenant) mustBeUnready(addr string) {
 	u.t.Helper()
-	u.until("/ready tells of the full disk", func() bool {
+	deadline(u.t, "/ready tells of the full disk", func() bool {
 		r, err := follow(addr, "GET", "/ready", nil)
 		if r.Status == 200 { // a slow server was still compacting
 			u.write("/broker/topics/a/produce?partition=0", counted(0, slabBytes))
@@ -112,7 +103,7 @@ func (u *tenant) mustBeUnready(addr string) {
 func (u *tenant) commit(leader func() string, size int) {
 	const pipelined = 200
 	name, offset := strings.Repeat("g", 200), 1
-	u.until("the commits are taken", func() bool {
+	deadline(u.t, "the commits are taken", func() bool {
 		c, err := proc.Dial(leader())
 		if err != nil {
 			return false
@@ -179,7 +170,7 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 	for _, k := range []struct {
 		name, backend, loops string
 		tools                []string
-		make                 func(string, int64) (*proc.Disk, error)
+		make                 diskKind
 	}{
 		{"tmpfs", "auto", "4", nil, proc.NewMemoryDisk},
 		{"ext4", "evio", "1", nil, proc.NewDisk},
@@ -261,7 +252,7 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			small := g.nodes[2]
 			for range 100 {
 				g.put("a", 0, counted(0, slabBytes))
-				u.until("the majority takes a message", u.keep)
+				deadline(u.t, "the majority takes a message", u.keep)
 			}
 			u.mustBeUnready(small.http)
 			if strings.Contains(small.Log(), "discards") {
@@ -273,16 +264,16 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			u.must("DELETE", "/broker/topics/a", "")
 			began := time.Now()
 			if restart { // it is offered files that do not fit beside its own
-				u.until("the leader has given space back", func() bool { return strings.Contains(g.leader().Log(), "space given back") })
+				deadline(u.t, "the leader has given space back", func() bool { return strings.Contains(g.leader().Log(), "space given back") })
 				g.launch(small)
 			}
-			u.until("the follower is ready", func() bool {
+			deadline(u.t, "the follower is ready", func() bool {
 				status, err := small.Ready()
 				return err == nil && status == 200
 			})
 			t.Logf("ready %v after the deletion", time.Since(began).Round(100*time.Millisecond))
 			if strings.Contains(small.Log(), "discards") { // after a restart or a change of leader the files may fit without that
-				u.until("the follower has what it discarded", func() bool { return strings.Contains(small.Log(), "whole again") })
+				deadline(u.t, "the follower has what it discarded", func() bool { return strings.Contains(small.Log(), "whole again") })
 			}
 			g.mustAllHold("fill", 0, u.messages())
 		})

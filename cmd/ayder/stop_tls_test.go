@@ -37,9 +37,7 @@ func TestStopOverTLS(t *testing.T) {
 		for range clients {
 			<-begun
 		}
-		if err := s.Signal(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Signal(syscall.SIGTERM))
 		running.Wait()
 		if code, err := s.Exit(proc.HangGuard); code != 0 || err != nil {
 			t.Errorf("exit status %d, %v", code, err)

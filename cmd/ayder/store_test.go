@@ -18,13 +18,9 @@ import (
 func newStore(t *testing.T) *store {
 	t.Helper()
 	c, err := config.Parse([]string{"--data-dir", t.TempDir(), "--segment-bytes", "64MiB", "--loops", "1"}, func(string) string { return "" })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	st, err := openStore(&c, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return st
 }
 
@@ -68,14 +64,10 @@ func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 	args := []string{"--data-dir", t.TempDir(), "--segment-bytes", "4MiB", "--body-bytes", "64KiB", "--loops", "2"}
 	c, err := config.Parse(args, func(string) string { return "" })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	open := func() *store {
 		st, err := openStore(&c, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return st
 	}
 	st := open()
@@ -104,9 +96,7 @@ func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 	create(ended, "b")
 	staying.Flush()
 	disk[0].CompleteAll()
-	if err := st.close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, st.close())
 	st = open()
 	defer st.close()
 	if st.engine.Topic([]byte("b")) == nil {

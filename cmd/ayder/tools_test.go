@@ -42,7 +42,7 @@ func TestVersionSaysWhatWasBuilt(t *testing.T) {
 
 // Every mistake ends with status 78 (the server) or 2 and a message that names it, before anything is opened.
 func TestUsageErrorsNameTheMistake(t *testing.T) {
-	port := fmt.Sprintf("127.0.0.1:%d", freePort(t))
+	port := freeAddr(t)
 	for _, c := range []struct {
 		want string
 		env  []string
@@ -91,9 +91,7 @@ func TestSegmentsAreWholeBlocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		log, err := aof.Open(aof.Options{Dir: t.TempDir(), SegmentBytes: c.SegmentBytes, FrameBytesMax: frameBytesMax(&c)}, func(record.Frame) error { return nil })
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if err := log.Close(); err != nil {
 			t.Error(err)
 		}
@@ -121,9 +119,7 @@ func TestDevModeRefusesOtherAddresses(t *testing.T) {
 func freePort(t *testing.T) int {
 	t.Helper()
 	port, err := proc.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return port
 }
 
@@ -166,19 +162,12 @@ func TestCheckAndDumpOfACleanDirectory(t *testing.T) {
 func flip(t *testing.T, dir string, number, size int) (file string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.aof"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, path := range files {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := mustRead(t, path)
 		if at := bytes.Index(b, counted(number, size)); at >= 0 {
 			b[at+size/2] ^= 0x40
-			if err := os.WriteFile(path, b, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.WriteFile(path, b, 0o600))
 			return path
 		}
 	}
@@ -214,9 +203,7 @@ func TestDamageInAnOldSegmentIsNeverServed(t *testing.T) {
 		mustFind(t, c, "checked", 0, 2, counted(2, size))
 		mustFind(t, c, "checked", 0, 39, counted(39, size))
 		r, err := c.Get("/broker/consume/checked/g/0?offset=4&limit=1&encoding=b64")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if r.Status != 500 || r.ErrorCode() != "storage_damaged" {
 			t.Errorf("the damaged message: %s", r.String())
 		}
@@ -240,7 +227,7 @@ func damagedTail(t *testing.T, dir string) {
 	flip(t, dir, 50, 200)
 	before := listing(t, dir)
 	for range 2 { // the first attempt must not have repaired anything away
-		out, code := ayder(t, nil, "serve", "--data-dir", dir, "--listen", fmt.Sprintf("127.0.0.1:%d", freePort(t)))
+		out, code := ayder(t, nil, "serve", "--data-dir", dir, "--listen", freeAddr(t))
 		if code != 1 || !strings.Contains(out, "damaged") || !strings.Contains(out, "ayder check") {
 			t.Fatalf("exit status %d: %s", code, out)
 		}
@@ -257,15 +244,11 @@ func damagedTail(t *testing.T, dir string) {
 func listing(t *testing.T, dir string) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.aof"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var b strings.Builder
 	for _, f := range files {
 		sum, err := exec.Command("cksum", f).Output()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		b.Write(sum)
 	}
 	return b.String()
@@ -284,9 +267,7 @@ func withBinary(t *testing.T, o proc.Options) proc.Options {
 func refused(t *testing.T, o proc.Options) string {
 	t.Helper()
 	s, err := proc.Launch(withBinary(t, o))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	code, err := s.Exit(proc.HangGuard)
 	if err != nil {
 		t.Errorf("%v", err)
@@ -343,9 +324,7 @@ func TestTakenPortIsAClearError(t *testing.T) {
 // A port that something else listens on is as taken as one of ours.
 func TestPortOfAnotherProgramIsAClearError(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer l.Close()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Port = l.Addr().(*net.TCPAddr).Port
