@@ -45,6 +45,7 @@ func stocked(t *testing.T) *backupTest {
 // stopped ends the server and returns its directory's digest.
 func (b *backupTest) stopped() []byte {
 	b.Helper()
+	b.c.Close() // a stop waits for idle connections
 	if _, err := b.server.Terminate(proc.HangGuard); err != nil {
 		b.Fatal(err)
 	}
@@ -233,7 +234,7 @@ func TestBackupIntoTheWrongPlace(t *testing.T) {
 		t.Errorf("two at once: %d %s", code, out)
 	}
 	must(t, lock.Close())
-	other := proc.Run(t, proc.Options{})
+	other := runSmall(t, proc.Options{})
 	mustProduce(t, other.Connect(t), "t", 0, []byte("x"))
 	if out, code := ask(t, other.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "another log") {
 		t.Errorf("another log: %d %s", code, out)
@@ -353,7 +354,9 @@ func TestRepairFromABackup(t *testing.T) {
 // Any node of a cluster can be asked; what it has becomes a single node's log, or a new cluster's first node.
 func TestBackupOfAClustersFollower(t *testing.T) {
 	t.Parallel()
-	g := runGroup(t, 3, proc.Options{})
+	// The test keeps its connection to the first leader, which must not lose its place on a busy machine.
+	patient := []string{ignorePriorities, "--raft-heartbeat-ms=2s", "--raft-election-ms=2s", "--raft-lease-ms=2s"}
+	g := runGroup(t, 3, proc.Options{Args: patient})
 	c, err := proc.Dial(g.leader().http)
 	must(t, err)
 	b := &backupTest{T: t, c: c, server: g.leader().Server, dest: filepath.Join(t.TempDir(), "dest")}

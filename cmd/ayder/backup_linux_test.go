@@ -9,6 +9,7 @@ import (
 
 // A destination that runs full keeps what has come, and the next run goes on with it. It needs root, to have a small disk.
 func TestBackupFillsItsDisk(t *testing.T) {
+	t.Parallel()
 	d := memoryDisk(t, 64<<20)
 	b := stocked(t)
 	b.dest = filepath.Join(d.Mount, "dest")

@@ -372,7 +372,7 @@ func TestBackupOfADirectory(t *testing.T) {
 
 // Who is not an admin gets nothing.
 func TestBackupNeedsAnAdmin(t *testing.T) {
-	s := proc.Run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:rw@read+write:part@admin/t"}})
+	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:rw@read+write:part@admin/t"}})
 	dest := filepath.Join(t.TempDir(), "dest")
 	for _, token := range []string{"rw", "part"} {
 		if out, code := ask(t, s.Addr, "", "backup", dest, "--token", token); code != 6 || !strings.Contains(out, "403") {

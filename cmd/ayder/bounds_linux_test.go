@@ -294,7 +294,7 @@ func TestThreeHundredHalfOpenHeads(t *testing.T) {
 func TestSilentConnectionsAreClosed(t *testing.T) {
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--idle-timeout", "1s", "--head-timeout", "1s"}
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		silent, served := s.Connect(t), s.Connect(t)
 		if r, err := served.Get("/health"); err != nil || r.Status != 200 {
 			t.Fatal(r.String(), err)
@@ -334,7 +334,7 @@ func TestConnectionLimit(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		const limit = 20
 		o.Args = []string{"--conns", fmt.Sprint(limit)}
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		var kept []*proc.Client
 		for range 2 * limit {
 			c := s.Connect(t)
@@ -385,7 +385,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Wrap = []string{"sh", "-c", `ulimit -n 400 && exec "$@"`, "sh"}
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		first := s.Connect(t)
 		mustProduce(t, first, "few", 0, []byte("x"))
 		var many []*proc.Client
@@ -405,6 +405,3 @@ func TestOutOfDescriptors(t *testing.T) {
 		mustServeSoon(t, s)
 	})
 }
-
-// raced tells that servers have the race detector, whose own memory no bound knows.
-func raced() bool { return strings.Contains(os.Getenv("AYDER_BUILD_FLAGS"), "-race") }

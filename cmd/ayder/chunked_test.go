@@ -10,7 +10,7 @@ import (
 // one on the connection is answered. If the chunks are broken, that is what is told.
 func TestRefusedChunkedRequestsKeepTheConnection(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		for _, target := range []string{"/nowhere", "/health", "/broker/topics/no%ZZ/produce", "/broker/topics/x/produce?bogus=1"} {
 			c := s.Connect(t)
 			head := "POST " + target + " HTTP/1.1\r\n" + c.Header + "Transfer-Encoding: chunked\r\n\r\n"

@@ -135,7 +135,7 @@ func TestClientSendsBatchesToPartitionsInTurn(t *testing.T) {
 
 func TestClientProducesToATopicThatIsMadeAnew(t *testing.T) {
 	t.Parallel()
-	s := proc.Run(t, proc.Options{Args: []string{"--partitions", "1"}})
+	s := runSmall(t, proc.Options{Args: []string{"--partitions", "1"}})
 	mustAsk(t, s.Addr, "", "topic", "create", "t", "--partitions", "4")
 	c := startClient(t, s.Addr, "produce t --batch 1 --json-answer")
 	fmt.Fprintln(c.in, "old")
@@ -168,6 +168,7 @@ func TestClientCompletesARunThatEndedEarly(t *testing.T) {
 }
 
 func TestClientCommitsWhatItPrinted(t *testing.T) {
+	t.Parallel()
 	for _, is := range []string{"next", "last"} {
 		t.Run(is, func(t *testing.T) {
 			eachRelease(t, "--commit-is "+is, func(t *testing.T, addr string) {
@@ -201,7 +202,7 @@ func TestClientStoresWhatItReadBeforeAnInterrupt(t *testing.T) {
 
 func TestClientFollowsNewPartitions(t *testing.T) {
 	t.Parallel()
-	s := proc.Run(t, proc.Options{Args: []string{"--partitions", "1"}})
+	s := runSmall(t, proc.Options{Args: []string{"--partitions", "1"}})
 	mustAsk(t, s.Addr, "skipped\nold\n", "produce", "t")
 	c := startClient(t, s.Addr, "consume t --follow --offset 1 --limit 2")
 	got := c.line()

@@ -40,7 +40,7 @@ func mustAsk(t *testing.T, addr, input string, args ...string) string {
 }
 
 func TestClientProducesAndConsumesLines(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	mustAsk(t, s.Addr, "", "topic", "create", "lines", "--partitions", "1")
 	var lines []string
 	for i := range 2500 {
@@ -65,7 +65,7 @@ func TestClientProducesAndConsumesLines(t *testing.T) {
 
 // Repeating a run with a prefix of one's own appends nothing, whatever the input's speed.
 func TestClientRepeatsARunWithoutDuplicates(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	input := strings.Repeat("x\n", 950)
 	for range 3 {
 		mustAsk(t, s.Addr, input, "produce", "once", "--partition", "0", "--batch", "100", "--idempotency-prefix", "run-1")
@@ -77,7 +77,7 @@ func TestClientRepeatsARunWithoutDuplicates(t *testing.T) {
 
 // Messages with keys keep their order within a key, and all of a key are in one partition.
 func TestClientSplitsKeys(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	var input strings.Builder
 	for i := range 300 {
 		fmt.Fprintf(&input, "key%d:%06d\n", i%7, i)
@@ -109,7 +109,7 @@ func TestClientSplitsKeys(t *testing.T) {
 }
 
 func TestClientSendsFilesWhole(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	file := filepath.Join(t.TempDir(), "message")
 	body := bytes.Repeat([]byte("a\x00\n\xff"), 50_000)
 	must(t, os.WriteFile(file, body, 0o600))
@@ -124,7 +124,7 @@ func TestClientSendsFilesWhole(t *testing.T) {
 
 // A topic that is in memory only takes no idempotency keys; the client finds out by itself.
 func TestClientProducesToRocketTopics(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	mustAsk(t, s.Addr, "", "topic", "create", "r", "--mode", "rocket", "--partitions", "1")
 	mustAsk(t, s.Addr, "a\nb\n", "produce", "r")
 	mustAsk(t, s.Addr, "k=c\n", "produce", "r", "--key-separator", "=", "--json-answer")
@@ -137,7 +137,7 @@ func TestClientProducesToRocketTopics(t *testing.T) {
 }
 
 func TestClientExitCodes(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	mustAsk(t, s.Addr, "", "topic", "create", "t", "--partitions", "2")
 	for _, c := range []struct {
 		code int
@@ -179,7 +179,8 @@ func TestClientExitCodes(t *testing.T) {
 
 // The server is killed and comes back while lines are sent: nothing is missing and nothing is there twice.
 func TestClientOutlivesAKilledServer(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	t.Parallel()
+	s := runSmall(t, proc.Options{})
 	mustAsk(t, s.Addr, "", "topic", "create", "t", "--partitions", "1")
 	in, out := io.Pipe()
 	var said bytes.Buffer
@@ -211,6 +212,7 @@ func TestClientOutlivesAKilledServer(t *testing.T) {
 
 // Any node will do: writes are redirected, with the token and the body.
 func TestClientFollowsRedirects(t *testing.T) {
+	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})
 	f := g.follower()
 	mustAsk(t, f.Addr, "", "topic", "create", "t", "--partitions", "1")
@@ -225,7 +227,7 @@ func TestClientFollowsRedirects(t *testing.T) {
 
 func TestClientKeepsKeysAndValues(t *testing.T) {
 	t.Parallel()
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	binary := "\x00\xff\n" + strings.Repeat("v", 100_000)
 	mustAsk(t, s.Addr, binary, "kv", "put", "n", "dir/with space/meta")
 	if got := mustAsk(t, s.Addr, "", "kv", "get", "n", "dir/with space/meta"); got != binary {

@@ -90,7 +90,7 @@ func TestClusterStatusWithoutAMajority(t *testing.T) {
 		mustKill(t, n.Server)
 	}
 	g.told(g.nodes[2], 1, "no leader is known: answers came from 1 of 3 nodes with a vote, which is no majority", "until 2 run")
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	if out := mustAsk(t, s.Addr, "", "cluster", "status", "--timeout", "1m"); !strings.Contains(out, "single") || !strings.Contains(out, "nothing is wrong") {
 		t.Error(out)
 	}

@@ -13,7 +13,7 @@ import (
 
 // Nodes of this version and of the last release in one cluster. For a longer run:
 //
-//	go test ./cmd/ayder -run TestUpgradeNodeByNode -count 20 -timeout 1h
+//	AYDER_TEST_LONG=1 go test ./cmd/ayder -run TestUpgradeNodeByNode -count 20 -timeout 1h
 
 const releasedCommit = "2e756b032f31c5b2e4392f1acbce275c024b9ef2"
 
@@ -45,14 +45,16 @@ var buildReleased = sync.OnceValues(func() (string, error) {
 		{"tar", "-C", dir, "-xf", source + ".tar"},
 		{"go", "-C", source, "build", "./cmd/ayder"},
 	} {
-		if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
+		cmd := exec.Command(words[0], words[1:]...)
+		cmd.Env = append(cmd.Environ(), buildEnv()...)
+		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, out)
 		}
 	}
 	return filepath.Join(source, "ayder"), nil
 })
 
-// A cluster is upgraded node by node under load, and taken back again. In every mixture each node leads once, the status finds
+// A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads once, the status finds
 // nothing wrong, and a killed leader is replaced. Nothing is lost.
 func TestUpgradeNodeByNode(t *testing.T) {
 	if testing.Short() {
@@ -66,7 +68,11 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 	g.start(g.nodes...)
 	ks := g.keepWriting("upgrade", 4)
-	for _, bin := range []string{newer, older} {
+	targets := []string{newer}
+	if long() {
+		targets = append(targets, older)
+	}
+	for _, bin := range targets {
 		for _, n := range g.nodes {
 			ks.more(20)
 			mustStop(t, n.Server)

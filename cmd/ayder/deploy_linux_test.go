@@ -27,8 +27,8 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		}
 	}
 	root := t.TempDir()
-	// without cgo: nothing is there to link with
-	mustRun(t, deployed(t, "."), "env", "CGO_ENABLED=0", "go", "build", "-o", filepath.Join(root, "ayder"), "./cmd/ayder")
+	// buildEnv turns cgo off: the image has nothing to link with.
+	mustRun(t, deployed(t, "."), "go", "build", "-o", filepath.Join(root, "ayder"), "./cmd/ayder")
 	for _, dir := range []string{"data", "tmp"} {
 		must(t, os.Mkdir(filepath.Join(root, dir), 0o777))
 		must(t, os.Chown(filepath.Join(root, dir), 65532, 65532))

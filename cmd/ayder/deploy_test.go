@@ -39,6 +39,7 @@ func mustRun(t *testing.T, dir, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), buildEnv()...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %v: %v\n%s", program, args, err, out)
@@ -57,7 +58,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	t.Helper()
 	dir := t.TempDir()
 	expired(t, mustAuthority(t, dir), "server")
-	s := proc.Run(t, proc.Options{Args: httpsArgs(t, dir)})
+	s := runSmall(t, proc.Options{Args: httpsArgs(t, dir)})
 	c := s.Connect(t)
 	mustProduce(t, c, "t", 0, []byte("v"))
 	if r, err := c.Post("/broker/commit", []byte(`{"topic":"t","group":"g","partition":0,"offset":1}`)); err != nil || r.Status != 200 {
@@ -143,7 +144,7 @@ func TestAlertRules(t *testing.T) {
 func TestPrometheusScrapesWithTheShippedConfiguration(t *testing.T) {
 	t.Parallel()
 	prometheus := tool(t, "prometheus")
-	s := proc.Run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev"}})
+	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev"}})
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS(deployed(t, "deploy/prometheus"))))
 	config := filepath.Join(dir, "prometheus.yml")

@@ -41,6 +41,7 @@ func eachDisk(t *testing.T, test func(t *testing.T, d *proc.Disk, o proc.Options
 	}
 	for kind, make := range map[string]diskKind{"tmpfs": proc.NewMemoryDisk, "ext4": proc.NewDisk} {
 		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
 			eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 				d := mount(t, make, diskBytes)
 				o.Dir = filepath.Join(d.Mount, "data")

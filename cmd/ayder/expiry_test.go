@@ -42,7 +42,7 @@ func TestExpiryOfTheHTTPSCertificateIsTold(t *testing.T) {
 	a, err := authority.Create(dir, 3*expiryNotice, false)
 	must(t, err)
 	expired(t, a, "server")
-	s := proc.Run(t, proc.Options{Args: httpsArgs(t, dir)})
+	s := runSmall(t, proc.Options{Args: httpsArgs(t, dir)})
 	mustExpireIn(t, s, "https", -2, "has expired")
 	for _, valid := range []time.Duration{expiryNotice + time.Hour, 5 * time.Hour} {
 		issue(t, a, "server", time.Now(), valid)

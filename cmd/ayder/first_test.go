@@ -28,6 +28,7 @@ func curl(t *testing.T, args ...string) string {
 }
 
 func TestFirstMessageWithCurl(t *testing.T) {
+	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		s := proc.Run(t, o)
 		base := "http://" + s.Addr
@@ -54,7 +55,7 @@ func TestCallsOfTheReadme(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("no curl here: ", err)
 	}
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	calls := 0
 	for line := range strings.Lines(before + after) {
 		cells := strings.Split(strings.ReplaceAll(line, `\|`, "\x00"), "|")
@@ -79,9 +80,10 @@ func TestCallsOfTheReadme(t *testing.T) {
 // A stop finishes what was begun: every produce that was answered is there afterwards, every one that
 // was not is not half there, and nobody waits for connections that are idle.
 func TestStopDrainsAndRestartFindsEverything(t *testing.T) {
+	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--shutdown-timeout", "10m"} // far beyond the guard: idle connections must not use it up
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		for range 5 {
 			if r, err := s.Connect(t).Get("/health"); err != nil || r.Status != 200 {
 				t.Fatal(r.Status, err)
@@ -129,7 +131,7 @@ func produceUntilClosed(c *proc.Client, partition int, begun chan<- struct{}) (o
 // An answer given while the server stops tells the client that the connection ends.
 func TestStopFinishesARequestThatHasBegun(t *testing.T) {
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		mustProduce(t, c, "drain", 0, []byte("first"))
 		request := c.AppendRequest(nil, "POST", "/broker/topics/drain/produce?partition=0", []byte("second"))
@@ -161,13 +163,16 @@ func TestStopFinishesARequestThatHasBegun(t *testing.T) {
 func settled(t *testing.T, s *proc.Server) {
 	t.Helper()
 	for range 3 {
-		if r, err := s.Connect(t).Get("/health"); err != nil || r.Status != 200 {
+		c := s.Connect(t)
+		if r, err := c.Get("/health"); err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err)
 		}
+		c.Close()
 	}
 }
 
 func TestDataSurvivesKill9(t *testing.T) {
+	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		s := proc.Run(t, o)
 		c := s.Connect(t)
@@ -204,7 +209,7 @@ func TestDataSurvivesKill9(t *testing.T) {
 
 // Record headers are part of the message.
 func TestMessageHeadersComeBack(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	c := s.Connect(t)
 	c.Header += "X-Ayder-H-Trace: abc\r\nX-Ayder-H-Kind: a \"quoted\" one\r\n"
 	mustProduce(t, c, "headed", 0, []byte("x"))

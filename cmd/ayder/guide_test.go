@@ -44,6 +44,7 @@ func TestGuideWordForWord(t *testing.T) {
 			if len(m.steps) == 0 {
 				t.Skip("it has no commands")
 			}
+			t.Parallel()
 			r := newPageReader(t)
 			r.alone(func() { r.follow(m.steps, nil) })
 			if *rewrite {
@@ -89,6 +90,7 @@ var foreign = []string{"--location-trusted", "--max-time", "/etc/ayder/ayder.env
 // TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that sentences of the
 // guide name do exist.
 func TestPagesNameWhatThereIs(t *testing.T) {
+	t.Parallel()
 	root, pages := guidePages(t)
 	openapi := mustRead(t, filepath.Join(root, "docs", "openapi.yaml"))
 	man, err := exec.CommandContext(t.Context(), proc.Binary(t), "man").Output()

@@ -117,27 +117,35 @@ func TestH1Cases(t *testing.T) {
 	})
 }
 
-// The time-based checks, with timeouts short enough to wait for.
-func TestH1Slow(t *testing.T) {
+// These checks judge by the clock, so they run beside each other but beside no other test.
+func TestH1Timed(t *testing.T) {
+	t.Run("slow", h1Slow)
+	t.Run("answers", h1Answers)
+}
+
+// h1Slow runs the time-based checks, with timeouts short enough to wait for.
+func h1Slow(t *testing.T) {
+	t.Parallel()
 	_, bin := h1check(t)
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--head-timeout", "1s", "--idle-timeout", "2s"}
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		out := runs(t, nil, bin, "-slow", "9s", "-get", "/health", "-post", "/broker/topics/h1/produce?partition=0", "-auth", h1Auth, s.Addr)
 		t.Logf("h1check -slow:\n%s", out)
 		mustServe(t, s)
 	})
 }
 
-// Rules about answers.
-func TestH1Answers(t *testing.T) {
+// h1Answers checks the rules about answers.
+func h1Answers(t *testing.T) {
+	t.Parallel()
 	dir, _ := h1check(t)
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("no python3 here: ", err)
 	}
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		mustServe(t, s)
 		out := runs(t, nil, python, filepath.Join(dir, "resplint.py"), s.Addr, "--auth", h1Auth,
 			"/health", "/metrics", "/broker/topics", "/nowhere")

@@ -32,8 +32,9 @@ import (
 // Answers come in request order, whatever takes how long: a produce waits for the disk, a large page is made
 // on another thread, an error is known at once. Each call sees the effect of those before it.
 func TestPipelinedAnswersComeInOrder(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		mustProduce(t, c, "pipe", 0, []byte("m0"))
 		const rounds = 40
@@ -84,7 +85,7 @@ func mustReceiveRound(t *testing.T, c *proc.Client, i int) {
 }
 
 func TestHeadHasTheHeaderOfGet(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	c := s.Connect(t)
 	mustProduce(t, c, "headed", 0, []byte("x"))
 	for _, target := range []string{"/health", "/ready", "/broker/topics", "/broker/topics/headed", "/broker/consume/headed/g/0?offset=0", "/docs/errors", "/nowhere"} {
@@ -100,7 +101,7 @@ func TestHeadHasTheHeaderOfGet(t *testing.T) {
 }
 
 func TestMethodsThatAreNotThere(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	c := s.Connect(t)
 	for _, call := range []struct {
 		method, target string
@@ -134,7 +135,7 @@ func TestMethodsThatAreNotThere(t *testing.T) {
 
 func TestHTTP10(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		for _, version := range []struct {
 			request string
 			stays   bool
@@ -165,7 +166,7 @@ func TestHTTP10(t *testing.T) {
 
 func TestExpectContinue(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		head := "POST /broker/topics/expect/produce?partition=0 HTTP/1.1\r\n" + c.Header + "Expect: 100-continue\r\nContent-Length: 5\r\n\r\n"
 		for i := range 3 {
@@ -193,7 +194,7 @@ func withToken(c *proc.Client, addr, authorization string) *proc.Client {
 }
 
 func TestTokensAndRoles(t *testing.T) {
-	s := proc.Run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=reader@read:writer@write/orders:both@read+write:root"}})
+	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=reader@read:writer@write/orders:both@read+write:root"}})
 	const produce, list, create = "POST /broker/topics/orders-1/produce?partition=0", "GET /broker/topics", "POST /broker/topics"
 	for _, c := range []struct {
 		authorization, call string
@@ -250,7 +251,7 @@ func TestTokensAreReadAgainOnSIGHUP(t *testing.T) {
 		must(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	write("first@read\n")
-	s := proc.Run(t, proc.Options{Args: []string{"--bearer-tokens-file", file}})
+	s := runSmall(t, proc.Options{Args: []string{"--bearer-tokens-file", file}})
 	first, second := withToken(s.Connect(t), s.Addr, "Bearer first"), withToken(s.Connect(t), s.Addr, "Bearer second")
 	mustAnswer(t, first, 200)
 	mustAnswer(t, second, 401)
@@ -284,6 +285,7 @@ func mustAnswer(t *testing.T, c *proc.Client, status int) {
 
 // The TLS listener feeds the same handler.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	roots := certificate(t, dir)
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {

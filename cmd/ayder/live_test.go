@@ -208,12 +208,15 @@ func liveProducer(ctx context.Context, addr, name string, count int) error {
 }
 
 func TestFollowersSurviveKills(t *testing.T) {
+	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
-		const producers, each, kills = 3, 1500, 6
-		s := proc.Run(t, o)
+		const producers, kills = 3, 6
+		each := scale(1500, 1500, 500)
+		s := runSmall(t, o)
 		must(t, s.Connect(t).CreateTopic("live", 1))
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 		defer cancel()
+		addr := s.Addr
 		all := liveConsumers(producers * each)
 		var running sync.WaitGroup
 		check := func(err error) {
@@ -223,12 +226,11 @@ func TestFollowersSurviveKills(t *testing.T) {
 			}
 		}
 		for i := range producers {
-			running.Go(func() { check(liveProducer(ctx, s.Addr, fmt.Sprint(i), each)) })
+			running.Go(func() { check(liveProducer(ctx, addr, fmt.Sprint(i), each)) })
 		}
 		for _, c := range all {
-			running.Go(func() { check(c.run(ctx, s.Addr)) })
+			running.Go(func() { check(c.run(ctx, addr)) })
 		}
-		addr := s.Addr
 		for i := 1; i <= kills && ctx.Err() == nil; i++ {
 			for ctx.Err() == nil && slowest(all) < int64(i*producers*each/(kills+1)) {
 				time.Sleep(time.Millisecond)

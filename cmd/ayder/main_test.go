@@ -18,33 +18,48 @@ import (
 // sockets. What a function does by itself is tested beside the function. None of them measures
 // speed; figures that matter, of memory above all, are printed.
 //
-// AYDER_BIG=1 runs the tests of size in full: gigabytes on disk, millions of messages, minutes.
+// Tests with many rounds or much data have three sizes: brief by default, long with AYDER_TEST_LONG=1, as in CI, and
+// full with AYDER_BIG=1: gigabytes on disk, millions of messages, minutes.
+//
+// Tests that wait run in parallel. Those that measure memory, judge by the clock or cannot outlast an election do not.
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		if err := f.Value.Set(strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0)))); err != nil {
+		if err := f.Value.Set(strconv.Itoa(max(atOnce(), runtime.GOMAXPROCS(0)))); err != nil {
 			panic(err)
 		}
 	}
 	os.Exit(proc.Main(m))
 }
 
-// atOnce is how many parallel tests run at least: they wait for elections, disks and clocks more than they work.
-const atOnce = 4
+// atOnce is how many parallel tests run at least. Brief ones wait for elections, disks and clocks more than they work.
+// In long runs and under the race detector, as many would starve each other's clusters.
+func atOnce() int {
+	if long() || raced() {
+		return 4
+	}
+	return 8
+}
+
+// raced tells that servers are built with the race detector.
+func raced() bool { return strings.Contains(os.Getenv("AYDER_BUILD_FLAGS"), "-race") }
+
+// long tells that tests do more than their brief form.
+func long() bool { return full() || proc.Long() && !testing.Short() }
 
 // full tells that the tests of size are to be run in full.
 func full() bool { return os.Getenv("AYDER_BIG") == "1" }
 
-// scale is one of three sizes: in full, usual, and with -short.
-func scale[T any](large, usual, short T) T {
+// scale is the size for a full, a long or a brief run.
+func scale[T any](large, medium, small T) T {
 	switch {
 	case full():
 		return large
-	case testing.Short():
-		return short
+	case long():
+		return medium
 	}
-	return usual
+	return small
 }
 
 // volume skips, with -short, a test that takes its time with much data: -short is for the race detector, which finds nothing in bytes.
@@ -70,6 +85,20 @@ func eachBackendAtOnce(t *testing.T, test func(t *testing.T, o proc.Options)) {
 		t.Parallel()
 		test(t, o)
 	})
+}
+
+// runSmall starts a server for a test that does not depend on the size of segments. With the default size, a start
+// first writes over a hundred megabytes of zeros.
+func runSmall(t *testing.T, o proc.Options) *proc.Server {
+	t.Helper()
+	o.Args = append([]string{"--segment-bytes=4MiB", "--body-bytes=1MiB"}, o.Args...)
+	return proc.Run(t, o)
+}
+
+// buildEnv has the go command compile as "make build" does. Paths are then no part of the build cache's keys, so a copy
+// of the tree is not compiled all over again.
+func buildEnv() []string {
+	return []string{"CGO_ENABLED=0", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -trimpath"}
 }
 
 // ayder runs the program to its end and returns what it printed and its exit status.

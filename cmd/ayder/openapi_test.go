@@ -184,7 +184,7 @@ type documentTest struct {
 }
 
 func TestOpenAPIDocument(t *testing.T) {
-	s := proc.Run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
+	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
 	for _, call := range singleCalls {

@@ -17,7 +17,7 @@ func TestOnlyTheParentKilled(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		// The server must not be the shell itself, so the shell has something to do after it.
 		o.Wrap = []string{"sh", "-c", `"$@" & echo "child $!"; wait; echo over`, "sh"}
-		parent := proc.Run(t, o)
+		parent := runSmall(t, o)
 		child := childOf(t, parent)
 		t.Cleanup(func() { killPid(t, child) })
 		body := []byte("before")
@@ -34,7 +34,7 @@ func TestOnlyTheParentKilled(t *testing.T) {
 		}
 		mustFind(t, c, "orphan", 0, offset+1, []byte("after"))
 		killPid(t, child)
-		mustFind(t, proc.Run(t, again).Connect(t), "orphan", 0, offset+1, []byte("after"))
+		mustFind(t, runSmall(t, again).Connect(t), "orphan", 0, offset+1, []byte("after"))
 	})
 }
 

@@ -73,7 +73,7 @@ func mustMatchQueryExample(t *testing.T, answer []byte) {
 
 func TestQueryExample(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		must(t, c.CreateTopic("orders", 1))
 		for _, order := range orders {
@@ -142,7 +142,7 @@ func mustMatchJoinExample(t *testing.T, answer []byte) {
 
 func TestJoinExample(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		for _, topic := range []string{"orders", "pays"} {
 			must(t, c.CreateTopic(topic, 1))
@@ -236,7 +236,7 @@ func TestSchemasInACluster(t *testing.T) {
 // TestSchemasSurviveARestart registers schemas, kills the server and finds them under their ids.
 func TestSchemasSurviveARestart(t *testing.T) {
 	o := proc.Options{Dir: t.TempDir()}
-	s := proc.Run(t, o)
+	s := runSmall(t, o)
 	c := s.Connect(t)
 	for i, text := range []string{`\"long\"`, `\"string\"`} {
 		if r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"`+text+`"}`)); err != nil || r.Status != 201 || !strings.Contains(string(r.Body), fmt.Sprintf(`"id":%d`, i+1)) {
@@ -244,7 +244,7 @@ func TestSchemasSurviveARestart(t *testing.T) {
 		}
 	}
 	s.Kill()
-	c = proc.Run(t, o).Connect(t)
+	c = runSmall(t, o).Connect(t)
 	if r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"\"string\""}`)); err != nil || r.Status != 200 || !strings.Contains(string(r.Body), `"id":2`) {
 		t.Error(r.Status, err, string(r.Body))
 	}
@@ -264,6 +264,7 @@ func poison() (bad [][]byte) {
 
 // TestPoisonedStream has broken messages of all kinds among good ones: none stops a query or a join, and all are counted.
 func TestPoisonedStream(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		o.Args = append(o.Args, "--body-bytes=16MiB")
 		s := proc.Run(t, o)
@@ -305,7 +306,7 @@ func TestPoisonedStream(t *testing.T) {
 
 // TestClientQueries runs the client's commands about queries and schemas.
 func TestClientQueries(t *testing.T) {
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)

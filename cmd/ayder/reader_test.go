@@ -151,14 +151,9 @@ const (
 	answerHangs = time.Minute
 )
 
-// reading is held while a page is read: one at a time, while other tests run.
-var reading sync.Mutex
-
 // newPageReader makes a copy of the tree to work in, with the program in bin.
 func newPageReader(t *testing.T) *pageReader {
 	t.Helper()
-	reading.Lock()
-	t.Cleanup(reading.Unlock)
 	if testing.Short() {
 		t.Skip("runs servers from a copy of the tree")
 	}
@@ -174,6 +169,9 @@ func newPageReader(t *testing.T) *pageReader {
 	return r
 }
 
+// sharedNetwork is held by a page that has no network of its own: all pages name the same ports.
+var sharedNetwork sync.Mutex
+
 // alone calls f in a network of its own, or, if there are none, where the usual port is free.
 func (r *pageReader) alone(f func()) {
 	err := inOwnNetwork(f)
@@ -181,6 +179,8 @@ func (r *pageReader) alone(f func()) {
 		return
 	}
 	r.t.Logf("in the network that is there: %v", err)
+	sharedNetwork.Lock()
+	defer sharedNetwork.Unlock()
 	l, err := net.Listen("tcp", readmeAddr)
 	if err != nil {
 		r.t.Skip("the port is taken: ", err)

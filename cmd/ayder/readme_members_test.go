@@ -14,7 +14,7 @@ import (
 func TestReadmeWithTwoMembers(t *testing.T) {
 	root := moduleRoot(t)
 	readme, _, _ := cutReadme(t, root)
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	const partitions = 8
 	for p := range partitions {
 		curl(t, "--data", "v", fmt.Sprintf("http://%s/broker/topics/events/produce?partition=%d", s.Addr, p))

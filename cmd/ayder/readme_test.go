@@ -113,7 +113,7 @@ func (r *pageReader) judgeReadme(ctx context.Context, m *commandPage) {
 func readmeShell(ctx context.Context, dir, command string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
 	cmd.Dir = dir
-	cmd.Env = append(proc.Environment(), "no_proxy=*", "NO_PROXY=*")
+	cmd.Env = slices.Concat(proc.Environment(), buildEnv(), []string{"no_proxy=*", "NO_PROXY=*"})
 	return cmd
 }
 

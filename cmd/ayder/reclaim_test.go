@@ -168,45 +168,46 @@ func mustHaveFrom(t *testing.T, addr, topic string, floor, end uint64, want func
 	}
 }
 
-const reclaimCount = 600 // messages of each of two topics
-
 // One topic is cut, the other one is kept whole: the segments, which have both, are rewritten, while the server is killed again and again.
 func TestSpaceComesBack(t *testing.T) {
 	volume(t)
 	t.Parallel()
+	const step = 150
+	cuts := scale[uint64](4, 4, 2)
+	count := cuts * step // messages of each topic
 	s := proc.Run(t, proc.Options{Args: boundedLog})
 	c := s.Connect(t)
 	body := func(n uint64) []byte { return counted(int(n), reclaimSize) }
-	for n := range uint64(reclaimCount) {
+	for n := range count {
 		mustProduce(t, c, "cut", 0, body(n))
 		mustProduce(t, c, "kept", 0, body(n))
 	}
 	full := logBytes(t, s.Dir)
 	floor := uint64(0)
-	for range 4 {
-		floor += reclaimCount/4 - 3
+	for range cuts {
+		floor += step - 3
 		must(t, deleteBelow(c, "cut", 0, floor))
 		goal := full - int64(floor)*reclaimSize*3/4
 		deadline(t, "half way", func() bool { return logBytes(t, s.Dir) < full-int64(floor)*reclaimSize/8 })
 		mustKill(t, s)
 		s = s.Again(t)
 		c = s.Connect(t)
-		mustHaveFrom(t, s.Addr, "cut", floor, reclaimCount, body)
+		mustHaveFrom(t, s.Addr, "cut", floor, count, body)
 		deadline(t, fmt.Sprintf("down to %d bytes from %d, it is %d", goal, full, logBytes(t, s.Dir)), func() bool { return logBytes(t, s.Dir) <= goal })
-		mustHaveFrom(t, s.Addr, "kept", 0, reclaimCount, body)
+		mustHaveFrom(t, s.Addr, "kept", 0, count, body)
 	}
 	if out, code := ayderCheck(t, s); code != 0 || !strings.Contains(out, "ok") {
 		t.Errorf("check: %d, %s", code, out)
 	}
 	s = s.Again(t)
-	mustHaveFrom(t, s.Addr, "cut", floor, reclaimCount, body)
-	mustHaveFrom(t, s.Addr, "kept", 0, reclaimCount, body)
+	mustHaveFrom(t, s.Addr, "cut", floor, count, body)
+	mustHaveFrom(t, s.Addr, "kept", 0, count, body)
 	r, err := s.Connect(t).Do("DELETE", "/broker/topics/kept", nil)
 	if err != nil || r.Status != 200 {
 		t.Fatal(r.String(), err)
 	}
 	deadline(t, "nearly nothing", func() bool { return logBytes(t, s.Dir) < 24<<20 })
-	mustHaveFrom(t, s.Addr, "cut", floor, reclaimCount, body)
+	mustHaveFrom(t, s.Addr, "cut", floor, count, body)
 }
 
 // In a cluster every node gives its own space back. One that was away meanwhile gets files, rewritten ones among them, and all agree.

@@ -16,9 +16,10 @@ import (
 // What broke the first program that had this interface, one test each.
 
 func TestTenThousandConnectionsOpenedAndClosed(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		const connections, workers = 10_000, 8
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		var done, failed atomic.Int64
 		var running sync.WaitGroup
 		for w := range workers {
@@ -69,8 +70,9 @@ func openAndClose(addr string, number int) error {
 // A body may come in any pieces: the sizes that once broke, every split near the edges of buffers, and
 // with pauses, so that the pieces are really read apart.
 func TestBodyInManySegments(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		for i, sizes := range segmentations() {
 			total := 0
@@ -129,8 +131,9 @@ func sendCut(t *testing.T, c *proc.Client, raw []byte, sizes []int) {
 
 // Every split of a small request in two, at every byte.
 func TestRequestSplitAtEveryByte(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		mustProduce(t, c, "split", 0, []byte("x"))
 		body := []byte("split me")
@@ -151,7 +154,7 @@ func TestDeeplyNestedJSON(t *testing.T) {
 	array := strings.Repeat("[", depth) + strings.Repeat("]", depth)
 	object := strings.Repeat(`{"a":`, depth) + "1" + strings.Repeat("}", depth)
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		c := s.Connect(t)
 		for _, body := range []string{array, object, array[:depth], object[:depth*5]} {
 			for _, target := range []string{

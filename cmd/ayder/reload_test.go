@@ -41,7 +41,7 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 		renew()
 		certFile, keyFile, addr := authority.CertFile(dir, "server"), authority.KeyFile(dir, "server"), freeAddr(t)
 		o.Args = append(o.Args, "--tls-cert", certFile, "--tls-key", keyFile, "--tls-listen", addr)
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		first := shown(t, addr, nil)
 		client := httpsClient(t, dir, false)
 		post(t, client, "https://"+addr+"/broker/topics/t/produce?partition=0", "before")
@@ -97,6 +97,7 @@ func mustCopy(t *testing.T, from, to string) {
 // The cluster changes to another authority without a restart: first all believe both, then all show certificates of the new
 // one, then the old one is believed no more.
 func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
+	t.Parallel()
 	g, dir := securedGroup(t)
 	g.start(g.nodes...)
 	want := g.putMany("rotate", 0, 5)

@@ -67,6 +67,7 @@ func TestCutLeavesLongPollsWaiting(t *testing.T) {
 
 // The watcher has seen a value that is gone now.
 func TestCutResetsWatchers(t *testing.T) {
+	t.Parallel()
 	for _, where := range []string{"before the checkpoint", "after it"} {
 		t.Run(where, func(t *testing.T) {
 			r := newRepairTest(t)

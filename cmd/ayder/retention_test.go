@@ -147,7 +147,7 @@ func TestRetentionOutlivesLeaders(t *testing.T) {
 // A single node that is killed while floors move and topics come and go has, after its start, what it had answered.
 func TestRetentionSurvivesKill(t *testing.T) {
 	t.Parallel()
-	s := proc.Run(t, proc.Options{})
+	s := runSmall(t, proc.Options{})
 	lines := []byte(strings.Repeat(`"`+strings.Repeat("x", 200)+"\"\n", 100))
 	for round := range scale(10, 4, 3) {
 		c := s.Connect(t)

@@ -15,12 +15,13 @@ import (
 // TestRocketMessagesAreLostAndTheirOffsetsAreNot kills a server with messages in memory, stops another in good order, and looks for
 // the messages in every file that they left.
 func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
+	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		o.Dir = t.TempDir()
 		o.Env = append(o.Env, "RF_ROCKET=1", "AYDER_ROCKET_BYTES=64MiB")
 		const marker = "only in memory"
 		for life := range uint64(4) {
-			s := proc.Run(t, o)
+			s := runSmall(t, o)
 			c := s.Connect(t)
 			first := life << 32
 			for i := range uint64(300) {
@@ -44,6 +45,7 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 			if p, err = c.Get("/broker/consume/r/g/0?limit=1"); err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first+200)) {
 				t.Fatalf("life %d: %s %v", life, p.String(), err)
 			}
+			c.Close() // a stop waits for idle connections
 			if life%2 == 0 {
 				err = s.Kill()
 			} else {

@@ -22,7 +22,7 @@ func TestStopOverTLS(t *testing.T) {
 		dir, addr := t.TempDir(), freeAddr(t)
 		issue(t, mustAuthority(t, dir), "server", time.Now().Add(-time.Hour), 24*time.Hour)
 		o.Args = append(o.Args, "--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"), "--tls-listen", addr)
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		const clients = 4
 		var running sync.WaitGroup
 		begun := make(chan struct{}, 2*clients)

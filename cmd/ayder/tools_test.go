@@ -281,7 +281,7 @@ func refused(t *testing.T, o proc.Options) string {
 
 func TestSecondServerOnADirectoryIsRefused(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		mustServe(t, s)
 		o.Dir = s.Dir
 		if said := refused(t, o); !strings.Contains(said, "in use by another process") || !strings.Contains(said, s.Dir) {
@@ -299,7 +299,7 @@ func TestSecondServerOnADirectoryIsRefused(t *testing.T) {
 func TestTwoServersOnOneHost(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		a, b := proc.Run(t, o), proc.Run(t, o)
+		a, b := runSmall(t, o), runSmall(t, o)
 		for i := range 20 {
 			mustProduce(t, a.Connect(t), "mine", 0, fmt.Appendf(nil, "a%d", i))
 			mustProduce(t, b.Connect(t), "mine", 0, fmt.Appendf(nil, "b%d", i))
@@ -310,8 +310,9 @@ func TestTwoServersOnOneHost(t *testing.T) {
 }
 
 func TestTakenPortIsAClearError(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
-		s := proc.Run(t, o)
+		s := runSmall(t, o)
 		o.Port = s.Port
 		said := refused(t, o)
 		if !strings.Contains(said, "address already in use") || !strings.Contains(said, s.Addr) {
@@ -323,6 +324,7 @@ func TestTakenPortIsAClearError(t *testing.T) {
 
 // A port that something else listens on is as taken as one of ours.
 func TestPortOfAnotherProgramIsAClearError(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer l.Close()
