@@ -12,10 +12,10 @@ import (
 	"testing"
 )
 
-// The answers that a page shows, compared with what came. Times, offsets and rates differ from run to run, so what is compared is
-// the shape: in JSON the members of every object, the kind of every value and what is true, false or null; in text the
-// words, with every number taken for any other. Where a page leaves something out it says so by an ellipsis: the member or element
-// "…", or a line that is "…".
+// The answers that a page shows, compared with what came. Times, offsets and rates differ from run to run, so what is
+// compared is the shape: in JSON the members of every object, the kind of every value and what is true, false or null;
+// in text the words, with every number taken for any other. Where a page leaves something out it says so by an
+// ellipsis: the member or element "…", or a line that is "…".
 
 const ellipsis = "…"
 
@@ -143,7 +143,8 @@ func sameWords(a, b string) bool {
 	return slices.Equal(words(a), words(b))
 }
 
-// shownAs is how an answer is written into a page: JSON in lines that are not too long, broken between members and elements.
+// shownAs is how an answer is written into a page: JSON in lines that are not too long, broken between members and
+// elements.
 func shownAs(kind, got string) string {
 	if kind != "json" {
 		return strings.Trim(got, "\n")
@@ -229,7 +230,8 @@ func TestAnswersAreCompared(t *testing.T) {
 		}
 	}
 	long := `{"messages":[{"offset":0,"value":"` + strings.Repeat("x", 70) + `"},{"offset":1,"value":"[,]"}],"count":2}`
-	if d := differsAsJSON(long, shownAs("json", long)); d != "" || !strings.Contains(shownAs("json", long), ",\n \"count\":2}") {
+	d := differsAsJSON(long, shownAs("json", long))
+	if d != "" || !strings.Contains(shownAs("json", long), ",\n \"count\":2}") {
 		t.Errorf("%s\n%s", d, shownAs("json", long))
 	}
 }

@@ -15,7 +15,8 @@ func TestBackgroundThreadsKeepTheirShare(t *testing.T) {
 		t.Skip("the policy of threads cannot be chosen here")
 	}
 	background()
-	if after, err := unix.SchedGetAttr(0, 0); err != nil || after.Policy != unix.SCHED_BATCH || after.Nice != before.Nice {
+	after, err := unix.SchedGetAttr(0, 0)
+	if err != nil || after.Policy != unix.SCHED_BATCH || after.Nice != before.Nice {
 		t.Errorf("%+v, %v", after, err)
 	}
 }

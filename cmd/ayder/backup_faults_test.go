@@ -22,8 +22,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// What goes wrong with backups: clients and servers that are killed, files that change, disks that are damaged or full, and what puts a log
-// together again.
+// What goes wrong with backups: clients and servers that are killed, files that change, disks that are damaged or full,
+// and what puts a log together again.
 
 // stocked is a server with some full segments and a bit of everything.
 func stocked(t *testing.T) *backupTest {
@@ -56,7 +56,9 @@ func (b *backupTest) stopped() []byte {
 func proxy(t *testing.T, addr string, n int64, at func()) string {
 	t.Helper()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
-	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusServiceUnavailable) }
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
 	var asked atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/admin/backup/") && asked.Add(1) == n {
@@ -89,7 +91,8 @@ func TestBackupClientIsKilled(t *testing.T) {
 		t.Error("it ended well")
 	}
 	close(killed)
-	if out, code := ayder(t, nil, "restore", b.dest, filepath.Join(t.TempDir(), "x")); code == 0 || !strings.Contains(out, "has no backup.json") {
+	out, code := ayder(t, nil, "restore", b.dest, filepath.Join(t.TempDir(), "x"))
+	if code == 0 || !strings.Contains(out, "has no backup.json") {
 		t.Errorf("an interrupted backup passes for one: %d %s", code, out)
 	}
 	if out := b.backup(); strings.Contains(out, " 0 bytes of what was there") {
@@ -128,7 +131,8 @@ func (f *failing) Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (
 	return f.Offline.Read(ctx, p, b[:min(len(b), 300_000)], off)
 }
 
-// Broken off after every read in turn, the runs together copy what one would have, each of them more than the one before.
+// Broken off after every read in turn, the runs together copy what one would have, each of them more than the one
+// before.
 func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	t.Parallel()
 	b := stocked(t)
@@ -163,7 +167,8 @@ func TestBackupIsBrokenOffEverywhere(t *testing.T) {
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if _, err := backup.Run(ended, src, filepath.Join(t.TempDir(), "other"), backup.Options{}); !errors.Is(err, context.Canceled) {
+	_, err = backup.Run(ended, src, filepath.Join(t.TempDir(), "other"), backup.Options{})
+	if !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }
@@ -318,7 +323,11 @@ func TestRepairFromABackup(t *testing.T) {
 		damage func()
 	}{
 		{"a frame", func() { flipBit(t, sealed, 200_000) }},
-		{"frames of several segments", func() { flipBit(t, sealed, 100_000); flipBit(t, all[2], 300_000); flipBit(t, last, 4200) }},
+		{"frames of several segments", func() {
+			flipBit(t, sealed, 100_000)
+			flipBit(t, all[2], 300_000)
+			flipBit(t, last, 4200)
+		}},
 		{"a header", func() { flipBit(t, sealed, 30) }},
 		{"the last header", func() { flipBit(t, last, 30) }},
 		{"a missing segment", func() { must(t, os.Remove(sealed)) }},

@@ -7,14 +7,16 @@ import (
 	"testing"
 )
 
-// A destination that runs full keeps what has come, and the next run goes on with it. It needs root, to have a small disk.
+// A destination that runs full keeps what has come, and the next run goes on with it. It needs root, to have a small
+// disk.
 func TestBackupFillsItsDisk(t *testing.T) {
 	t.Parallel()
 	d := memoryDisk(t, 64<<20)
 	b := stocked(t)
 	b.dest = filepath.Join(d.Mount, "dest")
 	ballast := putBallast(t, d, 58<<20)
-	if out, code := ask(t, b.server.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "goes on with it") {
+	out, code := ask(t, b.server.Addr, "", "backup", b.dest)
+	if code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "goes on with it") {
 		t.Errorf("%d %s", code, out)
 	}
 	must(t, os.Remove(ballast))

@@ -20,14 +20,15 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Backups of real servers: under load, more than once, restored to their end, to an index and to a time; every restored server must show what
-// the first one showed at that point.
+// Backups of real servers: under load, more than once, restored to their end, to an index and to a time; every restored
+// server must show what the first one showed at that point.
 
 // visible is what a server shows of everything that its log has, by path.
 type visible map[string]string
 
 // passing is what passes with time alone, or is of a run and not of the state.
-var passing = regexp.MustCompile(`"ttl_ms":[0-9]+,?|"state":"[a-z]+",?|"role":"[a-z]+",?|"latest_ms":[0-9]+,?|"mode":"rocket"[^}]*|"reason":(null|"[^"]*")`)
+var passing = regexp.MustCompile(`"ttl_ms":[0-9]+,?|"state":"[a-z]+",?|"role":"[a-z]+",?|"latest_ms":[0-9]+,?|` +
+	`"mode":"rocket"[^}]*|"reason":(null|"[^"]*")`)
 
 // show asks a server for everything. Rocket topics have no messages after a restart, so theirs are left out.
 func show(t *testing.T, addr string) visible {
@@ -106,7 +107,9 @@ func same(t *testing.T, what string, got, want visible) {
 				at++
 			}
 			from := max(0, at-60)
-			t.Errorf("%s: %s differs at byte %d of %d and %d:\n%.200q\nwant\n%.200q", what, path, at, len(got[path]), len(want[path]), got[path][min(from, len(got[path])):], want[path][from:])
+			t.Errorf("%s: %s differs at byte %d of %d and %d:\n%.200q\nwant\n%.200q",
+				what, path, at, len(got[path]), len(want[path]), got[path][min(from,
+					len(got[path])):], want[path][from:])
 		}
 	}
 	for path := range got {
@@ -141,7 +144,8 @@ func (b *backupTest) fill() {
 	b.must("POST", "/broker/topics", `{"name":"gone","partitions":1}`)
 	b.must("POST", "/broker/topics", `{"name":"fast","partitions":1,"mode":"rocket"}`)
 	b.must("POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`)
-	b.must("POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"kept"},"filter":[{"field":"n","op":"ge","value":0}]},"into":"rows"}`)
+	b.must("POST", "/broker/pipelines",
+		`{"name":"p","query":{"source":{"topic":"kept"},"filter":[{"field":"n","op":"ge","value":0}]},"into":"rows"}`)
 }
 
 func (b *backupTest) must(method, path, body string) proc.Response {
@@ -190,7 +194,8 @@ func (b *backupTest) load() (stop func()) {
 // change makes changes of every kind.
 func (b *backupTest) change(round int) {
 	for i := range 50 {
-		b.must("POST", "/broker/topics/kept/produce?partition=0&idempotency_key="+fmt.Sprint(round, "-", i), fmt.Sprintf(`{"n":%d}`, i))
+		b.must("POST", "/broker/topics/kept/produce?partition=0&idempotency_key="+fmt.Sprint(round, "-", i),
+			fmt.Sprintf(`{"n":%d}`, i))
 		b.must("PUT", fmt.Sprintf("/kv/n/k%d", i%20), fmt.Sprint(round, i))
 	}
 	b.must("PUT", "/kv/n/timed?ttl_ms=3600000", fmt.Sprint(round))
@@ -266,7 +271,8 @@ func TestBackupAndRestore(t *testing.T) {
 		for p := range 2 {
 			var d described
 			decode(t, b.must("GET", "/broker/topics/churn", "").Body, &d)
-			b.must("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"churn","partition":%d,"before_offset":%d}`, p, d.Partitions[p].Next))
+			b.must("POST", "/broker/delete-before",
+				fmt.Sprintf(`{"topic":"churn","partition":%d,"before_offset":%d}`, p, d.Partitions[p].Next))
 		}
 		b.backup()
 		return b.now().WholeFrom > early.Index
@@ -311,7 +317,8 @@ func refuses(t *testing.T, dest string) {
 				c.args[i] = filepath.Join(t.TempDir(), a)
 			}
 		}
-		if out, code := ayder(t, nil, append([]string{"restore"}, c.args...)...); code == 0 || !strings.Contains(out, c.want) {
+		out, code := ayder(t, nil, append([]string{"restore"}, c.args...)...)
+		if code == 0 || !strings.Contains(out, c.want) {
 			t.Errorf("restore %v: %d %s", c.args, code, out)
 		}
 	}
@@ -332,7 +339,8 @@ func digest(t *testing.T, dir string) []byte {
 	return e.AppendState(nil)
 }
 
-// A stopped server's directory gives the same backup as the server did, and what is restored from it has the same state, byte for byte.
+// A stopped server's directory gives the same backup as the server did, and what is restored from it has the same
+// state, byte for byte.
 func TestBackupOfADirectory(t *testing.T) {
 	t.Parallel()
 	b := newBackupTest(t, proc.Run(t, proc.Options{Args: smallSegments}))
@@ -343,11 +351,12 @@ func TestBackupOfADirectory(t *testing.T) {
 	stop()
 	b.list() // when the pipeline has written its rows
 	want := show(t, b.server.Addr)
-	if out, code := ask(t, b.server.Addr, "", "backup", b.dest, "--data-dir", b.server.Dir); code == 0 || !strings.Contains(out, "in use") {
+	out, code := ask(t, b.server.Addr, "", "backup", b.dest, "--data-dir", b.server.Dir)
+	if code == 0 || !strings.Contains(out, "in use") {
 		t.Errorf("of a running server: %d %s", code, out)
 	}
 	must(t, b.server.Kill())
-	out := b.backup("--data-dir", b.server.Dir)
+	out = b.backup("--data-dir", b.server.Dir)
 	if b.backup("--data-dir", b.server.Dir) == out {
 		t.Errorf("twice: %s", out)
 	}
@@ -375,11 +384,13 @@ func TestBackupNeedsAnAdmin(t *testing.T) {
 	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:rw@read+write:part@admin/t"}})
 	dest := filepath.Join(t.TempDir(), "dest")
 	for _, token := range []string{"rw", "part"} {
-		if out, code := ask(t, s.Addr, "", "backup", dest, "--token", token); code != 6 || !strings.Contains(out, "403") {
+		out, code := ask(t, s.Addr, "", "backup", dest, "--token", token)
+		if code != 6 || !strings.Contains(out, "403") {
 			t.Errorf("%s: %d %s", token, code, out)
 		}
 	}
-	if out, code := ask(t, s.Addr, "", "backup", dest, "--token", "nobody"); code != 6 || !strings.Contains(out, "401") {
+	out, code := ask(t, s.Addr, "", "backup", dest, "--token", "nobody")
+	if code != 6 || !strings.Contains(out, "401") {
 		t.Errorf("%d %s", code, out)
 	}
 }

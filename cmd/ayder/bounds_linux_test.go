@@ -84,14 +84,16 @@ func TestSlowReadersCostABoundedAmount(t *testing.T) {
 			r := s.Connect(t)
 			var all []byte
 			for range requests {
-				all = r.AppendRequest(all, "GET", "/broker/consume/wide/g/0?offset=0&limit=1000&max_bytes=16777216&encoding=b64", nil)
+				all = r.AppendRequest(all, "GET",
+					"/broker/consume/wide/g/0?offset=0&limit=1000&max_bytes=16777216&encoding=b64", nil)
 			}
 			must(t, r.Send(all))
 			slow = append(slow, r)
 		}
 		steady(t, s)
 		stop()
-		memory(t, s, fmt.Sprintf("with %d readers that ask for %d pages of 16 MiB each and do not read", readers, requests), bound)
+		when := fmt.Sprintf("with %d readers that ask for %d pages of 16 MiB each and do not read", readers, requests)
+		memory(t, s, when, bound)
 		mustReadSlowly(t, slow[0], count)
 		mustServe(t, s)
 	})
@@ -251,7 +253,8 @@ func upload(t *testing.T, s *proc.Server, head string) (accepted int64, status i
 			return accepted, r.Status
 		default:
 		}
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(5 * time.Second)) // a server may also stop reading; then the answer is there already
+		// A server may also stop reading; then the answer is there already.
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
 		if _, err := c.Conn.Write(piece); err != nil {
 			break
 		}

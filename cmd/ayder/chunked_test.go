@@ -11,7 +11,9 @@ import (
 func TestRefusedChunkedRequestsKeepTheConnection(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		s := runSmall(t, o)
-		for _, target := range []string{"/nowhere", "/health", "/broker/topics/no%ZZ/produce", "/broker/topics/x/produce?bogus=1"} {
+		for _, target := range []string{
+			"/nowhere", "/health", "/broker/topics/no%ZZ/produce", "/broker/topics/x/produce?bogus=1",
+		} {
 			c := s.Connect(t)
 			head := "POST " + target + " HTTP/1.1\r\n" + c.Header + "Transfer-Encoding: chunked\r\n\r\n"
 			request := head + "5;a=b\r\nhello\r\n0\r\nTrailer: x\r\n\r\n"

@@ -88,7 +88,8 @@ func startClient(t *testing.T, addr, command string) *clientRun {
 	c := &clientRun{in: in, out: bufio.NewReader(out), interrupt: interrupt}
 	go func() {
 		args := append(strings.Fields(command), "-q", "--server", addr)
-		c.code = cli.Run(ctx, args, func(string) string { return "" }, cli.Streams{In: stdin, Out: stdout, Err: &c.said})
+		c.code = cli.Run(ctx, args, func(string) string { return "" },
+			cli.Streams{In: stdin, Out: stdout, Err: &c.said})
 		stdin.Close()
 		stdout.Close()
 	}()
@@ -160,7 +161,8 @@ func TestClientCompletesARunThatEndedEarly(t *testing.T) {
 		escaped := strings.Repeat("<", 60_000) + "\n"
 		mustAsk(t, addr, escaped, "produce", "t")
 		mustBeSameLines(t, mustAsk(t, addr, "", "consume", "t"), input+escaped)
-		out, code := ask(t, addr, "1\n\n\r\n\n2\n\n{\n", "produce", "t", "--json", "--batch=2", "--idempotency-prefix=j")
+		out, code := ask(t, addr, "1\n\n\r\n\n2\n\n{\n", "produce", "t", "--json", "--batch=2",
+			"--idempotency-prefix=j")
 		if code != 1 || !strings.Contains(out, "appended 2 messages") || !strings.Contains(out, "lines 1 to 6 were") {
 			t.Errorf("blank lines: exit status %d: %s", code, out)
 		}

@@ -22,7 +22,8 @@ func ask(t *testing.T, addr, input string, args ...string) (out string, code int
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	args = append(args, "--server", addr)
-	code = cli.Run(t.Context(), args, func(string) string { return "" }, cli.Streams{In: strings.NewReader(input), Out: &stdout, Err: &stderr})
+	code = cli.Run(t.Context(), args, func(string) string { return "" },
+		cli.Streams{In: strings.NewReader(input), Out: &stdout, Err: &stderr})
 	if code != 0 {
 		return stdout.String() + stderr.String(), code
 	}
@@ -68,7 +69,8 @@ func TestClientRepeatsARunWithoutDuplicates(t *testing.T) {
 	s := runSmall(t, proc.Options{})
 	input := strings.Repeat("x\n", 950)
 	for range 3 {
-		mustAsk(t, s.Addr, input, "produce", "once", "--partition", "0", "--batch", "100", "--idempotency-prefix", "run-1")
+		mustAsk(t, s.Addr, input, "produce", "once", "--partition", "0", "--batch", "100",
+			"--idempotency-prefix", "run-1")
 	}
 	if got := mustAsk(t, s.Addr, "", "consume", "once"); got != input {
 		t.Errorf("%d bytes after three runs, want %d", len(got), len(input))
@@ -95,7 +97,8 @@ func TestClientSplitsKeys(t *testing.T) {
 			Value     []byte `json:"value_b64"`
 		}
 		must(t, json.Unmarshal([]byte(line), &m))
-		if before, ok := last[string(m.Key)]; ok && (before.partition != m.Partition || before.value >= string(m.Value)) {
+		before, ok := last[string(m.Key)]
+		if ok && (before.partition != m.Partition || before.value >= string(m.Value)) {
 			t.Errorf("key %s: %s in partition %d after %v", m.Key, m.Value, m.Partition, before)
 		}
 		last[string(m.Key)] = position{m.Partition, string(m.Value)}
@@ -103,7 +106,8 @@ func TestClientSplitsKeys(t *testing.T) {
 	if len(last) != 7 {
 		t.Errorf("%d keys, want 7", len(last))
 	}
-	if out, code := ask(t, s.Addr, "no separator\n", "produce", "keyed", "--key-separator", ":"); code != 1 || !strings.Contains(out, "line 1") {
+	out, code := ask(t, s.Addr, "no separator\n", "produce", "keyed", "--key-separator", ":")
+	if code != 1 || !strings.Contains(out, "line 1") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }
@@ -117,7 +121,8 @@ func TestClientSendsFilesWhole(t *testing.T) {
 	if got := mustAsk(t, s.Addr, "", "consume", "files", "--format", "raw", "--partition", "2"); got != string(body) {
 		t.Errorf("%d bytes came back, not the %d of the file", len(got), len(body))
 	}
-	if got := mustAsk(t, s.Addr, "", "consume", "files", "--format", "json"); !strings.Contains(got, `"headers":{"name":"message"}`) {
+	got := mustAsk(t, s.Addr, "", "consume", "files", "--format", "json")
+	if !strings.Contains(got, `"headers":{"name":"message"}`) {
 		t.Errorf("the header is missing: %.200s", got[max(0, len(got)-200):])
 	}
 }
@@ -131,7 +136,8 @@ func TestClientProducesToRocketTopics(t *testing.T) {
 	if got := mustAsk(t, s.Addr, "", "consume", "r"); got != "a\nb\nc\n" {
 		t.Errorf("%q came back", got)
 	}
-	if out, code := ask(t, s.Addr, "a\n", "produce", "r", "--idempotency-prefix", "mine"); code != 1 || !strings.Contains(out, "needs_sealed") {
+	out, code := ask(t, s.Addr, "a\n", "produce", "r", "--idempotency-prefix", "mine")
+	if code != 1 || !strings.Contains(out, "needs_sealed") {
 		t.Errorf("a prefix of one's own: exit status %d: %s", code, out)
 	}
 }
@@ -169,7 +175,8 @@ func TestClientExitCodes(t *testing.T) {
 			t.Errorf("ayder %v: exit status %d, want %d with %q: %s", c.args, code, c.code, c.want, out)
 		}
 	}
-	if out, code := ask(t, freeAddr(t), "", "topic", "list", "--retry", "0s"); code != 1 || !strings.Contains(out, "refused") {
+	out, code := ask(t, freeAddr(t), "", "topic", "list", "--retry", "0s")
+	if code != 1 || !strings.Contains(out, "refused") {
 		t.Errorf("nobody there: exit status %d: %s", code, out)
 	}
 	if out, code := ask(t, freeAddr(t), "", "health"); code != 1 || !strings.Contains(out, "refused") {
@@ -186,7 +193,8 @@ func TestClientOutlivesAKilledServer(t *testing.T) {
 	var said bytes.Buffer
 	done := make(chan int)
 	go func() {
-		done <- cli.Run(context.Background(), []string{"produce", "t", "--server", s.Addr, "--batch", "10", "--retry", "120s"}, os.Getenv, cli.Streams{In: in, Out: io.Discard, Err: &said})
+		args := []string{"produce", "t", "--server", s.Addr, "--batch", "10", "--retry", "120s"}
+		done <- cli.Run(context.Background(), args, os.Getenv, cli.Streams{In: in, Out: io.Discard, Err: &said})
 	}()
 	var want strings.Builder
 	for i := range 600 {
@@ -239,13 +247,15 @@ func TestClientKeepsKeysAndValues(t *testing.T) {
 	for i := range 1500 { // more than a page
 		mustAsk(t, s.Addr, "", "kv", "put", "n", fmt.Sprintf("many/\xff%04d", i), "v", "--cas", "0")
 	}
-	if got := mustAsk(t, s.Addr, "", "kv", "list", "n", "--prefix", "many/"); strings.Count(got, "\n") != 1500 || !strings.HasPrefix(got, "1\tmany/\xff0000\n1\tmany/\xff0001\n") {
+	got := mustAsk(t, s.Addr, "", "kv", "list", "n", "--prefix", "many/")
+	if strings.Count(got, "\n") != 1500 || !strings.HasPrefix(got, "1\tmany/\xff0000\n1\tmany/\xff0001\n") {
 		t.Errorf("%d keys: %.100q", strings.Count(got, "\n"), got)
 	}
 	if got := mustAsk(t, s.Addr, "", "kv", "list", "n", "--json-answer"); strings.Count(got, `"cas"`) != 1501 {
 		t.Errorf("%d keys as JSON", strings.Count(got, `"cas"`))
 	}
-	if out, code := ask(t, s.Addr, "", "kv", "put", "n", "many/\xff0001", "w", "--cas", "7"); code != 5 || !strings.Contains(out, "cas_mismatch") {
+	out, code := ask(t, s.Addr, "", "kv", "put", "n", "many/\xff0001", "w", "--cas", "7")
+	if code != 5 || !strings.Contains(out, "cas_mismatch") {
 		t.Errorf("another version: exit status %d: %s", code, out)
 	}
 	mustAsk(t, s.Addr, "", "kv", "delete", "n", "many/\xff0001")

@@ -11,8 +11,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// CloudEvents that are sent again and again, in batches that are cut differently each time, to a server that is killed in between, and to a
-// cluster whose leader is: each is stored once, under the offset that its sender was told.
+// CloudEvents that are sent again and again, in batches that are cut differently each time, to a server that is killed
+// in between, and to a cluster whose leader is: each is stored once, under the offset that its sender was told.
 
 // eventSender sends numbered events.
 type eventSender struct {
@@ -64,7 +64,8 @@ func (s *eventSender) through(events int, happens func()) {
 	}
 	seen := 0
 	for offset := 0; seen < sent; {
-		r := s.ask("GET", fmt.Sprintf("/cloudevents/events?partition=0&offset=%d&limit=1000&consistency=leader", offset), nil)
+		r := s.ask("GET",
+			fmt.Sprintf("/cloudevents/events?partition=0&offset=%d&limit=1000&consistency=leader", offset), nil)
 		var page []struct {
 			ID   string
 			Data struct{ N int }
@@ -85,8 +86,10 @@ func (s *eventSender) through(events int, happens func()) {
 	}
 }
 
-// eventHeader has a body of events say so.
-const eventHeader = "Content-Type: application/cloudevents-batch+json\r\n"
+const (
+	batchType   = "Content-Type: application/cloudevents-batch+json"
+	eventHeader = batchType + "\r\n"
+)
 
 func TestCloudEventsSurviveKills(t *testing.T) {
 	t.Parallel()

@@ -89,17 +89,21 @@ func TestClusterStatusWithoutAMajority(t *testing.T) {
 	for _, n := range g.nodes[:2] {
 		mustKill(t, n.Server)
 	}
-	g.told(g.nodes[2], 1, "no leader is known: answers came from 1 of 3 nodes with a vote, which is no majority", "until 2 run")
+	g.told(g.nodes[2], 1, "no leader is known: answers came from 1 of 3 nodes with a vote, which is no majority",
+		"until 2 run")
 	s := runSmall(t, proc.Options{})
-	if out := mustAsk(t, s.Addr, "", "cluster", "status", "--timeout", "1m"); !strings.Contains(out, "single") || !strings.Contains(out, "nothing is wrong") {
+	out := mustAsk(t, s.Addr, "", "cluster", "status", "--timeout", "1m")
+	if !strings.Contains(out, "single") || !strings.Contains(out, "nothing is wrong") {
 		t.Error(out)
 	}
-	if out, code := ask(t, s.Addr, "", "cluster", "remove", "single"); code != 5 || !strings.Contains(out, "not_clustered") {
+	out, code := ask(t, s.Addr, "", "cluster", "remove", "single")
+	if code != 5 || !strings.Contains(out, "not_clustered") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }
 
-// The token is not shown in the open: who comes over TLS has the others asked over TLS, and hears of those that have none.
+// The token is not shown in the open: who comes over TLS has the others asked over TLS, and hears of those that have
+// none.
 func TestClusterStatusOverTLS(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
@@ -112,5 +116,6 @@ func TestClusterStatusOverTLS(t *testing.T) {
 	plain, leader, other := g.nodes[0], g.nodes[1], g.nodes[2]
 	g.lead(leader) // the others tell it where they are
 	g.toldBy([]string{"--ca", authority.CAFile(dir)}, "https://"+other.https, 1,
-		plain.id+": its address for TLS is not known", leader.https+"  leader", other.https+"  follower", "faults found: 1")
+		plain.id+": its address for TLS is not known", leader.https+"  leader", other.https+"  follower",
+		"faults found: 1")
 }

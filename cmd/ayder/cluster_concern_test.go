@@ -86,9 +86,11 @@ func TestWriteConcernOfTheCluster(t *testing.T) {
 	t.Parallel()
 	for concern, want := range map[int]string{1: `"durable":false`, 3: `"acked_nodes":3`} {
 		t.Run(fmt.Sprint(concern), func(t *testing.T) {
-			g := runGroup(t, 3, proc.Options{Env: append([]string{fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", concern)}, patientCommits...)})
+			g := runGroup(t, 3,
+				proc.Options{Env: append([]string{fmt.Sprintf("RF_HA_WRITE_CONCERN=%d", concern)}, patientCommits...)})
 			r, _ := produceOn(t, g, "")
-			if r.Status != 200 || !strings.Contains(string(r.Body), want) || !strings.Contains(string(r.Body), `"synced":true`) {
+			if r.Status != 200 || !strings.Contains(string(r.Body), want) ||
+				!strings.Contains(string(r.Body), `"synced":true`) {
 				t.Errorf("%s, want %s", &r, want)
 			}
 			r, c := produceOn(t, g, "&concern=sync-majority")
@@ -99,8 +101,8 @@ func TestWriteConcernOfTheCluster(t *testing.T) {
 	}
 }
 
-// After a cluster has grown its oldest and its newest node have other lists in RF_HA_NODES, and one concern: three disks are all
-// nodes of three and the majority of four.
+// After a cluster has grown its oldest and its newest node have other lists in RF_HA_NODES, and one concern: three
+// disks are all nodes of three and the majority of four.
 func TestWriteConcernDoesNotDependOnWhoLeads(t *testing.T) {
 	t.Parallel()
 	g, fourth := runThreeOfFour(t, proc.Options{Env: append([]string{"RF_HA_WRITE_CONCERN=3"}, patientCommits...)})
@@ -124,8 +126,8 @@ func TestWriteConcernDoesNotDependOnWhoLeads(t *testing.T) {
 	}
 }
 
-// A leader without followers answers async writes as long as it leads, and no longer; what it answers so may be lost, and what it
-// answers as durable never is.
+// A leader without followers answers async writes as long as it leads, and no longer; what it answers so may be lost,
+// and what it answers as durable never is.
 func TestAsyncIsNotPromised(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})

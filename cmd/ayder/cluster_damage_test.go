@@ -12,9 +12,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A disk that gives back other bytes than it was given, on a node of a cluster. The node puts the damaged part aside, gets
-// it again from the others, byte for byte, and is not ready before that. Damage in what a checkpoint covers is not seen
-// by a start: the node finds it while it runs, and starts over by itself.
+// A disk that gives back other bytes than it was given, on a node of a cluster. The node puts the damaged part aside,
+// gets it again from the others, byte for byte, and is not ready before that. Damage in what a checkpoint covers is not
+// seen by a start: the node finds it while it runs, and starts over by itself.
 
 const (
 	damagedSlabs = 100     // messages
@@ -46,10 +46,13 @@ func (g *group) mustHeal(n *groupNode) {
 	})
 	g.eventually(n.id+" is whole", func() bool {
 		r, err := n.get("/metrics_ha")
-		return err == nil && strings.Contains(string(r.Body), "\nramforge_ha_lost_index 0\n") && strings.Contains(string(r.Body), "\nramforge_ha_caught_up 1\n")
+		return err == nil && strings.Contains(string(r.Body), "\nramforge_ha_lost_index 0\n") &&
+			strings.Contains(string(r.Body), "\nramforge_ha_caught_up 1\n")
 	})
 	g.waitReady(n)
-	if r, err := n.get("/metrics"); err != nil || !strings.Contains(string(r.Body), "ayder_log_quarantine_bytes ") || strings.Contains(string(r.Body), "ayder_log_quarantine_bytes 0\n") {
+	r, err := n.get("/metrics")
+	if err != nil || !strings.Contains(string(r.Body), "ayder_log_quarantine_bytes ") ||
+		strings.Contains(string(r.Body), "ayder_log_quarantine_bytes 0\n") {
 		g.t.Errorf("%s does not say how much it has put aside: %v", n.id, err)
 	}
 	mustSay(g.t, n.Server, "the damaged log is whole again")
@@ -138,7 +141,8 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	for _, n := range g.others(late) {
 		g.eventually(n.id+" says what it waits for", func() bool {
 			r, err := n.get("/ready")
-			return err == nil && r.Status == 503 && strings.Contains(string(r.Body), "were damaged") && strings.Contains(string(r.Body), "no leader is known")
+			return err == nil && r.Status == 503 && strings.Contains(string(r.Body), "were damaged") &&
+				strings.Contains(string(r.Body), "no leader is known")
 		})
 	}
 	r, err := follow(late.http, "POST", "/broker/topics/slabs/produce?partition=0", []byte("x"))
@@ -147,8 +151,8 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	}
 }
 
-// On a full disk the segment that ends at the older checkpoint may be reclaimed when only one entry follows. If the newer checkpoint
-// is lost then, the log opens, but lacks the entry that raft starts from.
+// On a full disk the segment that ends at the older checkpoint may be reclaimed when only one entry follows. If the
+// newer checkpoint is lost then, the log opens, but lacks the entry that raft starts from.
 func TestNodeHealsWithoutTheEntryAtItsCheckpoint(t *testing.T) {
 	volume(t)
 	t.Parallel()

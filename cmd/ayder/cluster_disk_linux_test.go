@@ -106,7 +106,8 @@ func TestFullDisksEverywhere(t *testing.T) {
 	}
 	count := 0
 	full := func() bool {
-		r, err := followFor(proc.HangGuard, g.leader().http, "POST", "/broker/topics/fill/produce?partition=0", counted(count, slabBytes))
+		r, err := followFor(proc.HangGuard, g.leader().http, "POST", "/broker/topics/fill/produce?partition=0",
+			counted(count, slabBytes))
 		must(t, err)
 		if r.Status == 507 {
 			mustBeDiskFull(t, &r)

@@ -29,7 +29,8 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 	l.stop()
 	gaps := l.gaps(killed)
 	slices.Sort(gaps)
-	t.Logf("write gap after kill -9 of the leader, %d times: median %v, longest %v", len(gaps), gaps[len(gaps)/2], gaps[len(gaps)-1])
+	t.Logf("write gap after kill -9 of the leader, %d times: median %v, longest %v",
+		len(gaps), gaps[len(gaps)/2], gaps[len(gaps)-1])
 }
 
 func TestFollowerCatchesUp(t *testing.T) {
@@ -131,7 +132,8 @@ func TestPausedLeaderServesNoStaleReads(t *testing.T) {
 		number := 3 + round
 		rest := &group{t: t, nodes: g.others(leader)} // who may elect yet another one
 		key := fmt.Sprintf("/broker/topics/pause/produce?partition=0&idempotency_key=p%d", number)
-		if r := rest.any("POST", key, counted(number, 50)); !strings.Contains(string(r.Body), fmt.Sprintf(`"offset":%d,`, number)) {
+		r := rest.any("POST", key, counted(number, 50))
+		if !strings.Contains(string(r.Body), fmt.Sprintf(`"offset":%d,`, number)) {
 			t.Fatalf("message %d: %s", number, &r)
 		}
 		request := waiting.AppendRequest(nil, "GET", fmt.Sprintf("/broker/consume/pause/g/0?offset=%d", number), nil)
@@ -141,7 +143,8 @@ func TestPausedLeaderServesNoStaleReads(t *testing.T) {
 			r, err := waiting.Receive("GET")
 			must(t, err)
 			fresh := r.Status == 200 && strings.Contains(string(r.Body), fmt.Sprintf(`"offset":%d,`, number))
-			follower := strings.Contains(string(r.Body), `"role":"follower"`) || r.Status == 416 || r.Status == 503 || r.Status == 307
+			follower := strings.Contains(string(r.Body), `"role":"follower"`) || r.Status == 416 || r.Status == 503 ||
+				r.Status == 307
 			if !fresh && !follower {
 				t.Errorf("round %d: a stale read: %s", round, &r)
 			}

@@ -243,8 +243,8 @@ func (g *group) others(than *groupNode) (rest []*groupNode) {
 	return rest
 }
 
-// steadily makes a check that needs one leader all the time. What it finds counts if no election came in between; otherwise it
-// is made again, so it must not mind what an earlier one has done.
+// steadily makes a check that needs one leader all the time. What it finds counts if no election came in between;
+// otherwise it is made again, so it must not mind what an earlier one has done.
 func (g *group) steadily(check func(leader *groupNode) error) {
 	g.t.Helper()
 	for began := time.Now(); ; {
@@ -255,7 +255,8 @@ func (g *group) steadily(check func(leader *groupNode) error) {
 			return
 		}
 		after, errAfter := leader.status()
-		if errBefore == nil && errAfter == nil && before.Term == after.Term && after.Role == "leader" || time.Since(began) > proc.HangGuard {
+		if errBefore == nil && errAfter == nil && before.Term == after.Term && after.Role == "leader" ||
+			time.Since(began) > proc.HangGuard {
 			g.t.Fatal(err)
 		}
 		g.t.Logf("once more, there was an election: %v", err)
@@ -323,7 +324,8 @@ func final(r *proc.Response) bool { return r.Status < 500 && r.Status != 307 && 
 // nodeTimeout is for one node's answer where others can be asked: it may be stopped.
 const nodeTimeout = 2 * time.Second
 
-// follow asks one node and goes where it redirects to, as curl -L does. An answer that does not come soon is not waited for.
+// follow asks one node and goes where it redirects to, as curl -L does. An answer that does not come soon is not waited
+// for.
 func follow(addr, method, target string, body []byte) (r proc.Response, err error) {
 	return followFor(nodeTimeout, addr, method, target, body)
 }

@@ -22,9 +22,11 @@ func (n *groupNode) serveHTTPS(t *testing.T, a *authority.Authority, dir string)
 	n.https = freeAddr(t)
 	issue(t, a, n.id, time.Now().Add(-time.Hour), 24*time.Hour)
 	for i, text := range n.options.Env {
-		n.options.Env[i] = strings.Replace(text, fmt.Sprintf(":%d", n.options.Port), fmt.Sprintf(":%d:%d", n.options.Port, portOf(n.https)), 1)
+		n.options.Env[i] = strings.Replace(text, fmt.Sprintf(":%d", n.options.Port),
+			fmt.Sprintf(":%d:%d", n.options.Port, portOf(n.https)), 1)
 	}
-	n.options.Env = append(n.options.Env, "RF_TLS_CERT="+authority.CertFile(dir, n.id), "RF_TLS_KEY="+authority.KeyFile(dir, n.id))
+	n.options.Env = append(n.options.Env, "RF_TLS_CERT="+authority.CertFile(dir, n.id),
+		"RF_TLS_KEY="+authority.KeyFile(dir, n.id))
 }
 
 // httpsClient trusts the authority, and follows redirects, or shows them.
@@ -33,7 +35,10 @@ func httpsClient(t *testing.T, dir string, follow bool) *http.Client {
 	text := mustRead(t, authority.CAFile(dir))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(text)
-	c := &http.Client{Timeout: proc.HangGuard, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, DisableKeepAlives: true}}
+	c := &http.Client{
+		Timeout:   proc.HangGuard,
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, DisableKeepAlives: true},
+	}
 	if !follow {
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	}
@@ -54,7 +59,8 @@ func post(t *testing.T, c *http.Client, url, body string) (*http.Response, strin
 	return r, string(text)
 }
 
-// n1 serves no TLS, n2 and n3 do. Whoever came to n3 over TLS gets to n2, when that leads, over TLS, and is refused when n1 does.
+// n1 serves no TLS, n2 and n3 do. Whoever came to n3 over TLS gets to n2, when that leads, over TLS, and is refused
+// when n1 does.
 func TestRedirectsOverTLS(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
@@ -71,15 +77,19 @@ func TestRedirectsOverTLS(t *testing.T) {
 
 		g.under(leader, func() error {
 			shown, text := post(t, httpsClient(t, dir, false), url, "x")
-			if want := "https://" + leader.https + target; shown.StatusCode != 307 || shown.Header.Get("Location") != want || !strings.Contains(text, leader.https) {
-				return fmt.Errorf("%s, Location %q, want %q: %s", shown.Status, shown.Header.Get("Location"), want, text)
+			want := "https://" + leader.https + target
+			if shown.StatusCode != 307 || shown.Header.Get("Location") != want ||
+				!strings.Contains(text, leader.https) {
+				return fmt.Errorf("%s, Location %q, want %q: %s",
+					shown.Status, shown.Header.Get("Location"), want, text)
 			}
 			r, text := post(t, httpsClient(t, dir, true), url, "over TLS")
 			if r.StatusCode != 200 || r.Request.URL.Host != leader.https || !strings.Contains(text, `"durable":true`) {
 				return fmt.Errorf("followed to %s: %s %s", r.Request.URL, r.Status, text)
 			}
-			if r, err := follower.ask("POST", target, []byte("x")); err != nil || r.Header.Get("Location") != "http://"+leader.http+target {
-				return fmt.Errorf("a plain client: %s, Location %q, %w", &r, r.Header.Get("Location"), err)
+			answer, err := follower.ask("POST", target, []byte("x"))
+			if err != nil || answer.Header.Get("Location") != "http://"+leader.http+target {
+				return fmt.Errorf("a plain client: %s, Location %q, %w", &answer, answer.Header.Get("Location"), err)
 			}
 			if s, err := follower.status(); err != nil || s.Leader == nil || s.Leader.HTTPS != leader.https {
 				return fmt.Errorf("/metrics_ha: %+v, %w", s, err)
@@ -88,7 +98,8 @@ func TestRedirectsOverTLS(t *testing.T) {
 		})
 		g.under(plain, func() error {
 			r, text := post(t, httpsClient(t, dir, false), url, "x")
-			if r.StatusCode != 503 || r.Header.Get("Location") != "" || !strings.Contains(text, "leader_without_tls") || !strings.Contains(text, "https_port") {
+			if r.StatusCode != 503 || r.Header.Get("Location") != "" || !strings.Contains(text, "leader_without_tls") ||
+				!strings.Contains(text, "https_port") {
 				return fmt.Errorf("a leader without TLS: %s, Location %q: %s", r.Status, r.Header.Get("Location"), text)
 			}
 			return nil

@@ -80,7 +80,8 @@ func TestMembersAreAddedPromotedAndRemoved(t *testing.T) {
 		s, err := fourth.status()
 		return err == nil && s.Role == "follower"
 	})
-	for _, n := range []*groupNode{g.nodes[2], g.nodes[1]} { // two of four may go only because the first has no vote any more
+	// Two of four may go only because the first has no vote any more.
+	for _, n := range []*groupNode{g.nodes[2], g.nodes[1]} {
 		g.change("remove", named(n))
 		mustKill(t, n.Server)
 		want = append(want, g.putMany("member", len(want), 5)...)
@@ -138,8 +139,8 @@ func TestMembershipRefusesWhatCannotBe(t *testing.T) {
 	}
 }
 
-// A node that comes back with an empty directory has forgotten what it had confirmed. It counts for nothing until it was
-// removed and added again; then it catches up as any other.
+// A node that comes back with an empty directory has forgotten what it had confirmed. It counts for nothing until it
+// was removed and added again; then it catches up as any other.
 func TestWipedDisk(t *testing.T) {
 	t.Parallel()
 	for name, founder := range map[string]bool{"the founder": true, "another node": false} {
@@ -155,7 +156,8 @@ func TestWipedDisk(t *testing.T) {
 			g.launch(wiped)
 			g.eventually("the others refuse it in their logs", func() bool {
 				return slices.ContainsFunc(g.others(wiped), func(n *groupNode) bool {
-					return strings.Contains(n.Log(), fmt.Sprintf(`node \"%s\"`, wiped.id)) && strings.Contains(n.Log(), "remove it")
+					return strings.Contains(n.Log(), fmt.Sprintf(`node \"%s\"`, wiped.id)) &&
+						strings.Contains(n.Log(), "remove it")
 				})
 			})
 			want = append(want, g.putMany("wiped", 20, 5)...)

@@ -12,9 +12,9 @@ import (
 )
 
 // Members of a group over plain HTTP, each through whichever node answers, while members die and join and the leader is
-// killed. A member does what the documentation asks of it and nothing more: it handles what its last answer assigns, names a
-// generation when it has stopped handling what that takes away, and holds itself for out when its last answered request is
-// older than its session. By one clock, that of this process, no two may then ever handle one partition.
+// killed. A member does what the documentation asks of it and nothing more: it handles what its last answer assigns,
+// names a generation when it has stopped handling what that takes away, and holds itself for out when its last answered
+// request is older than its session. By one clock, that of this process, no two may then ever handle one partition.
 
 const memberSession = 3 * time.Second
 
@@ -71,7 +71,9 @@ type shareOut struct {
 }
 
 func (c *crew) hire(id string, node int) *worker {
-	w := &worker{crew: c, id: id, node: node, since: map[uint32]time.Time{}, die: make(chan struct{}), stop: make(chan struct{})}
+	w := &worker{
+		crew: c, id: id, node: node, since: map[uint32]time.Time{}, die: make(chan struct{}), stop: make(chan struct{}),
+	}
 	c.done.Add(1)
 	w.dead.Add(1)
 	go func() {
@@ -133,7 +135,8 @@ func (w *worker) turn() error {
 		if _, mine := w.since[p.Partition]; !mine || p.NextOffset == 0 {
 			continue
 		}
-		body := fmt.Sprintf(`{"topic":"work","group":"crew","partition":%d,"offset":%d,"member":%q,"generation":%d}`, p.Partition, p.NextOffset, w.id, a.Generation)
+		body := fmt.Sprintf(`{"topic":"work","group":"crew","partition":%d,"offset":%d,"member":%q,"generation":%d}`,
+			p.Partition, p.NextOffset, w.id, a.Generation)
 		r, err := w.send("POST", "/broker/commit", body)
 		if err != nil {
 			return err
@@ -148,7 +151,8 @@ func (w *worker) turn() error {
 }
 
 func (w *worker) join() error {
-	r, err := w.ask("POST", "join", fmt.Sprintf(`{"member":%q,"topics":["work"],"session_ms":%d}`, w.id, memberSession.Milliseconds()))
+	r, err := w.ask("POST", "join",
+		fmt.Sprintf(`{"member":%q,"topics":["work"],"session_ms":%d}`, w.id, memberSession.Milliseconds()))
 	if err != nil {
 		return err
 	}
@@ -160,7 +164,8 @@ func (w *worker) join() error {
 	return nil
 }
 
-// learn begins and ends what an answer says. Nothing is being handled at this moment, so the generation may be named next.
+// learn begins and ends what an answer says. Nothing is being handled at this moment, so the generation may be named
+// next.
 func (w *worker) learn(a *shareOut) {
 	now := time.Now()
 	w.generation = a.Generation
@@ -242,7 +247,8 @@ func (c *crew) check(t *testing.T) (pauses []time.Duration) {
 		switch {
 		case a.partition != b.partition || a.member == b.member:
 		case b.begin.Before(a.end):
-			t.Errorf("partition %d: %s handles it from %v on, %s until %v", b.partition, b.member, b.begin, a.member, a.end)
+			t.Errorf("partition %d: %s handles it from %v on, %s until %v",
+				b.partition, b.member, b.begin, a.member, a.end)
 		default:
 			pauses = append(pauses, b.begin.Sub(a.end))
 		}
@@ -255,7 +261,8 @@ func TestMembersShareWorkWhileSomeDie(t *testing.T) {
 	t.Parallel()
 	const partitions = 9
 	g := runGroup(t, 3, proc.Options{})
-	if r := g.any("POST", "/broker/topics", fmt.Appendf(nil, `{"name":"work","partitions":%d}`, partitions)); r.Status/100 != 2 {
+	r := g.any("POST", "/broker/topics", fmt.Appendf(nil, `{"name":"work","partitions":%d}`, partitions))
+	if r.Status/100 != 2 {
 		t.Fatal(r.String())
 	}
 	c := &crew{g: g, hands: map[handled][]string{}, errs: make(chan error, 100)}
@@ -304,8 +311,9 @@ func TestMembersShareWorkWhileSomeDie(t *testing.T) {
 			twice++
 		}
 	}
-	t.Logf("%d messages, all handled, %d of them by a second member after the first had lost the partition; %d tenures, none overlap; "+
-		"%d commits fenced, live members told to join again %d times", produced, twice, len(c.tenures), c.fenced.Load(), c.again.Load())
+	t.Logf("%d messages, all handled, %d of them by a second member after the first had lost the partition; "+
+		"%d tenures, none overlap; %d commits fenced, live members told to join again %d times",
+		produced, twice, len(c.tenures), c.fenced.Load(), c.again.Load())
 	if n := len(pauses); n > 0 {
 		t.Logf("a partition without a member: %d times, median %v, longest %v", n, pauses[n/2], pauses[n-1])
 	}

@@ -20,7 +20,8 @@ func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
 	produce := func(value string) uint64 {
 		r := g.any("POST", "/broker/topics/r/produce?partition=0", []byte(value))
 		var a proc.Append
-		if err := json.Unmarshal(r.Body, &a); err != nil || r.Status != 200 || a.Durable || a.Sealed || a.Mode != "rocket" || a.BatchID != 0 {
+		err := json.Unmarshal(r.Body, &a)
+		if err != nil || r.Status != 200 || a.Durable || a.Sealed || a.Mode != "rocket" || a.BatchID != 0 {
 			t.Fatalf("%v %d %s", err, r.Status, r.Body)
 		}
 		if before, ok := seen[a.Offset]; ok {
@@ -41,7 +42,8 @@ func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
 		// Any node leads there.
 		r := g.any("GET", fmt.Sprintf("/broker/consume/r/g/0?offset=%d", last), nil)
 		var page proc.Page
-		if err := json.Unmarshal(r.Body, &page); err != nil || page.Count != 1 || *page.Messages[0].Value != seen[last] {
+		err := json.Unmarshal(r.Body, &page)
+		if err != nil || page.Count != 1 || *page.Messages[0].Value != seen[last] {
 			t.Fatalf("%v %d %s", err, r.Status, r.Body)
 		}
 		leader := g.leader()

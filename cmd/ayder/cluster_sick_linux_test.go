@@ -11,8 +11,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Disks that die, hang, or give back other bytes than were written. A node with a disk like that must not lead for long,
-// must not answer what it cannot keep, and must take nothing from the others.
+// Disks that die, hang, or give back other bytes than were written. A node with a disk like that must not lead for
+// long, must not answer what it cannot keep, and must take nothing from the others.
 
 // runWithDisk starts three nodes, one of which has a disk of its own, and makes that one the leader.
 func runWithDisk(t *testing.T, tools ...string) (g *group, sick *groupNode, d *proc.Disk) {
@@ -92,9 +92,9 @@ func TestLeadersDiskHangs(t *testing.T) {
 	g.mustAllHold("sick", 0, want)
 }
 
-// A disk that gives back other bytes in the middle of the log. What was acknowledged is never cut off, and wrong bytes are
-// never shown: the node gets the damaged part from the others; if it is read before the node has noticed, the answer says that
-// it is damaged. The others do not mind. (More of that in cluster_damage_test.go.)
+// A disk that gives back other bytes in the middle of the log. What was acknowledged is never cut off, and wrong bytes
+// are never shown: the node gets the damaged part from the others; if it is read before the node has noticed, the
+// answer says that it is damaged. The others do not mind. (More of that in cluster_damage_test.go.)
 func TestDamagedLogOfAFollower(t *testing.T) {
 	t.Parallel()
 	const size = 100_000
@@ -132,7 +132,8 @@ func mustNotShowDamage(t *testing.T, n *groupNode, number int, want []byte) {
 	(&group{t: t}).eventually("an answer", func() (ok bool) { // it may just start over to mend its log
 		var err error
 		r, err = n.get(fmt.Sprintf("/broker/consume/sick/g/0?offset=%d&limit=1", number))
-		return err == nil && r.Status != 503 && r.Status != 416 && r.Status != 404 // the topic's creation may be in what it lost
+		// The topic's creation may be in what it lost.
+		return err == nil && r.Status != 503 && r.Status != 416 && r.Status != 404
 	})
 	switch {
 	case r.Status == 500 && r.ErrorCode() == "storage_damaged":

@@ -70,7 +70,8 @@ func (n *groupNode) roleIsTold(follower bool) error {
 		role = "ramforge_ha_role 1\n"
 	}
 	r, err = n.get("/metrics_ha")
-	if err != nil || !strings.Contains(string(r.Body), role) || !strings.Contains(string(r.Body), "ramforge_ha_fresh_quorum 1\n") {
+	if err != nil || !strings.Contains(string(r.Body), role) ||
+		!strings.Contains(string(r.Body), "ramforge_ha_fresh_quorum 1\n") {
 		return fmt.Errorf("%s: %s, %w", n.id, r.Body, err)
 	}
 	return nil
@@ -99,13 +100,16 @@ func TestSingleNodeBecomesTheFirstOfACluster(t *testing.T) {
 	mustKill(t, s)
 	g.start(g.nodes...)
 	g.mustAllHold("old", 2, want)
-	if r := g.any("POST", keyed, []byte("once")); r.Status != 200 || !strings.Contains(string(r.Body), `"duplicate":true`) || !strings.Contains(string(r.Body), `"offset":0,`) {
+	r := g.any("POST", keyed, []byte("once"))
+	if r.Status != 200 || !strings.Contains(string(r.Body), `"duplicate":true`) ||
+		!strings.Contains(string(r.Body), `"offset":0,`) {
 		t.Errorf("a key from before: %s", &r)
 	}
 	g.mustAllHold("old", 1, [][]byte{[]byte("once")})
 	for _, n := range g.nodes {
 		r, err := n.get("/broker/consume/old/readers/2?limit=1")
-		if err != nil || !strings.Contains(string(r.Body), `"committed_offset":123,`) || !strings.Contains(string(r.Body), `"offset":123,`) {
+		if err != nil || !strings.Contains(string(r.Body), `"committed_offset":123,`) ||
+			!strings.Contains(string(r.Body), `"offset":123,`) {
 			t.Errorf("%s has another commit: %s, %v", n.id, &r, err)
 		}
 	}
@@ -181,7 +185,8 @@ func TestFollowersRedirect(t *testing.T) {
 		g.steadily(func(leader *groupNode) error { return g.others(leader)[0].redirects(leader, call, body) })
 	}
 	g.steadily(func(leader *groupNode) error {
-		out := curl(t, "-L", "--location-trusted", "--data", "by curl", "http://"+g.others(leader)[0].http+"/broker/topics/way/produce?partition=0")
+		out := curl(t, "-L", "--location-trusted",
+			"--data", "by curl", "http://"+g.others(leader)[0].http+"/broker/topics/way/produce?partition=0")
 		if !strings.Contains(out, `"durable":true`) {
 			return fmt.Errorf("curl -L: %s", out)
 		}
@@ -205,7 +210,8 @@ func (n *groupNode) redirects(leader *groupNode, call, body string) error {
 	if err := r.JSON(&said); err != nil {
 		return err
 	}
-	if want := "http://" + leader.http + target; r.Status != http.StatusTemporaryRedirect || r.Header.Get("Location") != want ||
+	want := "http://" + leader.http + target
+	if r.Status != http.StatusTemporaryRedirect || r.Header.Get("Location") != want ||
 		r.ErrorCode() != "redirect_to_leader" || said.Leader != leader.http {
 		return fmt.Errorf("%s: %s, Location %q, want %q", call, &r, r.Header.Get("Location"), want)
 	}

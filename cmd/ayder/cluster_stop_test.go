@@ -15,11 +15,11 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Clients that keep their connections, while nodes are stopped and started. A node that stops must let them finish: what is
-// sent on a connection that is in use is answered, and the last answer says so.
+// Clients that keep their connections, while nodes are stopped and started. A node that stops must let them finish:
+// what is sent on a connection that is in use is answered, and the last answer says so.
 
-// inUse is how recently a connection must have been answered to count as one: a fraction of the time for which the server
-// leaves idle ones open.
+// inUse is how recently a connection must have been answered to count as one: a fraction of the time for which the
+// server leaves idle ones open.
 const inUse = 200 * time.Millisecond
 
 // broken counts requests that were sent and not answered.
@@ -30,7 +30,8 @@ type broken struct {
 }
 
 func (b *broken) String() string {
-	return fmt.Sprintf("unanswered: %d on connections in use, %d on idle ones, %d on fresh ones", b.used.Load(), b.idle.Load(), b.fresh.Load())
+	return fmt.Sprintf("unanswered: %d on connections in use, %d on idle ones, %d on fresh ones",
+		b.used.Load(), b.idle.Load(), b.fresh.Load())
 }
 
 // keeper is a client that keeps a connection to every node it talks to.
@@ -77,7 +78,8 @@ func (k *keeper) once(addr, target string, body []byte) (proc.Response, error) {
 
 func (k *keeper) note(c *keptConn, sent time.Time, err error) {
 	switch {
-	case !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE):
+	case !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) &&
+		!errors.Is(err, syscall.EPIPE):
 	case c.answered.IsZero():
 		k.broken.fresh.Add(1)
 	case sent.Sub(c.answered) < inUse:
@@ -174,7 +176,8 @@ func (ks *keepers) stop(topic string) {
 	ks.g.t.Logf("%d messages acknowledged; %s", total, &ks.broken)
 }
 
-// Nodes are restarted one after the other, leader included, and nobody who uses a connection finds it closed under a request.
+// Nodes are restarted one after the other, leader included, and nobody who uses a connection finds it closed under a
+// request.
 func TestRollingRestartBreaksNoRequest(t *testing.T) {
 	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {

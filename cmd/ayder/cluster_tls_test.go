@@ -47,7 +47,8 @@ func mustAuthority(t *testing.T, dir string) *authority.Authority {
 
 func issue(t *testing.T, a *authority.Authority, id string, from time.Time, valid time.Duration) {
 	t.Helper()
-	if _, err := a.Issue(authority.Node{ID: id, Hosts: []string{"127.0.0.1"}, From: from, Valid: valid, Replace: true}); err != nil {
+	_, err := a.Issue(authority.Node{ID: id, Hosts: []string{"127.0.0.1"}, From: from, Valid: valid, Replace: true})
+	if err != nil {
 		t.Fatal(err)
 	}
 }
@@ -98,7 +99,9 @@ func TestStrangersAreRefused(t *testing.T) {
 		if err := stranger(t, g.nodes[0].raft, c.certs); err == nil {
 			t.Errorf("%s: the handshake succeeded", name)
 		}
-		g.eventually("the refusal of "+name+" is logged", func() bool { return strings.Contains(g.nodes[0].Log(), c.want) })
+		g.eventually("the refusal of "+name+" is logged", func() bool {
+			return strings.Contains(g.nodes[0].Log(), c.want)
+		})
 		if n := strings.Count(g.nodes[0].Log(), c.want) - before; n != 1 {
 			t.Errorf("%s: %d lines with %q", name, n, c.want)
 		}
@@ -106,12 +109,14 @@ func TestStrangersAreRefused(t *testing.T) {
 	if err := plainStranger(g.nodes[0].raft); err == nil {
 		t.Error("without TLS: an answer")
 	}
-	g.eventually("the refusal of plain TCP is logged", func() bool { return strings.Contains(g.nodes[0].Log(), "does not speak TLS") })
+	g.eventually("the refusal of plain TCP is logged", func() bool {
+		return strings.Contains(g.nodes[0].Log(), "does not speak TLS")
+	})
 	g.mustAllHold("secret", 0, append(want, g.putMany("secret", 3, 3)...))
 }
 
-// stranger shakes hands with a raft port as n2 would, with other certificates. TLS 1.3 tells a client only with the first
-// byte that it reads whether it was let in.
+// stranger shakes hands with a raft port as n2 would, with other certificates. TLS 1.3 tells a client only with the
+// first byte that it reads whether it was let in.
 func stranger(t *testing.T, addr, certs string) error {
 	t.Helper()
 	config := &tls.Config{InsecureSkipVerify: true}
@@ -143,8 +148,8 @@ func plainStranger(addr string) error {
 	return err
 }
 
-// A node that is given another node's certificate, or one of another authority, is not let in; it says itself what is wrong
-// where it can see it.
+// A node that is given another node's certificate, or one of another authority, is not let in; it says itself what is
+// wrong where it can see it.
 func TestNodesWithWrongCertificatesDoNotStart(t *testing.T) {
 	t.Parallel()
 	g, dir := securedGroup(t)
@@ -187,13 +192,16 @@ func TestCertificatesAreOfTheAuthority(t *testing.T) {
 	pool.AppendCertsFromPEM(text)
 	cert, err := tls.LoadX509KeyPair(authority.CertFile(dir, "n2"), authority.KeyFile(dir, "n2"))
 	must(t, err)
-	c, err := tls.Dial("tcp", g.nodes[0].raft, &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{cert}})
+	config := &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{cert}}
+	c, err := tls.Dial("tcp", g.nodes[0].raft, config)
 	must(t, err)
 	defer c.Close()
 	if v := c.ConnectionState().Version; v != tls.VersionTLS13 {
 		t.Errorf("TLS version %x", v)
 	}
-	if _, err := tls.Dial("tcp", g.nodes[0].raft, &tls.Config{RootCAs: pool, ServerName: "n1", Certificates: []tls.Certificate{cert}, MaxVersion: tls.VersionTLS12}); err == nil {
+	older := config.Clone()
+	older.MaxVersion = tls.VersionTLS12
+	if _, err := tls.Dial("tcp", g.nodes[0].raft, older); err == nil {
 		t.Error("TLS 1.2 is spoken")
 	}
 }

@@ -54,8 +54,8 @@ var buildReleased = sync.OnceValues(func() (string, error) {
 	return filepath.Join(source, "ayder"), nil
 })
 
-// A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads once, the status finds
-// nothing wrong, and a killed leader is replaced. Nothing is lost.
+// A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads
+// once, the status finds nothing wrong, and a killed leader is replaced. Nothing is lost.
 func TestUpgradeNodeByNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restarts many nodes under load")
@@ -85,7 +85,9 @@ func TestUpgradeNodeByNode(t *testing.T) {
 				g.told(n, 0, "nothing is wrong")
 			}
 			for line := range strings.Lines(n.Log()) {
-				if strings.Contains(line, "connection between nodes refused") && !strings.Contains(line, "i/o timeout") { // a slow machine
+				// Timeouts come from a slow machine.
+				if strings.Contains(line, "connection between nodes refused") &&
+					!strings.Contains(line, "i/o timeout") {
 					t.Errorf("%s is refused, or refuses: %s", n.id, line)
 				}
 			}

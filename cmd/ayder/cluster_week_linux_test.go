@@ -12,8 +12,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// The procedures of docs/guide/cluster.md, one after the other on one cluster with TLS, while producers keep writing. Linux only:
-// elsewhere loopback has a single address.
+// The procedures of docs/guide/cluster.md, one after the other on one cluster with TLS, while producers keep writing.
+// Linux only: elsewhere loopback has a single address.
 
 func TestOperatorsWeek(t *testing.T) {
 	if testing.Short() {
@@ -73,7 +73,8 @@ func TestOperatorsWeek(t *testing.T) {
 		mustKill(t, n.Server)
 	}
 	g.told(survivor, 1, "no leader is known", "which is no majority", "until 2 run")
-	if r, err := survivor.get("/ready"); err != nil || r.Status != 503 || !strings.Contains(string(r.Body), "no leader is known") {
+	r, err := survivor.get("/ready")
+	if err != nil || r.Status != 503 || !strings.Contains(string(r.Body), "no leader is known") {
 		t.Errorf("/ready without a majority: %s, %v", &r, err)
 	}
 	for _, n := range g.others(survivor) {
@@ -83,7 +84,8 @@ func TestOperatorsWeek(t *testing.T) {
 	done("lost the majority and came back")
 
 	l.stop()
-	t.Logf("longest time without a successful write during the rolling restart: %v", l.gaps([]time.Time{rolling, rolled})[0])
+	t.Logf("longest time without a successful write during the rolling restart: %v",
+		l.gaps([]time.Time{rolling, rolled})[0])
 	g.stopAll()
 	for _, n := range all {
 		if out, code := ayder(t, nil, "check", n.options.Dir); code != 0 {
@@ -153,8 +155,8 @@ func (g *group) changeAddresses() {
 	g.configure(g.nodes)
 }
 
-// settled waits until every node finds nothing wrong and lists exactly the group's nodes, as voters at their current addresses.
-// The leader's own address is left to the next leader to correct: only others know where a node is reached.
+// settled waits until every node finds nothing wrong and lists exactly the group's nodes, as voters at their current
+// addresses. The leader's own address is left to the next leader to correct: only others know where a node is reached.
 func (g *group) settled() {
 	g.t.Helper()
 	for _, n := range g.nodes {

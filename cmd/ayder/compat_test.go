@@ -14,7 +14,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// What a release wrote, and what was written for it, keeps working. When these tests fail, mend the product, not the files:
+// What a release wrote, and what was written for it, keeps working. When these tests fail, mend the product, not the
+// files:
 //
 //   - data.zip is the directory of a single node after kill -9, with topics, groups, keys, schemas and a pipeline.
 //   - answers.json has what that node answered just before: [method, target, body, status, answer as Latin-1].
@@ -35,7 +36,8 @@ func TestReleasedDataGivesTheSameAnswers(t *testing.T) {
 			c := s.Connect(t)
 			for _, call := range calls {
 				err := call.repeat(c)
-				for began := time.Now(); err != nil && call.target == "/broker/pipelines/large" && time.Since(began) < proc.HangGuard; {
+				for began := time.Now(); err != nil && call.target == "/broker/pipelines/large" &&
+					time.Since(began) < proc.HangGuard; {
 					time.Sleep(50 * time.Millisecond) // a pipeline resumes a moment after the start
 					err = call.repeat(c)
 				}

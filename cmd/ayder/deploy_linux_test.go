@@ -12,8 +12,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// The image, without an engine: a root directory with what the Dockerfile puts there and nothing else, its user, its environment, its
-// entry point, and its health check.
+// The image, without an engine: a root directory with what the Dockerfile puts there and nothing else, its user, its
+// environment, its entry point, and its health check.
 func TestImageServesFromAnEmptyRoot(t *testing.T) {
 	t.Parallel()
 	proc.NotEmulated(t, "the emulator is not in the image")
@@ -21,7 +21,10 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		t.Skip("changing the root takes root")
 	}
 	text := mustRead(t, deployed(t, "Dockerfile"))
-	for _, line := range []string{"FROM scratch", "USER 65532:65532", `ENTRYPOINT ["/ayder"]`, `CMD ["serve"]`, `CMD ["/ayder", "health"]`, "VOLUME /data"} {
+	for _, line := range []string{
+		"FROM scratch", "USER 65532:65532", `ENTRYPOINT ["/ayder"]`, `CMD ["serve"]`, `CMD ["/ayder", "health"]`,
+		"VOLUME /data",
+	} {
 		if !strings.Contains(string(text), line) {
 			t.Fatalf("the Dockerfile lacks %q", line)
 		}

@@ -15,8 +15,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// What is in deploy/ beside the scripts of the cluster: dashboards and alerts name only metrics that a server has; rules,
-// configurations and container files are read by the programs that they are for, where those are installed.
+// What is in deploy/ beside the scripts of the cluster: dashboards and alerts name only metrics that a server has;
+// rules, configurations and container files are read by the programs that they are for, where those are installed.
 
 // deployed is the path of a file of the repository.
 func deployed(t *testing.T, path string) string {
@@ -61,7 +61,8 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	s := runSmall(t, proc.Options{Args: httpsArgs(t, dir)})
 	c := s.Connect(t)
 	mustProduce(t, c, "t", 0, []byte("v"))
-	if r, err := c.Post("/broker/commit", []byte(`{"topic":"t","group":"g","partition":0,"offset":1}`)); err != nil || r.Status != 200 {
+	r, err := c.Post("/broker/commit", []byte(`{"topic":"t","group":"g","partition":0,"offset":1}`))
+	if err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
 	there := map[string]bool{"ayder_build_info": true}
@@ -114,7 +115,8 @@ func TestDashboardIsWhole(t *testing.T) {
 	must(t, json.Unmarshal(text, &d))
 	ids, places := map[int]bool{}, map[string]string{}
 	for _, p := range d.Panels {
-		if ids[p.ID] || p.Title == "" || p.Type != "row" && (len(p.Targets) == 0 || p.Targets[0].Expr == "") || p.GridPos.X+p.GridPos.W > 24 {
+		if ids[p.ID] || p.Title == "" || p.Type != "row" && (len(p.Targets) == 0 || p.Targets[0].Expr == "") ||
+			p.GridPos.X+p.GridPos.W > 24 {
 			t.Errorf("panel %d: %+v", p.ID, p)
 		}
 		ids[p.ID] = true
@@ -154,7 +156,8 @@ func TestPrometheusScrapesWithTheShippedConfiguration(t *testing.T) {
 	}
 	must(t, os.WriteFile(config, []byte(strings.ReplaceAll(string(text), "ayder:1109", s.Addr)), 0o600))
 	addr := freeAddr(t)
-	cmd := exec.CommandContext(t.Context(), prometheus, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "tsdb"), "--web.listen-address="+addr)
+	cmd := exec.CommandContext(t.Context(), prometheus, "--config.file="+config,
+		"--storage.tsdb.path="+filepath.Join(dir, "tsdb"), "--web.listen-address="+addr)
 	must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()

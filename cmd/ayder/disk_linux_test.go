@@ -127,7 +127,8 @@ func TestFullDisk(t *testing.T) {
 			t.Errorf("/ready while the disk is full: %d, %v", status, err)
 		}
 		again := fill(t, c, count) // at most a few small ones more, and it stays an answer
-		t.Logf("%d messages of %d bytes on %d MiB, %d after the first refusal", again, pieceBytes, (diskBytes-ballastBytes)>>20, again-count)
+		t.Logf("%d messages of %d bytes on %d MiB, %d after the first refusal",
+			again, pieceBytes, (diskBytes-ballastBytes)>>20, again-count)
 		must(t, os.Remove(ballast))
 		resume(t, c, again)
 		more := fill(t, c, again+1)

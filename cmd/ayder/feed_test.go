@@ -11,8 +11,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A feed read as a FeedAPI client does: discovery, then a page after the other for every partition, with the cursor kept beside what
-// was read, and discovery again when the token is stale. Every event is there once and in order, whatever becomes of servers.
+// A feed read as a FeedAPI client does: discovery, then a page after the other for every partition, with the cursor
+// kept beside what was read, and discovery again when the token is stale. Every event is there once and in order,
+// whatever becomes of servers.
 
 // feedReader is such a client, and a producer of numbered events.
 type feedReader struct {
@@ -50,7 +51,8 @@ func (f *feedReader) discover() {
 // page reads on in a partition; false if there was nothing.
 func (f *feedReader) page(partition int) bool {
 	f.Helper()
-	target := fmt.Sprintf("/feed/%s?token=%s&partition=%d&cursor=%s&pageSizeHint=%d", f.topic, f.token, partition, f.cursors[partition], 1+rand.IntN(500))
+	target := fmt.Sprintf("/feed/%s?token=%s&partition=%d&cursor=%s&pageSizeHint=%d",
+		f.topic, f.token, partition, f.cursors[partition], 1+rand.IntN(500))
 	r := f.ask("GET", target, nil)
 	if r.Status == 409 {
 		f.stale++
@@ -93,7 +95,8 @@ func (f *feedReader) produce(partition, count int) {
 	for n := range count {
 		fmt.Fprintf(&lines, `{"p":%d,"n":%d}`+"\n", partition, f.sent[partition]+n)
 	}
-	target := fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d&idempotency_key=%d", f.topic, partition, f.sent[partition])
+	target := fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d&idempotency_key=%d",
+		f.topic, partition, f.sent[partition])
 	if r := f.ask("POST", target, lines.Bytes()); r.Status != 200 {
 		f.Fatalf("%s: %s", target, r.String())
 	}
@@ -104,7 +107,8 @@ func (f *feedReader) produce(partition, count int) {
 func (f *feedReader) through(events int, happens func()) {
 	f.Helper()
 	partitions := 4
-	if r := f.ask("POST", "/broker/topics", []byte(`{"name":"`+f.topic+`","partitions":4}`)); r.Status != 201 && r.Status != 200 {
+	r := f.ask("POST", "/broker/topics", []byte(`{"name":"`+f.topic+`","partitions":4}`))
+	if r.Status != 201 && r.Status != 200 {
 		f.Fatal(r.String())
 	}
 	f.discover()
@@ -115,7 +119,8 @@ func (f *feedReader) through(events int, happens func()) {
 		f.page(rand.IntN(len(f.cursors)))
 		if round == rounds/2 {
 			partitions = 6
-			if r := f.ask("POST", "/broker/topics/"+f.topic+"/partitions", []byte(`{"partitions":6}`)); r.Status != 200 {
+			r := f.ask("POST", "/broker/topics/"+f.topic+"/partitions", []byte(`{"partitions":6}`))
+			if r.Status != 200 {
 				f.Fatal(r.String())
 			}
 		}

@@ -20,7 +20,8 @@ func curl(t *testing.T, args ...string) string {
 	if err != nil {
 		t.Skip("no curl here: ", err)
 	}
-	out, err := exec.CommandContext(t.Context(), path, append([]string{"-sS", "--noproxy", "*", "-H", "Authorization: Bearer dev"}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), path,
+		append([]string{"-sS", "--noproxy", "*", "-H", "Authorization: Bearer dev"}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("curl %v: %v\n%s", args, err, out)
 	}
@@ -137,7 +138,8 @@ func TestStopFinishesARequestThatHasBegun(t *testing.T) {
 		request := c.AppendRequest(nil, "POST", "/broker/topics/drain/produce?partition=0", []byte("second"))
 		must(t, c.Send(request[:len(request)-3]))
 		waiting := s.Connect(t)
-		must(t, waiting.Send(waiting.AppendRequest(nil, "GET", "/broker/consume/drain/g/0?offset=1&wait_ms=30000", nil)))
+		poll := waiting.AppendRequest(nil, "GET", "/broker/consume/drain/g/0?offset=1&wait_ms=30000", nil)
+		must(t, waiting.Send(poll))
 		settled(t, s)
 		must(t, s.Signal(syscall.SIGTERM))
 		if r, err := waiting.Receive("GET"); err != nil || r.Status != 200 { // the loop that stops lets nobody wait
@@ -176,7 +178,8 @@ func TestDataSurvivesKill9(t *testing.T) {
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		s := proc.Run(t, o)
 		c := s.Connect(t)
-		keyed, err := c.Do("POST", "/broker/topics/kept/produce?partition=3&key=k%00%FF&ts_ms=1234&idempotency_key=once", []byte{0, 1, 255})
+		keyed, err := c.Do("POST",
+			"/broker/topics/kept/produce?partition=3&key=k%00%FF&ts_ms=1234&idempotency_key=once", []byte{0, 1, 255})
 		if err != nil || keyed.Status != 200 {
 			t.Fatal(keyed.String(), err)
 		}
@@ -194,14 +197,16 @@ func TestDataSurvivesKill9(t *testing.T) {
 			t.Fatalf("%+v, %v", p, err)
 		}
 		m := p.Messages[0]
-		if !bytes.Equal(m.ValueB64, []byte{0, 1, 255}) || !bytes.Equal(m.KeyB64, []byte("k\x00\xff")) || m.TimeMs != 1234 {
+		if !bytes.Equal(m.ValueB64, []byte{0, 1, 255}) || !bytes.Equal(m.KeyB64, []byte("k\x00\xff")) ||
+			m.TimeMs != 1234 {
 			t.Errorf("%+v", m)
 		}
 		if p, err = c.Consume("kept", 1, 0, ""); err != nil || p.Committed != 17 {
 			t.Errorf("committed %d, %v", p.Committed, err)
 		}
 		again, err := c.Do("POST", "/broker/topics/kept/produce?partition=3&idempotency_key=once", []byte("other"))
-		if err != nil || !strings.Contains(string(again.Body), `"duplicate":true`) || !strings.Contains(string(again.Body), `"offset":0`) {
+		if err != nil || !strings.Contains(string(again.Body), `"duplicate":true`) ||
+			!strings.Contains(string(again.Body), `"offset":0`) {
 			t.Errorf("%s, %v", again.String(), err)
 		}
 	})

@@ -18,7 +18,8 @@ import (
 // Answers that are wrong, or are not written yet (an empty block), are put into the page by
 // go test ./cmd/ayder -run TestGuide -rewrite.
 
-var rewrite = flag.Bool("rewrite", false, "write the answers that come into the pages of the guide where others are shown")
+var rewrite = flag.Bool("rewrite", false,
+	"write the answers that come into the pages of the guide where others are shown")
 
 // guidePages are the pages that are executed, by their paths in the repository.
 func guidePages(t *testing.T) (root string, pages []string) {
@@ -85,10 +86,12 @@ var (
 )
 
 // foreign are names of other programs, and of things in the world.
-var foreign = []string{"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder"}
+var foreign = []string{
+	"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder",
+}
 
-// TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that sentences of the
-// guide name do exist.
+// TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that
+// sentences of the guide name do exist.
 func TestPagesNameWhatThereIs(t *testing.T) {
 	t.Parallel()
 	root, pages := guidePages(t)
@@ -96,7 +99,10 @@ func TestPagesNameWhatThereIs(t *testing.T) {
 	man, err := exec.CommandContext(t.Context(), proc.Binary(t), "man").Output()
 	must(t, err)
 	n := names{root, strings.ReplaceAll(string(man), `\-`, "-"), string(openapi), metricsThatThereAre(t)}
-	for _, none := range []string{"--no-such-flag", "AYDER_NO_SUCH", "RF_NO_SUCH=1", "ayder_no_such_total", "GET /no/such", "no_such_code", "deploy/none.yml", "ayder nonesuch"} {
+	for _, none := range []string{
+		"--no-such-flag", "AYDER_NO_SUCH", "RF_NO_SUCH=1", "ayder_no_such_total", "GET /no/such", "no_such_code",
+		"deploy/none.yml", "ayder nonesuch",
+	} {
 		if n.has(t, none) {
 			t.Errorf("there is `%s`", none)
 		}
@@ -139,7 +145,8 @@ func (n *names) has(t *testing.T, code string) bool {
 		_, err := os.Stat(filepath.Join(n.root, code))
 		return err == nil
 	case pathName.MatchString(code):
-		return strings.Contains(n.openapi, "  "+pathName.FindStringSubmatch(code)[1]) || strings.HasPrefix(code, "/docs/")
+		return strings.Contains(n.openapi, "  "+pathName.FindStringSubmatch(code)[1]) ||
+			strings.HasPrefix(code, "/docs/")
 	case wordName.MatchString(code):
 		return strings.Contains(n.openapi, code)
 	}

@@ -76,8 +76,8 @@ func buildH1() error {
 // h1Patience has h1check wait longer before it takes silence for an answer.
 var h1Patience = []string{"-idle", "5s", "-first", "20s"}
 
-// runs starts a program of the checker, and a second time, with these arguments in front, if it fails: it judges by time, and a busy machine
-// may be slower than it thinks. The test fails if it does so again.
+// runs starts a program of the checker, and a second time, with these arguments in front, if it fails: it judges by
+// time, and a busy machine may be slower than it thinks. The test fails if it does so again.
 func runs(t *testing.T, patience []string, name string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*proc.HangGuard)
@@ -130,7 +130,8 @@ func h1Slow(t *testing.T) {
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
 		o.Args = []string{"--head-timeout", "1s", "--idle-timeout", "2s"}
 		s := runSmall(t, o)
-		out := runs(t, nil, bin, "-slow", "9s", "-get", "/health", "-post", "/broker/topics/h1/produce?partition=0", "-auth", h1Auth, s.Addr)
+		out := runs(t, nil, bin, "-slow", "9s", "-get", "/health", "-post", "/broker/topics/h1/produce?partition=0",
+			"-auth", h1Auth, s.Addr)
 		t.Logf("h1check -slow:\n%s", out)
 		mustServe(t, s)
 	})

@@ -58,7 +58,8 @@ func appendRound(b []byte, c *proc.Client, i int) []byte {
 	b = c.AppendRequest(b, "GET", "/nowhere", nil)
 	b = c.AppendRequest(b, "HEAD", "/health", nil)
 	b = c.AppendRequest(b, "POST", "/broker/topics/pipe/produce-ndjson?partition=1", []byte("{"))
-	b = c.AppendRequest(b, "POST", fmt.Sprintf("/broker/topics/pipe/produce?partition=1&idempotency_key=k%d", i/2), []byte("twice"))
+	b = c.AppendRequest(b, "POST", fmt.Sprintf("/broker/topics/pipe/produce?partition=1&idempotency_key=k%d", i/2),
+		[]byte("twice"))
 	return c.AppendRequest(b, "GET", "/metrics", nil)
 }
 
@@ -88,7 +89,10 @@ func TestHeadHasTheHeaderOfGet(t *testing.T) {
 	s := runSmall(t, proc.Options{})
 	c := s.Connect(t)
 	mustProduce(t, c, "headed", 0, []byte("x"))
-	for _, target := range []string{"/health", "/ready", "/broker/topics", "/broker/topics/headed", "/broker/consume/headed/g/0?offset=0", "/docs/errors", "/nowhere"} {
+	for _, target := range []string{
+		"/health", "/ready", "/broker/topics", "/broker/topics/headed", "/broker/consume/headed/g/0?offset=0",
+		"/docs/errors", "/nowhere",
+	} {
 		get, err := c.Get(target)
 		must(t, err)
 		head, err := c.Do("HEAD", target, nil)
@@ -125,7 +129,8 @@ func TestMethodsThatAreNotThere(t *testing.T) {
 			t.Fatalf("%s %s: %v", call.method, call.target, err)
 		}
 		if r.Status != call.status || !strings.Contains(r.Header.Get("Allow"), call.allow) {
-			t.Errorf("%s %s: %s, Allow %q; want %d", call.method, call.target, r.String(), r.Header.Get("Allow"), call.status)
+			t.Errorf("%s %s: %s, Allow %q; want %d",
+				call.method, call.target, r.String(), r.Header.Get("Allow"), call.status)
 		}
 		if r.Header.Get("Connection") == "close" {
 			c = s.Connect(t)
@@ -168,12 +173,14 @@ func TestExpectContinue(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		s := runSmall(t, o)
 		c := s.Connect(t)
-		head := "POST /broker/topics/expect/produce?partition=0 HTTP/1.1\r\n" + c.Header + "Expect: 100-continue\r\nContent-Length: 5\r\n\r\n"
+		head := "POST /broker/topics/expect/produce?partition=0 HTTP/1.1\r\n" + c.Header +
+			"Expect: 100-continue\r\nContent-Length: 5\r\n\r\n"
 		for i := range 3 {
 			must(t, c.Send([]byte(head)))
 			interim := make([]byte, len("HTTP/1.1 100 Continue\r\n\r\n"))
 			must(t, c.Conn.SetReadDeadline(time.Now().Add(proc.HangGuard)))
-			if _, err := io.ReadFull(c.Conn, interim); err != nil || !bytes.HasPrefix(interim, []byte("HTTP/1.1 100 ")) {
+			_, err := io.ReadFull(c.Conn, interim)
+			if err != nil || !bytes.HasPrefix(interim, []byte("HTTP/1.1 100 ")) {
 				t.Fatalf("%q, %v", interim, err)
 			}
 			must(t, c.Send([]byte("hello")))
@@ -194,8 +201,10 @@ func withToken(c *proc.Client, addr, authorization string) *proc.Client {
 }
 
 func TestTokensAndRoles(t *testing.T) {
-	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=reader@read:writer@write/orders:both@read+write:root"}})
-	const produce, list, create = "POST /broker/topics/orders-1/produce?partition=0", "GET /broker/topics", "POST /broker/topics"
+	s := runSmall(t,
+		proc.Options{Env: []string{"RF_BEARER_TOKENS=reader@read:writer@write/orders:both@read+write:root"}})
+	const produce = "POST /broker/topics/orders-1/produce?partition=0"
+	const list, create = "GET /broker/topics", "POST /broker/topics"
 	for _, c := range []struct {
 		authorization, call string
 		status              int
@@ -293,7 +302,9 @@ func TestTLS(t *testing.T) {
 		o.Env = []string{"RF_TLS_CERT=" + filepath.Join(dir, "cert.pem"), "RF_TLS_KEY=" + filepath.Join(dir, "key.pem")}
 		o.Args = []string{"--tls-listen", fmt.Sprintf("127.0.0.1:%d", port)}
 		s := proc.Run(t, o)
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: proc.HangGuard}
+		client := &http.Client{
+			Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: proc.HangGuard,
+		}
 		defer client.CloseIdleConnections()
 		base := fmt.Sprintf("https://127.0.0.1:%d/broker/", port)
 		body := counted(1, 3_000_000)
@@ -345,8 +356,10 @@ func certificate(t *testing.T, dir string) *x509.CertPool {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	form := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ayder test"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true,
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ayder test"},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		NotBefore:   time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		IsCA: true, BasicConstraintsValid: true,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, form, form, &key.PublicKey, key)
 	must(t, err)

@@ -11,8 +11,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// TestTenThousandWait has ten thousand connections first idle, then waiting for a message, each in a long-poll or a stream, and
-// looks at what the waiting costs. Then all of them get the message.
+// TestTenThousandWait has ten thousand connections first idle, then waiting for a message, each in a long-poll or a
+// stream, and looks at what the waiting costs. Then all of them get the message.
 func TestTenThousandWait(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		count := waitersPossible(t)

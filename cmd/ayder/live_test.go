@@ -19,8 +19,8 @@ import (
 )
 
 // Consumers that follow a partition while the server is killed and started again under them: what a browser's
-// EventSource does, written out, beside one that reads lines and one that polls with wait_ms. Each must get every message
-// once, in order, and no message that is not there afterwards.
+// EventSource does, written out, beside one that reads lines and one that polls with wait_ms. Each must get every
+// message once, in order, and no message that is not there afterwards.
 
 // liveConsumer is one of them.
 type liveConsumer struct {
@@ -136,7 +136,8 @@ func readEvents(ctx context.Context, c *liveConsumer, addr string) error {
 }
 
 func readLines(ctx context.Context, c *liveConsumer, addr string) error {
-	body, err := openLive(ctx, addr, fmt.Sprintf("%s?offset=%d", livePath, len(c.got)), "Accept", "application/x-ndjson")
+	body, err := openLive(ctx, addr, fmt.Sprintf("%s?offset=%d", livePath, len(c.got)),
+		"Accept", "application/x-ndjson")
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,8 @@ func liveProducer(ctx context.Context, addr, name string, count int) error {
 				continue
 			}
 		}
-		r, err := c.Post(fmt.Sprintf("/broker/topics/live/produce?partition=0&idempotency_key=%s-%d", name, i), fmt.Appendf(nil, "%s-%d", name, i))
+		r, err := c.Post(fmt.Sprintf("/broker/topics/live/produce?partition=0&idempotency_key=%s-%d", name, i),
+			fmt.Appendf(nil, "%s-%d", name, i))
 		if err != nil || r.Status/100 != 2 {
 			c.Close()
 			c = nil

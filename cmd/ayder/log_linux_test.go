@@ -22,7 +22,8 @@ func TestNobodyReadsTheLog(t *testing.T) {
 	must(t, err)
 	o := withBinary(t, proc.Options{})
 	o.Port = freePort(t)
-	cmd := exec.Command(o.Bin, "serve", "--data-dir", o.Dir, "--listen", "127.0.0.1:"+strconv.Itoa(o.Port), "--log-level", "debug")
+	cmd := exec.Command(o.Bin, "serve", "--data-dir", o.Dir, "--listen", "127.0.0.1:"+strconv.Itoa(o.Port),
+		"--log-level", "debug")
 	cmd.Env = proc.Environment()
 	cmd.Stderr = w
 	must(t, cmd.Start())
@@ -103,7 +104,8 @@ func TestSIGHUPDuringTheStart(t *testing.T) {
 		return w != nil
 	})
 	_, err := w.WriteString("old\n")
-	must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600), s.Signal(syscall.SIGHUP), w.Close()))
+	must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600),
+		s.Signal(syscall.SIGHUP), w.Close()))
 	mustSay(t, s, "tokens read again")
 	mustServe(t, s)
 }

@@ -17,8 +17,8 @@ import (
 	"ayder/internal/uring"
 )
 
-// Machines that a server must start on. The test binary plays one and then becomes the server. GOMAXPROCS stands in for the
-// cores: it is also where the runtime puts a container's CPU limit.
+// Machines that a server must start on. The test binary plays one and then becomes the server. GOMAXPROCS stands in for
+// the cores: it is also where the runtime puts a container's CPU limit.
 
 // machine has a read-only root, and a working directory in memory.
 type machine struct {
@@ -48,7 +48,8 @@ func (m machine) become(args []string) {
 	program, err := unix.Open(args[0], unix.O_RDONLY, 0) // the user may not get to it by name
 	must(err)
 	must(unix.Unshare(unix.CLONE_NEWNS))
-	must(unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY, Propagation: unix.MS_PRIVATE}))
+	must(unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE,
+		&unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY, Propagation: unix.MS_PRIVATE}))
 	must(unix.Mount("tmpfs", m.Dir, "tmpfs", 0, ""))
 	must(unix.Chdir(m.Dir))
 	must(unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: m.LockedKiB << 10, Max: m.LockedKiB << 10}))
@@ -60,7 +61,9 @@ func (m machine) become(args []string) {
 			{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 		}
 		prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-		if _, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&prog))); errno != 0 {
+		_, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER,
+			uintptr(unsafe.Pointer(&prog)))
+		if errno != 0 {
 			panic(errno)
 		}
 	}
@@ -106,7 +109,10 @@ func (m machine) serve(t *testing.T) (s *proc.Server, backend string, loops int)
 	t.Helper()
 	s = proc.Run(t, m.options(t))
 	c := s.Connect(t)
-	deadline(t, "the log has room for all loops", func() bool { _, err := c.Produce("first", 0, []byte("x")); return err == nil })
+	deadline(t, "the log has room for all loops", func() bool {
+		_, err := c.Produce("first", 0, []byte("x"))
+		return err == nil
+	})
 	mustFind(t, c, "first", 0, 0, []byte("x"))
 	c.Close()
 	mustSay(t, s, "msg=serving")
@@ -122,7 +128,8 @@ func TestStartsOnAnyMachine(t *testing.T) {
 		for _, user := range []int{0, ordinaryUser(cores)} {
 			for _, want := range []string{"uring", "evio"} {
 				t.Run(fmt.Sprintf("cores=%d,root=%v,%s", cores, user == 0, want), func(t *testing.T) {
-					s, backend, loops := machine{Cores: cores, User: user, LockedKiB: 8192, NoUring: want == "evio"}.serve(t)
+					m := machine{Cores: cores, User: user, LockedKiB: 8192, NoUring: want == "evio"}
+					s, backend, loops := m.serve(t)
 					// Root shares its account of locked memory with whatever else runs here.
 					if user != 0 && (backend != want || want == "uring" && loops != min(max(cores-1, 1), 64)) {
 						t.Errorf("%s with %d loops", backend, loops)

@@ -62,7 +62,8 @@ func scale[T any](large, medium, small T) T {
 	return small
 }
 
-// volume skips, with -short, a test that takes its time with much data: -short is for the race detector, which finds nothing in bytes.
+// volume skips, with -short, a test that takes its time with much data: -short is for the race detector, which finds
+// nothing in bytes.
 func volume(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -152,7 +153,8 @@ func mustFind(t *testing.T, c *proc.Client, topic string, partition int, offset 
 	p, err := c.Consume(topic, partition, offset, "&limit=1&max_bytes=16777216")
 	must(t, err)
 	if p.Count != 1 || p.Messages[0].Offset != offset || !bytes.Equal(p.Messages[0].ValueB64, want) {
-		t.Fatalf("at offset %d of %s/%d is not what was produced: count %d, next %d", offset, topic, partition, p.Count, p.Next)
+		t.Fatalf("at offset %d of %s/%d is not what was produced: count %d, next %d",
+			offset, topic, partition, p.Count, p.Next)
 	}
 }
 

@@ -68,7 +68,8 @@ func TestCompletionInBash(t *testing.T) {
 		{"compl", "completion"},
 	} {
 		words := strings.Split(c.typed, " ")
-		ask := fmt.Sprintf("%s\nCOMP_WORDS=(ayder %s); COMP_CWORD=%d; _ayder; printf '%%s\\n' \"${COMPREPLY[@]}\"", script, c.typed, len(words))
+		ask := fmt.Sprintf("%s\nCOMP_WORDS=(ayder %s); COMP_CWORD=%d; _ayder; printf '%%s\\n' \"${COMPREPLY[@]}\"",
+			script, c.typed, len(words))
 		out, err := exec.CommandContext(t.Context(), bash, "-c", ask).CombinedOutput()
 		if got := strings.Fields(string(out)); err != nil || len(got) != 1 || got[0] != c.want {
 			t.Errorf("%q is completed to %q (%v), not %s", c.typed, out, err, c.want)

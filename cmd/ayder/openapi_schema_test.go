@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// Judging answers by the OpenAPI document, strictly: a member that is not documented is a fault, and so, in the end, is one
-// that is documented and was never seen. It knows the words of JSON Schema that the document uses and stumbles over any other.
+// Judging answers by the OpenAPI document, strictly: a member that is not documented is a fault, and so, in the end, is
+// one that is documented and was never seen. It knows the words of JSON Schema that the document uses and stumbles over
+// any other.
 
 // apiDocument is the document, and what answers have shown of it.
 type apiDocument struct {
@@ -100,7 +101,8 @@ func (d *apiDocument) check(schema map[string]any, value any, where string) (fau
 			}
 		case "oneOf":
 			faults = append(faults, d.checkOneOf(arg.([]any), value, where)...)
-		case "properties", "additionalProperties", "description", "default", "minLength", "maxLength", "contentEncoding":
+		case "properties", "additionalProperties", "description", "default",
+			"minLength", "maxLength", "contentEncoding":
 		default:
 			fault("the test does not know %q", word)
 		}

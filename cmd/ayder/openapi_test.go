@@ -17,16 +17,26 @@ import (
 )
 
 // The OpenAPI document against the running server: every operation is called, as the lists below say. A call whose
-// parameter is not documented is a fault of the list; an answer whose status, media type or member is not documented, one of
-// the document or the server. In the end everything that is documented must have been met.
+// parameter is not documented is a fault of the list; an answer whose status, media type or member is not documented,
+// one of the document or the server. In the end everything that is documented must have been met.
 
-// documentCall is one call and the status that it gets. The path is as it is sent; target says which operation it is meant for.
+// documentCall is one call and the status that it gets. The path is as it is sent; target says which operation it is
+// meant for.
 type documentCall struct {
 	status int
 	method string
 	path   string
 	body   string
 	header string // lines without the CRLF, separated by "; "
+}
+
+// eventBatch has an event without data for each id.
+func eventBatch(source string, ids ...int) string {
+	var events []string
+	for _, id := range ids {
+		events = append(events, fmt.Sprintf(`{"specversion":"1.0","id":"%d","source":%q,"type":"t"}`, id, source))
+	}
+	return "[" + strings.Join(events, ",") + "]"
 }
 
 // singleCalls drive one node.
@@ -39,40 +49,92 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/topics/t", "", ""},
 	{200, "GET", "/broker/topics/t?consistency=leader", "", ""},
 	{404, "GET", "/broker/topics/none", "", ""},
-	{200, "POST", "/broker/topics/t/produce?partition=0&key=k&timing=1&ts_ms=1700000000000&concern=sync-majority&expected_offset=0", "value", "X-Ayder-H-Name: v"},
+	{
+		200, "POST",
+		"/broker/topics/t/produce?partition=0&key=k&timing=1&ts_ms=1700000000000" +
+			"&concern=sync-majority&expected_offset=0",
+		"value", "X-Ayder-H-Name: v",
+	},
 	{200, "POST", "/broker/topics/t/produce?partition=0&idempotency_key=i&timeout_ms=60000", "value", ""},
 	{200, "POST", "/broker/topics/t/produce?partition=0&idempotency_key=i", "value", ""},
 	{412, "POST", "/broker/topics/t/produce?partition=0&expected_offset=0", "value", ""},
-	{200, "POST", "/broker/topics/t/produce-ndjson?partition=0&key=k&timing=1&ts_ms=1&concern=async&expected_offset=2&timeout_ms=60000", "1\n2\n", ""},
-	{200, "POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1&idempotency_key=j", `{"value":"\u00ff","headers":{"n":"v"}}` + "\n" + `{"value_b64":"/w==","key_b64":"/w=="}`, ""},
+	{
+		200, "POST",
+		"/broker/topics/t/produce-ndjson?partition=0&key=k&timing=1&ts_ms=1" +
+			"&concern=async&expected_offset=2&timeout_ms=60000",
+		"1\n2\n", "",
+	},
+	{
+		200, "POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1&idempotency_key=j",
+		`{"value":"\u00ff","headers":{"n":"v"}}` + "\n" + `{"value_b64":"/w==","key_b64":"/w=="}`, "",
+	},
 	{200, "POST", "/broker/topics/t/produce-ndjson?partition=0&envelope=1&idempotency_key=j", `{"value":"x"}`, ""},
 	{400, "POST", "/broker/topics/t/produce-ndjson", "{", ""},
-	{200, "GET", "/broker/consume/t/g/0?offset=0&limit=10&max_bytes=100000&encoding=b64&consistency=leader&wait_ms=1", "", ""},
+	{
+		200, "GET",
+		"/broker/consume/t/g/0?offset=0&limit=10&max_bytes=100000&encoding=b64&consistency=leader&wait_ms=1", "", "",
+	},
 	{200, "GET", "/broker/consume/t/g/0?from_ts_ms=1&limit=1000", "", ""},
 	{200, "GET", "/broker/consume/t/g/0?offset=earliest&limit=3", "", "Accept: text/event-stream; Last-Event-ID: 0"},
 	{200, "GET", "/broker/consume/t/g/0?offset=0&limit=3", "", "Accept: application/x-ndjson"},
 	{304, "GET", "/broker/consume/t/g/0?offset=0&limit=1", "", "If-None-Match: *"},
 	{416, "GET", "/broker/consume/t/g/0?offset=999", "", ""},
-	{200, "POST", "/broker/query?timeout_ms=30000&consistency=leader", `{"source":{"topic":"t","partition":0,"limit":1},"transform":{"emit_rows":5}}`, ""},
-	{200, "POST", "/broker/query", `{"source":{"topic":"t","group":"g"},"window":{"size_ms":1000},"aggregate":{"group_by":["f"],"measures":[{"op":"count"}]}}`, ""},
-	{200, "POST", "/broker/join?timeout_ms=30000&consistency=leader", `{"left":{"topic":"t","partition":0},"right":{"topic":"t","limit":1},"on":{"left_key":"n","right_key":"n"},"join":{"type":"full"}}`, ""},
+	{
+		200, "POST", "/broker/query?timeout_ms=30000&consistency=leader",
+		`{"source":{"topic":"t","partition":0,"limit":1},"transform":{"emit_rows":5}}`, "",
+	},
+	{
+		200, "POST", "/broker/query",
+		`{"source":{"topic":"t","group":"g"},"window":{"size_ms":1000},` +
+			`"aggregate":{"group_by":["f"],"measures":[{"op":"count"}]}}`,
+		"",
+	},
+	{
+		200, "POST", "/broker/join?timeout_ms=30000&consistency=leader",
+		`{"left":{"topic":"t","partition":0},"right":{"topic":"t","limit":1},` +
+			`"on":{"left_key":"n","right_key":"n"},"join":{"type":"full"}}`,
+		"",
+	},
 	{200, "POST", "/broker/topics/odd/produce?partition=0", `{"n":1e999,"at":"soon"}`, ""},
-	{200, "POST", "/broker/query", `{"source":` + oddSource + `,"aggregate":{"measures":[{"op":"sum","field":"n"}]}}`, ""},
-	{200, "POST", "/broker/join", `{"left":` + oddSource + `,"right":` + oddSource + `,"on":{"left_key":"at","right_key":"at"}}`, ""},
+	{
+		200, "POST", "/broker/query",
+		`{"source":` + oddSource + `,"aggregate":{"measures":[{"op":"sum","field":"n"}]}}`, "",
+	},
+	{
+		200, "POST", "/broker/join",
+		`{"left":` + oddSource + `,"right":` + oddSource + `,"on":{"left_key":"at","right_key":"at"}}`, "",
+	},
 	{201, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`, ""},
 	{200, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`, ""},
 	{400, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"strings\""}`, ""},
-	{201, "POST", "/broker/schemas", `{"type":"proto","schema_text":"syntax = \"proto3\"; message M {} message N {}","message":"N"}`, ""},
-	{201, "POST", "/broker/schemas", `{"type":"proto","descriptor_set_b64":"ChoKB20ucHJvdG8iBwoFTW9uZXliBnByb3RvMw=="}`, ""},
+	{
+		201, "POST", "/broker/schemas",
+		`{"type":"proto","schema_text":"syntax = \"proto3\"; message M {} message N {}","message":"N"}`, "",
+	},
+	{
+		201, "POST", "/broker/schemas",
+		`{"type":"proto","descriptor_set_b64":"ChoKB20ucHJvdG8iBwoFTW9uZXliBnByb3RvMw=="}`, "",
+	},
 	{200, "GET", "/broker/schemas?consistency=leader", "", ""},
 	{200, "GET", "/broker/schemas/1?consistency=leader", "", ""},
 	{200, "GET", "/broker/schemas/2", "", ""},
 	{200, "GET", "/broker/schemas/3", "", ""},
 	{404, "GET", "/broker/schemas/9", "", ""},
-	{201, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows","into_partition":1}`, ""},
-	{200, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows","into_partition":1}`, ""},
+	{
+		201, "POST", "/broker/pipelines",
+		`{"name":"p","query":{"source":{"topic":"t"}},"into":"rows","into_partition":1}`, "",
+	},
+	{
+		200, "POST", "/broker/pipelines",
+		`{"name":"p","query":{"source":{"topic":"t"}},"into":"rows","into_partition":1}`, "",
+	},
 	{409, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`, ""},
-	{201, "POST", "/broker/pipelines", `{"name":"j","join":{"left":{"topic":"t"},"right":{"topic":"rows"},"on":{"left_key":"n","right_key":"n"}},"into":"pairs"}`, ""},
+	{
+		201, "POST", "/broker/pipelines",
+		`{"name":"j","join":{"left":{"topic":"t"},"right":{"topic":"rows"},` +
+			`"on":{"left_key":"n","right_key":"n"}},"into":"pairs"}`,
+		"",
+	},
 	{200, "GET", "/broker/pipelines?consistency=leader", "", ""},
 	{200, "GET", "/broker/pipelines/p?consistency=leader", "", ""},
 	{200, "GET", "/broker/pipelines/j", "", ""},
@@ -80,21 +142,37 @@ var singleCalls = []documentCall{
 	{200, "DELETE", "/broker/pipelines/j", "", ""},
 	{404, "DELETE", "/broker/pipelines/j", "", ""},
 	{200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`, ""},
-	{200, "POST", "/cloudevents/t?partition=1&key=k&timing=1&concern=sync-majority&timeout_ms=60000", `{"specversion":"1.0","id":"1","source":"/s","type":"t","dataschema":"s:1","subject":"s","time":"2018-04-05T17:31:00Z","data":1}`, "Content-Type: application/cloudevents+json"},
-	{200, "POST", "/cloudevents/t?partition=1&dedupe=0", "bytes", "Content-Type: a/b; ce-specversion: 1.0; ce-id: 2; ce-source: /s; ce-type: t"},
-	{200, "POST", "/cloudevents/t?partition=1&timing=1&concern=sync-majority", `[{"specversion":"1.0","id":"3","source":"/s","type":"t"}]`, "Content-Type: application/cloudevents-batch+json"},
-	{200, "POST", "/cloudevents/t?partition=1", `[{"specversion":"1.0","id":"3","source":"/s","type":"t"}]`, "Content-Type: application/cloudevents-batch+json"},
-	{200, "POST", "/cloudevents/t?partition=1&idempotency_key=e", `[{"specversion":"1.0","id":"3","source":"/s","type":"t"}]`, "Content-Type: application/cloudevents-batch+json"},
-	{200, "POST", "/cloudevents/t", `[{"specversion":"1.0","id":"1","source":"/several","type":"t"},{"specversion":"1.0","id":"2","source":"/several","type":"t"},{"specversion":"1.0","id":"3","source":"/several","type":"t"},{"specversion":"1.0","id":"4","source":"/several","type":"t"},{"specversion":"1.0","id":"5","source":"/several","type":"t"},{"specversion":"1.0","id":"6","source":"/several","type":"t"},{"specversion":"1.0","id":"7","source":"/several","type":"t"},{"specversion":"1.0","id":"8","source":"/several","type":"t"}]`, "Content-Type: application/cloudevents-batch+json"}, // for both partitions
-	{400, "POST", "/cloudevents/t", `[{"specversion":"1.0","id":"3","source":"/s"}]`, "Content-Type: application/cloudevents-batch+json"},
+	{
+		200, "POST", "/cloudevents/t?partition=1&key=k&timing=1&concern=sync-majority&timeout_ms=60000",
+		`{"specversion":"1.0","id":"1","source":"/s","type":"t","dataschema":"s:1","subject":"s",` +
+			`"time":"2018-04-05T17:31:00Z","data":1}`,
+		"Content-Type: application/cloudevents+json",
+	},
+	{
+		200, "POST", "/cloudevents/t?partition=1&dedupe=0", "bytes",
+		"Content-Type: a/b; ce-specversion: 1.0; ce-id: 2; ce-source: /s; ce-type: t",
+	},
+	{200, "POST", "/cloudevents/t?partition=1&timing=1&concern=sync-majority", eventBatch("/s", 3), batchType},
+	{200, "POST", "/cloudevents/t?partition=1", eventBatch("/s", 3), batchType},
+	{200, "POST", "/cloudevents/t?partition=1&idempotency_key=e", eventBatch("/s", 3), batchType},
+	{200, "POST", "/cloudevents/t", eventBatch("/several", 1, 2, 3, 4, 5, 6, 7, 8), batchType}, // for both partitions
+	{400, "POST", "/cloudevents/t", `[{"specversion":"1.0","id":"3","source":"/s"}]`, batchType},
 	{415, "POST", "/cloudevents/t", `x`, "Content-Type: application/cloudevents+avro"},
-	{200, "GET", "/cloudevents/t?partition=1&offset=0&limit=10&max_bytes=100000&wait_ms=1&from_ts_ms=0&consistency=leader", "", ""},
+	{
+		200, "GET",
+		"/cloudevents/t?partition=1&offset=0&limit=10&max_bytes=100000&wait_ms=1&from_ts_ms=0&consistency=leader", "",
+		"",
+	},
 	{200, "GET", "/cloudevents/t?partition=1&limit=1", "", "Accept: text/event-stream; Last-Event-ID: 0"},
 	{200, "GET", "/feed/t?consistency=leader", "", ""},
 	{200, "GET", "/feed/t?token=1-2&partition=0&cursor=_first&pageSizeHint=10&wait_ms=1&headers=_all", "", ""},
 	{200, "GET", "/feed/t?token=1-2&partition=0&cursor=_first&stream=1", "", ""},
 	{200, "GET", "/feed/t?n=2&cursor0=_first", "", ""},
-	{200, "GET", "/feed/t/events?token=1-2&partition=0&cursor=_first&pageSizeHint=10&wait_ms=1&headers=_all&consistency=leader", "", ""},
+	{
+		200, "GET",
+		"/feed/t/events?token=1-2&partition=0&cursor=_first&pageSizeHint=10&wait_ms=1&headers=_all&consistency=leader",
+		"", "",
+	},
 	{200, "GET", "/feed/t/events?token=1-2&partition=0&cursor=_first&stream=1", "", ""},
 	{200, "GET", "/feed/t/events?n=2&cursor0=_first", "", ""},
 	{400, "GET", "/feed/t/events", "", ""},
@@ -135,7 +213,10 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/groups/m/join", `{"member":"one","topics":["t"],"session_ms":300000}`, ""},
 	{200, "POST", "/broker/groups/m/join", `{"topics":["t"],"session_ms":300000}`, ""},
 	{200, "POST", "/broker/groups/m/heartbeat", `{"member":"one","generation":0}`, ""},
-	{200, "GET", "/broker/groups/m/poll?member=one&generation=1&limit=5&max_bytes=1000&encoding=b64&wait_ms=10", "", ""},
+	{
+		200, "GET", "/broker/groups/m/poll?member=one&generation=1&limit=5&max_bytes=1000&encoding=b64&wait_ms=10", "",
+		"",
+	},
 	{200, "GET", "/broker/groups/m/poll?member=one", "", ""},
 	{200, "GET", "/broker/groups?limit=1", "", ""},
 	{200, "GET", "/broker/groups/m", "", ""},
@@ -149,7 +230,12 @@ var singleCalls = []documentCall{
 	{200, "GET", "/metrics_ha", "", ""},
 	{200, "GET", "/metrics_ha", "", "Accept: application/json"},
 	{200, "GET", "/ha/membership", "", ""},
-	{409, "POST", "/ha/membership/add", `{"node_id":"n","advertise_addr":"127.0.0.1:1","http_addr":"127.0.0.1:2","https_addr":"127.0.0.1:3","priority":1}`, ""},
+	{
+		409, "POST", "/ha/membership/add",
+		`{"node_id":"n","advertise_addr":"127.0.0.1:1","http_addr":"127.0.0.1:2",` +
+			`"https_addr":"127.0.0.1:3","priority":1}`,
+		"",
+	},
 	{409, "POST", "/ha/membership/promote", `{"node_id":"n"}`, ""},
 	{409, "POST", "/ha/membership/remove", `{"node_id":"n"}`, ""},
 	{409, "POST", "/ha/transfer", `{"node_id":"n"}`, ""},
@@ -200,8 +286,9 @@ func TestOpenAPIDocument(t *testing.T) {
 func (d *documentTest) skips() {
 	d.call(documentCall{200, "POST", "/broker/topics/bad/produce?partition=0", "{", ""})
 	for member, what := range map[string]string{
-		"first_skipped":       `"query":{"source":{"topic":"bad"}}`,
-		"right_first_skipped": `"join":{"left":{"topic":"bad"},"right":{"topic":"bad"},"on":{"left_key":"n","right_key":"n"}}`,
+		"first_skipped": `"query":{"source":{"topic":"bad"}}`,
+		"right_first_skipped": `"join":{"left":{"topic":"bad"},"right":{"topic":"bad"},` +
+			`"on":{"left_key":"n","right_key":"n"}}`,
 	} {
 		d.call(documentCall{201, "POST", "/broker/pipelines", `{"name":"s","into":"skips",` + what + `}`, ""})
 		deadline(d.T, member, func() bool {
@@ -235,7 +322,7 @@ var (
 		{201, "POST", "/broker/topics", `{"name":"t","partitions":2}`, ""},
 		{200, "POST", "/broker/topics/t/produce?partition=0&concern=sync-all", "value", ""},
 		{200, "POST", "/broker/topics/t/produce-ndjson?partition=0&concern=sync-all", "1\n", ""},
-		{200, "POST", "/cloudevents/t?partition=1&concern=sync-all", `[{"specversion":"1.0","id":"1","source":"/s","type":"t"},{"specversion":"1.0","id":"1","source":"/s","type":"t"}]`, "Content-Type: application/cloudevents-batch+json"},
+		{200, "POST", "/cloudevents/t?partition=1&concern=sync-all", eventBatch("/s", 1, 1), batchType},
 		{200, "PUT", "/kv/n/k?concern=sync-all", "value", ""},
 		{201, "POST", "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`, ""},
 		{201, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`, ""},
@@ -251,7 +338,10 @@ var (
 		{200, "GET", "/cloudevents/t", "", ""},
 		{200, "GET", "/feed/t/events?n=2&cursor0=_first", "", ""},
 		{200, "POST", "/broker/query", `{"source":{"topic":"t"}}`, ""},
-		{200, "POST", "/broker/join", `{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"n","right_key":"n"}}`, ""},
+		{
+			200, "POST", "/broker/join",
+			`{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"n","right_key":"n"}}`, "",
+		},
 		{200, "GET", "/broker/schemas", "", ""},
 		{200, "GET", "/broker/schemas/1", "", ""},
 		{200, "GET", "/broker/pipelines", "", ""},
@@ -303,7 +393,10 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 		d.call(call)
 	}
 	d.redirects()
-	for _, member := range []string{"Page.role", "QueryResult.role", "JoinResult.role", "KVValue.role", "Produced.acked_nodes", "ProducedMany.acked_nodes", "KVChanged.acked_nodes", "Error.leader", "Peer.match_index"} {
+	for _, member := range []string{
+		"Page.role", "QueryResult.role", "JoinResult.role", "KVValue.role", "Produced.acked_nodes",
+		"ProducedMany.acked_nodes", "KVChanged.acked_nodes", "Error.leader", "Peer.match_index",
+	} {
 		if !d.doc.seen[member] {
 			t.Errorf("the member %s was never seen", member)
 		}
@@ -522,17 +615,20 @@ func (d *documentTest) each(visit func(name, method string, op map[string]any)) 
 
 // elsewhere tells whether other tests meet something: those of a cluster, of its faults, of a disk's.
 func elsewhere(what string) bool {
-	return slices.ContainsFunc(clusterOnly, func(suffix string) bool { return strings.HasSuffix(what, suffix) || strings.HasPrefix(what, suffix) })
+	return slices.ContainsFunc(clusterOnly, func(suffix string) bool {
+		return strings.HasSuffix(what, suffix) || strings.HasPrefix(what, suffix)
+	})
 }
 
 // clusterOnly is what a single healthy node does not show.
 var clusterOnly = []string{
-	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed", "Error.leader", "Page.role", ".role", "Readiness.reason",
+	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
+	"Error.leader", "Page.role", ".role", "Readiness.reason",
 	"BackupList.incomplete",
 }
 
-// refusals makes every operation's bad calls: a parameter that there is not, values that a parameter cannot have, no token, one
-// without the role, members of the body that there are not.
+// refusals makes every operation's bad calls: a parameter that there is not, values that a parameter cannot have, no
+// token, one without the role, members of the body that there are not.
 func (d *documentTest) refusals() {
 	d.each(func(name, method string, op map[string]any) {
 		path := samplePath(name[len(method)+1:])
@@ -546,7 +642,8 @@ func (d *documentTest) refusals() {
 				d.refused(400, method, path+"?"+strings.TrimPrefix(p, "query ")+"="+bad, "", "", "bad_parameter")
 			}
 		}
-		if body, _ := op["requestBody"].(map[string]any); body != nil && body["content"].(map[string]any)["application/json"] != nil {
+		body, _ := op["requestBody"].(map[string]any)
+		if body != nil && body["content"].(map[string]any)["application/json"] != nil {
 			d.refused(400, method, path, `{"no_such_member":1}`, "", "unknown_field", "not_clustered")
 		}
 	})
@@ -554,7 +651,9 @@ func (d *documentTest) refusals() {
 
 // wrongRole calls with a token that has another role than the one that is documented.
 func (d *documentTest) wrongRole(op map[string]any, method, path string) {
-	token := map[any]string{"read": "writer", "write": "reader", "admin": "reader", "read+write+admin": "reader"}[op["x-role"]]
+	token := map[any]string{
+		"read": "writer", "write": "reader", "admin": "reader", "read+write+admin": "reader",
+	}[op["x-role"]]
 	if token == "" {
 		d.Errorf("%s %s: its role is not documented", method, path)
 		return
@@ -574,14 +673,17 @@ func (d *documentTest) refused(status int, method, path, body, header string, co
 	var e struct {
 		Code string `json:"error"`
 	}
-	if err := json.Unmarshal(r.Body, &e); err != nil || r.Status != status && !slices.Contains(codes, e.Code) || len(codes) > 0 && !slices.Contains(codes, e.Code) {
+	err := json.Unmarshal(r.Body, &e)
+	if err != nil || r.Status != status && !slices.Contains(codes, e.Code) ||
+		len(codes) > 0 && !slices.Contains(codes, e.Code) {
 		d.Errorf("%s %s %s: %d %s, want %d %v", method, path, body, r.Status, e.Code, status, codes)
 	}
 }
 
 // samplePath fills in a path's variables with what there is.
 func samplePath(template string) string {
-	return strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{ns}", "n", "{key...}", "k", "{schema}", "1", "{piece}", "x@1").Replace(template)
+	return strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{ns}", "n", "{key...}", "k",
+		"{schema}", "1", "{piece}", "x@1").Replace(template)
 }
 
 // badValue is a value that a parameter cannot have, empty if it takes anything.

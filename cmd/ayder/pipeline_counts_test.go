@@ -113,9 +113,7 @@ func TestLiveWindowsMissNothing(t *testing.T) {
 }
 
 func (g *group) pipeTest(t *testing.T) *pipeTest {
-	return &pipeTest{T: t, ask: func(method, target string, body []byte) proc.Response {
-		return g.any(method, target, body)
-	}}
+	return &pipeTest{T: t, ask: g.any}
 }
 
 // liveWindows produces until so many windows of a millisecond are closed, and compares each with the stored messages.
@@ -131,7 +129,8 @@ func (p *pipeTest) liveWindows(leader func() *proc.Server, windows int) {
 			done.Go(func() {
 				defer c.Close()
 				for !stop.Load() { // what was stored counts, whatever the answer is
-					if _, err := c.Post(fmt.Sprint("/broker/topics/in/produce?partition=", i%partitions), []byte(`{}`)); err != nil {
+					_, err := c.Post(fmt.Sprint("/broker/topics/in/produce?partition=", i%partitions), []byte(`{}`))
+					if err != nil {
 						return
 					}
 				}
@@ -145,7 +144,8 @@ func (p *pipeTest) liveWindows(leader func() *proc.Server, windows int) {
 	got, want, last, messages := p.counts("p"), map[int]int{}, 0, 0
 	for partition := range partitions {
 		for page := (proc.Page{Truncated: true}); page.Truncated; {
-			target := fmt.Sprintf("/broker/consume/in/g/%d?offset=%d&limit=1000&consistency=leader", partition, page.Next)
+			target := fmt.Sprintf("/broker/consume/in/g/%d?offset=%d&limit=1000&consistency=leader",
+				partition, page.Next)
 			r := p.must(200, "GET", target, "")
 			if err := r.JSON(&page); err != nil {
 				p.Fatal(err)
@@ -217,7 +217,8 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 		"window":{"size_ms":1000000000,"ts_field":"ts"},"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}}`)
 	deadline(t, "it waits for the old node", func() bool {
 		g.lead(g.nodes[1])
-		return strings.Contains(string(p.must(200, "GET", "/broker/pipelines/p?consistency=leader", "").Body), "upgraded")
+		r := p.must(200, "GET", "/broker/pipelines/p?consistency=leader", "")
+		return strings.Contains(string(r.Body), "upgraded")
 	})
 	mustStop(t, g.nodes[0].Server)
 	g.nodes[0].options.Bin = newer

@@ -12,10 +12,11 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Pipelines against real servers that are killed again and again: every row is there once, and windows and joins are those that a query finds
-// afterwards. The messages are numbered, so what has to come of them is known.
+// Pipelines against real servers that are killed again and again: every row is there once, and windows and joins are
+// those that a query finds afterwards. The messages are numbered, so what has to come of them is known.
 
-// pipeTest is a stream of numbered messages over four partitions, a second one of every third number, and three pipelines.
+// pipeTest is a stream of numbered messages over four partitions, a second one of every third number, and three
+// pipelines.
 type pipeTest struct {
 	*testing.T
 	ask  func(method, target string, body []byte) proc.Response // retries until it is answered
@@ -32,9 +33,15 @@ const (
 )
 
 var pipelines = map[string]string{
-	"sevenths": `"query":{"source":{"topic":"in"},"filter":[{"field":"n","op":"ge","value":0},{"field":"s","op":"eq","value":0}],"transform":{"left_fields":["n"]}}`,
-	"windows":  fmt.Sprintf(`"query":{"source":{"topic":"in"},"window":{"size_ms":1000,"ts_field":"ts","allowed_lateness_ms":%d},"aggregate":{"group_by":["k"],"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`, pipeLate),
-	"pairs":    fmt.Sprintf(`"join":{"left":{"topic":"in"},"right":{"topic":"pays"},"on":{"left_key":"n","right_key":"n"},"window":{"size_ms":5000,"ts_field":"ts","allowed_lateness_ms":%d},"emit":{"left_fields":["n"],"right_fields":["n"]}}`, pipeLate),
+	"sevenths": `"query":{"source":{"topic":"in"},"filter":[{"field":"n","op":"ge","value":0},` +
+		`{"field":"s","op":"eq","value":0}],"transform":{"left_fields":["n"]}}`,
+	"windows": fmt.Sprintf(`"query":{"source":{"topic":"in"},`+
+		`"window":{"size_ms":1000,"ts_field":"ts","allowed_lateness_ms":%d},`+
+		`"aggregate":{"group_by":["k"],"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`, pipeLate),
+	"pairs": fmt.Sprintf(`"join":{"left":{"topic":"in"},"right":{"topic":"pays"},`+
+		`"on":{"left_key":"n","right_key":"n"},`+
+		`"window":{"size_ms":5000,"ts_field":"ts","allowed_lateness_ms":%d},`+
+		`"emit":{"left_fields":["n"],"right_fields":["n"]}}`, pipeLate),
 }
 
 func newPipeTest(t *testing.T, size int, ask func(method, target string, body []byte) proc.Response) *pipeTest {
@@ -66,8 +73,11 @@ func (p *pipeTest) produce() {
 			fmt.Fprintf(&pays, `{"n":%d,"ts":%d}`+"\n", n, n*pipeStep+3)
 		}
 	}
-	p.must(200, "POST", fmt.Sprintf("/broker/topics/in/produce-ndjson?partition=%d&idempotency_key=%d", p.sent/pipeBatch%4, p.sent), in.String())
-	p.must(200, "POST", fmt.Sprintf("/broker/topics/pays/produce-ndjson?partition=0&idempotency_key=%d", p.sent), pays.String())
+	target := fmt.Sprintf("/broker/topics/in/produce-ndjson?partition=%d&idempotency_key=%d",
+		p.sent/pipeBatch%4, p.sent)
+	p.must(200, "POST", target, in.String())
+	p.must(200, "POST", fmt.Sprintf("/broker/topics/pays/produce-ndjson?partition=0&idempotency_key=%d", p.sent),
+		pays.String())
 	p.sent += pipeBatch
 }
 
@@ -75,7 +85,8 @@ func (p *pipeTest) produce() {
 func (p *pipeTest) finish() {
 	p.Helper()
 	for _, topic := range []string{"in", "pays"} {
-		p.must(200, "POST", "/broker/topics/"+topic+"/produce?partition=0&idempotency_key=end", fmt.Sprintf(`{"n":-1,"ts":%d}`, int64(pipeEnd)))
+		p.must(200, "POST", "/broker/topics/"+topic+"/produce?partition=0&idempotency_key=end",
+			fmt.Sprintf(`{"n":-1,"ts":%d}`, int64(pipeEnd)))
 	}
 	for name := range pipelines {
 		deadline(p.T, name+" reads everything", func() bool {
@@ -83,7 +94,8 @@ func (p *pipeTest) finish() {
 				State, Reason string
 				Lag, Lost     uint64
 			}
-			if err := json.Unmarshal(p.must(200, "GET", "/broker/pipelines/"+name+"?consistency=leader", "").Body, &d); err != nil {
+			err := json.Unmarshal(p.must(200, "GET", "/broker/pipelines/"+name+"?consistency=leader", "").Body, &d)
+			if err != nil {
 				p.Fatal(err)
 			}
 			if d.State == "failed" || d.Lost > 0 {
@@ -98,7 +110,9 @@ func (p *pipeTest) finish() {
 func (p *pipeTest) rows(name string, visit func(row []byte)) {
 	p.Helper()
 	for offset := uint64(0); ; {
-		r := p.must(200, "GET", fmt.Sprintf("/broker/consume/rows.%s/g/0?offset=%d&limit=1000&encoding=b64&consistency=leader", name, offset), "")
+		target := fmt.Sprintf("/broker/consume/rows.%s/g/0?offset=%d&limit=1000&encoding=b64&consistency=leader",
+			name, offset)
+		r := p.must(200, "GET", target, "")
 		var page proc.Page
 		if err := r.JSON(&page); err != nil {
 			p.Fatal(err)
@@ -187,7 +201,9 @@ func (p *pipeTest) checkWindows() {
 		return
 	}
 	var found struct{ Aggregates []windowRow }
-	q := `{"source":{"topic":"in","limit":100000},"filter":[{"field":"n","op":"ge","value":0}],"window":{"size_ms":1000,"ts_field":"ts"},"aggregate":{"group_by":["k"],"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`
+	q := `{"source":{"topic":"in","limit":100000},"filter":[{"field":"n","op":"ge","value":0}],` +
+		`"window":{"size_ms":1000,"ts_field":"ts"},` +
+		`"aggregate":{"group_by":["k"],"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`
 	if err := json.Unmarshal(p.must(200, "POST", "/broker/query", q).Body, &found); err != nil {
 		p.Fatal(err)
 	}
@@ -244,7 +260,7 @@ func TestPipelinesSurviveLeaders(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})
 	size, kills := scale(200_000, 30_000, 10_000), scale(20, 4, 2)
-	p := newPipeTest(t, size, func(method, target string, body []byte) proc.Response { return g.any(method, target, body) })
+	p := newPipeTest(t, size, g.any)
 	var down *groupNode
 	killed := 0
 	for p.sent < size {
@@ -271,7 +287,8 @@ func TestPipelinesSurviveLeaders(t *testing.T) {
 	}
 }
 
-// What a pipeline needs is in checkpoints: the log gives all the space of its input and of its steps back, and it goes on after a kill.
+// What a pipeline needs is in checkpoints: the log gives all the space of its input and of its steps back, and it goes
+// on after a kill.
 func TestSpaceOfPipelinesComesBack(t *testing.T) {
 	t.Parallel()
 	s := proc.Run(t, proc.Options{Args: boundedLog})
@@ -283,11 +300,14 @@ func TestSpaceOfPipelinesComesBack(t *testing.T) {
 		}
 	}
 	must(t, c.CreateTopic("in", 1))
-	post("/broker/pipelines", `{"name":"p","query":{"source":{"topic":"in"},"window":{"size_ms":10,"ts_field":"n","allowed_lateness_ms":100},"aggregate":{"measures":[{"op":"count"}]}},"into":"rows","into_partition":1}`, 201)
+	post("/broker/pipelines", `{"name":"p","query":{"source":{"topic":"in"},`+
+		`"window":{"size_ms":10,"ts_field":"n","allowed_lateness_ms":100},`+
+		`"aggregate":{"measures":[{"op":"count"}]}},"into":"rows","into_partition":1}`, 201)
 	n := 0
 	produce := func(count int) {
 		for range count {
-			post("/broker/topics/in/produce?partition=0", fmt.Sprintf(`{"n":%d,"pad":%q}`, n, strings.Repeat("x", 100_000)), 200)
+			post("/broker/topics/in/produce?partition=0",
+				fmt.Sprintf(`{"n":%d,"pad":%q}`, n, strings.Repeat("x", 100_000)), 200)
 			n++
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Queries and joins against real servers: the examples of the contract, on both backends and in a cluster, and streams that hold
-// what nobody expects.
+// Queries and joins against real servers: the examples of the contract, on both backends and in a cluster, and streams
+// that hold what nobody expects.
 
 // want compares an answer's member with JSON; numbers by their text.
 func wantJSON(t *testing.T, what string, answer []byte, member, want string) {
@@ -58,7 +58,8 @@ const queryExample = `{"source":{"topic":"orders","partition":0,"group":"g1","of
 func mustMatchQueryExample(t *testing.T, answer []byte) {
 	t.Helper()
 	wantJSON(t, "query", answer, "ok", `true`)
-	wantJSON(t, "query", answer, "rows", `[{"id":1,"amount":20.5},{"id":2,"amount":11},{"id":4,"amount":21},{"id":5,"amount":12}]`)
+	wantJSON(t, "query", answer, "rows",
+		`[{"id":1,"amount":20.5},{"id":2,"amount":11},{"id":4,"amount":21},{"id":5,"amount":12}]`)
 	wantJSON(t, "query", answer, "aggregates", `[
 		{"key":"country=DE","group":{"country":"DE"},"window_start_ms":1699999980000,"window_end_ms":1700000040000,"count":1,"total":20.5},
 		{"key":"country=FR","group":{"country":"FR"},"window_start_ms":1699999980000,"window_end_ms":1700000040000,"count":1,"total":11},
@@ -120,7 +121,8 @@ func produceJoinExample(produce func(topic string, body []byte)) {
 		produce("orders", order)
 	}
 	for _, pay := range [][]byte{
-		protoPay(7, "paid", 1_001_000), protoPay(9, "paid", 1_001_500), []byte("\xff\xff\xff"), protoPay(7, "again", 1_003_500),
+		protoPay(7, "paid", 1_001_000), protoPay(9, "paid", 1_001_500), []byte("\xff\xff\xff"),
+		protoPay(7, "again", 1_003_500),
 	} {
 		produce("pays", pay)
 	}
@@ -153,21 +155,25 @@ func TestJoinExample(t *testing.T) {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
 		mustMatchJoinExample(t, r.Body)
-		outer := strings.NewReplacer(`"inner"`, `"full"`, `"missing_as":"null"`, `"missing_as":"empty"`).Replace(joinExample)
+		outer := strings.NewReplacer(`"inner"`, `"full"`, `"missing_as":"null"`, `"missing_as":"empty"`).
+			Replace(joinExample)
 		if r, err = c.Post("/broker/join", []byte(outer)); err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
 		var m struct{ Stats map[string]any }
-		if err := json.Unmarshal(r.Body, &m); err != nil || m.Stats["outer_left"] != 1.0 || m.Stats["outer_right"] != 1.0 || m.Stats["rows"] != 4.0 {
+		err = json.Unmarshal(r.Body, &m)
+		if err != nil || m.Stats["outer_left"] != 1.0 || m.Stats["outer_right"] != 1.0 || m.Stats["rows"] != 4.0 {
 			t.Error(err, string(r.Body))
 		}
-		if r, err = c.Post("/broker/join", []byte(strings.Replace(joinExample, `"inner"`, `"cross"`, 1))); err != nil || r.Status != 400 || r.ErrorCode() != "bad_query" {
+		r, err = c.Post("/broker/join", []byte(strings.Replace(joinExample, `"inner"`, `"cross"`, 1)))
+		if err != nil || r.Status != 400 || r.ErrorCode() != "bad_query" {
 			t.Error(r.Status, err, string(r.Body))
 		}
 	})
 }
 
-// mustAnswerEverywhere asks every node: the leader answers for all that was acknowledged, a follower for what it has and says so.
+// mustAnswerEverywhere asks every node: the leader answers for all that was acknowledged, a follower for what it has
+// and says so.
 func (g *group) mustAnswerEverywhere(path, request string, match func(*testing.T, []byte)) {
 	g.t.Helper()
 	var answers [][]byte
@@ -184,7 +190,8 @@ func (g *group) mustAnswerEverywhere(path, request string, match func(*testing.T
 				return fmt.Errorf("%s: %s, %v", n.id, r.String(), err)
 			}
 			answers = append(answers, r.Body)
-			if r, err = n.ask("POST", path+"?consistency=leader", []byte(request)); err != nil || r.Status != 307 && n != leader {
+			r, err = n.ask("POST", path+"?consistency=leader", []byte(request))
+			if err != nil || r.Status != 307 && n != leader {
 				return fmt.Errorf("%s for the leader: %s, %v", n.id, r.String(), err)
 			}
 		}
@@ -216,7 +223,8 @@ func TestSchemasInACluster(t *testing.T) {
 	g := runGroup(t, 3, proc.Options{})
 	g.steadily(func(leader *groupNode) error {
 		for _, n := range g.others(leader) {
-			if r, err := n.ask("POST", "/broker/schemas", []byte(`{"type":"avro","schema_text":"\"long\""}`)); err != nil || r.Status != 307 {
+			r, err := n.ask("POST", "/broker/schemas", []byte(`{"type":"avro","schema_text":"\"long\""}`))
+			if err != nil || r.Status != 307 {
 				return fmt.Errorf("%s: %s, %v", n.id, r.String(), err)
 			}
 		}
@@ -239,13 +247,15 @@ func TestSchemasSurviveARestart(t *testing.T) {
 	s := runSmall(t, o)
 	c := s.Connect(t)
 	for i, text := range []string{`\"long\"`, `\"string\"`} {
-		if r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"`+text+`"}`)); err != nil || r.Status != 201 || !strings.Contains(string(r.Body), fmt.Sprintf(`"id":%d`, i+1)) {
+		r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"`+text+`"}`))
+		if err != nil || r.Status != 201 || !strings.Contains(string(r.Body), fmt.Sprintf(`"id":%d`, i+1)) {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
 	}
 	s.Kill()
 	c = runSmall(t, o).Connect(t)
-	if r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"\"string\""}`)); err != nil || r.Status != 200 || !strings.Contains(string(r.Body), `"id":2`) {
+	r, err := c.Post("/broker/schemas", []byte(`{"type":"avro","schema_text":"\"string\""}`))
+	if err != nil || r.Status != 200 || !strings.Contains(string(r.Body), `"id":2`) {
 		t.Error(r.Status, err, string(r.Body))
 	}
 }
@@ -254,7 +264,8 @@ func TestSchemasSurviveARestart(t *testing.T) {
 func poison() (bad [][]byte) {
 	deep := strings.Repeat(`{"a":`, 20_000) + `1` + strings.Repeat(`}`, 20_000)
 	for _, text := range []string{
-		``, ` `, `{`, `{"n":1`, `{"n":1}}`, `{"n":01}`, `{n:1}`, "\x00\x00\x00\x00\x07\x02", "\xff\xfe{\"n\":1}", `nul`, deep,
+		``, ` `, `{`, `{"n":1`, `{"n":1}}`, `{"n":01}`, `{n:1}`, "\x00\x00\x00\x00\x07\x02", "\xff\xfe{\"n\":1}", `nul`,
+		deep,
 		strings.Repeat("[", 1_000_000), `{"n":1,"pad":"` + strings.Repeat("x", 10<<20),
 	} {
 		bad = append(bad, []byte(text))
@@ -262,7 +273,8 @@ func poison() (bad [][]byte) {
 	return bad
 }
 
-// TestPoisonedStream has broken messages of all kinds among good ones: none stops a query or a join, and all are counted.
+// TestPoisonedStream has broken messages of all kinds among good ones: none stops a query or a join, and all are
+// counted.
 func TestPoisonedStream(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
@@ -276,22 +288,30 @@ func TestPoisonedStream(t *testing.T) {
 			mustProduce(t, c, "p", 0, []byte(`{"n":1}`))
 			good++
 		}
-		mustProduce(t, c, "p", 0, []byte(`{"n":1,"pad":"`+strings.Repeat("x", 10<<20)+`"}`)) // large, and nothing is wrong with it
+		// Large, and nothing is wrong with it.
+		mustProduce(t, c, "p", 0, []byte(`{"n":1,"pad":"`+strings.Repeat("x", 10<<20)+`"}`))
 		mustProduce(t, c, "p", 0, []byte(strings.Repeat(`[`, 9_999)+strings.Repeat(`]`, 9_999)))
-		r, err := c.Post("/broker/query", []byte(`{"source":{"topic":"p","partition":0},"aggregate":{"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`))
+		r, err := c.Post("/broker/query", []byte(`{"source":{"topic":"p","partition":0},`+
+			`"aggregate":{"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`))
 		if err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
-		wantJSON(t, "poison", r.Body, "aggregates", fmt.Sprintf(`[{"key":"","group":{},"count":%d,"sum_n":%d}]`, good+2, good+1))
-		wantJSON(t, "poison", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":%d,"skipped":%d,"fields":{"n":%d},%s}`,
-			2*good+2, good+2, len(bad), good+1, firstSkipped(0, "not one JSON value")))
-		r, err = c.Post("/broker/query", []byte(`{"source":{"topic":"p","partition":0,"decode":{"type":"avro","encoding":"confluent"}}}`))
+		wantJSON(t, "poison", r.Body, "aggregates",
+			fmt.Sprintf(`[{"key":"","group":{},"count":%d,"sum_n":%d}]`, good+2, good+1))
+		wantJSON(t, "poison", r.Body, "stats",
+			fmt.Sprintf(`{"scanned":%d,"matched":%d,"skipped":%d,"fields":{"n":%d},%s}`,
+				2*good+2, good+2, len(bad), good+1, firstSkipped(0, "not one JSON value")))
+		r, err = c.Post("/broker/query",
+			[]byte(`{"source":{"topic":"p","partition":0,"decode":{"type":"avro","encoding":"confluent"}}}`))
 		if err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
 		wantJSON(t, "of no schema", r.Body, "stats", fmt.Sprintf(`{"scanned":%d,"matched":0,"skipped":%d,%s}`,
 			2*good+2, 2*good+2, firstSkipped(0, "it has no Confluent header: a zero byte and a schema id")))
-		r, err = c.Post("/broker/join", []byte(`{"left":{"topic":"p","partition":0},"right":{"topic":"p","partition":0},"on":{"left_key":"n","right_key":"n"},"emit":{"left_fields":["n"],"right_fields":["n"]},"dedupe_once":true}`))
+		r, err = c.Post("/broker/join",
+			[]byte(`{"left":{"topic":"p","partition":0},"right":{"topic":"p","partition":0},`+
+				`"on":{"left_key":"n","right_key":"n"},`+
+				`"emit":{"left_fields":["n"],"right_fields":["n"]},"dedupe_once":true}`))
 		if err != nil || r.Status != 200 {
 			t.Fatal(r.Status, err, string(r.Body))
 		}
@@ -317,7 +337,8 @@ func TestClientQueries(t *testing.T) {
 	mustAsk(t, s.Addr, strings.Join(orders, "\n")+"\n", "produce", "orders", "--partition", "0")
 	mustMatchQueryExample(t, []byte(mustAsk(t, s.Addr, "", "query", file("q.json", queryExample))))
 	mustMatchQueryExample(t, []byte(mustAsk(t, s.Addr, queryExample, "query", "-", "--timeout", "20s")))
-	join := `{"left":{"topic":"orders"},"right":{"topic":"orders"},"on":{"left_key":"id","right_key":"id"},"dedupe_once":true}`
+	join := `{"left":{"topic":"orders"},"right":{"topic":"orders"},` +
+		`"on":{"left_key":"id","right_key":"id"},"dedupe_once":true}`
 	if out := mustAsk(t, s.Addr, join, "join", "-"); !strings.Contains(out, `"rows":7`) {
 		t.Errorf("join: %s", out)
 	}
@@ -334,7 +355,9 @@ func TestClientQueries(t *testing.T) {
 		}
 	}
 	mustAsk(t, s.Addr, "", "topic", "create", "rows", "--partitions", "1")
-	mustAsk(t, s.Addr, `{"name":"large","query":{"source":{"topic":"orders"},"filter":[{"field":"amount","op":"gt","value":20}],"transform":{"left_fields":["id"]}},"into":"rows"}`, "pipeline", "create", "-")
+	mustAsk(t, s.Addr, `{"name":"large","query":{"source":{"topic":"orders"},`+
+		`"filter":[{"field":"amount","op":"gt","value":20}],"transform":{"left_fields":["id"]}},"into":"rows"}`,
+		"pipeline", "create", "-")
 	deadline(t, "the pipeline has come to the end", func() bool {
 		return strings.Contains(mustAsk(t, s.Addr, "", "pipeline", "describe", "large"), `"rows":3`)
 	})

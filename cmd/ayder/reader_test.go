@@ -18,14 +18,15 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A reader does what a Markdown page tells him to type: what starts a server is started and kept, everything else is given to a
-// shell as it stands there, and what the shell prints is compared with the answer that the page shows. README, the guide and
-// the deployment page are all read in this way, each in a copy of the tree and, where the system allows it, in a network
-// of its own, so that the ports that they name are free and nobody else's server answers (readme_linux_test.go).
+// A reader does what a Markdown page tells him to type: what starts a server is started and kept, everything else is
+// given to a shell as it stands there, and what the shell prints is compared with the answer that the page shows.
+// README, the guide and the deployment page are all read in this way, each in a copy of the tree and, where the system
+// allows it, in a network of its own, so that the ports that they name are free and nobody else's server answers
+// (readme_linux_test.go).
 //
-// A page has its commands in blocks marked sh. A block marked json or text right behind one of them is the answer. Tables may have
-// commands too, in backquotes (README does that). The rest of a page's code, within sentences, is not executed; tests check
-// what can be checked of it.
+// A page has its commands in blocks marked sh. A block marked json or text right behind one of them is the answer.
+// Tables may have commands too, in backquotes (README does that). The rest of a page's code, within sentences, is not
+// executed; tests check what can be checked of it.
 
 // commandPage is what a page, or a part of it, tells its reader to type.
 type commandPage struct {
@@ -105,21 +106,42 @@ func codeOf(line string) (code []string) {
 	return code
 }
 
-// instead lists what is not executed as it stands, why, and what is done for it. A command that is neither here nor executed does not
-// exist.
+// instead lists what is not executed as it stands, why, and what is done for it. A command that is neither here nor
+// executed does not exist.
 var instead = []struct {
 	command *regexp.Regexp
 	reason  string
 	do      func(r *pageReader, named string) // with the text in the command's brackets; nil: nothing
 }{
-	{regexp.MustCompile(`^make [a-z]+$`), "the program is there already; TestPagesNameWhatThereIs looks for the target", nil},
-	{regexp.MustCompile(`^PARTS=.* bench/run\.sh$`), "it measures for minutes, beside other servers that need not be here", nil},
+	{
+		regexp.MustCompile(`^make [a-z]+$`),
+		"the program is there already; TestPagesNameWhatThereIs looks for the target", nil,
+	},
+	{
+		regexp.MustCompile(`^PARTS=.* bench/run\.sh$`),
+		"it measures for minutes, beside other servers that need not be here", nil,
+	},
 	{regexp.MustCompile(`^go test -timeout 25m \./\.\.\.$`), "this is a part of it", nil},
-	{regexp.MustCompile(`^(sudo )?(docker|podman|apt|apt-get|dpkg|systemctl|journalctl) .*$`), "there is no container engine, and no package is installed, in a test", nil},
-	{regexp.MustCompile(`^pkill -KILL (?:-x ayder|-f (\S+))$`), "it would end other people's servers as well", func(r *pageReader, named string) { r.end(syscall.SIGKILL, named) }},
-	{regexp.MustCompile(`^pkill -INT (?:-x ayder|-f (\S+))$`), "it would end other people's servers as well", func(r *pageReader, named string) { r.end(syscall.SIGINT, named) }},
-	{regexp.MustCompile(`^pkill -HUP -f (\S+)$`), "it would reach other people's servers as well", func(r *pageReader, named string) { r.remind(named) }},
-	{regexp.MustCompile(`^export (\S+=\S+)$`), "every script has a shell of its own", func(r *pageReader, named string) { r.exports += "export " + named + "\n" }},
+	{
+		regexp.MustCompile(`^(sudo )?(docker|podman|apt|apt-get|dpkg|systemctl|journalctl) .*$`),
+		"there is no container engine, and no package is installed, in a test", nil,
+	},
+	{
+		regexp.MustCompile(`^pkill -KILL (?:-x ayder|-f (\S+))$`), "it would end other people's servers as well",
+		func(r *pageReader, named string) { r.end(syscall.SIGKILL, named) },
+	},
+	{
+		regexp.MustCompile(`^pkill -INT (?:-x ayder|-f (\S+))$`), "it would end other people's servers as well",
+		func(r *pageReader, named string) { r.end(syscall.SIGINT, named) },
+	},
+	{
+		regexp.MustCompile(`^pkill -HUP -f (\S+)$`), "it would reach other people's servers as well",
+		func(r *pageReader, named string) { r.remind(named) },
+	},
+	{
+		regexp.MustCompile(`^export (\S+=\S+)$`), "every script has a shell of its own",
+		func(r *pageReader, named string) { r.exports += "export " + named + "\n" },
+	},
 }
 
 var (
@@ -292,15 +314,17 @@ func (n *served) listens(ctx context.Context, addr string) bool {
 	return false
 }
 
-// ask runs a script. One that only reads is repeated until its answer is the one that is shown, and where there is a cluster any: a
-// reader too would ask again while there is no leader yet, or before a node has caught up. The last answer counts.
+// ask runs a script. One that only reads is repeated until its answer is the one that is shown, and where there is a
+// cluster any: a reader too would ask again while there is no leader yet, or before a node has caught up. The last
+// answer counts.
 func (r *pageReader) ask(ctx context.Context, s *step, script string) {
 	end := time.Now().Add(answerHangs)
 	for {
 		out, err := shell(ctx, r.dir, r.exports+script)
 		s.got = out
 		fault := judgeAnswer(s, out, err)
-		asks := strings.Contains(script, "curl ") || strings.Contains(script, "produce.sh") || strings.Contains(script, "bin/ayder cluster ")
+		asks := strings.Contains(script, "curl ") || strings.Contains(script, "produce.sh") ||
+			strings.Contains(script, "bin/ayder cluster ")
 		if *rewrite && s.kind != "" && s.answer == "" && (!asks || succeeded(out)) {
 			return // the answer is written into the page
 		}
@@ -333,7 +357,8 @@ func judgeAnswer(s *step, out string, err error) string {
 	return ""
 }
 
-// end ends the servers that run and have a text in their command line, as an operator would, and wants them to end well.
+// end ends the servers that run and have a text in their command line, as an operator would, and wants them to end
+// well.
 func (r *pageReader) end(by syscall.Signal, named string) {
 	var ending, rest []*served
 	for _, n := range r.servers {
@@ -357,7 +382,8 @@ func (r *pageReader) end(by syscall.Signal, named string) {
 		}
 		// "go run" fails when it was interrupted, whatever the program did, but tells if that failed.
 		state, said := n.cmd.ProcessState, n.said.String()
-		failed := state.ExitCode() != 0 && state.String() != "signal: killed" || by != syscall.SIGKILL && strings.Contains(said, "exit status")
+		failed := state.ExitCode() != 0 && state.String() != "signal: killed" ||
+			by != syscall.SIGKILL && strings.Contains(said, "exit status")
 		if strings.Contains(n.script, "go run") {
 			failed = strings.Contains(said, "exit status")
 		}

@@ -29,7 +29,8 @@ func TestReadmeClusterCommandsAreReal(t *testing.T) {
 	if len(r.steps) != 10 {
 		t.Fatalf("%d commands", len(r.steps))
 	}
-	noCommand := regexp.MustCompile(`^(RF_[A-Z_]+(=1)?|id:host:raft_port:priority\[:http_port\[:https_port\]\]|[a-z]+_(port|key)|ca\.crt|durable|synced|"durable":true|Retry-After|Connection: close)$`)
+	noCommand := regexp.MustCompile(`^(RF_[A-Z_]+(=1)?|id:host:raft_port:priority\[:http_port\[:https_port\]\]|` +
+		`[a-z]+_(port|key)|ca\.crt|durable|synced|"durable":true|Retry-After|Connection: close)$`)
 	var help strings.Builder
 	must(t, config.Help(&help))
 	for _, code := range r.inline {
@@ -57,7 +58,10 @@ func TestReadmeClusterCommandsAreReal(t *testing.T) {
 func TestClusterEnvironment(t *testing.T) {
 	root := moduleRoot(t)
 	text := mustRead(t, filepath.Join(root, "deploy", "cluster", "cluster.env"))
-	env := map[string]string{"RF_HA_NODE_ID": "node2", "RF_HA_TLS_CA": "/dev/zero", "RF_HA_TLS_CERT": "/dev/zero", "RF_HA_TLS_KEY": "/dev/zero"}
+	env := map[string]string{
+		"RF_HA_NODE_ID": "node2", "RF_HA_TLS_CA": "/dev/zero", "RF_HA_TLS_CERT": "/dev/zero",
+		"RF_HA_TLS_KEY": "/dev/zero",
+	}
 	for line := range strings.Lines(string(text)) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(name, "#") {
 			env[name] = value
@@ -68,7 +72,9 @@ func TestClusterEnvironment(t *testing.T) {
 		err = c.Resolve()
 	}
 	must(t, err)
-	if w := c.Warnings(); w != nil || c.HA == nil || len(c.HA.Nodes) != 3 || c.HA.WriteConcern != 2 || c.HA.TLS == nil || c.Listen != "127.0.0.1:8001" {
+	w := c.Warnings()
+	if w != nil || c.HA == nil || len(c.HA.Nodes) != 3 || c.HA.WriteConcern != 2 || c.HA.TLS == nil ||
+		c.Listen != "127.0.0.1:8001" {
 		t.Errorf("%+v, listening on %s, %q", c.HA, c.Listen, w)
 	}
 }
@@ -83,7 +89,8 @@ func TestUnit(t *testing.T) {
 	unit := filepath.Join(t.TempDir(), "ayder.service")
 	text = []byte(strings.Replace(string(text), "/usr/local/bin/ayder", proc.Binary(t), 1))
 	must(t, os.WriteFile(unit, text, 0o644))
-	if out, err := exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", unit).CombinedOutput(); err != nil || len(out) > 0 {
+	out, err := exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", unit).CombinedOutput()
+	if err != nil || len(out) > 0 {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -94,15 +101,18 @@ func TestReadmeClusterWordForWord(t *testing.T) {
 	r := newPageReader(t)
 	root := moduleRoot(t)
 	m := readCluster(t, root)
-	if err := inOwnNetwork(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeCluster(ctx, m) }) }); err != nil {
+	err := inOwnNetwork(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeCluster(ctx, m) }) })
+	if err != nil {
 		t.Skip("the ports of the example may be taken in the network that is there: ", err)
 	}
 }
 
-// judgeCluster looks closer at what some commands have printed. Then it does "when the leader dies": the example's own script
-// gets its message in all the same.
+// judgeCluster looks closer at what some commands have printed. Then it does "when the leader dies": the example's own
+// script gets its message in all the same.
 func (r *pageReader) judgeCluster(ctx context.Context, m *commandPage) {
-	if s := m.find("produce.sh"); !strings.Contains(s.got, `"durable":true`) && !strings.Contains(s.got, `"duplicate":true`) || !strings.Contains(s.got, "first order") {
+	s := m.find("produce.sh")
+	if !strings.Contains(s.got, `"durable":true`) && !strings.Contains(s.got, `"duplicate":true`) ||
+		!strings.Contains(s.got, "first order") {
 		r.t.Errorf("%s\n%s", s.script, s.got)
 	}
 	leader := r.leader(ctx)
@@ -112,14 +122,17 @@ func (r *pageReader) judgeCluster(ctx context.Context, m *commandPage) {
 	}
 	_ = leader.cmd.Process.Kill()
 	<-leader.done
-	for _, script := range []string{"deploy/cluster/produce.sh orders 'second order'", "deploy/cluster/certs.sh -renew"} {
+	for _, script := range []string{
+		"deploy/cluster/produce.sh orders 'second order'", "deploy/cluster/certs.sh -renew",
+	} {
 		r.ask(ctx, &step{page: "README.md", script: script}, script)
 	}
 }
 
 // leader is the node that leads, nil if none does.
 func (r *pageReader) leader(ctx context.Context) *served {
-	out, err := shell(ctx, r.dir, "curl -s -H 'Authorization: Bearer change-me' http://127.0.0.1:7001/metrics_ha http://127.0.0.1:8001/metrics_ha http://127.0.0.1:9001/metrics_ha")
+	out, err := shell(ctx, r.dir, "curl -s -H 'Authorization: Bearer change-me' http://127.0.0.1:7001/metrics_ha "+
+		"http://127.0.0.1:8001/metrics_ha http://127.0.0.1:9001/metrics_ha")
 	found := regexp.MustCompile(`ramforge_ha_leader_info\{node="(node[1-3])"`).FindStringSubmatch(out)
 	if err != nil || found == nil {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// README is executed word for word, as all pages are (reader_test.go), and every piece of code in its sentences is something
-// that is known.
+// README is executed word for word, as all pages are (reader_test.go), and every piece of code in its sentences is
+// something that is known.
 
 // readReadme reads what is about a single node: everything but the section about clusters, which has its own
 // test (readme_cluster_test.go).
@@ -42,17 +42,22 @@ func cutReadme(t *testing.T, root string) (before, cluster, after string) {
 func TestReadmeCommandsAreReal(t *testing.T) {
 	root := moduleRoot(t)
 	r := readReadme(t, root)
-	if len(r.steps) < 20 || r.steps[0].script != "go run ./cmd/ayder" || r.find("go test").script != "go test -timeout 25m ./..." {
-		t.Errorf("%d commands, starting is %q, testing is %q", len(r.steps), r.steps[0].script, r.find("go test").script)
+	if len(r.steps) < 20 || r.steps[0].script != "go run ./cmd/ayder" ||
+		r.find("go test").script != "go test -timeout 25m ./..." {
+		t.Errorf("%d commands, starting is %q, testing is %q",
+			len(r.steps), r.steps[0].script, r.find("go test").script)
 	}
-	noCommand := regexp.MustCompile(`^(\./data|dev|/docs|kill -9|bin/ayder|"durable":true,"synced":true|[A-Z_]+|RF_BEARER_TOKENS='[^']*'|--[a-z-]+)$`)
+	noCommand := regexp.MustCompile(`^(\./data|dev|/docs|kill -9|bin/ayder|"durable":true,"synced":true|` +
+		`[A-Z_]+|RF_BEARER_TOKENS='[^']*'|--[a-z-]+)$`)
 	for _, code := range r.inline {
 		words := strings.Fields(code)
 		switch {
 		case words[0] == "make":
 			dry(t, root, append([]string{"make", "-n"}, words[1:]...))
 		case code == "go run ./cmd/ayder --help", words[0] == "curl" && len(words) == 1:
-		case words[0] == "ayder" && len(words) == 3 && slices.Contains([]string{"check", "dump", "repair"}, words[1]), code == "ayder backup DEST", code == "ayder restore DEST DATA_DIR", code == "ayder client", code == "ayder man", code == "ayder completion "+shells, slices.Contains(cli.Words(), code):
+		case words[0] == "ayder" && len(words) == 3 && slices.Contains([]string{"check", "dump", "repair"}, words[1]),
+			code == "ayder backup DEST", code == "ayder restore DEST DATA_DIR", code == "ayder client",
+			code == "ayder man", code == "ayder completion "+shells, slices.Contains(cli.Words(), code):
 		case !noCommand.MatchString(code):
 			t.Errorf("nothing tests `%s`", code)
 		}
@@ -89,13 +94,15 @@ func TestReadmeWordForWord(t *testing.T) {
 // judgeReadme looks closer at what some commands of README have printed, and does what its sentences name.
 func (r *pageReader) judgeReadme(ctx context.Context, m *commandPage) {
 	first := m.find("greetings/produce")
-	if !strings.Contains(first.got, `"durable":true`) || !strings.Contains(first.got, `"synced":true`) || !strings.Contains(first.got, `"hello"`) {
+	if !strings.Contains(first.got, `"durable":true`) || !strings.Contains(first.got, `"synced":true`) ||
+		!strings.Contains(first.got, `"hello"`) {
 		r.t.Errorf("%s\nis not durable, or is not read back: %s", first.script, first.got)
 	}
 	if lines := m.find("produce lines"); !strings.HasSuffix(lines.got, "a\nb\nc\n") {
 		r.t.Errorf("the client read %q", lines.got)
 	}
-	if out, err := shell(ctx, r.dir, "go run ./cmd/ayder backup ./copy && go run ./cmd/ayder restore ./copy ./again"); err != nil || !strings.Contains(out, "restored into ./again") {
+	out, err := shell(ctx, r.dir, "go run ./cmd/ayder backup ./copy && go run ./cmd/ayder restore ./copy ./again")
+	if err != nil || !strings.Contains(out, "restored into ./again") {
 		r.t.Errorf("backup: %v %s", err, out)
 	}
 	if out, err := shell(ctx, r.dir, "go run ./cmd/ayder --help"); err != nil || !strings.Contains(out, "--listen") {
@@ -132,12 +139,13 @@ func startShell(ctx context.Context, dir, command string) (*exec.Cmd, *strings.B
 	return cmd, &said, cmd.Start()
 }
 
-// succeeded tells whether answers are a success: JSON that does not say otherwise, metrics, events with a message, or the
-// value that was stored.
+// succeeded tells whether answers are a success: JSON that does not say otherwise, metrics, events with a message, or
+// the value that was stored.
 func succeeded(answer string) bool {
 	values, err := jsonValues(answer)
 	if err != nil {
-		return answer == "green" || strings.HasPrefix(answer, "# HELP ") || strings.HasPrefix(answer, "retry: ") && strings.Contains(answer, "\ndata: {\"offset\":")
+		return answer == "green" || strings.HasPrefix(answer, "# HELP ") ||
+			strings.HasPrefix(answer, "retry: ") && strings.Contains(answer, "\ndata: {\"offset\":")
 	}
 	for _, v := range values {
 		m, _ := v.(map[string]any)

@@ -14,8 +14,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// Space comes back: what a data directory occupies falls when messages die or keys get other values, on one node and on every node of a cluster,
-// whatever happens meanwhile, and what is alive is all there.
+// Space comes back: what a data directory occupies falls when messages die or keys get other values, on one node and on
+// every node of a cluster, whatever happens meanwhile, and what is alive is all there.
 
 // logBytes is the size of the log's files in a directory.
 func logBytes(t *testing.T, dir string) int64 {
@@ -67,7 +67,8 @@ func deadline(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// boundedLog is for tests that bound what a whole directory occupies: with each loop the room that a log keeps ready grows.
+// boundedLog is for tests that bound what a whole directory occupies: with each loop the room that a log keeps ready
+// grows.
 var boundedLog = slices.Concat(smallSegments, []string{"--loops", "1"})
 
 const reclaimSize = 100 << 10 // of a message or a value, in segments of 4 MiB
@@ -111,7 +112,8 @@ func TestSpaceOfKeysComesBack(t *testing.T) {
 			t.Logf("%d bytes at first, now:\n%s", full, sizesIn(t, s.Dir))
 		}
 	})
-	// A segment that ends exactly where the older checkpoint is stays until there is another one, which takes another write.
+	// A segment that ends exactly where the older checkpoint is stays until there is another one, which takes another
+	// write.
 	const mayStay = 4 << 20
 	deadline(t, "a third of it", func() bool { return logBytes(t, s.Dir) < full/3+mayStay })
 	check()
@@ -135,7 +137,8 @@ func ayderCheck(t *testing.T, s *proc.Server) (string, int) {
 
 // deleteBelow moves a floor.
 func deleteBelow(c *proc.Client, topic string, partition int, offset uint64) error {
-	r, err := c.Post("/broker/delete-before", fmt.Appendf(nil, `{"topic":%q,"partition":%d,"before_offset":%d}`, topic, partition, offset))
+	r, err := c.Post("/broker/delete-before",
+		fmt.Appendf(nil, `{"topic":%q,"partition":%d,"before_offset":%d}`, topic, partition, offset))
 	if err == nil && r.Status != 200 {
 		err = errors.New(r.String())
 	}
@@ -168,7 +171,8 @@ func mustHaveFrom(t *testing.T, addr, topic string, floor, end uint64, want func
 	}
 }
 
-// One topic is cut, the other one is kept whole: the segments, which have both, are rewritten, while the server is killed again and again.
+// One topic is cut, the other one is kept whole: the segments, which have both, are rewritten, while the server is
+// killed again and again.
 func TestSpaceComesBack(t *testing.T) {
 	volume(t)
 	t.Parallel()
@@ -193,7 +197,9 @@ func TestSpaceComesBack(t *testing.T) {
 		s = s.Again(t)
 		c = s.Connect(t)
 		mustHaveFrom(t, s.Addr, "cut", floor, count, body)
-		deadline(t, fmt.Sprintf("down to %d bytes from %d, it is %d", goal, full, logBytes(t, s.Dir)), func() bool { return logBytes(t, s.Dir) <= goal })
+		deadline(t, fmt.Sprintf("down to %d bytes from %d, it is %d", goal, full, logBytes(t, s.Dir)), func() bool {
+			return logBytes(t, s.Dir) <= goal
+		})
 		mustHaveFrom(t, s.Addr, "kept", 0, count, body)
 	}
 	if out, code := ayderCheck(t, s); code != 0 || !strings.Contains(out, "ok") {
@@ -210,7 +216,8 @@ func TestSpaceComesBack(t *testing.T) {
 	mustHaveFrom(t, s.Addr, "cut", floor, count, body)
 }
 
-// In a cluster every node gives its own space back. One that was away meanwhile gets files, rewritten ones among them, and all agree.
+// In a cluster every node gives its own space back. One that was away meanwhile gets files, rewritten ones among them,
+// and all agree.
 func TestSpaceComesBackInACluster(t *testing.T) {
 	volume(t)
 	t.Parallel()
@@ -226,7 +233,9 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 		}
 	}
 	cut := func(floor uint64) {
-		if r := g.any("POST", "/broker/delete-before", fmt.Appendf(nil, `{"topic":"cut","partition":0,"before_offset":%d}`, floor)); r.Status != 200 {
+		r := g.any("POST", "/broker/delete-before",
+			fmt.Appendf(nil, `{"topic":"cut","partition":0,"before_offset":%d}`, floor))
+		if r.Status != 200 {
 			t.Fatal(r.String())
 		}
 	}
@@ -235,7 +244,8 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	mustKill(t, away.Server)
 	put(200, 400)
 	cut(300)
-	goal := int64(400*2-300)*reclaimSize + 45<<20 // what is alive, the segments that are kept or not covered yet, and five spares
+	// What is alive, the segments that are kept or not covered yet, and five spares.
+	goal := int64(400*2-300)*reclaimSize + 45<<20
 	for _, n := range g.nodes {
 		if n.running() {
 			deadline(t, n.id+" gives back", func() bool { return logBytes(t, n.Dir) < goal })

@@ -260,7 +260,8 @@ func mustReadPages(t *testing.T, c *proc.Client, count, size int) {
 		next, pages := uint64(0), 0
 		for int(next) < count {
 			var p proc.Page
-			r, err := c.Get(fmt.Sprintf("/broker/consume/large/g/0?offset=%d&max_bytes=16777216&limit=1000%s", next, encoding))
+			target := fmt.Sprintf("/broker/consume/large/g/0?offset=%d&max_bytes=16777216&limit=1000%s", next, encoding)
+			r, err := c.Get(target)
 			if err != nil || r.Status != 200 {
 				t.Fatalf("%s, %v", r.String(), err)
 			}
@@ -309,7 +310,8 @@ func TestManyMessagesInOnePartition(t *testing.T) {
 	for _, s.Backend = range backends {
 		began := time.Now()
 		s = s.Again(t)
-		t.Logf("%s: ready %v after the start with %d messages", s.Backend, time.Since(began).Round(time.Millisecond), count)
+		t.Logf("%s: ready %v after the start with %d messages",
+			s.Backend, time.Since(began).Round(time.Millisecond), count)
 		mustReadNumbers(t, s.Connect(t), count)
 		mustKill(t, s)
 	}

@@ -9,8 +9,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// All that is dead lies in the segment that was sealed last, and no frame follows the checkpoint made then: writes are refused, and
-// there is nothing to delete.
+// All that is dead lies in the segment that was sealed last, and no frame follows the checkpoint made then: writes are
+// refused, and there is nothing to delete.
 func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 	volume(t)
 	t.Parallel()
@@ -41,7 +41,8 @@ func TestWayOutOfADiskThatAPipelineHolds(t *testing.T) {
 	p.countByK(1, `{"size_ms":1000,"ts_field":"ts"}`)
 	p.produceKeys(500, 1) // a state too large to be logged with every step
 	for range 25 {
-		u.must("POST", "/broker/topics/in/produce?partition=0", `{"k":0,"ts":1,"x":"`+strings.Repeat("x", slabBytes)+`"}`)
+		u.must("POST", "/broker/topics/in/produce?partition=0",
+			`{"k":0,"ts":1,"x":"`+strings.Repeat("x", slabBytes)+`"}`)
 	}
 	p.caughtUp("p")
 	u.fillTopic("other")

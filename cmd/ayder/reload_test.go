@@ -73,7 +73,8 @@ func TestCertificateForClientsIsReadAgain(t *testing.T) {
 				t.Errorf("%s: another certificate is shown", name)
 			}
 		}
-		if r, text := post(t, client, "https://"+addr+"/broker/topics/t/produce?partition=0", "after"); r.StatusCode != 200 {
+		r, text := post(t, client, "https://"+addr+"/broker/topics/t/produce?partition=0", "after")
+		if r.StatusCode != 200 {
 			t.Errorf("%s: %s", r.Status, text)
 		}
 		renew()
@@ -94,8 +95,8 @@ func mustCopy(t *testing.T, from, to string) {
 	mustWrite(t, to, mustRead(t, from))
 }
 
-// The cluster changes to another authority without a restart: first all believe both, then all show certificates of the new
-// one, then the old one is believed no more.
+// The cluster changes to another authority without a restart: first all believe both, then all show certificates of the
+// new one, then the old one is believed no more.
 func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
 	t.Parallel()
 	g, dir := securedGroup(t)

@@ -41,7 +41,8 @@ func TestWindowsAndJoinsPassOverGaps(t *testing.T) {
 	r.rot("a c e")
 	r.repair(0, "offsets 4 to 4", "--cut")
 	r.start()
-	if a := r.must("POST", "/broker/query", `{"source":{"topic":"t"}}`); !strings.Contains(string(a.Body), `"remaining":0`) {
+	a := r.must("POST", "/broker/query", `{"source":{"topic":"t"}}`)
+	if !strings.Contains(string(a.Body), `"remaining":0`) {
 		t.Errorf("%s", a.Body)
 	}
 	r.must("POST", "/broker/pipelines", `{"name":"pairs","into":"pairs",`+joinOverGaps+`}`)

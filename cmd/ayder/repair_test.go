@@ -128,7 +128,10 @@ func TestEveryReaderPassesOverAGap(t *testing.T) {
 	for _, c := range [][4]string{
 		{"GET", "/broker/groups/g/poll?member=m", "", `"next_offset":5`},
 		{"GET", "/broker/consume/t/h/0?offset=4", "", `"next_offset":5`},
-		{"POST", "/broker/query", `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count","as":"n"}]}}`, `"n":2`},
+		{
+			"POST", "/broker/query", `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count","as":"n"}]}}`,
+			`"n":2`,
+		},
 	} {
 		if a := r.must(c[0], c[1], c[2]); !bytes.Contains(a.Body, []byte(c[3])) {
 			t.Errorf("%s: %s", c[1], a.Body)

@@ -9,7 +9,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// A node starts over when it meets damage or has fetched the leader's files. The new program would know nothing of a SIGTERM.
+// A node starts over when it meets damage or has fetched the leader's files. The new program would know nothing of a
+// SIGTERM.
 func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 	volume(t)
 	t.Parallel()

@@ -48,8 +48,8 @@ func (g *group) command(method, target, body string) {
 	}
 }
 
-// agree waits until all running nodes describe a topic alike, and as want wants it; then it compares what they have at the floor, and
-// that they have nothing below.
+// agree waits until all running nodes describe a topic alike, and as want wants it; then it compares what they have at
+// the floor, and that they have nothing below.
 func (g *group) agree(what, topic string, want func(*described) bool) (d described) {
 	g.t.Helper()
 	g.eventually(what, func() bool {
@@ -81,7 +81,8 @@ func (g *group) agreeAtFloor(topic string, partition int, floor, next uint64) {
 			continue
 		}
 		r, err := n.get(fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d&limit=5&encoding=b64", topic, partition, floor))
-		if err != nil || r.Status != 200 || next > floor && !bytes.Contains(r.Body, fmt.Appendf(nil, `{"offset":%d,`, floor)) {
+		if err != nil || r.Status != 200 ||
+			next > floor && !bytes.Contains(r.Body, fmt.Appendf(nil, `{"offset":%d,`, floor)) {
 			g.t.Fatalf("%s at the floor %d: %s %v", n.id, floor, &r, err)
 		}
 		body, _, _ := bytes.Cut(r.Body, []byte(`],"count"`))
@@ -93,7 +94,8 @@ func (g *group) agreeAtFloor(topic string, partition int, floor, next uint64) {
 			continue
 		}
 		r, err = n.get(fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d", topic, partition, floor-1))
-		if err != nil || r.Status != 410 || !strings.Contains(string(r.Body), fmt.Sprintf(`"earliest_offset":%d,`, floor)) {
+		if err != nil || r.Status != 410 ||
+			!strings.Contains(string(r.Body), fmt.Sprintf(`"earliest_offset":%d,`, floor)) {
 			g.t.Fatalf("%s below the floor %d: %s %v", n.id, floor, &r, err)
 		}
 	}
@@ -123,13 +125,15 @@ func TestRetentionOutlivesLeaders(t *testing.T) {
 	mustKill(t, leader.Server)
 	put()
 	after := g.agree("the partition is small again under another leader", "big", func(d *described) bool {
-		return d.Partitions[0].Bytes <= most && d.Partitions[0].Floor > before.Partitions[0].Floor && d.Partitions[1].Floor == 77
+		return d.Partitions[0].Bytes <= most && d.Partitions[0].Floor > before.Partitions[0].Floor &&
+			d.Partitions[1].Floor == 77
 	})
 	g.command("POST", "/broker/topics/big/partitions", `{"partitions":3}`)
 	g.command("POST", "/broker/topics/big/produce?partition=2", "v")
 	g.start(leader)
 	g.agree("the old leader knows", "big", func(d *described) bool {
-		return len(d.Partitions) == 3 && d.Partitions[0].Floor >= after.Partitions[0].Floor && d.Partitions[2].Next == 1 &&
+		return len(d.Partitions) == 3 && d.Partitions[0].Floor >= after.Partitions[0].Floor &&
+			d.Partitions[2].Next == 1 &&
 			d.Partitions[2].Retention.MaxBytes == most && d.Partitions[1].Retention.MaxBytes == 9_000_000_000
 	})
 
@@ -165,7 +169,9 @@ func TestRetentionSurvivesKill(t *testing.T) {
 		}
 		do("POST", "/broker/topics/kept/partitions", fmt.Sprintf(`{"partitions":%d}`, 9+round))
 		floor := 500*round + 123
-		if got := do("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"kept","partition":0,"before_offset":%d}`, floor)); !strings.Contains(got, fmt.Sprintf(`"deleted_count":%d,`, min(floor, 500))) {
+		got := do("POST", "/broker/delete-before",
+			fmt.Sprintf(`{"topic":"kept","partition":0,"before_offset":%d}`, floor))
+		if !strings.Contains(got, fmt.Sprintf(`"deleted_count":%d,`, min(floor, 500))) {
 			t.Fatal(got)
 		}
 		do("POST", "/broker/retention", fmt.Sprintf(`{"topic":"kept","ttl_ms":%d}`, 1e9+round))
@@ -180,19 +186,23 @@ func TestRetentionSurvivesKill(t *testing.T) {
 		if r, err := c.Get("/broker/topics/brief"); err != nil || r.Status != 404 {
 			t.Fatalf("a deleted topic: %s %v", &r, err)
 		}
-		if r, err := c.Get(fmt.Sprintf("/broker/consume/kept/g/0?limit=1&offset=%d", floor)); err != nil || r.Status != 200 {
+		r, err := c.Get(fmt.Sprintf("/broker/consume/kept/g/0?limit=1&offset=%d", floor))
+		if err != nil || r.Status != 200 {
 			t.Fatalf("at the floor: %s %v", &r, err)
 		}
 	}
 }
 
-// A topic that was filled with far more than it may keep: what the directory occupies falls to what is kept and a little, reads go on
-// right at the floor, and so it is after a restart. 2 GiB and 256 MiB in segments of the usual size with AYDER_BIG=1.
+// A topic that was filled with far more than it may keep: what the directory occupies falls to what is kept and a
+// little, reads go on right at the floor, and so it is after a restart. 2 GiB and 256 MiB in segments of the usual size
+// with AYDER_BIG=1.
 func TestDiskUseFollowsMaxBytes(t *testing.T) {
 	volume(t)
 	t.Parallel()
-	fill, most, segment := scale[int64](2<<30, 96<<20, 48<<20), scale[int64](256<<20, 16<<20, 16<<20), scale[int64](64<<20, 4<<20, 4<<20)
-	s := proc.Run(t, proc.Options{Args: []string{"--segment-bytes", fmt.Sprint(segment), "--body-bytes", "1048576", "--loops", "1"}})
+	fill, most := scale[int64](2<<30, 96<<20, 48<<20), scale[int64](256<<20, 16<<20, 16<<20)
+	segment := scale[int64](64<<20, 4<<20, 4<<20)
+	s := proc.Run(t,
+		proc.Options{Args: []string{"--segment-bytes", fmt.Sprint(segment), "--body-bytes", "1048576", "--loops", "1"}})
 	c := s.Connect(t)
 	must(t, c.CreateTopic("big", 1))
 	line := bytes.Repeat(append(bytes.Repeat([]byte("1"), 1023), '\n'), 1024)
@@ -212,7 +222,8 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 		limit = most + most*3/10
 	}
 	deadline(t, "the space", func() bool { return logBytes(t, s.Dir) <= limit })
-	t.Logf("%d MiB became %d MiB, %.2f of %d, in %v", filled>>20, logBytes(t, s.Dir)>>20, float64(logBytes(t, s.Dir))/float64(most), most>>20, time.Since(began).Round(time.Second))
+	t.Logf("%d MiB became %d MiB, %.2f of %d, in %v", filled>>20, logBytes(t, s.Dir)>>20,
+		float64(logBytes(t, s.Dir))/float64(most), most>>20, time.Since(began).Round(time.Second))
 	look := func() (d described) {
 		t.Helper()
 		r, err := c.Get("/broker/topics/big")

@@ -12,8 +12,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// TestRocketMessagesAreLostAndTheirOffsetsAreNot kills a server with messages in memory, stops another in good order, and looks for
-// the messages in every file that they left.
+// TestRocketMessagesAreLostAndTheirOffsetsAreNot kills a server with messages in memory, stops another in good order,
+// and looks for the messages in every file that they left.
 func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 	t.Parallel()
 	eachBackendAtOnce(t, func(t *testing.T, o proc.Options) {
@@ -26,13 +26,15 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 			first := life << 32
 			for i := range uint64(300) {
 				a, err := c.Produce("r", 0, []byte(strings.Repeat(marker, 1000)))
-				if err != nil || a.Offset != first+i || a.Durable || a.Sealed || a.Mode != "rocket" || a.BatchID != 0 || a.Synced == nil || *a.Synced {
+				if err != nil || a.Offset != first+i || a.Durable || a.Sealed || a.Mode != "rocket" || a.BatchID != 0 ||
+					a.Synced == nil || *a.Synced {
 					t.Fatalf("life %d, message %d: %+v %v", life, i, a, err)
 				}
 			}
 			if life > 0 {
 				gone, err := c.Get(fmt.Sprintf("/broker/consume/r/g/0?offset=%d", first-1))
-				if err != nil || gone.Status != 410 || !strings.Contains(string(gone.Body), fmt.Sprintf(`"earliest_offset":%d,`, first)) {
+				if err != nil || gone.Status != 410 ||
+					!strings.Contains(string(gone.Body), fmt.Sprintf(`"earliest_offset":%d,`, first)) {
 					t.Fatalf("life %d, below it: %s %v", life, gone.String(), err)
 				}
 			}
@@ -42,7 +44,8 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 				t.Fatalf("life %d: %s %v", life, p.String(), err)
 			}
 			must(t, c.Commit("r", "g", 0, first+200))
-			if p, err = c.Get("/broker/consume/r/g/0?limit=1"); err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first+200)) {
+			p, err = c.Get("/broker/consume/r/g/0?limit=1")
+			if err != nil || !strings.Contains(string(p.Body), fmt.Sprintf(`"offset":%d,`, first+200)) {
 				t.Fatalf("life %d: %s %v", life, p.String(), err)
 			}
 			c.Close() // a stop waits for idle connections

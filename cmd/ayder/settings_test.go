@@ -45,7 +45,8 @@ func TestStartsAtTheBoundsOfEverySetting(t *testing.T) {
 	}
 	for _, group := range config.Describe() {
 		for _, f := range group.Flags {
-			if !slices.Contains([]string{"count", "size", "ms"}, f.Kind) || f.Name == "port" { // a fixed port may be taken
+			// A fixed port may be taken.
+			if !slices.Contains([]string{"count", "size", "ms"}, f.Kind) || f.Name == "port" {
 				continue
 			}
 			_, refusal := config.Parse([]string{"--" + f.Name + "=-1"}, func(string) string { return "" })
@@ -74,7 +75,8 @@ func TestEnvironmentOfAContainer(t *testing.T) {
 	}})
 	mustServe(t, s)
 	mustSay(t, s, "variables=[AYDER_PORT]", "did you mean AYDER_LOOPS?", "RF_BEARER_TOKENS: a token looks like a list")
-	if out, code := ayder(t, []string{"AYDER_TOKEN=dev\n", `AYDER_SERVER="http://` + s.Addr + `"`}, "topic", "list"); code != 0 {
+	out, code := ayder(t, []string{"AYDER_TOKEN=dev\n", `AYDER_SERVER="http://` + s.Addr + `"`}, "topic", "list")
+	if code != 0 {
 		t.Errorf("the client in that environment: exit status %d: %s", code, out)
 	}
 }
@@ -83,7 +85,8 @@ func TestBlankTokensAreNotDevMode(t *testing.T) {
 	for _, variable := range []string{"RF_BEARER_TOKENS", "RF_BEARER_TOKENS_FILE"} {
 		for _, blank := range []string{"\n", `""`} {
 			s := launched(t, proc.Options{Env: []string{variable + "=" + blank}})
-			if code, err := s.Exit(proc.HangGuard); err != nil || code != exitSettings || !strings.Contains(s.Log(), variable+": ") {
+			code, err := s.Exit(proc.HangGuard)
+			if err != nil || code != exitSettings || !strings.Contains(s.Log(), variable+": ") {
 				t.Errorf("%s=%q: exit status %d, %v: %s", variable, blank, code, err, s.Log())
 			}
 		}
@@ -98,7 +101,8 @@ func TestUnitRestartsACrashButNotWrongSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	crashed, _ := s.Exit(proc.HangGuard)
-	if crashed == 0 || crashed == wrong || !strings.Contains(string(unit), fmt.Sprintf("\nRestartPreventExitStatus=%d\n", wrong)) {
+	if crashed == 0 || crashed == wrong ||
+		!strings.Contains(string(unit), fmt.Sprintf("\nRestartPreventExitStatus=%d\n", wrong)) {
 		t.Errorf("a crash ends with %d, wrong settings with %d", crashed, wrong)
 	}
 }
@@ -106,7 +110,9 @@ func TestUnitRestartsACrashButNotWrongSettings(t *testing.T) {
 func TestAddedMembersHaveIdsThatCanStart(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 1, proc.Options{})
-	for id, want := range map[string]int{"n 2": 400, "n:2": 400, "-n": 400, "nö": 400, strings.Repeat("n", 64): 400, "N1": 409} {
+	for id, want := range map[string]int{
+		"n 2": 400, "n:2": 400, "-n": 400, "nö": 400, strings.Repeat("n", 64): 400, "N1": 409,
+	} {
 		body := fmt.Appendf(nil, `{"node_id":%q,"advertise_addr":%q}`, id, freeAddr(t))
 		if r := g.any("POST", "/ha/membership/add", body); r.Status != want || !strings.Contains(string(r.Body), id) {
 			t.Errorf("%s: %s", id, &r)

@@ -51,7 +51,8 @@ func (u *tenant) write(target string, body []byte) bool {
 
 // keep adds a message that must survive.
 func (u *tenant) keep() bool {
-	ok := u.write(fmt.Sprintf("/broker/topics/fill/produce?partition=0&idempotency_key=%d", u.kept), counted(u.kept, keptBytes))
+	ok := u.write(fmt.Sprintf("/broker/topics/fill/produce?partition=0&idempotency_key=%d", u.kept),
+		counted(u.kept, keptBytes))
 	if ok {
 		u.kept++
 	}
@@ -60,9 +61,11 @@ func (u *tenant) keep() bool {
 
 const keptBytes = 20_000
 
-// fill writes to numbered targets until the disk is full. Something stays alive in every segment, so none can simply be removed.
+// fill writes to numbered targets until the disk is full. Something stays alive in every segment, so none can simply be
+// removed.
 func (u *tenant) fill(target string) (count int) {
-	for body := counted(0, slabBytes); u.keep(); time.Sleep(reclaimLook * 5 / 4) { // space of earlier deletions may still come back
+	// Space of earlier deletions may still come back.
+	for body := counted(0, slabBytes); u.keep(); time.Sleep(reclaimLook * 5 / 4) {
 		for u.write(fmt.Sprint(target, count), body) {
 			count++
 			u.keep()
@@ -99,7 +102,8 @@ func (u *tenant) mustBeUnready(addr string) {
 	u.must("GET", "/health", "")
 }
 
-// commit has groups write about so many bytes of commits. Offsets rise, because a commit that changes nothing is not logged.
+// commit has groups write about so many bytes of commits. Offsets rise, because a commit that changes nothing is not
+// logged.
 func (u *tenant) commit(leader func() string, size int) {
 	const pipelined = 200
 	name, offset := strings.Repeat("g", 200), 1
@@ -112,7 +116,8 @@ func (u *tenant) commit(leader func() string, size int) {
 		for ; offset*pipelined*len(name) <= size; offset++ {
 			var requests []byte
 			for i := range pipelined {
-				requests = c.AppendRequest(requests, "POST", "/broker/commit", fmt.Appendf(nil, `{"topic":"read","group":"%s%d","partition":0,"offset":%d}`, name, i, offset))
+				requests = c.AppendRequest(requests, "POST", "/broker/commit",
+					fmt.Appendf(nil, `{"topic":"read","group":"%s%d","partition":0,"offset":%d}`, name, i, offset))
 			}
 			if c.Send(requests) != nil {
 				return false
@@ -132,7 +137,8 @@ func (u *tenant) everyWayOut() {
 	u.must("DELETE", "/broker/topics/a", "")
 	u.resumes("deleting a topic")
 
-	u.must("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"b","partition":0,"before_offset":%d}`, u.fillTopic("b")))
+	u.must("POST", "/broker/delete-before",
+		fmt.Sprintf(`{"topic":"b","partition":0,"before_offset":%d}`, u.fillTopic("b")))
 	u.resumes("delete-before")
 
 	u.fillTopic("c")
@@ -190,7 +196,8 @@ func TestWayOutOfAFullDisk(t *testing.T) {
 					t.Error(err)
 				}
 			})
-			s := proc.Run(t, proc.Options{Dir: filepath.Join(d.Mount, "data"), Backend: k.backend, Args: append([]string{"--loops", k.loops}, smallSegments...)})
+			args := append([]string{"--loops", k.loops}, smallSegments...)
+			s := proc.Run(t, proc.Options{Dir: filepath.Join(d.Mount, "data"), Backend: k.backend, Args: args})
 			u := &tenant{t: t, addr: s.Addr}
 			u.fillTopic("a")
 			u.mustBeUnready(s.Addr)
@@ -264,7 +271,9 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			u.must("DELETE", "/broker/topics/a", "")
 			began := time.Now()
 			if restart { // it is offered files that do not fit beside its own
-				deadline(u.t, "the leader has given space back", func() bool { return strings.Contains(g.leader().Log(), "space given back") })
+				deadline(u.t, "the leader has given space back", func() bool {
+					return strings.Contains(g.leader().Log(), "space given back")
+				})
 				g.launch(small)
 			}
 			deadline(u.t, "the follower is ready", func() bool {
@@ -272,8 +281,11 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 				return err == nil && status == 200
 			})
 			t.Logf("ready %v after the deletion", time.Since(began).Round(100*time.Millisecond))
-			if strings.Contains(small.Log(), "discards") { // after a restart or a change of leader the files may fit without that
-				deadline(u.t, "the follower has what it discarded", func() bool { return strings.Contains(small.Log(), "whole again") })
+			// After a restart or a change of leader the files may fit without that.
+			if strings.Contains(small.Log(), "discards") {
+				deadline(u.t, "the follower has what it discarded", func() bool {
+					return strings.Contains(small.Log(), "whole again")
+				})
 			}
 			g.mustAllHold("fill", 0, u.messages())
 		})

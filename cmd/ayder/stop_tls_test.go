@@ -15,13 +15,14 @@ import (
 	"ayder/tools/certs/authority"
 )
 
-// A stop, seen by clients that speak TLS and keep their connections: every request is answered, the last one with the word
-// that it is, and then the connection ends as TLS wants it.
+// A stop, seen by clients that speak TLS and keep their connections: every request is answered, the last one with the
+// word that it is, and then the connection ends as TLS wants it.
 func TestStopOverTLS(t *testing.T) {
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		dir, addr := t.TempDir(), freeAddr(t)
 		issue(t, mustAuthority(t, dir), "server", time.Now().Add(-time.Hour), 24*time.Hour)
-		o.Args = append(o.Args, "--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"), "--tls-listen", addr)
+		o.Args = append(o.Args, "--tls-cert", authority.CertFile(dir, "server"),
+			"--tls-key", authority.KeyFile(dir, "server"), "--tls-listen", addr)
 		s := runSmall(t, o)
 		const clients = 4
 		var running sync.WaitGroup
@@ -45,8 +46,8 @@ func TestStopOverTLS(t *testing.T) {
 	})
 }
 
-// produceOverTLS goes on until an answer says that it is the last, and then wants the end of the connection. It gives up when
-// it cannot but have been too slow: silent for so long that the server may have taken it for idle.
+// produceOverTLS goes on until an answer says that it is the last, and then wants the end of the connection. It gives
+// up when it cannot but have been too slow: silent for so long that the server may have taken it for idle.
 func produceOverTLS(addr string, partition int, begun chan<- struct{}) error {
 	c, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
@@ -59,7 +60,8 @@ func produceOverTLS(addr string, partition int, begun chan<- struct{}) error {
 	r := bufio.NewReader(c)
 	answered := time.Now()
 	for number := 0; ; number++ {
-		_, err := fmt.Fprintf(c, "POST /broker/topics/tls/produce?partition=%d HTTP/1.1\r\nHost: x\r\n%sContent-Length: 1\r\n\r\nx", partition, proc.DevToken)
+		_, err := fmt.Fprintf(c, "POST /broker/topics/tls/produce?partition=%d HTTP/1.1\r\nHost: x\r\n"+
+			"%sContent-Length: 1\r\n\r\nx", partition, proc.DevToken)
 		silent := time.Since(answered)
 		var answer *http.Response
 		if err == nil {

@@ -17,7 +17,8 @@ import (
 // newStore opens a store in an empty directory, without loops.
 func newStore(t *testing.T) *store {
 	t.Helper()
-	c, err := config.Parse([]string{"--data-dir", t.TempDir(), "--segment-bytes", "64MiB", "--loops", "1"}, func(string) string { return "" })
+	c, err := config.Parse([]string{"--data-dir", t.TempDir(), "--segment-bytes", "64MiB", "--loops", "1"},
+		func(string) string { return "" })
 	must(t, err)
 	st, err := openStore(&c, slog.New(slog.DiscardHandler))
 	must(t, err)
@@ -60,7 +61,8 @@ func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 	}
 }
 
-// A loop that has given up on a slow disk, or lost its ring, does not learn that another loop's write made its batch durable.
+// A loop that has given up on a slow disk, or lost its ring, does not learn that another loop's write made its batch
+// durable.
 func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 	args := []string{"--data-dir", t.TempDir(), "--segment-bytes", "4MiB", "--body-bytes", "64KiB", "--loops", "2"}
 	c, err := config.Parse(args, func(string) string { return "" })

@@ -25,7 +25,9 @@ func TestHelpListsEverySetting(t *testing.T) {
 		if code != 0 {
 			t.Errorf("ayder %v: exit status %d", args, code)
 		}
-		for _, want := range []string{"--listen", "--data-dir", "--backend", "RF_BEARER_TOKENS", "RF_COMMIT_TIMEOUT_MS", "64MiB", "Storage:"} {
+		for _, want := range []string{
+			"--listen", "--data-dir", "--backend", "RF_BEARER_TOKENS", "RF_COMMIT_TIMEOUT_MS", "64MiB", "Storage:",
+		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("ayder %v does not mention %s", args, want)
 			}
@@ -35,7 +37,8 @@ func TestHelpListsEverySetting(t *testing.T) {
 
 func TestVersionSaysWhatWasBuilt(t *testing.T) {
 	out, code := ayder(t, nil, "version")
-	if code != 0 || !strings.Contains(out, "ayder ") || !strings.Contains(out, "io_uring through ") || !strings.Contains(out, "\nbetween nodes: version 1.") {
+	if code != 0 || !strings.Contains(out, "ayder ") || !strings.Contains(out, "io_uring through ") ||
+		!strings.Contains(out, "\nbetween nodes: version 1.") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }
@@ -55,8 +58,16 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 		{"--loops", nil, []string{"--loops", "many"}},
 		{"--body-bytes", nil, []string{"--body-bytes", "1KiB"}},
 		{"segment-bytes", nil, []string{"--segment-bytes", "4MiB", "--body-bytes", "8MiB"}},
-		{`--body-bytes="32MiB": want a size from 64KiB to 33029632`, nil, []string{"--segment-bytes", "256MiB", "--body-bytes", "32MiB"}},
-		{"body-bytes (1048576) is too much for segment-bytes (4194304) and head-bytes (1048576): beside them the most is 1046528", nil, []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB", "--head-bytes", "1MiB"}},
+		{
+			`--body-bytes="32MiB": want a size from 64KiB to 33029632`, nil,
+			[]string{"--segment-bytes", "256MiB", "--body-bytes", "32MiB"},
+		},
+		{
+			"body-bytes (1048576) is too much for segment-bytes (4194304) and head-bytes (1048576): " +
+				"beside them the most is 1046528",
+			nil,
+			[]string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB", "--head-bytes", "1MiB"},
+		},
 		{"--segment-bytes", nil, []string{"--segment-bytes", "2GiB"}},
 		{"listen", nil, []string{"--listen", "127.0.0.1"}},
 		{"tls-key", nil, []string{"--tls-cert", "cert.pem"}},
@@ -90,7 +101,8 @@ func TestSegmentsAreWholeBlocks(t *testing.T) {
 		if err = errors.Join(err, c.Resolve(), checkFrame(&c)); err != nil {
 			t.Fatal(err)
 		}
-		log, err := aof.Open(aof.Options{Dir: t.TempDir(), SegmentBytes: c.SegmentBytes, FrameBytesMax: frameBytesMax(&c)}, func(record.Frame) error { return nil })
+		o := aof.Options{Dir: t.TempDir(), SegmentBytes: c.SegmentBytes, FrameBytesMax: frameBytesMax(&c)}
+		log, err := aof.Open(o, func(record.Frame) error { return nil })
 		must(t, err)
 		if err := log.Close(); err != nil {
 			t.Error(err)
@@ -284,7 +296,8 @@ func TestSecondServerOnADirectoryIsRefused(t *testing.T) {
 		s := runSmall(t, o)
 		mustServe(t, s)
 		o.Dir = s.Dir
-		if said := refused(t, o); !strings.Contains(said, "in use by another process") || !strings.Contains(said, s.Dir) {
+		said := refused(t, o)
+		if !strings.Contains(said, "in use by another process") || !strings.Contains(said, s.Dir) {
 			t.Errorf("the refusal: %s", said)
 		}
 		if out, code := ayder(t, nil, "check", s.Dir); code != 1 || !strings.Contains(out, "in use") {
