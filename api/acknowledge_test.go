@@ -31,7 +31,7 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 			f.joinForLong(group, "b")
 			for i, step := range steps {
 				wantPlaces(t, fmt.Sprint("b's after ", steps[:i]), f.beat(group, "b", 0).Assigned)
-				switch l := f.server.loops[0]; step {
+				switch step {
 				case "poll":
 					a = f.must("GET", "/broker/groups/"+group+"/poll?member=a", "")
 				case "named poll":
@@ -41,7 +41,7 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 				case "named beat":
 					a = f.beat(group, "a", a.Generation)
 				case "new leader":
-					l.on(func() { clear(l.sessions.groups) })
+					f.broker.BeginTerm()
 				default:
 					f.must("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":%q,"partition":%s,"offset":0,"member":"a","generation":%d}`,
 						group, step[len("commit "):], a.Generation))

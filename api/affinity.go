@@ -1,10 +1,10 @@
 package api
 
-// A write for another loop is forwarded: that costs a copy and two wake-ups, and the connection executes nothing until the
-// answer is back. Most clients write to one partition, so a connection moves to the loop that its writes go to. One that sends
-// without waiting moves at once, because there its requests share commits.
-
 // affinity is where the latest requests of a connection went.
+//
+// Forwarding a write costs a copy and two wake-ups, and the connection runs nothing until the answer is back. Most
+// clients write to one partition, so a connection moves to the loop that its writes go to. One that pipelines moves at
+// once, because there its requests share commits.
 type affinity struct {
 	loop    *loop
 	writes  int  // in a row that were forwarded there

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func fourLoops(o *Options) { o.Loops = 4 }
+func fourLoops(o *settings) { o.Loops = 4 }
 
 func (f *fixture) forwarded() (n uint64) {
 	for _, l := range f.server.loops {

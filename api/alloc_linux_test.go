@@ -10,9 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ayder/aof"
+	"ayder/broker"
 	"ayder/internal/auth"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/internal/testkit/proc"
 	"ayder/internal/uring"
 	"ayder/netpoll"
 )
@@ -22,7 +24,7 @@ import (
 // has had since before. What is counted is the whole process.
 
 // diskLog gives every loop a writer of a real log on the loop's own ring.
-func diskLog(t *testing.T) func(*Options) {
+func diskLog(t *testing.T) func(*settings) {
 	t.Helper()
 	log, err := aof.Open(aof.Options{Dir: t.TempDir()}, func(record.Frame) error { return nil })
 	if err != nil {
@@ -33,37 +35,17 @@ func diskLog(t *testing.T) func(*Options) {
 			t.Error(err)
 		}
 	})
-	return func(o *Options) {
-		o.NewReader = func() Reader { return diskReader{log.NewReader()} }
-		o.OpenLog = func(l *netpoll.Loop, wake func()) (Log, error) {
-			return diskWriter{log.NewWriter(aof.NewRingSubmitter(l.Ring()), wake)}, nil
+	return func(o *settings) {
+		o.NewReader = func() broker.Reader { return log.NewReader() }
+		o.OpenLog = func(l *netpoll.Loop, wake func()) (broker.Log, error) {
+			return log.NewWriter(aof.NewRingSubmitter(l.Ring()), wake), nil
 		}
 	}
 }
 
-type diskWriter struct{ *aof.Writer }
-
-// Admit translates the one error that a healthy disk can cause.
-func (w diskWriter) Admit() error {
-	if err := w.Writer.Admit(); err != aof.ErrBusy {
-		return err
-	}
-	return ErrBusy
-}
-
-type diskReader struct{ *aof.Reader }
-
-func (r diskReader) Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (uint64, error) {
-	next, err := r.Reader.Read(s, offset, end, block, visit)
-	if err == aof.ErrCold {
-		err = ErrCold
-	}
-	return next, err
-}
-
 // rawClient is a set of connections that can be used without allocating.
 type rawClient struct {
-	t      *testing.T
+	t      testing.TB
 	fds    []int
 	buf    []byte
 	answer []byte // the last one, in buf
@@ -143,12 +125,17 @@ func TestProduceAllocatesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	value := strings.Repeat("v", 64)
-	packed := gzipped(t, value) // which is counted by its end, so it has to be without braces
+	packed := compress(t, value) // which is counted by its end, so it has to be without braces
 	if strings.Contains(packed, "}") {
 		t.Fatal("choose another body")
 	}
 	compressed := strings.Replace(post("/broker/topics/t/produce?partition=0", packed), "Host", "Content-Encoding: gzip\r\nHost", 1)
 	keyed := strings.Replace(post("/broker/topics/t/produce?key=user%207&timing=1&ts_ms=5&concern=async", value), "Host", "X-Ayder-H-Trace: abc\r\nHost", 1)
+	f := newFixture(t, "uring", diskLog(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
+	f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
+	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
+	f.warmUp()
+	c := f.rawClient(64)
 	for _, tt := range []struct {
 		name    string
 		request string
@@ -172,14 +159,10 @@ func TestProduceAllocatesNothing(t *testing.T) {
 			if invariant.Enabled && tt.name == "key-value get" {
 				t.Skip("what is read is copied, to be spoilt")
 			}
-			f := newFixture(t, "uring", diskLog(t), func(o *Options) { o.Tokens = auth.NewHolder(tokens) })
-			f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
-			f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
-			f.warmUp()
-			c := f.rawClient(64)
+			c.t = t
 			request := []byte(tt.request)
 			requests := 6_000
-			if tt.name == "plain" {
+			if tt.name == "plain" && proc.Long() {
 				requests = 20_000
 			}
 			rounds := requests / (len(c.fds) * tt.answers)

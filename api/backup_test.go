@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"ayder/aof"
 )
 
 // oneFile is a log of one file.
@@ -21,7 +23,7 @@ func (oneFile) ReadPiece(name, id string, p []byte, off int64) (int, error) {
 	case name == "rotten":
 		return 0, errors.New("checksum mismatch")
 	case name != "file" || id != "1":
-		return 0, fmt.Errorf("%w: %s", ErrPieceGone, name)
+		return 0, fmt.Errorf("%w: %s", aof.ErrNotFound, name)
 	case off >= int64(len(oneFileText)):
 		return 0, io.EOF
 	}
@@ -53,7 +55,7 @@ func TestFilesOfTheLogAreReadInRanges(t *testing.T) {
 }
 
 func TestALogThatCannotBeCopied(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Backup = nil })
+	f := newFixture(t, "auto", func(o *settings) { o.Backup = nil })
 	f.refused("GET", "/admin/backup", "").want(t, "list", 404, "not_found", "")
 	f.refused("GET", "/admin/backup/file@1", "").want(t, "file", 404, "not_found", "")
 }

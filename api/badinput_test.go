@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/auth"
@@ -61,7 +62,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 	case (status == 503 || status == 507) != (h.Get("Retry-After") != ""):
 		f.t.Errorf("%s: %d with Retry-After %q", what, status, h.Get("Retry-After"))
 	}
-	if !slices.ContainsFunc(errorTable(), func(e *Error) bool { return e.Code == code && e.Status == status }) {
+	if !slices.ContainsFunc(wire.Errors(), func(e *wire.Error) bool { return e.Code == code && e.Status == status }) {
 		f.t.Errorf("%s: %d %s is not in the table of errors", what, status, code)
 	}
 	for name := range m {
@@ -73,7 +74,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 }
 
 // want compares a refusal with what was expected.
-func (r refusal) want(t *testing.T, what string, status int, code, part string) {
+func (r refusal) want(t testing.TB, what string, status int, code, part string) {
 	t.Helper()
 	if r.status != status || r.code != code || !strings.Contains(r.message, part) {
 		t.Errorf("%.100s: %d %s %q, want %d %s with %q", what, r.status, r.code, r.message, status, code, part)
@@ -91,7 +92,7 @@ var goodBodies = map[string]string{
 	"/broker/commit":                        `{"topic":"t","group":"g","partition":0,"offset":0}`,
 	"/broker/topics":                        `{"name":"t","partitions":2}`,
 	"/broker/groups/{group}/reset":          `{"topic":"t","to":"earliest"}`,
-	"/broker/groups/{group}/join":           `{"member":"m","topics":["t"]}`,
+	"/broker/groups/{group}/join":           `{"member":"m","topics":["t"],"session_ms":300000}`,
 	"/broker/groups/{group}/heartbeat":      `{"member":"m"}`,
 	"/broker/groups/{group}/leave":          `{"member":"m"}`,
 	"/broker/topics/{topic}/partitions":     `{"partitions":2}`,
@@ -133,10 +134,21 @@ func withQuery(path string) string {
 	return path
 }
 
-// eachRoute calls f with every route, the path of a call that works, and its body.
+// eachRoute calls f with every route, the path of a call that works, and its body. They come in an order in which each
+// finds what it needs: a group is reset before it has members, and what takes things away comes last.
 func eachRoute(f func(r *route, path, body string)) {
-	for i := range routes {
-		f(&routes[i], pathOf(&routes[i], "t", "g", "0"), goodBodies[routes[i].path])
+	turn := map[string]int{
+		"POST /broker/groups/{group}/reset":   -2,
+		"POST /broker/groups/{group}/join":    -1,
+		"POST /broker/groups/{group}/leave":   1,
+		"DELETE /broker/groups/{group}":       2,
+		"DELETE /broker/pipelines/{pipeline}": 2,
+		"DELETE /kv/{ns}/{key...}":            2,
+		"DELETE /broker/topics/{topic}":       3,
+	}
+	byTurn := func(a, b route) int { return turn[routeNames[a.id]] - turn[routeNames[b.id]] }
+	for _, r := range slices.SortedStableFunc(slices.Values(routes), byTurn) {
+		f(&r, pathOf(&r, "t", "g", "0"), goodBodies[r.path])
 	}
 }
 
@@ -170,7 +182,7 @@ func TestEveryRouteWorksAsTheTestsCallIt(t *testing.T) {
 // badValues are values that no parameter of that name may have.
 var badValues = map[string][]string{
 	"partition":       {"", "-1", "+1", "1.0", "x", "0x1", "4294967296", "99999999999999999999", "1%20", "%F0%9F%98%80"},
-	"key":             {strings.Repeat("k", keyBytesMax+1)},
+	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
 	"idempotency_key": {"", strings.Repeat("k", idemBytesMax+1)},
 	"timeout_ms":      {"", "-1", "600001", "1s", "18446744073709551616", "1e3"},
 	"timing":          {"", "2", "yes", "TRUE"},
@@ -205,7 +217,7 @@ var badValues = map[string][]string{
 }
 
 func TestParametersOfEveryRoute(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.HTTP.RequestLineMax, o.HTTP.HeadMax = 128<<10, 256<<10 })
+	f := newFixture(t, "auto", func(o *settings) { o.HTTP.RequestLineMax, o.HTTP.HeadMax = 128<<10, 256<<10 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	eachRoute(func(r *route, path, body string) {
 		check := func(query string, status int, code, part string) {
@@ -415,7 +427,7 @@ func sortedList(text string) []string {
 
 func TestCORS(t *testing.T) {
 	for _, origin := range []string{"*", "https://example.org"} {
-		f := newFixture(t, "auto", func(o *Options) { o.CORSOrigin = origin })
+		f := newFixture(t, "auto", func(o *settings) { o.CORSOrigin = origin })
 		eachRoute(func(r *route, path, body string) {
 			_, _, h := f.raw("OPTIONS", path, "", "Origin", "https://example.org", "Access-Control-Request-Method", r.method.String())
 			for name, want := range map[string]string{
@@ -471,7 +483,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			f.refused(method, path, body, "Authorization", header).want(t, what+" "+header, 401, "unauthorized", "")
 		}
 		for header, role := range roles {
-			if role&r.role == r.role && r.global && header == "Bearer p" {
+			if role&r.role == r.role && r.is(global) && header == "Bearer p" {
 				f.refused(method, path, body, "Authorization", header).want(t, what+" "+header, 403, "forbidden", "prefix")
 				continue
 			}
@@ -485,7 +497,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			f.refused(method, path, body, "Authorization", header).want(t, what+" "+header, 403, "forbidden", "role "+r.role.String())
 		}
 		// Who has left a group is nobody, and asks for nothing of it. Schemas have no names.
-		nameless := r.global || strings.HasSuffix(r.path, "/leave") || strings.HasSuffix(r.path, "/schemas")
+		nameless := r.is(global) || strings.HasSuffix(r.path, "/leave") || strings.HasSuffix(r.path, "/schemas")
 		if strings.Contains(r.path, "{topic}") || strings.Contains(r.path, "{ns}") || r.method == httpparse.POST && !nameless {
 			name := `"t"`
 			if strings.HasSuffix(r.path, "/heartbeat") { // whose topics are not the token's business
@@ -553,10 +565,10 @@ func TestBadCommands(t *testing.T) {
 	for _, path := range []string{"/broker/topics", "/broker/commit", "/broker/topics/t/partitions", "/broker/delete-before", "/broker/retention"} {
 		for body, part := range map[string]string{
 			"": "empty", " ": "end of JSON", "{": "end of JSON", "{]": "invalid character", "[]": "array", `"t"`: "string", "1": "number", `{} {}`: "after top-level value",
-			deep: "", strings.Repeat("[", 60_000): "depth", "\xff": "invalid character", "{\"name\"}": "invalid character", "name=t": "invalid character",
+			deep: "", strings.Repeat("[", 60_000): "depth", "\xff": "not UTF-8", "{\"name\"}": "invalid character", "name=t": "invalid character",
 		} {
 			r := f.refused("POST", path, body)
-			if len(body) > jsonBodyMax {
+			if len(body) > wire.CommandBytesMax {
 				r.want(t, path, 413, "body_too_large", "65536")
 				continue
 			}
@@ -576,22 +588,22 @@ func TestBadCommands(t *testing.T) {
 		{`null`, 400, "missing_topic", ""},
 		{`{"name":""}`, 400, "missing_topic", ""},
 		{`{"name":null}`, 400, "missing_topic", ""},
-		{`{"name":1}`, 400, "bad_json", `"name"`},
+		{`{"name":1}`, 400, "bad_json", "name has to be"},
 		{`{"name":"a b"}`, 400, "bad_topic", ""},
 		{`{"name":"ä"}`, 400, "bad_topic", ""},
 		{`{"name":".."}`, 400, "bad_topic", ""},
 		{`{"name":"` + strings.Repeat("n", 250) + `"}`, 400, "bad_topic", ""},
 		{`{"name":"x","partitions":0}`, 400, "bad_partitions", "1024"},
 		{`{"name":"x","partitions":1025}`, 400, "bad_partitions", "1024"},
-		{`{"name":"x","partitions":4294967296}`, 400, "bad_json", `"partitions"`},
-		{`{"name":"x","partitions":-1}`, 400, "bad_json", `"partitions"`},
-		{`{"name":"x","partitions":1.5}`, 400, "bad_json", `"partitions"`},
-		{`{"name":"x","partitions":"8"}`, 400, "bad_json", `"partitions"`},
+		{`{"name":"x","partitions":4294967296}`, 400, "bad_json", "partitions has to be"},
+		{`{"name":"x","partitions":-1}`, 400, "bad_json", "partitions has to be"},
+		{`{"name":"x","partitions":1.5}`, 400, "bad_json", "partitions has to be"},
+		{`{"name":"x","partitions":"8"}`, 400, "bad_json", "partitions has to be"},
 		{`{"name":"x","partitions":1,"partitions":2}`, 400, "bad_json", `"partitions"`},
 		{`{"name":"x","mode":"x"}`, 400, "bad_json", "mode"},
 		{`{"name":"x","mode":"Rocket"}`, 400, "bad_json", "mode"},
-		{`{"name":"x","ttl_ms":-1}`, 400, "bad_json", `"ttl_ms"`},
-		{`{"name":"x","max_bytes":true}`, 400, "bad_json", `"max_bytes"`},
+		{`{"name":"x","ttl_ms":-1}`, 400, "bad_json", "ttl_ms has to be"},
+		{`{"name":"x","max_bytes":true}`, 400, "bad_json", "max_bytes has to be"},
 		{`{"name":"t"}`, 409, "topic_exists", `"t"`},
 		{`{"name":"t","partitions":2,"ttl_ms":1}`, 409, "topic_exists", `"t"`},
 		{`{"name":"t","partitions":2,"max_bytes":1}`, 409, "topic_exists", `"t"`},
@@ -611,21 +623,21 @@ func TestBadCommands(t *testing.T) {
 		{commit(`"topic":"t",`, ""), 400, "missing_topic", ""},
 		{commit(`"t"`, `"a b"`), 400, "bad_topic", ""},
 		{commit(`"t"`, `"none"`), 404, "unknown_topic", `"none"`},
-		{commit(`"t"`, `7`), 400, "bad_json", `"topic"`},
+		{commit(`"t"`, `7`), 400, "bad_json", "topic has to be"},
 		{commit(`"g"`, `""`), 400, "bad_group", ""},
 		{commit(`"group":"g",`, ""), 400, "bad_group", ""},
 		{commit(`"g"`, `"a/b"`), 400, "bad_group", ""},
 		{commit(`"g"`, `"`+strings.Repeat("g", 250)+`"`), 400, "bad_group", ""},
 		{commit(`"partition":0,`, ""), 400, "bad_json", "partition"},
 		{commit(`"partition":0`, `"partition":2`), 404, "unknown_partition", "2 partitions"},
-		{commit(`"partition":0`, `"partition":-1`), 400, "bad_json", `"partition"`},
-		{commit(`"partition":0`, `"partition":4294967296`), 400, "bad_json", `"partition"`},
+		{commit(`"partition":0`, `"partition":-1`), 400, "bad_json", "partition has to be"},
+		{commit(`"partition":0`, `"partition":4294967296`), 400, "bad_json", "partition has to be"},
 		{commit(`"partition":0`, `"partition":null`), 400, "bad_json", "partition"},
 		{commit(`,"offset":0`, ""), 400, "bad_json", "offset"},
-		{commit(`"offset":0`, `"offset":-1`), 400, "bad_json", `"offset"`},
-		{commit(`"offset":0`, `"offset":"0"`), 400, "bad_json", `"offset"`},
+		{commit(`"offset":0`, `"offset":-1`), 400, "bad_json", "offset has to be"},
+		{commit(`"offset":0`, `"offset":"0"`), 400, "bad_json", "offset has to be"},
 		{commit(`"offset":0`, `"offset":9223372036854775808`), 400, "bad_json", "offset"},
-		{commit(`"offset":0`, `"offset":18446744073709551616`), 400, "bad_json", `"offset"`},
+		{commit(`"offset":0`, `"offset":18446744073709551616`), 400, "bad_json", "offset has to be"},
 		{commit(`"offset":0`, `"offset":2`), 416, "offset_out_of_range", ""},
 		{commit(`"offset":0`, `"offset":9223372036854775807`), 416, "offset_out_of_range", ""},
 	} {
@@ -637,7 +649,7 @@ func TestBadCommands(t *testing.T) {
 }
 
 func TestBadProduces(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.AutoCreate, o.HTTP.BodyMax = false, 1000 })
+	f := newFixture(t, "auto", func(o *settings) { o.AutoCreate, o.HTTP.BodyMax = false, 1000 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	many := func(n int) (header []string) {
 		for i := range n {
@@ -648,7 +660,7 @@ func TestBadProduces(t *testing.T) {
 	for _, path := range []string{"/broker/topics/t/produce", "/broker/topics/t/produce-ndjson"} {
 		f.refused("POST", path, strings.Repeat("1", 1001)).want(t, path, 413, "body_too_large", "")
 		f.refused("POST", path, "1", "Content-Encoding", "br").want(t, path, 415, "unsupported_encoding", "")
-		f.refused("POST", path, "1", many(headersMax+1)...).want(t, path, 400, "bad_message_header", "")
+		f.refused("POST", path, "1", many(wire.HeadersMax+1)...).want(t, path, 400, "bad_message_header", "")
 		f.refused("POST", path, "1", "X-Ayder-H-"+strings.Repeat("n", 257), "v").want(t, path, 400, "bad_message_header", "")
 		c, r := f.dial()
 		fmt.Fprint(c, strings.Replace(post(path, "1"), "Host", "X-Ayder-H-Ab: 1\r\nX-Ayder-H-C: 2\r\nx-ayder-h-aB: 3\r\nHost", 1))
@@ -657,7 +669,7 @@ func TestBadProduces(t *testing.T) {
 		}
 		f.refused("POST", path+"?expected_offset=7", "1").want(t, path, 412, "unexpected_offset", "")
 		f.refused("POST", strings.Replace(path, "/t/", "/none/", 1), "1").want(t, path, 404, "unknown_topic", `"none"`)
-		for _, header := range [][]string{many(headersMax), {"Content-Encoding", "identity"}, {"X-Ayder-H-" + strings.Repeat("n", 256), "v"}, {"X-Ayder-H-", "v"}} {
+		for _, header := range [][]string{many(wire.HeadersMax), {"Content-Encoding", "identity"}, {"X-Ayder-H-" + strings.Repeat("n", 256), "v"}, {"X-Ayder-H-", "v"}} {
 			if status, m := f.call("POST", path, "1", header...); status != 200 {
 				t.Errorf("%s with %.50v: %d %v", path, header, status, m)
 			}
@@ -670,7 +682,7 @@ func TestBadProduces(t *testing.T) {
 
 // TestErrorsOfHTTPItself: what the parser refuses has the same shape, and ends the connection.
 func TestErrorsOfHTTPItself(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) {
+	f := newFixture(t, "auto", func(o *settings) {
 		o.HTTP.RequestLineMax, o.HTTP.HeadMax, o.HTTP.FieldsMax, o.HTTP.BodyMax = 1<<10, 4<<10, 20, 1<<10
 	})
 	chunked := "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -735,7 +747,7 @@ func TestDocsExplainEveryCode(t *testing.T) {
 	if status != 200 || !strings.HasPrefix(h.Get("Content-Type"), "text/html") {
 		t.Fatal(status, h)
 	}
-	for _, e := range errorTable() {
+	for _, e := range wire.Errors() {
 		if n := strings.Count(string(page), fmt.Sprintf("id=%q", e.Code)); n != 1 {
 			t.Errorf("%s has %d anchors", e.Code, n)
 		}

@@ -12,10 +12,11 @@ import (
 // The log has a frame from when a clock was an hour ahead, of this server's life or of one before it. What is to expire does so
 // all the same, and nothing that is not: the log's time goes on.
 func TestThingsExpireAfterAClockWasAhead(t *testing.T) {
+	t.Parallel()
 	for _, when := range []string{"while it runs", "before it began"} {
 		t.Run(when, func(t *testing.T) {
 			ahead := uint64(time.Now().Add(time.Hour).UnixMilli())
-			f := newFixture(t, "auto", func(o *Options) {
+			f := newFixture(t, "auto", func(o *settings) {
 				o.RetentionNs = int64(10 * time.Millisecond)
 				if when == "before it began" {
 					o.Engine = engine.New(engine.Config{Shards: 1})
@@ -26,7 +27,7 @@ func TestThingsExpireAfterAClockWasAhead(t *testing.T) {
 					}
 				}
 			})
-			f.log.set(func(m *memLog) { m.index, m.timeMs = 1, ahead })
+			f.log.Set(func(m *memLog) { m.Index, m.TimeMs = 1, ahead })
 			f.kv("PUT", "ns/other", "v", 200)
 			f.kv("PUT", "ns/lock?ttl_ms=300&cas=0", "me", 200)
 			f.kv("PUT", "ns/long?ttl_ms=600000", "v", 200)
@@ -59,12 +60,12 @@ func frameOf(t *testing.T, b []byte) record.Frame {
 
 // A leader whose clock is an hour ahead of the others' goes by theirs: what is to be kept for half an hour is kept.
 func TestACorrectedClock(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.ClockCorrection = func() time.Duration { return -time.Hour } })
+	f := newFixture(t, "auto", func(o *settings) { o.ClockCorrection = func() time.Duration { return -time.Hour } })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.produceTo("t", 0, "1")
 	_, _, times := f.stored("t", 0)
-	f.log.set(func(m *memLog) {
-		for what, ms := range map[string]float64{"the message's": times[0], "the log's": float64(m.timeMs)} {
+	f.log.Set(func(m *memLog) {
+		for what, ms := range map[string]float64{"the message's": times[0], "the log's": float64(m.TimeMs)} {
 			if ago := time.Since(time.UnixMilli(int64(ms))); ago < 59*time.Minute || ago > 2*time.Hour {
 				t.Errorf("%s time is %v ago", what, ago)
 			}

@@ -4,15 +4,10 @@ import (
 	"bytes"
 	"strconv"
 
+	"ayder/api/wire"
 	"ayder/internal/cloudevent"
 	"ayder/internal/jsonscan"
 )
-
-// CloudEvents: POST /cloudevents/{topic} reads events, in each of the three modes of the HTTP binding; cloudplaces.go stores them, and cloudread.go
-// gives them back.
-//
-// The mode is what Content-Type says: application/cloudevents-batch+json, application/cloudevents+json, or anything else, and then the
-// attributes are ce- headers. An event becomes a message (package cloudevent), its attribute time the message's time.
 
 // cloudCall is what a request with events remembers.
 type cloudCall struct {
@@ -26,19 +21,24 @@ const (
 	cloudPrefix    = "application/cloudevents"
 )
 
-// produceCloudEvents appends the request's events.
+// produceCloudEvents appends the request's events. Content-Type says which of the HTTP binding's three modes it uses.
 func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 	call := x.cloud
 	if call == nil {
 		if len(x.body) > inlineLinesBytes && cloudMode(x.req.ContentType) > 0 {
-			return l.readEventsElsewhere(x)
+			mode := cloudMode(x.req.ContentType)
+			return l.prepare(x, func(k kept) (err error) {
+				k.cloud, err = readBody(new(cloudevent.Reader), mode, k.body)
+				return err
+			})
 		}
 		if l.events == nil {
 			l.events = new(cloudevent.Reader)
 		}
 		l.events.Reset()
 		var err error
-		if call, err = readEvents(l.events, x); err != nil { // into the loop's memory: x must not keep it, for it may go elsewhere
+		// into the loop's memory: x must not keep it, for it may go elsewhere
+		if call, err = readEvents(l.events, x); err != nil {
 			return reply{}, err
 		}
 	}
@@ -68,7 +68,8 @@ func cloudMode(media []byte) int {
 func readEvents(r *cloudevent.Reader, x *exchange) (*cloudCall, error) {
 	switch mode := cloudMode(x.req.ContentType); {
 	case mode < 0:
-		return nil, errMedia.with("events come as %s, %s, or with ce- headers and any other type, not as %q", cloudType, cloudBatchType, x.req.ContentType)
+		return nil, wire.ErrMedia.With("events come as %s, %s, or with ce- headers and any other type, not as %q",
+			cloudType, cloudBatchType, x.req.ContentType)
 	case mode > 0:
 		return readBody(r, mode, x.body)
 	}
@@ -92,8 +93,8 @@ func called(batch bool, bad *cloudevent.Error, events ...cloudevent.Event) (*clo
 		return nil, badEvent(bad)
 	}
 	for i := range events {
-		if len(events[i].Key) > keyBytesMax {
-			return nil, errBadKey.with("the partitionkey of event %d has more than %d bytes", i, keyBytesMax)
+		if len(events[i].Key) > wire.KeyBytesMax {
+			return nil, wire.ErrBadKey.With("the partitionkey of event %d has more than %d bytes", i, wire.KeyBytesMax)
 		}
 	}
 	return &cloudCall{batch: batch, events: events}, nil
@@ -112,8 +113,8 @@ func readBinary(r *cloudevent.Reader, x *exchange) (cloudevent.Event, *cloudeven
 }
 
 // badEvent is the answer to an event that is none.
-func badEvent(bad *cloudevent.Error) *Error {
-	e := errBadEvent.with("%v; nothing was appended", bad)
+func badEvent(bad *cloudevent.Error) *wire.Error {
+	e := wire.ErrBadEvent.With("%v; nothing was appended", bad)
 	if bad.Attribute != "" {
 		e.Fields = `,"attribute":` + string(jsonscan.AppendString(nil, bytes.ToValidUTF8([]byte(bad.Attribute), nil)))
 	}
@@ -121,19 +122,4 @@ func badEvent(bad *cloudevent.Error) *Error {
 		e.Fields += `,"index":` + strconv.Itoa(bad.Index)
 	}
 	return e
-}
-
-// readEventsElsewhere has the body read by a readers goroutine; the request goes on here when that is done.
-func (l *loop) readEventsElsewhere(x *exchange) (reply, error) {
-	l.exclude(x.conn)
-	mode, c := cloudMode(x.req.ContentType), x.keep()
-	ok := l.server.readers.add(func(Reader) {
-		call, err := readBody(new(cloudevent.Reader), mode, c.body)
-		c.cloud = call
-		l.goOn(c, err)
-	})
-	if !ok {
-		return reply{}, errOverloaded
-	}
-	return reply{later: true}, nil
 }

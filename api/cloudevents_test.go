@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ayder/api/wire"
 )
 
 // event is a JSON event with this id and more.
@@ -157,9 +159,9 @@ func TestCloudEventsOnce(t *testing.T) {
 func TestCloudEventsInFlight(t *testing.T) {
 	f := newFixture(t, "evio")
 	f.createTopic("t", 1)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	request := func(body, media string) string {
-		return "POST /cloudevents/t HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Type: " + media + "\r\nContent-Length: " + itoa(len(body)) + "\r\n\r\n" + body
+		return "POST /cloudevents/t HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Type: " + media + "\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\n\r\n" + body
 	}
 	bodies := []string{request(cloudEvent("1", ""), cloudType), request(cloudEvent("1", ""), cloudType), request("["+cloudEvent("1", "")+","+cloudEvent("2", "")+"]", cloudBatchType), request("["+cloudEvent("2", "")+","+cloudEvent("1", "")+"]", cloudBatchType)}
 	type result struct {
@@ -172,13 +174,13 @@ func TestCloudEventsInFlight(t *testing.T) {
 		if _, err := c.Write([]byte(body)); err != nil {
 			t.Fatal(err)
 		}
-		waitFor(t, "the request is executed", func() bool { return f.owed() == i+1 })
+		waitFor(t, "the request is executed", func() bool { return f.parked() == i+1 })
 		go func() {
 			_, text := answer(t, r, "POST")
 			results <- result{i, text}
 		}()
 	}
-	f.log.release()
+	f.log.Release()
 	for range bodies {
 		r := <-results
 		want := []string{`"offset":0,`, `"duplicate":true`, `"duplicates":1,"offsets":[0,1]`, `"duplicates":2,"offsets":[1,0]`}[r.i]
@@ -188,24 +190,8 @@ func TestCloudEventsInFlight(t *testing.T) {
 	}
 }
 
-// owed is how many answers wait for a commit.
-func (f *fixture) owed() (n int) {
-	done := make(chan int)
-	l := f.server.loops[0]
-	l.net.Post(func() {
-		n := 0
-		for _, c := range append(slices.Clone(l.flight), l.open) {
-			if c != nil {
-				n += len(c.waiters)
-			}
-		}
-		done <- n
-	})
-	return <-done
-}
-
 func TestCloudEventsPlaces(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("t", 8)
 	_, m := f.call("POST", "/broker/topics/t/produce?key=k", "")
 	home := m["partition"]
@@ -257,7 +243,7 @@ func TestCloudEventsPlaces(t *testing.T) {
 // TestCloudEventsGoOnElsewhere: an event whose topic must be made first is read again after that, and goes on to the loop of its partition, while
 // the loop that has read it reads others. Under the race detector this fails as soon as the two share memory.
 func TestCloudEventsGoOnElsewhere(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 4 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 4 })
 	var all sync.WaitGroup
 	for sender := range 4 {
 		all.Go(func() {
@@ -279,7 +265,7 @@ func TestCloudEventsGoOnElsewhere(t *testing.T) {
 }
 
 func TestCloudEventsRefused(t *testing.T) {
-	f := newFixture(t, "evio", func(o *Options) { o.AutoCreate = false })
+	f := newFixture(t, "evio", func(o *settings) { o.AutoCreate = false })
 	f.createTopic("allowed.t", 2)
 	f.createTopic("other", 2)
 	if status, m := f.call("POST", "/broker/topics", `{"name":"fast","partitions":1,"mode":"rocket"}`); status != 201 {
@@ -306,7 +292,7 @@ func TestCloudEventsRefused(t *testing.T) {
 		{"other", "application/cloudevents-batch+xml", "x", 415, "unsupported_media_type", "xml"},
 		{"other", "application/cloudevents", one, 415, "unsupported_media_type", ""},
 		{"other", "application/cloudevents+json-seq", "[" + one + strings.Repeat(" ", inlineLinesBytes) + "]", 415, "unsupported_media_type", "json-seq"},
-		{"other", cloudType, cloudEvent("1", `,"partitionkey":"`+strings.Repeat("k", keyBytesMax+1)+`"`), 400, "bad_key", "partitionkey"},
+		{"other", cloudType, cloudEvent("1", `,"partitionkey":"`+strings.Repeat("k", wire.KeyBytesMax+1)+`"`), 400, "bad_key", "partitionkey"},
 		{"fast?dedupe=1", cloudType, one, 400, "needs_sealed", "dedupe"},
 		{"fast?idempotency_key=a", cloudType, one, 400, "needs_sealed", ""},
 	} {
@@ -347,7 +333,7 @@ func TestCloudEventsRefused(t *testing.T) {
 
 // TestLargeAndCompressedEvents are read by another goroutine.
 func TestLargeAndCompressedEvents(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("t", 4)
 	var b strings.Builder
 	const count = 5000
@@ -396,6 +382,7 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 }
 
 func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "evio")
 	f.createTopic("t", 1)
 	if events, next := f.events("t"); len(events) != 0 || next != "0" {
@@ -411,8 +398,8 @@ func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
 	if events := <-got; !slices.Equal(ids(events), []string{"1"}) {
 		t.Error(events)
 	}
-	plain := f.follow("/broker/consume/t/g/0", eventsType)
-	s, other := f.follow("/cloudevents/t?offset=0", eventsType), f.follow("/cloudevents/t?offset=0&limit=3", eventsType)
+	plain := f.follow("/broker/consume/t/g/0", wire.EventsType)
+	s, other := f.follow("/cloudevents/t?offset=0", wire.EventsType), f.follow("/cloudevents/t?offset=0&limit=3", wire.EventsType)
 	f.send("t", cloudEvent("2", ""), 200)
 	f.putOne("t", 0, "plain")
 	for _, stream := range []*live{s, other} {
@@ -426,11 +413,11 @@ func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
 	}
 	other.ended("")
 	plain.message(0)
-	resumed := f.follow("/cloudevents/t", eventsType, "Last-Event-ID", "1")
+	resumed := f.follow("/cloudevents/t", wire.EventsType, "Last-Event-ID", "1")
 	if e, err := resumed.next(); err != nil || e.id != "2" {
 		t.Error(e, err)
 	}
-	if status, m := f.call("GET", "/cloudevents/t?wait_ms=1", "", "Accept", eventsType); status != 400 {
+	if status, m := f.call("GET", "/cloudevents/t?wait_ms=1", "", "Accept", wire.EventsType); status != 400 {
 		t.Error(status, m)
 	}
 	if status, m := f.call("GET", "/cloudevents/t?offset=9", ""); status != 416 {
@@ -439,7 +426,7 @@ func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
 	if status, m := f.call("GET", "/cloudevents/t?partition=1", ""); status != 404 {
 		t.Error(status, m)
 	}
-	if status, _, h := f.raw("GET", "/cloudevents/t", "", "Accept", linesType); status != 200 || h.Get("Content-Type") != cloudBatchType {
+	if status, _, h := f.raw("GET", "/cloudevents/t", "", "Accept", wire.LinesType); status != 200 || h.Get("Content-Type") != cloudBatchType {
 		t.Error(status, h)
 	}
 	if events, _ := f.events("t?from_ts_ms=1&limit=1"); len(events) != 1 {

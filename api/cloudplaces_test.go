@@ -69,7 +69,7 @@ func answeredAt(m map[string]any, i int) string {
 func TestCloudEventsCutDifferently(t *testing.T) {
 	for _, loops := range []int{1, 3} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			f := newFixture(t, "auto", func(o *Options) { o.Loops = loops })
+			f := newFixture(t, "auto", func(o *settings) { o.Loops = loops })
 			f.createTopic("t", 8)
 			said := map[string]string{}
 			for _, cut := range [][2]int{{0, 4}, {1, 5}, {3, 30}, {29, 30}, {2, 3}, {20, 40}, {0, 40}} {
@@ -107,7 +107,7 @@ func TestCloudEventsOneCommit(t *testing.T) {
 	f := newFixture(t, "evio")
 	f.createTopic("t", 8)
 	frames := func() (n int) {
-		f.log.set(func(m *memLog) { n = len(m.frames) })
+		f.log.Set(func(m *memLog) { n = len(m.Frames) })
 		return n
 	}
 	before := frames()
@@ -121,7 +121,7 @@ func TestCloudEventsOneCommit(t *testing.T) {
 
 // TestCloudEventsApart: batches over several loops, of topics that are new, or in memory only, with and without what makes events unique.
 func TestCloudEventsApart(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 4 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 4 })
 	if status, m := f.call("POST", "/broker/topics", `{"name":"fast","partitions":8,"mode":"rocket"}`); status != 201 {
 		t.Fatal(m)
 	}
@@ -163,49 +163,49 @@ func TestCloudEventsApart(t *testing.T) {
 
 // TestCloudEventsInTime: with timeout_ms the client's patience is for all commits together, and nothing is left out when it ends.
 func TestCloudEventsInTime(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.createTopic("t", 8)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	for i, query := range []string{"t?timeout_ms=0", "t?timeout_ms=20"} {
 		if m := f.sendBatch(query, batchOf(50*i, 50*i+50), 200); m["durable"] != false || m["synced"] != false || m["count"] != 50.0 {
 			t.Error(m)
 		}
 	}
-	f.log.release()
+	f.log.Release()
 	f.sendBatch("t", batchOf(0, 100), 200)
 	f.storedOnce("t", 8, 100)
 }
 
 // TestCloudEventsHeldBack: a part that the log has no room for is given up when the client's time is up, counted once from when its request came.
 func TestCloudEventsHeldBack(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("t", 8)
-	f.log.set(func(m *memLog) { m.hold, m.busy = true, 2 })
+	f.log.Set(func(m *memLog) { m.Hold, m.Busy = true, 2 })
 	first, second := f.server.loops[0], f.server.loops[1]
 	c, _ := f.dial()
 	for f.home(c) != first {
 		c, _ = f.dial()
 	}
+	sent := now()
 	fmt.Fprint(c, strings.Replace(post("/cloudevents/t?timeout_ms=600000", batchOf(0, 50)), "Host", "Content-Type: "+cloudBatchType+"\r\nHost", 1))
-	waitFor(t, "the first part", func() bool { return f.log.commits() == 1 })
-	time.Sleep(5 * time.Millisecond) // of the client's time
-	f.log.release()
-	waitFor(t, "the second part to be held back", func() (held bool) {
-		second.on(func() {
-			if held = len(second.retries) == 1; held {
-				if x := second.retries[0]; x.patience != x.complete+600_000*1e6 {
-					t.Errorf("it waits for %d ms", (x.patience-x.complete)/1e6)
-				}
-			}
-		})
-		return held
+	waitFor(t, "the first part", func() bool { return f.log.Commits() == 1 })
+	seen := now()
+	time.Sleep(time.Duration(seen-sent) + 5*time.Millisecond) // enough to show if it is counted twice, or not at all
+	f.log.Release()
+	waitFor(t, "the second part to be held back", func() bool { return f.heldBack() == 1 })
+	second.on(func() {
+		from := second.peek("waits", "retries").Index(0).FieldByName("deadline").Int() - 600_000*1e6
+		if from < sent || from > seen {
+			t.Errorf("its time counts from %d, it came between %d and %d", from, sent, seen)
+		}
 	})
-	f.log.set(func(m *memLog) { m.busy = 0 })
+	f.log.Set(func(m *memLog) { m.Busy = 0 })
+	f.wakeLoops()
 }
 
 // TestCloudEventsPartlyStored: where some are stored and others not, the answer says so, and sending all again stores the rest.
 func TestCloudEventsPartlyStored(t *testing.T) {
-	f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
+	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	for i, commits := range []int{0, 1, 2} {
 		f.manual()
 		answered := make(chan string)
@@ -234,9 +234,9 @@ func TestCloudEventsPartlyStored(t *testing.T) {
 
 // TestCloudEventsTooLate: a commit that does not end in time is an error that says the same.
 func TestCloudEventsTooLate(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3; o.CommitTimeoutNs = int64(50 * time.Millisecond) })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3; o.CommitTimeoutNs = int64(50 * time.Millisecond) })
 	f.create(8)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	if m := f.sendBatch("t", batchOf(0, 50), 504); m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may be stored") {
 		t.Error(m)
 	}
@@ -252,13 +252,13 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 			f.createTopic(topic, 8)
 			f.sendBatch(topic+query, body, 200)
 			var frame int
-			f.log.set(func(m *memLog) { frame = len(m.frames[len(m.frames)-1]) })
+			f.log.Set(func(m *memLog) { frame = len(m.Frames[len(m.Frames)-1]) })
 			events, err := readBody(new(cloudevent.Reader), 2, []byte(body))
 			if err != nil {
 				t.Fatal(err)
 			}
 			x := &exchange{}
-			if err := f.server.loops[0].parseQuery(&x.args, []byte(strings.TrimPrefix(query, "?")), cloudParams); err != nil {
+			if err := new(scratch).parseQuery(&x.args, []byte(strings.TrimPrefix(query, "?")), cloudParams); err != nil {
 				t.Fatal(err)
 			}
 			if room := x.eventBytes(events.events, 8); frame > room+record.FrameHeaderBytes {
@@ -273,13 +273,13 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 func TestLargeBatchesLeaveNoTopic(t *testing.T) {
 	key := "?key=" + strings.Repeat("k", 7000)
 	for _, mode := range []engine.Mode{engine.Sealed, engine.Rocket} {
-		f := newFixture(t, "evio", func(o *Options) { o.DefaultMode = mode })
+		f := newFixture(t, "evio", func(o *settings) { o.DefaultMode = mode })
 		want := map[engine.Mode]int{engine.Sealed: 413, engine.Rocket: 200}[mode]
 		f.sendBatch("new"+key, batchOf(0, 3000), want)
 		if status, m := f.call("POST", "/broker/topics/new/produce-ndjson"+key, strings.Repeat("1\n", 3000)); status != want {
 			t.Errorf("lines: %d %v", status, m)
 		}
-		if made := f.server.options.Engine.Topic([]byte("new")) != nil; made != (want == 200) {
+		if made := f.broker.Engine().Topic([]byte("new")) != nil; made != (want == 200) {
 			t.Errorf("mode %v: the topic was made: %v", mode, made)
 		}
 	}

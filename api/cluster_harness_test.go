@@ -3,13 +3,16 @@ package api
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/netpoll"
+	"ayder/raftlog"
 )
 
 // A cluster without other nodes: a replicated log whose commits the test decides, and a Cluster that says what the test
@@ -31,6 +34,7 @@ type repLog struct {
 	holders    int
 	voters     int
 	writers    []*repWriter
+	work       chan struct{} // there may be something to commit
 }
 
 // proposal is a batch between Append and its end.
@@ -52,9 +56,9 @@ func (w *repWriter) Admit() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.accepting {
-		return ErrNotLeader
+		return raftlog.ErrNotLeader
 	}
-	return memWriter{memLog: w.memLog}.Admit()
+	return w.Writer(w.loop).Admit()
 }
 
 func (w *repWriter) Deliver() {}
@@ -63,12 +67,13 @@ func (w *repWriter) Append(b *record.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.accepting {
-		w.loop.Post(func() { b.Done(b, ErrNotProposed) })
+		w.loop.Post(func() { b.Done(b, raftlog.ErrNotProposed) })
 		return
 	}
 	w.last++
 	frame := bytes.Clone(b.Seal(record.Header{Index: w.last, Term: w.term}, 1))
 	w.pending = append(w.pending, &proposal{b, w.loop, frame})
+	w.wakePump()
 }
 
 func (w *repWriter) Everywhere() uint64 {
@@ -94,6 +99,13 @@ func (w *repWriter) WantEverywhere(index uint64) {
 	}
 }
 
+func (r *repLog) wakePump() {
+	select {
+	case r.work <- struct{}{}:
+	default:
+	}
+}
+
 // take removes up to n of the oldest proposals, all if n is negative.
 func (r *repLog) take(n int) []*proposal {
 	r.mu.Lock()
@@ -116,19 +128,23 @@ func (r *repLog) proposed() int {
 func (r *repLog) with(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f()
+	manual := r.manual
+	if f(); manual && !r.manual {
+		r.wakePump()
+	}
 }
 
 // fakeCluster is the Cluster that the server asks.
 type fakeCluster struct {
 	mu      sync.Mutex
-	status  ClusterStatus
+	status  raftlog.Status
 	leading bool
 	leased  bool
 	hold    bool
 	asked   []func(error) // barriers that are held
 	refusal error         // of barriers
-	changes []Member
+	changes []raftlog.Peer
+	aborted int // changes whose context has ended
 	verbs   []string
 	fault   error         // of changes
 	lasting bool          // a transfer changes nothing by itself
@@ -141,10 +157,11 @@ func (c *fakeCluster) set(f func(c *fakeCluster)) {
 	f(c)
 }
 
-func (c *fakeCluster) Status() *ClusterStatus {
+func (c *fakeCluster) Status() *raftlog.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	st := c.status
+	st.Members = slices.Clone(st.Members)
 	return &st
 }
 
@@ -160,15 +177,17 @@ func (c *fakeCluster) Leased() bool {
 	return c.leading && c.leased
 }
 
-func (c *fakeCluster) ReadBarrier(done func(error)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.hold {
-		c.asked = append(c.asked, done)
-		return
-	}
-	err := c.refusal
-	go done(err)
+// ReadBarrier outlasts its deadline when it is held, so that it does not matter how slow the test is.
+func (c *fakeCluster) ReadBarrier(context.Context) error {
+	result := make(chan error, 1)
+	c.set(func(c *fakeCluster) {
+		if c.hold {
+			c.asked = append(c.asked, func(err error) { result <- err })
+		} else {
+			result <- c.refusal
+		}
+	})
+	return <-result
 }
 
 // barriers is how many are held.
@@ -184,7 +203,7 @@ func (c *fakeCluster) pass(err error) {
 	done(err)
 }
 
-func (c *fakeCluster) change(ctx context.Context, verb string, m Member) error {
+func (c *fakeCluster) change(ctx context.Context, verb string, m raftlog.Peer) error {
 	c.mu.Lock()
 	c.verbs, c.changes = append(c.verbs, verb), append(c.changes, m)
 	fault, block := c.fault, c.block
@@ -196,22 +215,23 @@ func (c *fakeCluster) change(ctx context.Context, verb string, m Member) error {
 	case <-block:
 		return fault
 	case <-ctx.Done():
+		c.set(func(c *fakeCluster) { c.aborted++ })
 		return ctx.Err()
 	}
 }
 
-func (c *fakeCluster) Add(ctx context.Context, m Member) error { return c.change(ctx, "add", m) }
+func (c *fakeCluster) Add(ctx context.Context, m raftlog.Peer) error { return c.change(ctx, "add", m) }
 
 func (c *fakeCluster) Promote(ctx context.Context, id string) error {
-	return c.change(ctx, "promote", Member{ID: id})
+	return c.change(ctx, "promote", raftlog.Peer{ID: id})
 }
 
 func (c *fakeCluster) Remove(ctx context.Context, id string) error {
-	return c.change(ctx, "remove", Member{ID: id})
+	return c.change(ctx, "remove", raftlog.Peer{ID: id})
 }
 
 func (c *fakeCluster) Transfer(ctx context.Context, id string) error {
-	err := c.change(ctx, "transfer", Member{ID: id})
+	err := c.change(ctx, "transfer", raftlog.Peer{ID: id})
 	if err == nil && !c.lasting {
 		c.set(func(c *fakeCluster) { c.status.Term++ }) // this node has won again
 	}
@@ -231,24 +251,27 @@ type clusterFixture struct {
 const leaderAddr = "127.0.0.9:1109" // of the node that leads when we do not
 
 // newClusterFixture starts a follower that knows its leader. Commits go by themselves unless rep.manual is set.
-func newClusterFixture(t *testing.T, backend string, change ...func(*Options)) *clusterFixture {
+func newClusterFixture(t *testing.T, backend string, change ...func(*settings)) *clusterFixture {
 	t.Helper()
-	rep := &repLog{memLog: &memLog{}, term: 1, holders: 2, voters: 3}
-	cluster := &fakeCluster{leased: true, status: ClusterStatus{
-		NodeID: "n1", Role: RoleFollower, Term: 1, LeaderID: "n2", LeaderHTTPAddr: leaderAddr, CaughtUp: true, FreshQuorum: true, WriteConcern: 2,
-		Peers: []PeerStatus{
-			{ID: "n1", RaftAddr: "127.0.0.1:7001", HTTPAddr: "127.0.0.1:7101", Priority: 10, Voter: true, Self: true},
-			{ID: "n2", RaftAddr: "127.0.0.1:7002", HTTPAddr: leaderAddr, Priority: 5, Voter: true, Connected: true, LastContact: time.Now()},
-			{ID: "n3", RaftAddr: "127.0.0.1:7003", Priority: 1},
+	rep := &repLog{memLog: &memLog{}, term: 1, holders: 2, voters: 3, work: make(chan struct{}, 1)}
+	cluster := &fakeCluster{leased: true, status: raftlog.Status{
+		NodeID: "n1", Role: raftlog.RoleFollower, Term: 1, Leader: "n2", LeaderHTTP: leaderAddr, CaughtUp: true, FreshQuorum: true,
+		Members: []raftlog.MemberStatus{
+			{Peer: raftlog.Peer{ID: "n1", RaftAddr: "127.0.0.1:7001", HTTPAddr: "127.0.0.1:7101", Priority: 10}, Voter: true},
+			{
+				Peer:  raftlog.Peer{ID: "n2", RaftAddr: "127.0.0.1:7002", HTTPAddr: leaderAddr, Priority: 5},
+				Voter: true, Connected: true, LastContact: time.Now(),
+			},
+			{Peer: raftlog.Peer{ID: "n3", RaftAddr: "127.0.0.1:7003", Priority: 1}},
 		},
 	}}
 	f := &clusterFixture{rep: rep, cluster: cluster, pumped: make(chan struct{})}
 	stop := make(chan struct{})
 	t.Cleanup(func() { close(stop); <-f.pumped }) // after the server has stopped: until then batches are committed
-	f.fixture = newFixture(t, backend, append(change, func(o *Options) {
+	f.fixture = newFixture(t, backend, append(change, func(o *settings) {
 		o.Cluster = cluster
-		o.NewReader = func() Reader { return memReader{rep.memLog} }
-		o.OpenLog = func(l *netpoll.Loop, wake func()) (Log, error) {
+		o.NewReader = func() broker.Reader { return rep.memLog }
+		o.OpenLog = func(l *netpoll.Loop, wake func()) (broker.Log, error) {
 			w := &repWriter{repLog: rep, loop: l, wake: wake}
 			rep.with(func() { rep.writers = append(rep.writers, w) })
 			return w, nil
@@ -267,13 +290,16 @@ func (f *clusterFixture) pump(stop chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-time.After(100 * time.Microsecond):
+		case <-f.rep.work:
+			time.Sleep(100 * time.Microsecond) // a round trip, in which leadership may be lost
 		}
-		manual := false
-		f.rep.with(func() { manual = f.rep.manual })
-		if !manual {
-			f.commit(-1)
-		}
+		due := 0 // not what is proposed after the test has taken over
+		f.rep.with(func() {
+			if !f.rep.manual {
+				due = len(f.rep.pending)
+			}
+		})
+		f.commit(due)
 	}
 }
 
@@ -281,19 +307,19 @@ func (f *clusterFixture) pump(stop chan struct{}) {
 func (f *clusterFixture) commit(n int) {
 	f.raft.Lock()
 	defer f.raft.Unlock()
-	var frames []CommittedFrame
+	var frames []raftlog.Committed
 	for _, p := range f.rep.take(n) {
-		frames = append(frames, CommittedFrame{Frame: p.batch.Frame(), Own: p.batch})
+		frames = append(frames, raftlog.Committed{Frame: p.batch.Frame(), Own: p.batch})
 		f.store(p.frame)
 	}
 	if len(frames) > 0 {
-		f.server.ApplyCommitted(frames)
+		f.broker.ApplyCommitted(frames)
 	}
 }
 
 // store makes a frame readable.
 func (f *clusterFixture) store(frame []byte) {
-	f.rep.set(func(m *memLog) { m.frames = append(m.frames, frame) })
+	f.rep.Set(func(m *memLog) { m.Frames = append(m.Frames, frame) })
 	h, err := record.ReadHeader(frame)
 	if err != nil {
 		f.t.Fatal(err)
@@ -340,10 +366,10 @@ func (f *clusterFixture) sync(n int) {
 func (f *clusterFixture) lead() {
 	f.raft.Lock()
 	defer f.raft.Unlock()
-	f.server.BeginTerm()
+	f.broker.BeginTerm()
 	f.rep.with(func() { f.rep.accepting = true; f.rep.term++ })
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.LeaderID, c.status.LeaderHTTPAddr = true, RoleLeader, "n1", "127.0.0.1:7101"
+		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = true, raftlog.RoleLeader, "n1", "127.0.0.1:7101"
 		c.status.Term++
 	})
 }
@@ -351,15 +377,15 @@ func (f *clusterFixture) lead() {
 // depose ends this node's leadership; leader is who leads then, empty for nobody. The proposals are returned.
 func (f *clusterFixture) depose(leader string) []*proposal {
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.LeaderID, c.status.LeaderHTTPAddr = false, RoleFollower, leader, ""
+		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = false, raftlog.RoleFollower, leader, ""
 		if leader != "" {
-			c.status.LeaderHTTPAddr = leaderAddr
+			c.status.LeaderHTTP = leaderAddr
 		}
 	})
 	f.rep.with(func() { f.rep.accepting = false })
 	taken := f.rep.take(-1)
 	for _, p := range taken {
-		p.loop.Post(func() { p.batch.Done(p.batch, ErrLeadershipLost) })
+		p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
 	}
 	for _, l := range f.server.loops {
 		l.net.Post(func() {})
@@ -372,17 +398,17 @@ func (f *clusterFixture) foreign(frames ...[]byte) {
 	f.t.Helper()
 	f.raft.Lock()
 	defer f.raft.Unlock()
-	var all []CommittedFrame
+	var all []raftlog.Committed
 	for _, b := range frames {
 		frame, err := record.ReadFrame(b, 1)
 		if err != nil {
 			f.t.Fatal(err)
 		}
 		f.store(b)
-		all = append(all, CommittedFrame{Frame: frame})
+		all = append(all, raftlog.Committed{Frame: frame})
 	}
-	f.server.ApplyCommitted(all)
-	f.server.awaitLoops(f.server.loops)
+	f.broker.ApplyCommitted(all)
+	f.awaitLoops()
 }
 
 // otherNode makes frames as a node with so many loops would: an engine of its own, applied at once.
@@ -397,7 +423,7 @@ func newOtherNode(loops int) *otherNode {
 }
 
 // adopt applies a frame that came from elsewhere.
-func (o *otherNode) adopt(t *testing.T, frames ...[]byte) {
+func (o *otherNode) adopt(t testing.TB, frames ...[]byte) {
 	t.Helper()
 	for _, b := range frames {
 		f, err := record.ReadFrame(b, 1)
@@ -414,7 +440,7 @@ func (o *otherNode) adopt(t *testing.T, frames ...[]byte) {
 }
 
 // seal makes a frame of what fill puts into a batch and applies it.
-func (o *otherNode) seal(t *testing.T, fill func(b *record.Batch)) []byte {
+func (o *otherNode) seal(t testing.TB, fill func(b *record.Batch)) []byte {
 	t.Helper()
 	b := record.NewBatch()
 	b.TimeMs = uint64(time.Now().UnixMilli())
@@ -438,7 +464,7 @@ func (o *otherNode) create(t *testing.T, name string, partitions uint32) []byte 
 }
 
 // produce makes one frame with a message for every partition of a topic.
-func (o *otherNode) produce(t *testing.T, topic, value, idem string) []byte {
+func (o *otherNode) produce(t testing.TB, topic, value, idem string) []byte {
 	t.Helper()
 	top := o.engine.Topic([]byte(topic))
 	return o.seal(t, func(b *record.Batch) {
@@ -450,4 +476,11 @@ func (o *otherNode) produce(t *testing.T, topic, value, idem string) []byte {
 			}
 		}
 	})
+}
+
+// lose fails all proposals. That ends the term on their loops, and nowhere else.
+func (f *clusterFixture) lose() {
+	for _, p := range f.rep.take(-1) {
+		runOn(p.loop, func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
+	}
 }

@@ -13,7 +13,7 @@ import (
 const produceT = "/broker/topics/t/produce?partition=0"
 
 // laggard is a leader some of whose voters have nothing on their disks until the test says so.
-func newLaggard(t *testing.T, backend string, partitions int, change ...func(*Options)) *clusterFixture {
+func newLaggard(t *testing.T, backend string, partitions int, change ...func(*settings)) *clusterFixture {
 	t.Helper()
 	f := newLeader(t, backend, partitions, change...)
 	f.rep.with(func() { f.rep.behind = true })
@@ -28,7 +28,7 @@ func (f *clusterFixture) last() (index uint64) {
 
 func TestAsyncIsAnsweredFromThisDisk(t *testing.T) {
 	for _, param := range []string{"&concern=async", ""} {
-		f := newLeader(t, readsOn(t), 1, func(o *Options) {
+		f := newLeader(t, readsOn(t), 1, func(o *settings) {
 			if param == "" {
 				o.WriteDisks = 1
 			}
@@ -112,12 +112,12 @@ func TestAsyncKeepsItsPlace(t *testing.T) {
 
 func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLaggard(t, readsOn(t), 6, func(o *Options) { o.Loops = loops })
+		f := newLaggard(t, readsOn(t), 6, func(o *settings) { o.Loops = loops })
 		for p := range 6 {
 			c, r := f.dial()
 			path := fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all&timing=1", p)
 			fmt.Fprint(c, post(path, "v")+post(strings.Replace(path, "produce?", "produce-ndjson?", 1), "1\n2\n"))
-			waitFor(t, "the commit", func() bool { return f.server.options.Engine.Topic([]byte("t")).Partition(uint32(p)).Next() > 0 })
+			waitFor(t, "the commit", func() bool { return f.broker.Engine().Topic([]byte("t")).Partition(uint32(p)).Next() > 0 })
 			if _, m := f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d", p), ""); m["count"] == 0.0 {
 				t.Fatal("it is committed and not shown: ", m)
 			}
@@ -139,14 +139,11 @@ func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 				}
 			}
 		}
-		for _, l := range f.server.loops {
-			l.net.Post(func() {
-				if len(l.trailing) != 0 || l.wanted != 0 {
-					t.Error("something trails")
-				}
-			})
-		}
-		f.call("GET", "/health", "")
+		f.onLoops(func(l *loop) {
+			if l.depth("parked_replies") != 0 || l.peek("waits", "wanted").Uint() != 0 {
+				t.Error("something trails")
+			}
+		})
 	}
 }
 
@@ -169,7 +166,7 @@ func TestAnswersFollowOneThatTrails(t *testing.T) {
 		`200 "offset":1,"partition":0,"batch_id":2,"sealed":true,"durable":true,"mode":"sealed","synced":true}`)
 	f.reach(f.last())
 	expect(t, r, `200 "offset":2,`, `200 "offset":3,`, `200 {"ok":true}`, `200 "offset":4,`, `200 "duplicate":true`)
-	if n := f.trailing(); n != 0 {
+	if n := f.parked(); n != 0 {
 		t.Fatal("trailing: ", n)
 	}
 }
@@ -197,16 +194,6 @@ func TestRefusalsFollowOneThatTrails(t *testing.T) {
 	}
 }
 
-// trailing is how many answers wait although their writes are committed.
-func (f *fixture) trailing() (n int) {
-	ch := make(chan int)
-	for _, l := range f.server.loops {
-		l.net.Post(func() { ch <- len(l.trailing) })
-		n += <-ch
-	}
-	return n
-}
-
 // afterCommit repeats a request until its answer was given after the commit. The deadlines of these tests are short, and
 // an answer that gives up before the commit is right as well, on a machine with other work. The path and the body may have a
 // %d, so that each try asks for something new.
@@ -224,7 +211,7 @@ func (f *clusterFixture) afterCommit(path, body string) (status int, m map[strin
 // TestSyncAllTimesOut: committed is not what was asked for, and the answer says how far it came.
 func TestSyncAllTimesOut(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLaggard(t, readsOn(t), 6, func(o *Options) { o.Loops, o.CommitTimeoutNs = loops, int64(30*time.Millisecond) })
+		f := newLaggard(t, readsOn(t), 6, func(o *settings) { o.Loops, o.CommitTimeoutNs = loops, int64(30*time.Millisecond) })
 		for p := range 6 {
 			path := fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all", p)
 			status, m := f.afterCommit(path, "v")
@@ -253,7 +240,7 @@ func TestSyncAllTimesOut(t *testing.T) {
 
 // TestTimeoutsBeforeTheCommit are what they are without a concern.
 func TestTimeoutsBeforeTheCommit(t *testing.T) {
-	f := newLaggard(t, readsOn(t), 1, func(o *Options) { o.CommitTimeoutNs = int64(30 * time.Millisecond) })
+	f := newLaggard(t, readsOn(t), 1, func(o *settings) { o.CommitTimeoutNs = int64(30 * time.Millisecond) })
 	f.manual()
 	for _, concern := range []string{"async", "sync-majority", "sync-all"} {
 		status, m := f.call("POST", produceT+"&concern="+concern, "v")
@@ -268,7 +255,7 @@ func TestTimeoutsBeforeTheCommit(t *testing.T) {
 
 // TestConcernOfTheCluster: without a parameter the cluster's holds, for commits and topics, too.
 func TestConcernOfTheCluster(t *testing.T) {
-	f := newLaggard(t, readsOn(t), 1, func(o *Options) { o.WriteDisks, o.CommitTimeoutNs = 3, int64(30*time.Millisecond) })
+	f := newLaggard(t, readsOn(t), 1, func(o *settings) { o.WriteDisks, o.CommitTimeoutNs = 3, int64(30*time.Millisecond) })
 	for _, call := range [][2]string{
 		{produceT, "v"},
 		{"/broker/topics/t/produce-ndjson?partition=0", "1\n"},
@@ -299,7 +286,7 @@ func TestConcernOfTheCluster(t *testing.T) {
 
 // TestConcernOfTheClusterCountsTheVoters that there are, not those that there once were.
 func TestConcernOfTheClusterCountsTheVoters(t *testing.T) {
-	f := newLeader(t, readsOn(t), 1, func(o *Options) { o.WriteDisks = 3 })
+	f := newLeader(t, readsOn(t), 1, func(o *settings) { o.WriteDisks = 3 })
 	for _, step := range []struct {
 		voters int
 		acked  any
@@ -326,7 +313,7 @@ func TestLeadershipIsLostWhileAnswersTrail(t *testing.T) {
 
 // TestConnectionsThatLeaveWhileAnswersTrail leave nothing behind.
 func TestConnectionsThatLeaveWhileAnswersTrail(t *testing.T) {
-	f := newLaggard(t, readsOn(t), 2, func(o *Options) { o.Loops = 2 })
+	f := newLaggard(t, readsOn(t), 2, func(o *settings) { o.Loops = 2 })
 	for p := range 2 {
 		c, _ := f.dial()
 		fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all", p), "0")+post(produceT, "1"))
@@ -339,41 +326,9 @@ func TestConnectionsThatLeaveWhileAnswersTrail(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, "the ends", func() bool { return f.server.connections() == 0 })
+	waitFor(t, "the ends", func() bool { return f.net.Conns() == 0 })
 	f.reach(f.last())
-	waitFor(t, "nothing to trail", func() bool { return f.trailing() == 0 })
-}
-
-func (s *Server) connections() (n int) {
-	ch := make(chan int)
-	for _, l := range s.loops {
-		l.net.Post(func() { ch <- len(l.conns) })
-		n += <-ch
-	}
-	return n
-}
-
-func TestConcernOfSoManyDisks(t *testing.T) {
-	for _, tt := range []struct {
-		disks, nodes int
-		want         Concern
-	}{
-		{0, 3, ConcernMajority},
-		{1, 1, ConcernMajority},
-		{1, 2, ConcernAsync},
-		{2, 2, ConcernMajority},
-		{1, 3, ConcernAsync},
-		{2, 3, ConcernMajority},
-		{3, 3, ConcernAll},
-		{2, 5, ConcernMajority},
-		{3, 5, ConcernMajority},
-		{4, 5, ConcernAll},
-		{5, 5, ConcernAll},
-	} {
-		if got := ConcernOf(tt.disks, tt.nodes); got != tt.want {
-			t.Errorf("%d of %d: %v, want %v", tt.disks, tt.nodes, got, tt.want)
-		}
-	}
+	waitFor(t, "nothing to trail", func() bool { return f.parked() == 0 })
 }
 
 // TestConcernOfASingleNode: all concerns are the one node's.
@@ -389,11 +344,11 @@ func TestConcernOfASingleNode(t *testing.T) {
 				t.Errorf("%s: %d %s", concern, status, text)
 			}
 		}
-		f.log.set(func(m *memLog) { m.hold = true })
+		f.log.Set(func(m *memLog) { m.Hold = true })
 		status, m := f.call("POST", "/broker/topics/t/produce?timeout_ms=10&concern="+concern, "1")
 		if status != 200 || m["durable"] != false || m["synced"] != false || m["acked_nodes"] != nil {
 			t.Error(status, m)
 		}
-		f.log.release()
+		f.log.Release()
 	}
 }

@@ -3,6 +3,8 @@ package api
 import (
 	"bytes"
 
+	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/httpparse"
 	"ayder/internal/auth"
 	"ayder/internal/invariant"
@@ -12,20 +14,16 @@ import (
 // conn is the HTTP side of a connection: how far the next request has come in, and which answers
 // are owed for the ones before it. It belongs to one loop.
 //
-// Answers go out in request order. Produces may be pipelined: their answers are parked in batches,
-// and batches become durable in order, so the order holds by itself (concern.go says what writes do that want
-// less or more than that). Every other request is
-// executed only when nothing is owed before it. An answer that is ready at once although earlier
-// ones are owed (a duplicate, a refused produce) is held until they are out, and nothing more is
-// executed until then.
+// Answers go out in request order. Hot writes may be pipelined: the broker tells their waiters in order. Every other
+// request runs only when nothing is owed before it. An answer that is ready while earlier ones are owed (a duplicate, a
+// refusal) is held until they are out, and nothing more runs until then.
 type conn struct {
 	net      *netpoll.Conn
 	loop     *loop
 	affinity affinity
 
-	owed      int    // answers not yet given to net
-	scan      uint64 // the last scan that saw an owed answer of this connection and kept it
-	trailing  int    // owed answers whose writes are committed
+	owed      int // answers not yet given to net
+	order     broker.Order
 	held      []byte // an answer that waits for those before it
 	holding   bool
 	exclusive bool // the request being executed must be answered before the next one is looked at
@@ -40,10 +38,10 @@ type conn struct {
 	chunked  *chunkedBody
 	deadline int64
 
-	task   *task    // the evaluation that is under way, nil mostly
-	stream *stream  // the answer without an end that is being sent, nil mostly
-	drowsy bool     // the answer owed waits for news: whoever ends the connection meanwhile ends the wait
-	asleep *sleeper // what waits for news for this connection, on any loop; it may have woken by now
+	call     *call // in the plain lane, under way
+	stream   *stream
+	longPoll *longPoll // on any loop; it may have woken by now
+	idleWait bool      // see beginIdleWait
 
 	tokens        *auth.Tokens // what the last check was made against,
 	authorization []byte       // of this field,
@@ -121,8 +119,8 @@ func (c *conn) next(buf []byte) int {
 	return c.dispatch(req, buf[:n], buf[n:size], size, len(buf))
 }
 
-// blankLines is how many bytes of blank lines buf begins with. Old clients send one behind a body: it belongs to no request, and begins none
-// (RFC 9112 section 2.2).
+// blankLines is how many bytes of blank lines buf begins with. Old clients send one behind a body: it belongs to no
+// request, and begins none (RFC 9112 section 2.2).
 func blankLines(buf []byte) (n int) {
 	for {
 		switch rest := buf[n:]; {
@@ -155,19 +153,18 @@ func (c *conn) await(req *httpparse.Request, head []byte, size, have int) int {
 func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused bool) {
 	l := c.loop
 	x := c.exchange(req, head, nil)
-	l.unescaped = l.unescaped[:0]
 	err := l.resolve(x)
 	if err == nil && x.route != nil {
 		err = x.checkEncoding()
 	}
-	if err == nil && req.Expect100 && x.route != nil && x.route.where == leaderOnly && !l.leading() {
-		err = l.redirect(x)
+	if err == nil && req.Expect100 && x.route != nil && x.Access == broker.LeaderOnly {
+		err = l.broker.Enter(&x.Request)
 	}
 	if err != nil && x.req.Method != httpparse.OPTIONS {
 		x.flags |= wantsClose
 		c.owe()
 		c.closing = true
-		l.finishError(c, &x.meta, asError(err))
+		l.refuse(x, err)
 		return true
 	}
 	if req.Expect100 && !c.continued && have == len(head) {
@@ -214,8 +211,8 @@ func (c *conn) nextChunk(buf []byte) int {
 	return used
 }
 
-// dispatch executes a complete request of size bytes, of have that came, unless it has to wait for the answers before it.
-// While draining, the last of those that came closes the connection; the others have not deserved to be dropped.
+// dispatch executes a complete request of size bytes, of have that came, unless it has to wait for the answers before
+// it. While draining, the last of those that came closes the connection; the others have not deserved to be dropped.
 func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have int) int {
 	l := c.loop
 	if c.owed > 0 && !mayPipeline(req) {
@@ -237,15 +234,12 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 // mayPipeline tells whether req may be executed while answers before it are owed.
 func mayPipeline(req *httpparse.Request) bool {
 	var vars [pathVarsMax][]byte
-	if len(req.Path) == 0 || req.Path[0] != '/' {
-		return false
-	}
 	n, _ := find(req.Path, &vars)
 	if n == nil {
 		return false
 	}
 	r := n.byMethod[req.Method]
-	return r != nil && r.pipelines
+	return r != nil && r.is(pipelined)
 }
 
 // exchange fills the loop's exchange for a request of this connection.
@@ -283,7 +277,7 @@ func (c *conn) refuse(err error, head bool, have int) int {
 	}
 	c.closing = true
 	c.owe()
-	c.loop.finishError(c, &m, asError(err))
+	c.loop.finishError(c, &m, err)
 	return have
 }
 
@@ -343,35 +337,25 @@ func (c *conn) deliver(answer []byte, closes bool) {
 		c.hold(closes)
 		return
 	}
-	c.rouse()
+	c.endIdleWait()
 	c.net.Write(answer)
 	c.loop.noteUnread(c, len(answer))
 	c.answered(closes)
 }
 
-// drowse says that the answer owed may be a long time in coming. What the client would hear otherwise, although it has
-// ended its side, it does not any more: it is gone, and nobody need wait for it.
-func (c *conn) drowse() {
-	if !c.gone() && !c.drowsy {
-		c.drowsy = true
+// beginIdleWait says that the answer may take long. From now on a client that ends its sending side is taken to have
+// gone: the two cannot be told apart, and nobody should wait for a client that has.
+func (c *conn) beginIdleWait() {
+	if !c.gone() && !c.idleWait {
+		c.idleWait = true
 		c.net.Hold(-1)
 	}
 }
 
-// sleeps notes that s waits for news for this connection.
-func (c *conn) sleeps(s *sleeper) {
-	c.asleep = s
-	if c.gone() {
-		s.forsake()
-		return
-	}
-	c.drowse()
-}
-
-// rouse ends drowse: the answer is being sent.
-func (c *conn) rouse() {
-	if c.drowsy {
-		c.drowsy, c.asleep = false, nil
+// endIdleWait is called when the answer is being sent.
+func (c *conn) endIdleWait() {
+	if c.idleWait {
+		c.idleWait, c.longPoll = false, nil
 		c.net.Hold(1)
 	}
 }
@@ -423,5 +407,5 @@ func (c *conn) timeout() {
 	}
 	head := c.chunked != nil && c.chunked.isHead
 	c.chunked = nil
-	c.refuse(errHeadTimeout, head, 0)
+	c.refuse(wire.ErrHeadTimeout, head, 0)
 }

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"ayder/api/wire"
 )
 
 // blocked is how many reads were made that may wait for the disk.
-func (m *memLog) blocked() (n int) {
-	m.set(func(m *memLog) { n = m.reads })
+func (f *fixture) blocked() (n int) {
+	f.log.Set(func(m *memLog) { n = m.Reads })
 	return n
 }
 
@@ -42,7 +44,7 @@ func TestPagesAtEveryBoundary(t *testing.T) {
 	f := newFixture(t, "auto")
 	values := f.sections(1, 3, 10, 2, 1, 7)
 	for _, cold := range []int{-1, 0, 1, 3} { // sections in memory; -1: all
-		f.log.set(func(m *memLog) { m.cold, m.warm = cold >= 0, cold })
+		f.log.Set(func(m *memLog) { m.Cold, m.Warm = cold >= 0, cold })
 		for offset := 0; offset <= len(values); offset++ {
 			for _, limit := range []int{1, 2, 3, 4, 9, 10, 11, len(values) - 1, len(values), 1000} {
 				_, text, _ := f.raw("GET", fmt.Sprintf("/broker/consume/t/g/0?offset=%d&limit=%d&encoding=b64", offset, limit), "")
@@ -52,7 +54,7 @@ func TestPagesAtEveryBoundary(t *testing.T) {
 			}
 		}
 	}
-	if f.log.blocked() == 0 {
+	if f.blocked() == 0 {
 		t.Error("no page was read from disk")
 	}
 }
@@ -133,7 +135,7 @@ func TestLargePagesAreMadeElsewhere(t *testing.T) {
 	if want := pageOf(values, 0, 1000); stripTimes(string(text)) != want {
 		t.Errorf("got  %.200s\nwant %.200s", text, want)
 	}
-	if n := f.log.blocked(); n != 1 {
+	if n := f.blocked(); n != 1 {
 		t.Errorf("%d reads", n)
 	}
 }
@@ -174,7 +176,7 @@ func TestWhereConsumersStart(t *testing.T) {
 
 func TestCommittedOffsets(t *testing.T) {
 	for _, last := range []bool{false, true} {
-		f := newFixture(t, "auto", func(o *Options) { o.CommitIsLast = last })
+		f := newFixture(t, "auto", func(o *settings) { o.CommitIsLast = wire.CommitIsLast(last) })
 		f.sections(10)
 		commit := func(group string, offset int) (int, map[string]any) {
 			return f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"%s","partition":0,"offset":%d}`, group, offset))
@@ -306,7 +308,7 @@ func TestDamageIsToldNotSkipped(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.sections(3)
 	for _, cold := range []bool{false, true} {
-		f.log.set(func(m *memLog) { m.cold, m.damage = cold, errors.New("checksum of segment 7") })
+		f.log.Set(func(m *memLog) { m.Cold, m.Damage = cold, errors.New("checksum of segment 7") })
 		status, m := f.call("GET", "/broker/consume/t/g/0", "")
 		if status != 500 || m["error"] != "storage_damaged" || !strings.Contains(m["message"].(string), "segment 7") {
 			t.Errorf("cold %v: %d %v", cold, status, m)
@@ -318,16 +320,10 @@ func TestDamageIsToldNotSkipped(t *testing.T) {
 func TestReadersQueueIsBounded(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.sections(1)
-	f.log.set(func(m *memLog) { m.cold = true })
-	began, block := make(chan struct{}), make(chan struct{})
-	for range readersMax {
-		f.server.readers.add(func(Reader) { began <- struct{}{}; <-block })
-		<-began
-	}
-	for f.server.readers.add(func(Reader) {}) {
-	}
+	f.log.Set(func(m *memLog) { m.Cold = true })
+	free := f.occupyReaders()
 	status, text, h := f.raw("GET", "/broker/consume/t/g/0", "")
-	close(block)
+	free()
 	if status != 503 || !strings.Contains(string(text), `"overloaded"`) || h.Get("Retry-After") == "" {
 		t.Errorf("%d %s", status, text)
 	}

@@ -8,23 +8,24 @@ import (
 	"ayder/httpparse"
 )
 
-// CORS: which web pages may call this server (the Fetch standard, section 3.3). Off unless origins are configured.
-//
-// The header lines of every answer are made once, at start, one set per origin; a request remembers by a number which of them
-// it gets. With one origin, or *, there is nothing to look at. A token is sent by the page's own code, never by the browser by
-// itself, so credentials are not allowed.
+// corsOriginsMax is how many origins a request can tell apart.
+const corsOriginsMax = 255
 
-// corsLines are the header lines of answers: those of the origin n at n, of any other at 0.
+// corsLines are the CORS header lines of answers (Fetch standard, section 3.3), made once: those of origin n at n, of
+// any other at 0. Credentials are not allowed, because a page's own code sends the token.
 type corsLines struct {
 	origins []string // configured; compared as they are
 	lines   []string
 }
 
 // corsExposed are the answer's fields that a page may read besides the harmless ones.
-const corsExposed = "Access-Control-Expose-Headers: Ayder-Next-Offset, ETag, Link, Location, Retry-After, Server-Timing\r\n"
+const corsExposed = "Access-Control-Expose-Headers: " +
+	"Ayder-Next-Offset, ETag, Link, Location, Retry-After, Server-Timing\r\n"
 
 // corsRequest are the request's fields that a page may set; those that a message's headers come in besides.
-var corsRequest = []string{"Accept", "Authorization", "Content-Encoding", "Content-Type", "If-Match", "If-None-Match", "Last-Event-ID"}
+var corsRequest = []string{
+	"Accept", "Authorization", "Content-Encoding", "Content-Type", "If-Match", "If-None-Match", "Last-Event-ID",
+}
 
 // newCORS reads a list of origins, joined by commas. An empty one means no CORS.
 func newCORS(list string) (c corsLines) {
@@ -80,12 +81,13 @@ func (c *corsLines) preflight(n *node, req *httpparse.Request) string {
 		return ""
 	}
 	return "Access-Control-Allow-Methods: " + n.allow +
-		"\r\nAccess-Control-Allow-Headers: " + strings.Join(corsRequest, ", ") + messageFields(req.Lookup("access-control-request-headers")) +
+		"\r\nAccess-Control-Allow-Headers: " + strings.Join(corsRequest, ", ") +
+		messageFields(req.Lookup("access-control-request-headers")) +
 		"\r\nAccess-Control-Max-Age: 600\r\n"
 }
 
-// messageFields are those of the fields asked for that carry a message's headers, X-Ayder-H- or ce-anything: they cannot be named in
-// advance.
+// messageFields are those of the fields asked for that carry a message's headers, X-Ayder-H- or ce-anything: they
+// cannot be named in advance.
 func messageFields(asked []byte) string {
 	var b strings.Builder
 	for name := range bytes.SplitSeq(asked, []byte(",")) {

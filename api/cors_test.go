@@ -9,7 +9,7 @@ import (
 )
 
 func TestCORSWithSeveralOrigins(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.CORSOrigin = "https://a.example, http://localhost:3000,https://b.example:8443" })
+	f := newFixture(t, "auto", func(o *settings) { o.CORSOrigin = "https://a.example, http://localhost:3000,https://b.example:8443" })
 	check := func(what string, h http.Header, origin string) {
 		t.Helper()
 		if h.Get("Access-Control-Allow-Origin") != origin || !slices.Equal(h["Vary"], []string{"Origin"}) {
@@ -42,7 +42,7 @@ func TestCORSWithSeveralOrigins(t *testing.T) {
 }
 
 func TestPreflightNamesWhatMayBeSent(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.CORSOrigin = "*" })
+	f := newFixture(t, "auto", func(o *settings) { o.CORSOrigin = "*" })
 	asked := "authorization,content-type, x-ayder-h-trace-id ,X-Ayder-H-B,x-ayder-h-,x-other,cookie,last-event-id,ce-id,CE-Comexampleext,ce-,certain"
 	_, _, h := f.raw("OPTIONS", "/broker/topics/t/produce", "", "Origin", "https://x", "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", asked)
 	want := "Accept, Authorization, Content-Encoding, Content-Type, If-Match, If-None-Match, Last-Event-ID, x-ayder-h-trace-id, X-Ayder-H-B, ce-id, CE-Comexampleext"

@@ -1,22 +1,14 @@
-// Package api is the HTTP face of the broker.
+// Package api is the broker's HTTP face. It owns the connections, finds each request's route (routes.go), checks its
+// token, and serves it in one of two lanes.
 //
-// A request's way, all on one thread:
+// The hot lane is in this package: produce, consume, feeds, polls, commits and keys. Its handlers run on the loop and
+// never block, and a produce allocates nothing:
 //
-//	netpoll ── bytes ──> conn.data ── httpparse ──> exchange ── routes ──> handler
-//	handler: engine.Shard encodes into the open batch; the answer is parked as a waiter
-//	BeforeWait: the open batch goes to the Log          (one group commit per turn)
-//	done: the batch is durable ── Apply ──> waiters are rendered into their connections
-//	netpoll ── one send per connection
+//	netpoll ──> conn.data ──> httpparse ──> exchange ──> handler ──> broker.Loop
+//	                                        the batch is committed ──> ack.Done ──> one send per connection
 //
-// A handler returns (reply, error). It never blocks: what needs the disk is done by a readers
-// goroutine, what belongs to another loop's shard is forwarded there, and both answer later
-// through a posted function. What cannot be done in this turn because no batch can be opened is
-// held back and tried again after the next commit.
+// A handler that cannot go on returns the broker's error as it is. Its request is then run again from the start: on
+// another loop, or when what it waits for has happened (rerun.go).
 //
-// In a cluster (cluster.go) the Log replicates. Batches are opened only in a term of this node's leadership (term.go),
-// other nodes' frames come through ApplyCommitted (committed.go), requests that are not for this node are redirected or
-// wait until it is certain to lead (leader.go), and a write may ask for less or more than a majority (concern.go).
-//
-// To add a call: one line in the table of routes.go, a handler, its errors in errors.go, and its
-// description in docs/openapi.yaml (a test compares the two).
+// Every other call is in package plain, as sequential code on a goroutine (call.go).
 package api

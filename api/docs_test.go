@@ -46,27 +46,3 @@ func TestDocsAreServed(t *testing.T) {
 		}
 	}
 }
-
-func TestAcceptsGzip(t *testing.T) {
-	for _, tt := range []struct {
-		field string
-		want  bool
-	}{
-		{"", false},
-		{"gzip", true},
-		{"deflate, GZIP;q=1.0, *;q=0.5", true},
-		{"gzip;q=0", false},
-		{"gzip; q=0.000", false},
-		{"gzip;q=0.001", true},
-		{"*", true},
-		{"*;q=0", false},
-		{"gzip;q=0, *", false},
-		{"*, gzip;q=0", false},
-		{"br", false},
-		{"x-gzipped", false},
-	} {
-		if got := acceptsGzip([]byte(tt.field)); got != tt.want {
-			t.Errorf("%q: %v", tt.field, got)
-		}
-	}
-}

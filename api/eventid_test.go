@@ -3,12 +3,14 @@ package api
 import (
 	"strings"
 	"testing"
+
+	"ayder/api/wire"
 )
 
 // lastEventID reads a stream that ends, and returns the id that an EventSource would come back with.
 func (f *fixture) lastEventID(path string) (id string) {
 	f.t.Helper()
-	_, text, _ := f.raw("GET", path, "", "Accept", eventsType)
+	_, text, _ := f.raw("GET", path, "", "Accept", wire.EventsType)
 	for line := range strings.Lines(string(text)) {
 		if value, ok := strings.CutPrefix(line, "id:"); ok {
 			id = strings.TrimSpace(value)
@@ -22,7 +24,7 @@ func TestStreamResumesInATopicMadeAnew(t *testing.T) {
 		for _, path := range []string{"/broker/consume/t/g/1?offset=0", "/cloudevents/t?partition=1"} {
 			resumes := func(id, want string) {
 				t.Helper()
-				if e, err := f.follow(path, eventsType, "Last-Event-ID", id).next(); err != nil || e.id != want {
+				if e, err := f.follow(path, wire.EventsType, "Last-Event-ID", id).next(); err != nil || e.id != want {
 					t.Errorf("%s after %s: %+v, %v; want offset %s", path, id, e, err, want)
 				}
 			}
@@ -39,7 +41,7 @@ func TestStreamResumesInATopicMadeAnew(t *testing.T) {
 			f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
 			resumes(tenth, "1")
 			for _, bad := range []string{"1-0-1", "99-1-1", "1-1", "1-1-x"} {
-				if s := f.tryFollow(path, eventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
+				if s := f.tryFollow(path, wire.EventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
 					t.Error(bad, s.resp.Status)
 				}
 			}
@@ -52,7 +54,7 @@ func TestStreamResumesInATopicMadeAnew(t *testing.T) {
 func TestStreamOfANewerTopicGoesToTheLeader(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.foreign(newOtherNode(1).create(t, "t", 1))
-	if s := f.tryFollow("/broker/consume/t/g/0", eventsType, "Last-Event-ID", "2-0-1"); s.resp.StatusCode != 307 {
+	if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", "2-0-1"); s.resp.StatusCode != 307 {
 		t.Error(s.resp.Status)
 	}
 }

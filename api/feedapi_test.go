@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/api/page"
+	"ayder/api/wire"
 	"ayder/internal/record"
 )
 
@@ -48,7 +50,7 @@ func (f *fixture) fetch(path string) (events []feedLine, cursor string) {
 	if status != 200 {
 		f.t.Fatalf("%s: %d %s", path, status, text)
 	}
-	if kind := header.Get("Content-Type"); kind != linesType && kind != feedV1Type {
+	if kind := header.Get("Content-Type"); kind != wire.LinesType && kind != feedV1Type {
 		f.t.Errorf("%s: Content-Type %q", path, kind)
 	}
 	if !bytes.HasSuffix(text, []byte("\n")) {
@@ -68,7 +70,7 @@ func (f *fixture) fetch(path string) (events []feedLine, cursor string) {
 	return events, cursor
 }
 
-func decodeFeedLine(t *testing.T, line []byte) (one feedLine) {
+func decodeFeedLine(t testing.TB, line []byte) (one feedLine) {
 	t.Helper()
 	if err := json.Unmarshal(line, &one); err != nil {
 		t.Fatalf("%q: %v", line, err)
@@ -156,7 +158,7 @@ func TestFeedData(t *testing.T) {
 
 // TestFeedPages reads a feed page by page, on either path and with either spelling.
 func TestFeedPages(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("pages", 4)
 	const each = 25
 	for n := range each {
@@ -338,7 +340,7 @@ func TestFeedFollowsItsTopic(t *testing.T) {
 }
 
 func TestFeedWaits(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("w", 2)
 	token := f.discover("w").Token
 	for p := range 2 {
@@ -365,8 +367,9 @@ func TestFeedWaits(t *testing.T) {
 
 // TestFeedStream reads streams of both kinds of length, across growth, which ends them in good order.
 func TestFeedStream(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) {
+		f := newFixture(t, backend, func(o *settings) {
 			if backend == "uring" {
 				o.Loops = 2
 			}
@@ -498,7 +501,7 @@ func TestFeedFromDisk(t *testing.T) {
 	for n := range 30 {
 		f.putOne("cold", 0, strconv.Itoa(n))
 	}
-	f.log.set(func(m *memLog) { m.cold = true })
+	f.log.Set(func(m *memLog) { m.Cold = true })
 	token := f.discover("cold").Token
 	if events, _ := f.fetch(feedPath("cold", token, 0, "_first")); len(events) != 30 {
 		t.Errorf("%d events", len(events))
@@ -508,6 +511,7 @@ func TestFeedFromDisk(t *testing.T) {
 
 // TestFeedStreamEndsWithTheServer: a stop ends streams in good order.
 func TestFeedStreamEndsWithTheServer(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "evio")
 	f.createTopic("end", 1)
 	f.putOne("end", 0, "0")
@@ -533,12 +537,12 @@ func FuzzCursor(f *testing.F) {
 		s := record.Stream{Topic: uint32(topic), Partition: uint32(partition)}
 		offset, err := readCursor([]byte(text), s)
 		if err != nil {
-			if _, ok := err.(*Error); !ok {
+			if _, ok := err.(*wire.Error); !ok {
 				t.Fatalf("%q: %v is not for a client", text, err)
 			}
 			return
 		}
-		again, err := readCursor(appendCursor(nil, s, offset), s)
+		again, err := readCursor(page.AppendCursor(nil, s, offset), s)
 		if err != nil || again != offset {
 			t.Fatalf("%q: %d, then %d %v", text, offset, again, err)
 		}

@@ -37,7 +37,7 @@ func (p *flapper) flap() {
 	p.foreign(known...)
 	if p.rng.IntN(2) == 0 {
 		p.raft.Lock()
-		p.server.Forget()
+		p.broker.EndTerm()
 		p.raft.Unlock()
 	}
 	p.catchUp()
@@ -51,7 +51,7 @@ func (p *flapper) flap() {
 // catchUp gives the other node what it has not seen.
 func (p *flapper) catchUp() {
 	var frames [][]byte
-	p.log.set(func(m *memLog) { frames = m.frames[p.seen:]; p.seen = len(m.frames) })
+	p.log.Set(func(m *memLog) { frames = m.Frames[p.seen:]; p.seen = len(m.Frames) })
 	for _, b := range frames {
 		if h, err := record.ReadHeader(b); err != nil || h.Index > p.other.index { // those that it made it has
 			p.other.adopt(p.t, b)
@@ -130,7 +130,7 @@ func TestLeadershipThatComesAndGoes(t *testing.T) {
 		backend string
 		loops   int
 	}{{"auto", 1}, {readsOn(t), 3}, {"evio", 1}} {
-		f := newLeader(t, server.backend, 6, func(o *Options) { o.Loops = server.loops })
+		f := newLeader(t, server.backend, 6, func(o *settings) { o.Loops = server.loops })
 		stop := make(chan struct{})
 		var running sync.WaitGroup
 		results := make([][]written, 6)
@@ -151,7 +151,7 @@ func TestLeadershipThatComesAndGoes(t *testing.T) {
 		running.Wait()
 		f.commitRest()
 		p.catchUp()
-		if a, b := f.server.options.Engine.AppendState(nil), p.other.engine.AppendState(nil); string(a) != string(b) {
+		if a, b := f.broker.Engine().AppendState(nil), p.other.engine.AppendState(nil); string(a) != string(b) {
 			t.Fatal("the states differ")
 		}
 		f.hold(p.other.engine, results)
@@ -162,27 +162,15 @@ func TestLeadershipThatComesAndGoes(t *testing.T) {
 func (f *clusterFixture) commitRest() {
 	waitFor(f.t, "the last commits", func() bool {
 		f.commit(-1)
-		return f.rep.proposed() == 0 && f.busy() == 0
+		return f.rep.proposed() == 0 && !f.busy()
 	})
-}
-
-// busy is how many loops have something under way.
-func (f *fixture) busy() (n int) {
-	ch := make(chan bool)
-	for _, l := range f.server.loops {
-		l.net.Post(func() { ch <- l.busy() })
-		if <-ch {
-			n++
-		}
-	}
-	return n
 }
 
 // hold compares what clients were told with the log.
 func (f *clusterFixture) hold(e *engine.Engine, results [][]written) {
 	values := map[string][]string{} // topic/partition: messages by offset
-	f.log.set(func(m *memLog) {
-		for _, b := range m.frames {
+	f.log.Set(func(m *memLog) {
+		for _, b := range m.Frames {
 			frame, err := record.ReadFrame(b, 1)
 			if err != nil {
 				f.t.Fatal(err)

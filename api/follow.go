@@ -1,86 +1,75 @@
 package api
 
 import (
+	"bytes"
 	"errors"
 
+	"ayder/api/page"
+	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/internal/record"
 )
 
-// Following a partition: the streams of GET …/consume/….
-//
-// A follower is an offset. When there is news, or its connection has room again, it takes the next piece and moves on:
-//
-//	a shared piece   of the feed's tail, if its offset is in it: rendered once for everybody at this feed who wants the same
-//	                 form. The last of them to hear of the news throws it away
-//	its own piece    rendered for it alone, when it is behind the tail (its client was slow, or came late)
-//	a piece made by a readers goroutine   when the messages are not in memory
-//
-// So what a message costs with a thousand followers is one rendering and a thousand copies into output buffers, and with a
-// slow one among them the others do not wait. One that falls below the partition's floor is told so, and ends.
-
-// follower streams one partition to one client.
+// follower streams one partition to one client. When there are new messages, or its connection has room again, it
+// takes the next piece: from a tail that it shares with others, or rendered for it alone if it is behind them.
 type follower struct {
-	stream  *stream
-	ear     ear
-	at      record.Stream // the partition
-	next    uint64        // offset of the next message
-	since   uint64        // the first message must be no older, in milliseconds; 0: it is any
-	left    int           // messages until the stream ends, -1: it does not
-	form    form
-	dialect dialect
-	topic   string
-	b64     bool
-	reading bool // a readers goroutine makes a piece
+	page.Source
+	stream       *stream
+	subscription broker.Subscription
+	next         uint64 // offset
+	since        uint64 // as in page.Page
+	left         int    // messages until the stream ends; -1: it does not
+	reading      bool   // a piece is being made off the loop
 
-	feed feedStream // of a stream of a feed
+	// Of a feed.
+	token      []byte
+	durationMs int64
+	timer      broker.Timer
 }
 
-// follow begins the stream that x asks for, from the offset at which pg would begin, on the loop of the connection.
-func (l *loop) follow(x *exchange, pg *page) (reply, error) {
-	f := &follower{at: pg.stream, next: pg.first, since: pg.since, left: -1, form: pg.form, dialect: pg.dialect, topic: pg.topic, b64: pg.b64}
-	if pg.dialect == dialectFeed {
-		followFeed(f, x, pg)
+// follow begins a stream where pg would begin, on the loop of the connection.
+func (l *loop) follow(x *exchange, pg *page.Page) reply {
+	f := &follower{
+		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
+		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
 	}
 	if x.args.has(pLimit) {
 		f.left = x.args.limit
 	}
 	home := x.conn.loop
 	if home == l {
-		return l.stream(x, f.form == formEvents, f)
+		return l.stream(x, f.Form == page.Events, f)
 	}
-	c := x.keep()
-	home.net.Post(func() {
-		if r, err := home.stream(c.exchange, f.form == formEvents, f); err != nil || !r.later {
-			home.finish(c.conn, &c.meta, 0, &r)
-		}
-	})
-	return reply{later: true}, nil
+	k := l.keep(x)
+	home.net.Post(func() { home.stream(k.exchange, f.Form == page.Events, f) })
+	return reply{later: true}
 }
 
-// more sends what there is.
+func (f *follower) begin(l *loop, s *stream) {
+	f.stream = s
+	l.broker.Subscribe(&f.subscription, f.Stream, s.notify)
+	f.checkpoint(l) // for a client that began with _first or _last
+	if f.Dialect == page.Feed && f.durationMs != streamEndless {
+		l.broker.SetTimer(&f.timer, l.net.Now()+f.durationMs*1e6, func(int64) { s.end() })
+	}
+}
+
+// more implements streamSource.
 func (f *follower) more(l *loop, s *stream) {
 	if f.stream == nil {
-		f.stream = s
-		l.listen(&f.ear, f.at, f)
-		f.begun(l)
+		f.begin(l, s)
 	}
-	if f.stale(l) {
+	if f.Dialect == page.Feed && !isTokenOf(f.token, l.engine.TopicByID(f.Stream.Topic)) {
 		s.end()
-		return
 	}
 	for !f.reading && !s.full() && f.left != 0 {
-		p := l.server.lookup(f.at)
+		p := l.engine.Partition(f.Stream)
 		if p == nil || f.next < p.Floor() {
-			f.fail(f.lost(l))
+			f.fail(l.server.broker.WhyMissing(f.Stream, f.next))
 			return
 		}
-		switch end := p.Next(); {
-		case f.next >= end:
+		if end := p.Next(); f.next >= end || !f.sendShared(l, end) && !f.sendOwn(l, end) {
 			return
-		default:
-			if !f.shared(l, end) && !f.own(l, end) {
-				return
-			}
 		}
 	}
 	if f.left == 0 {
@@ -88,206 +77,150 @@ func (f *follower) more(l *loop, s *stream) {
 	}
 }
 
-// lost says why the message at f's offset, which is visible or was, is not there.
-func (f *follower) lost(l *loop) *Error {
-	p := l.server.lookup(f.at)
-	if p == nil {
-		return errUnknownTopic.with("the topic was deleted")
-	}
-	if st := p.Stats(); f.next < st.Floor {
-		return errBelowFloor.offsets(st.Floor, st.Next)
-	}
-	return errDamaged.with("the message at offset %d is not there", f.next)
-}
-
-// heard sends what is new.
-func (f *follower) heard(l *loop, _ *feed) {
-	if !f.stream.full() {
-		f.more(l, f.stream)
-	}
-}
-
-// gone forgets the stream.
+// gone implements streamSource.
 func (f *follower) gone(l *loop) {
-	l.unlisten(&f.ear)
-	l.alarms.cancel(&f.feed.alarm)
+	l.broker.Unsubscribe(&f.subscription)
+	l.broker.StopTimer(&f.timer)
 }
 
-// own renders a piece for f alone; false: it comes later.
-func (f *follower) own(l *loop, end uint64) bool {
-	pg := f.page(end)
-	pg.out = l.body[:0]
-	err := pg.read(l.reader, false)
-	l.body = pg.out[:0]
-	if pg.next == f.next && (err == nil || errors.Is(err, ErrCold)) {
-		f.readElsewhere(l, end)
-		return false
+// fail tells the client why the stream ends. A feed's would take that for an event; its next request finds out.
+func (f *follower) fail(err error) {
+	if f.Dialect == page.Feed {
+		f.stream.end()
+	} else {
+		f.stream.fail(err)
 	}
-	return f.take(l, pg, err)
 }
 
-// page is an empty piece for f.
-func (f *follower) page(end uint64) *page {
-	pg := newPage(f.at, end, f.form, f.b64)
-	pg.first, pg.next, pg.since, pg.bytes = f.next, f.next, f.since, streamPieceBytes
-	pg.dialect, pg.topic, pg.wanted = f.dialect, f.topic, f.feed.wanted
-	if pg.limit = f.left; f.left < 0 {
-		pg.limit = streamPieceBytes
+// piece is an empty page at the follower's offset.
+func (f *follower) piece(buf []byte, end uint64) *page.Page {
+	pg := &page.Page{Source: f.Source, First: f.next, End: end, Since: f.since, Limit: f.left, Bytes: streamPieceBytes}
+	if f.left < 0 {
+		pg.Limit = streamPieceBytes
 	}
+	pg.Reset(buf)
 	return pg
 }
 
-// take sends a piece that was made for f; false if there was none, and the stream has ended, or no room for it.
-func (f *follower) take(l *loop, pg *page, err error) bool {
-	if err != nil && !errors.Is(err, ErrCold) {
-		f.fail(errDamaged.with("%v", err))
-		return false
+// sendOwn renders a piece for f alone. False: it comes later.
+func (f *follower) sendOwn(l *loop, end uint64) bool {
+	pg := f.piece(l.body, end)
+	err := pg.Read(l.broker.Reader(), false)
+	if l.body = pg.Out; errors.Is(err, broker.ErrCold) {
+		err = nil
 	}
-	if pg.next == f.next {
-		f.fail(f.lost(l)) // while a goroutine was on its way there
-		return false
+	if err != nil || pg.Next != f.next {
+		return f.send(l, pg, err)
 	}
-	if !l.mayKeep(len(pg.out)) {
+	pg.Reset(nil)
+	err = l.offload(pg.Bytes, readCold(pg), func(err error) {
+		if f.reading = false; !f.stream.over && f.send(l, pg, err) {
+			f.more(l, f.stream)
+		}
+	})
+	if f.reading = err == nil; !f.reading {
 		f.stream.retryLater()
-		return false
 	}
-	l.consumed(pg)
-	f.stream.write(pg.out)
-	f.since = pg.since
-	f.advance(pg.next, pg.count)
-	f.checkpoint(l)
-	return true
+	return false
 }
 
-func (f *follower) advance(next uint64, count int) {
-	f.next = next
-	if f.left > 0 {
-		f.left -= count
-	}
-}
-
-// readElsewhere has a goroutine make the next piece, which may wait for the disk.
-func (f *follower) readElsewhere(l *loop, end uint64) {
-	pg := f.page(end)
-	job := func(r Reader) {
-		err := pg.read(r, true)
-		l.net.Post(func() { f.read(l, pg, err) })
-	}
-	if !l.server.readers.add(job) {
-		f.stream.retryLater()
-		return
-	}
-	f.reading = true
-	l.making += pg.bytes
-}
-
-// read takes a piece from a goroutine.
-func (f *follower) read(l *loop, pg *page, err error) {
-	f.reading = false
-	l.making -= pg.bytes
-	if f.stream.over {
-		return
-	}
-	if f.take(l, pg, err) {
-		f.more(l, f.stream)
-	}
-}
-
-// tail is a piece that all followers of a feed with the same form share: the messages from first to page.next.
-type tail struct {
-	page  *page
-	first uint64
-}
-
-// shared sends f what the feed's tail has for it, after adding what is new; false if that is nothing.
-func (f *follower) shared(l *loop, end uint64) bool {
-	if f.left >= 0 || f.since != 0 || f.feed.wanted != nil {
-		return false
-	}
-	t := f.ear.feed.tail(l, f)
-	if t == nil || t.page.next < end && !t.extend(l, f, end) || f.next >= t.page.next {
-		return false
-	}
-	if !l.mayKeep(len(t.page.out)) {
-		return false
-	}
-	from := mark{}
-	if n := f.next - t.first; n > 0 {
-		from = t.page.ends[n-1]
-	}
-	l.counters.MessagesConsumed.Add(t.page.next - f.next)
-	l.counters.BytesConsumed.Add(uint64(t.page.payload - from.payload))
-	f.stream.write(t.page.out[from.end:])
-	f.next = t.page.next
-	f.checkpoint(l)
-	return true
-}
-
-// tail is the feed's tail for f, begun at its offset if nobody else needs it; nil if f is behind it.
-func (fd *feed) tail(l *loop, f *follower) *tail {
-	at := &fd.tails[f.kind()]
-	t := *at
+// send writes a piece whose reading ended with err. False: the stream has ended, or there was no room.
+func (f *follower) send(l *loop, pg *page.Page, err error) bool {
 	switch {
-	case t == nil:
-		t = l.newTail(f)
-		*at = t
-		l.freshen(fd) // so that it is dropped when everybody has heard
-	case f.next < t.first:
-		return nil
-	case f.next > t.page.next || f.next == t.page.next && len(t.page.out) >= streamPieceBytes/2:
-		t.begin(f)
+	case err != nil:
+		f.fail(problem.Damaged.With("%v", err))
+	case pg.Next == f.next:
+		f.fail(l.server.broker.WhyMissing(f.Stream, f.next))
+	case !l.mayKeep(len(pg.Out)):
+		f.stream.retryLater()
+	default:
+		l.consumed(pg.Count, pg.Payload)
+		f.stream.write(pg.Out)
+		if f.next, f.since = pg.Next, pg.Since; f.left > 0 {
+			f.left -= pg.Count
+		}
+		f.checkpoint(l)
+		return true
 	}
-	return t
+	return false
 }
 
-// kind is the number of f's form, with or without base64, or of its dialect.
-func (f *follower) kind() int {
-	if f.dialect != dialectPlain {
-		return formCount - int(f.dialect)
+// checkpoint tells a feed's client where it is.
+func (f *follower) checkpoint(l *loop) {
+	if f.Dialect == page.Feed {
+		l.body = f.AppendCheckpoint(l.body[:0], f.next)
+		f.stream.write(l.body)
 	}
-	n := 2 * int(f.form-1)
-	if f.b64 {
-		n++
-	}
-	return n
 }
 
-// begin makes t empty, at f's offset.
-func (t *tail) begin(f *follower) {
-	out, ends := t.page.out[:0], t.page.ends[:0]
-	t.page, t.first = f.page(f.next), f.next
-	t.page.out, t.page.ends, t.page.marked = out, ends, true
-}
-
-// extend adds what is new, as long as it fits; false if it cannot be had here and now and there is nothing for f.
-func (t *tail) extend(l *loop, f *follower, end uint64) bool {
-	t.page.end = end
-	if err := t.page.read(l.reader, false); err != nil && f.next >= t.page.next {
+// sendShared sends what the shared tail has for f, after adding what is new. False: that is nothing.
+func (f *follower) sendShared(l *loop, end uint64) bool {
+	if f.left >= 0 || f.since != 0 || f.Headers != nil {
 		return false
 	}
+	tail := l.tails.of(f)
+	if f.next < tail.First {
+		return false
+	}
+	if tail.Next < end {
+		tail.End = end
+		_ = tail.Read(l.broker.Reader(), false) // what cannot be had here is left to sendOwn
+	}
+	if f.next >= tail.Next || !l.mayKeep(len(tail.Out)) {
+		return false
+	}
+	var from page.Mark
+	if n := f.next - tail.First; n > 0 {
+		from = tail.Ends[n-1]
+	}
+	l.consumed(int(tail.Next-f.next), tail.Payload-from.Payload)
+	f.stream.write(tail.Out[from.End:])
+	f.next = tail.Next
+	f.checkpoint(l)
 	return true
 }
 
-// newTail is an empty tail at f's offset.
-func (l *loop) newTail(f *follower) *tail {
-	t := &tail{page: &page{}}
-	if n := len(l.tails); n > 0 {
-		t = l.tails[n-1]
-		l.tails = l.tails[:n-1]
-	}
-	t.begin(f)
-	return t
+// tails are the newest messages of partitions, rendered once for all followers on a loop that want the same style.
+// With a thousand followers a message costs one rendering and a thousand copies, and a slow one holds up no other.
+type tails struct {
+	active map[tailKey]*page.Page
+	idle   []*page.Page // for their memory
 }
 
-// dropTails takes the tails from a feed whose listeners have all heard.
-func (l *loop) dropTails(fd *feed) {
-	for i, t := range fd.tails {
-		if t == nil {
+type tailKey struct {
+	stream record.Stream
+	style  page.Style
+}
+
+// of returns the tail for f. It begins anew at f's offset if f is past it, or at the end of a long one.
+func (ts *tails) of(f *follower) *page.Page {
+	key := tailKey{f.Stream, f.Style}
+	old := ts.active[key]
+	switch n := len(ts.idle) - 1; {
+	case old == nil && n < 0:
+		old = new(page.Page)
+	case old == nil:
+		old, ts.idle = ts.idle[n], ts.idle[:n]
+	case f.next < old.Next, f.next == old.Next && len(old.Out) < streamPieceBytes/2:
+		return old
+	}
+	tail := f.piece(old.Out, f.next)
+	tail.Ends, tail.Marked = old.Ends[:0], true
+	ts.active[key] = tail
+	return tail
+}
+
+// release drops the tails whose followers have all been notified.
+func (ts *tails) release(b *broker.Loop) {
+	if len(ts.active) == 0 {
+		return
+	}
+	for key, tail := range ts.active {
+		if b.Notifying(key.stream) {
 			continue
 		}
-		fd.tails[i] = nil
-		if len(l.tails) < tailsKept && cap(t.page.out) <= 2*streamPieceBytes {
-			l.tails = append(l.tails, t)
+		if delete(ts.active, key); len(ts.idle) < tailsKept && cap(tail.Out) <= 2*streamPieceBytes {
+			ts.idle = append(ts.idle, tail)
 		}
 	}
 }

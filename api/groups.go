@@ -1,15 +1,15 @@
 package api
 
 import (
-	"errors"
+	"strconv"
 
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
 )
-
-// Committing a group's offset. Only the partition's loop is needed, unless the commit names a member of a coordinated
-// group: then the catalogue's loop has a look first, and what it has let through is committed even if the member loses the
-// partition in between, as if it had come a moment earlier. A commit without a member is anybody's, also where there are
-// members: an operator's tool, or a consumer from before the group had any.
 
 // commitRequest is the body of POST /broker/commit.
 type commitRequest struct {
@@ -22,70 +22,111 @@ type commitRequest struct {
 	Generation *uint64 `json:"generation"`
 }
 
-// commitOffset moves a group's committed offset forward; the answer waits until that is durable.
+// commitOffset moves a group's committed offset forward. A commit that names no member is anybody's, also where the
+// group has members: an operator's tool, or a consumer from before it had any.
 func commitOffset(l *loop, x *exchange) (reply, error) {
 	q, err := x.commitRequest()
 	if err != nil {
 		return reply{}, err
 	}
-	x.args.topic, x.args.partition = []byte(*q.Topic), *q.Partition
-	p, owner, err := l.partition(&x.args)
+	p, err := l.server.broker.Partition([]byte(*q.Topic), *q.Partition)
 	if err != nil {
 		return reply{}, err
 	}
-	if q.Member != nil && x.fenced != p.Stream() {
-		if l.index != engine.CatalogueShard {
-			return l.forward(engine.CatalogueShard, x)
-		}
-		if err := l.fence(x, []byte(*q.Group), []byte(*q.Member), *q.Generation, p.Stream()); err != nil {
+	group := []byte(*q.Group)
+	if q.Member != nil && x.pin != p.Stream() {
+		if err := l.broker.Fence(&x.Request, group, []byte(*q.Member), *q.Generation, p.Stream()); err != nil {
 			return reply{}, err
 		}
-		if owner != l.index {
-			x.fenced = p.Stream()
+		if p.Shard() != l.index { // or it would be sent back and forth
+			x.pin = p.Stream()
 		}
 	}
-	if owner != l.index {
-		return l.forward(owner, x)
-	}
-	c, err := l.batchUnless(NoCommits, len(x.body)+len(x.head))
+	got, err := l.broker.CommitOffset(&x.Request, p, group, l.server.options.CommitIsLast.In(*q.Offset))
 	if err != nil {
 		return reply{}, err
 	}
-	offset := l.server.options.commitIn(*q.Offset)
-	res, err := l.shard.CommitOffset(c.batch, p, []byte(*q.Group), offset)
-	switch {
-	case errors.Is(err, engine.ErrOffsetAbove):
-		return reply{}, errAboveEnd.offsets(p.Floor(), p.Next())
-	case errors.Is(err, engine.ErrGroupLimit):
-		return reply{}, errOverloaded.with("%v", err)
-	case err != nil:
-		return reply{}, err
-	case res.Changed:
-		return l.park(c.batch, x, waiter{kind: owedOK, target: p, concern: l.commandConcern()}), nil
-	case res.Pending != nil:
-		return l.park(l.behind(res.Pending, x), x, waiter{kind: owedOK, target: p, duplicate: true}), nil
+	w := broker.Waiter{Target: p}
+	if got.Changed {
+		w.Concern = l.broker.CommandConcern()
 	}
-	return l.asItWas(x, append(l.body[:0], `{"ok":true}`...))
+	return l.acknowledge(x, got.Batch, &ack{kind: ackCommit, duplicate: !got.Changed}, w), nil
 }
 
 // commitRequest reads and checks the body.
 func (x *exchange) commitRequest() (q commitRequest, err error) {
-	if err := decodeCommand(x.body, &q); err != nil {
+	if err := wire.DecodeCommand(x.body, &q); err != nil {
 		return q, err
 	}
 	switch {
 	case q.Topic == nil || *q.Topic == "":
-		return q, errMissingTopic
+		return q, problem.MissingTopic
 	case q.Group == nil || !engine.ValidName(*q.Group):
-		return q, errBadGroup
+		return q, problem.BadGroup
 	case q.Partition == nil:
-		return q, errBadJSON.with("partition is required")
+		return q, problem.BadJSON.With("partition is required")
 	case q.Offset == nil || *q.Offset >= 1<<63:
-		return q, errBadJSON.with("offset is required, an integer from 0 to 2^63-1")
+		return q, problem.BadJSON.With("offset is required, an integer from 0 to 2^63-1")
 	case (q.Member == nil) != (q.Generation == nil):
-		return q, errBadJSON.with("member and generation go together")
+		return q, problem.BadJSON.With("member and generation go together")
 	case q.Member != nil && !engine.ValidName(*q.Member):
-		return q, errBadMemberID
+		return q, wire.ErrBadMemberID
 	}
-	return q, checkTopic([]byte(*q.Topic), x.scope)
+	return q, x.CheckTopic([]byte(*q.Topic))
+}
+
+// heartbeat says that a member is alive, and which generation it acts by. One that names none acknowledges nothing:
+// its sender may be in the middle of its work, or have missed the last answer.
+func heartbeat(l *loop, x *exchange) (reply, error) {
+	var q struct {
+		Member     string `json:"member"`
+		Generation uint64 `json:"generation"`
+	}
+	if err := wire.DecodeCommand(x.body, &q); err != nil {
+		return reply{}, err
+	}
+	if !engine.ValidName(q.Member) {
+		return reply{}, wire.ErrBadMemberID
+	}
+	a, err := l.broker.Heartbeat(&x.Request, x.args.group, []byte(q.Member), q.Generation, true)
+	if err != nil {
+		return reply{}, err
+	}
+	b := jsonscan.AppendString(append(l.body[:0], `{"ok":true,"group":`...), x.args.group)
+	b = jsonscan.AppendString(append(b, `,"member":`...), []byte(q.Member))
+	b = jsonscan.AppendUintMember(b, "session_ms", uint64(a.Member.SessionMs))
+	l.body = append(appendAssignment(b, a), '}')
+	return reply{status: 200, body: l.body}, nil
+}
+
+// appendAssignment tells a member when to ask again, and what it is to handle.
+func appendAssignment(b []byte, a broker.Assignment) []byte {
+	b = jsonscan.AppendUintMember(b, "heartbeat_ms", a.HeartbeatMs())
+	b = jsonscan.AppendUintMember(b, "generation", a.Group.Generation())
+	b = appendShares(append(b, `,"assigned":[`...), a.Group, a.Index, true)
+	b = appendShares(append(b, `],"revoked":[`...), a.Group, a.Index, false)
+	return append(b, ']')
+}
+
+// appendShares renders the partitions of a member that it keeps, or that it does not.
+func appendShares(b []byte, m *engine.Membership, member int, kept bool) []byte {
+	n := 0
+	m.Assigned(member, func(topic string, s record.Stream, k bool) {
+		if k != kept {
+			return
+		}
+		if n++; n > 1 {
+			b = append(b, ',')
+		}
+		b = append(appendPlace(append(b, '{'), topic, s.Partition), '}')
+	})
+	return b
+}
+
+// appendPlace renders `"topic":"t","partition":0`.
+func appendPlace(b []byte, topic string, partition uint32) []byte {
+	b = append(b, `"topic":`...)
+	b = jsonscan.AppendString(b, []byte(topic))
+	b = append(b, `,"partition":`...)
+	return strconv.AppendUint(b, uint64(partition), 10)
 }

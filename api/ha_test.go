@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/raftlog"
 )
 
 // The cluster's status, readiness, and changing who is in it.
@@ -38,7 +40,7 @@ func TestMetricsHAOfASingleNode(t *testing.T) {
 	if _, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json"); m["role"] != "leader" || m["role_code"] != 0.0 || m["node_id"] != "single" {
 		t.Error(m)
 	}
-	f.log.set(func(m *memLog) { m.failure = errors.New("no such device") })
+	f.log.Set(func(m *memLog) { m.Failure = errors.New("no such device") })
 	f.call("POST", "/broker/topics/t/produce", "v")
 	if _, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json"); m["fresh_quorum"] != false {
 		t.Error(m)
@@ -51,10 +53,10 @@ var sampleLine = regexp.MustCompile(`^ramforge_ha_[a-z_]+(\{[a-z_]+="([^"\\\n]|\
 func TestMetricsHAOfACluster(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
-		c.status.Role, c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = RoleLearner, 90, 80, 100, 95
+		c.status.Role, c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = raftlog.RoleLearner, 90, 80, 100, 95
 		c.status.FreshQuorum, c.status.CaughtUp = false, false
-		c.status.Peers[1].MatchIndex, c.status.Peers[1].Lag, c.status.Peers[1].LastContact = 70, 25, time.Now().Add(-90*time.Second)
-		c.status.Peers[2].ID = "n\"3\\\n"
+		c.status.Members[1].Match, c.status.Members[1].Lag, c.status.Members[1].LastContact = 70, 25, time.Now().Add(-90*time.Second)
+		c.status.Members[2].ID = "n\"3\\\n"
 	})
 	_, text, _ := f.raw("GET", "/metrics_ha", "")
 	helped := map[string]bool{}
@@ -84,7 +86,7 @@ func TestMetricsHAOfACluster(t *testing.T) {
 	if !regexp.MustCompile(`\nramforge_ha_peer_last_contact_seconds\{node="n2"\} (9\d|1\d\d)\.\d{3}\n`).Match(text) {
 		t.Errorf("last contact in %s", text)
 	}
-	f.cluster.set(func(c *fakeCluster) { c.status.LeaderID = "" })
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader = "" })
 	if _, text, _ = f.raw("GET", "/metrics_ha", ""); strings.Contains(string(text), "leader_info{") {
 		t.Error("a leader is shown where there is none")
 	}
@@ -95,7 +97,7 @@ func TestOnlyTheLeaderTellsHowFarOthersAre(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
 		c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = 95, 80, 100, 95
-		c.status.Peers[0].MatchIndex, c.status.Peers[1].Lag, c.status.Peers[2].Lag = 95, 95, 95
+		c.status.Members[0].Match, c.status.Members[1].Lag, c.status.Members[2].Lag = 95, 95, 95
 	})
 	known := func() (nodes []string) {
 		_, text, _ := f.raw("GET", "/metrics_ha", "")
@@ -130,8 +132,8 @@ func TestMetricsHAAsJSON(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
 		c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit = 90, 80, 100
-		c.status.Peers[1].MatchIndex, c.status.Peers[1].LastContact = 70, time.Time{}
-		c.status.LeaderHTTPSAddr, c.status.Peers[1].HTTPSAddr = "n2.example:443", "n2.example:443"
+		c.status.Members[1].Match, c.status.Members[1].LastContact = 70, time.Time{}
+		c.status.LeaderHTTPS, c.status.Members[1].HTTPSAddr = "n2.example:443", "n2.example:443"
 	})
 	for _, accept := range []string{"application/json", "text/html, application/json;q=0.9", "Application/JSON ; q=0.001"} {
 		_, m := f.call("GET", "/metrics_ha", "", "Accept", accept)
@@ -155,7 +157,7 @@ func TestMetricsHAAsJSON(t *testing.T) {
 			t.Errorf("%q: %s", accept, text)
 		}
 	}
-	f.cluster.set(func(c *fakeCluster) { c.status.LeaderID = "" })
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader = "" })
 	if _, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json"); m["leader"] != nil {
 		t.Error(m)
 	}
@@ -164,7 +166,7 @@ func TestMetricsHAAsJSON(t *testing.T) {
 // TestElectedAndNotReady: a node is called the leader from when it takes writes.
 func TestElectedAndNotReady(t *testing.T) {
 	f := newClusterFixture(t, "auto")
-	f.cluster.set(func(c *fakeCluster) { c.status.Role, c.status.LeaderID = RoleLeader, "n1" })
+	f.cluster.set(func(c *fakeCluster) { c.status.Role, c.status.Leader = raftlog.RoleLeader, "n1" })
 	if _, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json"); m["role"] != "candidate" {
 		t.Error(m)
 	}
@@ -180,25 +182,25 @@ func TestElectedAndNotReady(t *testing.T) {
 func TestReadinessInACluster(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	for _, tt := range []struct {
-		change func(st *ClusterStatus)
+		change func(st *raftlog.Status)
 		reason string
 	}{
-		{func(*ClusterStatus) {}, ""},
-		{func(st *ClusterStatus) { st.LeaderID = "" }, "no leader"},
-		{func(st *ClusterStatus) { st.LostIndex, st.LastIndex = 9, 7 }, "it has index 7 and gets those up to index 9"},
-		{func(st *ClusterStatus) { st.LostIndex, st.LeaderID = 9, "" }, "no leader is known"},
-		{func(st *ClusterStatus) { st.LostIndex = math.MaxUint64 }, "next term"},
-		{func(st *ClusterStatus) { st.Role, st.LeaderID = RoleLeader, "n1" }, "about to lead"}, // it was elected and has not begun
-		{func(st *ClusterStatus) { st.FreshQuorum = false }, "majority"},
-		{func(st *ClusterStatus) { st.CaughtUp = false }, "catching up: 0 entries"},
-		{func(st *ClusterStatus) { st.AppliedIndex, st.LeaderCommit = 5, 5+readyLagMax }, ""},
-		{func(st *ClusterStatus) { st.AppliedIndex, st.LeaderCommit, st.DiskFull = 5, 8, true }, "the disk is full: 3 entries"},
-		{func(st *ClusterStatus) { st.LeaderID, st.Removed = "", true }, "was removed"},
-		{func(st *ClusterStatus) { st.AppliedIndex, st.LeaderCommit = 5, 6+readyLagMax }, "catching up: 10001 entries"},
-		{func(st *ClusterStatus) { st.AppliedIndex, st.CommitIndex = 5, 6+readyLagMax }, "catching up: 10001 entries"},
-		{func(st *ClusterStatus) { st.AppliedIndex, st.CommitIndex, st.LeaderCommit = 50, 50, 20 }, ""}, // it heard of more from another
+		{func(*raftlog.Status) {}, ""},
+		{func(st *raftlog.Status) { st.Leader = "" }, "no leader"},
+		{func(st *raftlog.Status) { st.Lost, st.LastIndex = 9, 7 }, "it has index 7 and gets those up to index 9"},
+		{func(st *raftlog.Status) { st.Lost, st.Leader = 9, "" }, "no leader is known"},
+		{func(st *raftlog.Status) { st.Lost = math.MaxUint64 }, "next term"},
+		{func(st *raftlog.Status) { st.Role, st.Leader = raftlog.RoleLeader, "n1" }, "about to lead"}, // it was elected and has not begun
+		{func(st *raftlog.Status) { st.FreshQuorum = false }, "majority"},
+		{func(st *raftlog.Status) { st.CaughtUp = false }, "catching up: 0 entries"},
+		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit = 5, 5+readyLagMax }, ""},
+		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit, st.DiskFull = 5, 8, true }, "the disk is full: 3 entries"},
+		{func(st *raftlog.Status) { st.Leader, st.Removed = "", true }, "was removed"},
+		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit = 5, 6+readyLagMax }, "catching up: 10001 entries"},
+		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex = 5, 6+readyLagMax }, "catching up: 10001 entries"},
+		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex, st.LeaderCommit = 50, 50, 20 }, ""}, // it heard of more from another
 	} {
-		var before ClusterStatus
+		var before raftlog.Status
 		f.cluster.set(func(c *fakeCluster) { before = c.status; tt.change(&c.status) })
 		status, m := f.call("GET", "/ready", "", "Authorization", "")
 		reason, _ := m["reason"].(string)
@@ -222,7 +224,7 @@ func TestMembershipOfASingleNode(t *testing.T) {
 		t.Error(status, m)
 	}
 	eachRoute(func(r *route, path, body string) {
-		if r.global && r.method.String() == "POST" {
+		if r.is(global) && r.method.String() == "POST" {
 			f.refused("POST", path, body).want(t, path, 409, "not_clustered", "")
 		}
 	})
@@ -241,22 +243,22 @@ func TestMembership(t *testing.T) {
 	for _, tt := range []struct {
 		path, body, answer string
 		verb               string
-		member             Member
+		member             raftlog.Peer
 	}{
 		{
 			"add", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","http_addr":"[::1]:8004","priority":-3}`, `{"ok":true,"node_id":"n4","voter":false}`,
 			"add",
-			Member{"n4", "10.0.0.4:7004", "[::1]:8004", "", -3},
+			raftlog.Peer{ID: "n4", RaftAddr: "10.0.0.4:7004", HTTPAddr: "[::1]:8004", Priority: -3},
 		},
-		{"add", `{"node_id":"n4","advertise_addr":"node4.example:7004"}`, `{"ok":true,"node_id":"n4","voter":false}`, "add", Member{"n4", "node4.example:7004", "", "", 0}},
-		{"add", `{"node_id":"n4","advertise_addr":"a:1","https_addr":"a:3"}`, `{"ok":true,"node_id":"n4","voter":false}`, "add", Member{"n4", "a:1", "", "a:3", 0}},
-		{"promote", `{"node_id":"n4"}`, `{"ok":true,"node_id":"n4","voter":true}`, "promote", Member{ID: "n4"}},
-		{"promote", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","priority":1}`, `{"ok":true,"node_id":"n4","voter":true}`, "promote", Member{ID: "n4"}},
-		{"remove", `{"node_id":"n\"4"}`, `{"ok":true,"node_id":"n\"4","removed":true}`, "remove", Member{ID: `n"4`}},
-		{"../transfer", `{"node_id":"n2"}`, `{"ok":true,"leader":"n1"}`, "transfer", Member{ID: "n2"}},
-		{"../transfer", `{}`, `{"ok":true,"leader":"n1"}`, "transfer", Member{}},
-		{"../transfer", ``, `{"ok":true,"leader":"n1"}`, "transfer", Member{}},
-		{"../transfer", `{"node_id":"n1"}`, `{"ok":true,"leader":"n1"}`, "transfer", Member{}}, // it leads already: nothing is done
+		{"add", `{"node_id":"n4","advertise_addr":"node4.example:7004"}`, `{"ok":true,"node_id":"n4","voter":false}`, "add", raftlog.Peer{ID: "n4", RaftAddr: "node4.example:7004"}},
+		{"add", `{"node_id":"n4","advertise_addr":"a:1","https_addr":"a:3"}`, `{"ok":true,"node_id":"n4","voter":false}`, "add", raftlog.Peer{ID: "n4", RaftAddr: "a:1", HTTPSAddr: "a:3"}},
+		{"promote", `{"node_id":"n4"}`, `{"ok":true,"node_id":"n4","voter":true}`, "promote", raftlog.Peer{ID: "n4"}},
+		{"promote", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","priority":1}`, `{"ok":true,"node_id":"n4","voter":true}`, "promote", raftlog.Peer{ID: "n4"}},
+		{"remove", `{"node_id":"n\"4"}`, `{"ok":true,"node_id":"n\"4","removed":true}`, "remove", raftlog.Peer{ID: `n"4`}},
+		{"../transfer", `{"node_id":"n2"}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{ID: "n2"}},
+		{"../transfer", `{}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}},
+		{"../transfer", ``, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}},
+		{"../transfer", `{"node_id":"n1"}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}}, // it leads already: nothing is done
 	} {
 		path := strings.Replace("/ha/membership/"+tt.path, "/membership/..", "", 1)
 		status, text, _ := f.raw("POST", path, tt.body)
@@ -307,29 +309,29 @@ func TestMembershipBodies(t *testing.T) {
 }
 
 func TestMembershipFaults(t *testing.T) {
-	f := newLeader(t, readsOn(t), 1, func(o *Options) { o.Loops = 2 })
+	f := newLeader(t, readsOn(t), 1, func(o *settings) { o.Loops = 2 })
 	for _, tt := range []struct {
 		fault  error
 		status int
 		code   string
 	}{
-		{fmt.Errorf("promote n9: %w", ErrUnknownNode), 404, "unknown_node"},
-		{fmt.Errorf("n4 lags by 7 entries: %w", ErrNodeConflict), 409, "node_conflict"},
-		{ErrLeadershipLost, 503, "leadership_lost"},
+		{fmt.Errorf("promote n9: %w", raftlog.ErrUnknownNode), 404, "unknown_node"},
+		{fmt.Errorf("n4 lags by 7 entries: %w", raftlog.ErrConflict), 409, "node_conflict"},
+		{raftlog.ErrLeadershipLost, 503, "leadership_lost"},
 		{errors.New("n2 does not answer"), 503, "change_failed"},
 		{context.DeadlineExceeded, 504, "commit_timeout"},
-		{ErrNotLeader, 503, "no_leader"}, // the status names us still
+		{raftlog.ErrNotLeader, 503, "no_leader"}, // the status names us still
 	} {
 		f.cluster.set(func(c *fakeCluster) { c.fault = tt.fault })
 		for _, path := range []string{"membership/add", "membership/promote", "membership/remove", "transfer"} {
 			r := f.refused("POST", "/ha/"+path, goodBodies["/ha/"+path])
 			r.want(t, path, tt.status, tt.code, "")
-			if (tt.code == "unknown_node" || tt.code == "node_conflict" || tt.code == "change_failed") && r.message != tt.fault.Error() {
+			if (tt.code == "unknown_node" || tt.code == "node_conflict" || tt.code == "change_failed") && !strings.HasSuffix(r.message, tt.fault.Error()) {
 				t.Errorf("%s: %q, want %q", path, r.message, tt.fault)
 			}
 		}
 	}
-	f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.LeaderHTTPAddr = "n2", leaderAddr }) // known before we notice
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr }) // known before we notice
 	f.redirected("POST", "/ha/membership/add", goodBodies["/ha/membership/add"], "http://"+leaderAddr+"/ha/membership/add")
 }
 
@@ -368,11 +370,17 @@ func TestChangesEndWithTheServer(t *testing.T) {
 	f.cluster.set(func(c *fakeCluster) { c.block = make(chan struct{}) })
 	c, _ := f.dial()
 	fmt.Fprint(c, post("/ha/transfer", ""))
-	waitFor(t, "the change", func() bool { return f.server.changing.Load() == 1 })
+	waitFor(t, "the change", func() (asked bool) {
+		f.cluster.set(func(c *fakeCluster) { asked = len(c.verbs) == 1 })
+		return asked
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = f.net.Shutdown(ctx)
-	waitFor(t, "its end", func() bool { return f.server.changing.Load() == 0 })
+	waitFor(t, "its end", func() (ended bool) {
+		f.cluster.set(func(c *fakeCluster) { ended = c.aborted == 1 })
+		return ended
+	})
 }
 
 // TestTransferNamesTheSuccessor: who has handed leadership over waits until it hears from who has it now.
@@ -385,24 +393,7 @@ func TestTransferNamesTheSuccessor(t *testing.T) {
 		f.cluster.set(func(c *fakeCluster) { asked = len(c.verbs) == 1 })
 		return asked
 	})
-	f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.Role = "", RoleFollower })
-	f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.Term = "n2", c.status.Term+1 })
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Role = "", raftlog.RoleFollower })
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Term = "n2", c.status.Term+1 })
 	expect(t, r, "200 n2")
-}
-
-// TestTransferWithoutASuccessor says so by not naming one.
-func TestTransferWithoutASuccessor(t *testing.T) {
-	c := &fakeCluster{status: ClusterStatus{NodeID: "n1", Term: 3}}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	if got := successor(ctx, c, &ClusterStatus{NodeID: "n1", LeaderID: "n1", Term: 3}); got != "" {
-		t.Error(got)
-	}
-	c.status.LeaderID = "n1" // it has not noticed yet
-	if got := successor(ctx, c, &ClusterStatus{NodeID: "n1", LeaderID: "n1", Term: 3}); got != "" {
-		t.Error(got)
-	}
-	if c.status.Term = 4; successor(ctx, c, &ClusterStatus{NodeID: "n1", LeaderID: "n1", Term: 3}) != "n1" {
-		t.Error("it leads again")
-	}
 }

@@ -2,10 +2,10 @@ package api
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -14,153 +14,68 @@ import (
 	"net/http/httptest"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"ayder/api/plain"
+	"ayder/broker"
+	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
-	"ayder/internal/record"
 	"ayder/internal/uring"
 	"ayder/netpoll"
 )
 
-// hangGuard is beyond anything that works, also under the race detector on a busy machine.
-const hangGuard = 3 * time.Minute
+const hangGuard = brokertest.HangGuard
 
-// memLog is a log without a disk whose commits a test can hold back and fail. It stands in for
-// package aof, which the program wires in.
-type memLog struct {
-	mu      sync.Mutex
-	index   uint64
-	timeMs  uint64 // of the last frame: none is earlier
-	frames  [][]byte
-	held    []func()
-	hold    bool
-	failure error  // of commits
-	refusal error  // of Admit
-	busy    int    // the loop, from 1, that may open no batch; 0: none
-	cold    bool   // nothing is in memory,
-	warm    int    // but so many sections
-	damage  error  // of reads
-	gate    func() // called before a read that may block, if not nil
-	reads   int    // that had to block
+var waitFor = brokertest.WaitFor
+
+// Limits that other packages keep to themselves, as clients meet them.
+const (
+	changesMax       = 16
+	kvExpireTurn     = 200
+	ndjsonLinesMax   = 1_000_000
+	nodeIDBytesMax   = 128
+	notifyPerTurn    = 64
+	pageEndBytes     = 126
+	queriesPerWorker = 4
+	queriesQueuedMax = 32
+	readersMax       = 4
+	readyLagMax      = 10_000
+	scanPageMessages = 1024
+	scanTurnMessages = 256
+	selfCallsMax     = 64
+	sessionMsDefault = 10_000
+	textBytesMax     = 1 << 20
+	textBytesSmall   = 4 << 10
+)
+
+type (
+	memLog        = brokertest.Log
+	brokerOptions = broker.Options
+)
+
+// settings are what a test may change of its server and its broker.
+type settings struct {
+	Options
+	brokerOptions
+	Loops int
 }
 
-// memWriter is one loop's Log.
-type memWriter struct {
-	*memLog
-	loop *netpoll.Loop
-	wake func()
-}
-
-func (w memWriter) Admit() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.busy != 0 && w.busy == w.loop.Index()+1 {
-		return ErrBusy
+// The parallel tests mostly wait for timers, so more of them may run at once than there are cores.
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "8"); err != nil { // unless the command line says otherwise
+		panic(err)
 	}
-	return w.refusal
-}
-
-func (w memWriter) Deliver() {}
-
-func (w memWriter) Append(b *record.Batch) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.index++
-	w.timeMs = max(w.timeMs, b.TimeMs)
-	frame := bytes.Clone(b.Seal(record.Header{Index: w.index, Term: 1, TimeMs: w.timeMs}, 1))
-	complete := func() {
-		w.mu.Lock()
-		err := w.failure
-		if err == nil {
-			w.frames = append(w.frames, frame)
-		}
-		w.mu.Unlock()
-		b.Done(b, err)
-	}
-	if w.hold {
-		w.held = append(w.held, func() { w.loop.Post(complete) })
-		return
-	}
-	w.loop.Post(complete)
-}
-
-// release lets the held commits go, in order.
-func (m *memLog) release() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, f := range m.held {
-		f()
-	}
-	m.held, m.hold = nil, false
-}
-
-func (m *memLog) set(f func(*memLog)) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f(m)
-}
-
-// memReader serves what was committed.
-type memReader struct{ *memLog }
-
-func (r memReader) Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (uint64, error) {
-	r.mu.Lock()
-	if gate := r.gate; gate != nil && block {
-		r.mu.Unlock()
-		gate()
-		r.mu.Lock()
-	}
-	defer r.mu.Unlock()
-	if r.damage != nil && block == r.cold {
-		return offset, r.damage
-	}
-	if block {
-		r.reads++
-	}
-	visited := 0
-	for _, frame := range r.frames {
-		f, err := record.ReadFrame(frame, 1)
-		if err != nil {
-			return offset, err
-		}
-		it := f.Iter()
-		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-			last := sec.Base + uint64(sec.Count)
-			if sec.Type != record.SectionRecords || sec.Stream != s || last <= offset || sec.Base >= end {
-				continue
-			}
-			if visited++; r.cold && !block && visited > r.warm {
-				return offset, ErrCold
-			}
-			if !visit(sec) {
-				return offset, nil
-			}
-			offset = last
-		}
-	}
-	return offset, nil
-}
-
-func (r memReader) ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (uint64, error) {
-	return r.Read(s, offset, end, true, func(sec record.Section) bool {
-		it := sec.Records()
-		for m, ok := it.Next(); ok; m, ok = it.Next() {
-			if m.TimeMs >= sinceMs {
-				return visit(sec)
-			}
-		}
-		return true
-	})
+	m.Run()
 }
 
 // fixture is a server on a free port with a memLog.
 type fixture struct {
-	t      *testing.T
+	t      testing.TB
+	broker *broker.Broker
 	log    *memLog
 	server *Server
 	net    *netpoll.Server
@@ -201,7 +116,7 @@ func eachBackend(t *testing.T, f func(t *testing.T, backend string)) {
 
 // readsOn is the backend that goes on reading from a connection that is owed answers: evio leaves
 // the bytes with the kernel, so there only what came in one segment overtakes a commit.
-func readsOn(t *testing.T) string {
+func readsOn(t testing.TB) string {
 	t.Helper()
 	if err := uring.Probe(); err != nil {
 		t.Skip("io_uring cannot be used here: ", err)
@@ -209,7 +124,7 @@ func readsOn(t *testing.T) string {
 	return "uring"
 }
 
-func newFixture(t *testing.T, backend string, change ...func(*Options)) *fixture {
+func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixture {
 	t.Helper()
 	log := &memLog{}
 	exposition, err := metrics.NewExposition(metrics.Build{Version: "test"})
@@ -220,15 +135,17 @@ func newFixture(t *testing.T, backend string, change ...func(*Options)) *fixture
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := Options{
-		NewReader: func() Reader { return memReader{log} },
-		OpenLog: func(l *netpoll.Loop, wake func()) (Log, error) {
-			return memWriter{log, l, wake}, nil
-		},
-		Tokens: auth.NewHolder(tokens), Exposition: exposition, Observe: func(*metrics.Sample) {},
-		Logger: slog.New(slog.DiscardHandler), HTTP: httpparse.DefaultLimits(), Loops: 1, CommitsInFlight: 2,
-		CommitTimeoutNs: int64(30 * time.Second), HeaderNs: int64(30 * time.Second), IdleNs: int64(60 * time.Second),
-		DefaultPartitions: 8, AutoCreate: true, ServerTiming: true, Backup: oneFile{},
+	o := settings{Loops: 1}
+	o.Options = Options{
+		Options: plain.Options{Exposition: exposition, Observe: func(*metrics.Sample) {}, Backup: oneFile{}},
+		Tokens:  auth.NewHolder(tokens), HTTP: httpparse.DefaultLimits(), ServerTiming: true,
+		HeaderNs: int64(30 * time.Second), IdleNs: int64(60 * time.Second),
+	}
+	o.brokerOptions = broker.Options{
+		NewReader: func() broker.Reader { return log },
+		OpenLog:   func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },
+		Logger:    slog.New(slog.DiscardHandler), CommitsInFlight: 2, CommitTimeoutNs: int64(30 * time.Second),
+		DefaultPartitions: 8, AutoCreate: true,
 	}
 	for _, c := range change {
 		c(&o)
@@ -239,13 +156,15 @@ func newFixture(t *testing.T, backend string, change ...func(*Options)) *fixture
 	if o.Engine == nil {
 		o.Engine = engine.New(engine.Config{Shards: o.Loops})
 	}
-	f := &fixture{t: t, log: log, server: NewServer(o)}
+	o.FrameBytesMax = FrameBytesMax(o.HTTP.BodyMax, o.HTTP.HeadMax)
+	b := broker.New(o.brokerOptions)
+	f := &fixture{t: t, log: log, broker: b, server: NewServer(b, o.Options)}
 	f.listen(backend, netpoll.Options{Addr: "127.0.0.1:0", Loops: o.Loops, InputMax: 9 << 20, Logger: o.Logger})
 	n := f.net
 	served := make(chan error, 1)
 	go func() { served <- n.Serve() }()
 	t.Cleanup(func() {
-		log.release()
+		log.Release()
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		_ = n.Shutdown(ctx)
@@ -254,7 +173,7 @@ func newFixture(t *testing.T, backend string, change ...func(*Options)) *fixture
 		}
 	})
 	f.addr, f.url = n.Addr().String(), "http://"+n.Addr().String()
-	<-f.server.started // tests look at the loops
+	f.awaitLoops() // tests look at the loops
 	return f
 }
 
@@ -329,7 +248,7 @@ func (f *fixture) dial() (net.Conn, *bufio.Reader) {
 }
 
 // answer reads the next answer to a request with this method.
-func answer(t *testing.T, r *bufio.Reader, method string) (int, string) {
+func answer(t testing.TB, r *bufio.Reader, method string) (int, string) {
 	t.Helper()
 	resp, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {
@@ -370,11 +289,9 @@ func readHead(t *testing.T, r *bufio.Reader, method string) string {
 }
 
 func post(path, body string) string {
-	return "POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: " + itoa(len(body)) + "\r\n\r\n" + body
+	return "POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\n\r\n" + body
 }
 
 func get(path string) string {
 	return "GET " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n\r\n"
 }
-
-func itoa(n int) string { return string(appendMember(nil, "", uint64(n))[4:]) }

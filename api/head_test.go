@@ -24,7 +24,7 @@ func TestRefusedChunkAfterAnothersHEAD(t *testing.T) {
 
 // TestHEADIsGETWithoutBody compares the two, field by field, wherever GET works and where it fails.
 func TestHEADIsGETWithoutBody(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.ServerTiming, o.CORSOrigin = false, "https://example.org" })
+	f := newFixture(t, "auto", func(o *settings) { o.ServerTiming, o.CORSOrigin = false, "https://example.org" })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce", "v")
 	paths := []string{"/broker/consume/t/g/0?offset=9", "/broker/topics/none", "/broker/topics?x=1", "/nowhere", "/broker/consume/t/g/x", "/broker/topics/%zz"}

@@ -6,45 +6,39 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/aof"
+	"ayder/broker"
+	"ayder/broker/problem"
 )
 
 // Requests that have to wait before anything of them is written, and what they find when they go on.
-
-// heldBack is how many requests wait for a batch.
-func (f *fixture) heldBack() (n int) {
-	ch := make(chan int)
-	for _, l := range f.server.loops {
-		l.net.Post(func() { ch <- len(l.retries) })
-		n += <-ch
-	}
-	return n
-}
 
 // TestTopicMadeAnewWhileAProduceWaits: the new one has fewer partitions than the one that the produce has chosen.
 func TestTopicMadeAnewWhileAProduceWaits(t *testing.T) {
 	const partitions = 64
 	key := ""
-	for i := 0; hashKey([]byte(key))%partitions < 8; i++ {
+	for i := 0; broker.PartitionOfKey([]byte(key), partitions) < 8; i++ {
 		key = fmt.Sprint(i)
 	}
 	for _, loops := range []int{1, 3} {
-		f := newFixture(t, "auto", func(o *Options) { o.Loops = loops })
+		f := newFixture(t, "auto", func(o *settings) { o.Loops = loops })
 		f.create(partitions)
-		f.log.set(func(m *memLog) { m.hold = true })
+		f.log.Set(func(m *memLog) { m.Hold = true })
 		deleted, produced := make(chan int, 1), make(chan string, 1)
 		go func() { status, _ := f.call("DELETE", "/broker/topics/t", ""); deleted <- status }()
-		waitFor(t, "the deletion to be in flight", func() bool { return f.log.commits() == 1 })
-		f.log.set(func(m *memLog) { m.refusal = ErrBusy })
+		waitFor(t, "the deletion to be in flight", func() bool { return f.log.Commits() == 1 })
+		f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
 		go func() {
 			_, m := f.call("POST", "/broker/topics/t/produce?key="+key, "v")
 			produced <- fmt.Sprint(m["offset"])
 		}()
 		waitFor(t, "the produce to wait", func() bool { return f.heldBack() == 1 })
-		f.log.release()
+		f.log.Release()
 		if status := <-deleted; status != 200 {
 			t.Fatal("delete: ", status)
 		}
-		f.log.set(func(m *memLog) { m.refusal = nil })
+		f.log.Set(func(m *memLog) { m.Refusal = nil })
 		f.wakeLoops()
 		if offset := <-produced; offset != "0" {
 			t.Fatal("produce: ", offset)
@@ -61,16 +55,17 @@ func (f *fixture) wakeLoops() {
 
 // TestHeldBackWritesAreGivenUp while the log takes nothing; they are not stored later.
 func TestHeldBackWritesAreGivenUp(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
 	f.create(1)
-	f.log.set(func(m *memLog) { m.refusal = ErrBusy })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
 	for _, path := range []string{
 		produceT, produceT + "&timeout_ms=50", produceT + "&timeout_ms=0", "/kv/n/k", "/broker/topics/t/produce-ndjson",
 		"/broker/topics/new/produce",
 	} {
 		f.refused("POST", path, "1").want(t, path, 503, "overloaded", "given up")
 	}
-	f.log.set(func(m *memLog) { m.refusal = nil })
+	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	if status, m := f.call("POST", produceT, "v"); status != 200 || m["offset"] != 0.0 {
 		t.Error(status, m)
 	}
@@ -94,7 +89,7 @@ func TestRepeatedAfterAStorageFailure(t *testing.T) {
 			f.create(2)
 			f.call("POST", "/broker/topics", `{"name":"o","partitions":1}`)
 			f.call("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"]}`)
-			f.log.set(func(m *memLog) { m.failure = errors.New("input/output error") })
+			f.log.Set(func(m *memLog) { m.Failure = errors.New("input/output error") })
 			for range 3 {
 				f.refused("POST", path, body).want(t, path, 500, "storage_failed", "")
 			}
@@ -112,12 +107,12 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 		"/broker/groups/h/reset": {`{"topic":"t","to":"latest"}`, `"partitions":[{"partition":0,"committed_offset":0},{"partition":1,"committed_offset":0},{"partition":2,"committed_offset":0}]`},
 	} {
 		t.Run(path[len("/broker/"):], func(t *testing.T) {
-			f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+			f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 			f.create(3)
 			last := 0 // the partition of the last loop
 			for p := range 3 {
 				f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v")
-				if f.server.options.Engine.Topic([]byte("t")).Partition(uint32(p)).Shard() == 2 {
+				if f.broker.Engine().Topic([]byte("t")).Partition(uint32(p)).Shard() == 2 {
 					last = p
 				}
 			}
@@ -126,7 +121,7 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 			if strings.Contains(body, "%d") {
 				body = fmt.Sprintf(body, last, int(m["generation"].(float64)))
 			}
-			f.log.set(func(m *memLog) { m.busy = 3 })
+			f.log.Set(func(m *memLog) { m.Busy = 3 })
 			answered := make(chan string, 1)
 			go func() { _, text, _ := f.raw("POST", path, body); answered <- string(text) }()
 			waitFor(t, "the request to be held back", func() bool { return f.heldBack() == 1 })
@@ -134,9 +129,9 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 				t.Fatal(status, m)
 			}
 			f.create(3)
-			f.log.set(func(m *memLog) { m.busy = 0 })
+			f.log.Set(func(m *memLog) { m.Busy = 0 })
 			f.wakeLoops()
-			if text := <-answered; !strings.Contains(text, call[1]) && !strings.Contains(text, errUnknownTopic.Code) { // it may be looked at between the two
+			if text := <-answered; !strings.Contains(text, call[1]) && !strings.Contains(text, problem.UnknownTopic.Code) { // it may be looked at between the two
 				t.Errorf("%s, want %s", text, call[1])
 			}
 		})
@@ -148,20 +143,20 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 func TestRetryWhileTheLogFails(t *testing.T) {
 	f := newFixture(t, readsOn(t))
 	f.create(1)
-	f.log.set(func(m *memLog) { m.hold, m.failure = true, errors.New("input/output error") })
+	f.log.Set(func(m *memLog) { m.Hold, m.Failure = true, errors.New("input/output error") })
 	c, r := f.dial()
 	fmt.Fprint(c, post(produceT+"&idempotency_key=a", "v"))
-	waitFor(t, "the first commit", func() bool { return f.log.commits() == 1 })
+	waitFor(t, "the first commit", func() bool { return f.log.Commits() == 1 })
 	other, ro := f.dial()
 	fmt.Fprint(other, post(produceT, "v"))
-	waitFor(t, "the second commit", func() bool { return f.log.commits() == 2 })
+	waitFor(t, "the second commit", func() bool { return f.log.Commits() == 2 })
 	if status, m := f.call("POST", produceT+"&timeout_ms=0", "v"); status != 200 { // into a batch that nobody waits for
 		t.Fatal(status, m)
 	}
-	f.log.set(func(m *memLog) { m.held[0](); m.held = m.held[1:] })
+	f.log.Set(func(m *memLog) { m.Held[0](); m.Held = m.Held[1:] })
 	expect(t, r, "500 storage_failed")
 	fmt.Fprint(c, post(produceT+"&idempotency_key=a", "v"))
 	expect(t, r, "500 storage_failed")
-	f.log.release()
+	f.log.Release()
 	expect(t, ro, "500 storage_failed")
 }

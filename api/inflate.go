@@ -6,21 +6,18 @@ import (
 	"io"
 	"sync"
 
-	"ayder/httpparse"
-
 	"github.com/klauspost/compress/gzip"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/httpparse"
 )
 
-// Bodies in gzip (RFC 9110 section 8.4.1.3): inflated before the handler sees them, so that no handler knows.
+// inflater inflates one gzip body at a time. The zero value is ready.
 //
-// A few bytes can stand for gigabytes. So a body is inflated piece by piece and given up as soon as it is larger than a body
-// may be; memory grows with what has come out, not with what might. Small ones are inflated on the loop. One that turns out to
-// be large after all, or is large as it came, is left to a readers goroutine: inflating a megabyte takes ten milliseconds.
-//
-// A body that is not compressed costs one look at a length. The library was chosen by measurement: two to three times as fast as
-// the standard one for bodies up to 64 KiB, and it allocates nothing when a reader is used again.
-
-// inflater inflates one body at a time. The zero value is ready.
+// A few bytes can stand for gigabytes, so memory grows with what has come out and a body is given up as soon as it is
+// too large. The library is two to three times as fast as the standard one on small bodies, and allocates nothing on
+// reuse.
 type inflater struct {
 	gzip   gzip.Reader
 	source bytes.Reader
@@ -29,7 +26,8 @@ type inflater struct {
 // errInflated says that more than was allowed would come out.
 var errInflated = errors.New("inflates to more than allowed")
 
-// inflate appends what z stands for to dst: at most `most` bytes, else errInflated. Any other error means that z is not gzip.
+// inflate appends what z stands for to dst: at most `most` bytes, else errInflated. Any other error means that z is not
+// gzip.
 func (f *inflater) inflate(dst, z []byte, most int) ([]byte, error) {
 	f.source.Reset(z)
 	defer f.source.Reset(nil)
@@ -53,81 +51,59 @@ func (f *inflater) inflate(dst, z []byte, most int) ([]byte, error) {
 	}
 }
 
-// inflaters are those that no readers goroutine uses.
+// inflaters are for use off the loops: a megabyte takes ten milliseconds.
 var inflaters = sync.Pool{New: func() any { return new(inflater) }}
 
 // checkEncoding refuses codings that the route's bodies cannot have.
 func (x *exchange) checkEncoding() error {
 	coding := x.req.ContentEncoding
 	switch {
-	case len(coding) == 0 || httpparse.EqualFold(coding, "identity") || !x.req.HasBody() && !x.route.gzip:
+	case len(coding) == 0 || httpparse.EqualFold(coding, "identity") || !x.req.HasBody() && !x.route.is(gzipped):
 		return nil
-	case !x.route.gzip:
-		return errEncoding.with("the content coding %q is not supported here", coding)
-	case httpparse.EqualFold(coding, "gzip") || httpparse.EqualFold(coding, "x-gzip"):
+	case !x.route.is(gzipped):
+		return wire.ErrEncoding.With("the content coding %q is not supported here", coding)
+	case wire.IsGzip(coding):
 		return nil
 	}
-	e := errEncoding.with("the content coding %q is not supported; gzip is", coding)
+	e := wire.ErrEncoding.With("the content coding %q is not supported; gzip is", coding)
 	e.Header = "Accept-Encoding: gzip\r\n"
 	return e
 }
 
-// inflate makes x.body what the client meant. waits: it is done elsewhere, and x executed again then.
-func (l *loop) inflate(x *exchange) (waits bool, err error) {
+// inflate makes x.body what the client meant. With reply.later that is done off the loop, and x is rerun.
+func (l *loop) inflate(x *exchange) (_ reply, err error) {
 	if len(x.req.ContentEncoding) == 0 || x.inflated {
-		return false, nil
+		return reply{}, nil
 	}
-	if err := x.checkEncoding(); err != nil {
-		return false, err
+	if err := x.checkEncoding(); err != nil || !x.route.is(gzipped) || !wire.IsGzip(x.req.ContentEncoding) {
+		return reply{}, err
 	}
-	if !x.route.gzip || httpparse.EqualFold(x.req.ContentEncoding, "identity") {
-		return false, nil
+	if len(x.body) <= inlineInflateBytes {
+		if l.inflater == nil {
+			l.inflater = new(inflater)
+		}
+		if l.inflated, err = l.inflater.inflate(l.inflated[:0], x.body, inlineInflateBytes); err != errInflated {
+			if x.body, x.inflated = l.inflated, true; x.owned {
+				x.body = bytes.Clone(x.body)
+			}
+			return reply{}, gzipError(err)
+		}
 	}
-	if len(x.body) > inlineInflateBytes {
-		return true, l.inflateElsewhere(x)
-	}
-	if l.inflater == nil {
-		l.inflater = new(inflater)
-	}
-	l.inflated, err = l.inflater.inflate(l.inflated[:0], x.body, inlineInflateBytes)
-	switch {
-	case err == errInflated:
-		return true, l.inflateElsewhere(x)
-	case err != nil:
-		return false, errBadGzip.with("the body is not gzip: %v", err)
-	}
-	x.body, x.inflated = l.inflated, true
-	if x.owned {
-		x.body = bytes.Clone(x.body)
-	}
-	return false, nil
+	most := int(l.server.options.HTTP.BodyMax)
+	return l.prepare(x, func(k kept) (err error) {
+		f := inflaters.Get().(*inflater)
+		defer inflaters.Put(f)
+		if k.body, err = f.inflate(nil, k.body, most); err == errInflated {
+			return problem.TooLarge.With("the body inflates to more than %d bytes", most)
+		}
+		k.inflated = true
+		return gzipError(err)
+	})
 }
 
-// inflateElsewhere has a readers goroutine inflate the body; the request goes on here after that.
-func (l *loop) inflateElsewhere(x *exchange) error {
-	l.exclude(x.conn)
-	most := int(l.server.options.HTTP.BodyMax)
-	c := x.keep()
-	ok := l.server.readers.add(func(Reader) {
-		f := inflaters.Get().(*inflater)
-		body, err := f.inflate(nil, c.body, most)
-		inflaters.Put(f)
-		c.body, c.inflated = body, true
-		l.net.Post(func() { l.resumeInflated(c, err) })
-	})
-	if !ok {
-		return errOverloaded
+func gzipError(err error) error {
+	if err != nil {
+		return wire.ErrBadGzip.With("the body is not gzip: %v", err)
 	}
 	return nil
-}
-
-func (l *loop) resumeInflated(x kept, err error) {
-	switch {
-	case err == errInflated:
-		l.finishError(x.conn, &x.meta, errTooLarge.with("the body inflates to more than %d bytes", l.server.options.HTTP.BodyMax))
-	case err != nil:
-		l.finishError(x.conn, &x.meta, errBadGzip.with("the body is not gzip: %v", err))
-	default:
-		l.resume(x)
-	}
 }

@@ -1,219 +1,102 @@
 package api
 
 import (
+	"bytes"
 	"errors"
 	"strconv"
 	"time"
 
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
-
-// The key-value store: put, delete, get, meta, list. Keys live in memory, in the engine's shard that owns the namespace;
-// values in the log, found by the offset that the shard knows.
-//
-// A write is decided on the owner's loop and parked like a produce; one that builds on a write in flight need not wait for
-// it. A read sees what is applied. Where it finds a key that has expired by the clock but not yet in the log, it has the
-// expiry logged first and is executed again (kvDue): so what one reader has seen gone no other sees again, whoever leads.
-//
-// A value that is not in memory is read by a readers goroutine. Meanwhile the key may change, and its former value be
-// given back: then the request is executed again, too.
-
-// kvPlace is where a request's key lives.
-type kvPlace struct {
-	bucket uint32
-	full   []byte // namespace and key as the engine has them; valid until the loop's next request
-	owner  int
-}
-
-func (l *loop) kvPlace(a *args) kvPlace {
-	n := engine.KVBucketOf(a.namespace)
-	l.kvFull = engine.AppendKVKey(l.kvFull[:0], a.namespace, a.kvKey)
-	return kvPlace{n, l.kvFull, l.server.options.Engine.ShardOf(engine.KVStream(n))}
-}
 
 // kvPut gives a key a value.
 func kvPut(l *loop, x *exchange) (reply, error) {
 	if len(x.body) > engine.KVValueBytesMax {
-		return reply{}, errTooLarge.with("a value has at most %d bytes", engine.KVValueBytesMax)
+		return reply{}, problem.TooLarge.With("a value has at most %d bytes", engine.KVValueBytesMax)
 	}
-	at := l.kvPlace(&x.args)
-	if at.owner != l.index {
-		return l.forward(at.owner, x)
-	}
-	c, err := l.batch(len(x.body) + len(x.head) + kvRecordsBytes)
+	key, err := l.kvKey(x)
 	if err != nil {
 		return reply{}, err
 	}
-	opt, err := l.kvOptions(x, c, &at)
+	got, err := l.broker.PutKey(key, x.body, x.args.kvOptions(), condition(x.req))
 	if err != nil {
 		return reply{}, err
-	}
-	if opt.TTLMs > 0 {
-		opt.NowMs = l.server.clock.now()
-	}
-	got, err := l.shard.KVPut(c.batch, at.bucket, at.full, x.body, opt)
-	if err != nil {
-		return reply{}, kvError(err, got.CAS)
-	}
-	if ttl := x.args.ttlMs; ttl > 0 {
-		l.checkKeysBy(l.net.Now() + int64(min(ttl, 1000))*1e6)
 	}
 	l.counters.BytesAppended.Add(uint64(len(x.args.kvKey) + len(x.body)))
-	return l.kvChanged(x, c, got, owedKV)
+	return l.kvChanged(x, got, ackKV), nil
 }
 
 // kvDelete takes a key away; one that is not there is no error.
 func kvDelete(l *loop, x *exchange) (reply, error) {
-	at := l.kvPlace(&x.args)
-	if at.owner != l.index {
-		return l.forward(at.owner, x)
-	}
-	c, err := l.batchUnless(NoKeyDeletes, len(x.head)+kvRecordsBytes)
+	key, err := l.kvKey(x)
 	if err != nil {
 		return reply{}, err
 	}
-	opt, err := l.kvOptions(x, c, &at)
+	got, err := l.broker.DeleteKey(&x.Request, key, x.args.kvOptions(), condition(x.req))
 	if err != nil {
 		return reply{}, err
 	}
-	got, err := l.shard.KVDelete(c.batch, at.bucket, at.full, opt)
-	switch {
-	case err != nil:
-		return reply{}, kvError(err, got.CAS)
-	case !got.Changed:
-		return l.kvNothing(x)
-	}
-	return l.kvChanged(x, c, got, owedKVDelete)
+	return l.kvChanged(x, got, ackKVDelete), nil
 }
 
-// kvOptions is what a change in c asks for, or an error if the conditions in its headers do not hold.
-func (l *loop) kvOptions(x *exchange, c *commit, at *kvPlace) (opt engine.KVOptions, err error) {
-	switch {
-	case x.req.Lookup("content-range") != nil: // RFC 9110 section 14.5: the part would replace the whole
-		err = errBadParameter.with("Content-Range is not supported: a value is written as a whole")
-	case hasPreconditions(x.req):
-		err = checkPreconditions(x.req, l.shard.KVCurrent(c.batch, at.bucket, at.full))
-	}
-	return engine.KVOptions{CAS: x.args.cas, HasCAS: x.args.has(pCAS), TTLMs: x.args.ttlMs}, err
+// kvKey is the request's key, valid until the loop's next request.
+func (l *loop) kvKey(x *exchange) (broker.Key, error) {
+	key, err := l.broker.Key(&x.Request, l.kvFull, x.args.namespace, x.args.kvKey)
+	l.kvFull = key.Full
+	return key, err
 }
 
-func kvError(err error, current uint64) error {
-	switch {
-	case errors.Is(err, engine.ErrCAS):
-		return errCAS.current(current)
-	case errors.Is(err, engine.ErrKVLimit):
-		return errOverloaded.with("%v", err)
-	}
-	return err
+func (a *args) kvOptions() engine.KVOptions {
+	return engine.KVOptions{CAS: a.cas, HasCAS: a.has(pCAS), TTLMs: a.ttlMs}
 }
 
-// current is e with the key's cas, 0 where there is no such key.
-func (e *Error) current(cas uint64) *Error {
-	c := *e
-	c.Fields = string(appendMember(nil, "current", cas))
-	return &c
-}
-
-// kvChanged parks the answer to a change. Its concern is the client's, but a condition is no use on a write that may be
-// taken back.
-func (l *loop) kvChanged(x *exchange, c *commit, got engine.KVResult, k kind) (reply, error) {
-	c.messages++
-	w := waiter{kind: k, offset: got.CAS, concern: l.writeConcern(x)}
-	if w.concern == ConcernAsync && (x.args.has(pCAS) || hasPreconditions(x.req)) {
-		w.concern = ConcernMajority
+// kvChanged answers a put or a delete.
+func (l *loop) kvChanged(x *exchange, got broker.Write, kind ackKind) reply {
+	var w broker.Waiter
+	if a := &x.args; got.Changed {
+		w.Concern = l.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))
+	} else {
+		a.set &^= pTimeout // which is for a change of its own: of this one there is nothing to say yet
 	}
-	if x.args.has(pTimeout) && x.args.timeoutMs == 0 {
-		return l.atOnce(x, &w, outcome{}), nil
-	}
-	return l.park(c.batch, x, w), nil
-}
-
-// kvNothing answers a delete that found no key. Like a refusal it speaks of the state, so it waits for what is in
-// flight, and for certainty that this node leads (refusal.go).
-func (l *loop) kvNothing(x *exchange) (reply, error) {
-	w := waiter{kind: owedKVDelete, duplicate: true}
-	if last := l.lastBatch(); last != nil {
-		x.args.set &^= pTimeout // which is for a change of its own: of this one there is nothing to say yet
-		return l.park(last.batch, x, w), nil
-	}
-	if waits, err := l.succeeded(x); waits || err != nil {
-		return reply{later: true}, err
-	}
-	return l.atOnce(x, &w, outcome{durable: true, synced: true}), nil
+	return l.acknowledge(x, got.Batch, &ack{kind: kind, offset: got.CAS, duplicate: !got.Changed}, w)
 }
 
 // appendKV renders the answer to a change of a key.
-func (w *waiter) appendKV(b []byte, o outcome) []byte {
-	switch {
-	case w.kind == owedKVDelete && w.duplicate:
-		return append(b, `{"ok":true,"deleted":false`...)
-	case w.kind == owedKVDelete:
-		b = append(b, `{"ok":true,"deleted":true,"cas":`...)
-	default:
-		b = append(b, `{"ok":true,"cas":`...)
+func (a *ack) appendKV(b []byte, o broker.Outcome) []byte {
+	if a.kind == ackKVDelete {
+		if b = strconv.AppendBool(append(b, `,"deleted":`...), !a.duplicate); a.duplicate {
+			return b
+		}
 	}
-	b = strconv.AppendUint(b, w.offset, 10)
-	b = append(b, durability(false, o)...)
-	return appendMember(b, "batch_id", o.index)
+	b = append(jsonscan.AppendUintMember(b, "cas", a.offset), durability(false, o)...)
+	return jsonscan.AppendUintMember(b, "batch_id", o.Index)
 }
 
-// kvNow is the clock that a read goes by: the log's alone on a node that does not lead.
-func (l *loop) kvNow(x *exchange) uint64 {
-	if x.follower {
-		return 0
+// kvFind looks the request's key up.
+func (l *loop) kvFind(x *exchange) (key broker.Key, e engine.KVEntry, err error) {
+	if key, err = l.kvKey(x); err == nil {
+		e, err = l.broker.GetKey(&x.Request, key)
 	}
-	return l.server.clock.now()
-}
-
-// kvFind looks the request's key up. Without an entry, reply and error are the handler's result.
-func (l *loop) kvFind(x *exchange) (at kvPlace, e engine.KVEntry, found bool, r reply, err error) {
-	at = l.kvPlace(&x.args)
-	if at.owner != l.index {
-		r, err = l.forward(at.owner, x)
-		return at, e, false, r, err
-	}
-	e, state := l.shard.KVGet(at.full, at.bucket, l.kvNow(x))
-	switch state {
-	case engine.KVPresent:
-		return at, e, true, r, nil
-	case engine.KVDue:
-		r, err = l.kvDue(x, &at)
-		return at, e, false, r, err
-	}
-	if l.server.options.Cluster != nil && l.shard.KVPending(at.full) { // what nobody is writing need not be waited for
-		return at, e, false, r, &unseen{errUnknownKey, l.index}
-	}
-	return at, e, false, r, errUnknownKey
-}
-
-// kvDue has a key expired that x has found due, and x executed again when that is certain. Where nothing can be written
-// the clock must do.
-func (l *loop) kvDue(x *exchange, at *kvPlace) (reply, error) {
-	if x.follower || l.failed != nil {
-		return reply{}, errUnknownKey
-	}
-	c, err := l.batchUnless(NoKeyDeletes, len(x.head)+kvRecordsBytes)
-	switch {
-	case err == errStall || err == ErrNotLeader:
-		return reply{}, err
-	case err != nil:
-		return reply{}, errUnknownKey
-	}
-	return l.after(l.shard.KVExpire(c.batch, at.bucket, at.full), x, nil)
+	return key, e, err
 }
 
 // kvMeta tells what is known of a key besides its value.
 func kvMeta(l *loop, x *exchange) (reply, error) {
-	_, e, found, r, err := l.kvFind(x)
-	if !found {
-		return r, err
+	_, e, err := l.kvFind(x)
+	if err != nil {
+		return reply{}, err
 	}
 	b := append(l.body[:0], `{"cas":`...)
 	b = strconv.AppendUint(b, e.CAS, 10)
 	b = l.appendTTL(b, x, e.Expiry)
-	b = appendMember(b, "size", uint64(e.Size))
-	l.body = append(appendFollower(b, x.follower), '}')
+	b = jsonscan.AppendUintMember(b, "size", uint64(e.Size))
+	l.body = append(page.AppendFollower(b, x.Follower), '}')
 	return reply{status: 200, body: l.body}, nil
 }
 
@@ -222,71 +105,53 @@ func (l *loop) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 	if expiry == 0 {
 		return append(b, `,"ttl_ms":null`...)
 	}
-	now := max(l.kvNow(x), l.shard.KVTime())
-	return appendMember(b, "ttl_ms", max(expiry, now)-now)
+	now := max(l.broker.KeyTime(&x.Request), l.broker.Shard().KVTime())
+	return jsonscan.AppendUintMember(b, "ttl_ms", max(expiry, now)-now)
 }
 
 // kvGet answers with a key's value.
 func kvGet(l *loop, x *exchange) (reply, error) {
-	at, e, found, r, err := l.kvFind(x)
-	if !found {
-		return r, err
-	}
-	if x.args.raw && x.req.IfNoneMatch != nil && tagMatches(x.req.IfNoneMatch, []byte(kvTag(e.CAS))) {
+	key, e, err := l.kvFind(x)
+	switch {
+	case err != nil:
+		return reply{}, err
+	case x.args.raw && x.req.IfNoneMatch != nil && wire.NotModified(x.req.IfNoneMatch, kvTag(e.CAS)):
 		return reply{status: 304, header: etag(e.CAS)}, nil
-	}
-	if !l.mayKeep(int(e.Size)) {
+	case !l.mayKeep(int(e.Size)):
 		return reply{}, errUnread
 	}
 	v := &l.kvValue
-	v.begin(&at, e, x.args.raw)
+	v.begin(&key, e, x.args.raw)
 	v.out = l.body[:0]
-	err = v.read(l.reader, false)
-	switch {
-	case errors.Is(err, ErrCold):
-		return l.kvReadElsewhere(x, &at, e)
-	case err != nil:
-		return reply{}, errDamaged.with("%v", err)
-	case !v.found: // it may be on its way to another segment
-		return l.kvReadElsewhere(x, &at, e)
+	switch err := v.read(l.broker.Reader(), false); {
+	case err != nil && !errors.Is(err, broker.ErrCold):
+		return reply{}, problem.Damaged.With("%v", err)
+	case !v.found: // it is on the disk, or on its way to another segment
+		return l.kvGetCold(x, broker.Key{Bucket: key.Bucket, Full: bytes.Clone(key.Full)}, e)
 	}
-	l.body = v.finish(x.follower)
+	l.body = v.finish(x.Follower)
 	return v.reply(l.body), nil
 }
 
-// kvReadElsewhere has the value read by a goroutine that may wait for the disk.
-func (l *loop) kvReadElsewhere(x *exchange, at *kvPlace, e engine.KVEntry) (reply, error) {
-	l.exclude(x.conn)
-	follower := x.follower
-	v := &kvValue{}
-	v.begin(at, e, x.args.raw)
-	c := x.keep()
-	v.full = append([]byte(nil), at.full...)
-	bucket := at.bucket
-	job := func(r Reader) {
-		err := v.find(r)
-		l.net.Post(func() {
-			l.making -= int(e.Size)
-			switch again, state := l.shard.KVGet(v.full, bucket, 0); {
-			case err == nil && v.found:
-				r := v.reply(v.finish(follower))
-				l.finish(c.conn, &c.meta, 0, &r)
-			case state == engine.KVAbsent || again.Offset != e.Offset:
-				l.resume(c)
-			case err != nil:
-				l.finishError(c.conn, &c.meta, errDamaged.with("%v", err))
-			case follower: // it restarted, and has yet to hear of the changes that made this value useless
-				l.finishError(c.conn, &c.meta, errStarting)
-			default:
-				l.finishError(c.conn, &c.meta, errDamaged.with("the value of the key is not in the log"))
-			}
-		})
-	}
-	if !l.server.readers.add(job) {
-		return reply{}, errOverloaded
-	}
-	l.making += int(e.Size)
-	return reply{later: true}, nil
+// kvGetCold reads a value off the loop. If the key changes meanwhile and its old value is reclaimed, x is rerun.
+func (l *loop) kvGetCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, error) {
+	k, v := l.keep(x), new(kvValue)
+	v.begin(&key, e, x.args.raw)
+	return reply{later: true}, l.offload(int(e.Size), v.find, func(err error) {
+		switch again, state := l.broker.Shard().KVGet(key.Full, key.Bucket, 0); {
+		case err == nil && v.found:
+			r := v.reply(v.finish(k.Follower))
+			l.finish(k.conn, &k.meta, 0, &r)
+		case state == engine.KVAbsent || again.Offset != e.Offset:
+			l.rerun(k)
+		case err != nil:
+			l.finishError(k.conn, &k.meta, problem.Damaged.With("%v", err))
+		case k.Follower: // it restarted, and has yet to hear of the changes that made this value useless
+			l.finishError(k.conn, &k.meta, problem.Starting)
+		default:
+			l.finishError(k.conn, &k.meta, problem.Damaged.With("the value of the key is not in the log"))
+		}
+	})
 }
 
 // kvValue is the answer with one value while it is being made.
@@ -301,20 +166,20 @@ type kvValue struct {
 	visit  func(record.Section) bool // section, made once
 }
 
-func (v *kvValue) begin(at *kvPlace, e engine.KVEntry, raw bool) {
-	v.stream, v.full, v.entry, v.raw, v.found = engine.KVStream(at.bucket), at.full, e, raw, false
+func (v *kvValue) begin(at *broker.Key, e engine.KVEntry, raw bool) {
+	v.stream, v.full, v.entry, v.raw, v.found = engine.KVStream(at.Bucket), at.Full, e, raw, false
 	if v.visit == nil {
 		v.visit = v.section
 	}
 }
 
-func (v *kvValue) read(r Reader, block bool) error {
+func (v *kvValue) read(r broker.Reader, block bool) error {
 	_, err := r.Read(v.stream, v.entry.Offset, v.entry.Offset+1, block, v.visit)
 	return err
 }
 
 // find is read on a goroutine that may wait, where the value may just be on its way to another segment.
-func (v *kvValue) find(r Reader) (err error) {
+func (v *kvValue) find(r broker.Reader) (err error) {
 	for try := range kvFindTries {
 		if err = v.read(r, true); v.found || err != nil {
 			return err
@@ -341,7 +206,7 @@ func (v *kvValue) section(s record.Section) bool {
 		return false
 	}
 	v.out = append(v.out, `{"value":"`...)
-	v.out = appendBase64(v.out, m.Value)
+	v.out = page.AppendBase64(v.out, m.Value)
 	v.out = append(v.out, `","cas":`...)
 	v.out = strconv.AppendUint(v.out, v.entry.CAS, 10)
 	return false
@@ -351,7 +216,7 @@ func (v *kvValue) finish(follower bool) []byte {
 	if v.raw {
 		return v.out
 	}
-	return append(appendFollower(v.out, follower), '}')
+	return append(page.AppendFollower(v.out, follower), '}')
 }
 
 func (v *kvValue) reply(body []byte) reply {

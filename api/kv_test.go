@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/engine"
 )
 
@@ -132,7 +133,7 @@ func TestKVValues(t *testing.T) {
 // Puts that build on one another, on one connection and not waited for.
 func TestKVPipelinedCAS(t *testing.T) {
 	f := newFixture(t, readsOn(t))
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	request := func(method, cas, body string) {
 		fmt.Fprintf(c, "%s /kv/ns/k?cas=%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: %d\r\n\r\n%s", method, cas, len(body), body)
@@ -143,12 +144,8 @@ func TestKVPipelinedCAS(t *testing.T) {
 	request("DELETE", "2", "")
 	request("DELETE", "3", "")
 	request("PUT", "0", "d")
-	waitFor(t, "the first to be held", func() bool {
-		f.log.mu.Lock()
-		defer f.log.mu.Unlock()
-		return len(f.log.held) > 0
-	})
-	f.log.release()
+	waitFor(t, "the first to be held", func() bool { return f.log.Commits() > 0 })
+	f.log.Release()
 	for _, want := range []string{
 		`200 {"ok":true,"cas":1,`, `200 {"ok":true,"cas":2,`, `"error":"cas_mismatch","message":"The key has another cas than the request names","current":2,`,
 		`200 {"ok":true,"deleted":true,"cas":3,`, `,"current":0,`, `200 {"ok":true,"cas":4,`,
@@ -223,7 +220,7 @@ func TestKVExpiry(t *testing.T) {
 			f.kv("PUT", fmt.Sprintf("ns/k%d?ttl_ms=1&timeout_ms=0", i), "v", 200, "cas", 1)
 		}
 		waitFor(t, "keys to be put and expire that nobody asks for", func() bool {
-			e := f.server.options.Engine
+			e := f.broker.Engine()
 			return e.KVKeys() == 1 && e.KVEnd(engine.KVBucketOf([]byte("ns"))) == 3+2*3*kvExpireTurn
 		})
 		f.kv("GET", "ns", "", 200, "count", 1)
@@ -234,13 +231,13 @@ func TestKVExpiry(t *testing.T) {
 // A key whose time is up before its put is even committed ends all the same.
 func TestKVExpiryOfAPutInFlight(t *testing.T) {
 	f := newFixture(t, "auto")
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	f.kv("PUT", "ns/k?ttl_ms=1&timeout_ms=0", "v", 200)
-	waitFor(t, "the put to be held", func() bool { return f.log.commits() > 0 })
+	waitFor(t, "the put to be held", func() bool { return f.log.Commits() > 0 })
 	time.Sleep(20 * time.Millisecond) // the loop has looked and found nothing
-	f.log.release()
+	f.log.Release()
 	waitFor(t, "the key to expire", func() bool {
-		return f.server.options.Engine.KVEnd(engine.KVBucketOf([]byte("ns"))) == 2 && f.server.options.Engine.KVKeys() == 0
+		return f.broker.Engine().KVEnd(engine.KVBucketOf([]byte("ns"))) == 2 && f.broker.Engine().KVKeys() == 0
 	})
 }
 
@@ -248,7 +245,7 @@ func TestKVExpiryOfAPutInFlight(t *testing.T) {
 func TestKVExpiryWithoutALog(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.kv("PUT", "ns/k?ttl_ms=50", "v", 200)
-	f.log.set(func(m *memLog) { m.refusal = ErrNoSpace })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
 	waitFor(t, "the key to expire", func() bool { status, _ := f.call("GET", "/kv/ns/k", ""); return status == 404 })
 	f.kv("PUT", "ns/k", "v", 507)
 	f.kv("GET", "ns", "", 200, "count", 0)
@@ -260,14 +257,14 @@ func TestKVColdValues(t *testing.T) {
 		for i := range 100 {
 			f.kv("PUT", fmt.Sprintf("ns/k%d", i), fmt.Sprint("value ", i), 200)
 		}
-		f.log.set(func(m *memLog) { m.cold = true })
+		f.log.Set(func(m *memLog) { m.Cold = true })
 		for i := range 100 {
 			f.kv("GET", fmt.Sprintf("ns/k%d", i), "", 200, "value", b64(fmt.Sprint("value ", i)))
 		}
 		if _, raw, h := f.raw("GET", "/kv/ns/k7?raw=1", ""); string(raw) != "value 7" || h.Get("ETag") != `"1"` {
 			t.Fatal(string(raw), h)
 		}
-		f.log.set(func(m *memLog) { m.damage = errors.New("crc") })
+		f.log.Set(func(m *memLog) { m.Damage = errors.New("crc") })
 		f.kv("GET", "ns/k1", "", 500, "error", "storage_damaged")
 		f.kv("GET", "ns/k1/meta", "", 200)
 	})
@@ -276,7 +273,7 @@ func TestKVColdValues(t *testing.T) {
 // Several loops answer as one does; keys of other loops' buckets are reached by forwarding.
 func TestKVOverLoops(t *testing.T) {
 	readsOn(t)
-	f := newFixture(t, "uring", func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, "uring", func(o *settings) { o.Loops = 3 })
 	for i := range 40 {
 		ns := fmt.Sprint("ns", i)
 		f.kv("PUT", ns+"/k", ns, 200, "cas", 1)
@@ -287,7 +284,7 @@ func TestKVOverLoops(t *testing.T) {
 		f.kv("DELETE", ns+"/k", "", 200, "deleted", true)
 		f.kv("DELETE", ns+"/k", "", 200, "deleted", false)
 	}
-	waitFor(t, "every loop to expire its keys", func() bool { return f.server.options.Engine.KVKeys() == 0 })
+	waitFor(t, "every loop to expire its keys", func() bool { return f.broker.Engine().KVKeys() == 0 })
 }
 
 // In a cluster.
@@ -336,13 +333,13 @@ func TestKVValueThatGoesWhileItIsRead(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.kv("PUT", "ns/k", "v", 200)
 	reading, goOn := make(chan struct{}), make(chan struct{})
-	f.log.set(func(m *memLog) { m.cold, m.gate = true, func() { reading <- struct{}{}; <-goOn } })
+	f.log.Set(func(m *memLog) { m.Cold, m.Gate = true, func() { reading <- struct{}{}; <-goOn } })
 	answered := make(chan string)
 	go func() { _, text, _ := f.raw("GET", "/kv/ns/k", ""); answered <- string(text) }()
 	<-reading
-	f.log.set(func(m *memLog) { m.gate = nil })
+	f.log.Set(func(m *memLog) { m.Gate = nil })
 	f.kv("DELETE", "ns/k", "", 200, "deleted", true)
-	f.log.forgetSections(0, 1)
+	f.forgetSections(0, 1)
 	close(goOn)
 	if text := <-answered; !strings.Contains(text, `"unknown_key"`) {
 		t.Error(text)

@@ -2,24 +2,21 @@ package api
 
 import (
 	"strconv"
-	"unicode/utf8"
 
+	"ayder/api/page"
 	"ayder/engine"
 	"ayder/internal/jsonscan"
 )
 
-// Listing a namespace, a page at a time, in the order of the keys' bytes. A page is what the shard has at one moment; between
-// two pages keys may come and go. A page ends when it has limit keys or has looked at kvScanMax, those included that
-// have expired and await their record, so that none holds up the loop.
-
-// kvList names the keys of a namespace, or watches them.
+// kvList names the keys of a namespace in the order of their bytes, or watches them. A page also ends after looking at
+// kvScanMax keys, expired ones included, so that none holds up the loop.
 func kvList(l *loop, x *exchange) (reply, error) {
 	if x.args.watch {
 		return l.kvWatch(x)
 	}
-	at := l.kvPlace(&x.args)
-	if at.owner != l.index {
-		return l.forward(at.owner, x)
+	at, err := l.kvKey(x)
+	if err != nil {
+		return reply{}, err
 	}
 	a := &x.args
 	after := a.after
@@ -27,8 +24,8 @@ func kvList(l *loop, x *exchange) (reply, error) {
 		after = nil
 	}
 	pg := kvPage{loop: l, x: x, out: append(l.body[:0], `{"keys":[`...)}
-	l.shard.KVList(a.namespace, a.prefix, after, l.kvNow(x), pg.add)
-	l.body = pg.finish(int64(l.server.options.Engine.KVEnd(at.bucket)) - 1)
+	l.broker.Shard().KVList(a.namespace, a.prefix, after, l.broker.KeyTime(&x.Request), pg.add)
+	l.body = pg.finish(int64(l.engine.KVEnd(at.Bucket)) - 1)
 	if !l.mayKeep(len(l.body)) {
 		return reply{}, errUnread
 	}
@@ -60,35 +57,23 @@ func (pg *kvPage) add(key []byte, e engine.KVEntry, live bool) bool {
 	if pg.count++; pg.count > 1 {
 		pg.out = append(pg.out, ',')
 	}
-	b := appendKey(append(pg.out, '{'), "key", key)
-	b = appendMember(b, "cas", e.CAS)
+	b := page.AppendBytes(append(pg.out, '{'), "key", key, false)
+	b = jsonscan.AppendUintMember(b, "cas", e.CAS)
 	b = pg.loop.appendTTL(b, pg.x, e.Expiry)
-	pg.out = append(appendMember(b, "size", uint64(e.Size)), '}')
+	pg.out = append(jsonscan.AppendUintMember(b, "size", uint64(e.Size)), '}')
 	return true
 }
 
 // finish closes the page; last is the number of the last change that it knows of.
 func (pg *kvPage) finish(last int64) []byte {
-	b := appendMember(append(pg.out, ']'), "count", uint64(pg.count))
+	b := jsonscan.AppendUintMember(append(pg.out, ']'), "count", uint64(pg.count))
 	b = append(b, `,"last_event_id":"`...)
 	b = append(strconv.AppendInt(b, last, 10), '"')
 	if !pg.more {
 		b = append(b, `,"truncated":false`...)
-		return append(appendFollower(b, pg.x.follower), '}')
+		return append(page.AppendFollower(b, pg.x.Follower), '}')
 	}
 	b = append(b, `,"truncated":true,`...)
-	b = appendKey(b, "next_after", pg.last)
-	return append(appendFollower(b, pg.x.follower), '}')
-}
-
-// appendKey renders a key, which need not be text.
-func appendKey(b []byte, name string, key []byte) []byte {
-	b = append(b, '"')
-	b = append(b, name...)
-	if utf8.Valid(key) {
-		b = append(b, '"', ':')
-		return jsonscan.AppendString(b, key)
-	}
-	b = append(b, `_b64":"`...)
-	return append(appendBase64(b, key), '"')
+	b = page.AppendBytes(b, "next_after", pg.last, false)
+	return append(page.AppendFollower(b, pg.x.Follower), '}')
 }

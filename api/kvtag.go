@@ -1,14 +1,14 @@
 package api
 
 import (
-	"bytes"
 	"strconv"
 
+	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/httpparse"
 )
 
-// Entity tags of keys, and writes that depend on them (RFC 9110 section 13). A key's tag is its cas, which never repeats.
-
+// kvTag is a key's entity tag: its cas, which never repeats.
 func kvTag(cas uint64) string { return `"` + strconv.FormatUint(cas, 10) + `"` }
 
 // etag is the header line that names a value's version.
@@ -29,30 +29,36 @@ func checkPreconditions(req *httpparse.Request, cas uint64) error {
 		return err
 	}
 	if unwanted || !wanted && req.Lookup("if-match") != nil {
-		return errPrecondition.current(cas)
+		return wire.ErrPrecondition.WithCAS(cas)
 	}
 	return nil
 }
 
-// namesVersion tells whether any line of a header names the key's version; weak: W/ tags count, too. A malformed tag is an
-// error, because a write would otherwise go through without the protection that it asked for.
+// namesVersion tells whether any line of a header names the key's version; weak: W/ tags count, too. A malformed tag is
+// an error, because a write would otherwise go through without the protection that it asked for.
 func namesVersion(req *httpparse.Request, header string, cas uint64, weak bool) (named bool, err error) {
 	for _, f := range req.Fields {
 		if !httpparse.EqualFold(f.Name, header) {
 			continue
 		}
-		for one := range bytes.SplitSeq(f.Value, []byte(",")) {
-			tag, isWeak := bytes.CutPrefix(bytes.TrimSpace(one), []byte("W/"))
-			switch {
-			case !isWeak && len(tag) == 0: // lists may have empty elements
-			case !isWeak && string(tag) == "*":
-				named = true
-			case len(tag) < 2 || tag[0] != '"' || bytes.IndexByte(tag[1:], '"') != len(tag)-2:
-				return false, errBadParameter.with(`%s takes * or entity tags in double quotes, like "3"`, f.Name)
-			case string(tag) == kvTag(cas) && (weak || !isWeak):
-				named = true
-			}
+		matches, valid := wire.MatchTag(f.Value, kvTag(cas), weak)
+		if !valid {
+			return false, wire.ErrBadParameter.With(`%s takes * or entity tags in double quotes, like "3"`, f.Name)
 		}
+		named = named || matches
 	}
 	return named && cas != 0, nil
+}
+
+// condition is what the header fields of a write ask of its key.
+func condition(req *httpparse.Request) broker.Condition {
+	switch {
+	case req.Lookup("content-range") != nil: // RFC 9110 section 14.5: the part would replace the whole
+		return func(uint64) error {
+			return wire.ErrBadParameter.With("Content-Range is not supported: a value is written as a whole")
+		}
+	case hasPreconditions(req):
+		return func(cas uint64) error { return checkPreconditions(req, cas) }
+	}
+	return nil
 }

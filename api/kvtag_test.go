@@ -76,17 +76,9 @@ func TestKVPreconditionsAndWritesInFlight(t *testing.T) {
 	f.await(1)
 	second, refusal := f.dial()
 	fmt.Fprint(second, create)
-	l := f.server.loops[0]
-	waitFor(t, "the refusal to wait for the write", func() (parked bool) {
-		l.on(func() { parked = l.parked() == 2 })
-		return parked
-	})
-	for _, p := range f.rep.take(-1) {
-		l.on(func() {
-			l.synced(l.lastBatch())
-			p.batch.Done(p.batch, ErrLeadershipLost)
-		})
-	}
+	waitFor(t, "the refusal to wait for the write", func() bool { return f.parked() == 2 })
+	f.sync(1)
+	f.lose()
 	expect(t, r, "503 leadership_lost")
 	expect(t, refusal, "503 leadership_lost")
 }

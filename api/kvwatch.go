@@ -5,41 +5,31 @@ import (
 	"errors"
 	"strconv"
 
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
 
-// Watching a namespace: GET /kv/{ns}?watch=1 is a stream of events, one per change, in the order of the changes.
+// kvWatcher streams the changes of a namespace as events: put, delete, expire. An event's id is the change's offset in
+// its bucket's stream. A list's last_event_id is one too, so a watch can follow a list without a gap.
 //
-//	id: 17                     the change's offset in its bucket's stream; Last-Event-ID resumes behind it
-//	event: put                 or delete, expire
-//	data: {"key":"a","cas":3,"expiry_ms":null,"value":"…"}        a delete or expiry has key and cas alone
-//
-// A watch begins with what changes from now on, or behind Last-Event-ID: of an event, or the last_event_id of a list, which
-// so goes over into a watch without a gap. Values that were overwritten are given back with time. A watch
-// that would have to show one gets the present state instead and goes on from there:
-//
-//	event: reset               what was known of the keys is void; data: {"reason":"compacted"}
-//	event: put                 … every key that there is, without an id
-//	id: 90
-//	event: synced              that was all, as of this id; data: {}
-//
-// A client that is cut off within resumes from before the reset and gets the whole again. A hole is found by the
-// offsets, which count the changes of all namespaces of the bucket, so there may be a reset that was not needed, and never one too few.
-//
-// Pieces are made on the loop of the connection as long as what they need is in memory, else by a readers goroutine,
-// and the state always there, from a snapshot of the bucket's tree.
-
-// kvWatcher is one watch.
+// Overwritten values are reclaimed in time. A watch that would have to show one sends the present state instead: an
+// event reset, a put without an id for every key, and an event synced with the id to go on from. A client that is cut
+// off in between gets it all again. Offsets count the changes of all namespaces in the bucket, so a reset may be
+// needless, but none is ever missed.
 type kvWatcher struct {
-	stream *stream
-	ear    ear
-	bucket uint32
-	ns     []byte
-	prefix []byte // with the namespace, as the stream has keys
-	next   uint64 // offset of the change to look at next
-	busy   bool   // another goroutine or loop works for it
-	state  *kvState
+	stream       *stream
+	subscription broker.Subscription
+	bucket       uint32
+	ns           []byte
+	prefix       []byte // with the namespace, as the stream has keys
+	next         uint64 // offset of the change to look at next
+	busy         bool   // another goroutine or loop works for it
+	state        *kvState
 }
 
 // kvState is the state that a watcher is sent, as far as it got.
@@ -52,31 +42,32 @@ type kvState struct {
 func (l *loop) kvWatch(x *exchange) (reply, error) {
 	a := &x.args
 	if a.has(pLimit) || a.has(pAfter) {
-		return reply{}, errBadParameter.with("limit and after are not for watch=1")
+		return reply{}, wire.ErrBadParameter.With("limit and after are not for watch=1")
 	}
 	w := &kvWatcher{bucket: engine.KVBucketOf(a.namespace), ns: bytes.Clone(a.namespace)}
 	w.prefix = engine.AppendKVKey(nil, a.namespace, a.prefix)
-	w.next = l.server.options.Engine.KVEnd(w.bucket)
+	w.next = l.engine.KVEnd(w.bucket)
 	if id := x.req.LastEventID; len(id) > 0 && string(id) != "-1" {
 		last, ok := parseUint(id, 1<<63-1)
 		if !ok {
-			return reply{}, errBadParameter.with("Last-Event-ID %q is not a number that an event had", id)
+			return reply{}, wire.ErrBadParameter.With("Last-Event-ID %q is not a number that an event had", id)
 		}
 		w.next = last + 1
 	} else if len(id) > 0 {
 		w.next = 0
 	}
-	return l.stream(x, true, w)
+	x.Stream = engine.KVStream(w.bucket)
+	return l.stream(x, true, w), nil
 }
 
 // more sends what there is.
 func (w *kvWatcher) more(l *loop, s *stream) {
 	if w.stream == nil {
 		w.stream = s
-		l.listen(&w.ear, engine.KVStream(w.bucket), w)
+		l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
 	}
 	for !w.busy && !s.full() {
-		end := l.server.options.Engine.KVEnd(w.bucket)
+		end := l.engine.KVEnd(w.bucket)
 		if w.state == nil && w.next >= end {
 			return
 		}
@@ -87,15 +78,8 @@ func (w *kvWatcher) more(l *loop, s *stream) {
 	}
 }
 
-// heard sends what is new.
-func (w *kvWatcher) heard(l *loop, _ *feed) {
-	if !w.stream.full() {
-		w.more(l, w.stream)
-	}
-}
-
 // gone forgets the stream.
-func (w *kvWatcher) gone(l *loop) { l.unlisten(&w.ear) }
+func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
 
 // piece sends a piece if what it needs is in memory, or has it made elsewhere; false: there is no room for that.
 func (w *kvWatcher) piece(l *loop, end uint64) bool {
@@ -103,10 +87,10 @@ func (w *kvWatcher) piece(l *loop, end uint64) bool {
 		return w.elsewhere(l, w.state.piece(w))
 	}
 	p := kvPiece{w: w, next: w.next, end: end, out: l.body[:0]}
-	err := p.read(l.reader, false)
+	err := p.read(l.broker.Reader(), false)
 	l.body = p.out[:0]
-	if errors.Is(err, ErrCold) && p.next == w.next {
-		return w.elsewhere(l, func(r Reader) (kvPiece, error) {
+	if errors.Is(err, broker.ErrCold) && p.next == w.next {
+		return w.elsewhere(l, func(r broker.Reader) (kvPiece, error) {
 			cold := kvPiece{w: w, next: p.next, end: end}
 			err := cold.read(r, true)
 			return cold, err
@@ -116,27 +100,23 @@ func (w *kvWatcher) piece(l *loop, end uint64) bool {
 }
 
 // elsewhere has a piece made by a goroutine that may wait for the disk.
-func (w *kvWatcher) elsewhere(l *loop, work func(Reader) (kvPiece, error)) bool {
-	job := func(r Reader) {
-		p, err := work(r)
-		l.net.Post(func() {
-			w.busy = false
-			l.making -= streamPieceBytes
-			if !w.stream.over {
-				if w.take(l, &p, err) {
-					w.more(l, w.stream)
-				} else {
-					w.stream.retryLater()
-				}
-			}
-		})
+func (w *kvWatcher) elsewhere(l *loop, work func(broker.Reader) (kvPiece, error)) bool {
+	var p kvPiece
+	job := func(r broker.Reader) (err error) {
+		p, err = work(r)
+		return err
 	}
-	if !l.server.readers.add(job) {
-		return false
-	}
-	w.busy = true
-	l.making += streamPieceBytes
-	return true
+	err := l.offload(streamPieceBytes, job, func(err error) {
+		switch w.busy = false; {
+		case w.stream.over:
+		case w.take(l, &p, err):
+			w.more(l, w.stream)
+		default:
+			w.stream.retryLater()
+		}
+	})
+	w.busy = err == nil
+	return w.busy
 }
 
 // take sends a piece; false: there is no room for it.
@@ -145,8 +125,8 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error) bool {
 		return false
 	}
 	switch {
-	case err != nil && !errors.Is(err, ErrCold):
-		w.stream.fail(errDamaged.with("%v", err))
+	case err != nil && !errors.Is(err, broker.ErrCold):
+		w.stream.fail(problem.Damaged.With("%v", err))
 		return true
 	case p.state != nil:
 		if w.state = p.state; p.done {
@@ -166,9 +146,9 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error) bool {
 func (w *kvWatcher) reset(l *loop) {
 	w.stream.write([]byte("event: reset\ndata: {\"reason\":\"compacted\"}\n\n"))
 	w.busy = true
-	owner := l.server.loops[l.server.options.Engine.ShardOf(engine.KVStream(w.bucket))]
+	owner := l.server.loops[l.engine.ShardOf(engine.KVStream(w.bucket))]
 	owner.net.Post(func() {
-		state := &kvState{snapshot: owner.shard.KVSnapshotOf(w.bucket), from: w.prefix}
+		state := &kvState{snapshot: owner.broker.Shard().KVSnapshotOf(w.bucket), from: w.prefix}
 		l.net.Post(func() {
 			w.busy = false
 			if !w.stream.over {
@@ -192,7 +172,7 @@ type kvPiece struct {
 }
 
 // read renders changes until the piece is large enough, or the end or a hole is reached.
-func (p *kvPiece) read(r Reader, block bool) error {
+func (p *kvPiece) read(r broker.Reader, block bool) error {
 	full := false
 	_, err := r.Read(engine.KVStream(p.w.bucket), p.next, p.end, block, func(s record.Section) bool {
 		if s.Base > p.next {
@@ -239,25 +219,25 @@ func appendKVEvent(b []byte, c *engine.KVChange) []byte {
 	default:
 		b = append(b, "event: delete\ndata: {"...)
 	}
-	b = appendMember(appendKey(b, "key", c.Key), "cas", c.CAS)
+	b = jsonscan.AppendUintMember(page.AppendBytes(b, "key", c.Key, false), "cas", c.CAS)
 	if c.Put {
 		if c.Expiry == 0 {
 			b = append(b, `,"expiry_ms":null`...)
 		} else {
-			b = appendMember(b, "expiry_ms", c.Expiry)
+			b = jsonscan.AppendUintMember(b, "expiry_ms", c.Expiry)
 		}
 		b = append(b, `,"value":"`...)
-		b = appendBase64(b, c.Value)
+		b = page.AppendBase64(b, c.Value)
 		b = append(b, '"')
 	}
 	return append(b, '}', '\n', '\n')
 }
 
 // piece returns the work of making the next piece of the state. It does not change the state, but makes the next one.
-func (s *kvState) piece(w *kvWatcher) func(Reader) (kvPiece, error) {
-	return func(r Reader) (p kvPiece, err error) {
+func (s *kvState) piece(w *kvWatcher) func(broker.Reader) (kvPiece, error) {
+	return func(r broker.Reader) (p kvPiece, err error) {
 		p = kvPiece{w: w, state: &kvState{snapshot: s.snapshot}, done: true, next: s.snapshot.Next()}
-		now := w.stream.conn.loop.server.clock.now()
+		now := w.stream.conn.loop.server.broker.NowMs()
 		s.snapshot.Ascend(s.from, func(full []byte, e engine.KVEntry) bool {
 			switch {
 			case !bytes.HasPrefix(full, w.prefix):
@@ -281,7 +261,7 @@ func (s *kvState) piece(w *kvWatcher) func(Reader) (kvPiece, error) {
 }
 
 // present renders a key of the state. A value that is gone was overwritten since, which the changes behind will show.
-func (p *kvPiece) present(r Reader, full []byte, e engine.KVEntry) error {
+func (p *kvPiece) present(r broker.Reader, full []byte, e engine.KVEntry) error {
 	_, err := r.Read(engine.KVStream(p.w.bucket), e.Offset, e.Offset+1, true, func(s record.Section) bool {
 		it := s.Records()
 		var m record.Record

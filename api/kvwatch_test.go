@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -51,7 +52,7 @@ func (f *fixture) watch(query, last string) (next func() kvEvent) {
 	return func() kvEvent { return readKVEvent(f.t, r) }
 }
 
-func readKVEvent(t *testing.T, r *bufio.Reader) (e kvEvent) {
+func readKVEvent(t testing.TB, r *bufio.Reader) (e kvEvent) {
 	t.Helper()
 	for {
 		line, err := r.ReadString('\n')
@@ -119,7 +120,7 @@ func TestKVWatch(t *testing.T) {
 		wantEvents(t, next, "6 put c=4@1")
 		f.refused("GET", "/kv/ns?watch=1&limit=5", "").want(t, "limit", 400, "bad_parameter", "watch")
 		f.refused("GET", "/kv/ns?watch=1", "", "Last-Event-ID", "x").want(t, "id", 400, "bad_parameter", "Last-Event-ID")
-		if status, _, h := f.raw("HEAD", "/kv/ns?watch=1", ""); status != 200 || h.Get("Content-Type") != eventsType {
+		if status, _, h := f.raw("HEAD", "/kv/ns?watch=1", ""); status != 200 || h.Get("Content-Type") != wire.EventsType {
 			t.Error(status, h)
 		}
 	})
@@ -128,14 +129,14 @@ func TestKVWatch(t *testing.T) {
 // Watches of buckets that other loops own, from memory and from disk, miss nothing.
 func TestKVWatchOverLoops(t *testing.T) {
 	readsOn(t)
-	f := newFixture(t, "uring", func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, "uring", func(o *settings) { o.Loops = 3 })
 	for _, cold := range []bool{false, true} {
 		for i := range 6 {
 			ns := fmt.Sprintf("ns%d%v", i, cold)
 			f.kv("PUT", ns+"/k", "0", 200)
-			end := f.server.options.Engine.KVEnd(engine.KVBucketOf([]byte(ns)))
+			end := f.broker.Engine().KVEnd(engine.KVBucketOf([]byte(ns)))
 			next := f.watch(ns+"?watch=1", strconv.FormatUint(end-1, 10))
-			f.log.set(func(m *memLog) { m.cold = cold })
+			f.log.Set(func(m *memLog) { m.Cold = cold })
 			for n := range 30 {
 				f.kv("PUT", ns+"/k", fmt.Sprint(n), 200)
 			}
@@ -159,7 +160,7 @@ func TestKVWatchOfCompactedHistory(t *testing.T) {
 		f.kv("PUT", "ns/gone", "", 200)
 		f.kv("DELETE", "ns/gone", "", 200)
 		f.kv("PUT", "ns/k4", "small", 200)
-		f.log.forgetSections(1, 4) // each change is a frame of its own here
+		f.forgetSections(1, 4) // each change is a frame of its own here
 		next := f.watch("ns?watch=1", "0")
 		f.kv("PUT", "ns/k4", "later", 200)
 		var got []string
@@ -179,8 +180,8 @@ func TestKVWatchOfCompactedHistory(t *testing.T) {
 }
 
 // forgetSections drops the committed frames from number first up to but not including next, as if what they hold were given back.
-func (m *memLog) forgetSections(first, next int) {
-	m.set(func(m *memLog) { m.frames = append(m.frames[:first:first], m.frames[next:]...) })
+func (f *fixture) forgetSections(first, next int) {
+	f.log.Set(func(m *memLog) { m.Frames = append(m.Frames[:first:first], m.Frames[next:]...) })
 }
 
 // A frame of another node is news, too.

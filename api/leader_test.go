@@ -7,6 +7,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/raftlog"
 )
 
 // Who serves what: redirects of a follower, reads of a leader that is not certain to be one, reads of a follower.
@@ -54,10 +58,10 @@ func TestEveryWriteOfAFollowerIsRedirected(t *testing.T) {
 			if loops > 1 && backend == "evio" {
 				continue
 			}
-			f := newClusterFixture(t, backend, func(o *Options) { o.Loops = loops })
+			f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 			writes := 0
 			eachRoute(func(r *route, path, body string) {
-				if r.where != leaderOnly && r.where != coordinated {
+				if r.access != broker.LeaderOnly && r.access != broker.Coordinated {
 					return
 				}
 				writes++
@@ -78,25 +82,25 @@ func TestEveryWriteOfAFollowerIsRedirected(t *testing.T) {
 // TestARemovedNodeSaysSo to whoever waits for messages there, and to whoever asks for what it will not hear of any more.
 func TestARemovedNodeSaysSo(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newClusterFixture(t, backend, func(o *Options) { o.Loops, o.RetentionNs = loops, int64(10*time.Millisecond) })
+		f := newClusterFixture(t, backend, func(o *settings) { o.Loops, o.RetentionNs = loops, int64(10*time.Millisecond) })
 		f.foreign(newOtherNode(1).create(t, "t", 2))
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/1?wait_ms=30000"))
-		s := f.follow("/broker/consume/t/g/1", linesType)
+		s := f.follow("/broker/consume/t/g/1", wire.LinesType)
 		f.awaitWaiting(1)
-		members := f.cluster.Status().Peers
-		f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.Peers = "", members[1:] })
+		members := f.cluster.Status().Members
+		f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Members = "", members[1:] })
 		expect(t, r, "503 node_removed")
 		s.ended("")
 		eachRoute(func(r *route, path, body string) {
-			if r.where != anywhere {
+			if r.access != broker.Anywhere {
 				f.refused(r.method.String(), path, body).want(t, path, 503, "node_removed", "removed")
 			}
 		})
 		if status, text, _ := f.raw("GET", "/ready", ""); status != 503 || !strings.Contains(string(text), "removed") {
 			t.Errorf("%d %s", status, text)
 		}
-		f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.Peers = "n2", members })
+		f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Members = "n2", members })
 		waitFor(t, "a node that was added again to serve readers", func() bool {
 			status, _, _ := f.raw("GET", "/broker/consume/t/g/1", "")
 			return status == 200
@@ -115,15 +119,15 @@ func TestAFollowerRefusesWhatIsWrongAnyway(t *testing.T) {
 }
 
 func TestWithoutALeader(t *testing.T) {
-	for name, status := range map[string]ClusterStatus{
-		"none known":      {NodeID: "n1", Role: RoleCandidate},
-		"address unknown": {NodeID: "n1", Role: RoleFollower, LeaderID: "n2"},
-		"us, not yet":     {NodeID: "n1", Role: RoleLeader, LeaderID: "n1", LeaderHTTPAddr: "127.0.0.1:7101"},
+	for name, status := range map[string]raftlog.Status{
+		"none known":      {NodeID: "n1", Role: raftlog.RoleCandidate},
+		"address unknown": {NodeID: "n1", Role: raftlog.RoleFollower, Leader: "n2"},
+		"us, not yet":     {NodeID: "n1", Role: raftlog.RoleLeader, Leader: "n1", LeaderHTTP: "127.0.0.1:7101"},
 	} {
 		f := newClusterFixture(t, "auto")
 		f.cluster.set(func(c *fakeCluster) { c.status = status })
 		eachRoute(func(r *route, path, body string) {
-			if r.where == leaderOnly {
+			if r.access == broker.LeaderOnly {
 				f.refused(r.method.String(), path, body).want(t, name+" "+path, 503, "no_leader", "")
 			}
 		})
@@ -145,14 +149,14 @@ func TestRedirectKeepsTheScheme(t *testing.T) {
 			return f.refusal("over TLS", status, text, h)
 		}
 		refusal().want(t, "without an HTTPS port", 503, "leader_without_tls", "node n2, which leads, has no HTTPS port")
-		f.cluster.set(func(c *fakeCluster) { c.status.LeaderHTTPSAddr, c.status.LeaderHTTPAddr = "127.0.0.9:1443", "" })
+		f.cluster.set(func(c *fakeCluster) { c.status.LeaderHTTPS, c.status.LeaderHTTP = "127.0.0.9:1443", "" })
 		status, text, h := f.rawNoFollow("POST", path, "v")
 		if status != 307 || h.Get("Location") != "https://127.0.0.9:1443"+path || !strings.Contains(string(text), `"leader":"127.0.0.9:1443"`) {
 			t.Errorf("%d, Location %q, %s", status, h.Get("Location"), text)
 		}
-		f.cluster.set(func(c *fakeCluster) { c.status.LeaderID = "" })
+		f.cluster.set(func(c *fakeCluster) { c.status.Leader = "" })
 		refusal().want(t, "without a leader", 503, "no_leader", "")
-		f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.LeaderHTTPAddr = "n2", leaderAddr })
+		f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr })
 		f.tls = nil
 		f.redirected("POST", path, "v", "http://"+leaderAddr+path)
 	})
@@ -246,7 +250,7 @@ func TestFollowerPageSize(t *testing.T) {
 // next time, because a barrier says nothing about what was committed after it began.
 func TestReadsWaitForABarrier(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newClusterFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+		f := newClusterFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 		f.lead()
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":6}`)
 		for p := range 6 {
@@ -296,7 +300,7 @@ func TestReadsWaitForABarrier(t *testing.T) {
 }
 
 func TestReadsThatCannotBeConfirmed(t *testing.T) {
-	f := newClusterFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newClusterFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.lead()
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":6}`)
 	f.cluster.set(func(c *fakeCluster) { c.leased, c.refusal = false, errors.New("no answer from n2 and n3") })
@@ -311,7 +315,7 @@ func TestReadsThatCannotBeConfirmed(t *testing.T) {
 
 // TestReadsAreGivenUp: a barrier that nobody answers does not keep a client for ever.
 func TestReadsAreGivenUp(t *testing.T) {
-	f := newClusterFixture(t, "auto", func(o *Options) { o.CommitTimeoutNs = int64(20 * time.Millisecond) })
+	f := newClusterFixture(t, "auto", func(o *settings) { o.CommitTimeoutNs = int64(20 * time.Millisecond) })
 	f.lead()
 	f.create(1)
 	f.cluster.set(func(c *fakeCluster) { c.leased, c.hold = false, true })
@@ -335,7 +339,7 @@ func TestALeaderWithoutALeaseIsDeposed(t *testing.T) {
 	fmt.Fprint(c, get("/broker/consume/t/g/0")+get("/broker/consume/t/g/0"))
 	waitFor(t, "a barrier", func() bool { return f.cluster.barriers() == 1 })
 	f.depose("n2")
-	f.cluster.pass(ErrNotLeader)
+	f.cluster.pass(raftlog.ErrNotLeader)
 	if status, body := answer(t, r, "GET"); status != 503 || !strings.Contains(body, "no_leader") {
 		t.Error(status, body)
 	}
@@ -364,27 +368,31 @@ func TestConnectionsThatAreGone(t *testing.T) {
 
 // Loops look only now and then whether their node is a member. Here they never do, and the answers are right all the same.
 func TestARemovedNodeBetweenChecks(t *testing.T) {
-	rarely := func(o *Options) { o.RetentionNs = int64(time.Hour) }
-	remove := func(c *fakeCluster) { c.status.LeaderID, c.status.Removed = "", true }
+	rarely := func(o *settings) { o.RetentionNs = int64(time.Hour) }
+	remove := func(c *fakeCluster) { c.status.Leader, c.status.Removed = "", true }
 	t.Run("restarted", func(t *testing.T) {
 		cluster := &fakeCluster{}
 		cluster.set(remove)
-		f := newFixture(t, "auto", rarely, func(o *Options) { o.Cluster = cluster })
+		f := newFixture(t, "auto", rarely, func(o *settings) { o.Cluster = cluster })
 		f.refuses(503, "node_removed", "GET", "/broker/topics", "")
 	})
 	t.Run("added again", func(t *testing.T) {
-		f := newClusterFixture(t, "auto", rarely)
-		f.cluster.set(remove)
-		f.server.loops[0].on(f.server.loops[0].checkMembership)
-		f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.Removed = "n2", false })
+		cluster := &fakeCluster{status: raftlog.Status{CaughtUp: true, FreshQuorum: true}}
+		cluster.set(remove)
+		f := newFixture(t, "auto", rarely, func(o *settings) { o.Cluster = cluster })
+		cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Removed = "n2", false })
 		f.must("GET", "/ready", "")
 		f.must("GET", "/broker/topics", "")
 	})
-	t.Run("a stream that is with another loop", func(t *testing.T) {
-		f := newClusterFixture(t, "auto", rarely, func(o *Options) { o.Loops = 2 })
+}
+
+// The partition's loop allows a stream after the connection's loop has learned that the node was removed.
+func TestRemovedBeforeTheStream(t *testing.T) {
+	waitFor(t, "a try in which the partition's loop has not learned it too", func() bool {
+		f := newClusterFixture(t, "auto", func(o *settings) { o.Loops, o.RetentionNs = 2, int64(100*time.Millisecond) })
 		f.foreign(newOtherNode(1).create(t, "t", 1))
-		waitFor(t, "the topic", func() bool { return f.server.options.Engine.Topic([]byte("t")) != nil })
-		owner := f.server.loops[f.server.options.Engine.Topic([]byte("t")).Partition(0).Shard()]
+		waitFor(t, "the topic", func() bool { return f.broker.Engine().Topic([]byte("t")) != nil })
+		owner := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
 		c, r := f.dial()
 		for f.home(c) == owner {
 			c, r = f.dial()
@@ -393,16 +401,20 @@ func TestARemovedNodeBetweenChecks(t *testing.T) {
 		forwarded := home.counters.ForwardedOut.Load()
 		held := make(chan struct{})
 		owner.net.Post(func() { <-held })
-		fmt.Fprint(c, withHeader(get("/broker/consume/t/g/0"), "Accept: "+linesType))
+		fmt.Fprint(c, withHeader(get("/broker/consume/t/g/0"), "Accept: "+wire.LinesType))
 		waitFor(t, "the request to be forwarded", func() bool { return home.counters.ForwardedOut.Load() > forwarded })
-		f.cluster.set(remove)
-		home.on(home.checkMembership)
+		f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.Removed = "", true })
+		waitFor(t, "the loop to notice", func() (removed bool) {
+			home.on(func() { removed = home.broker.Removed() })
+			return removed
+		})
 		close(held)
-		readHead(t, r, "GET")
+		head := readHead(t, r, "GET")
 		home.on(func() {
 			if home.counters.Streams.Load() != 0 {
 				t.Error("the stream stays open, though nothing will ever come")
 			}
 		})
+		return strings.HasPrefix(head, "HTTP/1.1 200")
 	})
 }

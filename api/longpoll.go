@@ -2,63 +2,58 @@ package api
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
 )
 
-// Long-polls: a request for messages that are not there yet, and that wait_ms allows to wait.
-//
-// The request sleeps on the loop of its partition, with an ear at its feed and an alarm at its end, as a copy of its head
-// and some numbers: a few hundred bytes. What wakes it executes it again from the beginning, as if it had just come,
-// but from where it stood: so a node that was deposed meanwhile answers by what it is now, a topic that was deleted
-// is unknown, and the messages come the way of every page.
-//
-// Its connection, perhaps another loop's, is told who sleeps for it (conn.asleep) and that the answer takes its time
-// (conn.drowse): a client that goes, or ends its sending side, ends the wait.
-
-// cursor is where a reader stands, as a feed's is. Whoever waits keeps the two together: meanwhile another topic may have got the name, in which
-// the offset means something else.
+// cursor is where a reader stands. It names the topic by its number: while the reader waits another topic may get the
+// name, and there the offset means something else.
 type cursor struct {
-	stream record.Stream // names the topic by its number, which no other topic ever has
+	stream record.Stream
 	offset uint64
 }
 
-// sleeper is one request that waits for messages. It belongs to the loop that it sleeps on, perhaps not its connection's.
-type sleeper struct {
-	meta  meta
-	loop  *loop
-	conn  *conn
-	head  []byte
-	began int64      // when it fell asleep
-	at    cursor     // whose message it waits for
-	alarm alarm      // when it is answered anyhow; set for as long as it sleeps
-	ear   ear        // at the feed of its partition
-	group *groupWait // of a member's poll, instead of at and ear
+// longPoll is a request that waits for messages, in a few hundred bytes. It belongs to the loop that it waits on,
+// which may not be its connection's.
+//
+// On wake-up the request is run again from the start at its saved offset, so lost leadership and deleted topics are
+// handled as for a new request.
+type longPoll struct {
+	meta          meta
+	loop          *loop
+	conn          *conn
+	head          []byte
+	began         int64
+	waited        waited
+	poll          *memberPoll // of a member of a group, which waits for several partitions
+	timer         broker.Timer
+	subscriptions []broker.Subscription
 }
 
-// waited is what a request remembers of having slept.
+// waited is what a request remembers of waiting for messages.
 type waited struct {
-	at       cursor // where it stood
-	until    int64  // when it is answered anyhow; 0: it has not slept yet
-	finished bool   // it must not sleep again
-	group    *groupWait
+	until    int64  // when it is answered anyhow; 0: it has not asked to wait
+	at       cursor // where it stood; zero: it has not waited yet
+	finished bool   // it must not wait again
 }
 
-// mayWait tells whether x may wait for messages, at most until then.
-func (l *loop) mayWait(x *exchange) (until int64, may bool) {
-	until = x.waited.until
-	if until == 0 && x.args.waitMs > 0 {
-		until = x.complete + x.args.waitMs*1e6
+// mayWait tells whether x has time left to wait for messages.
+func (l *loop) mayWait(x *exchange) bool {
+	if x.waited.until == 0 && x.args.waitMs > 0 {
+		x.waited.until = x.complete + x.args.waitMs*1e6
 	}
-	return until, !x.waited.finished && !l.draining && until > now()
+	return x.waited.until != 0 && !x.waited.finished && !l.draining && x.waited.until > now()
 }
 
-// resumeAt is where the request goes on in p: where it stood when it fell asleep. If it slept at a topic that was deleted, and p is
-// of one that was made since, it begins like a new request, at first; or with all that p has if it asked for the latest alone.
+// resumeAt is where a request goes on in p. If it waited at a topic that was deleted and made anew, it begins like a
+// new request, at first; or with all that p has, if it asked for the latest.
 func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64 {
 	switch {
-	case w.until == 0:
+	case w.at == cursor{}:
 		return first
 	case w.at.stream == p.Stream():
 		return w.at.offset
@@ -68,104 +63,93 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 	return first
 }
 
-// sleep parks x until the partition of at, which is this loop's, has a message there or behind it.
-func (l *loop) sleep(x *exchange, at cursor, until int64) reply {
+// beginLongPoll reruns x when there is a message at the cursor, or something new for x.poll.
+func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 	l.exclude(x.conn)
-	head := x.head
-	if !x.owned {
-		head = bytes.Clone(head)
+	lp := &longPoll{
+		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
+		waited: waited{until: x.waited.until, at: at}, poll: x.poll,
 	}
-	s := &sleeper{meta: x.meta, loop: l, conn: x.conn, head: head, began: now(), at: at, group: x.waited.group}
-	s.alarm.who = s
-	if s.group != nil {
-		s.group.listen(l, s)
-	} else {
-		l.listen(&s.ear, at.stream, s)
+	streams := []record.Stream{at.stream}
+	if x.poll != nil {
+		for _, p := range x.poll.positions {
+			streams = append(streams, p.stream)
+		}
 	}
-	l.alarms.set(&s.alarm, until)
-	l.net.WakeAt(until)
+	lp.subscriptions = make([]broker.Subscription, len(streams))
+	notify := lp.notify
+	for i, s := range streams {
+		l.broker.Subscribe(&lp.subscriptions[i], s, notify)
+	}
+	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
+	l.longPolls[lp] = struct{}{}
 	l.counters.Waiting.Add(1)
-	if home := x.conn.loop; home == l {
-		s.conn.sleeps(s)
-	} else {
-		home.net.Post(func() { s.conn.sleeps(s) })
-	}
+	l.at(x.conn.loop, lp.attach)
 	return reply{later: true}
 }
 
-// sleepAgain goes on waiting after a search in vain, for something that is younger than what was looked at; false: the
-// time is up.
-func (l *loop) sleepAgain(x kept, pg *page) bool {
-	until, may := l.mayWait(x.exchange)
-	if !may {
+// attach runs on the connection's loop, so that a client that goes, or ends its sending side, ends the wait.
+func (lp *longPoll) attach() {
+	if lp.conn.longPoll = lp; lp.conn.gone() {
+		lp.cancel()
+	}
+	lp.conn.beginIdleWait()
+}
+
+// cancel is called on the connection's loop when the client has gone.
+func (lp *longPoll) cancel() { lp.loop.net.Post(func() { lp.end() }) }
+
+func (lp *longPoll) notify() {
+	if lp.ready() {
+		lp.wake(false)
+	}
+}
+
+func (lp *longPoll) ready() bool {
+	if lp.poll != nil {
+		return lp.poll.ready(lp.loop)
+	}
+	at := lp.waited.at
+	p := lp.loop.engine.Partition(at.stream)
+	return p == nil || p.Next() > at.offset || p.Floor() > at.offset
+}
+
+// end takes lp out of all that could wake it. False: it had ended before.
+func (lp *longPoll) end() bool {
+	l := lp.loop
+	if _, waiting := l.longPolls[lp]; !waiting {
 		return false
 	}
-	x.waited = waited{at: cursor{pg.stream, pg.next}, until: until}
-	if p := l.server.lookup(pg.stream); p == nil || p.Next() > pg.next {
-		l.resume(x)
-	} else {
-		l.sleep(x.exchange, x.waited.at, until)
+	delete(l.longPolls, lp)
+	l.broker.StopTimer(&lp.timer)
+	for i := range lp.subscriptions {
+		l.broker.Unsubscribe(&lp.subscriptions[i])
 	}
+	l.counters.Waiting.Add(-1)
 	return true
 }
 
-// heard wakes s if there is something for it.
-func (s *sleeper) heard(l *loop, f *feed) {
-	if s.group != nil {
-		if s.group.over(l) {
-			l.wake(s, false)
-		}
+// wake reruns the request. finished: it must be answered now.
+func (lp *longPoll) wake(finished bool) {
+	if !lp.end() {
 		return
 	}
-	if p := l.server.lookup(f.stream); p == nil || p.Next() > s.at.offset || p.Floor() > s.at.offset {
-		l.wake(s, false)
+	x := kept{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
+	x.Confirmed, x.waited = true, lp.waited
+	x.waited.finished = finished
+	if lp.poll != nil {
+		x.poll = &memberPoll{known: lp.poll.known, woken: true}
 	}
-}
-
-// due wakes s: it has waited for as long as it may.
-func (s *sleeper) due(l *loop, _ int64) { l.wake(s, true) }
-
-// rise takes s out of everything that could wake it.
-func (l *loop) rise(s *sleeper) {
-	l.alarms.cancel(&s.alarm)
-	l.unlisten(&s.ear)
-	if s.group != nil {
-		s.group.unlisten(l)
-	}
-	l.counters.Waiting.Add(-1)
-}
-
-// wake executes the request again, with stamps as if it had come that much later: the wait is not what its stages are
-// measured for. finished: it must be answered now.
-func (l *loop) wake(s *sleeper, finished bool) {
-	x := kept{&exchange{meta: s.meta, conn: s.conn, head: s.head, owned: true, confirmed: true}}
-	x.waited = waited{at: s.at, until: s.alarm.at, finished: finished}
-	if s.group != nil {
-		x.implied = &s.group.generation // a poll sleeps only in a generation that it knows
-	}
-	l.rise(s)
-	slept := now() - s.began
-	x.first, x.complete = x.first+slept, x.complete+slept
-	if l.draining {
+	took := now() - lp.began // which is not what the stages of a request are measured for
+	x.first, x.complete = x.first+took, x.complete+took
+	if lp.loop.draining {
 		x.flags |= wantsClose
 	}
-	l.resume(x)
+	lp.loop.rerun(x)
 }
 
-// wakeSleepers wakes all that sleep on this loop.
-func (l *loop) wakeSleepers(finished bool) {
-	l.eachAlarmed(func(who alarmed) {
-		if s, ok := who.(*sleeper); ok && s.alarm.slot > 0 {
-			l.wake(s, finished)
-		}
-	})
-}
-
-// forsake ends the wait of s, whose client has gone, if it still sleeps. Its connection's loop calls it, which may know of it late.
-func (s *sleeper) forsake() {
-	s.loop.net.Post(func() {
-		if s.alarm.slot > 0 {
-			s.loop.rise(s)
-		}
-	})
+func (l *loop) wakeLongPolls(finished bool) {
+	for _, lp := range slices.Collect(maps.Keys(l.longPolls)) { // those that wait again are not woken twice
+		lp.wake(finished)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unsafe"
 
+	"ayder/broker"
 	"ayder/internal/record"
 )
 
@@ -21,7 +22,7 @@ func eachWay(t *testing.T, f func(t *testing.T, backend string, loops int)) {
 	})
 }
 
-// waiting is how many long-polls are asleep, streaming how many streams are open.
+// waiting is how many long-polls are waiting, streaming how many streams are open.
 func (f *fixture) waiting() (n int) {
 	for _, l := range f.server.loops {
 		n += int(l.counters.Waiting.Load())
@@ -38,25 +39,12 @@ func (f *fixture) streaming() (n int) {
 
 func (f *fixture) awaitWaiting(n int) {
 	f.t.Helper()
-	waitFor(f.t, fmt.Sprintf("%d long-polls asleep", n), func() bool { return f.waiting() == n })
+	waitFor(f.t, fmt.Sprintf("%d long-polls waiting", n), func() bool { return f.waiting() == n })
 }
 
 func (f *fixture) awaitStreaming(n int) {
 	f.t.Helper()
 	waitFor(f.t, fmt.Sprintf("%d streams", n), func() bool { return f.streaming() == n })
-}
-
-// awaitNoFeeds waits until no loop has anybody who waits for news, and nothing set for later.
-func (f *fixture) awaitNoFeeds() {
-	f.t.Helper()
-	waitFor(f.t, "loops without listeners", func() bool {
-		ch, n := make(chan int), 0
-		for _, l := range f.server.loops {
-			l.net.Post(func() { ch <- len(l.feeds) })
-			n += <-ch
-		}
-		return n == 0
-	})
 }
 
 // put appends messages to partition p of topic t, one batch each.
@@ -78,7 +66,7 @@ func (f *fixture) topic(partitions int) {
 
 func TestLongPollIsAnsweredByTheMessage(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(6)
 		c, r := f.dial() // one connection for all: each answer leaves it as any other does
 		for partition := range 6 {
@@ -101,13 +89,13 @@ func TestLongPollIsAnsweredByTheMessage(t *testing.T) {
 		if status, text := answer(t, r, "GET"); status != 200 || !strings.Contains(text, `"count":2,`) {
 			t.Fatal("what is there already is answered at once: ", status, text)
 		}
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }
 
 func TestLongPollEndsEmpty(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		for p := range 3 {
 			began := time.Now()
@@ -133,14 +121,14 @@ func TestLongPollEndsEmpty(t *testing.T) {
 		if status, m := f.call("GET", "/broker/consume/none/g/0?wait_ms=30000", ""); status != 404 {
 			t.Fatal(status, m)
 		}
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }
 
 // TestLongPollerGone: a client that goes, or ends its sending side, takes its wait along, and neither does harm.
 func TestLongPollerGone(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		for _, leave := range []func(*net.TCPConn){
 			func(c *net.TCPConn) { _ = c.Close() },
@@ -160,7 +148,7 @@ func TestLongPollerGone(t *testing.T) {
 				leave(c.(*net.TCPConn))
 			}
 			f.awaitWaiting(0)
-			f.awaitNoFeeds()
+			f.awaitNoSubscriptions()
 		}
 		f.put(0, "still here")
 	})
@@ -169,7 +157,7 @@ func TestLongPollerGone(t *testing.T) {
 // TestLongPollPipelined: what was sent behind a waiting request is executed behind its answer.
 func TestLongPollPipelined(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		for p := range 3 {
 			c, r := f.dial()
@@ -189,12 +177,12 @@ func TestLongPollPipelined(t *testing.T) {
 // are not.
 func TestManyLongPolls(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(2)
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/1?wait_ms=30000"))
 		done := make(chan string)
-		const n = 3*earsPerTurn + 7
+		const n = 3*notifyPerTurn + 7
 		for range n {
 			c, r := f.dial()
 			go func() {
@@ -215,14 +203,14 @@ func TestManyLongPolls(t *testing.T) {
 		if _, text := answer(t, r, "GET"); !strings.Contains(text, `"value":"for one"`) {
 			t.Fatal(text)
 		}
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }
 
 // TestLongPollAtStop: a server that stops answers those who wait, with what there is: nothing.
 func TestLongPollAtStop(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/1?wait_ms=30000"))
@@ -238,7 +226,7 @@ func TestLongPollAtStop(t *testing.T) {
 // waited for.
 func TestLongPollOnFollower(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newClusterFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 		other := newOtherNode(2)
 		f.foreign(other.create(t, "t", 3))
 		for p := range 3 {
@@ -280,7 +268,7 @@ func TestLongPollOnFollower(t *testing.T) {
 // as at any follower.
 func TestLongPollOfDeposedLeader(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newClusterFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.lead()
 		f.topic(3)
 		for _, leader := range []string{"n2", ""} {
@@ -290,7 +278,7 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 			fmt.Fprint(c2, get("/broker/consume/t/g/1?wait_ms=30000&offset=latest"))
 			f.awaitWaiting(2)
 			f.depose(leader)
-			f.server.Forget()
+			f.broker.EndTerm()
 			status, text := answer(t, r, "GET")
 			if leader != "" && (status != 307 || !strings.Contains(text, "redirect_to_leader")) || leader == "" && (status != 503 || !strings.Contains(text, "no_leader")) {
 				t.Fatal(status, text)
@@ -306,12 +294,12 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 	})
 }
 
-// TestSleeperIsSmall: besides its connection a long-poll costs a few hundred bytes: itself, its request's head, and its
-// places at feed and alarms. So does a stream.
-func TestSleeperIsSmall(t *testing.T) {
+// TestLongPollIsSmall: besides its connection a long-poll costs a few hundred bytes: itself, its request's head, and its
+// places among subscriptions and timers. So does a stream.
+func TestLongPollIsSmall(t *testing.T) {
 	head := get("/broker/consume/a-topic-with-a-name/a-group/17?wait_ms=30000&offset=123456")
-	if n := int(unsafe.Sizeof(sleeper{})) + len(head) + 2*8; n > 400 {
-		t.Errorf("a sleeper has %d bytes", n)
+	if n := int(unsafe.Sizeof(longPoll{})+unsafe.Sizeof(broker.Subscription{})) + len(head) + 2*8; n > 400 {
+		t.Errorf("a long poll has %d bytes", n)
 	}
 	if n := unsafe.Sizeof(stream{}) + unsafe.Sizeof(follower{}) + 2*8; n > 400 {
 		t.Errorf("a stream has %d bytes", n)

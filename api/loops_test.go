@@ -8,21 +8,22 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/engine"
 )
 
 // Several loops must answer as one does. The calls below are made one after the other, each from a new
 // connection and so from the next loop, against a server of one loop and one of three.
 
-// call is one request of a script.
-type call struct {
+// scripted is one request of a script.
+type scripted struct {
 	method, path, body string
 	header             []string
 }
 
-func script() (calls []call) {
+func script() (calls []scripted) {
 	add := func(method, path, body string, header ...string) {
-		calls = append(calls, call{method, path, body, header})
+		calls = append(calls, scripted{method, path, body, header})
 	}
 	add("POST", "/broker/topics", `{"name":"t","partitions":5}`)
 	for p := range 5 {
@@ -95,7 +96,7 @@ var batchID = regexp.MustCompile(`"batch_id":[1-9]\d*`)
 func TestSeveralLoopsAnswerAsOne(t *testing.T) {
 	one := newFixture(t, "auto")
 	for _, loops := range []int{2, 3} {
-		several := newFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+		several := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 		if loops > 2 {
 			one = newFixture(t, "auto")
 		}
@@ -117,9 +118,9 @@ func TestSeveralLoopsAnswerAsOne(t *testing.T) {
 
 // TestForwardedRequestsWaitForABatch: a loop that was asked by another holds the request back, too.
 func TestForwardedRequestsWaitForABatch(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":6}`)
-	f.log.set(func(m *memLog) { m.refusal = ErrBusy })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
 	c, r := f.dial()
 	for p := range 6 {
 		fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v"))
@@ -129,7 +130,7 @@ func TestForwardedRequestsWaitForABatch(t *testing.T) {
 		_, text, _ := f.raw("GET", "/metrics", "")
 		return regexp.MustCompile(`held_back[^\n]* 1\n`).Match(text)
 	})
-	f.log.set(func(m *memLog) { m.refusal = nil })
+	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	done := make(chan struct{})
 	go func() { // the log wakes every writer that it refused; here that is us
 		for {
@@ -158,9 +159,9 @@ func TestForwardedRequestsWaitForABatch(t *testing.T) {
 
 // TestEveryLoopRefusesAfterAFailure: a log that has stopped is one log.
 func TestEveryLoopRefusesAfterAFailure(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":6}`)
-	f.log.set(func(m *memLog) { m.failure = fmt.Errorf("no such device"); m.refusal = nil })
+	f.log.Set(func(m *memLog) { m.Failure = fmt.Errorf("no such device"); m.Refusal = nil })
 	for range 2 {
 		for p := range 6 {
 			f.refused("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v").want(t, "produce", http.StatusInternalServerError, "storage_failed", "")
@@ -179,12 +180,12 @@ func TestEveryLoopRefusesAfterAFailure(t *testing.T) {
 // TestCheckpointOfAllLoops restores what the loops captured while requests went on.
 func TestCheckpointOfAllLoops(t *testing.T) {
 	for _, loops := range []int{1, 3} {
-		f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 		for i := range 5 {
 			f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?partition=%d", i, i), "v")
 		}
 		payload := make(chan []byte, 1)
-		f.server.Checkpoint(func(p []byte) { payload <- p })
+		f.broker.Checkpoint(func(p []byte) { payload <- p })
 		restored := engine.New(engine.Config{Shards: loops})
 		if err := restored.Restore(<-payload); err != nil {
 			t.Fatal(err)

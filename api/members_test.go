@@ -6,10 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/raftlog"
 )
 
 // assignmentAnswer is what join, heartbeat and poll say.
@@ -99,7 +98,7 @@ func wantPlaces(t *testing.T, what string, got []place, want ...string) {
 func eachLoops(t *testing.T, f func(t *testing.T, f *fixture)) {
 	t.Run("one loop", func(t *testing.T) { f(t, newFixture(t, "auto")) })
 	t.Run("three loops", func(t *testing.T) {
-		f(t, newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 }))
+		f(t, newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 }))
 	})
 }
 
@@ -186,6 +185,7 @@ func TestMembersShareATopic(t *testing.T) {
 
 // A member that is not heard of is out after its session, and one that is stays.
 func TestSilentMemberExpires(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	f.must("POST", "/broker/groups/g/join", `{"member":"silent","topics":["t"],"session_ms":1000}`)
@@ -202,6 +202,7 @@ func TestSilentMemberExpires(t *testing.T) {
 
 // Members learn of a topic that did not exist when they joined.
 func TestTopicComesAfterItsMembers(t *testing.T) {
+	t.Parallel()
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		a := f.join("g", "a", "later")
 		if len(a.Assigned) != 0 {
@@ -247,7 +248,7 @@ func TestPollWaits(t *testing.T) {
 }
 
 // A client that goes ends its wait.
-func TestPollIsForsaken(t *testing.T) {
+func TestPollEndsWithItsClient(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
 		a := f.must("POST", "/broker/groups/g/join", `{"member":"a","topics":["t"],"session_ms":300000}`)
@@ -292,13 +293,13 @@ func TestPollReadsFromDisk(t *testing.T) {
 			f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%4), "x")
 		}
 		a := f.join("g", "a", "t")
-		f.log.set(func(m *memLog) { m.cold, m.warm = true, 1 })
+		f.log.Set(func(m *memLog) { m.Cold, m.Warm = true, 1 })
 		if got := f.poll("g", "a", a.Generation, ""); len(got.Messages) != 8 || got.Truncated {
 			t.Fatalf("%+v", got)
 		}
-		f.log.set(func(m *memLog) { m.damage = fmt.Errorf("no") })
+		f.log.Set(func(m *memLog) { m.Damage = fmt.Errorf("no") })
 		f.refuses(500, "storage_damaged", "GET", "/broker/groups/g/poll?member=a", "")
-		f.log.set(func(m *memLog) { m.cold = false })
+		f.log.Set(func(m *memLog) { m.Cold = false })
 		f.refuses(500, "storage_damaged", "GET", "/broker/groups/g/poll?member=a", "")
 	})
 }
@@ -416,7 +417,7 @@ func TestResetAndDeleteGroups(t *testing.T) {
 // TestResetOverTerms: leadership is lost with the offsets that a loop has set, and won again before anybody else is asked. They are set again.
 func TestResetOverTerms(t *testing.T) {
 	for lost := range 3 {
-		f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
+		f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 		for p := range 6 {
 			f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "x")
 		}
@@ -433,7 +434,7 @@ func TestResetOverTerms(t *testing.T) {
 		f.await(1)
 		for _, p := range f.rep.take(-1) {
 			f.lead()
-			p.loop.Post(func() { p.batch.Done(p.batch, ErrLeadershipLost) })
+			p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
 		}
 		f.rep.with(func() { f.rep.manual, f.rep.last = false, f.rep.stored })
 		if text := <-answered; !strings.HasPrefix(text, "200") {
@@ -443,41 +444,6 @@ func TestResetOverTerms(t *testing.T) {
 		if all, _ := m["partitions"].([]any); len(all) != 6 {
 			t.Errorf("lost with loop %d: %v", lost, m)
 		}
-	}
-}
-
-// TestResetOfATopicMadeAnew: the topic is deleted and made anew while the first loop's offsets are made durable. All of the new one's are set.
-func TestResetOfATopicMadeAnew(t *testing.T) {
-	f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
-	first := f.server.loops[engine.CatalogueShard]
-	c, r := f.dial()
-	for f.home(c) != first {
-		c, r = f.dial()
-	}
-	f.manual()
-	fmt.Fprint(c, post("/broker/groups/g/reset", `{"topic":"t","to":"earliest"}`))
-	f.await(1)
-	other, _ := f.dial()
-	fmt.Fprint(other, strings.Replace(get("/broker/topics/t"), "GET", "DELETE", 1))
-	f.await(2)
-	var frames []CommittedFrame
-	for _, p := range f.rep.take(-1) {
-		frames = append(frames, CommittedFrame{Frame: p.batch.Frame(), Own: p.batch})
-		f.store(p.frame)
-	}
-	first.on(func() {
-		first.applyCommitted(frames)
-		b, err := first.openBatch(0)
-		if err == nil {
-			_, err = first.shard.CreateTopic(b, engine.TopicSpec{Name: "t", Partitions: 6})
-		}
-		if err != nil {
-			t.Error(err)
-		}
-	})
-	f.rep.with(func() { f.rep.manual = false })
-	if status, text := answer(t, r, "POST"); status != 200 || strings.Count(text, `"committed_offset":0`) != 6 {
-		t.Error(status, text)
 	}
 }
 
@@ -554,55 +520,6 @@ func TestManyJoinAtOnce(t *testing.T) {
 			return !moving && len(handled) == 30
 		})
 	})
-}
-
-// A stall of the whole loop is nobody's silence.
-func TestStandstillExpiresNobody(t *testing.T) {
-	f := newFixture(t, "auto")
-	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.must("POST", "/broker/groups/g/join", `{"member":"a","topics":["t"],"session_ms":300000}`) // longer than this test, whatever else runs
-	l := f.server.loops[0]
-	swept := make(chan int)
-	l.net.Post(func() {
-		// The loop looks five minutes late: it has heard of nobody since.
-		for _, s := range l.sessions.groups["g"] {
-			s.heard -= int64(301 * time.Second)
-		}
-		l.sessions.alarm.at -= int64(301 * time.Second)
-		l.alarms.cancel(&l.sessions.alarm)
-		sweeper{}.due(l, l.net.Now())
-		swept <- len(l.shard.Memberships())
-	})
-	if n := <-swept; n != 1 {
-		t.Fatal("groups", n)
-	}
-	f.beat("g", "a", 0)
-}
-
-// Who leaves and comes back at once is not out by the silence before he left.
-func TestSessionBeginsWithTheJoin(t *testing.T) {
-	f := newFixture(t, "auto")
-	f.create(1)
-	f.join("g", "other", "t")
-	l := f.server.loops[0]
-	l.on(func() { l.sessions.of("g", "a", 0).heard = l.net.Now() - int64(time.Hour) })
-	f.log.set(func(m *memLog) { m.hold = true })
-	joined := make(chan int, 1)
-	go func() {
-		status, _ := f.call("POST", "/broker/groups/g/join", `{"member":"a","topics":["t"]}`)
-		joined <- status
-	}()
-	waitFor(t, "the join to be in flight", func() bool { return f.log.commits() > 0 })
-	l.on(func() {
-		if silent := time.Duration(l.net.Now() - l.sessions.of("g", "a", l.net.Now()).heard); silent > time.Hour/2 {
-			t.Errorf("a member that joins now has been silent for %v", silent)
-		}
-	})
-	f.log.set(func(m *memLog) { m.hold = false })
-	f.log.release()
-	if status := <-joined; status != 200 {
-		t.Error(status)
-	}
 }
 
 // tokens gives the fixture one that reaches only topics with a prefix.

@@ -133,7 +133,7 @@ func TestNDJSONOfManyLines(t *testing.T) {
 // TestNDJSONTooLarge: a body within its limit can still be more than a batch holds, because every
 // line costs a record header. It is refused as a whole, and what fits goes through.
 func TestNDJSONTooLarge(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.HTTP.BodyMax = 1 << 20 })
+	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 1 << 20 })
 	for lines, want := range map[int]int{110_000: 200, 150_000: 413, 524_288: 413, 524_289: 413} {
 		if status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", strings.Repeat("1\n", lines)); status != want {
 			t.Errorf("%d lines: %d %v", lines, status, m)
@@ -142,7 +142,7 @@ func TestNDJSONTooLarge(t *testing.T) {
 	if got := f.values("t", 0); len(got) != 110_000 {
 		t.Errorf("%d messages", len(got))
 	}
-	big := newFixture(t, "auto", func(o *Options) { o.HTTP.BodyMax = 6 << 20 })
+	big := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 6 << 20 })
 	if status, m := big.call("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("1\n", ndjsonLinesMax+1)); status != 413 || m["error"] != "body_too_large" {
 		t.Errorf("one line too many: %d %v", status, m)
 	}

@@ -6,10 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
+
+	"ayder/api/wire"
 	"ayder/httpparse"
 	"ayder/internal/auth"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // document is as much of docs/openapi.yaml as must agree with the code.
@@ -108,7 +109,7 @@ func TestDocumentListsEveryErrorCode(t *testing.T) {
 	d := readDocument(t)
 	documented := d.Components.Schemas["Error"].Properties["error"].Enum
 	var codes []string
-	for _, e := range errorTable() {
+	for _, e := range wire.Errors() {
 		codes = append(codes, e.Code)
 		if _, ok := statusTexts[e.Status]; !ok {
 			t.Errorf("%s: status %d has no reason phrase", e.Code, e.Status)

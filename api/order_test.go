@@ -11,32 +11,16 @@ import (
 // Answers leave in request order, whatever became ready first. Each test here makes a later request's
 // answer ready before an earlier one's.
 
-// waitFor polls until cond holds; the deadline only keeps a broken test from hanging.
-func waitFor(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(hangGuard); !cond(); time.Sleep(200 * time.Microsecond) {
-		if time.Now().After(end) {
-			t.Fatal("waited in vain for ", what)
-		}
-	}
-}
-
-// commits is how many commits are held back.
-func (m *memLog) commits() (n int) {
-	m.set(func(m *memLog) { n = len(m.held) })
-	return n
-}
-
 func TestDuplicateInFlightKeepsItsPlace(t *testing.T) {
 	f := newFixture(t, readsOn(t))
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics/t/produce?idempotency_key=x", "x"))
-	waitFor(t, "the first commit", func() bool { return f.log.commits() == 1 })
+	waitFor(t, "the first commit", func() bool { return f.log.Commits() == 1 })
 	fmt.Fprint(c, post("/broker/topics/t/produce", "y")+post("/broker/topics/t/produce?idempotency_key=x", "x"))
-	waitFor(t, "the second commit", func() bool { return f.log.commits() == 2 })
-	f.log.release()
+	waitFor(t, "the second commit", func() bool { return f.log.Commits() == 2 })
+	f.log.Release()
 	for i, want := range []string{`"offset":0,"partition":0,"batch_id":2,`, `"offset":1,"partition":0,"batch_id":3,`, `"duplicate":true`} {
 		if _, body := answer(t, r, "POST"); !strings.Contains(body, want) {
 			t.Fatalf("answer %d is %s, want %s", i, body, want)
@@ -48,15 +32,15 @@ func TestDuplicateInFlightKeepsItsPlace(t *testing.T) {
 func TestDuplicateBehindCommitsInFlight(t *testing.T) {
 	f := newFixture(t, readsOn(t))
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	for i, body := range []string{"x", "y"} {
 		fmt.Fprint(c, post("/broker/topics/t/produce?idempotency_key="+body, body))
-		waitFor(t, "the commits", func() bool { return f.log.commits() == i+1 })
+		waitFor(t, "the commits", func() bool { return f.log.Commits() == i+1 })
 	}
 	fmt.Fprint(c, post("/broker/topics/t/produce?idempotency_key=x", "x")+get("/health"))
 	time.Sleep(10 * time.Millisecond) // too short only makes the test weaker
-	f.log.release()
+	f.log.Release()
 	for i, want := range []string{`"offset":0,`, `"offset":1,`, `"offset":0,"partition":0,"batch_id":0,"sealed":true,"durable":true,"mode":"sealed","duplicate":true,"synced":null`, `{"ok":true}`} {
 		if _, body := answer(t, r, "POST"); !strings.Contains(body, want) {
 			t.Fatalf("answer %d is %s, want %s", i, body, want)
@@ -69,13 +53,13 @@ func TestCommitOfTheSameOffsetInFlightKeepsItsPlace(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce", "a")
 	commit := post("/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	fmt.Fprint(c, commit)
-	waitFor(t, "the first commit", func() bool { return f.log.commits() == 1 })
+	waitFor(t, "the first commit", func() bool { return f.log.Commits() == 1 })
 	fmt.Fprint(c, post("/broker/topics/t/produce", "b")+commit+commit)
-	waitFor(t, "the second commit", func() bool { return f.log.commits() == 2 })
-	f.log.release()
+	waitFor(t, "the second commit", func() bool { return f.log.Commits() == 2 })
+	f.log.Release()
 	for i, want := range []string{`{"ok":true}`, `"offset":1,`, `{"ok":true}`, `{"ok":true}`} {
 		if _, body := answer(t, r, "POST"); !strings.Contains(body, want) {
 			t.Fatalf("answer %d is %s, want %s", i, body, want)
@@ -88,15 +72,15 @@ func TestCommitOfTheSameOffsetInFlightKeepsItsPlace(t *testing.T) {
 func TestFailureAnswersInOrder(t *testing.T) {
 	f := newFixture(t, readsOn(t))
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold, m.failure = true, errors.New("input/output error") })
+	f.log.Set(func(m *memLog) { m.Hold, m.Failure = true, errors.New("input/output error") })
 	c, r := f.dial()
 	for i := range 2 {
 		fmt.Fprint(c, post("/broker/topics/t/produce", "a"))
-		waitFor(t, "the commits", func() bool { return f.log.commits() == i+1 })
+		waitFor(t, "the commits", func() bool { return f.log.Commits() == i+1 })
 	}
 	fmt.Fprint(c, post("/broker/topics/t/produce", "b")+strings.Replace(post("/broker/topics/t/produce", "c"), "Host", "Connection: close\r\nHost", 1))
 	time.Sleep(10 * time.Millisecond)
-	f.log.release()
+	f.log.Release()
 	for i := range 4 {
 		head := readHead(t, r, "POST")
 		if closes := strings.Contains(head, "Connection: close"); !strings.HasPrefix(head, "HTTP/1.1 500 ") || closes != (i == 3) {
@@ -161,7 +145,7 @@ func TestMixedPipeline(t *testing.T) {
 // TestWhatFollowsACommandFindsItDone: requests that are sent in one go after a change of the topics build on it.
 func TestWhatFollowsACommandFindsItDone(t *testing.T) {
 	for _, loops := range []int{1, 3} {
-		f := newFixture(t, readsOn(t), func(o *Options) { o.AutoCreate, o.Loops = false, loops })
+		f := newFixture(t, readsOn(t), func(o *settings) { o.AutoCreate, o.Loops = false, loops })
 		f.create(1)
 		c, r := f.dial()
 		fmt.Fprint(c, post("/broker/topics", `{"name":"new","partitions":1}`)+post("/broker/topics/new/produce", "v")+
@@ -180,16 +164,16 @@ func TestATimeoutKeepsItsPlace(t *testing.T) {
 		"for offsets of a batch": strings.Replace(post("/cloudevents/fast?partition=0", "["+cloudEvent("1", "")+"]"), "Host", "Content-Type: "+cloudBatchType+"\r\nHost", 1),
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, readsOn(t), func(o *Options) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
+			f := newFixture(t, readsOn(t), func(o *settings) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
 			f.create(1)
 			waitFor(t, "the other topic", func() bool {
 				status, _ := f.call("POST", "/broker/topics", `{"name":"fast","partitions":1,"mode":"rocket"}`)
 				return status != 504
 			})
-			f.log.set(func(m *memLog) { m.hold = true })
+			f.log.Set(func(m *memLog) { m.Hold = true })
 			first, r1 := f.dial()
 			fmt.Fprint(first, waits)
-			waitFor(t, "the commit that all wait for", func() bool { return f.log.commits() == 1 })
+			waitFor(t, "the commit that all wait for", func() bool { return f.log.Commits() == 1 })
 			c, r := f.dial()
 			fmt.Fprint(c, post("/broker/topics/t/produce?timeout_ms=600000", "v")+waits)
 			waitFor(t, "both to wait", func() bool { return f.parked() == 3 })
@@ -197,7 +181,7 @@ func TestATimeoutKeepsItsPlace(t *testing.T) {
 			fmt.Fprint(last, waits)
 			expect(t, r1, "504 commit_timeout")
 			expect(t, r2, "504 commit_timeout") // it came last, and its time is up
-			f.log.release()
+			f.log.Release()
 			expect(t, r, `200 "offset":0,"partition":0,"batch_id"`)
 			if status, body := answer(t, r, "POST"); status != 200 && status != 504 {
 				t.Error(status, body)

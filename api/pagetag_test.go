@@ -8,12 +8,12 @@ import (
 
 func TestPagesHaveTags(t *testing.T) {
 	for _, cold := range []bool{false, true} {
-		f := newFixture(t, "auto", func(o *Options) { o.DefaultPartitions = 1 })
+		f := newFixture(t, "auto", func(o *settings) { o.DefaultPartitions = 1 })
 		produce := func() { f.call("POST", "/broker/topics/t/produce", "v") }
 		for range 5 {
 			produce()
 		}
-		f.log.set(func(m *memLog) { m.cold = cold })
+		f.log.Set(func(m *memLog) { m.Cold = cold })
 		get := func(query, known string) (int, string, string) {
 			t.Helper()
 			status, body, h := f.raw("GET", "/broker/consume/t/g/0"+query, "", "If-None-Match", known)
@@ -51,9 +51,9 @@ func TestPagesHaveTags(t *testing.T) {
 		if status, tag, _ := get("?offset=5", "*"); status != 200 || tag != "" {
 			t.Errorf("an empty page: %d %s", status, tag)
 		}
-		f.log.set(func(m *memLog) { m.cold = false })
+		f.log.Set(func(m *memLog) { m.Cold = false })
 		produce()
-		f.log.set(func(m *memLog) { m.cold = cold })
+		f.log.Set(func(m *memLog) { m.Cold = cold })
 		same("?offset=0&limit=3", inside, true)
 		same("?offset=0&limit=5", filled, false) // it says now that there is more
 		same("?offset=3", end, false)
@@ -69,7 +69,7 @@ func TestPagesHaveTags(t *testing.T) {
 
 // TestTagsTellPagesApart: no two different answers to one request have the same tag.
 func TestTagsTellPagesApart(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.DefaultPartitions = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.DefaultPartitions = 2 })
 	seen := map[string]string{}
 	for i := range 12 {
 		f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%2), fmt.Sprint(i))

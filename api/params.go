@@ -2,17 +2,17 @@ package api
 
 import (
 	"bytes"
-	"strconv"
 
+	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/httpparse"
 )
 
-// Query parameters: one bit, one name and one case of put each. A route says which it takes; anything else, and
-// anything twice, is refused by name, because a misspelt "idempotency_key" that is ignored would lose the
-// very promise it asks for. Nothing allocates: values alias the request, or the loop's scratch once decoded.
-
-// param is a set of query parameters, one bit each; a route says which it takes.
+// param is a set of query parameters. Each has a bit here, a name in paramOf, and a case in args.put.
+//
+// A route says which it takes. Any other, or one given twice, is refused by name: a misspelt idempotency_key that is
+// ignored would lose the very promise that it asks for.
 type param uint64
 
 const (
@@ -53,7 +53,9 @@ const (
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected
-	feedParams    = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait | pConsistency
+	lineParams    = produceParams | pEnvelope
+	feedParams    = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
+		pConsistency
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
 	cloudReading  = pPartition | pOffset | pLimit | pMaxBytes | pConsistency | pWait | pSince
 	consumeParams = pOffset | pLimit | pMaxBytes | pEncoding | pConsistency | pWait | pSince
@@ -71,59 +73,47 @@ const (
 
 // args are a request's decoded path and query. Slices alias the request or the loop's scratch.
 type args struct {
-	set       param
-	start     start
-	b64       bool
-	timing    bool
-	envelope  bool
-	reset     bool
-	concern   Concern
-	partition uint32
-	limit     int
-	maxBytes  int
-	timeoutMs int64
-	waitMs    int64
-	sinceMs   uint64
-	timeMs    uint64
-	expected  uint64
-	offset    uint64
-	topic     []byte
-	group     []byte
-	key       []byte
-	idem      []byte
-	namespace []byte
-	kvKey     []byte
-	prefix    []byte
-	after     []byte
-	cas       uint64
-	ttlMs     uint64
-	raw       bool
-	watch     bool
-	schema    uint32
-	pipeline  []byte
-	file      []byte
-	piece     []byte // a file of the log, and its id
-	pieceID   []byte
-	page      []byte
-	groupArgs
-	feedArgs
+	set param
+
+	// Of the path.
+	topic, group, namespace, kvKey []byte
+	partition                      uint32
+
+	// Of writes.
+	key, idem                    []byte
+	timeoutMs                    int64
+	timeMs, expected, cas, ttlMs uint64
+	concern                      broker.Concern
+	timing, envelope, dedupe     bool
+
+	// Of reads.
+	start                       start
+	b64, raw, watch             bool
+	offset, sinceMs, generation uint64
+	limit, maxBytes             int
+	waitMs                      int64
+	prefix, after, member       []byte
+
+	// Of feeds.
+	token, cursor, headers []byte
+	pageSize               int
+	streamMs               int64 // or streamEndless
+	count                  uint32
+
+	path, query map[string]string // all of them as text, for the plain lane
 }
 
-// feedArgs are those of feeds and events.
-type feedArgs struct {
-	dedupe   bool
-	token    []byte
-	cursor   []byte
-	pageSize int
-	streamMs int64 // streamEndless: until somebody ends it
-	count    uint32
-	headers  []byte
-}
-
-// groupArgs are those of calls about groups.
-type groupArgs struct {
-	member     []byte
-	generation uint64
+// parseConcern is the concern of that name.
+func parseConcern(name []byte) (c broker.Concern, ok bool) {
+	switch string(name) {
+	case "sync-majority":
+		return broker.ConcernMajority, true
+	case "async":
+		return broker.ConcernAsync, true
+	case "sync-all":
+		return broker.ConcernAll, true
+	}
+	return 0, false
 }
 
 func (a *args) has(p param) bool { return a.set&p != 0 }
@@ -181,13 +171,6 @@ func paramOf(name []byte) param {
 		return pMember
 	case "generation":
 		return pGeneration
-	}
-	return paramOfFeed(name)
-}
-
-// paramOfFeed is paramOf for the parameters of feeds and events.
-func paramOfFeed(name []byte) param {
-	switch string(name) {
 	case "token":
 		return pToken
 	case "cursor":
@@ -220,28 +203,31 @@ func cursorOf(name []byte) (partition uint32, ok bool) {
 }
 
 // parseQuery decodes the query into a; only parameters in allowed may occur, each once.
-func (l *loop) parseQuery(a *args, query []byte, allowed param) error {
+func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 	it := httpparse.Query(query)
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
-		name, err := l.unescapeQuery(k)
+		name, err := s.unescapeQuery(k)
 		if err != nil {
 			return err
 		}
 		p := paramOf(name)
 		if p&allowed == 0 {
-			return errUnknownParam.with("unknown query parameter %q", name)
+			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
 		}
 		if a.has(p) {
-			return errRepeatedParam.with("query parameter %q occurs twice", name)
+			return wire.ErrRepeatedParam.With("query parameter %q occurs twice", name)
 		}
 		if a.set |= p; p == pCursorOf {
 			a.partition, _ = cursorOf(name)
 		}
-		if v, err = l.unescapeQuery(v); err != nil {
+		if v, err = s.unescapeQuery(v); err != nil {
 			return err
 		}
 		if !a.put(p, v) {
-			return errBadParameter.with("query parameter %s has the bad value %q", name, v)
+			return wire.ErrBadParameter.With("query parameter %s has the bad value %q", name, v)
+		}
+		if a.query != nil {
+			a.query[string(name)] = string(v)
 		}
 	}
 	return nil
@@ -255,11 +241,11 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		n, ok = parseUint(v, 1<<32-1)
 		a.partition = uint32(n)
 	case pKey:
-		a.key, ok = v, len(v) <= keyBytesMax
+		a.key, ok = v, len(v) <= wire.KeyBytesMax
 	case pIdem:
 		a.idem, ok = v, len(v) > 0 && len(v) <= idemBytesMax
 	case pTimeout:
-		n, ok = parseUint(v, timeoutMsMax)
+		n, ok = parseUint(v, wire.TimeoutMsMax)
 		a.timeoutMs = int64(n)
 	case pMember:
 		a.member, ok = v, engine.ValidName(v)
@@ -293,7 +279,7 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pEncoding:
 		a.b64, ok = true, string(v) == "b64"
 	case pReset:
-		a.reset, ok = parseBool(v)
+		_, ok = parseBool(v)
 	case pWatch:
 		a.watch, ok = parseBool(v)
 	case pCAS:
@@ -306,16 +292,6 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.prefix, ok = v, len(v) <= engine.KVKeyBytesMax
 	case pAfter:
 		a.after, ok = v, len(v) <= engine.KVKeyBytesMax
-	default:
-		return a.putFeed(p, v)
-	}
-	return ok
-}
-
-// putFeed is put for the parameters of feeds and events.
-func (a *args) putFeed(p param, v []byte) (ok bool) {
-	n := uint64(0)
-	switch p {
 	case pToken:
 		a.token, ok = v, len(v) > 0 && len(v) <= cursorBytesMax
 	case pCursor, pCursorOf:
@@ -361,30 +337,30 @@ func (a *args) putOffset(v []byte) (ok bool) {
 }
 
 // unescapeQuery decodes v, into the loop's scratch if it has anything to decode.
-func (l *loop) unescapeQuery(v []byte) ([]byte, error) {
+func (s *scratch) unescapeQuery(v []byte) ([]byte, error) {
 	if bytes.IndexByte(v, '%') < 0 && bytes.IndexByte(v, '+') < 0 {
 		return v, nil
 	}
-	n := len(l.unescaped)
-	out, err := httpparse.UnescapeQuery(l.unescaped, v)
+	n := len(s.unescaped)
+	out, err := httpparse.UnescapeQuery(s.unescaped, v)
 	if err != nil {
-		return nil, errBadParameter.with("a query parameter has a broken percent escape")
+		return nil, wire.ErrBadParameter.With("a query parameter has a broken percent escape")
 	}
-	l.unescaped = out
+	s.unescaped = out
 	return out[n:], nil
 }
 
 // unescapePath is the same for a path segment.
-func (l *loop) unescapePath(v []byte) ([]byte, error) {
+func (s *scratch) unescapePath(v []byte) ([]byte, error) {
 	if bytes.IndexByte(v, '%') < 0 {
 		return v, nil
 	}
-	n := len(l.unescaped)
-	out, err := httpparse.UnescapePath(l.unescaped, v)
+	n := len(s.unescaped)
+	out, err := httpparse.UnescapePath(s.unescaped, v)
 	if err != nil {
-		return nil, errBadPath
+		return nil, wire.ErrBadPath
 	}
-	l.unescaped = out
+	s.unescaped = out
 	return out[n:], nil
 }
 
@@ -411,12 +387,4 @@ func parseBool(v []byte) (value, ok bool) {
 		return false, true
 	}
 	return false, false
-}
-
-// appendMember appends `,"name":n`.
-func appendMember(b []byte, name string, n uint64) []byte {
-	b = append(b, ',', '"')
-	b = append(b, name...)
-	b = append(b, '"', ':')
-	return strconv.AppendUint(b, n, 10)
 }

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/aof"
+	"ayder/broker/problem"
 )
 
 // pipeline creates one and wants it to be new.
@@ -63,13 +66,11 @@ func (f *fixture) stored(topic string, partition int) (values, keys []string, ti
 	}
 }
 
-// holdPiper keeps the only worker of pipelines from working until leave is called.
-func (f *fixture) holdPiper() (leave func()) {
-	f.t.Helper()
-	entered, left := make(chan struct{}), make(chan struct{})
-	f.server.pipers.add(func(*worker) { close(entered); <-left })
-	<-entered
-	return func() { close(left) }
+// holdPipelineWorker keeps the only worker of pipelines busy with another one until leave is called.
+func (f *fixture) holdPipelineWorker() (leave func()) {
+	f.topicsOf(1, "busy")
+	f.pipeline("busy", `"query":{"source":{"topic":"busy"}}`, "busy-rows")
+	return f.holdNextRead(func() { f.produceTo("busy", 0, "{}") })
 }
 
 func TestPipelineFilters(t *testing.T) {
@@ -83,7 +84,8 @@ func TestPipelineFilters(t *testing.T) {
 		f.call("POST", "/broker/topics/in/produce?partition=0&key=k&ts_ms=77", `{"n":12}`)
 		m := f.caughtUp("evens")
 		values, keys, times := f.stored("out", 0)
-		if n := f.server.produced(); n != 21 { // or the pipeline would take itself for a producer, and rest
+		counters := f.server.loops[0].counters
+		if n := counters.MessagesAppended.Load() - counters.MessagesPiped.Load(); n != 21 { // or the pipeline would take itself for a producer, and rest
 			t.Errorf("producers have brought %d messages", n)
 		}
 		if want := []string{`{"n":2}`, `{"n":4}`, `{"n":6}`, `{"n":8}`, `{"n":12}`, `{"n":12}`}; !slices.Equal(values, want) || keys[5] != "k" || times[5] != 77 {
@@ -105,7 +107,7 @@ func TestPipelineFilters(t *testing.T) {
 // Several partitions, written side by side: windows see them in the order of time, so nothing is late when there is no disorder in time.
 func TestPipelineWindowsOverPartitions(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":5}`)
 	rng := rand.New(rand.NewPCG(5, 5))
 	ts := 1_000_000
@@ -165,7 +167,8 @@ func canonical(t *testing.T, text string) string {
 
 // A join of sides that were written one after the other: the one that is behind is read first, so that little has to wait.
 func TestPipelineJoins(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"orders","partitions":2}`)
 	f.call("POST", "/broker/topics", `{"name":"pays","partitions":1}`)
 	lines := func(name string, from, to int) (all []string) {
@@ -203,7 +206,7 @@ func TestPipelineJoins(t *testing.T) {
 }
 
 func TestPipelineIsMadeOnce(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for i := range 4 {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":"t%d","partitions":2}`, i))
 	}
@@ -240,24 +243,25 @@ func TestPipelineIsMadeOnce(t *testing.T) {
 
 // TestPipelineOfATimeoutRuns: its client has gone away with a 504, and yet it was created.
 func TestPipelineOfATimeoutRuns(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
+	f := newFixture(t, "auto", func(o *settings) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })
 	f.create(1)
 	waitFor(t, "its topic", func() bool {
 		status, _ := f.call("POST", "/broker/topics", `{"name":"rows","partitions":1}`)
 		return status != 504
 	})
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	if status, m := f.call("POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`); status != 504 {
 		t.Fatal(status, m)
 	}
-	f.log.release()
-	waitFor(t, "the pipeline", func() bool { return f.server.options.Engine.Pipeline([]byte("p")) != nil })
+	f.log.Release()
+	waitFor(t, "the pipeline", func() bool { return f.broker.Engine().Pipeline([]byte("p")) != nil })
 	f.caughtUp("p")
 }
 
 // Where reading begins: at what the group had committed when the pipeline was created, whatever it commits later.
 func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":3}`)
 	for p := range 3 {
 		f.produceTo("in", p, numbered(100*p, 100*p+10)...)
@@ -268,7 +272,7 @@ func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
 	commit(1, 7)
 	commit(2, 10)
 	f.call("POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":4}`)
-	f.log.set(func(m *memLog) { m.damage, m.cold = fmt.Errorf("a bad checksum"), true })
+	f.log.Set(func(m *memLog) { m.Damage, m.Cold = fmt.Errorf("a bad checksum"), true })
 	f.pipeline("p", `"query":{"source":{"topic":"in","group":"g"}}`, "out")
 	waitFor(t, "it waits for what cannot be read", func() bool {
 		m := f.describePipe("p")
@@ -276,7 +280,7 @@ func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
 	})
 	commit(1, 9)
 	f.produceTo("in", 2, numbered(210, 212)...)
-	f.log.set(func(m *memLog) { m.damage, m.cold = nil, false })
+	f.log.Set(func(m *memLog) { m.Damage, m.Cold = nil, false })
 	f.caughtUp("p")
 	values, _, _ := f.stored("out", 0)
 	got, want := values, []string(nil)
@@ -331,7 +335,7 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 		{`{"name":"p","join":{"left":{"topic":"in"},"right":{"topic":"in"},"on":{}},"into":"out"}`, "bad_query", 400},
 		{`{"name":"p","query":null,"into":"out"}`, "bad_json", 400},
 		{`{"name":"p","query":7,"into":"out"}`, "bad_json", 400},
-		{strings.Repeat(" ", queryBodyMax) + `{}`, "body_too_large", 413},
+		{strings.Repeat(" ", textBytesMax) + `{}`, "body_too_large", 413},
 		{`{"name":"p","query":{"source":{"topic":"in"},"filter":[{"field":"a","op":"eq","value":"` + strings.Repeat("<", 200_000) + `"}]},"into":"new"}`, "bad_query", 400}, // as it is kept it is longer
 	} {
 		if status, m := f.call("POST", "/broker/pipelines", c.body); status != c.status || m["error"] != c.code {
@@ -346,10 +350,10 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 	if status, m := f.call("GET", "/broker/pipelines/a%2Fb", ""); status != 404 || m["error"] != "unknown_pipeline" {
 		t.Error(status, m)
 	}
-	if n := len(f.server.options.Engine.Pipelines()); n != 0 {
+	if n := len(f.broker.Engine().Pipelines()); n != 0 {
 		t.Errorf("%d pipelines", n)
 	}
-	if f.server.options.Engine.Topic([]byte("new")) != nil {
+	if f.broker.Engine().Topic([]byte("new")) != nil {
 		t.Error("a pipeline that was refused has left its topic behind")
 	}
 }
@@ -357,7 +361,7 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 // What ends a pipeline is said, and costs nothing else.
 func TestPipelinesThatFail(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for _, name := range []string{"in", "in2", "out", "out2", "big"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":2}`, name))
 	}
@@ -391,10 +395,10 @@ func TestPipelinesThatFail(t *testing.T) {
 
 // Messages that are gone before they were read are passed over and counted.
 func TestPipelineLosesWhatRetentionTakes(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.QueryWorkers = 1 })
+	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":2}`)
 	f.pipeline("p", `"query":{"source":{"topic":"in"}}`, "out")
-	leave := f.holdPiper()
+	leave := f.holdPipelineWorker()
 	f.produceTo("in", 0, numbered(0, 50)...)
 	f.produceTo("in", 1, numbered(100, 150)...)
 	for _, body := range []string{`{"topic":"in","partition":0,"before_offset":20}`, `{"topic":"in","partition":1,"before_offset":50}`} {
@@ -408,87 +412,27 @@ func TestPipelineLosesWhatRetentionTakes(t *testing.T) {
 
 // A full disk holds a step up, and is said; when there is space it is written.
 func TestPipelineWaitsForSpace(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.QueryWorkers = 1 })
+	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })
 	f.call("POST", "/broker/topics", `{"name":"in","partitions":1}`)
 	f.pipeline("p", `"query":{"source":{"topic":"in"}}`, "out")
-	leave := f.holdPiper()
+	leave := f.holdPipelineWorker()
 	f.produceTo("in", 0, numbered(0, 10)...)
-	f.log.set(func(m *memLog) { m.refusal = ErrNoSpace })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
 	leave()
 	waitFor(t, "it waits", func() bool {
 		m := f.describePipe("p")
-		return m["state"] == "waiting" && m["reason"] == errNoSpace.Message
+		return m["state"] == "waiting" && m["reason"] == problem.DiskFull.Message
 	})
-	f.log.set(func(m *memLog) { m.refusal = nil })
+	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	wantAt(t, f.caughtUp("p"), `10`, "rows")
 	// A log that has stopped ends it, and the server goes on reading.
-	f.log.set(func(m *memLog) { m.failure = fmt.Errorf("as a test") })
+	f.log.Set(func(m *memLog) { m.Failure = fmt.Errorf("as a test") })
 	f.call("POST", "/broker/topics/in/produce?partition=0", `{"n":10}`)
 	m := f.describePipe("p")
 	wantAt(t, m, `10`, "rows")
 	wantAt(t, m, `"waiting"`, "state")
-	if m["reason"] != errStorage.Message {
+	if m["reason"] != problem.StorageFailed.Message {
 		t.Error(m["reason"])
-	}
-}
-
-// A run that is thrown away at any time is followed by one that goes on exactly there: steps are refused, workers come back to nothing, and the
-// rows are those of one that was left alone.
-func TestPipelineIsTakenUpAgain(t *testing.T) {
-	t.Parallel() // it waits for idle partitions
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
-	f.call("POST", "/broker/topics", `{"name":"in","partitions":3}`)
-	window := `"window":{"type":"session","gap_ms":40,"ts_field":"ts","allowed_lateness_ms":200000},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},{"op":"avg","field":"n"}]}`
-	for _, name := range []string{"disturbed", "alone"} {
-		f.pipeline(name, `"query":{"source":{"topic":"in"},`+window+`}`, name)
-	}
-	rng := rand.New(rand.NewPCG(1, 2))
-	drop := func() {
-		l := f.server.loops[rng.IntN(2)]
-		done := make(chan struct{})
-		l.net.Post(func() {
-			for _, p := range l.pipes {
-				if p.of.Spec().Name == "disturbed" {
-					switch rng.IntN(3) {
-					case 0:
-						l.dropPipe(p)
-					case 1:
-						p.wait("as a test")
-					default:
-						p.run = nil // and its step is written, or comes back
-					}
-				}
-			}
-			l.tendPipes()
-			close(done)
-		})
-		<-done
-	}
-	ts := 0
-	for range 60 {
-		lines := make([]string, 0, 3000)
-		for range 1 + rng.IntN(3000) {
-			ts += rng.IntN(20)
-			lines = append(lines, fmt.Sprintf(`{"g":%d,"n":%d,"ts":%d}`, rng.IntN(200), rng.IntN(1000), ts-rng.IntN(100)))
-		}
-		f.produceTo("in", rng.IntN(3), lines...)
-		for range rng.IntN(4) {
-			drop()
-		}
-	}
-	f.caughtUp("disturbed")
-	f.caughtUp("alone")
-	got, _, _ := f.stored("disturbed", 0)
-	want, _, _ := f.stored("alone", 0)
-	slices.Sort(got) // sessions that close together may do so at another message
-	slices.Sort(want)
-	if len(got) == 0 || !slices.Equal(got, want) {
-		t.Errorf("%d rows, of one that was left alone %d", len(got), len(want))
-	}
-	a, b := f.describePipe("disturbed"), f.describePipe("alone")
-	t.Log(len(got), len(want), a["steps"], b["steps"])
-	if a["rows"] != float64(len(got)) {
-		t.Error(a["rows"], len(got))
 	}
 }
 
@@ -496,7 +440,7 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 // log says, and no row is missing or there twice.
 func TestPipelinesOverTerms(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
-	f := newLeader(t, "auto", 3, func(o *Options) { o.Loops = 2 })
+	f := newLeader(t, "auto", 3, func(o *settings) { o.Loops = 2 })
 	f.pipeline("p", `"query":{"source":{"topic":"t"},"filter":[{"field":"n","op":"ge","value":0}]}`, "out")
 	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n","allowed_lateness_ms":1000000},"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
 	rng := rand.New(rand.NewPCG(3, 4))
@@ -581,78 +525,9 @@ func TestPipelineCountsWhatIsInNoRow(t *testing.T) {
 	})
 }
 
-// What was lost is counted once, however often the pipeline is taken up again.
-func TestPipelineCountsALossOnce(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.QueryWorkers = 1 })
-	f.call("POST", "/broker/topics", `{"name":"in","partitions":1}`)
-	f.pipeline("p", `"query":{"source":{"topic":"in"},"window":{"size_ms":1000000,"ts_field":"n"},"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}`, "out")
-	f.produceTo("in", 0, numbered(0, 1000)...) // so much to remember that steps are read again after a restart
-	f.caughtUp("p")
-	leave := f.holdPiper()
-	f.produceTo("in", 0, numbered(1000, 1050)...)
-	if status, m := f.call("POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":1020}`); status != 200 {
-		t.Fatal(status, m)
-	}
-	leave()
-	lost := f.caughtUp("p")["lost"].(float64)
-	if lost < 20 {
-		t.Fatal("lost: ", lost)
-	}
-	for i := range 3 {
-		l := f.server.loops[0]
-		done := make(chan struct{})
-		l.net.Post(func() {
-			for _, p := range l.pipes {
-				p.wait("a test says so")
-			}
-			close(done)
-		})
-		<-done
-		f.produceTo("in", 0, numbered(1050+i, 1051+i)...)
-		waitFor(t, "one more", func() bool { return f.caughtUp("p")["scanned"] == 1050-lost+float64(i+1) })
-		if now := f.describePipe("p")["lost"]; now != lost {
-			t.Fatalf("%v lost, and %v when it was taken up again", lost, now)
-		}
-	}
-}
-
-// A topic grows at any moment, also between two looks of a pipeline that reads it.
-func TestPipelineSourceGrows(t *testing.T) {
-	f := newFixture(t, "auto")
-	f.call("POST", "/broker/topics", `{"name":"out","partitions":1}`)
-	for round := range 10 {
-		name := fmt.Sprint("in", round)
-		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":1}`, name))
-		f.pipeline(name, fmt.Sprintf(`"query":{"source":{"topic":%q}}`, name), "out")
-		run := &pipeRun{server: f.server, pipe: f.server.options.Engine.Pipeline([]byte(name))}
-		reader, grown, failed := f.server.options.NewReader(), make(chan struct{}), make(chan error)
-		go func() {
-			var err error
-			for done := false; err == nil && !done; {
-				select {
-				case <-grown:
-					done = true
-				default:
-				}
-				_, _, err = run.work(&worker{readers: [2]Reader{reader, reader}})
-			}
-			failed <- err
-		}()
-		for n := 2; n <= 100; n++ {
-			if status, m := f.call("POST", "/broker/topics/"+name+"/partitions", fmt.Sprintf(`{"partitions":%d}`, n)); status != 200 {
-				t.Fatal(status, m)
-			}
-		}
-		close(grown)
-		if err := <-failed; err != nil {
-			t.Fatalf("round %d: %v", round, err)
-		}
-	}
-}
-
 // A pipeline is described by one loop while another one runs it: the race detector watches.
 func TestPipelineIsDescribedWhileItRuns(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.create(1)
 	names := []string{"a", "b", "c"}
 	for _, name := range names {
@@ -667,7 +542,7 @@ func TestPipelineIsDescribedWhileItRuns(t *testing.T) {
 }
 
 func TestPipelineOfADeletedTopicIsReplaced(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for _, deleted := range []string{"none", "in", "out"} {
 		f.call("DELETE", "/broker/topics/"+deleted, "")
 		if deleted != "out" {
@@ -692,12 +567,12 @@ func TestPipelinesMakeNoCycle(t *testing.T) {
 		t.Error(got)
 	}
 	f.pipeline("apart", `"query":{"source":{"topic":"c","partition":1}}`, "a")
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	statuses := make(chan int)
 	go func() { statuses <- create("x", "y") }()
 	go func() { statuses <- create("y", "x") }()
 	time.Sleep(50 * time.Millisecond) // so that both are under way, most times
-	f.log.release()
+	f.log.Release()
 	if a, b := <-statuses, <-statuses; a+b != 201+400 {
 		t.Errorf("both halves at once: %d and %d", a, b)
 	}

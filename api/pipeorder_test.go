@@ -5,7 +5,6 @@ package api
 // is taken up again must come to the same state.
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -14,9 +13,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"ayder/engine"
-	"ayder/internal/record"
 )
 
 const (
@@ -179,156 +175,6 @@ func TestJoinPipelineReadsASideThatFellBack(t *testing.T) {
 	f.wantRows("pairs", 10)
 }
 
-// stepper makes a pipeline's steps by hand, and keeps of them what the engine would.
-type stepper struct {
-	*pipeRun
-	t    *testing.T
-	kept engine.PipelineProgress
-}
-
-func (f *fixture) stepper(name string) *stepper {
-	return &stepper{t: f.t, pipeRun: &pipeRun{server: f.server, pipe: f.server.options.Engine.Pipeline([]byte(name))}}
-}
-
-// work has r do one piece of work.
-func (s *stepper) work(r *pipeRun) *pipeStep {
-	step, _, err := r.work(&worker{readers: [2]Reader{s.server.options.NewReader()}})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return step
-}
-
-// drain makes all the steps that can be made now, and returns the number of messages read so far.
-func (s *stepper) drain() uint64 {
-	for {
-		s.restUntil = 0
-		step := s.work(s.pipeRun)
-		if step == nil {
-			counts, _ := s.counts()
-			return counts.Scanned
-		}
-		if s.kept.Journal = append(s.kept.Journal, step.PipelineRead); step.HasState {
-			s.kept.State, s.kept.Journal = step.State, nil
-		}
-	}
-}
-
-// neverIdle keeps the partitions from becoming idle, however slow the machine is.
-func (s *stepper) neverIdle() {
-	for i := range s.sources {
-		s.sources[i].heard, s.sources[i].woke = now()+int64(time.Hour), now()+int64(time.Hour)
-	}
-}
-
-func TestPipelineWaitsForAPartitionThatIsBehind(t *testing.T) {
-	f := newFixture(t, "auto")
-	f.topicsOf(2, "l")
-	f.pipeline("counts", countByTs, "counts")
-	s := f.stepper("counts")
-	for _, c := range []struct{ partition, from, to, read int }{{0, 0, 100, 0}, {1, 0, 45, 95}, {1, 45, 100, 200}} {
-		s.neverIdle()
-		f.produceTo("l", c.partition, timed(c.from, c.to, 1)...)
-		stamp := f.server.clock.stamp()
-		waitFor(t, "older batches are visible", func() bool { return f.server.settled() >= stamp })
-		if read := s.drain(); read != uint64(c.read) {
-			t.Fatalf("%+v: %d were read", c, read)
-		}
-	}
-}
-
-// Whatever order the steps chose, their state and journal give what the run remembers.
-func TestPipelineStepsReplayToTheSameState(t *testing.T) {
-	f := newFixture(t, "auto")
-	f.topicsOf(3, "l", "r")
-	f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":10,"ts_field":"ts"},
-		"aggregate":{"group_by":["pad"],"measures":[{"op":"count"}]}}`, "counts")
-	f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
-	large := fmt.Sprintf(`{"id":0,"ts":9e13,"pad":%q}`, strings.Repeat("x", pipeStateSmall)) // and stays in the state
-	f.produceTo("l", 0, large)
-	rng, replayed := rand.New(rand.NewPCG(3, 4)), 0
-	steppers := []*stepper{f.stepper("counts"), f.stepper("pairs")}
-	for round := range 150 {
-		for range 1 + rng.IntN(4) {
-			line := fmt.Sprintf(`{"id":%d,"ts":%d}`, rng.IntN(3), 5*round+rng.IntN(40))
-			f.produceTo([]string{"l", "r"}[rng.IntN(2)], rng.IntN(3), line)
-		}
-		for _, s := range steppers {
-			s.drain()
-			again := &pipeRun{server: s.server, pipe: s.pipe, from: s.kept}
-			for range s.kept.Journal {
-				s.work(again)
-				replayed++
-			}
-			if again.op != nil && !bytes.Equal(again.op.AppendState(nil), s.op.AppendState(nil)) {
-				t.Fatalf("round %d: %s replays to another state", round, s.pipe.Spec().Name)
-			}
-		}
-	}
-	if replayed == 0 {
-		t.Error("every step logged its state")
-	}
-}
-
-// One loop's batch waits for the disk while a newer one of another loop is visible.
-func TestPipelineWaitsForOlderBatches(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops, o.CommitsInFlight = 2, 1 })
-	f.topicsOf(8, "l")
-	e, of := f.server.options.Engine, [2]uint32{}
-	for n := range uint32(8) {
-		of[e.ShardOf(record.Stream{Topic: e.Topic([]byte("l")).ID(), Partition: n})] = n
-	}
-	f.pipeline("p", `"query":{"source":{"topic":"l"},"window":{"size_ms":1},
-		"aggregate":{"measures":[{"op":"count"}]}}`, "p")
-	f.log.set(func(m *memLog) { m.hold = true })
-	answered := make(chan struct{}, 3)
-	for i, loop := range []int{0, 0, 1} {
-		go func() {
-			f.call("POST", fmt.Sprintf("/broker/topics/l/produce?partition=%d", of[loop]), `{}`)
-			answered <- struct{}{}
-		}()
-		waitFor(t, "the message is in a batch", func() (ok bool) {
-			f.log.set(func(m *memLog) { ok = len(m.held) == 1+loop })
-			return ok && f.server.loops[0].counters.MessagesAppended.Load() >= uint64(min(i+1, 2))
-		})
-		time.Sleep(3 * time.Millisecond) // each in a window of its own
-	}
-	f.log.set(func(m *memLog) {
-		m.held[0]()
-		m.held[1]()
-		m.held = nil
-	})
-	waitFor(t, "the first and the last are visible", func() bool {
-		topic := e.Topic([]byte("l"))
-		return topic.Partition(of[0]).Stats().Next+topic.Partition(of[1]).Stats().Next == 2
-	})
-	if read := f.stepper("p").drain(); read > 1 {
-		t.Error("the last message was read before the second")
-	}
-	f.log.release()
-	for range 3 {
-		<-answered
-	}
-	f.wantRows("p", 2)
-}
-
-func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
-	var by time.Duration
-	c := logClock{correction: func() time.Duration { return by }}
-	before := c.stamp()
-	if by = -30 * time.Second; c.stamp() < before {
-		t.Error("the time of messages fell")
-	}
-	next := logClock{correction: c.correction}
-	next.reached(before)
-	if next.resume(); next.stamp() < before {
-		t.Error("it fell with a restart")
-	}
-	if by = -time.Hour; c.stamp() >= before {
-		t.Error("a clock that was an hour ahead is waited for")
-	}
-}
-
 func TestPipelinesOfLargeMessages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("decodes 100 MB")
@@ -346,11 +192,11 @@ func TestPipelinesOfLargeMessages(t *testing.T) {
 	f.wantRows("pairs", 12)
 }
 
-// A window has rows for several batches. They wait for old members, and come once also if the run changes between them.
+// A window has rows for several batches. They wait for old members, and come once.
 func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	const groups = 3000
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *Options) { o.HTTP.BodyMax, o.AllKnowPieces = 64<<10, upgraded.Load })
+	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllKnowPieces = 64<<10, upgraded.Load })
 	f.topicsOf(1, "l")
 	for lines := range slices.Chunk(append(timed(0, groups, 1), `{"ts":1e6}`), 1000) {
 		f.produceTo("l", 0, lines...)
@@ -364,26 +210,14 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	waitFor(t, "it waits", func() bool { return strings.Contains(fmt.Sprint(f.describePipe("p")["reason"]), "upgraded") })
 	upgraded.Store(true)
 	waitFor(t, "all rows", func() bool { return f.caughtUp("p")["rows"] == float64(groups) })
-	want, _, _ := f.stored("out", 0)
-	var got []string
-	s := f.stepper("p")
-	for step := s.work(s.pipeRun); step != nil; step = s.work(s.pipeRun) {
-		for _, row := range step.rows {
-			got = append(got, string(row.Value))
-		}
-		if step.piece {
-			from := engine.PipelineProgress{State: step.State, Positions: []engine.PipelinePosition{{Offset: groups + 1}}}
-			s.pipeRun = &pipeRun{server: s.server, pipe: s.pipe, from: from}
-		}
-	}
-	if !slices.Equal(got, want) || len(slices.Compact(got)) != groups {
-		t.Errorf("%d rows when it is taken up after each piece, else %d", len(got), len(want))
+	if rows, _, _ := f.stored("out", 0); len(rows) != groups || len(slices.Compact(rows)) != groups {
+		t.Errorf("%d rows, or some twice", len(rows))
 	}
 }
 
 func TestPipelineWithNewOptionsNeedsUpgradedMembers(t *testing.T) {
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *Options) { o.AllKnowPieces = upgraded.Load })
+	f := newFixture(t, "auto", func(o *settings) { o.AllKnowPieces = upgraded.Load })
 	f.topicsOf(1, "l")
 	const text = `"query":{"source":{"topic":"l","decode":{"time_fields":["at"]}}}`
 	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"out",`+text+`}`).

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/engine"
 )
 
@@ -37,7 +38,7 @@ func TestProduceThenConsume(t *testing.T) {
 func TestAnswersWaitForTheCommit(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics/t/produce", "a"), post("/broker/topics/t/produce?timeout_ms=20", "b"), get("/health"))
 	time.Sleep(50 * time.Millisecond)
@@ -48,7 +49,7 @@ func TestAnswersWaitForTheCommit(t *testing.T) {
 	if m["count"] != 0.0 {
 		t.Fatalf("a message that is not durable was shown: %v", m)
 	}
-	f.log.release()
+	f.log.Release()
 	for i, want := range []string{`"offset":0,"partition":0`, `"offset":1,"partition":0`, `{"ok":true}`} {
 		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, want) {
 			t.Fatalf("answer %d: %d %s", i, status, body)
@@ -58,9 +59,9 @@ func TestAnswersWaitForTheCommit(t *testing.T) {
 
 func TestTimeouts(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) { o.CommitTimeoutNs = int64(30 * time.Millisecond) })
+		f := newFixture(t, backend, func(o *settings) { o.CommitTimeoutNs = int64(30 * time.Millisecond) })
 		f.create(1)
-		f.log.set(func(m *memLog) { m.hold = true })
+		f.log.Set(func(m *memLog) { m.Hold = true })
 		status, m := f.call("POST", "/broker/topics/t/produce?timeout_ms=1", "a")
 		if status != 200 || m["synced"] != false || m["durable"] != false || m["offset"] != 0.0 {
 			t.Fatal(status, m)
@@ -73,7 +74,7 @@ func TestTimeouts(t *testing.T) {
 		if status != 504 || m["error"] != "commit_timeout" {
 			t.Fatal(status, m)
 		}
-		f.log.release()
+		f.log.Release()
 		for {
 			if _, m = f.call("GET", "/broker/consume/t/g/0", ""); m["count"] == 3.0 {
 				break
@@ -86,7 +87,7 @@ func TestTimeouts(t *testing.T) {
 func TestStorageFailure(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics/t/produce?partition=0", "kept")
-	f.log.set(func(m *memLog) { m.failure = errors.New("input/output error") })
+	f.log.Set(func(m *memLog) { m.Failure = errors.New("input/output error") })
 	for range 3 {
 		status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "lost")
 		if status != 500 || m["error"] != "storage_failed" {
@@ -104,11 +105,11 @@ func TestStorageFailure(t *testing.T) {
 func TestFullDiskIsRefusedAndSurvived(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics/t/produce?partition=0", "a")
-	f.log.set(func(m *memLog) { m.refusal = ErrNoSpace })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
 	if status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b"); status != 507 || m["error"] != "disk_full" {
 		t.Fatal(status, m)
 	}
-	f.log.set(func(m *memLog) { m.refusal = nil })
+	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	if status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b"); status != 200 || m["offset"] != 1.0 {
 		t.Fatal(status, m)
 	}
@@ -117,11 +118,11 @@ func TestFullDiskIsRefusedAndSurvived(t *testing.T) {
 func TestBusyLogHoldsRequestsBack(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics/t/produce?partition=0", "a")
-	f.log.set(func(m *memLog) { m.refusal = ErrBusy })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics/t/produce?partition=0", "b"), post("/broker/topics/t/produce?partition=0", "c"))
 	time.Sleep(20 * time.Millisecond)
-	f.log.set(func(m *memLog) { m.refusal = nil })
+	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	f.server.loops[0].net.Post(func() {})
 	for i := range 2 {
 		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d`, i+1)) {
@@ -133,12 +134,12 @@ func TestBusyLogHoldsRequestsBack(t *testing.T) {
 func TestIdempotency(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	same := post("/broker/topics/t/produce?idempotency_key=x", "a")
 	fmt.Fprint(c, same, same, post("/broker/topics/t/produce?idempotency_key=y", "b"))
 	time.Sleep(20 * time.Millisecond)
-	f.log.release()
+	f.log.Release()
 	for _, want := range []string{`"offset":0`, `"duplicate":true,"synced":null`, `"offset":1`} {
 		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, want) {
 			t.Fatal(status, body, want)
@@ -200,7 +201,7 @@ func TestPipelinedOutcomesKeepTheirOrder(t *testing.T) {
 }
 
 func TestSeveralLoopsForward(t *testing.T) {
-	f := newFixture(t, "uring", func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, "uring", func(o *settings) { o.Loops = 3 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":16}`)
 	c, r := f.dial()
 	var all string
@@ -248,7 +249,7 @@ func TestWhatIsRefusedMakesNoTopic(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(1)
 	f.call("POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"o"}`)
-	rocket := newFixture(t, "auto", func(o *Options) { o.DefaultMode = engine.Rocket })
+	rocket := newFixture(t, "auto", func(o *settings) { o.DefaultMode = engine.Rocket })
 	for _, tt := range []struct {
 		f          *fixture
 		path, body string

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/api/wire"
 )
 
 const countOfT = `{"source":{"topic":"t"},"aggregate":{"measures":[{"op":"count"}]}}`
@@ -57,12 +59,12 @@ const slowMessages = 60 * scanTurnMessages
 
 // slowFixture has a topic t that takes 18 s to read, until the log's gate is taken away.
 func slowFixture(t *testing.T, backend string) *fixture {
-	f := newFixture(t, backend, func(o *Options) { o.QueryWorkers = 1 })
+	f := newFixture(t, backend, func(o *settings) { o.QueryWorkers = 1 })
 	f.topic(2)
 	f.call("POST", "/broker/topics/t/produce?partition=0", "{\n\"n\":0\r\n}")
 	f.produceTo("t", 0, numbered(1, slowMessages/2)...)
 	f.produceTo("t", 1, numbered(slowMessages/2, slowMessages)...)
-	f.log.set(func(m *memLog) { m.gate = func() { time.Sleep(300 * time.Millisecond) } })
+	f.log.Set(func(m *memLog) { m.Gate = func() { time.Sleep(300 * time.Millisecond) } })
 	return f
 }
 
@@ -70,9 +72,9 @@ func slowFixture(t *testing.T, backend string) *fixture {
 func (f *fixture) watchProgress(path, body string, total float64) *live {
 	f.t.Helper()
 	c, r := f.dial()
-	fmt.Fprint(c, strings.Replace(post(path+"?timeout_ms=600000", body), "\r\n", "\r\nAccept: "+linesType+"\r\n", 1))
+	fmt.Fprint(c, strings.Replace(post(path+"?timeout_ms=600000", body), "\r\n", "\r\nAccept: "+wire.LinesType+"\r\n", 1))
 	resp, err := http.ReadResponse(r, nil)
-	if err != nil || resp.Header.Get("Content-Type") != linesType {
+	if err != nil || resp.Header.Get("Content-Type") != wire.LinesType {
 		f.t.Fatal(resp, err)
 	}
 	s := &live{t: f.t, conn: c, resp: resp, r: bufio.NewReader(resp.Body)}
@@ -103,36 +105,39 @@ func (s *live) result() map[string]any {
 }
 
 func TestQueryProgress(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := slowFixture(t, backend)
 		s := f.watchProgress("/broker/query", `{"transform":{"emit_rows":1},`+countOfT[1:], slowMessages)
 		f.query(`{"source":{"topic":"t","limit":1}}`)
-		if n := f.server.workers.scanned.Load(); n != 1 {
+		if n := f.queries().Scanned; n != 1 {
 			t.Errorf("a short query waited for the long one: %d messages were scanned", n)
 		}
-		f.log.set(func(m *memLog) { m.gate = nil })
+		f.log.Set(func(m *memLog) { m.Gate = nil })
 		m := s.result()
 		wantAt(t, m, `[{"n":0}]`, "rows")
 		wantAt(t, m, fmt.Sprint(slowMessages), "stats", "matched")
 
 		bad := `{"source":{"topic":"t","decode":{"type":"avro","schema_id":9}}}`
-		f.refused("POST", "/broker/query", bad, "Accept", linesType).want(t, "an early error", 400, "bad_query", "schema 9")
+		f.refused("POST", "/broker/query", bad, "Accept", wire.LinesType).want(t, "an early error", 400, "bad_query", "schema 9")
 	})
 }
 
 func TestJoinProgressEndsInAnError(t *testing.T) {
+	t.Parallel()
 	f := slowFixture(t, "auto")
 	s := f.watchProgress("/broker/join", `{"left":{"topic":"t","limit":10000},"right":{"topic":"t","limit":10000},
 		"on":{"left_key":"n","right_key":"none"}}`, 20000)
-	f.log.set(func(m *memLog) { m.gate, m.cold, m.damage = nil, true, errors.New("a bad checksum") })
+	f.log.Set(func(m *memLog) { m.Gate, m.Cold, m.Damage = nil, true, errors.New("a bad checksum") })
 	wantAt(t, s.result(), `"storage_damaged"`, "error")
 }
 
 func TestQueryProgressEndsWithItsClient(t *testing.T) {
+	t.Parallel()
 	f := slowFixture(t, "auto")
-	_ = f.watchProgress("/broker/query", countOfT+strings.Repeat(" ", queryInlineBytes), slowMessages).conn.Close()
-	waitFor(t, "it has ended", func() bool { return f.server.workers.ended.Load() == 1 })
-	if n := f.server.workers.scanned.Load(); n == slowMessages {
+	_ = f.watchProgress("/broker/query", countOfT+strings.Repeat(" ", textBytesSmall), slowMessages).conn.Close()
+	waitFor(t, "it has ended", func() bool { return f.queries().Ended == 1 })
+	if n := f.queries().Scanned; n == slowMessages {
 		t.Error("the query ran to its end")
 	}
 }

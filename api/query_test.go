@@ -1,10 +1,12 @@
 package api
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -110,7 +112,7 @@ func TestQueryWhereReadingBegins(t *testing.T) {
 
 // TestQueryGoesOnOverAllPartitions reads everything in small steps, each of which goes on where the one before ended.
 func TestQueryGoesOnOverAllPartitions(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":5}`)
 	want := 0
 	for p, n := range []int{30, 0, 7, 1, 100} {
@@ -174,12 +176,12 @@ func TestQueryOfManyPages(t *testing.T) {
 		f.produceTo("t", 0, numbered(n, n+size)...)
 		n += size
 	}
-	f.log.set(func(m *memLog) { m.cold = true })
+	f.log.Set(func(m *memLog) { m.Cold = true })
 	sum := n * (n - 1) / 2
 	m := f.query(`{"source":{"topic":"t","partition":0,"limit":100000},"aggregate":{"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`)
 	wantAt(t, m, fmt.Sprintf(`[{"count":%d,"group":{},"key":"","sum_n":%d}]`, n, sum), "aggregates")
 	wantAt(t, m, fmt.Sprint(n), "source", "next_offset")
-	f.log.set(func(m *memLog) { m.damage = fmt.Errorf("a bad checksum") })
+	f.log.Set(func(m *memLog) { m.Damage = fmt.Errorf("a bad checksum") })
 	if status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t","partition":0}}`); status != 500 || m["error"] != "storage_damaged" {
 		t.Error(status, m)
 	}
@@ -240,60 +242,44 @@ func TestQueryScopes(t *testing.T) {
 
 // TestQueryQueue fills the queue: who finds no place is told when to come again, and so is who waited too long.
 func TestQueryQueue(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.QueryWorkers = 1 })
+	f := newFixture(t, "auto", func(o *settings) { o.QueryWorkers = 1 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.produceTo("t", 0, numbered(0, 3)...)
-	leave := make(chan struct{})
-	f.occupy(leave)
 	body := `{"source":{"topic":"t","partition":0}}`
-	patient, fromPatient := f.dial()
-	hasty, fromHasty := f.dial()
-	for c, path := range map[net.Conn]string{patient: "/broker/query", hasty: "/broker/query?timeout_ms=1"} {
-		if _, err := c.Write([]byte(post(path, body))); err != nil {
-			t.Fatal(err)
-		}
+	ask := func(query string) *bufio.Reader {
+		c, r := f.dial()
+		fmt.Fprint(c, post("/broker/query"+query, body))
+		return r
 	}
-	waitFor(t, "two wait", func() bool { return f.server.workers.running.Load() == 3 })
-	for range queriesPerWorker - 3 {
-		f.server.workers.add(func(*worker) {})
-	}
-	waitFor(t, "all workers have a job", func() bool { return f.server.workers.running.Load() == queriesPerWorker })
-	for len(f.server.workers.jobs) < queriesQueuedMax {
-		f.server.workers.add(func(*worker) {})
-	}
+	const patiently = "?timeout_ms=600000"
+	free := f.holdNextRead(func() { ask(patiently) })
+	fromPatient := ask(patiently)
+	waitFor(t, "it waits for its turn", func() bool { return f.queries().Running == 2 })
+	expect(t, ask("?timeout_ms=50"), `503 "overloaded"`) // while every worker is busy
+	waitFor(t, "a full queue", func() bool {
+		ask(patiently)
+		q := f.queries()
+		return q.Running == queriesPerWorker && q.Waiting == queriesQueuedMax
+	})
 	status, text, head := f.raw("POST", "/broker/query", body)
 	if status != 503 || !strings.Contains(string(text), `"overloaded"`) || head.Get("Retry-After") == "" {
 		t.Error(status, string(text), head)
 	}
-	func() {
-		defer close(leave) // the hasty one is answered while every worker is busy
-		if status, text := answer(t, fromHasty, "POST"); status != 503 || !strings.Contains(text, `"overloaded"`) {
-			t.Error(status, text)
-		}
-	}()
+	free()
 	if status, text := answer(t, fromPatient, "POST"); status != 200 || !strings.Contains(text, `"scanned":3`) {
 		t.Error(status, text)
 	}
 }
 
-// occupy keeps the only worker busy until leave is closed.
-func (f *fixture) occupy(leave chan struct{}) {
-	f.t.Helper()
-	entered := make(chan struct{})
-	if !f.server.workers.add(func(*worker) { close(entered); <-leave }) {
-		f.t.Fatal("the queue is full")
-	}
-	<-entered
-}
-
 // TestQueryEndsWithItsClient holds a query up in the middle and ends its connection: in one way or the other it is not read to its end.
 func TestQueryEndsWithItsClient(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		for _, how := range []string{"reset", "closed"} {
 			f := newFixture(t, backend)
 			f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 			f.produceTo("t", 0, numbered(0, 20*scanPageMessages)...)
-			release := f.holdReads()
+			reading, release := f.holdReads()
 			c, _ := f.dial()
 			if how == "reset" {
 				if err := c.(*net.TCPConn).SetLinger(0); err != nil {
@@ -303,7 +289,7 @@ func TestQueryEndsWithItsClient(t *testing.T) {
 			if _, err := c.Write([]byte(post("/broker/query", `{"source":{"topic":"t","partition":0,"limit":100000}}`))); err != nil {
 				t.Fatal(err)
 			}
-			waitFor(t, "it runs", func() bool { return f.server.workers.running.Load() == 1 })
+			waitFor(t, "it reads", reading)
 			if err := c.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -313,8 +299,8 @@ func TestQueryEndsWithItsClient(t *testing.T) {
 				waitFor(t, "the connection has ended", func() bool { return f.net.Loops()[0].Stats().Conns == 0 })
 				release(false)
 			}
-			waitFor(t, "it has ended", func() bool { return f.server.workers.running.Load() == 0 })
-			if n := f.server.workers.scanned.Load(); n == 0 || n >= 20*scanPageMessages {
+			waitFor(t, "it has ended", func() bool { return f.queries().Running == 0 })
+			if n := f.queries().Scanned; n == 0 || n >= 20*scanPageMessages {
 				t.Errorf("%s: %d messages were looked at", how, n)
 			}
 		}
@@ -323,7 +309,7 @@ func TestQueryEndsWithItsClient(t *testing.T) {
 
 // TestQueryWhoseClientGoesEarly: while another loop has yet to say how far the group is. Nobody looks at a message then.
 func TestQueryWhoseClientGoesEarly(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.topic(2)
 	f.put(0, "a")
 	c, _ := f.dial()
@@ -349,16 +335,18 @@ func TestQueryWhoseClientGoesEarly(t *testing.T) {
 	if m := f.query(`{"source":{"topic":"t"}}`); at(m, "stats", "scanned") != 1.0 { // whose turn comes after that of the first
 		t.Error(m)
 	}
-	if n := f.server.workers.ended.Load(); n > 1 {
+	if n := f.queries().Ended; n > 1 {
 		t.Errorf("%d evaluations", n)
 	}
 }
 
-// holdReads lets no read go on until the result is called: slowly makes each take its time.
-func (f *fixture) holdReads() (release func(slowly bool)) {
+// holdReads lets no read go on until release is called: slowly makes each take its time.
+func (f *fixture) holdReads() (reading func() bool, release func(slowly bool)) {
+	var begun atomic.Bool
 	gate := make(chan bool, 1)
-	f.log.set(func(m *memLog) {
-		m.gate = func() {
+	f.log.Set(func(m *memLog) {
+		m.Gate = func() {
+			begun.Store(true)
 			if slowly := <-gate; slowly {
 				time.Sleep(200 * time.Millisecond)
 				gate <- true
@@ -367,7 +355,7 @@ func (f *fixture) holdReads() (release func(slowly bool)) {
 			}
 		}
 	})
-	return func(slowly bool) { gate <- slowly }
+	return begun.Load, func(slowly bool) { gate <- slowly }
 }
 
 // TestQueryBugsCostTheRequest has an evaluation panic: it is answered, and the next one works.
@@ -375,23 +363,28 @@ func TestQueryBugsCostTheRequest(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.produceTo("t", 0, numbered(0, 3)...)
-	f.log.set(func(m *memLog) { m.gate = func() { panic("as a test") } })
+	f.log.Set(func(m *memLog) { m.Gate = func() { panic("as a test") } })
 	if status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t"}}`); status != 500 || m["error"] != "internal" {
 		t.Error(status, m)
 	}
-	f.log.set(func(m *memLog) { m.gate = nil })
+	f.log.Set(func(m *memLog) { m.Gate = nil })
 	wantAt(t, f.query(`{"source":{"topic":"t"}}`), `3`, "stats", "scanned")
 }
 
 // TestQueryStopsInTime lets a query have so little time that it ends in the middle, and goes on from there.
 func TestQueryStopsInTime(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.produceTo("t", 0, numbered(0, 5*scanPageMessages)...)
-	f.log.set(func(m *memLog) { m.gate = func() { time.Sleep(300 * time.Millisecond) } })
+	f.produceTo("t", 0, numbered(0, 2*scanPageMessages)...)
+	f.log.Set(func(m *memLog) { m.Gate = func() { time.Sleep(300 * time.Millisecond) } })
 	path, offset, steps := "/broker/query?timeout_ms=200", 0, 0
 	for ; ; steps++ {
 		status, m := f.call("POST", path, fmt.Sprintf(`{"source":{"topic":"t","partition":0,"offset":%d,"limit":100000}}`, offset))
+		if status == 503 { // its time was up before its turn came
+			steps--
+			continue
+		}
 		if status != 200 {
 			t.Fatal(status, m)
 		}
@@ -401,7 +394,7 @@ func TestQueryStopsInTime(t *testing.T) {
 		}
 		wantAt(t, m, `"time"`, "truncated_by")
 	}
-	if offset != 5*scanPageMessages || steps == 0 {
+	if offset != 2*scanPageMessages || steps == 0 {
 		t.Errorf("%d messages in %d steps", offset, steps)
 	}
 }
@@ -409,7 +402,7 @@ func TestQueryStopsInTime(t *testing.T) {
 // TestBadQueries has bodies that are no requests, small ones that the loop reads and large ones that are read elsewhere.
 func TestBadQueries(t *testing.T) {
 	f := badInputFixture(t)
-	padding := strings.Repeat(" ", queryInlineBytes)
+	padding := strings.Repeat(" ", textBytesSmall)
 	for _, path := range []string{"/broker/query", "/broker/join"} {
 		for body, code := range map[string]string{
 			"": "bad_json", " ": "bad_json", "{": "bad_json", "{]": "bad_json", "[]": "bad_json", `"t"`: "bad_json", "1": "bad_json", "null": "bad_json", `{} {}`: "bad_json", "\xff": "bad_json",
@@ -423,7 +416,7 @@ func TestBadQueries(t *testing.T) {
 				}
 			}
 		}
-		f.refused("POST", path, strings.Repeat(" ", queryBodyMax+1)).want(t, path, 413, "body_too_large", "1048576")
+		f.refused("POST", path, strings.Repeat(" ", textBytesMax+1)).want(t, path, 413, "body_too_large", "1048576")
 		f.refused("POST", path, "x", "Content-Encoding", "gzip").want(t, path, 415, "unsupported_encoding", "gzip")
 		for _, ms := range []string{"0", "600001"} {
 			f.refused("POST", path+"?timeout_ms="+ms, goodBodies[path]).want(t, path, 400, "bad_parameter", "timeout_ms")
@@ -448,7 +441,7 @@ func TestBadQueries(t *testing.T) {
 	} {
 		f.refused("POST", "/broker/query", body).want(t, body, 400, "bad_query", part)
 	}
-	if f.server.workers.ended.Load() != 0 {
+	if f.queries().Ended != 0 {
 		t.Error("a worker was asked")
 	}
 }

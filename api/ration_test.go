@@ -15,7 +15,7 @@ func TestRateLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := newFixture(t, backend, func(o *Options) { o.DefaultPartitions, o.Tokens = 1, auth.NewHolder(tokens) })
+		f := newFixture(t, backend, func(o *settings) { o.DefaultPartitions, o.Tokens = 1, auth.NewHolder(tokens) })
 		send := func(token, body string, n int) (accepted, refused int) {
 			c, r := f.dial()
 			for range n { // pipelined: so many within a second on any machine, were they let in
@@ -70,7 +70,7 @@ func TestARequestIsRationedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops, o.Tokens = 3, auth.NewHolder(tokens) })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.Tokens = 3, auth.NewHolder(tokens) })
 	for i := range 40 {
 		if status, m := f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?partition=%d", i, i%8), "v"); status != 200 {
 			t.Fatal(status, m)

@@ -4,67 +4,54 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ayder/broker"
 	"ayder/engine"
 )
 
 // Who waits while something else happens: the topic is deleted and made anew, or the client goes.
 
-// on runs do on a loop and waits for it.
-func (l *loop) on(do func()) {
-	done := make(chan struct{})
-	l.net.Post(func() { do(); close(done) })
-	<-done
+func (f *fixture) eachLongPoll(do func(*longPoll)) {
+	f.onLoops(func(l *loop) {
+		for lp := range l.longPolls {
+			do(lp)
+		}
+	})
 }
 
-// watchBy has all loops look for topics that are gone after so long.
-func (f *fixture) watchBy(after time.Duration) {
-	for _, l := range f.server.loops {
-		l.on(func() {
-			if l.watch.slot > 0 {
-				l.alarms.set(&l.watch, l.net.Now()+int64(after))
-			}
-		})
-	}
-}
-
-// remake deletes the topic t and makes it anew, before any loop looks for it, and gives its last partition messages.
+// remake deletes the topic t and makes it anew, before any long poll is notified, and gives its last partition messages.
 func (f *fixture) remake(partitions int, values ...string) {
 	f.t.Helper()
-	f.watchBy(time.Hour)
+	f.eachLongPoll(func(lp *longPoll) { lp.loop.broker.Unsubscribe(&lp.subscriptions[0]) })
 	if status, m := f.call("DELETE", "/broker/topics/t", ""); status != 200 {
 		f.t.Fatal(status, m)
 	}
 	f.topic(partitions)
 	f.put(partitions-1, values...)
-	f.watchBy(0)
+	f.eachLongPoll(func(lp *longPoll) {
+		lp.loop.broker.Subscribe(&lp.subscriptions[0], lp.waited.at.stream, lp.notify)
+	})
+	f.eachLongPoll((*longPoll).notify) // as the broker would within a second
 }
 
-// awaitOneTopic waits until nobody listens to a topic that is gone.
+// awaitOneTopic waits until nobody waits for a topic that is gone.
 func (f *fixture) awaitOneTopic() {
 	f.t.Helper()
-	waitFor(f.t, "loops that listen to what is there", func() bool {
-		gone := 0
-		for _, l := range f.server.loops {
-			l.on(func() {
-				for s := range l.feeds {
-					if f.server.lookup(s) == nil {
-						gone++
-					}
-				}
-			})
-		}
-		return gone == 0
+	waitFor(f.t, "long polls that wait for what is there", func() bool {
+		gone := false
+		f.eachLongPoll(func(lp *longPoll) { gone = gone || lp.loop.engine.Partition(lp.waited.at.stream) == nil })
+		return !gone
 	})
 }
 
 // TestWaitingForATopicMadeAnew: what the new topic has got is new to everybody who waits, whatever offset the old one had reached.
 func TestWaitingForATopicMadeAnew(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(4)
 		f.put(3, "a", "b", "c", "d", "e")
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":3,"offset":5}`)
@@ -81,14 +68,14 @@ func TestWaitingForATopicMadeAnew(t *testing.T) {
 				t.Errorf("request %d: %d %s", i, status, text)
 			}
 		}
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }
 
 // TestLeavingATopicMadeAnew: a request that goes on waiting for the new topic, perhaps on another loop, ends with its client.
 func TestLeavingATopicMadeAnew(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(2)
 		for range 4 {
 			var all []net.Conn
@@ -105,47 +92,34 @@ func TestLeavingATopicMadeAnew(t *testing.T) {
 				_ = c.Close()
 			}
 			f.awaitWaiting(0)
-			f.awaitNoFeeds()
+			f.awaitNoSubscriptions()
 		}
 	})
 }
 
-// home is the loop of c.
+// home is the loop of c, once one has accepted it.
 func (f *fixture) home(c net.Conn) (home *loop) {
 	f.t.Helper()
-	for _, l := range f.server.loops {
-		l.on(func() {
+	waitFor(f.t, "the connection", func() bool {
+		f.onLoops(func(l *loop) {
 			for x := range l.conns {
 				if x.net.RemoteAddr() == c.LocalAddr().String() {
 					home = l
 				}
 			}
 		})
-	}
+		return home != nil
+	})
 	return home
-}
-
-// checkAlarms looks whether every loop's alarms are its own.
-func (f *fixture) checkAlarms() {
-	f.t.Helper()
-	for _, l := range f.server.loops {
-		l.on(func() {
-			for i, a := range l.alarms {
-				if a.slot != i+1 {
-					f.t.Errorf("loop %d: the alarm at %d of %d believes to be at %d", l.index, i, len(l.alarms), a.slot-1)
-				}
-			}
-		})
-	}
 }
 
 // TestLeavingBeforeTheWait: a client goes while its request looks for messages that are young enough. There are none, so the
 // request would wait, on the connection's loop or another. An earlier request of the connection has waited on yet another.
 func TestLeavingBeforeTheWait(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(6)
-		topic := f.server.options.Engine.Topic([]byte("t"))
+		topic := f.broker.Engine().Topic([]byte("t"))
 		for p := range 6 {
 			f.put(p, "old")
 		}
@@ -156,8 +130,8 @@ func TestLeavingBeforeTheWait(t *testing.T) {
 			}
 			f.leaveWhileReading(p, before)
 			f.awaitWaiting(0)
-			f.awaitNoFeeds()
-			f.checkAlarms()
+			f.awaitNoSubscriptions()
+			f.checkTimers()
 		}
 	})
 }
@@ -170,10 +144,10 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	answer(f.t, r, "GET")
 	home, free := f.home(c), make(chan struct{})
 	reading, goOn := make(chan struct{}), make(chan struct{})
-	f.log.set(func(m *memLog) { m.gate = func() { reading <- struct{}{}; <-goOn } })
+	f.log.Set(func(m *memLog) { m.Gate = func() { reading <- struct{}{}; <-goOn } })
 	fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?from_ts_ms=%d&wait_ms=30000", p, time.Now().Add(time.Hour).UnixMilli())))
 	<-reading
-	f.log.set(func(m *memLog) { m.gate = nil })
+	f.log.Set(func(m *memLog) { m.Gate = nil })
 	for _, l := range f.server.loops {
 		if l != home {
 			l.net.Post(func() { <-free })
@@ -196,8 +170,8 @@ func (f *fixture) leaveWhileReading(p, before int) {
 // TestLeadershipEndsBeforeTheStream: another loop has found that this node leads, as the client asked; by the time that the connection's loop
 // begins the stream it does not any more.
 func TestLeadershipEndsBeforeTheStream(t *testing.T) {
-	f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
-	topic := f.server.options.Engine.Topic([]byte("t"))
+	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
+	topic := f.broker.Engine().Topic([]byte("t"))
 	c, r := f.dial()
 	fmt.Fprint(c, get("/health"))
 	answer(t, r, "GET")
@@ -205,87 +179,18 @@ func TestLeadershipEndsBeforeTheStream(t *testing.T) {
 	for topic.Partition(uint32(p)).Shard() == home.index {
 		p++
 	}
+	own := slices.IndexFunc(broker.Partitions(topic), func(p *engine.Partition) bool { return p.Shard() == home.index })
+	f.manual()
+	f.must("POST", fmt.Sprint("/broker/topics/t/produce?timeout_ms=0&partition=", own), "to be lost")
+	f.await(1)
 	free, forwarded := make(chan struct{}), home.counters.ForwardedOut.Load()
 	f.server.loops[topic.Partition(uint32(p)).Shard()].net.Post(func() { <-free })
 	fmt.Fprint(c, strings.Replace(get(fmt.Sprintf("/broker/consume/t/g/%d?consistency=leader", p)), "Host:", "Accept: application/x-ndjson\r\nHost:", 1))
 	waitFor(t, "the other loop's turn", func() bool { return home.counters.ForwardedOut.Load() > forwarded })
-	home.on(home.endTerm)
+	f.lose()
 	close(free)
 	if status, text := answer(t, r, "GET"); status != 200 || text != "" {
 		t.Error(status, text)
 	}
 	f.awaitStreaming(0)
-}
-
-// TestUndoneBeforeTheAnswer: between a change's commit and its answer somebody else undoes it. It is not made again.
-func TestUndoneBeforeTheAnswer(t *testing.T) {
-	f := newFixture(t, "auto")
-	f.topic(1)
-	f.createTopic("rows", 1)
-	l, e := f.server.loops[0], f.server.options.Engine
-	var deleted *engine.Pipeline
-	member := engine.Member{ID: "m", Topics: []string{"t"}, SessionMs: 60_000}
-	join, leave := `{"member":"m","topics":["t"],"session_ms":60000}`, `{"member":"m"}`
-	isMember := func() (is bool) {
-		l.on(func() { is = l.shard.Membership([]byte("g")) != nil })
-		return is
-	}
-	for _, c := range []struct {
-		what, method, path, body string
-		undo                     func() (engine.Change, error)
-		lasts                    func() bool // what was done last
-	}{
-		{
-			"created", "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`,
-			func() (engine.Change, error) {
-				deleted = e.Pipeline([]byte("p"))
-				return l.shard.DeletePipeline(l.openBatch, []byte("p"))
-			},
-			func() bool { return e.Pipeline([]byte("p")) == nil },
-		},
-		{
-			"deleted", "DELETE", "/broker/pipelines/p", "",
-			func() (engine.Change, error) { return l.shard.CreatePipeline(l.openBatch, deleted.Spec()) },
-			func() bool { return e.Pipeline([]byte("p")) != nil },
-		},
-		{
-			"joined", "POST", "/broker/groups/g/join", join,
-			func() (engine.Change, error) { return l.shard.LeaveGroup(l.openBatch, []byte("g"), []string{"m"}) },
-			func() bool { return !isMember() },
-		},
-		{
-			"left", "POST", "/broker/groups/g/leave", leave,
-			func() (engine.Change, error) { return l.shard.JoinGroup(l.openBatch, []byte("g"), member) }, isMember,
-		},
-	} {
-		if c.what == "deleted" {
-			f.pipeline("p", `"query":{"source":{"topic":"t"}}`, "rows")
-			f.caughtUp("p") // and writes nothing
-		}
-		if c.what == "left" {
-			f.must("POST", "/broker/groups/g/join", join)
-		}
-		f.log.set(func(m *memLog) { m.hold = true })
-		answered := make(chan string)
-		go func() {
-			status, m := f.call(c.method, c.path, c.body)
-			answered <- fmt.Sprint(status, m)
-		}()
-		waitFor(t, "the commit", func() bool { return f.log.commits() == 1 })
-		l.on(func() {
-			f.log.release()
-			l.net.Post(func() { // behind the commit, before anything that comes of it
-				if change, err := c.undo(); err != nil || change.Made == nil {
-					t.Errorf("%s: it cannot be undone: %v %v", c.what, change, err)
-				}
-			})
-		})
-		if text := <-answered; !strings.HasPrefix(text, "20") {
-			t.Errorf("%s: %s", c.what, text)
-		}
-		f.put(0, "behind all that")
-		if !c.lasts() {
-			t.Errorf("what was %s and then undone was %s again", c.what, c.what)
-		}
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/raftlog"
 )
 
 // A refusal that counts on batches in flight is not given before they are committed, and keeps its place among the
@@ -17,15 +19,13 @@ func TestARefusalWaitsForWhatItCountsOn(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce", "a"))
 	f.await(1)
 	other, ro := f.dial()
+	parked := new(ack)
+	f.onLoops(func(l *loop) { l.acks = append(l.acks, parked) }) // the next one to be used
 	fmt.Fprint(other, post("/broker/topics/t/produce?expected_offset=7", "b"))
 	waitFor(t, "the refusal to be parked", func() bool { return f.parked() == 2 })
 	f.server.loops[0].on(func() {
-		for _, c := range f.server.loops[0].flight {
-			for i := range c.waiters {
-				if k := c.waiters[i].again; k.exchange != nil && k.body != nil {
-					t.Error("a refused body is kept")
-				}
-			}
+		if parked.refusal == nil || parked.rest.exchange != nil {
+			t.Error("a refused body is kept")
 		}
 	})
 	f.commit(1)
@@ -75,8 +75,8 @@ func TestARefusalWithoutALeaseAsksTheOthers(t *testing.T) {
 // asks for what comes behind it is not told that it was lost.
 func TestReadersFromOtherNodes(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), loops, func(o *Options) { o.Loops = loops })
-		id := f.server.options.Engine.Topic([]byte("t")).ID()
+		f := newLeader(t, readsOn(t), loops, func(o *settings) { o.Loops = loops })
+		id := f.broker.Engine().Topic([]byte("t")).ID()
 		f.manual()
 		for p := range loops {
 			at := 0
@@ -136,8 +136,8 @@ func (f *clusterFixture) writeWaitsFor(request, with, path, body string) {
 // TestTopicsFromOtherNodes is the same with a topic, and with more partitions of one.
 func TestTopicsFromOtherNodes(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), 1, func(o *Options) { o.Loops = loops })
-		id := f.server.options.Engine.Topic([]byte("t")).ID()
+		f := newLeader(t, readsOn(t), 1, func(o *settings) { o.Loops = loops })
+		id := f.broker.Engine().Topic([]byte("t")).ID()
 		f.manual()
 		for i, request := range []string{
 			get("/broker/consume/new0/g/0"), get("/broker/topics/new1"), get("/feed/new2"), get("/cloudevents/new3?partition=0"),
@@ -185,7 +185,7 @@ func TestNothingToDoWithoutALease(t *testing.T) {
 // TestKeysFromOtherNodes is the same with a key. One that nobody is writing waits for nothing.
 func TestKeysFromOtherNodes(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), 1, func(o *Options) { o.Loops = loops })
+		f := newLeader(t, readsOn(t), 1, func(o *settings) { o.Loops = loops })
 		f.manual()
 		f.waitsFor(get("/kv/ns/a"), "/kv/ns/a", "v")
 		f.waitsFor(get("/kv/ns/b/meta"), "/kv/ns/b", "v")
@@ -201,7 +201,7 @@ func TestKeysFromOtherNodes(t *testing.T) {
 // TestSchemasAndPipelinesFromOtherNodes is the same with these.
 func TestSchemasAndPipelinesFromOtherNodes(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), 1, func(o *Options) { o.Loops = loops })
+		f := newLeader(t, readsOn(t), 1, func(o *settings) { o.Loops = loops })
 		f.call("POST", "/broker/topics", `{"name":"rows","partitions":1}`)
 		f.manual()
 		f.waitsFor(get("/broker/schemas/1"), "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`)
@@ -237,7 +237,7 @@ func TestCreatingATopicThatIsBeingGrown(t *testing.T) {
 // TestJoiningOverTerms: who has joined when another node leads is not sent there, to become one more member under another name.
 func TestJoiningOverTerms(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), 3, func(o *Options) { o.Loops = loops })
+		f := newLeader(t, readsOn(t), 3, func(o *settings) { o.Loops = loops })
 		f.manual()
 		c, r := f.dial()
 		fmt.Fprint(c, post("/broker/groups/g/join", `{"topics":["t"]}`))
@@ -251,7 +251,7 @@ func TestJoiningOverTerms(t *testing.T) {
 // hear that there was no such group. If no part is left, all is deleted.
 func TestDeletingAGroupOverTerms(t *testing.T) {
 	for p := range 3 {
-		f := newLeader(t, readsOn(t), 3, func(o *Options) { o.Loops = 3 })
+		f := newLeader(t, readsOn(t), 3, func(o *settings) { o.Loops = 3 })
 		f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":0}`, p))
 		f.manual()
 		c, r := f.dial()
@@ -267,7 +267,7 @@ func TestDeletingAGroupOverTerms(t *testing.T) {
 // succeed commits the oldest proposal when another node leads already.
 func (f *clusterFixture) succeed() {
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.LeaderID, c.status.LeaderHTTPAddr = false, RoleFollower, "n2", leaderAddr
+		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = false, raftlog.RoleFollower, "n2", leaderAddr
 	})
 	f.commit(1)
 }

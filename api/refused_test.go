@@ -19,9 +19,9 @@ func (f *clusterFixture) heard() string {
 	l, heard := f.server.loops[engine.CatalogueShard], make(chan string)
 	l.net.Post(func() {
 		var all []string
-		for group, members := range l.sessions.groups {
-			for id, s := range members {
-				all = append(all, fmt.Sprint(group, "/", id, " ", s.heard, " ", s.polls))
+		for group, members := range l.peek("sessions", "groups").Seq2() {
+			for id, s := range members.Seq2() {
+				all = append(all, fmt.Sprint(group, "/", id, " ", s.Elem()))
 			}
 		}
 		slices.Sort(all)

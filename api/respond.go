@@ -1,18 +1,12 @@
 package api
 
 import (
-	"bytes"
+	"slices"
 	"strconv"
 
+	"ayder/api/wire"
 	"ayder/internal/timing"
-
-	"ayder/internal/jsonscan"
 )
-
-// Rendering: status line, Date, length, Server-Timing, body, in one pass into the connection's output.
-//
-// The answer's stages are recorded where it is rendered, so that /admin/timing, Server-Timing and the client
-// agree. Appending strings beats a template or net/http's header map by an order of magnitude.
 
 // reply is what a handler returns besides an error: an answer, or the promise of a later one.
 type reply struct {
@@ -21,7 +15,7 @@ type reply struct {
 	header      string // further lines, each with CRLF
 	body        []byte // may alias the loop's scratch
 	endless     bool   // the head of a stream (stream.go)
-	later       bool   // a waiter, another goroutine or another loop will answer
+	later       bool   // an ack, another goroutine or another loop will answer
 }
 
 // finish renders an answer, records its timings and sends it, or takes it to the loop that owns
@@ -37,7 +31,7 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 			c.hold(m.flags&wantsClose != 0)
 			return
 		}
-		c.rouse()
+		c.endIdleWait()
 		c.net.SetBuffer(l.render(c.net.Reserve(headBytesTypical+len(r.body)), m, durable, r))
 		l.noteUnread(c, len(r.body))
 		c.answered(m.flags&wantsClose != 0)
@@ -49,39 +43,39 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 	home.net.Post(func() { c.deliver(out, closes) })
 }
 
-// finishWhole is finish for an answer with room for its head before its body, which nobody else uses any more: a large one is sent as it is, because
-// copying megabytes would hold up the loop for as many milliseconds.
-func (l *loop) finishWhole(c *conn, m *meta, answer []byte) {
-	r := reply{status: 200, body: answer[headBytesMax:]}
-	if len(r.body) < unreadPageBytes || c.gone() || c.owed > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
-		l.finish(c, m, 0, &r)
-		return
-	}
-	head := l.renderHead(l.body[:0], m, 0, &r)
-	l.body = head[:0]
-	if at := headBytesMax - len(head); at >= 0 {
-		answer = answer[at:]
-		copy(answer, head)
-	} else { // whoever configured such origins has time
-		answer = append(bytes.Clone(head), r.body...)
-	}
-	c.rouse()
-	c.net.SetBuffer(answer)
-	l.noteUnread(c, len(r.body))
-	c.answered(m.flags&wantsClose != 0)
-}
-
 // finishError is finish for an error.
-func (l *loop) finishError(c *conn, m *meta, e *Error) {
+func (l *loop) finishError(c *conn, m *meta, err error) {
+	e := wire.From(err)
 	if m.flags&inParts != 0 {
-		e = e.someStored()
+		e = e.With("%s. Some of the events may be stored: sending the batch again stores none of them twice, "+
+			"unless with dedupe=0 or in a rocket topic", e.Message)
 	}
-	l.body = appendError(l.body[:0], e)
+	l.body = e.AppendJSON(l.body[:0])
 	r := reply{status: e.Status, header: e.Header, body: l.body}
 	if e.RetryAfter > 0 {
 		r.header += "Retry-After: " + strconv.Itoa(e.RetryAfter) + "\r\n"
 	}
 	l.finish(c, m, 0, &r)
+}
+
+// finishInPlace is finish for a body at the end of buf, which nobody else uses any more. A large one is sent from
+// there, because copying megabytes would hold up the loop for as many milliseconds.
+func (l *loop) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
+	if len(r.body) < unreadPageBytes || c.gone() || c.owed > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
+		l.finish(c, m, 0, r)
+		return
+	}
+	l.body = l.renderHead(l.body[:0], m, 0, r)
+	if at := len(buf) - len(r.body) - len(l.body); at >= 0 {
+		buf = buf[at:]
+		copy(buf, l.body)
+	} else { // the head has very long CORS origins
+		buf = slices.Concat(l.body, r.body)
+	}
+	c.endIdleWait()
+	c.net.SetBuffer(buf)
+	l.noteUnread(c, len(r.body))
+	c.answered(m.flags&wantsClose != 0)
 }
 
 // render appends the whole HTTP answer to dst.
@@ -143,7 +137,7 @@ func appendEndless(dst []byte, m *meta, r *reply) []byte {
 	return dst
 }
 
-// appendTimings records how long each stage took and appends the Server-Timing field.
+// appendTimings records how long each stage took and appends the Server-Timing field, so that the two agree.
 func (l *loop) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
 	recv, queue := m.complete-m.first, m.started-m.complete
 	server, commit := at-m.started, timing.Skip
@@ -162,18 +156,6 @@ func (l *loop) appendTimings(dst []byte, m *meta, durable, at int64) []byte {
 	}
 	dst = timing.AppendServerTiming(dst, recv, queue, commit, server)
 	return append(dst, '\r', '\n')
-}
-
-// appendError renders the error shape that every failed call has.
-func appendError(b []byte, e *Error) []byte {
-	b = append(b, `{"ok":false,"error":"`...)
-	b = append(b, e.Code...)
-	b = append(b, `","message":`...)
-	b = jsonscan.AppendString(b, []byte(e.Message))
-	b = append(b, e.Fields...)
-	b = append(b, `,"docs":"/docs/errors#`...)
-	b = append(b, e.Code...)
-	return append(b, '"', '}')
 }
 
 // statusLine is the first line of an answer, with its CRLF.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
@@ -62,9 +63,9 @@ func TestDeleteTopic(t *testing.T) {
 // What is written to a topic while it is deleted: answered as written if its place in the log is before the deletion, 404
 // if behind.
 func TestWritesAroundADeletion(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.CommitsInFlight = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.CommitsInFlight = 2 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	results := make(chan string, 8)
 	var all sync.WaitGroup
 	call := func(name, method, path, body string) {
@@ -74,11 +75,7 @@ func TestWritesAroundADeletion(t *testing.T) {
 		})
 	}
 	held := func(n int) {
-		waitFor(t, "the batches", func() bool {
-			f.log.mu.Lock()
-			defer f.log.mu.Unlock()
-			return len(f.log.held) == n
-		})
+		waitFor(t, "the batches", func() bool { return f.log.Commits() == n })
 	}
 	call("before", "POST", "/broker/topics/t/produce", "v")
 	held(1)
@@ -98,7 +95,7 @@ func TestWritesAroundADeletion(t *testing.T) {
 	call("policy", "POST", "/broker/retention", `{"topic":"t","ttl_ms":1}`)
 	call("growth", "POST", "/broker/topics/t/partitions", `{"partitions":2}`)
 	parked(8)
-	f.log.release()
+	f.log.Release()
 	all.Wait()
 	close(results)
 	got := map[string]bool{}
@@ -117,7 +114,7 @@ func TestWritesAroundADeletion(t *testing.T) {
 
 func TestGrowTopic(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 		f.call("POST", "/broker/topics/t/produce?partition=1", "v")
 		for range 2 { // the second changes nothing
@@ -147,7 +144,7 @@ func TestDeleteBefore(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		for _, cold := range []bool{false, true} {
 			f := newFixture(t, backend)
-			f.log.set(func(m *memLog) { m.cold = cold })
+			f.log.Set(func(m *memLog) { m.Cold = cold })
 			f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 			f.call("POST", "/broker/topics/t/produce-ndjson", "1\n22\n333\n4444\n")
 			f.call("POST", "/broker/topics/t/produce?key=k", "value")
@@ -199,9 +196,9 @@ func TestDeleteBeforeMeetsDamage(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce-ndjson", "1\n2\n")
-	f.log.set(func(m *memLog) { m.cold, m.damage = true, fmt.Errorf("a bad sector") })
+	f.log.Set(func(m *memLog) { m.Cold, m.Damage = true, fmt.Errorf("a bad sector") })
 	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).want(t, "damage", 500, "storage_damaged", "a bad sector")
-	f.log.set(func(m *memLog) { m.damage, m.frames = nil, nil })
+	f.log.Set(func(m *memLog) { m.Damage, m.Frames = nil, nil })
 	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).want(t, "missing", 500, "storage_damaged", "not there")
 }
 
@@ -233,7 +230,7 @@ func TestDeleteBeforeAtOnce(t *testing.T) {
 
 func TestRetention(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newFixture(t, readsOn(t), func(o *Options) { o.Loops, o.RetentionNs = loops, int64(5*time.Millisecond) })
+		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.RetentionNs = loops, int64(5*time.Millisecond) })
 		for _, topic := range []string{"much", "old", "kept"} {
 			f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":3}`, topic))
 			for i := range 3 {
@@ -325,7 +322,7 @@ func TestBadRetention(t *testing.T) {
 
 // A leader's decisions are commands like any other; a node that does not lead decides nothing.
 func TestOnlyTheLeaderRetains(t *testing.T) {
-	f := newClusterFixture(t, "auto", func(o *Options) { o.RetentionNs = int64(5 * time.Millisecond) })
+	f := newClusterFixture(t, "auto", func(o *settings) { o.RetentionNs = int64(5 * time.Millisecond) })
 	f.lead()
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce", "v")
@@ -339,14 +336,14 @@ func TestOnlyTheLeaderRetains(t *testing.T) {
 	last := uint64(0)
 	f.rep.with(func() { last = f.rep.stored })
 	f.foreign(b.Seal(record.Header{Index: last + 1, Term: 7, TimeMs: uint64(time.Now().UnixMilli())}, 1))
-	waitFor(t, "the policy", f.server.options.Engine.Retains)
+	waitFor(t, "the policy", f.broker.Engine().Retains)
 	time.Sleep(50 * time.Millisecond)
-	if p := f.server.options.Engine.Topic([]byte("t")).Partition(0); p.Stats().Floor != 0 {
+	if p := f.broker.Engine().Topic([]byte("t")).Partition(0); p.Stats().Floor != 0 {
 		t.Fatal("a follower has moved a floor")
 	}
 	f.lead()
 	waitFor(t, "the floor", func() bool {
-		return f.server.options.Engine.Topic([]byte("t")).Partition(0).Stats().Floor == 1
+		return f.broker.Engine().Topic([]byte("t")).Partition(0).Stats().Floor == 1
 	})
 }
 
@@ -359,16 +356,14 @@ func TestFloorOvertakesAReader(t *testing.T) {
 		f.call("POST", "/broker/topics/t/produce", "v")
 	}
 	f.call("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`)
-	f.log.set(func(m *memLog) { m.frames = m.frames[3:] }) // the topic and two messages
+	f.log.Set(func(m *memLog) { m.Frames = m.Frames[3:] }) // the topic and two messages
 	f.refused("GET", "/broker/consume/t/g/0?offset=1", "").want(t, "missing", 500, "storage_damaged", "offset 1")
 	if status, m := f.call("GET", "/broker/consume/t/g/0?offset=2", ""); status != 200 || m["count"] != 2.0 {
 		t.Fatal(status, m)
 	}
-	p, l := f.server.options.Engine.Topic([]byte("t")).Partition(0), f.server.loops[0]
-	told := make(chan *Error)
+	p := f.broker.Engine().Topic([]byte("t")).Partition(0)
 	for at, want := range map[record.Stream]int{p.Stream(): 410, {Topic: 99}: 404} {
-		l.net.Post(func() { told <- l.gone(at, 0) })
-		if e := <-told; e.Status != want {
+		if e := wire.From(f.broker.WhyMissing(at, 0)); e.Status != want {
 			t.Errorf("%v: %v, want %d", at, e, want)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"ayder/api/wire"
 )
 
 // openEnded are calls that wait for what comes, by the routes that have such.
@@ -32,6 +34,7 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 
 // New tokens end what the old ones had open and they do not allow, and nothing else.
 func TestNewTokensEndWhatIsOpen(t *testing.T) {
+	t.Parallel()
 	for _, now := range []string{"", "leaver@write", "leaver@read/other"} {
 		t.Run(now, func(t *testing.T) {
 			eachLoops(t, func(t *testing.T, f *fixture) { endWhatIsOpen(t, f, now) })
@@ -47,7 +50,7 @@ func endWhatIsOpen(t *testing.T, f *fixture, now string) {
 		c, r := f.dial()
 		accept := ""
 		if !strings.Contains(path, "wait_ms") && !strings.HasPrefix(path, "/feed") {
-			accept = "Accept: " + eventsType + "\r\n"
+			accept = "Accept: " + wire.EventsType + "\r\n"
 		}
 		fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n%s\r\n", path, token, accept)
 		answer := make(chan string, 1)

@@ -13,8 +13,8 @@ import (
 
 const launchedAnswer = `"batch_id":0,"sealed":false,"durable":false,"mode":"rocket","synced":false`
 
-func rocketFixture(t *testing.T, backend string, change ...func(*Options)) *fixture {
-	f := newFixture(t, backend, append([]func(*Options){func(o *Options) { o.DefaultMode = engine.Rocket }}, change...)...)
+func rocketFixture(t *testing.T, backend string, change ...func(*settings)) *fixture {
+	f := newFixture(t, backend, append([]func(*settings){func(o *settings) { o.DefaultMode = engine.Rocket }}, change...)...)
 	if status, m := f.call("POST", "/broker/topics", `{"name":"r","partitions":3}`); status != 201 {
 		t.Fatal(status, m)
 	}
@@ -27,7 +27,7 @@ func TestRocketMessagesAreAnsweredFromMemory(t *testing.T) {
 			if loops > 1 && backend == "evio" {
 				continue
 			}
-			f := rocketFixture(t, backend, func(o *Options) { o.Loops = loops })
+			f := rocketFixture(t, backend, func(o *settings) { o.Loops = loops })
 			if _, m := f.call("GET", "/broker/topics/r", ""); m["mode"] != "rocket" {
 				t.Error(m)
 			}
@@ -59,9 +59,9 @@ func TestRocketMessagesAreAnsweredFromMemory(t *testing.T) {
 				t.Fatal(page)
 			}
 			f.refused("POST", "/broker/commit", `{"topic":"r","group":"g","partition":1,"offset":8}`).want(t, "commit above the end", 416, "offset_out_of_range", "")
-			f.log.set(func(m *memLog) {
+			f.log.Set(func(m *memLog) {
 				sections := ""
-				for _, b := range m.frames {
+				for _, b := range m.Frames {
 					frame, err := record.ReadFrame(b, 1)
 					if err != nil {
 						t.Fatal(err)
@@ -89,7 +89,7 @@ func TestRocketRefusesWhatItCannotKeep(t *testing.T) {
 			f.refused("POST", path+"?concern=sync-all", "1").want(t, path, 400, "needs_sealed", "concern")
 		}
 	}
-	if f.server.options.Engine.Topic([]byte("new")) != nil {
+	if f.broker.Engine().Topic([]byte("new")) != nil {
 		t.Error("a refused produce created its topic")
 	}
 	for _, query := range []string{"concern=async", "timeout_ms=0", "timeout_ms=1000", "ts_ms=7", "expected_offset=4"} {
@@ -148,14 +148,14 @@ func TestRocketOrderOnAConnection(t *testing.T) {
 	f := rocketFixture(t, readsOn(t))
 	f.call("POST", "/broker/topics", `{"name":"s","mode":"sealed","partitions":1}`)
 	f.call("POST", "/broker/topics/r/produce?partition=0", "first")
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	for range 3 {
 		if _, err := io.WriteString(c, post("/broker/topics/s/produce", "disk")+post("/broker/topics/r/produce?partition=0", "memory")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	f.log.release()
+	f.log.Release()
 	for i := range 6 {
 		status, body := answer(t, r, "POST")
 		if want := map[bool]string{true: `"mode":"rocket"`, false: `"mode":"sealed"`}[i%2 == 1]; status != 200 || !strings.Contains(body, want) {
@@ -170,7 +170,7 @@ func TestRocketWakesLongPollsAndStreams(t *testing.T) {
 			if loops > 1 && backend == "evio" {
 				continue
 			}
-			f := rocketFixture(t, backend, func(o *Options) { o.Loops = loops })
+			f := rocketFixture(t, backend, func(o *settings) { o.Loops = loops })
 			var waiting sync.WaitGroup
 			for i := range 6 {
 				waiting.Go(func() {
@@ -203,7 +203,7 @@ func TestRocketWakesLongPollsAndStreams(t *testing.T) {
 
 // TestRocketInACluster: the messages are the leader's, and a new term begins with offsets that nobody has had.
 func TestRocketInACluster(t *testing.T) {
-	f := newClusterFixture(t, "auto", func(o *Options) { o.Loops = 1 })
+	f := newClusterFixture(t, "auto", func(o *settings) { o.Loops = 1 })
 	other := newOtherNode(2)
 	create := other.seal(t, func(b *record.Batch) {
 		if _, err := other.engine.Shard(engine.CatalogueShard).CreateTopic(b, engine.TopicSpec{Name: "r", Partitions: 1, Mode: engine.Rocket}); err != nil {
@@ -238,7 +238,7 @@ func TestRocketInACluster(t *testing.T) {
 		seen += strings.Count(line, `"offset":`)
 	}
 	f.depose("n2")
-	f.server.Forget()
+	f.broker.EndTerm()
 	if rest, err := io.ReadAll(r); err != nil || strings.Contains(string(rest), `"offset":`) {
 		t.Errorf("the stream ended with %q, %v", rest, err)
 	}
@@ -250,7 +250,7 @@ func TestRocketInACluster(t *testing.T) {
 	}
 	produce(1 << 32)
 	// A range that was proposed and lost: the request goes to whoever leads then.
-	f.server.Forget()
+	f.broker.EndTerm()
 	f.lead()
 	f.rep.with(func() { f.rep.manual = true })
 	c, r = f.dial()
@@ -264,7 +264,7 @@ func TestRocketInACluster(t *testing.T) {
 
 // TestRocketUnderManyLoops has producers and consumers on all loops at once; run it with -race.
 func TestRocketUnderManyLoops(t *testing.T) {
-	f := rocketFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := rocketFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.call("POST", "/broker/topics", `{"name":"small","partitions":2,"max_bytes":20000}`)
 	var clients sync.WaitGroup
 	const each = 300
@@ -289,7 +289,7 @@ func TestRocketUnderManyLoops(t *testing.T) {
 	}
 	clients.Wait()
 	for i := range 2 {
-		p := f.server.options.Engine.Topic([]byte("small")).Partition(uint32(i))
+		p := f.broker.Engine().Topic([]byte("small")).Partition(uint32(i))
 		if s := p.Stats(); s.Next != 3*each || s.Bytes > 20_000 {
 			t.Errorf("partition %d: %+v", i, s)
 		}

@@ -28,7 +28,7 @@ func (f *fixture) register(text string, status int) map[string]any {
 
 func TestSchemaRegistry(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) {
+		f := newFixture(t, backend, func(o *settings) {
 			if backend == "uring" {
 				o.Loops = 3
 			}
@@ -65,7 +65,7 @@ func TestSchemaRefusals(t *testing.T) {
 		{`{"type":1}`, "bad_json", "type", 400},
 		{`[]`, "bad_json", "", 400},
 		{``, "bad_json", "empty", 400},
-		{strings.Repeat(" ", queryBodyMax+1), "body_too_large", "1048576", 413},
+		{strings.Repeat(" ", textBytesMax+1), "body_too_large", "1048576", 413},
 		{`{"type":"avro","schema_text":"{\"type\":\"enum\",\"name\":\"E\",\"symbols\":[\"A\"],\"doc\":\"` + strings.Repeat("d", 300_000) + `\"}"}`, "bad_schema", "", 400},
 	} {
 		f.refused("POST", "/broker/schemas", c.body).want(t, c.body, c.status, c.code, c.part)
@@ -126,7 +126,7 @@ func TestQueryBySchemas(t *testing.T) {
 
 // TestJoinOverAllPartitions joins two topics of several partitions, and goes on from where it stopped.
 func TestJoinOverAllPartitions(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"l","partitions":3}`)
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":2}`)
 	const n = 60

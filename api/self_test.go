@@ -5,14 +5,16 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/api/plain"
 )
 
 // What a node says of itself comes behind what it says of the cluster, as the program and the clock have it.
 func TestMetricsHASaysWhatOnlyTheNodeKnows(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) {
+	f := newFixture(t, "auto", func(o *settings) {
 		o.ClockCorrection = func() time.Duration { return -time.Hour }
-		o.Self = func() Self {
-			return Self{Version: "1.2.3", AdvertiseAddr: "n1:7000", DiskFree: 5 << 30, DiskSize: 1 << 40, DiskFull: true}
+		o.Self = func() plain.Self {
+			return plain.Self{Version: "1.2.3", AdvertiseAddr: "n1:7000", DiskFree: 5 << 30, DiskSize: 1 << 40, DiskFull: true}
 		}
 	})
 	_, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json")
@@ -33,12 +35,12 @@ func TestMetricsHASaysWhatOnlyTheNodeKnows(t *testing.T) {
 func TestMetricsHAWhileTheFileSystemHangs(t *testing.T) {
 	var calls atomic.Int32
 	hangs := make(chan struct{})
-	f := newFixture(t, "auto", func(o *Options) {
-		o.Self = func() Self {
+	f := newFixture(t, "auto", func(o *settings) {
+		o.Self = func() plain.Self {
 			if calls.Add(1) <= selfCallsMax {
 				<-hangs
 			}
-			return Self{}
+			return plain.Self{}
 		}
 	})
 	ask := func() int {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/api/wire"
 )
 
 // put at times: message i has ts_ms times[i].
@@ -18,7 +20,7 @@ func (f *fixture) putAt(p int, times ...int) {
 
 func TestFromTime(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(2)
 		f.putAt(1, 50, 10, 40, 30, 60, 20)
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":1,"offset":5}`)
@@ -42,10 +44,10 @@ func TestFromTime(t *testing.T) {
 				_ = s.conn.Close()
 			}
 		}
-		if s := f.tryFollow("/broker/consume/t/g/1?offset=7&from_ts_ms=1", linesType); s.resp.StatusCode != 416 {
+		if s := f.tryFollow("/broker/consume/t/g/1?offset=7&from_ts_ms=1", wire.LinesType); s.resp.StatusCode != 416 {
 			t.Error(s.resp.Status)
 		}
-		s := f.follow("/broker/consume/t/g/1?from_ts_ms=51", eventsType, "Last-Event-ID", "4")
+		s := f.follow("/broker/consume/t/g/1?from_ts_ms=51", wire.EventsType, "Last-Event-ID", "4")
 		s.message(5)
 	})
 }
@@ -53,14 +55,14 @@ func TestFromTime(t *testing.T) {
 // TestFromTimeWaits: who waits for messages of a time is not woken by older ones.
 func TestFromTimeWaits(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(2)
 		for p := range 2 {
 			f.putAt(p, 10)
 			c, r := f.dial()
 			fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000&from_ts_ms=100", p)))
 			f.awaitWaiting(1)
-			s := f.follow(fmt.Sprintf("/broker/consume/t/g/%d?from_ts_ms=100", p), linesType)
+			s := f.follow(fmt.Sprintf("/broker/consume/t/g/%d?from_ts_ms=100", p), wire.LinesType)
 			f.putAt(p, 20, 99)
 			f.awaitWaiting(1)
 			f.putAt(p, 100, 5)
@@ -75,6 +77,6 @@ func TestFromTimeWaits(t *testing.T) {
 			}
 		}
 		f.awaitStreaming(0)
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }

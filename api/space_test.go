@@ -3,21 +3,23 @@ package api
 import (
 	"strings"
 	"testing"
+
+	"ayder/aof"
 )
 
 // Batches are small on a full disk, so a reset needs more of them than may be in flight.
 func TestResetOfManyPartitionsOnAFullDisk(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) {
-		o.Shortage, o.ShortBatchBytes = func() Shortage { return NoData }, 16<<10
+	f := newFixture(t, "auto", func(o *settings) {
+		o.Shortage, o.ShortBatchBytes = func() aof.Shortage { return aof.NoData }, 16<<10
 	})
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1024}`)
-	f.log.set(func(m *memLog) { m.refusal = ErrNoSpace })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
 	name := strings.Repeat("g", 40)
 	group := "/broker/groups/" + name
 	if status, m := f.call("POST", group+"/reset", `{"topic":"t","to":"latest"}`); status != 200 {
 		t.Fatal(status, m)
 	}
-	topic := f.server.options.Engine.Topic([]byte("t"))
+	topic := f.broker.Engine().Topic([]byte("t"))
 	f.server.loops[0].on(func() {
 		for i := range topic.Partitions() {
 			if !topic.Partition(i).HasGroup([]byte(name)) {

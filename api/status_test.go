@@ -60,7 +60,7 @@ func TestLargestLagsAreShown(t *testing.T) {
 
 // TestTimingResetLeavesHistograms: the console's percentiles begin anew; what Prometheus reads only grows.
 func TestTimingResetLeavesHistograms(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for i := range 6 {
 		f.call("GET", "/health", "")
 		if i%2 == 1 {

@@ -8,8 +8,9 @@ import (
 
 // TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they are on.
 func TestStreamsOfDeletedTopic(t *testing.T) {
+	t.Parallel()
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		var all []*live
 		for p := range 3 {
@@ -33,14 +34,14 @@ func TestStreamsOfDeletedTopic(t *testing.T) {
 			t.Fatal(status, text)
 		}
 		f.awaitStreaming(0)
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }
 
 // TestStreamOvertakenByTheFloor: a reader that is too slow for retention gets what was sent, and then hears what it missed.
 func TestStreamOvertakenByTheFloor(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(len(streamTypes))
 		for p, accept := range streamTypes {
 			path := fmt.Sprintf("/broker/consume/t/g/%d?offset=0", p)
@@ -94,7 +95,7 @@ func TestStreamOfWhatIsNotThere(t *testing.T) {
 		f := newFixture(t, backend)
 		f.topic(1)
 		f.put(0, "zero", "one")
-		f.log.set(func(m *memLog) { m.frames = m.frames[:len(m.frames)-1] })
+		f.log.Set(func(m *memLog) { m.Frames = m.Frames[:len(m.Frames)-1] })
 		for _, accept := range streamTypes {
 			s := f.follow("/broker/consume/t/g/0?offset=0", accept)
 			s.message(0)

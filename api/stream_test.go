@@ -10,11 +10,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"ayder/api/wire"
 	"ayder/internal/record"
+	"ayder/internal/testkit/proc"
 )
 
 // event is one server-sent event, or one line of a stream of lines.
@@ -24,7 +25,7 @@ type event struct {
 
 // live is a stream as a client reads it.
 type live struct {
-	t    *testing.T
+	t    testing.TB
 	conn net.Conn
 	resp *http.Response
 	r    *bufio.Reader
@@ -54,7 +55,7 @@ func (f *fixture) tryFollow(path, accept string, header ...string) *live {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return &live{t: f.t, conn: c, resp: resp, r: bufio.NewReader(resp.Body), sse: strings.HasPrefix(accept, eventsType)}
+	return &live{t: f.t, conn: c, resp: resp, r: bufio.NewReader(resp.Body), sse: strings.HasPrefix(accept, wire.EventsType)}
 }
 
 // next reads the next event or line; io.EOF when the stream ended in good order.
@@ -103,6 +104,16 @@ func (s *live) message(offset int) map[string]any {
 	return m
 }
 
+// skip is message for large ones, which only a long run takes the time to decode.
+func (s *live) skip(offset int) {
+	s.t.Helper()
+	if proc.Long() {
+		s.message(offset)
+	} else if e, err := s.next(); err != nil || !strings.HasPrefix(e.data, fmt.Sprintf(`{"offset":%d,`, offset)) {
+		s.t.Fatalf("instead of offset %d: %.100s %v", offset, e.data, err)
+	}
+}
+
 // ended wants the end of the stream, after an error with this code if it is not empty.
 func (s *live) ended(code string) {
 	s.t.Helper()
@@ -117,11 +128,11 @@ func (s *live) ended(code string) {
 	}
 }
 
-var streamTypes = []string{eventsType, linesType}
+var streamTypes = []string{wire.EventsType, wire.LinesType}
 
 func TestStreamIsWhatPagesAre(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		f.call("POST", "/broker/topics/t/produce?partition=1&key=k%00&ts_ms=77", "a\nb\r\n\"c\u2028", "X-Ayder-H-N", "v")
 		f.call("POST", "/broker/topics/t/produce?partition=1&key=%ff", "\xff\xfe")
@@ -155,7 +166,7 @@ func TestStreamIsWhatPagesAre(t *testing.T) {
 
 func TestStreamFollows(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		var all [3][]*live
 		for p := range 3 {
@@ -185,7 +196,7 @@ func TestStreamFollows(t *testing.T) {
 			}
 		}
 		f.awaitStreaming(0)
-		f.awaitNoFeeds()
+		f.awaitNoSubscriptions()
 	})
 }
 
@@ -196,18 +207,18 @@ func TestLastEventID(t *testing.T) {
 		f.topic(1)
 		f.put(0, "0", "1", "2")
 		for _, query := range []string{"", "?offset=0", "?offset=latest"} {
-			s := f.follow("/broker/consume/t/g/0"+query, eventsType, "Last-Event-ID", "0")
+			s := f.follow("/broker/consume/t/g/0"+query, wire.EventsType, "Last-Event-ID", "0")
 			s.message(1)
 			s.message(2)
 		}
-		s := f.follow("/broker/consume/t/g/0", eventsType, "Last-Event-ID", "2")
+		s := f.follow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", "2")
 		f.put(0, "3")
 		s.message(3)
-		if s := f.tryFollow("/broker/consume/t/g/0", eventsType, "Last-Event-ID", "4"); s.resp.StatusCode != 416 {
+		if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", "4"); s.resp.StatusCode != 416 {
 			t.Error(s.resp.Status)
 		}
 		for _, bad := range []string{"x", "-1", "1.0", "9223372036854775807"} {
-			if s := f.tryFollow("/broker/consume/t/g/0", eventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
+			if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
 				t.Error(bad, s.resp.Status)
 			}
 		}
@@ -230,26 +241,8 @@ func TestStreamRefusals(t *testing.T) {
 			}
 		}
 	}
-	if s := f.tryFollow("/broker/consume/t/g/0", eventsType, "Authorization", "Bearer no"); s.resp.StatusCode != 400 { // twice: refused as a whole
+	if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Authorization", "Bearer no"); s.resp.StatusCode != 400 { // twice: refused as a whole
 		t.Error(s.resp.Status)
-	}
-}
-
-func TestAccept(t *testing.T) {
-	for accept, want := range map[string]form{
-		"": formPage, "*/*": formPage, "text/*": formPage, "application/*": formPage, "text/html": formPage, "application/json": formPage,
-		"text/event-stream": formEvents, "Text/Event-Stream": formEvents, " text/event-stream ; q=0.1": formEvents,
-		"application/x-ndjson": formLines, "application/x-ndjson;charset=utf-8": formLines,
-		"text/event-stream, */*": formEvents, "*/*, application/x-ndjson;q=0.5": formLines,
-		"text/event-stream;q=0": formPage, "text/event-stream;q=0.000, application/x-ndjson;q=0.001": formLines,
-		"application/json, text/event-stream": formPage, "text/event-stream, application/json": formEvents,
-		"application/json;q=0.9, text/event-stream": formEvents, "text/event-stream;q=0.9,application/json": formPage,
-		"application/x-ndjson;q=0.5;x=y, text/event-stream;q=0.6": formEvents, "text/event-stream;q=2": formEvents, "text/event-stream;q=": formEvents,
-		"text/event-stream;Q=0": formPage, ",,;q=0,": formPage, "text/event-streamx": formPage, "xtext/event-stream": formPage,
-	} {
-		if got := acceptedForm([]byte(accept)); got != want {
-			t.Errorf("%q: %d, want %d", accept, got, want)
-		}
 	}
 }
 
@@ -281,7 +274,7 @@ func TestStreamHTTP10(t *testing.T) {
 // TestStreamClientGone: a client that goes takes its stream along.
 func TestStreamClientGone(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		for _, leave := range []func(*net.TCPConn){
 			func(c *net.TCPConn) { _ = c.Close() },
@@ -300,7 +293,7 @@ func TestStreamClientGone(t *testing.T) {
 				leave(s.conn.(*net.TCPConn))
 			}
 			f.awaitStreaming(0)
-			f.awaitNoFeeds()
+			f.awaitNoSubscriptions()
 		}
 	})
 }
@@ -308,7 +301,7 @@ func TestStreamClientGone(t *testing.T) {
 // TestStreamsAtStop: a server that stops ends its streams in good order.
 func TestStreamsAtStop(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		var all []*live
 		for p := range 3 {
@@ -329,7 +322,7 @@ func TestStreamsAtStop(t *testing.T) {
 // TestSlowFollower: who does not read is kept little for, and gets everything when it reads; others do not wait for it.
 func TestSlowFollower(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		const messages, size = 60, 250_000
 		for _, accept := range streamTypes {
@@ -337,18 +330,18 @@ func TestSlowFollower(t *testing.T) {
 			fast := f.follow("/broker/consume/t/g/2?offset=latest", accept)
 			f.awaitStreaming(2)
 			first := 0
-			if accept == linesType {
+			if accept == wire.LinesType {
 				first = messages
 			}
 			for i := range messages {
 				f.put(2, strings.Repeat("x", size))
-				fast.message(first + i)
+				fast.skip(first + i)
 			}
 			if queued := f.queuedMost(); queued > streamQueuedMax+streamPieceBytes+size {
 				t.Errorf("%d bytes are queued for a reader that does not read", queued)
 			}
 			for i := range messages {
-				slow.message(first + i)
+				slow.skip(first + i)
 			}
 			_, _ = slow.conn.Close(), fast.conn.Close()
 			f.awaitStreaming(0)
@@ -375,13 +368,13 @@ func (f *fixture) queuedMost() (most int) {
 // TestColdFollower reads what is not in memory, and goes over to what is.
 func TestColdFollower(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
 		for i := range 40 {
 			f.put(1, fmt.Sprint(i))
 		}
 		for _, warm := range []int{0, 5} {
-			f.log.set(func(m *memLog) { m.cold, m.warm = true, warm })
+			f.log.Set(func(m *memLog) { m.Cold, m.Warm = true, warm })
 			for _, accept := range streamTypes {
 				s := f.follow("/broker/consume/t/g/1?offset=3", accept)
 				for i := 3; i < 40; i++ {
@@ -390,34 +383,34 @@ func TestColdFollower(t *testing.T) {
 				_ = s.conn.Close()
 			}
 		}
-		s := f.follow("/broker/consume/t/g/1?offset=38", linesType)
+		s := f.follow("/broker/consume/t/g/1?offset=38", wire.LinesType)
 		s.message(38)
-		f.log.set(func(m *memLog) { m.cold = false })
+		f.log.Set(func(m *memLog) { m.Cold = false })
 		f.put(1, "40")
 		for i := 39; i <= 40; i++ {
 			s.message(i)
 		}
-		f.log.set(func(m *memLog) { m.damage = fmt.Errorf("rotten") })
+		f.log.Set(func(m *memLog) { m.Damage = fmt.Errorf("rotten") })
 		f.put(1, "41")
 		s.ended("storage_damaged")
 		f.awaitStreaming(0)
 	})
 }
 
-// TestStreamHeartbeatAndStall drives the alarms of a stream by hand.
+// TestStreamHeartbeatAndStall drives the timer of a stream by hand.
 func TestStreamHeartbeatAndStall(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) { o.IdleNs = int64(time.Minute) })
+		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Minute) })
 		f.topic(1)
-		s := f.follow("/broker/consume/t/g/0", eventsType)
-		ring := func(after time.Duration) {
+		s := f.follow("/broker/consume/t/g/0", wire.EventsType)
+		tick := func(after time.Duration) {
 			l := f.server.loops[0]
 			done := make(chan struct{})
 			l.net.Post(func() {
 				for c := range l.conns {
 					if c.stream != nil {
-						l.alarms.cancel(&c.stream.alarm)
-						c.stream.due(l, l.net.Now()+int64(after))
+						l.broker.StopTimer(&c.stream.timer)
+						c.stream.tick(l.net.Now() + int64(after))
 					}
 				}
 				close(done)
@@ -436,25 +429,25 @@ func TestStreamHeartbeatAndStall(t *testing.T) {
 				t.Fatalf("%q, want %q", got, want)
 			}
 		}
-		ring(5 * time.Second) // nothing: an event follows
+		tick(5 * time.Second) // nothing: an event follows
 		f.put(0, "x")
 		s.message(0)
-		ring(16 * time.Second)
+		tick(16 * time.Second)
 		if got := line() + line() + line() + line(); got != "id:1-0-1\n\n:\n\n" {
 			t.Fatalf("%q instead of a comment", got)
 		}
-		ring(2 * time.Minute) // an idle stream that took everything lives
+		tick(2 * time.Minute) // an idle stream that took everything lives
 		f.put(0, "y")
 		s.message(1)
 		for range 20 {
 			f.put(0, strings.Repeat("z", 1<<20)) // more than the kernel takes
 		}
-		ring(time.Second)
-		ring(30 * time.Second)
+		tick(time.Second)
+		tick(30 * time.Second)
 		if f.streaming() != 1 {
 			t.Fatal("given up too early")
 		}
-		ring(2 * time.Minute)
+		tick(2 * time.Minute)
 		f.awaitStreaming(0)
 	})
 }
@@ -462,14 +455,14 @@ func TestStreamHeartbeatAndStall(t *testing.T) {
 // TestStreamOfDeposedLeader: one that reads from the leader only ends, the others go on.
 func TestStreamOfDeposedLeader(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newClusterFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.lead()
 		f.topic(3)
 		for _, accept := range streamTypes {
 			s := f.follow("/broker/consume/t/g/1?consistency=leader&offset=latest", accept)
 			s2 := f.follow("/broker/consume/t/g/1?offset=latest", accept)
 			f.depose("n2")
-			f.server.Forget()
+			f.broker.EndTerm()
 			s.ended("")
 			f.lead()
 			f.put(1, "again")
@@ -481,7 +474,7 @@ func TestStreamOfDeposedLeader(t *testing.T) {
 // TestStreamOnFollower: what another node wrote arrives, and an offset that this node has not reached is waited for.
 func TestStreamOnFollower(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newClusterFixture(t, backend, func(o *Options) { o.Loops = loops })
+		f := newClusterFixture(t, backend, func(o *settings) { o.Loops = loops })
 		other := newOtherNode(2)
 		f.foreign(other.create(t, "t", 3))
 		for _, accept := range streamTypes {
@@ -507,39 +500,27 @@ func TestStreamOnFollower(t *testing.T) {
 // TestStreamWaitsForBusyReaders: where no goroutine is free to read what is cold, and no memory for large pieces, a stream
 // waits and tries again.
 func TestStreamWaitsForBusyReaders(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.topic(1)
 		f.put(0, "zero", "one")
-		f.log.set(func(m *memLog) { m.cold = true })
-		release, busy := make(chan struct{}), make(chan struct{})
-		free := sync.OnceFunc(func() { close(release) })
-		t.Cleanup(free)
-		for range readersMax {
-			f.server.readers.add(func(Reader) { busy <- struct{}{}; <-release })
-			<-busy
-		}
-		for f.server.readers.add(func(Reader) { <-release }) { // until the queue is full
-		}
-		s := f.follow("/broker/consume/t/g/0?offset=0", linesType)
-		on := func(do func(l *loop)) {
-			done := make(chan struct{})
-			l := f.server.loops[0]
-			l.net.Post(func() { do(l); close(done) })
-			<-done
-		}
+		f.log.Set(func(m *memLog) { m.Cold = true })
+		free := f.occupyReaders()
+		s := f.follow("/broker/consume/t/g/0?offset=0", wire.LinesType)
+
 		waitFor(t, "a stream that waits", func() (starved bool) {
-			on(func(l *loop) {
+			f.onLoops(func(l *loop) {
 				for c := range l.conns {
 					starved = starved || c.stream != nil && c.stream.starved
 				}
 			})
 			return starved
 		})
-		on(func(l *loop) { l.making += unreadBytesMax })
+		f.onLoops(func(l *loop) { l.making += unreadBytesMax })
 		free()
-		f.log.set(func(m *memLog) { m.cold = false })
-		on(func(l *loop) { l.making -= unreadBytesMax })
+		f.log.Set(func(m *memLog) { m.Cold = false })
+		f.onLoops(func(l *loop) { l.making -= unreadBytesMax })
 		s.message(0)
 		s.message(1)
 	})

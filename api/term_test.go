@@ -10,8 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // Terms of leadership: what is answered when one ends with writes under way, and what the next one builds on.
@@ -26,7 +28,7 @@ func (f *clusterFixture) await(n int) {
 }
 
 // leader is a fixture that leads, with a topic t.
-func newLeader(t *testing.T, backend string, partitions int, change ...func(*Options)) *clusterFixture {
+func newLeader(t *testing.T, backend string, partitions int, change ...func(*settings)) *clusterFixture {
 	t.Helper()
 	f := newClusterFixture(t, backend, change...)
 	f.lead()
@@ -67,7 +69,7 @@ func TestAWriteThatWasNeverProposed(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce", "refused by the log"))
 	f.await(1)
 	p := f.rep.take(-1)[0]
-	p.loop.Post(func() { p.batch.Done(p.batch, ErrNotProposed) })
+	p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrNotProposed) })
 	expect(t, r, "503 it was not stored")
 }
 
@@ -97,7 +99,7 @@ func TestLostWithSeveralBatches(t *testing.T) {
 		fmt.Fprint(clients[i], post("/broker/topics/t/produce", "a"))
 		expect(t, r, "307 redirect_to_leader")
 	}
-	if f.server.failure.Load() != nil {
+	if strings.Contains(f.broker.Unready(), "storage failed") {
 		t.Fatal("the loss of leadership counts as a failure of the log")
 	}
 }
@@ -125,7 +127,7 @@ func TestLostInOrder(t *testing.T) {
 
 // TestLostOnSeveralLoops: answers that belong to connections of other loops come back, too.
 func TestLostOnSeveralLoops(t *testing.T) {
-	f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
+	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	f.manual()
 	const conns = 6
 	var readers []*bufio.Reader
@@ -173,7 +175,7 @@ func TestLostOnSeveralLoops(t *testing.T) {
 // TestFrameOfThePastTermIsCommitted: the client was told that nobody knows; the retry finds the first try.
 func TestFrameOfThePastTermIsCommitted(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = loops })
+		f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = loops })
 		f.manual()
 		c, r := f.dial()
 		fmt.Fprint(c, post("/broker/topics/t/produce?partition=4&idempotency_key=first", "a"))
@@ -217,15 +219,15 @@ func TestOwnBatchIsCommittedAfterItsTerm(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce?partition=0", "a"))
 	f.await(1)
 	f.raft.Lock()
-	f.server.Forget()
+	f.broker.EndTerm()
 	f.raft.Unlock()
 	expect(t, r, "503 leadership_lost")
 	f.commit(-1)
 	waitFor(t, "the message", func() bool {
-		return f.server.options.Engine.Topic([]byte("t")).Partition(0).Next() == 1
+		return f.broker.Engine().Topic([]byte("t")).Partition(0).Next() == 1
 	})
 	if status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b"); status != 503 || m["error"] != "no_leader" {
-		t.Fatal("a loop writes between Forget and BeginTerm: ", status, m)
+		t.Fatal("a loop writes between EndTerm and BeginTerm: ", status, m)
 	}
 	f.rep.with(func() { f.rep.manual = false })
 	f.lead()
@@ -249,7 +251,7 @@ func TestBeginTermForgets(t *testing.T) {
 	expect(t, r, "503 leadership_lost", "503 leadership_lost")
 	fmt.Fprint(c, post("/broker/topics/t/produce?idempotency_key=1", "new"))
 	for _, p := range lost { // it tells now, when the offsets are given again
-		p.loop.Post(func() { p.batch.Done(p.batch, ErrLeadershipLost) })
+		p.loop.Post(func() { p.batch.Done(p.batch, raftlog.ErrLeadershipLost) })
 	}
 	f.await(1)
 	f.commit(-1)
@@ -261,8 +263,8 @@ func TestBeginTermForgets(t *testing.T) {
 
 // TestHeldBackRequestsAreRedirected: they waited for room in the log, and now for somebody else's.
 func TestHeldBackRequestsAreRedirected(t *testing.T) {
-	f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
-	f.log.set(func(m *memLog) { m.refusal = ErrBusy })
+	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
+	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
 	var readers []*bufio.Reader
 	paths := []string{"/broker/topics/t/produce?partition=0", "/broker/topics/t/produce-ndjson?partition=1", "/broker/topics/new/produce?partition=2&key=a%20b"}
 	for _, path := range paths {
@@ -296,7 +298,7 @@ func TestTheLogRefusesFirst(t *testing.T) {
 	f := newLeader(t, "auto", 1)
 	f.rep.with(func() { f.rep.accepting = false })
 	f.refused("POST", "/broker/topics/t/produce", "v").want(t, "while we are the leader still", 503, "no_leader", "")
-	f.cluster.set(func(c *fakeCluster) { c.status.LeaderID, c.status.LeaderHTTPAddr = "n2", leaderAddr })
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr })
 	for _, path := range []string{"/broker/topics/t/produce?partition=0", "/broker/topics/t/produce-ndjson", "/broker/topics/auto/produce"} {
 		f.redirected("POST", path, "1", "http://"+leaderAddr+path)
 	}
@@ -307,7 +309,7 @@ func TestTheLogRefusesFirst(t *testing.T) {
 // TestAutoCreateIsLost: nothing of the produce itself was proposed, so it goes to the leader.
 func TestAutoCreateIsLost(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLeader(t, readsOn(t), 1, func(o *Options) { o.Loops = loops })
+		f := newLeader(t, readsOn(t), 1, func(o *settings) { o.Loops = loops })
 		f.manual()
 		var readers []*bufio.Reader
 		for i := range 3 {
@@ -334,22 +336,12 @@ func TestAutoCreateIsLost(t *testing.T) {
 	}
 }
 
-// parked is how many answers wait for a batch.
-func (f *fixture) parked() (n int) {
-	ch := make(chan int)
-	for _, l := range f.server.loops {
-		l.net.Post(func() { ch <- l.parked() })
-		n += <-ch
-	}
-	return n
-}
-
 // TestFollowersApplyWhatOtherLoopsMade: frames of a node with another number of loops, topics created in between, in
 // calls of every size.
 func TestFollowersApplyWhatOtherLoopsMade(t *testing.T) {
 	for _, loops := range []int{1, 3} {
 		for made := 1; made <= 4; made += 3 {
-			f := newClusterFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+			f := newClusterFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 			other := newOtherNode(made)
 			var frames [][]byte
 			for i := range 5 {
@@ -364,7 +356,7 @@ func TestFollowersApplyWhatOtherLoopsMade(t *testing.T) {
 				f.foreign(frames[:n]...)
 				frames = frames[n:]
 			}
-			if state := f.server.options.Engine.AppendState(nil); string(state) != string(other.engine.AppendState(nil)) {
+			if state := f.broker.Engine().AppendState(nil); string(state) != string(other.engine.AppendState(nil)) {
 				t.Fatalf("%d loops: the state differs from that of the node with %d", loops, made)
 			}
 			if _, m := f.call("GET", "/broker/consume/t4/g/6?limit=1000", ""); m["count"] != 10.0 {
@@ -383,9 +375,9 @@ func TestFollowersApplyWhatOtherLoopsMade(t *testing.T) {
 
 // TestOwnAndForeignFramesTogether: a topic of ours that was committed is there before the next leader's messages in it.
 func TestOwnAndForeignFramesTogether(t *testing.T) {
-	f := newLeader(t, readsOn(t), 1, func(o *Options) { o.Loops = 3 })
+	f := newLeader(t, readsOn(t), 1, func(o *settings) { o.Loops = 3 })
 	other := newOtherNode(2)
-	f.log.set(func(m *memLog) { other.adopt(t, m.frames...) })
+	f.log.Set(func(m *memLog) { other.adopt(t, m.Frames...) })
 	f.manual()
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics", `{"name":"mine","partitions":6}`))
@@ -398,12 +390,12 @@ func TestOwnAndForeignFramesTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.raft.Lock()
-	f.server.ApplyCommitted([]CommittedFrame{{Frame: own.batch.Frame(), Own: own.batch}, {Frame: frame}})
+	f.broker.ApplyCommitted([]raftlog.Committed{{Frame: own.batch.Frame(), Own: own.batch}, {Frame: frame}})
 	f.raft.Unlock()
 	expect(t, r, "201 mine")
-	f.server.awaitLoops(f.server.loops)
+	f.awaitLoops()
 	for p := range uint32(6) {
-		if n := f.server.options.Engine.Topic([]byte("mine")).Partition(p).Next(); n != 1 {
+		if n := f.broker.Engine().Topic([]byte("mine")).Partition(p).Next(); n != 1 {
 			t.Fatalf("partition %d: next %d", p, n)
 		}
 	}
@@ -412,7 +404,7 @@ func TestOwnAndForeignFramesTogether(t *testing.T) {
 // TestShutdownWithWritesParked: leadership goes while the server drains; every write is answered.
 func TestShutdownWithWritesParked(t *testing.T) {
 	for _, outcome := range []string{"lost", "committed"} {
-		f := newLeader(t, readsOn(t), 6, func(o *Options) { o.Loops = 3 })
+		f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 		f.manual()
 		var clients []net.Conn
 		var readers []*bufio.Reader
@@ -442,9 +434,9 @@ func TestShutdownWithWritesParked(t *testing.T) {
 			t.Error(err)
 		}
 		f.raft.Lock()
-		f.server.BeginTerm() // and none of these waits for loops that are gone
-		f.server.Forget()
-		f.server.ApplyCommitted([]CommittedFrame{{Frame: record.Frame{Header: record.Header{Index: 99, Kind: record.KindRaft}}}})
+		f.broker.BeginTerm() // and none of these waits for loops that are gone
+		f.broker.EndTerm()
+		f.broker.ApplyCommitted([]raftlog.Committed{{Frame: record.Frame{Header: record.Header{Index: 99, Kind: record.KindRaft}}}})
 		f.raft.Unlock()
 	}
 }
@@ -466,7 +458,7 @@ func TestFailureOfTheLogInACluster(t *testing.T) {
 
 // TestCheckpointOfAFollower holds everything that ApplyCommitted was given before.
 func TestCheckpointOfAFollower(t *testing.T) {
-	f := newClusterFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newClusterFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	other := newOtherNode(1)
 	frames := [][]byte{other.create(t, "t", 5)}
 	for range 20 {
@@ -474,7 +466,7 @@ func TestCheckpointOfAFollower(t *testing.T) {
 	}
 	f.foreign(frames...)
 	payload := make(chan []byte, 1)
-	f.server.Checkpoint(func(p []byte) { payload <- p })
+	f.broker.Checkpoint(func(p []byte) { payload <- p })
 	restored := engine.New(engine.Config{Shards: 2})
 	if err := restored.Restore(<-payload); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 // A token that reaches some topics learns the names of no others, metrics included.
 func TestMetricsShowOnlyTopicsInReach(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.Tokens.Swap(mustTokens(t, "dev:narrow@read/allowed.")) })
+	f := newFixture(t, "auto", func(o *settings) { o.Tokens.Swap(mustTokens(t, "dev:narrow@read/allowed.")) })
 	f.call("POST", "/broker/topics/allowed.a/produce?partition=0", "x")
 	f.call("POST", "/broker/topics/secret/produce?partition=0", "x")
 	for _, topic := range []string{"allowed.a", "secret"} {

@@ -1,10 +1,17 @@
 package api
 
-// Large answers that nobody reads.
-//
-// A slow reader costs its client nothing, so what a loop keeps for all of them together is bounded. What is small needs no room: when
-// there is none left, pages and pieces of streams become small, and only a message that is large by itself is refused. Then
-// connections that have taken nothing for a while are cut off, so that this ends although their clients hang.
+import (
+	"time"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+)
+
+const (
+	unreadPageBytes = 256 << 10        // an answer from this size on counts as unread until the kernel has taken it
+	unreadBytesMax  = 256 << 20        // large answers that one loop keeps for slow readers and in the making
+	unreadStallMax  = 30 * time.Second // after which a client that takes nothing may be cut off
+)
 
 // unread is a connection with a large answer that its client may not have read.
 type unread struct {
@@ -20,6 +27,10 @@ func (l *loop) noteUnread(c *conn, size int) {
 }
 
 // mayMake tells whether there is room for another large answer.
+//
+// Reading slowly costs a client nothing, so what a loop keeps for all of them is bounded. Without room, pages become
+// small and only a message that is large by itself is refused. Connections that have taken nothing for a while are cut
+// off then.
 func (l *loop) mayMake() bool {
 	total, at := l.making, l.net.Now()
 	for c, u := range l.unread {
@@ -55,4 +66,16 @@ func (l *loop) pageBytes(most int) int {
 	return unreadPageBytes - 1
 }
 
-var errUnread = errOverloaded.with("too many large answers wait for slow readers")
+var errUnread = problem.Overloaded.With("too many large answers wait for slow readers")
+
+// offload is broker.Loop.Offload for a job that makes an answer of about size bytes.
+func (l *loop) offload(size int, job func(broker.Reader) error, done func(error)) error {
+	err := l.broker.Offload(job, func(err error) {
+		l.making -= size
+		done(err)
+	})
+	if err == nil {
+		l.making += size
+	}
+	return err
+}

@@ -6,13 +6,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ayder/api/wire"
 )
 
 // TestUnreadPagesAreBounded: clients that ask for large pages and do not read them are refused more once the loop keeps enough for
 // them. All others go on with what is small; what is large waits until those clients read, go, or have hung for long enough.
 func TestUnreadPagesAreBounded(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) { o.IdleNs = int64(time.Hour) })
+		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Hour) })
 		f.topic(3)
 		f.put(1, "small")
 		for range 3 {
@@ -42,7 +44,7 @@ func TestUnreadPagesAreBounded(t *testing.T) {
 			},
 			func([]net.Conn) { stalled(unreadStallMax) },
 		} {
-			s := f.follow("/broker/consume/t/g/1?offset=latest", linesType)
+			s := f.follow("/broker/consume/t/g/1?offset=latest", wire.LinesType)
 			var slow []net.Conn
 			for ; !full(); slow = append(slow, f.hang(large)) {
 				if stalled(0); len(slow) == 60 {
@@ -79,13 +81,11 @@ func (f *fixture) hang(path string) net.Conn {
 	fmt.Fprint(c, get(path))
 	waitFor(f.t, "the answer", func() (made bool) {
 		home := f.home(c)
-		if home != nil {
-			home.on(func() {
-				for x := range home.conns {
-					made = made || x.net.RemoteAddr() == c.LocalAddr().String() && x.net.Queued() > 0
-				}
-			})
-		}
+		home.on(func() {
+			for x := range home.conns {
+				made = made || x.net.RemoteAddr() == c.LocalAddr().String() && x.net.Queued() > 0
+			}
+		})
 		return made
 	})
 	return c
@@ -93,19 +93,20 @@ func (f *fixture) hang(path string) net.Conn {
 
 // TestStreamsWithoutRoomShowThatTheyLive: a stream whose next message has no room may wait for minutes, in which its client has to hear something.
 func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "auto")
 	f.topic(1)
 	l := f.server.loops[0]
-	s := f.follow("/broker/consume/t/g/0?offset=latest", eventsType)
+	s := f.follow("/broker/consume/t/g/0?offset=latest", wire.EventsType)
 	l.on(func() { l.making += unreadBytesMax })
 	f.put(0, strings.Repeat("x", 2*unreadPageBytes))
 	waitFor(t, "the stream to lack room", func() (starved bool) {
 		l.on(func() {
-			l.eachAlarmed(func(who alarmed) {
-				if s, ok := who.(*stream); ok && s.starved {
+			for c := range l.conns {
+				if s := c.stream; s != nil && s.starved {
 					s.wroteAt, starved = l.net.Now()-int64(heartbeatEvery), true
 				}
-			})
+			}
 		})
 		return starved
 	})

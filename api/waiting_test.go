@@ -17,7 +17,7 @@ import (
 func TestDuplicateThatGaveUpIsNotDurable(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	path := "/broker/topics/t/produce?idempotency_key=x&timeout_ms="
 	for _, timeout := range []string{"0", "0", "1", "20"} {
 		status, m := f.call("POST", path+timeout, "a")
@@ -25,7 +25,7 @@ func TestDuplicateThatGaveUpIsNotDurable(t *testing.T) {
 			t.Fatalf("timeout_ms=%s: %d %v", timeout, status, m)
 		}
 	}
-	f.log.release()
+	f.log.Release()
 	status, m := f.call("POST", path+"0", "a")
 	for m["durable"] != true {
 		status, m = f.call("POST", path+"0", "a")
@@ -38,7 +38,7 @@ func TestDuplicateThatGaveUpIsNotDurable(t *testing.T) {
 // TestFirstProduceWithoutWaiting: the topic has to be made first, which the client's 0 ms do not cover.
 func TestFirstProduceWithoutWaiting(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 		for i := range 8 {
 			status, m := f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?timeout_ms=0", i), "a")
 			if status != 200 || m["offset"] != 0.0 || m["synced"] != false {
@@ -49,14 +49,14 @@ func TestFirstProduceWithoutWaiting(t *testing.T) {
 }
 
 func TestTopicCreationTimesOut(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) { o.CommitTimeoutNs = int64(20 * time.Millisecond) })
-	f.log.set(func(m *memLog) { m.hold = true })
+	f := newFixture(t, "auto", func(o *settings) { o.CommitTimeoutNs = int64(20 * time.Millisecond) })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	for _, call := range [][2]string{{"/broker/topics", `{"name":"t"}`}, {"/broker/topics/u/produce", "x"}, {"/broker/topics/u/produce?timeout_ms=60000", "x"}} {
 		if status, m := f.call("POST", call[0], call[1]); status != 504 || m["error"] != "commit_timeout" {
 			t.Errorf("%s: %d %v", call[0], status, m)
 		}
 	}
-	f.log.release()
+	f.log.Release()
 	waitFor(t, "the topics", func() bool { _, m := f.call("GET", "/broker/topics", ""); return m["count"] == 2.0 })
 	if _, m := f.call("GET", "/broker/consume/u/g/0", ""); m["count"] != 0.0 {
 		t.Fatal("a produce that was answered 504 before its topic existed was executed later: ", m)
@@ -66,9 +66,9 @@ func TestTopicCreationTimesOut(t *testing.T) {
 // TestDeadlinesOnOtherLoops has every loop give up answers of connections that belong to others,
 // while those connections wait on their own loop as well: the race detector is the judge.
 func TestDeadlinesOnOtherLoops(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 3 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":6}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	const conns, requests = 6, 12
 	done := make(chan error, conns)
 	for i := range conns {
@@ -104,7 +104,7 @@ func TestDeadlinesOnOtherLoops(t *testing.T) {
 // TestTimingFields: whatever way an answer took, its five figures are integers, and their sum is
 // no longer than the test itself.
 func TestTimingFields(t *testing.T) {
-	f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = 2 })
+	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	began := time.Now()
 	for _, path := range []string{
@@ -136,7 +136,7 @@ func TestTimingFields(t *testing.T) {
 func TestServerTimingAndDate(t *testing.T) {
 	line := regexp.MustCompile(`^recv_parse;dur=\d+\.\d{3}, queue;dur=\d+\.\d{3}(, commit;dur=\d+\.\d{3})?, server;dur=\d+\.\d{3}$`)
 	for _, on := range []bool{true, false} {
-		f := newFixture(t, "auto", func(o *Options) { o.ServerTiming = on })
+		f := newFixture(t, "auto", func(o *settings) { o.ServerTiming = on })
 		for _, call := range [][3]string{
 			{"POST", "/broker/topics/t/produce", "commit"},
 			{"GET", "/broker/consume/t/g/0", ""},
@@ -169,9 +169,9 @@ func TestFullBatches(t *testing.T) {
 		"waiters": {72, 250, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, readsOn(t), func(o *Options) { o.CommitsInFlight = 1 })
+			f := newFixture(t, readsOn(t), func(o *settings) { o.CommitsInFlight = 1 })
 			f.call("POST", "/broker/topics", `{"name":"t","partitions":100}`)
-			f.log.set(func(m *memLog) { m.hold = true })
+			f.log.Set(func(m *memLog) { m.Hold = true })
 			f.call("POST", "/broker/topics/t/produce?partition=99&timeout_ms=0", "occupies the disk")
 			done := make(chan error, tt.conns)
 			for i := range tt.conns {
@@ -198,7 +198,7 @@ func TestFullBatches(t *testing.T) {
 				_, text, _ := f.raw("GET", "/metrics", "")
 				return regexp.MustCompile(`held_back[^\n]* [1-9]`).Match(text)
 			})
-			f.log.release()
+			f.log.Release()
 			for range tt.conns {
 				if err := <-done; err != nil {
 					t.Error(err)

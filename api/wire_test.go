@@ -293,12 +293,12 @@ func TestHalfClose(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-		f.log.set(func(m *memLog) { m.hold = true })
+		f.log.Set(func(m *memLog) { m.Hold = true })
 		c, r := f.dial()
 		fmt.Fprint(c, post("/broker/topics/t/produce", "a"), post("/broker/topics/t/produce", "b"), get("/metrics"), get("/broker/consume/t/g/0"), post("/broker/topics/u/produce", "c"))
 		_ = c.(*net.TCPConn).CloseWrite()
 		time.Sleep(20 * time.Millisecond)
-		f.log.release()
+		f.log.Release()
 		for i, want := range []string{`"offset":0,`, `"offset":1,`, "ayder_", `"count":2,`, `"offset":0,`} {
 			if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, want) {
 				t.Fatalf("answer %d: %d %s", i, status, body)
@@ -319,19 +319,19 @@ func TestHalfClose(t *testing.T) {
 // TestClientGoneWhileParked: its messages are appended all the same, and nobody else gets its answers.
 func TestClientGoneWhileParked(t *testing.T) {
 	for _, loops := range []int{1, 3} {
-		f := newFixture(t, readsOn(t), func(o *Options) { o.Loops = loops })
+		f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = loops })
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":3}`)
-		f.log.set(func(m *memLog) { m.hold = true })
+		f.log.Set(func(m *memLog) { m.Hold = true })
 		for i := range 12 {
 			c, _ := f.dial()
 			fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%3), "gone"), post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%3), "gone"), post("/broker/topics/new/produce", "x"), get("/metrics"))
-			waitFor(t, "a commit", func() bool { return f.log.commits() > 0 })
+			waitFor(t, "a commit", func() bool { return f.log.Commits() > 0 })
 			_ = c.(*net.TCPConn).SetLinger(0)
 			_ = c.Close()
 		}
 		c, r := f.dial()
 		fmt.Fprint(c, post("/broker/topics/t/produce?partition=1", "here"))
-		f.log.release()
+		f.log.Release()
 		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"partition":1,`) {
 			t.Fatal(status, body)
 		}
@@ -347,7 +347,7 @@ func TestClientGoneWhileParked(t *testing.T) {
 // answer closes it. What is idle when the time is over is closed, and a request that meets that end meets no reset.
 func TestLastCall(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) { o.LastCallNs = int64(time.Hour) })
+		f := newFixture(t, backend, func(o *settings) { o.LastCallNs = int64(time.Hour) })
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 		c, r := f.dial()
 		piped, pr := f.dial()
@@ -395,7 +395,7 @@ func TestLastCall(t *testing.T) {
 // TestIdleConnectionsEnd: without a last request the connection ends in good order, also for a request that crosses the end.
 func TestIdleConnectionsEnd(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) { o.LastCallNs = 1 })
+		f := newFixture(t, backend, func(o *settings) { o.LastCallNs = 1 })
 		c, r := f.dial()
 		fmt.Fprint(c, get("/health"))
 		readHead(t, r, "GET")
@@ -421,10 +421,10 @@ func TestDraining(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-		f.log.set(func(m *memLog) { m.hold = true })
+		f.log.Set(func(m *memLog) { m.Hold = true })
 		parked, parkedReader := f.dial()
 		fmt.Fprint(parked, post("/broker/topics/t/produce", "a"))
-		waitFor(t, "the commit", func() bool { return f.log.commits() == 1 })
+		waitFor(t, "the commit", func() bool { return f.log.Commits() == 1 })
 		begun, begunReader := f.dial()
 		fmt.Fprint(begun, "GET /hea")
 		idle, idleReader := f.dial()
@@ -445,12 +445,15 @@ func TestDraining(t *testing.T) {
 		if head := readHead(t, begunReader, "GET"); !strings.HasPrefix(head, "HTTP/1.1 200 ") || !strings.Contains(head, "Connection: close") {
 			t.Error("a request that was coming in: ", head)
 		}
-		f.log.release()
+		f.log.Release()
 		if status, body := answer(t, parkedReader, "POST"); status != 200 || !strings.Contains(body, `"synced":true`) {
 			t.Error("a produce in flight: ", status, body)
 		}
 		if _, err := parkedReader.ReadByte(); err != io.EOF {
 			t.Error(err)
+		}
+		for _, c := range []net.Conn{parked, begun, idle} { // or the server lingers for them
+			_ = c.Close()
 		}
 		if err := <-stopped; err != nil {
 			t.Error(err)
@@ -468,8 +471,9 @@ func TestDraining(t *testing.T) {
 // TestDeadlines: a head that does not end is answered 408, so is a body that stops, and an idle
 // connection is closed without a word.
 func TestDeadlines(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) {
+		f := newFixture(t, backend, func(o *settings) {
 			o.HeaderNs, o.IdleNs = int64(50*time.Millisecond), int64(time.Second) // so long a client may take to begin
 			o.HTTP.BodyMax = 16 << 10                                             // a second for a chunked body
 		})
@@ -514,16 +518,17 @@ func TestDeadlines(t *testing.T) {
 
 // TestParkedAnswersHaveNoDeadlineOfTheirOwn: waiting for a slow disk is neither idle nor slow.
 func TestParkedAnswersHaveNoDeadlineOfTheirOwn(t *testing.T) {
-	f := newFixture(t, "auto", func(o *Options) {
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) {
 		o.HeaderNs, o.IdleNs = int64(10*time.Millisecond), int64(time.Second) // so long a client may take to begin
 	})
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
-	f.log.set(func(m *memLog) { m.hold = true })
+	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	fmt.Fprint(c, post("/broker/topics/t/produce", "a"))
-	waitFor(t, "the commit", func() bool { return f.log.commits() == 1 })
+	waitFor(t, "the commit", func() bool { return f.log.Commits() == 1 })
 	time.Sleep(3200 * time.Millisecond) // two sweeps of the deadlines, once it would be over
-	f.log.release()
+	f.log.Release()
 	if status, body := answer(t, r, "POST"); status != 200 {
 		t.Fatal(status, body)
 	}
@@ -587,8 +592,9 @@ func TestManyPipelinedProduces(t *testing.T) {
 
 // TestBlankLineBehindABody: old clients send one. The connection is idle then, however long the next request is in coming.
 func TestBlankLineBehindABody(t *testing.T) {
+	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
-		f := newFixture(t, backend, func(o *Options) { o.HeaderNs = int64(200 * time.Millisecond) })
+		f := newFixture(t, backend, func(o *settings) { o.HeaderNs = int64(200 * time.Millisecond) })
 		c, r := f.dial()
 		for _, blank := range []string{"\r\n", "\n\r\n", "\r"} {
 			fmt.Fprint(c, post("/broker/topics/t/produce?partition=0", "v")+blank)

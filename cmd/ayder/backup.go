@@ -8,18 +8,13 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ayder/aof"
-	"ayder/api"
 	"ayder/internal/backup"
 	"ayder/internal/manual"
 )
 
-// Contents implements api.Backup.
+// Contents implements plain.Backup.
 func (st *store) Contents() (any, error) {
 	c, err := st.log.Contents(st.committed())
-	if errors.Is(err, aof.ErrBusy) {
-		err = fmt.Errorf("%w: %w", api.ErrBusy, err)
-	}
 	if err == nil {
 		c.Incomplete = st.incomplete
 	}
@@ -40,17 +35,13 @@ func (st *store) noteMissing() {
 	st.logger.Error("messages are missing from the log; stop the server and run ayder repair", "first", what)
 }
 
-// ReadPiece implements api.Backup.
+// ReadPiece implements plain.Backup.
 func (st *store) ReadPiece(name, id string, p []byte, off int64) (int, error) {
 	limit := st.log.Durable()
 	if committed := st.committed(); committed != nil {
 		limit = committed()
 	}
-	n, err := st.log.ReadPiece(name, id, p, off, limit)
-	if errors.Is(err, aof.ErrNotFound) {
-		err = fmt.Errorf("%w: %w", api.ErrPieceGone, err)
-	}
-	return n, err
+	return st.log.ReadPiece(name, id, p, off, limit)
 }
 
 // committed tells how much of what is durable cannot be taken back; nil: all of it.
@@ -58,7 +49,7 @@ func (st *store) committed() func() uint64 {
 	if st.cluster == nil {
 		return nil
 	}
-	return st.cluster.node.Applied
+	return st.cluster.Applied
 }
 
 // dirTool is a command that works on directories.

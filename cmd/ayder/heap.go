@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The garbage that may pile up is bounded in bytes, not in percent of what lives. A broker's heap is small, and with 400
-// percent the collector hardly ever runs; ten million keys are half a gigabyte, nearly without pointers, and four times
-// that in garbage would be the greater part of the process. So the percentage falls as the live heap grows.
+// The garbage that may pile up is bounded in bytes, not in percent of what lives. A broker's heap is small, and with
+// 400 percent the collector hardly ever runs; ten million keys are half a gigabyte, nearly without pointers, and four
+// times that in garbage would be the greater part of the process. So the percentage falls as the live heap grows.
 
 const (
 	heapSpareBytes = 256 << 20 // garbage at most
@@ -16,7 +16,8 @@ const (
 	heapLookEvery  = time.Second
 )
 
-// paceCollector adapts the collector's percentage to the live heap, at most to percent, for as long as the process lives.
+// paceCollector adapts the collector's percentage to the live heap, at most to percent, for as long as the process
+// lives.
 func paceCollector(percent int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	inForce := percent

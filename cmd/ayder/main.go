@@ -38,7 +38,8 @@ var (
 	revision = ""
 )
 
-// exitSettings is EX_CONFIG of sysexits.h. A supervisor must be able to tell wrong settings from a crash, after which Go exits with 2.
+// exitSettings is EX_CONFIG of sysexits.h. A supervisor must be able to tell wrong settings from a crash, after which
+// Go exits with 2.
 const exitSettings = 78
 
 func main() { os.Exit(run(os.Args[1:])) }
@@ -74,7 +75,9 @@ func run(args []string) int {
 	case "help":
 		return report(config.Help(os.Stdout))
 	}
-	fmt.Fprintf(os.Stderr, "ayder: unknown command %q; known are serve, check, dump, restore, repair, version, man, completion, client, help, %s\n", command, strings.Join(cli.Words(), ", "))
+	fmt.Fprintf(os.Stderr,
+		"ayder: unknown command %q; known are serve, check, dump, restore, repair, version, man, completion, "+
+			"client, help, %s\n", command, strings.Join(cli.Words(), ", "))
 	return 2
 }
 
@@ -89,7 +92,9 @@ func client(args []string) int {
 		fmt.Fprintln(os.Stderr, "ayder: finishing what is under way; interrupt again to quit at once")
 	})()
 	getenv := func(name string) string { return config.Clean(os.Getenv(name)) }
-	return cli.Run(ctx, args, getenv, cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: isTerminal(os.Stderr)})
+	return cli.Run(ctx, args, getenv, cli.Streams{
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: isTerminal(os.Stderr),
+	})
 }
 
 // isTerminal tells whether somebody may be looking at f.

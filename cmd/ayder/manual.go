@@ -18,8 +18,11 @@ func program() *manual.Program {
 	p := &manual.Program{
 		Name: "ayder", Summary: "a durable event log and message bus over HTTP, and its client", Version: version,
 		About: []string{
-			"Without a command, or with serve, it is the server: topics with partitions and offsets, consumer groups, keys and values, answered after the sync that made them durable.",
-			"Every setting of the server is a flag and an environment variable. Sizes take KiB, MiB or GiB; times are milliseconds or take ms, s, m or h. SIGHUP reads tokens and certificates again, SIGTERM stops it when what it was asked is answered; sent again, it changes nothing.",
+			"Without a command, or with serve, it is the server: topics with partitions and offsets, consumer " +
+				"groups, keys and values, answered after the sync that made them durable.",
+			"Every setting of the server is a flag and an environment variable. Sizes take KiB, MiB or GiB; times " +
+				"are milliseconds or take ms, s, m or h. SIGHUP reads tokens and certificates again, SIGTERM stops " +
+				"it when what it was asked is answered; sent again, it changes nothing.",
 		},
 		Commands: []manual.Command{
 			{Name: "serve", Help: "Run the server; its flags are the settings below"},

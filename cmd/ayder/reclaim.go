@@ -144,7 +144,7 @@ func (r *reclaimer) listKeys() {
 // applied is an index after which nothing has been applied yet.
 func (r *reclaimer) applied() uint64 {
 	if r.st.cluster != nil {
-		return r.st.cluster.node.Applied()
+		return r.st.cluster.Applied()
 	}
 	return r.st.log.Durable()
 }
@@ -178,7 +178,7 @@ func (r *reclaimer) held() bool {
 	case <-r.st.closing:
 		return true
 	default:
-		return r.st.cluster != nil && r.st.cluster.node.Offering()
+		return r.st.cluster != nil && r.st.cluster.Offering()
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 	"ayder/raftlog"
 )
 
-// What SIGHUP has the server read again: tokens, its certificate for clients, its certificate and authority among the nodes.
-// Each by itself: a file that is no good leaves what was read before in force, is logged, and keeps nothing else from being
-// taken over. New tokens end what they do not allow (api/revoke.go); a certificate is looked at when a connection begins.
+// What SIGHUP has the server read again: tokens, its certificate for clients, its certificate and authority among the
+// nodes. Each by itself: a file that is no good leaves what was read before in force, is logged, and keeps nothing else
+// from being taken over. New tokens end what they do not allow; a certificate is looked at when a connection begins.
 
 // secrets is all of that.
 type secrets struct {
@@ -70,7 +70,8 @@ func loadTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 		return nil, fmt.Errorf("%s: %w", variable, err)
 	}
 	if at := t.ListLike(); at != 0 {
-		logger.Warn(variable+": a token looks like a list but counts as one token; separate tokens with "+separator, "position", at)
+		logger.Warn(variable+": a token looks like a list but counts as one token; separate tokens with "+separator,
+			"position", at)
 	}
 	return t, nil
 }

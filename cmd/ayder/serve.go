@@ -13,7 +13,10 @@ import (
 	"syscall"
 	"time"
 
+	"ayder/aof"
 	"ayder/api"
+	"ayder/api/plain"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/auth"
@@ -85,7 +88,9 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 // serveWith sets up the loops, opens the store, which is divided by their number, and then listens.
 func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 	logger := log.logger
-	exposition, err := metrics.NewExposition(metrics.Build{Version: version, Revision: commit(), Ring: uring.Implementation()})
+	exposition, err := metrics.NewExposition(metrics.Build{
+		Version: version, Revision: commit(), Ring: uring.Implementation(),
+	})
 	if err != nil {
 		return err
 	}
@@ -102,34 +107,31 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 		network.Close()
 		return err
 	}
-	o := apiOptions(c, st, tokens, exposition, logger)
-	o.QueryWorkers = api.QueryWorkersFor(cores)
+	b, o := broker.New(brokerOptions(c, st, cores)), apiOptions(c, st, tokens, exposition)
 	var listener *netpoll.Server
-	o.LogErr, o.Backup, o.Self = st.log.Err, st, func() api.Self { return st.self(c) }
-	o.Shortage, o.ShortBatchBytes, o.Prepared = st.shortage, shortBatchBytes, st.log.Prepared
 	o.Observe = func(s *metrics.Sample) {
 		st.observe(s)
 		observeNetwork(s, listener)
 		s.Certificates = held.certificates()
 	}
-	face := api.NewServer(o)
-	listener, err = network.Listen(face)
+	listener, err = network.Listen(api.NewServer(b, o))
 	if err != nil {
 		return errors.Join(err, st.close())
 	}
 	if st.cluster != nil {
-		if err := st.startNode(c, face, log.flush); err != nil {
+		if err := st.startNode(c, b, log.flush); err != nil {
 			return errors.Join(err, listener.Shutdown(context.Background()), st.close())
 		}
 		held.nodes = st.cluster.tls
 	}
 	held.warnOfExpiry()
-	checkpoint := face.Checkpoint
+	checkpoint := b.Checkpoint
 	st.checkpointer.Store(&checkpoint)
-	st.startReclaiming(face.KVSnapshots)
+	st.startReclaiming(b.KVSnapshots)
 	handleSignals(c, held, func() { stop(c, logger, st, listener) })
-	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(), "reason", listener.Reason(),
-		"io_uring", uring.Implementation(), "loops", c.Loops, "cores", cores, "data", c.DataDir)
+	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(),
+		"reason", listener.Reason(), "io_uring", uring.Implementation(),
+		"loops", c.Loops, "cores", cores, "data", c.DataDir)
 	return errors.Join(listener.Serve(), st.close())
 }
 
@@ -147,30 +149,45 @@ func prepareNetwork(c *config.Config, held *secrets) (_ *netpoll.Prepared, err e
 	return netpoll.Prepare(o)
 }
 
-func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exposition, logger *slog.Logger) api.Options {
-	o := api.Options{
-		Engine: st.engine, OpenLog: st.openLog, NewReader: st.newReader, Tokens: tokens, Exposition: e, Logger: logger, Background: background,
-		HTTP: httpparse.Limits{
-			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax, BodyMax: c.BodyBytesMax,
+func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exposition) api.Options {
+	return api.Options{
+		Options: plain.Options{
+			Exposition: e, Backup: st, CommitIsLast: c.CommitIs == "last",
+			Self: func() plain.Self { return st.self(c) },
 		},
-		Loops: c.Loops, CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout),
-		HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout), DefaultPartitions: uint32(c.PartitionsDefault),
+		HTTP: httpparse.Limits{
+			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,
+			BodyMax: c.BodyBytesMax,
+		},
+		HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
 		LastCallNs: int64(min(lastCall, c.ShutdownTimeout/4)),
-		AutoCreate: c.AutoCreate, ServerTiming: c.ServerTiming, CommitIsLast: c.CommitIs == "last", CORSOrigin: c.CORSOrigin,
+		Tokens:     tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin,
+	}
+}
+
+func brokerOptions(c *config.Config, st *store, cores int) broker.Options {
+	o := broker.Options{
+		Engine: st.engine, Logger: st.logger,
+		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.Prepared,
+		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
+		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
+		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout),
+		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault),
 	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket
 	}
-	if st.cluster != nil {
-		o.Cluster, o.WriteDisks, o.ClockCorrection = st.cluster, c.HA.WriteConcern, st.cluster.clockCorrection
-		o.AllKnowPieces = func() bool { return st.cluster.node.AllKnowPieces() }
+	if cl := st.cluster; cl != nil { // its node does not exist yet, so no method value may be taken
+		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
+		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
+		o.AllKnowPieces = func() bool { return cl.AllKnowPieces() }
 	}
 	return o
 }
 
-// handleSignals drains on the first SIGTERM or SIGINT and reads tokens and certificates again on SIGHUP. Further signals to stop change
-// nothing: a terminal and a supervisor may both send one, and who is in a hurry has SIGKILL. It does so until the process ends:
-// an unhandled signal could end that while the log is being closed.
+// handleSignals drains on the first SIGTERM or SIGINT and reads tokens and certificates again on SIGHUP. Further
+// signals to stop change nothing: a terminal and a supervisor may both send one, and who is in a hurry has SIGKILL. It
+// does so until the process ends: an unhandled signal could end that while the log is being closed.
 func handleSignals(c *config.Config, held *secrets, stop func()) {
 	stops := make(chan os.Signal, 4)
 	signal.Notify(stops, syscall.SIGTERM, syscall.SIGINT)
@@ -182,16 +199,19 @@ func handleSignals(c *config.Config, held *secrets, stop func()) {
 	go func() {
 		sig := <-stops
 		stopping.Store(true)
-		held.logger.Info("stopping: open requests are finished first", "signal", sig.String(), "timeout", c.ShutdownTimeout)
+		held.logger.Info("stopping: open requests are finished first",
+			"signal", sig.String(), "timeout", c.ShutdownTimeout)
 		go stop()
 		for sig := range stops {
-			held.logger.Info("already stopping: SIGKILL ends it at once, and loses nothing that was answered as durable", "signal", sig.String())
+			held.logger.Info("already stopping: SIGKILL ends it at once, and loses nothing that was answered as "+
+				"durable", "signal", sig.String())
 		}
 	}()
 }
 
-// stop ends the server. A node of a cluster first gives leadership away and lets its clients go, all of whom it tells where to turn
-// to as long as raft runs; what raft's end then leaves unanswered is answered, for which the loops must still be there.
+// stop ends the server. A node of a cluster first gives leadership away and lets its clients go, all of whom it tells
+// where to turn to as long as raft runs; what raft's end then leaves unanswered is answered, for which the loops must
+// still be there.
 func stop(c *config.Config, logger *slog.Logger, st *store, listener *netpoll.Server) {
 	if st.cluster != nil {
 		st.cluster.handOver(c.ShutdownTimeout)
@@ -214,9 +234,9 @@ func shutdown(c *config.Config, logger *slog.Logger, s *netpoll.Server) {
 }
 
 // tuneRuntime gives every loop a processor of its own beside those for background work: a loop
-// that comes back from the kernel must find one free. A node of a cluster has one more that is in the kernel most of the time,
-// for the log's writes. One more is for the threads of queries and pipelines, which keep theirs while the kernel runs others. The collector has
-// next to nothing to do.
+// that comes back from the kernel must find one free. A node of a cluster has one more that is in the kernel most of
+// the time, for the log's writes. One more is for the threads of queries and pipelines, which keep theirs while the
+// kernel runs others. The collector has next to nothing to do.
 func tuneRuntime(c *config.Config, cores int) {
 	inKernel := c.Loops
 	if c.HA != nil {
@@ -242,8 +262,8 @@ func observeNetwork(s *metrics.Sample, n *netpoll.Server) {
 	}
 }
 
-// lastCall is how long idle connections stay open for one more request when the server stops: most clients that use a connection
-// at all send something within it, and an operator does not mind the wait.
+// lastCall is how long idle connections stay open for one more request when the server stops: most clients that use a
+// connection at all send something within it, and an operator does not mind the wait.
 const lastCall = time.Second
 
 // checkpointTimeout bounds the wait for the loops when a checkpoint is made.

@@ -11,6 +11,8 @@ import (
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/api"
+	"ayder/api/plain"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/backup"
 	"ayder/internal/config"
@@ -50,8 +52,8 @@ type store struct {
 	tasks        sync.WaitGroup
 }
 
-// openStore opens the store. A node of a cluster whose log is damaged puts aside what it must, at the worst everything, and
-// gets it again from the others.
+// openStore opens the store. A node of a cluster whose log is damaged puts aside what it must, at the worst everything,
+// and gets it again from the others.
 func openStore(c *config.Config, logger *slog.Logger) (*store, error) {
 	st, err := openOnce(c, logger)
 	for _, all := range []bool{false, true} {
@@ -68,10 +70,11 @@ func openStore(c *config.Config, logger *slog.Logger) (*store, error) {
 
 func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 	began := time.Now()
-	st := &store{logger: logger, dir: c.DataDir, segmentBytes: c.SegmentBytes, closing: make(chan struct{}), engine: engine.New(engine.Config{
+	st := &store{logger: logger, dir: c.DataDir, segmentBytes: c.SegmentBytes, closing: make(chan struct{})}
+	st.engine = engine.New(engine.Config{
 		Shards: c.Loops, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blocks{},
-	})}
+	})
 	if err := st.prepare(c); err != nil {
 		return nil, err
 	}
@@ -95,7 +98,7 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 	if c.HA != nil {
 		st.replay = raftlog.NewRecovery(index, replay)
 		replay = st.replay.Frame
-		st.cluster = &cluster{writeDisks: c.HA.WriteConcern, logger: logger}
+		st.cluster = &cluster{logger: logger}
 		o.Committed, o.OnDamage = st.replay.Committed, st.replay.Damaged
 	}
 	st.log, err = aof.Open(o, replay)
@@ -107,7 +110,8 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 		return nil, errors.Join(damage, st.log.Close())
 	}
 	st.noteMissing()
-	logger.Info("log opened", "checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
+	logger.Info("log opened",
+		"checkpoint", index, "last_index", st.log.LastIndex(), "took", time.Since(began).Round(time.Millisecond))
 	return st, nil
 }
 
@@ -125,7 +129,9 @@ func (st *store) prepare(c *config.Config) error {
 	}
 	member, err := raftlog.HasState(aof.OS(), c.DataDir)
 	if err == nil && member {
-		err = fmt.Errorf("%s belongs to a node of a cluster: its newest entries may not be committed; start it with RF_HA_ENABLED=1", c.DataDir)
+		err = fmt.Errorf(
+			"%s belongs to a node of a cluster: its newest entries may not be committed; start it with RF_HA_ENABLED=1",
+			c.DataDir)
 	}
 	return err
 }
@@ -140,28 +146,29 @@ func checkFrame(c *config.Config) error {
 	if over <= 0 {
 		return nil
 	}
-	return fmt.Errorf("body-bytes (%d) is too much for segment-bytes (%d) and head-bytes (%d): beside them the most is %d",
+	return fmt.Errorf(
+		"body-bytes (%d) is too much for segment-bytes (%d) and head-bytes (%d): beside them the most is %d",
 		c.BodyBytesMax, c.SegmentBytes, c.HeadBytesMax, c.BodyBytesMax-(over+1)/2)
 }
 
 // openLog gives a loop its writer: on the loop's own ring where it has one, else on threads.
-func (st *store) openLog(l *netpoll.Loop, wake func()) (api.Log, error) {
+func (st *store) openLog(l *netpoll.Loop, wake func()) (broker.Log, error) {
 	if st.cluster != nil {
-		return proposer{st.cluster.node.NewProposer(wake)}, nil
+		return st.cluster.NewProposer(wake), nil
 	}
 	sub, err := submitter(l)
 	if err != nil {
 		return nil, err
 	}
-	return writer{st.log.NewWriter(sub, wake)}, nil
+	return st.log.NewWriter(sub, wake), nil
 }
 
 // newReader returns a reader of the log for one goroutine.
-func (st *store) newReader() api.Reader { return reader{st.log.NewReader()} }
+func (st *store) newReader() broker.Reader { return st.log.NewReader() }
 
-// sealed is called by the log when a segment is complete: the moment for a checkpoint, unless that is more than twice as large as
-// what was written since the last one. So a store of ten million keys, 200 MB, does not write all of them for every 64 MiB,
-// and a start after a crash replays half of what it loads, which takes about as long.
+// sealed is called by the log when a segment is complete: the moment for a checkpoint, unless that is more than twice
+// as large as what was written since the last one. So a store of ten million keys, 200 MB, does not write all of them
+// for every 64 MiB, and a start after a crash replays half of what it loads, which takes about as long.
 func (st *store) sealed(last uint64) {
 	if st.since += st.segmentBytes; 2*st.since < st.weight.Load() {
 		return
@@ -177,7 +184,7 @@ func (st *store) markSealed(last uint64) {
 	}
 	index := st.log.Durable() // read before the shards are asked: what they encode includes all of it
 	if st.cluster != nil {
-		if !st.cluster.node.AwaitApplied(last, st.closing) {
+		if !st.cluster.AwaitApplied(last, st.closing) {
 			return
 		}
 		index = last // so that the sealed segments and the checkpoint make a whole for a node that is far behind
@@ -185,8 +192,8 @@ func (st *store) markSealed(last uint64) {
 	st.mark(index)
 }
 
-// advances tells whether a checkpoint at index is worth making. On a full disk that includes one that only replaces the older of the two,
-// which decides what may be reclaimed.
+// advances tells whether a checkpoint at index is worth making. On a full disk that includes one that only replaces the
+// older of the two, which decides what may be reclaimed.
 func (st *store) advances(index uint64) bool {
 	newest := st.marked.Load()
 	return index > newest || index+1 == newest && index > st.older.Load() && st.log.Full()
@@ -230,7 +237,7 @@ func (st *store) write(index uint64, payload []byte) {
 	}
 	st.marked.Store(index)
 	if st.cluster != nil {
-		st.cluster.node.Checkpointed(index)
+		st.cluster.Checkpointed(index)
 	}
 }
 
@@ -254,12 +261,13 @@ func (st *store) close() error {
 // leave ends this node's part in its cluster, while its loops still run.
 func (st *store) leave(timeout time.Duration) {
 	st.cluster.stop(timeout)
-	st.mark(st.cluster.node.Applied())
+	st.mark(st.cluster.Applied())
 }
 
 func (st *store) observe(s *metrics.Sample) {
 	s.Log = metrics.Log{
-		LastIndex: st.log.LastIndex(), DurableIndex: st.log.Durable(), DiskBytes: uint64(st.log.DiskBytes()), Failed: st.log.Err() != nil,
+		LastIndex: st.log.LastIndex(), DurableIndex: st.log.Durable(), DiskBytes: uint64(st.log.DiskBytes()),
+		Failed: st.log.Err() != nil,
 	}
 	stats := st.log.Stats()
 	s.Log.Writes, s.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
@@ -270,39 +278,11 @@ func (st *store) observe(s *metrics.Sample) {
 }
 
 // self is what /metrics_ha says of this node besides the cluster's status.
-func (st *store) self(c *config.Config) api.Self {
-	s := api.Self{Version: version, DiskFull: st.log.Full()}
+func (st *store) self(c *config.Config) plain.Self {
+	s := plain.Self{Version: version, DiskFull: st.log.Full()}
 	s.DiskFree, s.DiskSize = diskSpace(st.dir)
 	if c.HA != nil {
 		s.AdvertiseAddr = c.HA.Self().RaftAddr()
 	}
 	return s
-}
-
-// writer and reader translate between the log's errors and those that the HTTP face knows.
-type writer struct{ *aof.Writer }
-
-// Admit is aof.Writer's.
-func (w writer) Admit() error {
-	err := w.Writer.Admit()
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, aof.ErrNoSpace):
-		return api.ErrNoSpace
-	case errors.Is(err, aof.ErrBusy):
-		return api.ErrBusy
-	}
-	return err
-}
-
-type reader struct{ *aof.Reader }
-
-// Read is aof.Reader's.
-func (r reader) Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (uint64, error) {
-	next, err := r.Reader.Read(s, offset, end, block, visit)
-	if errors.Is(err, aof.ErrCold) {
-		return next, api.ErrCold
-	}
-	return next, err
 }

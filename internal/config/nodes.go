@@ -8,8 +8,17 @@ import (
 	"strconv"
 	"strings"
 
-	"ayder/api"
+	"ayder/raftlog"
 )
+
+// RF_HA_NODES, the list of the cluster's nodes:
+//
+//	id:host:raft_port:priority[:http_port[:https_port]],id:host:…
+//	node1:10.0.0.1:7000:100,node2:[fd00::2]:7000:90,node3:db3.example.org:7000:80:8080:8443
+//
+// An IPv6 host stands in brackets, because its colons are not separators. Blanks around an entry are ignored, so that
+// the list may be written over several lines. Every fault is reported, each with the entry it is in; nothing is
+// guessed: an entry that could be read in two ways is refused.
 
 // HANode is one node of a cluster, as RF_HA_NODES names it.
 type HANode struct {
@@ -98,7 +107,7 @@ func parseNode(text string) (n HANode, err error) {
 		return HANode{}, errNodeShape
 	}
 	n = HANode{ID: id, Host: host}
-	faults := []error{api.CheckNodeID(id), checkHost(host)}
+	faults := []error{raftlog.CheckNodeID(id), checkHost(host)}
 	read := func(to *int, name, text string, least, most int) {
 		if err := number(to, least, most).set(text); err != nil {
 			faults = append(faults, fmt.Errorf("%s %q: %w", name, text, err))
@@ -159,7 +168,7 @@ func checkHost(host string) error {
 		}
 		return nil
 	}
-	if len(host) > hostBytesMax || !api.IsHostText(host) || isNumeric(host) {
+	if len(host) > hostBytesMax || !raftlog.IsHostText(host) || isNumeric(host) {
 		return fmt.Errorf("host %q: want a host name or an address", host)
 	}
 	return nil

@@ -1,0 +1,148 @@
+package api
+
+import (
+	"ayder/broker"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// ack is the answer to a write, made when the request is long gone. What it needs of the request is in meta.
+// Acks are reused, so that parking one allocates nothing.
+type ack struct {
+	meta
+	loop      *loop
+	conn      *conn // may belong to another loop
+	kind      ackKind
+	duplicate bool // the request has changed nothing
+	partition uint32
+	count     uint32
+	offset    uint64 // of a key: its cas
+	refusal   error  // the answer, if the batch that it counts on is committed
+
+	places *places // of ackEvents
+	rest   kept    // the request, if other loops have yet to store some of its events
+}
+
+type ackKind uint8
+
+const (
+	ackProduce ackKind = iota
+	ackNDJSON
+	ackEvents // CloudEvents that are not just one after the other
+	ackKV
+	ackKVDelete
+	ackCommit
+)
+
+// alreadyDurable is the outcome of a request that had nothing to write.
+var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
+
+// acknowledge answers x with a when b is committed, or now if there is no batch or the client does not wait for it.
+func (l *loop) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) reply {
+	w.Soft = x.args.has(pTimeout) && a.refusal == nil
+	switch {
+	case b == nil:
+		return l.acknowledgeNow(x, a, alreadyDurable)
+	case w.Soft && x.args.timeoutMs == 0 && !a.duplicate:
+		return l.acknowledgeNow(x, a, broker.Outcome{})
+	case w.Soft:
+		w.Deadline = x.started + x.args.timeoutMs*1e6
+	default:
+		w.Deadline = x.started + l.server.broker.Options().CommitTimeoutNs
+	}
+	if x.conn.loop == l { // another loop's connection has one request here at most, and keeps the order itself
+		if w.Order = &x.conn.order; a.duplicate && x.conn.owed > 1 {
+			b = l.broker.LastBatch() // the answers before this one may be in later batches than the first try
+		}
+	}
+	var parked *ack
+	if n := len(l.acks) - 1; n >= 0 {
+		parked, l.acks = l.acks[n], l.acks[:n]
+	} else {
+		parked = new(ack)
+	}
+	*parked = *a
+	parked.meta, parked.loop, parked.conn = x.meta, l, x.conn
+	parked.appended = now()
+	w.To, w.Partial = parked, a.duplicate || a.kind == ackEvents || x.flags&inParts != 0
+	l.broker.Park(b, w)
+	return reply{later: true}
+}
+
+func (l *loop) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
+	a.meta, a.loop = x.meta, l
+	a.appended = now()
+	return a.reply(o, a.appended)
+}
+
+// Done implements broker.Receiver.
+func (a *ack) Done(o broker.Outcome, at int64, err error) {
+	l := a.loop
+	if err == nil {
+		err = a.refusal
+	}
+	if err != nil {
+		l.finishError(a.conn, &a.meta, err)
+	} else if r := a.reply(o, at); !r.later {
+		l.finish(a.conn, &a.meta, at, &r)
+	}
+	if *a = (ack{}); len(l.acks) < acksKept {
+		l.acks = append(l.acks, a)
+	}
+}
+
+func (a *ack) reply(o broker.Outcome, at int64) reply {
+	if a.duplicate { // it may have waited for a later batch than the one that it is in
+		o.Index = 0
+	}
+	if a.kind == ackEvents && !a.allPlaced(&o) {
+		return reply{later: true}
+	}
+	b := append(a.loop.body[:0], `{"ok":true`...)
+	switch a.kind {
+	case ackCommit:
+		o.Acked = 0
+	case ackKV, ackKVDelete:
+		b = a.appendKV(b, o)
+	default:
+		b = a.appendProduce(b, o)
+	}
+	if o.Acked > 0 {
+		b = jsonscan.AppendUintMember(b, "acked_nodes", uint64(o.Acked))
+	}
+	if a.flags&wantsTiming != 0 {
+		b = a.appendTiming(b, at)
+	}
+	a.loop.body = append(b, '}')
+	return reply{status: 200, body: a.loop.body}
+}
+
+// durability is the part of an answer that says what was achieved.
+func durability(duplicate bool, o broker.Outcome) string {
+	switch {
+	case o.Rocket:
+		return `,"sealed":false,"durable":false,"mode":"rocket","synced":false`
+	case duplicate && o.Durable:
+		return `,"sealed":true,"durable":true,"mode":"sealed","duplicate":true,"synced":null`
+	case duplicate:
+		return `,"sealed":true,"durable":false,"mode":"sealed","duplicate":true,"synced":null`
+	case o.Durable && o.Synced:
+		return `,"sealed":true,"durable":true,"mode":"sealed","synced":true`
+	case o.Durable:
+		return `,"sealed":true,"durable":true,"mode":"sealed","synced":false`
+	case o.Synced:
+		return `,"sealed":true,"durable":false,"mode":"sealed","synced":true`
+	}
+	return `,"sealed":true,"durable":false,"mode":"sealed","synced":false`
+}
+
+// appendTiming renders the members that timing=1 asks for, in microseconds. at is the time of durability.
+func (m *meta) appendTiming(b []byte, at int64) []byte {
+	b = jsonscan.AppendUintMember(b, "recv_parse_us", us(m.complete-m.first))
+	b = jsonscan.AppendUintMember(b, "queue_us", us(m.started-m.complete))
+	b = jsonscan.AppendUintMember(b, "produce_us", us(m.appended-m.started))
+	b = jsonscan.AppendUintMember(b, "sync_wait_us", us(at-m.appended))
+	return jsonscan.AppendUintMember(b, "server_us", us(at-m.complete))
+}
+
+func us(ns int64) uint64 { return uint64(max(ns, 0)) / 1000 }

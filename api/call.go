@@ -1,0 +1,100 @@
+package api
+
+import (
+	"bytes"
+
+	"ayder/api/plain"
+	"ayder/api/wire"
+	"ayder/broker/problem"
+)
+
+// call is a request in the plain lane, as its connection's loop sees it.
+type call struct {
+	x         kept
+	cancel    func()
+	lines     bool // the client accepts lines of progress
+	streaming bool // some have been sent
+}
+
+// beginCall serves x on a goroutine. It runs on the connection's loop.
+func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
+	reserved := 0
+	if x.route.params&pMaxBytes != 0 {
+		if reserved = x.args.maxBytes; !l.mayMake() {
+			return reply{}, errUnread
+		}
+	}
+	if l.calls >= callsMax {
+		return reply{}, problem.Overloaded
+	}
+	c := &call{x: l.keep(x), lines: wire.Preferred(x.req.Accept) == wire.LinesType}
+	r := &plain.Request{
+		Server: l.server.plain, Began: x.complete, Path: x.args.path, Query: x.args.query, Body: c.x.body,
+		Accept: bytes.Clone(x.req.Accept), IfNoneMatch: bytes.Clone(x.req.IfNoneMatch),
+		AcceptEncoding: bytes.Clone(x.req.Lookup("accept-encoding")),
+		Progress:       func(line []byte) { l.net.Post(func() { c.showProgress(l, line) }) },
+	}
+	if r.Call, c.cancel = l.broker.NewCall(x.Request); x.conn.gone() { // while it waited for a barrier
+		c.cancel()
+	}
+	x.conn.call = c
+	l.calls++
+	l.making += reserved
+	go func() {
+		response, err := handler.Serve(r)
+		c.cancel()
+		l.net.Post(func() {
+			l.calls--
+			l.making -= reserved
+			c.x.conn.call, c.x.Stream = nil, r.Stream
+			c.finish(l, &response, r.CommitNs, err)
+		})
+	}()
+	return reply{later: true}, nil
+}
+
+func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err error) {
+	x, body := c.x, response.Body[response.Headroom:]
+	if response.Headroom > 0 && !l.mayKeep(len(body)) {
+		err = errUnread
+	}
+	r := reply{status: response.Status, contentType: response.ContentType, header: response.Header, body: body}
+	switch s := x.conn.stream; {
+	case c.streaming && s == nil: // it has ended
+	case c.streaming && err != nil:
+		s.fail(err)
+	case c.streaming:
+		s.write(body)
+		s.end()
+	case err != nil:
+		l.decode(x.exchange)
+		l.refuse(x.exchange, err)
+	case response.Headroom > 0:
+		l.finishInPlace(x.conn, &x.meta, &r, response.Body)
+	case commitNs > 0:
+		x.appended = x.started
+		l.finish(x.conn, &x.meta, x.appended+commitNs, &r)
+	default:
+		l.finish(x.conn, &x.meta, 0, &r)
+	}
+}
+
+// showProgress opens a stream with the first line. Until then the request is an ordinary one, so a quick answer keeps
+// its connection and an early error its status. A client that reads too slowly misses lines.
+func (c *call) showProgress(l *loop, line []byte) {
+	conn := c.x.conn
+	if !c.streaming && c.lines && !conn.gone() && !l.draining {
+		c.streaming = true
+		c.x.Consistent = false // what it reads is fixed, whoever leads from now on
+		l.stream(c.x.exchange, false, c)
+	}
+	if !c.streaming {
+		conn.beginIdleWait()
+	} else if s := conn.stream; s != nil && !s.full() {
+		s.write(line)
+	}
+}
+
+// more and gone implement streamSource.
+func (c *call) more(*loop, *stream) {}
+func (c *call) gone(*loop)          { c.cancel() }

@@ -1,0 +1,215 @@
+// Package ndjson reads a request body with one message per line. Every line is checked before any is appended, because
+// a batch cannot be taken back.
+package ndjson
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// linesMax limits the messages of one request.
+const linesMax = 1_000_000
+
+// Lines is what checking a body has found. Lines stay the bytes that they came as, unless they are envelopes.
+type Lines struct {
+	Count     int
+	Envelopes []record.Record // they own their bytes
+}
+
+// Read checks the lines of a body and decodes them if they are envelopes.
+func Read(body []byte, envelope bool) (found Lines, err error) {
+	if found.Count, err = checkLines(body); err != nil {
+		return Lines{}, err
+	}
+	if envelope {
+		found.Envelopes, err = readEnvelopes(body)
+	}
+	return found, err
+}
+
+// Next splits the next message off a body that was checked.
+func Next(body []byte) (value, rest []byte) {
+	for len(value) == 0 && len(body) > 0 {
+		value, body = nextLine(body)
+	}
+	return value, body
+}
+
+// Envelope returns the i-th message. What its line did not say is taken from defaults.
+func (l *Lines) Envelope(i int, defaults *record.Record) *record.Record {
+	e := &l.Envelopes[i]
+	if e.TimeMs == timeUnset {
+		e.TimeMs = defaults.TimeMs
+	}
+	if !e.HasKey {
+		e.HasKey, e.Key = defaults.HasKey, defaults.Key
+	}
+	if e.Headers == nil {
+		e.Headers = defaults.Headers
+	}
+	return e
+}
+
+// nextLine splits the first line off b, without its newline and what Windows adds: a carriage return before that, and a
+// byte order mark, which any line may have where files were joined.
+func nextLine(b []byte) (line, rest []byte) {
+	line = b
+	if i := bytes.IndexByte(b, '\n'); i >= 0 {
+		line, rest = b[:i], b[i+1:]
+	}
+	if n := len(line); n > 0 && line[n-1] == '\r' {
+		line = line[:n-1]
+	}
+	return bytes.TrimPrefix(line, []byte("\uFEFF")), rest
+}
+
+// checkLines counts the lines of an NDJSON body and verifies that each is one JSON value in UTF-8.
+func checkLines(body []byte) (n int, err error) {
+	var scanner jsonscan.Scanner
+	number := 0
+	for rest := body; len(rest) > 0; {
+		var line []byte
+		line, rest = nextLine(rest)
+		number++
+		if len(line) == 0 {
+			continue
+		}
+		if !utf8.Valid(line) {
+			return 0, wire.ErrBadNDJSON.With(
+				"line %d is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1; nothing was "+
+					"appended", number)
+		}
+		if !scanner.Valid(line) {
+			why := json.Unmarshal(line, new(json.RawMessage)) // the scanner does not say
+			return 0, wire.ErrBadNDJSON.With("line %d is not one JSON value: %v; nothing was appended", number, why)
+		}
+		if n++; n > linesMax {
+			return 0, problem.TooLarge.With("more than %d lines", linesMax)
+		}
+	}
+	if n == 0 {
+		return 0, wire.ErrEmptyNDJSON
+	}
+	return n, nil
+}
+
+// envelope is one line of an NDJSON body with ?envelope=1.
+type envelope struct {
+	Value    json.RawMessage   `json:"value"` // not a pointer: null is a value, too
+	ValueB64 *string           `json:"value_b64"`
+	Key      *string           `json:"key"`
+	KeyB64   *string           `json:"key_b64"`
+	Headers  map[string]string `json:"headers"`
+	TimeMs   *uint64           `json:"ts_ms"`
+}
+
+func readEnvelopes(body []byte) ([]record.Record, error) {
+	var out []record.Record
+	number := 0
+	for rest := body; len(rest) > 0; {
+		var line []byte
+		line, rest = nextLine(rest)
+		number++
+		if len(line) == 0 {
+			continue
+		}
+		r, err := readEnvelope(line)
+		if err != nil {
+			return nil, wire.ErrBadNDJSON.With("line %d: %v; nothing was appended", number, err)
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}
+
+// timeUnset marks a record without a time of its own. No client can send it.
+const timeUnset = 1<<64 - 1
+
+func readEnvelope(line []byte) (r record.Record, err error) {
+	var e envelope
+	switch err = wire.DecodeJSON(line, &e); {
+	case err != nil:
+		return r, err
+	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
+		return r, problem.BadJSON.With("it is not Unicode text; bytes can be sent as value_b64 and key_b64")
+	case (e.Value == nil) == (e.ValueB64 == nil):
+		return r, problem.BadJSON.With("exactly one of value and value_b64 is needed")
+	case e.Key != nil && e.KeyB64 != nil:
+		return r, problem.BadJSON.With("only one of key and key_b64 may be given")
+	case e.TimeMs != nil && *e.TimeMs >= 1<<63:
+		return r, problem.BadJSON.With("ts_ms is above 2^63-1")
+	}
+	r.TimeMs = timeUnset
+	if e.TimeMs != nil {
+		r.TimeMs = *e.TimeMs
+	}
+	if r.Value, err = valueOf(&e); err != nil {
+		return r, err
+	}
+	if r.Key, r.HasKey, err = keyOf(&e); err != nil {
+		return r, err
+	}
+	return r, appendEnvelopeHeaders(&r, e.Headers)
+}
+
+// keyOf is the message's key, if the envelope has one.
+func keyOf(e *envelope) (key []byte, has bool, err error) {
+	switch {
+	case e.Key != nil:
+		key, has = []byte(*e.Key), true
+	case e.KeyB64 != nil:
+		if key, err = base64.StdEncoding.DecodeString(*e.KeyB64); err != nil {
+			return nil, false, problem.BadJSON.With("key_b64 is not base64")
+		}
+		has = true
+	}
+	if len(key) > wire.KeyBytesMax {
+		return nil, false, wire.ErrBadKey
+	}
+	return key, has, nil
+}
+
+// valueOf is the message: the text of a JSON string, the JSON itself of any other value, or the
+// bytes that value_b64 stands for.
+func valueOf(e *envelope) ([]byte, error) {
+	if e.ValueB64 != nil {
+		b, err := base64.StdEncoding.DecodeString(*e.ValueB64)
+		if err != nil {
+			return nil, problem.BadJSON.With("value_b64 is not base64")
+		}
+		return b, nil
+	}
+	if e.Value[0] != '"' {
+		return e.Value, nil
+	}
+	var s string
+	if err := json.Unmarshal(e.Value, &s); err != nil {
+		return nil, err
+	}
+	return []byte(s), nil
+}
+
+func appendEnvelopeHeaders(r *record.Record, headers map[string]string) error {
+	if len(headers) > wire.HeadersMax {
+		return wire.ErrBadHeader
+	}
+	if headers != nil {
+		r.Headers = []byte{} // none of the request's
+	}
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		if len(name) == 0 || len(name) > record.HeaderNameMax {
+			return wire.ErrBadHeader
+		}
+		r.Headers = record.AppendHeader(r.Headers, []byte(name), []byte(headers[name]))
+	}
+	return nil
+}

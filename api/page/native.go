@@ -1,0 +1,148 @@
+package page
+
+import (
+	"bytes"
+	"encoding/base64"
+	"strconv"
+	"unicode/utf8"
+
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// appendMessage renders a message as a JSON object, the same in pages and in streams.
+func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte {
+	b = append(b, `{"offset":`...)
+	b = strconv.AppendUint(b, offset, 10)
+	b = append(b, pg.partitionText...)
+	if pg.Base64 {
+		b = append(b, `"value_b64":"`...)
+		b = AppendBase64(b, m.Value)
+	} else {
+		b = AppendBytes(b, "value", m.Value, false)
+	}
+	b = append(b, pg.keyPrefix(m.HasKey)...)
+	if m.HasKey {
+		b = AppendBytes(b, "key", m.Key, pg.Base64)
+	}
+	b = append(b, pg.timeMember(m.TimeMs)...)
+	if len(m.Headers) > 0 {
+		b = appendHeaders(b, m.Headers)
+	}
+	return append(b, '}')
+}
+
+// keyPrefix is what stands between value and key, or instead of the key. In base64 the value's
+// closing quote is part of it.
+func (pg *Page) keyPrefix(hasKey bool) string {
+	switch {
+	case pg.Base64 && hasKey:
+		return `",`
+	case pg.Base64:
+		return `","key_b64":null`
+	case hasKey:
+		return `,`
+	}
+	return `,"key":null`
+}
+
+// timeMember renders a message's time, once for all messages of the same millisecond: a page
+// mostly holds few batches, and a batch has one time.
+func (pg *Page) timeMember(timeMs uint64) []byte {
+	if pg.timeText == nil || pg.timeMs != timeMs {
+		pg.timeMs = timeMs
+		pg.timeText = jsonscan.AppendUintMember(pg.timeText[:0], "ts_ms", timeMs)
+	}
+	return pg.timeText
+}
+
+// appendHeaders renders record headers. A value that is not UTF-8 comes as base64 under the name
+// with _b64 behind it.
+func appendHeaders(b, headers []byte) []byte {
+	b = append(b, `,"headers":{`...)
+	for i := 0; ; i++ {
+		name, value, rest, ok := record.NextHeader(headers)
+		if !ok {
+			return append(b, '}')
+		}
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendHeader(b, name, value)
+		headers = rest
+	}
+}
+
+func appendHeader(b, name, value []byte) []byte {
+	if utf8.Valid(value) {
+		b = append(jsonscan.AppendString(b, name), ':')
+		return jsonscan.AppendString(b, value)
+	}
+	b = jsonscan.AppendString(b, append(bytes.Clone(name), "_b64"...))
+	b = append(b, ':', '"')
+	b = base64.StdEncoding.AppendEncode(b, value)
+	return append(b, '"')
+}
+
+// AppendBytes appends `"name":"text"`, or `"name_b64":"base64"` when asked to or when the bytes
+// are not UTF-8, so that nothing is ever altered.
+func AppendBytes(b []byte, name string, v []byte, b64 bool) []byte {
+	b = append(b, '"')
+	b = append(b, name...)
+	if b64 || !utf8.Valid(v) {
+		b = append(b, `_b64":"`...)
+		b = AppendBase64(b, v)
+		return append(b, '"')
+	}
+	b = append(b, '"', ':')
+	return jsonscan.AppendString(b, v)
+}
+
+// pageEndBytes is the most that finishNative appends.
+const pageEndBytes = len(`],"count":1000,"next_offset":18446744073709551615,"committed_offset":18446744073709551615,` +
+	`"truncated":false` + followerMember + `}`)
+
+// finishNative closes the page.
+func (pg *Page) finishNative() []byte {
+	b := append(pg.Out, `],"count":`...)
+	b = strconv.AppendInt(b, int64(pg.Count), 10)
+	b = jsonscan.AppendUintMember(b, "next_offset", pg.Next)
+	b = jsonscan.AppendUintMember(b, "committed_offset", pg.Committed)
+	if pg.Next < pg.End {
+		b = append(b, `,"truncated":true`...)
+	} else {
+		b = append(b, `,"truncated":false`...)
+	}
+	return append(AppendFollower(b, pg.Follower), '}')
+}
+
+const followerMember = `,"role":"follower"`
+
+// AppendFollower warns that an answer shows what this node has, which may be less than its leader has.
+func AppendFollower(b []byte, follower bool) []byte {
+	if follower {
+		b = append(b, followerMember...)
+	}
+	return b
+}
+
+// tagVersion changes whenever pages are rendered differently.
+const tagVersion = 'a'
+
+// Tag is the strong entity tag of a Native page that has messages. The messages at an offset never change, so the
+// page's bytes follow from the request and a few numbers. The tag of a page at the end changes when the partition
+// grows, which lets a client ask "anything new?" for the price of a head.
+func (pg *Page) Tag() string {
+	b := append(make([]byte, 0, 96), '"', tagVersion)
+	topic, partition := uint64(pg.Stream.Topic), uint64(pg.Stream.Partition)
+	for _, n := range [...]uint64{topic, partition, pg.First, pg.Next, pg.Committed, uint64(pg.Count)} {
+		b = append(strconv.AppendUint(b, n, 36), '.')
+	}
+	if pg.Next < pg.End {
+		b = append(b, 't')
+	}
+	if pg.Follower {
+		b = append(b, 'f')
+	}
+	return string(append(b, '"'))
+}

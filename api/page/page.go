@@ -1,0 +1,215 @@
+// Package page renders stored messages for consumers: as one answer or as a piece of a stream, in Ayder's own JSON, as
+// CloudEvents or for FeedAPI. It appends bytes by hand, because encoding/json is five to ten times slower.
+package page
+
+import (
+	"strconv"
+
+	"ayder/broker"
+	"ayder/broker/eval"
+	"ayder/internal/cloudevent"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// Form is what stands around the messages.
+type Form uint8
+
+// The forms.
+const (
+	JSON   Form = iota // one JSON value
+	Events             // server-sent events
+	Lines              // a JSON value per line
+)
+
+// Dialect is how a message looks, and how an answer ends.
+type Dialect uint8
+
+// The dialects.
+const (
+	Native Dialect = iota
+	Feed           // FeedAPI, version 2
+	FeedV1         // its predecessor ZeroEventHub
+	CloudEvents
+)
+
+// Style is how messages are rendered.
+type Style struct {
+	Form    Form
+	Dialect Dialect
+	Base64  bool // also for text
+}
+
+// Source says whose messages a page shows, and how.
+type Source struct {
+	Style
+	Stream  record.Stream
+	Topic   string   // its name; in the Native dialect only if each message is to say it
+	Headers [][]byte // names of those that a feed's client wants
+}
+
+// Page is some messages of a partition while they are rendered. It owns all that it needs, so any goroutine may read
+// them when they are not in memory.
+type Page struct {
+	Source
+	First, End uint64 // the offsets that may be shown
+	Since      uint64 // skip to the first message that is not older, in milliseconds; 0 once that is found
+	Limit      int    // messages
+	Bytes      int    // of Out; the first message may exceed it
+	Committed  uint64 // the group's offset, as the client counts
+	Follower   bool   // this node does not lead
+	Marked     bool   // stop at a gap, and fill Ends
+
+	Out     []byte
+	Next    uint64 // after the last message in Out
+	Count   int
+	Payload int    // bytes of values and keys
+	Ends    []Mark // one for each message
+
+	partitionText []byte // `,"partition":N,`
+	timeMs        uint64 // what timeText says
+	timeText      []byte // `,"ts_ms":N`
+	scanner       *jsonscan.Scanner
+	message       record.Record
+}
+
+// Mark is the length of Out, and Payload, after a message.
+type Mark struct{ End, Payload int }
+
+// Reset begins the page again, in buf.
+func (pg *Page) Reset(buf []byte) {
+	pg.Out, pg.Next, pg.Count, pg.Payload = buf[:0], pg.First, 0, 0
+	switch {
+	case pg.Form != JSON:
+	case pg.Dialect == CloudEvents:
+		pg.Out = append(pg.Out, '[')
+	default:
+		pg.Out = append(pg.Out, `{"messages":[`...)
+	}
+}
+
+// Read appends messages from Next on, until the page is full or End is reached. Without block it may stop with
+// broker.ErrCold.
+func (pg *Page) Read(r broker.Reader, block bool) error {
+	if pg.Since != 0 {
+		if !block {
+			return broker.ErrCold
+		}
+		var err error
+		if pg.Next, err = broker.SeekTime(r, pg.Stream, pg.Next, pg.End, pg.Since); err != nil || pg.Next == pg.End {
+			return err
+		}
+		pg.Since = 0
+	}
+	text := pg.partitionText[:0]
+	if pg.Dialect == Native && pg.Topic != "" {
+		text = jsonscan.AppendString(append(text, `,"topic":`...), []byte(pg.Topic))
+	}
+	pg.partitionText = append(jsonscan.AppendUintMember(text, "partition", uint64(pg.Stream.Partition)), ',')
+	_, err := r.Read(pg.Stream, pg.Next, pg.End, block, pg.section)
+	return err
+}
+
+// Missing tells that a page was read and lacks a message that should be there.
+func (pg *Page) Missing() bool { return pg.Count == 0 && pg.Next < pg.End }
+
+// section appends the section's messages from pg.Next on; false when the page is full.
+func (pg *Page) section(s record.Section) bool {
+	if eval.IsGap(&s) && !pg.Marked {
+		pg.Next = s.Base
+	}
+	it := s.Records()
+	offset := s.Base
+	if offset < pg.Next {
+		it.Skip(int(pg.Next - offset))
+		offset = pg.Next
+	}
+	if offset != pg.Next { // the floor has overtaken this reader: what it asks for is gone
+		return false
+	}
+	for m := &pg.message; it.Read(m); {
+		if offset >= pg.End || pg.Count >= pg.Limit || !pg.append(offset, m) {
+			return false
+		}
+		offset++
+		pg.Next = offset
+	}
+	return true
+}
+
+// append renders a message; false when it makes the page too large. The first one never does.
+func (pg *Page) append(offset uint64, m *record.Record) bool {
+	if pg.Count > 0 && pg.Bytes < len(pg.Out)+len(m.Key)+len(m.Value)+pageEndBytes {
+		return false // in any encoding; whether it fits in this one is known once it is rendered
+	}
+	b := pg.appendOne(pg.open(pg.Out, offset), offset, m)
+	if b = pg.close(b, offset); pg.Count > 0 && pg.Bytes < len(b)+pageEndBytes {
+		return false
+	}
+	pg.Out = b
+	pg.Count++
+	pg.Payload += len(m.Value) + len(m.Key)
+	if pg.Marked {
+		pg.Ends = append(pg.Ends, Mark{len(b), pg.Payload})
+	}
+	return true
+}
+
+// open appends what stands before a message.
+func (pg *Page) open(b []byte, offset uint64) []byte {
+	switch {
+	case pg.Form == Events:
+		b = append(b, "id: "...)
+		b = strconv.AppendUint(b, offset, 10)
+		return append(b, "\ndata: "...)
+	case pg.Form == JSON && pg.Count > 0:
+		return append(b, ',')
+	}
+	return b
+}
+
+// close appends what stands after a message.
+//
+// An event's id is its offset, which programs read as a number. A block without data follows: it is no event, but sets
+// the id that an EventSource resumes with (HTML standard, section 9.2.6). That one is a cursor, which also says which
+// topic of this name it was. It has no space, so that scripts which look for "id: " find only offsets.
+func (pg *Page) close(b []byte, offset uint64) []byte {
+	switch pg.Form {
+	case Events:
+		return append(AppendCursor(append(b, "\n\nid:"...), pg.Stream, offset+1), '\n', '\n')
+	case Lines:
+		return append(b, '\n')
+	}
+	return b
+}
+
+func (pg *Page) appendOne(b []byte, offset uint64, m *record.Record) []byte {
+	switch pg.Dialect {
+	case Feed, FeedV1:
+		return pg.appendFeedEvent(b, m)
+	case CloudEvents:
+		s := pg.Stream
+		at := cloudevent.Place{Topic: pg.Topic, TopicID: s.Topic, Partition: s.Partition, Offset: offset}
+		return cloudevent.Append(b, m, at, pg.scan())
+	}
+	return pg.appendMessage(b, offset, m)
+}
+
+// scan is the page's scanner, which only dialects need.
+func (pg *Page) scan() *jsonscan.Scanner {
+	if pg.scanner == nil {
+		pg.scanner = new(jsonscan.Scanner)
+	}
+	return pg.scanner
+}
+
+// Finish ends a page that is a whole answer, and returns it.
+func (pg *Page) Finish() []byte {
+	switch pg.Dialect {
+	case Feed, FeedV1:
+		return pg.AppendCheckpoint(pg.Out, pg.Next)
+	case CloudEvents:
+		return append(pg.Out, ']')
+	}
+	return pg.finishNative()
+}

@@ -1,0 +1,78 @@
+package plain
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+
+	"ayder/api/wire"
+	"ayder/docs"
+	"ayder/internal/console"
+)
+
+// pagePolicy lets a page show its own style and nothing else.
+var pagePolicy = "Content-Security-Policy: " + docs.Policy + "\r\nX-Content-Type-Options: nosniff\r\n" +
+	"Referrer-Policy: no-referrer\r\nVary: Accept-Encoding\r\nCache-Control: no-cache\r\n"
+
+// OpenAPI answers with the OpenAPI document.
+func OpenAPI(r *Request) (any, error) { return article(r, docs.OpenAPI()), nil }
+
+// DocsPage answers with a page of the guide.
+func DocsPage(r *Request) (any, error) {
+	name, named := r.Path["page"]
+	if named && name == "" || !docs.Has(name) {
+		return nil, wire.ErrNotFound
+	}
+	return article(r, docs.Page(name)), nil
+}
+
+// DocsErrors explains every error code. The field "docs" of an error points here.
+func DocsErrors(r *Request) (any, error) { return article(r, errorArticle()), nil }
+
+var errorArticle = sync.OnceValue(func() *docs.Article {
+	var b strings.Builder
+	b.WriteString("<h1>Error codes</h1>\n<p>Every answer that is an error is JSON with <code>ok</code> false, " +
+		"the code in <code>error</code>, what is wrong in <code>message</code>, " +
+		"and in <code>docs</code> the path of its line here.</p>\n<dl>\n")
+	for _, e := range wire.Errors() {
+		fmt.Fprintf(&b, "<dt id=%q><code>%d %s</code></dt><dd>%s</dd>\n",
+			e.Code, e.Status, e.Code, docs.Escape(e.Message))
+	}
+	b.WriteString("</dl>\n")
+	return docs.Framed("errors", "Error codes", b.String())
+})
+
+func article(r *Request, a *docs.Article) Response {
+	tag := `"` + a.Tag + `"`
+	if wire.AcceptsGzip(r.AcceptEncoding) {
+		tag = `"` + a.Tag + `-z"`
+	}
+	return static(r, tag, Response{ContentType: a.ContentType, Header: pagePolicy, Body: a.Body}, a.Gzip)
+}
+
+// Console answers with a file of the web console. Browsers must ask each time whether it has changed, so that a new
+// server has its new console at once.
+func Console(r *Request) (any, error) {
+	name, named := r.Path["file"]
+	if !named {
+		name = console.Index
+	}
+	f := console.Find(name)
+	if f == nil {
+		return nil, wire.ErrNotFound
+	}
+	header := "Cache-Control: no-cache\r\nVary: Accept-Encoding\r\n" + console.Policy
+	return static(r, f.ETag, Response{ContentType: f.ContentType, Header: header, Body: f.Body}, f.Gzip), nil
+}
+
+// static answers with a file, compressed if the client takes that, or says that the client has it.
+func static(r *Request, tag string, file Response, gzipped []byte) Response {
+	file.Status, file.Header = 200, "ETag: "+tag+"\r\n"+file.Header
+	switch {
+	case wire.NotModified(r.IfNoneMatch, tag):
+		file.Status, file.Body = 304, nil
+	case wire.AcceptsGzip(r.AcceptEncoding):
+		file.Header, file.Body = file.Header+"Content-Encoding: gzip\r\n", gzipped
+	}
+	return file
+}

@@ -1,0 +1,245 @@
+package plain
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"math"
+	"slices"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+const (
+	groupsPage         = 100     // groups in a list unless asked otherwise
+	groupsPerLoopMax   = 100_000 // groups that a list is chosen from
+	groupTopicsListed  = 64      // topics that a list names per group
+	groupPartitionsMax = 10_000  // partitions in a group's description
+)
+
+type groupSummary struct {
+	Group      string   `json:"group"`
+	State      string   `json:"state"`
+	Topics     []string `json:"topics"`
+	Members    int      `json:"members"`
+	Partitions int      `json:"partitions"`
+	Lag        uint64   `json:"lag"`
+}
+
+// addTopic keeps the first few by name.
+func (s *groupSummary) addTopic(name string) {
+	if i, has := slices.BinarySearch(s.Topics, name); !has {
+		s.Topics = slices.Insert(s.Topics, i, name)[:min(len(s.Topics)+1, groupTopicsListed)]
+	}
+}
+
+// ListGroups names the groups that have committed in, or have members for, a topic that the token reaches.
+func ListGroups(r *Request) (any, error) {
+	type answer struct {
+		OK        ok              `json:"ok"`
+		Groups    []*groupSummary `json:"groups"`
+		Count     int             `json:"count"`
+		Truncated bool            `json:"truncated"`
+		role
+	}
+	groups, err := summarizeGroups(r, r.Query["after"])
+	if err != nil {
+		return nil, err
+	}
+	list := slices.AppendSeq([]*groupSummary{}, maps.Values(groups))
+	slices.SortFunc(list, func(a, b *groupSummary) int { return cmp.Compare(a.Group, b.Group) })
+	n := min(len(list), r.number("limit", groupsPage))
+	return answer{Groups: list[:n], Count: n, Truncated: n < len(list), role: r.role()}, nil
+}
+
+func summarizeGroups(r *Request, after string) (map[string]*groupSummary, error) {
+	groups, most := map[string]*groupSummary{}, groupsPerLoopMax*r.Server.Broker.Loops()
+	reads := func(group, topic string) *groupSummary {
+		if groups[group] == nil {
+			groups[group] = &groupSummary{Group: group, State: groupState(nil)}
+		}
+		groups[group].addTopic(topic)
+		return groups[group]
+	}
+	memberships, err := r.Positions("", func(p broker.Position) {
+		if p.Group > after && len(groups) <= most {
+			s := reads(p.Group, p.Topic)
+			s.Partitions++
+			s.Lag += p.Lag()
+		}
+	})
+	if len(groups) > most {
+		return nil, problem.Overloaded.With("there are more than %d groups: ask for one by its name", most)
+	}
+	for _, m := range memberships {
+		if m.Name() <= after {
+			continue
+		}
+		for _, topic := range memberTopics(r, m) {
+			reads(m.Name(), topic)
+		}
+		if s := groups[m.Name()]; s != nil {
+			s.State, s.Members = groupState(m), len(m.Members())
+		}
+	}
+	return groups, err
+}
+
+// memberTopics are the topics of each of a group's members that the token reaches.
+func memberTopics(r *Request, m *engine.Membership) (topics []string) {
+	for _, member := range m.Members() {
+		topics = append(topics, member.Topics...)
+	}
+	return slices.DeleteFunc(topics, func(topic string) bool { return !r.Reaches(topic) })
+}
+
+// groupState says whether anybody is there, and whether partitions move.
+func groupState(m *engine.Membership) string {
+	switch {
+	case m == nil:
+		return "empty"
+	case m.Moving():
+		return "rebalancing"
+	}
+	return "stable"
+}
+
+type groupAnswer struct {
+	OK         ok               `json:"ok"`
+	Group      string           `json:"group"`
+	State      string           `json:"state"`
+	Generation *uint64          `json:"generation,omitempty"`
+	Members    []groupMember    `json:"members"`
+	Partitions []groupPartition `json:"partitions"`
+	Lag        uint64           `json:"lag"`
+	Truncated  bool             `json:"truncated"`
+	role
+}
+
+type groupMember struct {
+	Member    string   `json:"member"`
+	SessionMs uint32   `json:"session_ms"`
+	Topics    []string `json:"topics"`
+	shares
+}
+
+type groupPartition struct {
+	place
+	Committed *uint64 `json:"committed_offset"`
+	Earliest  uint64  `json:"earliest_offset"`
+	Next      uint64  `json:"next_offset"`
+	Lag       uint64  `json:"lag"`
+	Member    *string `json:"member"`
+}
+
+// DescribeGroup tells how far a group is in every partition, and who its members are.
+func DescribeGroup(r *Request) (any, error) {
+	group := r.Path["group"]
+	first := smallest[broker.Position]{most: groupPartitionsMax, compare: byPlace}
+	memberships, err := r.Positions(group, first.add)
+	if err != nil {
+		return nil, err
+	}
+	var m *engine.Membership
+	if len(memberships) > 0 && len(memberTopics(r, memberships[0])) > 0 { // else none of the token's business
+		m = memberships[0]
+	}
+	if m == nil && first.total == 0 {
+		return nil, problem.UnknownGroup.With("the group %q has committed nothing and has no members", group)
+	}
+	a := groupAnswer{
+		Group: group, State: groupState(m), Members: []groupMember{}, Partitions: []groupPartition{},
+		Truncated: first.total > first.most, role: r.role(),
+	}
+	if m != nil {
+		a.Generation = new(m.Generation())
+		for i, member := range m.Members() {
+			a.Members = append(a.Members, groupMember{member.ID, member.SessionMs, member.Topics, sharesOf(m, i)})
+		}
+	}
+	for _, p := range first.sorted() {
+		stream, s := p.Partition.Stream(), p.Partition.Stats()
+		row := groupPartition{place: place{p.Topic, stream.Partition}, Earliest: s.Floor, Next: s.Next, Lag: p.Lag()}
+		if p.HasCommitted {
+			row.Committed = new(r.Server.CommitIsLast.Out(p.Committed))
+		}
+		if m != nil {
+			row.Member = orNull(m.Owner(stream))
+		}
+		a.Partitions = append(a.Partitions, row)
+		a.Lag += row.Lag
+	}
+	return a, nil
+}
+
+func byPlace(a, b broker.Position) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic),
+		cmp.Compare(a.Partition.Stream().Partition, b.Partition.Stream().Partition))
+}
+
+// DeleteGroup forgets all that a group has committed.
+func DeleteGroup(r *Request) (any, error) {
+	type answer struct {
+		OK      ok   `json:"ok"`
+		Deleted bool `json:"deleted"`
+	}
+	found, err := r.DeleteGroup(r.Path["group"])
+	return answer{Deleted: found}, err
+}
+
+// ResetGroup sets what a group has committed in one partition of a topic, or in all.
+func ResetGroup(r *Request) (any, error) {
+	type partition struct {
+		Partition uint32 `json:"partition"`
+		Committed uint64 `json:"committed_offset"`
+	}
+	type answer struct {
+		OK         ok          `json:"ok"`
+		Group      string      `json:"group"`
+		Topic      string      `json:"topic"`
+		Partitions []partition `json:"partitions"`
+	}
+	to, err := readReset(r)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := r.ResetGroup(to)
+	a := answer{Group: to.Group, Topic: to.Topic}
+	for _, n := range slices.Sorted(maps.Keys(offsets)) {
+		a.Partitions = append(a.Partitions, partition{n, r.Server.CommitIsLast.Out(offsets[n])})
+	}
+	return a, err
+}
+
+func readReset(r *Request) (to broker.Reset, err error) {
+	var q struct {
+		Topic     string          `json:"topic"`
+		Partition *uint32         `json:"partition"`
+		To        json.RawMessage `json:"to"`
+	}
+	if err := wire.DecodeCommand(r.Body, &q); err != nil {
+		return to, err
+	}
+	var word string
+	var at struct {
+		Offset *uint64 `json:"offset"`
+		TimeMs *uint64 `json:"ts_ms"`
+	}
+	isObject := json.Unmarshal(q.To, &word) != nil && wire.DecodeJSON(q.To, &at) == nil
+	to = broker.Reset{Group: r.Path["group"], Topic: q.Topic, Partition: q.Partition}
+	switch {
+	case word == "earliest":
+	case word == "latest":
+		to.Offset = math.MaxUint64
+	case !isObject || (at.Offset == nil) == (at.TimeMs == nil) || *cmp.Or(at.Offset, at.TimeMs) > math.MaxInt64:
+		return to, problem.BadJSON.With(`to is "earliest", "latest", {"offset":n} or {"ts_ms":t}`)
+	case at.Offset != nil:
+		to.Offset, to.Exact = r.Server.CommitIsLast.In(*at.Offset), q.Partition != nil
+	default:
+		to.TimeMs = at.TimeMs
+	}
+	return to, r.CheckTopic([]byte(q.Topic))
+}

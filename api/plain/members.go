@@ -1,0 +1,119 @@
+package plain
+
+import (
+	"slices"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// sessionMsDefault is how long a member may stay silent unless it says otherwise.
+const sessionMsDefault = 10_000
+
+// place names a partition.
+type place struct {
+	Topic     string `json:"topic"`
+	Partition uint32 `json:"partition"`
+}
+
+// shares are a member's partitions.
+type shares struct {
+	Assigned []place `json:"assigned"` // that it may handle
+	Revoked  []place `json:"revoked"`  // that it must stop handling before it acknowledges this generation
+}
+
+func sharesOf(m *engine.Membership, member int) shares {
+	s := shares{[]place{}, []place{}}
+	m.Assigned(member, func(topic string, at record.Stream, kept bool) {
+		if kept {
+			s.Assigned = append(s.Assigned, place{topic, at.Partition})
+		} else {
+			s.Revoked = append(s.Revoked, place{topic, at.Partition})
+		}
+	})
+	return s
+}
+
+type joinRequest struct {
+	Member    *string  `json:"member"`
+	Topics    []string `json:"topics"`
+	SessionMs *uint64  `json:"session_ms"`
+}
+
+// JoinGroup makes the caller a member. Repeating it does no harm.
+func JoinGroup(r *Request) (any, error) {
+	type answer struct {
+		OK          ok     `json:"ok"`
+		Group       string `json:"group"`
+		Member      string `json:"member"`
+		SessionMs   uint32 `json:"session_ms"`
+		HeartbeatMs uint64 `json:"heartbeat_ms"`
+		Generation  uint64 `json:"generation"`
+		shares
+	}
+	var q joinRequest
+	if err := wire.DecodeCommand(r.Body, &q); err != nil {
+		return nil, err
+	}
+	m, err := q.check(r)
+	if err != nil {
+		return nil, err
+	}
+	a, err := r.Join(r.Path["group"], m)
+	if err != nil {
+		return nil, err
+	}
+	return answer{
+		Group: a.Group.Name(), Member: a.Member.ID, SessionMs: a.Member.SessionMs, HeartbeatMs: a.HeartbeatMs(),
+		Generation: a.Group.Generation(), shares: sharesOf(a.Group, a.Index),
+	}, nil
+}
+
+// check reads a member off the request; its ID is empty if it is to be given one.
+func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
+	m.SessionMs = sessionMsDefault
+	if q.SessionMs != nil {
+		if *q.SessionMs < engine.SessionMsMin || *q.SessionMs > engine.SessionMsMax {
+			return m, problem.BadJSON.With("session_ms is from %d to %d", engine.SessionMsMin, engine.SessionMsMax)
+		}
+		m.SessionMs = uint32(*q.SessionMs)
+	}
+	if q.Member != nil {
+		if m.ID = *q.Member; !engine.ValidName(m.ID) {
+			return m, wire.ErrBadMemberID
+		}
+	}
+	if len(q.Topics) < 1 || len(q.Topics) > engine.GroupTopicsMax {
+		return m, problem.BadJSON.With("topics is a list of 1 to %d names", engine.GroupTopicsMax)
+	}
+	m.Topics = slices.Clone(q.Topics)
+	slices.Sort(m.Topics)
+	for i, name := range m.Topics {
+		if err := r.CheckTopic([]byte(name)); err != nil {
+			return m, err
+		}
+		if i > 0 && m.Topics[i-1] == name {
+			return m, problem.BadJSON.With("topic %q occurs twice", name)
+		}
+	}
+	return m, nil
+}
+
+// LeaveGroup takes the caller out. One that is not in has left already.
+func LeaveGroup(r *Request) (any, error) {
+	var q struct {
+		Member string `json:"member"`
+	}
+	type answer struct {
+		OK ok `json:"ok"`
+	}
+	if err := wire.DecodeCommand(r.Body, &q); err != nil {
+		return nil, err
+	}
+	if !engine.ValidName(q.Member) {
+		return nil, wire.ErrBadMemberID
+	}
+	return answer{}, r.Leave(r.Path["group"], q.Member)
+}

@@ -1,0 +1,130 @@
+// Package plain holds the HTTP calls whose speed is not measured: topics, groups, queries, the cluster, status.
+//
+// A handler is ordinary sequential code on a goroutine of its own. It reads the Request, asks the broker, which may
+// block, and returns a struct for encoding/json or an error. Package api has checked the token, the path and the
+// query before, and keeps the connection waiting meanwhile. DescribeTopic is a short model.
+package plain
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"sync/atomic"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/internal/metrics"
+	"ayder/internal/timing"
+)
+
+// Handler serves one call. What it returns is the body of a 200 answer, unless it is a Response.
+type Handler func(*Request) (any, error)
+
+// Options are what only the program around the broker knows.
+type Options struct {
+	Exposition   *metrics.Exposition
+	Observe      func(*metrics.Sample) // adds the log, the network and the backend
+	Backup       Backup                // nil: the log cannot be copied
+	Self         func() Self           // may block, and may be nil
+	CommitIsLast wire.CommitIsLast
+}
+
+// Server is what all requests share.
+type Server struct {
+	Options
+	Broker    *broker.Broker
+	Routes    []string           // names, by the numbers that timings are recorded under
+	Recorders []*timing.Recorder // by loop, which alone may use its own
+
+	selfCalls atomic.Int32 // calls of Self under way
+}
+
+// Request is one request, and its way into the broker. It owns its bytes.
+type Request struct {
+	*broker.Call
+	Server *Server
+	Began  int64 // netpoll.Now when its last byte came
+
+	Path  map[string]string // variables, by their names in the route
+	Query map[string]string // parameters that were given
+	Body  []byte
+
+	Accept, AcceptEncoding, IfNoneMatch []byte
+
+	// Progress says that the answer takes long. A client that accepts JSON lines is sent the line, and later the
+	// answer as the last one. Any goroutine may call it.
+	Progress func(line []byte)
+}
+
+// number is a query parameter that was checked to be one.
+func (r *Request) number(name string, otherwise int) int {
+	if n, err := strconv.Atoi(r.Query[name]); err == nil {
+		return n
+	}
+	return otherwise
+}
+
+// role ends the answers to reads. It warns that a follower may have less than its leader.
+type role struct {
+	Role string `json:"role,omitempty"`
+}
+
+func (r *Request) role() role {
+	if r.Follower {
+		return role{"follower"}
+	}
+	return role{}
+}
+
+// ok is the field that successful answers begin with. It is always true.
+type ok struct{}
+
+// MarshalJSON implements json.Marshaler.
+func (ok) MarshalJSON() ([]byte, error) { return []byte("true"), nil }
+
+// orNull is nil for the empty string.
+func orNull(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+// Response is an answer with more to say than a body.
+type Response struct {
+	Status      int
+	ContentType string // empty: JSON
+	Header      string // further lines, each with CRLF
+	Body        []byte
+	Headroom    int // Body begins with so many unused bytes, for the head: copying megabytes would hold up the loop
+
+	value any // if set, Body is made of it
+}
+
+// createdIf answers 201 if the call has created something, else 200.
+func createdIf(created bool, value any) Response {
+	if created {
+		return Response{Status: 201, value: value}
+	}
+	return Response{Status: 200, value: value}
+}
+
+// Serve calls h and renders its answer.
+func (h Handler) Serve(r *Request) (Response, error) {
+	value, err := h(r)
+	if err != nil {
+		return Response{}, err
+	}
+	response, is := value.(Response)
+	if !is {
+		response = Response{Status: 200, value: value}
+	}
+	if response.value != nil {
+		var body bytes.Buffer
+		e := json.NewEncoder(&body)
+		e.SetEscapeHTML(false)
+		err = e.Encode(response.value)
+		response.Body = bytes.TrimSuffix(body.Bytes(), []byte("\n"))
+	}
+	return response, err
+}

@@ -1,0 +1,70 @@
+package plain
+
+import (
+	"fmt"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/netpoll"
+)
+
+const (
+	textBytesMax   = 1 << 20 // of a body with a query or a schema
+	textBytesSmall = 4 << 10 // a larger one waits for its turn to be parsed
+	headroomBytes  = 1 << 10
+)
+
+// parseText runs parse on a body with a query or a schema, which may take much memory.
+func (r *Request) parseText(parse func() error) error {
+	switch n := len(r.Body); {
+	case n > textBytesMax:
+		return problem.TooLarge.With(
+			"the body has %d bytes; this call takes at most %d, and no setting changes that", n, textBytesMax)
+	case n > textBytesSmall:
+		return r.Offload(func(broker.Reader) error { return parse() })
+	}
+	return parse()
+}
+
+// Query filters, aggregates and projects stored messages.
+func Query(r *Request) (any, error) { return evaluate(r, eval.ParseQuery) }
+
+// Join finds pairs of messages whose keys are equal and whose times are close.
+func Join(r *Request) (any, error) { return evaluate(r, eval.ParseJoin) }
+
+func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, error) {
+	timeoutMs := r.number("timeout_ms", int(broker.QueryTimeout.Milliseconds()))
+	t := &eval.Task{Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond, Headroom: headroomBytes}
+	err := r.parseText(func() (err error) {
+		t.Evaluation, err = parse(r.Body)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if timeoutMs == 0 {
+		return nil, wire.ErrBadParameter.With("timeout_ms is 1 to %d here", wire.TimeoutMsMax)
+	}
+	t.Progress = func(scanned, total uint64) {
+		r.Progress(fmt.Appendf(nil, `{"progress":{"scanned":%d,"total":%d,"elapsed_ms":%d}}`+"\n",
+			scanned, total, (netpoll.Now()-r.Began)/1e6))
+	}
+	answer, err := r.Evaluate(t)
+	if wire.Preferred(r.Accept) == wire.LinesType {
+		answer = asLine(answer)
+	}
+	return Response{Status: 200, Body: answer, Headroom: headroomBytes}, err
+}
+
+// asLine makes one line of an answer. Rows show messages as they were stored, with any line breaks between values.
+func asLine(answer []byte) []byte {
+	for i, c := range answer {
+		if c == '\n' || c == '\r' {
+			answer[i] = ' '
+		}
+	}
+	return append(answer, '\n')
+}

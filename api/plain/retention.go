@@ -1,0 +1,99 @@
+package plain
+
+import (
+	"math"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// policy is an engine.Policy in answers.
+type policy struct {
+	TTLMs    uint64 `json:"ttl_ms"`
+	MaxBytes uint64 `json:"max_bytes"`
+}
+
+// DeleteBefore moves a partition's floor, and tells what fell below it.
+func DeleteBefore(r *Request) (any, error) {
+	var q struct {
+		Topic     string  `json:"topic"`
+		Partition *uint32 `json:"partition"`
+		Before    *uint64 `json:"before_offset"`
+	}
+	type answer struct {
+		OK       ok     `json:"ok"`
+		Messages uint64 `json:"deleted_count"`
+		Bytes    uint64 `json:"freed_bytes"`
+	}
+	switch err := wire.DecodeCommand(r.Body, &q); {
+	case err != nil:
+		return nil, err
+	case q.Topic == "":
+		return nil, problem.MissingTopic
+	case q.Partition == nil:
+		return nil, problem.BadJSON.With("partition is required")
+	case q.Before == nil || *q.Before > math.MaxInt64:
+		return nil, problem.BadJSON.With("before_offset is required, an integer from 0 to 2^63-1")
+	}
+	if err := r.CheckTopic([]byte(q.Topic)); err != nil {
+		return nil, err
+	}
+	messages, bytes, err := r.DeleteBefore(q.Topic, *q.Partition, *q.Before)
+	return answer{Messages: messages, Bytes: bytes}, err
+}
+
+type retentionRequest struct {
+	Topic     string  `json:"topic"` // "*": all
+	Partition *uint32 `json:"partition"`
+	TTLMs     *uint64 `json:"ttl_ms"`
+	MaxBytes  *uint64 `json:"max_bytes"`
+}
+
+// SetRetention changes how long messages are kept: in a partition, a topic, or all topics.
+func SetRetention(r *Request) (any, error) {
+	type answer struct {
+		OK        ok      `json:"ok"`
+		Topic     string  `json:"topic"`
+		Partition *uint32 `json:"partition,omitempty"`
+		policy
+	}
+	var q retentionRequest
+	if err := wire.DecodeCommand(r.Body, &q); err != nil {
+		return nil, err
+	}
+	u, err := q.update(r)
+	if err != nil {
+		return nil, err
+	}
+	now, err := r.SetRetention(u)
+	return answer{Topic: q.Topic, Partition: q.Partition, policy: policy(now)}, err
+}
+
+func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err error) {
+	if u.SetTTL = q.TTLMs != nil; u.SetTTL {
+		u.TTLMs = *q.TTLMs
+	}
+	if u.SetMaxBytes = q.MaxBytes != nil; u.SetMaxBytes {
+		u.MaxBytes = *q.MaxBytes
+	}
+	switch all := q.Topic == "*"; {
+	case q.Topic == "":
+		return u, problem.MissingTopic
+	case !u.SetTTL && !u.SetMaxBytes:
+		return u, problem.BadJSON.With("ttl_ms or max_bytes is required; 0 clears it")
+	case max(u.TTLMs, u.MaxBytes) > math.MaxInt64:
+		return u, problem.BadJSON.With("ttl_ms and max_bytes are integers from 0 to 2^63-1")
+	case all && q.Partition != nil:
+		return u, problem.BadJSON.With(`a partition is of one topic, not of "*"`)
+	case all && r.Scope.Restricted():
+		return u, problem.Forbidden.With(`the token is for names with a prefix; "*" concerns all`)
+	case all:
+		return u, nil
+	}
+	u.Scope, u.Topic = engine.OneTopic, []byte(q.Topic)
+	if q.Partition != nil {
+		u.Scope, u.Partition = engine.OnePartition, *q.Partition
+	}
+	return u, r.CheckTopic(u.Topic)
+}

@@ -1,0 +1,82 @@
+package plain
+
+import (
+	"encoding/base64"
+	"strconv"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// RegisterSchema gives a schema an id: 201 when that is durable, 200 if it has one already.
+func RegisterSchema(r *Request) (any, error) {
+	var q struct {
+		Type          *string `json:"type"`
+		Text          string  `json:"schema_text"`
+		DescriptorSet string  `json:"descriptor_set_b64"`
+		Message       string  `json:"message"`
+	}
+	type answer struct {
+		OK ok     `json:"ok"`
+		ID uint32 `json:"id"`
+	}
+	if err := r.parseText(func() error { return wire.DecodeJSON(r.Body, &q) }); err != nil {
+		return nil, err
+	}
+	set, err := base64.StdEncoding.DecodeString(q.DescriptorSet)
+	switch {
+	case err != nil:
+		return nil, problem.BadSchema.With("descriptor_set_b64: %v", err)
+	case q.Type == nil:
+		return nil, problem.BadSchema.With("type is required, avro or proto")
+	case q.Text == "" && len(set) == 0:
+		return nil, problem.BadSchema.With("schema_text or descriptor_set_b64 is required")
+	case q.Text != "" && len(set) > 0:
+		return nil, problem.BadSchema.With("schema_text and descriptor_set_b64 exclude each other")
+	}
+	s := &engine.Schema{Type: *q.Type, Text: q.Text, DescriptorSet: set, Message: q.Message}
+	id, created, err := r.RegisterSchema(s)
+	return createdIf(created, answer{ID: id}), err
+}
+
+type schemaSummary struct {
+	ID      uint32 `json:"id"`
+	Type    string `json:"type"`
+	Message string `json:"message,omitempty"`
+}
+
+// GetSchema shows a schema.
+func GetSchema(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+		schemaSummary
+		Text          string `json:"schema_text,omitempty"`
+		DescriptorSet []byte `json:"descriptor_set_b64,omitempty"`
+		role
+	}
+	id, err := strconv.ParseUint(r.Path["schema"], 10, 32)
+	if err != nil {
+		return nil, wire.ErrBadParameter.With("schema %q is not a number", r.Path["schema"])
+	}
+	s, err := r.Schema(uint32(id))
+	if err != nil {
+		return nil, err
+	}
+	return answer{ok{}, schemaSummary{s.ID, s.Type, s.Message}, s.Text, s.DescriptorSet, r.role()}, nil
+}
+
+// ListSchemas names all schemas.
+func ListSchemas(r *Request) (any, error) {
+	type answer struct {
+		OK      ok              `json:"ok"`
+		Schemas []schemaSummary `json:"schemas"`
+		Count   int             `json:"count"`
+		role
+	}
+	list := []schemaSummary{}
+	for _, s := range r.Server.Broker.Engine().Schemas() {
+		list = append(list, schemaSummary{s.ID, s.Type, s.Message})
+	}
+	return answer{Schemas: list, Count: len(list), role: r.role()}, nil
+}

@@ -1,0 +1,108 @@
+package plain
+
+import (
+	"bytes"
+	"cmp"
+	"strconv"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+	"ayder/internal/metrics"
+	"ayder/internal/timing"
+)
+
+// Ready tells whether writes are accepted.
+func Ready(r *Request) (any, error) {
+	type answer struct {
+		Ready  bool   `json:"ready"`
+		Reason string `json:"reason,omitempty"`
+	}
+	if reason := r.Server.Broker.Unready(); reason != "" {
+		return Response{Status: 503, Header: "Retry-After: 1\r\n", value: answer{Reason: reason}}, nil
+	}
+	return answer{Ready: true}, nil
+}
+
+// Metrics answers in Prometheus' text format. Of topics, groups and pipelines it shows those that the token reaches.
+func Metrics(r *Request) (any, error) {
+	s := &metrics.Sample{Routes: r.Server.Routes}
+	if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeLoops(r, s)); err != nil {
+		return nil, err
+	}
+	for _, t := range r.Topics() {
+		s.Partitions = appendPartitions(s.Partitions, t)
+		s.PartitionsTotal += int(t.Partitions())
+	}
+	r.Server.Broker.Observe(s)
+	r.Server.Observe(s)
+	var text bytes.Buffer
+	err := r.Server.Exposition.Render(&text, s)
+	return Response{Status: 200, ContentType: metrics.ContentType, Body: text.Bytes()}, err
+}
+
+func observeLoops(r *Request, s *metrics.Sample) error {
+	var timings []*timing.Snapshot
+	err := r.OnEachLoop(func(l *broker.Loop) {
+		recorder := r.Server.Recorders[l.Index()]
+		timings = append(timings, recorder.Snapshot(), recorder.Past())
+		s.Queues = append(s.Queues, l.Queues()...)
+	})
+	s.Timing = timing.Merge(timings...)
+	return err
+}
+
+func observeGroups(r *Request, s *metrics.Sample) error {
+	worst := smallest[metrics.GroupLag]{most: metrics.GroupLagsMax, compare: byLag}
+	_, err := r.Positions("", func(p broker.Position) {
+		n := p.Partition.Stream().Partition
+		worst.add(metrics.GroupLag{Group: p.Group, Topic: p.Topic, Partition: n, Messages: p.Lag()})
+	})
+	s.GroupLags, s.GroupLagsTotal = worst.sorted(), worst.total
+	return err
+}
+
+// byLag puts the largest first. Among equals the names decide: a series that came and went would fire no alert.
+func byLag(a, b metrics.GroupLag) int {
+	return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Group, b.Group),
+		cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+func observePipelines(r *Request, s *metrics.Sample) error {
+	all, err := r.Pipelines()
+	for _, p := range all {
+		s.Pipelines = append(s.Pipelines,
+			metrics.Pipeline{Name: p.Spec().Name, Lag: p.Lag, Rows: p.Progress.Rows, State: p.State})
+	}
+	return err
+}
+
+func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partition {
+	for i := range t.Partitions() {
+		if len(dst) >= metrics.PartitionsMax {
+			break
+		}
+		st := t.Partition(i).Stats()
+		dst = append(dst, metrics.Partition{
+			Topic: t.Name(), Partition: i, EarliestOffset: st.Floor, NextOffset: st.Next, Bytes: st.Bytes,
+		})
+	}
+	return dst
+}
+
+// Timing answers percentiles by route and stage. reset=1 starts them anew; the histograms of Metrics only grow.
+func Timing(r *Request) (any, error) {
+	reset, _ := strconv.ParseBool(r.Query["reset"])
+	if reset && !r.Scope.Allows(auth.Admin) {
+		return nil, problem.Forbidden.With("reset needs the role admin")
+	}
+	var timings []*timing.Snapshot
+	err := r.OnEachLoop(func(l *broker.Loop) {
+		recorder := r.Server.Recorders[l.Index()]
+		if timings = append(timings, recorder.Snapshot()); reset {
+			recorder.Reset()
+		}
+	})
+	return Response{Status: 200, Body: timing.Merge(timings...).AppendJSON(nil, r.Server.Routes)}, err
+}

@@ -1,0 +1,138 @@
+package plain
+
+import (
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+type topicAnswer struct {
+	OK         ok     `json:"ok"`
+	Topic      string `json:"topic"`
+	Partitions uint32 `json:"partitions"`
+}
+
+// CreateTopic answers 201 when the topic is durable, or 200 if there was one already that has what is asked for.
+func CreateTopic(r *Request) (any, error) {
+	var q struct {
+		Name       string  `json:"name"`
+		Partitions *uint32 `json:"partitions"`
+		Mode       *string `json:"mode"`
+		TTLMs      uint64  `json:"ttl_ms"`
+		MaxBytes   uint64  `json:"max_bytes"`
+	}
+	if err := wire.DecodeCommand(r.Body, &q); err != nil {
+		return nil, err
+	}
+	if err := r.CheckTopic([]byte(q.Name)); err != nil {
+		return nil, err
+	}
+	spec := r.Server.Broker.DefaultSpec(q.Name)
+	spec.TTLMs, spec.MaxBytes = q.TTLMs, q.MaxBytes
+	if q.Partitions != nil {
+		spec.Partitions = *q.Partitions
+	}
+	if q.Mode != nil {
+		var known bool
+		if spec.Mode, known = engine.ModeOf(*q.Mode); !known {
+			return nil, problem.BadJSON.With(`mode is "sealed" or "rocket"`)
+		}
+	}
+	partitions, created, err := r.CreateTopic(spec)
+	return createdIf(created, topicAnswer{Topic: q.Name, Partitions: partitions}), err
+}
+
+// GrowTopic adds partitions to a topic.
+func GrowTopic(r *Request) (any, error) {
+	var q struct {
+		Partitions *uint32 `json:"partitions"`
+	}
+	if err := wire.DecodeCommand(r.Body, &q); err != nil {
+		return nil, err
+	}
+	if q.Partitions == nil {
+		return nil, problem.BadJSON.With("partitions is required: how many the topic is to have")
+	}
+	return topicAnswer{Topic: r.Path["topic"], Partitions: *q.Partitions}, r.GrowTopic(r.Path["topic"], *q.Partitions)
+}
+
+// DeleteTopic removes a topic.
+func DeleteTopic(r *Request) (any, error) {
+	type answer struct {
+		OK      ok     `json:"ok"`
+		Topic   string `json:"topic"`
+		Deleted bool   `json:"deleted"`
+	}
+	return answer{Topic: r.Path["topic"], Deleted: true}, r.DeleteTopic(r.Path["topic"])
+}
+
+type topicSettings struct {
+	Topic      string `json:"topic"`
+	Partitions uint32 `json:"partitions"`
+	Mode       string `json:"mode"`
+	policy
+	ID      uint32 `json:"id"`
+	Created uint64 `json:"created_batch_id"`
+}
+
+func settingsOf(t *engine.Topic) topicSettings {
+	s := t.Spec()
+	return topicSettings{s.Name, s.Partitions, s.Mode.String(), policy{s.TTLMs, s.MaxBytes}, t.ID(), t.Created()}
+}
+
+// ListTopics names every topic that the token reaches.
+func ListTopics(r *Request) (any, error) {
+	type topic struct {
+		topicSettings
+		Messages uint64 `json:"messages"`
+		Appended uint64 `json:"appended"`
+		Bytes    uint64 `json:"bytes"`
+	}
+	type answer struct {
+		OK     ok      `json:"ok"`
+		Topics []topic `json:"topics"`
+		Count  int     `json:"count"`
+		role
+	}
+	topics := []topic{}
+	for _, t := range r.Topics() {
+		sum := topic{topicSettings: settingsOf(t)}
+		for _, p := range broker.Partitions(t) {
+			s := p.Stats()
+			sum.Messages += s.Next - s.Floor
+			sum.Appended += s.Next
+			sum.Bytes += s.Bytes
+		}
+		topics = append(topics, sum)
+	}
+	return answer{Topics: topics, Count: len(topics), role: r.role()}, nil
+}
+
+// DescribeTopic tells a topic's settings and the extent of every partition.
+func DescribeTopic(r *Request) (any, error) {
+	type partition struct {
+		Partition uint32 `json:"partition"`
+		Earliest  uint64 `json:"earliest_offset"`
+		Next      uint64 `json:"next_offset"`
+		Messages  uint64 `json:"messages"`
+		Bytes     uint64 `json:"bytes"`
+		Retention policy `json:"retention"`
+	}
+	type answer struct {
+		OK ok `json:"ok"`
+		topicSettings
+		List []partition `json:"partition_list"`
+		role
+	}
+	t, err := r.Topic(r.Path["topic"])
+	if err != nil {
+		return nil, err
+	}
+	a := answer{topicSettings: settingsOf(t), role: r.role()}
+	for i := range t.Partitions() {
+		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
+		a.List = append(a.List, partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention)})
+	}
+	return a, nil
+}

@@ -1,0 +1,51 @@
+package api
+
+import (
+	"fmt"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/internal/jsonscan"
+)
+
+// redirect sends a client to the leader, with the same path and query. One that came over TLS stays with TLS, or is
+// refused: its token and its messages must not travel in the open.
+func (s *Server) redirect(x *exchange) error {
+	leader, err := s.broker.Leader(x.Stream)
+	if err != nil {
+		return err
+	}
+	location, addr := "http://", leader.HTTPAddr
+	if x.conn.net.Secure() {
+		if location, addr = "https://", leader.HTTPSAddr; addr == "" {
+			return wire.ErrNoHTTPS.With("This request came over TLS, and node %s, which leads, has no HTTPS port "+
+				"that this node knows of: give it an https_port in RF_HA_NODES "+
+				"(id:host:raft_port:priority:http_port:https_port)", leader.ID)
+		}
+	}
+	if addr == "" {
+		return problem.NoLeader
+	}
+	location += addr + inASCII(x.req.Path)
+	if x.req.Query != nil {
+		location += "?" + inASCII(x.req.Query)
+	}
+	e := *wire.ErrRedirect
+	e.Header = "Location: " + location + "\r\n"
+	e.Fields = `,"leader":` + string(jsonscan.AppendString(nil, []byte(addr)))
+	return &e
+}
+
+// inASCII is a part of a request's target as a header field can have it: with letters that came as UTF-8
+// percent-encoded.
+func inASCII(part []byte) string {
+	var b []byte
+	for _, c := range part {
+		if c < 0x80 {
+			b = append(b, c)
+		} else {
+			b = fmt.Appendf(b, "%%%02X", c)
+		}
+	}
+	return string(b)
+}

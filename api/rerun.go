@@ -1,0 +1,98 @@
+package api
+
+import (
+	"bytes"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+)
+
+// kept is a request that owns its bytes, and is decoded again where it is run. Whatever takes a request past the end of
+// its handler asks for this type.
+type kept struct{ *exchange }
+
+// keep returns a request that outlives its handler. Its connection runs nothing else until it is answered.
+func (l *loop) keep(x *exchange) kept {
+	l.exclude(x.conn)
+	if x.owned {
+		return kept{x}
+	}
+	return kept{&exchange{
+		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true,
+		head: bytes.Clone(x.head), body: bytes.Clone(x.body),
+	}}
+}
+
+// exclude keeps c from executing anything else until it has its answer. Another loop's connection
+// is excluded already: that is how its request came here.
+func (l *loop) exclude(c *conn) {
+	if c.loop == l {
+		c.exclusive = true
+	}
+}
+
+// rerun runs a request on this loop from the start.
+func (l *loop) rerun(x kept) { l.serve(x.exchange) }
+
+// rerunUnless reruns x, or answers it with the error that ended its wait.
+func (l *loop) rerunUnless(x kept, err error) {
+	if err != nil {
+		l.finishError(x.conn, &x.meta, err)
+		return
+	}
+	l.rerun(x)
+}
+
+// forward reruns x on another loop. The answer comes back by itself.
+func (l *loop) forward(there *loop, x *exchange) {
+	k := l.keep(x)
+	c, writes := x.conn, x.route.is(pipelined) // once posted, x may be the other loop's
+	if !there.net.TryPost(func() { there.rerun(k) }) {
+		l.finishError(c, &x.meta, problem.Overloaded)
+		return
+	}
+	if writes && c.loop == l {
+		c.affinity.forwarded(there)
+	}
+	l.counters.ForwardedOut.Add(1)
+}
+
+// await reruns x on its connection's loop when the wait is over.
+func (l *loop) await(w *broker.Wait, x *exchange) {
+	k, home := l.keep(x), x.conn.loop
+	l.broker.Await(w, func(err error) {
+		home.net.Post(func() { home.rerunUnless(k, err) })
+	})
+}
+
+// retry reruns x when a batch may have room, until its time is up.
+func (l *loop) retry(x *exchange) {
+	deadline := x.complete + l.server.broker.Options().CommitTimeoutNs
+	if x.args.timeoutMs > 0 { // 0 is for the commit alone: the write is still to get into a batch
+		deadline = x.complete + x.args.timeoutMs*1e6
+	}
+	k := l.keep(x)
+	try := func() (stalled bool) {
+		defer l.spoil()
+		gone := k.conn.loop == l && k.conn.gone()
+		return !gone && l.run(k.exchange)
+	}
+	l.broker.Retry(deadline, try, func(err error) { l.finishError(k.conn, &k.meta, err) })
+}
+
+// prepare does work on a body that would hold up the loop, and reruns x afterwards.
+func (l *loop) prepare(x *exchange, work func(kept) error) (reply, error) {
+	k := l.keep(x)
+	return reply{later: true}, l.broker.Offload(
+		func(broker.Reader) error { return work(k) },
+		func(err error) { l.rerunUnless(k, err) })
+}
+
+// at runs f on a loop: now, if that is this one.
+func (l *loop) at(there *loop, f func()) {
+	if there == l {
+		f()
+	} else {
+		there.net.Post(f)
+	}
+}

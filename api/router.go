@@ -1,0 +1,193 @@
+package api
+
+import (
+	"bytes"
+	"strings"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/httpparse"
+	"ayder/internal/auth"
+)
+
+// pathVarsMax is how many variables a path may have.
+const pathVarsMax = 3
+
+// What follows from the table, made once at start. (Initialised by init because handlers refer to it.)
+var (
+	routes     []route
+	root       *node    // the table as a tree of path segments
+	routeOther int      // the number under which requests without a route are recorded
+	routeNames []string // labels of metrics and timings, indexed by route number
+)
+
+func init() {
+	routes = table()
+	root = compile(routes)
+	routeOther = len(routes)
+	for i := range routes {
+		routeNames = append(routeNames, routes[i].method.String()+" "+routes[i].path)
+	}
+	routeNames = append(routeNames, "other")
+}
+
+// node is one path segment of the compiled table; finding a route allocates nothing. A literal segment wins over a
+// {variable}, and that over a {variable...}, which is the rest of the path but for a literal last segment.
+type node struct {
+	literal  map[string]*node
+	variable *node
+	rest     *node
+	byMethod map[httpparse.Method]*route
+	allow    string // for 405 and OPTIONS
+}
+
+func compile(routes []route) *node {
+	top := &node{}
+	for i := range routes {
+		r := &routes[i]
+		r.id = i
+		n := top
+		for _, seg := range strings.Split(r.path[1:], "/") {
+			if n = n.child(seg); strings.HasPrefix(seg, "{") {
+				r.vars = append(r.vars, strings.Trim(seg, "{.}"))
+			}
+		}
+		n.add(r.method, r)
+	}
+	return top
+}
+
+func (n *node) child(seg string) *node {
+	switch {
+	case strings.HasSuffix(seg, "...}"):
+		if n.rest == nil {
+			n.rest = &node{}
+		}
+		return n.rest
+	case strings.HasPrefix(seg, "{"):
+		if n.variable == nil {
+			n.variable = &node{}
+		}
+		return n.variable
+	}
+	if n.literal == nil {
+		n.literal = map[string]*node{}
+	}
+	if n.literal[seg] == nil {
+		n.literal[seg] = &node{}
+	}
+	return n.literal[seg]
+}
+
+func (n *node) add(m httpparse.Method, r *route) {
+	if n.byMethod == nil {
+		n.byMethod, n.allow = map[httpparse.Method]*route{}, "OPTIONS"
+	}
+	n.byMethod[m] = r
+	n.allow += ", " + m.String()
+	if m == httpparse.GET {
+		n.byMethod[httpparse.HEAD] = r
+		n.allow += ", HEAD"
+	}
+}
+
+// find walks the path. vars are the segments that stood for a {variable}, undecoded.
+func find(path []byte, vars *[pathVarsMax][]byte) (n *node, nvars int) {
+	if len(path) == 0 || path[0] != '/' {
+		return nil, 0
+	}
+	n = root
+	for len(path) > 0 && n != nil {
+		path = path[1:]
+		seg, all := path, path
+		if i := bytes.IndexByte(path, '/'); i >= 0 {
+			seg, path = path[:i], path[i:]
+		} else {
+			path = nil
+		}
+		if next := n.literal[string(seg)]; next != nil {
+			n = next
+			continue
+		}
+		switch {
+		case n.variable != nil:
+			n = n.variable
+		case n.rest != nil:
+			n, seg, path = n.rest.end(all)
+		default:
+			return nil, 0
+		}
+		vars[nvars] = seg
+		nvars++
+	}
+	if n == nil || n.byMethod == nil {
+		return nil, 0
+	}
+	return n, nvars
+}
+
+// end is where the rest of a path leads, by its last segment, and what of it the variable stands for. The segment is
+// taken as it came: %2Fmeta at the end belongs to the variable.
+func (n *node) end(all []byte) (to *node, seg, path []byte) {
+	if i := bytes.LastIndexByte(all, '/'); i > 0 && n.literal != nil {
+		if to := n.literal[string(all[i+1:])]; to != nil {
+			return to, all[:i], nil
+		}
+	}
+	return n, all, nil
+}
+
+// decodePath checks and stores the path's variables.
+func (s *scratch) decodePath(x *exchange, vars [][]byte) error {
+	for i, v := range vars {
+		v, err := s.unescapePath(v)
+		if err == nil {
+			err = x.putPath(x.route.vars[i], v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x *exchange) putPath(name string, v []byte) error {
+	a := &x.args
+	if a.path != nil {
+		a.path[name] = string(v)
+	}
+	switch name {
+	case "topic":
+		a.topic = v
+		return x.CheckTopic(v)
+	case "group":
+		if a.group = v; !engine.ValidName(v) {
+			return problem.BadGroup
+		}
+	case "ns":
+		a.namespace = v
+		return checkNamespace(v, x.Scope)
+	case "key":
+		if a.kvKey = v; len(v) == 0 || len(v) > engine.KVKeyBytesMax {
+			return wire.ErrBadKey.With("a key has 1 to %d bytes", engine.KVKeyBytesMax)
+		}
+	case "partition":
+		n, ok := parseUint(v, 1<<32-1)
+		if a.partition = uint32(n); !ok {
+			return wire.ErrBadParameter.With("partition %q is not a number", v)
+		}
+	}
+	return nil
+}
+
+// checkNamespace tells whether name may be a namespace of keys, and whether the token reaches it.
+func checkNamespace(name []byte, scope *auth.Scope) error {
+	if !engine.ValidName(name) {
+		return wire.ErrBadNamespace
+	}
+	if scope != nil && !scope.AllowsName(name) {
+		return problem.Forbidden.With("the token does not reach namespace %q", name)
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package wire
+
+import (
+	"bytes"
+	"iter"
+
+	"ayder/httpparse"
+)
+
+// The media types of answers.
+const (
+	JSONType   = "application/json"
+	EventsType = "text/event-stream"
+	LinesType  = "application/x-ndjson"
+)
+
+// weighted yields the elements of a list such as Accept, each with its quality in thousandths.
+func weighted(field []byte) iter.Seq2[[]byte, int] {
+	return func(yield func([]byte, int) bool) {
+		for part := range bytes.SplitSeq(field, []byte(",")) {
+			name, parameters, _ := bytes.Cut(part, []byte(";"))
+			if !yield(bytes.TrimSpace(name), qualityOf(parameters)) {
+				return
+			}
+		}
+	}
+}
+
+// Preferred is the one of the three media types that an Accept field ranks highest, the first named among equals
+// (RFC 9110 section 12.5.1). A stream goes only to a client that names its type: one that sends "*/*" wants an answer
+// that ends. All others get JSON, because 406 helps nobody.
+func Preferred(accept []byte) string {
+	best, quality := JSONType, 0
+	for name, q := range weighted(accept) {
+		for _, offered := range [...]string{JSONType, EventsType, LinesType} {
+			if q > quality && httpparse.EqualFold(name, offered) {
+				best, quality = offered, q
+			}
+		}
+	}
+	return best
+}
+
+// AcceptsJSON tells whether an Accept field names JSON without forbidding it.
+func AcceptsJSON(accept []byte) bool {
+	for name, q := range weighted(accept) {
+		if httpparse.EqualFold(name, JSONType) {
+			return q > 0
+		}
+	}
+	return false
+}
+
+// AcceptsGzip tells whether an Accept-Encoding field allows gzip (RFC 9110 section 12.5.3).
+func AcceptsGzip(field []byte) (all bool) {
+	for coding, q := range weighted(field) {
+		switch {
+		case IsGzip(coding):
+			return q > 0
+		case string(coding) == "*":
+			all = q > 0
+		}
+	}
+	return all
+}
+
+// IsGzip tells whether a content coding is one of gzip's names.
+func IsGzip(coding []byte) bool {
+	return httpparse.EqualFold(coding, "gzip") || httpparse.EqualFold(coding, "x-gzip")
+}
+
+// qualityOf reads the parameter q, in thousandths; 1000 without one that makes sense.
+func qualityOf(parameters []byte) int {
+	for p := range bytes.SplitSeq(parameters, []byte(";")) {
+		name, value, _ := bytes.Cut(bytes.TrimSpace(p), []byte("="))
+		if len(name) != 1 || name[0]|0x20 != 'q' {
+			continue
+		}
+		if n, ok := thousandths(value); ok {
+			return n
+		}
+	}
+	return 1000
+}
+
+// thousandths reads 0, 1, 0.5, 0.123, 1.000 and the like.
+func thousandths(v []byte) (int, bool) {
+	if len(v) == 0 || len(v) > 5 || v[0] > '1' || v[0] < '0' || len(v) > 1 && v[1] != '.' {
+		return 0, false
+	}
+	n := int(v[0]-'0') * 1000
+	for i, weight := 2, 100; i < len(v); i, weight = i+1, weight/10 {
+		if v[i] < '0' || v[i] > '9' {
+			return 0, false
+		}
+		n += int(v[i]-'0') * weight
+	}
+	return n, n <= 1000
+}

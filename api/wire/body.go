@@ -1,0 +1,56 @@
+package wire
+
+import (
+	"errors"
+
+	"ayder/broker/problem"
+	"ayder/internal/strictjson"
+)
+
+// Limits of requests.
+const (
+	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query or schema
+	KeyBytesMax     = 64 << 10 // of a message's key
+	HeadersMax      = 32       // of one message
+	TimeoutMsMax    = 600_000
+	PageBytes       = 1 << 20 // max_bytes unless it is given
+)
+
+// DecodeCommand is DecodeJSON for the body of a call that is not a message.
+func DecodeCommand(body []byte, v any) error {
+	if len(body) > CommandBytesMax {
+		return problem.TooLarge.With("the body of this call is at most %d bytes", CommandBytesMax)
+	}
+	return DecodeJSON(body, v)
+}
+
+// DecodeJSON reads exactly one JSON object into v.
+func DecodeJSON(body []byte, v any) error {
+	err := strictjson.Decode(body, v)
+	if err == nil {
+		return nil
+	}
+	if e, ok := errors.AsType[*strictjson.Error](err); ok && e.Kind == strictjson.UnknownField {
+		return problem.UnknownField.With("%v", err)
+	}
+	return problem.BadJSON.With("%v", err)
+}
+
+// CommitIsLast says that clients commit the last offset that they have processed, not the next one to read.
+type CommitIsLast bool
+
+// In translates a client's committed offset into the broker's.
+func (last CommitIsLast) In(offset uint64) uint64 {
+	if last {
+		return offset + 1
+	}
+	return offset
+}
+
+// Out translates the broker's committed offset into a client's.
+func (last CommitIsLast) Out(offset uint64) uint64 {
+	if last && offset > 0 {
+		return offset - 1
+	}
+	return offset
+}

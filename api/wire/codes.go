@@ -1,0 +1,74 @@
+package wire
+
+import "ayder/broker/problem"
+
+// statuses gives each of the broker's problems its HTTP status.
+var statuses = map[int][]*problem.Error{
+	400: {
+		problem.BadJSON, problem.UnknownField, problem.MissingTopic, problem.BadTopic,
+		problem.BadPartitions, problem.BadGroup, problem.BadSchema, problem.BadQuery,
+		problem.NeedsSealed,
+	},
+	403: {problem.Forbidden},
+	404: {
+		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
+		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode,
+	},
+	409: {
+		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
+		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
+		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict,
+	},
+	410: {problem.OffsetGone},
+	412: {problem.UnexpectedOffset, ErrPrecondition},
+	413: {problem.TooLarge},
+	416: {problem.OffsetOutOfRange},
+	422: {problem.OutputTooLarge},
+	500: {problem.StorageFailed, problem.Damaged, problem.Internal},
+	503: {
+		problem.Overloaded, problem.Starting, problem.NoLeader, problem.NodeRemoved,
+		problem.LeadershipLost, problem.ChangeFailed,
+	},
+	504: {problem.CommitTimeout},
+	507: {problem.DiskFull},
+}
+
+// ErrPrecondition is a problem.Error because it depends on what is stored, which the broker has to know.
+var ErrPrecondition = &problem.Error{
+	Code: "precondition_failed", Message: "If-Match or If-None-Match does not hold for the key", FromState: true,
+}
+
+// The errors that only HTTP has.
+var (
+	ErrRedirect      = define(307, "redirect_to_leader", "Writes go to the leader; repeat the request at Location")
+	ErrBadParameter  = define(400, "bad_parameter", "A query parameter has a wrong value")
+	ErrUnknownParam  = define(400, "unknown_parameter", "A query parameter is not known here")
+	ErrRepeatedParam = define(400, "repeated_parameter", "A query parameter occurs twice")
+	ErrBadPath       = define(400, "bad_path", "The path has a broken percent escape")
+	ErrBadNDJSON     = define(400, "bad_ndjson", "A line is not one JSON value; nothing was appended")
+	ErrEmptyNDJSON   = define(400, "empty_ndjson", "The body holds no line")
+	ErrBadKey        = define(400, "bad_key", "The key is too long")
+	ErrBadNamespace  = define(400, "bad_namespace", "A namespace is 1 to 249 of A-Z a-z 0-9 . _ -")
+	ErrBadHeader     = define(400, "bad_message_header", "A message header is too long or there are too many")
+	ErrBadMember     = define(400, "bad_member", "The node is not described well enough")
+	ErrBadPipeline   = define(400, "bad_pipeline", "A pipeline's name is 1 to 249 of A-Z a-z 0-9 . _ -")
+	ErrBadGzip       = define(400, "bad_gzip", "The request body is not what its Content-Encoding says")
+	ErrBadMemberID   = define(400, "bad_member_id", "A member's id is 1 to 249 of A-Z a-z 0-9 . _ -")
+	ErrBadEvent      = define(400, "bad_cloudevent", "An event is not a CloudEvent; nothing was appended")
+	ErrBadCursor     = define(400, "bad_cursor", "The cursor is not one of this partition of this feed")
+	ErrUnauthorized  = define(401, "unauthorized", "A valid token is required")
+	ErrNotFound      = define(404, "not_found", "There is nothing at this path")
+	ErrMethod        = define(405, "method_not_allowed", "The path exists, but not with this method")
+	ErrHeadTimeout   = define(408, "request_timeout", "The request took too long to arrive")
+	ErrStaleToken    = define(409, "stale_token",
+		"The feed's partitions are not those that the token stands for: ask without parameters for the present ones")
+	ErrCursorGone = define(410, "cursor_gone", "What the cursor points to is not there any more")
+	ErrPieceGone  = define(410, "file_gone", "The log has another file by now: ask for the list again")
+	ErrMedia      = define(415, "unsupported_media_type",
+		"The request body's Content-Type is not one that is read here")
+	ErrEncoding = define(415, "unsupported_encoding",
+		"The request body has a content coding that is not supported here")
+	ErrRateLimited = define(429, "rate_limited", "The token's limit is used up; try again after Retry-After")
+	ErrNoHTTPS     = define(503, "leader_without_tls",
+		"The request came over TLS and the leader's HTTPS port is not known")
+)

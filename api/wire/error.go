@@ -1,0 +1,121 @@
+// Package wire is what both lanes of the HTTP face share: errors as clients see them, and how bodies and header
+// fields are read.
+package wire
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ayder/broker/problem"
+	"ayder/httpparse"
+	"ayder/internal/jsonscan"
+)
+
+// Error is an answer that is not a success. docs/openapi.yaml lists the same codes as Errors.
+type Error struct {
+	Status     int
+	Code       string // the stable word in "error"
+	Message    string // a sentence for people
+	RetryAfter int    // seconds; 0: no Retry-After header
+	Header     string // further header lines, each with CRLF
+	Fields     string // further JSON members, each with its leading comma
+}
+
+// defined are the errors of this package.
+var defined []*Error
+
+func define(status int, code, message string) *Error {
+	e := newError(status, code, message)
+	defined = append(defined, e)
+	return e
+}
+
+func newError(status int, code, message string) *Error {
+	e := &Error{Status: status, Code: code, Message: message}
+	switch status {
+	case 401:
+		e.Header = "WWW-Authenticate: Bearer realm=\"ayder\"\r\n"
+	case 429, 503:
+		e.RetryAfter = 1
+	case 507:
+		e.RetryAfter = 5
+	}
+	return e
+}
+
+func (e *Error) Error() string { return e.Code + ": " + e.Message }
+
+// With is e with a more precise message.
+func (e *Error) With(format string, args ...any) *Error {
+	c := *e
+	c.Message = fmt.Sprintf(format, args...)
+	return &c
+}
+
+// WithOffsets is e with the two offsets between which a client may read.
+func (e *Error) WithOffsets(earliest, next uint64) *Error {
+	c := *e
+	c.Fields = fmt.Sprintf(`,"earliest_offset":%d,"next_offset":%d`, earliest, next)
+	return &c
+}
+
+// statusOf is statuses by code.
+var statusOf = func() map[string]int {
+	byCode := map[string]int{}
+	for status, problems := range statuses {
+		for _, p := range problems {
+			byCode[p.Code] = status
+		}
+	}
+	return byCode
+}()
+
+// From turns any error into an answer.
+func From(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	if e, ok := errors.AsType[*httpparse.Error](err); ok {
+		return &Error{Status: e.Status, Code: e.Code, Message: e.Message}
+	}
+	p := problem.From(err)
+	e := newError(cmp.Or(statusOf[p.Code], 500), p.Code, p.Message)
+	switch {
+	case p.Offsets != nil:
+		e = e.WithOffsets(p.Offsets.Earliest, p.Offsets.Next)
+	case p.CAS != nil:
+		e.Fields = fmt.Sprintf(`,"current":%d`, *p.CAS)
+	case p.Acked > 0:
+		e.Fields = fmt.Sprintf(`,"committed":true,"acked_nodes":%d`, p.Acked)
+	case p.Is(problem.UnknownMember):
+		e.Fields = `,"rejoin":true`
+	}
+	return e
+}
+
+// AppendJSON renders the body that every failed call has.
+func (e *Error) AppendJSON(b []byte) []byte {
+	b = append(append(b, `{"ok":false,"error":"`...), e.Code...)
+	b = jsonscan.AppendString(append(b, `","message":`...), []byte(e.Message))
+	b = append(append(b, e.Fields...), `,"docs":"/docs/errors#`...)
+	return append(append(b, e.Code...), '"', '}')
+}
+
+// Errors lists every error that a client can meet, by status and code.
+func Errors() []*Error {
+	all := slices.Clone(defined)
+	for _, problems := range statuses {
+		for _, p := range problems {
+			all = append(all, From(p))
+		}
+	}
+	for _, p := range httpparse.Errors() {
+		if !slices.ContainsFunc(all, func(e *Error) bool { return e.Code == p.Code }) {
+			all = append(all, From(p))
+		}
+	}
+	slices.SortFunc(all, func(a, b *Error) int { return cmp.Or(a.Status-b.Status, cmp.Compare(a.Code, b.Code)) })
+	return all
+}

@@ -1,0 +1,121 @@
+package broker
+
+import (
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// PartitionOfKey is the partition, of n, that messages with this key go to: FNV-1a, mixed once more because it is
+// taken modulo small numbers.
+func PartitionOfKey(key []byte, n uint32) uint32 {
+	h := uint32(2166136261)
+	for _, c := range key {
+		h = (h ^ uint32(c)) * 16777619
+	}
+	h ^= h >> 16
+	return (h * 0x85ebca6b >> 8) % n
+}
+
+// NextPartition is the partition, of n, for messages without a key. It changes with each batch: spreading within one
+// would only make its sections and every consumer's page smaller. Each loop starts at its own index.
+func (l *Loop) NextPartition(n uint32) uint32 {
+	if l.open == nil || l.open.batch.Empty() {
+		l.turns++
+	}
+	return (l.turns - 1 + uint32(l.index)) % n
+}
+
+// Appender is room for one request's messages. It is valid until the loop's next operation.
+type Appender struct {
+	loop   *Loop
+	commit *commit // nil: the topic is a rocket topic
+}
+
+// Reserve makes room for count messages of size bytes in all, in some partitions of one topic that this loop owns.
+//
+// A rocket topic keeps its messages in memory and needs no batch. Only the first message of a partition, after a start
+// or a change of leaders, waits for a commit: the shard takes a range of offsets through the log.
+func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Appender, error) {
+	if !partitions[0].Rocket() {
+		c, err := l.room(aof.NoData, size)
+		return Appender{l, c}, err
+	}
+	var last *record.Batch
+	for _, p := range partitions {
+		if p.RocketReady(count) {
+			continue
+		}
+		c, err := l.room(aof.NoCommits, 2*record.SectionHeaderBytes)
+		if err != nil {
+			return Appender{}, err
+		}
+		last = l.shard.TakeRange(c.batch, p)
+	}
+	return Appender{loop: l}, waitFor(last)
+}
+
+// Batch is what to Park on for the messages that were appended. Nil: they are in memory, and visible already.
+func (a Appender) Batch() *record.Batch {
+	if a.commit == nil {
+		return nil
+	}
+	return a.commit.batch
+}
+
+// TimeMs is the time for messages that bring none.
+func (a Appender) TimeMs() uint64 {
+	if a.commit == nil {
+		return a.loop.broker.clock.wall()
+	}
+	return a.commit.wallMs
+}
+
+// Append copies one message to the end of p, unless its idempotency key is known there.
+func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.ProduceOptions) (engine.Append, error) {
+	var got engine.Append
+	var err error
+	if a.commit == nil {
+		got, err = a.loop.shard.ProduceRocket(p, m, o, a.loop.broker.clock.now())
+	} else {
+		got, err = a.loop.shard.Produce(a.commit.batch, p, m, o)
+	}
+	return got, a.appended(p, &got, err)
+}
+
+// AppendAll copies count messages to the end of p, all or none, under one idempotency key if idem is not empty.
+// It calls message for each in turn, unless they are refused or a duplicate.
+func (a Appender) AppendAll(
+	p *engine.Partition, count int, idem []byte, o engine.ProduceOptions, message func(i int) *record.Record,
+) (got engine.Append, err error) {
+	var all engine.BatchProduce
+	if a.commit == nil {
+		all, err = a.loop.shard.BeginRocket(p, uint32(count), o, a.loop.broker.clock.now())
+	} else {
+		all, got, err = a.loop.shard.BeginProduce(a.commit.batch, p, uint32(count), idem, len(idem) > 0, o)
+	}
+	if err == nil && !got.Duplicate {
+		for i := range count {
+			all.Add(message(i))
+		}
+		got = all.End()
+	}
+	return got, a.appended(p, &got, err)
+}
+
+func (a Appender) appended(p *engine.Partition, got *engine.Append, err error) error {
+	switch {
+	case err == engine.ErrOffset:
+		return problem.UnexpectedOffset.WithOffsets(p.Floor(), p.Assigned())
+	case err != nil || got.Duplicate:
+		return err
+	case a.commit == nil:
+		a.loop.notifier.changed(p.Stream())
+	default:
+		a.commit.messages += int(got.Count)
+	}
+	a.loop.counters.MessagesAppended.Add(uint64(got.Count))
+	a.loop.counters.BytesAppended.Add(got.Bytes)
+	return nil
+}

@@ -1,0 +1,155 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"slices"
+	"sync/atomic"
+
+	"ayder/broker/eval"
+	"ayder/engine"
+	"ayder/internal/metrics"
+	"ayder/netpoll"
+)
+
+// Broker is what all loops share. Any goroutine may use it.
+type Broker struct {
+	options Options
+	loops   []*Loop // each loop sets its own; nobody goes on before all have
+	clock   logClock
+	env     eval.Env
+
+	// Three pools, so that neither a consumer of old messages nor a pipeline waits behind a query.
+	readers, queryWorkers, pipelineWorkers *eval.Pool
+
+	started  chan struct{}   // closed when all loops have begun
+	lifetime context.Context // ends when all have stopped
+	end      context.CancelFunc
+
+	running   atomic.Int32          // loops
+	failure   atomic.Pointer[error] // why the log stopped; set once, by the loop that saw it first
+	changing  atomic.Int32          // changes of the cluster under way
+	unapplied int                   // bytes of frames posted since the loops were last waited for; ApplyCommitted's own
+}
+
+// New returns a broker whose loops have yet to be started.
+func New(o Options) *Broker {
+	b := &Broker{options: o, loops: make([]*Loop, o.Engine.Config().Shards), started: make(chan struct{})}
+	b.lifetime, b.end = context.WithCancel(context.Background())
+	b.clock.correction = o.ClockCorrection
+	b.env = eval.Env{
+		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
+		Stamp: b.clock.stamp, Settled: b.settled, Produced: b.produced,
+	}
+	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))
+	b.readers = eval.NewPool(eval.PoolOptions{
+		Parallel: readersMax, Started: readersMax, Queued: readQueueMax, NewReader: b.newReader,
+	})
+	b.queryWorkers = eval.NewPool(eval.PoolOptions{
+		Parallel: n, Started: n * queriesPerWorker, Queued: queriesQueuedMax,
+		Prepare: o.Background, NewReader: b.newReader,
+	})
+	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{
+		Parallel: n, Started: n, Queued: pipelinesQueuedMax, Prepare: o.Background, NewReader: b.newReader,
+	})
+	return b
+}
+
+// Options are those that the broker was made with. They must not be changed.
+func (b *Broker) Options() *Options { return &b.options }
+
+// Engine is for reading what any goroutine may read: topics, offsets, schemas, pipelines.
+func (b *Broker) Engine() *engine.Engine { return b.options.Engine }
+
+// Loops is how many loops there are.
+func (b *Broker) Loops() int { return len(b.loops) }
+
+// NowMs is the time by which things expire, in Unix milliseconds.
+func (b *Broker) NowMs() uint64 { return b.clock.now() }
+
+// Start is called once on every loop. It waits for the others: from the first request on, any of them may be needed.
+func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *Loop {
+	l := newLoop(b, n, face, counters)
+	b.loops[l.index] = l
+	if int(b.running.Add(1)) == len(b.loops) {
+		close(b.started)
+	}
+	<-b.started
+	return l
+}
+
+// Stop is every loop's last call.
+func (b *Broker) Stop() {
+	if b.running.Add(-1) == 0 {
+		b.end()
+		b.readers.Close()
+		b.queryWorkers.Close()
+		b.pipelineWorkers.Close()
+	}
+}
+
+func (b *Broker) allRunning() bool { return int(b.running.Load()) == len(b.loops) }
+
+// produced is how many messages producers have brought; what pipelines write is not counted, or they would hold
+// themselves up.
+func (b *Broker) produced() (n uint64) {
+	for _, l := range b.loops {
+		n += l.counters.MessagesAppended.Load() - l.counters.MessagesPiped.Load()
+	}
+	return n
+}
+
+// onLoops runs f on each of the loops and waits for all. False: they have stopped.
+func (b *Broker) onLoops(loops []*Loop, f func(*Loop)) bool {
+	done := make(chan struct{}, len(loops))
+	for _, l := range loops {
+		l.net.Post(func() {
+			f(l)
+			done <- struct{}{}
+		})
+	}
+	for range loops {
+		select {
+		case <-done:
+		case <-b.lifetime.Done():
+			return false
+		}
+	}
+	return true
+}
+
+func (b *Broker) postAll(f func(*Loop)) {
+	for _, l := range b.loops {
+		l.net.Post(func() { f(l) })
+	}
+}
+
+// collect calls done on a goroutine with what take returns on each loop; never, if the loops have not begun or stop.
+func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
+	if !b.allRunning() {
+		return
+	}
+	go func() {
+		all := make([]T, len(b.loops))
+		if b.onLoops(b.loops, func(l *Loop) { all[l.index] = take(l) }) {
+			done(all)
+		}
+	}()
+}
+
+// Checkpoint encodes the state of every shard, including all that was durable before the call. Each loop captures its
+// part in microseconds. It does not wait, and does not call done unless all loops run.
+func (b *Broker) Checkpoint(done func(payload []byte)) {
+	capture := func(l *Loop) *engine.Capture {
+		l.log.Deliver() // applies what is durable
+		return l.shard.Capture()
+	}
+	collect(b, capture, func(all []*engine.Capture) { done(engine.EncodeCaptures(all)) })
+}
+
+// KVSnapshots gives done the keys of all loops, in the manner of Checkpoint.
+func (b *Broker) KVSnapshots(done func([]engine.KVSnapshot)) {
+	take := func(l *Loop) []engine.KVSnapshot { return l.shard.KVSnapshots() }
+	collect(b, take, func(all [][]engine.KVSnapshot) { done(slices.Concat(all...)) })
+}

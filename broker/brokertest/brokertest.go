@@ -1,0 +1,168 @@
+// Package brokertest has what tests of the broker and of its faces share. It does not import the broker, so that the
+// broker's own tests can use it.
+package brokertest
+
+import (
+	"bytes"
+	"sync"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
+
+// HangGuard is longer than anything takes that works, also under the race detector on a busy machine.
+const HangGuard = 3 * time.Minute
+
+// WaitFor polls until cond holds. The deadline only keeps a broken test from hanging.
+func WaitFor(t testing.TB, what string, cond func() bool) {
+	t.Helper()
+	for began := time.Now(); !cond(); time.Sleep(min(200*time.Microsecond+time.Since(began)/10, 20*time.Millisecond)) {
+		if time.Since(began) > HangGuard {
+			t.Fatal("waited in vain for ", what)
+		}
+	}
+}
+
+// Log is a log in memory whose commits a test can hold back and fail. Use its fields only inside Set.
+type Log struct {
+	mu sync.Mutex
+
+	Index  uint64   // of the last frame
+	TimeMs uint64   // of the last frame; no later one is earlier
+	Frames [][]byte // that are committed
+
+	Hold    bool     // commits wait for Release
+	Held    []func() // each lets one of them go
+	Failure error    // of commits
+	Refusal error    // of Admit
+	Busy    int      // the loop, from 1, that may open no batch; 0: none
+
+	Cold   bool   // reads have to block,
+	Warm   int    // after so many sections
+	Damage error  // of reads
+	Gate   func() // if set, called before each read that may block
+	Reads  int    // that may block
+}
+
+// Writer is one loop's way into a Log.
+type Writer struct {
+	*Log
+	loop *netpoll.Loop
+}
+
+// Writer returns the writer for a loop.
+func (l *Log) Writer(loop *netpoll.Loop) Writer { return Writer{l, loop} }
+
+// Commits is how many commits are held back.
+func (l *Log) Commits() (n int) {
+	l.Set(func(l *Log) { n = len(l.Held) })
+	return n
+}
+
+// Admit implements broker.Log.
+func (w Writer) Admit() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.Busy != 0 && w.Busy == w.loop.Index()+1 {
+		return aof.ErrBusy
+	}
+	return w.Refusal
+}
+
+// Deliver implements broker.Log.
+func (w Writer) Deliver() {}
+
+// Append implements broker.Log.
+func (w Writer) Append(b *record.Batch) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.Index++
+	w.TimeMs = max(w.TimeMs, b.TimeMs)
+	frame := bytes.Clone(b.Seal(record.Header{Index: w.Index, Term: 1, TimeMs: w.TimeMs}, 1))
+	complete := func() {
+		w.mu.Lock()
+		err := w.Failure
+		if err == nil {
+			w.Frames = append(w.Frames, frame)
+		}
+		w.mu.Unlock()
+		b.Done(b, err)
+	}
+	if w.Hold {
+		w.Held = append(w.Held, func() { w.loop.Post(complete) })
+		return
+	}
+	w.loop.Post(complete)
+}
+
+// Release lets the held commits go, in order.
+func (l *Log) Release() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.Held {
+		f()
+	}
+	l.Held, l.Hold = nil, false
+}
+
+// Set runs f, which may read and change the fields.
+func (l *Log) Set(f func(*Log)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f(l)
+}
+
+// Read implements broker.Reader.
+func (l *Log) Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (uint64, error) {
+	l.mu.Lock()
+	if gate := l.Gate; gate != nil && block {
+		l.mu.Unlock()
+		gate()
+		l.mu.Lock()
+	}
+	defer l.mu.Unlock()
+	if l.Damage != nil && block == l.Cold {
+		return offset, l.Damage
+	}
+	if block {
+		l.Reads++
+	}
+	visited := 0
+	for _, frame := range l.Frames {
+		f, err := record.ReadFrame(frame, 1)
+		if err != nil {
+			return offset, err
+		}
+		it := f.Iter()
+		for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+			last := sec.Base + uint64(sec.Count)
+			if sec.Type != record.SectionRecords || sec.Stream != s || last <= offset || sec.Base >= end {
+				continue
+			}
+			if visited++; l.Cold && !block && visited > l.Warm {
+				return offset, aof.ErrCold
+			}
+			if !visit(sec) {
+				return offset, nil
+			}
+			offset = last
+		}
+	}
+	return offset, nil
+}
+
+// ReadSince implements broker.Reader.
+func (l *Log) ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (uint64, error) {
+	return l.Read(s, offset, end, true, func(sec record.Section) bool {
+		it := sec.Records()
+		for m, ok := it.Next(); ok; m, ok = it.Next() {
+			if m.TimeMs >= sinceMs {
+				return visit(sec)
+			}
+		}
+		return true
+	})
+}

@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
+
+// Call is one request that is served by ordinary code on a goroutine. Its methods block; only one may run at a time.
+//
+// A write returns when it is committed. What a lost leadership, a full queue or an uncertain refusal mean is decided
+// below, for all of them.
+type Call struct {
+	Request
+	CommitNs int64 // how long it has waited for commits
+
+	broker *Broker
+	home   *Loop
+	ctx    context.Context
+}
+
+// NewCall takes over a request that has passed Enter. cancel must be called when the call is over, or earlier to say
+// that its client has gone; that ends reads and queries, but no write that has begun.
+func (l *Loop) NewCall(r Request) (c *Call, cancel func()) {
+	ctx, cancel := context.WithCancel(l.broker.lifetime)
+	return &Call{Request: r, broker: l.broker, home: l, ctx: ctx}, cancel
+}
+
+var errStopped = problem.Overloaded.With("the server is stopping")
+
+// OnEachLoop runs f on one loop after the other.
+func (c *Call) OnEachLoop(f func(*Loop)) error {
+	for _, l := range c.broker.loops {
+		if err := c.on(l, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// on runs f on l and waits for it.
+func (c *Call) on(l *Loop, f func(*Loop)) error {
+	return c.post(l, func(done func(error)) {
+		f(l)
+		done(nil)
+	})
+}
+
+// post runs f on l, and waits until done is called.
+func (c *Call) post(l *Loop, f func(done func(error))) error {
+	result := make(chan error, 1)
+	if !l.net.TryPost(func() { f(func(err error) { result <- err }) }) {
+		return problem.Overloaded
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-c.broker.lifetime.Done():
+		return errStopped
+	}
+}
+
+// Offload runs job on one of the few goroutines that may wait for the disk or take much memory.
+func (c *Call) Offload(job func(Reader) error) error {
+	return c.broker.readers.Do(c.ctx, func(w *eval.Worker) error { return job(w.Reader()) })
+}
+
+// command is what a step has put into a batch, or found in flight.
+type command struct {
+	batch      *record.Batch     // nil: there is nothing to wait for
+	target     *engine.Partition // see Waiter
+	concern    Concern
+	shared     bool   // another request put it there
+	repeatable bool   // doing it twice does no harm, so the step runs again if leadership is lost
+	applied    func() // runs on the loop after the commit, to read the answer off the state; may be nil
+}
+
+// step decides on a loop, and may run several times. Its errors are those of any operation of a Loop.
+type step func(*Loop) (command, error)
+
+// errRerun stays between attempt and run.
+var errRerun = errors.New("run the step again")
+
+// write runs s on the loop that owns a stream, and waits until its command is committed.
+func (c *Call) write(stream record.Stream, s step) error {
+	return c.run(c.broker.owner(stream), func(l *Loop) (command, error) {
+		if err := l.Route(&c.Request, stream); err != nil {
+			return command{}, err
+		}
+		return s(l)
+	})
+}
+
+// find calls lookup, which reads what any goroutine may. If that refuses, it is repeated until the refusal is certain.
+func find[T any](c *Call, lookup func() (T, error)) (found T, err error) {
+	if found, err = lookup(); err == nil {
+		return found, nil
+	}
+	err = c.run(c.home, func(*Loop) (_ command, err error) {
+		found, err = lookup()
+		return command{}, err
+	})
+	return found, err
+}
+
+func (c *Call) run(l *Loop, s step) error {
+	for {
+		err := c.post(l, func(done func(error)) {
+			if try := func() bool { return c.attempt(l, s, done) }; try() {
+				l.Retry(l.commitDeadline(), try, done)
+			}
+		})
+		if err != errRerun {
+			return err
+		}
+	}
+}
+
+// attempt runs s once, on l. Unless that stalls, done is called, now or later.
+func (c *Call) attempt(l *Loop, s step, done func(error)) (stalled bool) {
+	var cmd command
+	err := l.Enter(&c.Request)
+	if err == nil {
+		cmd, err = s(l)
+	}
+	if err != nil {
+		cmd = command{}
+		cmd.batch, err = l.Verify(&c.Request, err)
+	}
+	switch wait, waits := err.(*Wait); {
+	case err == ErrStall:
+		return true
+	case waits:
+		l.Await(wait, func(err error) { done(cmp.Or(err, errRerun)) })
+	case cmd.batch == nil:
+		done(cmd.finish(err))
+	default:
+		parked := netpoll.Now()
+		told := func(failed error) {
+			c.CommitNs += netpoll.Now() - parked
+			done(cmd.finish(cmp.Or(failed, err)))
+		}
+		l.Park(cmd.batch, Waiter{
+			To: errorFunc(told), Target: cmd.target, Deadline: l.commitDeadline(), Concern: cmd.concern,
+			Partial: cmd.shared || cmd.repeatable,
+		})
+	}
+	return false
+}
+
+func (cmd *command) finish(err error) error {
+	switch {
+	case err == nil && cmd.applied != nil:
+		cmd.applied()
+	case err == problem.LeadershipLost && cmd.repeatable:
+		return errRerun
+	}
+	return err
+}

@@ -1,0 +1,112 @@
+package broker
+
+import (
+	"sync/atomic"
+	"time"
+
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
+
+// clockBackMsMax is how far the clock may be set back without the times of messages falling.
+const clockBackMsMax = 60e3
+
+// logClock is the time by which things expire: keys, messages, idempotency keys. It is the wall clock, unless the log
+// has seen a later time, because the clock of this machine, or of a former leader, was ahead once. The log's time never
+// falls, so it would stand still until the wall clock has caught up, and nothing would expire; instead it goes on from
+// there by the monotonic clock. Messages that bring no time of their own have the wall clock's all the same.
+type logClock struct {
+	ahead      atomic.Int64         // of the monotonic clock, in milliseconds, at least
+	correction func() time.Duration // of this machine's clock, if most nodes show another time; may be nil
+	stamped    atomic.Uint64        // the last time given to messages
+}
+
+// wall is the wall clock in Unix milliseconds.
+func (c *logClock) wall() uint64 {
+	at := time.Now()
+	if c.correction != nil {
+		at = at.Add(c.correction())
+	}
+	return uint64(at.UnixMilli())
+}
+
+// now is the time in Unix milliseconds.
+func (c *logClock) now() uint64 { return max(c.wall(), uint64(netpoll.Now()/1e6+c.ahead.Load())) }
+
+// reached notes that the log has, or is about to have, a frame of this time.
+func (c *logClock) reached(ms uint64) {
+	ahead := int64(ms) - netpoll.Now()/1e6
+	for was := c.ahead.Load(); ahead > was && !c.ahead.CompareAndSwap(was, ahead); was = c.ahead.Load() {
+	}
+}
+
+// stamp is the time for messages that bring none. When the wall clock is set back a little it waits, or they
+// would fall into closed windows. A clock that is set back far was wrong before, and is followed.
+func (c *logClock) stamp() uint64 {
+	for {
+		last := c.stamped.Load()
+		at := c.wall()
+		if at <= last && last-at <= clockBackMsMax {
+			return last
+		}
+		if c.stamped.CompareAndSwap(last, at) {
+			return at
+		}
+	}
+}
+
+// resume has stamps go on from the log's time, after a restart.
+func (c *logClock) resume() { c.stamped.Store(c.now()) }
+
+// follow has stamps go on from those in another leader's frame. The frame's own time is only a bound: once a clock was
+// ahead it stays ahead, long after the stamps have gone back to the wall clock.
+func (c *logClock) follow(f *record.Frame) {
+	last := min(f.TimeMs, c.wall())
+	it := f.Iter()
+	for sec, ok := it.Next(); ok && last < f.TimeMs; sec, ok = it.Next() {
+		if sec.Type != record.SectionRecords || engine.IsKVStream(sec.Stream) {
+			continue
+		}
+		var m record.Record
+		for records := sec.Records(); last < f.TimeMs && records.Read(&m); {
+			if m.TimeMs <= f.TimeMs { // a later one is the producer's own
+				last = max(last, m.TimeMs)
+			}
+		}
+	}
+	for was := c.stamped.Load(); last > was && !c.stamped.CompareAndSwap(was, last); was = c.stamped.Load() {
+	}
+}
+
+// stamp is the time for the messages of a batch that is being opened.
+func (l *Loop) stamp() uint64 {
+	if l.unseenMs.Load() == 0 { // before the stamp is taken, so that settled is never later than it
+		l.unseenMs.Store(l.broker.clock.stamped.Load())
+	}
+	return l.broker.clock.stamp()
+}
+
+// noteUnseen publishes the stamp of this loop's oldest batch that is not visible yet, 0 if there is none.
+func (l *Loop) noteUnseen() {
+	switch {
+	case len(l.inFlight) > 0:
+		l.unseenMs.Store(l.inFlight[0].wallMs)
+	case l.open != nil:
+		l.unseenMs.Store(l.open.wallMs)
+	default:
+		l.unseenMs.Store(0)
+	}
+}
+
+// settled is a time before which every message that the server has stamped is visible. One loop's batch may still wait
+// for the disk when a newer one of another loop can be read.
+func (b *Broker) settled() uint64 {
+	at := b.clock.stamp()
+	for _, l := range b.loops {
+		if ms := l.unseenMs.Load(); ms != 0 {
+			at = min(at, ms)
+		}
+	}
+	return at
+}

@@ -1,0 +1,100 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"ayder/broker/problem"
+	"ayder/raftlog"
+)
+
+const (
+	changesMax    = 16               // changes of the cluster under way
+	changeTimeout = 30 * time.Second // for a change of the cluster
+	successorWait = 5 * time.Second  // for a leader's successor to be heard of
+	successorPoll = 5 * time.Millisecond
+)
+
+// AddNode brings in a node that receives the log and has no vote yet.
+func (c *Call) AddNode(p raftlog.Peer) error {
+	for _, m := range c.broker.Status().Members {
+		if m.ID != p.ID && strings.EqualFold(m.ID, p.ID) { // RF_HA_NODES could not list both
+			return problem.NodeConflict.With("%q and the member %q differ only in case", p.ID, m.ID)
+		}
+	}
+	return c.changeCluster(func(ctx context.Context, cl Cluster) error { return cl.Add(ctx, p) })
+}
+
+// PromoteNode gives a node a vote.
+func (c *Call) PromoteNode(id string) error {
+	return c.changeCluster(func(ctx context.Context, cl Cluster) error { return cl.Promote(ctx, id) })
+}
+
+// RemoveNode takes a node out.
+func (c *Call) RemoveNode(id string) error {
+	return c.changeCluster(func(ctx context.Context, cl Cluster) error { return cl.Remove(ctx, id) })
+}
+
+// Transfer hands leadership to a node, or to the best one if id is empty. It returns who leads then, if that is known.
+func (c *Call) Transfer(id string) (leader string, err error) {
+	err = c.changeCluster(func(ctx context.Context, cl Cluster) error {
+		before := cl.Status()
+		if leader = before.Leader; id != "" && id == leader {
+			return nil
+		}
+		if err := cl.Transfer(ctx, id); err != nil {
+			return err
+		}
+		leader = successor(ctx, cl, before)
+		return nil
+	})
+	return leader, err
+}
+
+// successor waits until this node knows who leads after it has handed leadership over: until the other has said so,
+// nobody does. Empty: it has not within the time for that.
+func successor(ctx context.Context, c Cluster, before *raftlog.Status) string {
+	ctx, cancel := context.WithTimeout(ctx, successorWait)
+	defer cancel()
+	for {
+		if st := c.Status(); st.Leader != "" && (st.Leader != before.NodeID || st.Term > before.Term) {
+			return st.Leader
+		}
+		select {
+		case <-time.After(successorPoll):
+		case <-ctx.Done():
+			return ""
+		}
+	}
+}
+
+func (c *Call) changeCluster(change func(context.Context, Cluster) error) error {
+	b := c.broker
+	if b.options.Cluster == nil {
+		return problem.NotClustered
+	}
+	defer b.changing.Add(-1)
+	if b.changing.Add(1) > changesMax {
+		return problem.Overloaded.With("%d changes of the cluster are under way", changesMax)
+	}
+	ctx, cancel := context.WithTimeout(b.lifetime, changeTimeout)
+	defer cancel()
+	switch err := change(ctx, b.options.Cluster); {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrNotLeader):
+		return ErrNotLeader
+	case errors.Is(err, raftlog.ErrUnknownNode):
+		return problem.UnknownNode.With("no such node in the cluster: %v", err)
+	case errors.Is(err, raftlog.ErrConflict), errors.Is(err, raftlog.ErrNotCurrent):
+		return problem.NodeConflict.With("the cluster's present state does not allow that change: %v", err)
+	case errors.Is(err, raftlog.ErrLeadershipLost):
+		return problem.LeadershipLost
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return problem.CommitTimeout
+	default:
+		return problem.ChangeFailed.With("%v", err)
+	}
+}

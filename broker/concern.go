@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"slices"
+
+	"ayder/netpoll"
+)
+
+// Concern says how much must be true before a write is answered. On a single node all three are the same.
+type Concern uint8
+
+// The write concerns.
+const (
+	ConcernMajority Concern = iota // committed: on the disks of a majority
+	ConcernAsync                   // on the leader's disk
+	ConcernAll                     // on the disks of all voters
+)
+
+// concernOf is the concern that waits for so many disks of so many voters: Async for one, All for more than a majority,
+// and Majority for fewer, or for 0.
+func concernOf(disks, voters int) Concern {
+	switch {
+	case disks > voters/2+1:
+		return ConcernAll
+	case disks == 1 && voters > 1:
+		return ConcernAsync
+	}
+	return ConcernMajority
+}
+
+// disks is how many of so many voters' disks it waits for.
+func (c Concern) disks(voters int) int {
+	switch c {
+	case ConcernAsync:
+		return 1
+	case ConcernAll:
+		return voters
+	}
+	return voters/2 + 1
+}
+
+// WriteConcern is what a write waits for: what it asks for, if it does, else the default. A conditional write (an
+// idempotency key, a cas) always waits for its commit, because its promise is void if it can be taken back.
+func (l *Loop) WriteConcern(asked Concern, asks, conditional bool) Concern {
+	if !asks {
+		asked = l.concern
+	}
+	if asked == ConcernAsync && (l.replicas == nil || conditional) {
+		return ConcernMajority
+	}
+	return asked
+}
+
+// CommandConcern is what a write waits for that is neither a message nor a key.
+func (l *Loop) CommandConcern() Concern { return l.WriteConcern(0, false, true) }
+
+// trailing is a waiter whose batch is committed. It still waits for the other voters, or behind one that does.
+type trailing struct {
+	Waiter
+	index uint64
+	need  uint64 // must be everywhere first; 0: only the waiters before it must be told
+}
+
+// trail keeps w waiting if the commit is not enough for it.
+func (q *waits) trail(w *Waiter, index uint64) bool {
+	need := uint64(0)
+	if r := q.loop.replicas; w.Concern == ConcernAll && r != nil && r.Everywhere() < index {
+		need = index
+	}
+	if need == 0 && (w.Order == nil || w.Order.trailing == 0) {
+		return false
+	}
+	if w.Order != nil {
+		w.Order.trailing++
+	}
+	q.want(need)
+	q.trailing = append(q.trailing, trailing{*w, index, need})
+	return true
+}
+
+// want has the loop woken when index is everywhere, unless it waits for an earlier one.
+func (q *waits) want(index uint64) {
+	if index > 0 && q.wanted == 0 {
+		q.wanted = index
+		q.loop.replicas.WantEverywhere(index)
+	}
+}
+
+func (q *waits) scanTrailing(at int64) {
+	if len(q.trailing) == 0 {
+		return
+	}
+	everywhere := q.loop.replicas.Everywhere()
+	q.wanted = 0
+	q.trailing = slices.DeleteFunc(q.trailing, func(t trailing) bool {
+		if q.blocked(&t.Waiter) || t.need > everywhere && t.Deadline > at {
+			q.keep(&t.Waiter, at)
+			q.want(t.need)
+			return false
+		}
+		q.tellTrailing(&t, at, everywhere)
+		return true
+	})
+}
+
+// endTrailing tells all of them now: this node will not learn how far their writes come.
+func (q *waits) endTrailing() {
+	for i := range q.trailing {
+		q.tellTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.Everywhere())
+	}
+	q.trailing, q.wanted = nil, 0
+}
+
+func (q *waits) tellTrailing(t *trailing, at int64, everywhere uint64) {
+	if t.Order != nil {
+		t.Order.trailing--
+	}
+	q.tellCommitted(&t.Waiter, t.index, at, t.need <= everywhere)
+}

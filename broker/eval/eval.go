@@ -1,0 +1,57 @@
+// Package eval runs queries, joins and pipelines over stored messages, on workers. Package query says what they mean;
+// this one finds their messages, orders them, and keeps the work from slowing producers down. It never touches a loop.
+package eval
+
+import (
+	"log/slog"
+	"time"
+
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/internal/schema"
+)
+
+// Env is what evaluations need of the broker. Any goroutine may use it.
+type Env struct {
+	Engine       *engine.Engine
+	Logger       *slog.Logger
+	StepBytesMax int // room in a batch for one step of a pipeline
+
+	Stamp    func() uint64 // the time that a message would get now, in Unix milliseconds
+	Settled  func() uint64 // every message stamped before this time is visible
+	Produced func() uint64 // how many messages producers have brought
+}
+
+// Reader finds stored records. One belongs to one goroutine.
+type Reader interface {
+	// Read visits the sections of s that hold offsets of [offset, end), in order, until visit returns
+	// false. Without block it returns aof.ErrCold at the first section that is not in memory. Sections are
+	// valid during the call. Any other error means damage.
+	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
+	// ReadSince is Read with block; it may pass over sections that certainly hold no record as young as sinceMs.
+	ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (next uint64, err error)
+}
+
+// IsGap tells whether a section stands for messages that a repair gave up. Its Base is where the stream goes on.
+func IsGap(sec *record.Section) bool { return sec.Count == 0 }
+
+// schemaByID finds a registered schema for whoever decodes with it.
+func (e *Env) schemaByID(id uint32) (schema.Schema, bool) {
+	sc := e.Engine.SchemaByID(id)
+	if sc == nil {
+		return schema.Schema{}, false
+	}
+	return schema.Schema{
+		ID: sc.ID, Type: sc.Type, Text: []byte(sc.Text), DescriptorSet: sc.DescriptorSet, Message: sc.Message,
+	}, true
+}
+
+// rest sleeps for ns if producers have brought anything since their count was produced.
+//
+// Rests are what protects producers. The workers' threads have the same weight as any other, or they would starve
+// beside busy programs (docs/decisions/0015-queries-beside-producers.md).
+func (e *Env) rest(ns int64, produced uint64) {
+	if e.Produced() != produced {
+		time.Sleep(min(time.Duration(ns), paceRestMax))
+	}
+}

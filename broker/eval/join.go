@@ -1,0 +1,69 @@
+package eval
+
+import (
+	"strconv"
+
+	"ayder/internal/query"
+)
+
+type joinEvaluation struct{ request *query.JoinRequest }
+
+// ParseJoin reads a join. One that ends early says two things for each side: where it stopped looking (next_offsets),
+// and from where on a message may still lack a partner (resume_offsets).
+func ParseJoin(body []byte) (Evaluation, error) {
+	q, err := query.ParseJoin(body)
+	return joinEvaluation{q}, queryError(err)
+}
+
+func (q joinEvaluation) Sources() []*query.Source {
+	return []*query.Source{&q.request.Left, &q.request.Right}
+}
+
+func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
+	left, err := t.format(0, "left")
+	if err != nil {
+		return nil, err
+	}
+	right, err := t.format(1, "right")
+	if err != nil {
+		return nil, err
+	}
+	compiled, err := q.request.Compile(left, right)
+	if err != nil {
+		return nil, err
+	}
+	scans := [2]*scan{t.scan(0, w), t.scan(1, w)}
+	found, err := compiled.Run(t.limits(), scans[0].byTime(compiled.Clock(0)), scans[1].byTime(compiled.Clock(1)))
+	for _, s := range scans {
+		if s.err != nil {
+			return nil, s.err
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	w.pool.scanned.Add(uint64(found.Left.Scanned + found.Right.Scanned))
+	b := found.AppendRows(t.beginAnswer())
+	b = t.appendPlaces(append(b, `,"next_offsets":`...), found.Left.Next, found.Right.Next)
+	b = t.appendPlaces(append(b, `,"resume_offsets":`...), found.Left.Resume, found.Right.Resume)
+	b = found.AppendStats(append(b, ','))
+	b = appendTruncated(b, found.Truncated, found.TruncatedBy)
+	if found.Truncated {
+		b = strconv.AppendQuote(append(b, `,"resume":`...), found.Resume)
+	}
+	return b, nil
+}
+
+// appendPlaces appends an offset for each side, or an object of offsets for a side of all partitions.
+func (t *Task) appendPlaces(b []byte, left, right map[uint32]uint64) []byte {
+	b = t.Inputs[0].appendPlace(append(b, `{"left":`...), left)
+	b = t.Inputs[1].appendPlace(append(b, `,"right":`...), right)
+	return append(b, '}')
+}
+
+func (in *Input) appendPlace(b []byte, next map[uint32]uint64) []byte {
+	if in.source.Partition == nil {
+		return in.appendNext(b, next)
+	}
+	return strconv.AppendUint(b, in.extents[0].behind(next), 10)
+}

@@ -1,0 +1,50 @@
+package eval
+
+import "time"
+
+// Limits of queries and joins.
+const (
+	queryProgressEvery = time.Second            // between two lines of progress
+	queryTurn          = 20 * time.Millisecond  // each for this long at a time
+	queryStateBytesMax = 64 << 20               // what an evaluation remembers
+	queryOutputMax     = 16 << 20               // bytes of rows, and of aggregates, in an answer
+	paceEvery          = 500 * time.Microsecond // of work, after which an evaluation rests if producers are at work
+	queryRest          = 12                     // times as long as it has worked,
+	pipeRest           = 3                      // or a pipeline, which has to keep up with them,
+	paceRestMax        = 50 * time.Millisecond  // at most
+)
+
+// Limits of scans.
+const (
+	scanPageMessages   = 1024      // messages that a scan copies at a time
+	scanTurnMessages   = 256       // the same where several partitions are read in turns
+	scanTurns          = 8         // turns that each of them has at least, of the messages that are asked for
+	scanPageBytes      = 512 << 10 // after which it copies no further one
+	scanKeptBytes      = 4 << 20   // memory that a page keeps
+	mergeAheadMessages = 16        // messages whose times place a partition's next one among the others'
+	mergePageMessages  = 64        // messages that a merge copies at a time, at least
+	mergePagesBytes    = 4 << 20   // bytes of messages after which a merge copies no more, over all partitions
+)
+
+// Limits of pipelines.
+const (
+	pipeStepMessages = 2048                   // messages that a step takes
+	pipeStepBytes    = 1 << 20                // of messages after which it takes no further one
+	pipeRowsBytes    = 1 << 20                // of rows, likewise
+	pipeStepRows     = 4 * pipeStepMessages   // rows, likewise
+	pipeMessageRows  = 8 << 20                // bytes of rows that may come of one message
+	pipeArenaKept    = 4 << 20                // memory for rows that a pipeline at work keeps
+	pipeHeldBytes    = 8 << 20                // of messages at hand, shared among the partitions
+	pipePageBytesMin = 16 << 10               // bytes of a partition that are read at a time, at least
+	pipePageEncoded  = 24                     // bytes of a page in a step
+	pipeStateSmall   = 4 << 10                // what a query remembers is logged with every step up to this size
+	pipeStateEvery   = 200 * time.Millisecond // between steps that have to log a large state, unless there is a backlog
+	pipeStatePerStep = 64 << 10               // bytes of such a state for which a step takes as much again
+	pipeSettleEvery  = 2 * time.Millisecond   // between looks at whether older batches have become visible
+	pipeIdleAfter    = 2 * time.Second        // without a message, after which a partition holds no other back
+	pipeHoldMax      = 30 * time.Second       // that one message waits for partitions which are behind
+	strayFutureMs    = 3600e3                 // ahead of the clock, beyond which an event time is suspect
+	strayJumpMs      = 366 * 864e5            // beyond which a jump into the future is never believed
+	strayRun         = 16                     // rising suspect times in a row, after which they are believed
+	strayRunFirst    = 2                      // the same, where there never was another time
+)

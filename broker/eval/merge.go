@@ -1,0 +1,203 @@
+package eval
+
+import (
+	"iter"
+	"math"
+	"slices"
+
+	"ayder/internal/query"
+)
+
+// noTime is the event time of a message that has none. It sorts first: such a message has nothing to wait for.
+const noTime = math.MinInt64
+
+// mergeCursor is a place in a partition, with some messages from there on.
+type mergeCursor struct {
+	*extent
+	page    scanPage
+	times   []int64 // event times of the page's first messages
+	i       int     // in page: the message at hand
+	placeMs int64   // where that belongs among those of other partitions
+}
+
+func (c *mergeCursor) head() *pageMessage { return &c.page.messages[c.i] }
+
+func (c *mergeCursor) rank() mergeRank { return mergeRank{c.placeMs, c.stream.Partition} }
+
+// pager reads for the cursors of one source.
+//
+// Joins and pipelines merge partitions by event time. Read in turns, or in the order of an import, one partition
+// would be days ahead of the others.
+//
+// Every partition has a page of its own, and the one whose next message is the earliest is shown next. A single message
+// may have a wrong time, which must not hold up its partition, so the times of the next few are known too.
+//
+// A thousand partitions may each have a message of 8 MiB next. So a page has its share of a few MiB only; of a larger
+// message it knows no more than the time, and the message is read once more when it is shown.
+type pager struct {
+	fill        func(p *scanPage, at *extent, most, bytes int) error
+	clock       query.Clock
+	most, bytes int      // of a page
+	alone       scanPage // a message that was left out of its page
+	peeked      query.Message
+}
+
+// ahead returns the event times of the message at hand and of a few after it; none at the end of the extent.
+func (g *pager) ahead(c *mergeCursor) ([]int64, error) {
+	p := &c.page
+	if len(p.messages)-c.i < mergeAheadMessages && c.next < c.end && p.bytesFrom(c.i) < g.bytes {
+		p.drop(c.i)
+		c.times, c.i = slices.Delete(c.times, 0, c.i), 0
+		if err := g.fill(p, c.extent, g.most, g.bytes); err != nil {
+			return nil, err
+		}
+	}
+	for i := len(c.times); i < min(c.i+mergeAheadMessages, len(p.messages)); i++ {
+		ms, err := g.timeOf(c, i)
+		if err != nil {
+			return nil, err
+		}
+		c.times = append(c.times, ms)
+	}
+	return c.times[c.i:], nil
+}
+
+// timeOf is the event time of the i-th message of c's page.
+func (g *pager) timeOf(c *mergeCursor, i int) (int64, error) {
+	if g.clock == nil {
+		return int64(c.page.messages[i].timeMs), nil
+	}
+	there, err := g.get(c, i, &g.peeked)
+	if there {
+		if ms, ok := g.clock(&g.peeked); ok {
+			return ms, nil
+		}
+	}
+	return noTime, err
+}
+
+// get sets m to the i-th message of c's page, until the pager's next call. False: it was left out, and has gone since.
+func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err error) {
+	m.Partition = c.stream.Partition
+	e := &c.page.messages[i]
+	if !e.absent {
+		c.page.get(i, m)
+		return true, nil
+	}
+	g.alone.reset()
+	err = g.fill(&g.alone, &extent{stream: c.stream, next: e.offset, end: e.offset + 1}, 1, 1)
+	if err != nil || len(g.alone.messages) == 0 {
+		return false, err
+	}
+	g.alone.get(0, m)
+	return true, nil
+}
+
+// byTime yields the messages of all partitions by event time, from the start whenever it is ranged over. Each is valid
+// until the next is asked for.
+func (s *scan) byTime(clock query.Clock) iter.Seq[*query.Message] {
+	return func(yield func(*query.Message) bool) {
+		for i := range s.extents {
+			s.extents[i].next = s.extents[i].first
+		}
+		switch {
+		case s.err != nil:
+		case len(s.extents) == 1:
+			s.all()(yield)
+		default:
+			s.err = s.merge(clock, yield)
+		}
+	}
+}
+
+// merge shows messages until there is none left, or nobody wants one.
+func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
+	g := &pager{
+		fill: s.fill, clock: clock, most: max(s.turn, mergePageMessages), bytes: mergePagesBytes / len(s.extents),
+	}
+	var heap mergeHeap[*mergeCursor]
+	for i := range s.extents {
+		c := &mergeCursor{extent: &s.extents[i], page: scanPage{large: g.bytes}}
+		there, err := g.placeEarliest(c)
+		if err != nil {
+			return err
+		}
+		if there {
+			heap.push(c.rank(), c)
+		}
+	}
+	var m query.Message
+	for len(heap) > 0 {
+		c := heap[0].of
+		there, err := g.get(c, c.i, &m)
+		if err != nil || there && !yield(&m) {
+			return err
+		}
+		c.i++
+		if there, err = g.placeEarliest(c); err != nil {
+			return err
+		}
+		heap.moved(c.rank(), there)
+	}
+	return nil
+}
+
+// placeEarliest puts the message at hand where the earliest of it and the next few belongs. False: there is none.
+func (g *pager) placeEarliest(c *mergeCursor) (there bool, err error) {
+	times, err := g.ahead(c)
+	for i, ms := range times {
+		if i == 0 || ms != noTime && ms < c.placeMs {
+			c.placeMs = ms
+		}
+	}
+	return len(times) > 0, err
+}
+
+// mergeRank orders the messages of different partitions.
+type mergeRank struct {
+	ms        int64
+	partition uint32
+}
+
+func (a mergeRank) before(b mergeRank) bool {
+	return a.ms < b.ms || a.ms == b.ms && a.partition < b.partition
+}
+
+// mergeHeap has the cursors with a message at hand, the earliest first.
+type mergeHeap[C any] []mergeEntry[C]
+
+type mergeEntry[C any] struct {
+	rank mergeRank
+	of   C
+}
+
+func (heap *mergeHeap[C]) push(rank mergeRank, c C) {
+	h := append(*heap, mergeEntry[C]{rank, c})
+	for i := len(h) - 1; i > 0 && rank.before(h[(i-1)/2].rank); i = (i - 1) / 2 {
+		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
+	}
+	*heap = h
+}
+
+// moved gives the first cursor a new rank, or takes it out if it has no more messages.
+func (heap *mergeHeap[C]) moved(rank mergeRank, more bool) {
+	h := *heap
+	if h[0].rank = rank; !more {
+		h[0] = h[len(h)-1]
+		h = h[:len(h)-1]
+		*heap = h
+	}
+	for i := 0; ; {
+		least := i
+		for _, down := range [...]int{2*i + 1, 2*i + 2} {
+			if down < len(h) && h[down].rank.before(h[least].rank) {
+				least = down
+			}
+		}
+		if least == i {
+			return
+		}
+		h[i], h[least] = h[least], h[i]
+		i = least
+	}
+}

@@ -1,0 +1,510 @@
+package eval
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"runtime/debug"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/query"
+	"ayder/internal/record"
+	"ayder/internal/schema"
+	"ayder/netpoll"
+)
+
+// Run is a pipeline's query, what it remembers, and how far it has read. It works in bounded steps, and belongs to a
+// worker while one has it, else to the loop.
+//
+// After a restart it restores its state and replays the steps since then. A replay knows only their pages, and takes
+// the messages in a fixed order: by their times in the log, and of a join's sides the one that is behind first. That
+// order is part of the format. A new step may choose a better one (see pipeSource); if a replay would then come to
+// something else, the step logs its state and is never replayed.
+type Run struct {
+	env     *Env
+	pipe    *engine.Pipeline
+	op      query.Operator
+	paced   query.Paced    // of a join
+	windows query.Windowed // nil: event time does not matter
+	flusher query.Flusher  // of a query
+
+	schemas   uint32                  // how many its formats may know
+	from      engine.PipelineProgress // where it was taken up
+	again     int                     // steps of from.Journal that were read again
+	replaying bool                    // one of them is
+	steps     uint64
+	since     int // steps since it said what it remembers
+	state     int // bytes of that
+	lost      uint64
+
+	mustSave           bool   // the step cannot be replayed
+	restUntil          int64  // no step is made before, so that a large state is not logged all the time
+	retryAt            int64  // when to try again without new messages; 0: nothing is held back
+	settledMs, clockMs uint64 // messages stamped between these may have older ones still to come
+
+	reader  Reader // of the worker that has the run
+	sources [engine.PipelineInputsMax]pipeSource
+	message query.Message
+
+	arena   []byte // the rows being made
+	rows    []pipeRow
+	room    int // bytes of rows that one message may still make
+	rowsMax int // bytes of rows at which the step is full
+}
+
+// pipeRow is a row in the arena: its key, then its value.
+type pipeRow struct {
+	key, value, end int
+	timeMs          uint64
+	hasKey          bool
+}
+
+// Step is a step that is ready to be written.
+type Step struct {
+	engine.PipelineStep
+	Rows  []record.Record
+	Size  int  // in a batch, at most, without the sections' headers
+	Piece bool // it has only some of the rows that one message made
+}
+
+// pipeFailure is why a pipeline cannot go on, whoever runs it.
+type pipeFailure struct{ reason string }
+
+func (e *pipeFailure) Error() string { return e.reason }
+
+func failPipe(format string, args ...any) error { return &pipeFailure{fmt.Sprintf(format, args...)} }
+
+// NewRun takes a pipeline up where it has come to.
+func NewRun(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Run {
+	return &Run{env: env, pipe: p, from: from}
+}
+
+// Result is what came of a piece of work.
+type Result struct {
+	Step    *Step // nil: there is nothing to write
+	More    bool  // there is more to do at once
+	RetryAt int64 // when to try again even without new messages; 0: nothing is held back
+	Err     error
+}
+
+// Work does the next piece of work and gives the run back by calling done. Then the worker rests for producers, less
+// than for a query, because a pipeline must keep up with them.
+func (r *Run) Work(w *Worker, done func(Result)) {
+	env, began, produced := r.env, netpoll.Now(), r.env.Produced()
+	step, more, err := r.work(w)
+	done(Result{step, more, r.retryAt, err})
+	env.rest(pipeRest*(netpoll.Now()-began), produced)
+}
+
+// work does the next piece of work: a step of the journal again, or a new one. more tells that there is more to do at
+// once. Bugs cost the pipeline and not the process.
+func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			r.env.Logger.Error("bug: a pipeline failed",
+				"pipeline", r.pipe.Spec().Name, "panic", p, "stack", string(debug.Stack()))
+			step, more, err = nil, false, failPipe("it met a bug of this server, which is in its log")
+		}
+	}()
+	r.reader = w.readers[0]
+	if r.op == nil {
+		if err := r.build(); err != nil {
+			return nil, false, err
+		}
+	}
+	if r.again < len(r.from.Journal) {
+		err := r.replay(&r.from.Journal[r.again])
+		r.again++
+		return nil, true, err
+	}
+	step, err = r.next()
+	return step, step != nil, err
+}
+
+// build makes the query and restores what it remembers.
+func (r *Run) build() error {
+	p, err := ReadPlan(r.pipe.Spec().Text)
+	if err != nil {
+		return failPipe("it cannot be read any more: %v", err)
+	}
+	r.schemas = 1<<32 - 1
+	op, err := p.operator(r.schema)
+	if err != nil {
+		return failPipe("it cannot be compiled any more: %v", err)
+	}
+	if len(r.from.State) > 0 {
+		if err := op.Restore(r.from.State); err != nil {
+			return failPipe("what it remembers cannot be restored: %v", err)
+		}
+	}
+	r.op, r.steps, r.state = op, r.from.Steps, len(r.from.State)
+	r.since = len(r.from.Journal)
+	if len(r.pipe.Spec().Inputs) > 1 {
+		r.paced, _ = op.(query.Paced)
+	}
+	r.windows = query.AsWindowed(op)
+	if r.flusher, _ = op.(query.Flusher); r.flusher != nil {
+		r.flusher.PauseWhen(r.full)
+	}
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		s.index, s.cursors, s.fill = i, make(map[uint32]*pipeCursor), r.fill
+		if r.windows != nil {
+			s.clock = r.windows.Clock(i)
+		}
+	}
+	return nil
+}
+
+// schema finds a schema among those that were registered when the step's messages were read.
+func (r *Run) schema(id uint32) (schema.Schema, bool) {
+	if id > r.schemas {
+		return schema.Schema{}, false
+	}
+	return r.env.schemaByID(id)
+}
+
+// replay has the query read the messages of a step again.
+func (r *Run) replay(step *engine.PipelineRead) error {
+	r.schemas, r.replaying = step.Schemas, true
+	defer func() { r.replaying = false }()
+	r.begin()
+	var cursors []*pipeCursor
+	for _, page := range step.Pages {
+		c := r.cursor(page.Source, page.Partition)
+		c.next, c.end, c.saved = page.From, page.To, min(c.saved, page.From)
+		r.lost += page.To - page.From
+		cursors = append(cursors, c)
+	}
+	if err := r.offer(cursors); err != nil {
+		return err
+	}
+	for c := r.pick(); c != nil; c = r.pick() {
+		there, err := r.take(c)
+		if err != nil {
+			return err
+		}
+		if there {
+			r.lost--
+		}
+		r.arena, r.rows = r.arena[:0], r.rows[:0] // written already
+	}
+	for _, c := range cursors {
+		c.mergeCursor = mergeCursor{extent: c.extent}
+		c.read, c.next = c.end, c.end
+	}
+	return nil
+}
+
+// next makes a step of messages that were not read yet; nil: there are none to be taken now.
+func (r *Run) next() (*Step, error) {
+	r.schemas = uint32(len(r.env.Engine.Schemas()))
+	r.begin()
+	if r.pending() {
+		return r.finish(nil, 0)
+	}
+	if netpoll.Now() < r.restUntil {
+		r.retryAt = r.restUntil
+		return nil, nil
+	}
+	r.settledMs = r.env.Settled()
+	cursors, err := r.unread()
+	if err != nil {
+		return nil, err
+	}
+	r.clockMs = r.env.Stamp()
+	if err := r.offer(cursors); err != nil {
+		return nil, err
+	}
+	taken, size := 0, 0
+	for r.hasRoom(taken, size) {
+		c := r.pick()
+		if c == nil {
+			if r.mustSave && taken > 0 && r.state > pipeStateSmall {
+				r.restUntil = netpoll.Now() + int64(pipeStateEvery)
+			}
+			break
+		}
+		there, err := r.take(c)
+		if err != nil {
+			return nil, err
+		}
+		if there {
+			taken++
+			size += len(r.message.Key) + len(r.message.Value)
+		}
+	}
+	return r.finish(cursors, taken)
+}
+
+// hasRoom tells whether the step may take another message. One that logs a large state takes more, to be worth it.
+func (r *Run) hasRoom(taken, size int) bool {
+	n := 1
+	if r.mustSave {
+		n += r.state / pipeStatePerStep
+	}
+	return taken < n*pipeStepMessages && size < n*pipeStepBytes && len(r.rows) < pipeStepRows && !r.full()
+}
+
+// full tells whether the step has all the rows that it may have.
+func (r *Run) full() bool {
+	return !r.replaying && len(r.arena)+len(r.rows)*record.RecordHeaderBytes >= r.rowsMax
+}
+
+// pending tells whether closed windows have rows that are in no step yet.
+func (r *Run) pending() bool { return r.flusher != nil && r.flusher.Pending() }
+
+// frameBytes is the room that a batch has for rows and state.
+func (r *Run) frameBytes() int { return r.env.StepBytesMax - engine.PipelinePagesMax*pipePageEncoded }
+
+// begin starts a step.
+func (r *Run) begin() {
+	if cap(r.arena) > pipeArenaKept {
+		r.arena = nil
+	}
+	r.arena, r.rows, r.rowsMax = r.arena[:0], r.rows[:0], min(pipeRowsBytes, r.frameBytes()/8)
+	r.mustSave, r.retryAt = false, 0
+	for i := range r.sources {
+		r.sources[i].pipeTurn = pipeTurn{freeMs: math.MinInt64}
+	}
+}
+
+// cursor is that of an input partition.
+func (r *Run) cursor(source uint8, partition uint32) *pipeCursor {
+	c := r.sources[source].cursors[partition]
+	if c == nil {
+		at := r.pipe.Position(&r.from, source, partition)
+		stream := record.Stream{Topic: r.pipe.Spec().Inputs[source].Topic, Partition: partition}
+		c = &pipeCursor{source: source, read: at, saved: at, latestMs: noTime}
+		c.extent = &extent{stream: stream, first: at, next: at}
+		r.sources[source].cursors[partition] = c
+	}
+	return c
+}
+
+// unread returns the cursors that have something to read, by source and partition.
+func (r *Run) unread() (cursors []*pipeCursor, err error) {
+	for source := range r.pipe.Spec().Inputs {
+		streams := Streams(r.env.Engine, &r.pipe.Spec().Inputs[source])
+		if len(streams) == 0 {
+			return nil, failPipe("a topic that it reads was deleted")
+		}
+		for _, s := range streams {
+			at := r.env.Engine.Partition(s)
+			if at == nil {
+				return nil, failPipe("a topic that it reads was deleted")
+			}
+			c, st := r.cursor(uint8(source), s.Partition), at.Stats()
+			if st.Next > c.end {
+				c.end = st.Next
+				r.grew(c)
+			}
+			if c.saved < min(c.read, st.Floor) { // the journal keeps deleted messages on the disk
+				r.mustSave = true
+			}
+			if c.from = c.read; c.read < c.end {
+				cursors = append(cursors, c)
+			}
+		}
+	}
+	return cursors, nil
+}
+
+// offer shares the memory among cursors, and puts those that have a message into their heaps.
+func (r *Run) offer(cursors []*pipeCursor) error {
+	n := len(cursors)
+	for _, c := range cursors {
+		s := &r.sources[c.source]
+		s.most, s.bytes = max(mergePageMessages, scanPageMessages/n), max(pipePageBytesMin, scanPageBytes/n)
+		c.page.large = max(s.bytes, pipeHeldBytes/n)
+		there, err := r.place(c)
+		if err != nil {
+			return err
+		}
+		if there {
+			s.heap.push(c.rank(), c)
+		}
+	}
+	return nil
+}
+
+// take gives the query the message of c, which is the first of its heap, and moves on. False: it has gone meanwhile.
+func (r *Run) take(c *pipeCursor) (there bool, err error) {
+	s := &r.sources[c.source]
+	if there, err = s.get(&c.mergeCursor, c.i, &r.message); there {
+		err = r.push(c)
+	}
+	if err != nil {
+		return false, err
+	}
+	r.took(c)
+	c.read = c.head().offset + 1
+	c.i++
+	more, err := r.place(c)
+	if s.heap.moved(c.rank(), more); !more {
+		s.freeMs = math.MinInt64 // it may hold the others back now
+	}
+	return there, err
+}
+
+// push gives the query the message at hand.
+func (r *Run) push(c *pipeCursor) (err error) {
+	m := &r.message
+	if r.room = pipeMessageRows; c.stray {
+		err = r.windows.PushStray(int(c.source), m, r.emit)
+	} else {
+		err = r.op.Push(int(c.source), m, r.emit)
+	}
+	if err != nil {
+		return failPipe("message at offset %d of partition %d: %v", m.Offset, m.Partition, err)
+	}
+	if r.room < 0 {
+		return failPipe("message at offset %d of partition %d: more than %d bytes of rows come of it",
+			m.Offset, m.Partition, pipeMessageRows)
+	}
+	return nil
+}
+
+// flush adds as many pending rows as fit a batch beside the state, which only shrinks by that.
+func (r *Run) flush() error {
+	room := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
+	r.rowsMax = max(1, room-room/8) // the last row goes beyond it
+	r.room, r.mustSave = math.MaxInt, true
+	if err := r.flusher.Flush(r.emit); err != nil {
+		return failPipe("%v", err)
+	}
+	return nil
+}
+
+// emit takes a row.
+func (r *Run) emit(row query.Row) {
+	if r.room -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes; r.room < 0 {
+		return
+	}
+	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs}
+	if at.hasKey = row.Key != nil && len(row.Key) <= record.KeyBytesMax; at.hasKey {
+		r.arena = append(r.arena, row.Key...)
+	}
+	at.value = len(r.arena)
+	r.arena = append(r.arena, row.JSON...)
+	at.end = len(r.arena)
+	r.rows = append(r.rows, at)
+}
+
+// fill adds the next messages of a partition to a page, none at its end. What is gone is passed over.
+func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
+	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
+		at.next = min(max(at.next, r.floor(at)), at.end)
+	}
+	return p.fill(r.reader, at, most, bytes, func() error { return r.pass(at) })
+}
+
+// pass goes on where messages are, if those that come next are not kept any more.
+func (r *Run) pass(c *extent) error {
+	if r.env.Engine.TopicByID(c.stream.Topic) == nil {
+		return failPipe("a topic that it reads was deleted")
+	}
+	floor := r.floor(c)
+	if floor <= c.next {
+		return problem.Damaged.With("the message at offset %d of partition %d is not there", c.next, c.stream.Partition)
+	}
+	c.next = min(floor, c.end)
+	return nil
+}
+
+// floor is the first offset that the partition keeps.
+func (r *Run) floor(c *extent) uint64 {
+	if p := r.env.Engine.Partition(c.stream); p != nil {
+		return p.Stats().Floor
+	}
+	return 0
+}
+
+// finish makes the step of what was taken.
+func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
+	s := &Step{}
+	s.Pipeline, s.Number, s.Schemas = r.pipe.ID(), r.steps, r.schemas
+	span := uint64(0)
+	for _, c := range cursors {
+		if c.read > c.from {
+			s.Pages = append(s.Pages, engine.PipelinePage{
+				Source: c.source, Partition: c.stream.Partition, From: c.from, To: c.read,
+			})
+			span += c.read - c.from
+		}
+	}
+	if r.pending() {
+		if err := r.flush(); err != nil {
+			return nil, err
+		}
+		s.Piece = r.pending() || len(s.Pages) == 0
+	} else if len(s.Pages) == 0 {
+		return nil, nil
+	}
+	s.Lost = r.lost + span - uint64(taken)
+	r.lost = 0
+	// A step that lacks messages is not read again: they would be counted once more each time.
+	if r.since++; r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
+		s.HasState, s.State = true, r.op.AppendState(nil)
+		if len(s.State) > engine.PipelineStateMax {
+			return nil, failPipe("state too large: it remembers %d bytes, %d are allowed",
+				len(s.State), engine.PipelineStateMax)
+		}
+		r.since, r.state = 0, len(s.State)
+		for i := range r.sources {
+			for _, c := range r.sources[i].cursors {
+				c.saved = c.read
+			}
+		}
+	}
+	r.steps++
+	s.take(r)
+	return s, nil
+}
+
+// take copies the rows, because the arena is used again while they are written.
+func (s *Step) take(r *Run) {
+	arena := append([]byte(nil), r.arena...)
+	s.Rows = make([]record.Record, len(r.rows))
+	for i, row := range r.rows {
+		s.Rows[i] = record.Record{
+			TimeMs: row.timeMs, HasKey: row.hasKey, Key: arena[row.key:row.value:row.value],
+			Value: arena[row.value:row.end:row.end],
+		}
+	}
+	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + len(s.State) + len(s.Pages)*pipePageEncoded
+}
+
+// Shrink gives memory back that is not needed until there is something to read.
+func (r *Run) Shrink() {
+	r.arena, r.rows = nil, nil
+	for i := range r.sources {
+		r.sources[i].alone = scanPage{}
+		for _, c := range r.sources[i].cursors {
+			if c.i >= len(c.page.messages) {
+				c.mergeCursor = mergeCursor{extent: c.extent}
+			}
+		}
+	}
+}
+
+// Counts is what became of the messages that a pipeline has read.
+type Counts struct {
+	query.Counts
+	FirstSkipped [engine.PipelineInputsMax]query.Skip
+}
+
+// Counts are numbers of the messages that the query was given, those before a restart included; false: not known yet.
+func (r *Run) Counts() (Counts, bool) {
+	if c, ok := r.op.(query.Counted); ok {
+		return Counts{c.Counts(), c.FirstSkipped()}, true
+	}
+	return Counts{}, false
+}
+
+// IsFinal tells whether an error is why a pipeline cannot go on, and not why it could not just now.
+func IsFinal(err error) bool {
+	var f *pipeFailure
+	return errors.As(err, &f)
+}

@@ -1,0 +1,239 @@
+package eval
+
+import (
+	"math"
+
+	"ayder/netpoll"
+)
+
+// pipeSource is one input of a pipeline.
+//
+// The query's watermark follows the latest time that it was given, so it is the
+// order of reading that keeps messages from being late:
+//
+//   - Partitions are merged by event time.
+//   - A message waits while older ones may still come: in a batch that is not visible yet, or in a partition that is
+//     behind and not idle. In effect the watermark is the least of the partitions' own. What waits stays in the log.
+//   - A stray, a message whose time is probably wrong, is taken at once and does not move the watermark.
+type pipeSource struct {
+	pager
+	pipeTurn
+	index   int
+	cursors map[uint32]*pipeCursor // by partition
+	grewAt  int64                  // when a partition last grew
+	woke    int64                  // when one did after all had been idle
+
+	future   int   // rising times ahead of the clock, since the last time that was not
+	futureMs int64 // the last time ahead of the clock; not the highest, or nothing would rise after a wrong one
+}
+
+// pipeTurn is a source's part in the step being made.
+type pipeTurn struct {
+	heap    mergeHeap[*pipeCursor]
+	freeMs  int64       // event time up to which no partition holds messages back, at least
+	last    *pipeCursor // that a message was taken from
+	highest mergeRank   // of the messages taken, in the order of a replay
+}
+
+// pipeCursor is how far a pipeline has read an input partition.
+type pipeCursor struct {
+	mergeCursor
+	source uint8
+	saved  uint64 // where the state was last logged
+	from   uint64 // where the step began
+	read   uint64 // the first offset that was not taken
+
+	latestMs int64 // event time that the partition has reached
+	grewAt   int64 // when it last grew
+	late     bool  // its last message was behind the watermark: waiting for more of them helps nobody
+	stray    bool  // the message at hand is
+	strays   int   // taken since the last message that was believed and not late
+	held     int64 // since when that waits for other partitions; 0: it does not
+}
+
+// grew notes that c's partition has grown.
+func (r *Run) grew(c *pipeCursor) {
+	s := &r.sources[c.source]
+	if c.grewAt = netpoll.Now(); s.grewAt == 0 || c.grewAt-s.grewAt > int64(pipeIdleAfter) {
+		s.woke = c.grewAt // an import may be starting: every partition gets time to show up
+	}
+	s.grewAt = c.grewAt
+}
+
+// place finds where c's message belongs. False: it has none.
+func (r *Run) place(c *pipeCursor) (there bool, err error) {
+	s := &r.sources[c.source]
+	times, err := s.ahead(&c.mergeCursor)
+	switch {
+	case len(times) == 0:
+		c.read = c.next
+		return false, err
+	case r.replaying || r.windows == nil:
+		c.placeMs = int64(c.head().timeMs)
+	case r.inFuture(times[0]) && !r.believes(s, times[0]) || !r.unordered(c) && r.outruns(times[0], times[1:]):
+		c.placeMs, c.stray = noTime, true
+	default:
+		c.placeMs, c.stray = times[0], false
+	}
+	return true, nil
+}
+
+func (r *Run) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
+
+// believes tells whether a time in the future is what the source is about, as with timetables and simulations.
+func (r *Run) believes(s *pipeSource, ms int64) bool {
+	latest, ok := r.windows.Latest(s.index)
+	switch {
+	case !ok:
+		return s.future >= strayRunFirst
+	case r.inFuture(latest):
+		return ms-latest <= max(strayJumpMs, latest-int64(r.clockMs))
+	}
+	return s.future >= strayRun && ms-int64(r.clockMs) <= strayJumpMs
+}
+
+// unordered tells whether strays are the rule in c's partition, as in a history stored newest first. They close no
+// window, so the state would grow until the pipeline fails.
+func (r *Run) unordered(c *pipeCursor) bool {
+	return c.strays >= strayRun && r.state >= pipeStatePerStep
+}
+
+// outruns tells whether a message would make most of the next ones in its partition late.
+func (r *Run) outruns(ms int64, next []int64) bool {
+	late := 0
+	for _, n := range next {
+		if n < ms && n != noTime && r.windows.Reach(n) < ms {
+			late++
+		}
+	}
+	return late >= mergeAheadMessages/2
+}
+
+// pick is the cursor whose message is next, nil if there is none to be taken now. Of a join's sides the one that is
+// behind is read first, and the other no further than a pair may reach, so that little waits for a partner.
+func (r *Run) pick() *pipeCursor {
+	if r.paced == nil {
+		return r.first(0)
+	}
+	behind, both := r.paced.Order()
+	if !both && !r.replaying && r.fellBack(1-behind) {
+		if c := r.first(1 - behind); c != nil {
+			r.mustSave = true
+			return c
+		}
+	}
+	// A replay takes all that its step took, also if the messages that let the other side go on are lost.
+	if c := r.first(behind); c != nil || !both && !r.replaying {
+		return c
+	}
+	return r.first(1 - behind)
+}
+
+// fellBack tells whether a side only seems far ahead, by a time that was wrong: its next message is not.
+func (r *Run) fellBack(side int) bool {
+	h := r.sources[side].heap
+	other, ok := r.windows.Latest(1 - side)
+	return ok && len(h) > 0 && h[0].rank.ms <= r.windows.Reach(other)
+}
+
+// first is the cursor with a source's earliest message. If that has to wait, the source is done for this step.
+func (r *Run) first(source int) *pipeCursor {
+	s := &r.sources[source]
+	if len(s.heap) == 0 {
+		return nil
+	}
+	c := s.heap[0].of
+	if r.replaying || r.windows == nil || len(s.cursors) == 1 {
+		return c
+	}
+	until := r.holdUntil(s, c)
+	if until == 0 {
+		return c
+	}
+	if s.heap = nil; r.retryAt == 0 || until < r.retryAt {
+		r.retryAt = until
+	}
+	return nil
+}
+
+// holdUntil is when to look at c's message again; 0: it can be taken now.
+func (r *Run) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
+	ms := c.head().timeMs
+	recent := ms <= r.clockMs && r.clockMs-ms < uint64(pipeIdleAfter.Milliseconds())
+	switch {
+	case ms > r.settledMs && ms <= r.clockMs:
+		return netpoll.Now() + int64(pipeSettleEvery)
+	case c.placeMs <= s.freeMs, s.clock == nil && recent: // the server's own stamps are in order once they are settled
+		return 0
+	}
+	at := netpoll.Now()
+	if s.freeMs, until = r.slowest(s, at); c.placeMs <= s.freeMs {
+		return 0
+	}
+	if c.held == 0 {
+		c.held = at
+	}
+	if at-c.held >= int64(pipeHoldMax) {
+		return 0
+	}
+	return until
+}
+
+// slowest finds the partition that is furthest behind among those that were read to their end and are not idle. It
+// returns how far the others may go, and when it will be idle.
+func (r *Run) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
+	latest, ok := r.windows.Latest(s.index)
+	if !ok {
+		latest = noTime
+	}
+	freeMs = math.MaxInt64
+	for _, c := range s.cursors {
+		idle := max(c.grewAt, s.woke) + int64(pipeIdleAfter)
+		if c.read < c.end || c.late || idle <= at {
+			continue
+		}
+		if c.latestMs == noTime || r.windows.Reach(c.latestMs) < latest { // the watermark went on while it was idle
+			c.latestMs = latest
+		}
+		if c.latestMs == noTime {
+			return noTime, idle
+		}
+		if reach := r.windows.Reach(c.latestMs); reach < freeMs {
+			freeMs, idleAt = reach, idle
+		}
+	}
+	return freeMs, idleAt
+}
+
+// took notes that the query was given c's message.
+func (r *Run) took(c *pipeCursor) {
+	if r.replaying || r.windows == nil {
+		return
+	}
+	s, ms := &r.sources[c.source], c.times[c.i]
+	rank := mergeRank{int64(c.head().timeMs), c.stream.Partition}
+	if c.stray || c != s.last && rank.before(s.highest) {
+		r.mustSave = true
+	}
+	if s.last, c.held = c, 0; s.highest.before(rank) {
+		s.highest = rank
+	}
+	switch {
+	case ms == noTime:
+	case !r.inFuture(ms):
+		s.future, s.futureMs = 0, 0
+	case ms > s.futureMs:
+		s.future, s.futureMs = s.future+1, ms
+	default:
+		s.futureMs = ms
+	}
+	if c.late = c.placeMs == noTime; !c.late {
+		latest, _ := r.windows.Latest(s.index)
+		c.latestMs, c.late = max(c.latestMs, ms), ms < latest && r.windows.Reach(ms) < latest
+	}
+	if c.stray {
+		c.strays++
+	} else if !c.late {
+		c.strays = 0
+	}
+}

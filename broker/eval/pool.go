@@ -1,0 +1,150 @@
+package eval
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"ayder/broker/problem"
+	"ayder/internal/metrics"
+	"ayder/netpoll"
+)
+
+// PoolOptions size a Pool.
+type PoolOptions struct {
+	Parallel  int    // jobs that run at the same time
+	Started   int    // jobs that have begun; they take turns, so that a short one need not wait for a long one
+	Queued    int    // jobs that wait to begin
+	Prepare   func() // if set, each worker has a thread of its own and calls this on it first
+	NewReader func() Reader
+}
+
+// Pool is a set of goroutines for work that a loop must not do, because it takes long or waits for the disk.
+// They start with the first job.
+type Pool struct {
+	options PoolOptions
+	jobs    chan func(*Worker)
+	turns   chan struct{} // holds a token for each job that runs now
+	quit    chan struct{}
+	once    sync.Once
+	done    sync.WaitGroup
+
+	running  atomic.Int64
+	ended    atomic.Uint64
+	refused  atomic.Uint64 // the queue was full, or the turn did not come in time
+	scanned  atomic.Uint64 // messages
+	workedNs atomic.Uint64
+}
+
+// Worker is one goroutine of a pool.
+type Worker struct {
+	pool    *Pool
+	readers [2]Reader // a join reads two streams at a time
+	pages   [2]scanPage
+	began   int64 // its turn
+}
+
+// Reader is the worker's own.
+func (w *Worker) Reader() Reader { return w.readers[0] }
+
+// NewPool returns a pool that has no goroutines yet.
+func NewPool(o PoolOptions) *Pool {
+	return &Pool{
+		options: o, jobs: make(chan func(*Worker), o.Queued),
+		turns: make(chan struct{}, o.Parallel), quit: make(chan struct{}),
+	}
+}
+
+// Add queues a job and does not block. False: the queue is full.
+func (p *Pool) Add(job func(*Worker)) bool {
+	p.once.Do(func() {
+		for range p.options.Started {
+			p.done.Go(p.work)
+		}
+	})
+	select {
+	case p.jobs <- job:
+		return true
+	default:
+		p.refused.Add(1)
+		return false
+	}
+}
+
+// Do runs a job and waits for it. If ctx ends before the job has begun, it never runs.
+func (p *Pool) Do(ctx context.Context, job func(*Worker) error) error {
+	late := problem.Overloaded.With("the request's turn did not come in time; try again")
+	if ctx.Err() != nil {
+		return late
+	}
+	result := make(chan error, 1)
+	claim := context.AfterFunc(ctx, func() {
+		p.refused.Add(1)
+		result <- late
+	})
+	queued := p.Add(func(w *Worker) {
+		if claim() {
+			result <- job(w)
+		}
+	})
+	if !queued && claim() {
+		return problem.Overloaded.With("too many requests are waiting for a worker; try again")
+	}
+	return <-result
+}
+
+func (p *Pool) work() {
+	o := &p.options
+	if o.Prepare != nil {
+		runtime.LockOSThread() // for good: the thread is fit for nothing else afterwards
+		o.Prepare()
+	}
+	w := &Worker{pool: p, readers: [2]Reader{o.NewReader(), o.NewReader()}}
+	for {
+		select {
+		case job := <-p.jobs:
+			p.running.Add(1)
+			w.beginTurn()
+			job(w)
+			p.running.Add(-1)
+			p.ended.Add(1)
+			w.endTurn()
+		case <-p.quit:
+			return
+		}
+	}
+}
+
+func (w *Worker) beginTurn() {
+	w.pool.turns <- struct{}{}
+	w.began = netpoll.Now()
+}
+
+func (w *Worker) endTurn() {
+	w.pool.workedNs.Add(uint64(netpoll.Now() - w.began))
+	<-w.pool.turns
+}
+
+// yield lets the other jobs run if this one's turn is over.
+func (w *Worker) yield() {
+	if netpoll.Now()-w.began >= int64(queryTurn) {
+		w.endTurn()
+		w.beginTurn()
+	}
+}
+
+// Stats tells what the pool has done so far.
+func (p *Pool) Stats() metrics.Queries {
+	return metrics.Queries{
+		Running: p.running.Load(), Waiting: len(p.jobs), Ended: p.ended.Load(), Refused: p.refused.Load(),
+		Scanned: p.scanned.Load(), WorkedNs: p.workedNs.Load(),
+	}
+}
+
+// Close waits for the jobs that have begun, and drops the others.
+func (p *Pool) Close() {
+	p.once.Do(func() {}) // no later job starts the workers
+	close(p.quit)
+	p.done.Wait()
+}

@@ -1,0 +1,106 @@
+package eval
+
+import (
+	"strconv"
+
+	"ayder/internal/jsonscan"
+	"ayder/internal/query"
+)
+
+type queryEvaluation struct{ request *query.QueryRequest }
+
+// ParseQuery reads a query. Its answer says where to go on, which is never past a message that was not looked at.
+func ParseQuery(body []byte) (Evaluation, error) {
+	q, err := query.ParseQuery(body)
+	return queryEvaluation{q}, queryError(err)
+}
+
+func (q queryEvaluation) Sources() []*query.Source { return []*query.Source{&q.request.Source} }
+
+func (q queryEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
+	f, err := t.format(0, "source")
+	if err != nil {
+		return nil, err
+	}
+	compiled, err := q.request.Compile(f)
+	if err != nil {
+		return nil, err
+	}
+	s := t.scan(0, w)
+	found, err := compiled.Run(t.limits(), s.all())
+	if s.err != nil {
+		return nil, s.err
+	}
+	if err != nil {
+		return nil, err
+	}
+	w.pool.scanned.Add(uint64(found.Scanned))
+	b := found.AppendJSON(t.beginAnswer())
+	b = append(b, `,"source":`...)
+	b = t.Inputs[0].appendSource(b, found)
+	b = append(b, `,"stats":{"scanned":`...)
+	b = strconv.AppendInt(b, int64(found.Scanned), 10)
+	b = jsonscan.AppendUintMember(b, "matched", uint64(found.Matched))
+	b = jsonscan.AppendUintMember(b, "skipped", uint64(found.Skipped))
+	b = found.Fields.AppendMembers(b, "")
+	b = append(found.FirstSkipped.AppendMember(b, "first_skipped"), '}')
+	b = appendTruncated(b, found.Truncated, found.TruncatedBy)
+	return b, nil
+}
+
+// appendTruncated appends the two members that say whether there was more, and what ended the evaluation before it.
+func appendTruncated(b []byte, truncated bool, by string) []byte {
+	if !truncated {
+		return append(b, `,"truncated":false`...)
+	}
+	b = append(b, `,"truncated":true,"truncated_by":`...)
+	return jsonscan.AppendString(b, []byte(by))
+}
+
+// appendSource appends what was read, and where to go on.
+func (in *Input) appendSource(b []byte, found *query.Result) []byte {
+	b = jsonscan.AppendString(append(b, `{"topic":`...), []byte(in.source.Topic))
+	b = append(b, `,"group":`...)
+	if in.source.Group == "" {
+		b = append(b, "null"...)
+	} else {
+		b = jsonscan.AppendString(b, []byte(in.source.Group))
+	}
+	if in.source.Partition != nil {
+		b = jsonscan.AppendUintMember(b, "partition", uint64(*in.source.Partition))
+		b = jsonscan.AppendUintMember(b, "next_offset", in.extents[0].behind(found.Next))
+	} else {
+		b = append(b, `,"partition":null,"next_offsets":`...)
+		b = in.appendNext(b, found.Next)
+	}
+	var remaining uint64
+	if found.Truncated { // else the offsets that are left have no messages
+		for _, e := range in.extents {
+			remaining += e.end - e.behind(found.Next)
+		}
+	}
+	b = jsonscan.AppendUintMember(b, "remaining", remaining)
+	return append(jsonscan.AppendUintMember(b, "consumed", uint64(found.Scanned)), '}')
+}
+
+// appendNext appends where to go on in each partition, in the form that a source takes as offsets.
+func (in *Input) appendNext(b []byte, next map[uint32]uint64) []byte {
+	b = append(b, '{')
+	for i := range in.extents {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		e := &in.extents[i]
+		b = append(strconv.AppendUint(append(b, '"'), uint64(e.stream.Partition), 10), '"', ':')
+		b = strconv.AppendUint(b, e.behind(next), 10)
+	}
+	return append(b, '}')
+}
+
+// behind is where to go on: behind the last message that was looked at, or where the reading began.
+func (e *extent) behind(next map[uint32]uint64) uint64 {
+	if n, ok := next[e.stream.Partition]; ok {
+		return n
+	}
+	return e.first
+}

@@ -1,0 +1,131 @@
+package eval
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"ayder/broker/problem"
+	"ayder/internal/query"
+	"ayder/internal/schema"
+	"ayder/netpoll"
+)
+
+// Evaluation is a query or a join that was parsed.
+type Evaluation interface {
+	Sources() []*query.Source
+	// answer evaluates, and renders all of the answer but its last members.
+	answer(t *Task, w *Worker) ([]byte, error)
+}
+
+// Task is one run of an evaluation. When its time is up it answers with what it has.
+type Task struct {
+	Evaluation
+	Began    int64 // netpoll.Now when the request came
+	Timeout  time.Duration
+	Headroom int                         // bytes left free before the answer, for a header
+	Progress func(scanned, total uint64) // called on the worker once a second
+
+	Inputs   []Input // by source; the broker sets this,
+	Follower bool    // and that this node does not lead
+
+	env      *Env
+	ctx      context.Context
+	worker   *Worker
+	resumed  int64  // when the last pause ended
+	produced uint64 // producers are at work if they have brought more messages than this
+	reportAt int64
+}
+
+// Run evaluates the task until ctx ends and returns the answer as JSON. A bug costs the request and not the process,
+// because a task changes nothing that others see.
+func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			env.Logger.Error("bug: a query failed", "panic", r, "stack", string(debug.Stack()))
+			err = problem.Internal
+		}
+	}()
+	t.env, t.ctx, t.worker = env, ctx, w
+	t.resumed, t.produced, t.reportAt = netpoll.Now(), env.Produced(), t.Began+int64(queryProgressEvery)
+	if answer, err = t.answer(t, w); err != nil {
+		return nil, queryError(err)
+	}
+	if t.Follower {
+		answer = append(answer, `,"role":"follower"`...)
+	}
+	return fmt.Appendf(answer, `,"limits":{"timeout_ms":%d,"memory_bytes":%d,"output_bytes":%d}}`,
+		t.Timeout.Milliseconds(), queryStateBytesMax, queryOutputMax), nil
+}
+
+func (t *Task) beginAnswer() []byte { return append(make([]byte, t.Headroom), `{"ok":true,`...) }
+
+func (t *Task) limits() query.Limits {
+	return query.Limits{StateBytes: queryStateBytesMax, OutputBytes: queryOutputMax, Expired: func() bool {
+		t.pause() // here too, because one page may take long to decode
+		return t.ctx.Err() != nil || netpoll.Now()-t.Began >= int64(t.Timeout)
+	}}
+}
+
+func (t *Task) scan(source int, w *Worker) *scan {
+	return &scan{
+		Input: &t.Inputs[source], engine: t.env.Engine, reader: w.readers[source], page: &w.pages[source],
+		pause: t.pause,
+	}
+}
+
+// format makes the format that a source asks for; name is what the request calls the source.
+func (t *Task) format(source int, name string) (query.Format, error) {
+	f, err := schema.Compile(t.Inputs[source].source.Decode, t.env.schemaByID)
+	if err != nil {
+		return nil, problem.BadQuery.With("%s: %s", name, strings.ToValidUTF8(err.Error(), "\uFFFD"))
+	}
+	return f, nil
+}
+
+// pause is called every few hundred messages. It reports progress, rests, and lets other evaluations run.
+func (t *Task) pause() {
+	at := netpoll.Now()
+	if at-t.resumed < int64(paceEvery) {
+		return
+	}
+	if at >= t.reportAt {
+		t.reportAt = at + int64(queryProgressEvery)
+		t.report()
+	}
+	before := t.env.Produced()
+	t.env.rest(queryRest*(at-t.resumed), t.produced)
+	// Producers who were busy during this rest get the next one in any case: if they bring nothing while we work, it
+	// may be because we have their processor.
+	if t.produced = t.env.Produced(); t.produced >= before+queryRest {
+		t.produced = before
+	}
+	t.worker.yield()
+	t.resumed = netpoll.Now()
+}
+
+func (t *Task) report() {
+	var scanned, total uint64
+	for i := range t.Inputs {
+		read, all := t.Inputs[i].progress()
+		scanned, total = scanned+read, total+all
+	}
+	t.Progress(scanned, total)
+}
+
+// queryError is the answer to what went wrong with an evaluation.
+func queryError(err error) error {
+	var q *query.RequestError
+	if !errors.As(err, &q) {
+		return err
+	}
+	for _, e := range []*problem.Error{problem.UnknownField, problem.BadJSON, problem.OutputTooLarge} {
+		if q.Code == e.Code {
+			return e.With("%s", q.Message)
+		}
+	}
+	return problem.BadQuery.With("%s", q.Message)
+}

@@ -1,0 +1,185 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"ayder/broker/brokertest"
+	"ayder/engine"
+	"ayder/internal/metrics"
+	"ayder/internal/record"
+	"ayder/internal/uring"
+	"ayder/netpoll"
+	"ayder/raftlog"
+)
+
+// fixture is a broker on real loops, with a log in memory and no protocol.
+type fixture struct {
+	*Broker
+	t   *testing.T
+	log *brokertest.Log
+}
+
+// noFace runs a broker's loops. Nobody connects.
+type noFace struct {
+	netpoll.Handler
+	broker *Broker
+}
+
+func (h noFace) Start(n *netpoll.Loop)    { n.Context = h.broker.Start(n, h, metrics.NewCounters(1)) }
+func (h noFace) Stop(*netpoll.Loop)       { h.broker.Stop() }
+func (noFace) BeforeWait(n *netpoll.Loop) { n.Context.(*Loop).EndTurn() }
+func (noFace) Open(c *netpoll.Conn)       { c.Abort() }
+func (noFace) Close(*netpoll.Conn, error) {}
+func (noFace) TermEnded()                 {}
+func (noFace) Removed()                   {}
+
+// leadingCluster is one that this node always leads.
+type leadingCluster struct {
+	Cluster
+	status raftlog.Status
+}
+
+func (c *leadingCluster) Status() *raftlog.Status { return &c.status }
+func (*leadingCluster) Leading() bool             { return true }
+func (*leadingCluster) Leased() bool              { return true }
+
+func newFixture(t *testing.T, loops int, change ...func(*Options)) *fixture {
+	t.Helper()
+	if err := uring.Probe(); loops > 1 && err != nil {
+		t.Skip("several loops need io_uring: ", err)
+	}
+	log := new(brokertest.Log)
+	o := Options{
+		Engine: engine.New(engine.Config{Shards: loops}), Logger: slog.New(slog.DiscardHandler),
+		OpenLog:       func(l *netpoll.Loop, _ func()) (Log, error) { return log.Writer(l), nil },
+		NewReader:     func() Reader { return log },
+		FrameBytesMax: 16 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(2 * brokertest.HangGuard),
+		AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
+	}
+	for _, c := range change {
+		c(&o)
+	}
+	f := &fixture{New(o), t, log}
+	listen := netpoll.Options{Addr: "127.0.0.1:0", Backend: "auto", Loops: loops, Logger: o.Logger}
+	server, err := netpoll.Listen(listen, noFace{broker: f.Broker})
+	f.must(err)
+	served := make(chan error, 1)
+	go func() { served <- server.Serve() }()
+	t.Cleanup(func() { f.must(errors.Join(server.Shutdown(context.Background()), <-served)) })
+	f.BeginTerm()
+	return f
+}
+
+func (f *fixture) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fixture) await(what string, cond func() bool) {
+	f.t.Helper()
+	brokertest.WaitFor(f.t, what, cond)
+}
+
+// hold has commits wait for log.Release.
+func (f *fixture) hold() { f.log.Set(func(l *brokertest.Log) { l.Hold = true }) }
+
+func (f *fixture) awaitCommits(n int) {
+	f.t.Helper()
+	f.await("commits to be held", func() bool { return f.log.Commits() == n })
+}
+
+func (f *fixture) call() *Call {
+	c, cancel := f.loops[0].NewCall(Request{Access: LeaderOnly})
+	f.t.Cleanup(cancel)
+	return c
+}
+
+// begin makes a call on another goroutine.
+func (f *fixture) begin(do func(*Call) error) <-chan error {
+	c, result := f.call(), make(chan error, 1)
+	go func() { result <- do(c) }()
+	return result
+}
+
+// on runs do on the loop that owns a stream, and waits for it.
+func (f *fixture) on(s record.Stream, do func(*Loop)) { f.onLoops([]*Loop{f.owner(s)}, do) }
+
+// write runs an operation as a face would, and tells what becomes of its batch.
+func (f *fixture) write(s record.Stream, operation func(*Loop) (*record.Batch, error)) <-chan error {
+	result := make(chan error, 1)
+	done := func(err error) { result <- err }
+	f.on(s, func(l *Loop) {
+		try := func() (stalled bool) {
+			b, err := operation(l)
+			if err == nil && b != nil {
+				l.Park(b, Waiter{To: errorFunc(done), Deadline: l.commitDeadline()})
+			} else if err != ErrStall {
+				done(err)
+			}
+			return err == ErrStall
+		}
+		if try() {
+			l.Retry(l.commitDeadline(), try, done)
+		}
+	})
+	return result
+}
+
+func (f *fixture) create(name string, partitions uint32) *engine.Topic {
+	f.t.Helper()
+	_, _, err := f.call().CreateTopic(engine.TopicSpec{Name: name, Partitions: partitions})
+	f.must(err)
+	return f.Engine().Topic([]byte(name))
+}
+
+func (f *fixture) append(p *engine.Partition, values ...string) <-chan error {
+	return f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
+		to, err := l.Reserve(len(values), len(strings.Join(values, ""))+len(values)*record.RecordHeaderBytes, p)
+		if err == nil {
+			_, err = to.AppendAll(p, len(values), nil, engine.ProduceOptions{}, func(i int) *record.Record {
+				return &record.Record{TimeMs: to.TimeMs(), Value: []byte(values[i])}
+			})
+		}
+		return to.Batch(), err
+	})
+}
+
+// read returns the values of a stream in [from, end), which are whole sections.
+func (f *fixture) read(s record.Stream, from, end uint64) (values []string) {
+	f.t.Helper()
+	var err error
+	f.on(s, func(l *Loop) {
+		_, err = l.Reader().Read(s, from, end, false, func(section record.Section) bool {
+			var m record.Record
+			for it := section.Records(); it.Read(&m); {
+				values = append(values, string(m.Value))
+			}
+			return true
+		})
+	})
+	f.must(err)
+	return values
+}
+
+// joinAs joins group g for topic t, with a session that outlasts the test.
+func joinAs(id string) func(*Call) error {
+	return func(c *Call) error {
+		_, err := c.Join("g", member(id))
+		return err
+	}
+}
+
+func member(id string) engine.Member {
+	return engine.Member{ID: id, Topics: []string{"t"}, SessionMs: 300_000}
+}
+
+func (f *fixture) isMember(id string) (is bool) {
+	f.on(Catalogue, func(l *Loop) { is = l.assignment([]byte("g"), []byte(id)).Member != nil })
+	return is
+}

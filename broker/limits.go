@@ -1,0 +1,33 @@
+package broker
+
+import (
+	"time"
+
+	"ayder/engine"
+)
+
+// Limits that faces need to know.
+const (
+	BatchBytes   = 1 << 20          // an open batch takes no further request beyond this, unless it is empty
+	QueryTimeout = 30 * time.Second // unless the client asks for another
+)
+
+// Limits of a loop. A full queue is an answer to the client, never growth.
+const (
+	batchBytesKept    = 4 << 20                  // memory that a batch keeps between uses
+	batchOverheadMax  = 64 << 10                 // what a frame holds besides one request's body
+	commandBytes      = engine.NameBytesMax + 64 // a command with a name and a few numbers
+	waitersMax        = 16 << 10                 // of one batch
+	retriesMax        = 4096                     // requests that wait for a batch, and as many for a barrier
+	unappliedBytesMax = 32 << 20                 // of other nodes' frames that are posted and not yet applied
+	walkSteps         = 8192                     // partitions and groups that a Call visits in one turn
+)
+
+// Limits of the workers.
+const (
+	readersMax         = 4 // goroutines that read from the disk
+	readQueueMax       = 256
+	queriesPerWorker   = 4 // that share a processor
+	queriesQueuedMax   = 32
+	pipelinesQueuedMax = engine.PipelinesMax + 64 // steps, and requests for new pipelines
+)

@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// heartbeatMovingMs is how soon a member is to ask again while partitions move.
+const heartbeatMovingMs = 100
+
+// Assignment is a member's place in one generation of its group. It never changes.
+type Assignment struct {
+	Group  *engine.Membership
+	Index  int            // among the group's members
+	Member *engine.Member // nil: there is no such member
+}
+
+// HeartbeatMs is how long the member may wait until it asks again.
+func (a Assignment) HeartbeatMs() uint64 {
+	if a.Group.Moving() {
+		return heartbeatMovingMs
+	}
+	return uint64(a.Member.SessionMs) / 3
+}
+
+func (l *Loop) assignment(group, member []byte) (a Assignment) {
+	if a.Group = l.shard.Membership(group); a.Group != nil {
+		a.Index, a.Member = a.Group.Member(member)
+	}
+	return a
+}
+
+// checkMember tells whether the token reaches all topics of a member. If not, nothing may come of a request in the
+// member's name, and its topics are not named either.
+func (r *Request) checkMember(m *engine.Member) error {
+	if m != nil && slices.ContainsFunc(m.Topics, func(topic string) bool { return !r.Reaches(topic) }) {
+		return problem.Forbidden.With("the token does not reach all topics of member %q", m.ID)
+	}
+	return nil
+}
+
+// Join makes sure that m is a member of a group. Without an ID it is given one.
+func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
+	m.ID = cmp.Or(m.ID, newMemberID())
+	name, id := []byte(group), []byte(m.ID)
+	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := c.checkMember(l.assignment(name, id).Member); err != nil {
+			return command{}, err
+		}
+		change, err := l.shard.JoinGroup(l.opener(aof.NoCommits), name, m)
+		if accepted(err) { // one that comes back at once must not expire by its silence before it left
+			*l.sessions.of(group, m.ID) = session{heard: l.net.Now()}
+		}
+		return command{batch: change.Made, repeatable: true, applied: func() {
+			if a = l.assignment(name, id); a.Member != nil {
+				*l.sessions.of(group, m.ID) = session{heard: l.net.Now(), told: a.Group.Generation()}
+			}
+		}}, cmp.Or(memberError(err), waitFor(change.Pending))
+	})
+	if err == nil && a.Member == nil {
+		err = problem.UnknownMember
+	}
+	return a, err
+}
+
+// newMemberID is an ID that nobody has: it goes into the log, so every node learns of the same one.
+func newMemberID() string {
+	var b [12]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return "m-" + hex.EncodeToString(b[:])
+}
+
+// Leave makes sure that a member is out of its group.
+func (c *Call) Leave(group, member string) error {
+	return c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := c.checkMember(l.assignment([]byte(group), []byte(member)).Member); err != nil {
+			return command{}, err
+		}
+		change, err := l.shard.LeaveGroup(l.opener(aof.NoCommits), []byte(group), []string{member})
+		return command{batch: change.Made, repeatable: true}, cmp.Or(err, waitFor(change.Pending))
+	})
+}
+
+// Heartbeat acknowledges that a member acts by a generation: it has stopped handling what that one took from it.
+// alive renews its session; a poll that wakes up is no sign that its client still lives.
+func (l *Loop) Heartbeat(r *Request, group, member []byte, generation uint64, alive bool) (Assignment, error) {
+	if err := l.Route(r, Catalogue); err != nil {
+		return Assignment{}, err
+	}
+	a := l.assignment(group, member)
+	if err := r.checkMember(a.Member); err != nil {
+		return a, err
+	}
+	change, err := l.shard.Acknowledge(l.opener(aof.NoCommits), group, member, generation)
+	if a.Member != nil && alive && accepted(err) { // without a member its join may be in flight
+		l.sessions.of(a.Group.Name(), a.Member.ID).heard = l.net.Now()
+	}
+	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
+}
+
+// Told is the generation of the last answer to a member's join or poll, which a poll that names none acknowledges.
+// A new leader does not know it and returns 0. Only the loop of the Catalogue knows.
+func (l *Loop) Told(group, member []byte) uint64 {
+	if s := l.sessions.groups[string(group)][string(member)]; s != nil {
+		return s.told
+	}
+	return 0
+}
+
+// Polled notes that a poll is answered with a, and whether it named no generation. It returns how many came before.
+func (l *Loop) Polled(a Assignment, implicit bool) uint32 {
+	s := l.sessions.of(a.Group.Name(), a.Member.ID)
+	s.told, s.implicit = a.Group.Generation(), implicit
+	s.polls++
+	return s.polls - 1
+}
+
+// Fence tells whether a member may commit an offset of s in a generation. What it lets through is committed even if the
+// member loses the partition on the way, as if it had come a moment earlier. It renews the session too.
+//
+// A member that polls without a generation acknowledges the one that it commits with, unless it is just finishing a
+// partition that it loses. Others may commit all their partitions, in any order, before they give some up.
+func (l *Loop) Fence(r *Request, group, member []byte, generation uint64, s record.Stream) error {
+	if err := l.Route(r, Catalogue); err != nil {
+		return err
+	}
+	a := l.assignment(group, member)
+	switch err := a.Group.Fence(member, generation, s); {
+	case errors.Is(err, engine.ErrNoMember):
+		return problem.UnknownMember
+	case err != nil:
+		return problem.Fenced
+	case r.checkMember(a.Member) != nil:
+		return nil // the token may commit here, but not speak for the member
+	}
+	own := l.sessions.of(a.Group.Name(), a.Member.ID)
+	own.heard = l.net.Now()
+	if own.implicit && !a.Group.Revoked(s) { // if this fails, its next poll does it
+		_, _ = l.shard.Acknowledge(l.opener(aof.NoCommits), group, member, min(generation, own.told))
+	}
+	return nil
+}
+
+// accepted tells whether a request is executed, now or once there is room for it.
+func accepted(err error) bool { return err == nil || err == ErrStall }
+
+func memberError(err error) error {
+	switch {
+	case errors.Is(err, engine.ErrNoMember):
+		return problem.UnknownMember
+	case errors.Is(err, engine.ErrFenced):
+		return problem.Fenced.With("the group has not seen that generation yet: join again")
+	case errors.Is(err, engine.ErrMemberLimit):
+		return problem.Overloaded.With("%v", err)
+	}
+	return err
+}

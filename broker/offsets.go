@@ -1,0 +1,212 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// CommitOffset moves a group's committed offset in p forward. It does not ask who commits: see Fence.
+func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offset uint64) (Write, error) {
+	if err := l.Route(r, p.Stream()); err != nil {
+		return Write{}, err
+	}
+	c, err := l.room(aof.NoCommits, commandBytes)
+	if err != nil {
+		return Write{}, err
+	}
+	switch got, err := l.shard.CommitOffset(c.batch, p, group, offset); {
+	case err != nil:
+		return Write{}, offsetError(err, p)
+	case got.Changed:
+		return Write{Batch: c.batch, Changed: true}, nil
+	case got.Pending != nil:
+		return Write{Batch: got.Pending}, nil
+	}
+	return Write{}, l.confirm(r)
+}
+
+func offsetError(err error, p *engine.Partition) error {
+	switch {
+	case errors.Is(err, engine.ErrOffsetAbove):
+		return outOfRange(p)
+	case errors.Is(err, engine.ErrOffsetBelow):
+		return problem.OffsetGone.WithOffsets(p.Floor(), p.Next())
+	case errors.Is(err, engine.ErrGroupLimit):
+		return problem.Overloaded.With("%v", err)
+	}
+	return err
+}
+
+// Position is where a group stands in one partition.
+type Position struct {
+	Group, Topic string
+	Partition    *engine.Partition
+	Committed    uint64
+	HasCommitted bool // if not, a member handles the partition
+}
+
+// Lag is how many messages the group has yet to read.
+func (p *Position) Lag() uint64 {
+	s := p.Partition.Stats()
+	return s.Next - min(s.Next, max(p.Committed, s.Floor))
+}
+
+// Positions visits each partition, of the topics that the token reaches, where a group has committed or that one of
+// its members handles. An empty group means all. It returns the memberships that it went by.
+func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membership, error) {
+	var memberships []*engine.Membership // they never change, so anybody may read them
+	err := c.on(c.broker.owner(Catalogue), func(l *Loop) {
+		if group == "" {
+			memberships = slices.Clone(l.shard.Memberships())
+		} else if m := l.shard.Membership([]byte(group)); m != nil {
+			memberships = append(memberships, m)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	byTopic := map[uint32][]*engine.Membership{}
+	for _, m := range memberships {
+		for id := range m.TopicIDs {
+			byTopic[id] = append(byTopic[id], m)
+		}
+	}
+	return memberships, c.walk(Partitions(c.Topics()...), func(p *engine.Partition) (steps int) {
+		t := c.broker.Engine().TopicByID(p.Stream().Topic)
+		if t == nil {
+			return 0
+		}
+		committed := func(group string, offset uint64) {
+			steps++
+			visit(Position{group, t.Name(), p, offset, true})
+		}
+		if group == "" {
+			p.EachGroup(committed)
+		} else if offset, has := p.Committed([]byte(group)); has {
+			committed(group, offset)
+		}
+		for _, m := range byTopic[t.ID()] {
+			steps++
+			if _, has := p.Committed([]byte(m.Name())); !has && m.Owner(p.Stream()) != "" {
+				visit(Position{Group: m.Name(), Topic: t.Name(), Partition: p})
+			}
+		}
+		return steps
+	})
+}
+
+// checkNoMembers guards changes of a group's offsets, as Kafka does: a member would go on from where it thinks it is,
+// and its next commit would undo the change. Nobody is kept from joining afterwards.
+func (c *Call) checkNoMembers(group string) error {
+	return c.write(Catalogue, func(l *Loop) (command, error) {
+		if b := l.shard.MembershipPending([]byte(group)); b != nil {
+			return command{}, &Wait{batch: b}
+		}
+		if m := l.shard.Membership([]byte(group)); m != nil {
+			return command{}, problem.GroupActive.With(
+				"the group has %d live members: have them leave first", len(m.Members()))
+		}
+		return command{}, nil
+	})
+}
+
+// DeleteGroup forgets all that a group has committed. If it fails halfway, calling it again does the rest.
+func (c *Call) DeleteGroup(group string) (found bool, err error) {
+	if err := c.checkNoMembers(group); err != nil {
+		return false, err
+	}
+	name := []byte(group)
+	err = c.writeEach(Partitions(c.Topics()...), func(l *Loop, p *engine.Partition) (*record.Batch, error) {
+		if !p.HasGroup(name) {
+			return nil, nil
+		}
+		open, err := l.room(aof.NoCommits, commandBytes)
+		if err != nil {
+			return nil, err
+		}
+		l.shard.DeleteGroup(open.batch, p, name)
+		found = true
+		return open.batch, nil
+	})
+	if found && err == ErrNotLeader { // the next leader might say that there was no such group
+		err = problem.LeadershipLost
+	}
+	return found, err
+}
+
+// Reset says where a group is to be set.
+type Reset struct {
+	Group, Topic string
+	Partition    *uint32 // nil: all
+	Offset       uint64
+	TimeMs       *uint64 // instead of Offset: the first message that is not older, else the end
+	Exact        bool    // refuse an Offset outside the partition, instead of taking the nearest
+}
+
+// ResetGroup sets what a group has committed, and returns the new offsets by partition. If it fails halfway, calling it
+// again does the rest.
+func (c *Call) ResetGroup(to Reset) (map[uint32]uint64, error) {
+	for {
+		partitions, err := find(c, func() ([]*engine.Partition, error) { return to.partitions(c.broker) })
+		if err != nil {
+			return nil, err
+		}
+		offsets, err := c.reset(&to, partitions)
+		if err != nil || c.broker.Engine().Partition(partitions[0].Stream()) != nil {
+			return offsets, err
+		} // the topic was deleted meanwhile, and there may be another of its name
+	}
+}
+
+func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
+	t, err := b.Topic([]byte(to.Topic))
+	if err != nil {
+		return nil, err
+	}
+	if to.Partition == nil {
+		return Partitions(t), nil
+	}
+	p, err := PartitionOf(t, *to.Partition)
+	return []*engine.Partition{p}, err
+}
+
+func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint64, error) {
+	if err := c.checkNoMembers(to.Group); err != nil {
+		return nil, err
+	}
+	wanted := map[*engine.Partition]uint64{}
+	for _, p := range partitions {
+		wanted[p] = to.Offset
+	}
+	if to.TimeMs != nil {
+		err := c.Offload(func(r Reader) (err error) {
+			for _, p := range partitions {
+				if wanted[p], err = SeekTime(r, p.Stream(), p.Floor(), p.Next(), *to.TimeMs); err != nil {
+					return problem.Damaged.With("%v", err)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	offsets := map[uint32]uint64{}
+	return offsets, c.writeEach(partitions, func(l *Loop, p *engine.Partition) (*record.Batch, error) {
+		open, err := l.room(aof.NoCommits, commandBytes)
+		if err != nil {
+			return nil, err
+		}
+		offset := wanted[p]
+		if !to.Exact {
+			offset = min(max(offset, p.Floor()), p.Next())
+		}
+		offsets[p.Stream().Partition] = offset
+		return open.batch, offsetError(l.shard.ResetOffset(open.batch, p, []byte(to.Group), offset), p)
+	})
+}

@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"ayder/aof"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+	"ayder/raftlog"
+)
+
+// Options are what a broker is made of. All fields are needed unless stated.
+type Options struct {
+	Engine *engine.Engine // with one shard per loop
+	Logger *slog.Logger
+
+	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop
+	NewReader func() Reader
+	LogErr    func() error // why the log has stopped; may be nil
+	Prepared  func() bool  // whether the log has had room for writes since the start; nil: always
+	// Shortage tells what may still be written while Admit answers aof.ErrNoSpace. It must not block. Nil: nothing.
+	Shortage        func() aof.Shortage
+	ShortBatchBytes int // the size of batches during a shortage
+	FrameBytesMax   int // the largest frame that the log takes
+
+	Cluster    Cluster // nil: a single node
+	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
+	// AllKnowPieces tells whether every member can apply pipeline steps that read nothing. Nil: yes.
+	AllKnowPieces func() bool
+	// ClockCorrection is added to this machine's clock. It is called often. May be nil.
+	ClockCorrection func() time.Duration
+
+	QueryWorkers int    // queries that run at a time; 0: QueryWorkersFor all processors
+	Background   func() // makes the calling thread one that interrupts no other; may be nil
+
+	CommitsInFlight int   // batches of one loop that are made durable at the same time
+	CommitTimeoutNs int64 // how long a request waits for a commit unless it says otherwise
+	RetentionNs     int64 // between looks for messages that are too old or too many; 0: two seconds
+
+	AutoCreate        bool // a write to a topic that does not exist creates it
+	DefaultPartitions uint32
+	DefaultMode       engine.Mode
+}
+
+func (o *Options) allKnowPieces() bool { return o.AllKnowPieces == nil || o.AllKnowPieces() }
+
+// QueryWorkersFor is the Options.QueryWorkers that suits a process with so many cores.
+func QueryWorkersFor(cores int) int { return max(1, cores/2) }
+
+// Log is one loop's way into the log. All methods are called on that loop's thread and none blocks. One that goes to
+// several nodes implements Replicated, too.
+type Log interface {
+	// Admit tells whether a batch may be opened now: nil, aof.ErrNoSpace, aof.ErrBusy (wake follows), ErrNotLeader, or
+	// why the log has stopped.
+	Admit() error
+	// Append takes the batch; its Done is called later on the same loop, once, in log order: with nil when the batch is
+	// durable (in a cluster: committed), with an error that wraps raftlog.ErrLeadershipLost, or with why the log has
+	// stopped. A batch must reach the log in the term of leadership in which it was admitted, or not at all.
+	Append(b *record.Batch)
+	// Deliver calls the Done of batches that other loops' commits made durable.
+	Deliver()
+}
+
+// Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.
+type Shared interface {
+	// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false wake
+	// follows.
+	Claim(bytes int) bool
+	Release()
+	// Flush ends a turn: the loop has appended what it has, and the next write need not wait for it.
+	Flush()
+	// Writing tells that this loop is making a write, perhaps for others, and must not end.
+	Writing() bool
+}
+
+// Replicated is what a Log has besides when its batches go to several nodes. Called on the log's loop; none blocks.
+type Replicated interface {
+	// Everywhere is the highest index that is on the disks of all voters.
+	Everywhere() uint64
+	// Holders is how many voters have index on their disks; of 0, how many there are.
+	Holders(index uint64) int
+	// WantEverywhere has this loop woken once everywhere has reached index. A later call replaces an earlier one.
+	WantEverywhere(index uint64)
+}
+
+// Cluster is the group of nodes that this one belongs to: a raftlog.Node, whose documentation is the contract.
+// Any goroutine may call it. The methods with a context block.
+type Cluster interface {
+	Status() *raftlog.Status
+	// Leading: this node leads, and BeginTerm has returned.
+	Leading() bool
+	// Leased: besides, no other node can have become leader by now.
+	Leased() bool
+	// ReadBarrier returns nil when this node is known to have led after the call began, and ApplyCommitted has
+	// returned for everything that was committed by then.
+	ReadBarrier(ctx context.Context) error
+
+	Add(ctx context.Context, p raftlog.Peer) error
+	Promote(ctx context.Context, id string) error
+	Remove(ctx context.Context, id string) error
+	Transfer(ctx context.Context, id string) error
+}
+
+// Face is a protocol's side of one loop. It is told, on that loop, when its waiting readers must be looked at again.
+type Face interface {
+	// TermEnded: this node no longer leads.
+	TermEnded()
+	// Removed: this node is no longer in the cluster, and will see no more messages.
+	Removed()
+}

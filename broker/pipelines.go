@@ -1,0 +1,244 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/query"
+	"ayder/internal/record"
+)
+
+// CreatePipeline makes sure that a pipeline of this name and definition exists: a query or join that keeps running and
+// writes each of its rows into a topic once.
+func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, created bool, err error) {
+	spec, err := c.pipelineSpec(name, d)
+	if err != nil {
+		return 0, false, err
+	}
+	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
+		if spec.Into, err = c.pipelineOutput(l, spec, &d); err != nil {
+			return command{}, err
+		}
+		if err := l.makeWayFor(spec, d.Into); err != nil {
+			return command{}, err
+		}
+		change, err := l.shard.CreatePipeline(l.opener(aof.NoData), spec)
+		cmd, err := pipelineCommand(change, err, name)
+		if created = change.Made != nil; err == nil && !created {
+			err = l.confirm(&c.Request)
+		}
+		cmd.applied = func() { id = l.engine.Pipeline([]byte(name)).ID() }
+		return cmd, err
+	})
+	return id, created, err
+}
+
+// pipelineSpec checks a definition, and finds where reading begins.
+func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpec, error) {
+	var plan *eval.Plan
+	err := c.broker.pipelineWorkers.Do(c.ctx, func(*eval.Worker) (err error) {
+		plan, err = eval.NewPlan(&c.broker.env, d)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(&d)
+	switch option := plan.NewOption(); {
+	case err != nil:
+		return nil, problem.BadJSON.With("%v", err)
+	case len(text) > engine.PipelineTextMax:
+		return nil, pipelineError(engine.ErrPipelineText, name)
+	case option != "" && !c.broker.options.allKnowPieces():
+		return nil, problem.NodeConflict.With(
+			"to create a pipeline with %s, all members must be up, and upgraded", option)
+	}
+	inputs, err := c.inputs(plan.Sources())
+	if err != nil {
+		return nil, err
+	}
+	spec := &engine.PipelineSpec{Name: name, Text: text}
+	for _, in := range inputs {
+		switch t := in.Topic(); {
+		case t.Mode() == engine.Rocket:
+			return nil, problem.NeedsSealed.With(
+				"a pipeline reads sealed topics: topic %q keeps its messages in memory only", t.Name())
+		case t.Name() == d.Into:
+			return nil, problem.BadQuery.With("into is %q, which the pipeline reads", t.Name())
+		}
+		spec.Inputs = append(spec.Inputs, in.ForPipeline())
+	}
+	return spec, c.CheckTopic([]byte(d.Into))
+}
+
+// pipelineOutput finds the partition that rows go to. A missing topic is created, unless the pipeline would be refused.
+func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Definition) (none record.Stream, _ error) {
+	settings := l.broker.DefaultSpec(d.Into)
+	t, err := l.broker.Topic([]byte(d.Into))
+	if t != nil {
+		settings = t.Spec()
+	}
+	switch have := l.engine.Pipeline([]byte(spec.Name)); {
+	case t == nil && !l.broker.options.AutoCreate:
+		return none, err
+	case settings.Mode == engine.Rocket:
+		return none, problem.NeedsSealed.With(
+			"a pipeline writes into a sealed topic: topic %q would keep its rows in memory only", d.Into)
+	case d.IntoPartition >= settings.Partitions:
+		return none, problem.UnknownPartition.With("topic %q has %d partitions", d.Into, settings.Partitions)
+	case t != nil:
+		return t.Partition(d.IntoPartition).Stream(), nil
+	case have != nil && !replaces(l.engine, spec, have):
+		return none, pipelineError(engine.ErrPipelineExists, spec.Name)
+	case have == nil && len(l.engine.Pipelines()) >= engine.PipelinesMax:
+		return none, pipelineError(engine.ErrPipelineLimit, spec.Name)
+	}
+	return none, l.AutoCreate(&c.Request, []byte(d.Into), 0, nil)
+}
+
+// makeWayFor refuses a cycle, and deletes the failed pipeline that spec replaces.
+func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
+	for c := range l.uncommitted {
+		if c.pipelines && c.term == l.term.number { // it may be the other half of a cycle
+			return &Wait{batch: c.batch}
+		}
+	}
+	switch have := l.engine.Pipeline([]byte(spec.Name)); {
+	case have != nil && !replaces(l.engine, spec, have): // the engine tells whether it is the same
+	case closesCycle(l.engine.Pipelines(), spec):
+		return problem.BadQuery.With("into is %q, from where pipelines lead back to this one", into)
+	case have != nil:
+		change, err := l.shard.DeletePipeline(l.opener(aof.NoCommits), []byte(spec.Name))
+		return cmp.Or(pipelineError(err, spec.Name), waitFor(change.Batch()))
+	}
+	return nil
+}
+
+// replaces tells whether have is what spec asks for, but has failed for good because one of its topics was deleted.
+func replaces(e *engine.Engine, spec *engine.PipelineSpec, have *engine.Pipeline) bool {
+	old := have.Spec()
+	gone := func(in engine.PipelineInput) bool { return e.TopicByID(in.Topic) == nil }
+	return bytes.Equal(old.Text, spec.Text) &&
+		(e.TopicByID(old.Into.Topic) == nil || slices.ContainsFunc(old.Inputs, gone))
+}
+
+// closesCycle tells whether the rows of spec would come back to it through other pipelines.
+func closesCycle(others []*engine.Pipeline, spec *engine.PipelineSpec) bool {
+	seen := map[record.Stream]bool{spec.Into: true}
+	for todo := []record.Stream{spec.Into}; len(todo) > 0; todo = todo[1:] {
+		if spec.Reads(todo[0]) {
+			return true
+		}
+		for _, p := range others {
+			if into := p.Spec().Into; p.Spec().Reads(todo[0]) && !seen[into] {
+				seen[into], todo = true, append(todo, into)
+			}
+		}
+	}
+	return false
+}
+
+// DeletePipeline removes a pipeline. What it has written stays.
+func (c *Call) DeletePipeline(name string) error {
+	return c.write(Catalogue, func(l *Loop) (command, error) {
+		if err := c.checkPipeline(l.engine.Pipeline([]byte(name))); err != nil {
+			return command{}, err
+		}
+		change, err := l.shard.DeletePipeline(l.opener(aof.NoCommits), []byte(name))
+		return pipelineCommand(change, err, name)
+	})
+}
+
+func pipelineCommand(change engine.Change, err error, name string) (command, error) {
+	if change.Made != nil {
+		change.Made.Tag.(*commit).pipelines = true
+	}
+	return command{batch: change.Made}, cmp.Or(pipelineError(err, name), waitFor(change.Pending))
+}
+
+func pipelineError(err error, name string) error {
+	switch {
+	case errors.Is(err, engine.ErrPipelineExists):
+		return problem.PipelineExists.With("pipeline %q exists and does something else; delete it first", name)
+	case errors.Is(err, engine.ErrNoPipeline):
+		return problem.UnknownPipeline.With("pipeline %q does not exist", name)
+	case errors.Is(err, engine.ErrPipelineLimit):
+		return problem.PipelineLimit.With("%v", err)
+	case errors.Is(err, engine.ErrNoTopic), errors.Is(err, engine.ErrNoPartition):
+		return problem.UnknownTopic.With("a topic of the pipeline was deleted")
+	case errors.Is(err, engine.ErrPipelineText), errors.Is(err, engine.ErrPipelineInputs),
+		errors.Is(err, engine.ErrPipelineName):
+		return problem.BadQuery.With("%v", err)
+	}
+	return err
+}
+
+// checkPipeline tells whether the token reaches all topics of a pipeline.
+func (r *Request) checkPipeline(p *engine.Pipeline) error {
+	if p == nil || r.Scope == nil || !r.Scope.Restricted() {
+		return nil
+	}
+	foreign := func(s *query.Source) bool { return !r.Reaches(s.Topic) }
+	plan, err := eval.ReadPlan(p.Spec().Text)
+	if err != nil || !r.Reaches(plan.Into) || slices.ContainsFunc(plan.Sources(), foreign) {
+		return problem.Forbidden.With("the token does not reach the topics of pipeline %q", p.Spec().Name)
+	}
+	return nil
+}
+
+// PipelineStatus is how a pipeline is doing. Every node knows how far it has come; only the leader knows its state.
+type PipelineStatus struct {
+	*engine.Pipeline
+	State    string // waiting, running or failed
+	Reason   string // why it waits or has failed
+	Progress engine.PipelineProgress
+	Counts   *eval.Counts // nil: not known here
+	Inputs   []InputStatus
+	Lag      uint64
+}
+
+// InputStatus is how far a pipeline has read a partition.
+type InputStatus struct {
+	Source    int
+	Topic     string
+	Partition uint32
+	Next, End uint64
+}
+
+// Pipelines are those whose topics the token reaches, by name.
+func (c *Call) Pipelines() (all []PipelineStatus, err error) {
+	err = c.OnEachLoop(func(l *Loop) {
+		for _, p := range l.engine.Pipelines() {
+			if c.broker.owner(p.Spec().Into) == l {
+				all = append(all, l.pipelines.status(p))
+			}
+		}
+	})
+	slices.SortFunc(all, func(a, b PipelineStatus) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) })
+	return slices.DeleteFunc(all, func(s PipelineStatus) bool { return c.checkPipeline(s.Pipeline) != nil }), err
+}
+
+// Pipeline finds one by its name.
+func (c *Call) Pipeline(name string) (s PipelineStatus, err error) {
+	p, err := find(c, func() (*engine.Pipeline, error) {
+		if p := c.broker.Engine().Pipeline([]byte(name)); p != nil {
+			return p, nil
+		}
+		return nil, pipelineError(engine.ErrNoPipeline, name)
+	})
+	if err = cmp.Or(err, c.checkPipeline(p)); err != nil {
+		return s, err
+	}
+	err = c.on(c.broker.owner(p.Spec().Into), func(l *Loop) { s = l.pipelines.status(p) })
+	if c.broker.Engine().PipelineByID(p.ID()) == nil { // its progress may be gone too
+		err = pipelineError(engine.ErrNoPipeline, name)
+	}
+	return s, err
+}

@@ -1,0 +1,70 @@
+// Package problem lists the reasons for which the broker refuses or fails a request. Each has a stable code; a face
+// translates the code into its own protocol.
+package problem
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Error is one problem. The values in this package are shared: the With methods return copies.
+type Error struct {
+	Code    string
+	Message string // a sentence for people
+
+	// FromState marks a refusal that depends on what is stored. In a cluster it is given only once it is certain.
+	FromState bool
+
+	Offsets *Offsets // where the client may read or write instead
+	CAS     *uint64  // the key's current version, 0 if there is no such key
+	Acked   int      // voters that have a write which is committed but not everywhere
+}
+
+// Offsets is the range of a partition.
+type Offsets struct{ Earliest, Next uint64 }
+
+func (e *Error) Error() string { return e.Code + ": " + e.Message }
+
+// Is compares by code, so that errors.Is matches copies too.
+func (e *Error) Is(target error) bool {
+	t, ok := target.(*Error)
+	return ok && t.Code == e.Code
+}
+
+// With returns e with a more precise message.
+func (e *Error) With(format string, args ...any) *Error {
+	c := *e
+	c.Message = fmt.Sprintf(format, args...)
+	return &c
+}
+
+// WithOffsets returns e with the range of the partition.
+func (e *Error) WithOffsets(earliest, next uint64) *Error {
+	c := *e
+	c.Offsets = &Offsets{earliest, next}
+	return &c
+}
+
+// WithCAS returns e with the key's current version.
+func (e *Error) WithCAS(cas uint64) *Error {
+	c := *e
+	c.CAS = &cas
+	return &c
+}
+
+// From returns the problem in err. Any other error is a bug, and becomes Internal.
+func From(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	return Internal.With("%v", err)
+}
+
+// Absent wraps a refusal which says that something is not there. A write in flight on Shard may still bring it.
+type Absent struct {
+	Err   error
+	Shard int
+}
+
+func (a *Absent) Error() string { return a.Err.Error() }
+func (a *Absent) Unwrap() error { return a.Err }

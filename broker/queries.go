@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/query"
+	"ayder/netpoll"
+)
+
+// Evaluate runs a query or join over the messages that are visible now, and returns its answer.
+func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
+	if t.Inputs, err = c.inputs(t.Sources()); err != nil {
+		return nil, err
+	}
+	t.Follower = c.Follower
+	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout-time.Duration(netpoll.Now()-t.Began))
+	defer cancel()
+	err = c.broker.queryWorkers.Do(ctx, func(w *eval.Worker) (err error) {
+		answer, err = t.Run(c.ctx, &c.broker.env, w)
+		return err
+	})
+	return answer, err
+}
+
+// inputs finds what sources are to read.
+func (c *Call) inputs(sources []*query.Source) (inputs []eval.Input, err error) {
+	for _, s := range sources {
+		in, err := find(c, func() (eval.Input, error) { return c.input(s) })
+		if err != nil {
+			return nil, err
+		}
+		inputs = append(inputs, in)
+	}
+	for i := range inputs {
+		if err := c.Visit(inputs[i].GroupPartitions(), inputs[i].SeekGroup); err != nil {
+			return nil, err
+		}
+	}
+	return inputs, nil
+}
+
+func (c *Call) input(s *query.Source) (none eval.Input, err error) {
+	if err := c.CheckTopic([]byte(s.Topic)); err != nil {
+		return none, err
+	}
+	if s.Group != "" && !engine.ValidName(s.Group) {
+		return none, problem.BadGroup
+	}
+	t, err := c.broker.Topic([]byte(s.Topic))
+	if err != nil {
+		return none, err
+	}
+	if t.Mode() == engine.Rocket && c.Follower { // only the leader has its messages
+		return none, ErrNotLeader
+	}
+	return eval.NewInput(s, t)
+}

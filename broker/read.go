@@ -1,0 +1,158 @@
+package broker
+
+import (
+	"bytes"
+
+	"ayder/aof"
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/invariant"
+	"ayder/internal/record"
+)
+
+// Reader finds stored messages, those of rocket topics too.
+type Reader = eval.Reader
+
+// ErrCold says that a read would have to wait for the disk. See Loop.Offload.
+var ErrCold = aof.ErrCold
+
+// Reader is the loop's own. It must not be asked to block.
+func (l *Loop) Reader() Reader { return l.reader }
+
+// Offload runs job on a goroutine that may wait for the disk, and then calls done on this loop with its result.
+// It does neither if too many jobs are waiting.
+func (l *Loop) Offload(job func(Reader) error, done func(error)) error {
+	queued := l.broker.readers.Add(func(w *eval.Worker) {
+		err := job(w.Reader())
+		l.net.Post(func() { done(err) })
+	})
+	if !queued {
+		return problem.Overloaded
+	}
+	return nil
+}
+
+// OpenPartition finds the partition that r wants to read, and routes r to it.
+func (l *Loop) OpenPartition(r *Request, topic []byte, n uint32) (*engine.Partition, error) {
+	p, err := l.broker.Partition(topic, n)
+	if err != nil {
+		return nil, err
+	}
+	if p.Rocket() { // only the leader has its messages
+		r.Consistent = true
+	}
+	return p, l.Route(r, p.Stream())
+}
+
+// WhyMissing explains why a message that was visible cannot be read.
+func (b *Broker) WhyMissing(s record.Stream, offset uint64) error {
+	p := b.options.Engine.Partition(s)
+	if p == nil {
+		return problem.UnknownTopic.With("the topic was deleted")
+	}
+	if st := p.Stats(); offset < st.Floor {
+		return problem.OffsetGone.WithOffsets(st.Floor, st.Next)
+	}
+	return problem.Damaged.With("the message at offset %d is not there", offset)
+}
+
+// SeekTime returns the first offset in [from, end) whose message is not older than timeMs, else end. It blocks.
+func SeekTime(r Reader, s record.Stream, from, end, timeMs uint64) (offset uint64, err error) {
+	offset = end
+	var m record.Record
+	_, err = r.ReadSince(s, from, end, timeMs, func(sec record.Section) bool {
+		it := sec.Records()
+		for at := sec.Base; at < end && it.Read(&m); at++ {
+			if at >= from && m.TimeMs >= timeMs {
+				offset = at
+				return false
+			}
+		}
+		return true
+	})
+	return offset, err
+}
+
+func (b *Broker) newReader() Reader { return topicReader{b.options.Engine, b.options.NewReader()} }
+
+// topicReader is a Reader that finds the messages of rocket topics where they are.
+type topicReader struct {
+	engine *engine.Engine
+	log    Reader
+}
+
+// Read is Reader's.
+func (r topicReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	visit = spoilSections(visit)
+	if p := r.rocket(s); p != nil {
+		return p.ReadRocket(offset, end, visit), nil
+	}
+	return r.readLog(s, offset, end, block, visit)
+}
+
+// ReadSince is Reader's. Of what goes while it looks, it looks at what is left.
+func (r topicReader) ReadSince(
+	s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool,
+) (uint64, error) {
+	visit = spoilSections(visit)
+	p := r.rocket(s)
+	if p == nil {
+		return r.log.ReadSince(s, offset, end, sinceMs, visit)
+	}
+	stopped := false
+	for !stopped && offset < end {
+		offset = p.ReadRocket(max(offset, p.Floor()), end, func(sec record.Section) bool {
+			stopped = !visit(sec)
+			return !stopped
+		})
+	}
+	return offset, nil
+}
+
+// spoilSections has visit see sections that are good for the visit only, as Reader says, though most lie in memory that
+// lasts.
+func spoilSections(visit func(record.Section) bool) func(record.Section) bool {
+	if !invariant.Enabled {
+		return visit
+	}
+	return func(s record.Section) bool {
+		s.Body = bytes.Clone(s.Body)
+		defer invariant.Spoil(s.Body)
+		return visit(s)
+	}
+}
+
+// rocket is the partition that s names if its messages are in memory.
+func (r topicReader) rocket(s record.Stream) *engine.Partition {
+	if t := r.engine.TopicByID(s.Topic); t != nil && t.Mode() == engine.Rocket {
+		return t.Partition(s.Partition)
+	}
+	return nil
+}
+
+// readLog reads the log around the gaps that a repair has left (engine.Gap). It shows a gap as a section without
+// records whose Base is where the stream goes on.
+func (r topicReader) readLog(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	for _, g := range r.engine.Gaps(s, offset) {
+		if max(g.First, offset) >= end {
+			break
+		}
+		more := true
+		next, err := r.log.Read(s, offset, g.First, block, func(sec record.Section) bool {
+			more = visit(sec)
+			return more
+		})
+		if err != nil || !more || next < g.First {
+			return next, err
+		}
+		if offset = min(g.Next, end); !visit(record.Section{Stream: s, Base: offset}) {
+			return offset, nil
+		}
+	}
+	return r.log.Read(s, offset, end, block, visit)
+}

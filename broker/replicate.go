@@ -1,0 +1,88 @@
+package broker
+
+import (
+	"ayder/engine"
+	"ayder/raftlog"
+)
+
+// ApplyCommitted hands frames, in log order, to the loops: one of this node's to the loop that proposed it, any other
+// to each loop that owns a section of it. The loops' queues keep the order, so whatever is posted after the call finds
+// the frames applied.
+//
+// It waits for the loops to begin, for each change of the catalogue (other loops may need the topic next), and now and
+// then for the loops to keep up. Calls must not overlap each other, BeginTerm or EndTerm. The slice is not kept.
+func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
+	if !b.awaitStart() {
+		return
+	}
+	parts := make([][]raftlog.Committed, len(b.loops))
+	for i := range frames {
+		f := &frames[i]
+		b.route(parts, f)
+		if f.Own == nil {
+			b.unapplied += len(f.Frame.Payload)
+		}
+		if len(b.loops) > 1 && engine.HasCatalogue(f.Frame) {
+			b.postParts(parts)
+			if !b.awaitLoops(b.loops[engine.CatalogueShard]) {
+				return
+			}
+		}
+	}
+	b.postParts(parts)
+	if b.unapplied > unappliedBytesMax {
+		b.unapplied = 0
+		b.awaitLoops(b.loops...)
+	}
+}
+
+// route adds f to the parts of the loops that it concerns.
+func (b *Broker) route(parts [][]raftlog.Committed, f *raftlog.Committed) {
+	if f.Own != nil {
+		n := f.Own.Tag.(*commit).loop.index
+		parts[n] = append(parts[n], *f)
+		return
+	}
+	set := b.options.Engine.ShardsOf(f.Frame)
+	for n := range parts {
+		if set.Has(n) {
+			parts[n] = append(parts[n], *f)
+		}
+	}
+}
+
+// postParts gives every loop its part and empties them.
+func (b *Broker) postParts(parts [][]raftlog.Committed) {
+	for n, part := range parts {
+		if len(part) == 0 {
+			continue
+		}
+		l := b.loops[n]
+		l.net.Post(func() { l.applyCommitted(part) })
+		parts[n] = nil
+	}
+}
+
+// applyCommitted takes committed frames in the order of the log.
+func (l *Loop) applyCommitted(frames []raftlog.Committed) {
+	for i := range frames {
+		if b := frames[i].Own; b != nil {
+			b.Done(b, nil)
+			continue
+		}
+		l.applyForeign(frames[i].Frame)
+	}
+}
+
+// awaitStart waits until every loop has begun; false: they have stopped.
+func (b *Broker) awaitStart() bool {
+	select {
+	case <-b.lifetime.Done():
+		return false
+	case <-b.started:
+		return true
+	}
+}
+
+// awaitLoops waits until the loops have done everything posted so far; false: they have stopped.
+func (b *Broker) awaitLoops(loops ...*Loop) bool { return b.onLoops(loops, func(*Loop) {}) }

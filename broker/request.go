@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+// Request is what the broker knows of a client's request. A face keeps it for as long as it may run the request again.
+type Request struct {
+	Scope      *auth.Scope // what its token may do; nil where none is needed
+	Access     Access
+	Consistent bool // the client reads from the leader only
+
+	// Set by the broker.
+	Stream    record.Stream // what it was last routed to: ask Leader about this after ErrNotLeader
+	Follower  bool          // it is served by a node that does not lead
+	Confirmed bool          // this node led at some moment after the request came
+	caughtUp  bool          // it has waited for the writes that might have brought what it missed
+}
+
+// Access says which node of a cluster may serve a request.
+type Access uint8
+
+// The kinds of access. A Consistent request that is Linearizable or Local is treated as Coordinated.
+const (
+	Anywhere     Access = iota // any node, even one that was removed
+	Local                      // any member, from what it has
+	Linearizable               // the leader once it is certain to lead; a follower from what it has
+	Coordinated                // only the leader, once it is certain to lead
+	LeaderOnly                 // only the leader; the commit is its proof
+)
+
+// ErrNotLeader says that nothing was done because another node has to do it. It is never wrapped.
+var ErrNotLeader = raftlog.ErrNotLeader
+
+// Catalogue is the stream of the commands about topics, members of groups, schemas and pipelines.
+var Catalogue = record.Stream{}
+
+// CheckTopic tells whether name may be a topic, and whether the token reaches it.
+func (r *Request) CheckTopic(name []byte) error {
+	switch {
+	case len(name) == 0:
+		return problem.MissingTopic
+	case !engine.ValidName(name):
+		return problem.BadTopic
+	case r.Scope != nil && !r.Scope.AllowsName(name):
+		return problem.Forbidden.With("the token does not reach topic %q", name)
+	}
+	return nil
+}
+
+// Reaches tells whether the token reaches a topic.
+func (r *Request) Reaches(topic string) bool {
+	return r.Scope == nil || r.Scope.AllowsName([]byte(topic))
+}
+
+// onFollower notes that this node does not lead what r is about.
+func (r *Request) onFollower() error {
+	if r.Access == LeaderOnly || r.Access == Coordinated || r.Consistent {
+		return ErrNotLeader
+	}
+	r.Follower = true
+	return nil
+}
+
+// Leads tells whether this node accepts writes to a stream. Today one node leads them all; faces must not rely on that.
+func (l *Loop) Leads(record.Stream) bool { return l.leading() }
+
+// leading tells whether this node leads any stream.
+func (l *Loop) leading() bool {
+	c := l.broker.options.Cluster
+	return c == nil || !l.term.over && c.Leading()
+}
+
+// Enter tells whether this node can serve r at all. It comes before anything is looked up, each time that r is run,
+// because a follower's state may be old: a topic that it has not heard of may well exist.
+func (l *Loop) Enter(r *Request) error {
+	if l.broker.options.Cluster == nil {
+		return nil
+	}
+	r.Follower = false
+	if l.removed {
+		l.checkMembership() // it may be back
+	}
+	switch {
+	case r.Access == Anywhere:
+		return nil
+	case l.removed:
+		return problem.NodeRemoved
+	case !l.leading():
+		return r.onFollower()
+	case r.Access == LeaderOnly, r.Access == Local && !r.Consistent:
+		return nil
+	}
+	return l.confirm(r)
+}
+
+// Route tells whether r, which is about stream s, can go on here: nil, ErrNotLeader or Elsewhere.
+func (l *Loop) Route(r *Request, s record.Stream) error {
+	if r.Stream = s; !l.Leads(s) {
+		if err := r.onFollower(); err != nil {
+			return err
+		}
+	}
+	if owner := l.engine.ShardOf(s); owner != l.index {
+		return Elsewhere(owner)
+	}
+	return nil
+}
+
+// confirm returns a *Wait unless it is certain that this node has led since r came.
+func (l *Loop) confirm(r *Request) error {
+	if c := l.broker.options.Cluster; c == nil || r.Confirmed || c.Leased() {
+		return nil
+	}
+	r.Confirmed = true // if not, it is not run again
+	return &Wait{}
+}
+
+// Verify decides whether r may be refused with err. It returns the error to go on with, which may be a *Wait. If it
+// returns a batch too, the refusal holds only once that is committed, and is lost with it.
+//
+// A refusal that speaks of the state ("the next offset is 7") must be true at some moment between request and answer,
+// like any read. In a cluster what a leader knows may be wrong in three ways:
+//
+//   - Not applied yet. The client may have seen on another node what this one has yet to apply, and to deny it would be
+//     to say that it was lost. The request runs again after all that could bring it.
+//   - Too new. The refusal counts on batches that may never be committed, so it waits for the last of them.
+//   - Too old. Another node may lead by now. The lease rules that out, or the request runs again after a barrier.
+func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
+	if _, elsewhere := err.(Elsewhere); elsewhere || l.broker.options.Cluster == nil {
+		return nil, err
+	}
+	if owner := l.mayBring(err); owner != nil && !r.Follower && !r.caughtUp && (owner != l || l.LastBatch() != nil) {
+		r.caughtUp = true
+		return nil, &Wait{loop: owner}
+	}
+	if e, ok := errors.AsType[*problem.Error](err); !ok || !e.FromState || r.Access != LeaderOnly {
+		return nil, err
+	}
+	if last := l.LastBatch(); last != nil {
+		return last, err
+	}
+	return nil, cmp.Or(l.confirm(r), err)
+}
+
+// mayBring is the loop whose writes could bring what err says is not there; nil if err says nothing of the kind.
+func (l *Loop) mayBring(err error) *Loop {
+	switch absent, ok := errors.AsType[*problem.Absent](err); {
+	case ok:
+		return l.broker.loops[absent.Shard]
+	case errors.Is(err, problem.UnknownTopic), errors.Is(err, problem.UnknownPartition),
+		errors.Is(err, problem.UnknownSchema), errors.Is(err, problem.UnknownPipeline):
+		return l.broker.loops[engine.CatalogueShard]
+	case errors.Is(err, problem.OffsetOutOfRange): // said by the partition's own loop, unless it is marked Absent
+		return l
+	}
+	return nil
+}

@@ -1,0 +1,198 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"ayder/aof"
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+const (
+	retentionEvery    = 2 * time.Second       // between looks for what may go by age or size
+	retentionStep     = 20 * time.Millisecond // where there are so many topics that a look is taken in steps
+	retentionCommands = 1000                  // floors that one step moves, besides those of one more topic
+	retentionBytes    = 128 << 10             // that the commands of one step take at most
+)
+
+func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(retentionEvery)) }
+
+// retain applies the retention policies to this loop's partitions, on the leader. The next leader looks for itself, so
+// a floor that is lost with its batch is decided again.
+func (l *Loop) retain(now int64) {
+	l.checkMembership() // this is the one timer that every loop always has
+	pause := l.broker.options.retentionEvery()
+	if !l.retainSome() {
+		pause = int64(retentionStep)
+	}
+	l.SetTimer(&l.retention, now+pause, l.retain)
+}
+
+// retainSome moves some floors; false: there are topics that it has not looked at.
+func (l *Loop) retainSome() (done bool) {
+	if !l.engine.Retains() || !l.mayMaintain() {
+		return true
+	}
+	c, err := l.room(aof.NoRoom, retentionBytes)
+	if err != nil {
+		return err != ErrStall
+	}
+	_, done = l.shard.Retain(c.batch, retentionCommands)
+	l.net.WakeAt(l.net.Now()) // the next turn submits it
+	return done
+}
+
+// SetRetention changes the policy of a partition, a topic or all topics, and returns what is set there now.
+func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err error) {
+	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		open, err := l.room(aof.NoRoom, commandBytes)
+		if err != nil {
+			return command{}, err
+		}
+		switch err := l.shard.SetRetention(open.batch, &u); {
+		case errors.Is(err, engine.ErrNoPartition):
+			return command{}, problem.UnknownPartition.With("topic %q has no partition %d", u.Topic, u.Partition)
+		case err != nil:
+			return command{}, topicError(engine.ErrNoTopic, string(u.Topic))
+		}
+		cmd := command{batch: open.batch, concern: l.CommandConcern()}
+		if u.Scope != engine.EveryTopic {
+			cmd.target = l.engine.Topic(u.Topic).Partition(u.Partition)
+		}
+		cmd.applied = func() { now = policyAfter(l.engine, &u, cmd.target) }
+		return cmd, nil
+	})
+	return now, err
+}
+
+// policyAfter is what is set where u has set something. p is a partition of its topic.
+func policyAfter(e *engine.Engine, u *engine.RetentionUpdate, p *engine.Partition) engine.Policy {
+	if u.Scope == engine.EveryTopic {
+		return e.EveryPolicy()
+	}
+	switch t := e.TopicByID(p.Stream().Topic); {
+	case t == nil:
+		return u.Policy
+	case u.Scope == engine.OnePartition:
+		return t.OwnPolicy(u.Partition)
+	default:
+		return t.Policy()
+	}
+}
+
+// errOvertaken says that the topic was deleted, or the floor moved, between two steps of DeleteBefore.
+var errOvertaken = errors.New("overtaken")
+
+// DeleteBefore moves a partition's floor up to offset, and tells what fell below it.
+func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (messages, bytes uint64, err error) {
+	for {
+		p, err := find(c, func() (*engine.Partition, error) { return c.broker.Partition([]byte(topic), partition) })
+		if err != nil {
+			return 0, 0, err
+		}
+		floor, err := c.markAt(p, offset)
+		if err == nil {
+			messages, bytes, err = c.moveFloor(p, floor)
+		}
+		if err != errOvertaken {
+			return messages, bytes, err
+		}
+	}
+}
+
+// markAt finds how many bytes lie below offset. A floor carries that number, so that all nodes free the same. The
+// partition knows it for some offsets; from the nearest of those the messages are read and counted.
+func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
+	from := engine.Mark{Offset: offset}
+	err := c.write(p.Stream(), func(l *Loop) (command, error) {
+		switch {
+		case l.engine.Partition(p.Stream()) == nil:
+			return command{}, errOvertaken
+		case offset > p.Next():
+			return command{}, outOfRange(p)
+		case !p.Rocket():
+			from = p.MarkBelow(offset)
+		}
+		return command{}, nil
+	})
+	at := engine.Mark{Offset: offset, Bytes: from.Bytes}
+	if err != nil || offset <= from.Offset {
+		return at, err
+	}
+	err = c.Offload(func(r Reader) error {
+		switch size, whole, err := measure(r, p.Stream(), from.Offset, offset); {
+		case err != nil:
+			return problem.Damaged.With("%v", err)
+		case whole:
+			at.Bytes += size
+			return nil
+		case p.Floor() > from.Offset || p.GoneAt() != 0:
+			return errOvertaken
+		}
+		return problem.Damaged.With("messages from offset %d on are not there", from.Offset)
+	})
+	return at, err
+}
+
+func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes uint64, err error) {
+	err = c.write(p.Stream(), func(l *Loop) (command, error) {
+		if l.engine.Partition(p.Stream()) == nil {
+			return command{}, errOvertaken
+		}
+		if p.Rocket() {
+			before := p.Bytes()
+			messages = l.shard.DropBefore(p, to.Offset)
+			bytes = before - p.Bytes()
+			return command{}, nil
+		}
+		open, err := l.room(aof.NoRoom, commandBytes)
+		if err != nil {
+			return command{}, err
+		}
+		cut, err := l.shard.CutBefore(open.batch, p, to)
+		if err != nil {
+			return command{}, outOfRange(p)
+		}
+		messages, bytes = cut.Messages, cut.Bytes
+		return command{batch: cut.Batch, target: p, concern: l.CommandConcern()}, nil
+	})
+	return messages, bytes, err
+}
+
+func outOfRange(p *engine.Partition) error {
+	return problem.OffsetOutOfRange.WithOffsets(p.Floor(), p.Next())
+}
+
+// measure adds up the sizes of the messages in [from, to); whole tells that all of them were there.
+func measure(r Reader, s record.Stream, from, to uint64) (size uint64, whole bool, err error) {
+	at := from
+	_, err = r.Read(s, from, to, true, func(sec record.Section) bool {
+		if eval.IsGap(&sec) {
+			at = sec.Base
+		}
+		if sec.Base > at {
+			return false
+		}
+		end := sec.Base + uint64(sec.Count)
+		if sec.Base == at && end <= to {
+			size += uint64(len(sec.Body))
+			at = end
+			return true
+		}
+		it := sec.Records()
+		it.Skip(int(at - sec.Base))
+		for ; at < min(to, end); at++ {
+			m, ok := it.Next()
+			if !ok {
+				return false
+			}
+			size += uint64(m.Size())
+		}
+		return true
+	})
+	return size, at == to, err
+}

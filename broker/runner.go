@@ -1,0 +1,299 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"ayder/aof"
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+const (
+	stepsInFlightMax  = 2                     // of one pipeline
+	reconcileEvery    = time.Second           // between looks at which pipelines should run
+	pipelineLeadEvery = 20 * time.Millisecond // the same, on a node that is about to lead
+)
+
+// runner runs the pipelines that write into a partition of its loop, while this node leads. A worker makes a step, the
+// loop puts it into a batch, and the next one is made meanwhile.
+//
+// Nobody waits for a step's commit. The shard knows where the pipeline is and refuses a step that does not follow; then
+// the run is thrown away and another begins where the shard says. The same happens when leadership is lost.
+type runner struct {
+	loop    *Loop
+	running map[uint32]*pipeline // by id
+	ready   []*pipeline          // whose step waits for a batch
+	timer   Timer
+}
+
+// The states of a pipeline.
+const (
+	stateWaiting = "waiting" // for something other than a message
+	stateRunning = "running"
+	stateFailed  = "failed"
+)
+
+// pipeline is one that runs here.
+type pipeline struct {
+	*engine.Pipeline
+	loop     *Loop
+	run      *eval.Run // nil: to be made
+	busy     bool      // a worker has the run
+	notified bool      // since the worker began
+	step     *eval.Step
+	state    string
+	reason   string
+	counts   eval.Counts
+	inputs   map[record.Stream]*Subscription
+	timer    Timer // for the next try, while messages are held back
+}
+
+func (r *runner) reconcileIn(d time.Duration) {
+	r.loop.SetTimer(&r.timer, r.loop.net.Now()+int64(d), func(int64) { r.reconcile() })
+}
+
+// reconcile starts what should run and does not, and stops what should not.
+func (r *runner) reconcile() {
+	l := r.loop
+	all := l.engine.Pipelines()
+	if !l.mayMaintain() {
+		r.stopAll()
+		if len(all) > 0 && !l.term.over && !l.net.Draining() && l.failed == nil {
+			r.reconcileIn(pipelineLeadEvery) // the term has begun and this node is about to lead
+		}
+		return
+	}
+	for id, p := range r.running {
+		if l.engine.PipelineByID(id) == nil {
+			r.stop(p)
+		}
+	}
+	for _, of := range all {
+		if l.broker.owner(of.Spec().Into) != l {
+			continue
+		}
+		p := r.running[of.ID()]
+		if p == nil {
+			p = &pipeline{Pipeline: of, loop: l, state: stateWaiting, inputs: map[record.Stream]*Subscription{}}
+			r.running[of.ID()] = p
+		}
+		p.subscribe()
+		p.start()
+	}
+	if len(r.running) > 0 {
+		r.reconcileIn(reconcileEvery)
+	}
+}
+
+func (r *runner) stopAll() {
+	for _, p := range r.running {
+		r.stop(p)
+	}
+	r.ready = nil
+}
+
+func (r *runner) stop(p *pipeline) {
+	delete(r.running, p.ID())
+	p.release()
+}
+
+// writeSteps puts the steps that are ready into batches, as far as there is room.
+func (r *runner) writeSteps() {
+	switch {
+	case len(r.ready) == 0:
+	case !r.loop.mayMaintain():
+		r.stopAll()
+	default:
+		r.ready = slices.DeleteFunc(r.ready, func(p *pipeline) bool { return p.step == nil || p.write() })
+	}
+}
+
+func (r *runner) status(of *engine.Pipeline) PipelineStatus {
+	l, spec := r.loop, of.Spec()
+	s := PipelineStatus{Pipeline: of, State: stateWaiting, Reason: "it is about to begin"}
+	switch p := r.running[of.ID()]; {
+	case !l.Leads(spec.Into):
+		s.Reason = "this node does not lead"
+	case l.failed != nil:
+		s.Reason = problem.StorageFailed.Message
+	case p != nil:
+		s.State, s.Reason, s.Counts = p.state, p.reason, new(p.counts)
+	}
+	if into := l.engine.Partition(spec.Into); into != nil {
+		s.Progress = l.shard.PipelineProgress(into, of.ID())
+	}
+	for i := range spec.Inputs {
+		for _, stream := range eval.Streams(l.engine, &spec.Inputs[i]) {
+			t := l.engine.TopicByID(stream.Topic)
+			if t == nil {
+				continue
+			}
+			st, next := t.Partition(stream.Partition).Stats(), of.Position(&s.Progress, uint8(i), stream.Partition)
+			s.Lag += st.Next - min(st.Next, max(next, st.Floor))
+			s.Inputs = append(s.Inputs, InputStatus{i, t.Name(), stream.Partition, next, st.Next})
+		}
+	}
+	return s
+}
+
+// release gives up the run and all that could wake the pipeline.
+func (p *pipeline) release() {
+	for _, sub := range p.inputs {
+		p.loop.Unsubscribe(sub)
+	}
+	clear(p.inputs)
+	p.loop.StopTimer(&p.timer)
+	p.run, p.step = nil, nil
+}
+
+// fail ends the pipeline on this node for good.
+func (p *pipeline) fail(reason string) {
+	p.state, p.reason = stateFailed, reason
+	p.release()
+	p.loop.broker.options.Logger.Warn("a pipeline has failed", "pipeline", p.Spec().Name, "reason", reason)
+}
+
+// wait gives the run up; reconcile begins another.
+func (p *pipeline) wait(reason string) {
+	p.state, p.reason = stateWaiting, reason
+	p.run, p.step = nil, nil
+}
+
+// subscribe follows the partitions that the pipeline's topics have now.
+func (p *pipeline) subscribe() {
+	if p.state == stateFailed {
+		return
+	}
+	spec := p.Spec()
+	if p.loop.engine.Partition(spec.Into) == nil {
+		p.fail("the topic that it writes to was deleted")
+		return
+	}
+	for i := range spec.Inputs {
+		streams := eval.Streams(p.loop.engine, &spec.Inputs[i])
+		if len(streams) == 0 {
+			p.fail("a topic that it reads was deleted")
+			return
+		}
+		for _, s := range streams {
+			if p.inputs[s] == nil {
+				p.inputs[s] = new(Subscription)
+				p.loop.Subscribe(p.inputs[s], s, p.notify)
+			}
+		}
+	}
+}
+
+func (p *pipeline) notify() {
+	p.notified = true
+	p.start()
+}
+
+// start gives the run to a worker, unless one has it or its step has yet to be written. If it cannot, reconcile tries
+// again.
+func (p *pipeline) start() {
+	l := p.loop
+	if p.busy || p.step != nil || p.state == stateFailed || !l.mayMaintain() {
+		return
+	}
+	if p.run == nil {
+		into := l.engine.Partition(p.Spec().Into)
+		if into == nil {
+			return
+		}
+		progress := l.shard.PipelineProgress(into, p.ID())
+		if progress.InFlight > 0 {
+			return
+		}
+		p.run = eval.NewRun(&l.broker.env, p.Pipeline, progress)
+	}
+	run := p.run
+	p.notified = false
+	p.busy = l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
+		run.Work(w, func(r eval.Result) { l.net.Post(func() { p.worked(run, r) }) })
+	})
+}
+
+// worked takes the run back from a worker.
+func (p *pipeline) worked(run *eval.Run, r eval.Result) {
+	l := p.loop
+	p.busy = false
+	if counts, known := run.Counts(); known {
+		p.counts = counts
+	}
+	switch {
+	case l.pipelines.running[p.ID()] != p:
+		return
+	case p.run != run:
+		p.start()
+		return
+	case eval.IsFinal(r.Err):
+		p.fail(r.Err.Error())
+		return
+	case r.Err != nil:
+		p.wait(problem.From(r.Err).Message)
+		return
+	}
+	p.state, p.reason = stateRunning, ""
+	switch {
+	case r.Step != nil:
+		p.step = r.Step
+		l.pipelines.ready = append(l.pipelines.ready, p)
+	case r.More || p.notified:
+		p.start()
+	case r.RetryAt != 0:
+		l.SetTimer(&p.timer, r.RetryAt, func(int64) { p.start() })
+	default:
+		run.Shrink()
+	}
+}
+
+// write puts the pipeline's step into a batch; false: later.
+func (p *pipeline) write() (done bool) {
+	l, step := p.loop, p.step
+	at := l.engine.Partition(p.Spec().Into)
+	if at == nil {
+		p.fail("the topic that it writes to was deleted")
+		return true
+	}
+	if _, inFlight := l.shard.PipelineSteps(at, p.ID()); inFlight >= stepsInFlightMax {
+		return false
+	}
+	if step.Piece && !l.broker.options.allKnowPieces() {
+		p.state = stateWaiting
+		p.reason = "a window has more rows than fit one batch: all members must be up, and upgraded"
+		return false
+	}
+	c, err := l.room(aof.NoData, step.Size+batchOverheadMax)
+	switch {
+	case err == ErrStall:
+		return false
+	case errors.Is(err, problem.DiskFull):
+		p.state, p.reason = stateWaiting, problem.DiskFull.Message
+		return false
+	case err == ErrNotLeader, errors.Is(err, problem.StorageFailed):
+		p.wait("")
+		return true
+	case err != nil:
+		p.fail("its rows and what it remembers do not fit a batch: " + problem.From(err).Message)
+		return true
+	}
+	err = l.shard.StepPipeline(c.batch, at, &step.PipelineStep, step.Rows)
+	switch {
+	case errors.Is(err, engine.ErrPipelineState):
+		p.fail("state too large: " + err.Error())
+	case err != nil: // somebody else has moved it, or it is gone
+		p.wait(err.Error())
+	default:
+		c.messages += len(step.Rows)
+		l.counters.MessagesPiped.Add(uint64(len(step.Rows)))
+		l.counters.MessagesAppended.Add(uint64(len(step.Rows)))
+		p.step, p.state, p.reason = nil, stateRunning, ""
+		p.start()
+	}
+	return true
+}

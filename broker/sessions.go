@@ -1,0 +1,112 @@
+package broker
+
+import (
+	"maps"
+	"time"
+
+	"ayder/aof"
+	"ayder/engine"
+)
+
+const (
+	sessionsEvery = 250 * time.Millisecond // between looks at who was not heard of
+	sessionsLate  = time.Second            // a look so late means that this node stood still
+)
+
+// sessions know when each member of a group was last heard of, in the memory of the leader's catalogue loop.
+//
+// A heartbeat is not logged; the end of a session is. So an idle group costs no disk, and still all nodes agree on who
+// is a member. This is safe because:
+//
+//   - A member may handle its partitions for session_ms from the moment it sent its last answered request. The leader
+//     counts from when it received that, so it always waits longer.
+//   - Only a node that is certain to lead answers (Coordinated), so the request came before any other node's term.
+//   - A new leader knows no sessions, so all begin anew. No live member expires because of a fail-over.
+//   - While a command about the group is in flight its members' requests wait: nobody is told to go on while its expiry
+//     is on its way.
+//   - After the loop stood still (a paused machine) all sessions begin anew.
+type sessions struct {
+	loop   *Loop
+	groups map[string]map[string]*session // by group and member
+	timer  Timer
+}
+
+// session is what is known of a member besides what the cluster has agreed on.
+type session struct {
+	heard int64  // when it was last heard of, monotonic nanoseconds
+	polls uint32 // so many of its polls were answered with messages
+
+	told     uint64 // generation of the last answer to its join or poll; 0: there was none in this term
+	implicit bool   // its last poll named no generation
+}
+
+// of returns a member's session, and begins it if need be.
+func (s *sessions) of(group, member string) *session {
+	members := s.groups[group]
+	if members == nil {
+		members = make(map[string]*session)
+		s.groups[group] = members
+	}
+	if members[member] == nil {
+		members[member] = &session{heard: s.loop.net.Now()}
+	}
+	return members[member]
+}
+
+// watch keeps the timer set for as long as any group has members.
+func (s *sessions) watch() {
+	if l := s.loop; l.index == engine.CatalogueShard && s.timer.slot == 0 && len(l.shard.Memberships()) > 0 {
+		l.SetTimer(&s.timer, l.net.Now()+int64(sessionsEvery), s.expire)
+	}
+}
+
+// expire ends the sessions that are over, and tells groups what became of their topics.
+func (s *sessions) expire(now int64) {
+	l, late := s.loop, time.Duration(now-s.timer.at)
+	s.watch()
+	if !l.mayMaintain() {
+		clear(s.groups)
+		return
+	}
+	if late > sessionsLate {
+		for _, members := range s.groups {
+			for _, one := range members {
+				one.heard = now
+			}
+		}
+	}
+	groups := l.shard.Memberships()
+	for _, m := range groups {
+		s.expireGroup(m, now)
+	}
+	if len(s.groups) > len(groups) {
+		maps.DeleteFunc(s.groups, func(name string, _ map[string]*session) bool {
+			return l.shard.Membership([]byte(name)) == nil
+		})
+	}
+	l.submit()
+}
+
+// expireGroup ignores errors: what cannot be logged now can be next time.
+func (s *sessions) expireGroup(m *engine.Membership, now int64) {
+	var over []string
+	for _, member := range m.Members() {
+		if now-s.of(m.Name(), member.ID).heard > int64(member.SessionMs)*1e6 {
+			over = append(over, member.ID)
+		}
+	}
+	if known := s.groups[m.Name()]; len(known) > len(m.Members()) {
+		maps.DeleteFunc(known, func(id string, _ *session) bool {
+			_, member := m.Member([]byte(id))
+			return member == nil
+		})
+	}
+	switch l := s.loop; {
+	case len(over) > 0:
+		if c, err := l.shard.LeaveGroup(l.opener(aof.NoCommits), []byte(m.Name()), over); err == nil && c.Made != nil {
+			l.counters.MembersExpired.Add(uint64(len(over)))
+		}
+	case l.shard.Outdated(m):
+		_, _ = l.shard.RefreshGroup(l.opener(aof.NoCommits), m)
+	}
+}

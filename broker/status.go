@@ -1,0 +1,191 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/internal/metrics"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+const (
+	soloNode    = "single" // a single node's id
+	soloTerm    = 1        // the term of every frame that it writes
+	readyLagMax = 10_000   // entries behind the leader from which on a node is not ready
+)
+
+// Status is the cluster as this node sees it at one moment.
+type Status struct {
+	raftlog.Status
+	WriteDisks int // that a write waits for by default
+}
+
+// Status never blocks. A single node leads itself. A node that was elected and may not serve yet is still a candidate:
+// whoever waits for a leader to write to would be too early.
+func (b *Broker) Status() *Status {
+	c := b.options.Cluster
+	if c == nil {
+		return b.soloStatus()
+	}
+	st := &Status{Status: *c.Status()}
+	if st.Role == raftlog.RoleLeader && !c.Leading() {
+		st.Role = raftlog.RoleCandidate
+	}
+	voters := 0
+	for _, m := range st.Members {
+		if m.Voter {
+			voters++
+		}
+	}
+	st.WriteDisks = concernOf(b.options.WriteDisks, voters).disks(voters)
+	return st
+}
+
+func (b *Broker) soloStatus() *Status {
+	index := uint64(0)
+	for i := range b.loops {
+		index = max(index, b.options.Engine.Shard(i).LastApplied())
+	}
+	self := raftlog.MemberStatus{Peer: raftlog.Peer{ID: soloNode}, Voter: true, Connected: true, Match: index}
+	return &Status{WriteDisks: 1, Status: raftlog.Status{
+		NodeID: soloNode, Role: raftlog.RoleLeader, Term: soloTerm, Leader: soloNode,
+		CommitIndex: index, AppliedIndex: index, LeaderCommit: index, LastIndex: index,
+		CaughtUp: true, FreshQuorum: b.Unready() == "", Members: []raftlog.MemberStatus{self},
+	}}
+}
+
+// Leader is the other node that leads a stream: where to send a request after ErrNotLeader.
+func (b *Broker) Leader(record.Stream) (raftlog.Peer, error) {
+	switch st := b.Status(); {
+	case st.removed():
+		return raftlog.Peer{}, problem.NodeRemoved
+	case st.Leader == "" || st.Leader == st.NodeID:
+		return raftlog.Peer{}, problem.NoLeader
+	default:
+		return raftlog.Peer{ID: st.Leader, HTTPAddr: st.LeaderHTTP, HTTPSAddr: st.LeaderHTTPS}, nil
+	}
+}
+
+// Lag is how many entries the node has still to apply.
+func (st *Status) Lag() uint64 {
+	return max(st.LeaderCommit, st.CommitIndex, st.AppliedIndex) - st.AppliedIndex
+}
+
+// removed tells that this node is not among the members. While a leader sends it entries it is being added.
+func (st *Status) removed() bool {
+	self := func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID }
+	return st.Leader == "" && (st.Removed || len(st.Members) > 0 && !slices.ContainsFunc(st.Members, self))
+}
+
+// Unready says why writes are not accepted, or nothing.
+func (b *Broker) Unready() string {
+	if !b.allRunning() {
+		return "starting"
+	}
+	if b.loops[0].net.Draining() {
+		return "stopping"
+	}
+	if err := b.failure.Load(); err != nil {
+		return "storage failed: " + (*err).Error()
+	}
+	if b.options.LogErr != nil {
+		if err := b.options.LogErr(); err != nil {
+			return "storage failed: " + err.Error()
+		}
+	}
+	if b.options.Cluster != nil {
+		st := b.Status()
+		return cmp.Or(st.unready(), b.spaceUnready(st))
+	}
+	return b.spaceUnready(nil)
+}
+
+// unready says why a node of the cluster should not be sent clients, or nothing.
+func (st *Status) unready() string {
+	switch {
+	case st.Lost > 0:
+		return st.healing()
+	case st.removed():
+		return "this node was removed from the cluster"
+	case st.Leader == "":
+		return "no leader is known"
+	case st.Leader == st.NodeID && st.Role != raftlog.RoleLeader:
+		return "this node is about to lead"
+	case !st.FreshQuorum:
+		return "no majority was heard from lately"
+	case st.DiskFull && st.Leader != st.NodeID && st.Lag() > 0:
+		return fmt.Sprintf("the disk is full: %d entries behind the leader cannot be stored", st.Lag())
+	case !st.CaughtUp || st.Lag() > readyLagMax:
+		return fmt.Sprintf("catching up: %d entries behind the leader", st.Lag())
+	}
+	return ""
+}
+
+// healing says what a node waits for whose log was damaged.
+func (st *Status) healing() string {
+	until := fmt.Sprintf("up to index %d", st.Lost)
+	if st.Lost == math.MaxUint64 {
+		until = "which end with the next term (POST /ha/transfer begins one)"
+	}
+	s := fmt.Sprintf(
+		"entries of this node's log were damaged, or discarded for lack of space: it has index %d and gets those %s "+
+			"from the other nodes", st.LastIndex, until)
+	if st.Leader == "" {
+		s += "; no leader is known"
+	}
+	return s
+}
+
+func (b *Broker) shortage() aof.Shortage {
+	if b.options.Shortage == nil {
+		return aof.NoShortage
+	}
+	return b.options.Shortage()
+}
+
+// spaceUnready says that writes are refused for lack of space, or nothing.
+func (b *Broker) spaceUnready(st *Status) string {
+	switch {
+	case b.shortage() == aof.NoShortage && b.options.Prepared != nil && !b.options.Prepared():
+		return "starting: the log is preparing its first segments"
+	case b.shortage() == aof.NoShortage:
+		return ""
+	case st != nil && !st.DiskFull:
+		return "the disks of too many other nodes are full: writes are refused until data is deleted or space is added"
+	case st != nil && st.Role != raftlog.RoleLeader:
+		return "the disk is full: this node will fall behind unless data is deleted or space is added"
+	}
+	return "the disk is full: writes are refused until data is deleted or space is added"
+}
+
+// Queues tells how many requests wait on this loop, and for what.
+func (l *Loop) Queues() []metrics.Queue {
+	parked := len(l.waits.trailing)
+	for c := range l.uncommitted {
+		for range c.waiting {
+			parked++
+		}
+	}
+	return []metrics.Queue{
+		{Name: "parked_replies", Loop: l.index, Depth: parked},
+		{Name: "commits_in_flight", Loop: l.index, Depth: len(l.inFlight)},
+		{Name: "held_back", Loop: l.index, Depth: len(l.waits.retries)},
+		{Name: "reads_unconfirmed", Loop: l.index, Depth: l.waits.barrier.len()},
+	}
+}
+
+// Observe adds the broker's totals to a sample.
+func (b *Broker) Observe(s *metrics.Sample) {
+	for _, l := range b.loops {
+		s.Counters = append(s.Counters, l.counters)
+		s.Commits = append(s.Commits, l.commits)
+	}
+	e := b.options.Engine
+	s.Topics, s.Keys, s.RocketBytes = len(e.Topics()), e.KVKeys(), e.RocketBytes()
+	s.Ready, s.Queries = b.Unready() == "", b.queryWorkers.Stats()
+}

@@ -1,0 +1,213 @@
+package broker
+
+import (
+	"slices"
+	"time"
+
+	"ayder/internal/record"
+)
+
+const (
+	notifyPerTurn    = 64 // subscriptions, so that ten thousand of them hold up no producer
+	watchTopicsEvery = time.Second
+)
+
+// Subscription is a wish to be notified of a stream's new messages. It is embedded in what waits, belongs to one loop,
+// and must not be copied while it is active.
+type Subscription struct {
+	feed   *feed // nil: not active
+	slot   int   // in feed.subscriptions
+	notify func()
+}
+
+// feed is what one loop knows of the subscribers of one stream. It exists only while there are some, so a produce that
+// nobody waits for pays one look at an empty map.
+type feed struct {
+	stream        record.Stream
+	subscriptions []*Subscription
+	remote        []int  // other loops that have a feed of this stream; only on the loop that owns it
+	queued        bool   // in notifier.queue
+	remoteDue     bool   // the other loops have yet to be notified
+	next          int    // the subscription that was notified last
+	unnotified    int    // how many after it are still due
+	partitions    uint32 // of its topic, at the last look
+}
+
+// notifier holds a loop's feeds.
+//
+//	the stream's loop   apply ──> feed ──> subscriptions here
+//	                                └──> one post per other loop and turn ──> its feed ──> subscriptions there
+type notifier struct {
+	loop   *Loop
+	feeds  map[record.Stream]*feed
+	queue  []*feed           // with notifications due
+	outbox [][]record.Stream // for other loops, by index
+	watch  Timer
+}
+
+// Subscribe has notify called at the end of turns when a stream, of any loop, may have changed; and within a second if
+// its topic is deleted or grows. A notification only says "look again": it may be merged, late or needless. notify may
+// subscribe and unsubscribe, but must not leave and come back without having got further.
+func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
+	n := &l.notifier
+	f := n.feedOf(s)
+	*sub = Subscription{feed: f, slot: len(f.subscriptions), notify: notify}
+	f.subscriptions = append(f.subscriptions, sub)
+	if f.unnotified > 0 {
+		f.unnotified++ // it may stand among those that are due
+	}
+	if n.watch.slot == 0 {
+		l.SetTimer(&n.watch, l.net.Now()+int64(watchTopicsEvery), n.watchTopics)
+	}
+}
+
+// Unsubscribe does nothing if sub is not active.
+func (l *Loop) Unsubscribe(sub *Subscription) {
+	f := sub.feed
+	if f == nil {
+		return
+	}
+	last := len(f.subscriptions) - 1
+	moved := f.subscriptions[last]
+	f.subscriptions[sub.slot], moved.slot = moved, sub.slot
+	f.subscriptions = slices.Delete(f.subscriptions, last, last+1)
+	if f.unnotified > 0 {
+		f.unnotified = last // the one that moved may be due: once more around
+	}
+	*sub = Subscription{}
+	l.notifier.dropIfUnused(f)
+}
+
+// Notifying tells whether subscribers of s on this loop are still due to be notified.
+func (l *Loop) Notifying(s record.Stream) bool {
+	f := l.notifier.feeds[s]
+	return f != nil && f.queued
+}
+
+// owner is the loop that owns a stream.
+func (b *Broker) owner(s record.Stream) *Loop { return b.loops[b.options.Engine.ShardOf(s)] }
+
+func (n *notifier) feedOf(s record.Stream) *feed {
+	if f := n.feeds[s]; f != nil {
+		return f
+	}
+	f := &feed{stream: s, partitions: n.partitionsOf(s)}
+	n.feeds[s] = f
+	if owner := n.loop.broker.owner(s); owner != n.loop {
+		owner.net.Post(func() { owner.notifier.addRemote(s, n.loop.index) })
+	}
+	return f
+}
+
+func (n *notifier) dropIfUnused(f *feed) {
+	if len(f.subscriptions) > 0 || len(f.remote) > 0 {
+		return
+	}
+	delete(n.feeds, f.stream)
+	if owner := n.loop.broker.owner(f.stream); owner != n.loop {
+		owner.net.Post(func() { owner.notifier.removeRemote(f.stream, n.loop.index) })
+	}
+}
+
+func (n *notifier) addRemote(s record.Stream, loop int) {
+	f := n.feedOf(s)
+	f.remote = append(f.remote, loop)
+	n.changed(s) // what was applied meanwhile is new to that loop
+}
+
+func (n *notifier) removeRemote(s record.Stream, loop int) {
+	f := n.feeds[s]
+	f.remote = slices.DeleteFunc(f.remote, func(i int) bool { return i == loop })
+	n.dropIfUnused(f)
+}
+
+func (n *notifier) applied(f *record.Frame) {
+	if len(n.feeds) == 0 {
+		return
+	}
+	it := f.Iter()
+	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+		n.changed(sec.Stream)
+	}
+}
+
+// changed has the subscribers of s notified, in this turn and the next ones.
+func (n *notifier) changed(s record.Stream) {
+	f := n.feeds[s]
+	if f == nil {
+		return
+	}
+	if !f.queued {
+		n.queue = append(n.queue, f)
+	}
+	f.queued, f.remoteDue, f.unnotified = true, true, len(f.subscriptions)
+}
+
+// flush notifies one turn's share. What is produced meanwhile reaches the others along with what they have not seen:
+// the more subscribers, the larger the pieces.
+func (n *notifier) flush() {
+	if len(n.queue) == 0 {
+		return
+	}
+	budget, kept := notifyPerTurn, 0
+	for i := 0; i < len(n.queue); i++ { // subscribers may make it longer
+		f := n.queue[i]
+		if f.remoteDue {
+			f.remoteDue = false
+			for _, loop := range f.remote {
+				n.outbox[loop] = append(n.outbox[loop], f.stream)
+			}
+		}
+		for ; f.unnotified > 0 && budget > 0; budget-- {
+			f.unnotified--
+			f.next = (f.next + 1) % len(f.subscriptions)
+			f.subscriptions[f.next].notify()
+		}
+		if f.queued = f.remoteDue || f.unnotified > 0; f.queued {
+			n.queue[kept] = f
+			kept++
+		}
+	}
+	n.queue = slices.Delete(n.queue, kept, len(n.queue))
+	n.flushOutbox()
+	if kept > 0 {
+		n.loop.net.WakeAt(n.loop.net.Now())
+	}
+}
+
+func (n *notifier) flushOutbox() {
+	for i, streams := range n.outbox {
+		if len(streams) == 0 {
+			continue
+		}
+		there := n.loop.broker.loops[i]
+		there.net.Post(func() {
+			for _, s := range streams {
+				there.notifier.changed(s)
+			}
+		})
+		n.outbox[i] = nil
+	}
+}
+
+// watchTopics finds topics that were deleted or have grown: no frame tells this loop of that.
+func (n *notifier) watchTopics(now int64) {
+	for s, f := range n.feeds {
+		count := n.partitionsOf(s)
+		if s.Topic != 0 && len(f.subscriptions) > 0 && (count == 0 || count != f.partitions) {
+			f.partitions = count
+			n.changed(s)
+		}
+	}
+	if len(n.feeds) > 0 {
+		n.loop.SetTimer(&n.watch, now+int64(watchTopicsEvery), n.watchTopics)
+	}
+}
+
+// partitionsOf is how many partitions the topic of a stream has, 0 if it is gone.
+func (n *notifier) partitionsOf(s record.Stream) uint32 {
+	if t := n.loop.engine.TopicByID(s.Topic); t != nil {
+		return t.Partitions()
+	}
+	return 0
+}

@@ -1,0 +1,90 @@
+package broker
+
+import (
+	"errors"
+
+	"ayder/broker/problem"
+	"ayder/raftlog"
+)
+
+// term is a loop's part in the leadership of this node. On a single node the first term never ends.
+//
+// While this node leads, the offsets in each batch build on the batches before it. When leadership is lost, nobody here
+// knows which of those in flight will be committed, and what follows them must never be. So the first lost batch ends
+// the term: all waiters fail in order, the open batch is thrown away, and the shard forgets what is in flight.
+// A batch of a past term that is committed after all is applied like a frame of another node.
+type term struct {
+	over   bool   // no batch may be opened before the next one begins
+	number uint32 // a batch belongs to the term that it was opened in
+}
+
+var errNotWritten = problem.NoLeader.With(
+	"This node stopped leading before the write was proposed: it was not stored, and is safe to send again")
+
+// BeginTerm must be called when this node has become leader and ApplyCommitted has returned for everything before its
+// term, and before Cluster.Leading or Log.Admit say so. It returns when every loop has applied all that. After a lost
+// batch none is opened until it is called again, even if this node kept leading.
+func (b *Broker) BeginTerm() {
+	if !b.awaitStart() {
+		return
+	}
+	b.onLoops(b.loops, func(l *Loop) {
+		l.endTerm()
+		l.term.over = false
+		l.checkKeysBy(l.net.Now())
+		l.pipelines.reconcileIn(pipelineLeadEvery)
+	})
+}
+
+// EndTerm fails all waiters at once when this node has ceased to lead, instead of batch by batch. It does not wait.
+func (b *Broker) EndTerm() {
+	if b.awaitStart() {
+		b.postAll((*Loop).endTerm)
+	}
+}
+
+func (l *Loop) endTerm() {
+	l.log.Deliver() // which knows what was never proposed
+	l.endTermAt(nil, nil)
+}
+
+// endTermAt ends the term because a batch was lost with err.
+func (l *Loop) endTermAt(lost *commit, err error) {
+	l.term.over = true
+	l.term.number++
+	l.waits.endTrailing()
+	proposed := true
+	for c := range l.uncommitted {
+		if c == l.open || c == lost && errors.Is(err, raftlog.ErrNotProposed) {
+			proposed = false // nor was any later one
+		}
+		for w := range c.waiting {
+			if proposed || w.Partial {
+				w.tell(Outcome{}, 0, problem.LeadershipLost)
+			} else {
+				w.tell(Outcome{}, 0, errNotWritten)
+			}
+		}
+	}
+	if l.open != nil {
+		l.recycle(l.open)
+		l.open = nil
+	}
+	l.shard.Rollback()
+	clear(l.sessions.groups)
+	l.pipelines.stopAll()
+	l.face.TermEnded()
+}
+
+// Removed tells whether this node is known to have left its cluster.
+func (l *Loop) Removed() bool { return l.removed }
+
+func (l *Loop) checkMembership() {
+	if l.broker.options.Cluster == nil {
+		return
+	}
+	before := l.removed
+	if l.removed = l.broker.Status().removed(); l.removed && !before {
+		l.face.Removed()
+	}
+}

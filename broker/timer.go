@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"container/heap"
+	"slices"
+)
+
+// Timer calls a function on a loop at some moment. It is embedded in what waits, because ten thousand consumers have
+// one each. The zero value is not set.
+type Timer struct {
+	at   int64
+	slot int // its place in the heap, from 1; 0: not set
+	fire func(now int64)
+}
+
+// SetTimer has fire called at a time by netpoll.Now, whether t was set before or not. fire may set and stop any timer.
+func (l *Loop) SetTimer(t *Timer, at int64, fire func(now int64)) {
+	if t.at, t.fire = at, fire; t.slot == 0 {
+		heap.Push(&l.timers, t)
+	} else {
+		heap.Fix(&l.timers, t.slot-1)
+	}
+	l.net.WakeAt(at)
+}
+
+// StopTimer does nothing if t is not set.
+func (l *Loop) StopTimer(t *Timer) {
+	if t.slot != 0 {
+		heap.Remove(&l.timers, t.slot-1)
+	}
+}
+
+func (l *Loop) fireTimers(now int64) {
+	for len(l.timers) > 0 && l.timers[0].at <= now {
+		heap.Pop(&l.timers).(*Timer).fire(now)
+	}
+	if len(l.timers) > 0 {
+		l.net.WakeAt(l.timers[0].at)
+	}
+}
+
+// timers is a heap.Interface with the earliest first.
+type timers []*Timer
+
+func (h timers) Len() int           { return len(h) }
+func (h timers) Less(i, j int) bool { return h[i].at < h[j].at }
+
+func (h timers) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].slot, h[j].slot = i+1, j+1
+}
+
+func (h *timers) Push(x any) {
+	t := x.(*Timer)
+	*h = append(*h, t)
+	t.slot = len(*h)
+}
+
+func (h *timers) Pop() any {
+	last := len(*h) - 1
+	t := (*h)[last]
+	*h, t.slot = slices.Delete(*h, last, last+1), 0
+	return t
+}

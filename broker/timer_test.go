@@ -1,0 +1,78 @@
+package broker
+
+import (
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/netpoll"
+)
+
+// Timers are set, moved and stopped at random. The earliest is always first, each knows its slot, and they fire in
+// order.
+func TestTimersAgainstAModel(t *testing.T) {
+	for seed := range uint64(30) {
+		rng := rand.New(rand.NewPCG(seed, 7))
+		l := &Loop{net: new(netpoll.Loop)}
+		all, set := make([]Timer, 40), map[*Timer]int64{}
+		var fired []int64
+		for range 2000 {
+			if timer, at := &all[rng.IntN(len(all))], 1+rng.Int64N(50); rng.IntN(3) == 0 {
+				l.StopTimer(timer)
+				delete(set, timer)
+			} else {
+				l.SetTimer(timer, at, func(int64) { fired = append(fired, at) })
+				set[timer] = at
+			}
+			if len(l.timers) != len(set) {
+				t.Fatalf("%d timers, want %d", len(l.timers), len(set))
+			}
+			for i, timer := range l.timers {
+				if timer.slot != i+1 || timer.at != set[timer] || timer.at < l.timers[0].at {
+					t.Fatalf("timer %d is for %d and has slot %d", i, timer.at, timer.slot)
+				}
+			}
+		}
+		if l.fireTimers(50); !slices.Equal(fired, slices.Sorted(maps.Values(set))) {
+			t.Fatal(fired)
+		}
+	}
+}
+
+// netpoll remembers only the earliest wish for a wake-up. Nothing else wakes these loops for an hour, so a later wish
+// that is not repeated is never met. A slow machine can only make this test weaker.
+func TestWakeUpAfterAnEarlierOne(t *testing.T) {
+	const earlier, laterMs = int64(50 * time.Millisecond), 200
+	quiet := func(o *Options) { o.RetentionNs = int64(time.Hour) }
+
+	t.Run("commit deadline", func(t *testing.T) {
+		f := newFixture(t, 1, quiet)
+		p := f.create("t", 1).Partition(0)
+		f.hold()
+		f.append(p, "v")
+		told := make(chan error, 1)
+		f.on(p.Stream(), func(l *Loop) {
+			l.net.WakeAt(netpoll.Now() + earlier)
+			to := errorFunc(func(err error) { told <- err })
+			l.Park(l.LastBatch(), Waiter{To: to, Deadline: netpoll.Now() + laterMs*1e6})
+		})
+		f.await("the deadline", func() bool { return len(told) > 0 })
+		if err := <-told; !errors.Is(err, problem.CommitTimeout) {
+			t.Error(err)
+		}
+	})
+
+	t.Run("key expiry", func(t *testing.T) {
+		f := newFixture(t, 1, quiet)
+		f.must(f.withKey("n", func(l *Loop, k Key) (Write, error) {
+			l.net.WakeAt(netpoll.Now() + earlier)
+			return l.PutKey(k, nil, engine.KVOptions{TTLMs: laterMs}, nil)
+		}))
+		f.await("the expiry", func() bool { return f.Engine().KVKeys() == 0 })
+	})
+}

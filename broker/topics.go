@@ -1,0 +1,158 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// Topic finds a topic by its name.
+func (b *Broker) Topic(name []byte) (*engine.Topic, error) {
+	if t := b.options.Engine.Topic(name); t != nil {
+		return t, nil
+	}
+	return nil, topicError(engine.ErrNoTopic, string(name))
+}
+
+// Partition finds a partition by its topic's name.
+func (b *Broker) Partition(topic []byte, n uint32) (*engine.Partition, error) {
+	t, err := b.Topic(topic)
+	if err != nil {
+		return nil, err
+	}
+	return PartitionOf(t, n)
+}
+
+// PartitionOf finds a partition of t.
+func PartitionOf(t *engine.Topic, n uint32) (*engine.Partition, error) {
+	if p := t.Partition(n); p != nil {
+		return p, nil
+	}
+	return nil, problem.UnknownPartition.With("topic %q has %d partitions", t.Name(), t.Partitions())
+}
+
+// DefaultSpec is a topic with the default settings.
+func (b *Broker) DefaultSpec(name string) engine.TopicSpec {
+	return engine.TopicSpec{Name: name, Partitions: b.options.DefaultPartitions, Mode: b.options.DefaultMode}
+}
+
+// AutoCreate creates the missing topic of a write of size bytes, and never returns nil: on success r has to Wait.
+// refusal is why the write would fail on a topic with the default settings; then no topic is made for it.
+func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) error {
+	spec := l.broker.DefaultSpec(string(name))
+	if !l.broker.options.AutoCreate {
+		return topicError(engine.ErrNoTopic, spec.Name)
+	}
+	if err := l.Route(r, Catalogue); err != nil {
+		return err
+	}
+	if b := l.shard.CreatingTopic(name); b != nil { // perhaps with other settings: those count then
+		return &Wait{batch: b}
+	}
+	if refusal != nil {
+		return refusal
+	}
+	if spec.Mode == engine.Rocket {
+		size = 0 // its messages need no room in a batch
+	}
+	c, err := l.room(aof.NoData, max(size, commandBytes))
+	if err != nil {
+		return err
+	}
+	made, err := l.shard.CreateTopic(c.batch, spec)
+	if err != nil {
+		return topicError(err, spec.Name)
+	}
+	return &Wait{batch: made.Batch}
+}
+
+// Topic finds a topic by its name.
+func (c *Call) Topic(name string) (*engine.Topic, error) {
+	return find(c, func() (*engine.Topic, error) { return c.broker.Topic([]byte(name)) })
+}
+
+// Topics are those that the token reaches, by name.
+func (c *Call) Topics() []*engine.Topic {
+	return slices.DeleteFunc(c.broker.Engine().Topics(), func(t *engine.Topic) bool { return !c.Reaches(t.Name()) })
+}
+
+// CreateTopic makes sure that there is a topic with what spec asks for, and tells how many partitions that has.
+func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bool, err error) {
+	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		open, err := l.room(aof.NoData, commandBytes)
+		if err != nil {
+			return command{}, err
+		}
+		got, err := l.shard.CreateTopic(open.batch, spec)
+		partitions, created = got.Partitions, got.State == engine.Created
+		switch {
+		case err != nil:
+			return command{}, topicError(err, spec.Name)
+		case got.State == engine.Exists:
+			return command{}, l.confirm(&c.Request)
+		case got.State == engine.Changing:
+			return command{}, &Wait{batch: got.Batch}
+		case got.State == engine.Pending:
+			return command{batch: got.Batch, shared: true}, nil
+		}
+		return command{batch: got.Batch, concern: l.CommandConcern()}, nil
+	})
+	return partitions, created, err
+}
+
+// DeleteTopic removes a topic, with its messages and what groups committed in it.
+func (c *Call) DeleteTopic(name string) error {
+	return c.changeTopic(name, aof.NoRoom, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+		return s.DeleteTopic(b, []byte(name))
+	})
+}
+
+// GrowTopic makes sure that a topic has so many partitions.
+func (c *Call) GrowTopic(name string, partitions uint32) error {
+	return c.changeTopic(name, aof.NoData, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
+		return s.GrowTopic(b, []byte(name), partitions)
+	})
+}
+
+func (c *Call) changeTopic(
+	name string, refused aof.Shortage, change func(*engine.Shard, *record.Batch) (engine.TopicChange, error),
+) error {
+	return c.write(Catalogue, func(l *Loop) (command, error) {
+		open, err := l.room(refused, commandBytes)
+		if err != nil {
+			return command{}, err
+		}
+		got, err := change(l.shard, open.batch)
+		switch {
+		case err != nil:
+			return command{}, topicError(err, name)
+		case got.Batch == nil:
+			return command{}, l.confirm(&c.Request)
+		case got.Again:
+			return command{}, &Wait{batch: got.Batch}
+		}
+		return command{batch: got.Batch, concern: l.CommandConcern()}, nil
+	})
+}
+
+func topicError(err error, name string) error {
+	switch {
+	case errors.Is(err, engine.ErrTopicExists):
+		return problem.TopicExists.With("topic %q exists with other settings", name)
+	case errors.Is(err, engine.ErrTopicName):
+		return problem.BadTopic
+	case errors.Is(err, engine.ErrPartitions):
+		return problem.BadPartitions
+	case errors.Is(err, engine.ErrNoTopic):
+		return problem.UnknownTopic.With("topic %q does not exist", name)
+	case errors.Is(err, engine.ErrShrink):
+		return problem.FewerPartitions
+	case errors.Is(err, engine.ErrTopicLimit):
+		return problem.Overloaded.With("%v", err)
+	}
+	return err
+}

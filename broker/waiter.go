@@ -1,0 +1,176 @@
+package broker
+
+import (
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+)
+
+// Waiter waits for a batch. It is plain data in the batch's list, so parking allocates nothing.
+type Waiter struct {
+	To       Receiver          // nil once it was told
+	Order    *Order            // nil: it may be told before earlier waiters
+	Target   *engine.Partition // if set, the waiter fails when the topic is deleted earlier in the log
+	Deadline int64             // by netpoll.Now
+	Concern  Concern
+	Soft     bool // at the deadline report how far the write has come, instead of problem.CommitTimeout
+	Partial  bool // some of the request may be in an earlier batch, so "it was not stored" cannot be promised
+}
+
+// Receiver is told once, on the waiter's loop, what became of a write. at is the time by netpoll.Now.
+type Receiver interface {
+	Done(o Outcome, at int64, err error)
+}
+
+// errorFunc is a Receiver that only asks whether the batch was committed.
+type errorFunc func(error)
+
+func (f errorFunc) Done(_ Outcome, _ int64, err error) { f(err) }
+
+// Outcome is how far a write had come when its waiter was told.
+type Outcome struct {
+	Index   uint64 // of its frame; 0: not known
+	Durable bool   // committed: no failure that the cluster survives takes it back
+	Synced  bool   // its concern is met
+	Rocket  bool   // it is in memory only
+	Acked   int    // voters that have it; 0: not asked for
+}
+
+// Order has the waiters that share it told in the order of their batches, whatever their concerns and deadlines: a
+// connection's answers must leave in the order of its requests. It belongs to one loop. The zero value is ready.
+type Order struct {
+	scan     uint64 // the last scan that saw one of its waiters and kept it
+	trailing int    // its waiters in waits.trailing
+}
+
+// waits is everything on a loop that waits for the log or the cluster.
+//
+// Deadlines are found by a scan that runs only when the earliest has passed, by default once in five seconds. A heap
+// would cost every request something to spare that scan.
+type waits struct {
+	loop     *Loop
+	deadline int64 // of the next scan; 0: none
+	scans    uint64
+	trailing []trailing // in log order
+	wanted   uint64     // the log wakes the loop when this index is everywhere; 0: none
+	retries  []retry    // for room in a batch, oldest first
+	barrier  barrier
+}
+
+// Park has w told about b, an uncommitted batch of this loop that an operation has just returned.
+func (l *Loop) Park(b *record.Batch, w Waiter) {
+	c := b.Tag.(*commit)
+	c.waiters = append(c.waiters, w)
+	if w.Concern == ConcernAsync {
+		b.Synced = c.onSynced
+	}
+	l.waits.scanBy(w.Deadline)
+}
+
+// commitDeadline is that of a wait that begins now.
+func (l *Loop) commitDeadline() int64 { return netpoll.Now() + l.broker.options.CommitTimeoutNs }
+
+// waiting yields the waiters of c that have not been told.
+func (c *commit) waiting(yield func(*Waiter) bool) {
+	for i := range c.waiters {
+		if w := &c.waiters[i]; w.To != nil && !yield(w) {
+			return
+		}
+	}
+}
+
+func (c *commit) fail(err error) {
+	for w := range c.waiting {
+		w.tell(Outcome{}, 0, err)
+	}
+}
+
+func (w *Waiter) tell(o Outcome, at int64, err error) {
+	to := w.To
+	w.To = nil
+	to.Done(o, at, err)
+}
+
+func (q *waits) committed(c *commit, at int64) {
+	for w := range c.waiting {
+		if !q.trail(w, c.batch.Index) {
+			q.tellCommitted(w, c.batch.Index, at, true)
+		}
+	}
+}
+
+// tellCommitted tells w that its batch is committed as number index, and whether its concern is met.
+func (q *waits) tellCommitted(w *Waiter, index uint64, at int64, met bool) {
+	o := Outcome{Index: index, Durable: true, Synced: met}
+	if w.Concern == ConcernAll {
+		if o.Acked = 1; q.loop.replicas != nil {
+			o.Acked = max(1, q.loop.replicas.Holders(index))
+		}
+	}
+	switch {
+	case w.Target != nil && w.Target.GoneAt() != 0 && index > w.Target.GoneAt():
+		w.tell(o, at, problem.UnknownTopic.With("the topic was deleted before this was written"))
+	case met || w.Soft:
+		w.tell(o, at, nil)
+	default:
+		q.loop.counters.CommitTimeouts.Add(1)
+		e := problem.CommitTimeout.With("The write is committed, but not on every voter: %d have it", o.Acked)
+		e.Acked = o.Acked
+		w.tell(o, at, e)
+	}
+}
+
+// scanBy asks for a scan at deadline or earlier.
+func (q *waits) scanBy(deadline int64) {
+	if q.deadline == 0 || deadline < q.deadline {
+		q.deadline = deadline
+	}
+}
+
+func (q *waits) scanIfDue() {
+	l := q.loop
+	if q.deadline != 0 && l.net.Now() >= q.deadline || q.wanted != 0 && l.replicas.Everywhere() >= q.wanted {
+		q.scan(netpoll.Now())
+	}
+}
+
+// scan tells, oldest first, the writes that are as safe as they asked for and the requests whose time is up.
+func (q *waits) scan(at int64) {
+	q.scans++
+	q.deadline = 0
+	q.scanTrailing(at)
+	for c := range q.loop.uncommitted {
+		for w := range c.waiting {
+			q.scanWaiter(c, w, at)
+		}
+	}
+	q.scanBarrier(at)
+	q.scanRetries(at)
+}
+
+func (q *waits) scanWaiter(c *commit, w *Waiter, at int64) {
+	synced := c.synced && w.Concern == ConcernAsync
+	switch {
+	case q.blocked(w), !synced && w.Deadline > at:
+		q.keep(w, at)
+	case synced:
+		w.tell(Outcome{Index: c.batch.Index, Synced: true}, at, nil)
+	case w.Soft:
+		q.loop.counters.CommitTimeouts.Add(1)
+		w.tell(Outcome{}, at, nil)
+	default:
+		q.loop.counters.CommitTimeouts.Add(1)
+		w.tell(Outcome{}, at, problem.CommitTimeout)
+	}
+}
+
+// blocked tells whether this scan has kept a waiter that must be told before w.
+func (q *waits) blocked(w *Waiter) bool { return w.Order != nil && w.Order.scan == q.scans }
+
+func (q *waits) keep(w *Waiter, at int64) {
+	if w.Order != nil {
+		w.Order.scan = q.scans
+	}
+	q.scanBy(max(w.Deadline, at+1e6))
+}

@@ -1,0 +1,23 @@
+package raftlog
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// labelBytesMax keeps an id a label of a host name (RFC 1035 section 2.3.4): certificates carry it as one.
+const labelBytesMax = 63
+
+var hostText = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+
+// IsHostText reports whether text is letters, digits, '-', '_' and '.', and begins with a letter or digit.
+func IsHostText(text string) bool { return hostText.MatchString(text) }
+
+// CheckNodeID is the rule for the id of a node that starts, or is added to a cluster.
+func CheckNodeID(id string) error {
+	if len(id) > labelBytesMax || !IsHostText(id) {
+		return fmt.Errorf("node id %q: want 1 to %d letters, digits, '-', '_' or '.', a letter or digit first",
+			id, labelBytesMax)
+	}
+	return nil
+}
