@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ayder/internal/backup"
-	"ayder/internal/manual"
+	"ayder/cmd/ayder/internal/backup"
+	"ayder/cmd/ayder/internal/manual"
 )
 
 // Contents implements plain.Backup.

@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/backup"
+	"ayder/cmd/ayder/internal/backup"
 	"ayder/internal/testkit/proc"
 )
 

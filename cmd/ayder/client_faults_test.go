@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/cli"
+	"ayder/cmd/ayder/internal/cli"
 	"ayder/internal/testkit/proc"
 )
 

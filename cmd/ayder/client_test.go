@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli"
+	"ayder/cmd/ayder/internal/cli"
 	"ayder/internal/testkit/proc"
 )
 

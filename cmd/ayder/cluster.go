@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"ayder/broker"
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/raftlog"
 )
 

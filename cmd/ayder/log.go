@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/config"
 )
 
 // The server's log goes through a queue, because a write to stderr blocks for as long as nobody reads it, and neither a

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/testkit/proc"
 )
 

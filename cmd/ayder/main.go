@@ -26,8 +26,8 @@ import (
 	"syscall"
 	"time"
 
-	"ayder/internal/cli"
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/cli"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/uring"
 	"ayder/raftlog"
 )

@@ -5,9 +5,9 @@ import (
 	"io"
 	"strings"
 
-	"ayder/internal/cli"
-	"ayder/internal/config"
-	"ayder/internal/manual"
+	"ayder/cmd/ayder/internal/cli"
+	"ayder/cmd/ayder/internal/config"
+	"ayder/cmd/ayder/internal/manual"
 )
 
 // shells are what completion is for.

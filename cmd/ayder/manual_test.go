@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/cli"
-	"ayder/internal/config"
-	"ayder/internal/manual"
+	"ayder/cmd/ayder/internal/cli"
+	"ayder/cmd/ayder/internal/config"
+	"ayder/cmd/ayder/internal/manual"
 )
 
 // The manual names every command, flag and setting, and is a page that man can show.

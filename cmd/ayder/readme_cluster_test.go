@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/testkit/proc"
 )
 

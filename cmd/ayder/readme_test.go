@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/cli"
+	"ayder/cmd/ayder/internal/cli"
 	"ayder/internal/testkit/proc"
 )
 

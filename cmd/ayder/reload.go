@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/auth"
-	"ayder/internal/config"
 	"ayder/raftlog"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/testkit/proc"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/engine"
-	"ayder/internal/config"
 	"ayder/internal/record"
 	"ayder/internal/testkit/proc"
 )

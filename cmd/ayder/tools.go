@@ -7,7 +7,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
-	"ayder/internal/backup"
+	"ayder/cmd/ayder/internal/backup"
 )
 
 // The commands that only look at a directory. Their findings go to standard output, and an error to standard error

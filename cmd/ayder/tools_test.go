@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"ayder/aof"
-	"ayder/internal/config"
+	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/record"
 	"ayder/internal/testkit/proc"
 )

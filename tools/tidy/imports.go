@@ -13,15 +13,35 @@ import (
 var arrows = map[string][]string{
 	// The only place that reads flags and the environment and wires everything together.
 	"cmd/ayder/...": {
-		"api", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog", "internal/...", "cmd/ayder/...",
+		"api", "api/plain", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
+		"internal/...", "cmd/ayder/...",
 	},
-	// The HTTP face. It hands record.Batch from the engine to the log, without knowing either's
-	// inside.
+	"cmd/ayder/internal/cli":    {"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "aof"},
+	"cmd/ayder/internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
+	"cmd/ayder/internal/manual": {},
+	// The HTTP face. It writes only through the broker.
 	"api": {
-		"engine", "netpoll", "httpparse", "docs",
-		"internal/auth", "internal/cloudevent", "internal/console", "internal/metrics", "internal/jsonscan",
-		"internal/query", "internal/schema", "internal/timing", "internal/record",
+		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
+		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
 	},
+	"api/plain": {
+		"api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
+		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
+	},
+	"api/page":   {"broker", "broker/eval", "internal/cloudevent", "internal/jsonscan", "internal/record"},
+	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record"},
+	"api/wire":   {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
+	// What every face asks for; knows no HTTP.
+	"broker": {
+		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll",
+		"internal/auth", "internal/metrics", "internal/query", "internal/record", "internal/schema",
+	},
+	"broker/eval": {
+		"broker/problem", "engine", "netpoll",
+		"internal/jsonscan", "internal/metrics", "internal/query", "internal/record", "internal/schema",
+	},
+	"broker/problem":    {},
+	"broker/brokertest": {"engine", "aof", "raftlog", "netpoll", "internal/..."},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine": {"internal/record"},
 	// Sockets in, bytes out; knows no HTTP.
@@ -37,20 +57,12 @@ var arrows = map[string][]string{
 	"aof/internal/disk":   {"internal/uring"},
 	// Raft around the same log.
 	"raftlog": {"aof", "aof/repair", "internal/record"},
-	// Reads each limit and default from the package that enforces it.
-	"internal/config": {
-		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/manual",
-		"internal/record",
-	},
 
 	"internal/record":      {},
 	"internal/uring":       {},
 	"internal/mailbox":     {},
 	"internal/timing":      {},
-	"internal/metrics":     {"internal/timing"},                                             // renders its snapshots
-	"internal/cli":         {"internal/manual", "internal/backup", "internal/units", "aof"}, // describes its commands
-	"internal/backup":      {"aof/...", "engine", "raftlog", "internal/record"},             // copies logs, and makes them again
-	"internal/manual":      {},
+	"internal/metrics":     {"internal/timing"}, // renders its snapshots
 	"internal/auth":        {"internal/units"},
 	"internal/units":       {},
 	"internal/console":     {},
@@ -77,12 +89,12 @@ var modules = map[string][]string{
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
-	"github.com/spf13/pflag":                  {"internal/config", "internal/cli", "cmd/ayder/..."},
+	"github.com/spf13/pflag":                  {"cmd/ayder/..."},
 	"github.com/klauspost/compress":           {"api", "internal/schema"}, // gzip bodies, Avro files
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
-		"internal/uring", "netpoll", "aof", "raftlog", "cmd/ayder/...", "bench/...", "tools/...",
+		"internal/uring", "netpoll", "aof/...", "raftlog", "cmd/ayder/...", "bench/...", "tools/...",
 	},
 	"go.yaml.in/yaml/v3":               {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":               {},       // what queries are compared with, in test files

@@ -29,10 +29,20 @@ func checkSizes(t *tree) []fault {
 		measure("the file", 1, s.lines(), fileLinesMax)
 		for _, fn := range s.functions() {
 			first, last := s.line(fn.Pos()), s.line(fn.End())
-			measure(functionName(fn), first, last-first+1, functionLinesMax)
+			measure(functionName(fn), first, last-first+1-cases(fn), functionLinesMax)
 		}
 	})
 	return faults
+}
+
+// cases counts the labels of a function's switches. They are free: one long switch reads better than its fragments.
+func cases(fn *ast.FuncDecl) (n int) {
+	for node := range ast.Preorder(fn) {
+		if _, ok := node.(*ast.CaseClause); ok {
+			n++
+		}
+	}
+	return n
 }
 
 // checkMethods finds types with too many methods. One that is written once for each system counts once.

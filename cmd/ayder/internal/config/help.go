@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"ayder/internal/manual"
+	"ayder/cmd/ayder/internal/manual"
 )
 
 // Help writes every setting, grouped, with its flag, type, default and variable.
