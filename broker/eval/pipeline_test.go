@@ -125,7 +125,7 @@ func (s *stepper) drain() uint64 {
 func (s *stepper) neverIdle() {
 	later := netpoll.Now() + int64(time.Hour)
 	for i := range s.sources {
-		s.sources[i].heard, s.sources[i].woke = later, later
+		s.sources[i].grewAt, s.sources[i].woke = later, later
 	}
 }
 
