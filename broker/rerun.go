@@ -14,6 +14,7 @@ import (
 // Elsewhere says that the request belongs on the loop with this index.
 type Elsewhere int
 
+// Error implements error.
 func (e Elsewhere) Error() string { return "the request belongs on loop " + strconv.Itoa(int(e)) }
 
 // ErrStall says that no batch has room just now. See Loop.Retry.
@@ -26,6 +27,7 @@ type Wait struct {
 	loop  *Loop         // for all that this loop has in flight
 }
 
+// Error implements error.
 func (*Wait) Error() string { return "the request must wait for a commit" }
 
 // waitFor is a Wait for b, or nil if there is no batch.

@@ -45,6 +45,7 @@ func newError(status int, code, message string) *Error {
 	return e
 }
 
+// Error implements error.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
 // With is e with a more precise message.

@@ -23,6 +23,7 @@ type Error struct {
 // Offsets is the range of a partition.
 type Offsets struct{ Earliest, Next uint64 }
 
+// Error implements error.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
 // Is compares by code, so that errors.Is matches copies too.
@@ -66,5 +67,8 @@ type Absent struct {
 	Shard int
 }
 
+// Error implements error.
 func (a *Absent) Error() string { return a.Err.Error() }
+
+// Unwrap returns the refusal.
 func (a *Absent) Unwrap() error { return a.Err }
