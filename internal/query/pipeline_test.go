@@ -120,7 +120,11 @@ func pick[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 func TestContinuousEqualsBatch(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
-	for n := range 300 {
+	cases := 300
+	if testing.Short() {
+		cases = 50
+	}
+	for n := range cases {
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
 		lateness := rng.IntN(300)
 		window := pick(rng, fmt.Sprintf(`"size_ms":%d`, 1+rng.IntN(100)),

@@ -1,0 +1,12 @@
+package engine
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	// As in the server. The models make much garbage on a small heap: at 100, collecting it takes a third of the time.
+	debug.SetGCPercent(400)
+	m.Run()
+}
