@@ -15,7 +15,7 @@ import (
 
 // rewriter replaces neighbouring sealed segments by one file with what is alive in them.
 //
-//	segments a … z ──► read, verify, keep live sections ──► a.aof.tmp ──► synced ──► renamed to a.aof ──► b … z removed
+//	segments a … z ──► verify, keep live sections ──► a.aof.tmp ──► synced ──► renamed to a.aof ──► b … z removed
 //	                   index them                      ──► a.aof.idx.tmp ──► synced ──► renamed to a.idx
 //
 // A frame keeps index, term, time, marks and kind, and loses the sections that are dead, commands (a checkpoint has

@@ -19,7 +19,7 @@ import (
 
 // The transport: how raft speaks to other nodes, and where three of the cluster's promises are kept.
 //
-//	R1  the server side answers an AppendEntries with success only when this node's disk holds its last entry. Raft has
+//	R1  the server answers an AppendEntries with success only when this node's disk holds its last entry. Raft has
 //	    placed the entries by then; its answer waits here, and the answers after it too, in order (transport_serve.go)
 //	R2  the client side lowers the commit index that it sends to what is safe (match.go)
 //	lease  begins when a request was sent that a majority agreed to (match.go)
