@@ -8,7 +8,8 @@ import (
 // joinForLong makes a member for the topic t whose session outlasts the test.
 func (f *fixture) joinForLong(group, member string) assignmentAnswer {
 	f.t.Helper()
-	return f.must("POST", "/broker/groups/"+group+"/join", fmt.Sprintf(`{"member":%q,"topics":["t"],"session_ms":300000}`, member))
+	return f.must("POST", "/broker/groups/"+group+"/join",
+		fmt.Sprintf(`{"member":%q,"topics":["t"],"session_ms":300000}`, member))
 }
 
 // Member a loses partitions 2 and 3 to b, who gets them with the last step of each case and no sooner.
@@ -43,8 +44,9 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 				case "new leader":
 					f.broker.BeginTerm()
 				default:
-					f.must("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":%q,"partition":%s,"offset":0,"member":"a","generation":%d}`,
-						group, step[len("commit "):], a.Generation))
+					f.must("POST", "/broker/commit",
+						fmt.Sprintf(`{"topic":"t","group":%q,"partition":%s,"offset":0,"member":"a","generation":%d}`,
+							group, step[len("commit "):], a.Generation))
 				}
 			}
 			wantPlaces(t, fmt.Sprint("b's after ", steps), f.beat(group, "b", 0).Assigned, "t/2", "t/3")
@@ -52,7 +54,8 @@ func TestWhatAcknowledgesRevokedPartitions(t *testing.T) {
 	})
 }
 
-// A heartbeat hears of the rebalance while the member is still working on a page that has messages of the revoked partition.
+// A heartbeat hears of the rebalance while the member is still working on a page that has messages of the revoked
+// partition.
 func TestCommitAcknowledgesOnlyWhatAPollHasTold(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(2)
@@ -60,12 +63,13 @@ func TestCommitAcknowledgesOnlyWhatAPollHasTold(t *testing.T) {
 	f.must("GET", "/broker/groups/g/poll?member=a", "")
 	f.joinForLong("g", "b")
 	a := f.must("POST", "/broker/groups/g/heartbeat", `{"member":"a"}`)
-	f.must("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":0,"offset":0,"member":"a","generation":%d}`, a.Generation))
+	f.must("POST", "/broker/commit",
+		fmt.Sprintf(`{"topic":"t","group":"g","partition":0,"offset":0,"member":"a","generation":%d}`, a.Generation))
 	wantPlaces(t, "b's", f.beat("g", "b", 0).Assigned)
 }
 
-// The rebalance that wakes such a poll is told to the member, and not taken for acknowledged, even if an earlier try of the poll
-// is still waiting and is answered first.
+// The rebalance that wakes such a poll is told to the member, and not taken for acknowledged, even if an earlier try of
+// the poll is still waiting and is answered first.
 func TestPollWithoutAGenerationWaits(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(2)

@@ -50,7 +50,8 @@ func TestPipelinedWritesForManyLoopsKeepTheirOrder(t *testing.T) {
 		fmt.Fprint(c, post(fmt.Sprint("/broker/topics/t/produce?partition=", i%4), "x"))
 	}
 	for i := range 200 {
-		if _, body := answer(t, r, "POST"); !strings.Contains(body, fmt.Sprintf(`"offset":%d,"partition":%d,`, i/4, i%4)) {
+		_, body := answer(t, r, "POST")
+		if !strings.Contains(body, fmt.Sprintf(`"offset":%d,"partition":%d,`, i/4, i%4)) {
 			t.Fatalf("answer %d: %s", i, body)
 		}
 	}

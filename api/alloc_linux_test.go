@@ -129,8 +129,10 @@ func TestProduceAllocatesNothing(t *testing.T) {
 	if strings.Contains(packed, "}") {
 		t.Fatal("choose another body")
 	}
-	compressed := strings.Replace(post("/broker/topics/t/produce?partition=0", packed), "Host", "Content-Encoding: gzip\r\nHost", 1)
-	keyed := strings.Replace(post("/broker/topics/t/produce?key=user%207&timing=1&ts_ms=5&concern=async", value), "Host", "X-Ayder-H-Trace: abc\r\nHost", 1)
+	compressed := strings.Replace(post("/broker/topics/t/produce?partition=0", packed), "Host",
+		"Content-Encoding: gzip\r\nHost", 1)
+	keyed := strings.Replace(post("/broker/topics/t/produce?key=user%207&timing=1&ts_ms=5&concern=async", value),
+		"Host", "X-Ayder-H-Trace: abc\r\nHost", 1)
 	f := newFixture(t, "uring", diskLog(t), func(o *settings) { o.Tokens = auth.NewHolder(tokens) })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":4}`)
 	f.call("POST", "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
@@ -150,7 +152,10 @@ func TestProduceAllocatesNothing(t *testing.T) {
 		{"ndjson", post("/broker/topics/t/produce-ndjson?partition=0", strings.Repeat(`[1,2,"three"]`+"\n", 10)), 1},
 		{"gzip", compressed, 1},
 		{"rocket", post("/broker/topics/r/produce?partition=0", value), 1},
-		{"key-value put", strings.Replace(post("/kv/ns/user%2F7?concern=async&ttl_ms=86400000", value), "POST", "PUT", 1), 1},
+		{
+			"key-value put",
+			strings.Replace(post("/kv/ns/user%2F7?concern=async&ttl_ms=86400000", value), "POST", "PUT", 1), 1,
+		},
 		{"pipelined puts", strings.Repeat(post("/kv/ns/key", value), 4), 4},
 		{"key-value get", post("/kv/ns/key", value) + get("/kv/ns/key"), 2},
 		{"health", get("/health"), 1},
@@ -175,7 +180,8 @@ func TestProduceAllocatesNothing(t *testing.T) {
 			for try := 1; ; try++ {
 				objects, size := c.measure(request, tt.answers, rounds)
 				t.Logf("%.4f objects and %.2f bytes per request", objects, size)
-				if objects < 0.01 && (size < 20 || tt.name == "rocket" && size < 160) { // there the message itself is counted
+				// there the message itself is counted
+				if objects < 0.01 && (size < 20 || tt.name == "rocket" && size < 160) {
 					return
 				}
 				if try == 3 {

@@ -36,7 +36,10 @@ func TestFilesOfTheLogAreReadInRanges(t *testing.T) {
 		t.Error(status, m)
 	}
 	for _, c := range []struct{ path, want string }{
-		{"file@1", oneFileText}, {"file@1?offset=4", oneFileText[4:]}, {"file@1?offset=4&max_bytes=5", "bytes"}, {"file%401?max_bytes=3", "the"},
+		{"file@1", oneFileText},
+		{"file@1?offset=4", oneFileText[4:]},
+		{"file@1?offset=4&max_bytes=5", "bytes"},
+		{"file%401?max_bytes=3", "the"},
 	} {
 		status, text, h := f.raw("GET", "/admin/backup/"+c.path, "")
 		if status != 200 || string(text) != c.want || h.Get("Content-Type") != "application/octet-stream" {
@@ -47,11 +50,15 @@ func TestFilesOfTheLogAreReadInRanges(t *testing.T) {
 	f.refused("GET", "/admin/backup/file@2", "").want(t, "another id", 410, "file_gone", "file")
 	f.refused("GET", "/admin/backup/rotten@1", "").want(t, "damage", 500, "storage_damaged", "checksum")
 	f.refused("GET", "/admin/backup/file@1?offset=latest", "").want(t, "a word", 400, "bad_parameter", "bytes")
-	for _, bad := range []string{"file", "@1", "file@", "a%2Fb@1", "..%2Fx@1", "%00@1", "file@x", "file@1%2F", "FILE@1", strings.Repeat("f", 130) + "@1"} {
+	for _, bad := range []string{
+		"file", "@1", "file@", "a%2Fb@1", "..%2Fx@1", "%00@1", "file@x", "file@1%2F", "FILE@1",
+		strings.Repeat("f", 130) + "@1",
+	} {
 		f.refused("GET", "/admin/backup/"+bad, "").want(t, bad, 400, "bad_path", "")
 	}
 	f.refused("GET", "/admin/backup/..@1", "").want(t, "a directory", 410, "file_gone", "..")
-	f.refused("GET", "/admin/backup/file@1", "", "Authorization", "Bearer reader").want(t, "no admin", http.StatusForbidden, "forbidden", "role admin")
+	f.refused("GET", "/admin/backup/file@1", "", "Authorization", "Bearer reader").
+		want(t, "no admin", http.StatusForbidden, "forbidden", "role admin")
 }
 
 func TestALogThatCannotBeCopied(t *testing.T) {

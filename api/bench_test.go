@@ -56,9 +56,12 @@ func BenchmarkProduce(b *testing.B) {
 	value := strings.Repeat("v", 64)
 	for name, text := range map[string]string{
 		"plain": post("/broker/topics/t/produce?partition=0", value),
-		"curl": "POST /broker/topics/t/produce?partition=0&key=user-7 HTTP/1.1\r\nHost: 127.0.0.1:1109\r\nUser-Agent: curl/8.5.0\r\nAccept: */*\r\n" +
-			"Authorization: Bearer dev\r\nContent-Length: 64\r\nContent-Type: application/x-www-form-urlencoded\r\n\r\n" + value,
-		"ndjson of 10": post("/broker/topics/t/produce-ndjson?partition=0", strings.Repeat(`{"user":"u-7","n":12}`+"\n", 10)),
+		"curl": "POST /broker/topics/t/produce?partition=0&key=user-7 HTTP/1.1\r\nHost: 127.0.0.1:1109\r\n" +
+			"User-Agent: curl/8.5.0\r\nAccept: */*\r\n" +
+			"Authorization: Bearer dev\r\nContent-Length: 64\r\nContent-Type: " +
+			"application/x-www-form-urlencoded\r\n\r\n" + value,
+		"ndjson of 10": post("/broker/topics/t/produce-ndjson?partition=0",
+			strings.Repeat(`{"user":"u-7","n":12}`+"\n", 10)),
 	} {
 		b.Run(name, func(b *testing.B) {
 			c, request := goneConn(b), []byte(text)

@@ -9,8 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// The log has a frame from when a clock was an hour ahead, of this server's life or of one before it. What is to expire does so
-// all the same, and nothing that is not: the log's time goes on.
+// The log has a frame from when a clock was an hour ahead, of this server's life or of one before it. What is to expire
+// does so all the same, and nothing that is not: the log's time goes on.
 func TestThingsExpireAfterAClockWasAhead(t *testing.T) {
 	t.Parallel()
 	for _, when := range []string{"while it runs", "before it began"} {
@@ -22,7 +22,8 @@ func TestThingsExpireAfterAClockWasAhead(t *testing.T) {
 					o.Engine = engine.New(engine.Config{Shards: 1})
 					b := record.NewBatch()
 					b.TimeMs = ahead
-					if err := o.Engine.ApplyReplay(frameOf(t, b.Seal(record.Header{Index: 1, Term: 1}, 1))); err != nil {
+					err := o.Engine.ApplyReplay(frameOf(t, b.Seal(record.Header{Index: 1, Term: 1}, 1)))
+					if err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -35,7 +36,10 @@ func TestThingsExpireAfterAClockWasAhead(t *testing.T) {
 			f.call("POST", "/broker/topics", `{"name":"rocket","partitions":1,"ttl_ms":600000,"mode":"rocket"}`)
 			f.produceTo("short", 0, "1")
 			f.produceTo("rocket", 0, "1")
-			waitFor(t, "the lock to be free", func() bool { status, _ := f.call("POST", "/kv/ns/lock?ttl_ms=300&cas=0", "you"); return status == 200 })
+			waitFor(t, "the lock to be free", func() bool {
+				status, _ := f.call("POST", "/kv/ns/lock?ttl_ms=300&cas=0", "you")
+				return status == 200
+			})
 			waitFor(t, "the message to go", func() bool {
 				_, m := f.call("GET", "/broker/topics/short", "")
 				return at(m["partition_list"].([]any)[0], "messages") == 0.0
@@ -80,7 +84,8 @@ func TestANewLeaderGoesOnFromTheLastStamp(t *testing.T) {
 		other, began := newOtherNode(1), uint64(time.Now().UnixMilli())
 		f.foreign(other.create(t, "t", 1), other.seal(t, func(b *record.Batch) {
 			b.TimeMs = began + 50e3
-			b.AppendRecord(other.engine.Topic([]byte("t")).Partition(0).Stream(), 0, &record.Record{TimeMs: began + stampAhead})
+			b.AppendRecord(other.engine.Topic([]byte("t")).Partition(0).Stream(), 0,
+				&record.Record{TimeMs: began + stampAhead})
 		}))
 		f.lead()
 		f.produceTo("t", 0, "1")

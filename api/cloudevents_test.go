@@ -41,11 +41,13 @@ func (f *fixture) sendBatch(path, body string, status int) map[string]any {
 func (f *fixture) events(path string) (events []map[string]any, next string) {
 	f.t.Helper()
 	status, text, header := f.raw("GET", "/cloudevents/"+path, "")
-	if err := json.Unmarshal(text, &events); status != 200 || err != nil || header.Get("Content-Type") != cloudBatchType {
+	err := json.Unmarshal(text, &events)
+	if status != 200 || err != nil || header.Get("Content-Type") != cloudBatchType {
 		f.t.Fatalf("%s: %d %s %v", path, status, text, err)
 	}
 	next = header.Get("Ayder-Next-Offset")
-	if link := header.Get("Link"); !strings.HasPrefix(link, "</cloudevents/") || !strings.HasSuffix(link, "&offset="+next+`>; rel="next"`) {
+	link := header.Get("Link")
+	if !strings.HasPrefix(link, "</cloudevents/") || !strings.HasSuffix(link, "&offset="+next+`>; rel="next"`) {
 		f.t.Errorf("Link: %s", link)
 	}
 	return events, next
@@ -61,14 +63,17 @@ func ids(events []map[string]any) (all []string) {
 func TestCloudEventsInEveryMode(t *testing.T) {
 	f := newFixture(t, "evio")
 	f.createTopic("t", 1)
-	if m := f.send("t", cloudEvent("1", `,"data":{"a":1},"time":"2018-04-05T17:31:00Z","n":5`), 200); m["offset"] != 0.0 || m["synced"] != true || m["durable"] != true {
+	m := f.send("t", cloudEvent("1", `,"data":{"a":1},"time":"2018-04-05T17:31:00Z","n":5`), 200)
+	if m["offset"] != 0.0 || m["synced"] != true || m["durable"] != true {
 		t.Fatal(m)
 	}
-	m := f.send("t", "plain \x00", 200, "Content-Type", "application/octet-stream", "ce-specversion", "1.0", "ce-id", "2", "ce-type", "t", "ce-source", "/s", "ce-name", "%E2%82%AC")
+	m = f.send("t", "plain \x00", 200, "Content-Type", "application/octet-stream", "ce-specversion", "1.0", "ce-id",
+		"2", "ce-type", "t", "ce-source", "/s", "ce-name", "%E2%82%AC")
 	if m["offset"] != 1.0 {
 		t.Fatal(m)
 	}
-	m = f.sendBatch("t", "["+cloudEvent("3", `,"datacontenttype":"text/plain","data":"x","partitionkey":"k"`)+","+cloudEvent("4", `,"data_base64":"/w=="`)+"]", 200)
+	m = f.sendBatch("t", "["+cloudEvent("3", `,"datacontenttype":"text/plain","data":"x","partitionkey":"k"`)+","+
+		cloudEvent("4", `,"data_base64":"/w=="`)+"]", 200)
 	if m["first_offset"] != 2.0 || m["count"] != 2.0 || m["offsets"] != nil {
 		t.Fatal(m)
 	}
@@ -78,9 +83,12 @@ func TestCloudEventsInEveryMode(t *testing.T) {
 		t.Fatal(events, next)
 	}
 	want := []string{
-		`{"data":{"a":1},"datacontenttype":"application/json","id":"1","n":"5","source":"/s","specversion":"1.0","time":"2018-04-05T17:31:00Z","type":"t"}`,
-		`{"data_base64":"cGxhaW4gAA==","datacontenttype":"application/octet-stream","id":"2","name":"€","source":"/s","specversion":"1.0","type":"t"}`,
-		`{"data":"x","datacontenttype":"text/plain","id":"3","partitionkey":"k","source":"/s","specversion":"1.0","type":"t"}`,
+		`{"data":{"a":1},"datacontenttype":"application/json","id":"1","n":"5","source":"/s","specversion":"1.0",` +
+			`"time":"2018-04-05T17:31:00Z","type":"t"}`,
+		`{"data_base64":"cGxhaW4gAA==","datacontenttype":"application/octet-stream","id":"2","name":"€",` +
+			`"source":"/s","specversion":"1.0","type":"t"}`,
+		`{"data":"x","datacontenttype":"text/plain","id":"3","partitionkey":"k","source":"/s","specversion":"1.0",` +
+			`"type":"t"}`,
 		`{"data_base64":"/w==","id":"4","source":"/s","specversion":"1.0","type":"t"}`,
 	}
 	for i := range want {
@@ -91,14 +99,17 @@ func TestCloudEventsInEveryMode(t *testing.T) {
 	// Who knows nothing of events reads messages: data, headers, key and time.
 	_, page := f.call("GET", "/broker/consume/t/g/0?limit=3", "")
 	first, third := page["messages"].([]any)[0].(map[string]any), page["messages"].([]any)[2].(map[string]any)
-	if first["value"] != `{"a":1}` || first["ts_ms"] != 1522949460000.0 || first["key"] != nil || third["key"] != "k" || third["value"] != "x" {
+	if first["value"] != `{"a":1}` || first["ts_ms"] != 1522949460000.0 || first["key"] != nil || third["key"] != "k" ||
+		third["value"] != "x" {
 		t.Errorf("%v %v", first, third)
 	}
-	if h := first["headers"].(map[string]any); h["ce_id"] != "1" || h["content-type"] != "application/json" || h["ce_n"] != "5" {
+	h := first["headers"].(map[string]any)
+	if h["ce_id"] != "1" || h["content-type"] != "application/json" || h["ce_n"] != "5" {
 		t.Error(h)
 	}
 	// And an event that was produced as a message is one.
-	f.putOne("t", 0, "7", "X-Ayder-H-ce_specversion", "1.0", "X-Ayder-H-ce_id", "own", "X-Ayder-H-ce_type", "t", "X-Ayder-H-ce_source", "/s", "X-Ayder-H-content-type", "application/json")
+	f.putOne("t", 0, "7", "X-Ayder-H-ce_specversion", "1.0", "X-Ayder-H-ce_id", "own", "X-Ayder-H-ce_type", "t",
+		"X-Ayder-H-ce_source", "/s", "X-Ayder-H-content-type", "application/json")
 	if events, _ = f.events("t?offset=5"); len(events) != 1 || events[0]["id"] != "own" || events[0]["data"] != 7.0 {
 		t.Error(events)
 	}
@@ -111,7 +122,8 @@ func TestCloudEventsOnce(t *testing.T) {
 	m := f.send("t", cloudEvent("1", ""), 200)
 	partition := m["partition"]
 	again := f.send("t", cloudEvent("1", `,"data":"other"`), 200)
-	if again["duplicate"] != true || again["offset"] != m["offset"] || again["partition"] != partition || again["synced"] != nil {
+	if again["duplicate"] != true || again["offset"] != m["offset"] || again["partition"] != partition ||
+		again["synced"] != nil {
 		t.Fatal(again)
 	}
 	again = f.send("t", "", 200, "ce-specversion", "1.0", "ce-id", "1", "ce-type", "u", "ce-source", "/s")
@@ -129,8 +141,12 @@ func TestCloudEventsOnce(t *testing.T) {
 	if m["first_offset"] != 0.0 || m["count"] != 2.0 {
 		t.Fatal(m)
 	}
-	m = f.sendBatch("t?partition=3", "["+strings.Join([]string{cloudEvent("b", ""), cloudEvent("c", ""), cloudEvent("a", ""), cloudEvent("c", ""), cloudEvent("d", "")}, ",")+"]", 200)
-	if offsets := fmt.Sprint(m["offsets"]); offsets != "[1 2 0 2 3]" || m["duplicates"] != 3.0 || m["count"] != 5.0 || m["synced"] != true || m["duplicate"] != nil {
+	m = f.sendBatch("t?partition=3", "["+strings.Join([]string{
+		cloudEvent("b", ""), cloudEvent("c", ""), cloudEvent("a", ""), cloudEvent("c", ""), cloudEvent("d", ""),
+	}, ",")+"]", 200)
+	offsets := fmt.Sprint(m["offsets"])
+	if offsets != "[1 2 0 2 3]" || m["duplicates"] != 3.0 || m["count"] != 5.0 || m["synced"] != true ||
+		m["duplicate"] != nil {
 		t.Fatal(m)
 	}
 	m = f.sendBatch("t?partition=3", "["+cloudEvent("d", "")+","+cloudEvent("a", "")+"]", 200)
@@ -146,7 +162,8 @@ func TestCloudEventsOnce(t *testing.T) {
 		if m = f.send("t?partition=4", cloudEvent(long, ""), 200); m["duplicate"] != want {
 			t.Error(i, m)
 		}
-		if m = f.send("t?partition=5&idempotency_key=own", cloudEvent(strconv.Itoa(i), ""), 200); m["duplicate"] != want {
+		m = f.send("t?partition=5&idempotency_key=own", cloudEvent(strconv.Itoa(i), ""), 200)
+		if m["duplicate"] != want {
 			t.Error(i, m)
 		}
 	}
@@ -161,9 +178,14 @@ func TestCloudEventsInFlight(t *testing.T) {
 	f.createTopic("t", 1)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	request := func(body, media string) string {
-		return "POST /cloudevents/t HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Type: " + media + "\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\n\r\n" + body
+		return "POST /cloudevents/t HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Type: " + media +
+			"\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\n\r\n" + body
 	}
-	bodies := []string{request(cloudEvent("1", ""), cloudType), request(cloudEvent("1", ""), cloudType), request("["+cloudEvent("1", "")+","+cloudEvent("2", "")+"]", cloudBatchType), request("["+cloudEvent("2", "")+","+cloudEvent("1", "")+"]", cloudBatchType)}
+	bodies := []string{
+		request(cloudEvent("1", ""), cloudType), request(cloudEvent("1", ""), cloudType),
+		request("["+cloudEvent("1", "")+","+cloudEvent("2", "")+"]", cloudBatchType),
+		request("["+cloudEvent("2", "")+","+cloudEvent("1", "")+"]", cloudBatchType),
+	}
 	type result struct {
 		i    int
 		text string
@@ -183,7 +205,9 @@ func TestCloudEventsInFlight(t *testing.T) {
 	f.log.Release()
 	for range bodies {
 		r := <-results
-		want := []string{`"offset":0,`, `"duplicate":true`, `"duplicates":1,"offsets":[0,1]`, `"duplicates":2,"offsets":[1,0]`}[r.i]
+		want := []string{
+			`"offset":0,`, `"duplicate":true`, `"duplicates":1,"offsets":[0,1]`, `"duplicates":2,"offsets":[1,0]`,
+		}[r.i]
 		if !strings.Contains(r.text, want) || !strings.Contains(r.text, `"durable":true`) {
 			t.Errorf("%d: %s", r.i, r.text)
 		}
@@ -208,7 +232,8 @@ func TestCloudEventsPlaces(t *testing.T) {
 	keyed := func(keys ...string) string {
 		var b strings.Builder
 		for i, k := range keys {
-			b.WriteString("," + cloudEvent("batch "+k+strconv.Itoa(i), map[bool]string{true: `,"partitionkey":"` + k + `"`}[k != ""]))
+			b.WriteString("," +
+				cloudEvent("batch "+k+strconv.Itoa(i), map[bool]string{true: `,"partitionkey":"` + k + `"`}[k != ""]))
 		}
 		return "[" + b.String()[1:] + "]"
 	}
@@ -216,14 +241,16 @@ func TestCloudEventsPlaces(t *testing.T) {
 		t.Error(m)
 	}
 	for _, where := range []string{"partition=2", "key=k"} {
-		if m := f.sendBatch("t?"+where, keyed("a", "b", "c", "d", "e"), 200); m["count"] != 5.0 || m["partitions"] != nil {
+		m := f.sendBatch("t?"+where, keyed("a", "b", "c", "d", "e"), 200)
+		if m["count"] != 5.0 || m["partitions"] != nil {
 			t.Error(m)
 		}
 	}
 	seen := map[any]bool{}
 	for i := range 64 { // keyless events are spread, and each is found again
 		m := f.send("t", cloudEvent(strconv.Itoa(i), ""), 200)
-		if again := f.send("t", cloudEvent(strconv.Itoa(i), ""), 200); again["duplicate"] != true || again["partition"] != m["partition"] {
+		again := f.send("t", cloudEvent(strconv.Itoa(i), ""), 200)
+		if again["duplicate"] != true || again["partition"] != m["partition"] {
 			t.Fatal(m, again)
 		}
 		seen[m["partition"]] = true
@@ -240,8 +267,9 @@ func TestCloudEventsPlaces(t *testing.T) {
 	}
 }
 
-// TestCloudEventsGoOnElsewhere: an event whose topic must be made first is read again after that, and goes on to the loop of its partition, while
-// the loop that has read it reads others. Under the race detector this fails as soon as the two share memory.
+// TestCloudEventsGoOnElsewhere: an event whose topic must be made first is read again after that, and goes on to the
+// loop of its partition, while the loop that has read it reads others. Under the race detector this fails as soon as
+// the two share memory.
 func TestCloudEventsGoOnElsewhere(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 4 })
 	var all sync.WaitGroup
@@ -249,7 +277,8 @@ func TestCloudEventsGoOnElsewhere(t *testing.T) {
 		all.Go(func() {
 			for i := range 50 {
 				id := fmt.Sprintf("%d-%d", sender, i)
-				status, m := f.call("POST", "/cloudevents/t"+id, cloudEvent(id, `,"data":"`+strings.Repeat(strconv.Itoa(sender), 100)+`"`))
+				status, m := f.call("POST", "/cloudevents/t"+id,
+					cloudEvent(id, `,"data":"`+strings.Repeat(strconv.Itoa(sender), 100)+`"`))
 				if status != 200 {
 					t.Error(status, m)
 					return
@@ -286,35 +315,49 @@ func TestCloudEventsRefused(t *testing.T) {
 		{"other", cloudType, `{"specversion":"1.0"}`, 400, "bad_cloudevent", "id: "},
 		{"other", cloudType, cloudEvent("1", `,"time":"noon"`), 400, "bad_cloudevent", "time: "},
 		{"other", cloudBatchType, one, 400, "bad_cloudevent", "array"},
-		{"other", cloudBatchType, "[" + one + `,{"specversion":"1.0","id":"2","type":"t"}]`, 400, "bad_cloudevent", "event 1: source: "},
+		{
+			"other", cloudBatchType, "[" + one + `,{"specversion":"1.0","id":"2","type":"t"}]`, 400, "bad_cloudevent",
+			"event 1: source: ",
+		},
 		{"other", "text/plain", "x", 400, "bad_cloudevent", "specversion: "},
 		{"other", "application/cloudevents+avro", "x", 415, "unsupported_media_type", "avro"},
 		{"other", "application/cloudevents-batch+xml", "x", 415, "unsupported_media_type", "xml"},
 		{"other", "application/cloudevents", one, 415, "unsupported_media_type", ""},
-		{"other", "application/cloudevents+json-seq", "[" + one + strings.Repeat(" ", inlineLinesBytes) + "]", 415, "unsupported_media_type", "json-seq"},
-		{"other", cloudType, cloudEvent("1", `,"partitionkey":"`+strings.Repeat("k", wire.KeyBytesMax+1)+`"`), 400, "bad_key", "partitionkey"},
+		{
+			"other", "application/cloudevents+json-seq", "[" + one + strings.Repeat(" ", inlineLinesBytes) + "]", 415,
+			"unsupported_media_type", "json-seq",
+		},
+		{
+			"other", cloudType, cloudEvent("1", `,"partitionkey":"`+strings.Repeat("k", wire.KeyBytesMax+1)+`"`), 400,
+			"bad_key", "partitionkey",
+		},
 		{"fast?dedupe=1", cloudType, one, 400, "needs_sealed", "dedupe"},
 		{"fast?idempotency_key=a", cloudType, one, 400, "needs_sealed", ""},
 	} {
 		status, m := f.call("POST", "/cloudevents/"+tt.path, tt.body, "Content-Type", tt.media)
-		if message, _ := m["message"].(string); status != tt.status || m["error"] != tt.code || !strings.Contains(message, tt.part) {
+		message, _ := m["message"].(string)
+		if status != tt.status || m["error"] != tt.code || !strings.Contains(message, tt.part) {
 			t.Errorf("%s %s %.100s: %d %v", tt.path, tt.media, tt.body, status, m)
 		}
 	}
-	if status, m := f.call("POST", "/cloudevents/other", "x", "Content-Type", "text/plain", "ce-specversion", "1.0", "ce-id", "", "ce-type", "t", "ce-source", "/s"); status != 400 || m["attribute"] != "id" {
+	status, m := f.call("POST", "/cloudevents/other", "x", "Content-Type", "text/plain", "ce-specversion", "1.0",
+		"ce-id", "", "ce-type", "t", "ce-source", "/s")
+	if status != 400 || m["attribute"] != "id" {
 		t.Error(status, m)
 	}
 	if events, _ := f.events("other"); len(events) != 0 {
 		t.Errorf("something was appended: %v", events)
 	}
 	for token, want := range map[string][2]int{"reader": {403, 200}, "writer": {200, 403}, "nobody": {401, 401}} {
-		post, _ := f.call("POST", "/cloudevents/allowed.t", one, "Content-Type", cloudType, "Authorization", "Bearer "+token)
+		post, _ := f.call("POST", "/cloudevents/allowed.t", one, "Content-Type", cloudType,
+			"Authorization", "Bearer "+token)
 		get, _, _ := f.raw("GET", "/cloudevents/allowed.t", "", "Authorization", "Bearer "+token)
 		if post != want[0] || get != want[1] {
 			t.Errorf("%s: %d %d", token, post, get)
 		}
 	}
-	if status, _ := f.call("POST", "/cloudevents/other", one, "Content-Type", cloudType, "Authorization", "Bearer writer"); status != 403 {
+	status, _ = f.call("POST", "/cloudevents/other", one, "Content-Type", cloudType, "Authorization", "Bearer writer")
+	if status != 403 {
 		t.Errorf("another prefix: %d", status)
 	}
 	// A rocket topic takes events, and remembers none.
@@ -353,7 +396,9 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 				header = append(header, "Content-Encoding", "gzip")
 			}
 			m := f.send("t?partition="+strconv.Itoa(p), body, 200, header...)
-			if m["count"] != float64(count) || round == 1 && (m["duplicate"] != true || m["duplicates"] != float64(count)) || round == 0 && m["offsets"] != nil {
+			if m["count"] != float64(count) ||
+				round == 1 && (m["duplicate"] != true || m["duplicates"] != float64(count)) ||
+				round == 0 && m["offsets"] != nil {
 				t.Fatalf("%.300s", fmt.Sprint(m))
 			}
 		}
@@ -376,7 +421,9 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 	if m := f.send("t", big, 200); m["synced"] != true {
 		t.Error(m)
 	}
-	if m := f.send("t", strings.Repeat("x", 100_000), 200, "ce-specversion", "1.0", "ce-id", "b", "ce-type", "t", "ce-source", "/s"); m["synced"] != true {
+	m := f.send("t", strings.Repeat("x", 100_000), 200, "ce-specversion", "1.0", "ce-id", "b", "ce-type", "t",
+		"ce-source", "/s")
+	if m["synced"] != true {
 		t.Error(m)
 	}
 }
@@ -399,14 +446,16 @@ func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
 		t.Error(events)
 	}
 	plain := f.follow("/broker/consume/t/g/0", wire.EventsType)
-	s, other := f.follow("/cloudevents/t?offset=0", wire.EventsType), f.follow("/cloudevents/t?offset=0&limit=3", wire.EventsType)
+	s, other := f.follow("/cloudevents/t?offset=0", wire.EventsType),
+		f.follow("/cloudevents/t?offset=0&limit=3", wire.EventsType)
 	f.send("t", cloudEvent("2", ""), 200)
 	f.putOne("t", 0, "plain")
 	for _, stream := range []*live{s, other} {
 		for i, id := range []string{"1", "2", "t@1/0/2"} {
 			e, err := stream.next()
 			var m map[string]any
-			if err != nil || json.Unmarshal([]byte(e.data), &m) != nil || e.id != strconv.Itoa(i) || m["id"] != id || m["specversion"] != "1.0" {
+			if err != nil || json.Unmarshal([]byte(e.data), &m) != nil || e.id != strconv.Itoa(i) || m["id"] != id ||
+				m["specversion"] != "1.0" {
 				t.Fatalf("%+v %v", e, err)
 			}
 		}
@@ -426,7 +475,8 @@ func TestCloudEventsAreWaitedForAndFollowed(t *testing.T) {
 	if status, m := f.call("GET", "/cloudevents/t?partition=1", ""); status != 404 {
 		t.Error(status, m)
 	}
-	if status, _, h := f.raw("GET", "/cloudevents/t", "", "Accept", wire.LinesType); status != 200 || h.Get("Content-Type") != cloudBatchType {
+	status, _, h := f.raw("GET", "/cloudevents/t", "", "Accept", wire.LinesType)
+	if status != 200 || h.Get("Content-Type") != cloudBatchType {
 		t.Error(status, h)
 	}
 	if events, _ := f.events("t?from_ts_ms=1&limit=1"); len(events) != 1 {

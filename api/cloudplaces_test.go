@@ -65,7 +65,8 @@ func answeredAt(m map[string]any, i int) string {
 	return fmt.Sprintf("%v/%v", partition, offset)
 }
 
-// TestCloudEventsCutDifferently: an event is stored once in whatever company it comes, and each answer says where it is.
+// TestCloudEventsCutDifferently: an event is stored once in whatever company it comes, and each answer says where it
+// is.
 func TestCloudEventsCutDifferently(t *testing.T) {
 	for _, loops := range []int{1, 3} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
@@ -84,11 +85,15 @@ func TestCloudEventsCutDifferently(t *testing.T) {
 					}
 					said[id] = at
 				}
-				if i := cut[1] - 1; fmt.Sprintf("%v/%v", m["partition"], m["first_offset"]) != said[strconv.Itoa(cut[0])] {
-					t.Errorf("the first event of %d to %d is not where partition and first_offset say: %v", cut[0], i, m)
+				i := cut[1] - 1
+				if fmt.Sprintf("%v/%v", m["partition"], m["first_offset"]) != said[strconv.Itoa(cut[0])] {
+					t.Errorf("the first event of %d to %d is not where partition and first_offset say: %v", cut[0], i,
+						m)
 				}
 			}
-			if m := f.send("t", cloudEvent("7", ""), 200); m["duplicate"] != true || answeredAt(map[string]any{"partition": m["partition"], "first_offset": m["offset"]}, 0) != said["7"] {
+			m := f.send("t", cloudEvent("7", ""), 200)
+			if m["duplicate"] != true ||
+				answeredAt(map[string]any{"partition": m["partition"], "first_offset": m["offset"]}, 0) != said["7"] {
 				t.Error(m)
 			}
 			if m := f.sendBatch("t", batchOf(0, 40), 200); m["duplicate"] != true || m["duplicates"] != 40.0 {
@@ -119,13 +124,15 @@ func TestCloudEventsOneCommit(t *testing.T) {
 	}
 }
 
-// TestCloudEventsApart: batches over several loops, of topics that are new, or in memory only, with and without what makes events unique.
+// TestCloudEventsApart: batches over several loops, of topics that are new, or in memory only, with and without what
+// makes events unique.
 func TestCloudEventsApart(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 4 })
 	if status, m := f.call("POST", "/broker/topics", `{"name":"fast","partitions":8,"mode":"rocket"}`); status != 201 {
 		t.Fatal(m)
 	}
-	large := strings.ReplaceAll(batchOf(0, 100), `"type":"t"`, `"type":"`+strings.Repeat("t", 400)+`"`) // read by a goroutine
+	// read by a goroutine
+	large := strings.ReplaceAll(batchOf(0, 100), `"type":"t"`, `"type":"`+strings.Repeat("t", 400)+`"`)
 	for i, body := range []string{batchOf(0, 100), large} {
 		sealed, rocket := fmt.Sprint("new", i), "fast"
 		for _, again := range []bool{false, true} {
@@ -161,13 +168,15 @@ func TestCloudEventsApart(t *testing.T) {
 	}
 }
 
-// TestCloudEventsInTime: with timeout_ms the client's patience is for all commits together, and nothing is left out when it ends.
+// TestCloudEventsInTime: with timeout_ms the client's patience is for all commits together, and nothing is left out
+// when it ends.
 func TestCloudEventsInTime(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	f.createTopic("t", 8)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	for i, query := range []string{"t?timeout_ms=0", "t?timeout_ms=20"} {
-		if m := f.sendBatch(query, batchOf(50*i, 50*i+50), 200); m["durable"] != false || m["synced"] != false || m["count"] != 50.0 {
+		m := f.sendBatch(query, batchOf(50*i, 50*i+50), 200)
+		if m["durable"] != false || m["synced"] != false || m["count"] != 50.0 {
 			t.Error(m)
 		}
 	}
@@ -176,7 +185,8 @@ func TestCloudEventsInTime(t *testing.T) {
 	f.storedOnce("t", 8, 100)
 }
 
-// TestCloudEventsHeldBack: a part that the log has no room for is given up when the client's time is up, counted once from when its request came.
+// TestCloudEventsHeldBack: a part that the log has no room for is given up when the client's time is up, counted once
+// from when its request came.
 func TestCloudEventsHeldBack(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.createTopic("t", 8)
@@ -187,7 +197,8 @@ func TestCloudEventsHeldBack(t *testing.T) {
 		c, _ = f.dial()
 	}
 	sent := now()
-	fmt.Fprint(c, strings.Replace(post("/cloudevents/t?timeout_ms=600000", batchOf(0, 50)), "Host", "Content-Type: "+cloudBatchType+"\r\nHost", 1))
+	fmt.Fprint(c, strings.Replace(post("/cloudevents/t?timeout_ms=600000", batchOf(0, 50)), "Host",
+		"Content-Type: "+cloudBatchType+"\r\nHost", 1))
 	waitFor(t, "the first part", func() bool { return f.log.Commits() == 1 })
 	seen := now()
 	time.Sleep(time.Duration(seen-sent) + 5*time.Millisecond) // enough to show if it is counted twice, or not at all
@@ -203,7 +214,8 @@ func TestCloudEventsHeldBack(t *testing.T) {
 	f.wakeLoops()
 }
 
-// TestCloudEventsPartlyStored: where some are stored and others not, the answer says so, and sending all again stores the rest.
+// TestCloudEventsPartlyStored: where some are stored and others not, the answer says so, and sending all again stores
+// the rest.
 func TestCloudEventsPartlyStored(t *testing.T) {
 	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	for i, commits := range []int{0, 1, 2} {
@@ -219,7 +231,8 @@ func TestCloudEventsPartlyStored(t *testing.T) {
 		}
 		f.await(1)
 		f.depose("n2")
-		if text := <-answered; !strings.HasPrefix(text, "503leadership_lost") || !strings.Contains(text, "may be stored") {
+		text := <-answered
+		if !strings.HasPrefix(text, "503leadership_lost") || !strings.Contains(text, "may be stored") {
 			t.Errorf("after %d commits: %s", commits, text)
 		}
 		f.lead()
@@ -237,16 +250,20 @@ func TestCloudEventsTooLate(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3; o.CommitTimeoutNs = int64(50 * time.Millisecond) })
 	f.create(8)
 	f.log.Set(func(m *memLog) { m.Hold = true })
-	if m := f.sendBatch("t", batchOf(0, 50), 504); m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may be stored") {
+	m := f.sendBatch("t", batchOf(0, 50), 504)
+	if m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may be stored") {
 		t.Error(m)
 	}
 }
 
-// TestCloudEventsHaveRoom: what a batch is expected to take in the log is no less than what it takes, or a frame could be larger than the log takes.
+// TestCloudEventsHaveRoom: what a batch is expected to take in the log is no less than what it takes, or a frame could
+// be larger than the log takes.
 func TestCloudEventsHaveRoom(t *testing.T) {
 	f := newFixture(t, "evio")
 	keyed := strings.ReplaceAll(batchOf(0, 2000), `"type":"t"`, `"type":"t","partitionkey":"k"`)
-	for i, query := range []string{"", "?dedupe=0", "?key=k", "?partition=1", "?idempotency_key=" + strings.Repeat("k", 500)} {
+	for i, query := range []string{
+		"", "?dedupe=0", "?key=k", "?partition=1", "?idempotency_key=" + strings.Repeat("k", 500),
+	} {
 		for j, body := range []string{batchOf(0, 2000), keyed} {
 			topic := fmt.Sprintf("t%d-%d", i, j)
 			f.createTopic(topic, 8)
@@ -258,7 +275,8 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 				t.Fatal(err)
 			}
 			x := &exchange{}
-			if err := new(scratch).parseQuery(&x.args, []byte(strings.TrimPrefix(query, "?")), cloudParams); err != nil {
+			err = new(scratch).parseQuery(&x.args, []byte(strings.TrimPrefix(query, "?")), cloudParams)
+			if err != nil {
 				t.Fatal(err)
 			}
 			if room := x.eventBytes(events.events, 8); frame > room+record.FrameHeaderBytes {
@@ -268,15 +286,16 @@ func TestCloudEventsHaveRoom(t *testing.T) {
 	}
 }
 
-// TestLargeBatchesLeaveNoTopic: what is too large for a batch of the log as it is stored, though not as it came, is refused before its topic is made.
-// In memory there is room for it.
+// TestLargeBatchesLeaveNoTopic: what is too large for a batch of the log as it is stored, though not as it came, is
+// refused before its topic is made. In memory there is room for it.
 func TestLargeBatchesLeaveNoTopic(t *testing.T) {
 	key := "?key=" + strings.Repeat("k", 7000)
 	for _, mode := range []engine.Mode{engine.Sealed, engine.Rocket} {
 		f := newFixture(t, "evio", func(o *settings) { o.DefaultMode = mode })
 		want := map[engine.Mode]int{engine.Sealed: 413, engine.Rocket: 200}[mode]
 		f.sendBatch("new"+key, batchOf(0, 3000), want)
-		if status, m := f.call("POST", "/broker/topics/new/produce-ndjson"+key, strings.Repeat("1\n", 3000)); status != want {
+		status, m := f.call("POST", "/broker/topics/new/produce-ndjson"+key, strings.Repeat("1\n", 3000))
+		if status != want {
 			t.Errorf("lines: %d %v", status, m)
 		}
 		if made := f.broker.Engine().Topic([]byte("new")) != nil; made != (want == 200) {

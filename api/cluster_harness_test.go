@@ -255,9 +255,13 @@ func newClusterFixture(t *testing.T, backend string, change ...func(*settings)) 
 	t.Helper()
 	rep := &repLog{memLog: &memLog{}, term: 1, holders: 2, voters: 3, work: make(chan struct{}, 1)}
 	cluster := &fakeCluster{leased: true, status: raftlog.Status{
-		NodeID: "n1", Role: raftlog.RoleFollower, Term: 1, Leader: "n2", LeaderHTTP: leaderAddr, CaughtUp: true, FreshQuorum: true,
+		NodeID: "n1", Role: raftlog.RoleFollower, Term: 1, Leader: "n2", LeaderHTTP: leaderAddr, CaughtUp: true,
+		FreshQuorum: true,
 		Members: []raftlog.MemberStatus{
-			{Peer: raftlog.Peer{ID: "n1", RaftAddr: "127.0.0.1:7001", HTTPAddr: "127.0.0.1:7101", Priority: 10}, Voter: true},
+			{
+				Peer:  raftlog.Peer{ID: "n1", RaftAddr: "127.0.0.1:7001", HTTPAddr: "127.0.0.1:7101", Priority: 10},
+				Voter: true,
+			},
 			{
 				Peer:  raftlog.Peer{ID: "n2", RaftAddr: "127.0.0.1:7002", HTTPAddr: leaderAddr, Priority: 5},
 				Voter: true, Connected: true, LastContact: time.Now(),
@@ -369,7 +373,8 @@ func (f *clusterFixture) lead() {
 	f.broker.BeginTerm()
 	f.rep.with(func() { f.rep.accepting = true; f.rep.term++ })
 	f.cluster.set(func(c *fakeCluster) {
-		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = true, raftlog.RoleLeader, "n1", "127.0.0.1:7101"
+		c.leading, c.status.Role, c.status.Leader, c.status.LeaderHTTP = true, raftlog.RoleLeader, "n1",
+			"127.0.0.1:7101"
 		c.status.Term++
 	})
 }
@@ -457,7 +462,9 @@ func (o *otherNode) seal(t testing.TB, fill func(b *record.Batch)) []byte {
 func (o *otherNode) create(t *testing.T, name string, partitions uint32) []byte {
 	t.Helper()
 	return o.seal(t, func(b *record.Batch) {
-		if _, err := o.engine.Shard(engine.CatalogueShard).CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions}); err != nil {
+		_, err := o.engine.Shard(engine.CatalogueShard).CreateTopic(b,
+			engine.TopicSpec{Name: name, Partitions: partitions})
+		if err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -38,7 +38,8 @@ func TestAsyncIsAnsweredFromThisDisk(t *testing.T) {
 		fmt.Fprint(c, post(produceT+param, "v"), post("/broker/topics/t/produce-ndjson?partition=0"+param, "1\n2\n"))
 		f.await(1)
 		f.sync(1)
-		expect(t, r, fmt.Sprintf(`200 {"ok":true,"offset":0,"partition":0,"batch_id":%d,"sealed":true,"durable":false,"mode":"sealed","synced":true}`, f.last()))
+		expect(t, r, fmt.Sprintf(`200 {"ok":true,"offset":0,"partition":0,"batch_id":%d,"sealed":true,`+
+			`"durable":false,"mode":"sealed","synced":true}`, f.last()))
 		if _, m := f.call("GET", "/broker/consume/t/g/0", ""); m["count"] != 0.0 {
 			t.Fatal("what is not committed is shown: ", m)
 		}
@@ -48,7 +49,10 @@ func TestAsyncIsAnsweredFromThisDisk(t *testing.T) {
 		})
 		expect(t, r, `200 {"ok":true,"first_offset":1,"count":2,`)
 		f.commit(-1)
-		waitFor(t, "the messages", func() bool { _, m := f.call("GET", "/broker/consume/t/g/0", ""); return m["count"] == 3.0 })
+		waitFor(t, "the messages", func() bool {
+			_, m := f.call("GET", "/broker/consume/t/g/0", "")
+			return m["count"] == 3.0
+		})
 	}
 }
 
@@ -117,7 +121,9 @@ func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 			c, r := f.dial()
 			path := fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all&timing=1", p)
 			fmt.Fprint(c, post(path, "v")+post(strings.Replace(path, "produce?", "produce-ndjson?", 1), "1\n2\n"))
-			waitFor(t, "the commit", func() bool { return f.broker.Engine().Topic([]byte("t")).Partition(uint32(p)).Next() > 0 })
+			waitFor(t, "the commit", func() bool {
+				return f.broker.Engine().Topic([]byte("t")).Partition(uint32(p)).Next() > 0
+			})
 			if _, m := f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d", p), ""); m["count"] == 0.0 {
 				t.Fatal("it is committed and not shown: ", m)
 			}
@@ -125,7 +131,10 @@ func TestSyncAllWaitsForEveryVoter(t *testing.T) {
 			go func() { // as the followers go on
 				defer close(waitForAnswers)
 				for range 2 {
-					if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"durable":true,"mode":"sealed","synced":true,"acked_nodes":3,"recv_parse_us"`) {
+					status, body := answer(t, r, "POST")
+					if status != 200 ||
+						!strings.Contains(body,
+							`"durable":true,"mode":"sealed","synced":true,"acked_nodes":3,"recv_parse_us"`) {
 						t.Errorf("%d loops: %d %s", loops, status, body)
 					}
 				}
@@ -156,13 +165,16 @@ func TestAnswersFollowOneThatTrails(t *testing.T) {
 	waitFor(t, "the first commit", func() bool { return f.trailing() == 2 })
 	first := f.last()
 	fmt.Fprint(c, post(produceT+"&concern=sync-all", "2")+post(produceT+"&concern=async", "3")+
-		post("/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`)+post(produceT+"&idempotency_key=x", "4")+post(produceT+"&idempotency_key=x", "4"))
+		post("/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`)+
+		post(produceT+"&idempotency_key=x", "4")+post(produceT+"&idempotency_key=x", "4"))
 	waitFor(t, "the second commit", func() bool { return f.trailing() >= 6 })
-	if status, m := f.call("POST", produceT, "another's"); status != 200 || m["synced"] != true || m["acked_nodes"] != nil {
+	status, m := f.call("POST", produceT, "another's")
+	if status != 200 || m["synced"] != true || m["acked_nodes"] != nil {
 		t.Fatal(status, m)
 	}
 	f.reach(first)
-	expect(t, r, `200 "offset":0,"partition":0,"batch_id":2,"sealed":true,"durable":true,"mode":"sealed","synced":true,"acked_nodes":3}`,
+	expect(t, r, `200 "offset":0,"partition":0,"batch_id":2,"sealed":true,"durable":true,"mode":"sealed",`+
+		`"synced":true,"acked_nodes":3}`,
 		`200 "offset":1,"partition":0,"batch_id":2,"sealed":true,"durable":true,"mode":"sealed","synced":true}`)
 	f.reach(f.last())
 	expect(t, r, `200 "offset":2,`, `200 "offset":3,`, `200 {"ok":true}`, `200 "offset":4,`, `200 "duplicate":true`)
@@ -181,9 +193,13 @@ func TestRefusalsFollowOneThatTrails(t *testing.T) {
 	f.await(1)
 	c, r := f.dial()
 	fmt.Fprint(c, post(produceT+"&concern=sync-all", "0")+post(produceT+"&expected_offset=99", "1")+
-		post("/broker/topics/u/produce?partition=0&concern=sync-all", "2")+post("/broker/topics/t/produce?partition=9", "3"))
+		post("/broker/topics/u/produce?partition=0&concern=sync-all", "2")+
+		post("/broker/topics/t/produce?partition=9", "3"))
 	waitFor(t, "all to be parked", func() bool { return f.parked() == 5 })
-	waitFor(t, "the commits, after which the last one is judged again", func() bool { f.commit(-1); return f.trailing() == 3 })
+	waitFor(t, "the commits, after which the last one is judged again", func() bool {
+		f.commit(-1)
+		return f.trailing() == 3
+	})
 	other, or := f.dial() // a later answer of the loop would find them
 	fmt.Fprint(other, get("/health"))
 	expect(t, or, "200 true")
@@ -194,9 +210,9 @@ func TestRefusalsFollowOneThatTrails(t *testing.T) {
 	}
 }
 
-// afterCommit repeats a request until its answer was given after the commit. The deadlines of these tests are short, and
-// an answer that gives up before the commit is right as well, on a machine with other work. The path and the body may have a
-// %d, so that each try asks for something new.
+// afterCommit repeats a request until its answer was given after the commit. The deadlines of these tests are short,
+// and an answer that gives up before the commit is right as well, on a machine with other work. The path and the body
+// may have a %d, so that each try asks for something new.
 func (f *clusterFixture) afterCommit(path, body string) (status int, m map[string]any) {
 	f.t.Helper()
 	waitFor(f.t, "an answer after the commit", func() bool {
@@ -211,24 +227,30 @@ func (f *clusterFixture) afterCommit(path, body string) (status int, m map[strin
 // TestSyncAllTimesOut: committed is not what was asked for, and the answer says how far it came.
 func TestSyncAllTimesOut(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
-		f := newLaggard(t, readsOn(t), 6, func(o *settings) { o.Loops, o.CommitTimeoutNs = loops, int64(30*time.Millisecond) })
+		f := newLaggard(t, readsOn(t), 6, func(o *settings) {
+			o.Loops, o.CommitTimeoutNs = loops, int64(30*time.Millisecond)
+		})
 		for p := range 6 {
 			path := fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all", p)
 			status, m := f.afterCommit(path, "v")
-			if text, _ := m["message"].(string); status != 504 || m["error"] != "commit_timeout" || m["committed"] != true || m["acked_nodes"] != 2.0 || !strings.Contains(text, "2 have it") {
+			text, _ := m["message"].(string)
+			if status != 504 || m["error"] != "commit_timeout" || m["committed"] != true || m["acked_nodes"] != 2.0 ||
+				!strings.Contains(text, "2 have it") {
 				t.Fatal(status, m)
 			}
 			status, m = f.afterCommit(path+"&timeout_ms=20", "v")
 			if status != 200 || m["durable"] != true || m["synced"] != false || m["acked_nodes"] != 2.0 {
 				t.Fatal(status, m)
 			}
-			if status, m = f.call("POST", path+"&timeout_ms=0", "v"); status != 200 || m["durable"] != false || m["synced"] != false {
+			status, m = f.call("POST", path+"&timeout_ms=0", "v")
+			if status != 200 || m["durable"] != false || m["synced"] != false {
 				t.Fatal(status, m)
 			}
 		}
 		c, r := f.dial() // what follows is answered then, not given up
 		for trailed := false; !trailed; {
-			fmt.Fprint(c, post(produceT+"&concern=sync-all", "0")+post(produceT+"&timeout_ms=600000", "1")+get("/health"))
+			fmt.Fprint(c,
+				post(produceT+"&concern=sync-all", "0")+post(produceT+"&timeout_ms=600000", "1")+get("/health"))
 			status, text := answer(t, r, "POST")
 			if trailed = strings.Contains(text, "acked_nodes"); status != 504 {
 				t.Fatal(status, text)
@@ -247,7 +269,8 @@ func TestTimeoutsBeforeTheCommit(t *testing.T) {
 		if status != 504 || m["committed"] != nil || m["acked_nodes"] != nil {
 			t.Error(concern, status, m)
 		}
-		if status, m = f.call("POST", produceT+"&timeout_ms=10&concern="+concern, "v"); status != 200 || m["durable"] != false || m["synced"] != false {
+		status, m = f.call("POST", produceT+"&timeout_ms=10&concern="+concern, "v")
+		if status != 200 || m["durable"] != false || m["synced"] != false {
 			t.Error(concern, status, m)
 		}
 	}
@@ -255,7 +278,9 @@ func TestTimeoutsBeforeTheCommit(t *testing.T) {
 
 // TestConcernOfTheCluster: without a parameter the cluster's holds, for commits and topics, too.
 func TestConcernOfTheCluster(t *testing.T) {
-	f := newLaggard(t, readsOn(t), 1, func(o *settings) { o.WriteDisks, o.CommitTimeoutNs = 3, int64(30*time.Millisecond) })
+	f := newLaggard(t, readsOn(t), 1, func(o *settings) {
+		o.WriteDisks, o.CommitTimeoutNs = 3, int64(30*time.Millisecond)
+	})
 	for _, call := range [][2]string{
 		{produceT, "v"},
 		{"/broker/topics/t/produce-ndjson?partition=0", "1\n"},
@@ -267,12 +292,17 @@ func TestConcernOfTheCluster(t *testing.T) {
 		}
 	}
 	for _, concern := range []string{"sync-majority", "async"} {
-		if status, m := f.afterCommit(produceT+"&concern="+concern+"&idempotency_key="+concern+"%d", "v"); status != 200 || m["durable"] != true || m["acked_nodes"] != nil {
+		status, m := f.afterCommit(produceT+"&concern="+concern+"&idempotency_key="+concern+"%d", "v")
+		if status != 200 || m["durable"] != true || m["acked_nodes"] != nil {
 			t.Error(status, m)
 		}
 	}
 	f.rep.with(func() { f.rep.behind = false })
-	for _, call := range [][3]string{{produceT, "v", `"acked_nodes":3`}, {"/broker/topics", `{"name":"v%d","partitions":1}`, `"partitions":1}`}, {"/broker/commit", `{"topic":"t","group":"h%d","partition":0,"offset":3}`, `{"ok":true}`}} {
+	for _, call := range [][3]string{
+		{produceT, "v", `"acked_nodes":3`},
+		{"/broker/topics", `{"name":"v%d","partitions":1}`, `"partitions":1}`},
+		{"/broker/commit", `{"topic":"t","group":"h%d","partition":0,"offset":3}`, `{"ok":true}`},
+	} {
 		waitFor(t, "an answer within 30 ms", func() bool {
 			f.tries++
 			status, text, _ := f.raw("POST", call[0], strings.ReplaceAll(call[1], "%d", fmt.Sprint(f.tries)))
@@ -292,7 +322,8 @@ func TestConcernOfTheClusterCountsTheVoters(t *testing.T) {
 		acked  any
 	}{{3, 3.0}, {5, nil}, {3, 3.0}} {
 		f.rep.with(func() { f.rep.voters = step.voters })
-		if status, m := f.call("POST", produceT, "v"); status != 200 || m["durable"] != true || m["acked_nodes"] != step.acked {
+		status, m := f.call("POST", produceT, "v")
+		if status != 200 || m["durable"] != true || m["acked_nodes"] != step.acked {
 			t.Errorf("%d voters: %d %v, want acked_nodes %v", step.voters, status, m, step.acked)
 		}
 	}
@@ -302,13 +333,15 @@ func TestConcernOfTheClusterCountsTheVoters(t *testing.T) {
 func TestLeadershipIsLostWhileAnswersTrail(t *testing.T) {
 	f := newLaggard(t, readsOn(t), 1)
 	c, r := f.dial()
-	fmt.Fprint(c, post(produceT+"&concern=sync-all", "0")+post(produceT, "1")+post(produceT+"&concern=sync-all&timeout_ms=600000", "2"))
+	fmt.Fprint(c, post(produceT+"&concern=sync-all", "0")+post(produceT, "1")+
+		post(produceT+"&concern=sync-all&timeout_ms=600000", "2"))
 	waitFor(t, "the commit", func() bool { return f.trailing() == 3 })
 	f.manual()
 	fmt.Fprint(c, post(produceT, "3"))
 	f.await(1)
 	f.depose("n2")
-	expect(t, r, `504 "committed":true,"acked_nodes":2`, `200 "offset":1,`, `200 "durable":true,"mode":"sealed","synced":false,"acked_nodes":2`, "503 leadership_lost")
+	expect(t, r, `504 "committed":true,"acked_nodes":2`, `200 "offset":1,`,
+		`200 "durable":true,"mode":"sealed","synced":false,"acked_nodes":2`, "503 leadership_lost")
 }
 
 // TestConnectionsThatLeaveWhileAnswersTrail leave nothing behind.
@@ -316,7 +349,8 @@ func TestConnectionsThatLeaveWhileAnswersTrail(t *testing.T) {
 	f := newLaggard(t, readsOn(t), 2, func(o *settings) { o.Loops = 2 })
 	for p := range 2 {
 		c, _ := f.dial()
-		fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all", p), "0")+post(produceT, "1"))
+		fmt.Fprint(c,
+			post(fmt.Sprintf("/broker/topics/t/produce?partition=%d&concern=sync-all", p), "0")+post(produceT, "1"))
 	}
 	waitFor(t, "the commits", func() bool { return f.trailing() >= 3 })
 	for _, l := range f.server.loops {
@@ -334,8 +368,9 @@ func TestConnectionsThatLeaveWhileAnswersTrail(t *testing.T) {
 // TestConcernOfASingleNode: all concerns are the one node's.
 func TestConcernOfASingleNode(t *testing.T) {
 	for concern, want := range map[string]string{
-		"async": `"durable":true,"mode":"sealed","synced":true}`, "sync-majority": `"durable":true,"mode":"sealed","synced":true}`,
-		"sync-all": `"durable":true,"mode":"sealed","synced":true,"acked_nodes":1}`,
+		"async":         `"durable":true,"mode":"sealed","synced":true}`,
+		"sync-majority": `"durable":true,"mode":"sealed","synced":true}`,
+		"sync-all":      `"durable":true,"mode":"sealed","synced":true,"acked_nodes":1}`,
 	} {
 		f := newFixture(t, "auto")
 		for _, path := range []string{"produce", "produce-ndjson"} {

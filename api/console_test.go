@@ -16,10 +16,13 @@ func TestConsoleFiles(t *testing.T) {
 		return status, string(body), h
 	}
 	status, page, h := read("GET", "/console", "Authorization", "")
-	if status != 200 || !strings.Contains(page, "<title>Ayder console</title>") || h.Get("Content-Type") != "text/html; charset=utf-8" || h.Get("Content-Encoding") != "" {
+	if status != 200 || !strings.Contains(page, "<title>Ayder console</title>") ||
+		h.Get("Content-Type") != "text/html; charset=utf-8" || h.Get("Content-Encoding") != "" {
 		t.Fatal(status, h, page)
 	}
-	for _, want := range []string{"default-src 'none'", "script-src 'self'", "require-trusted-types-for 'script'", "frame-ancestors 'none'"} {
+	for _, want := range []string{
+		"default-src 'none'", "script-src 'self'", "require-trusted-types-for 'script'", "frame-ancestors 'none'",
+	} {
 		if !strings.Contains(h.Get("Content-Security-Policy"), want) {
 			t.Errorf("the policy lacks %s", want)
 		}
@@ -35,7 +38,8 @@ func TestConsoleFiles(t *testing.T) {
 		}
 	}
 	for accepted, zips := range map[string]bool{
-		"gzip": true, "br;q=1.0, GZIP;q=0.8": true, "*": true, "deflate, gzip;q=0, *": false, "gzip; q=0.000": false, "identity": false, "*;q=0": false, "": false,
+		"gzip": true, "br;q=1.0, GZIP;q=0.8": true, "*": true, "deflate, gzip;q=0, *": false, "gzip; q=0.000": false,
+		"identity": false, "*;q=0": false, "": false,
 	} {
 		_, body, h := read("GET", "/console", "Accept-Encoding", accepted)
 		if (h.Get("Content-Encoding") == "gzip") != zips {
@@ -51,11 +55,16 @@ func TestConsoleFiles(t *testing.T) {
 			t.Errorf("%q: another page", accepted)
 		}
 	}
-	if status, script, h := read("GET", "/console/app.js", "Accept", "*/*"); status != 200 || !strings.HasPrefix(h.Get("Content-Type"), "text/javascript") || !strings.Contains(script, "import") {
+	status, script, h := read("GET", "/console/app.js", "Accept", "*/*")
+	if status != 200 || !strings.HasPrefix(h.Get("Content-Type"), "text/javascript") ||
+		!strings.Contains(script, "import") {
 		t.Error(status, h)
 	}
-	for _, path := range []string{"/console/none.js", "/console/..%2Fconsole.go", "/console/", "/console/assets/app.js", "/console/%ff"} {
-		if status, body, _ := read("GET", path, "Accept", "*/*"); status != 404 || !strings.Contains(body, "not_found") {
+	for _, path := range []string{
+		"/console/none.js", "/console/..%2Fconsole.go", "/console/", "/console/assets/app.js", "/console/%ff",
+	} {
+		status, body, _ := read("GET", path, "Accept", "*/*")
+		if status != 404 || !strings.Contains(body, "not_found") {
 			t.Errorf("%s: %d %s", path, status, body)
 		}
 	}

@@ -47,7 +47,8 @@ func TestPagesAtEveryBoundary(t *testing.T) {
 		f.log.Set(func(m *memLog) { m.Cold, m.Warm = cold >= 0, cold })
 		for offset := 0; offset <= len(values); offset++ {
 			for _, limit := range []int{1, 2, 3, 4, 9, 10, 11, len(values) - 1, len(values), 1000} {
-				_, text, _ := f.raw("GET", fmt.Sprintf("/broker/consume/t/g/0?offset=%d&limit=%d&encoding=b64", offset, limit), "")
+				_, text, _ := f.raw("GET",
+					fmt.Sprintf("/broker/consume/t/g/0?offset=%d&limit=%d&encoding=b64", offset, limit), "")
 				if got, want := string(text), pageOf(values, offset, limit); stripTimes(got) != want {
 					t.Fatalf("cold %d, offset %d, limit %d:\ngot  %s\nwant %s", cold, offset, limit, got, want)
 				}
@@ -64,7 +65,8 @@ func pageOf(values []string, offset, limit int) string {
 	end := min(offset+limit, len(values))
 	var messages []string
 	for i := offset; i < end; i++ {
-		messages = append(messages, fmt.Sprintf(`{"offset":%d,"partition":0,"value_b64":"%s","key_b64":null}`, i, base64.StdEncoding.EncodeToString([]byte(values[i]))))
+		messages = append(messages, fmt.Sprintf(`{"offset":%d,"partition":0,"value_b64":"%s","key_b64":null}`, i,
+			base64.StdEncoding.EncodeToString([]byte(values[i]))))
 	}
 	return fmt.Sprintf(`{"messages":[%s],"count":%d,"next_offset":%d,"committed_offset":0,"truncated":%t}`,
 		strings.Join(messages, ","), end-offset, end, end < len(values))
@@ -126,7 +128,7 @@ func TestMaxBytes(t *testing.T) {
 	}
 }
 
-// TestLargePagesAreMadeElsewhere: with more than 100 messages and 1 MiB at stake a readers goroutine
+// TestLargePagesAreMadeElsewhere: with more than 100 messages and 1 MiB at stake a worker
 // does it, and the answer is the same.
 func TestLargePagesAreMadeElsewhere(t *testing.T) {
 	f := newFixture(t, "auto")
@@ -162,13 +164,15 @@ func TestWhereConsumersStart(t *testing.T) {
 		if len(messages) > 0 {
 			first = messages[0].(map[string]any)["offset"].(float64)
 		}
-		if status != 200 || first != tt.first || m["next_offset"] != tt.next || m["count"] != float64(len(messages)) || m["truncated"] != (tt.next < 5) {
+		if status != 200 || first != tt.first || m["next_offset"] != tt.next || m["count"] != float64(len(messages)) ||
+			m["truncated"] != (tt.next < 5) {
 			t.Errorf("%q: %d %v", tt.query, status, m)
 		}
 	}
 	for _, offset := range []string{"6", "9223372036854775807"} {
 		status, m := f.call("GET", "/broker/consume/t/g/0?offset="+offset, "")
-		if status != 416 || m["error"] != "offset_out_of_range" || m["earliest_offset"] != 0.0 || m["next_offset"] != 5.0 {
+		if status != 416 || m["error"] != "offset_out_of_range" || m["earliest_offset"] != 0.0 ||
+			m["next_offset"] != 5.0 {
 			t.Errorf("offset=%s: %d %v", offset, status, m)
 		}
 	}
@@ -179,7 +183,8 @@ func TestCommittedOffsets(t *testing.T) {
 		f := newFixture(t, "auto", func(o *settings) { o.CommitIsLast = wire.CommitIsLast(last) })
 		f.sections(10)
 		commit := func(group string, offset int) (int, map[string]any) {
-			return f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"%s","partition":0,"offset":%d}`, group, offset))
+			return f.call("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":"%s","partition":0,"offset":%d}`, group, offset))
 		}
 		resume := func(group string) (first, committed float64) {
 			_, m := f.call("GET", "/broker/consume/t/"+group+"/0?limit=1", "")
@@ -196,17 +201,20 @@ func TestCommittedOffsets(t *testing.T) {
 			}
 			highest = max(highest, offset)
 			if first, committed := resume("g"); first != float64(highest+shift) || committed != float64(highest) {
-				t.Errorf("last %v: after a commit of %d the group resumes at %v, committed %v", last, offset, first, committed)
+				t.Errorf("last %v: after a commit of %d the group resumes at %v, committed %v", last, offset,
+					first, committed)
 			}
 		}
 		status, m := commit("g", 11-shift)
-		if status != 416 || m["error"] != "offset_out_of_range" || m["next_offset"] != 10.0 || m["earliest_offset"] != 0.0 {
+		if status != 416 || m["error"] != "offset_out_of_range" || m["next_offset"] != 10.0 ||
+			m["earliest_offset"] != 0.0 {
 			t.Errorf("last %v: a commit above the end: %d %v", last, status, m)
 		}
 		if first, committed := resume("other"); first != 0 || committed != 0 {
 			t.Errorf("last %v: another group is at %v, committed %v", last, first, committed)
 		}
-		if _, m := f.call("GET", "/broker/consume/t/g/0?offset=2&limit=1", ""); m["next_offset"] != 3.0 || m["committed_offset"] != float64(10-shift) {
+		_, m = f.call("GET", "/broker/consume/t/g/0?offset=2&limit=1", "")
+		if m["next_offset"] != 3.0 || m["committed_offset"] != float64(10-shift) {
 			t.Errorf("last %v: %v", last, m)
 		}
 	}
@@ -233,7 +241,8 @@ func TestAnyBytesComeBack(t *testing.T) {
 		if headerText(v) {
 			header = "X-Ayder-H-V: " + v + "\r\n"
 		}
-		fmt.Fprintf(c, "POST /broker/topics/t/produce?key=%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n%sContent-Length: %d\r\n\r\n%s", escape(v), header, len(v), v)
+		fmt.Fprintf(c, "POST /broker/topics/t/produce?key=%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+			"%sContent-Length: %d\r\n\r\n%s", escape(v), header, len(v), v)
 		if status, body := answer(t, r, "POST"); status != 200 {
 			t.Fatalf("%q: %d %s", v, status, body)
 		}
@@ -295,8 +304,10 @@ func TestMessagesWithAndWithoutKey(t *testing.T) {
 	f.call("POST", "/broker/topics/t/produce?ts_ms=0", "")
 	f.call("POST", "/broker/topics/t/produce?ts_ms=9223372036854775807&key=", "")
 	for encoding, want := range map[string]string{
-		"":              `{"messages":[{"offset":0,"partition":0,"value":"","key":null,"ts_ms":0},{"offset":1,"partition":0,"value":"","key":"","ts_ms":9223372036854775807}],"count":2,`,
-		"?encoding=b64": `{"messages":[{"offset":0,"partition":0,"value_b64":"","key_b64":null,"ts_ms":0},{"offset":1,"partition":0,"value_b64":"","key_b64":"","ts_ms":9223372036854775807}],"count":2,`,
+		"": `{"messages":[{"offset":0,"partition":0,"value":"","key":null,"ts_ms":0},` +
+			`{"offset":1,"partition":0,"value":"","key":"","ts_ms":9223372036854775807}],"count":2,`,
+		"?encoding=b64": `{"messages":[{"offset":0,"partition":0,"value_b64":"","key_b64":null,"ts_ms":0},` +
+			`{"offset":1,"partition":0,"value_b64":"","key_b64":"","ts_ms":9223372036854775807}],"count":2,`,
 	} {
 		if _, text, _ := f.raw("GET", "/broker/consume/t/g/0"+encoding, ""); !strings.HasPrefix(string(text), want) {
 			t.Errorf("%q: %s", encoding, text)

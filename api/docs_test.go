@@ -26,7 +26,8 @@ func TestDocsAreServed(t *testing.T) {
 			t.Fatalf("%s: %d, %v", path, status, h)
 		}
 		policy := h.Get("Content-Security-Policy")
-		if !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") || strings.Contains(policy, "script-src") || h.Get("X-Content-Type-Options") != "nosniff" {
+		if !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") ||
+			strings.Contains(policy, "script-src") || h.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: its policy is %q", path, policy)
 		}
 		status, packed, h := f.raw("GET", path, "", "Authorization", "", "Accept-Encoding", "br, gzip")
@@ -34,14 +35,18 @@ func TestDocsAreServed(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
-		if text, err := io.ReadAll(z); err != nil || status != 200 || !bytes.Equal(text, plain) || h.Get("Content-Encoding") != "gzip" || h.Get("ETag") == tag {
+		text, err := io.ReadAll(z)
+		if err != nil || status != 200 || !bytes.Equal(text, plain) || h.Get("Content-Encoding") != "gzip" ||
+			h.Get("ETag") == tag {
 			t.Errorf("%s compressed: %d, %v, %d bytes of %d: %v", path, status, h, len(text), len(plain), err)
 		}
-		status, text, h := f.raw("GET", path, "", "Authorization", "", "Accept-Encoding", "identity", "If-None-Match", `"other", `+tag)
+		status, text, h = f.raw("GET", path, "", "Authorization", "", "Accept-Encoding", "identity",
+			"If-None-Match", `"other", `+tag)
 		if status != 304 || len(text) > 0 || h.Get("ETag") != tag {
 			t.Errorf("%s known: %d, %v, %.100s", path, status, h, text)
 		}
-		if status, text, _ = f.raw("GET", path, "", "Authorization", "", "If-None-Match", tag, "Accept-Encoding", "gzip"); status != 200 {
+		status, text, _ = f.raw("GET", path, "", "Authorization", "", "If-None-Match", tag, "Accept-Encoding", "gzip")
+		if status != 200 {
 			t.Errorf("%s known in another form: %d, %.100s", path, status, text)
 		}
 	}

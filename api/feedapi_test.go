@@ -83,14 +83,17 @@ func decodeFeedLine(t testing.TB, line []byte) (one feedLine) {
 
 func (f *fixture) createTopic(topic string, partitions int) {
 	f.t.Helper()
-	if status, m := f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d}`, topic, partitions)); status != 201 {
+	status, m := f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d}`, topic, partitions))
+	if status != 201 {
 		f.t.Fatalf("%d %v", status, m)
 	}
 }
 
 func (f *fixture) putOne(topic string, partition int, value string, header ...string) {
 	f.t.Helper()
-	if status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, partition), value, header...); status != 200 {
+	status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d", topic, partition),
+		value, header...)
+	if status != 200 {
 		f.t.Fatalf("%d %v", status, m)
 	}
 }
@@ -168,7 +171,9 @@ func TestFeedPages(t *testing.T) {
 	}
 	d := f.discover("pages")
 	for p := range 4 {
-		for _, hint := range []string{"", "&pageSizeHint=7", "&pagesizehint=1", "&pageSizeHint=0", "&pageSizeHint=1000000"} {
+		for _, hint := range []string{
+			"", "&pageSizeHint=7", "&pagesizehint=1", "&pageSizeHint=0", "&pageSizeHint=1000000",
+		} {
 			cursor, seen := "_first", 0
 			for {
 				path := feedPath("pages", d.Token, p, cursor) + hint
@@ -198,7 +203,8 @@ func TestFeedPages(t *testing.T) {
 			t.Errorf("_last begins with %v", events)
 		}
 		f.putOne("pages", p, "later")
-		if events, _ = f.fetch(feedPath("pages", d.Token, p, last)); len(events) != 1 || string(events[0].Data) != `"later"` {
+		events, _ = f.fetch(feedPath("pages", d.Token, p, last))
+		if len(events) != 1 || string(events[0].Data) != `"later"` {
 			t.Errorf("behind _last: %v", events)
 		}
 	}
@@ -210,7 +216,8 @@ func TestFeedVersion1(t *testing.T) {
 	f.putOne("old", 1, `{"a":1}`, "X-Ayder-H-ce_id", "7", "X-Ayder-H-ce_type", "t", "X-Ayder-H-other", "x")
 	f.putOne("old", 1, "text")
 	status, text, header := f.raw("GET", "/feed/old?n=2&cursor1=_first&pagesizehint=10&headers=ce_id,ce_type,none", "")
-	want := `{"partition":1,"data":{"a":1},"headers":{"Ce_id":"7","Ce_type":"t"}}` + "\n" + `{"partition":1,"data":"text","headers":{}}` + "\n" + `{"partition":1,"cursor":`
+	want := `{"partition":1,"data":{"a":1},"headers":{"Ce_id":"7","Ce_type":"t"}}` + "\n" +
+		`{"partition":1,"data":"text","headers":{}}` + "\n" + `{"partition":1,"cursor":`
 	if status != 200 || !strings.HasPrefix(string(text), want) || header.Get("Content-Type") != feedV1Type {
 		t.Fatalf("%d %q %v", status, text, header)
 	}
@@ -225,7 +232,8 @@ func TestFeedVersion1(t *testing.T) {
 		t.Fatalf("%+v", events)
 	}
 	// A cursor is the same in both versions.
-	if events, _ = f.fetch(feedPath("old", f.discover("old").Token, 1, cursor) + "&headers=_all"); len(events) != 1 || events[0].Headers == nil {
+	events, _ = f.fetch(feedPath("old", f.discover("old").Token, 1, cursor) + "&headers=_all")
+	if len(events) != 1 || events[0].Headers == nil {
 		t.Fatalf("%+v", events)
 	}
 }
@@ -280,7 +288,8 @@ func TestFeedRefusals(t *testing.T) {
 		{"/feed/allowed.a?n=2&cursor=_first", 400, "bad_parameter"},
 		{"/feed/allowed.a?n=2&cursorx=_first", 400, "unknown_parameter"},
 	} {
-		if status, m := f.call("GET", tt.path, ""); status != tt.status || m["error"] != tt.code || len(m["message"].(string)) < 10 {
+		status, m := f.call("GET", tt.path, "")
+		if status != tt.status || m["error"] != tt.code || len(m["message"].(string)) < 10 {
 			t.Errorf("%s: %d %v, want %d %s", tt.path, status, m, tt.status, tt.code)
 		}
 	}
@@ -294,8 +303,8 @@ func TestFeedRefusals(t *testing.T) {
 	}
 }
 
-// TestFeedFollowsItsTopic: a token ends with the partitions that it was made for, cursors of those go on, and what was deleted or
-// retained away is said to be gone.
+// TestFeedFollowsItsTopic: a token ends with the partitions that it was made for, cursors of those go on, and what was
+// deleted or retained away is said to be gone.
 func TestFeedFollowsItsTopic(t *testing.T) {
 	f := newFixture(t, "evio")
 	f.createTopic("t", 2)
@@ -307,24 +316,28 @@ func TestFeedFollowsItsTopic(t *testing.T) {
 	if status, m := f.call("POST", "/broker/topics/t/partitions", `{"partitions":3}`); status != 200 {
 		t.Fatalf("%d %v", status, m)
 	}
-	if status, m := f.call("GET", feedPath("t", first.Token, 0, cursor), ""); status != 409 || m["error"] != "stale_token" {
+	status, m := f.call("GET", feedPath("t", first.Token, 0, cursor), "")
+	if status != 409 || m["error"] != "stale_token" {
 		t.Fatalf("%d %v", status, m)
 	}
 	second := f.discover("t")
 	if len(second.Partitions) != 3 || second.Token == first.Token {
 		t.Fatalf("%+v after %+v", second, first)
 	}
-	if events, _ := f.fetch(feedPath("t", second.Token, 0, cursor)); len(events) != 3 || string(events[0].Data) != `"2"` {
+	events, _ := f.fetch(feedPath("t", second.Token, 0, cursor))
+	if len(events) != 3 || string(events[0].Data) != `"2"` {
 		t.Fatalf("%v", events)
 	}
-	if status, m := f.call("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":4}`); status != 200 {
+	status, m = f.call("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":4}`)
+	if status != 200 {
 		t.Fatalf("%d %v", status, m)
 	}
-	status, m := f.call("GET", feedPath("t", second.Token, 0, cursor), "")
+	status, m = f.call("GET", feedPath("t", second.Token, 0, cursor), "")
 	if status != 410 || m["error"] != "cursor_gone" || m["earliest_offset"] != 4.0 {
 		t.Fatalf("%d %v", status, m)
 	}
-	if events, _ := f.fetch(feedPath("t", second.Token, 0, m["earliest_cursor"].(string))); len(events) != 1 || string(events[0].Data) != `"4"` {
+	events, _ = f.fetch(feedPath("t", second.Token, 0, m["earliest_cursor"].(string)))
+	if len(events) != 1 || string(events[0].Data) != `"4"` {
 		t.Fatalf("%v", events)
 	}
 	if status, _ := f.call("DELETE", "/broker/topics/t", ""); status != 200 {
@@ -357,7 +370,8 @@ func TestFeedWaits(t *testing.T) {
 			f.awaitWaiting(1)
 			f.putOne("w", p, from)
 			events := <-answered
-			if from == cursor && len(events) == 0 || from != cursor && (len(events) != 1 || string(events[0].Data) != `"_last"`) {
+			if from == cursor && len(events) == 0 ||
+				from != cursor && (len(events) != 1 || string(events[0].Data) != `"_last"`) {
 				t.Fatalf("%s: %v", from, events)
 			}
 			f.awaitWaiting(0)
@@ -451,7 +465,9 @@ func TestFeedStreamOfASlowReader(t *testing.T) {
 	for range count {
 		f.putOne("slow", 0, big)
 	}
-	if status, m := f.call("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"slow","partition":0,"before_offset":%d}`, count)); status != 200 {
+	status, m := f.call("POST", "/broker/delete-before",
+		fmt.Sprintf(`{"topic":"slow","partition":0,"before_offset":%d}`, count))
+	if status != 200 {
 		t.Fatalf("%d %v", status, m)
 	}
 	events, cursor := 0, ""
@@ -472,7 +488,8 @@ func TestFeedStreamOfASlowReader(t *testing.T) {
 	if events == 0 || events >= count {
 		t.Errorf("%d events", events)
 	}
-	if status, m := f.call("GET", feedPath("slow", token, 0, cursor), ""); status != 410 || m["error"] != "cursor_gone" {
+	status, m = f.call("GET", feedPath("slow", token, 0, cursor), "")
+	if status != 410 || m["error"] != "cursor_gone" {
 		t.Errorf("%d %v", status, m)
 	}
 }
@@ -527,7 +544,10 @@ func TestFeedStreamEndsWithTheServer(t *testing.T) {
 
 // FuzzCursor: a cursor that is read is one that would be written.
 func FuzzCursor(f *testing.F) {
-	for _, text := range []string{"_first", "1-0-0", "1-2-3", "01-2-3", "4294967296-0-1", "1-0-9223372036854775807", "1-0-9223372036854775808", "--", "1-0-1-1", ""} {
+	for _, text := range []string{
+		"_first", "1-0-0", "1-2-3", "01-2-3", "4294967296-0-1", "1-0-9223372036854775807", "1-0-9223372036854775808",
+		"--", "1-0-1-1", "",
+	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

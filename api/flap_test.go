@@ -72,7 +72,9 @@ type written struct {
 func request(rng *rand.Rand, number, n int) written {
 	w := written{value: fmt.Sprintf("%d-%d", number, n), keyed: rng.IntN(2) == 0}
 	query := fmt.Sprintf("?partition=%d", rng.IntN(6))
-	query += []string{"", "&concern=async", "&concern=sync-majority", "&concern=sync-all", "&timeout_ms=1", "&timeout_ms=0"}[rng.IntN(6)]
+	query += []string{
+		"", "&concern=async", "&concern=sync-majority", "&concern=sync-all", "&timeout_ms=1", "&timeout_ms=0",
+	}[rng.IntN(6)]
 	if w.keyed {
 		query += "&idempotency_key=" + w.value
 	}

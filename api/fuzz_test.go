@@ -84,7 +84,8 @@ func checkFind(t *testing.T, l *loop, path []byte) {
 		if bad != nil && err == nil || err == nil && !number && text != string(got) {
 			t.Fatalf("%q: variable %d is %q, want %q, %v", path, i, got, text, bad)
 		}
-		if n, bad := strconv.ParseUint(text, 10, 32); number && err == nil && (bad != nil || n != uint64(x.args.partition)) {
+		n, bad := strconv.ParseUint(text, 10, 32)
+		if number && err == nil && (bad != nil || n != uint64(x.args.partition)) {
 			t.Fatalf("%q: partition %d", path, x.args.partition)
 		}
 	}
@@ -180,14 +181,17 @@ func checkArgs(t *testing.T, a *args, want map[string]string) {
 		}
 	}
 	switch {
-	case uint64(a.partition) != number("partition"), uint64(a.timeoutMs) != number("timeout_ms"), a.timeMs != number("ts_ms"),
-		a.expected != number("expected_offset"), a.offset != number("offset"), uint64(a.limit) != number("limit"), uint64(a.maxBytes) != number("max_bytes"):
+	case uint64(a.partition) != number("partition"), uint64(a.timeoutMs) != number("timeout_ms"),
+		a.timeMs != number("ts_ms"),
+		a.expected != number("expected_offset"), a.offset != number("offset"), uint64(a.limit) != number("limit"),
+		uint64(a.maxBytes) != number("max_bytes"):
 		t.Fatalf("numbers of %v: %+v", want, a)
 	case string(a.key) != want["key"], string(a.idem) != want["idempotency_key"]:
 		t.Fatalf("keys of %q: %q %q", want, a.key, a.idem)
 	case want["concern"] != "" && a.concern != concerns[want["concern"]]:
 		t.Fatalf("concern of %v: %v", want, a.concern)
-	case a.timing != flag("timing"), a.envelope != flag("envelope"), a.query["reset"] != want["reset"], a.b64 != (want["encoding"] != ""):
+	case a.timing != flag("timing"), a.envelope != flag("envelope"), a.query["reset"] != want["reset"],
+		a.b64 != (want["encoding"] != ""):
 		t.Fatalf("flags of %v: %+v", want, a)
 	}
 }

@@ -17,7 +17,8 @@ func TestLagCountsPartitionsWithoutACommit(t *testing.T) {
 		f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
 		_, list := f.call("GET", "/broker/groups", "")
 		_, one := f.call("GET", "/broker/groups/g", "")
-		if listed := list["groups"].([]any)[0].(map[string]any); listed["lag"] != 5.0 || listed["partitions"] != 3.0 || one["lag"] != 5.0 {
+		listed := list["groups"].([]any)[0].(map[string]any)
+		if listed["lag"] != 5.0 || listed["partitions"] != 3.0 || one["lag"] != 5.0 {
 			t.Errorf("listed as %v, described as %v", listed, one)
 		}
 		series := f.metric("ayder_group_lag_messages")

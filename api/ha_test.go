@@ -27,7 +27,8 @@ func TestMetricsHAOfASingleNode(t *testing.T) {
 		t.Fatal(status, h)
 	}
 	for _, line := range []string{
-		"ramforge_ha_role 0", "ramforge_ha_term 1", "ramforge_ha_fresh_quorum 1", "ramforge_ha_commit_index 2", "ramforge_ha_applied_index 2",
+		"ramforge_ha_role 0", "ramforge_ha_term 1", "ramforge_ha_fresh_quorum 1", "ramforge_ha_commit_index 2",
+		"ramforge_ha_applied_index 2",
 		"ramforge_ha_lag 0", "ramforge_ha_caught_up 1", "ramforge_ha_write_concern 1",
 		`ramforge_ha_leader_info{node="single",http_addr=""} 1`, `ramforge_ha_peer_match_index{node="single"} 2`,
 	} {
@@ -37,7 +38,8 @@ func TestMetricsHAOfASingleNode(t *testing.T) {
 	}
 	f.refused("GET", "/metrics_ha", "", "Authorization", "").want(t, "no token", 401, "unauthorized", "")
 	f.refused("GET", "/metrics_ha", "", "Authorization", "Bearer writer").want(t, "no role", 403, "forbidden", "")
-	if _, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json"); m["role"] != "leader" || m["role_code"] != 0.0 || m["node_id"] != "single" {
+	_, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json")
+	if m["role"] != "leader" || m["role_code"] != 0.0 || m["node_id"] != "single" {
 		t.Error(m)
 	}
 	f.log.Set(func(m *memLog) { m.Failure = errors.New("no such device") })
@@ -48,14 +50,17 @@ func TestMetricsHAOfASingleNode(t *testing.T) {
 }
 
 // sampleLine is a line of Prometheus' text format with a value.
-var sampleLine = regexp.MustCompile(`^ramforge_ha_[a-z_]+(\{[a-z_]+="([^"\\\n]|\\[\\"n])*"(,[a-z_]+="([^"\\\n]|\\[\\"n])*")*\})? (NaN|\d+(\.\d+)?)$`)
+var sampleLine = regexp.MustCompile(`^ramforge_ha_[a-z_]+(\{[a-z_]+="([^"\\\n]|\\[\\"n])*"(,` +
+	`[a-z_]+="([^"\\\n]|\\[\\"n])*")*\})? (NaN|\d+(\.\d+)?)$`)
 
 func TestMetricsHAOfACluster(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.cluster.set(func(c *fakeCluster) {
-		c.status.Role, c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = raftlog.RoleLearner, 90, 80, 100, 95
+		c.status.Role = raftlog.RoleLearner
+		c.status.CommitIndex, c.status.AppliedIndex, c.status.LeaderCommit, c.status.LastIndex = 90, 80, 100, 95
 		c.status.FreshQuorum, c.status.CaughtUp = false, false
-		c.status.Members[1].Match, c.status.Members[1].Lag, c.status.Members[1].LastContact = 70, 25, time.Now().Add(-90*time.Second)
+		c.status.Members[1].Match, c.status.Members[1].Lag = 70, 25
+		c.status.Members[1].LastContact = time.Now().Add(-90 * time.Second)
 		c.status.Members[2].ID = "n\"3\\\n"
 	})
 	_, text, _ := f.raw("GET", "/metrics_ha", "")
@@ -74,10 +79,13 @@ func TestMetricsHAOfACluster(t *testing.T) {
 		}
 	}
 	for _, line := range []string{
-		"ramforge_ha_role 3", "ramforge_ha_term 1", "ramforge_ha_fresh_quorum 0", "ramforge_ha_lag 20", "ramforge_ha_last_index 95", "ramforge_ha_caught_up 0",
+		"ramforge_ha_role 3", "ramforge_ha_term 1", "ramforge_ha_fresh_quorum 0", "ramforge_ha_lag 20",
+		"ramforge_ha_last_index 95", "ramforge_ha_caught_up 0",
 		"ramforge_ha_write_concern 2", `ramforge_ha_leader_info{node="n2",http_addr="` + leaderAddr + `"} 1`,
-		`ramforge_ha_peer_lag{node="n1"} 20`, `ramforge_ha_peer_last_contact_seconds{node="n1"} 0.000`, `ramforge_ha_peer_last_contact_seconds{node="n\"3\\\n"} NaN`,
-		`ramforge_ha_peer_voter{node="n2"} 1`, `ramforge_ha_peer_connected{node="n2"} 1`, `ramforge_ha_peer_priority{node="n1"} 10`,
+		`ramforge_ha_peer_lag{node="n1"} 20`, `ramforge_ha_peer_last_contact_seconds{node="n1"} 0.000`,
+		`ramforge_ha_peer_last_contact_seconds{node="n\"3\\\n"} NaN`,
+		`ramforge_ha_peer_voter{node="n2"} 1`, `ramforge_ha_peer_connected{node="n2"} 1`,
+		`ramforge_ha_peer_priority{node="n1"} 10`,
 	} {
 		if !strings.Contains(string(text), "\n"+line+"\n") {
 			t.Errorf("no line %q in\n%s", line, text)
@@ -113,7 +121,8 @@ func TestOnlyTheLeaderTellsHowFarOthersAre(t *testing.T) {
 		_, m := f.call("GET", "/ha/membership", "")
 		for _, p := range m["nodes"].([]any) {
 			p := p.(map[string]any)
-			if id := p["node_id"].(string); p["progress_known"] != slices.Contains(nodes, id) || p["match_index"] == nil || p["lag"] == nil {
+			id := p["node_id"].(string)
+			if p["progress_known"] != slices.Contains(nodes, id) || p["match_index"] == nil || p["lag"] == nil {
 				t.Errorf("shown are %v, and %v", nodes, p)
 			}
 		}
@@ -135,25 +144,33 @@ func TestMetricsHAAsJSON(t *testing.T) {
 		c.status.Members[1].Match, c.status.Members[1].LastContact = 70, time.Time{}
 		c.status.LeaderHTTPS, c.status.Members[1].HTTPSAddr = "n2.example:443", "n2.example:443"
 	})
-	for _, accept := range []string{"application/json", "text/html, application/json;q=0.9", "Application/JSON ; q=0.001"} {
+	for _, accept := range []string{
+		"application/json", "text/html, application/json;q=0.9", "Application/JSON ; q=0.001",
+	} {
 		_, m := f.call("GET", "/metrics_ha", "", "Accept", accept)
 		want := map[string]any{
-			"ok": true, "node_id": "n1", "role": "follower", "role_code": 1.0, "term": 1.0, "fresh_quorum": true, "leader": map[string]any{"node_id": "n2", "http_addr": leaderAddr, "https_addr": "n2.example:443"},
-			"commit_index": 90.0, "applied_index": 80.0, "last_index": 0.0, "lag": 20.0, "caught_up": true, "lost_index": 0.0, "write_concern": 2.0, "peers": m["peers"],
+			"ok": true, "node_id": "n1", "role": "follower", "role_code": 1.0, "term": 1.0, "fresh_quorum": true,
+			"leader":       map[string]any{"node_id": "n2", "http_addr": leaderAddr, "https_addr": "n2.example:443"},
+			"commit_index": 90.0, "applied_index": 80.0, "last_index": 0.0, "lag": 20.0, "caught_up": true,
+			"lost_index": 0.0, "write_concern": 2.0, "peers": m["peers"],
 		}
 		if !reflect.DeepEqual(m, want) {
 			t.Errorf("%s: %v", accept, m)
 		}
 		peer := m["peers"].([]any)[1]
 		if want := map[string]any{
-			"node_id": "n2", "raft_addr": "127.0.0.1:7002", "http_addr": leaderAddr, "https_addr": "n2.example:443", "priority": 5.0, "voter": true, "self": false, "leader": true,
+			"node_id": "n2", "raft_addr": "127.0.0.1:7002", "http_addr": leaderAddr, "https_addr": "n2.example:443",
+			"priority": 5.0, "voter": true, "self": false, "leader": true,
 			"connected": true, "match_index": 70.0, "lag": 0.0, "progress_known": false, "last_contact_ms": nil,
 		}; !reflect.DeepEqual(peer, want) {
 			t.Errorf("%v", peer)
 		}
 	}
-	for _, accept := range []string{"", "*/*", "text/plain", "application/json;q=0", "application/json; q=0.00", "application/jsonx"} {
-		if _, text, _ := f.raw("GET", "/metrics_ha", "", "Accept", accept); !strings.HasPrefix(string(text), "# HELP ramforge_ha_role ") {
+	for _, accept := range []string{
+		"", "*/*", "text/plain", "application/json;q=0", "application/json; q=0.00", "application/jsonx",
+	} {
+		_, text, _ := f.raw("GET", "/metrics_ha", "", "Accept", accept)
+		if !strings.HasPrefix(string(text), "# HELP ramforge_ha_role ") {
 			t.Errorf("%q: %s", accept, text)
 		}
 	}
@@ -190,24 +207,32 @@ func TestReadinessInACluster(t *testing.T) {
 		{func(st *raftlog.Status) { st.Lost, st.LastIndex = 9, 7 }, "it has index 7 and gets those up to index 9"},
 		{func(st *raftlog.Status) { st.Lost, st.Leader = 9, "" }, "no leader is known"},
 		{func(st *raftlog.Status) { st.Lost = math.MaxUint64 }, "next term"},
-		{func(st *raftlog.Status) { st.Role, st.Leader = raftlog.RoleLeader, "n1" }, "about to lead"}, // it was elected and has not begun
+		// it was elected and has not begun
+		{func(st *raftlog.Status) { st.Role, st.Leader = raftlog.RoleLeader, "n1" }, "about to lead"},
 		{func(st *raftlog.Status) { st.FreshQuorum = false }, "majority"},
 		{func(st *raftlog.Status) { st.CaughtUp = false }, "catching up: 0 entries"},
 		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit = 5, 5+readyLagMax }, ""},
-		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit, st.DiskFull = 5, 8, true }, "the disk is full: 3 entries"},
+		{func(st *raftlog.Status) {
+			st.AppliedIndex, st.LeaderCommit, st.DiskFull = 5, 8, true
+		}, "the disk is full: 3 entries"},
 		{func(st *raftlog.Status) { st.Leader, st.Removed = "", true }, "was removed"},
-		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit = 5, 6+readyLagMax }, "catching up: 10001 entries"},
+		{func(st *raftlog.Status) {
+			st.AppliedIndex, st.LeaderCommit = 5, 6+readyLagMax
+		}, "catching up: 10001 entries"},
 		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex = 5, 6+readyLagMax }, "catching up: 10001 entries"},
-		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex, st.LeaderCommit = 50, 50, 20 }, ""}, // it heard of more from another
+		// it heard of more from another
+		{func(st *raftlog.Status) { st.AppliedIndex, st.CommitIndex, st.LeaderCommit = 50, 50, 20 }, ""},
 	} {
 		var before raftlog.Status
 		f.cluster.set(func(c *fakeCluster) { before = c.status; tt.change(&c.status) })
 		status, m := f.call("GET", "/ready", "", "Authorization", "")
 		reason, _ := m["reason"].(string)
-		if (status == 200) != (tt.reason == "") || m["ready"] != (tt.reason == "") || !strings.Contains(reason, tt.reason) {
+		if (status == 200) != (tt.reason == "") || m["ready"] != (tt.reason == "") ||
+			!strings.Contains(reason, tt.reason) {
 			t.Errorf("%q: %d %v", tt.reason, status, m)
 		}
-		if _, text, _ := f.raw("GET", "/metrics", ""); strings.Contains(string(text), "\nayder_ready 1\n") != (tt.reason == "") {
+		_, text, _ := f.raw("GET", "/metrics", "")
+		if strings.Contains(string(text), "\nayder_ready 1\n") != (tt.reason == "") {
 			t.Errorf("%q: ayder_ready differs", tt.reason)
 		}
 		if status, _ := f.call("GET", "/health", ""); status != 200 {
@@ -220,7 +245,8 @@ func TestReadinessInACluster(t *testing.T) {
 func TestMembershipOfASingleNode(t *testing.T) {
 	f := newFixture(t, "auto")
 	status, m := f.call("GET", "/ha/membership", "")
-	if status != 200 || m["count"] != 1.0 || m["leader"] != "single" || m["nodes"].([]any)[0].(map[string]any)["self"] != true {
+	if status != 200 || m["count"] != 1.0 || m["leader"] != "single" ||
+		m["nodes"].([]any)[0].(map[string]any)["self"] != true {
 		t.Error(status, m)
 	}
 	eachRoute(func(r *route, path, body string) {
@@ -246,19 +272,36 @@ func TestMembership(t *testing.T) {
 		member             raftlog.Peer
 	}{
 		{
-			"add", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","http_addr":"[::1]:8004","priority":-3}`, `{"ok":true,"node_id":"n4","voter":false}`,
+			"add", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","http_addr":"[::1]:8004","priority":-3}`,
+			`{"ok":true,"node_id":"n4","voter":false}`,
 			"add",
 			raftlog.Peer{ID: "n4", RaftAddr: "10.0.0.4:7004", HTTPAddr: "[::1]:8004", Priority: -3},
 		},
-		{"add", `{"node_id":"n4","advertise_addr":"node4.example:7004"}`, `{"ok":true,"node_id":"n4","voter":false}`, "add", raftlog.Peer{ID: "n4", RaftAddr: "node4.example:7004"}},
-		{"add", `{"node_id":"n4","advertise_addr":"a:1","https_addr":"a:3"}`, `{"ok":true,"node_id":"n4","voter":false}`, "add", raftlog.Peer{ID: "n4", RaftAddr: "a:1", HTTPSAddr: "a:3"}},
+		{
+			"add", `{"node_id":"n4","advertise_addr":"node4.example:7004"}`, `{"ok":true,"node_id":"n4","voter":false}`,
+			"add",
+			raftlog.Peer{ID: "n4", RaftAddr: "node4.example:7004"},
+		},
+		{
+			"add", `{"node_id":"n4","advertise_addr":"a:1","https_addr":"a:3"}`,
+			`{"ok":true,"node_id":"n4","voter":false}`, "add",
+			raftlog.Peer{ID: "n4", RaftAddr: "a:1", HTTPSAddr: "a:3"},
+		},
 		{"promote", `{"node_id":"n4"}`, `{"ok":true,"node_id":"n4","voter":true}`, "promote", raftlog.Peer{ID: "n4"}},
-		{"promote", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","priority":1}`, `{"ok":true,"node_id":"n4","voter":true}`, "promote", raftlog.Peer{ID: "n4"}},
-		{"remove", `{"node_id":"n\"4"}`, `{"ok":true,"node_id":"n\"4","removed":true}`, "remove", raftlog.Peer{ID: `n"4`}},
+		{
+			"promote", `{"node_id":"n4","advertise_addr":"10.0.0.4:7004","priority":1}`,
+			`{"ok":true,"node_id":"n4","voter":true}`, "promote",
+			raftlog.Peer{ID: "n4"},
+		},
+		{
+			"remove", `{"node_id":"n\"4"}`, `{"ok":true,"node_id":"n\"4","removed":true}`, "remove",
+			raftlog.Peer{ID: `n"4`},
+		},
 		{"../transfer", `{"node_id":"n2"}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{ID: "n2"}},
 		{"../transfer", `{}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}},
 		{"../transfer", ``, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}},
-		{"../transfer", `{"node_id":"n1"}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}}, // it leads already: nothing is done
+		// it leads already: nothing is done
+		{"../transfer", `{"node_id":"n1"}`, `{"ok":true,"leader":"n1"}`, "transfer", raftlog.Peer{}},
 	} {
 		path := strings.Replace("/ha/membership/"+tt.path, "/membership/..", "", 1)
 		status, text, _ := f.raw("POST", path, tt.body)
@@ -284,7 +327,10 @@ func TestMembershipBodies(t *testing.T) {
 		{"membership/add", `{"node_id":4,"advertise_addr":"a:1"}`, "bad_json", "node_id"},
 		{"membership/add", `{"advertise_addr":"a:1"}`, "bad_member", "node_id is required"},
 		{"membership/add", `{"node_id":"","advertise_addr":"a:1"}`, "bad_member", "node_id is required"},
-		{"membership/add", `{"node_id":"` + strings.Repeat("n", nodeIDBytesMax+1) + `","advertise_addr":"a:1"}`, "bad_member", "128"},
+		{
+			"membership/add", `{"node_id":"` + strings.Repeat("n", nodeIDBytesMax+1) + `","advertise_addr":"a:1"}`,
+			"bad_member", "128",
+		},
 		{"membership/add", `{"node_id":"n4"}`, "bad_member", "advertise_addr is required"},
 		{"membership/add", `{"node_id":"n4","advertise_addr":"a"}`, "bad_member", "host:port"},
 		{"membership/add", `{"node_id":"n4","advertise_addr":":7000"}`, "bad_member", "host:port"},
@@ -326,13 +372,16 @@ func TestMembershipFaults(t *testing.T) {
 		for _, path := range []string{"membership/add", "membership/promote", "membership/remove", "transfer"} {
 			r := f.refused("POST", "/ha/"+path, goodBodies["/ha/"+path])
 			r.want(t, path, tt.status, tt.code, "")
-			if (tt.code == "unknown_node" || tt.code == "node_conflict" || tt.code == "change_failed") && !strings.HasSuffix(r.message, tt.fault.Error()) {
+			if (tt.code == "unknown_node" || tt.code == "node_conflict" || tt.code == "change_failed") &&
+				!strings.HasSuffix(r.message, tt.fault.Error()) {
 				t.Errorf("%s: %q, want %q", path, r.message, tt.fault)
 			}
 		}
 	}
-	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr }) // known before we notice
-	f.redirected("POST", "/ha/membership/add", goodBodies["/ha/membership/add"], "http://"+leaderAddr+"/ha/membership/add")
+	// known before we notice
+	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr })
+	f.redirected("POST", "/ha/membership/add", goodBodies["/ha/membership/add"],
+		"http://"+leaderAddr+"/ha/membership/add")
 }
 
 // TestChangesDoNotHoldUpTheLoop, are bounded in number, and end with the server.
@@ -351,7 +400,8 @@ func TestChangesDoNotHoldUpTheLoop(t *testing.T) {
 		f.cluster.set(func(c *fakeCluster) { n = len(c.verbs) })
 		return n == changesMax
 	})
-	f.refused("POST", "/ha/transfer", "").want(t, "one too many", http.StatusServiceUnavailable, "overloaded", "under way")
+	f.refused("POST", "/ha/transfer", "").
+		want(t, "one too many", http.StatusServiceUnavailable, "overloaded", "under way")
 	if status, m := f.call("POST", produceT, "v"); status != 200 {
 		t.Error(status, m)
 	}

@@ -94,7 +94,9 @@ func (f *fixture) listen(backend string, o netpoll.Options) {
 		s := httptest.NewTLSServer(nil) // for its certificate
 		s.Close()
 		o.TLSAddr, o.TLSConfig = "127.0.0.1:0", &tls.Config{Certificates: s.TLS.Certificates}
-		f.tls = &tls.Config{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "example.com"}
+		f.tls = &tls.Config{
+			RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "example.com",
+		}
 	}
 	var err error
 	if f.net, err = netpoll.Listen(o, f.server); err != nil {
@@ -289,7 +291,8 @@ func readHead(t *testing.T, r *bufio.Reader, method string) string {
 }
 
 func post(path, body string) string {
-	return "POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\n\r\n" + body
+	return "POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: " +
+		strconv.Itoa(len(body)) + "\r\n\r\n" + body
 }
 
 func get(path string) string {

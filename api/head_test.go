@@ -12,7 +12,8 @@ import (
 func TestRefusedChunkAfterAnothersHEAD(t *testing.T) {
 	f := newFixture(t, "auto")
 	bad, badReader := f.dial()
-	fmt.Fprint(bad, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
+	fmt.Fprint(bad, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+		"Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n")
 	other, otherReader := f.dial()
 	fmt.Fprint(other, "HEAD /health HTTP/1.1\r\nHost: x\r\n\r\n")
 	answer(t, otherReader, "HEAD")
@@ -27,10 +28,14 @@ func TestHEADIsGETWithoutBody(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.ServerTiming, o.CORSOrigin = false, "https://example.org" })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce", "v")
-	paths := []string{"/broker/consume/t/g/0?offset=9", "/broker/topics/none", "/broker/topics?x=1", "/nowhere", "/broker/consume/t/g/x", "/broker/topics/%zz"}
+	paths := []string{
+		"/broker/consume/t/g/0?offset=9", "/broker/topics/none", "/broker/topics?x=1", "/nowhere",
+		"/broker/consume/t/g/x", "/broker/topics/%zz",
+	}
 	for _, r := range routes {
 		if r.method.String() == "GET" {
-			paths = append(paths, strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{page}", "concepts").Replace(r.path))
+			paths = append(paths, strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{page}",
+				"concepts").Replace(r.path))
 		}
 	}
 	send := func(method, path, version string) (string, int) {

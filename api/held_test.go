@@ -71,8 +71,8 @@ func TestHeldBackWritesAreGivenUp(t *testing.T) {
 	}
 }
 
-// TestRepeatedAfterAStorageFailure: what was under way when the log failed is refused like everything else, however often it is asked for, and
-// reads go on.
+// TestRepeatedAfterAStorageFailure: what was under way when the log failed is refused like everything else, however
+// often it is asked for, and reads go on.
 func TestRepeatedAfterAStorageFailure(t *testing.T) {
 	for path, body := range map[string]string{
 		"/broker/topics":                `{"name":"u","partitions":2}`,
@@ -100,11 +100,18 @@ func TestRepeatedAfterAStorageFailure(t *testing.T) {
 	}
 }
 
-// TestTopicMadeAnewOnTheWay: what was found out about the old one on one loop does not hold for the new one on the next.
+// TestTopicMadeAnewOnTheWay: what was found out about the old one on one loop does not hold for the new one on the
+// next.
 func TestTopicMadeAnewOnTheWay(t *testing.T) {
 	for path, call := range map[string][2]string{
-		"/broker/commit":         {`{"topic":"t","group":"g","partition":%d,"offset":0,"member":"m","generation":%d}`, `"error":"fenced"`},
-		"/broker/groups/h/reset": {`{"topic":"t","to":"latest"}`, `"partitions":[{"partition":0,"committed_offset":0},{"partition":1,"committed_offset":0},{"partition":2,"committed_offset":0}]`},
+		"/broker/commit": {
+			`{"topic":"t","group":"g","partition":%d,"offset":0,"member":"m","generation":%d}`, `"error":"fenced"`,
+		},
+		"/broker/groups/h/reset": {
+			`{"topic":"t","to":"latest"}`,
+			`"partitions":[{"partition":0,"committed_offset":0},{"partition":1,"committed_offset":0},` +
+				`{"partition":2,"committed_offset":0}]`,
+		},
 	} {
 		t.Run(path[len("/broker/"):], func(t *testing.T) {
 			f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
@@ -131,15 +138,17 @@ func TestTopicMadeAnewOnTheWay(t *testing.T) {
 			f.create(3)
 			f.log.Set(func(m *memLog) { m.Busy = 0 })
 			f.wakeLoops()
-			if text := <-answered; !strings.Contains(text, call[1]) && !strings.Contains(text, problem.UnknownTopic.Code) { // it may be looked at between the two
+			// it may be looked at between the two
+			text := <-answered
+			if !strings.Contains(text, call[1]) && !strings.Contains(text, problem.UnknownTopic.Code) {
 				t.Errorf("%s, want %s", text, call[1])
 			}
 		})
 	}
 }
 
-// TestRetryWhileTheLogFails: the first commit has failed, what was begun after it has not yet come back, and the batch that is still open takes nobody
-// any more who would wait for the first.
+// TestRetryWhileTheLogFails: the first commit has failed, what was begun after it has not yet come back, and the batch
+// that is still open takes nobody any more who would wait for the first.
 func TestRetryWhileTheLogFails(t *testing.T) {
 	f := newFixture(t, readsOn(t))
 	f.create(1)

@@ -41,7 +41,8 @@ func TestGzipBodies(t *testing.T) {
 			for _, body := range []string{noise(size), strings.Repeat("x", size)} {
 				z := compress(t, body)
 				if len(z) > 8<<20 { // the body limit holds for what is sent, too
-					f.refused("POST", "/broker/topics/t/produce", z, "Content-Encoding", "gzip").want(t, "large", 413, "body_too_large", "")
+					f.refused("POST", "/broker/topics/t/produce", z, "Content-Encoding", "gzip").
+						want(t, "large", 413, "body_too_large", "")
 					continue
 				}
 				for _, coding := range []string{"gzip", "x-GZIP"} {
@@ -49,15 +50,18 @@ func TestGzipBodies(t *testing.T) {
 					if status != 200 {
 						t.Fatal(size, status, m)
 					}
-					_, page := f.call("GET", fmt.Sprintf("/broker/consume/t/g/0?max_bytes=16777216&encoding=b64&offset=%v", m["offset"]), "")
+					_, page := f.call("GET",
+						fmt.Sprintf("/broker/consume/t/g/0?max_bytes=16777216&encoding=b64&offset=%v", m["offset"]), "")
 					if got := page["messages"].([]any)[0].(map[string]any)["value_b64"]; got != b64(body) {
 						t.Fatalf("a message of %d bytes came back as another", size)
 					}
 				}
 			}
 		}
-		status, m := f.call("POST", "/broker/topics/t/produce", compress(t, "in two ", "members"), "Content-Encoding", "gzip")
-		if _, page := f.call("GET", fmt.Sprintf("/broker/consume/t/g/0?offset=%v", m["offset"]), ""); status != 200 || !strings.Contains(fmt.Sprint(page), "in two members") {
+		status, m := f.call("POST", "/broker/topics/t/produce", compress(t, "in two ", "members"),
+			"Content-Encoding", "gzip")
+		_, page := f.call("GET", fmt.Sprintf("/broker/consume/t/g/0?offset=%v", m["offset"]), "")
+		if status != 200 || !strings.Contains(fmt.Sprint(page), "in two members") {
 			t.Error(status, m, page)
 		}
 		var lines strings.Builder
@@ -85,11 +89,14 @@ func TestBadGzip(t *testing.T) {
 	small := []byte(compress(t, "small"))
 	small[len(small)-1] ^= 1 // the length
 	for name, body := range map[string]string{
-		"empty": "", "plain": "plain text", "zlib": zl.String(), "cut head": good[:5], "cut": good[:len(good)-9], "cut trailer": good[:len(good)-1],
-		"checksum": string(flipped), "length": string(small), "rest": good + "rest", "large plain": strings.Repeat("plain", 50_000), "small and rest": compress(t, "v") + "x",
+		"empty": "", "plain": "plain text", "zlib": zl.String(), "cut head": good[:5], "cut": good[:len(good)-9],
+		"cut trailer": good[:len(good)-1],
+		"checksum":    string(flipped), "length": string(small), "rest": good + "rest",
+		"large plain": strings.Repeat("plain", 50_000), "small and rest": compress(t, "v") + "x",
 	} {
 		for _, call := range []string{"produce", "produce-ndjson"} {
-			f.refused("POST", "/broker/topics/t/"+call, body, "Content-Encoding", "gzip").want(t, name, 400, "bad_gzip", "")
+			f.refused("POST", "/broker/topics/t/"+call, body, "Content-Encoding", "gzip").
+				want(t, name, 400, "bad_gzip", "")
 		}
 	}
 	for _, coding := range []string{"zlib", "deflate", "br", "zstd", "gzip, gzip", "gzip;q=1", "aes128gcm"} {
@@ -99,8 +106,11 @@ func TestBadGzip(t *testing.T) {
 			t.Errorf("%s: Accept-Encoding %q", coding, r.header.Get("Accept-Encoding"))
 		}
 	}
-	for path, body := range map[string]string{"/broker/topics": `{"name":"x"}`, "/broker/commit": `{"topic":"t","group":"g","partition":0,"offset":0}`} {
-		f.refused("POST", path, compress(t, body), "Content-Encoding", "gzip").want(t, path, 415, "unsupported_encoding", "")
+	for path, body := range map[string]string{
+		"/broker/topics": `{"name":"x"}`, "/broker/commit": `{"topic":"t","group":"g","partition":0,"offset":0}`,
+	} {
+		f.refused("POST", path, compress(t, body), "Content-Encoding", "gzip").
+			want(t, path, 415, "unsupported_encoding", "")
 	}
 	if status, _, _ := f.raw("GET", "/health", "", "Content-Encoding", "br"); status != 200 {
 		t.Errorf("a coding of no body: %d", status)
@@ -124,23 +134,30 @@ func TestGzipBombs(t *testing.T) {
 	}
 	_ = w.Close()
 	for _, call := range []string{"produce", "produce-ndjson"} {
-		f.refused("POST", "/broker/topics/t/"+call, b.String(), "Content-Encoding", "gzip").want(t, call, 413, "body_too_large", "1048576")
+		f.refused("POST", "/broker/topics/t/"+call, b.String(), "Content-Encoding", "gzip").
+			want(t, call, 413, "body_too_large", "1048576")
 	}
 	in := new(inflater)
 	if out, err := in.inflate(nil, b.Bytes(), 1<<20); err != errInflated || cap(out) > 4<<20 {
 		t.Errorf("%v, %d bytes of memory", err, cap(out))
 	}
-	f.refused("POST", "/broker/topics/t/produce", compress(t, strings.Repeat("x", 1<<20+1)), "Content-Encoding", "gzip").want(t, "one byte too many", 413, "body_too_large", "")
-	if status, m := f.call("POST", "/broker/topics/t/produce", compress(t, strings.Repeat("x", 1<<20)), "Content-Encoding", "gzip"); status != 200 {
+	f.refused("POST", "/broker/topics/t/produce", compress(t, strings.Repeat("x", 1<<20+1)),
+		"Content-Encoding", "gzip").
+		want(t, "one byte too many", 413, "body_too_large", "")
+	status, m := f.call("POST", "/broker/topics/t/produce", compress(t, strings.Repeat("x", 1<<20)),
+		"Content-Encoding", "gzip")
+	if status != 200 {
 		t.Error(status, m)
 	}
 }
 
-// TestGzipWhileTheBodyComes: a coding that is not taken is refused before the body has come, and answers keep their order.
+// TestGzipWhileTheBodyComes: a coding that is not taken is refused before the body has come, and answers keep their
+// order.
 func TestGzipWhileTheBodyComes(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.DefaultPartitions = 1 })
 	c, r := f.dial()
-	fmt.Fprint(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Encoding: br\r\nContent-Length: 1000000\r\nExpect: 100-continue\r\n\r\n")
+	fmt.Fprint(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+		"Content-Encoding: br\r\nContent-Length: 1000000\r\nExpect: 100-continue\r\n\r\n")
 	if status, body := answer(t, r, "POST"); status != 415 {
 		t.Fatal(status, body)
 	}
@@ -152,18 +169,21 @@ func TestGzipWhileTheBodyComes(t *testing.T) {
 		if i%2 == 1 {
 			body, coding = large, "Content-Encoding: gzip\r\n"
 		}
-		fmt.Fprintf(&all, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n%sContent-Length: %d\r\n\r\n%s", coding, len(body), body)
+		fmt.Fprintf(&all, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+			"%sContent-Length: %d\r\n\r\n%s", coding, len(body), body)
 	}
 	if _, err := io.WriteString(c, all.String()); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 10 {
-		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d,`, i)) {
+		status, body := answer(t, r, "POST")
+		if status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d,`, i)) {
 			t.Fatal(i, status, body)
 		}
 	}
 	chunked := compress(t, "in chunks")
-	fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n",
+	fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+		"Content-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n%x\r\n%s\r\n0\r\n\r\n",
 		10, chunked[:10], len(chunked)-10, chunked[10:])
 	if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"offset":10,`) {
 		t.Fatal(status, body)
@@ -176,7 +196,8 @@ func TestGzipOnAnotherLoop(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 3 })
 	for i := range 24 {
 		for _, body := range []string{fmt.Sprint("v", i), strings.Repeat(fmt.Sprint("v", i), 30_000)} {
-			status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%8), compress(t, body), "Content-Encoding", "gzip")
+			status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%8), compress(t, body),
+				"Content-Encoding", "gzip")
 			if status != 200 {
 				t.Fatal(status, m)
 			}
@@ -192,7 +213,8 @@ func TestGzipValues(t *testing.T) {
 	f := newFixture(t, "auto")
 	for _, value := range []string{"", "small", strings.Repeat("large", 100_000)} {
 		for _, method := range []string{"POST", "PUT"} {
-			if status, m := f.call(method, "/kv/ns/key", compress(t, value), "Content-Encoding", "gzip"); status != 200 {
+			status, m := f.call(method, "/kv/ns/key", compress(t, value), "Content-Encoding", "gzip")
+			if status != 200 {
 				t.Fatal(method, status, m)
 			}
 			if _, got, _ := f.raw("GET", "/kv/ns/key?raw=1", ""); string(got) != value {
@@ -201,7 +223,8 @@ func TestGzipValues(t *testing.T) {
 		}
 	}
 	f.refused("PUT", "/kv/ns/key", "plain", "Content-Encoding", "gzip").want(t, "plain", 400, "bad_gzip", "")
-	f.refused("PUT", "/kv/ns/key", compress(t, strings.Repeat("x", 2<<20)), "Content-Encoding", "gzip").want(t, "large", 413, "body_too_large", "")
+	f.refused("PUT", "/kv/ns/key", compress(t, strings.Repeat("x", 2<<20)), "Content-Encoding", "gzip").
+		want(t, "large", 413, "body_too_large", "")
 }
 
 func TestInflateDoesNotAllocate(t *testing.T) {
@@ -227,14 +250,16 @@ func FuzzInflate(f *testing.F) {
 		if err == nil && len(first) > most {
 			t.Fatalf("%d bytes, at most %d", len(first), most)
 		}
-		if again, err2 := in.inflate(nil, z, most); (err == nil) != (err2 == nil) || err == nil && !bytes.Equal(first, again) {
+		again, err2 := in.inflate(nil, z, most)
+		if (err == nil) != (err2 == nil) || err == nil && !bytes.Equal(first, again) {
 			t.Fatal("a reader that is used again finds something else")
 		}
 		r, err3 := gzip.NewReader(bytes.NewReader(z))
 		if err3 != nil || err == errInflated {
 			return
 		}
-		if want, err3 := io.ReadAll(io.LimitReader(r, int64(most)+1)); err == nil && (err3 != nil || !bytes.Equal(first, want)) {
+		want, err3 := io.ReadAll(io.LimitReader(r, int64(most)+1))
+		if err == nil && (err3 != nil || !bytes.Equal(first, want)) {
 			t.Fatalf("the standard library disagrees: %v", err3)
 		}
 	})

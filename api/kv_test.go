@@ -36,13 +36,15 @@ func TestKVLife(t *testing.T) {
 		f.kv("GET", "ns/k", "", 404, "error", "unknown_key")
 		f.kv("GET", "ns/k/meta", "", 404, "error", "unknown_key")
 		f.kv("DELETE", "ns/k", "", 200, "ok", true, "deleted", false)
-		f.kv("POST", "ns/k?cas=0", "one", 200, "ok", true, "cas", 1, "sealed", true, "durable", true, "mode", "sealed", "synced", true, "batch_id", 1)
+		f.kv("POST", "ns/k?cas=0", "one", 200, "ok", true, "cas", 1, "sealed", true, "durable", true, "mode", "sealed",
+			"synced", true, "batch_id", 1)
 		f.kv("POST", "ns/k?cas=0", "x", 409, "error", "cas_mismatch", "current", 1)
 		f.kv("PUT", "ns/k?cas=1", "two", 200, "cas", 2)
 		f.kv("GET", "ns/k", "", 200, "value", b64("two"), "cas", 2)
 		f.kv("GET", "ns/k/meta", "", 200, "cas", 2, "ttl_ms", nil, "size", 3)
 		f.kv("PUT", "ns/k?ttl_ms=3600000&timing=1&concern=async", "", 200, "cas", 3)
-		if m := f.kv("GET", "ns/k/meta", "", 200, "cas", 3, "size", 0); m["ttl_ms"].(float64) > 3600000 || m["ttl_ms"].(float64) < 3000000 {
+		m := f.kv("GET", "ns/k/meta", "", 200, "cas", 3, "size", 0)
+		if m["ttl_ms"].(float64) > 3600000 || m["ttl_ms"].(float64) < 3000000 {
 			t.Fatal(m)
 		}
 		f.kv("GET", "other/k", "", 404)
@@ -59,8 +61,10 @@ func TestKVLife(t *testing.T) {
 func TestKVKeysAreBytes(t *testing.T) {
 	f := newFixture(t, "auto")
 	paths := map[string]string{
-		"a/b": "a/b", "a%2Fb/c": "a/b/c", "x/meta%2F": "x/meta/", "meta": "meta", "%00%ff": "\x00\xff", "a%2Fmeta": "a/meta", "%2Fmeta": "/meta", "..%2F..": "../..",
-		"a//b": "a//b", "k/": "k/", "%2f": "/", "é": "é", "a+b": "a+b", strings.Repeat("k", 1024): strings.Repeat("k", 1024),
+		"a/b": "a/b", "a%2Fb/c": "a/b/c", "x/meta%2F": "x/meta/", "meta": "meta", "%00%ff": "\x00\xff",
+		"a%2Fmeta": "a/meta", "%2Fmeta": "/meta", "..%2F..": "../..",
+		"a//b": "a//b", "k/": "k/", "%2f": "/", "é": "é", "a+b": "a+b",
+		strings.Repeat("k", 1024): strings.Repeat("k", 1024),
 	}
 	for path, key := range paths {
 		f.kv("PUT", "bytes/"+path, key, 200, "cas", 1)
@@ -107,14 +111,16 @@ func TestKVValues(t *testing.T) {
 			f.kv("PUT", "v/k", value, 200, "cas", i+1)
 			f.kv("GET", "v/k", "", 200, "value", b64(value))
 			status, raw, h := f.raw("GET", "/kv/v/k?raw=1", "")
-			if status != 200 || string(raw) != value || h.Get("ETag") != fmt.Sprintf(`"%d"`, i+1) || h.Get("Content-Type") != "application/octet-stream" {
+			if status != 200 || string(raw) != value || h.Get("ETag") != fmt.Sprintf(`"%d"`, i+1) ||
+				h.Get("Content-Type") != "application/octet-stream" {
 				t.Fatal(status, len(raw), h)
 			}
 		}
 		f.kv("PUT", "v/k", strings.Repeat("x", 1<<20+1), 413, "error", "body_too_large")
 		f.kv("GET", "v/k/meta", "", 200, "cas", 7, "size", float64(1<<20))
 		for field, want := range map[string]int{
-			`"7"`: 304, `W/"7"`: 304, `"6", "7"`: 304, `*`: 304, `"6"`: 200, `7`: 200, `"77"`: 200, ``: 200, `"6" ,W/"7"`: 304,
+			`"7"`: 304, `W/"7"`: 304, `"6", "7"`: 304, `*`: 304, `"6"`: 200, `7`: 200, `"77"`: 200, ``: 200,
+			`"6" ,W/"7"`: 304,
 		} {
 			status, body, h := f.raw("GET", "/kv/v/k?raw=1", "", "If-None-Match", field)
 			if status != want || (want == 304) != (len(body) == 0) || h.Get("ETag") != `"7"` {
@@ -136,7 +142,9 @@ func TestKVPipelinedCAS(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	request := func(method, cas, body string) {
-		fmt.Fprintf(c, "%s /kv/ns/k?cas=%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: %d\r\n\r\n%s", method, cas, len(body), body)
+		fmt.Fprintf(c,
+			"%s /kv/ns/k?cas=%s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: %d\r\n\r\n%s",
+			method, cas, len(body), body)
 	}
 	request("PUT", "0", "a")
 	request("PUT", "1", "b")
@@ -147,7 +155,8 @@ func TestKVPipelinedCAS(t *testing.T) {
 	waitFor(t, "the first to be held", func() bool { return f.log.Commits() > 0 })
 	f.log.Release()
 	for _, want := range []string{
-		`200 {"ok":true,"cas":1,`, `200 {"ok":true,"cas":2,`, `"error":"cas_mismatch","message":"The key has another cas than the request names","current":2,`,
+		`200 {"ok":true,"cas":1,`, `200 {"ok":true,"cas":2,`,
+		`"error":"cas_mismatch","message":"The key has another cas than the request names","current":2,`,
 		`200 {"ok":true,"deleted":true,"cas":3,`, `,"current":0,`, `200 {"ok":true,"cas":4,`,
 	} {
 		status, body := answer(t, r, "PUT")
@@ -173,11 +182,15 @@ func TestKVList(t *testing.T) {
 		return keys, m
 	}
 	for query, want := range map[string]string{
-		"": `["a" "b" "b/1" "b/3" "b\xff" "c"]`, "prefix=b": `["b" "b/1" "b/3" "b\xff"]`, "prefix=b/": `["b/1" "b/3"]`, "prefix=x": `[]`, "after=b": `["b/1" "b/3" "b\xff" "c"]`,
-		"after=b&prefix=b": `["b/1" "b/3" "b\xff"]`, "after=a&prefix=b": `["b" "b/1" "b/3" "b\xff"]`, "after=zz": `[]`, "after=b%ff": `["c"]`, "after=": `["a" "b" "b/1" "b/3" "b\xff" "c"]`,
+		"": `["a" "b" "b/1" "b/3" "b\xff" "c"]`, "prefix=b": `["b" "b/1" "b/3" "b\xff"]`, "prefix=b/": `["b/1" "b/3"]`,
+		"prefix=x": `[]`, "after=b": `["b/1" "b/3" "b\xff" "c"]`,
+		"after=b&prefix=b": `["b/1" "b/3" "b\xff"]`, "after=a&prefix=b": `["b" "b/1" "b/3" "b\xff"]`, "after=zz": `[]`,
+		"after=b%ff": `["c"]`, "after=": `["a" "b" "b/1" "b/3" "b\xff" "c"]`,
 		"limit=2": `["a" "b"]`, "prefix=%ff": `[]`,
 	} {
-		if keys, m := list(query); fmt.Sprintf("%q", keys) != want || m["count"] != float64(len(keys)) || m["truncated"] != (query == "limit=2") {
+		keys, m := list(query)
+		if fmt.Sprintf("%q", keys) != want || m["count"] != float64(len(keys)) ||
+			m["truncated"] != (query == "limit=2") {
 			t.Errorf("%s: %q %v, want %s", query, keys, m, want)
 		}
 	}
@@ -194,7 +207,8 @@ func TestKVList(t *testing.T) {
 		t.Errorf("page by page: %q", all)
 	}
 	_, m := list("prefix=c")
-	if k := m["keys"].([]any)[0].(map[string]any); k["cas"] != 2.0 || k["size"] != 0.0 || k["ttl_ms"].(float64) < 900000 {
+	k := m["keys"].([]any)[0].(map[string]any)
+	if k["cas"] != 2.0 || k["size"] != 0.0 || k["ttl_ms"].(float64) < 900000 {
 		t.Error(m)
 	}
 }
@@ -204,7 +218,8 @@ func TestKVScope(t *testing.T) {
 	if status, _ := f.call("PUT", "/kv/allowed.a/k", "v", "Authorization", "Bearer writer"); status != 200 {
 		t.Fatal(status)
 	}
-	f.refused("PUT", "/kv/a/k", "v", "Authorization", "Bearer writer").want(t, "scope", 403, "forbidden", `namespace "a"`)
+	f.refused("PUT", "/kv/a/k", "v", "Authorization", "Bearer writer").
+		want(t, "scope", 403, "forbidden", `namespace "a"`)
 	f.refused("PUT", "/kv/a/k", "v", "Authorization", "Bearer reader").want(t, "role", 403, "forbidden", "write")
 	f.refused("PUT", "/kv/a/k", "v", "Content-Encoding", "br").want(t, "coding", 415, "unsupported_encoding", "")
 }
@@ -214,7 +229,10 @@ func TestKVExpiry(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		f.kv("PUT", "ns/asked?ttl_ms=1", "v", 200)
-		waitFor(t, "the key to expire", func() bool { status, _ := f.call("GET", "/kv/ns/asked", ""); return status == 404 })
+		waitFor(t, "the key to expire", func() bool {
+			status, _ := f.call("GET", "/kv/ns/asked", "")
+			return status == 404
+		})
 		f.kv("PUT", "ns/asked?cas=0", "v", 200, "cas", 3)
 		for i := range 3 * kvExpireTurn {
 			f.kv("PUT", fmt.Sprintf("ns/k%d?ttl_ms=1&timeout_ms=0", i), "v", 200, "cas", 1)
@@ -312,7 +330,8 @@ func TestKVRefusalsInACluster(t *testing.T) {
 	expect(t, ro, "503 leadership_lost")
 }
 
-// A read that finds a key due answers when its end is committed; a leader that cannot commit it does not answer for the next.
+// A read that finds a key due answers when its end is committed; a leader that cannot commit it does not answer for the
+// next.
 func TestKVDueReadsInACluster(t *testing.T) {
 	f := newLeader(t, readsOn(t), 1)
 	f.manual()
@@ -346,7 +365,8 @@ func TestKVValueThatGoesWhileItIsRead(t *testing.T) {
 	}
 }
 
-// TestDeletedTwiceAndNeverGone: a key whose deletion is under way is not said to be absent before that is certain, however little time the client has.
+// TestDeletedTwiceAndNeverGone: a key whose deletion is under way is not said to be absent before that is certain,
+// however little time the client has.
 func TestDeletedTwiceAndNeverGone(t *testing.T) {
 	f := newLeader(t, readsOn(t), 1)
 	f.kv("PUT", "ns/k", "v", 200)
@@ -358,7 +378,9 @@ func TestDeletedTwiceAndNeverGone(t *testing.T) {
 	second, r2 := f.dial()
 	fmt.Fprintf(second, del, "?timeout_ms=1")
 	waitFor(t, "both to wait", func() bool { return f.parked() == 2 })
-	if status, m := f.call("POST", "/broker/topics/t/produce?timeout_ms=1", "v"); status != 200 || m["synced"] != false { // its time is up, too
+	// its time is up, too
+	status, m := f.call("POST", "/broker/topics/t/produce?timeout_ms=1", "v")
+	if status != 200 || m["synced"] != false {
 		t.Fatal(status, m)
 	}
 	f.depose("n2")

@@ -48,7 +48,8 @@ func TestKVPreconditions(t *testing.T) {
 						t.Errorf("%s with %q at cas %d: %d %s, want %d", method, tt.header, cas, status, text, want)
 					}
 					_, after := f.call("GET", path, "")
-					if changes := want == 200 && (cas > 0 || method != "DELETE"); changes != (after["value"] != before["value"]) {
+					changes := want == 200 && (cas > 0 || method != "DELETE")
+					if changes != (after["value"] != before["value"]) {
 						t.Errorf("%s with %q: %v became %v", method, tt.header, before, after)
 					}
 				}

@@ -119,8 +119,10 @@ func TestKVWatch(t *testing.T) {
 		wantEvents(t, behind, "6 put c=4@1")
 		wantEvents(t, next, "6 put c=4@1")
 		f.refused("GET", "/kv/ns?watch=1&limit=5", "").want(t, "limit", 400, "bad_parameter", "watch")
-		f.refused("GET", "/kv/ns?watch=1", "", "Last-Event-ID", "x").want(t, "id", 400, "bad_parameter", "Last-Event-ID")
-		if status, _, h := f.raw("HEAD", "/kv/ns?watch=1", ""); status != 200 || h.Get("Content-Type") != wire.EventsType {
+		f.refused("GET", "/kv/ns?watch=1", "", "Last-Event-ID", "x").
+			want(t, "id", 400, "bad_parameter", "Last-Event-ID")
+		status, _, h := f.raw("HEAD", "/kv/ns?watch=1", "")
+		if status != 200 || h.Get("Content-Type") != wire.EventsType {
 			t.Error(status, h)
 		}
 	})
@@ -171,15 +173,18 @@ func TestKVWatchOfCompactedHistory(t *testing.T) {
 				break
 			}
 		}
-		want := "[ reset =@0  put k0=5@2  put k1=6@2  put k2=7@2  put k3=8@2  put k4=small@3 12 synced =@0 13 put k4=later@4]"
-		also := "[ reset =@0  put k0=5@2  put k1=6@2  put k2=7@2  put k3=8@2  put k4=later@4 13 synced =@0" // the snapshot came later
+		want := "[ reset =@0  put k0=5@2  put k1=6@2  put k2=7@2  put k3=8@2  put k4=small@3 12 synced =@0 13 put " +
+			"k4=later@4]"
+		// the snapshot came later
+		also := "[ reset =@0  put k0=5@2  put k1=6@2  put k2=7@2  put k3=8@2  put k4=later@4 13 synced =@0"
 		if fmt.Sprint(got) != want && !strings.HasPrefix(fmt.Sprint(got), also) {
 			t.Fatalf("%v\nwant %v", got, want)
 		}
 	})
 }
 
-// forgetSections drops the committed frames from number first up to but not including next, as if what they hold were given back.
+// forgetSections drops the committed frames from number first up to but not including next, as if what they hold were
+// given back.
 func (f *fixture) forgetSections(first, next int) {
 	f.log.Set(func(m *memLog) { m.Frames = append(m.Frames[:first:first], m.Frames[next:]...) })
 }
@@ -191,7 +196,8 @@ func TestKVWatchOnAFollower(t *testing.T) {
 	e := engine.New(engine.Config{Shards: 1})
 	b := record.NewBatch()
 	full := engine.AppendKVKey(nil, []byte("ns"), []byte("k"))
-	if _, err := e.Shard(0).KVPut(b, engine.KVBucketOf([]byte("ns")), full, []byte("v"), engine.KVOptions{}); err != nil {
+	_, err := e.Shard(0).KVPut(b, engine.KVBucketOf([]byte("ns")), full, []byte("v"), engine.KVOptions{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	f.foreign(bytes.Clone(b.Seal(record.Header{Index: 1, Term: 1, TimeMs: 5}, 1)))

@@ -74,15 +74,19 @@ func TestEveryWriteOfAFollowerIsRedirected(t *testing.T) {
 				path := "/broker/topics/not%2Dknown%2E/produce" + query // here; the leader may know it
 				f.redirected("POST", path, "v", "http://"+leaderAddr+path)
 			}
-			f.redirected("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("[1,2,3]\n", 6000), "http://"+leaderAddr+"/broker/topics/t/produce-ndjson")
+			f.redirected("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("[1,2,3]\n", 6000),
+				"http://"+leaderAddr+"/broker/topics/t/produce-ndjson")
 		}
 	})
 }
 
-// TestARemovedNodeSaysSo to whoever waits for messages there, and to whoever asks for what it will not hear of any more.
+// TestARemovedNodeSaysSo to whoever waits for messages there, and to whoever asks for what it will not hear of any
+// more.
 func TestARemovedNodeSaysSo(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
-		f := newClusterFixture(t, backend, func(o *settings) { o.Loops, o.RetentionNs = loops, int64(10*time.Millisecond) })
+		f := newClusterFixture(t, backend, func(o *settings) {
+			o.Loops, o.RetentionNs = loops, int64(10*time.Millisecond)
+		})
 		f.foreign(newOtherNode(1).create(t, "t", 2))
 		c, r := f.dial()
 		fmt.Fprint(c, get("/broker/consume/t/g/1?wait_ms=30000"))
@@ -112,7 +116,8 @@ func TestARemovedNodeSaysSo(t *testing.T) {
 func TestAFollowerRefusesWhatIsWrongAnyway(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	f.refused("POST", "/broker/topics/t/produce?nope=1", "v").want(t, "parameter", 400, "unknown_parameter", "nope")
-	f.refused("POST", "/broker/topics/t/produce", "v", "Authorization", "Bearer reader").want(t, "role", 403, "forbidden", "write")
+	f.refused("POST", "/broker/topics/t/produce", "v", "Authorization", "Bearer reader").
+		want(t, "role", 403, "forbidden", "write")
 	f.refused("POST", "/broker/topics/t/produce", "v", "Authorization", "").want(t, "token", 401, "unauthorized", "")
 	f.refused("POST", "/broker/topics/%20/produce", "v").want(t, "topic", 400, "bad_topic", "")
 	f.refused("PUT", "/broker/topics/t/produce", "v").want(t, "method", 405, "method_not_allowed", "")
@@ -135,8 +140,8 @@ func TestWithoutALeader(t *testing.T) {
 	}
 }
 
-// TestRedirectKeepsTheScheme: a client that came over TLS is not sent to a plain port, not even where there is no other; one that
-// did not is sent to the plain one.
+// TestRedirectKeepsTheScheme: a client that came over TLS is not sent to a plain port, not even where there is no
+// other; one that did not is sent to the plain one.
 func TestRedirectKeepsTheScheme(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newClusterFixture(t, backend+overTLS)
@@ -151,7 +156,8 @@ func TestRedirectKeepsTheScheme(t *testing.T) {
 		refusal().want(t, "without an HTTPS port", 503, "leader_without_tls", "node n2, which leads, has no HTTPS port")
 		f.cluster.set(func(c *fakeCluster) { c.status.LeaderHTTPS, c.status.LeaderHTTP = "127.0.0.9:1443", "" })
 		status, text, h := f.rawNoFollow("POST", path, "v")
-		if status != 307 || h.Get("Location") != "https://127.0.0.9:1443"+path || !strings.Contains(string(text), `"leader":"127.0.0.9:1443"`) {
+		if status != 307 || h.Get("Location") != "https://127.0.0.9:1443"+path ||
+			!strings.Contains(string(text), `"leader":"127.0.0.9:1443"`) {
 			t.Errorf("%d, Location %q, %s", status, h.Get("Location"), text)
 		}
 		f.cluster.set(func(c *fakeCluster) { c.status.Leader = "" })
@@ -177,15 +183,19 @@ func TestRedirectBeforeTheBody(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	for _, framing := range []string{"Content-Length: 1000000", "Transfer-Encoding: chunked"} {
 		c, r := f.dial()
-		fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nExpect: 100-continue\r\n%s\r\n\r\n", framing)
+		fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+			"Expect: 100-continue\r\n%s\r\n\r\n", framing)
 		head := readHead(t, r, "POST")
-		if !strings.HasPrefix(head, "HTTP/1.1 307 ") || !strings.Contains(head, "Location: http://"+leaderAddr+"/broker/topics/t/produce\r\n") || !strings.Contains(head, "Connection: close") {
+		if !strings.HasPrefix(head, "HTTP/1.1 307 ") ||
+			!strings.Contains(head, "Location: http://"+leaderAddr+"/broker/topics/t/produce\r\n") ||
+			!strings.Contains(head, "Connection: close") {
 			t.Errorf("%s: %s", framing, head)
 		}
 	}
 	f.lead()
 	c, r := f.dial()
-	fmt.Fprint(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n")
+	fmt.Fprint(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+		"Expect: 100-continue\r\nContent-Length: 1\r\n\r\n")
 	if line, err := r.ReadString('\n'); err != nil || line != "HTTP/1.1 100 Continue\r\n" {
 		t.Error(line, err)
 	}
@@ -195,7 +205,8 @@ func TestRedirectBeforeTheBody(t *testing.T) {
 func TestRedirectsArePipelined(t *testing.T) {
 	f := newClusterFixture(t, "auto")
 	c, r := f.dial()
-	fmt.Fprint(c, post("/broker/topics/t/produce", "a")+get("/health")+post("/broker/topics/t/produce", "b")+post("/broker/topics/u/produce", "c")+get("/broker/topics"))
+	fmt.Fprint(c, post("/broker/topics/t/produce", "a")+get("/health")+post("/broker/topics/t/produce", "b")+
+		post("/broker/topics/u/produce", "c")+get("/broker/topics"))
 	for i, want := range []string{"redirect", `{"ok":true}`, "redirect", "redirect", `"role":"follower"`} {
 		if _, body := answer(t, r, "POST"); !strings.Contains(body, want) {
 			t.Errorf("answer %d: %s", i, body)
@@ -210,11 +221,13 @@ func TestReadsOfAFollower(t *testing.T) {
 	f.foreign(other.create(t, "t", 2), other.produce(t, "t", "theirs", ""))
 	for _, path := range []string{"/broker/consume/t/g/0", "/broker/topics", "/broker/topics/t"} {
 		status, text, _ := f.raw("GET", path, "")
-		if status != 200 || !strings.HasSuffix(string(text), `,"role":"follower"}`) || strings.Contains(string(text), `"count":0`) {
+		if status != 200 || !strings.HasSuffix(string(text), `,"role":"follower"}`) ||
+			strings.Contains(string(text), `"count":0`) {
 			t.Errorf("%s: %d %s", path, status, text)
 		}
 		f.redirected("GET", path+"?consistency=leader", "", "http://"+leaderAddr+path+"?consistency=leader")
-		if status, _, h := f.rawNoFollow("HEAD", path+"?consistency=leader", ""); status != 307 || h.Get("Location") == "" {
+		status, _, h := f.rawNoFollow("HEAD", path+"?consistency=leader", "")
+		if status != 307 || h.Get("Location") == "" {
 			t.Errorf("HEAD %s: %d", path, status)
 		}
 	}
@@ -223,7 +236,8 @@ func TestReadsOfAFollower(t *testing.T) {
 	f.lead()
 	for _, path := range []string{"/broker/consume/t/g/0", "/broker/topics", "/broker/topics/t"} {
 		for _, query := range []string{"", "?consistency=leader"} {
-			if status, text, _ := f.raw("GET", path+query, ""); status != 200 || strings.Contains(string(text), "role") {
+			status, text, _ := f.raw("GET", path+query, "")
+			if status != 200 || strings.Contains(string(text), "role") {
 				t.Errorf("%s: %d %s", path+query, status, text)
 			}
 		}
@@ -240,7 +254,8 @@ func TestFollowerPageSize(t *testing.T) {
 	}
 	f.foreign(frames...)
 	for _, most := range []int{500, 1000, 1500, 2000} {
-		if _, text, _ := f.raw("GET", fmt.Sprint("/broker/consume/t/g/0?max_bytes=", most), ""); len(text) > most || len(text) < most/2 {
+		_, text, _ := f.raw("GET", fmt.Sprint("/broker/consume/t/g/0?max_bytes=", most), "")
+		if len(text) > most || len(text) < most/2 {
 			t.Errorf("max_bytes=%d: %d", most, len(text))
 		}
 	}
@@ -305,7 +320,8 @@ func TestReadsThatCannotBeConfirmed(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":6}`)
 	f.cluster.set(func(c *fakeCluster) { c.leased, c.refusal = false, errors.New("no answer from n2 and n3") })
 	for p := range 6 {
-		f.refused("GET", fmt.Sprintf("/broker/consume/t/g/%d", p), "").want(t, "consume", 503, "no_leader", "no answer from n2")
+		f.refused("GET", fmt.Sprintf("/broker/consume/t/g/%d", p), "").
+			want(t, "consume", 503, "no_leader", "no answer from n2")
 	}
 	f.refused("GET", "/broker/topics?consistency=leader", "").want(t, "list", 503, "no_leader", "no answer")
 	if status, m := f.call("GET", "/broker/topics", ""); status != 200 || m["count"] != 1.0 { // as it is here will do
@@ -366,7 +382,8 @@ func TestConnectionsThatAreGone(t *testing.T) {
 	}
 }
 
-// Loops look only now and then whether their node is a member. Here they never do, and the answers are right all the same.
+// Loops look only now and then whether their node is a member. Here they never do, and the answers are right all the
+// same.
 func TestARemovedNodeBetweenChecks(t *testing.T) {
 	rarely := func(o *settings) { o.RetentionNs = int64(time.Hour) }
 	remove := func(c *fakeCluster) { c.status.Leader, c.status.Removed = "", true }

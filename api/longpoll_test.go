@@ -59,7 +59,8 @@ func (f *fixture) put(p int, values ...string) {
 
 func (f *fixture) topic(partitions int) {
 	f.t.Helper()
-	if status, m := f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":"t","partitions":%d}`, partitions)); status != 201 {
+	status, m := f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":"t","partitions":%d}`, partitions))
+	if status != 201 {
 		f.t.Fatal(status, m)
 	}
 }
@@ -106,15 +107,18 @@ func TestLongPollEndsEmpty(t *testing.T) {
 			if waited := time.Since(began); waited < 50*time.Millisecond {
 				t.Errorf("answered after %v", waited)
 			}
-			if status, m = f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=0", p), ""); status != 200 || m["count"] != 0.0 {
+			status, m = f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=0", p), "")
+			if status != 200 || m["count"] != 0.0 {
 				t.Fatal(status, m)
 			}
-			if status, m = f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000&offset=1", p), ""); status != 416 || m["next_offset"] != 0.0 {
+			status, m = f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000&offset=1", p), "")
+			if status != 416 || m["next_offset"] != 0.0 {
 				t.Fatal("an offset above the end is not waited for: ", status, m)
 			}
 		}
 		for _, bad := range []string{"30001", "-1", "1.5", "", "x"} {
-			if status, m := f.call("GET", "/broker/consume/t/g/0?wait_ms="+bad, ""); status != 400 || m["error"] != "bad_parameter" {
+			status, m := f.call("GET", "/broker/consume/t/g/0?wait_ms="+bad, "")
+			if status != 400 || m["error"] != "bad_parameter" {
 				t.Errorf("wait_ms=%s: %d %v", bad, status, m)
 			}
 		}
@@ -161,7 +165,8 @@ func TestLongPollPipelined(t *testing.T) {
 		f.topic(3)
 		for p := range 3 {
 			c, r := f.dial()
-			fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000", p)), get("/health"), get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=1&offset=1", p)))
+			fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000", p)), get("/health"),
+				get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=1&offset=1", p)))
 			f.awaitWaiting(1)
 			f.put(p, "x")
 			for i, want := range []string{`"value":"x"`, `{"ok":true}`, `"count":0`} {
@@ -173,8 +178,8 @@ func TestLongPollPipelined(t *testing.T) {
 	})
 }
 
-// TestManyLongPolls has more waiting on one partition than are told in a turn; all are answered, those of other partitions
-// are not.
+// TestManyLongPolls has more waiting on one partition than are told in a turn; all are answered, those of other
+// partitions are not.
 func TestManyLongPolls(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
@@ -236,7 +241,9 @@ func TestLongPollOnFollower(t *testing.T) {
 			fmt.Fprint(c2, get(fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=30000&offset=%d", p, p+1)))
 			f.awaitWaiting(2)
 			f.foreign(other.produce(t, "t", "one", ""))
-			if status, text := answer(t, r, "GET"); status != 200 || !strings.Contains(text, fmt.Sprintf(`"offset":%d,`, p)) || !strings.Contains(text, `"role":"follower"`) {
+			status, text := answer(t, r, "GET")
+			if status != 200 || !strings.Contains(text, fmt.Sprintf(`"offset":%d,`, p)) ||
+				!strings.Contains(text, `"role":"follower"`) {
 				t.Fatal(status, text)
 			}
 			f.awaitWaiting(1)
@@ -280,7 +287,8 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 			f.depose(leader)
 			f.broker.EndTerm()
 			status, text := answer(t, r, "GET")
-			if leader != "" && (status != 307 || !strings.Contains(text, "redirect_to_leader")) || leader == "" && (status != 503 || !strings.Contains(text, "no_leader")) {
+			if leader != "" && (status != 307 || !strings.Contains(text, "redirect_to_leader")) ||
+				leader == "" && (status != 503 || !strings.Contains(text, "no_leader")) {
 				t.Fatal(status, text)
 			}
 			f.awaitWaiting(1)
@@ -294,8 +302,8 @@ func TestLongPollOfDeposedLeader(t *testing.T) {
 	})
 }
 
-// TestLongPollIsSmall: besides its connection a long-poll costs a few hundred bytes: itself, its request's head, and its
-// places among subscriptions and timers. So does a stream.
+// TestLongPollIsSmall: besides its connection a long-poll costs a few hundred bytes: itself, its request's head, and
+// its places among subscriptions and timers. So does a stream.
 func TestLongPollIsSmall(t *testing.T) {
 	head := get("/broker/consume/a-topic-with-a-name/a-group/17?wait_ms=30000&offset=123456")
 	if n := int(unsafe.Sizeof(longPoll{})+unsafe.Sizeof(broker.Subscription{})) + len(head) + 2*8; n > 400 {

@@ -28,13 +28,17 @@ func script() (calls []scripted) {
 	add("POST", "/broker/topics", `{"name":"t","partitions":5}`)
 	for p := range 5 {
 		for i := range 4 {
-			add("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d&timing=0", p, i), fmt.Sprint("v", i))
+			add("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d&timing=0", p, i),
+				fmt.Sprint("v", i))
 			add("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=1&idempotency_key=k", p), "once")
 			add("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&expected_offset=%d", p, i), "expected")
-			add("POST", fmt.Sprintf("/broker/topics/t/produce?ts_ms=2&key=key-%d-%d", p, i), "keyed", "X-Ayder-H-A", "b")
+			add("POST", fmt.Sprintf("/broker/topics/t/produce?ts_ms=2&key=key-%d-%d", p, i), "keyed",
+				"X-Ayder-H-A", "b")
 			add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3", p), "1\n2\n")
-			add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3&idempotency_key=nd", p), "3\n4\n")
-			add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3&envelope=1", p), `{"value":"e","key":"k"}`)
+			add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3&idempotency_key=nd", p),
+				"3\n4\n")
+			add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3&envelope=1", p),
+				`{"value":"e","key":"k"}`)
 			add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d", p), "1\n{\n")
 			add("GET", fmt.Sprintf("/broker/consume/t/g/%d?limit=7", p), "")
 			add("HEAD", fmt.Sprintf("/broker/consume/t/g/%d", p), "")
@@ -42,8 +46,11 @@ func script() (calls []scripted) {
 			add("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":%d}`, p, i))
 			add("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":1000}`, p))
 		}
-		add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3", p), strings.Repeat("[1,2,3]\n", 6000)) // read by a goroutine
-		add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3", p), strings.Repeat("[1,2,3]\n", 6000)+"!")
+		// read by a goroutine
+		add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3", p),
+			strings.Repeat("[1,2,3]\n", 6000))
+		add("POST", fmt.Sprintf("/broker/topics/t/produce-ndjson?partition=%d&ts_ms=3", p),
+			strings.Repeat("[1,2,3]\n", 6000)+"!")
 		add("GET", fmt.Sprintf("/broker/consume/t/g/%d?max_bytes=9999999&limit=1000", p), "")
 		add("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v", "Authorization", "Bearer reader")
 		add("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v", "Content-Encoding", "gzip")
@@ -53,7 +60,8 @@ func script() (calls []scripted) {
 	add("POST", "/broker/commit", `{"topic":"t","group":"g","partition":5,"offset":0}`)
 	for p := range 5 {
 		for _, offset := range []int{3, 0, 3, 1000, 12} {
-			add("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"t","partition":%d,"before_offset":%d}`, p, offset))
+			add("POST", "/broker/delete-before",
+				fmt.Sprintf(`{"topic":"t","partition":%d,"before_offset":%d}`, p, offset))
 			add("GET", fmt.Sprintf("/broker/consume/t/g/%d?limit=7&offset=3", p), "")
 			add("GET", fmt.Sprintf("/broker/consume/t/g/%d?limit=7&offset=earliest", p), "")
 		}
@@ -63,7 +71,10 @@ func script() (calls []scripted) {
 		for _, n := range []int{9, 9, 8, 0, 1025} {
 			add("POST", "/broker/topics/grown/partitions", fmt.Sprintf(`{"partitions":%d}`, n+i))
 		}
-		for _, body := range []string{`{"topic":"grown","ttl_ms":100000}`, `{"topic":"grown","partition":8,"max_bytes":7}`, `{"topic":"*","max_bytes":100000000}`, `{"topic":"none","ttl_ms":1}`} {
+		for _, body := range []string{
+			`{"topic":"grown","ttl_ms":100000}`, `{"topic":"grown","partition":8,"max_bytes":7}`,
+			`{"topic":"*","max_bytes":100000000}`, `{"topic":"none","ttl_ms":1}`,
+		} {
 			add("POST", "/broker/retention", body)
 		}
 		add("POST", "/broker/topics/grown/produce?partition=8&ts_ms=1", "v")
@@ -103,12 +114,16 @@ func TestSeveralLoopsAnswerAsOne(t *testing.T) {
 		for _, c := range script() {
 			status, body, h := several.raw(c.method, c.path, c.body, c.header...)
 			wantStatus, want, wantHeader := one.raw(c.method, c.path, c.body, c.header...)
-			got, expected := batchID.ReplaceAllString(string(body), `"batch_id":1`), batchID.ReplaceAllString(string(want), `"batch_id":1`)
+			got, expected := batchID.ReplaceAllString(string(body), `"batch_id":1`),
+				batchID.ReplaceAllString(string(want), `"batch_id":1`)
 			if status != wantStatus || got != expected {
-				t.Fatalf("%d loops: %s %s: %d %.500s\none: %d %.500s", loops, c.method, c.path, status, got, wantStatus, expected)
+				t.Fatalf("%d loops: %s %s: %d %.500s\none: %d %.500s", loops, c.method, c.path, status, got,
+					wantStatus, expected)
 			}
 			for name := range wantHeader {
-				if h[name] == nil || name != "Date" && name != "Server-Timing" && name != "Content-Length" && h.Get(name) != wantHeader.Get(name) {
+				if h[name] == nil ||
+					name != "Date" && name != "Server-Timing" && name != "Content-Length" &&
+						h.Get(name) != wantHeader.Get(name) {
 					t.Errorf("%d loops: %s %s: %s is %q", loops, c.method, c.path, name, h.Get(name))
 				}
 			}
@@ -146,7 +161,8 @@ func TestForwardedRequestsWaitForABatch(t *testing.T) {
 	}()
 	defer close(done)
 	for p := range 6 {
-		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, fmt.Sprintf(`"partition":%d,`, p)) {
+		status, body := answer(t, r, "POST")
+		if status != 200 || !strings.Contains(body, fmt.Sprintf(`"partition":%d,`, p)) {
 			t.Fatalf("%d: %d %s", p, status, body)
 		}
 	}
@@ -164,12 +180,14 @@ func TestEveryLoopRefusesAfterAFailure(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Failure = fmt.Errorf("no such device"); m.Refusal = nil })
 	for range 2 {
 		for p := range 6 {
-			f.refused("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v").want(t, "produce", http.StatusInternalServerError, "storage_failed", "")
+			f.refused("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v").
+				want(t, "produce", http.StatusInternalServerError, "storage_failed", "")
 		}
 	}
 	f.refused("POST", "/broker/topics", `{"name":"u"}`).want(t, "create", 500, "storage_failed", "")
 	f.refused("POST", "/broker/topics/u/produce", `v`).want(t, "auto-create", 500, "storage_failed", "")
-	if status, m := f.call("GET", "/ready", ""); status != 503 || m["ready"] != false || !strings.Contains(m["reason"].(string), "no such device") {
+	status, m := f.call("GET", "/ready", "")
+	if status != 503 || m["ready"] != false || !strings.Contains(m["reason"].(string), "no such device") {
 		t.Error(status, m)
 	}
 	if status, _ := f.call("GET", "/health", ""); status != 200 {

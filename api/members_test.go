@@ -75,12 +75,14 @@ func (f *fixture) join(group, member string, topics ...string) assignmentAnswer 
 
 func (f *fixture) beat(group, member string, generation uint64) assignmentAnswer {
 	f.t.Helper()
-	return f.must("POST", "/broker/groups/"+group+"/heartbeat", fmt.Sprintf(`{"member":%q,"generation":%d}`, member, generation))
+	return f.must("POST", "/broker/groups/"+group+"/heartbeat",
+		fmt.Sprintf(`{"member":%q,"generation":%d}`, member, generation))
 }
 
 func (f *fixture) poll(group, member string, generation uint64, more string) assignmentAnswer {
 	f.t.Helper()
-	return f.must("GET", fmt.Sprintf("/broker/groups/%s/poll?member=%s&generation=%d%s", group, member, generation, more), "")
+	return f.must("GET",
+		fmt.Sprintf("/broker/groups/%s/poll?member=%s&generation=%d%s", group, member, generation, more), "")
 }
 
 func wantPlaces(t *testing.T, what string, got []place, want ...string) {
@@ -140,7 +142,9 @@ func TestMembersShareATopic(t *testing.T) {
 			t.Fatalf("%+v", got)
 		}
 		commit := func(member string, generation uint64, partition int) (int, string) {
-			status, m := f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":4,"member":%q,"generation":%d}`, partition, member, generation))
+			status, m := f.call("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":4,"member":%q,"generation":%d}`,
+					partition, member, generation))
 			code, _ := m["error"].(string)
 			return status, code
 		}
@@ -163,7 +167,8 @@ func TestMembersShareATopic(t *testing.T) {
 				t.Fatalf("%+v: %d %s", c, status, code)
 			}
 		}
-		if status, _ := f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`); status != 200 {
+		status, _ := f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`)
+		if status != 200 {
 			t.Fatal("a commit without a member", status)
 		}
 		got = f.poll("g", b, got.Generation, "&encoding=b64")
@@ -177,7 +182,8 @@ func TestMembersShareATopic(t *testing.T) {
 		wantPlaces(t, "b alone", f.poll("g", b, got.Generation, "").Assigned, "t/0", "t/1", "t/2", "t/3")
 		f.refuses(409, "unknown_member", "POST", "/broker/groups/g/heartbeat", `{"member":"a"}`)
 		f.refuses(409, "unknown_member", "GET", "/broker/groups/g/poll?member=a", "")
-		f.refuses(409, "fenced", "POST", "/broker/groups/g/heartbeat", fmt.Sprintf(`{"member":%q,"generation":99999}`, b))
+		f.refuses(409, "fenced", "POST", "/broker/groups/g/heartbeat",
+			fmt.Sprintf(`{"member":%q,"generation":99999}`, b))
 		f.must("POST", "/broker/groups/g/leave", fmt.Sprintf(`{"member":%q}`, b))
 		f.refuses(409, "unknown_member", "POST", "/broker/groups/g/heartbeat", `{"member":"a"}`)
 	})
@@ -230,7 +236,8 @@ func TestPollWaits(t *testing.T) {
 			if got := <-c; len(got.Messages) != 1 || got.Messages[0].Partition != uint32(partition) {
 				t.Fatalf("%+v", got)
 			}
-			f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":1}`, partition))
+			f.call("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":1}`, partition))
 		}
 		c := ask()
 		f.join("g", "b", "t")
@@ -312,7 +319,8 @@ func TestListAndDescribeGroups(t *testing.T) {
 			f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%4), "x")
 		}
 		for i := range 3 {
-			f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g%d","partition":%d,"offset":%d}`, i, i, i))
+			f.call("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":"g%d","partition":%d,"offset":%d}`, i, i, i))
 		}
 		f.call("POST", "/broker/commit", `{"topic":"allowed.u","group":"g0","partition":0,"offset":0}`)
 		f.join("h", "a", "t")
@@ -321,7 +329,8 @@ func TestListAndDescribeGroups(t *testing.T) {
 			`{"group":"g0","lag":3,"members":0,"partitions":2,"state":"empty","topics":["allowed.u","t"]},` +
 			`{"group":"g1","lag":2,"members":0,"partitions":1,"state":"empty","topics":["t"]},` +
 			`{"group":"g2","lag":1,"members":0,"partitions":1,"state":"empty","topics":["t"]},` +
-			`{"group":"h","lag":12,"members":1,"partitions":4,"state":"stable","topics":["t"]}],"ok":true,"truncated":false}`
+			`{"group":"h","lag":12,"members":1,"partitions":4,"state":"stable","topics":["t"]}],` +
+			`"ok":true,"truncated":false}`
 		if text, _ := json.Marshal(m); string(text) != want {
 			t.Fatalf("got  %s\nwant %s", text, want)
 		}
@@ -336,11 +345,15 @@ func TestListAndDescribeGroups(t *testing.T) {
 		if list, _ := m["partitions"].([]any); len(list) != 1 || m["lag"] != 0.0 {
 			t.Fatal("what a token with a prefix sees:", m)
 		}
-		f.refused("GET", "/broker/groups/h", "", "Authorization", "Bearer p").want(t, "another's group", 404, "unknown_group", "")
+		f.refused("GET", "/broker/groups/h", "", "Authorization", "Bearer p").
+			want(t, "another's group", 404, "unknown_group", "")
 		f.refused("GET", "/broker/groups/nobody", "").want(t, "nobody", 404, "unknown_group", "nobody")
-		f.refused("POST", "/broker/groups/h/heartbeat", `{"member":"a"}`, "Authorization", "Bearer p").want(t, "another's member", 403, "forbidden", `"a"`)
-		f.refused("POST", "/broker/groups/h/leave", `{"member":"a"}`, "Authorization", "Bearer p").want(t, "another's member", 403, "forbidden", `"a"`)
-		f.refused("GET", "/broker/groups/h/poll?member=a", "", "Authorization", "Bearer p").want(t, "another's member", 403, "forbidden", `"a"`)
+		f.refused("POST", "/broker/groups/h/heartbeat", `{"member":"a"}`, "Authorization", "Bearer p").
+			want(t, "another's member", 403, "forbidden", `"a"`)
+		f.refused("POST", "/broker/groups/h/leave", `{"member":"a"}`, "Authorization", "Bearer p").
+			want(t, "another's member", 403, "forbidden", `"a"`)
+		f.refused("GET", "/broker/groups/h/poll?member=a", "", "Authorization", "Bearer p").
+			want(t, "another's member", 403, "forbidden", `"a"`)
 
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"h","partition":1,"offset":2}`)
 		_, m = f.call("GET", "/broker/groups/h", "")
@@ -349,8 +362,10 @@ func TestListAndDescribeGroups(t *testing.T) {
 			t.Fatal(m)
 		}
 		text, _ := json.Marshal(parts[:2])
-		if string(text) != `[{"committed_offset":null,"earliest_offset":0,"lag":3,"member":"a","next_offset":3,"partition":0,"topic":"t"},`+
-			`{"committed_offset":2,"earliest_offset":0,"lag":1,"member":"a","next_offset":3,"partition":1,"topic":"t"}]` {
+		if string(text) != `[{"committed_offset":null,"earliest_offset":0,"lag":3,"member":"a","next_offset":3,`+
+			`"partition":0,"topic":"t"},`+
+			`{"committed_offset":2,"earliest_offset":0,"lag":1,"member":"a","next_offset":3,"partition":1,`+
+			`"topic":"t"}]` {
 			t.Fatalf("%s", text)
 		}
 	})
@@ -369,9 +384,13 @@ func TestResetAndDeleteGroups(t *testing.T) {
 				t.Fatalf("%s: %d %s, want %s", body, status, text, want)
 			}
 		}
-		reset(`{"topic":"t","to":"latest"}`, `[{"partition":0,"committed_offset":4},{"partition":1,"committed_offset":4},{"partition":2,"committed_offset":3},{"partition":3,"committed_offset":3}]`)
+		reset(`{"topic":"t","to":"latest"}`, `[{"partition":0,"committed_offset":4},`+
+			`{"partition":1,"committed_offset":4},{"partition":2,"committed_offset":3},`+
+			`{"partition":3,"committed_offset":3}]`)
 		reset(`{"topic":"t","partition":2,"to":{"offset":1}}`, `[{"partition":2,"committed_offset":1}]`)
-		reset(`{"topic":"t","to":{"offset":4}}`, `[{"partition":0,"committed_offset":4},{"partition":1,"committed_offset":4},{"partition":2,"committed_offset":3},{"partition":3,"committed_offset":3}]`)
+		reset(`{"topic":"t","to":{"offset":4}}`, `[{"partition":0,"committed_offset":4},`+
+			`{"partition":1,"committed_offset":4},{"partition":2,"committed_offset":3},`+
+			`{"partition":3,"committed_offset":3}]`)
 		reset(`{"topic":"t","partition":0,"to":"earliest"}`, `[{"partition":0,"committed_offset":0}]`)
 		if _, m := f.call("GET", "/broker/consume/t/g/0", ""); m["count"] != 4.0 {
 			t.Fatal(m)
@@ -395,11 +414,15 @@ func TestResetAndDeleteGroups(t *testing.T) {
 				t.Errorf("%s: %d %s, want %s", body, r.status, r.code, want)
 			}
 		}
-		reset(`{"topic":"t","to":{"ts_ms":0}}`, `[{"partition":0,"committed_offset":0},{"partition":1,"committed_offset":0},{"partition":2,"committed_offset":0},{"partition":3,"committed_offset":0}]`)
+		reset(`{"topic":"t","to":{"ts_ms":0}}`, `[{"partition":0,"committed_offset":0},`+
+			`{"partition":1,"committed_offset":0},{"partition":2,"committed_offset":0},`+
+			`{"partition":3,"committed_offset":0}]`)
 		for i, ms := range []int{9e15, 9e15 + 5, 9e15 + 3} { // far in the future
 			f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d", i%2, ms), "x")
 		}
-		reset(`{"topic":"t","to":{"ts_ms":9000000000000001}}`, `[{"partition":0,"committed_offset":5},{"partition":1,"committed_offset":4},{"partition":2,"committed_offset":3},{"partition":3,"committed_offset":3}]`)
+		reset(`{"topic":"t","to":{"ts_ms":9000000000000001}}`, `[{"partition":0,"committed_offset":5},`+
+			`{"partition":1,"committed_offset":4},{"partition":2,"committed_offset":3},`+
+			`{"partition":3,"committed_offset":3}]`)
 		reset(`{"topic":"t","partition":0,"to":{"ts_ms":9000000000000000}}`, `[{"partition":0,"committed_offset":4}]`)
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"other","partition":0,"offset":1}`)
 		for _, want := range []bool{true, false} {
@@ -414,7 +437,8 @@ func TestResetAndDeleteGroups(t *testing.T) {
 	})
 }
 
-// TestResetOverTerms: leadership is lost with the offsets that a loop has set, and won again before anybody else is asked. They are set again.
+// TestResetOverTerms: leadership is lost with the offsets that a loop has set, and won again before anybody else is
+// asked. They are set again.
 func TestResetOverTerms(t *testing.T) {
 	for lost := range 3 {
 		f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })

@@ -13,7 +13,8 @@ import (
 func (f *fixture) values(topic string, partition int) (all []string) {
 	f.t.Helper()
 	for next := 0; ; {
-		status, text, _ := f.raw("GET", fmt.Sprintf("/broker/consume/%s/g/%d?encoding=b64&limit=1000&offset=%d", topic, partition, next), "")
+		status, text, _ := f.raw("GET",
+			fmt.Sprintf("/broker/consume/%s/g/%d?encoding=b64&limit=1000&offset=%d", topic, partition, next), "")
 		var page struct {
 			Messages []struct {
 				Offset int    `json:"offset"`
@@ -51,15 +52,22 @@ func TestNDJSONLines(t *testing.T) {
 		{"1\n", []string{"1"}},
 		{"1\r\n2\r\n", []string{"1", "2"}},
 		{"\n\n1\n\r\n\n2\n\n", []string{"1", "2"}},
-		{`{"a": [1, 2]}` + "\n" + `"text"` + "\nnull\n true \n-1.5e3", []string{`{"a": [1, 2]}`, `"text"`, "null", " true ", "-1.5e3"}},
+		{
+			`{"a": [1, 2]}` + "\n" + `"text"` + "\nnull\n true \n-1.5e3",
+			[]string{`{"a": [1, 2]}`, `"text"`, "null", " true ", "-1.5e3"},
+		},
 		{"\uFEFF\"Käse\"\r\n\uFEFF2", []string{`"Käse"`, "2"}},
 		{"{}\r", []string{"{}"}},
 		{"1\n\r", []string{"1"}},
-		{strings.Repeat("[", 5000) + strings.Repeat("]", 5000) + "\n[]", []string{strings.Repeat("[", 5000) + strings.Repeat("]", 5000), "[]"}},
+		{
+			strings.Repeat("[", 5000) + strings.Repeat("]", 5000) + "\n[]",
+			[]string{strings.Repeat("[", 5000) + strings.Repeat("]", 5000), "[]"},
+		},
 	} {
 		topic := fmt.Sprint("t", i)
 		status, m := f.call("POST", "/broker/topics/"+topic+"/produce-ndjson?partition=3", tt.body)
-		if status != 200 || m["first_offset"] != 0.0 || m["count"] != float64(len(tt.want)) || m["partition"] != 3.0 || m["synced"] != true || m["durable"] != true || m["sealed"] != true || m["mode"] != "sealed" {
+		if status != 200 || m["first_offset"] != 0.0 || m["count"] != float64(len(tt.want)) || m["partition"] != 3.0 ||
+			m["synced"] != true || m["durable"] != true || m["sealed"] != true || m["mode"] != "sealed" {
 			t.Errorf("%.40q: %d %v", tt.body, status, m)
 			continue
 		}
@@ -93,7 +101,8 @@ func TestNDJSONIsAllOrNothing(t *testing.T) {
 		{"\n\r\n\n", 0, "empty_ndjson"},
 	} {
 		status, m := f.call("POST", "/broker/topics/t/produce-ndjson", tt.body)
-		if status != 400 || m["error"] != tt.code || tt.line > 0 && !strings.Contains(m["message"].(string), fmt.Sprintf("line %d is ", tt.line)) {
+		if status != 400 || m["error"] != tt.code ||
+			tt.line > 0 && !strings.Contains(m["message"].(string), fmt.Sprintf("line %d is ", tt.line)) {
 			t.Errorf("%.40q: %d %v", tt.body, status, m)
 		}
 	}
@@ -115,7 +124,8 @@ func TestNDJSONOfManyLines(t *testing.T) {
 	for i := range n {
 		fmt.Fprintf(&body, "{\"n\":%d}\n", i)
 	}
-	status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", body.String(), "User-Agent", strings.Repeat("a", 400), "X-Ayder-H-From", "test")
+	status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", body.String(), "User-Agent",
+		strings.Repeat("a", 400), "X-Ayder-H-From", "test")
 	if status != 200 || m["count"] != float64(n) {
 		t.Fatal(status, m)
 	}
@@ -135,7 +145,8 @@ func TestNDJSONOfManyLines(t *testing.T) {
 func TestNDJSONTooLarge(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 1 << 20 })
 	for lines, want := range map[int]int{110_000: 200, 150_000: 413, 524_288: 413, 524_289: 413} {
-		if status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", strings.Repeat("1\n", lines)); status != want {
+		status, m := f.call("POST", "/broker/topics/t/produce-ndjson?partition=0", strings.Repeat("1\n", lines))
+		if status != want {
 			t.Errorf("%d lines: %d %v", lines, status, m)
 		}
 	}
@@ -143,7 +154,8 @@ func TestNDJSONTooLarge(t *testing.T) {
 		t.Errorf("%d messages", len(got))
 	}
 	big := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 6 << 20 })
-	if status, m := big.call("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("1\n", ndjsonLinesMax+1)); status != 413 || m["error"] != "body_too_large" {
+	status, m := big.call("POST", "/broker/topics/t/produce-ndjson", strings.Repeat("1\n", ndjsonLinesMax+1))
+	if status != 413 || m["error"] != "body_too_large" {
 		t.Errorf("one line too many: %d %v", status, m)
 	}
 }
@@ -154,7 +166,8 @@ func TestNDJSONIdempotency(t *testing.T) {
 	path := "/broker/topics/t/produce-ndjson?partition=0&idempotency_key="
 	for i, want := range []string{
 		`map[batch_id:2 count:3 durable:true first_offset:0 mode:sealed ok:true partition:0 sealed:true synced:true]`,
-		`map[batch_id:0 count:3 duplicate:true durable:true first_offset:0 mode:sealed ok:true partition:0 sealed:true synced:<nil>]`,
+		`map[batch_id:0 count:3 duplicate:true durable:true first_offset:0 mode:sealed ok:true partition:0 ` +
+			`sealed:true synced:<nil>]`,
 	} {
 		if _, m := f.call("POST", path+"a", "1\n2\n3\n"); fmt.Sprint(m) != want {
 			t.Errorf("try %d: %v", i, m)
@@ -169,10 +182,12 @@ func TestNDJSONIdempotency(t *testing.T) {
 	if status, _ := f.call("POST", path+"b", "5\nx\n"); status != 400 {
 		t.Error(status)
 	}
-	if _, m := f.call("POST", path+"b", "5\n6\n"); m["first_offset"] != 3.0 || m["count"] != 2.0 || m["duplicate"] != nil {
+	_, m := f.call("POST", path+"b", "5\n6\n")
+	if m["first_offset"] != 3.0 || m["count"] != 2.0 || m["duplicate"] != nil {
 		t.Error("a refused body has used up its key: ", m)
 	}
-	if _, m := f.call("POST", "/broker/topics/t/produce?partition=0&idempotency_key=b", "7"); m["offset"] != 3.0 || m["duplicate"] != true {
+	_, m = f.call("POST", "/broker/topics/t/produce?partition=0&idempotency_key=b", "7")
+	if m["offset"] != 3.0 || m["duplicate"] != true {
 		t.Error(m)
 	}
 	if got := f.values("t", 0); fmt.Sprint(got) != "[1 2 3 5 6]" {
@@ -196,9 +211,15 @@ func TestEnvelopes(t *testing.T) {
 		{`{"value":"v","key":""}`, "", `key: offset:0 partition:0 value:v`},
 		{`{"value":"v","key":null,"headers":null}`, "", `key:<nil> offset:0 partition:0 value:v`},
 		{`{"value":"v","key_b64":"` + b64([]byte("\xfe")) + `"}`, "", `key_b64:/g== offset:0 partition:0 value:v`},
-		{`{"value":"v","headers":{"b":"2","a":"1"},"ts_ms":77}`, "", `headers:map[a:1 b:2] key:<nil> offset:0 partition:0 ts_ms:77 value:v`},
+		{
+			`{"value":"v","headers":{"b":"2","a":"1"},"ts_ms":77}`, "",
+			`headers:map[a:1 b:2] key:<nil> offset:0 partition:0 ts_ms:77 value:v`,
+		},
 		{`{"value":"v","ts_ms":0}`, "&ts_ms=5", `key:<nil> offset:0 partition:0 ts_ms:0 value:v`},
-		{`{"value":"v","ts_ms":9223372036854775807}`, "", `key:<nil> offset:0 partition:0 ts_ms:9.223372036854776e+18 value:v`},
+		{
+			`{"value":"v","ts_ms":9223372036854775807}`, "",
+			`key:<nil> offset:0 partition:0 ts_ms:9.223372036854776e+18 value:v`,
+		},
 		{`{"value":"v"}`, "&ts_ms=5&key=q", `key:q offset:0 partition:0 ts_ms:5 value:v`},
 		{`{"value":"v","key":"k","ts_ms":6}`, "&ts_ms=5&key=q", `key:k offset:0 partition:0 ts_ms:6 value:v`},
 	} {
@@ -223,10 +244,12 @@ func TestEnvelopes(t *testing.T) {
 func TestEnvelopesTakeWhatTheyLackFromTheRequest(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics/t/produce-ndjson?envelope=1&partition=0&key=q&ts_ms=9",
-		`{"value":"a"}`+"\n"+`{"value":"b","headers":{"X":"y"},"key":"k"}`+"\n"+`{"value":"c","headers":{},"ts_ms":1}`, "X-Ayder-H-From", "here")
+		`{"value":"a"}`+"\n"+`{"value":"b","headers":{"X":"y"},"key":"k"}`+"\n"+`{"value":"c","headers":{},"ts_ms":1}`,
+		"X-Ayder-H-From", "here")
 	_, m := f.call("GET", "/broker/consume/t/g/0", "")
 	want := `[map[headers:map[From:here] key:q offset:0 partition:0 ts_ms:9 value:a] ` +
-		`map[headers:map[X:y] key:k offset:1 partition:0 ts_ms:9 value:b] map[key:q offset:2 partition:0 ts_ms:1 value:c]]`
+		`map[headers:map[X:y] key:k offset:1 partition:0 ts_ms:9 value:b] ` +
+		`map[key:q offset:2 partition:0 ts_ms:1 value:c]]`
 	if got := fmt.Sprint(m["messages"]); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -267,11 +290,15 @@ func TestBadEnvelopes(t *testing.T) {
 	} {
 		status, m := f.call("POST", "/broker/topics/t/produce-ndjson?envelope=1", `{"value":"good"}`+"\n"+tt.line)
 		message, _ := m["message"].(string)
-		if status != 400 || m["error"] != "bad_ndjson" || !strings.Contains(message, tt.want) || !strings.Contains(message, "line 2") {
+		if status != 400 || m["error"] != "bad_ndjson" || !strings.Contains(message, tt.want) ||
+			!strings.Contains(message, "line 2") {
 			t.Errorf("%.60q: %d %v", tt.line, status, m)
 		}
 	}
-	for _, line := range []string{`{"value":"\\ud800"}`, `{"value":"\\\\u"}`, `{"value":"\ufffd"}`, "{\"value\":\"\ufffd\"}", `{"value":1,"headers":{` + manyHeaders(32) + `}}`} {
+	for _, line := range []string{
+		`{"value":"\\ud800"}`, `{"value":"\\\\u"}`, `{"value":"\ufffd"}`, "{\"value\":\"\ufffd\"}",
+		`{"value":1,"headers":{` + manyHeaders(32) + `}}`,
+	} {
 		if status, m := f.call("POST", "/broker/topics/t/produce-ndjson?envelope=1", line); status != 200 {
 			t.Errorf("%s: %d %v", line, status, m)
 		}
@@ -300,11 +327,13 @@ func TestJSONThatIsNotUTF8(t *testing.T) {
 	if _, m := f.call("GET", "/broker/consume/t/g/0", ""); m["count"] != 0.0 {
 		t.Error("stored: ", m["count"])
 	}
-	schema := `{"type":"avro","schema_text":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",\"type\":\"string\",\"default\":\"K` + "\xe4" + `se\"}]}"}`
+	schema := `{"type":"avro","schema_text":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"a\",` +
+		`\"type\":\"string\",\"default\":\"K` + "\xe4" + `se\"}]}"}`
 	f.refused("POST", "/broker/schemas", schema).want(t, "a schema", 400, "bad_json", "not UTF-8")
 }
 
 func TestNDJSONErrorNamesTheCause(t *testing.T) {
 	f := newFixture(t, "auto")
-	f.refused("POST", "/broker/topics/t/produce-ndjson", "1\n{\"a\":NaN}").want(t, "NaN", 400, "bad_ndjson", "line 2 is not one JSON value: invalid character 'N'")
+	f.refused("POST", "/broker/topics/t/produce-ndjson", "1\n{\"a\":NaN}").
+		want(t, "NaN", 400, "bad_ndjson", "line 2 is not one JSON value: invalid character 'N'")
 }

@@ -79,7 +79,11 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 			t.Errorf("%s %s is not documented", r.method, r.path)
 			continue
 		}
-		if role := map[auth.Role]string{0: "", auth.Read: "read", auth.Write: "write", auth.Admin: "admin", auth.Read | auth.Write | auth.Admin: "read+write+admin"}[r.role]; o.Role != role {
+		role := map[auth.Role]string{
+			0: "", auth.Read: "read", auth.Write: "write", auth.Admin: "admin",
+			auth.Read | auth.Write | auth.Admin: "read+write+admin",
+		}[r.role]
+		if o.Role != role {
 			t.Errorf("%s %s needs role %q, documented is %q", r.method, r.path, role, o.Role)
 		}
 		if got, want := d.names(&o, "query"), paramNames(r.params); !slices.Equal(got, want) {
@@ -94,7 +98,8 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 func paramNames(set param) (names []string) {
 	for _, name := range []string{
 		"partition", "key", "idempotency_key", "timeout_ms", "timing", "ts_ms", "concern", "expected_offset",
-		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas", "ttl_ms", "raw", "prefix", "after", "watch",
+		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
+		"ttl_ms", "raw", "prefix", "after", "watch",
 		"member", "generation", "token", "cursor", "cursor0", "pageSizeHint", "stream", "n", "headers", "dedupe",
 	} {
 		if set&paramOf([]byte(name)) != 0 {

@@ -21,7 +21,9 @@ func TestDuplicateInFlightKeepsItsPlace(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce", "y")+post("/broker/topics/t/produce?idempotency_key=x", "x"))
 	waitFor(t, "the second commit", func() bool { return f.log.Commits() == 2 })
 	f.log.Release()
-	for i, want := range []string{`"offset":0,"partition":0,"batch_id":2,`, `"offset":1,"partition":0,"batch_id":3,`, `"duplicate":true`} {
+	for i, want := range []string{
+		`"offset":0,"partition":0,"batch_id":2,`, `"offset":1,"partition":0,"batch_id":3,`, `"duplicate":true`,
+	} {
 		if _, body := answer(t, r, "POST"); !strings.Contains(body, want) {
 			t.Fatalf("answer %d is %s, want %s", i, body, want)
 		}
@@ -41,7 +43,11 @@ func TestDuplicateBehindCommitsInFlight(t *testing.T) {
 	fmt.Fprint(c, post("/broker/topics/t/produce?idempotency_key=x", "x")+get("/health"))
 	time.Sleep(10 * time.Millisecond) // too short only makes the test weaker
 	f.log.Release()
-	for i, want := range []string{`"offset":0,`, `"offset":1,`, `"offset":0,"partition":0,"batch_id":0,"sealed":true,"durable":true,"mode":"sealed","duplicate":true,"synced":null`, `{"ok":true}`} {
+	for i, want := range []string{
+		`"offset":0,`, `"offset":1,`,
+		`"offset":0,"partition":0,"batch_id":0,"sealed":true,"durable":true,"mode":"sealed","duplicate":true,` +
+			`"synced":null`, `{"ok":true}`,
+	} {
 		if _, body := answer(t, r, "POST"); !strings.Contains(body, want) {
 			t.Fatalf("answer %d is %s, want %s", i, body, want)
 		}
@@ -78,12 +84,14 @@ func TestFailureAnswersInOrder(t *testing.T) {
 		fmt.Fprint(c, post("/broker/topics/t/produce", "a"))
 		waitFor(t, "the commits", func() bool { return f.log.Commits() == i+1 })
 	}
-	fmt.Fprint(c, post("/broker/topics/t/produce", "b")+strings.Replace(post("/broker/topics/t/produce", "c"), "Host", "Connection: close\r\nHost", 1))
+	fmt.Fprint(c, post("/broker/topics/t/produce", "b")+
+		strings.Replace(post("/broker/topics/t/produce", "c"), "Host", "Connection: close\r\nHost", 1))
 	time.Sleep(10 * time.Millisecond)
 	f.log.Release()
 	for i := range 4 {
 		head := readHead(t, r, "POST")
-		if closes := strings.Contains(head, "Connection: close"); !strings.HasPrefix(head, "HTTP/1.1 500 ") || closes != (i == 3) {
+		closes := strings.Contains(head, "Connection: close")
+		if !strings.HasPrefix(head, "HTTP/1.1 500 ") || closes != (i == 3) {
 			t.Fatalf("answer %d: %s", i, head)
 		}
 	}
@@ -95,7 +103,8 @@ func TestFailureAnswersInOrder(t *testing.T) {
 // TestMixedPipeline sends every kind of request in one go, in several orders, and knows each answer.
 func TestMixedPipeline(t *testing.T) {
 	chunked := func(path, body string) string {
-		text := "POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n"
+		text := "POST " + path +
+			" HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n"
 		for len(body) > 0 {
 			n := min(3, len(body))
 			text += fmt.Sprintf("%x;ext=1\r\n%s\r\n", n, body[:n])
@@ -150,18 +159,21 @@ func TestWhatFollowsACommandFindsItDone(t *testing.T) {
 		c, r := f.dial()
 		fmt.Fprint(c, post("/broker/topics", `{"name":"new","partitions":1}`)+post("/broker/topics/new/produce", "v")+
 			post("/broker/topics/t/partitions", `{"partitions":2}`)+post("/broker/topics/t/produce?partition=1", "v")+
-			"DELETE /broker/topics/t HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n\r\n"+post("/broker/topics/t/produce", "v"))
-		expect(t, r, `201 "new"`, `200 "offset":0`, `200 "partitions":2`, `200 "partition":1`, `200 "deleted":true`, "404 unknown_topic")
+			"DELETE /broker/topics/t HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n\r\n"+
+			post("/broker/topics/t/produce", "v"))
+		expect(t, r, `201 "new"`, `200 "offset":0`, `200 "partitions":2`, `200 "partition":1`, `200 "deleted":true`,
+			"404 unknown_topic")
 	}
 }
 
-// TestATimeoutKeepsItsPlace: a request waits for what somebody else has under way, and is given up before the answer to the one before it, which
-// has more time, is ready.
+// TestATimeoutKeepsItsPlace: a request waits for what somebody else has under way, and is given up before the answer to
+// the one before it, which has more time, is ready.
 func TestATimeoutKeepsItsPlace(t *testing.T) {
 	for name, waits := range map[string]string{
-		"for a topic":            post("/broker/topics/new/produce", "v"),
-		"for offsets":            post("/broker/topics/fast/produce?partition=0", "v"),
-		"for offsets of a batch": strings.Replace(post("/cloudevents/fast?partition=0", "["+cloudEvent("1", "")+"]"), "Host", "Content-Type: "+cloudBatchType+"\r\nHost", 1),
+		"for a topic": post("/broker/topics/new/produce", "v"),
+		"for offsets": post("/broker/topics/fast/produce?partition=0", "v"),
+		"for offsets of a batch": strings.Replace(post("/cloudevents/fast?partition=0", "["+cloudEvent("1", "")+"]"),
+			"Host", "Content-Type: "+cloudBatchType+"\r\nHost", 1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, readsOn(t), func(o *settings) { o.CommitTimeoutNs = int64(300 * time.Millisecond) })

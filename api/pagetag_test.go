@@ -17,7 +17,8 @@ func TestPagesHaveTags(t *testing.T) {
 		get := func(query, known string) (int, string, string) {
 			t.Helper()
 			status, body, h := f.raw("GET", "/broker/consume/t/g/0"+query, "", "If-None-Match", known)
-			if (status == 304) != (len(body) == 0) || status == 304 && (h["Content-Length"] != nil || h["Content-Type"] != nil) {
+			if (status == 304) != (len(body) == 0) ||
+				status == 304 && (h["Content-Length"] != nil || h["Content-Type"] != nil) {
 				t.Errorf("%s: %d %q %v", query, status, body, h)
 			}
 			return status, h.Get("ETag"), string(body)
@@ -74,9 +75,12 @@ func TestTagsTellPagesApart(t *testing.T) {
 	for i := range 12 {
 		f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%2), fmt.Sprint(i))
 		if i%3 == 0 {
-			f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":%d}`, i%2, i/2))
+			f.call("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":"g","partition":%d,"offset":%d}`, i%2, i/2))
 		}
-		for _, query := range []string{"", "?limit=2", "?offset=0&max_bytes=200", "?offset=earliest&encoding=b64", "?from_ts_ms=1&limit=3"} {
+		for _, query := range []string{
+			"", "?limit=2", "?offset=0&max_bytes=200", "?offset=earliest&encoding=b64", "?from_ts_ms=1&limit=3",
+		} {
 			for p := range 2 {
 				path := fmt.Sprintf("/broker/consume/t/g/%d%s", p, query)
 				_, body, h := f.raw("GET", path, "")

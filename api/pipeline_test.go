@@ -17,13 +17,14 @@ import (
 // pipeline creates one and wants it to be new.
 func (f *fixture) pipeline(name, what, into string) {
 	f.t.Helper()
-	if status, m := f.call("POST", "/broker/pipelines", fmt.Sprintf(`{"name":%q,%s,"into":%q}`, name, what, into)); status != 201 {
+	status, m := f.call("POST", "/broker/pipelines", fmt.Sprintf(`{"name":%q,%s,"into":%q}`, name, what, into))
+	if status != 201 {
 		f.t.Fatalf("pipeline %s: %d %v", name, status, m)
 	}
 }
 
-// describePipe is what a pipeline's description says.
-func (f *fixture) describePipe(name string) map[string]any {
+// describePipeline is what a pipeline's description says.
+func (f *fixture) describePipeline(name string) map[string]any {
 	f.t.Helper()
 	status, m := f.call("GET", "/broker/pipelines/"+name, "")
 	if status != 200 {
@@ -36,7 +37,7 @@ func (f *fixture) describePipe(name string) map[string]any {
 func (f *fixture) caughtUp(name string) (m map[string]any) {
 	f.t.Helper()
 	waitFor(f.t, "pipeline "+name+" has read everything", func() bool {
-		m = f.describePipe(name)
+		m = f.describePipeline(name)
 		if m["state"] == "failed" {
 			f.t.Fatal(m)
 		}
@@ -49,7 +50,8 @@ func (f *fixture) caughtUp(name string) (m map[string]any) {
 func (f *fixture) stored(topic string, partition int) (values, keys []string, times []float64) {
 	f.t.Helper()
 	for offset := 0; ; {
-		status, m := f.call("GET", fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d&limit=1000", topic, partition, offset), "")
+		status, m := f.call("GET",
+			fmt.Sprintf("/broker/consume/%s/g/%d?offset=%d&limit=1000", topic, partition, offset), "")
 		if status != 200 {
 			f.t.Fatal(status, m)
 		}
@@ -78,17 +80,20 @@ func TestPipelineFilters(t *testing.T) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"in","partitions":1}`)
 		f.produceTo("in", 0, numbered(0, 10)...)
-		f.pipeline("evens", `"query":{"source":{"topic":"in","partition":0,"offset":2},"filter":[{"field":"n","op":"in","value":[0,2,4,6,8,12]}],"transform":{"left_fields":["n"]}}`, "out")
+		f.pipeline("evens", `"query":{"source":{"topic":"in","partition":0,"offset":2},`+
+			`"filter":[{"field":"n","op":"in","value":[0,2,4,6,8,12]}],"transform":{"left_fields":["n"]}}`, "out")
 		f.caughtUp("evens")
 		f.produceTo("in", 0, numbered(10, 20)...)
 		f.call("POST", "/broker/topics/in/produce?partition=0&key=k&ts_ms=77", `{"n":12}`)
 		m := f.caughtUp("evens")
 		values, keys, times := f.stored("out", 0)
 		counters := f.server.loops[0].counters
-		if n := counters.MessagesAppended.Load() - counters.MessagesPiped.Load(); n != 21 { // or the pipeline would take itself for a producer, and rest
+		// or the pipeline would take itself for a producer, and rest
+		if n := counters.MessagesAppended.Load() - counters.MessagesPiped.Load(); n != 21 {
 			t.Errorf("producers have brought %d messages", n)
 		}
-		if want := []string{`{"n":2}`, `{"n":4}`, `{"n":6}`, `{"n":8}`, `{"n":12}`, `{"n":12}`}; !slices.Equal(values, want) || keys[5] != "k" || times[5] != 77 {
+		want := []string{`{"n":2}`, `{"n":4}`, `{"n":6}`, `{"n":8}`, `{"n":12}`, `{"n":12}`}
+		if !slices.Equal(values, want) || keys[5] != "k" || times[5] != 77 {
 			t.Error(values, keys, times)
 		}
 		wantAt(t, m, `6`, "rows")
@@ -98,13 +103,16 @@ func TestPipelineFilters(t *testing.T) {
 		wantAt(t, m, `0`, "lost")
 		_, list := f.call("GET", "/broker/pipelines", "")
 		wantAt(t, list, `1`, "count")
-		if _, text, _ := f.raw("GET", "/metrics", ""); !strings.Contains(string(text), `ayder_pipeline_rows{pipeline="evens"} 6`) || !strings.Contains(string(text), `ayder_pipeline_lag_messages{pipeline="evens"} 0`) {
+		_, text, _ := f.raw("GET", "/metrics", "")
+		if !strings.Contains(string(text), `ayder_pipeline_rows{pipeline="evens"} 6`) ||
+			!strings.Contains(string(text), `ayder_pipeline_lag_messages{pipeline="evens"} 0`) {
 			t.Error("metrics lack the pipeline")
 		}
 	})
 }
 
-// Several partitions, written side by side: windows see them in the order of time, so nothing is late when there is no disorder in time.
+// Several partitions, written side by side: windows see them in the order of time, so nothing is late when there is no
+// disorder in time.
 func TestPipelineWindowsOverPartitions(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
@@ -116,18 +124,22 @@ func TestPipelineWindowsOverPartitions(t *testing.T) {
 		for range n {
 			ts += rng.IntN(50)
 			p := rng.IntN(5)
-			lines[p] = append(lines[p], fmt.Sprintf(`{"value":{"g":"g%d","n":%d},"ts_ms":%d}`, rng.IntN(3), rng.IntN(100), ts))
+			lines[p] = append(lines[p],
+				fmt.Sprintf(`{"value":{"g":"g%d","n":%d},"ts_ms":%d}`, rng.IntN(3), rng.IntN(100), ts))
 		}
 		for p := range lines {
 			if len(lines[p]) > 0 {
-				if status, m := f.call("POST", fmt.Sprintf("/broker/topics/in/produce-ndjson?envelope=1&partition=%d", p), strings.Join(lines[p], "\n")); status != 200 {
+				status, m := f.call("POST", fmt.Sprintf("/broker/topics/in/produce-ndjson?envelope=1&partition=%d", p),
+					strings.Join(lines[p], "\n"))
+				if status != 200 {
 					t.Fatal(status, m)
 				}
 			}
 		}
 	}
 	send(30_000)
-	window := `"window":{"type":"tumbling","size_ms":1000},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},{"op":"sum","field":"n","as":"total"}]}`
+	window := `"window":{"type":"tumbling","size_ms":1000},"aggregate":{"group_by":["g"],"measures":[{"op":"count"},` +
+		`{"op":"sum","field":"n","as":"total"}]}`
 	f.pipeline("sums", `"query":{"source":{"topic":"in"},`+window+`}`, "out")
 	f.caughtUp("sums")
 	ts += 1_000_000
@@ -148,7 +160,8 @@ func TestPipelineWindowsOverPartitions(t *testing.T) {
 		if got := canonical(t, values[i]); got != want[i] {
 			t.Fatalf("row %d is %s, want %s", i, got, want[i])
 		}
-		if end := at(aggregates[i], "window_end_ms").(float64); keys[i] != at(aggregates[i], "key") || times[i] != end-1 {
+		end := at(aggregates[i], "window_end_ms").(float64)
+		if keys[i] != at(aggregates[i], "key") || times[i] != end-1 {
 			t.Fatalf("row %d of %s has key %s and time %v", i, values[i], keys[i], times[i])
 		}
 	}
@@ -165,7 +178,8 @@ func canonical(t *testing.T, text string) string {
 	return string(b)
 }
 
-// A join of sides that were written one after the other: the one that is behind is read first, so that little has to wait.
+// A join of sides that were written one after the other: the one that is behind is read first, so that little has to
+// wait.
 func TestPipelineJoins(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
@@ -182,8 +196,10 @@ func TestPipelineJoins(t *testing.T) {
 	f.produceTo("orders", 0, all[:n/2]...)
 	f.produceTo("orders", 1, all[n/2:]...)
 	f.produceTo("pays", 0, lines("pay", 0, n)...)
-	join := `{"left":{"topic":"orders","limit":100000},"right":{"topic":"pays","partition":0,"limit":100000},"on":{"left_key":"id","right_key":"id"},` +
-		`"window":{"size_ms":5000,"ts_field":"ts","allowed_lateness_ms":100000000},"emit":{"left_fields":["id"],"right_fields":["pay"],"max_rows":100000}}`
+	join := `{"left":{"topic":"orders","limit":100000},"right":{"topic":"pays","partition":0,"limit":100000},` +
+		`"on":{"left_key":"id","right_key":"id"},` +
+		`"window":{"size_ms":5000,"ts_field":"ts","allowed_lateness_ms":100000000},"emit":{"left_fields":["id"],` +
+		`"right_fields":["pay"],"max_rows":100000}}`
 	f.pipeline("paid", `"join":`+join, "out")
 	f.caughtUp("paid")
 	values, keys, _ := f.stored("out", 0)
@@ -196,13 +212,17 @@ func TestPipelineJoins(t *testing.T) {
 	}
 	// One side alone is not read any further than pairs may reach.
 	f.call("POST", "/broker/topics", `{"name":"slow","partitions":1}`)
-	f.pipeline("waits", `"join":{"left":{"topic":"pays"},"right":{"topic":"slow"},"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":5000,"ts_field":"ts"}}`, "out2")
-	waitFor(t, "it waits", func() bool { m := f.describePipe("waits"); return m["state"] == "running" && m["steps"] != 0.0 })
-	if m := f.describePipe("waits"); m["lag"].(float64) < n-2*scanPageMessages {
+	f.pipeline("waits", `"join":{"left":{"topic":"pays"},"right":{"topic":"slow"},`+
+		`"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":5000,"ts_field":"ts"}}`, "out2")
+	waitFor(t, "it waits", func() bool {
+		m := f.describePipeline("waits")
+		return m["state"] == "running" && m["steps"] != 0.0
+	})
+	if m := f.describePipeline("waits"); m["lag"].(float64) < n-2*scanPageMessages {
 		t.Error(m)
 	}
 	f.produceTo("slow", 0, lines("slow", 0, n)...)
-	waitFor(t, "it goes on", func() bool { return f.describePipe("waits")["lag"] == 0.0 })
+	waitFor(t, "it goes on", func() bool { return f.describePipeline("waits")["lag"] == 0.0 })
 }
 
 func TestPipelineIsMadeOnce(t *testing.T) {
@@ -224,7 +244,8 @@ func TestPipelineIsMadeOnce(t *testing.T) {
 		{strings.Replace(body, `_partition":1`, `_partition":0`, 1), "pipeline_exists", 409},
 		{strings.Replace(body, `t2`, `t3`, 1), "pipeline_exists", 409},
 	} {
-		if status, m := f.call("POST", "/broker/pipelines", c.body); status != c.status || c.code != "" && m["error"] != c.code {
+		status, m := f.call("POST", "/broker/pipelines", c.body)
+		if status != c.status || c.code != "" && m["error"] != c.code {
 			t.Errorf("%s: %d %v", c.body, status, m)
 		}
 	}
@@ -250,7 +271,8 @@ func TestPipelineOfATimeoutRuns(t *testing.T) {
 		return status != 504
 	})
 	f.log.Set(func(m *memLog) { m.Hold = true })
-	if status, m := f.call("POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`); status != 504 {
+	status, m := f.call("POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`)
+	if status != 504 {
 		t.Fatal(status, m)
 	}
 	f.log.Release()
@@ -267,7 +289,8 @@ func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
 		f.produceTo("in", p, numbered(100*p, 100*p+10)...)
 	}
 	commit := func(partition, offset int) {
-		f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":"in","group":"g","partition":%d,"offset":%d}`, partition, offset))
+		f.call("POST", "/broker/commit",
+			fmt.Sprintf(`{"topic":"in","group":"g","partition":%d,"offset":%d}`, partition, offset))
 	}
 	commit(1, 7)
 	commit(2, 10)
@@ -275,7 +298,7 @@ func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Damage, m.Cold = fmt.Errorf("a bad checksum"), true })
 	f.pipeline("p", `"query":{"source":{"topic":"in","group":"g"}}`, "out")
 	waitFor(t, "it waits for what cannot be read", func() bool {
-		m := f.describePipe("p")
+		m := f.describePipeline("p")
 		return m["state"] == "waiting" && strings.Contains(fmt.Sprint(m["reason"]), "a bad checksum")
 	})
 	commit(1, 9)
@@ -295,7 +318,7 @@ func TestPipelineBeginsWhereTheGroupWas(t *testing.T) {
 	// Partitions that come later are read from their beginning.
 	f.call("POST", "/broker/topics/in/partitions", `{"partitions":4}`)
 	f.produceTo("in", 3, numbered(300, 305)...)
-	waitFor(t, "the new partition was read", func() bool { return f.describePipe("p")["rows"] == 16.0 })
+	waitFor(t, "the new partition was read", func() bool { return f.describePipeline("p")["rows"] == 16.0 })
 }
 
 func TestPipelineRequestsThatAreRefused(t *testing.T) {
@@ -328,22 +351,40 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 		{`{"name":"p","query":{"source":{"topic":"in","partition":1}},"into":"out"}`, "unknown_partition", 404},
 		{`{"name":"p","query":{"source":{"topic":"in","offset":1}},"into":"out"}`, "offset_out_of_range", 416},
 		{`{"name":"p","query":{"source":{"topic":"in"},"x":1},"into":"out"}`, "unknown_field", 400},
-		{`{"name":"p","query":{"source":{"topic":"in"},"filter":[{"field":"a","op":"like","value":1}]},"into":"out"}`, "bad_query", 400},
-		{`{"name":"p","query":{"source":{"topic":"in"},"aggregate":{"measures":[{"op":"count"}]}},"into":"out"}`, "bad_query", 400},
-		{`{"name":"p","query":{"source":{"topic":"in","decode":{"type":"avro","schema_id":9}}},"into":"out"}`, "bad_query", 400},
-		{`{"name":"p","query":{"source":{"topic":"in","decode":{"type":"avro","schema_text":"{"}}},"into":"out"}`, "bad_query", 400},
+		{
+			`{"name":"p","query":{"source":{"topic":"in"},"filter":[{"field":"a","op":"like","value":1}]},` +
+				`"into":"out"}`, "bad_query", 400,
+		},
+		{
+			`{"name":"p","query":{"source":{"topic":"in"},"aggregate":{"measures":[{"op":"count"}]}},"into":"out"}`,
+			"bad_query", 400,
+		},
+		{
+			`{"name":"p","query":{"source":{"topic":"in","decode":{"type":"avro","schema_id":9}}},"into":"out"}`,
+			"bad_query", 400,
+		},
+		{
+			`{"name":"p","query":{"source":{"topic":"in","decode":{"type":"avro","schema_text":"{"}}},"into":"out"}`,
+			"bad_query", 400,
+		},
 		{`{"name":"p","join":{"left":{"topic":"in"},"right":{"topic":"in"},"on":{}},"into":"out"}`, "bad_query", 400},
 		{`{"name":"p","query":null,"into":"out"}`, "bad_json", 400},
 		{`{"name":"p","query":7,"into":"out"}`, "bad_json", 400},
 		{strings.Repeat(" ", textBytesMax) + `{}`, "body_too_large", 413},
-		{`{"name":"p","query":{"source":{"topic":"in"},"filter":[{"field":"a","op":"eq","value":"` + strings.Repeat("<", 200_000) + `"}]},"into":"new"}`, "bad_query", 400}, // as it is kept it is longer
+		// as it is kept it is longer
+		{
+			`{"name":"p","query":{"source":{"topic":"in"},"filter":[{"field":"a","op":"eq","value":"` +
+				strings.Repeat("<", 200_000) + `"}]},"into":"new"}`, "bad_query", 400,
+		},
 	} {
 		if status, m := f.call("POST", "/broker/pipelines", c.body); status != c.status || m["error"] != c.code {
 			t.Errorf("%.120s: %d %v, want %d %s", c.body, status, m, c.status, c.code)
 		}
 	}
 	for _, token := range []string{"reader", "writer"} {
-		if status, m := f.call("POST", "/broker/pipelines", `{"name":"p",`+q+`,"into":"out"}`, "Authorization", "Bearer "+token); status != 403 {
+		status, m := f.call("POST", "/broker/pipelines", `{"name":"p",`+q+`,"into":"out"}`,
+			"Authorization", "Bearer "+token)
+		if status != 403 {
 			t.Errorf("%s: %d %v", token, status, m)
 		}
 	}
@@ -368,7 +409,8 @@ func TestPipelinesThatFail(t *testing.T) {
 	f.produceTo("in", 0, numbered(0, 10)...)
 	f.pipeline("output", `"query":{"source":{"topic":"in"}}`, "out")
 	f.pipeline("input", `"query":{"source":{"topic":"in2"}}`, "out2")
-	f.pipeline("large", `"query":{"source":{"topic":"big"},"window":{"size_ms":1000,"ts_field":"ts"},"aggregate":{"group_by":["g"],"measures":[{"op":"count"}]}}`, "out2")
+	f.pipeline("large", `"query":{"source":{"topic":"big"},"window":{"size_ms":1000,"ts_field":"ts"},`+
+		`"aggregate":{"group_by":["g"],"measures":[{"op":"count"}]}}`, "out2")
 	f.caughtUp("output")
 	f.call("DELETE", "/broker/topics/out", "")
 	f.call("DELETE", "/broker/topics/in2", "")
@@ -377,11 +419,13 @@ func TestPipelinesThatFail(t *testing.T) {
 		lines = append(lines, fmt.Sprintf(`{"ts":1,"g":"%d%s"}`, i, strings.Repeat("x", 8000)))
 	}
 	f.produceTo("big", 0, lines...)
-	for name, reason := range map[string]string{"output": "writes to was deleted", "input": "reads was deleted", "large": "state too large"} {
+	for name, reason := range map[string]string{
+		"output": "writes to was deleted", "input": "reads was deleted", "large": "state too large",
+	} {
 		var m map[string]any
 		waitFor(t, name+" fails", func() bool {
 			f.produceTo("big", 0, lines[0]) // more steps
-			m = f.describePipe(name)
+			m = f.describePipeline(name)
 			return m["state"] == "failed"
 		})
 		if !strings.Contains(fmt.Sprint(m["reason"]), reason) {
@@ -401,13 +445,18 @@ func TestPipelineLosesWhatRetentionTakes(t *testing.T) {
 	leave := f.holdPipelineWorker()
 	f.produceTo("in", 0, numbered(0, 50)...)
 	f.produceTo("in", 1, numbered(100, 150)...)
-	for _, body := range []string{`{"topic":"in","partition":0,"before_offset":20}`, `{"topic":"in","partition":1,"before_offset":50}`} {
+	for _, body := range []string{
+		`{"topic":"in","partition":0,"before_offset":20}`, `{"topic":"in","partition":1,"before_offset":50}`,
+	} {
 		if status, m := f.call("POST", "/broker/delete-before", body); status != 200 {
 			t.Fatal(status, m)
 		}
 	}
 	leave()
-	waitFor(t, "the rest was read", func() bool { m := f.describePipe("p"); return m["rows"] == 30.0 && m["lost"] == 70.0 })
+	waitFor(t, "the rest was read", func() bool {
+		m := f.describePipeline("p")
+		return m["rows"] == 30.0 && m["lost"] == 70.0
+	})
 }
 
 // A full disk holds a step up, and is said; when there is space it is written.
@@ -420,7 +469,7 @@ func TestPipelineWaitsForSpace(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
 	leave()
 	waitFor(t, "it waits", func() bool {
-		m := f.describePipe("p")
+		m := f.describePipeline("p")
 		return m["state"] == "waiting" && m["reason"] == problem.DiskFull.Message
 	})
 	f.log.Set(func(m *memLog) { m.Refusal = nil })
@@ -428,7 +477,7 @@ func TestPipelineWaitsForSpace(t *testing.T) {
 	// A log that has stopped ends it, and the server goes on reading.
 	f.log.Set(func(m *memLog) { m.Failure = fmt.Errorf("as a test") })
 	f.call("POST", "/broker/topics/in/produce?partition=0", `{"n":10}`)
-	m := f.describePipe("p")
+	m := f.describePipeline("p")
 	wantAt(t, m, `10`, "rows")
 	wantAt(t, m, `"waiting"`, "state")
 	if m["reason"] != problem.StorageFailed.Message {
@@ -436,13 +485,14 @@ func TestPipelineWaitsForSpace(t *testing.T) {
 	}
 }
 
-// Terms of leadership end in the middle, again and again: whatever of the steps in flight was committed in the end, the next term goes on where the
-// log says, and no row is missing or there twice.
+// Terms of leadership end in the middle, again and again: whatever of the steps in flight was committed in the end, the
+// next term goes on where the log says, and no row is missing or there twice.
 func TestPipelinesOverTerms(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
 	f := newLeader(t, "auto", 3, func(o *settings) { o.Loops = 2 })
 	f.pipeline("p", `"query":{"source":{"topic":"t"},"filter":[{"field":"n","op":"ge","value":0}]}`, "out")
-	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n","allowed_lateness_ms":1000000},"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
+	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n",`+
+		`"allowed_lateness_ms":1000000},"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
 	rng := rand.New(rand.NewPCG(3, 4))
 	n := 0
 	for range 25 {
@@ -495,7 +545,7 @@ func TestPipelinesOfAFollower(t *testing.T) {
 	f.produceTo("t", 0, numbered(0, 10)...)
 	f.caughtUp("p")
 	f.depose("n2")
-	m := f.describePipe("p")
+	m := f.describePipeline("p")
 	wantAt(t, m, `"waiting"`, "state")
 	wantAt(t, m, `"follower"`, "role")
 	wantAt(t, m, `10`, "rows")
@@ -507,8 +557,10 @@ func TestPipelineCountsWhatIsInNoRow(t *testing.T) {
 	for _, topic := range []string{"t", "u", "counts", "pairs"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":1}`, topic))
 	}
-	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n"},"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
-	f.pipeline("j", `"join":{"left":{"topic":"t"},"right":{"topic":"u"},"on":{"left_key":"n","right_key":"n"},"window":{"size_ms":10,"ts_field":"n"}}`, "pairs")
+	f.pipeline("q", `"query":{"source":{"topic":"t"},"window":{"size_ms":10,"ts_field":"n"},`+
+		`"aggregate":{"measures":[{"op":"count"}]}}`, "counts")
+	f.pipeline("j", `"join":{"left":{"topic":"t"},"right":{"topic":"u"},"on":{"left_key":"n","right_key":"n"},`+
+		`"window":{"size_ms":10,"ts_field":"n"}}`, "pairs")
 	f.produceTo("u", 0, `{"n":5}`, `{"n":2000}`)
 	f.produceTo("t", 0, `{"n":5}`, `{"n":1000}`)
 	f.caughtUp("j") // the window must be closed first: a join that finds 4 in its backlog reads it in time
@@ -536,7 +588,7 @@ func TestPipelineIsDescribedWhileItRuns(t *testing.T) {
 	for range 30 {
 		f.produceTo("t", 0, `{"n":1}`)
 		for _, name := range names {
-			f.describePipe(name)
+			f.describePipeline(name)
 		}
 	}
 }

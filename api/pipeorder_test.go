@@ -207,7 +207,9 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	f.wantRows("copy", groups+1)
 	f.pipeline("p", fmt.Sprintf(`"query":{"source":{"topic":"l"},"window":{"size_ms":100000,"ts_field":"ts"},
 		"aggregate":{"group_by":["id",%q],"measures":[{"op":"count"}]}}`, long), "out")
-	waitFor(t, "it waits", func() bool { return strings.Contains(fmt.Sprint(f.describePipe("p")["reason"]), "upgraded") })
+	waitFor(t, "it waits", func() bool {
+		return strings.Contains(fmt.Sprint(f.describePipeline("p")["reason"]), "upgraded")
+	})
 	upgraded.Store(true)
 	waitFor(t, "all rows", func() bool { return f.caughtUp("p")["rows"] == float64(groups) })
 	if rows, _, _ := f.stored("out", 0); len(rows) != groups || len(slices.Compact(rows)) != groups {

@@ -15,8 +15,10 @@ func TestProduceThenConsume(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)
 		for i := range 3 {
-			status, m := f.call("POST", "/broker/topics/t/produce?partition=1&key=k%201&ts_ms=77", fmt.Sprint("v", i), "X-Ayder-H-Trace", "abc")
-			if status != 200 || m["offset"] != float64(i) || m["partition"] != 1.0 || m["durable"] != true || m["synced"] != true || m["sealed"] != true || m["mode"] != "sealed" {
+			status, m := f.call("POST", "/broker/topics/t/produce?partition=1&key=k%201&ts_ms=77", fmt.Sprint("v", i),
+				"X-Ayder-H-Trace", "abc")
+			if status != 200 || m["offset"] != float64(i) || m["partition"] != 1.0 || m["durable"] != true ||
+				m["synced"] != true || m["sealed"] != true || m["mode"] != "sealed" {
 				t.Fatalf("%d %v", status, m)
 			}
 			if m["batch_id"].(float64) < 1 {
@@ -24,12 +26,16 @@ func TestProduceThenConsume(t *testing.T) {
 			}
 		}
 		_, m := f.call("GET", "/broker/consume/t/g/1?limit=2", "")
-		want := `map[committed_offset:0 count:2 messages:[map[headers:map[Trace:abc] key:k 1 offset:0 partition:1 ts_ms:77 value:v0] map[headers:map[Trace:abc] key:k 1 offset:1 partition:1 ts_ms:77 value:v1]] next_offset:2 truncated:true]`
+		want := `map[committed_offset:0 count:2 messages:[map[headers:map[Trace:abc] ` +
+			`key:k 1 offset:0 partition:1 ts_ms:77 value:v0] map[headers:map[Trace:abc] ` +
+			`key:k 1 offset:1 partition:1 ts_ms:77 value:v1]] next_offset:2 truncated:true]`
 		if got := fmt.Sprint(m); got != want {
 			t.Fatalf("got  %s\nwant %s", got, want)
 		}
 		_, m = f.call("GET", "/broker/consume/t/g/1?offset=2&encoding=b64", "")
-		if got := fmt.Sprint(m); got != `map[committed_offset:0 count:1 messages:[map[headers:map[Trace:abc] key_b64:ayAx offset:2 partition:1 ts_ms:77 value_b64:djI=]] next_offset:3 truncated:false]` {
+		got := fmt.Sprint(m)
+		if got != `map[committed_offset:0 count:1 messages:[map[headers:map[Trace:abc] `+
+			`key_b64:ayAx offset:2 partition:1 ts_ms:77 value_b64:djI=]] next_offset:3 truncated:false]` {
 			t.Fatal(got)
 		}
 	})
@@ -40,7 +46,8 @@ func TestAnswersWaitForTheCommit(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
-	fmt.Fprint(c, post("/broker/topics/t/produce", "a"), post("/broker/topics/t/produce?timeout_ms=20", "b"), get("/health"))
+	fmt.Fprint(c, post("/broker/topics/t/produce", "a"),
+		post("/broker/topics/t/produce?timeout_ms=20", "b"), get("/health"))
 	time.Sleep(50 * time.Millisecond)
 	if n := r.Buffered(); n != 0 {
 		t.Fatal("an answer came before the commit")
@@ -94,7 +101,8 @@ func TestStorageFailure(t *testing.T) {
 			t.Fatal(status, m)
 		}
 	}
-	if status, m := f.call("GET", "/ready", ""); status != 503 || !strings.Contains(fmt.Sprint(m["reason"]), "input/output error") {
+	status, m := f.call("GET", "/ready", "")
+	if status != 503 || !strings.Contains(fmt.Sprint(m["reason"]), "input/output error") {
 		t.Fatal(status, m)
 	}
 	if status, m := f.call("GET", "/broker/consume/t/g/0", ""); status != 200 || m["count"] != 1.0 {
@@ -106,7 +114,8 @@ func TestFullDiskIsRefusedAndSurvived(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics/t/produce?partition=0", "a")
 	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrNoSpace })
-	if status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b"); status != 507 || m["error"] != "disk_full" {
+	status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b")
+	if status != 507 || m["error"] != "disk_full" {
 		t.Fatal(status, m)
 	}
 	f.log.Set(func(m *memLog) { m.Refusal = nil })
@@ -125,7 +134,8 @@ func TestBusyLogHoldsRequestsBack(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	f.server.loops[0].net.Post(func() {})
 	for i := range 2 {
-		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d`, i+1)) {
+		status, body := answer(t, r, "POST")
+		if status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d`, i+1)) {
 			t.Fatal(status, body)
 		}
 	}
@@ -146,7 +156,8 @@ func TestIdempotency(t *testing.T) {
 		}
 	}
 	fmt.Fprint(c, same, get("/health"))
-	if _, body := answer(t, r, "POST"); !strings.Contains(body, `"offset":0,`) || !strings.Contains(body, `"duplicate":true,"synced":null`) {
+	_, body := answer(t, r, "POST")
+	if !strings.Contains(body, `"offset":0,`) || !strings.Contains(body, `"duplicate":true,"synced":null`) {
 		t.Fatal(body)
 	}
 	answer(t, r, "GET")
@@ -210,7 +221,8 @@ func TestSeveralLoopsForward(t *testing.T) {
 	}
 	go func() { fmt.Fprint(c, all) }()
 	for i := range 64 {
-		if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d,"partition":%d,`, i/16, i%16)) {
+		status, body := answer(t, r, "POST")
+		if status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d,"partition":%d,`, i/16, i%16)) {
 			t.Fatal(i, status, body)
 		}
 	}
@@ -233,7 +245,8 @@ func TestIdempotencyWithoutAPartition(t *testing.T) {
 		for i := range 20 {
 			path, body := fmt.Sprintf("%s?idempotency_key=%s%d", path, path[1:3], i), cloudEvent("1", "")
 			_, first := f.call("POST", path, body)
-			if status, m := f.call("POST", path, body); status != 200 || m["duplicate"] != true || m["partition"] != first["partition"] {
+			status, m := f.call("POST", path, body)
+			if status != 200 || m["duplicate"] != true || m["partition"] != first["partition"] {
 				t.Fatalf("%s: %d %v after %v", path, status, m, first)
 			}
 			used[first["partition"]] = true
@@ -269,18 +282,21 @@ func TestWhatIsRefusedMakesNoTopic(t *testing.T) {
 			t.Fatal(tt.path, ": the topic is there")
 		}
 	}
-	f.refused("POST", "/broker/topics/new/produce", "v", "X-Ayder-H-"+strings.Repeat("a", 300), "v").want(t, "a long header", 400, "bad_message_header", "")
+	f.refused("POST", "/broker/topics/new/produce", "v", "X-Ayder-H-"+strings.Repeat("a", 300), "v").
+		want(t, "a long header", 400, "bad_message_header", "")
 	if status, _ := f.call("GET", "/broker/topics/new", ""); status != 404 {
 		t.Error("a long header: the topic is there")
 	}
 }
 
-// TestCreatedAgainAfterAChange: a script that creates its topics at every start finds them, whatever other calls have set since.
+// TestCreatedAgainAfterAChange: a script that creates its topics at every start finds them, whatever other calls have
+// set since.
 func TestCreatedAgainAfterAChange(t *testing.T) {
 	f := newFixture(t, "auto")
 	create := func(want int, partitions any) {
 		t.Helper()
-		if status, m := f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`); status != want || m["partitions"] != partitions {
+		status, m := f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
+		if status != want || m["partitions"] != partitions {
 			t.Fatal(status, m)
 		}
 	}

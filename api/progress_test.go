@@ -72,7 +72,8 @@ func slowFixture(t *testing.T, backend string) *fixture {
 func (f *fixture) watchProgress(path, body string, total float64) *live {
 	f.t.Helper()
 	c, r := f.dial()
-	fmt.Fprint(c, strings.Replace(post(path+"?timeout_ms=600000", body), "\r\n", "\r\nAccept: "+wire.LinesType+"\r\n", 1))
+	fmt.Fprint(c,
+		strings.Replace(post(path+"?timeout_ms=600000", body), "\r\n", "\r\nAccept: "+wire.LinesType+"\r\n", 1))
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil || resp.Header.Get("Content-Type") != wire.LinesType {
 		f.t.Fatal(resp, err)
@@ -119,7 +120,8 @@ func TestQueryProgress(t *testing.T) {
 		wantAt(t, m, fmt.Sprint(slowMessages), "stats", "matched")
 
 		bad := `{"source":{"topic":"t","decode":{"type":"avro","schema_id":9}}}`
-		f.refused("POST", "/broker/query", bad, "Accept", wire.LinesType).want(t, "an early error", 400, "bad_query", "schema 9")
+		f.refused("POST", "/broker/query", bad, "Accept", wire.LinesType).
+			want(t, "an early error", 400, "bad_query", "schema 9")
 	})
 }
 

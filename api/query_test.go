@@ -45,7 +45,8 @@ func wantAt(t *testing.T, m any, want string, path ...string) {
 // produceTo puts lines into a partition.
 func (f *fixture) produceTo(topic string, partition int, lines ...string) {
 	f.t.Helper()
-	status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, partition), strings.Join(lines, "\n"))
+	status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, partition),
+		strings.Join(lines, "\n"))
 	if status != 200 {
 		f.t.Fatal(status, m)
 	}
@@ -124,7 +125,8 @@ func TestQueryGoesOnOverAllPartitions(t *testing.T) {
 	seen := map[string]int{}
 	offsets := `{}`
 	for step := 0; ; step++ {
-		m := f.query(fmt.Sprintf(`{"source":{"topic":"t","offsets":%s,"limit":9},"transform":{"emit_rows":100}}`, offsets))
+		m := f.query(fmt.Sprintf(`{"source":{"topic":"t","offsets":%s,"limit":9},"transform":{"emit_rows":100}}`,
+			offsets))
 		wantAt(t, m, `null`, "source", "partition")
 		for _, row := range m["rows"].([]any) {
 			text, _ := json.Marshal(row)
@@ -178,11 +180,13 @@ func TestQueryOfManyPages(t *testing.T) {
 	}
 	f.log.Set(func(m *memLog) { m.Cold = true })
 	sum := n * (n - 1) / 2
-	m := f.query(`{"source":{"topic":"t","partition":0,"limit":100000},"aggregate":{"measures":[{"op":"count"},{"op":"sum","field":"n"}]}}`)
+	m := f.query(`{"source":{"topic":"t","partition":0,"limit":100000},"aggregate":{"measures":[{"op":"count"},` +
+		`{"op":"sum","field":"n"}]}}`)
 	wantAt(t, m, fmt.Sprintf(`[{"count":%d,"group":{},"key":"","sum_n":%d}]`, n, sum), "aggregates")
 	wantAt(t, m, fmt.Sprint(n), "source", "next_offset")
 	f.log.Set(func(m *memLog) { m.Damage = fmt.Errorf("a bad checksum") })
-	if status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t","partition":0}}`); status != 500 || m["error"] != "storage_damaged" {
+	status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t","partition":0}}`)
+	if status != 500 || m["error"] != "storage_damaged" {
 		t.Error(status, m)
 	}
 }
@@ -192,16 +196,20 @@ func TestQueryOfLargeMessages(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	for i := range 20 {
-		f.call("POST", "/broker/topics/t/produce?partition=0", fmt.Sprintf(`{"n":%d,"pad":%q}`, i, strings.Repeat("x", 300_000)))
+		f.call("POST", "/broker/topics/t/produce?partition=0",
+			fmt.Sprintf(`{"n":%d,"pad":%q}`, i, strings.Repeat("x", 300_000)))
 	}
 	f.call("POST", "/broker/topics/t/produce?partition=0", `{"n":20,"pad":"`+strings.Repeat("x", 7<<20)+`"}`)
-	m := f.query(`{"source":{"topic":"t","partition":0},"aggregate":{"measures":[{"op":"count"},{"op":"max","field":"n"}]}}`)
+	m := f.query(`{"source":{"topic":"t","partition":0},"aggregate":{"measures":[{"op":"count"},` +
+		`{"op":"max","field":"n"}]}}`)
 	wantAt(t, m, `[{"count":21,"group":{},"key":"","max_n":20}]`, "aggregates")
 	m = f.query(`{"source":{"topic":"t","partition":0},"transform":{"emit_rows":100}}`)
 	wantAt(t, m, `false`, "truncated") // 13 MB fit
 	c, r := f.dial()                   // the answer is sent as it is; what follows on the connection is in order
 	for range 2 {
-		if _, err := c.Write([]byte(post("/broker/query", `{"source":{"topic":"t","partition":0},"transform":{"emit_rows":100}}`) + get("/health"))); err != nil {
+		_, err := c.Write([]byte(post("/broker/query",
+			`{"source":{"topic":"t","partition":0},"transform":{"emit_rows":100}}`) + get("/health")))
+		if err != nil {
 			t.Fatal(err)
 		}
 		if status, text := answer(t, r, "POST"); status != 200 || !json.Valid([]byte(text)) || len(text) < 13_000_000 {
@@ -234,7 +242,9 @@ func TestQueryScopes(t *testing.T) {
 		token, topic string
 		status       int
 	}{{"reader", "t", 200}, {"writer", "allowed.t", 403}, {"nobody", "t", 401}} {
-		if status, m := f.call("POST", "/broker/query", `{"source":{"topic":"`+c.topic+`"}}`, "Authorization", "Bearer "+c.token); status != c.status {
+		status, m := f.call("POST", "/broker/query", `{"source":{"topic":"`+c.topic+`"}}`, "Authorization",
+			"Bearer "+c.token)
+		if status != c.status {
 			t.Errorf("%v: %d %v", c, status, m)
 		}
 	}
@@ -271,7 +281,8 @@ func TestQueryQueue(t *testing.T) {
 	}
 }
 
-// TestQueryEndsWithItsClient holds a query up in the middle and ends its connection: in one way or the other it is not read to its end.
+// TestQueryEndsWithItsClient holds a query up in the middle and ends its connection: in one way or the other it is not
+// read to its end.
 func TestQueryEndsWithItsClient(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
@@ -286,7 +297,8 @@ func TestQueryEndsWithItsClient(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := c.Write([]byte(post("/broker/query", `{"source":{"topic":"t","partition":0,"limit":100000}}`))); err != nil {
+			_, err := c.Write([]byte(post("/broker/query", `{"source":{"topic":"t","partition":0,"limit":100000}}`)))
+			if err != nil {
 				t.Fatal(err)
 			}
 			waitFor(t, "it reads", reading)
@@ -307,7 +319,8 @@ func TestQueryEndsWithItsClient(t *testing.T) {
 	})
 }
 
-// TestQueryWhoseClientGoesEarly: while another loop has yet to say how far the group is. Nobody looks at a message then.
+// TestQueryWhoseClientGoesEarly: while another loop has yet to say how far the group is. Nobody looks at a message
+// then.
 func TestQueryWhoseClientGoesEarly(t *testing.T) {
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops = 2 })
 	f.topic(2)
@@ -332,7 +345,8 @@ func TestQueryWhoseClientGoesEarly(t *testing.T) {
 		return gone
 	})
 	close(free)
-	if m := f.query(`{"source":{"topic":"t"}}`); at(m, "stats", "scanned") != 1.0 { // whose turn comes after that of the first
+	// whose turn comes after that of the first
+	if m := f.query(`{"source":{"topic":"t"}}`); at(m, "stats", "scanned") != 1.0 {
 		t.Error(m)
 	}
 	if n := f.queries().Ended; n > 1 {
@@ -364,7 +378,8 @@ func TestQueryBugsCostTheRequest(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.produceTo("t", 0, numbered(0, 3)...)
 	f.log.Set(func(m *memLog) { m.Gate = func() { panic("as a test") } })
-	if status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t"}}`); status != 500 || m["error"] != "internal" {
+	status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t"}}`)
+	if status != 500 || m["error"] != "internal" {
 		t.Error(status, m)
 	}
 	f.log.Set(func(m *memLog) { m.Gate = nil })
@@ -380,7 +395,8 @@ func TestQueryStopsInTime(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Gate = func() { time.Sleep(300 * time.Millisecond) } })
 	path, offset, steps := "/broker/query?timeout_ms=200", 0, 0
 	for ; ; steps++ {
-		status, m := f.call("POST", path, fmt.Sprintf(`{"source":{"topic":"t","partition":0,"offset":%d,"limit":100000}}`, offset))
+		status, m := f.call("POST", path,
+			fmt.Sprintf(`{"source":{"topic":"t","partition":0,"offset":%d,"limit":100000}}`, offset))
 		if status == 503 { // its time was up before its turn came
 			steps--
 			continue
@@ -399,14 +415,17 @@ func TestQueryStopsInTime(t *testing.T) {
 	}
 }
 
-// TestBadQueries has bodies that are no requests, small ones that the loop reads and large ones that are read elsewhere.
+// TestBadQueries has bodies that are no requests, small ones that the loop reads and large ones that are read
+// elsewhere.
 func TestBadQueries(t *testing.T) {
 	f := badInputFixture(t)
 	padding := strings.Repeat(" ", textBytesSmall)
 	for _, path := range []string{"/broker/query", "/broker/join"} {
 		for body, code := range map[string]string{
-			"": "bad_json", " ": "bad_json", "{": "bad_json", "{]": "bad_json", "[]": "bad_json", `"t"`: "bad_json", "1": "bad_json", "null": "bad_json", `{} {}`: "bad_json", "\xff": "bad_json",
-			strings.Repeat(`{"a":`, 60_000) + "1" + strings.Repeat("}", 60_000): "", strings.Repeat("[", 60_000): "", `{"nope":1}`: "unknown_field", `{"Source":{}}`: "unknown_field",
+			"": "bad_json", " ": "bad_json", "{": "bad_json", "{]": "bad_json", "[]": "bad_json", `"t"`: "bad_json",
+			"1": "bad_json", "null": "bad_json", `{} {}`: "bad_json", "\xff": "bad_json",
+			strings.Repeat(`{"a":`, 60_000) + "1" + strings.Repeat("}", 60_000): "", strings.Repeat("[", 60_000): "",
+			`{"nope":1}`: "unknown_field", `{"Source":{}}`: "unknown_field",
 			`{}`: "bad_query",
 		} {
 			for _, text := range []string{body, padding + body} {
@@ -419,7 +438,8 @@ func TestBadQueries(t *testing.T) {
 		f.refused("POST", path, strings.Repeat(" ", textBytesMax+1)).want(t, path, 413, "body_too_large", "1048576")
 		f.refused("POST", path, "x", "Content-Encoding", "gzip").want(t, path, 415, "unsupported_encoding", "gzip")
 		for _, ms := range []string{"0", "600001"} {
-			f.refused("POST", path+"?timeout_ms="+ms, goodBodies[path]).want(t, path, 400, "bad_parameter", "timeout_ms")
+			f.refused("POST", path+"?timeout_ms="+ms, goodBodies[path]).
+				want(t, path, 400, "bad_parameter", "timeout_ms")
 		}
 	}
 	for body, part := range map[string]string{
@@ -453,13 +473,15 @@ func TestQuerySumThatFitsNothing(t *testing.T) {
 	f.produceTo("t", 0, `{"g":"a","n":18446744073709551615}`, `{"g":"b","n":9223372036854775807}`, `{"g":"b","n":1}`)
 	q := `{"source":{"topic":"t"},"aggregate":{"group_by":["g"],"measures":[{"op":"sum","field":"n","as":"total"}]}}`
 	_, text, _ := f.raw("POST", "/broker/query", q)
-	if !strings.Contains(string(text), `"total":18446744073709551615}`) || !strings.Contains(string(text), `"total":9223372036854775808}`) {
+	if !strings.Contains(string(text), `"total":18446744073709551615}`) ||
+		!strings.Contains(string(text), `"total":9223372036854775808}`) {
 		t.Errorf("sums are not exact: %s", text)
 	}
 	f.produceTo("t", 0, `{"g":"a","n":1}`, `{"g":"b","n":1e308}`, `{"g":"b","n":1e308}`, `{"g":"b","n":"7"}`)
 	_, text, _ = f.raw("POST", "/broker/query", q)
 	for _, want := range []string{
-		`"total":18446744073709551616}`, `"total":null,"overflowed":["total"]}`, `"fields":{"g":7,"n":7},"unusable":{"n":1}`,
+		`"total":18446744073709551616}`, `"total":null,"overflowed":["total"]}`,
+		`"fields":{"g":7,"n":7},"unusable":{"n":1}`,
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %s in %s", want, text)

@@ -23,7 +23,8 @@ func (f *fixture) eachLongPoll(do func(*longPoll)) {
 	})
 }
 
-// remake deletes the topic t and makes it anew, before any long poll is notified, and gives its last partition messages.
+// remake deletes the topic t and makes it anew, before any long poll is notified, and gives its last partition
+// messages.
 func (f *fixture) remake(partitions int, values ...string) {
 	f.t.Helper()
 	f.eachLongPoll(func(lp *longPoll) { lp.loop.broker.Unsubscribe(&lp.subscriptions[0]) })
@@ -48,7 +49,8 @@ func (f *fixture) awaitOneTopic() {
 	})
 }
 
-// TestWaitingForATopicMadeAnew: what the new topic has got is new to everybody who waits, whatever offset the old one had reached.
+// TestWaitingForATopicMadeAnew: what the new topic has got is new to everybody who waits, whatever offset the old one
+// had reached.
 func TestWaitingForATopicMadeAnew(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
@@ -56,7 +58,10 @@ func TestWaitingForATopicMadeAnew(t *testing.T) {
 		f.put(3, "a", "b", "c", "d", "e")
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":3,"offset":5}`)
 		var answers []*bufio.Reader
-		for _, path := range []string{"/broker/consume/t/g/3?", "/broker/consume/t/g/3?offset=latest&", "/cloudevents/t?partition=3&offset=latest&", "/feed/t?n=4&cursor3=_last&"} {
+		for _, path := range []string{
+			"/broker/consume/t/g/3?", "/broker/consume/t/g/3?offset=latest&",
+			"/cloudevents/t?partition=3&offset=latest&", "/feed/t?n=4&cursor3=_last&",
+		} {
 			c, r := f.dial()
 			fmt.Fprint(c, get(path+"wait_ms=30000"))
 			answers = append(answers, r)
@@ -72,7 +77,8 @@ func TestWaitingForATopicMadeAnew(t *testing.T) {
 	})
 }
 
-// TestLeavingATopicMadeAnew: a request that goes on waiting for the new topic, perhaps on another loop, ends with its client.
+// TestLeavingATopicMadeAnew: a request that goes on waiting for the new topic, perhaps on another loop, ends with its
+// client.
 func TestLeavingATopicMadeAnew(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
@@ -113,8 +119,9 @@ func (f *fixture) home(c net.Conn) (home *loop) {
 	return home
 }
 
-// TestLeavingBeforeTheWait: a client goes while its request looks for messages that are young enough. There are none, so the
-// request would wait, on the connection's loop or another. An earlier request of the connection has waited on yet another.
+// TestLeavingBeforeTheWait: a client goes while its request looks for messages that are young enough. There are none,
+// so the request would wait, on the connection's loop or another. An earlier request of the connection has waited on
+// yet another.
 func TestLeavingBeforeTheWait(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
@@ -136,8 +143,8 @@ func TestLeavingBeforeTheWait(t *testing.T) {
 	})
 }
 
-// leaveWhileReading has a client go while its request reads partition p, after one that has waited at another partition. The other loops
-// hear of its end late.
+// leaveWhileReading has a client go while its request reads partition p, after one that has waited at another
+// partition. The other loops hear of its end late.
 func (f *fixture) leaveWhileReading(p, before int) {
 	c, r := f.dial()
 	fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?offset=latest&wait_ms=1", before)))
@@ -145,7 +152,8 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	home, free := f.home(c), make(chan struct{})
 	reading, goOn := make(chan struct{}), make(chan struct{})
 	f.log.Set(func(m *memLog) { m.Gate = func() { reading <- struct{}{}; <-goOn } })
-	fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?from_ts_ms=%d&wait_ms=30000", p, time.Now().Add(time.Hour).UnixMilli())))
+	fmt.Fprint(c, get(fmt.Sprintf("/broker/consume/t/g/%d?from_ts_ms=%d&wait_ms=30000", p,
+		time.Now().Add(time.Hour).UnixMilli())))
 	<-reading
 	f.log.Set(func(m *memLog) { m.Gate = nil })
 	for _, l := range f.server.loops {
@@ -167,8 +175,8 @@ func (f *fixture) leaveWhileReading(p, before int) {
 	close(free)
 }
 
-// TestLeadershipEndsBeforeTheStream: another loop has found that this node leads, as the client asked; by the time that the connection's loop
-// begins the stream it does not any more.
+// TestLeadershipEndsBeforeTheStream: another loop has found that this node leads, as the client asked; by the time that
+// the connection's loop begins the stream it does not any more.
 func TestLeadershipEndsBeforeTheStream(t *testing.T) {
 	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	topic := f.broker.Engine().Topic([]byte("t"))
@@ -185,7 +193,8 @@ func TestLeadershipEndsBeforeTheStream(t *testing.T) {
 	f.await(1)
 	free, forwarded := make(chan struct{}), home.counters.ForwardedOut.Load()
 	f.server.loops[topic.Partition(uint32(p)).Shard()].net.Post(func() { <-free })
-	fmt.Fprint(c, strings.Replace(get(fmt.Sprintf("/broker/consume/t/g/%d?consistency=leader", p)), "Host:", "Accept: application/x-ndjson\r\nHost:", 1))
+	fmt.Fprint(c, strings.Replace(get(fmt.Sprintf("/broker/consume/t/g/%d?consistency=leader", p)), "Host:",
+		"Accept: application/x-ndjson\r\nHost:", 1))
 	waitFor(t, "the other loop's turn", func() bool { return home.counters.ForwardedOut.Load() > forwarded })
 	f.lose()
 	close(free)

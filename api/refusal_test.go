@@ -50,20 +50,25 @@ func TestARefusalWithoutALeaseAsksTheOthers(t *testing.T) {
 		path, body, want string
 		barrier          error
 	}{
-		"offset":            {"/broker/topics/t/produce?expected_offset=7", "b", `412 "next_offset":0`, nil},
-		"topic":             {"/broker/topics", `{"name":"t","partitions":9}`, "409 topic_exists", nil},
-		"group above":       {"/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":5}`, "416 offset_out_of_range", nil},
-		"pipeline":          {"/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"other"}`, "409 pipeline_exists", nil},
-		"partition":         {"/broker/topics/t/produce?partition=5", "b", "404 unknown_partition", nil},
-		"not the leader":    {"/broker/topics/t/produce?expected_offset=7", "b", "503 no_leader", errors.New("deposed")},
-		"no question of it": {"/broker/topics/t/produce?partition=x", "b", "400 bad_parameter", nil},
+		"offset": {"/broker/topics/t/produce?expected_offset=7", "b", `412 "next_offset":0`, nil},
+		"topic":  {"/broker/topics", `{"name":"t","partitions":9}`, "409 topic_exists", nil},
+		"group above": {
+			"/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":5}`, "416 offset_out_of_range", nil,
+		},
+		"pipeline": {
+			"/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"other"}`, "409 pipeline_exists",
+			nil,
+		},
+		"partition":      {"/broker/topics/t/produce?partition=5", "b", "404 unknown_partition", nil},
+		"not the leader": {"/broker/topics/t/produce?expected_offset=7", "b", "503 no_leader", errors.New("deposed")},
+		"malformed":      {"/broker/topics/t/produce?partition=x", "b", "400 bad_parameter", nil},
 	} {
 		f := newLeader(t, "auto", 1)
 		f.call("POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`)
 		f.cluster.set(func(c *fakeCluster) { c.leased, c.hold = false, true })
 		conn, r := f.dial()
 		fmt.Fprint(conn, post(c.path, c.body))
-		if name != "no question of it" {
+		if name != "malformed" {
 			waitFor(t, name+": a barrier", func() bool { return f.cluster.barriers() > 0 })
 			f.cluster.pass(c.barrier)
 		}
@@ -71,8 +76,8 @@ func TestARefusalWithoutALeaseAsksTheOthers(t *testing.T) {
 	}
 }
 
-// TestReadersFromOtherNodes: a message is committed and another node has shown it; this one leads, and its loop has yet to apply it. Whoever
-// asks for what comes behind it is not told that it was lost.
+// TestReadersFromOtherNodes: a message is committed and another node has shown it; this one leads, and its loop has yet
+// to apply it. Whoever asks for what comes behind it is not told that it was lost.
 func TestReadersFromOtherNodes(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
 		f := newLeader(t, readsOn(t), loops, func(o *settings) { o.Loops = loops })
@@ -86,15 +91,20 @@ func TestReadersFromOtherNodes(t *testing.T) {
 				get(fmt.Sprintf("/broker/consume/t/g/%d?offset=%d&wait_ms=1", p, next())),
 				get(fmt.Sprintf("/feed/t?token=%d-%d&partition=%[3]d&cursor=%[1]d-%[3]d-%[4]d", id, loops, p, next())),
 				get(fmt.Sprintf("/cloudevents/t?partition=%d&offset=%d", p, next())),
-				post("/broker/query", fmt.Sprintf(`{"source":{"topic":"t","partition":%d,"offset":%d,"limit":9}}`, p, next())),
-				strings.Replace(get(fmt.Sprintf("/broker/consume/t/g/%d?offset=%d&limit=1", p, next())), "Host:", "Accept: text/event-stream\r\nHost:", 1),
+				post("/broker/query",
+					fmt.Sprintf(`{"source":{"topic":"t","partition":%d,"offset":%d,"limit":9}}`, p, next())),
+				strings.Replace(get(fmt.Sprintf("/broker/consume/t/g/%d?offset=%d&limit=1", p, next())), "Host:",
+					"Accept: text/event-stream\r\nHost:", 1),
 			} {
 				f.waitsFor(request, fmt.Sprintf("/broker/topics/t/produce?partition=%d", p), "v")
 			}
 		}
-		f.writeWaitsFor("/broker/delete-before", `{"topic":"t","partition":0,"before_offset":7}`, "/broker/topics/t/produce?partition=0", "v")
-		f.refused("GET", "/broker/consume/t/g/0?offset=99", "").want(t, "what nobody has written", 416, "offset_out_of_range", "")
-		f.refused("POST", "/broker/query", `{"source":{"topic":"t","partition":0,"offset":99,"limit":9}}`).want(t, "the same in a query", 416, "offset_out_of_range", "")
+		f.writeWaitsFor("/broker/delete-before", `{"topic":"t","partition":0,"before_offset":7}`,
+			"/broker/topics/t/produce?partition=0", "v")
+		f.refused("GET", "/broker/consume/t/g/0?offset=99", "").
+			want(t, "what nobody has written", 416, "offset_out_of_range", "")
+		f.refused("POST", "/broker/query", `{"source":{"topic":"t","partition":0,"offset":99,"limit":9}}`).
+			want(t, "the same in a query", 416, "offset_out_of_range", "")
 	}
 }
 
@@ -140,7 +150,8 @@ func TestTopicsFromOtherNodes(t *testing.T) {
 		id := f.broker.Engine().Topic([]byte("t")).ID()
 		f.manual()
 		for i, request := range []string{
-			get("/broker/consume/new0/g/0"), get("/broker/topics/new1"), get("/feed/new2"), get("/cloudevents/new3?partition=0"),
+			get("/broker/consume/new0/g/0"), get("/broker/topics/new1"), get("/feed/new2"),
+			get("/cloudevents/new3?partition=0"),
 			post("/broker/query", `{"source":{"topic":"new4"}}`),
 		} {
 			f.waitsFor(request, "/broker/topics", fmt.Sprintf(`{"name":"new%d","partitions":1}`, i))
@@ -151,13 +162,15 @@ func TestTopicsFromOtherNodes(t *testing.T) {
 		} {
 			f.waitsFor(request, "/broker/topics/t/partitions", fmt.Sprintf(`{"partitions":%d}`, i+2))
 		}
-		f.writeWaitsFor("/broker/commit", `{"topic":"new","group":"g","partition":0,"offset":0}`, "/broker/topics", `{"name":"new","partitions":1}`)
+		f.writeWaitsFor("/broker/commit", `{"topic":"new","group":"g","partition":0,"offset":0}`, "/broker/topics",
+			`{"name":"new","partitions":1}`)
 		f.refused("GET", "/broker/consume/never/g/0", "").want(t, "no such topic", 404, "unknown_topic", "")
 		f.refused("GET", "/broker/consume/t/g/99", "").want(t, "no such partition", 404, "unknown_partition", "")
 	}
 }
 
-// TestNothingToDoWithoutALease: what a node knows to be done already may have been undone by another one that leads by now.
+// TestNothingToDoWithoutALease: what a node knows to be done already may have been undone by another one that leads by
+// now.
 func TestNothingToDoWithoutALease(t *testing.T) {
 	for _, c := range []struct{ path, body, want string }{
 		{"/broker/topics", `{"name":"t","partitions":1}`, `"topic":"t"`},
@@ -205,7 +218,8 @@ func TestSchemasAndPipelinesFromOtherNodes(t *testing.T) {
 		f.call("POST", "/broker/topics", `{"name":"rows","partitions":1}`)
 		f.manual()
 		f.waitsFor(get("/broker/schemas/1"), "/broker/schemas", `{"type":"avro","schema_text":"\"string\""}`)
-		f.waitsFor(get("/broker/pipelines/p"), "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`)
+		f.waitsFor(get("/broker/pipelines/p"), "/broker/pipelines",
+			`{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`)
 		f.refused("GET", "/broker/schemas/7", "").want(t, "no such schema", 404, "unknown_schema", "")
 		f.refused("GET", "/broker/pipelines/q", "").want(t, "no such pipeline", 404, "unknown_pipeline", "")
 	}
@@ -234,7 +248,8 @@ func TestCreatingATopicThatIsBeingGrown(t *testing.T) {
 	f.writeWaitsFor("/broker/topics", `{"name":"t","partitions":3}`, "/broker/topics/t/partitions", `{"partitions":3}`)
 }
 
-// TestJoiningOverTerms: who has joined when another node leads is not sent there, to become one more member under another name.
+// TestJoiningOverTerms: who has joined when another node leads is not sent there, to become one more member under
+// another name.
 func TestJoiningOverTerms(t *testing.T) {
 	for loops := 1; loops <= 3; loops += 2 {
 		f := newLeader(t, readsOn(t), 3, func(o *settings) { o.Loops = loops })
@@ -247,8 +262,8 @@ func TestJoiningOverTerms(t *testing.T) {
 	}
 }
 
-// TestDeletingAGroupOverTerms: a loop's part of it is deleted when another node leads. There the rest may be nothing, so who goes on there would
-// hear that there was no such group. If no part is left, all is deleted.
+// TestDeletingAGroupOverTerms: a loop's part of it is deleted when another node leads. There the rest may be nothing,
+// so who goes on there would hear that there was no such group. If no part is left, all is deleted.
 func TestDeletingAGroupOverTerms(t *testing.T) {
 	for p := range 3 {
 		f := newLeader(t, readsOn(t), 3, func(o *settings) { o.Loops = 3 })

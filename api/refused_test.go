@@ -11,8 +11,8 @@ import (
 	"ayder/httpparse"
 )
 
-// Who is told no, and what is done all the same: nothing. Over the whole table of routes, so that a new one is tested by
-// being there.
+// Who is told no, and what is done all the same: nothing. Over the whole table of routes, so that a new one is tested
+// by being there.
 
 // heard is when the members of groups were last heard of.
 func (f *clusterFixture) heard() string {
@@ -52,7 +52,8 @@ func (f *clusterFixture) untouched(method, path, body string, header ...string) 
 	return status, text
 }
 
-// reaching are variants of a body with topic t, in which some or all of the topics are such that the token "narrow" reaches them.
+// reaching are variants of a body with topic t, in which some or all of the topics are such that the token "narrow"
+// reaches them.
 func reaching(body string) []string {
 	all := []string{body, strings.ReplaceAll(body, `"t`, `"other.t`)}
 	for at := 0; ; at++ {
@@ -65,18 +66,21 @@ func reaching(body string) []string {
 	}
 }
 
-// A token without the right changes nothing, also with a body or a path that names something of its own beside what is not, and
-// learns no name that it did not bring.
+// A token without the right changes nothing, also with a body or a path that names something of its own beside what is
+// not, and learns no name that it did not bring.
 func TestForeignTokensLeaveNoTrace(t *testing.T) {
 	f := everyRouteFixture(t)
 	f.server.options.Tokens.Swap(mustTokens(t, "dev:narrow@read+write+admin/other."))
 	f.call("POST", "/broker/topics", `{"name":"other.t","partitions":2}`)
 	f.kv("PUT", "t/k", "v", 200)
 	f.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
-	moving := f.must("POST", "/broker/groups/g/join", `{"member":"m2","topics":["t"],"session_ms":300000}`) // m has to give a partition up
+	// m has to give a partition up
+	moving := f.must("POST", "/broker/groups/g/join", `{"member":"m2","topics":["t"],"session_ms":300000}`)
 	f.caughtUp("p")
 	foreign := func() (all string) {
-		for _, path := range []string{"/broker/topics/t", "/broker/topics/t-rows", "/broker/groups/g", "/broker/pipelines/p", "/kv/t"} {
+		for _, path := range []string{
+			"/broker/topics/t", "/broker/topics/t-rows", "/broker/groups/g", "/broker/pipelines/p", "/kv/t",
+		} {
 			_, text, _ := f.raw("GET", path, "")
 			if path == "/broker/groups/g" { // the members, and not what was committed of other topics
 				text, _, _ = bytes.Cut(text, []byte(`,"partitions":`))
@@ -97,7 +101,8 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 		for _, body := range reaching(body) {
 			what := r.method.String() + " " + path + " " + body
 			status, text := f.untouched(r.method.String(), path, body, "Authorization", "Bearer narrow")
-			if status >= 400 && strings.Contains(text, `\"t\"`) && !strings.Contains(body, `"t"`) && !strings.Contains(r.path, "{topic}") && !strings.Contains(r.path, "{ns}") {
+			if status >= 400 && strings.Contains(text, `\"t\"`) && !strings.Contains(body, `"t"`) &&
+				!strings.Contains(r.path, "{topic}") && !strings.Contains(r.path, "{ns}") {
 				t.Errorf("%s: %s tells a name", what, text)
 			}
 			if now := foreign(); now != was {
@@ -113,7 +118,9 @@ func TestRefusedCallsLeaveNoTrace(t *testing.T) {
 	f := everyRouteFixture(t)
 	f.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 	f.caughtUp("p")
-	impossible := map[string]string{"partition": "99", "expected_offset": "7", "cas": "7", "generation": "99", "offset": "99"}
+	impossible := map[string]string{
+		"partition": "99", "expected_offset": "7", "cas": "7", "generation": "99", "offset": "99",
+	}
 	eachRoute(func(r *route, path, body string) {
 		if r.method == httpparse.DELETE && !strings.Contains(r.path, "{key...}") {
 			return
@@ -140,7 +147,8 @@ func TestRefusedCallsLeaveNoTrace(t *testing.T) {
 		refused("", body, "X-Ayder-H-"+strings.Repeat("n", 300), "v")
 		refused("", body, "Content-Encoding", "gzip")
 		refused("", "{", "Content-Type", cloudType)
-		refused("", strings.ReplaceAll(body, `"t-rows"`, `"new-rows"`)) // a pipeline that exists and does something else
+		// a pipeline that exists and does something else
+		refused("", strings.ReplaceAll(body, `"t-rows"`, `"new-rows"`))
 		refused("", strings.Replace(body, "}", `,"generation":99}`, 1))
 	})
 }

@@ -8,7 +8,8 @@ import (
 	"ayder/aof"
 )
 
-// TestDefinitionsKeepNothingOfTheirBody: what a pipeline or a schema is stays the same when the body's memory has another request.
+// TestDefinitionsKeepNothingOfTheirBody: what a pipeline or a schema is stays the same when the body's memory has
+// another request.
 func TestDefinitionsKeepNothingOfTheirBody(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.topicsOf(2, "t", "a", "b", "out")
@@ -16,8 +17,14 @@ func TestDefinitionsKeepNothingOfTheirBody(t *testing.T) {
 	for _, c := range []struct {
 		path, body string
 	}{
-		{pipeline, `{"name":"p","into":"out","into_partition":1,"query":{"source":{"topic":"t"},"filter":[{"field":"k","op":"in","value":["alice","bob"]}]}}`},
-		{pipeline, `{"name":"p","into":"out","join":{"left":{"topic":"a"},"right":{"topic":"b"},"on":{"left_key":"k","right_key":"k"}}}`},
+		{
+			pipeline, `{"name":"p","into":"out","into_partition":1,"query":{"source":{"topic":"t"},` +
+				`"filter":[{"field":"k","op":"in","value":["alice","bob"]}]}}`,
+		},
+		{
+			pipeline, `{"name":"p","into":"out","join":{"left":{"topic":"a"},"right":{"topic":"b"},` +
+				`"on":{"left_key":"k","right_key":"k"}}}`,
+		},
 		{schema, `{"type":"avro","schema_text":"\"string\""}`},
 		{schema, `{"type":"proto","schema_text":"syntax = \"proto3\"; message M { int32 n = 1; }","message":"M"}`},
 	} {

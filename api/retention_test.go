@@ -47,11 +47,13 @@ func TestDeleteTopic(t *testing.T) {
 		} {
 			f.refused(c[0], c[1], c[2]).want(t, c[0]+" "+c[1], 404, "unknown_topic", `"t"`)
 		}
-		if status, m := f.call("POST", "/broker/topics/t/produce?partition=1", "new"); status != 200 || m["offset"] != 0.0 {
+		status, m = f.call("POST", "/broker/topics/t/produce?partition=1", "new")
+		if status != 200 || m["offset"] != 0.0 {
 			t.Fatal(status, m)
 		}
 		_, m = f.call("GET", "/broker/consume/t/g/1", "")
-		if m["count"] != 1.0 || m["messages"].([]any)[0].(map[string]any)["value"] != "new" || m["committed_offset"] != 0.0 {
+		if m["count"] != 1.0 || m["messages"].([]any)[0].(map[string]any)["value"] != "new" ||
+			m["committed_offset"] != 0.0 {
 			t.Fatal(m)
 		}
 		if _, m := f.call("GET", "/broker/topics/t", ""); m["id"] != 2.0 {
@@ -60,8 +62,8 @@ func TestDeleteTopic(t *testing.T) {
 	})
 }
 
-// What is written to a topic while it is deleted: answered as written if its place in the log is before the deletion, 404
-// if behind.
+// What is written to a topic while it is deleted: answered as written if its place in the log is before the deletion,
+// 404 if behind.
 func TestWritesAroundADeletion(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.CommitsInFlight = 2 })
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
@@ -103,7 +105,8 @@ func TestWritesAroundADeletion(t *testing.T) {
 		got[r] = true
 	}
 	for _, want := range []string{
-		"before 200 <nil>", "delete 200 <nil>", "again 200 <nil>", "behind 404 unknown_topic", "many 404 unknown_topic", "commit 404 unknown_topic",
+		"before 200 <nil>", "delete 200 <nil>", "again 200 <nil>", "behind 404 unknown_topic", "many 404 unknown_topic",
+		"commit 404 unknown_topic",
 		"policy 404 unknown_topic", "growth 404 unknown_topic",
 	} {
 		if !got[want] {
@@ -118,14 +121,18 @@ func TestGrowTopic(t *testing.T) {
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 		f.call("POST", "/broker/topics/t/produce?partition=1", "v")
 		for range 2 { // the second changes nothing
-			if status, m := f.call("POST", "/broker/topics/t/partitions", `{"partitions":5}`); status != 200 || m["partitions"] != 5.0 || m["topic"] != "t" {
+			status, m := f.call("POST", "/broker/topics/t/partitions", `{"partitions":5}`)
+			if status != 200 || m["partitions"] != 5.0 || m["topic"] != "t" {
 				t.Fatal(status, m)
 			}
 		}
-		f.refused("POST", "/broker/topics/t/partitions", `{"partitions":4}`).want(t, "fewer", 409, "fewer_partitions", "")
-		f.refused("POST", "/broker/topics/t/partitions", `{"partitions":1025}`).want(t, "too many", 400, "bad_partitions", "")
+		f.refused("POST", "/broker/topics/t/partitions", `{"partitions":4}`).
+			want(t, "fewer", 409, "fewer_partitions", "")
+		f.refused("POST", "/broker/topics/t/partitions", `{"partitions":1025}`).
+			want(t, "too many", 400, "bad_partitions", "")
 		f.refused("POST", "/broker/topics/t/partitions", `{}`).want(t, "none", 400, "bad_json", "partitions")
-		if status, m := f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`); status != 200 || m["partitions"] != 5.0 {
+		status, m := f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
+		if status != 200 || m["partitions"] != 5.0 {
 			t.Error("create as it was: ", status, m)
 		}
 		for i := range 5 {
@@ -133,7 +140,8 @@ func TestGrowTopic(t *testing.T) {
 			if i == 1 {
 				want = 1
 			}
-			if status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i), "v"); status != 200 || m["offset"] != want {
+			status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d", i), "v")
+			if status != 200 || m["offset"] != want {
 				t.Fatal(status, m)
 			}
 		}
@@ -152,7 +160,8 @@ func TestDeleteBefore(t *testing.T) {
 			sizes := []float64{25, 26, 27, 28, 30}
 			below := func(before int, count, bytes float64) {
 				t.Helper()
-				status, m := f.call("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"t","partition":0,"before_offset":%d}`, before))
+				status, m := f.call("POST", "/broker/delete-before",
+					fmt.Sprintf(`{"topic":"t","partition":0,"before_offset":%d}`, before))
 				if status != 200 || m["deleted_count"] != count || m["freed_bytes"] != bytes {
 					t.Fatal(status, m)
 				}
@@ -170,11 +179,13 @@ func TestDeleteBefore(t *testing.T) {
 				t.Fatal(status, m)
 			}
 			// A group that committed below the floor goes on at the floor.
-			if status, m := f.call("GET", "/broker/consume/t/g/0", ""); status != 200 || m["next_offset"] != 5.0 || m["count"] != 3.0 || m["committed_offset"] != 1.0 {
+			status, m = f.call("GET", "/broker/consume/t/g/0", "")
+			if status != 200 || m["next_offset"] != 5.0 || m["count"] != 3.0 || m["committed_offset"] != 1.0 {
 				t.Fatal(status, m)
 			}
 			below(3, 1, sizes[2])
-			if status, m := f.call("GET", "/broker/consume/t/g/0?offset=3&limit=1", ""); status != 200 || m["messages"].([]any)[0].(map[string]any)["value"] != "4444" {
+			status, m = f.call("GET", "/broker/consume/t/g/0?offset=3&limit=1", "")
+			if status != 200 || m["messages"].([]any)[0].(map[string]any)["value"] != "4444" {
 				t.Fatal(status, m)
 			}
 			status, m = f.call("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":6}`)
@@ -197,9 +208,11 @@ func TestDeleteBeforeMeetsDamage(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	f.call("POST", "/broker/topics/t/produce-ndjson", "1\n2\n")
 	f.log.Set(func(m *memLog) { m.Cold, m.Damage = true, fmt.Errorf("a bad sector") })
-	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).want(t, "damage", 500, "storage_damaged", "a bad sector")
+	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).
+		want(t, "damage", 500, "storage_damaged", "a bad sector")
 	f.log.Set(func(m *memLog) { m.Damage, m.Frames = nil, nil })
-	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).want(t, "missing", 500, "storage_damaged", "not there")
+	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).
+		want(t, "missing", 500, "storage_damaged", "not there")
 }
 
 // Many that move one floor at once: together they delete each message once.
@@ -212,7 +225,8 @@ func TestDeleteBeforeAtOnce(t *testing.T) {
 	count, bytes := 0.0, 0.0
 	for i := range 50 {
 		all.Go(func() {
-			status, m := f.call("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"t","partition":0,"before_offset":%d}`, i*37%100))
+			status, m := f.call("POST", "/broker/delete-before",
+				fmt.Sprintf(`{"topic":"t","partition":0,"before_offset":%d}`, i*37%100))
 			if status != 200 {
 				t.Error(status, m)
 				return
@@ -235,7 +249,8 @@ func TestRetention(t *testing.T) {
 			f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":3}`, topic))
 			for i := range 3 {
 				for range 10 {
-					f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, i), strings.Repeat("1234567890\n", 300))
+					f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?partition=%d", topic, i),
+						strings.Repeat("1234567890\n", 300))
 				}
 			}
 		}
@@ -247,25 +262,30 @@ func TestRetention(t *testing.T) {
 		}
 		set(`{"topic":"kept","max_bytes":9000000000}`, `{"ok":true,"topic":"kept","ttl_ms":0,"max_bytes":9000000000}`)
 		set(`{"topic":"*","max_bytes":70000}`, `{"ok":true,"topic":"*","ttl_ms":0,"max_bytes":70000}`)
-		set(`{"topic":"old","partition":2,"ttl_ms":1}`, `{"ok":true,"topic":"old","partition":2,"ttl_ms":1,"max_bytes":0}`)
+		set(`{"topic":"old","partition":2,"ttl_ms":1}`,
+			`{"ok":true,"topic":"old","partition":2,"ttl_ms":1,"max_bytes":0}`)
 		for i := range 3 {
 			waitFor(t, "the size", func() bool { return f.partitionOf("much", i)["bytes"].(float64) <= 70000 })
 			if b := f.partitionOf("much", i)["bytes"].(float64); b < 50000 {
 				t.Error(b, "bytes are kept")
 			}
-			if p := f.partitionOf("kept", i); p["earliest_offset"] != 0.0 || p["retention"].(map[string]any)["max_bytes"] != 9e9 {
+			p := f.partitionOf("kept", i)
+			if p["earliest_offset"] != 0.0 || p["retention"].(map[string]any)["max_bytes"] != 9e9 {
 				t.Error(p)
 			}
 		}
 		waitFor(t, "the age", func() bool { return f.partitionOf("old", 2)["messages"] == 0.0 })
-		if p := f.partitionOf("old", 2); p["retention"].(map[string]any)["max_bytes"] != 7e4 || p["retention"].(map[string]any)["ttl_ms"] != 1.0 {
+		p := f.partitionOf("old", 2)
+		if p["retention"].(map[string]any)["max_bytes"] != 7e4 || p["retention"].(map[string]any)["ttl_ms"] != 1.0 {
 			t.Error(p)
 		}
 		floor := f.partitionOf("much", 0)["earliest_offset"].(float64)
-		if status, m := f.call("GET", fmt.Sprintf("/broker/consume/much/g/0?offset=%.0f&limit=1", floor), ""); status != 200 || m["count"] != 1.0 {
+		status, m := f.call("GET", fmt.Sprintf("/broker/consume/much/g/0?offset=%.0f&limit=1", floor), "")
+		if status != 200 || m["count"] != 1.0 {
 			t.Error("at the floor:", status, m)
 		}
-		if status, m := f.call("GET", fmt.Sprintf("/broker/consume/much/g/0?offset=%.0f", floor-1), ""); status != 410 || m["earliest_offset"] != floor {
+		status, m = f.call("GET", fmt.Sprintf("/broker/consume/much/g/0?offset=%.0f", floor-1), "")
+		if status != 410 || m["earliest_offset"] != floor {
 			t.Error("below the floor:", status, m)
 		}
 		f.call("POST", "/broker/topics", `{"name":"later","partitions":1}`)
@@ -306,7 +326,10 @@ func TestBadRetention(t *testing.T) {
 		{"delete-before", `{"topic":"t","before_offset":1}`, 400, "bad_json", "partition"},
 		{"delete-before", `{"topic":"t","partition":0}`, 400, "bad_json", "before_offset"},
 		{"delete-before", `{"topic":"t","partition":0,"before_offset":-1}`, 400, "bad_json", "before_offset"},
-		{"delete-before", `{"topic":"t","partition":0,"before_offset":9223372036854775808}`, 400, "bad_json", "before_offset"},
+		{
+			"delete-before", `{"topic":"t","partition":0,"before_offset":9223372036854775808}`, 400, "bad_json",
+			"before_offset",
+		},
 		{"delete-before", `{"topic":"t","partition":0,"before_offset":2}`, 416, "offset_out_of_range", ""},
 		{"delete-before", `{"topic":"t","partition":2,"before_offset":0}`, 404, "unknown_partition", ""},
 		{"topics/none/partitions", `{"partitions":4}`, 404, "unknown_topic", "none"},
@@ -314,8 +337,10 @@ func TestBadRetention(t *testing.T) {
 	} {
 		f.refused("POST", "/broker/"+tt.path, tt.body).want(t, tt.path+" "+tt.body, tt.status, tt.code, tt.part)
 	}
-	f.refused("POST", "/broker/retention", `{"topic":"*","ttl_ms":0}`, "Authorization", "Bearer p").want(t, "all topics", 403, "forbidden", "prefix")
-	if status, _, _ := f.raw("POST", "/broker/retention", `{"topic":"t","ttl_ms":0}`, "Authorization", "Bearer p"); status != 200 {
+	f.refused("POST", "/broker/retention", `{"topic":"*","ttl_ms":0}`, "Authorization", "Bearer p").
+		want(t, "all topics", 403, "forbidden", "prefix")
+	status, _, _ := f.raw("POST", "/broker/retention", `{"topic":"t","ttl_ms":0}`, "Authorization", "Bearer p")
+	if status != 200 {
 		t.Error("its own topic:", status)
 	}
 }
@@ -347,8 +372,8 @@ func TestOnlyTheLeaderRetains(t *testing.T) {
 	})
 }
 
-// A page is being read when the floor moves, and the log gives the space back at once: the reader is told, and gets no page
-// with a hole at its beginning.
+// A page is being read when the floor moves, and the log gives the space back at once: the reader is told, and gets no
+// page with a hole at its beginning.
 func TestFloorOvertakesAReader(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)

@@ -17,12 +17,18 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 	cursor := fmt.Sprintf("?token=%v&partition=0&cursor=_last", feed["token"])
 	member := f.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
 	calls := map[string][]string{
-		"/broker/consume/{topic}/{group}/{partition}": {"/broker/consume/t/g/0?offset=latest", "/broker/consume/t/g/0?offset=latest&wait_ms=30000"},
-		"/cloudevents/{topic}":                        {"/cloudevents/t?partition=0&offset=latest", "/cloudevents/t?partition=0&offset=latest&wait_ms=30000"},
-		"/feed/{topic}":                               {"/feed/t" + cursor + "&stream=y", "/feed/t" + cursor + "&wait_ms=30000"},
-		"/feed/{topic}/events":                        {"/feed/t/events" + cursor + "&stream=y", "/feed/t/events" + cursor + "&wait_ms=30000"},
-		"/kv/{ns}":                                    {"/kv/t?watch=1"},
-		"/broker/groups/{group}/poll":                 {fmt.Sprintf("/broker/groups/g/poll?member=m&generation=%d&wait_ms=30000", member.Generation)},
+		"/broker/consume/{topic}/{group}/{partition}": {
+			"/broker/consume/t/g/0?offset=latest", "/broker/consume/t/g/0?offset=latest&wait_ms=30000",
+		},
+		"/cloudevents/{topic}": {
+			"/cloudevents/t?partition=0&offset=latest", "/cloudevents/t?partition=0&offset=latest&wait_ms=30000",
+		},
+		"/feed/{topic}":        {"/feed/t" + cursor + "&stream=y", "/feed/t" + cursor + "&wait_ms=30000"},
+		"/feed/{topic}/events": {"/feed/t/events" + cursor + "&stream=y", "/feed/t/events" + cursor + "&wait_ms=30000"},
+		"/kv/{ns}":             {"/kv/t?watch=1"},
+		"/broker/groups/{group}/poll": {
+			fmt.Sprintf("/broker/groups/g/poll?member=m&generation=%d&wait_ms=30000", member.Generation),
+		},
 	}
 	for i := range routes {
 		if r := &routes[i]; r.params&(pWait|pStream|pWatch) != 0 && calls[r.path] == nil {

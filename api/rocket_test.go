@@ -11,10 +11,12 @@ import (
 	"ayder/internal/record"
 )
 
-const launchedAnswer = `"batch_id":0,"sealed":false,"durable":false,"mode":"rocket","synced":false`
+const rocketAnswer = `"batch_id":0,"sealed":false,"durable":false,"mode":"rocket","synced":false`
 
 func rocketFixture(t *testing.T, backend string, change ...func(*settings)) *fixture {
-	f := newFixture(t, backend, append([]func(*settings){func(o *settings) { o.DefaultMode = engine.Rocket }}, change...)...)
+	f := newFixture(t, backend, append([]func(*settings){func(o *settings) {
+		o.DefaultMode = engine.Rocket
+	}}, change...)...)
 	if status, m := f.call("POST", "/broker/topics", `{"name":"r","partitions":3}`); status != 201 {
 		t.Fatal(status, m)
 	}
@@ -35,30 +37,40 @@ func TestRocketMessagesAreAnsweredFromMemory(t *testing.T) {
 				path := fmt.Sprintf("/broker/topics/r/produce?key=k&partition=%d", p)
 				for i := range 5 {
 					status, text, _ := f.raw("POST", path+"&timing=1", fmt.Sprint("v", i), "X-Ayder-H-A", "b")
-					if want := fmt.Sprintf(`{"ok":true,"offset":%d,"partition":%d,%s,"recv_parse_us":`, i, p, launchedAnswer); status != 200 || !strings.HasPrefix(string(text), want) {
+					want := fmt.Sprintf(`{"ok":true,"offset":%d,"partition":%d,%s,"recv_parse_us":`, i, p, rocketAnswer)
+					if status != 200 || !strings.HasPrefix(string(text), want) {
 						t.Fatalf("%d %s, want %s", status, text, want)
 					}
 				}
-				status, text, _ := f.raw("POST", fmt.Sprintf("/broker/topics/r/produce-ndjson?partition=%d", p), "1\n2\n")
-				if want := fmt.Sprintf(`{"ok":true,"first_offset":5,"count":2,"partition":%d,%s}`, p, launchedAnswer); status != 200 || string(text) != want {
+				status, text, _ := f.raw("POST",
+					fmt.Sprintf("/broker/topics/r/produce-ndjson?partition=%d", p), "1\n2\n")
+				want := fmt.Sprintf(`{"ok":true,"first_offset":5,"count":2,"partition":%d,%s}`, p, rocketAnswer)
+				if status != 200 || string(text) != want {
 					t.Fatalf("%d %s, want %s", status, text, want)
 				}
 				_, page := f.call("GET", fmt.Sprintf("/broker/consume/r/g/%d?offset=3", p), "")
-				if got := fmt.Sprint(page); page["count"] != 4.0 || page["next_offset"] != 7.0 || !strings.Contains(got, "value:v3") || !strings.Contains(got, "headers:map[A:b]") || !strings.Contains(got, "value:2") {
+				got := fmt.Sprint(page)
+				if page["count"] != 4.0 || page["next_offset"] != 7.0 || !strings.Contains(got, "value:v3") ||
+					!strings.Contains(got, "headers:map[A:b]") || !strings.Contains(got, "value:2") {
 					t.Fatal(got)
 				}
 			}
-			if _, text, _ := f.raw("GET", "/metrics", ""); strings.Contains(string(text), "ayder_rocket_memory_bytes 0\n") || !strings.Contains(string(text), "ayder_rocket_memory_bytes ") {
+			_, text, _ := f.raw("GET", "/metrics", "")
+			if strings.Contains(string(text), "ayder_rocket_memory_bytes 0\n") ||
+				!strings.Contains(string(text), "ayder_rocket_memory_bytes ") {
 				t.Error("no memory is counted")
 			}
 			// Only the topic, one range for each partition, and a commit are in the log.
-			if status, m := f.call("POST", "/broker/commit", `{"topic":"r","group":"g","partition":1,"offset":6}`); status != 200 {
+			status, m := f.call("POST", "/broker/commit", `{"topic":"r","group":"g","partition":1,"offset":6}`)
+			if status != 200 {
 				t.Fatal(m)
 			}
-			if _, page := f.call("GET", "/broker/consume/r/g/1", ""); page["count"] != 1.0 || page["committed_offset"] != 6.0 {
+			_, page := f.call("GET", "/broker/consume/r/g/1", "")
+			if page["count"] != 1.0 || page["committed_offset"] != 6.0 {
 				t.Fatal(page)
 			}
-			f.refused("POST", "/broker/commit", `{"topic":"r","group":"g","partition":1,"offset":8}`).want(t, "commit above the end", 416, "offset_out_of_range", "")
+			f.refused("POST", "/broker/commit", `{"topic":"r","group":"g","partition":1,"offset":8}`).
+				want(t, "commit above the end", 416, "offset_out_of_range", "")
 			f.log.Set(func(m *memLog) {
 				sections := ""
 				for _, b := range m.Frames {
@@ -93,17 +105,20 @@ func TestRocketRefusesWhatItCannotKeep(t *testing.T) {
 		t.Error("a refused produce created its topic")
 	}
 	for _, query := range []string{"concern=async", "timeout_ms=0", "timeout_ms=1000", "ts_ms=7", "expected_offset=4"} {
-		if status, m := f.call("POST", "/broker/topics/r/produce?partition=0&"+query, "1"); status != 200 || m["mode"] != "rocket" {
+		status, m := f.call("POST", "/broker/topics/r/produce?partition=0&"+query, "1")
+		if status != 200 || m["mode"] != "rocket" {
 			t.Error(query, status, m)
 		}
 	}
 	r := f.refused("POST", "/broker/topics/r/produce?partition=0&expected_offset=7", "1")
 	r.want(t, "expected_offset", 412, "unexpected_offset", "")
-	f.refused("POST", "/broker/topics/r/produce-ndjson?partition=0", "1\n{").want(t, "ndjson", 400, "bad_ndjson", "line 2")
+	f.refused("POST", "/broker/topics/r/produce-ndjson?partition=0", "1\n{").
+		want(t, "ndjson", 400, "bad_ndjson", "line 2")
 	if status, m := f.call("POST", "/broker/topics", `{"name":"s","mode":"sealed"}`); status != 201 {
 		t.Error(m)
 	}
-	if _, m := f.call("POST", "/broker/topics/s/produce?idempotency_key=k", "1"); m["mode"] != "sealed" || m["durable"] != true {
+	_, m := f.call("POST", "/broker/topics/s/produce?idempotency_key=k", "1")
+	if m["mode"] != "sealed" || m["durable"] != true {
 		t.Error(m)
 	}
 	f.refused("POST", "/broker/topics", `{"name":"s","partitions":8}`).want(t, "another mode", 409, "topic_exists", "")
@@ -111,33 +126,39 @@ func TestRocketRefusesWhatItCannotKeep(t *testing.T) {
 
 func TestRocketFloor(t *testing.T) {
 	f := newFixture(t, "auto")
-	if status, m := f.call("POST", "/broker/topics", `{"name":"r","mode":"rocket","partitions":1,"max_bytes":100000}`); status != 201 {
+	status, m := f.call("POST", "/broker/topics", `{"name":"r","mode":"rocket","partitions":1,"max_bytes":100000}`)
+	if status != 201 {
 		t.Fatal(m)
 	}
 	for range 300 {
 		f.call("POST", "/broker/topics/r/produce", strings.Repeat("x", 1000))
 	}
-	_, m := f.call("GET", "/broker/topics/r", "")
+	_, m = f.call("GET", "/broker/topics/r", "")
 	p := m["partition_list"].([]any)[0].(map[string]any)
 	floor := p["earliest_offset"].(float64)
-	if p["bytes"].(float64) > 100_000 || p["bytes"].(float64) < 80_000 || p["next_offset"] != 300.0 || p["messages"] != 300-floor {
+	if p["bytes"].(float64) > 100_000 || p["bytes"].(float64) < 80_000 || p["next_offset"] != 300.0 ||
+		p["messages"] != 300-floor {
 		t.Fatal(p)
 	}
 	status, gone := f.call("GET", fmt.Sprintf("/broker/consume/r/g/0?offset=%v", floor-1), "")
 	if status != 410 || gone["earliest_offset"] != floor || gone["next_offset"] != 300.0 {
 		t.Error(status, gone)
 	}
-	if _, page := f.call("GET", "/broker/consume/r/g/0", ""); page["messages"].([]any)[0].(map[string]any)["offset"] != floor {
+	_, page := f.call("GET", "/broker/consume/r/g/0", "")
+	if page["messages"].([]any)[0].(map[string]any)["offset"] != floor {
 		t.Error("the first message is not at the floor")
 	}
 	if _, page := f.call("GET", "/broker/consume/r/g/0?from_ts_ms=1&limit=1", ""); page["next_offset"] != floor+1 {
 		t.Error("from a time: ", page["next_offset"])
 	}
 	f.call("POST", "/broker/topics/r/produce?ts_ms=99999999999999", "late")
-	if _, page := f.call("GET", "/broker/consume/r/g/0?from_ts_ms=99999999999999", ""); page["count"] != 1.0 || page["next_offset"] != 301.0 {
+	_, page = f.call("GET", "/broker/consume/r/g/0?from_ts_ms=99999999999999", "")
+	if page["count"] != 1.0 || page["next_offset"] != 301.0 {
 		t.Error("from a later time: ", page)
 	}
-	status, large := f.call("GET", fmt.Sprintf("/broker/consume/r/g/0?offset=%v&max_bytes=16777216&limit=1000", floor+20), "") // made by another goroutine
+	// made by another goroutine
+	status, large := f.call("GET",
+		fmt.Sprintf("/broker/consume/r/g/0?offset=%v&max_bytes=16777216&limit=1000", floor+20), "")
 	if status != 200 || large["next_offset"] != 301.0 {
 		t.Error(status, large["next_offset"])
 	}
@@ -151,14 +172,17 @@ func TestRocketOrderOnAConnection(t *testing.T) {
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	c, r := f.dial()
 	for range 3 {
-		if _, err := io.WriteString(c, post("/broker/topics/s/produce", "disk")+post("/broker/topics/r/produce?partition=0", "memory")); err != nil {
+		_, err := io.WriteString(c,
+			post("/broker/topics/s/produce", "disk")+post("/broker/topics/r/produce?partition=0", "memory"))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	f.log.Release()
 	for i := range 6 {
 		status, body := answer(t, r, "POST")
-		if want := map[bool]string{true: `"mode":"rocket"`, false: `"mode":"sealed"`}[i%2 == 1]; status != 200 || !strings.Contains(body, want) {
+		want := map[bool]string{true: `"mode":"rocket"`, false: `"mode":"sealed"`}[i%2 == 1]
+		if status != 200 || !strings.Contains(body, want) {
 			t.Fatalf("answer %d: %d %s", i, status, body)
 		}
 	}
@@ -182,7 +206,8 @@ func TestRocketWakesLongPollsAndStreams(t *testing.T) {
 						return
 					}
 					c, r := f.dial()
-					fmt.Fprint(c, "GET /broker/consume/r/g/0?offset=earliest HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nAccept: text/event-stream\r\n\r\n")
+					fmt.Fprint(c, "GET /broker/consume/r/g/0?offset=earliest HTTP/1.1\r\nHost: x\r\n"+
+						"Authorization: Bearer dev\r\nAccept: text/event-stream\r\n\r\n")
 					for {
 						line, err := r.ReadString('\n')
 						if err != nil {
@@ -206,7 +231,10 @@ func TestRocketInACluster(t *testing.T) {
 	f := newClusterFixture(t, "auto", func(o *settings) { o.Loops = 1 })
 	other := newOtherNode(2)
 	create := other.seal(t, func(b *record.Batch) {
-		if _, err := other.engine.Shard(engine.CatalogueShard).CreateTopic(b, engine.TopicSpec{Name: "r", Partitions: 1, Mode: engine.Rocket}); err != nil {
+		_, err := other.engine.Shard(engine.CatalogueShard).CreateTopic(b, engine.TopicSpec{
+			Name: "r", Partitions: 1, Mode: engine.Rocket,
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -229,7 +257,8 @@ func TestRocketInACluster(t *testing.T) {
 		t.Fatal(page)
 	}
 	c, r := f.dial()
-	fmt.Fprint(c, "GET /broker/consume/r/g/0 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nAccept: application/x-ndjson\r\n\r\n")
+	fmt.Fprint(c, "GET /broker/consume/r/g/0 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+		"Accept: application/x-ndjson\r\n\r\n")
 	for seen := 0; seen < 2; {
 		line, err := r.ReadString('\n')
 		if err != nil {
@@ -272,7 +301,8 @@ func TestRocketUnderManyLoops(t *testing.T) {
 		clients.Go(func() {
 			c, r := f.dial()
 			for n := range each {
-				fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/small/produce?partition=%d", i%2), fmt.Sprint(i, " ", n, strings.Repeat(".", 200))))
+				fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/small/produce?partition=%d", i%2),
+					fmt.Sprint(i, " ", n, strings.Repeat(".", 200))))
 				if status, body := answer(t, r, "POST"); status != 200 {
 					t.Error(status, body)
 					return
@@ -281,7 +311,9 @@ func TestRocketUnderManyLoops(t *testing.T) {
 		})
 		clients.Go(func() {
 			for range each / 3 {
-				if status, m := f.call("GET", fmt.Sprintf("/broker/consume/small/g/%d?limit=1000&max_bytes=2000000", i%2), ""); status != 200 && status != 410 {
+				status, m := f.call("GET",
+					fmt.Sprintf("/broker/consume/small/g/%d?limit=1000&max_bytes=2000000", i%2), "")
+				if status != 200 && status != 410 {
 					t.Error(status, m)
 				}
 			}

@@ -19,15 +19,17 @@ func enveloped(key, from, to, stepMs int) (lines []string) {
 func (f *fixture) produceEnveloped(topic string, partition int, lines ...string) {
 	f.t.Helper()
 	for page := range slices.Chunk(lines, 1000) {
-		status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", topic, partition), strings.Join(page, "\n"))
+		status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", topic,
+			partition), strings.Join(page, "\n"))
 		if status != 200 {
 			f.t.Fatal(status, m)
 		}
 	}
 }
 
-// TestJoinReadsPartitionsByTime joins topics whose partitions cover the same hours, one with few messages and one with many. None may be taken for
-// late, which they would be if the few were read first; nor because of one whose clock is wrong.
+// TestJoinReadsPartitionsByTime joins topics whose partitions cover the same hours, one with few messages and one with
+// many. None may be taken for late, which they would be if the few were read first; nor because of one whose clock is
+// wrong.
 func TestJoinReadsPartitionsByTime(t *testing.T) {
 	f := newFixture(t, "auto")
 	for _, topic := range []string{"l", "r"} {
@@ -35,7 +37,8 @@ func TestJoinReadsPartitionsByTime(t *testing.T) {
 		f.produceEnveloped(topic, 0, enveloped(0, 0, 10, 3_600_000)...)
 		f.produceEnveloped(topic, 1, enveloped(1, 0, 3000, 12_000)...)
 	}
-	f.produceEnveloped("l", 3, append([]string{`{"ts_ms":1000000000000000,"value":{"k":"no"}}`}, enveloped(3, 0, 600, 60_000)...)...)
+	f.produceEnveloped("l", 3,
+		append([]string{`{"ts_ms":1000000000000000,"value":{"k":"no"}}`}, enveloped(3, 0, 600, 60_000)...)...)
 	f.produceEnveloped("r", 2, enveloped(3, 0, 600, 60_000)...)
 	status, m := f.call("POST", "/broker/join", `{"left":{"topic":"l","limit":100000},"right":{"topic":"r","limit":100000},"on":{"left_key":"k","right_key":"k"},
 		"window":{"size_ms":1000},"emit":{"max_rows":100000}}`)
@@ -59,7 +62,8 @@ func TestJoinOfLargeMessagesInManyPartitions(t *testing.T) {
 	for i := range 60 {
 		for _, topic := range []string{"l", "r"} {
 			pad := strings.Repeat("x", rng.IntN(2)*200_000+rng.IntN(50_000))
-			status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d&ts_ms=%d", topic, rng.IntN(10), 1000+i), fmt.Sprintf(`{"k":%d,"pad":%q}`, i, pad))
+			status, m := f.call("POST", fmt.Sprintf("/broker/topics/%s/produce?partition=%d&ts_ms=%d", topic,
+				rng.IntN(10), 1000+i), fmt.Sprintf(`{"k":%d,"pad":%q}`, i, pad))
 			if status != 200 {
 				t.Fatal(status, m)
 			}

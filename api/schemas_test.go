@@ -8,8 +8,10 @@ import (
 )
 
 const (
-	orderSchema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"country","type":"string"},{"name":"amount","type":"double"}]}`
-	orderSpaced = `{ "type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"country","type":"string"},{"name":"amount","type":"double"}]}`
+	orderSchema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},` +
+		`{"name":"country","type":"string"},{"name":"amount","type":"double"}]}`
+	orderSpaced = `{ "type":"record","name":"Order","fields":[{"name":"id","type":"long"},` +
+		`{"name":"country","type":"string"},{"name":"amount","type":"double"}]}`
 )
 
 // register registers an Avro schema and wants an answer.
@@ -66,7 +68,10 @@ func TestSchemaRefusals(t *testing.T) {
 		{`[]`, "bad_json", "", 400},
 		{``, "bad_json", "empty", 400},
 		{strings.Repeat(" ", textBytesMax+1), "body_too_large", "1048576", 413},
-		{`{"type":"avro","schema_text":"{\"type\":\"enum\",\"name\":\"E\",\"symbols\":[\"A\"],\"doc\":\"` + strings.Repeat("d", 300_000) + `\"}"}`, "bad_schema", "", 400},
+		{
+			`{"type":"avro","schema_text":"{\"type\":\"enum\",\"name\":\"E\",\"symbols\":[\"A\"],\"doc\":\"` +
+				strings.Repeat("d", 300_000) + `\"}"}`, "bad_schema", "", 400,
+		},
 	} {
 		f.refused("POST", "/broker/schemas", c.body).want(t, c.body, c.status, c.code, c.part)
 	}
@@ -85,7 +90,8 @@ func avroOrder(id byte, country string) string {
 	return string([]byte{2 * id, byte(2 * len(country))}) + country + "\x00\x00\x00\x00\x00\x00\xe0?" // 0.5
 }
 
-// TestQueryBySchemas decodes by a text, by an id and by the ids that messages have; broken messages and unknown ids are skipped.
+// TestQueryBySchemas decodes by a text, by an id and by the ids that messages have; broken messages and unknown ids are
+// skipped.
 func TestQueryBySchemas(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
@@ -100,11 +106,23 @@ func TestQueryBySchemas(t *testing.T) {
 	}
 	quoted, _ := json.Marshal(orderSchema)
 	for _, c := range []struct{ source, aggregates, skipped string }{
-		{`"partition":0,"decode":{"type":"avro","schema_text":` + string(quoted) + `}`, `[{"count":2,"group":{"country":"DE"},"key":"country=DE"},{"count":1,"group":{"country":"FR"},"key":"country=FR"}]`, `2`},
-		{`"partition":0,"decode":{"type":"avro","schema_id":1}`, `[{"count":2,"group":{"country":"DE"},"key":"country=DE"},{"count":1,"group":{"country":"FR"},"key":"country=FR"}]`, `2`},
-		{`"partition":1,"decode":{"type":"avro","encoding":"confluent"}`, `[{"count":2,"group":{"country":"DE"},"key":"country=DE"}]`, `3`},
+		{
+			`"partition":0,"decode":{"type":"avro","schema_text":` + string(quoted) + `}`,
+			`[{"count":2,"group":{"country":"DE"},"key":"country=DE"},{"count":1,"group":{"country":"FR"},` +
+				`"key":"country=FR"}]`, `2`,
+		},
+		{
+			`"partition":0,"decode":{"type":"avro","schema_id":1}`,
+			`[{"count":2,"group":{"country":"DE"},"key":"country=DE"},{"count":1,"group":{"country":"FR"},` +
+				`"key":"country=FR"}]`, `2`,
+		},
+		{
+			`"partition":1,"decode":{"type":"avro","encoding":"confluent"}`,
+			`[{"count":2,"group":{"country":"DE"},"key":"country=DE"}]`, `3`,
+		},
 	} {
-		m := f.query(`{"source":{"topic":"t",` + c.source + `},"aggregate":{"group_by":["country"],"measures":[{"op":"count"}]}}`)
+		m := f.query(`{"source":{"topic":"t",` + c.source +
+			`},"aggregate":{"group_by":["country"],"measures":[{"op":"count"}]}}`)
 		wantAt(t, m, c.aggregates, "aggregates")
 		wantAt(t, m, c.skipped, "stats", "skipped")
 		wantAt(t, m, `5`, "source", "next_offset")
@@ -132,7 +150,8 @@ func TestJoinOverAllPartitions(t *testing.T) {
 	const n = 60
 	for i := range n {
 		f.produceTo("l", i%3, fmt.Sprintf(`{"k":%d,"ts":%d}`, i, 1000*i))
-		f.produceTo("r", i%2, fmt.Sprintf(`{"key":"%d","ts":%d}`, i, 1000*i+5), fmt.Sprintf(`{"key":%d,"ts":%d}`, i, 1000*i+10))
+		f.produceTo("r", i%2, fmt.Sprintf(`{"key":"%d","ts":%d}`, i, 1000*i+5),
+			fmt.Sprintf(`{"key":%d,"ts":%d}`, i, 1000*i+10))
 	}
 	seen := map[string]bool{}
 	left, right := `{}`, `{}`
@@ -169,16 +188,29 @@ func TestJoinRefusals(t *testing.T) {
 		body, code, part string
 		status           int
 	}{
-		{`{"left":{"topic":"t"},"right":{"topic":"t"}` + on + `,"join":{"type":"cross"}}`, "bad_query", "join.type", 400},
+		{
+			`{"left":{"topic":"t"},"right":{"topic":"t"}` + on + `,"join":{"type":"cross"}}`, "bad_query", "join.type",
+			400,
+		},
 		{`{"left":{"topic":"t"},"right":{"topic":"none"}` + on + `}`, "unknown_topic", "none", 404},
 		{`{"left":{"topic":"t","offset":1},"right":{"topic":"t"}` + on + `}`, "offset_out_of_range", "", 416},
 		{`{"left":{"topic":"t"},"right":{"topic":"t"}}`, "bad_query", "on", 400},
 		{`{"left":{"topic":"t"}` + on + `}`, "bad_query", "right.topic", 400},
-		{`{"left":{"topic":"t"},"right":{"topic":"t","decode":{"type":"avro"}}` + on + `}`, "bad_query", "right: decode", 400},
-		{`{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"a","right_keyz":"a"}}`, "unknown_field", "right_keyz", 400},
-		{`{"left":{"topic":"t"},"right":{"topic":"t","partition":2}` + on + `}`, "unknown_partition", "2 partitions", 404},
+		{
+			`{"left":{"topic":"t"},"right":{"topic":"t","decode":{"type":"avro"}}` + on + `}`, "bad_query",
+			"right: decode", 400,
+		},
+		{
+			`{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"a","right_keyz":"a"}}`, "unknown_field",
+			"right_keyz", 400,
+		},
+		{
+			`{"left":{"topic":"t"},"right":{"topic":"t","partition":2}` + on + `}`, "unknown_partition", "2 partitions",
+			404,
+		},
 	} {
 		f.refused("POST", "/broker/join", c.body).want(t, c.body, c.status, c.code, c.part)
 	}
-	f.refused("POST", "/broker/join", goodBodies["/broker/join"], "Authorization", "Bearer writer").want(t, "role", 403, "forbidden", "read")
+	f.refused("POST", "/broker/join", goodBodies["/broker/join"], "Authorization", "Bearer writer").
+		want(t, "role", 403, "forbidden", "read")
 }

@@ -14,12 +14,15 @@ func TestMetricsHASaysWhatOnlyTheNodeKnows(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) {
 		o.ClockCorrection = func() time.Duration { return -time.Hour }
 		o.Self = func() plain.Self {
-			return plain.Self{Version: "1.2.3", AdvertiseAddr: "n1:7000", DiskFree: 5 << 30, DiskSize: 1 << 40, DiskFull: true}
+			return plain.Self{
+				Version: "1.2.3", AdvertiseAddr: "n1:7000", DiskFree: 5 << 30, DiskSize: 1 << 40, DiskFull: true,
+			}
 		}
 	})
 	_, m := f.call("GET", "/metrics_ha", "", "Accept", "application/json")
 	for name, want := range map[string]any{
-		"ok": true, "node_id": "single", "version": "1.2.3", "advertise_addr": "n1:7000", "disk_free_bytes": float64(5 << 30),
+		"ok": true, "node_id": "single", "version": "1.2.3", "advertise_addr": "n1:7000",
+		"disk_free_bytes": float64(5 << 30),
 		"disk_size_bytes": float64(1 << 40), "disk_full": true, "clock_correction_ms": -3600_000.0,
 	} {
 		if m[name] != want {

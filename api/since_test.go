@@ -12,7 +12,8 @@ import (
 func (f *fixture) putAt(p int, times ...int) {
 	f.t.Helper()
 	for _, ms := range times {
-		if status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d", p, ms), "v"); status != 200 {
+		status, m := f.call("POST", fmt.Sprintf("/broker/topics/t/produce?partition=%d&ts_ms=%d", p, ms), "v")
+		if status != 200 {
 			f.t.Fatal(status, m)
 		}
 	}
@@ -25,8 +26,10 @@ func TestFromTime(t *testing.T) {
 		f.putAt(1, 50, 10, 40, 30, 60, 20)
 		f.call("POST", "/broker/commit", `{"topic":"t","group":"g","partition":1,"offset":5}`)
 		for query, want := range map[string]int{
-			"from_ts_ms=0": 0, "offset=0&from_ts_ms=0": 0, "from_ts_ms=1": 0, "from_ts_ms=50": 0, "from_ts_ms=51": 4, "from_ts_ms=60": 4, "from_ts_ms=61": 6,
-			"offset=1&from_ts_ms=20": 2, "offset=1&from_ts_ms=5": 1, "offset=earliest&from_ts_ms=55": 4, "offset=latest&from_ts_ms=1": 6, "offset=5&from_ts_ms=60": 6,
+			"from_ts_ms=0": 0, "offset=0&from_ts_ms=0": 0, "from_ts_ms=1": 0, "from_ts_ms=50": 0, "from_ts_ms=51": 4,
+			"from_ts_ms=60": 4, "from_ts_ms=61": 6,
+			"offset=1&from_ts_ms=20": 2, "offset=1&from_ts_ms=5": 1, "offset=earliest&from_ts_ms=55": 4,
+			"offset=latest&from_ts_ms=1": 6, "offset=5&from_ts_ms=60": 6,
 		} {
 			status, m := f.call("GET", "/broker/consume/t/g/1?limit=1&"+query, "")
 			first, next := m["next_offset"].(float64)-m["count"].(float64), m["next_offset"]
@@ -66,13 +69,15 @@ func TestFromTimeWaits(t *testing.T) {
 			f.putAt(p, 20, 99)
 			f.awaitWaiting(1)
 			f.putAt(p, 100, 5)
-			if status, text := answer(t, r, "GET"); status != 200 || !strings.HasPrefix(text, `{"messages":[{"offset":3,`) {
+			status, text := answer(t, r, "GET")
+			if status != 200 || !strings.HasPrefix(text, `{"messages":[{"offset":3,`) {
 				t.Fatal(status, text)
 			}
 			s.message(3)
 			s.message(4)
 			_ = s.conn.Close()
-			if status, m := f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=20&from_ts_ms=101", p), ""); status != 200 || m["count"] != 0.0 || m["next_offset"] != 5.0 {
+			status, m := f.call("GET", fmt.Sprintf("/broker/consume/t/g/%d?wait_ms=20&from_ts_ms=101", p), "")
+			if status != 200 || m["count"] != 0.0 || m["next_offset"] != 5.0 {
 				t.Fatal(status, m)
 			}
 		}

@@ -33,7 +33,8 @@ func TestLargestLagsAreShown(t *testing.T) {
 	for from := 0; from < 2*metrics.GroupLagsMax+2*step; from += step {
 		var b strings.Builder
 		for i := range step {
-			b.WriteString(post("/broker/commit", fmt.Sprintf(`{"topic":"t","group":"device-%d","partition":0,"offset":%d}`, from+i, 1+7*(i%2))))
+			b.WriteString(post("/broker/commit",
+				fmt.Sprintf(`{"topic":"t","group":"device-%d","partition":0,"offset":%d}`, from+i, 1+7*(i%2))))
 		}
 		fmt.Fprint(c, b.String())
 		for range step {
@@ -85,8 +86,10 @@ func TestAppendedBytes(t *testing.T) {
 	for _, topic := range []string{"t", "fast"} {
 		f.call("POST", "/broker/topics/"+topic+"/produce?key=0123456789", "v")
 		f.call("POST", "/broker/topics/"+topic+"/produce-ndjson?key=k", "1\n\n2\n")
-		f.call("POST", "/broker/topics/"+topic+"/produce-ndjson?envelope=1", `{"value":"abc","key":"k","headers":{"a":"b"}}`)
-		f.sendBatch(topic, "["+cloudEvent("1", `,"data":1`)+","+cloudEvent("2", `,"data":2,"partitionkey":"k"`)+"]", 200)
+		f.call("POST", "/broker/topics/"+topic+"/produce-ndjson?envelope=1",
+			`{"value":"abc","key":"k","headers":{"a":"b"}}`)
+		f.sendBatch(topic,
+			"["+cloudEvent("1", `,"data":1`)+","+cloudEvent("2", `,"data":2,"partitionkey":"k"`)+"]", 200)
 		f.call("GET", "/broker/consume/"+topic+"/g/0", "")
 	}
 	in, out := f.metric("ayder_appended_bytes_total")[""], f.metric("ayder_consumed_bytes_total")[""]

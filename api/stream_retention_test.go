@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they are on.
+// TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they
+// are on.
 func TestStreamsOfDeletedTopic(t *testing.T) {
 	t.Parallel()
 	eachWay(t, func(t *testing.T, backend string, loops int) {
@@ -38,7 +39,8 @@ func TestStreamsOfDeletedTopic(t *testing.T) {
 	})
 }
 
-// TestStreamOvertakenByTheFloor: a reader that is too slow for retention gets what was sent, and then hears what it missed.
+// TestStreamOvertakenByTheFloor: a reader that is too slow for retention gets what was sent, and then hears what it
+// missed.
 func TestStreamOvertakenByTheFloor(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
@@ -47,7 +49,9 @@ func TestStreamOvertakenByTheFloor(t *testing.T) {
 			path := fmt.Sprintf("/broker/consume/t/g/%d?offset=0", p)
 			s := f.follow(path, accept)
 			messages := f.outrun(p)
-			if status, m := f.call("POST", "/broker/delete-before", fmt.Sprintf(`{"topic":"t","partition":%d,"before_offset":%d}`, p, messages)); status != 200 {
+			status, m := f.call("POST", "/broker/delete-before",
+				fmt.Sprintf(`{"topic":"t","partition":%d,"before_offset":%d}`, p, messages))
+			if status != 200 {
 				t.Fatal(status, m)
 			}
 			next := 0
@@ -56,7 +60,8 @@ func TestStreamOvertakenByTheFloor(t *testing.T) {
 				next++
 			}
 			want := fmt.Sprintf(`"earliest_offset":%d,"next_offset":%d`, messages, messages)
-			if err != nil || next == 0 || next == messages || !strings.HasPrefix(e.data, `{"ok":false,"error":"offset_gone"`) || !strings.Contains(e.data, want) {
+			if err != nil || next == 0 || next == messages ||
+				!strings.HasPrefix(e.data, `{"ok":false,"error":"offset_gone"`) || !strings.Contains(e.data, want) {
 				t.Fatalf("after %d messages: %.200s %v", next, e.data, err)
 			}
 			s.ended("")
@@ -67,7 +72,8 @@ func TestStreamOvertakenByTheFloor(t *testing.T) {
 	})
 }
 
-// outrun produces until the only stream, whose client does not read, has stood still for ten messages, however much the kernel took of it.
+// outrun produces until the only stream, whose client does not read, has stood still for ten messages, however much the
+// kernel took of it.
 func (f *fixture) outrun(partition int) (messages int) {
 	f.t.Helper()
 	for stood, at := 0, uint64(0); stood < 10; messages++ {
@@ -89,7 +95,8 @@ func (f *fixture) outrun(partition int) (messages int) {
 	return messages
 }
 
-// TestStreamOfWhatIsNotThere: a message that should be there and cannot be found ends the stream with an error, and not with silence.
+// TestStreamOfWhatIsNotThere: a message that should be there and cannot be found ends the stream with an error, and not
+// with silence.
 func TestStreamOfWhatIsNotThere(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend)

@@ -55,7 +55,9 @@ func (f *fixture) tryFollow(path, accept string, header ...string) *live {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return &live{t: f.t, conn: c, resp: resp, r: bufio.NewReader(resp.Body), sse: strings.HasPrefix(accept, wire.EventsType)}
+	return &live{
+		t: f.t, conn: c, resp: resp, r: bufio.NewReader(resp.Body), sse: strings.HasPrefix(accept, wire.EventsType),
+	}
 }
 
 // next reads the next event or line; io.EOF when the stream ended in good order.
@@ -134,7 +136,8 @@ func TestStreamIsWhatPagesAre(t *testing.T) {
 	eachWay(t, func(t *testing.T, backend string, loops int) {
 		f := newFixture(t, backend, func(o *settings) { o.Loops = loops })
 		f.topic(3)
-		f.call("POST", "/broker/topics/t/produce?partition=1&key=k%00&ts_ms=77", "a\nb\r\n\"c\u2028", "X-Ayder-H-N", "v")
+		f.call("POST", "/broker/topics/t/produce?partition=1&key=k%00&ts_ms=77", "a\nb\r\n\"c\u2028",
+			"X-Ayder-H-N", "v")
 		f.call("POST", "/broker/topics/t/produce?partition=1&key=%ff", "\xff\xfe")
 		f.call("POST", "/broker/topics/t/produce?partition=1", "")
 		for _, encoding := range []string{"", "&encoding=b64"} {
@@ -156,7 +159,8 @@ func TestStreamIsWhatPagesAre(t *testing.T) {
 					all = append(all, e.data)
 				}
 				s.ended("")
-				if want := `{"messages":[` + strings.Join(all, ",") + `],"count":3`; !strings.HasPrefix(string(page), want) {
+				want := `{"messages":[` + strings.Join(all, ",") + `],"count":3`
+				if !strings.HasPrefix(string(page), want) {
 					t.Errorf("%s%s:\n%s\npage:\n%s", accept, encoding, want, page)
 				}
 			}
@@ -218,11 +222,13 @@ func TestLastEventID(t *testing.T) {
 			t.Error(s.resp.Status)
 		}
 		for _, bad := range []string{"x", "-1", "1.0", "9223372036854775807"} {
-			if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
+			s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", bad)
+			if s.resp.StatusCode != 400 {
 				t.Error(bad, s.resp.Status)
 			}
 		}
-		if status, m := f.call("GET", "/broker/consume/t/g/0?offset=1&limit=1", "", "Last-Event-ID", "2"); status != 200 || m["next_offset"] != 2.0 {
+		status, m := f.call("GET", "/broker/consume/t/g/0?offset=1&limit=1", "", "Last-Event-ID", "2")
+		if status != 200 || m["next_offset"] != 2.0 {
 			t.Error("a page takes no notice: ", status, m)
 		}
 	})
@@ -232,7 +238,8 @@ func TestStreamRefusals(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.topic(1)
 	for query, status := range map[string]int{
-		"t/g/0?wait_ms=5": 400, "t/g/0?max_bytes=100": 400, "t/g/0?limit=0": 400, "t/g/0?offset=1": 416, "t/g/1": 404, "u/g/0": 404, "t/g/0?x=1": 400,
+		"t/g/0?wait_ms=5": 400, "t/g/0?max_bytes=100": 400, "t/g/0?limit=0": 400, "t/g/0?offset=1": 416, "t/g/1": 404,
+		"u/g/0": 404, "t/g/0?x=1": 400,
 	} {
 		for _, accept := range streamTypes {
 			s := f.tryFollow("/broker/consume/"+query, accept)
@@ -241,7 +248,9 @@ func TestStreamRefusals(t *testing.T) {
 			}
 		}
 	}
-	if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Authorization", "Bearer no"); s.resp.StatusCode != 400 { // twice: refused as a whole
+	// twice: refused as a whole
+	s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Authorization", "Bearer no")
+	if s.resp.StatusCode != 400 {
 		t.Error(s.resp.Status)
 	}
 }
@@ -253,15 +262,19 @@ func TestStreamHTTP10(t *testing.T) {
 		f.topic(1)
 		f.put(0, "zero", "one")
 		c, r := f.dial()
-		fmt.Fprint(c, "GET /broker/consume/t/g/0?limit=2 HTTP/1.0\r\nAuthorization: Bearer dev\r\nAccept: application/x-ndjson\r\n\r\n")
+		fmt.Fprint(c, "GET /broker/consume/t/g/0?limit=2 HTTP/1.0\r\nAuthorization: Bearer dev\r\n"+
+			"Accept: application/x-ndjson\r\n\r\n")
 		text, err := io.ReadAll(r)
 		head, body, _ := strings.Cut(string(text), "\r\n\r\n")
-		if err != nil || strings.Contains(head, "Transfer-Encoding") || strings.Count(body, "\n") != 2 || !strings.HasPrefix(body, `{"offset":0,`) || !strings.HasSuffix(body, "}\n") {
+		if err != nil || strings.Contains(head, "Transfer-Encoding") || strings.Count(body, "\n") != 2 ||
+			!strings.HasPrefix(body, `{"offset":0,`) || !strings.HasSuffix(body, "}\n") {
 			t.Fatalf("%v %s", err, text)
 		}
 		c, r = f.dial()
-		fmt.Fprint(c, "HEAD /broker/consume/t/g/0 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nAccept: text/event-stream\r\n\r\n", get("/health"))
-		if head := readHead(t, r, "HEAD"); !strings.Contains(head, "Content-Type: text/event-stream\r\n") || strings.Contains(head, "Content-Length") {
+		fmt.Fprint(c, "HEAD /broker/consume/t/g/0 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\n"+
+			"Accept: text/event-stream\r\n\r\n", get("/health"))
+		head = readHead(t, r, "HEAD")
+		if !strings.Contains(head, "Content-Type: text/event-stream\r\n") || strings.Contains(head, "Content-Length") {
 			t.Fatal(head)
 		}
 		if status, _ := answer(t, r, "GET"); status != 200 {
@@ -497,8 +510,8 @@ func TestStreamOnFollower(t *testing.T) {
 	})
 }
 
-// TestStreamWaitsForBusyReaders: where no goroutine is free to read what is cold, and no memory for large pieces, a stream
-// waits and tries again.
+// TestStreamWaitsForBusyReaders: where no goroutine is free to read what is cold, and no memory for large pieces, a
+// stream waits and tries again.
 func TestStreamWaitsForBusyReaders(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {

@@ -60,7 +60,8 @@ func TestAWriteThatWasNeverProposed(t *testing.T) {
 		fmt.Fprint(c, post(fmt.Sprint("/broker/topics/t/produce?idempotency_key=", i), "in flight"))
 		f.await(i + 1)
 	}
-	fmt.Fprint(c, post("/broker/topics/t/produce", "open")+post("/broker/topics/t/produce?idempotency_key=0", "in flight"))
+	fmt.Fprint(c,
+		post("/broker/topics/t/produce", "open")+post("/broker/topics/t/produce?idempotency_key=0", "in flight"))
 	waitFor(t, "all to be parked", func() bool { return f.parked() == 4 })
 	f.depose("n2")
 	expect(t, r, "503 leadership_lost", "503 leadership_lost", "503 it was not stored", "503 leadership_lost")
@@ -111,7 +112,8 @@ func TestLostInOrder(t *testing.T) {
 	f.manual()
 	c, r := f.dial()
 	for i := range 2 {
-		fmt.Fprint(c, post("/broker/topics/t/produce", "a")+post("/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`))
+		fmt.Fprint(c, post("/broker/topics/t/produce", "a")+
+			post("/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`))
 		f.await(i + 1)
 	}
 	fmt.Fprint(c, post("/broker/topics/t/produce", "b")+post("/broker/topics/t/produce-ndjson", "1\n2\n")+
@@ -119,7 +121,8 @@ func TestLostInOrder(t *testing.T) {
 		strings.Replace(post("/broker/topics/t/produce", "c"), "Host", "Connection: close\r\nHost", 1))
 	waitFor(t, "all to be parked", func() bool { return f.parked() == 6 })
 	f.depose("n2")
-	expect(t, r, "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 no_leader", "503 no_leader", "400 bad_parameter", "307 redirect_to_leader")
+	expect(t, r, "503 leadership_lost", "503 leadership_lost", "503 leadership_lost", "503 leadership_lost",
+		"503 no_leader", "503 no_leader", "400 bad_parameter", "307 redirect_to_leader")
 	if _, err := r.ReadByte(); err == nil {
 		t.Fatal("the connection was not closed")
 	}
@@ -196,7 +199,8 @@ func TestFrameOfThePastTermIsCommitted(t *testing.T) {
 		f.rep.with(func() { f.rep.manual, f.rep.last = false, f.rep.last-uint64(len(lost)-1) })
 		f.lead()
 		for _, want := range []string{
-			`first map[batch_id:0 duplicate:true durable:true mode:sealed offset:0 ok:true partition:4 sealed:true synced:<nil>]`,
+			`first map[batch_id:0 duplicate:true durable:true mode:sealed offset:0 ok:true partition:4 sealed:true ` +
+				`synced:<nil>]`,
 			`second map[durable:true mode:sealed offset:1 ok:true partition:4 sealed:true synced:true]`,
 		} {
 			key, text, _ := strings.Cut(want, " ")
@@ -226,7 +230,8 @@ func TestOwnBatchIsCommittedAfterItsTerm(t *testing.T) {
 	waitFor(t, "the message", func() bool {
 		return f.broker.Engine().Topic([]byte("t")).Partition(0).Next() == 1
 	})
-	if status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b"); status != 503 || m["error"] != "no_leader" {
+	status, m := f.call("POST", "/broker/topics/t/produce?partition=0", "b")
+	if status != 503 || m["error"] != "no_leader" {
 		t.Fatal("a loop writes between EndTerm and BeginTerm: ", status, m)
 	}
 	f.rep.with(func() { f.rep.manual = false })
@@ -266,7 +271,10 @@ func TestHeldBackRequestsAreRedirected(t *testing.T) {
 	f := newLeader(t, readsOn(t), 6, func(o *settings) { o.Loops = 3 })
 	f.log.Set(func(m *memLog) { m.Refusal = aof.ErrBusy })
 	var readers []*bufio.Reader
-	paths := []string{"/broker/topics/t/produce?partition=0", "/broker/topics/t/produce-ndjson?partition=1", "/broker/topics/new/produce?partition=2&key=a%20b"}
+	paths := []string{
+		"/broker/topics/t/produce?partition=0", "/broker/topics/t/produce-ndjson?partition=1",
+		"/broker/topics/new/produce?partition=2&key=a%20b",
+	}
 	for _, path := range paths {
 		c, r := f.dial()
 		fmt.Fprint(c, post(path, "1"))
@@ -287,7 +295,8 @@ func TestHeldBackRequestsAreRedirected(t *testing.T) {
 	f.depose("n2")
 	for i, r := range readers {
 		resp, err := http.ReadResponse(r, nil)
-		if err != nil || resp.StatusCode != http.StatusTemporaryRedirect || resp.Header.Get("Location") != "http://"+leaderAddr+paths[i] {
+		if err != nil || resp.StatusCode != http.StatusTemporaryRedirect ||
+			resp.Header.Get("Location") != "http://"+leaderAddr+paths[i] {
 			t.Fatalf("%s: %+v %v", paths[i], resp, err)
 		}
 	}
@@ -299,11 +308,14 @@ func TestTheLogRefusesFirst(t *testing.T) {
 	f.rep.with(func() { f.rep.accepting = false })
 	f.refused("POST", "/broker/topics/t/produce", "v").want(t, "while we are the leader still", 503, "no_leader", "")
 	f.cluster.set(func(c *fakeCluster) { c.status.Leader, c.status.LeaderHTTP = "n2", leaderAddr })
-	for _, path := range []string{"/broker/topics/t/produce?partition=0", "/broker/topics/t/produce-ndjson", "/broker/topics/auto/produce"} {
+	for _, path := range []string{
+		"/broker/topics/t/produce?partition=0", "/broker/topics/t/produce-ndjson", "/broker/topics/auto/produce",
+	} {
 		f.redirected("POST", path, "1", "http://"+leaderAddr+path)
 	}
 	f.redirected("POST", "/broker/topics", `{"name":"u"}`, "http://"+leaderAddr+"/broker/topics")
-	f.redirected("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":0}`, "http://"+leaderAddr+"/broker/commit")
+	f.redirected("POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":0}`,
+		"http://"+leaderAddr+"/broker/commit")
 }
 
 // TestAutoCreateIsLost: nothing of the produce itself was proposed, so it goes to the leader.
@@ -323,7 +335,8 @@ func TestAutoCreateIsLost(t *testing.T) {
 		f.depose("n2")
 		for i, r := range readers {
 			resp, err := http.ReadResponse(r, nil)
-			if want := fmt.Sprintf("http://%s/broker/topics/new/produce?partition=%d", leaderAddr, i); err != nil || resp.StatusCode != http.StatusTemporaryRedirect || resp.Header.Get("Location") != want {
+			want := fmt.Sprintf("http://%s/broker/topics/new/produce?partition=%d", leaderAddr, i)
+			if err != nil || resp.StatusCode != http.StatusTemporaryRedirect || resp.Header.Get("Location") != want {
 				t.Fatalf("%d: %+v %v", i, resp, err)
 			}
 		}
@@ -363,7 +376,8 @@ func TestFollowersApplyWhatOtherLoopsMade(t *testing.T) {
 				t.Fatal(m)
 			}
 			f.lead()
-			if _, m := f.call("POST", "/broker/topics/t2/produce?partition=3&idempotency_key=k4", "v"); m["duplicate"] != true || m["offset"] != 4.0 {
+			_, m := f.call("POST", "/broker/topics/t2/produce?partition=3&idempotency_key=k4", "v")
+			if m["duplicate"] != true || m["offset"] != 4.0 {
 				t.Fatal(m)
 			}
 			if _, m := f.call("POST", "/broker/topics/t2/produce?partition=3", "v"); m["offset"] != 10.0 {
@@ -436,7 +450,9 @@ func TestShutdownWithWritesParked(t *testing.T) {
 		f.raft.Lock()
 		f.broker.BeginTerm() // and none of these waits for loops that are gone
 		f.broker.EndTerm()
-		f.broker.ApplyCommitted([]raftlog.Committed{{Frame: record.Frame{Header: record.Header{Index: 99, Kind: record.KindRaft}}}})
+		f.broker.ApplyCommitted([]raftlog.Committed{
+			{Frame: record.Frame{Header: record.Header{Index: 99, Kind: record.KindRaft}}},
+		})
 		f.raft.Unlock()
 	}
 }
@@ -451,7 +467,8 @@ func TestFailureOfTheLogInACluster(t *testing.T) {
 	p := f.rep.take(1)[0]
 	p.loop.Post(func() { p.batch.Done(p.batch, errors.New("input/output error")) })
 	expect(t, r, "500 storage_failed")
-	if status, m := f.call("GET", "/ready", ""); status != 503 || !strings.Contains(m["reason"].(string), "input/output error") {
+	status, m := f.call("GET", "/ready", "")
+	if status != 503 || !strings.Contains(m["reason"].(string), "input/output error") {
 		t.Error(status, m)
 	}
 }

@@ -17,7 +17,8 @@ func TestMetricsShowOnlyTopicsInReach(t *testing.T) {
 		f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":%q,"group":"g","partition":0,"offset":0}`, topic))
 	}
 	_, text, _ := f.raw("GET", "/metrics", "", "Authorization", "Bearer narrow")
-	if !strings.Contains(string(text), `ayder_group_lag_messages{group="g",partition="0",topic="allowed.a"} 1`) || strings.Contains(string(text), "secret") {
+	if !strings.Contains(string(text), `ayder_group_lag_messages{group="g",partition="0",topic="allowed.a"} 1`) ||
+		strings.Contains(string(text), "secret") {
 		t.Fatal("the series shown are not those that the token reaches")
 	}
 	if _, text, _ = f.raw("GET", "/metrics", ""); !strings.Contains(string(text), `topic="secret"`) {

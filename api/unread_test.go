@@ -10,8 +10,9 @@ import (
 	"ayder/api/wire"
 )
 
-// TestUnreadPagesAreBounded: clients that ask for large pages and do not read them are refused more once the loop keeps enough for
-// them. All others go on with what is small; what is large waits until those clients read, go, or have hung for long enough.
+// TestUnreadPagesAreBounded: clients that ask for large pages and do not read them are refused more once the loop keeps
+// enough for them. All others go on with what is small; what is large waits until those clients read, go, or have hung
+// for long enough.
 func TestUnreadPagesAreBounded(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.IdleNs = int64(time.Hour) })
@@ -55,13 +56,16 @@ func TestUnreadPagesAreBounded(t *testing.T) {
 			if status, m := f.call("GET", large, ""); status != 503 || m["error"] != "overloaded" {
 				t.Error("another large message: ", status, m["error"])
 			}
-			for _, path := range []string{"/broker/consume/t/g/1?offset=0", "/kv/n/k", "/kv/n", "/feed/t?n=3&cursor1=_first"} {
+			for _, path := range []string{
+				"/broker/consume/t/g/1?offset=0", "/kv/n/k", "/kv/n", "/feed/t?n=3&cursor1=_first",
+			} {
 				if status, text, _ := f.raw("GET", path, ""); status != 200 {
 					t.Errorf("%s: %d %s", path, status, text)
 				}
 			}
 			stalled(0)
-			if status, m := f.call("GET", "/broker/consume/t/g/2?offset=0", ""); status != 200 || m["count"] != 1.0 || m["truncated"] != true {
+			status, m := f.call("GET", "/broker/consume/t/g/2?offset=0", "")
+			if status != 200 || m["count"] != 1.0 || m["truncated"] != true {
 				t.Error("a page that would be large: ", status, m["count"], m["truncated"])
 			}
 			stalled(0)
@@ -91,7 +95,8 @@ func (f *fixture) hang(path string) net.Conn {
 	return c
 }
 
-// TestStreamsWithoutRoomShowThatTheyLive: a stream whose next message has no room may wait for minutes, in which its client has to hear something.
+// TestStreamsWithoutRoomShowThatTheyLive: a stream whose next message has no room may wait for minutes, in which its
+// client has to hear something.
 func TestStreamsWithoutRoomShowThatTheyLive(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, "auto")

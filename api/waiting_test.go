@@ -30,7 +30,8 @@ func TestDuplicateThatGaveUpIsNotDurable(t *testing.T) {
 	for m["durable"] != true {
 		status, m = f.call("POST", path+"0", "a")
 	}
-	if synced, has := m["synced"]; status != 200 || !has || synced != nil || m["duplicate"] != true || m["batch_id"] != 0.0 {
+	synced, has := m["synced"]
+	if status != 200 || !has || synced != nil || m["duplicate"] != true || m["batch_id"] != 0.0 {
 		t.Fatal(status, m)
 	}
 }
@@ -51,7 +52,11 @@ func TestFirstProduceWithoutWaiting(t *testing.T) {
 func TestTopicCreationTimesOut(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.CommitTimeoutNs = int64(20 * time.Millisecond) })
 	f.log.Set(func(m *memLog) { m.Hold = true })
-	for _, call := range [][2]string{{"/broker/topics", `{"name":"t"}`}, {"/broker/topics/u/produce", "x"}, {"/broker/topics/u/produce?timeout_ms=60000", "x"}} {
+	for _, call := range [][2]string{
+		{"/broker/topics", `{"name":"t"}`},
+		{"/broker/topics/u/produce", "x"},
+		{"/broker/topics/u/produce?timeout_ms=60000", "x"},
+	} {
 		if status, m := f.call("POST", call[0], call[1]); status != 504 || m["error"] != "commit_timeout" {
 			t.Errorf("%s: %d %v", call[0], status, m)
 		}
@@ -86,7 +91,8 @@ func TestDeadlinesOnOtherLoops(t *testing.T) {
 					return
 				}
 				text := make([]byte, resp.ContentLength)
-				if _, err = io.ReadFull(r, text); err != nil || !strings.Contains(string(text), fmt.Sprintf(`"partition":%d,`, (i+j)%6)) {
+				_, err = io.ReadFull(r, text)
+				if err != nil || !strings.Contains(string(text), fmt.Sprintf(`"partition":%d,`, (i+j)%6)) {
 					done <- fmt.Errorf("answer %d: %s %v", j, text, err)
 					return
 				}
@@ -108,9 +114,12 @@ func TestTimingFields(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	began := time.Now()
 	for _, path := range []string{
-		"produce?partition=0", "produce?partition=1", "produce?partition=0&timeout_ms=0", "produce?partition=0&idempotency_key=a",
-		"produce?partition=0&idempotency_key=a", "produce?partition=1&idempotency_key=a", "produce?partition=1&idempotency_key=a",
-		"produce-ndjson?partition=0", "produce-ndjson?partition=1&timeout_ms=0", "produce-ndjson?partition=1&timeout_ms=60000",
+		"produce?partition=0", "produce?partition=1", "produce?partition=0&timeout_ms=0",
+		"produce?partition=0&idempotency_key=a",
+		"produce?partition=0&idempotency_key=a", "produce?partition=1&idempotency_key=a",
+		"produce?partition=1&idempotency_key=a",
+		"produce-ndjson?partition=0", "produce-ndjson?partition=1&timeout_ms=0",
+		"produce-ndjson?partition=1&timeout_ms=60000",
 		"../topics/fresh/produce?partition=1",
 	} {
 		path = strings.Replace("/broker/topics/t/"+path, "/t/../topics/", "/", 1)
@@ -134,7 +143,8 @@ func TestTimingFields(t *testing.T) {
 }
 
 func TestServerTimingAndDate(t *testing.T) {
-	line := regexp.MustCompile(`^recv_parse;dur=\d+\.\d{3}, queue;dur=\d+\.\d{3}(, commit;dur=\d+\.\d{3})?, server;dur=\d+\.\d{3}$`)
+	line := regexp.MustCompile(`^recv_parse;dur=\d+\.\d{3}, queue;dur=\d+\.\d{3}(, commit;dur=\d+\.\d{3})?, ` +
+		`server;dur=\d+\.\d{3}$`)
 	for _, on := range []bool{true, false} {
 		f := newFixture(t, "auto", func(o *settings) { o.ServerTiming = on })
 		for _, call := range [][3]string{
@@ -149,7 +159,8 @@ func TestServerTimingAndDate(t *testing.T) {
 		} {
 			_, _, h := f.raw(call[0], call[1], "")
 			got := h.Get("Server-Timing")
-			if on != (got != "") || on && !line.MatchString(got) || on && strings.Contains(got, "commit") != (call[2] == "commit") {
+			if on != (got != "") || on && !line.MatchString(got) ||
+				on && strings.Contains(got, "commit") != (call[2] == "commit") {
 				t.Errorf("%s %s: Server-Timing %q", call[0], call[1], got)
 			}
 			date, err := http.ParseTime(h.Get("Date"))
@@ -186,7 +197,9 @@ func TestFullBatches(t *testing.T) {
 							return
 						}
 						text := make([]byte, resp.ContentLength)
-						if _, err := io.ReadFull(r, text); err != nil || !strings.Contains(string(text), fmt.Sprintf(`"offset":%d,"partition":%d,`, j, i)) {
+						_, err = io.ReadFull(r, text)
+						if err != nil ||
+							!strings.Contains(string(text), fmt.Sprintf(`"offset":%d,"partition":%d,`, j, i)) {
 							done <- fmt.Errorf("answer %d of connection %d: %d %s %w", j, i, resp.StatusCode, text, err)
 							return
 						}

@@ -59,8 +59,8 @@ func numbered(from, to int) (lines []string) {
 	return lines
 }
 
-// A run that is thrown away at any time is followed by one that goes on exactly there: steps are refused, workers come back to nothing, and the
-// rows are those of one that was left alone.
+// A run that is thrown away at any time is followed by one that goes on exactly there: steps are refused, workers come
+// back to nothing, and the rows are those of one that was left alone.
 func TestPipelineIsTakenUpAgain(t *testing.T) {
 	t.Parallel() // it waits for idle partitions
 	f := newFixture(t, 2)
@@ -93,7 +93,8 @@ func TestPipelineIsTakenUpAgain(t *testing.T) {
 		lines := make([]string, 0, 3000)
 		for range 1 + rng.IntN(3000) {
 			ts += rng.IntN(20)
-			lines = append(lines, fmt.Sprintf(`{"g":%d,"n":%d,"ts":%d}`, rng.IntN(200), rng.IntN(1000), ts-rng.IntN(100)))
+			lines = append(lines,
+				fmt.Sprintf(`{"g":%d,"n":%d,"ts":%d}`, rng.IntN(200), rng.IntN(1000), ts-rng.IntN(100)))
 		}
 		f.must(<-f.append(in.Partition(uint32(rng.IntN(3))), lines...))
 		produced += len(lines)

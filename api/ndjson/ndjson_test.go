@@ -96,7 +96,8 @@ func FuzzEnvelope(f *testing.F) {
 		}
 		if r.Headers != nil {
 			headers := map[string]string{}
-			for name, value, rest, ok := record.NextHeader(r.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
+			for name, value, rest, ok := record.NextHeader(r.Headers); ok; name, value, rest,
+				ok = record.NextHeader(rest) {
 				headers[string(name)] = string(value)
 			}
 			again["headers"] = headers
@@ -106,7 +107,8 @@ func FuzzEnvelope(f *testing.F) {
 			t.Fatal(err)
 		}
 		r2, err := readEnvelope(text)
-		if err != nil || !bytes.Equal(r.Value, r2.Value) || r.HasKey != r2.HasKey || !bytes.Equal(r.Key, r2.Key) || r.TimeMs != r2.TimeMs || !bytes.Equal(r.Headers, r2.Headers) {
+		if err != nil || !bytes.Equal(r.Value, r2.Value) || r.HasKey != r2.HasKey || !bytes.Equal(r.Key, r2.Key) ||
+			r.TimeMs != r2.TimeMs || !bytes.Equal(r.Headers, r2.Headers) {
 			t.Fatalf("%q: %+v, written as %s: %+v, %v", line, r, text, r2, err)
 		}
 	})
@@ -115,7 +117,8 @@ func FuzzEnvelope(f *testing.F) {
 // BenchmarkNDJSON checks a body of 1 MiB; "encoding-json" is what the check would cost with json.Valid.
 func BenchmarkNDJSON(b *testing.B) {
 	for _, line := range []string{
-		`{"n":1}`, `{"id":12345,"user":"user-7","amount":12.5,"ts":1712345678901,"tags":["a","b"],"ok":true}`, `{"msg":"` + strings.Repeat("lorem ipsum dolor sit amet ", 20) + `"}`,
+		`{"n":1}`, `{"id":12345,"user":"user-7","amount":12.5,"ts":1712345678901,"tags":["a","b"],"ok":true}`,
+		`{"msg":"` + strings.Repeat("lorem ipsum dolor sit amet ", 20) + `"}`,
 	} {
 		body := []byte(strings.Repeat(line+"\n", 1<<20/len(line)))
 		b.Run(fmt.Sprintf("lines of %d", len(line)), func(b *testing.B) {

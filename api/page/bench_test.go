@@ -24,7 +24,9 @@ func (r oneSection) ReadSince(s record.Stream, offset, end, _ uint64, visit func
 func section(n, size int) record.Section {
 	b := record.NewBatch()
 	for i := range n {
-		b.AppendRecord(record.Stream{Topic: 1}, uint64(i), &record.Record{TimeMs: 1_700_000_000_000, Value: []byte(strings.Repeat("v", size))})
+		b.AppendRecord(record.Stream{Topic: 1}, uint64(i), &record.Record{
+			TimeMs: 1_700_000_000_000, Value: []byte(strings.Repeat("v", size)),
+		})
 	}
 	b.Seal(record.Header{Index: 1, Term: 1}, 1)
 	f := b.Frame()
@@ -73,7 +75,9 @@ func BenchmarkPage(b *testing.B) {
 			a := answer{Count: 100, Next: 100}
 			it := r.section.Records()
 			for m, ok := it.Next(); ok; m, ok = it.Next() {
-				a.Messages = append(a.Messages, message{Offset: uint64(len(a.Messages)), Value: m.Value, TimeMs: m.TimeMs})
+				a.Messages = append(a.Messages, message{
+					Offset: uint64(len(a.Messages)), Value: m.Value, TimeMs: m.TimeMs,
+				})
 			}
 			text, err := json.Marshal(a)
 			if err != nil {

@@ -73,7 +73,9 @@ func TestStringsRoundTrip(t *testing.T) {
 			check([]byte{'x', byte(a), 'y', byte(b), 'z'})
 		}
 	}
-	for _, r := range []rune{0x7f, 0x80, 0x7ff, 0x800, 0x2028, 0x2029, 0xd7ff, 0xe000, 0xfffd, 0xffff, 0x10000, 0x10ffff} {
+	for _, r := range []rune{
+		0x7f, 0x80, 0x7ff, 0x800, 0x2028, 0x2029, 0xd7ff, 0xe000, 0xfffd, 0xffff, 0x10000, 0x10ffff,
+	} {
 		check([]byte(string(r)))
 		check([]byte("a" + string(r) + "\"" + string(r)))
 		check([]byte(string(r))[1:])
@@ -105,7 +107,8 @@ func FuzzString(f *testing.F) {
 		if text, ok := m.Headers[string(name)]; ok && utf8.Valid(value) && text != string(value) {
 			t.Fatalf("%q: %q comes back as %q", name, value, text)
 		}
-		if text, ok := m.Headers[string(name)+"_b64"]; !utf8.Valid(value) && (!ok || text != base64.StdEncoding.EncodeToString(value)) {
+		text, ok := m.Headers[string(name)+"_b64"]
+		if !utf8.Valid(value) && (!ok || text != base64.StdEncoding.EncodeToString(value)) {
 			t.Fatalf("%q: %q comes back as %q", name, value, text)
 		}
 	})

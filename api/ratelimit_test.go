@@ -19,7 +19,8 @@ func TestRateLimits(t *testing.T) {
 		send := func(token, body string, n int) (accepted, refused int) {
 			c, r := f.dial()
 			for range n { // pipelined: so many within a second on any machine, were they let in
-				fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s", token, len(body), body)
+				fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n"+
+					"Content-Length: %d\r\n\r\n%s", token, len(body), body)
 			}
 			for range n {
 				head := readHead(t, r, "POST")
@@ -49,7 +50,8 @@ func TestRateLimits(t *testing.T) {
 			t.Errorf("without a limit %d of 200 are let in", accepted)
 		}
 		status, text, _ := f.raw("GET", "/metrics", "")
-		if status != 200 || !strings.Contains(string(text), "rate_limited_total") || strings.Contains(string(text), "rate_limited_total 0\n") {
+		if status != 200 || !strings.Contains(string(text), "rate_limited_total") ||
+			strings.Contains(string(text), "rate_limited_total 0\n") {
 			t.Error("what was refused is not counted")
 		}
 		again, err := auth.Parse("slow@read+write+admin;rate=1/s;burst=3")
@@ -64,15 +66,16 @@ func TestRateLimits(t *testing.T) {
 	})
 }
 
-// TestARequestIsRationedOnce: not again by the loop it goes to, nor when the topic that it lacked is there.
-func TestARequestIsRationedOnce(t *testing.T) {
+// TestARequestCountsOnceAgainstItsLimit: not again by the loop it goes to, nor when the topic that it lacked is there.
+func TestARequestCountsOnceAgainstItsLimit(t *testing.T) {
 	tokens, err := auth.Parse("dev@read+write+admin;rate=1/s;burst=86400")
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := newFixture(t, readsOn(t), func(o *settings) { o.Loops, o.Tokens = 3, auth.NewHolder(tokens) })
 	for i := range 40 {
-		if status, m := f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?partition=%d", i, i%8), "v"); status != 200 {
+		status, m := f.call("POST", fmt.Sprintf("/broker/topics/t%d/produce?partition=%d", i, i%8), "v")
+		if status != 200 {
 			t.Fatal(status, m)
 		}
 	}

@@ -18,7 +18,8 @@ import (
 // chunked is a produce of body in chunks of the given sizes, the last one repeated.
 func chunked(path, body string, sizes ...int) string {
 	var b strings.Builder
-	b.WriteString("POST " + path + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n")
+	b.WriteString("POST " + path +
+		" HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nTransfer-Encoding: chunked\r\n\r\n")
 	for i := 0; len(body) > 0; i++ {
 		n := min(sizes[min(i, len(sizes)-1)], len(body))
 		fmt.Fprintf(&b, "%X;a=\"b\"\r\n%s\r\n", n, body[:n])
@@ -70,11 +71,15 @@ func TestInterleavedConnections(t *testing.T) {
 		f := newFixture(t, backend)
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 		requests := []string{
-			post("/broker/topics/t/produce?key=one", "one"), chunked("/broker/topics/t/produce?key=two", "two", 1), get("/broker/topics/t"),
-			post("/broker/topics/nowhere/produce?partition=7", "x"), "GET /health HTTP/1.0\r\n\r\n", post("/broker/topics/t/produce-ndjson", "1\n2\n"),
+			post("/broker/topics/t/produce?key=one", "one"), chunked("/broker/topics/t/produce?key=two", "two", 1),
+			get("/broker/topics/t"),
+			post("/broker/topics/nowhere/produce?partition=7", "x"), "GET /health HTTP/1.0\r\n\r\n",
+			post("/broker/topics/t/produce-ndjson", "1\n2\n"),
 			"POST /broker/commit HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n",
 		}
-		want := []string{`"offset"`, `"offset"`, `"partition_list"`, `"partition":7`, `{"ok":true}`, `"count":2`, `"unauthorized"`}
+		want := []string{
+			`"offset"`, `"offset"`, `"partition_list"`, `"partition":7`, `{"ok":true}`, `"count":2`, `"unauthorized"`,
+		}
 		conns, readers := make([]net.Conn, len(requests)), make([]*bufio.Reader, len(requests))
 		for i := range requests {
 			conns[i], readers[i] = f.dial()
@@ -116,12 +121,17 @@ func TestBodiesInManySegments(t *testing.T) {
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 		c, r := f.dial()
 		var want []string
-		for i, sizes := range [][]int{{9000, 11000}, {1, 20000}, {8191, 1, 1, 8193}, {100_000}, {1 << 20, 3 << 20}, {65536, 65536, 1}} {
+		for i, sizes := range [][]int{
+			{9000, 11000}, {1, 20000}, {8191, 1, 1, 8193}, {100_000}, {1 << 20, 3 << 20}, {65536, 65536, 1},
+		} {
 			var body string
 			for j, size := range sizes {
 				body += strings.Repeat(string(rune('a'+i+j)), size)
 			}
-			for _, text := range []string{post("/broker/topics/t/produce", body), chunked("/broker/topics/t/produce", body, sizes...), chunked("/broker/topics/t/produce", body, 70_000)} {
+			for _, text := range []string{
+				post("/broker/topics/t/produce", body), chunked("/broker/topics/t/produce", body, sizes...),
+				chunked("/broker/topics/t/produce", body, 70_000),
+			} {
 				head := strings.Index(text, "\r\n\r\n") + 4
 				pieces := []string{text[:head]}
 				for at, j := head, 0; at < len(text); j++ {
@@ -156,7 +166,9 @@ func TestExpectContinue(t *testing.T) {
 		}
 		const token = "Authorization: Bearer dev\r\n"
 		c, r := f.dial()
-		for _, framing := range [][2]string{{"Content-Length: 5\r\n", "hello"}, {"Transfer-Encoding: chunked\r\n", "5\r\nhello\r\n0\r\n\r\n"}} {
+		for _, framing := range [][2]string{
+			{"Content-Length: 5\r\n", "hello"}, {"Transfer-Encoding: chunked\r\n", "5\r\nhello\r\n0\r\n\r\n"},
+		} {
 			fmt.Fprint(c, expect("/broker/topics/t/produce", token+framing[0]))
 			if line := readHead(t, r, "HEAD"); line != "HTTP/1.1 100 Continue\r\n\r\n" {
 				t.Fatalf("interim answer %q", line)
@@ -168,12 +180,15 @@ func TestExpectContinue(t *testing.T) {
 			if head := readHead(t, r, "POST"); !strings.HasPrefix(head, "HTTP/1.1 200 ") {
 				t.Fatal(head)
 			}
-			fmt.Fprint(c, expect("/broker/topics/t/produce", token+framing[0])+framing[1]) // a client that does not wait
+			// a client that does not wait
+			fmt.Fprint(c, expect("/broker/topics/t/produce", token+framing[0])+framing[1])
 			if head := readHead(t, r, "POST"); !strings.HasPrefix(head, "HTTP/1.1 200 ") {
 				t.Fatal(head)
 			}
 		}
-		fmt.Fprint(c, post("/broker/topics/t/produce", "before")+expect("/broker/topics/t/produce", token+"Content-Length: 5\r\n"))
+		fmt.Fprint(c,
+			post("/broker/topics/t/produce", "before")+
+				expect("/broker/topics/t/produce", token+"Content-Length: 5\r\n"))
 		for _, want := range []string{"HTTP/1.1 200 ", "HTTP/1.1 100 "} {
 			if head := readHead(t, r, "POST"); !strings.HasPrefix(head, want) {
 				t.Fatal(head)
@@ -186,17 +201,19 @@ func TestExpectContinue(t *testing.T) {
 			}
 		}
 		for text, want := range map[string]string{
-			expect("/broker/topics/t/produce", "Content-Length: 5\r\n"):                                                        "401",
-			expect("/broker/topics/t/produce", "Authorization: Bearer reader\r\nContent-Length: 5\r\n"):                        "403",
-			expect("/broker/topics/t/produce", token+"Content-Length: 99999999\r\n"):                                           "413",
-			expect("/broker/topics/a%20b/produce", token+"Transfer-Encoding: chunked\r\n"):                                     "400",
-			expect("/broker/nowhere", token+"Content-Length: 5\r\n"):                                                           "404",
-			expect("/broker/consume/t/g/0", token+"Content-Length: 5\r\n"):                                                     "405",
-			strings.Replace(expect("/broker/topics/t/produce", token+"Content-Length: 5\r\n"), "100-continue", "100-other", 1): "417",
+			expect("/broker/topics/t/produce", "Content-Length: 5\r\n"):                                 "401",
+			expect("/broker/topics/t/produce", "Authorization: Bearer reader\r\nContent-Length: 5\r\n"): "403",
+			expect("/broker/topics/t/produce", token+"Content-Length: 99999999\r\n"):                    "413",
+			expect("/broker/topics/a%20b/produce", token+"Transfer-Encoding: chunked\r\n"):              "400",
+			expect("/broker/nowhere", token+"Content-Length: 5\r\n"):                                    "404",
+			expect("/broker/consume/t/g/0", token+"Content-Length: 5\r\n"):                              "405",
+			strings.Replace(expect("/broker/topics/t/produce", token+"Content-Length: 5\r\n"), "100-continue",
+				"100-other", 1): "417",
 		} {
 			c, r := f.dial()
 			fmt.Fprint(c, text)
-			if head := readHead(t, r, "POST"); !strings.HasPrefix(head, "HTTP/1.1 "+want+" ") || !strings.Contains(head, "Connection: close\r\n") {
+			head := readHead(t, r, "POST")
+			if !strings.HasPrefix(head, "HTTP/1.1 "+want+" ") || !strings.Contains(head, "Connection: close\r\n") {
 				t.Errorf("%q: %s", text, head)
 			}
 			if _, err := r.ReadByte(); err == nil {
@@ -204,7 +221,8 @@ func TestExpectContinue(t *testing.T) {
 			}
 		}
 		old, oldReader := f.dial()
-		fmt.Fprint(old, "POST /broker/topics/t/produce HTTP/1.0\r\nExpect: 100-continue\r\n"+token+"Content-Length: 5\r\n\r\n")
+		fmt.Fprint(old,
+			"POST /broker/topics/t/produce HTTP/1.0\r\nExpect: 100-continue\r\n"+token+"Content-Length: 5\r\n\r\n")
 		time.Sleep(10 * time.Millisecond)
 		fmt.Fprint(old, "hello")
 		if head := readHead(t, oldReader, "POST"); !strings.HasPrefix(head, "HTTP/1.1 200 ") {
@@ -221,7 +239,8 @@ func TestUploadRefusedEarly(t *testing.T) {
 		c, r := f.dial()
 		fmt.Fprintf(c, "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", 8<<20)
 		go func() { _, _ = c.Write(make([]byte, 8<<20)) }()
-		if head := readHead(t, r, "POST"); !strings.HasPrefix(head, "HTTP/1.1 401 ") || !strings.Contains(head, "Connection: close\r\n") {
+		head := readHead(t, r, "POST")
+		if !strings.HasPrefix(head, "HTTP/1.1 401 ") || !strings.Contains(head, "Connection: close\r\n") {
 			t.Error(head)
 		}
 	})
@@ -242,17 +261,21 @@ func TestVersionsAndConnectionHeader(t *testing.T) {
 		{"1.0", "Connection: keep-alive\r\n", "Connection: keep-alive\r\n", true},
 		{"1.0", "Connection: close\r\n", "Connection: close\r\n", false},
 	} {
-		for _, call := range [][2]string{{"GET", "/health"}, {"POST", "/broker/topics/t/produce"}, {"GET", "/nowhere"}, {"GET", "/metrics"}} {
+		for _, call := range [][2]string{
+			{"GET", "/health"}, {"POST", "/broker/topics/t/produce"}, {"GET", "/nowhere"}, {"GET", "/metrics"},
+		} {
 			c, r := f.dial()
 			host := "Host: x\r\n"
 			if tt.version == "1.0" {
 				host = ""
 			}
-			text := fmt.Sprintf("%s %s HTTP/%s\r\n%s%sAuthorization: Bearer dev\r\nContent-Length: 0\r\n\r\n", call[0], call[1], tt.version, host, tt.field)
+			text := fmt.Sprintf("%s %s HTTP/%s\r\n%s%sAuthorization: Bearer dev\r\nContent-Length: 0\r\n\r\n", call[0],
+				call[1], tt.version, host, tt.field)
 			for range 2 {
 				fmt.Fprint(c, text)
 				head := readHead(t, r, "GET")
-				if got := strings.Contains(head, "Connection: "); got != (tt.header != "") || !strings.Contains(head, tt.header) {
+				got := strings.Contains(head, "Connection: ")
+				if got != (tt.header != "") || !strings.Contains(head, tt.header) {
 					t.Errorf("%q: %s", text, head)
 				}
 				if !tt.stays {
@@ -295,7 +318,8 @@ func TestHalfClose(t *testing.T) {
 		f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 		f.log.Set(func(m *memLog) { m.Hold = true })
 		c, r := f.dial()
-		fmt.Fprint(c, post("/broker/topics/t/produce", "a"), post("/broker/topics/t/produce", "b"), get("/metrics"), get("/broker/consume/t/g/0"), post("/broker/topics/u/produce", "c"))
+		fmt.Fprint(c, post("/broker/topics/t/produce", "a"), post("/broker/topics/t/produce", "b"), get("/metrics"),
+			get("/broker/consume/t/g/0"), post("/broker/topics/u/produce", "c"))
 		_ = c.(*net.TCPConn).CloseWrite()
 		time.Sleep(20 * time.Millisecond)
 		f.log.Release()
@@ -324,7 +348,9 @@ func TestClientGoneWhileParked(t *testing.T) {
 		f.log.Set(func(m *memLog) { m.Hold = true })
 		for i := range 12 {
 			c, _ := f.dial()
-			fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%3), "gone"), post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%3), "gone"), post("/broker/topics/new/produce", "x"), get("/metrics"))
+			fmt.Fprint(c, post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%3), "gone"),
+				post(fmt.Sprintf("/broker/topics/t/produce?partition=%d", i%3), "gone"),
+				post("/broker/topics/new/produce", "x"), get("/metrics"))
 			waitFor(t, "a commit", func() bool { return f.log.Commits() > 0 })
 			_ = c.(*net.TCPConn).SetLinger(0)
 			_ = c.Close()
@@ -343,8 +369,9 @@ func TestClientGoneWhileParked(t *testing.T) {
 	}
 }
 
-// TestLastCall: while the server drains, an idle connection is good for one more request, and for all that came with it; the last
-// answer closes it. What is idle when the time is over is closed, and a request that meets that end meets no reset.
+// TestLastCall: while the server drains, an idle connection is good for one more request, and for all that came with
+// it; the last answer closes it. What is idle when the time is over is closed, and a request that meets that end meets
+// no reset.
 func TestLastCall(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.LastCallNs = int64(time.Hour) })
@@ -368,14 +395,17 @@ func TestLastCall(t *testing.T) {
 		if status, body := answer(t, r, "GET"); status != 503 || !strings.Contains(body, "stopping") {
 			t.Errorf("/ready: %d %s", status, body)
 		}
-		fmt.Fprint(piped, post("/broker/topics/t/produce?partition=0", "a")+post("/broker/topics/t/produce?partition=0", "b")+get("/health"))
+		fmt.Fprint(piped, post("/broker/topics/t/produce?partition=0", "a")+
+			post("/broker/topics/t/produce?partition=0", "b")+get("/health"))
 		for i := range 3 {
-			if head := readHead(t, pr, "POST"); !strings.HasPrefix(head, "HTTP/1.1 200") || strings.Contains(head, "Connection: close") != (i == 2) {
+			head := readHead(t, pr, "POST")
+			if !strings.HasPrefix(head, "HTTP/1.1 200") || strings.Contains(head, "Connection: close") != (i == 2) {
 				t.Errorf("answer %d: %s", i, head)
 			}
 		}
 		fmt.Fprint(lumpy, chunked("/broker/topics/t/produce?partition=0", "c", 1))
-		if head := readHead(t, cr, "POST"); !strings.HasPrefix(head, "HTTP/1.1 200") || !strings.Contains(head, "Connection: close") {
+		head := readHead(t, cr, "POST")
+		if !strings.HasPrefix(head, "HTTP/1.1 200") || !strings.Contains(head, "Connection: close") {
 			t.Errorf("chunked: %s", head)
 		}
 		for _, r := range []*bufio.Reader{r, pr, cr} {
@@ -392,7 +422,8 @@ func TestLastCall(t *testing.T) {
 	})
 }
 
-// TestIdleConnectionsEnd: without a last request the connection ends in good order, also for a request that crosses the end.
+// TestIdleConnectionsEnd: without a last request the connection ends in good order, also for a request that crosses the
+// end.
 func TestIdleConnectionsEnd(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.LastCallNs = 1 })
@@ -442,7 +473,8 @@ func TestDraining(t *testing.T) {
 			t.Error("an idle connection at a shutdown: ", err)
 		}
 		fmt.Fprint(begun, "lth HTTP/1.1\r\nHost: x\r\n\r\n")
-		if head := readHead(t, begunReader, "GET"); !strings.HasPrefix(head, "HTTP/1.1 200 ") || !strings.Contains(head, "Connection: close") {
+		head := readHead(t, begunReader, "GET")
+		if !strings.HasPrefix(head, "HTTP/1.1 200 ") || !strings.Contains(head, "Connection: close") {
 			t.Error("a request that was coming in: ", head)
 		}
 		f.log.Release()
@@ -485,10 +517,14 @@ func TestDeadlines(t *testing.T) {
 		}
 		var clients []client
 		for name, text := range map[string]string{
-			"idle": "", "idle after an answer": get("/health"), "half a line": "GET /he", "half a head": "GET /health HTTP/1.1\r\nHost: x\r\n",
-			"half a body":    "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\n" + token + "Content-Length: 100\r\n\r\nhello",
-			"half a chunk":   "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\n" + token + "Transfer-Encoding: chunked\r\n\r\n5\r\nhe",
-			"half a trailer": "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\n" + token + "Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n0\r\nx:",
+			"idle": "", "idle after an answer": get("/health"), "half a line": "GET /he",
+			"half a head": "GET /health HTTP/1.1\r\nHost: x\r\n",
+			"half a body": "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\n" + token +
+				"Content-Length: 100\r\n\r\nhello",
+			"half a chunk": "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\n" + token +
+				"Transfer-Encoding: chunked\r\n\r\n5\r\nhe",
+			"half a trailer": "POST /broker/topics/t/produce HTTP/1.1\r\nHost: x\r\n" + token +
+				"Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n0\r\nx:",
 			"a lone newline": "\r\n",
 		} {
 			c, r := f.dial()
@@ -578,7 +614,8 @@ func TestManyPipelinedProduces(t *testing.T) {
 		}
 		go func() { _, _ = c.Write(all.Bytes()) }()
 		for i := range n {
-			if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d,`, i)) {
+			status, body := answer(t, r, "POST")
+			if status != 200 || !strings.Contains(body, fmt.Sprintf(`"offset":%d,`, i)) {
 				t.Fatalf("answer %d: %d %s", i, status, body)
 			}
 		}
@@ -590,7 +627,8 @@ func TestManyPipelinedProduces(t *testing.T) {
 	})
 }
 
-// TestBlankLineBehindABody: old clients send one. The connection is idle then, however long the next request is in coming.
+// TestBlankLineBehindABody: old clients send one. The connection is idle then, however long the next request is in
+// coming.
 func TestBlankLineBehindABody(t *testing.T) {
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, backend string) {
@@ -622,7 +660,8 @@ func TestTypedLetters(t *testing.T) {
 	if status, body := answer(t, r, "POST"); status != 200 {
 		t.Fatal(status, body)
 	}
-	if _, page := f.call("GET", "/broker/consume/t/g/0", ""); page["messages"].([]any)[0].(map[string]any)["key"] != "Müller" {
+	_, page := f.call("GET", "/broker/consume/t/g/0", "")
+	if page["messages"].([]any)[0].(map[string]any)["key"] != "Müller" {
 		t.Error(page)
 	}
 }
