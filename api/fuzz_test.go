@@ -8,6 +8,7 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/engine"
 	"ayder/httpparse"
 )
 
@@ -15,6 +16,7 @@ import (
 
 // FuzzTarget decodes a request target: route, path variables and query.
 func FuzzTarget(f *testing.F) {
+	f.Add("/kv/n/a%2Fb?cas=7&ttl_ms=7&prefix=a&after=b&wait_ms=7&from_ts_ms=7&member=m&generation=7&dedupe=1")
 	f.Fuzz(func(t *testing.T, target string) {
 		var p httpparse.Parser
 		n, err := p.Head([]byte("GET "+target+" HTTP/1.1\r\nHost: x\r\n\r\n"), nil)
@@ -24,7 +26,7 @@ func FuzzTarget(f *testing.F) {
 		l := &loop{}
 		checkFind(t, l, p.Request.Path)
 		a := args{query: map[string]string{}}
-		err = l.parseQuery(&a, p.Request.Query, (1<<32-1)&^pCursorOf)
+		err = l.parseQuery(&a, p.Request.Query, ^pCursorOf)
 		want, code := referenceQuery(string(p.Request.Query))
 		if code != codeOf(err) {
 			t.Fatalf("%q: %v, want %q", p.Request.Query, err, code)
@@ -135,7 +137,15 @@ func referenceValue(name, v string) bool {
 		return len(v) >= 1 && len(v) <= 512
 	case "timeout_ms":
 		return number(0, 600_000)
-	case "ts_ms", "expected_offset":
+	case "wait_ms":
+		return number(0, 30_000)
+	case "ttl_ms":
+		return number(0, 1<<45)
+	case "prefix", "after":
+		return len(v) <= 1024
+	case "member":
+		return engine.ValidName(v)
+	case "ts_ms", "expected_offset", "from_ts_ms", "cas", "generation":
 		return number(0, 1<<63-1)
 	case "offset":
 		return v == "earliest" || v == "latest" || number(0, 1<<63-1)
