@@ -142,7 +142,7 @@ func (p *Pool) Stats() metrics.Queries {
 	}
 }
 
-// Close waits for the jobs that have begun, and drops the others.
+// Close waits for the jobs that have begun. The others may never run: end the contexts of Do first.
 func (p *Pool) Close() {
 	p.once.Do(func() {}) // no later job starts the workers
 	close(p.quit)

@@ -41,7 +41,7 @@ var arrows = map[string][]string{
 		"internal/jsonscan", "internal/metrics", "internal/query", "internal/record", "internal/schema",
 	},
 	"broker/problem":    {},
-	"broker/brokertest": {"engine", "aof", "raftlog", "netpoll", "internal/..."},
+	"broker/brokertest": {"aof", "netpoll", "internal/record"},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine": {"internal/record"},
 	// Sockets in, bytes out; knows no HTTP.
