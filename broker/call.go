@@ -32,7 +32,10 @@ func (l *Loop) NewCall(r Request) (c *Call, cancel func()) {
 	return &Call{Request: r, broker: l.broker, home: l, ctx: ctx}, cancel
 }
 
-var errStopped = problem.Overloaded.With("the server is stopping")
+var (
+	errStopped   = problem.Overloaded.With("the server is stopping")
+	errCancelled = problem.Overloaded.With("the request was cancelled")
+)
 
 // OnEachLoop runs f on one loop after the other.
 func (c *Call) OnEachLoop(f func(*Loop)) error {
@@ -46,18 +49,20 @@ func (c *Call) OnEachLoop(f func(*Loop)) error {
 
 // on runs f on l and waits for it.
 func (c *Call) on(l *Loop, f func(*Loop)) error {
+	if c.ctx.Err() != nil {
+		return errCancelled
+	}
 	return c.post(l, func(done func(error)) {
 		f(l)
 		done(nil)
 	})
 }
 
-// post runs f on l, and waits until done is called.
+// post runs f on l, and waits until done is called. A call has one post at a time and faces bound their calls, so even
+// a loop that refuses forwarded requests takes it.
 func (c *Call) post(l *Loop, f func(done func(error))) error {
 	result := make(chan error, 1)
-	if !l.net.TryPost(func() { f(func(err error) { result <- err }) }) {
-		return problem.Overloaded
-	}
+	l.net.Post(func() { f(func(err error) { result <- err }) })
 	select {
 	case err := <-result:
 		return err
@@ -112,14 +117,23 @@ func find[T any](c *Call, lookup func() (T, error)) (found T, err error) {
 func (c *Call) run(l *Loop, s step) error {
 	for {
 		err := c.post(l, func(done func(error)) {
-			if try := func() bool { return c.attempt(l, s, done) }; try() {
-				l.Retry(l.commitDeadline(), try, done)
+			if c.attempt(l, s, done) {
+				l.Retry(l.commitDeadline(), func() bool { return c.retry(l, s, done) }, done)
 			}
 		})
 		if err != errRerun {
 			return err
 		}
 	}
+}
+
+// retry is attempt after a stall. It gives up if the client has gone, unless an earlier step may have written.
+func (c *Call) retry(l *Loop, s step, done func(error)) (stalled bool) {
+	if c.ctx.Err() != nil && c.CommitNs == 0 {
+		done(errCancelled)
+		return false
+	}
+	return c.attempt(l, s, done)
 }
 
 // attempt runs s once, on l. Unless that stalls, done is called, now or later.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"ayder/broker/eval"
@@ -20,10 +21,18 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout-time.Duration(netpoll.Now()-t.Began))
 	defer cancel()
 	err = c.broker.queryWorkers.Do(ctx, func(w *eval.Worker) (err error) {
+		if slices.ContainsFunc(t.Inputs, c.broker.lostRocket) {
+			return ErrNotLeader
+		}
 		answer, err = t.Run(c.ctx, &c.broker.env, w)
 		return err
 	})
 	return answer, err
+}
+
+// lostRocket tells whether an input's messages have gone with this node's leadership.
+func (b *Broker) lostRocket(in eval.Input) bool {
+	return in.Topic().Mode() == engine.Rocket && b.options.Cluster != nil && !b.options.Cluster.Leading()
 }
 
 // inputs finds what sources are to read.
