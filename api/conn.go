@@ -221,7 +221,7 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 	}
 	x := c.exchange(req, head, body)
 	c.firstAt, c.needed, c.continued, c.served = 0, 0, false, true
-	if l.draining && (have == size || l.net.Now() >= l.lastCall) {
+	if have == size && l.net.Draining() || l.draining && l.net.Now() >= l.lastCall {
 		x.flags |= wantsClose
 	}
 	if x.flags&wantsClose != 0 {
