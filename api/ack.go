@@ -6,7 +6,7 @@ import (
 	"ayder/internal/record"
 )
 
-// ack is the answer to a write, made when the request is long gone. What it needs of the request is in meta.
+// ack is the answer to a write, made when the request is long gone. Its fields hold all that it needs.
 // Acks are reused, so that parking one allocates nothing.
 type ack struct {
 	meta
