@@ -34,9 +34,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 		AcceptEncoding: bytes.Clone(x.req.Lookup("accept-encoding")),
 		Progress:       func(line []byte) { l.net.Post(func() { c.showProgress(l, line) }) },
 	}
-	if r.Call, c.cancel = l.broker.NewCall(x.Request); x.conn.gone() { // while it waited for a barrier
-		c.cancel()
-	}
+	r.Call, c.cancel = l.broker.NewCall(x.Request)
 	x.conn.call = c
 	l.calls++
 	l.making += reserved

@@ -57,11 +57,15 @@ func (l *loop) forward(there *loop, x *exchange) {
 	l.counters.ForwardedOut.Add(1)
 }
 
-// await reruns x on its connection's loop when the wait is over.
+// await reruns x on its connection's loop when the wait is over. Only a write goes on if its client has gone.
 func (l *loop) await(w *broker.Wait, x *exchange) {
 	k, home := l.keep(x), x.conn.loop
 	l.broker.Await(w, func(err error) {
-		home.net.Post(func() { home.rerunUnless(k, err) })
+		home.net.Post(func() {
+			if k.Access == broker.LeaderOnly || !k.conn.gone() {
+				home.rerunUnless(k, err)
+			}
+		})
 	})
 }
 
