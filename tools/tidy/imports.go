@@ -19,6 +19,11 @@ var arrows = map[string][]string{
 	"cmd/ayder/internal/cli":    {"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "aof"},
 	"cmd/ayder/internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"cmd/ayder/internal/manual": {},
+	// Reads each limit and default from the package that enforces it.
+	"cmd/ayder/internal/config": {
+		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/record",
+		"internal/units", "cmd/ayder/internal/manual",
+	},
 	// The HTTP face. It writes only through the broker.
 	"api": {
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
