@@ -35,9 +35,9 @@ func feedAPI(l *loop, x *exchange) (reply, error) {
 
 // discover describes the feed.
 func (l *loop) discover(x *exchange) (reply, error) {
-	t := l.engine.Topic(x.args.topic)
-	if t == nil {
-		return reply{}, problem.UnknownTopic.With("topic %q does not exist", x.args.topic)
+	t, err := l.server.broker.Topic(x.args.topic)
+	if err != nil {
+		return reply{}, err
 	}
 	b := append(l.body[:0], `{"token":"`...)
 	b = append(appendToken(b, t), `","partitions":[`...)

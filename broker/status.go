@@ -186,6 +186,6 @@ func (b *Broker) Observe(s *metrics.Sample) {
 		s.Commits = append(s.Commits, l.commits)
 	}
 	e := b.options.Engine
-	s.Topics, s.Keys, s.RocketBytes = len(e.Topics()), e.KVKeys(), e.RocketBytes()
+	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
 	s.Ready, s.Queries = b.Unready() == "", b.queryWorkers.Stats()
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"iter"
 	"maps"
 	"slices"
 	"unicode/utf8"
@@ -72,17 +73,22 @@ func nextLine(b []byte) (line, rest []byte) {
 	return bytes.TrimPrefix(line, []byte("\uFEFF")), rest
 }
 
+// numbered yields the lines that are not empty, each with its number from 1.
+func numbered(body []byte) iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		for number, rest := 1, body; len(rest) > 0; number++ {
+			var line []byte
+			if line, rest = nextLine(rest); len(line) > 0 && !yield(number, line) {
+				return
+			}
+		}
+	}
+}
+
 // checkLines counts the lines of an NDJSON body and verifies that each is one JSON value in UTF-8.
 func checkLines(body []byte) (n int, err error) {
 	var scanner jsonscan.Scanner
-	number := 0
-	for rest := body; len(rest) > 0; {
-		var line []byte
-		line, rest = nextLine(rest)
-		number++
-		if len(line) == 0 {
-			continue
-		}
+	for number, line := range numbered(body) {
 		if !utf8.Valid(line) {
 			return 0, wire.ErrBadNDJSON.With(
 				"line %d is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1; nothing was "+
@@ -114,14 +120,7 @@ type envelope struct {
 
 func readEnvelopes(body []byte) ([]record.Record, error) {
 	var out []record.Record
-	number := 0
-	for rest := body; len(rest) > 0; {
-		var line []byte
-		line, rest = nextLine(rest)
-		number++
-		if len(line) == 0 {
-			continue
-		}
+	for number, line := range numbered(body) {
 		r, err := readEnvelope(line)
 		if err != nil {
 			return nil, wire.ErrBadNDJSON.With("line %d: %v; nothing was appended", number, err)

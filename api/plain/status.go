@@ -31,7 +31,11 @@ func Metrics(r *Request) (any, error) {
 	if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeLoops(r, s)); err != nil {
 		return nil, err
 	}
-	for _, t := range r.Topics() {
+	for _, t := range r.Server.Broker.Engine().Topics() {
+		s.Topics++
+		if !r.Reaches(t.Name()) {
+			continue
+		}
 		s.Partitions = appendPartitions(s.Partitions, t)
 		s.PartitionsTotal += int(t.Partitions())
 	}
