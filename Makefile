@@ -21,7 +21,7 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 # What of the tests for arm64 is quick enough for CI; arm64-all is the whole.
 ARM64_ENV      := CGO_ENABLED=0 GOOS=linux GOARCH=arm64 AYDER_TEST_EXEC=qemu-aarch64-static
 ARM64_ALL      ?= ./...
-ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./engine
+ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine
 
 .DEFAULT_GOAL := help
 .PHONY: help build test race lint fuzz bench cluster soak verify release giouring arm64 arm64-all arm64-vm openapi-lint golangci clean
