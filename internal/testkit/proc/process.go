@@ -136,7 +136,7 @@ func (p *Process) Alive() bool {
 	}
 }
 
-// Pid is the child's process id; with Wrap it is the wrapper'p.
+// Pid is the child's process id; with Wrap it is the wrapper's.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
 // Log is the end of the process's output.
