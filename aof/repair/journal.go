@@ -60,8 +60,11 @@ func Finish(fsys aof.FS, dir string) (finished bool, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
+	if err != nil {
+		return false, fmt.Errorf("aof: %w", err)
+	}
 	w := &journal{fs: fsys, dir: dir}
-	if err = errors.Join(err, json.Unmarshal(list, w)); err == nil {
+	if err = json.Unmarshal(list, w); err == nil {
 		err = w.run()
 	}
 	if err == nil {
