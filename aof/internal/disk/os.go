@@ -39,7 +39,14 @@ func (osFS) Lock(dir string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}
-	return f, nil
+	return lockFile{f}, nil
+}
+
+type lockFile struct{ *os.File }
+
+// Close unlocks first, because a child that is being started shares the descriptor and would keep the lock.
+func (f lockFile) Close() error {
+	return errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_UN), f.File.Close())
 }
 
 func (osFS) List(dir string) ([]string, error) {
