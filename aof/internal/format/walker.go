@@ -36,7 +36,8 @@ type Walker struct {
 	Reason error // why there was no frame there, nil if there was one
 	Jumped bool  // the frame was found by searching, not where the log would have put it
 
-	wasted int64 // bytes that searches have checksummed in vain
+	index  uint64 // of the last frame
+	wasted int64  // bytes that searches have checksummed in vain
 }
 
 // NewWalker starts at the first frame of a file, of which size bytes count.
@@ -50,7 +51,7 @@ func ImageWalker(mem []byte, seed uint64) *Walker {
 }
 
 // Reset starts again at pos, with another seed.
-func (w *Walker) Reset(pos int64, seed uint64) { w.Pos, w.Seed, w.wasted = pos, seed, 0 }
+func (w *Walker) Reset(pos int64, seed uint64) { w.Pos, w.Seed, w.index, w.wasted = pos, seed, 0, 0 }
 
 // Next returns the next frame if its checksum is right and its index is between first and last, both inclusive.
 func (w *Walker) Next(first, last uint64) (f Frame, ok bool, err error) {
@@ -64,10 +65,21 @@ func (w *Walker) Skip(index uint64) (f Frame, ok bool, err error) {
 
 // Sweep returns the next valid frame of any index, and searches past damage for it.
 func (w *Walker) Sweep() (f Frame, ok bool, err error) {
-	if f, ok, err = w.Next(0, math.MaxUint64); ok || err != nil {
+	expect := w.index + 1
+	switch f, ok, err = w.Next(0, math.MaxUint64); {
+	case err != nil, ok && (f.Pos == w.From || f.Index == expect):
+		return f, ok, err
+	case !ok:
+		return w.search(1)
+	}
+	// The step to the block boundary has left indexes out. Some of them may be intact, behind a damaged one.
+	boundary := f.Pos
+	w.Pos = w.From
+	if f, ok, err = w.search(1); err != nil || ok && f.Pos < boundary {
 		return f, ok, err
 	}
-	return w.search(1)
+	w.Pos = w.From
+	return w.Next(0, math.MaxUint64)
 }
 
 func (w *Walker) step(first, last uint64, verify bool) (f Frame, ok bool, err error) {
@@ -84,7 +96,7 @@ func (w *Walker) step(first, last uint64, verify bool) (f Frame, ok bool, err er
 			return Frame{}, false, err
 		case bad != nil:
 		case first <= f.Index && f.Index <= last:
-			w.Pos = f.End()
+			w.Pos, w.index = f.End(), f.Index
 			return f, true, nil
 		case first == last:
 			bad = fmt.Errorf("index %d where %d was expected", f.Index, first)
@@ -107,7 +119,7 @@ func (w *Walker) search(first uint64) (f Frame, ok bool, err error) {
 			return Frame{}, false, err
 		}
 		if f, ok, err = w.plausible(at, first); ok {
-			w.Pos, w.Jumped = f.End(), true
+			w.Pos, w.index, w.Jumped = f.End(), f.Index, true
 		}
 		if ok || err != nil {
 			return f, ok, err
