@@ -69,7 +69,7 @@ func ScanPiece(
 		if err != nil {
 			return i, fmt.Errorf("%s: %w", path, err)
 		}
-		if !ok {
+		if !ok || i.Rewritten && w.Reason != nil { // rewriting leaves no gap before a block boundary
 			i.Reason = w.Reason
 			break
 		}
