@@ -259,9 +259,9 @@ func TestBadEnvelopes(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	for _, tt := range []struct{ line, want string }{
-		{`{}`, "exactly one of value and value_b64"},
-		{`{"value":1,"value_b64":"YQ=="}`, "exactly one of value and value_b64"},
-		{`{"value":1,"key":"a","key_b64":"YQ=="}`, "only one of key and key_b64"},
+		{`{}`, "value or value_b64 is needed"},
+		{`{"value":1,"value_b64":"YQ=="}`, "value and value_b64 differ"},
+		{`{"value":1,"key":"b","key_b64":"YQ=="}`, "key and key_b64 differ"},
 		{`{"value_b64":"YQ"}`, "value_b64 is not base64"},
 		{`{"value_b64":1}`, "value_b64"},
 		{`{"value":1,"key_b64":"*"}`, "key_b64 is not base64"},
@@ -285,7 +285,7 @@ func TestBadEnvelopes(t *testing.T) {
 		{`{"value":"\\\ud83d\ud83d\ude00"}`, "not Unicode text"},
 		{`[1]`, "array"},
 		{`"text"`, "string"},
-		{`null`, "exactly one"},
+		{`null`, "is needed"},
 		{`{"value":1} {"value":2}`, "line 2"},
 	} {
 		status, m := f.call("POST", "/broker/topics/t/produce-ndjson?envelope=1", `{"value":"good"}`+"\n"+tt.line)

@@ -4,11 +4,8 @@ package ndjson
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
 	"iter"
-	"maps"
-	"slices"
 	"unicode/utf8"
 
 	"ayder/api/wire"
@@ -108,16 +105,6 @@ func checkLines(body []byte) (n int, err error) {
 	return n, nil
 }
 
-// envelope is one line of an NDJSON body with ?envelope=1.
-type envelope struct {
-	Value    json.RawMessage   `json:"value"` // not a pointer: null is a value, too
-	ValueB64 *string           `json:"value_b64"`
-	Key      *string           `json:"key"`
-	KeyB64   *string           `json:"key_b64"`
-	Headers  map[string]string `json:"headers"`
-	TimeMs   *uint64           `json:"ts_ms"`
-}
-
 func readEnvelopes(body []byte) ([]record.Record, error) {
 	var out []record.Record
 	for number, line := range numbered(body) {
@@ -128,87 +115,4 @@ func readEnvelopes(body []byte) ([]record.Record, error) {
 		out = append(out, r)
 	}
 	return out, nil
-}
-
-// timeUnset marks a record without a time of its own. No client can send it.
-const timeUnset = 1<<64 - 1
-
-func readEnvelope(line []byte) (r record.Record, err error) {
-	var e envelope
-	switch err = wire.DecodeJSON(line, &e); {
-	case err != nil:
-		return r, err
-	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
-		return r, problem.BadJSON.With("it is not Unicode text; bytes can be sent as value_b64 and key_b64")
-	case (e.Value == nil) == (e.ValueB64 == nil):
-		return r, problem.BadJSON.With("exactly one of value and value_b64 is needed")
-	case e.Key != nil && e.KeyB64 != nil:
-		return r, problem.BadJSON.With("only one of key and key_b64 may be given")
-	case e.TimeMs != nil && *e.TimeMs >= 1<<63:
-		return r, problem.BadJSON.With("ts_ms is above 2^63-1")
-	}
-	r.TimeMs = timeUnset
-	if e.TimeMs != nil {
-		r.TimeMs = *e.TimeMs
-	}
-	if r.Value, err = valueOf(&e); err != nil {
-		return r, err
-	}
-	if r.Key, r.HasKey, err = keyOf(&e); err != nil {
-		return r, err
-	}
-	return r, appendEnvelopeHeaders(&r, e.Headers)
-}
-
-// keyOf is the message's key, if the envelope has one.
-func keyOf(e *envelope) (key []byte, has bool, err error) {
-	switch {
-	case e.Key != nil:
-		key, has = []byte(*e.Key), true
-	case e.KeyB64 != nil:
-		if key, err = base64.StdEncoding.DecodeString(*e.KeyB64); err != nil {
-			return nil, false, problem.BadJSON.With("key_b64 is not base64")
-		}
-		has = true
-	}
-	if len(key) > wire.KeyBytesMax {
-		return nil, false, wire.ErrBadKey
-	}
-	return key, has, nil
-}
-
-// valueOf is the message: the text of a JSON string, the JSON itself of any other value, or the
-// bytes that value_b64 stands for.
-func valueOf(e *envelope) ([]byte, error) {
-	if e.ValueB64 != nil {
-		b, err := base64.StdEncoding.DecodeString(*e.ValueB64)
-		if err != nil {
-			return nil, problem.BadJSON.With("value_b64 is not base64")
-		}
-		return b, nil
-	}
-	if e.Value[0] != '"' {
-		return e.Value, nil
-	}
-	var s string
-	if err := json.Unmarshal(e.Value, &s); err != nil {
-		return nil, err
-	}
-	return []byte(s), nil
-}
-
-func appendEnvelopeHeaders(r *record.Record, headers map[string]string) error {
-	if len(headers) > wire.HeadersMax {
-		return wire.ErrBadHeader
-	}
-	if headers != nil {
-		r.Headers = []byte{} // none of the request's
-	}
-	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		if len(name) == 0 || len(name) > record.HeaderNameMax {
-			return wire.ErrBadHeader
-		}
-		r.Headers = record.AppendHeader(r.Headers, []byte(name), []byte(headers[name]))
-	}
-	return nil
 }

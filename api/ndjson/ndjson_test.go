@@ -98,7 +98,11 @@ func FuzzEnvelope(f *testing.F) {
 			headers := map[string]string{}
 			for name, value, rest, ok := record.NextHeader(r.Headers); ok; name, value, rest,
 				ok = record.NextHeader(rest) {
-				headers[string(name)] = string(value)
+				if utf8.Valid(value) {
+					headers[string(name)] = string(value)
+				} else {
+					headers[string(name)+"_b64"] = base64.StdEncoding.EncodeToString(value)
+				}
 			}
 			again["headers"] = headers
 		}

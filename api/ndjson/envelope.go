@@ -1,0 +1,176 @@
+package ndjson
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// envelope is one line of an NDJSON body with ?envelope=1. A consumed message is one, and so is a line of kcat -J.
+type envelope struct {
+	Value    json.RawMessage `json:"value"` // not a pointer: null is a value, too
+	ValueB64 *string         `json:"value_b64"`
+	Key      *string         `json:"key"`
+	KeyB64   *string         `json:"key_b64"`
+	Headers  headers         `json:"headers"`
+	TimeMs   *uint64         `json:"ts_ms"`
+
+	// kcat's names for value and ts_ms.
+	Payload   json.RawMessage `json:"payload"`
+	Timestamp *int64          `json:"ts"`
+
+	// Where the message was read. Ignored: the request says where it goes.
+	Topic         string `json:"topic"`
+	Partition     int64  `json:"partition"`
+	Offset        int64  `json:"offset"`
+	Broker        int64  `json:"broker"`
+	TimestampType string `json:"tstype"`
+	KeySchema     int64  `json:"key_schema_id"`
+	ValueSchema   int64  `json:"value_schema_id"`
+}
+
+// timeUnset marks a record without a time of its own. No client can send it.
+const timeUnset = 1<<64 - 1
+
+func readEnvelope(line []byte) (r record.Record, err error) {
+	var e envelope
+	if err = wire.DecodeJSON(line, &e); err == nil {
+		err = e.fromKcat()
+	}
+	switch {
+	case err != nil:
+		return r, err
+	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
+		return r, problem.BadJSON.With("it is not Unicode text; bytes can be sent as value_b64 and key_b64")
+	case e.Value == nil && e.ValueB64 == nil:
+		return r, problem.BadJSON.With("value or value_b64 is needed")
+	case e.TimeMs != nil && *e.TimeMs >= 1<<63:
+		return r, problem.BadJSON.With("ts_ms is above 2^63-1")
+	}
+	r.TimeMs = timeUnset
+	if e.TimeMs != nil {
+		r.TimeMs = *e.TimeMs
+	}
+	if r.Value, err = textOrBase64("value", valueText(e.Value), e.ValueB64); err != nil {
+		return r, err
+	}
+	if r.HasKey = e.Key != nil || e.KeyB64 != nil; e.Key != nil {
+		r.Key = []byte(*e.Key)
+	}
+	if r.Key, err = textOrBase64("key", r.Key, e.KeyB64); err != nil {
+		return r, err
+	}
+	if len(r.Key) > wire.KeyBytesMax {
+		return r, wire.ErrBadKey
+	}
+	r.Headers, err = e.Headers.encode()
+	return r, err
+}
+
+// fromKcat translates kcat's fields. In a line from elsewhere the unit of ts would be a guess.
+func (e *envelope) fromKcat() error {
+	switch {
+	case e.Payload == nil && e.Timestamp == nil:
+		return nil
+	case e.Payload == nil || e.Value != nil || e.ValueB64 != nil || e.TimeMs != nil:
+		return problem.BadJSON.With("kcat's payload and ts cannot be mixed with value, value_b64 and ts_ms")
+	}
+	if e.Value = e.Payload; string(e.Payload) == "null" { // a tombstone
+		e.Value = json.RawMessage(`""`)
+	}
+	if e.Timestamp != nil && *e.Timestamp > 0 { // 0 and -1 stand for none
+		e.TimeMs = new(uint64(*e.Timestamp))
+	}
+	return nil
+}
+
+// valueText is the text of a JSON string, and the JSON itself of any other value.
+func valueText(v json.RawMessage) []byte {
+	if v == nil || v[0] != '"' {
+		return v
+	}
+	return jsonscan.AppendText(make([]byte, 0, len(v)), v[1:len(v)-1])
+}
+
+// textOrBase64 returns the bytes of a field that may be given in either form, or in both. Nil means not given.
+func textOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
+	if b64 == nil {
+		return text, nil
+	}
+	b, err := base64.StdEncoding.DecodeString(*b64)
+	switch {
+	case err != nil:
+		return nil, problem.BadJSON.With("%s_b64 is not base64", name)
+	case text != nil && !bytes.Equal(text, b):
+		return nil, problem.BadJSON.With("%s and %[1]s_b64 differ: leave one out", name)
+	}
+	return b, nil
+}
+
+// headers are an envelope's own; nil if it takes those of the request.
+type headers map[string]string
+
+var errHeaders = errors.New("has to be an object of strings, or an array of alternating names and values")
+
+// UnmarshalJSON reads an object, or kcat's array.
+func (h *headers) UnmarshalJSON(text []byte) error {
+	if text[0] != '[' {
+		if json.Unmarshal(text, (*map[string]string)(h)) != nil {
+			return errHeaders
+		}
+		return nil
+	}
+	var list []string
+	if json.Unmarshal(text, &list) != nil || len(list)%2 != 0 {
+		return errHeaders
+	}
+	*h = headers{}
+	for pair := range slices.Chunk(list, 2) {
+		if value, has := (*h)[pair[0]]; has && value != pair[1] {
+			return fmt.Errorf("has two values for %.100q, and a message keeps one", pair[0])
+		}
+		(*h)[pair[0]] = pair[1]
+	}
+	return nil
+}
+
+func (h headers) encode() (b []byte, err error) {
+	if len(h) > wire.HeadersMax {
+		return nil, wire.ErrBadHeader
+	}
+	if h != nil {
+		b = []byte{}
+	}
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		name, value := h.stored(name)
+		if len(name) == 0 || len(name) > record.HeaderNameMax {
+			return nil, wire.ErrBadHeader
+		}
+		b = record.AppendHeader(b, []byte(name), value)
+	}
+	return b, nil
+}
+
+// stored undoes how consumers are shown a header that is not UTF-8: in base64, with _b64 after its name. A header that
+// merely has such a name is left alone, so either way consumers see what was sent.
+func (h headers) stored(name string) (string, []byte) {
+	short, marked := strings.CutSuffix(name, "_b64")
+	if _, taken := h[short]; marked && short != "" && !taken {
+		b, err := base64.StdEncoding.DecodeString(h[name])
+		if err == nil && !utf8.Valid(b) && base64.StdEncoding.EncodeToString(b) == h[name] {
+			return short, b
+		}
+	}
+	return name, []byte(h[name])
+}
