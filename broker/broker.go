@@ -74,6 +74,9 @@ func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *
 	b.loops[l.index] = l
 	if int(b.running.Add(1)) == len(b.loops) {
 		close(b.started)
+		if b.options.GroupRetention > 0 {
+			go b.expireGroups()
+		}
 	}
 	<-b.started
 	return l

@@ -91,7 +91,7 @@ func kvError(err error, current uint64) error {
 	case errors.Is(err, engine.ErrCAS):
 		return problem.CASMismatch.WithCAS(current)
 	case errors.Is(err, engine.ErrKVLimit):
-		return problem.Overloaded.With("%v", err)
+		return problem.LimitReached.With("%v", err)
 	}
 	return err
 }

@@ -159,7 +159,7 @@ func memberError(err error) error {
 	case errors.Is(err, engine.ErrFenced):
 		return problem.Fenced.With("the group has not seen that generation yet: join again")
 	case errors.Is(err, engine.ErrMemberLimit):
-		return problem.Overloaded.With("%v", err)
+		return problem.LimitReached.With("%v", err)
 	}
 	return err
 }

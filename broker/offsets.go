@@ -37,7 +37,7 @@ func offsetError(err error, p *engine.Partition) error {
 	case errors.Is(err, engine.ErrOffsetBelow):
 		return problem.OffsetGone.WithOffsets(p.Floor(), p.Next())
 	case errors.Is(err, engine.ErrGroupLimit):
-		return problem.Overloaded.With("%v", err)
+		return problem.LimitReached.With("%v", err)
 	}
 	return err
 }

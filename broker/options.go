@@ -40,6 +40,8 @@ type Options struct {
 	CommitTimeoutNs int64 // how long a request waits for a commit unless it says otherwise
 	RetentionNs     int64 // between looks for messages that are too old or too many; 0: two seconds
 
+	GroupRetention time.Duration // how long the offsets of an unused group are kept; 0: forever
+
 	AutoCreate        bool // a write to a topic that does not exist creates it
 	DefaultPartitions uint32
 	DefaultMode       engine.Mode

@@ -152,7 +152,7 @@ func topicError(err error, name string) error {
 	case errors.Is(err, engine.ErrShrink):
 		return problem.FewerPartitions
 	case errors.Is(err, engine.ErrTopicLimit):
-		return problem.Overloaded.With("%v", err)
+		return problem.LimitReached.With("%v", err)
 	}
 	return err
 }

@@ -98,33 +98,32 @@ func (s *Shard) JoinGroup(open Opener, group []byte, m Member) (Change, error) {
 		kind: membersJoin, group: string(group), sessionMs: m.SessionMs, members: []string{m.ID},
 		topics: s.sizes(m.Topics),
 	}
-	if !g.admits(old, &c) {
-		return Change{}, ErrMemberLimit
+	if err := g.admit(old, &c); err != nil {
+		return Change{}, err
 	}
 	return s.change(open, old, &c)
 }
 
-// admits tells whether the limits allow a join.
-func (g *memberships) admits(old *Membership, c *membersCommand) bool {
-	members, topics, more := 0, len(c.topics), 0
-	for i := range c.topics {
-		more += int(c.topics[i].partitions)
-	}
-	if old != nil {
-		members = len(old.members)
-		if _, have := old.Member([]byte(c.members[0])); have != nil {
-			members--
+// admit checks the limits against the group as it would be after a join.
+func (g *memberships) admit(old *Membership, c *membersCommand) error {
+	exceeds := func(limit string, n int) error { return fmt.Errorf("%w: "+limit, ErrMemberLimit, n) }
+	if old == nil {
+		if len(g.list) >= coordinatedGroupsMax {
+			return exceeds("at most %d groups have members", coordinatedGroupsMax)
 		}
-		topics = len(old.topics)
-		for i := range c.topics {
-			if _, ok := old.topic(c.topics[i].name); !ok {
-				topics++
-			}
-		}
+		old = &Membership{}
 	}
-	return members < groupMembersMax && topics <= GroupTopicsMax &&
-		(old != nil || len(g.list) < coordinatedGroupsMax) &&
-		g.members < membersTotalMax && g.partitions+more <= sharesTotalMax
+	switch next := old.clone(); {
+	case next.apply(c) != nil:
+		return exceeds("a group has at most %d members", groupMembersMax)
+	case len(next.topics) > GroupTopicsMax:
+		return exceeds("the members of a group read at most %d topics between them", GroupTopicsMax)
+	case g.members-len(old.members)+len(next.members) > membersTotalMax:
+		return exceeds("all groups together have at most %d members", membersTotalMax)
+	case g.partitions-old.size()+next.size() > sharesTotalMax:
+		return exceeds("all groups together handle at most %d partitions", sharesTotalMax)
+	}
+	return nil
 }
 
 // LeaveGroup takes those of the named members out that are in. Errors are those of open.

@@ -43,6 +43,7 @@ type group struct {
 	pending   uint64 // the highest offset in flight; meaningful while batch is set
 	batch     *record.Batch
 	applied   bool // at least one commit was applied
+	groupUse
 }
 
 // Stats are a partition's figures for metrics: each is exact, all together perhaps of different moments.
@@ -77,7 +78,7 @@ func (p *Partition) Stats() Stats {
 }
 
 // Committed returns a group's committed offset, the next one to read, and whether it has any.
-// It does not allocate.
+// It does not allocate. Who reads messages for the group calls Resume instead.
 func (p *Partition) Committed(name []byte) (uint64, bool) {
 	g := p.groups[string(name)]
 	if g == nil || !g.applied {
@@ -93,7 +94,7 @@ func (p *Partition) group(name []byte) *group {
 		if p.groups == nil {
 			p.groups = make(map[string]*group)
 		}
-		g = &group{}
+		g = &group{groupUse: groupUse{used: p.owner.ticks}}
 		p.groups[string(name)] = g
 	}
 	return g

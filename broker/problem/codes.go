@@ -18,6 +18,7 @@ var (
 	UnknownSchema  = define("unknown_schema", "There is no schema of that id")
 	SchemaLimit    = define("schema_limit", "No more schemas can be registered")
 	PipelineLimit  = define("pipeline_limit", "No more pipelines can be created")
+	LimitReached   = define("limit_reached", "A limit is reached; trying again helps only after something is deleted")
 	BadQuery       = define("bad_query", "The query or join is not one that can be evaluated")
 	OutputTooLarge = define("output_too_large", "A row alone is larger than an answer may be")
 	NeedsSealed    = define("needs_sealed", "A rocket topic keeps its messages in memory only and cannot promise that")
