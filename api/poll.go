@@ -90,7 +90,7 @@ func (l *loop) locate(x *exchange, mine broker.Assignment) (later bool) {
 	ask := func(share []int) {
 		for _, i := range share {
 			if p := l.engine.Partition(list[i].stream); p != nil {
-				list[i].committed, list[i].has = p.Committed(group)
+				list[i].committed, list[i].has = p.Resume(group)
 			}
 		}
 	}

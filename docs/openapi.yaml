@@ -1786,6 +1786,7 @@ components:
             - unknown_pipeline # 404
             - pipeline_exists # 409
             - pipeline_limit # 409
+            - limit_reached # 409
             - output_too_large # 422
             - bad_ndjson # 400
             - empty_ndjson # 400

@@ -72,7 +72,7 @@ func summarizeGroups(r *Request, after string) (map[string]*groupSummary, error)
 		}
 	})
 	if len(groups) > most {
-		return nil, problem.Overloaded.With("there are more than %d groups: ask for one by its name", most)
+		return nil, problem.LimitReached.With("there are more than %d groups: ask for one by its name", most)
 	}
 	for _, m := range memberships {
 		if m.Name() <= after {

@@ -17,7 +17,7 @@ var statuses = map[int][]*problem.Error{
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
-		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict,
+		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 	},
 	410: {problem.OffsetGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},

@@ -172,7 +172,7 @@ func brokerOptions(c *config.Config, st *store, cores int) broker.Options {
 		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		CommitsInFlight: c.CommitsInFlight, CommitTimeoutNs: int64(c.CommitTimeout),
-		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault),
+		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 	}
 	if c.Rocket {
 		o.DefaultMode = engine.Rocket

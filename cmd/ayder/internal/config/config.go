@@ -39,6 +39,7 @@ type Config struct {
 	RocketBytes       int64         // memory of all such topics together, bytes
 	IdempotencyWindow time.Duration // how long an idempotency key is remembered
 	IdempotencyKeys   int           // how many are remembered per partition
+	GroupRetention    time.Duration // how long an unused group keeps its offsets; 0: forever
 	CommitIs          string        // "next" or "last": what a client's commit offset means
 
 	// Cluster, as given. HA is what they mean together.

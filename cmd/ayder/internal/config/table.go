@@ -151,6 +151,10 @@ func topics(c *Config) []setting {
 			number(&c.IdempotencyKeys, 0, 100_000_000), "idempotency keys remembered per partition; 0: the default",
 		},
 		{
+			"group-retention", "AYDER_GROUP_RETENTION_MS", "840h", duration(&c.GroupRetention, 0, 3650*24*hour),
+			"how long a group that nobody uses keeps its offsets; 0: forever",
+		},
+		{
 			"commit-is", "RF_COMMIT_IS", "next", choice(&c.CommitIs, "next", "last"),
 			"a commit's offset is the next to read, or the last that was processed",
 		},
