@@ -42,6 +42,7 @@ type chunk struct {
 	buf       []byte
 	count     uint32 // the owner's, as used
 	used      int
+	deleted   int    // of used: bytes of messages below the floor
 	newestMs  uint64 // when the last message came
 }
 
@@ -54,6 +55,17 @@ func (c *chunk) section(s record.Stream) record.Section {
 	return record.Section{
 		Type: record.SectionRecords, Stream: s, Base: c.base, Count: uint32(at >> 32), Body: c.buf[:uint32(at)],
 	}
+}
+
+// deleteBefore stops counting the messages below offset, and returns how many bytes that takes off.
+func (c *chunk) deleteBefore(offset uint64) uint64 {
+	sec, before := c.section(record.Stream{}), c.deleted
+	c.deleted = 0
+	var m record.Record
+	for it, at := sec.Records(), c.base; at < offset && it.Read(&m); at++ {
+		c.deleted += m.Size()
+	}
+	return uint64(c.deleted - before)
 }
 
 // chunks is a rocket partition's blocks of memory, the oldest first.
@@ -127,7 +139,7 @@ func (l *chunks) dropOldest(end uint64) (bytes, floor uint64) {
 		l.last = nil
 	}
 	l.mu.Unlock()
-	bytes = uint64(c.used)
+	bytes = uint64(c.used - c.deleted)
 	l.unpin(c)
 	return bytes, floor
 }

@@ -190,6 +190,8 @@ func (s *Shard) DropBefore(p *Partition, offset uint64) (messages uint64) {
 	if offset == p.next.Load() {
 		r.chunks.drop()
 		p.bytes.Store(0)
+	} else {
+		p.bytes.Store(p.bytes.Load() - r.chunks.list[0].deleteBefore(offset))
 	}
 	p.floor.Store(offset)
 	return offset - floor
