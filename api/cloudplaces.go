@@ -121,6 +121,9 @@ func (l *loop) placeEvents(x *exchange, t *engine.Topic, events []cloudevent.Eve
 	led := !a.has(pPartition | pKey)
 	together := uint32(0) // where those go that nothing of their own leads
 	if first := slices.IndexFunc(events, func(e cloudevent.Event) bool { return e.HasKey }); led && first >= 0 {
+		if a.has(pIdem) && t.Grown() {
+			n = l.server.broker.SizeAtFirstTry(t, partitionKeys(events, events[first].Key), a.idem)
+		}
 		together = broker.PartitionOfKey(events[first].Key, n)
 	} else if !led || !a.dedupes() {
 		together = l.choosePartition(x, t)
@@ -136,14 +139,36 @@ func (l *loop) placeEvents(x *exchange, t *engine.Topic, events []cloudevent.Eve
 		e := &events[i]
 		at.offsets[i], at.partitions[i] = unplaced, together
 		switch {
+		case a.dedupes() && !a.has(pPartition):
+			at.partitions[i] = l.partitionOfEvent(a, t, e)
 		case led && e.HasKey:
 			at.partitions[i] = broker.PartitionOfKey(e.Key, n)
-		case led && a.dedupes():
-			l.eventKey = appendEventKey(l.eventKey[:0], e)
-			at.partitions[i] = broker.PartitionOfKey(l.eventKey, n)
 		}
 	}
 	return at, nil
+}
+
+// partitionOfEvent places an event whose source and id are its idempotency key.
+func (l *loop) partitionOfEvent(a *args, t *engine.Topic, e *cloudevent.Event) uint32 {
+	l.eventKey = appendEventKey(l.eventKey[:0], e)
+	key := l.eventKey
+	if a.has(pKey) {
+		key = a.key
+	} else if e.HasKey {
+		key = e.Key
+	}
+	return l.server.broker.PartitionOfWrite(t, key, l.eventKey)
+}
+
+// partitionKeys lists the keys of events, with fallback for those that have none.
+func partitionKeys(events []cloudevent.Event, fallback []byte) [][]byte {
+	keys := make([][]byte, len(events))
+	for i := range events {
+		if keys[i] = fallback; events[i].HasKey {
+			keys[i] = events[i].Key
+		}
+	}
+	return keys
 }
 
 // apart tells whether the events are in several partitions.

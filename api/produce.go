@@ -98,14 +98,16 @@ func (l *loop) routeWrite(x *exchange, p *engine.Partition) error {
 // key, because each partition knows only its own and a retry has to find the first try.
 func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
 	switch a := &x.args; {
-	case x.pin.Topic == t.ID():
+	case x.pin.Topic == t.ID() && !(t.Grown() && a.has(pIdem)): // a repeat may have overtaken it
 		n = x.pin.Partition
 	case a.has(pPartition):
 		n = a.partition
+	case a.has(pKey) && a.has(pIdem):
+		n = l.server.broker.PartitionOfWrite(t, a.key, a.idem)
 	case a.has(pKey):
 		n = broker.PartitionOfKey(a.key, t.Partitions())
 	case a.has(pIdem):
-		n = broker.PartitionOfKey(a.idem, t.Partitions())
+		n = l.server.broker.PartitionOfWrite(t, a.idem, a.idem)
 	default:
 		n = l.broker.NextPartition(t.Partitions())
 	}

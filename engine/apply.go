@@ -232,6 +232,8 @@ func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
 // remember puts a key into the window, and it is no longer in flight.
 func (p *Partition) remember(k entry) {
 	s := p.owner
+	s.keysMu.Lock()
+	defer s.keysMu.Unlock()
 	delete(s.pendingKeys, pendingKey{p.stream, k.hash})
 	p.openWindow().put(k, s.engine.config.IdemWindowMs, s.engine.config.IdemKeysMax)
 }
@@ -255,6 +257,8 @@ func (s *Shard) sweep() {
 		s.sweepAt = 0
 	}
 	p := s.windows[s.sweepAt]
+	s.keysMu.Lock()
+	defer s.keysMu.Unlock()
 	if p.window.expire(s.timeMs, s.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
 		return // more of the same in the next frame
 	}

@@ -89,6 +89,7 @@ type Topic struct {
 	created    uint64 // index of the frame that created it
 	partitions []*Partition
 	own        map[uint32]Policy // of single partitions, what is set; never changes
+	former     []formerSize      // oldest first; never changes
 }
 
 // ID is the number that the log knows the topic by; the first one is 1.

@@ -145,7 +145,7 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 	case t == nil || f.Index <= t.created:
 		return fmt.Errorf("grow topic: no such topic: %w", ErrDiverged)
 	}
-	if err := e.growTopic(t, partitions); err != nil {
+	if err := e.growTopic(t, partitions, formerSize{t.Partitions(), f.TimeMs}); err != nil {
 		return fmt.Errorf("grow topic: %w: %w", err, ErrDiverged)
 	}
 	e.shards[CatalogueShard].pendingTopics.grown(t)
@@ -155,7 +155,7 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 // growTopic gives t so many partitions, if it has fewer.
 //
 // More partitions make another Topic that shares the old one's *Partition; nobody who holds one of them notices.
-func (e *Engine) growTopic(t *Topic, partitions uint32) error {
+func (e *Engine) growTopic(t *Topic, partitions uint32, former ...formerSize) error {
 	have := t.Partitions()
 	switch {
 	case partitions <= have:
@@ -166,6 +166,7 @@ func (e *Engine) growTopic(t *Topic, partitions uint32) error {
 		return ErrTopicLimit
 	}
 	wider := *t
+	wider.former = slices.Concat(t.former, former)
 	wider.spec.Partitions = partitions
 	wider.partitions = e.appendPartitions(t.partitions, t, partitions)
 	e.catalogue.replace(&wider)
@@ -181,9 +182,11 @@ func (s *Shard) dropDeleted() {
 	}
 	s.deletionsSeen, s.needsCleanup = n, false
 	gone := func(p *Partition) bool { return p.gone.Load() != 0 }
+	s.keysMu.Lock()
 	maps.DeleteFunc(s.pendingKeys, func(k pendingKey, _ pendingProduce) bool {
 		return s.engine.catalogue.deleted(k.stream.Topic)
 	})
+	s.keysMu.Unlock()
 	maps.DeleteFunc(s.pendingCommits, func(_ *group, c pendingCommit) bool { return gone(c.partition) })
 	maps.DeleteFunc(s.pendingFloors, func(p *Partition, _ pendingFloor) bool { return gone(p) })
 	s.windows = slices.DeleteFunc(s.windows, gone)

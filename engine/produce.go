@@ -79,7 +79,7 @@ func (s *Shard) BeginProduce(
 			return BatchProduce{}, dup, errIdemKey
 		}
 		m.hash = hashKey(key)
-		if dup, ok := s.findDuplicate(b, p, m.hash); ok {
+		if dup, ok := s.findDuplicate(p, m.hash, s.now(b)); ok {
 			return BatchProduce{}, dup, nil
 		}
 		m.idem = s.encodeKey(count, key)
@@ -118,20 +118,22 @@ func (m *BatchProduce) End() Append {
 		m.p.next.Store(m.p.assigned)
 	}
 	if m.idem != nil {
+		m.shard.keysMu.Lock()
 		m.shard.pendingKeys[pendingKey{m.p.stream, m.hash}] = pendingProduce{m.batch, m.first, m.count}
+		m.shard.keysMu.Unlock()
 	}
 	return Append{Offset: m.first, Count: m.count, Bytes: m.bytes}
 }
 
 // findDuplicate looks for an earlier produce with the same key.
-func (s *Shard) findDuplicate(b *record.Batch, p *Partition, h keyHash) (Append, bool) {
+func (s *Shard) findDuplicate(p *Partition, h keyHash, nowMs uint64) (Append, bool) {
 	if f, ok := s.pendingKeys[pendingKey{p.stream, h}]; ok {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
 	}
 	if p.window == nil {
 		return Append{}, false
 	}
-	k := p.window.lookup(h, s.now(b), s.engine.config.IdemWindowMs)
+	k := p.window.lookup(h, nowMs, s.engine.config.IdemWindowMs)
 	if k == nil {
 		return Append{}, false
 	}

@@ -13,7 +13,9 @@ package engine
 // walks all partitions, about 10 ms for a million; a list of those in flight would cost every produce something.
 func (s *Shard) Rollback() {
 	s.RollbackCommands()
+	s.keysMu.Lock()
 	clear(s.pendingKeys)
+	s.keysMu.Unlock()
 	clear(s.pendingFloors)
 	for g, c := range s.pendingCommits {
 		c.rollback(g)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"ayder/internal/record"
@@ -16,6 +17,10 @@ type Shard struct {
 	number  int
 	timeMs  uint64        // highest time of an applied frame
 	applied atomic.Uint64 // index of the last applied frame; written by the owner, read by metrics too
+
+	// keysMu is held while the owner changes pendingKeys or a window, and while another loop looks a key up after a
+	// topic has grown. Sending each such write here to ask would end pipelining for the length of the window.
+	keysMu sync.Mutex
 
 	pendingKeys   map[pendingKey]pendingProduce // idempotency keys in flight
 	windows       []*Partition                  // the partitions that remember keys, in no particular order

@@ -1,0 +1,44 @@
+package broker
+
+import "ayder/engine"
+
+// PartitionOfWrite is the partition that key leads to, unless the write is a repeat whose first try went elsewhere
+// before the topic grew.
+func (b *Broker) PartitionOfWrite(t *engine.Topic, key, idem []byte) uint32 {
+	current := PartitionOfKey(key, t.Partitions())
+	if !t.Grown() {
+		return current
+	}
+	now := b.NowMs()
+	for size := range b.Engine().FormerSizes(t, now) {
+		if n := PartitionOfKey(key, size); n != current && t.Partition(n).Remembered(idem, now) > 0 {
+			return n
+		}
+	}
+	return current
+}
+
+// SizeAtFirstTry is how many partitions t had when messages with these keys were first sent under one idempotency key:
+// the size that best explains how many messages each partition remembers. For a first try it is the present size.
+func (b *Broker) SizeAtFirstTry(t *engine.Topic, keys [][]byte, idem []byte) uint32 {
+	now := b.NowMs()
+	explained := func(size uint32) (messages uint32) {
+		counts := map[uint32]uint32{}
+		for _, key := range keys {
+			counts[PartitionOfKey(key, size)]++
+		}
+		for n, count := range counts {
+			if t.Partition(n).Remembered(idem, now) == count {
+				messages += count
+			}
+		}
+		return messages
+	}
+	best, most := t.Partitions(), explained(t.Partitions())
+	for size := range b.Engine().FormerSizes(t, now) {
+		if n := explained(size); n > most {
+			best, most = size, n
+		}
+	}
+	return best
+}
