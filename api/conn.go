@@ -21,6 +21,7 @@ type conn struct {
 	net      *netpoll.Conn
 	loop     *loop
 	affinity affinity
+	burst    burst
 
 	owed      int // answers not yet given to net
 	order     broker.Order
@@ -73,7 +74,9 @@ func (c *conn) data(buf []byte) (used int) {
 			c.pause()
 			break
 		}
+		c.burst.next(len(buf) - used)
 		n := c.next(buf[used:])
+		c.burst.left -= n
 		if n == 0 {
 			break
 		}
