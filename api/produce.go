@@ -109,7 +109,7 @@ func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
 	case a.has(pIdem):
 		n = l.server.broker.PartitionOfWrite(t, a.idem, a.idem)
 	default:
-		n = l.broker.NextPartition(t.Partitions())
+		n = l.turnOf(x.conn) % t.Partitions()
 	}
 	x.pin = record.Stream{Topic: t.ID(), Partition: n}
 	return n

@@ -54,8 +54,11 @@ func (s *Server) Start(n *netpoll.Loop) {
 // Open greets a connection.
 func (s *Server) Open(n *netpoll.Conn) {
 	l := n.Loop().Context.(*loop)
-	c := &conn{net: n, loop: l, served: n.Context != nil} // it has a context if it moves here
-	if l.draining {                                       // it was waiting to be accepted
+	c := &conn{net: n, loop: l}
+	if old, moved := n.Context.(*conn); moved {
+		c.served, c.burst = true, old.burst
+	}
+	if l.draining { // it was waiting to be accepted
 		l.lastCall = max(l.lastCall, l.net.Now()+s.options.LastCallNs)
 	}
 	n.Context = c

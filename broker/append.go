@@ -18,13 +18,13 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 	return (h * 0x85ebca6b >> 8) % n
 }
 
-// NextPartition is the partition, of n, for messages without a key. It changes with each batch: spreading within one
+// Turn, modulo the partitions, is where messages without a key go. It changes with each batch: spreading within one
 // would only make its sections and every consumer's page smaller. Each loop starts at its own index.
-func (l *Loop) NextPartition(n uint32) uint32 {
+func (l *Loop) Turn() uint32 {
 	if l.open == nil || l.open.batch.Empty() {
 		l.turns++
 	}
-	return (l.turns - 1 + uint32(l.index)) % n
+	return l.turns - 1 + uint32(l.index)
 }
 
 // Appender is room for one request's messages. It is valid until the loop's next operation.

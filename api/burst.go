@@ -1,0 +1,27 @@
+package api
+
+// burst is the input that a connection brought at once. Its messages without a key take one turn, and so go to one
+// partition, even if that is another loop's and the connection moves there.
+type burst struct {
+	left    int // bytes that have not been used yet
+	turn    uint32
+	hasTurn bool
+}
+
+// next is called before each request, with the number of bytes that are waiting.
+func (b *burst) next(waiting int) {
+	if b.left <= 0 {
+		*b = burst{left: waiting}
+	}
+}
+
+// turnOf is the turn for a message of c that has no key.
+func (l *loop) turnOf(c *conn) uint32 {
+	if c.loop != l {
+		return l.broker.Turn()
+	}
+	if b := &c.burst; !b.hasTurn {
+		b.turn, b.hasTurn = l.broker.Turn(), true
+	}
+	return c.burst.turn
+}
