@@ -93,7 +93,7 @@ func TestNDJSONIsAllOrNothing(t *testing.T) {
 		{"\n\r\n\n{]\n1", 4, "bad_ndjson"},
 		{"1\n{\"a\":\n1}\n", 2, "bad_ndjson"},
 		{"1\r2\n", 1, "bad_ndjson"},
-		{" \n", 1, "bad_ndjson"},
+		{" \n", 0, "empty_ndjson"},
 		{"1\n" + strings.Repeat("[", 60000) + strings.Repeat("]", 60000), 2, "bad_ndjson"},
 		{long + "}", 5001, "bad_ndjson"},
 		{long + "}\n" + long, 5001, "bad_ndjson"},

@@ -5,6 +5,7 @@ package ndjson
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"unicode/utf8"
 
@@ -58,7 +59,7 @@ func (l *Lines) Envelope(i int, defaults *record.Record) *record.Record {
 }
 
 // nextLine splits the first line off b, without its newline and what Windows adds: a carriage return before that, and a
-// byte order mark, which any line may have where files were joined.
+// byte order mark, which any line may have where files were joined. A line of white space is returned empty.
 func nextLine(b []byte) (line, rest []byte) {
 	line = b
 	if i := bytes.IndexByte(b, '\n'); i >= 0 {
@@ -67,7 +68,10 @@ func nextLine(b []byte) (line, rest []byte) {
 	if n := len(line); n > 0 && line[n-1] == '\r' {
 		line = line[:n-1]
 	}
-	return bytes.TrimPrefix(line, []byte("\uFEFF")), rest
+	if line = jsonscan.TrimBOM(line); jsonscan.SkipSpace(line, 0) == len(line) {
+		return nil, rest
+	}
+	return line, rest
 }
 
 // numbered yields the lines that are not empty, each with its number from 1.
@@ -86,14 +90,9 @@ func numbered(body []byte) iter.Seq2[int, []byte] {
 func checkLines(body []byte) (n int, err error) {
 	var scanner jsonscan.Scanner
 	for number, line := range numbered(body) {
-		if !utf8.Valid(line) {
-			return 0, wire.ErrBadNDJSON.With(
-				"line %d is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1; nothing was "+
-					"appended", number)
-		}
-		if !scanner.Valid(line) {
-			why := json.Unmarshal(line, new(json.RawMessage)) // the scanner does not say
-			return 0, wire.ErrBadNDJSON.With("line %d is not one JSON value: %v; nothing was appended", number, why)
+		if !utf8.Valid(line) || !scanner.Valid(line) {
+			from := body[cap(body)-cap(line):] // line is a slice of body
+			return 0, wire.ErrBadNDJSON.With("line %d %s; nothing was appended", number, diagnose(line, from))
 		}
 		if n++; n > linesMax {
 			return 0, problem.TooLarge.With("more than %d lines", linesMax)
@@ -103,6 +102,28 @@ func checkLines(body []byte) (n int, err error) {
 		return 0, wire.ErrEmptyNDJSON
 	}
 	return n, nil
+}
+
+// diagnose says what is wrong with a line. from is the body from that line on.
+func diagnose(line, from []byte) string {
+	var scanner jsonscan.Scanner
+	from = bytes.TrimLeft(jsonscan.TrimBOM(from), " \t")
+	end := scanner.Skip(from, 0)
+	spansLines := end > 0 && bytes.IndexByte(from[:end], '\n') >= 0
+	const not = "is not one JSON value: "
+	switch {
+	case jsonscan.LooksWide(from):
+		return jsonscan.WideAdvice
+	case !utf8.Valid(line):
+		return "is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1"
+	case spansLines && from[0] == '[':
+		return not + "it begins a JSON array; put each element on a line of its own, as jq -c '.[]' does"
+	case spansLines:
+		return not + "it begins one that takes several lines; put each on one line, as jq -c does"
+	case end > 0 && end < len(from) && from[end] == '\r':
+		return not + "a carriage return alone ends no line; save the file with LF or CRLF"
+	}
+	return fmt.Sprint(not, json.Unmarshal(line, new(json.RawMessage))) // the scanner does not say
 }
 
 func readEnvelopes(body []byte) ([]record.Record, error) {

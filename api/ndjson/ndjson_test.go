@@ -22,7 +22,7 @@ func FuzzNDJSON(f *testing.F) {
 		bad := 0
 		for i, line := range bytes.Split(body, []byte("\n")) {
 			line = bytes.TrimPrefix(line, []byte("\uFEFF"))
-			if line = bytes.TrimSuffix(line, []byte("\r")); len(line) == 0 {
+			if line = bytes.TrimSuffix(line, []byte("\r")); len(bytes.Trim(line, " \t\r")) == 0 {
 				continue
 			}
 			if want = append(want, line); !(json.Valid(line) && utf8.Valid(line)) && bad == 0 {

@@ -44,10 +44,14 @@ type jsonDecoder struct {
 // Decode implements Decoder.
 func (d *jsonDecoder) Decode(b []byte, dst []Value) error {
 	invariant.Spoil(d.text)
+	b = jsonscan.TrimBOM(b)
 	d.message, d.text = b, d.text[:0]
 	d.finds.Begin(dst)
 	i := d.value(b, jsonscan.SkipSpace(b, 0), d.root, 0)
 	if i = jsonscan.SkipSpace(b, i); i != len(b) {
+		if jsonscan.LooksWide(b) {
+			return fmt.Errorf("%w: it %s", ErrUndecodable, jsonscan.WideAdvice)
+		}
 		return fmt.Errorf("%w: not one JSON value", ErrUndecodable)
 	}
 	return nil

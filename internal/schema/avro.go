@@ -121,7 +121,10 @@ func parseAvro(text []byte) (s *avroSchema, err error) {
 	if len(text) > textBytesMax {
 		return nil, errSchemaSize(len(text))
 	}
-	source := lenient(string(text))
+	if jsonscan.LooksWide(text) {
+		return nil, errWide
+	}
+	source := lenient(string(jsonscan.TrimBOM(text)))
 	if err := checkDefaults(source); err != nil {
 		return nil, err
 	}

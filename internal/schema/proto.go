@@ -27,6 +27,8 @@ import (
 	_ "google.golang.org/protobuf/types/known/timestamppb"
 	_ "google.golang.org/protobuf/types/known/typepb"
 	_ "google.golang.org/protobuf/types/known/wrapperspb"
+
+	"ayder/internal/jsonscan"
 )
 
 const (
@@ -66,6 +68,12 @@ func parseProto(s Schema) (p *protoSchema, err error) {
 
 // compileProtoText compiles a .proto file.
 func compileProtoText(text string) ([]*descriptorpb.FileDescriptorProto, error) {
+	if jsonscan.LooksWide([]byte(text)) {
+		return nil, errWide
+	}
+	if !strings.Contains(text, "\n") { // or the first comment would swallow the rest
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
 	if err := checkProtoShape(text); err != nil {
 		return nil, err
 	}

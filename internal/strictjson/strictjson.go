@@ -41,11 +41,14 @@ type Options struct {
 // Decode is the package's Decode with these options.
 func (o Options) Decode(body []byte, into any) error {
 	d := decoder{Options: o}
+	body = jsonscan.TrimBOM(body)
 	text := bytes.TrimSpace(body)
 	var problem string
 	switch {
 	case len(body) == 0:
 		problem = "is empty"
+	case jsonscan.LooksWide(body):
+		problem = jsonscan.WideAdvice
 	case !utf8.Valid(body):
 		problem = "is not UTF-8"
 	case !d.scan.Valid(body):

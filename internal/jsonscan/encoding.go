@@ -1,0 +1,28 @@
+package jsonscan
+
+import "bytes"
+
+// TrimBOM removes the byte order mark that Windows programs put before UTF-8.
+func TrimBOM(b []byte) []byte {
+	if len(b) >= 3 && string(b[:3]) == "\uFEFF" {
+		return b[3:]
+	}
+	return b
+}
+
+// WideAdvice ends a sentence about a text that LooksWide.
+const WideAdvice = "is not UTF-8 but looks like UTF-16 or UTF-32: save it as UTF-8"
+
+// LooksWide guesses whether a text is UTF-16 or UTF-32: by its byte order mark, or by the zero bytes between its first
+// letters. No valid JSON looks so.
+func LooksWide(b []byte) bool {
+	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
+		return true
+	}
+	b = bytes.TrimPrefix(b, []byte("\uFFFD\uFFFD")) // what tools like jq make of the mark
+	if len(b) < 8 {
+		return false
+	}
+	even, odd := b[0]|b[2]|b[4]|b[6], b[1]|b[3]|b[5]|b[7]
+	return (even == 0) != (odd == 0)
+}
