@@ -60,7 +60,7 @@ paths:
         - $ref: '#/components/parameters/expected_offset'
         - name: envelope
           in: query
-          description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request
+          description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the lines of `kcat -J` are accepted, and their topic, partition and offset ignored
           schema: {type: boolean, default: false}
       requestBody: {description: 'one JSON value a line, in UTF-8; may be compressed, `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
       responses:
@@ -486,7 +486,7 @@ paths:
               required: [topics]
               properties:
                 member: {$ref: '#/components/schemas/Name', description: 'omitted: a new one is given'}
-                topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: they need not exist yet}
+                topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: 'they need not exist yet. All members of a group read at most 64 between them; more is 409 `limit_reached`'}
                 session_ms: {type: integer, minimum: 1000, maximum: 300000, default: 10000}
       responses:
         '200': {description: A member, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
