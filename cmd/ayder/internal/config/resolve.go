@@ -38,7 +38,16 @@ func (c *Config) Resolve() error {
 		c.checkTokens(),
 		c.checkOrigins(),
 		c.checkSizes(),
+		c.checkGroupRetention(),
 	)
+}
+
+// checkGroupRetention catches days or hours given without a unit, which would wipe all offsets at once.
+func (c *Config) checkGroupRetention() error {
+	if c.GroupRetention > 0 && c.GroupRetention < 1000*millisecond {
+		return fmt.Errorf("group-retention is %v: want 0 or at least 1s, such as 168h", c.GroupRetention)
+	}
+	return nil
 }
 
 // resolveListen settles the address of plain HTTP.
