@@ -55,6 +55,11 @@ func TestSchemasAndMessagesAsPeopleSaveThem(t *testing.T) {
 		f.refused("POST", "/broker/schemas", "{"+schema(kind, "\xff\xfe"+asUTF16(text))+"}").
 			want(t, kind, 400, "bad_schema", "UTF-16")
 	}
+	f.call("POST", "/broker/topics/wide/produce", asUTF16(`{"a":7}`))
+	_, m := f.call("POST", "/broker/query", `{"source":{"topic":"wide"}}`)
+	if !strings.Contains(fmt.Sprint(m), "UTF-16") {
+		t.Error(m)
+	}
 	for _, decode := range decodes {
 		status, m := f.call("POST", "/broker/query", `{"source":{"topic":"t","decode":{"encoding":"json",`+decode+`}}}`)
 		if status != 200 || !strings.Contains(fmt.Sprint(m["rows"]), "a:7") {

@@ -266,7 +266,7 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 		w.join("g", fmt.Sprintf("m%03d", i), "t")
 	}
 	_, err := w.coordinator().JoinGroup(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}})
-	if err != ErrMemberLimit {
+	if !errors.Is(err, ErrMemberLimit) {
 		t.Fatal(err)
 	}
 	w.join("g", "m000", "u") // who is in already may change

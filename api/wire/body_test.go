@@ -117,7 +117,7 @@ func compare(t *testing.T, body []byte, err error, got, reference any) {
 		}
 		return
 	}
-	d := json.NewDecoder(bytes.NewReader(body))
+	d := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body, []byte("\uFEFF"))))
 	d.DisallowUnknownFields()
 	if err := d.Decode(reference); err != nil {
 		t.Fatalf("%q: accepted, encoding/json says %v", body, err)

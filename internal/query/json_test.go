@@ -175,7 +175,7 @@ func FuzzJSONDecoder(f *testing.F) {
 		paths := []Path{path, path[:1], append(path[:len(path):len(path)], "a"), {"b", "a"}, {"a"}, {"0"}, {}}
 		dst := make([]Value, len(paths))
 		taken := JSONFormat().NewDecoder(paths).Decode(b, dst) == nil
-		if taken != json.Valid(b) {
+		if b = bytes.TrimPrefix(b, []byte("\uFEFF")); taken != json.Valid(b) {
 			t.Fatalf("%q: taken %v", b, taken)
 		}
 		if !taken || !utf8.Valid(b) {

@@ -96,6 +96,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
+		body = []byte(strings.TrimLeft(string(body), "\uFEFF")) // which encoding/json refuses
 		err := checkLikeEncodingJSON(t, body)
 		if err == nil {
 			return
