@@ -6,40 +6,55 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker/problem"
+	"ayder/httpparse"
 	"ayder/internal/auth"
 )
 
-// authorize checks the request's token against the route. The outcome of the last check is kept
-// per connection: a producer sends the same token with every request.
+// authorize checks the request's token or ticket against the route.
 func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
-	if r.role == 0 {
+	if r.role == 0 && !r.is(anyToken) {
 		return nil, nil
 	}
-	c, tokens := x.conn, l.server.options.Tokens.Load()
-	scope := (*auth.Scope)(nil)
-	if c.loop == l && c.tokens == tokens && len(x.req.Authorization) > 0 &&
-		bytes.Equal(c.authorization, x.req.Authorization) {
-		scope = c.scope
-	} else {
-		var err error
-		if scope, err = tokens.Check(x.req.Authorization); err != nil {
-			l.counters.AuthFailures.Add(1)
-			return nil, wire.ErrUnauthorized.With("%v", err)
+	scope, err := l.authenticate(x)
+	switch {
+	case err != nil:
+		e := wire.ErrUnauthorized.With("%v", err)
+		if !fromBrowser(x.req) { // wget and Java send a password only when asked; a browser would open a dialog
+			e.Header += "WWW-Authenticate: Basic realm=\"ayder\"\r\n"
 		}
-		if c.loop == l {
-			c.tokens, c.scope = tokens, scope
-			c.authorization = append(c.authorization[:0], x.req.Authorization...)
-		}
+		err = e
+	case !scope.Allows(r.role):
+		err = problem.Forbidden.With("the token has not the role %s", r.role)
+	case r.is(global) && scope.Restricted():
+		err = problem.Forbidden.With("the token is for names with a prefix; this call concerns all")
+	default:
+		return scope, nil
 	}
-	if !scope.Allows(r.role) {
-		l.counters.AuthFailures.Add(1)
-		return nil, problem.Forbidden.With("the token has not the role %s", r.role)
+	l.counters.AuthFailures.Add(1)
+	return nil, err
+}
+
+// authenticate remembers its last result per connection: a producer sends the same token with every request.
+func (l *loop) authenticate(x *exchange) (*auth.Scope, error) {
+	c, tokens, field := x.conn, l.server.options.Tokens.Load(), x.req.Authorization
+	if query, ticket := x.splitTicket(); ticket != nil {
+		return x.checkTicket(tokens, query, ticket)
 	}
-	if r.is(global) && scope.Restricted() {
-		l.counters.AuthFailures.Add(1)
-		return nil, problem.Forbidden.With("the token is for names with a prefix; this call concerns all")
+	if c.loop == l && c.tokens == tokens && len(field) > 0 && bytes.Equal(c.authorization, field) {
+		return c.scope, nil
 	}
-	return scope, nil
+	scope, err := tokens.Check(field)
+	if err == nil && c.loop == l {
+		c.tokens, c.scope, c.authorization = tokens, scope, append(c.authorization[:0], field...)
+	}
+	return scope, err
+}
+
+// fromBrowser needs several signs: Origin is missing within one site, Sec-Fetch-Site on plain HTTP, and PowerShell
+// calls itself Mozilla too.
+func fromBrowser(req *httpparse.Request) bool {
+	return req.Origin != nil || req.Lookup("sec-fetch-site") != nil ||
+		bytes.HasPrefix(req.Lookup("user-agent"), []byte("Mozilla/")) && req.Lookup("accept-language") != nil
 }
 
 // limitRate takes the request, which is executed for the first time, off its token's limits.
@@ -69,7 +84,7 @@ func (l *loop) checkTokens() {
 
 // revoked tells whether the present tokens would refuse the stream's request.
 func (s *stream) revoked() bool {
-	l, x := s.conn.loop, &exchange{conn: s.conn, head: s.head}
+	l, x := s.conn.loop, &exchange{conn: s.conn, head: s.head, owned: true}
 	l.decode(x)
 	return l.resolve(x) != nil
 }

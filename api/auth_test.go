@@ -30,6 +30,9 @@ func TestAuthOfEveryRoute(t *testing.T) {
 	eachRoute(func(r *route, path, body string) {
 		path = withQuery(path)
 		method, what := r.method.String(), r.method.String()+" "+path
+		if r.is(anyToken) {
+			r.role = auth.Read // which the URL in its body needs
+		}
 		again := func() { // what a deletion has taken away
 			if r.method == httpparse.DELETE {
 				f.call("POST", "/broker/topics", goodBodies["/broker/topics"])

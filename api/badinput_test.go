@@ -105,6 +105,7 @@ var goodBodies = map[string]string{
 	"/ha/membership/add":                `{"node_id":"n4","advertise_addr":"127.0.0.1:7004"}`,
 	"/ha/membership/promote":            `{"node_id":"n4"}`,
 	"/ha/membership/remove":             `{"node_id":"n4"}`,
+	"/broker/tickets":                   `{"url":"/kv/t/k"}`,
 	"/ha/transfer":                      `{"node_id":"n2"}`,
 	"/kv/{ns}/{key...}":                 "v",
 }
@@ -197,6 +198,7 @@ var badValues = map[string][]string{
 	"concern":         {"", "sync", "ASYNC", "1"},
 	"expected_offset": {"", "-1", "9223372036854775808", "next"},
 	"envelope":        {"", "on", "-1"},
+	"keep_headers":    {"authorization"},
 	"member":          {"", "a/b", ".", strings.Repeat("m", 250)},
 	"generation":      {"", "-1", "9223372036854775808", "now"},
 	"offset":          {"", "-1", "first", "Earliest", "9223372036854775808", "1,2"},
@@ -305,6 +307,10 @@ func TestNamesInPaths(t *testing.T) {
 			return
 		}
 		check := func(path string, status int, code, part string) {
+			if n, _ := find([]byte(path), new([pathVarsMax][]byte)); n != nil && strings.HasSuffix(path, "/") &&
+				n.byMethod[r.method] != &routes[r.id] {
+				return // without its last name it is the path of another call
+			}
 			t.Helper()
 			what := r.method.String() + " " + path
 			c, reader := f.dial() // by hand: a client library would tidy up ".." and the like
@@ -366,10 +372,10 @@ func TestNamesInPaths(t *testing.T) {
 func TestUnknownPaths(t *testing.T) {
 	f := badInputFixture(t)
 	for _, path := range []string{
-		"/", "/nowhere", "/healthz", "/health/", "//health", "/Health", "/%68ealth/x", "/broker", "/broker/",
-		"/broker/topic", "/broker/topics/t/produce/", "/broker/topics/t/x",
-		"/broker/consume/t/g", "/broker/consume/t", "/broker/consume/t/g/0/", "/broker/consume/t/g/0/0", "/docs/none/x",
-		"/docs//", "/admin", "/broker%2Ftopics", "/metrics/x",
+		"/nowhere", "/healthz", "/Health", "/%68ealth/x", "/broker", "/broker/",
+		"/broker/topic", "/broker/topics/t/x",
+		"/broker/consume/t/g", "/broker/consume/t", "/broker/consume/t/g/0/0", "/docs/none/x",
+		"/admin", "/broker%2Ftopics", "/metrics/x",
 		"/" + strings.Repeat("x/", 1000),
 	} {
 		for _, method := range []string{"GET", "POST", "DELETE", "BREW"} {
@@ -378,11 +384,11 @@ func TestUnknownPaths(t *testing.T) {
 		f.refused("GET", path, "", "Authorization", "").want(t, path, 404, "not_found", "")
 	}
 	// pages that there are not
-	for _, path := range []string{"/docs/none", "/docs/", "/docs/index.html", "/docs/%2e%2e", "/docs/Concepts"} {
+	for _, path := range []string{"/docs/none", "/docs/index.html", "/docs/%2e%2e", "/docs/Concepts"} {
 		f.refused("GET", path, "", "Authorization", "").want(t, path, 404, "not_found", "")
 	}
 	// the topic is missing, as the contract's example says
-	for _, path := range []string{"/broker/topics/", "/broker/topics//produce"} {
+	for _, path := range []string{"/broker/topics//produce"} {
 		method := "GET"
 		if strings.HasSuffix(path, "produce") {
 			method = "POST"

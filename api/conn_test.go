@@ -362,7 +362,7 @@ func TestClientGoneWhileParked(t *testing.T) {
 			t.Fatal(status, body)
 		}
 		fmt.Fprint(c, get("/health"))
-		if _, body := answer(t, r, "GET"); body != `{"ok":true}` {
+		if _, body := answer(t, r, "GET"); body != `{"ok":true}`+"\n" {
 			t.Fatal(body)
 		}
 		waitFor(t, "the connections to be forgotten", func() bool { return f.net.Conns() == 1 })

@@ -61,7 +61,7 @@ func TestConsoleFiles(t *testing.T) {
 		t.Error(status, h)
 	}
 	for _, path := range []string{
-		"/console/none.js", "/console/..%2Fconsole.go", "/console/", "/console/assets/app.js", "/console/%ff",
+		"/console/none.js", "/console/..%2Fconsole.go", "/console/assets/app.js", "/console/%ff",
 	} {
 		status, body, _ := read("GET", path, "Accept", "*/*")
 		if status != 404 || !strings.Contains(body, "not_found") {

@@ -68,7 +68,7 @@ func pageOf(values []string, offset, limit int) string {
 		messages = append(messages, fmt.Sprintf(`{"offset":%d,"partition":0,"value_b64":"%s","key_b64":null}`, i,
 			base64.StdEncoding.EncodeToString([]byte(values[i]))))
 	}
-	return fmt.Sprintf(`{"messages":[%s],"count":%d,"next_offset":%d,"committed_offset":0,"truncated":%t}`,
+	return fmt.Sprintf(`{"messages":[%s],"count":%d,"next_offset":%d,"committed_offset":0,"truncated":%t}`+"\n",
 		strings.Join(messages, ","), end-offset, end, end < len(values))
 }
 

@@ -18,14 +18,8 @@ type corsLines struct {
 	lines   []string
 }
 
-// corsExposed are the answer's fields that a page may read besides the harmless ones.
-const corsExposed = "Access-Control-Expose-Headers: " +
-	"Ayder-Next-Offset, ETag, Link, Location, Retry-After, Server-Timing\r\n"
-
-// corsRequest are the request's fields that a page may set; those that a message's headers come in besides.
-var corsRequest = []string{
-	"Accept", "Authorization", "Content-Encoding", "Content-Type", "If-Match", "If-None-Match", "Last-Event-ID",
-}
+// corsExposed lets a page read every field of an answer. The wildcard holds because credentials are not allowed.
+const corsExposed = "Access-Control-Expose-Headers: *\r\n"
 
 // newCORS reads a list of origins, joined by commas. An empty one means no CORS.
 func newCORS(list string) (c corsLines) {
@@ -75,37 +69,21 @@ func (c *corsLines) header(origin uint8) string {
 	return c.lines[origin]
 }
 
-// preflight is what OPTIONS answers besides Allow and the lines of every answer.
+// preflight is what OPTIONS answers besides Allow and the lines of every answer. A page of an allowed origin may send
+// any field; they are named, because a wildcard would not cover Authorization.
 func (c *corsLines) preflight(n *node, req *httpparse.Request) string {
 	if len(c.lines) == 0 || len(c.lines) > 1 && c.of(req) == 0 {
 		return ""
 	}
-	return "Access-Control-Allow-Methods: " + n.allow +
-		"\r\nAccess-Control-Allow-Headers: " + strings.Join(corsRequest, ", ") +
-		messageFields(req.Lookup("access-control-request-headers")) +
-		"\r\nAccess-Control-Max-Age: 600\r\n"
-}
-
-// messageFields are those of the fields asked for that carry a message's headers, X-Ayder-H- or ce-anything: they
-// cannot be named in advance.
-func messageFields(asked []byte) string {
-	var b strings.Builder
-	for name := range bytes.SplitSeq(asked, []byte(",")) {
-		name = bytes.TrimSpace(name)
-		if (isFieldOf(name, headerPrefix) || isFieldOf(name, eventPrefix)) && isToken(name) {
-			b.WriteString(", ")
-			b.Write(name)
+	allowed := []byte("Authorization")
+	for name := range bytes.SplitSeq(req.Lookup("access-control-request-headers"), []byte(",")) {
+		if name = bytes.TrimSpace(name); len(name) > 0 && isToken(name) && !httpparse.EqualFold(name, "authorization") {
+			allowed = append(append(allowed, ", "...), name...)
 		}
 	}
-	return b.String()
+	return "Access-Control-Allow-Methods: " + n.allow + "\r\nAccess-Control-Allow-Headers: " + string(allowed) +
+		"\r\nAccess-Control-Max-Age: 600\r\n"
 }
-
-func isFieldOf(name []byte, prefix string) bool {
-	return len(name) > len(prefix) && httpparse.HasPrefixFold(name, prefix)
-}
-
-// eventPrefix is what the fields with an event's attributes begin with.
-const eventPrefix = "ce-"
 
 // isToken tells whether name can be a field's name (RFC 9110 section 5.6.2).
 func isToken(name []byte) bool {

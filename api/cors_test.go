@@ -18,7 +18,7 @@ func TestCORSWithSeveralOrigins(t *testing.T) {
 			t.Errorf("%s: %v", what, h)
 		}
 		exposed := h.Get("Access-Control-Expose-Headers")
-		if (exposed != "") != (origin != "") || origin != "" && !strings.Contains(exposed, "ETag") {
+		if (exposed == "*") != (origin != "") {
 			t.Errorf("%s: exposes %q", what, exposed)
 		}
 		if h["Access-Control-Allow-Credentials"] != nil {
@@ -51,20 +51,12 @@ func TestCORSWithSeveralOrigins(t *testing.T) {
 
 func TestPreflightNamesWhatMayBeSent(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.CORSOrigin = "*" })
-	asked := "authorization,content-type, x-ayder-h-trace-id ,X-Ayder-H-B,x-ayder-h-,x-other,cookie,last-event-id," +
-		"ce-id,CE-Comexampleext,ce-,certain"
+	asked := "authorization,cache-control, traceparent ,,X-Ayder-H-B,ce-id"
 	_, _, h := f.raw("OPTIONS", "/broker/topics/t/produce", "", "Origin", "https://x", "Access-Control-Request-Method",
 		"POST", "Access-Control-Request-Headers", asked)
-	want := "Accept, Authorization, Content-Encoding, Content-Type, If-Match, If-None-Match, Last-Event-ID, " +
-		"x-ayder-h-trace-id, X-Ayder-H-B, ce-id, CE-Comexampleext"
+	want := "Authorization, cache-control, traceparent, X-Ayder-H-B, ce-id"
 	if got := h.Get("Access-Control-Allow-Headers"); got != want {
 		t.Errorf("allowed headers %q, want %q", got, want)
-	}
-	_, _, h = f.raw("GET", "/cloudevents/t", "", "Origin", "https://x")
-	for _, name := range []string{"Ayder-Next-Offset", "Link"} { // where a reader of events goes on
-		if !strings.Contains(h.Get("Access-Control-Expose-Headers"), name) {
-			t.Errorf("a page may not read %s", name)
-		}
 	}
 	c, r := f.dial() // a name that is none does not get into the answer
 	fmt.Fprint(c, "OPTIONS /health HTTP/1.1\r\nHost: x\r\nOrigin: https://x\r\n"+

@@ -130,7 +130,8 @@ func (l *loop) dispatch(x *exchange) (reply, error) {
 	if x.route == nil {
 		return reply{status: 204, header: x.conn.preflight}, nil
 	}
-	if err := l.parseQuery(&x.args, x.req.Query, x.route.params); err != nil {
+	query, _ := x.splitTicket()
+	if err := l.parseQuery(&x.args, query, x.route.params); err != nil {
 		return reply{}, err
 	}
 	if x.args.timing {

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"bytes"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -63,7 +65,8 @@ func checkFind(t *testing.T, l *loop, path []byte) {
 			matching = append(matching, routes[i].path)
 		}
 	}
-	if (n != nil) != (len(matching) > 0) {
+	lenient := slices.Contains(segments, "") || bytes.ContainsRune(path, '%')
+	if n == nil && len(matching) > 0 || n != nil && len(matching) == 0 && !lenient {
 		t.Fatalf("%q: found %v, matching are %q", path, n != nil, matching)
 	}
 	if n == nil {

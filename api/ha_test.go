@@ -305,7 +305,7 @@ func TestMembership(t *testing.T) {
 	} {
 		path := strings.Replace("/ha/membership/"+tt.path, "/membership/..", "", 1)
 		status, text, _ := f.raw("POST", path, tt.body)
-		if status != 200 || string(text) != tt.answer {
+		if status != 200 || string(text) != tt.answer+"\n" {
 			t.Errorf("%s %s: %d %s", path, tt.body, status, text)
 		}
 		f.cluster.set(func(c *fakeCluster) {

@@ -221,7 +221,7 @@ func TestReadsOfAFollower(t *testing.T) {
 	f.foreign(other.create(t, "t", 2), other.produce(t, "t", "theirs", ""))
 	for _, path := range []string{"/broker/consume/t/g/0", "/broker/topics", "/broker/topics/t"} {
 		status, text, _ := f.raw("GET", path, "")
-		if status != 200 || !strings.HasSuffix(string(text), `,"role":"follower"}`) ||
+		if status != 200 || !strings.HasSuffix(string(text), `,"role":"follower"}`+"\n") ||
 			strings.Contains(string(text), `"count":0`) {
 			t.Errorf("%s: %d %s", path, status, text)
 		}

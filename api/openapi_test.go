@@ -98,6 +98,7 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 func paramNames(set param) (names []string) {
 	for _, name := range []string{
 		"partition", "key", "idempotency_key", "timeout_ms", "timing", "ts_ms", "concern", "expected_offset",
+		"keep_headers",
 		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
 		"ttl_ms", "raw", "prefix", "after", "watch",
 		"member", "generation", "token", "cursor", "cursor0", "pageSizeHint", "stream", "n", "headers", "dedupe",

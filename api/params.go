@@ -24,6 +24,7 @@ const (
 	pTime
 	pConcern
 	pExpected
+	pKeepHeaders
 	pEnvelope
 	pOffset
 	pLimit
@@ -52,7 +53,7 @@ const (
 
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
-	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected
+	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pKeepHeaders
 	lineParams    = produceParams | pEnvelope
 	feedParams    = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
 		pConsistency
@@ -137,6 +138,8 @@ func paramOf(name []byte) param {
 		return pConcern
 	case "expected_offset":
 		return pExpected
+	case "keep_headers":
+		return pKeepHeaders
 	case "envelope":
 		return pEnvelope
 	case "offset":
@@ -266,6 +269,8 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		ok = string(v) == "leader"
 	case pExpected:
 		a.expected, ok = parseUint(v, 1<<63-1)
+	case pKeepHeaders: // never the token: every reader of the topic would have it
+		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax && !listHas(v, []byte("authorization"))
 	case pEnvelope:
 		a.envelope, ok = parseBool(v)
 	case pOffset:

@@ -9,6 +9,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/httpparse"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -158,16 +159,19 @@ func (a *args) eventTime(to broker.Appender) uint64 {
 
 const headerPrefix = "x-ayder-h-"
 
-// requestMessage is a message with the request's key, and its X-Ayder-H- fields as headers.
+// requestMessage is a message with the request's key. Its headers are the X-Ayder-H- fields, and the first of each
+// field that keep_headers names.
 func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 	s.headers = s.headers[:0]
 	n := 0
 	for i := range x.req.Fields {
 		f := &x.req.Fields[i]
-		if !isFieldOf(f.Name, headerPrefix) {
+		name := f.Name
+		if isFieldOf(name, headerPrefix) {
+			name = name[len(headerPrefix):]
+		} else if !x.args.has(pKeepHeaders) || !listHas(x.args.headers, name) || hasHeader(s.headers, name) {
 			continue
 		}
-		name := f.Name[len(headerPrefix):]
 		if n++; n > wire.HeadersMax || len(name) > record.HeaderNameMax {
 			return nil, wire.ErrBadHeader
 		}
@@ -178,6 +182,20 @@ func (s *scratch) requestMessage(x *exchange) (*record.Record, error) {
 	}
 	s.message = record.Record{HasKey: x.args.has(pKey), Key: x.args.key, Headers: s.headers}
 	return &s.message, nil
+}
+
+func isFieldOf(name []byte, prefix string) bool {
+	return len(name) > len(prefix) && httpparse.HasPrefixFold(name, prefix)
+}
+
+// listHas tells whether names joined by commas include this one, in any case.
+func listHas(list, name []byte) bool {
+	for one := range bytes.SplitSeq(list, []byte(",")) {
+		if bytes.EqualFold(bytes.TrimSpace(one), name) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasHeader tells whether the encoded headers have one of this name, in any case as HTTP has it: a consumer

@@ -215,7 +215,7 @@ func TestQueryOfLargeMessages(t *testing.T) {
 		if status, text := answer(t, r, "POST"); status != 200 || !json.Valid([]byte(text)) || len(text) < 13_000_000 {
 			t.Fatalf("%d with %d bytes", status, len(text))
 		}
-		if status, text := answer(t, r, "GET"); status != 200 || text != `{"ok":true}` {
+		if status, text := answer(t, r, "GET"); status != 200 || text != `{"ok":true}`+"\n" {
 			t.Fatal(status, text)
 		}
 	}

@@ -102,7 +102,7 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 			what := r.method.String() + " " + path + " " + body
 			status, text := f.untouched(r.method.String(), path, body, "Authorization", "Bearer narrow")
 			if status >= 400 && strings.Contains(text, `\"t\"`) && !strings.Contains(body, `"t"`) &&
-				!strings.Contains(r.path, "{topic}") && !strings.Contains(r.path, "{ns}") {
+				!strings.Contains(r.path, "{topic}") && !strings.Contains(r.path, "{ns}") && !r.is(anyToken) {
 				t.Errorf("%s: %s tells a name", what, text)
 			}
 			if now := foreign(); now != was {

@@ -18,6 +18,14 @@ type reply struct {
 	later       bool   // an ack, another goroutine or another loop will answer
 }
 
+// ending follows the body. JSON ends with a newline, so that a shell's prompt does not stick to it.
+func (r *reply) ending() string {
+	if n := len(r.body); n > 0 && r.body[n-1] != '\n' && (r.contentType == "" || r.contentType == cloudBatchType) {
+		return "\n"
+	}
+	return ""
+}
+
 // finish renders an answer, records its timings and sends it, or takes it to the loop that owns
 // the connection. durable is when its batch became durable, 0 if it waited for none.
 func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
@@ -73,7 +81,7 @@ func (l *loop) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
 		buf = slices.Concat(l.body, r.body)
 	}
 	c.endIdleWait()
-	c.net.SetBuffer(buf)
+	c.net.SetBuffer(append(buf, r.ending()...))
 	l.noteUnread(c, len(r.body))
 	c.answered(m.flags&wantsClose != 0)
 }
@@ -82,7 +90,7 @@ func (l *loop) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
 func (l *loop) render(dst []byte, m *meta, durable int64, r *reply) []byte {
 	dst = l.renderHead(dst, m, durable, r)
 	if m.flags&isHead == 0 {
-		dst = append(dst, r.body...)
+		dst = append(append(dst, r.body...), r.ending()...)
 	}
 	return dst
 }
@@ -122,7 +130,7 @@ func appendContent(dst []byte, r *reply) []byte {
 		dst = append(dst, r.contentType...)
 		dst = append(dst, "\r\nContent-Length: "...)
 	}
-	dst = strconv.AppendInt(dst, int64(len(r.body)), 10)
+	dst = strconv.AppendInt(dst, int64(len(r.body)+len(r.ending())), 10)
 	return append(dst, '\r', '\n')
 }
 

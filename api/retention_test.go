@@ -256,7 +256,7 @@ func TestRetention(t *testing.T) {
 		}
 		set := func(body, want string) {
 			t.Helper()
-			if status, text, _ := f.raw("POST", "/broker/retention", body); status != 200 || string(text) != want {
+			if status, text, _ := f.raw("POST", "/broker/retention", body); status != 200 || string(text) != want+"\n" {
 				t.Fatalf("%d %s, want %s", status, text, want)
 			}
 		}

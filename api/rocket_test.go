@@ -45,7 +45,7 @@ func TestRocketMessagesAreAnsweredFromMemory(t *testing.T) {
 				status, text, _ := f.raw("POST",
 					fmt.Sprintf("/broker/topics/r/produce-ndjson?partition=%d", p), "1\n2\n")
 				want := fmt.Sprintf(`{"ok":true,"first_offset":5,"count":2,"partition":%d,%s}`, p, rocketAnswer)
-				if status != 200 || string(text) != want {
+				if status != 200 || string(text) != want+"\n" {
 					t.Fatalf("%d %s, want %s", status, text, want)
 				}
 				_, page := f.call("GET", fmt.Sprintf("/broker/consume/r/g/%d?offset=3", p), "")

@@ -60,6 +60,8 @@ func compile(routes []route) *node {
 
 func (n *node) child(seg string) *node {
 	switch {
+	case seg == "":
+		return n
 	case strings.HasSuffix(seg, "...}"):
 		if n.rest == nil {
 			n.rest = &node{}
@@ -93,38 +95,49 @@ func (n *node) add(m httpparse.Method, r *route) {
 }
 
 // find walks the path. vars are the segments that stood for a {variable}, undecoded.
+//
+// It skips a slash too many, but not where a variable belongs: a script whose variable is empty must get an error and
+// not another call.
 func find(path []byte, vars *[pathVarsMax][]byte) (n *node, nvars int) {
 	if len(path) == 0 || path[0] != '/' {
 		return nil, 0
 	}
-	n = root
-	for len(path) > 0 && n != nil {
-		path = path[1:]
-		seg, all := path, path
-		if i := bytes.IndexByte(path, '/'); i >= 0 {
-			seg, path = path[:i], path[i:]
-		} else {
-			path = nil
-		}
-		if next := n.literal[string(seg)]; next != nil {
+	for n = root; len(path) > 0; {
+		all := path[1:]
+		seg, _, _ := bytes.Cut(all, []byte("/"))
+		path = all[len(seg):]
+		switch next := n.literalChild(seg); {
+		case next != nil:
 			n = next
 			continue
-		}
-		switch {
-		case n.variable != nil:
-			n = n.variable
 		case n.rest != nil:
 			n, seg, path = n.rest.end(all)
+		case len(seg) == 0 && (n.variable == nil || len(path) == 0 && n.byMethod != nil):
+			continue
+		case n.variable != nil:
+			n = n.variable
 		default:
 			return nil, 0
 		}
 		vars[nvars] = seg
 		nvars++
 	}
-	if n == nil || n.byMethod == nil {
+	if n.byMethod == nil {
 		return nil, 0
 	}
 	return n, nvars
+}
+
+// literalChild also finds a segment whose letters are percent-encoded (RFC 3986 section 6.2.2.2).
+func (n *node) literalChild(seg []byte) *node {
+	if next := n.literal[string(seg)]; next != nil || n.literal == nil {
+		return next
+	}
+	decoded, err := httpparse.UnescapePath(nil, seg)
+	if err != nil {
+		return nil
+	}
+	return n.literal[string(decoded)]
 }
 
 // end is where the rest of a path leads, by its last segment, and what of it the variable stands for. The segment is

@@ -34,6 +34,7 @@ func table() []route {
 		hot("DELETE /kv/{ns}/{key...}", kvDelete, write, leader, kvWriteParams, pipelined),
 		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, linearizable, pConsistency),
 		hot("GET /kv/{ns}", kvList, read, linearizable, pPrefix|pLimit|pAfter|pWatch|pConsistency),
+		hot("POST /broker/tickets", issueTicket, anybody, anywhere, 0, anyToken),
 		hot("GET /health", health, anybody, anywhere, 0),
 
 		offLoop("POST /broker/topics", plain.CreateTopic, admin, leader, 0),
@@ -73,6 +74,7 @@ func table() []route {
 		offLoop("GET /docs", plain.DocsPage, anybody, anywhere, 0),
 		offLoop("GET /docs/{page}", plain.DocsPage, anybody, anywhere, 0),
 		offLoop("GET /docs/errors", plain.DocsErrors, anybody, anywhere, 0),
+		offLoop("GET /", plain.Home, anybody, anywhere, 0),
 		offLoop("GET /console", plain.Console, anybody, anywhere, 0),
 		offLoop("GET /console/{file}", plain.Console, anybody, anywhere, 0),
 	}
@@ -101,6 +103,7 @@ const (
 	global    trait = 1 << iota // a token that reaches only names with a prefix does not suffice
 	gzipped                     // the body may be compressed
 	pipelined                   // it may run while its connection is owed earlier answers; every hot write is
+	anyToken                    // it needs a token, though no role
 	plainLane
 )
 

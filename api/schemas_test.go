@@ -78,7 +78,7 @@ func TestSchemaRefusals(t *testing.T) {
 	for _, path := range []string{"0", "1", "4294967295"} {
 		f.refused("GET", "/broker/schemas/"+path, "").want(t, path, 404, "unknown_schema", path)
 	}
-	for _, path := range []string{"x", "-1", "4294967296", ""} {
+	for _, path := range []string{"x", "-1", "4294967296"} {
 		f.refused("GET", "/broker/schemas/"+path, "").want(t, path, 400, "bad_parameter", "")
 	}
 	_, m := f.call("GET", "/broker/schemas", "")

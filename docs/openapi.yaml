@@ -10,7 +10,8 @@ info:
     that names them. `HEAD` works wherever `GET` does, `OPTIONS` everywhere. A request that breaks
     HTTP's framing or limits is answered 400, 408, 413, 414, 431, 501 or 505 and the connection is closed.
 
-    A token whose limits are used up is answered 429 with `Retry-After`. With `--cors-origin` web pages of those origins may call.
+    A token whose limits are used up is answered 429 with `Retry-After`. With `--cors-origin` web pages of those origins may call,
+    with any request header. JSON answers end with a newline. A doubled or trailing slash is ignored, except in keys and where a name belongs.
   license: {name: MIT, identifier: MIT}
 servers:
   - url: http://127.0.0.1:1109
@@ -39,6 +40,7 @@ paths:
         - $ref: '#/components/parameters/ts_ms'
         - $ref: '#/components/parameters/concern'
         - $ref: '#/components/parameters/expected_offset'
+        - $ref: '#/components/parameters/keep_headers'
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
@@ -58,6 +60,7 @@ paths:
         - $ref: '#/components/parameters/ts_ms'
         - $ref: '#/components/parameters/concern'
         - $ref: '#/components/parameters/expected_offset'
+        - $ref: '#/components/parameters/keep_headers'
         - name: envelope
           in: query
           description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the lines of `kcat -J` are accepted, and their topic, partition and offset ignored
@@ -987,6 +990,38 @@ paths:
             application/zeh-v1: {schema: {type: string}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/tickets:
+    post:
+      summary: Sign a URL for a client that cannot send a token
+      description: |
+        The answer's `url` has one more parameter, `ticket`, which must stay the last. It stands in for the caller's token in requests with exactly
+        this method, path and query, on every node, until it expires or the token is removed. A stream that is open outlasts the expiry.
+        Reads with `GET` and writes of messages and keys take tickets. Any token may ask, for what it may do itself.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [url]
+              properties:
+                url: {type: string, description: 'path and query, percent-encoded'}
+                method: {enum: [GET, POST, PUT, DELETE], default: GET}
+                ttl_ms: {type: integer, minimum: 0, default: 600000, description: '0: no expiry'}
+      responses:
+        '200':
+          description: The signed URL
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, url, expires_ms]
+                properties:
+                  ok: {const: true}
+                  url: {type: string}
+                  expires_ms: {type: [integer, 'null']}
+        default: {$ref: '#/components/responses/Error'}
   /health:
     get:
       summary: The process can serve
@@ -1139,6 +1174,13 @@ paths:
       responses:
         '200': {description: A page, content: {text/html: {}}}
         '304': {description: '`If-None-Match` names the `ETag` that it has'}
+  /:
+    get:
+      summary: Leads to the console
+      security: []
+      responses:
+        '307': {description: 'To `/console`'}
+        default: {$ref: '#/components/responses/Error'}
   /console:
     get:
       summary: The web console
@@ -1172,6 +1214,7 @@ components:
     if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or with `*` not exist; else 412 `precondition_failed` with `current`', schema: {type: string}}
     idempotency_key: {name: idempotency_key, in: query, description: 'the same key within the window returns the first answer''s offset. Each partition knows its own keys: without `partition` and `key` this one decides which it is, so a request that is sent again finds its first try as long as the topic has as many partitions', schema: {type: string, minLength: 1, maxLength: 512}}
     timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; then 200 with `synced:false` and `batch_id:0` (the write goes on). 0 answers at once. Omitted: wait, then 504. A write that the log has no room for in this time is refused with 503 and not stored', schema: {type: integer, minimum: 0, maximum: 600000}}
+    keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, joined by commas; of a repeated one the first. Not `Authorization`', schema: {type: string, maxLength: 1024}}
     timing: {name: timing, in: query, description: timing in the body, schema: {type: boolean, default: false}}
     ts_ms: {name: ts_ms, in: query, description: "event time; omitted, the server's", schema: {type: integer, minimum: 0}}
     concern: {name: concern, in: query, description: 'what to wait for: `async`, the leader''s disk (with idempotency_key: the majority all the same); `sync-majority`, the commit; `sync-all`, the disks of all voters, and past the deadline a 504 that says how many have it. Omitted: the cluster''s. All the same on a single node', schema: {enum: [async, sync-majority, sync-all]}}

@@ -27,7 +27,7 @@ var (
 	ErrFieldName        = &Error{400, "bad_header", "a header name is not a token directly followed by a colon"}
 	ErrFieldFold        = &Error{400, "bad_header", "a header line starts with white space (line folding is obsolete)"}
 	ErrFieldValue       = &Error{400, "bad_header", "a header value contains a control byte"}
-	ErrFieldRepeated    = &Error{400, "repeated_header", "a header that may occur once occurs again"}
+	ErrFieldRepeated    = &Error{400, "repeated_header", "a header that may occur once occurs with two values"}
 	ErrHeadTooLarge     = &Error{431, "headers_too_large", "the request's headers are too large"}
 	ErrFieldsTooMany    = &Error{431, "too_many_headers", "the request has too many header lines"}
 	ErrHostMissing      = &Error{400, "bad_host", "an HTTP/1.1 request needs a Host header"}

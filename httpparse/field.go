@@ -108,10 +108,10 @@ func (r *Request) knownOf13(name, value []byte) *Error {
 	return nil
 }
 
-// once stores the value of a field that may occur once. Two different credentials or types
-// in one request would be judged by one component and used by another.
+// once stores the value of a field that has one. Log shippers repeat such fields, which is harmless; but two different
+// credentials or types would be judged by one component and used by another.
 func once(at *[]byte, value []byte) *Error {
-	if *at != nil {
+	if *at != nil && string(*at) != string(value) {
 		return ErrFieldRepeated
 	}
 	*at = value

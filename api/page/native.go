@@ -100,7 +100,7 @@ func AppendBytes(b []byte, name string, v []byte, b64 bool) []byte {
 
 // pageEndBytes is the most that finishNative appends.
 const pageEndBytes = len(`],"count":1000,"next_offset":18446744073709551615,"committed_offset":18446744073709551615,` +
-	`"truncated":false` + followerMember + `}`)
+	`"truncated":false` + followerMember + "}\n")
 
 // finishNative closes the page.
 func (pg *Page) finishNative() []byte {
@@ -127,7 +127,7 @@ func AppendFollower(b []byte, follower bool) []byte {
 }
 
 // tagVersion changes whenever pages are rendered differently.
-const tagVersion = 'a'
+const tagVersion = 'b'
 
 // Tag is the strong entity tag of a Native page that has messages. The messages at an offset never change, so the
 // page's bytes follow from the request and a few numbers. The tag of a page at the end changes when the partition

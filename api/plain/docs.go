@@ -76,3 +76,8 @@ func static(r *Request, tag string, file Response, gzipped []byte) Response {
 	}
 	return file
 }
+
+// Home leads to the console.
+func Home(*Request) (any, error) {
+	return Response{Status: 307, ContentType: "text/plain", Header: "Location: /console\r\n"}, nil
+}

@@ -124,7 +124,7 @@ func (h Handler) Serve(r *Request) (Response, error) {
 		e := json.NewEncoder(&body)
 		e.SetEscapeHTML(false)
 		err = e.Encode(response.value)
-		response.Body = bytes.TrimSuffix(body.Bytes(), []byte("\n"))
+		response.Body = body.Bytes()
 	}
 	return response, err
 }

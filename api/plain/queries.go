@@ -56,7 +56,7 @@ func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, err
 	if wire.Preferred(r.Accept) == wire.LinesType {
 		answer = asLine(answer)
 	}
-	return Response{Status: 200, Body: answer, Headroom: headroomBytes}, err
+	return Response{Status: 200, Body: append(answer, '\n'), Headroom: headroomBytes}, err
 }
 
 // asLine makes one line of an answer. Rows show messages as they were stored, with any line breaks between values.
@@ -66,5 +66,5 @@ func asLine(answer []byte) []byte {
 			answer[i] = ' '
 		}
 	}
-	return append(answer, '\n')
+	return answer
 }

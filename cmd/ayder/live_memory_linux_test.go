@@ -99,7 +99,7 @@ func awaitMessage(t *testing.T, c *liveConn, header string) {
 		switch text := all.String(); {
 		case strings.HasSuffix(text, `"value":"for all"`):
 			return
-		case strings.HasSuffix(text, `"truncated":false}`):
+		case strings.HasSuffix(text, `"truncated":false}`+"\n"):
 			if _, err := fmt.Fprint(c, "GET "+livePath+" HTTP/1.1\r\n"+header+"\r\n"); err != nil {
 				t.Error(err)
 				return

@@ -23,7 +23,9 @@
 // # Secrets
 //
 // The secrets themselves are not kept, only SHA-256 digests salted with random bytes of this
-// process. A presented token is hashed once; the first eight bytes of its digest find the entry and
+// process, and a key for each token's tickets.
+//
+// A presented token is hashed once; the first eight bytes of its digest find the entry and
 // subtle.ConstantTimeCompare decides. Finding by digest tells an attacker nothing: without the salt
 // he cannot steer a digest, so how far a comparison got says nothing about a secret. Nothing in
 // this package prints a token; errors name it by its position.

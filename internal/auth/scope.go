@@ -48,6 +48,7 @@ type Scope struct {
 	roles  Role
 	prefix string
 	limit  *Limit
+	key    ticketKey
 }
 
 // Limit is how much the bearer may do; nil: as much as he likes.

@@ -25,8 +25,9 @@ const saltBytes = 16
 // Digests are kept in a map by their first eight bytes: a server with a token per device has thousands, and the lookup
 // costs 10 ns beside a hash of 60.
 type Tokens struct {
-	salt    [saltBytes]byte
-	entries map[uint64]*entry // by the first eight bytes of the digest
+	salt       [saltBytes]byte
+	entries    map[uint64]*entry // by the first eight bytes of the digest
+	byTicketID map[string]*Scope
 
 	listLike int // see ListLike
 }
@@ -104,7 +105,7 @@ func parseLines(r io.Reader) (*Tokens, error) {
 }
 
 func newTokens() *Tokens {
-	return &Tokens{entries: make(map[uint64]*entry), salt: salt()}
+	return &Tokens{entries: make(map[uint64]*entry), byTicketID: make(map[string]*Scope), salt: salt()}
 }
 
 // salt is the same for all sets of a process, so that a token is known again in the next one.
@@ -133,6 +134,7 @@ func (t *Tokens) add(text []byte, position int) error {
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
+	scope.key = newTicketKey(secret)
 	return t.insert(&entry{digest: t.hash(secret), scope: scope, position: position})
 }
 
@@ -145,6 +147,7 @@ func (t *Tokens) insert(e *entry) error {
 	}
 	e.next = t.entries[key]
 	t.entries[key] = e
+	t.byTicketID[e.scope.key.id()] = &e.scope
 	return nil
 }
 

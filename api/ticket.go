@@ -1,0 +1,105 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/httpparse"
+	"ayder/internal/auth"
+)
+
+// ticketMsDefault is how long a ticket lasts unless the client says otherwise.
+const ticketMsDefault = 600_000
+
+// takesTickets tells whether the URL alone says what a request can reach. A body could name any topic.
+func (r *route) takesTickets() bool {
+	return r.role == auth.Read && r.method == httpparse.GET || r.role == auth.Write && r.is(pipelined)
+}
+
+// splitTicket takes the ticket off the query. It is the last parameter, and signs all before it.
+func (x *exchange) splitTicket() (query, ticket []byte) {
+	query = x.req.Query
+	last := bytes.LastIndexByte(query, '&')
+	if ticket, has := bytes.CutPrefix(query[last+1:], []byte("ticket=")); has && x.route.takesTickets() {
+		return query[:max(last, 0)], ticket
+	}
+	return query, nil
+}
+
+// signed is what a ticket for x covers.
+func (x *exchange) signed(query []byte) string {
+	return fmt.Sprintf("%s %s?%s", x.route.method, x.req.Path, query)
+}
+
+// checkTicket looks at the time only when a request arrives: a stream or a long poll outlasts its ticket.
+func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte) (*auth.Scope, error) {
+	scope, expiresMs, err := tokens.CheckTicket(ticket, x.signed(query))
+	if expiresMs != 0 && !x.owned && uint64(time.Now().UnixMilli()) >= expiresMs {
+		return nil, errors.New("the ticket has expired")
+	}
+	return scope, err
+}
+
+// plainURL matches a path and query that clients send as they are, so that the signature still fits.
+var plainURL = regexp.MustCompile(`^/[-\w.~%!$&()*+,;=:@/?]*$`)
+
+// issueTicket signs a URL for a client that cannot send a token: a browser's EventSource, or a webhook. It is served
+// here and not in the plain lane, because it puts the URL through the router.
+func issueTicket(l *loop, x *exchange) (reply, error) {
+	var q struct {
+		URL    string  `json:"url"`
+		Method string  `json:"method"`
+		TTLMs  *uint64 `json:"ttl_ms"`
+	}
+	if err := wire.DecodeCommand(x.body, &q); err != nil {
+		return reply{}, err
+	}
+	ttlMs := *cmp.Or(q.TTLMs, new(uint64(ticketMsDefault)))
+	method, known := methods[cmp.Or(q.Method, "GET")]
+	switch {
+	case !plainURL.MatchString(q.URL):
+		return reply{}, problem.BadJSON.With("url is a path and its query, percent-encoded and without the host")
+	case !known:
+		return reply{}, problem.BadJSON.With("method is GET, POST, PUT or DELETE")
+	case ttlMs > ttlMsMax:
+		return reply{}, problem.BadJSON.With("ttl_ms is at most %d; 0 means no expiry", ttlMsMax)
+	}
+	path, query, _ := strings.Cut(q.URL, "?")
+	wanted := &exchange{conn: x.conn, req: &httpparse.Request{
+		Method: method, Path: []byte(path), Query: []byte(query), Authorization: x.req.Authorization,
+	}}
+	if err := l.checkTicketURL(wanted); err != nil {
+		return reply{}, err
+	}
+	expiresMs, expires := uint64(0), "null"
+	if ttlMs > 0 {
+		expiresMs = uint64(time.Now().UnixMilli()) + ttlMs
+		expires = strconv.FormatUint(expiresMs, 10)
+	}
+	if query != "" {
+		query += "&"
+	}
+	l.body = fmt.Appendf(l.body[:0], `{"ok":true,"url":"%s?%sticket=%s","expires_ms":%s}`,
+		path, query, x.Scope.Ticket(wanted.signed(wanted.req.Query), expiresMs), expires)
+	return reply{status: 200, body: l.body}, nil
+}
+
+// checkTicketURL refuses now what the ticket's holder would be refused later, where nobody sees the error.
+func (l *loop) checkTicketURL(x *exchange) error {
+	switch err := l.resolve(x); {
+	case x.route == nil || !x.route.takesTickets():
+		return problem.BadJSON.With("%s %s is not a call that takes a ticket: those are reads with GET, "+
+			"and writes of messages and keys", x.req.Method, x.req.Path)
+	case err != nil:
+		return err
+	}
+	return l.parseQuery(&x.args, x.req.Query, x.route.params)
+}
