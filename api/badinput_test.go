@@ -215,14 +215,18 @@ var badValues = map[string][]string{
 	"prefix":          {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 	"watch":           {"", "2", "yes"},
 	"token":           {"", strings.Repeat("t", 129)},
-	"cursor":          {"", strings.Repeat("c", 129)},
-	"cursor0":         {"", strings.Repeat("c", 129)},
-	"pageSizeHint":    {"", "-1", "x", "2147483649"},
-	"stream":          {"", "-1", "n", "Y", "1s", "1099511627777"},
-	"n":               {"", "-1", "x", "4294967296"},
-	"headers":         {"", strings.Repeat("h", 1025)},
-	"dedupe":          {"", "2", "no"},
-	"after":           {strings.Repeat("k", engine.KVKeyBytesMax+1)},
+	"cursor":          {""},
+
+	"event-types":      {strings.Repeat("t", typeListMax+1)},
+	"skip-event-types": {strings.Repeat("t", typeListMax+1)},
+
+	"cursor0":      {"", strings.Repeat("c", 129)},
+	"pageSizeHint": {"", "-1", "x", "2147483649"},
+	"stream":       {"", "-1", "n", "Y", "1s", "1099511627777"},
+	"n":            {"", "-1", "x", "4294967296"},
+	"headers":      {"", strings.Repeat("h", 1025)},
+	"dedupe":       {"", "2", "no"},
+	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 }
 
 func TestParametersOfEveryRoute(t *testing.T) {

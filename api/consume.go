@@ -9,7 +9,6 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
-	"ayder/engine"
 )
 
 // consume answers with a page of a partition's messages, for a group, or begins a stream of them.
@@ -51,8 +50,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	}
 	switch {
 	case streams && len(x.req.LastEventID) > 0:
-		pg.First, err = resumeAfter(x, p)
-		pg.Since = 0
+		return l.resume(x, p, pg)
 	case a.start == startOffset:
 		pg.First = a.offset
 	case a.start == startLatest:
@@ -63,37 +61,34 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	pg.First = x.waited.resumeAt(p, pg.First, a.start == startLatest)
 
 	switch mayCatchUp := x.Follower && (streams || l.mayWait(x)); {
-	case err != nil:
-		return reply{}, err
 	case pg.First < p.Floor():
 		return reply{}, problem.OffsetGone.WithOffsets(p.Floor(), pg.End)
 	case pg.First > pg.End && !mayCatchUp:
 		return reply{}, problem.OffsetOutOfRange.WithOffsets(p.Floor(), pg.End)
 	case streams:
-		return l.follow(x, pg), nil
+		return l.follow(x, pg, ""), nil
+	case pg.Dialect == page.CloudEvents:
+		pg.Query = a.repeated()
 	}
 	return l.answerPage(x, pg)
 }
 
-// resumeAfter is the offset in p that follows the request's Last-Event-ID.
-func resumeAfter(x *exchange, p *engine.Partition) (uint64, error) {
-	id, s := x.req.LastEventID, p.Stream()
-	if last, ok := parseUint(id, 1<<63-2); ok {
-		return last + 1, nil
+// repeated is the part of the query that holds for the next page too. It is made from the decoded values, so that no
+// credential gets into a link.
+func (a *args) repeated() (query []byte) {
+	if a.has(pLimit) {
+		query = fmt.Appendf(query, "&limit=%d", a.limit)
 	}
-	switch at, ok := parseCursor(id); {
-	case !ok || at.stream.Partition != s.Partition:
-		return 0, wire.ErrBadParameter.With("Last-Event-ID %q is not an offset, nor an id from this partition's stream",
-			id)
-	case at.stream.Topic == s.Topic:
-		return at.offset, nil
-	case at.stream.Topic < s.Topic: // the topic was made anew, and the client has seen nothing of it
-		return p.Floor(), nil
-	case x.Follower: // it is this node that still has the deleted one
-		return 0, broker.ErrNotLeader
+	if a.has(pMaxBytes) {
+		query = fmt.Appendf(query, "&max_bytes=%d", a.maxBytes)
 	}
-	err := wire.ErrBadParameter.With("Last-Event-ID %q is of a topic that was created after this one", id)
-	return 0, &problem.Absent{Err: err, Shard: engine.CatalogueShard}
+	if a.has(pWait) {
+		query = fmt.Appendf(query, "&wait_ms=%d", a.waitMs)
+	}
+	if a.has(pConsistency) {
+		query = append(query, "&consistency=leader"...)
+	}
+	return query
 }
 
 // answerPage waits for messages if x may, and makes the page: on the loop if they are in memory, which is where
@@ -116,6 +111,10 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 	if err := l.checkPage(pg, err); err != nil {
 		return reply{}, err
 	}
+	if pg.Count == 0 && pg.Next > pg.First && l.mayWait(x) { // all were filtered out
+		pg.First = pg.Next
+		return l.answerPage(x, pg)
+	}
 	return l.pageReply(pg, x.req.IfNoneMatch), nil
 }
 
@@ -130,7 +129,7 @@ func (l *loop) answerColdPage(x *exchange, pg *page.Page) (reply, error) {
 		switch {
 		case err != nil:
 			l.finishError(k.conn, &k.meta, err)
-		case pg.Since != 0 && l.mayWait(k.exchange): // nothing is young enough yet: go on after what was searched
+		case pg.Count == 0 && l.mayWait(k.exchange): // all were too old or filtered out: go on after what was searched
 			k.waited.at = cursor{pg.Stream, pg.Next}
 			l.rerun(k)
 		default:
@@ -166,9 +165,12 @@ func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 		r.contentType = feedV1Type
 	case pg.Dialect == page.CloudEvents: // a batch has room for events only, so the head says where to go on
 		r.contentType = cloudBatchType
+		if pg.Since != 0 { // the search is not over
+			pg.Query = fmt.Appendf(pg.Query, "&from_ts_ms=%d", pg.Since)
+		}
 		r.header = fmt.Sprintf(
-			"Ayder-Next-Offset: %d\r\nLink: </cloudevents/%s?partition=%d&offset=%[1]d>; rel=\"next\"\r\n",
-			pg.Next, pg.Topic, pg.Stream.Partition)
+			"Ayder-Next-Offset: %d\r\nLink: </cloudevents/%s?partition=%d&offset=%[1]d%[4]s>; rel=\"next\"\r\n",
+			pg.Next, pg.Topic, pg.Stream.Partition, pg.Query)
 	case pg.Count > 0:
 		tag := pg.Tag()
 		if r.header = "ETag: " + tag + "\r\n"; wire.NotModified(known, tag) {

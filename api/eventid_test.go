@@ -40,7 +40,7 @@ func TestStreamResumesInATopicMadeAnew(t *testing.T) {
 			resumes("2", "3")
 			f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
 			resumes(tenth, "1")
-			for _, bad := range []string{"1-0-1", "99-1-1", "1-1", "1-1-x"} {
+			for _, bad := range []string{"1-0-1", "1-1", "1-1-x"} {
 				if s := f.tryFollow(path, wire.EventsType, "Last-Event-ID", bad); s.resp.StatusCode != 400 {
 					t.Error(bad, s.resp.Status)
 				}

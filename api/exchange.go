@@ -110,7 +110,9 @@ func (l *loop) refuse(x *exchange, err error) {
 	default:
 		err = l.server.redirect(x)
 	}
-	l.finishError(x.conn, &x.meta, err)
+	if !l.outlastElection(x, err) {
+		l.finishError(x.conn, &x.meta, err)
+	}
 }
 
 // dispatch finds the route of x, checks what every request must pass, and calls the handler.

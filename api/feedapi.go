@@ -3,6 +3,9 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"ayder/api/page"
@@ -73,11 +76,17 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 	if err := checkFeedOf(a, t); err != nil {
 		return reply{}, &problem.Absent{Err: err, Shard: engine.CatalogueShard}
 	}
+	if len(a.cursors) > 1 {
+		return l.feedOfSeveral(x, t)
+	}
 	p, err := l.broker.OpenPartition(&x.Request, a.topic, a.partition)
 	if err != nil {
 		return reply{}, err
 	}
-	switch pg, err := newFeedPage(x, p); {
+	pg := newFeedPage(a)
+	first, err := feedOffset(a.cursor, p)
+	pg.Stream, pg.First, pg.End = p.Stream(), x.waited.resumeAt(p, first, string(a.cursor) == lastCursor), p.Next()
+	switch {
 	case err != nil:
 		return reply{}, err
 	case pg.First < p.Floor():
@@ -86,15 +95,56 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 		err := cursorGone(p, "the cursor points behind the partition's end: what was there is lost")
 		return reply{}, &problem.Absent{Err: err, Shard: l.index}
 	case a.has(pStream):
-		return l.follow(x, pg), nil
+		return l.follow(x, pg, ""), nil
 	default:
 		return l.answerPage(x, pg)
 	}
 }
 
+// feedOfSeveral answers a request of version 1 that has cursors for several partitions.
+func (l *loop) feedOfSeveral(x *exchange, t *engine.Topic) (reply, error) {
+	if !x.waited.merge.isOf(t) {
+		list, err := feedPositions(x, t)
+		if err != nil {
+			return reply{}, err
+		}
+		x.waited.merge = &merge{topic: t.ID(), partitions: x.args.count, positions: list}
+		if l.askOwners(x, nil, list) {
+			return reply{later: true}, nil
+		}
+	}
+	m := x.waited.merge
+	if lost, err := m.refresh(l, x, t); err != nil {
+		return reply{}, err
+	} else if lost != nil {
+		return reply{}, cursorGone(lost, fmt.Sprintf("what cursor%d points to is gone", lost.Stream().Partition))
+	}
+	return m.answer(l, x, &page.Merge{Page: *newFeedPage(&x.args)})
+}
+
+func feedPositions(x *exchange, t *engine.Topic) (list []position, err error) {
+	for _, n := range slices.Sorted(maps.Keys(x.args.cursors)) {
+		if n >= t.Partitions() {
+			return nil, problem.UnknownPartition.With("the feed has no partition %d", n)
+		}
+		text, p := x.args.cursors[n], t.Partition(n)
+		if string(text) == lastCursor && x.waited.merge != nil { // the topic was made anew, and all of it is new
+			text = []byte(firstCursor)
+		}
+		first, err := feedOffset(text, p)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, position{stream: p.Stream(), first: first, exact: string(text) != firstCursor})
+	}
+	return list, nil
+}
+
 // checkFeed tells whether the parameters make a request, of either version.
 func (a *args) checkFeed() error {
 	switch v1 := a.has(pCount | pCursorOf); {
+	case a.has(pTypes) && a.has(pSkipTypes):
+		return wire.ErrBadParameter.With("event-types and skip-event-types do not go together")
 	case v1 && a.set&(pToken|pPartition|pCursor|pStream) != 0:
 		return wire.ErrBadParameter.With(
 			"n and cursorN are of version 1 of the protocol, token, partition, cursor and stream of version 2: they " +
@@ -136,27 +186,31 @@ func isTokenOf(token []byte, t *engine.Topic) bool {
 	return t != nil && bytes.Equal(token, appendToken(space[:0], t))
 }
 
-// newFeedPage is an empty page at the request's cursor.
-func newFeedPage(x *exchange, p *engine.Partition) (pg *page.Page, err error) {
-	a := &x.args
-	pg = &page.Page{End: p.Next(), Bytes: wire.PageBytes, Limit: min(cmp.Or(a.pageSize, feedPage), feedPageMax)}
-	pg.Stream, pg.Form, pg.Dialect = p.Stream(), page.Lines, page.Feed
+// newFeedPage is an empty page in the request's style.
+func newFeedPage(a *args) *page.Page {
+	pg := &page.Page{Bytes: wire.PageBytes, Limit: min(cmp.Or(a.pageSize, feedPage), feedPageMax)}
+	pg.Form, pg.Dialect = page.Lines, page.Feed
 	if a.has(pCount) {
 		pg.Dialect = page.FeedV1
 	}
 	if a.has(pHeaders) {
 		pg.Headers = bytes.Split(bytes.Clone(a.headers), []byte(","))
 	}
-	switch string(a.cursor) {
-	case firstCursor:
-		pg.First = p.Floor()
-	case lastCursor:
-		pg.First = pg.End
-	default:
-		pg.First, err = readCursor(a.cursor, p.Stream())
+	if len(a.types) > 0 {
+		pg.Filter = &page.Filter{Types: bytes.Split(bytes.Clone(a.types), []byte(";")), Skip: a.has(pSkipTypes)}
 	}
-	pg.First = x.waited.resumeAt(p, pg.First, string(a.cursor) == lastCursor)
-	return pg, err
+	return pg
+}
+
+// feedOffset is the offset in p that a cursor, or a word in its place, stands for.
+func feedOffset(text []byte, p *engine.Partition) (uint64, error) {
+	switch string(text) {
+	case firstCursor:
+		return p.Floor(), nil
+	case lastCursor:
+		return p.Next(), nil
+	}
+	return readCursor(text, p.Stream())
 }
 
 // cursorGone says that a cursor's events are not there, and where the feed begins.

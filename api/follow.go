@@ -20,6 +20,7 @@ type follower struct {
 	since        uint64 // as in page.Page
 	left         int    // messages until the stream ends; -1: it does not
 	reading      bool   // a piece is being made off the loop
+	opening      []byte // what the stream begins with, until it is sent
 
 	// Of a feed.
 	token      []byte
@@ -27,14 +28,23 @@ type follower struct {
 	timer      broker.Timer
 }
 
-// follow begins a stream where pg would begin, on the loop of the connection.
-func (l *loop) follow(x *exchange, pg *page.Page) reply {
+// follow begins a stream where pg would begin, on the loop of the connection. If that is not where the client was,
+// reset says why.
+func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 	f := &follower{
 		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
 		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
 	}
 	if x.args.has(pLimit) {
 		f.left = x.args.limit
+	}
+	if reset != "" {
+		f.opening = appendReset(nil, reset)
+	}
+	// An id lets a client resume that is cut off before its first message. It would also end a search by time, which
+	// needs none if it begins at the same place again.
+	if f.Form == page.Events && (f.since == 0 || x.args.start == startLatest) {
+		f.opening = f.AppendEventID(f.opening, f.next)
 	}
 	home := x.conn.loop
 	if home == l {
@@ -48,6 +58,8 @@ func (l *loop) follow(x *exchange, pg *page.Page) reply {
 func (f *follower) begin(l *loop, s *stream) {
 	f.stream = s
 	l.broker.Subscribe(&f.subscription, f.Stream, s.notify)
+	s.write(f.opening)
+	f.opening = nil
 	f.checkpoint(l) // for a client that began with _first or _last
 	if f.Dialect == page.Feed && f.durationMs != streamEndless {
 		l.broker.SetTimer(&f.timer, l.net.Now()+f.durationMs*1e6, func(int64) { s.end() })
@@ -81,6 +93,15 @@ func (f *follower) more(l *loop, s *stream) {
 func (f *follower) gone(l *loop) {
 	l.broker.Unsubscribe(&f.subscription)
 	l.broker.StopTimer(&f.timer)
+}
+
+// heartbeat implements lineSource. A feed may repeat its cursor at any time.
+func (f *follower) heartbeat(l *loop) {
+	if f.Dialect == page.Feed {
+		f.checkpoint(l)
+	} else {
+		f.stream.pad()
+	}
 }
 
 // fail tells the client why the stream ends. A feed's would take that for an event; its next request finds out.
@@ -155,7 +176,7 @@ func (f *follower) checkpoint(l *loop) {
 
 // sendShared sends what the shared tail has for f, after adding what is new. False: that is nothing.
 func (f *follower) sendShared(l *loop, end uint64) bool {
-	if f.left >= 0 || f.since != 0 || f.Headers != nil {
+	if f.left >= 0 || f.since != 0 || f.Headers != nil || f.Filter != nil {
 		return false
 	}
 	tail := l.tails.of(f)

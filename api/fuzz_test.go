@@ -162,7 +162,11 @@ func referenceValue(name, v string) bool {
 		return v == "async" || v == "sync-majority" || v == "sync-all"
 	case "consistency":
 		return v == "leader"
-	case "token", "cursor":
+	case "cursor":
+		return v != ""
+	case "event-types", "skip-event-types":
+		return len(v) <= 4096
+	case "token":
 		return len(v) >= 1 && len(v) <= 128
 	case "headers":
 		return len(v) >= 1 && len(v) <= 1024

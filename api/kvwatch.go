@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strconv"
 
 	"ayder/api/page"
@@ -29,6 +30,7 @@ type kvWatcher struct {
 	prefix       []byte // with the namespace, as the stream has keys
 	next         uint64 // offset of the change to look at next
 	busy         bool   // another goroutine or loop works for it
+	restored     bool   // the client came with an id that no change has had yet
 	state        *kvState
 }
 
@@ -57,14 +59,30 @@ func (l *loop) kvWatch(x *exchange) (reply, error) {
 		w.next = 0
 	}
 	x.Stream = engine.KVStream(w.bucket)
+	if w.restored = w.next > l.engine.KVEnd(w.bucket) && !x.Follower; w.restored { // a follower may just be behind
+		absent := &problem.Absent{Err: problem.OffsetOutOfRange, Shard: l.engine.ShardOf(x.Stream)}
+		if wait := l.catchUp(x, absent); wait != nil {
+			return reply{}, wait
+		}
+	}
 	return l.stream(x, true, w), nil
+}
+
+// begin sends an id, with which a client can resume that is cut off before the first change.
+func (w *kvWatcher) begin(l *loop, s *stream) {
+	w.stream = s
+	l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
+	if w.restored {
+		w.next = 0 // the client must forget its id, which in time will stand for another change
+		w.reset(l, resetRestored)
+	}
+	s.write(fmt.Appendf(nil, "id:%d\n\n", int64(w.next)-1))
 }
 
 // more sends what there is.
 func (w *kvWatcher) more(l *loop, s *stream) {
 	if w.stream == nil {
-		w.stream = s
-		l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
+		w.begin(l, s)
 	}
 	for !w.busy && !s.full() {
 		end := l.engine.KVEnd(w.bucket)
@@ -133,7 +151,7 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error) bool {
 			w.state, w.next = nil, p.next
 		}
 	case p.hole && p.next == w.next:
-		w.reset(l)
+		w.reset(l, resetCompacted)
 		return true
 	default:
 		w.next = p.next
@@ -143,8 +161,8 @@ func (w *kvWatcher) take(l *loop, p *kvPiece, err error) bool {
 }
 
 // reset begins to send the state: the loop that owns the bucket takes a snapshot.
-func (w *kvWatcher) reset(l *loop) {
-	w.stream.write([]byte("event: reset\ndata: {\"reason\":\"compacted\"}\n\n"))
+func (w *kvWatcher) reset(l *loop, reason string) {
+	w.stream.write(append(appendReset(nil, reason), '\n'))
 	w.busy = true
 	owner := l.server.loops[l.engine.ShardOf(engine.KVStream(w.bucket))]
 	owner.net.Post(func() {

@@ -39,6 +39,7 @@ const (
 	feedPageMax     = 10_000   // events in a page of a feed at most
 	cursorBytesMax  = 128      // a feed's token or cursor
 	headerListMax   = 1 << 10  // bytes of names of the headers that a feed's client wants
+	typeListMax     = 4 << 10  // bytes of the event types that it wants, or does not
 	kvScanMax       = 20_000   // keys that a page of a list looks at
 	kvFindTries     = 10       // how often a value is looked for that should be there
 )
@@ -47,7 +48,7 @@ const (
 const (
 	streamPieceBytes = 64 << 10               // of a stream, rendered and written at once, unless one message is larger
 	streamQueuedMax  = 64 << 10               // queued on a stream's connection before its source pauses
-	heartbeatEvery   = 15 * time.Second       // of a stream of events that sends nothing else
+	heartbeatEvery   = 15 * time.Second       // of a stream that sends nothing else
 	streamStallMin   = heartbeatEvery         // a client that takes nothing is given this long at least
 	streamRetryEvery = 500 * time.Millisecond // when there was no room to make a piece of a stream
 	streamMsMax      = 1 << 40                // how long a stream of a feed may be asked to last: 35 years

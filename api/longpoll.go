@@ -38,6 +38,7 @@ type longPoll struct {
 type waited struct {
 	until    int64  // when it is answered anyhow; 0: it has not asked to wait
 	at       cursor // where it stood; zero: it has not waited yet
+	merge    *merge // where it stands, if it reads several partitions
 	finished bool   // it must not wait again
 }
 
@@ -63,18 +64,22 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 	return first
 }
 
-// beginLongPoll reruns x when there is a message at the cursor, or something new for x.poll.
+// beginLongPoll reruns x when there is a message at the cursor, or something new for its poll or merge.
 func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 	l.exclude(x.conn)
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
-		waited: waited{until: x.waited.until, at: at}, poll: x.poll,
+		waited: waited{until: x.waited.until, at: at, merge: x.waited.merge}, poll: x.poll,
+	}
+	var positions []position
+	if x.poll != nil {
+		positions = x.poll.positions
+	} else if x.waited.merge != nil {
+		positions = x.waited.merge.positions
 	}
 	streams := []record.Stream{at.stream}
-	if x.poll != nil {
-		for _, p := range x.poll.positions {
-			streams = append(streams, p.stream)
-		}
+	for _, p := range positions {
+		streams = append(streams, p.stream)
 	}
 	lp.subscriptions = make([]broker.Subscription, len(streams))
 	notify := lp.notify
@@ -108,6 +113,9 @@ func (lp *longPoll) notify() {
 func (lp *longPoll) ready() bool {
 	if lp.poll != nil {
 		return lp.poll.ready(lp.loop)
+	}
+	if m := lp.waited.merge; m != nil {
+		return m.ready(lp.loop.engine)
 	}
 	at := lp.waited.at
 	p := lp.loop.engine.Partition(at.stream)

@@ -101,6 +101,7 @@ func paramNames(set param) (names []string) {
 		"keep_headers",
 		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
 		"ttl_ms", "raw", "prefix", "after", "watch",
+		"event-types", "skip-event-types",
 		"member", "generation", "token", "cursor", "cursor0", "pageSizeHint", "stream", "n", "headers", "dedupe",
 	} {
 		if set&paramOf([]byte(name)) != 0 {

@@ -49,6 +49,8 @@ const (
 	pStream
 	pCount
 	pHeaders
+	pTypes
+	pSkipTypes
 	pDedupe
 
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
@@ -56,7 +58,7 @@ const (
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pKeepHeaders
 	lineParams    = produceParams | pEnvelope
 	feedParams    = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
-		pConsistency
+		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
 	cloudReading  = pPartition | pOffset | pLimit | pMaxBytes | pConsistency | pWait | pSince
 	consumeParams = pOffset | pLimit | pMaxBytes | pEncoding | pConsistency | pWait | pSince
@@ -97,6 +99,8 @@ type args struct {
 
 	// Of feeds.
 	token, cursor, headers []byte
+	cursors                map[uint32][]byte // cursorN, by N
+	types                  []byte
 	pageSize               int
 	streamMs               int64 // or streamEndless
 	count                  uint32
@@ -186,6 +190,10 @@ func paramOf(name []byte) param {
 		return pCount
 	case "headers":
 		return pHeaders
+	case "event-types":
+		return pTypes
+	case "skip-event-types":
+		return pSkipTypes
 	case "dedupe":
 		return pDedupe
 	}
@@ -217,11 +225,13 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 		if p&allowed == 0 {
 			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
 		}
-		if a.has(p) {
-			return wire.ErrRepeatedParam.With("query parameter %q occurs twice", name)
-		}
+		repeated := a.has(p)
 		if a.set |= p; p == pCursorOf {
 			a.partition, _ = cursorOf(name)
+			_, repeated = a.cursors[a.partition]
+		}
+		if repeated {
+			return wire.ErrRepeatedParam.With("query parameter %q occurs twice", name)
 		}
 		if v, err = s.unescapeQuery(v); err != nil {
 			return err
@@ -299,8 +309,12 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.after, ok = v, len(v) <= engine.KVKeyBytesMax
 	case pToken:
 		a.token, ok = v, len(v) > 0 && len(v) <= cursorBytesMax
-	case pCursor, pCursorOf:
-		a.cursor, ok = v, len(v) > 0 && len(v) <= cursorBytesMax
+	case pCursor: // a whole topic's grows with its partitions
+		a.cursor, ok = v, len(v) > 0
+	case pCursorOf:
+		ok = a.putCursorOf(v)
+	case pTypes, pSkipTypes:
+		a.types, ok = v, len(v) <= typeListMax
 	case pPageSize:
 		n, ok = parseUint(v, 1<<31)
 		a.pageSize = int(n)
@@ -315,6 +329,15 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax
 	}
 	return ok
+}
+
+// putCursorOf takes the cursor of a.partition.
+func (a *args) putCursorOf(v []byte) bool {
+	if a.cursors == nil {
+		a.cursors = map[uint32][]byte{}
+	}
+	a.cursor, a.cursors[a.partition] = v, v
+	return len(v) > 0 && len(v) <= cursorBytesMax
 }
 
 // putStream takes a duration in milliseconds, or y for a stream without an end.

@@ -21,12 +21,14 @@ type memberPoll struct {
 	positions []position
 }
 
-// position is one partition of a poll.
+// position is one partition of a poll or a merge.
 type position struct {
 	topic     string
 	stream    record.Stream
-	first     uint64 // offset of the first message for the member
+	first     uint64 // offset of the first message for the client
+	exact     bool   // the client has named first, and must be told if that is gone
 	end       uint64 // what is visible ends here
+	assigned  uint64 // what is in flight ends here; other nodes may show it already
 	committed uint64
 	has       bool // the group has committed something
 	next      uint64
@@ -73,24 +75,31 @@ func poll(l *loop, x *exchange) (reply, error) {
 	return reply{later: true}, nil
 }
 
-// locate finds the member's partitions, and what the group has committed in them. True: other loops have to be asked,
-// and x is rerun then.
+// locate finds the member's partitions, and what the group has committed in them. True: x is rerun for that.
 func (l *loop) locate(x *exchange, mine broker.Assignment) (later bool) {
 	var list []position
-	shares := map[*loop][]int{}
 	mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
 		if kept {
-			owner := l.server.loops[l.engine.ShardOf(s)]
-			shares[owner] = append(shares[owner], len(list))
 			list = append(list, position{topic: topic, stream: s})
 		}
 	})
 	x.poll.group, x.poll.positions = mine.Group, list
-	group := []byte(mine.Group.Name())
+	return l.askOwners(x, []byte(mine.Group.Name()), list)
+}
+
+// askOwners fills in what only a partition's own loop may read. True: x is rerun when the other loops have answered.
+func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool) {
+	group = slices.Clone(group)
+	shares := map[*loop][]int{}
+	for i, p := range list {
+		owner := l.server.loops[l.engine.ShardOf(p.stream)]
+		shares[owner] = append(shares[owner], i)
+	}
 	ask := func(share []int) {
 		for _, i := range share {
 			if p := l.engine.Partition(list[i].stream); p != nil {
 				list[i].committed, list[i].has = p.Resume(group)
+				list[i].assigned = p.Assigned()
 			}
 		}
 	}
@@ -128,8 +137,12 @@ func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
 // ready tells whether there is something for a poll that waits.
 func (mp *memberPoll) ready(l *loop) bool {
 	m := l.broker.Shard().Membership([]byte(mp.group.Name()))
-	return m == nil || m.Generation() != mp.known || slices.ContainsFunc(mp.positions, func(p position) bool {
-		at := l.engine.Partition(p.stream)
+	return m == nil || m.Generation() != mp.known || hasMessages(l.engine, mp.positions)
+}
+
+func hasMessages(e *engine.Engine, list []position) bool {
+	return slices.ContainsFunc(list, func(p position) bool {
+		at := e.Partition(p.stream)
 		return at != nil && at.Next() > p.first
 	})
 }

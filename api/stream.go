@@ -19,6 +19,12 @@ type streamSource interface {
 	gone(l *loop)
 }
 
+// lineSource is a source of lines that may be quiet for longer than a proxy waits.
+type lineSource interface {
+	// heartbeat writes something that the client ignores.
+	heartbeat(l *loop)
+}
+
 // stream is an answer without an end, and the last on its connection. It has no goroutine, and no buffer while nothing
 // is queued. What the client sends meanwhile is thrown away; if it closes its sending side it is taken to have gone.
 type stream struct {
@@ -30,10 +36,11 @@ type stream struct {
 	consistent bool // the client reads only from the leader
 	sse        bool // events; else lines
 	chunked    bool
+	padded     bool // the last line has only spaces so far
 	starved    bool // retryLater was called
 	over       bool
 
-	wroteAt int64  // when something was last written
+	wroteAt int64  // when something was last written, or a heartbeat was due
 	given   uint64 // bytes written in all
 	taken   uint64 // how many of them the kernel had taken
 	takenAt int64  // when that was last seen to grow
@@ -76,7 +83,7 @@ func (l *loop) openStream(s *stream, x *exchange, r *reply) {
 	}
 	c.setDeadline()
 	l.counters.Streams.Add(1)
-	s.takenAt = l.net.Now()
+	s.wroteAt, s.takenAt = l.net.Now(), l.net.Now()
 	if s.sse {
 		s.write(retryField)
 	}
@@ -94,6 +101,7 @@ func (l *loop) openStream(s *stream, x *exchange, r *reply) {
 var (
 	retryField = []byte("retry: 1000\n\n")
 	comment    = []byte(":\n\n")
+	padding    = []byte(" ")
 	lastChunk  = []byte("0\r\n\r\n")
 )
 
@@ -116,9 +124,16 @@ func (s *stream) write(p []byte) {
 		b = append(b, '\r', '\n')
 	}
 	s.given += uint64(len(b) - before)
-	s.wroteAt = s.conn.loop.net.Now()
+	s.wroteAt, s.padded = s.conn.loop.net.Now(), false
 	s.conn.net.SetBuffer(b)
 	s.conn.loop.noteUnread(s.conn, len(p))
+}
+
+// pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to
+// most readers of lines, and any value would be taken for a message.
+func (s *stream) pad() {
+	s.write(padding)
+	s.padded = true
 }
 
 // chunkBytesMax is what a chunk has besides its data.
@@ -141,6 +156,10 @@ func (s *stream) notify() {
 // end ends the answer in good order.
 func (s *stream) end() {
 	if s.over {
+		return
+	}
+	if s.padded { // spaces alone would be a last line that is not JSON
+		s.fail(wire.ErrStreamEnded)
 		return
 	}
 	l := s.conn.loop
@@ -195,11 +214,20 @@ func (s *stream) tick(at int64) {
 	if s.over {
 		return
 	}
-	if s.sse && at-s.wroteAt >= int64(heartbeatEvery) && !s.full() {
-		s.write(comment)
+	if at-s.wroteAt >= int64(heartbeatEvery) && !s.full() {
+		s.heartbeat(l)
 	}
 	if !s.starved {
 		s.setHeartbeat()
+	}
+}
+
+// heartbeat keeps proxies from cutting a quiet stream. A query needs none: it reports its progress.
+func (s *stream) heartbeat(l *loop) {
+	if s.wroteAt = l.net.Now(); s.sse {
+		s.write(comment)
+	} else if source, ok := s.source.(lineSource); ok {
+		source.heartbeat(l)
 	}
 }
 
@@ -217,11 +245,11 @@ func everyStream(*stream) bool { return true }
 // lostLeader tells that the client reads only from the leader, and this node is no longer that.
 func (s *stream) lostLeader() bool { return s.consistent && !s.conn.loop.broker.Leads(s.of) }
 
-// setHeartbeat sets the timer for the next comment, or the next look at the client's progress.
+// setHeartbeat sets the timer for the next heartbeat, or the next look at the client's progress.
 func (s *stream) setHeartbeat() {
 	l := s.conn.loop
 	from := l.net.Now()
-	if s.sse && !s.conn.net.Full() {
+	if !s.conn.net.Full() {
 		from = s.wroteAt
 	}
 	l.broker.SetTimer(&s.timer, from+int64(heartbeatEvery), s.tick)

@@ -218,7 +218,7 @@ func TestLastEventID(t *testing.T) {
 		s := f.follow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", "2")
 		f.put(0, "3")
 		s.message(3)
-		if s := f.tryFollow("/broker/consume/t/g/0", wire.EventsType, "Last-Event-ID", "4"); s.resp.StatusCode != 416 {
+		if s := f.tryFollow("/broker/consume/t/g/0", wire.LinesType, "Last-Event-ID", "4"); s.resp.StatusCode != 416 {
 			t.Error(s.resp.Status)
 		}
 		for _, bad := range []string{"x", "-1", "1.0", "9223372036854775807"} {

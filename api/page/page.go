@@ -46,6 +46,7 @@ type Source struct {
 	Stream  record.Stream
 	Topic   string   // its name; in the Native dialect only if each message is to say it
 	Headers [][]byte // names of those that a feed's client wants
+	Filter  *Filter
 }
 
 // Page is some messages of a partition while they are rendered. It owns all that it needs, so any goroutine may read
@@ -58,6 +59,7 @@ type Page struct {
 	Bytes      int    // of Out; the first message may exceed it
 	Committed  uint64 // the group's offset, as the client counts
 	Follower   bool   // this node does not lead
+	Query      []byte // what a link to the next page repeats of the request
 	Marked     bool   // stop at a gap, and fill Ends
 
 	Out     []byte
@@ -66,6 +68,7 @@ type Page struct {
 	Payload int    // bytes of values and keys
 	Ends    []Mark // one for each message
 
+	skipped       int    // bytes of the messages that Filter has left out
 	partitionText []byte // `,"partition":N,`
 	timeMs        uint64 // what timeText says
 	timeText      []byte // `,"ts_ms":N`
@@ -78,7 +81,7 @@ type Mark struct{ End, Payload int }
 
 // Reset begins the page again, in buf.
 func (pg *Page) Reset(buf []byte) {
-	pg.Out, pg.Next, pg.Count, pg.Payload = buf[:0], pg.First, 0, 0
+	pg.Out, pg.Next, pg.Count, pg.Payload, pg.skipped = buf[:0], pg.First, 0, 0, 0
 	switch {
 	case pg.Form != JSON:
 	case pg.Dialect == CloudEvents:
@@ -91,27 +94,31 @@ func (pg *Page) Reset(buf []byte) {
 // Read appends messages from Next on, until the page is full or End is reached. Without block it may stop with
 // broker.ErrCold.
 func (pg *Page) Read(r broker.Reader, block bool) error {
+	if !block && (pg.Since != 0 || pg.Filter != nil && pg.End > pg.Next+filterInlineMax) {
+		return broker.ErrCold
+	}
 	if pg.Since != 0 {
-		if !block {
-			return broker.ErrCold
-		}
 		var err error
 		if pg.Next, err = broker.SeekTime(r, pg.Stream, pg.Next, pg.End, pg.Since); err != nil || pg.Next == pg.End {
 			return err
 		}
 		pg.Since = 0
 	}
+	pg.namePartition()
+	_, err := r.Read(pg.Stream, pg.Next, pg.End, block, pg.section)
+	return err
+}
+
+func (pg *Page) namePartition() {
 	text := pg.partitionText[:0]
 	if pg.Dialect == Native && pg.Topic != "" {
 		text = jsonscan.AppendString(append(text, `,"topic":`...), []byte(pg.Topic))
 	}
 	pg.partitionText = append(jsonscan.AppendUintMember(text, "partition", uint64(pg.Stream.Partition)), ',')
-	_, err := r.Read(pg.Stream, pg.Next, pg.End, block, pg.section)
-	return err
 }
 
 // Missing tells that a page was read and lacks a message that should be there.
-func (pg *Page) Missing() bool { return pg.Count == 0 && pg.Next < pg.End }
+func (pg *Page) Missing() bool { return pg.Count == 0 && pg.skipped == 0 && pg.Next < pg.End }
 
 // section appends the section's messages from pg.Next on; false when the page is full.
 func (pg *Page) section(s record.Section) bool {
@@ -139,6 +146,9 @@ func (pg *Page) section(s record.Section) bool {
 
 // append renders a message; false when it makes the page too large. The first one never does.
 func (pg *Page) append(offset uint64, m *record.Record) bool {
+	if !pg.Filter.passes(m) {
+		return pg.skip(m)
+	}
 	if pg.Count > 0 && pg.Bytes < len(pg.Out)+len(m.Key)+len(m.Value)+pageEndBytes {
 		return false // in any encoding; whether it fits in this one is known once it is rendered
 	}
@@ -176,11 +186,16 @@ func (pg *Page) open(b []byte, offset uint64) []byte {
 func (pg *Page) close(b []byte, offset uint64) []byte {
 	switch pg.Form {
 	case Events:
-		return append(AppendCursor(append(b, "\n\nid:"...), pg.Stream, offset+1), '\n', '\n')
+		return pg.AppendEventID(append(b, '\n', '\n'), offset+1)
 	case Lines:
 		return append(b, '\n')
 	}
 	return b
+}
+
+// AppendEventID ends a block of an event stream with the id that resumes at an offset.
+func (s *Source) AppendEventID(b []byte, offset uint64) []byte {
+	return append(AppendCursor(append(b, "id:"...), s.Stream, offset), '\n', '\n')
 }
 
 func (pg *Page) appendOne(b []byte, offset uint64, m *record.Record) []byte {

@@ -69,6 +69,7 @@ var (
 	ErrEncoding = define(415, "unsupported_encoding",
 		"The request body has a content coding that is not supported here")
 	ErrRateLimited = define(429, "rate_limited", "The token's limit is used up; try again after Retry-After")
+	ErrStreamEnded = define(503, "stream_ended", "The server has ended the stream: connect again")
 	ErrNoHTTPS     = define(503, "leader_without_tls",
 		"The request came over TLS and the leader's HTTPS port is not known")
 )

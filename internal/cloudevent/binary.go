@@ -19,6 +19,8 @@ func (r *Reader) Begin() { r.begin() }
 // Header takes a header if it is an attribute.
 //
 // A value is unquoted if it is in double quotes (earlier versions of the binding did that), and percent-decoded once.
+// Several SDKs encode nothing, so what cannot be an encoding stays as it is: a stray quote or percent sign, and a URI
+// that would be none without its escapes.
 func (r *Reader) Header(name, value []byte) *Error {
 	if len(name) < len(httpPrefix) || !bytes.EqualFold(name[:len(httpPrefix)], []byte(httpPrefix)) {
 		return nil
@@ -35,13 +37,14 @@ func (r *Reader) Header(name, value []byte) *Error {
 		return invalid(name, "in binary mode Content-Type says what the data is, and nothing else may")
 	}
 	from = len(r.memory)
-	var ok bool
-	if r.memory, ok = unescape(r.memory, value); !ok {
-		return invalid(name, "the header has a broken percent escape, or quotes that do not end")
+	value = unquote(bytes.TrimSpace(value))
+	r.memory = unescape(r.memory, value)
+	if isURI := string(name) == "source" || string(name) == "dataschema"; isURI && !validReference(r.memory[from:]) {
+		r.memory = append(r.memory[:from], value...)
 	}
 	value = r.memory[from:len(r.memory):len(r.memory)]
 	if !utf8.Valid(value) {
-		return invalid(name, "the header does not stand for UTF-8")
+		return invalid(name, "the header is not UTF-8 once it is percent-decoded; write a percent sign as %%25")
 	}
 	return r.add(name, value)
 }
@@ -58,41 +61,39 @@ func (r *Reader) Body(media, body []byte) (Event, *Error) {
 	return r.end()
 }
 
-// unescape appends what a header's value stands for.
-func unescape(b, v []byte) ([]byte, bool) {
-	if v = bytes.TrimSpace(v); len(v) > 0 && v[0] == '"' {
-		return unescapeQuoted(b, v[1:])
-	}
+// unescape appends v with its percent escapes decoded.
+func unescape(b, v []byte) []byte {
 	for i := 0; i < len(v); i++ {
-		if v[i] != '%' {
-			b = append(b, v[i])
-			continue
+		c := v[i]
+		if isEscape(v[i:]) {
+			c = byte(unhex(v[i+1])<<4 | unhex(v[i+2]))
+			i += 2
 		}
-		if len(v)-i < 3 || unhex(v[i+1]) < 0 || unhex(v[i+2]) < 0 {
-			return b, false
-		}
-		b = append(b, byte(unhex(v[i+1])<<4|unhex(v[i+2])))
-		i += 2
+		b = append(b, c)
 	}
-	return b, true
+	return b
 }
 
-// unescapeQuoted does it for a quoted string, whose first quote is gone.
-func unescapeQuoted(b, v []byte) ([]byte, bool) {
+// isEscape tells whether v begins with a percent escape.
+func isEscape(v []byte) bool {
+	return len(v) > 2 && v[0] == '%' && unhex(v[1]) >= 0 && unhex(v[2]) >= 0
+}
+
+// unquote is the content of v if that is one quoted string, else v.
+func unquote(v []byte) []byte {
+	if len(v) == 0 || v[0] != '"' {
+		return v
+	}
 	var plain []byte
-	for i := 0; i < len(v); i++ {
-		switch v[i] {
-		case '"':
-			if i != len(v)-1 || len(plain) > 0 && plain[0] == '"' {
-				return b, false
-			}
-			return unescape(b, plain)
-		case '\\':
-			if i++; i == len(v) {
-				return b, false
-			}
+	i := 1
+	for ; i < len(v)-1 && v[i] != '"'; i++ {
+		if v[i] == '\\' {
+			i++
 		}
 		plain = append(plain, v[i])
 	}
-	return b, false
+	if string(v[i:]) != `"` {
+		return v
+	}
+	return bytes.TrimSpace(plain)
 }

@@ -76,7 +76,7 @@ func validReference(v []byte) bool {
 	for i := 0; i < len(v); i++ {
 		switch c := v[i]; {
 		case isAlnum(c) || bytes.IndexByte([]byte(referenceMarks), c) >= 0:
-		case c == '%' && len(v)-i > 2 && unhex(v[i+1]) >= 0 && unhex(v[i+2]) >= 0:
+		case isEscape(v[i:]):
 			i += 2
 		default:
 			return false

@@ -1,7 +1,10 @@
 package cloudevent
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/json"
+	"errors"
 	"strconv"
 	"unicode/utf8"
 
@@ -10,15 +13,20 @@ import (
 
 // Structured reads the event that is the JSON text b.
 func (r *Reader) Structured(b []byte) (Event, *Error) {
-	if err := r.checkText(b); err != nil {
+	b, err := r.checkText(b)
+	if err != nil {
 		return Event{}, err
 	}
-	return r.object(b, jsonscan.SkipSpace(b, 0))
+	i := jsonscan.SkipSpace(b, 0)
+	if b[i] == '[' {
+		return Event{}, invalid(nil, "an event is a JSON object; send an array as application/cloudevents-batch+json")
+	}
+	return r.object(b, i)
 }
 
 // Batch reads the array of events that is the JSON text b, at most so many.
 func (r *Reader) Batch(b []byte, most int) (events []Event, err *Error) {
-	if err := r.checkText(b); err != nil {
+	if b, err = r.checkText(b); err != nil {
 		return nil, err
 	}
 	i := jsonscan.SkipSpace(b, 0)
@@ -42,14 +50,28 @@ func (r *Reader) Batch(b []byte, most int) (events []Event, err *Error) {
 	return events, nil
 }
 
-func (r *Reader) checkText(b []byte) *Error {
-	if !r.scanner.Valid(b) {
+// checkText returns the JSON text that a body is, without its byte order mark.
+func (r *Reader) checkText(b []byte) ([]byte, *Error) {
+	switch b = bytes.TrimPrefix(b, []byte("\uFEFF")); {
+	case bytes.IndexByte(b[:min(len(b), 4)], 0) >= 0: // JSON begins with an ASCII character
+		return nil, invalid(nil, "the body looks like UTF-16; save it as UTF-8")
+	case !utf8.Valid(b):
+		return nil, invalid(nil, "the body is not UTF-8; save it as that, and put binary data into data_base64")
+	case !r.scanner.Valid(b):
+		return nil, syntaxError(b)
+	case jsonscan.HasHalfPair(b):
+		return nil, invalid(nil, "the body is not Unicode text; data that is none goes into data_base64")
+	}
+	return b, nil
+}
+
+// syntaxError says where b stops being JSON, which the scanner does not tell.
+func syntaxError(b []byte) *Error {
+	e, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(b, new(json.RawMessage)))
+	if !ok {
 		return invalid(nil, "the body is not one JSON value")
 	}
-	if !utf8.Valid(b) || jsonscan.HasHalfPair(b) {
-		return invalid(nil, "the body is not Unicode text; data that is none goes into data_base64")
-	}
-	return nil
+	return invalid(nil, "the body is not one JSON value: line %d: %v", 1+bytes.Count(b[:e.Offset], []byte("\n")), e)
 }
 
 // object reads the event at i of a text that was checked.

@@ -46,6 +46,14 @@ func Append(b []byte, m *record.Record, at Place, s *jsonscan.Scanner) []byte {
 	return append(appendData(b, m.Value, media, s), '}')
 }
 
+// Type is a message's header ce_type, or else the type of plain messages.
+func Type(m *record.Record) []byte {
+	if t := find(m.Headers, headerPrefix+"type"); t != nil {
+		return t
+	}
+	return []byte(messageType)
+}
+
 // isEvent tells whether headers have all that an event must have.
 func isEvent(headers []byte) bool {
 	for _, name := range required {

@@ -37,7 +37,7 @@ func TestTail(t *testing.T) {
 	p.mustBeClean()
 }
 
-// What the tail was to go on with is deleted meanwhile: it says so, and the next start begins anew.
+// What the tail was to go on with is deleted meanwhile: it says so, and goes on at the floor.
 func TestTailBelowTheFloor(t *testing.T) {
 	s := server(t)
 	post(t, s, "/broker/topics/floored/produce?partition=0", "one")
@@ -53,9 +53,7 @@ func TestTailBelowTheFloor(t *testing.T) {
 	}
 	post(t, s, "/broker/delete-before", `{"topic":"floored","partition":0,"before_offset":3}`)
 	p.press("Resume")
-	p.sees("Stopped.")
-	p.until(`!document.querySelector("main > .notice").hidden`)
-	p.press("Resume")
+	p.sees("Some messages were deleted")
 	p.until(`[...document.querySelectorAll(".messages .offset")].map((o) => o.textContent).join() === "3,0"`)
 	p.mustBeClean()
 }

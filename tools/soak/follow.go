@@ -68,7 +68,7 @@ func (f *follower) step() error {
 			f.resume = id
 			return f.one(10), nil
 		}
-		line = strings.TrimPrefix(line, "data: ")
+		line = strings.TrimSpace(strings.TrimPrefix(line, "data:"))
 		if !strings.HasPrefix(line, "{") {
 			return false, nil
 		}

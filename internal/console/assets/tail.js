@@ -13,6 +13,10 @@ import { clock, count, dateTime, plural } from './format.js';
 
 const rowsMax = 200; // messages kept on the page
 const retryMs = [500, 1000, 2000, 4000];
+const resets = {
+  deleted: 'Some messages were deleted before they could be shown.',
+  restored: 'The server’s data was replaced. The tail starts again at the oldest message.',
+};
 
 export async function show({ main, args, signal }) {
   const notice = new Notice();
@@ -121,6 +125,7 @@ class Tail {
     if (event === 'error') throw failure({ status: 400 }, JSON.parse(data));
     this.last = id;
     if (data === undefined) return;
+    if (event === 'reset') return this.notice.show(new Error(resets[JSON.parse(data).reason]));
     this.seen++;
     this.waiting.push(JSON.parse(data));
     if (this.waiting.length > rowsMax) this.waiting.shift();

@@ -1,0 +1,184 @@
+package api
+
+import (
+	"errors"
+	"slices"
+
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// merge is what a request for several partitions of a topic remembers from one run to the next. It runs on its
+// connection's loop.
+type merge struct {
+	topic      uint32
+	partitions uint32 // of the topic, at the last run
+	positions  []position
+}
+
+// consumeTopic answers with a page of all partitions' messages, and one cursor to go on with.
+func consumeTopic(l *loop, x *exchange) (reply, error) {
+	a := &x.args
+	if accept := wire.Preferred(x.req.Accept); accept == wire.EventsType || accept == wire.LinesType {
+		return reply{}, wire.ErrBadParameter.With(
+			"Accept asks for a stream, which needs a partition in the path; follow a topic with cursor and wait_ms")
+	}
+	t, err := l.server.broker.Topic(a.topic)
+	if err != nil {
+		return reply{}, err
+	}
+	if !x.waited.merge.isOf(t) {
+		list, err := topicPositions(x, t)
+		if err != nil {
+			return reply{}, err
+		}
+		group := a.group
+		if a.has(pCursor | pOffset | pSince) {
+			group = nil
+		}
+		if x.waited.merge = (&merge{topic: t.ID(), positions: list}); l.askOwners(x, group, list) {
+			return reply{later: true}, nil
+		}
+	}
+	m := x.waited.merge
+	m.partitions = t.Partitions()
+	for n := uint32(len(m.positions)); n < m.partitions; n++ { // the topic has grown
+		m.positions = append(m.positions, position{stream: t.Partition(n).Stream()})
+	}
+	if lost, err := m.refresh(l, x, t); err != nil {
+		return reply{}, err
+	} else if lost != nil {
+		return reply{}, m.cursorGone(lost)
+	}
+	pg := page.Page{Limit: a.limit, Bytes: a.maxBytes, Follower: x.Follower}
+	if pg.Base64 = a.b64; !a.has(pCursor) {
+		pg.Since = a.sinceMs
+	}
+	return m.answer(l, x, &page.Merge{Page: pg})
+}
+
+// topicPositions is where the request asks to begin.
+func topicPositions(x *exchange, t *engine.Topic) (list []position, err error) {
+	a := &x.args
+	if a.has(pCursor) {
+		return cursorPositions(x, t)
+	}
+	if a.start == startOffset && a.offset != 0 {
+		return nil, wire.ErrBadParameter.With(
+			"an offset belongs to one partition; for a whole topic use earliest, latest, from_ts_ms or a cursor")
+	}
+	for n := range t.Partitions() {
+		p := position{stream: t.Partition(n).Stream()}
+		if a.start == startLatest && x.waited.merge == nil { // else the topic was made anew, and all of it is new
+			p.first = t.Partition(n).Next()
+		}
+		list = append(list, p)
+	}
+	return list, nil
+}
+
+func cursorPositions(x *exchange, t *engine.Topic) (list []position, err error) {
+	c, ok := page.ParseTopicCursor(x.args.cursor)
+	switch foreign := c.Topic != t.ID() || len(c.Offsets) > int(t.Partitions()); {
+	case !ok:
+		return nil, wire.ErrBadCursor.With("the cursor is not from an answer of this call, or was cut short")
+	case foreign && x.Follower && c.Topic >= t.ID(): // this node may be behind
+		return nil, broker.ErrNotLeader
+	case foreign:
+		err := wire.ErrCursorGone.With("the cursor is of another topic, which may have had this name; begin without it")
+		return nil, &problem.Absent{Err: err, Shard: engine.CatalogueShard}
+	}
+	for n, offset := range c.Offsets {
+		list = append(list, position{stream: t.Partition(uint32(n)).Stream(), first: offset, exact: true})
+	}
+	return list, nil
+}
+
+func (m *merge) isOf(t *engine.Topic) bool { return m != nil && m.topic == t.ID() }
+
+// refresh looks where messages are now. A position that the client has named and that is not in the log is moved to the
+// floor; lost is the partition of such a one.
+func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Partition, err error) {
+	for i := range m.positions {
+		p := &m.positions[i]
+		_, err := l.broker.OpenPartition(&x.Request, x.args.topic, p.stream.Partition)
+		if _, elsewhere := err.(broker.Elsewhere); err != nil && !elsewhere { // any loop can read it
+			return nil, err
+		}
+		at := t.Partition(p.stream.Partition)
+		st := at.Stats()
+		if p.exact && (p.first < st.Floor || p.first > max(st.Next, p.assigned) && !x.Follower) {
+			p.first, lost = st.Floor, at
+		}
+		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, p.committed, st.Floor)), st.Next
+	}
+	return lost, nil
+}
+
+// cursorGone gives the client a cursor that keeps its place in the partitions where that is still there.
+func (m *merge) cursorGone(lost *engine.Partition) error {
+	c := page.TopicCursor{Topic: m.topic}
+	for _, p := range m.positions {
+		c.Offsets = append(c.Offsets, p.first)
+	}
+	e := wire.ErrCursorGone.With("partition %d no longer has what the cursor points to; go on with earliest_cursor",
+		lost.Stream().Partition)
+	e.Fields = `,"earliest_cursor":"` + c.String() + `"`
+	return e
+}
+
+// ready tells whether there is something for a request that waits.
+func (m *merge) ready(e *engine.Engine) bool {
+	t := e.TopicByID(m.topic)
+	return t == nil || t.Partitions() != m.partitions || hasMessages(e, m.positions)
+}
+
+// answer waits for messages if x may, and makes the page: on the loop if it is small and they are in memory.
+func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
+	some := slices.ContainsFunc(m.positions, func(p position) bool { return p.first < p.end })
+	if !some && l.mayWait(x) {
+		return l.beginLongPoll(x, cursor{stream: broker.Catalogue}), nil
+	}
+	for _, p := range m.positions {
+		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
+	}
+	pg := &mp.Page
+	if pg.Bytes = l.pageBytes(pg.Bytes); pg.Bytes <= wire.PageBytes {
+		err := l.checkPage(pg, mp.Read(l.body, l.broker.Reader(), false))
+		if l.body = pg.Out; err == nil && mp.Lost == nil && (pg.Count > 0 || !some) {
+			return l.mergeReply(mp), nil
+		}
+	}
+	mayWait := l.mayWait(x)
+	k := l.keep(x)
+	read := func(r broker.Reader) error { return mp.Read(nil, r, true) }
+	return reply{later: true}, l.offload(pg.Bytes, read, func(err error) {
+		if err = l.checkPage(pg, err); err == nil && mp.Lost != nil {
+			err = l.server.broker.WhyMissing(mp.Lost.Stream, mp.Lost.First)
+		}
+		switch overtaken := errors.Is(err, problem.OffsetGone); { // the next run, or request, deals with that
+		case err != nil && !overtaken:
+			l.finishError(k.conn, &k.meta, err)
+		case pg.Count == 0 && (overtaken || mayWait):
+			for i, p := range mp.Parts {
+				m.positions[i].first = p.Next
+			}
+			l.rerun(k)
+		default:
+			r := l.mergeReply(mp)
+			l.finish(k.conn, &k.meta, 0, &r)
+		}
+	})
+}
+
+func (l *loop) mergeReply(mp *page.Merge) reply {
+	l.consumed(mp.Page.Count, mp.Page.Payload)
+	r := reply{status: 200, body: mp.Finish()}
+	if mp.Page.Dialect == page.FeedV1 {
+		r.contentType = feedV1Type
+	}
+	return r
+}

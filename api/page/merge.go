@@ -1,0 +1,203 @@
+package page
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"ayder/broker"
+	"ayder/broker/eval"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// Merge is a page of several partitions of a topic. Its next message is always the oldest of those that are next in
+// their partitions, so each partition keeps its order even where its times do not rise.
+//
+// It reads twice: first times and sizes, to choose the messages, then the chosen ones. So it needs memory for a page,
+// not for a message of every partition.
+type Merge struct {
+	Page  Page // the style, the limits and the result; its offsets are not used
+	Parts []Part
+	Lost  *Part // one that lacks a message that should be there
+}
+
+// Part is one partition of a Merge.
+type Part struct {
+	Stream     record.Stream
+	First, End uint64 // the offsets that may be shown
+	Next       uint64 // after its last message in the page
+
+	entries []entry // of its messages from Next on
+	scanned uint64  // the offset after them
+	chosen  int     // how many of them are for the page
+}
+
+// entry stands for a message.
+type entry struct {
+	offset, timeMs uint64
+	size, payload  int
+	read           bool
+	from, to       int // where its text is, once it is read; empty if it is filtered out
+}
+
+// Read makes the page in buf. Without block it may fail with broker.ErrCold, and can be called again.
+func (m *Merge) Read(buf []byte, r broker.Reader, block bool) (err error) {
+	pg := &m.Page
+	if pg.Reset(buf); pg.Since != 0 && !block {
+		return broker.ErrCold
+	}
+	m.Lost = nil
+	for i := range m.Parts {
+		p := &m.Parts[i]
+		if p.Next = p.First; pg.Since != 0 && p.First < p.End {
+			if p.Next, err = broker.SeekTime(r, p.Stream, p.First, p.End, pg.Since); err != nil {
+				return err
+			}
+		}
+		p.entries, p.scanned, p.chosen = nil, p.Next, 0
+	}
+	order, err := m.choose(r, block)
+	var texts []byte
+	for i := 0; i < len(m.Parts) && err == nil; i++ {
+		texts, err = m.render(texts, &m.Parts[i], r, block)
+	}
+	m.interleave(order, texts)
+	return err
+}
+
+// choose returns the part of each message of the page.
+func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, err error) {
+	var queue []*Part // those that have more, the oldest last
+	enqueue := func(p *Part) {
+		if p.chosen == len(p.entries) {
+			err = m.scan(p, r, block)
+		}
+		if p.chosen < len(p.entries) {
+			i, _ := slices.BinarySearchFunc(queue, p, newestFirst)
+			queue = slices.Insert(queue, i, p)
+		}
+	}
+	for i := 0; i < len(m.Parts) && err == nil; i++ {
+		enqueue(&m.Parts[i])
+	}
+	for size := 0; len(queue) > 0 && err == nil; {
+		p := queue[len(queue)-1]
+		queue, order = queue[:len(queue)-1], append(order, p)
+		size += p.entries[p.chosen].size
+		if p.chosen++; len(order) == m.Page.Limit || size >= m.Page.Bytes {
+			break
+		}
+		enqueue(p)
+	}
+	return order, err
+}
+
+func newestFirst(a, b *Part) int {
+	return cmp.Or(
+		cmp.Compare(b.entries[b.chosen].timeMs, a.entries[a.chosen].timeMs),
+		cmp.Compare(b.Stream.Partition, a.Stream.Partition))
+}
+
+// scan adds entries to p: its share of the page at first, then as many again as it has.
+func (m *Merge) scan(p *Part, r broker.Reader, block bool) (err error) {
+	count, size := max(m.Page.Limit/len(m.Parts), len(p.entries)), m.Page.Bytes/len(m.Parts)
+	for _, e := range p.entries {
+		size += e.size
+	}
+	p.scanned, err = m.visit(p, p.scanned, r, block, func(offset uint64, rec *record.Record) bool {
+		p.entries = append(p.entries, entry{offset: offset, timeMs: rec.TimeMs, size: storedBytes(rec)})
+		count, size = count-1, size-storedBytes(rec)
+		return count >= 0 && size >= 0
+	})
+	return err
+}
+
+// render appends the chosen messages of p to texts.
+func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]byte, error) {
+	pg, left := &m.Page, p.entries[:p.chosen]
+	if len(left) == 0 {
+		return texts, nil
+	}
+	pg.Stream = p.Stream
+	pg.namePartition()
+	_, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
+		e := &left[0]
+		if e.from = len(texts); pg.Filter.passes(rec) {
+			texts = pg.appendOne(texts, offset, rec)
+		}
+		e.to, e.read, e.payload = len(texts), true, len(rec.Key)+len(rec.Value)
+		left = left[1:]
+		return len(left) > 0
+	})
+	return texts, err
+}
+
+// interleave puts the rendered messages into the page, as far as they fit.
+func (m *Merge) interleave(order []*Part, texts []byte) {
+	pg := &m.Page
+	for _, p := range order {
+		e := p.entries[0]
+		text := texts[e.from:e.to]
+		if !e.read || pg.Count > 0 && len(pg.Out)+len(text) >= pg.Bytes {
+			return
+		}
+		if p.entries, p.Next = p.entries[1:], e.offset+1; len(text) > 0 {
+			pg.Out = pg.close(append(pg.open(pg.Out, e.offset), text...), e.offset)
+			pg.Count++
+			pg.Payload += e.payload
+		}
+	}
+}
+
+// visit shows f the messages of p from next on, until it returns false. It returns the offset after the last one.
+func (m *Merge) visit(
+	p *Part, next uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
+) (uint64, error) {
+	if next >= p.End {
+		return next, nil
+	}
+	more, rec := true, &m.Page.message
+	_, err := r.Read(p.Stream, next, p.End, block, func(s record.Section) bool {
+		if eval.IsGap(&s) {
+			next = s.Base
+		}
+		if s.Base > next { // the floor has overtaken this reader
+			return false
+		}
+		it := s.Records()
+		for it.Skip(int(next - s.Base)); more && next < p.End && it.Read(rec); next++ {
+			more = f(next, rec)
+		}
+		return more
+	})
+	if more && next < p.End {
+		m.Lost = p
+	}
+	return next, err
+}
+
+// Finish ends the page with where it leaves each partition, and returns it.
+func (m *Merge) Finish() []byte {
+	pg, b := &m.Page, m.Page.Out
+	if pg.Dialect == FeedV1 {
+		for _, p := range m.Parts {
+			pg.Stream = p.Stream
+			b = pg.AppendCheckpoint(b, p.Next)
+		}
+		return b
+	}
+	b = append(jsonscan.AppendUintMember(append(b, ']'), "count", uint64(pg.Count)), `,"next_offsets":{`...)
+	next, truncated := TopicCursor{Topic: m.Parts[0].Stream.Topic}, false
+	for i, p := range m.Parts {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = strconv.AppendUint(append(b, '"'), uint64(p.Stream.Partition), 10)
+		b = strconv.AppendUint(append(b, `":`...), p.Next, 10)
+		next.Offsets, truncated = append(next.Offsets, p.Next), truncated || p.Next < p.End
+	}
+	b = append(append(b, `},"cursor":"`...), next.String()...)
+	b = strconv.AppendBool(append(b, `","truncated":`...), truncated)
+	return append(AppendFollower(b, pg.Follower), '}')
+}

@@ -1,0 +1,86 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/httpparse"
+)
+
+// resume begins a stream after the request's Last-Event-ID.
+//
+// An EventSource never connects again after a status other than 200. So if its place is not in the log, it is told so
+// by an event and goes on at the floor. After a restore that repeats messages, but nobody knows which of them are new.
+func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, error) {
+	id := x.req.LastEventID
+	at, ok := parseCursor(id)
+	if last, isOffset := parseUint(id, 1<<63-2); isOffset {
+		at, ok = cursor{pg.Stream, last + 1}, true
+	}
+	if !ok || at.stream.Partition != pg.Stream.Partition {
+		return reply{}, wire.ErrBadParameter.With(
+			"Last-Event-ID %q is not an offset, nor an id from this partition's stream", id)
+	}
+	var refusal error
+	reason := resetRestored
+	switch pg.First, pg.Since = p.Floor(), 0; {
+	case at.stream.Topic < pg.Stream.Topic: // the topic was made anew, and the client has seen nothing of it
+	case at.stream.Topic > pg.Stream.Topic && x.Follower: // it may be this node that still has the deleted one
+		return reply{}, broker.ErrNotLeader
+	case at.stream.Topic > pg.Stream.Topic:
+		err := wire.ErrBadParameter.With("Last-Event-ID %q is of a topic that was created after this one", id)
+		refusal = &problem.Absent{Err: err, Shard: engine.CatalogueShard}
+	case at.offset < p.Floor():
+		refusal, reason = problem.OffsetGone.WithOffsets(p.Floor(), pg.End), resetDeleted
+	case at.offset > pg.End && !x.Follower:
+		refusal = problem.OffsetOutOfRange.WithOffsets(p.Floor(), pg.End)
+	default:
+		pg.First = at.offset
+	}
+	if refusal == nil {
+		return l.follow(x, pg, ""), nil
+	}
+	if pg.Form != page.Events {
+		return reply{}, refusal
+	}
+	if wait := l.catchUp(x, refusal); wait != nil {
+		return reply{}, wait
+	}
+	return l.follow(x, pg, reason), nil
+}
+
+// catchUp is what x has to wait for before a refusal is certain, or nil. The client may have seen on another node what
+// this one has yet to apply.
+func (l *loop) catchUp(x *exchange, refusal error) *broker.Wait {
+	_, err := l.broker.Verify(&x.Request, refusal)
+	wait, _ := err.(*broker.Wait)
+	return wait
+}
+
+// outlastElection answers an EventSource that comes back while nobody leads with an empty stream, after which it tries
+// again. False: x or err is of another kind.
+func (l *loop) outlastElection(x *exchange, err error) bool {
+	if !errors.Is(err, problem.NoLeader) || x.req.Method != httpparse.GET || len(x.req.LastEventID) == 0 ||
+		wire.Preferred(x.req.Accept) != wire.EventsType {
+		return false
+	}
+	l.finish(x.conn, &x.meta, 0, &reply{status: 200, contentType: wire.EventsType, body: []byte(": no leader\n")})
+	return true
+}
+
+// Why a stream of events does not go on where its client was.
+const (
+	resetDeleted   = "deleted"   // the messages are gone
+	resetCompacted = "compacted" // the changes of keys are gone
+	resetRestored  = "restored"  // the client has seen more than the log holds
+)
+
+// appendReset appends the fields of a reset event, without the empty line that ends it.
+func appendReset(b []byte, reason string) []byte {
+	return fmt.Appendf(b, "event: reset\ndata: {\"reason\":%q}\n", reason)
+}
