@@ -127,7 +127,6 @@ func TestWithoutALeader(t *testing.T) {
 	for name, status := range map[string]raftlog.Status{
 		"none known":      {NodeID: "n1", Role: raftlog.RoleCandidate},
 		"address unknown": {NodeID: "n1", Role: raftlog.RoleFollower, Leader: "n2"},
-		"us, not yet":     {NodeID: "n1", Role: raftlog.RoleLeader, Leader: "n1", LeaderHTTP: "127.0.0.1:7101"},
 	} {
 		f := newClusterFixture(t, "auto")
 		f.cluster.set(func(c *fakeCluster) { c.status = status })

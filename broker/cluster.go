@@ -70,6 +70,17 @@ func successor(ctx context.Context, c Cluster, before *raftlog.Status) string {
 	}
 }
 
+// elected tells that this node has won its term, whether or not it serves yet.
+func elected(c Cluster) bool { return c.Status().Role == raftlog.RoleLeader }
+
+// confirmLeader is ReadBarrier for a node that may still be about to serve.
+func confirmLeader(ctx context.Context, c Cluster) error {
+	for !c.Leading() && elected(c) && ctx.Err() == nil {
+		time.Sleep(successorPoll)
+	}
+	return c.ReadBarrier(ctx)
+}
+
 func (c *Call) changeCluster(change func(context.Context, Cluster) error) error {
 	b := c.broker
 	if b.options.Cluster == nil {

@@ -93,12 +93,25 @@ func (l *Loop) Enter(r *Request) error {
 		return nil
 	case l.removed:
 		return problem.NodeRemoved
-	case !l.leading():
+	case !l.broker.options.Cluster.Leading():
+		return l.notLeading(r)
+	case l.term.over:
 		return r.onFollower()
 	case r.Access == LeaderOnly, r.Access == Local && !r.Consistent:
 		return nil
 	}
 	return l.confirm(r)
+}
+
+// notLeading has r wait if it needs the leader and this node has just been elected: the others already send clients
+// here, but it may not serve before it has applied all that earlier leaders committed.
+func (l *Loop) notLeading(r *Request) error {
+	err := r.onFollower()
+	if err == nil || r.Confirmed || !elected(l.broker.options.Cluster) {
+		return err
+	}
+	r.Confirmed = true
+	return &Wait{}
 }
 
 // Route tells whether r, which is about stream s, can go on here: nil, ErrNotLeader or Elsewhere.

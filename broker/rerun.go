@@ -136,7 +136,7 @@ func (q *waits) beginBarrier() {
 	go func() {
 		ctx, cancel := context.WithTimeout(l.broker.lifetime, barrierTimeout)
 		defer cancel()
-		err := l.broker.options.Cluster.ReadBarrier(ctx)
+		err := confirmLeader(ctx, l.broker.options.Cluster)
 		l.net.Post(func() { b.end(err) }) // behind the frames that were committed before it
 	}()
 }
