@@ -3,28 +3,40 @@ package api
 import (
 	"fmt"
 
+	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 )
 
-// redirect sends a client to the leader, with the same path and query. One that came over TLS stays with TLS, or is
-// refused: its token and its messages must not travel in the open.
-func (s *Server) redirect(x *exchange) error {
+// leaderOf is where x is to be served. A request that came over TLS stays with TLS, or is refused: its token and its
+// messages must not travel in the open.
+func (s *Server) leaderOf(x *exchange) (proxy.Target, error) {
 	leader, err := s.broker.Leader(x.Stream)
+	to := proxy.Target{Addr: leader.HTTPAddr, TLS: x.conn.net.Secure()}
+	if to.TLS {
+		to.Addr = leader.HTTPSAddr
+	}
+	switch {
+	case err != nil || to.Addr != "":
+		return to, err
+	case to.TLS:
+		return to, wire.ErrNoHTTPS.With("This request came over TLS, and node %s, which leads, has no HTTPS port "+
+			"that this node knows of: give it an https_port in RF_HA_NODES "+
+			"(id:host:raft_port:priority:http_port:https_port)", leader.ID)
+	}
+	return to, problem.NoLeader
+}
+
+// redirect sends a client to the leader, with the same path and query.
+func (s *Server) redirect(x *exchange) error {
+	to, err := s.leaderOf(x)
 	if err != nil {
 		return err
 	}
-	location, addr := "http://", leader.HTTPAddr
-	if x.conn.net.Secure() {
-		if location, addr = "https://", leader.HTTPSAddr; addr == "" {
-			return wire.ErrNoHTTPS.With("This request came over TLS, and node %s, which leads, has no HTTPS port "+
-				"that this node knows of: give it an https_port in RF_HA_NODES "+
-				"(id:host:raft_port:priority:http_port:https_port)", leader.ID)
-		}
-	}
-	if addr == "" {
-		return problem.NoLeader
+	location, addr := "http://", to.Addr
+	if to.TLS {
+		location = "https://"
 	}
 	location += addr + inASCII(x.req.Path)
 	if x.req.Query != nil {

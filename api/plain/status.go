@@ -11,6 +11,7 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
 	"ayder/internal/timing"
+	"ayder/raftlog"
 )
 
 // Ready tells whether writes are accepted.
@@ -23,6 +24,18 @@ func Ready(r *Request) (any, error) {
 		return Response{Status: 503, Header: "Retry-After: 1\r\n", value: answer{Reason: reason}}, nil
 	}
 	return answer{Ready: true}, nil
+}
+
+// Leader answers 200 on the leader only, for load balancers. Unlike Ready it does so with a full disk too, because the
+// deletions that make room have to get here.
+func Leader(r *Request) (any, error) {
+	type answer struct {
+		Leader bool `json:"leader"`
+	}
+	if r.Server.Broker.Status().Role != raftlog.RoleLeader {
+		return Response{Status: 503, value: answer{}}, nil
+	}
+	return answer{Leader: true}, nil
 }
 
 // Metrics answers in Prometheus' text format. Of topics, groups and pipelines it shows those that the token reaches.

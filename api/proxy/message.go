@@ -1,0 +1,114 @@
+package proxy
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"ayder/api/wire"
+	"ayder/httpparse"
+)
+
+// Declined tells that the sender wants a redirect instead. Every forwarded request says so, and so makes one hop only.
+func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward")) == "0" }
+
+// Request is a client's request as the leader gets it.
+type Request struct {
+	Write      bool // it may change something
+	method     string
+	head, body []byte
+}
+
+// hopFields describe how a request came to this node, and are not passed on.
+var hopFields = []string{
+	"host", "connection", "keep-alive", "upgrade", "http2-settings", "te", "trailer", "transfer-encoding",
+	"content-length", "expect", "ayder-forward",
+}
+
+// NewRequest copies the head and keeps body. inflated says that body has lost its Content-Encoding.
+func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool) *Request {
+	head := fmt.Appendf(make([]byte, 0, r.HeadSize+64),
+		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nContent-Length: %d\r\n",
+		r.MethodText, r.Target, to.Addr, len(body))
+	for _, f := range r.Fields {
+		is := func(name string) bool { return httpparse.EqualFold(f.Name, name) }
+		if slices.ContainsFunc(hopFields, is) || inflated && is("content-encoding") {
+			continue
+		}
+		head = fmt.Appendf(head, "%s: %s\r\n", f.Name, f.Value)
+	}
+	return &Request{method: string(r.MethodText), head: append(head, "\r\n"...), body: body}
+}
+
+// Answer is what the leader said, without the fields that every node adds by itself.
+type Answer struct {
+	Status      int
+	ContentType string
+	Header      string // further lines, each with CRLF
+	Body        []byte // after HEAD, zeros of the body's length
+	Stream      bool
+}
+
+// respell undoes what net/http does to the names that scripts look for.
+var respell = map[string]string{"Etag": "ETag", "Www-Authenticate": "WWW-Authenticate"}
+
+func answerOf(r *http.Response) *Answer {
+	a := &Answer{Status: r.StatusCode, ContentType: r.Header.Get("Content-Type"), Stream: len(r.TransferEncoding) > 0}
+	for name, values := range r.Header {
+		switch {
+		case name == "Date", name == "Server-Timing", name == "Connection", name == "Vary", name == "Content-Type",
+			name == "Content-Length", strings.HasPrefix(name, "Access-Control-"):
+			continue
+		case respell[name] != "":
+			name = respell[name]
+		}
+		for _, v := range values {
+			a.Header += name + ": " + v + "\r\n"
+		}
+	}
+	return a
+}
+
+// relay passes a stream on in whole events or lines, because the follower may put a heartbeat or the end between any
+// two pieces.
+func relay(body io.Reader, a *Answer, held *reservation, stream func(*Answer)) error {
+	end := []byte("\n")
+	if a.ContentType == wire.EventsType {
+		end = []byte("\n\n")
+	}
+	stream(a)
+	var buf []byte
+	for {
+		if buf = slices.Grow(buf, smallBytes/4); !held.resize(cap(buf)) {
+			return ErrFull
+		}
+		searched := max(len(buf)-1, 0)
+		n, err := body.Read(buf[len(buf):cap(buf)])
+		buf = buf[:len(buf)+n]
+		if a.Body = whole(buf, searched, end); len(a.Body) > 0 {
+			stream(a)
+			rest := buf[len(a.Body):]
+			if a.Body = nil; cap(buf) > smallBytes {
+				buf = nil
+			}
+			buf = append(buf[:0], rest...)
+		}
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// whole is what can be passed on of buf, which has no end before searched. Spaces between lines are a heartbeat.
+func whole(buf []byte, searched int, end []byte) []byte {
+	if i := bytes.LastIndex(buf[searched:], end); i >= 0 {
+		return buf[:searched+i+len(end)]
+	}
+	return buf[:len(buf)-len(bytes.TrimLeft(buf, " "))]
+}

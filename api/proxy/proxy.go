@@ -1,0 +1,117 @@
+// Package proxy carries a follower's requests to the leader's own HTTP port, so the leader may be of any version.
+//
+// It does without http.Transport, which changes the case and order of header fields (they become a message's headers),
+// and repeats some requests by itself when a connection breaks.
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	bytesMax    = 256 << 20 // of requests and answers in transit
+	smallBytes  = 64 << 10  // so much may pass whatever else is in transit
+	dialTimeout = 2 * time.Second
+	shunFor     = 10 * time.Second // a leader that could not be reached in dialTimeout
+	warnEvery   = time.Minute
+	idleMax     = time.Second // short, because a node that stops waits for its clients to close
+)
+
+var (
+	// ErrNotSent says that there was no connection for the request.
+	ErrNotSent = errors.New("no connection to the leader")
+	// ErrFull says that there was no memory for the request, or for the answer to a read. Nothing was changed.
+	ErrFull = errors.New("too many bytes are on their way to and from the leader")
+)
+
+// Options are a Proxy's settings.
+type Options struct {
+	ConnsMax    int
+	IdleTimeout time.Duration                 // after which the leader closes a connection
+	TLS         func(host string) *tls.Config // for the next connection
+	Logger      *slog.Logger
+}
+
+// Target is a leader's port for clients.
+type Target struct {
+	Addr string
+	TLS  bool
+}
+
+// Proxy keeps connections to the leader. Any goroutine may use it.
+type Proxy struct {
+	options Options
+	bytes   atomic.Int64 // in transit
+
+	mu        sync.Mutex
+	busy      int     // connections in use or being made
+	idle      []*conn // the oldest first
+	shunned   Target
+	shunnedAt time.Time
+	warnedAt  time.Time
+}
+
+// New returns a Proxy without connections.
+func New(o Options) *Proxy { return &Proxy{options: o} }
+
+// Do sends a request once and returns the answer. If that is a stream, Do calls stream with whole events or lines
+// until it ends, first with none; stream must not keep them.
+//
+// After any error but ErrNotSent and ErrFull the leader may have executed the request. No error quotes the request,
+// whose query may hold a credential.
+func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answer)) (*Answer, error) {
+	held := reservation{total: &p.bytes}
+	defer held.resize(0)
+	if !held.resize(len(r.body)) {
+		return nil, ErrFull
+	}
+	c, err := p.get(ctx, to, r.Write)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
+	}
+	reusable, stop := false, context.AfterFunc(ctx, c.close)
+	defer func() { p.put(c, stop() && reusable) }()
+
+	parts := net.Buffers{r.head, r.body}
+	_, writeErr := parts.WriteTo(c.Conn) // a refusal may have come all the same
+	response, err := http.ReadResponse(c.reader, &http.Request{Method: r.method})
+	if err != nil {
+		return nil, err
+	}
+	a := answerOf(response)
+	if a.Stream {
+		return a, relay(response.Body, a, &held, stream)
+	}
+	size := int(max(response.ContentLength, 0))
+	if !held.resize(size) && !r.Write {
+		return nil, ErrFull
+	}
+	if a.Body = make([]byte, size); r.method != http.MethodHead {
+		_, err = io.ReadFull(response.Body, a.Body)
+	}
+	reusable = err == nil && writeErr == nil && !response.Close
+	return a, err
+}
+
+// reservation is one request's part of bytesMax.
+type reservation struct {
+	total *atomic.Int64
+	size  int
+}
+
+// resize reports whether there is room. One request by itself always has room, however large it is.
+func (r *reservation) resize(size int) bool {
+	others := r.total.Add(int64(size-r.size)) - int64(size)
+	r.size = size
+	return size <= smallBytes || others < bytesMax
+}

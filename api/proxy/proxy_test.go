@@ -1,0 +1,82 @@
+package proxy
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/httpparse"
+)
+
+// start returns a proxy with one connection, a leader whose answers are large, and a way to ask it.
+func start(t *testing.T) (*Proxy, *httptest.Server, func(write bool, size int) error) {
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", strconv.Itoa(2*smallBytes))
+		_, _ = w.Write(make([]byte, 2*smallBytes))
+	}))
+	t.Cleanup(leader.Close)
+	p := New(Options{ConnsMax: 1, IdleTimeout: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+	return p, leader, func(write bool, size int) error {
+		to := Target{Addr: leader.Listener.Addr().String()}
+		head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/")}
+		r := NewRequest(head, to, make([]byte, size), false)
+		r.Write = write
+		_, err := p.Do(t.Context(), to, r, nil)
+		return err
+	}
+}
+
+func TestAClosedConnectionIsNotUsed(t *testing.T) {
+	p, leader, ask := start(t)
+	c, err := p.get(t.Context(), Target{Addr: leader.Listener.Addr().String()}, true)
+	if err != nil || !c.quiet() {
+		t.Fatal("no usable connection:", err)
+	}
+	_ = c.socket.CloseWrite() // so the leader closes it
+	_, _ = c.reader.Peek(1)
+	p.put(c, true)
+	if err := ask(true, 1); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestMemoryIsBounded(t *testing.T) {
+	p, _, ask := start(t)
+	p.bytes.Store(bytesMax)
+	if err := ask(true, 2*smallBytes); !errors.Is(err, ErrFull) {
+		t.Error("a large write:", err)
+	}
+	if err := ask(false, 0); !errors.Is(err, ErrFull) {
+		t.Error("a large read:", err)
+	}
+	if err := ask(true, 1); err != nil {
+		t.Error("a write that was executed must be answered:", err)
+	}
+	if n := p.bytes.Load() - bytesMax; n != 0 {
+		t.Errorf("%d bytes were not given back", n)
+	}
+}
+
+func TestStreamsAreCutBetweenMessages(t *testing.T) {
+	for contentType, want := range map[string][]string{
+		wire.EventsType: {"", "id: 1\ndata: a\n\n", ":\n\n"},
+		wire.LinesType:  {"", "[1, 2]\n", " ", "3\n"},
+	} {
+		var got []string
+		body := iotest.OneByteReader(strings.NewReader(strings.Join(want, "")))
+		err := relay(body, &Answer{ContentType: contentType}, &reservation{total: new(atomic.Int64)},
+			func(a *Answer) { got = append(got, string(a.Body)) })
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q, want %q: %v", got, want, err)
+		}
+	}
+}

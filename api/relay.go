@@ -1,0 +1,180 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ayder/api/proxy"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/httpparse"
+)
+
+const (
+	relayCheckEvery = time.Second            // whether an answer is still worth waiting for
+	relayPause      = 100 * time.Millisecond // to hear of the new leader, when the old one has declined a request
+	relayDeclineMax = 3                      // after so many the client is told that there is no leader
+)
+
+// Clients know by these two codes whether a request is safe to send again.
+var (
+	errWriteUnanswered = problem.LeadershipLost.With("The write was forwarded to the leader, which did not answer: " +
+		"it may or may not have been committed; retry with the same idempotency_key")
+	errReadUnanswered = problem.NoLeader.With("The read was forwarded to the leader, and no answer came; try again")
+)
+
+// relay is a request that a follower has forwarded to the leader. It belongs to its connection's loop. The connection
+// runs nothing else meanwhile, so pipelined writes are stored and answered in their order.
+type relay struct {
+	call
+	to      proxy.Target
+	request *proxy.Request
+	waits   bool // a long poll
+	timer   broker.Timer
+	deposed bool          // at the last check, to did not lead any more
+	room    chan struct{} // tells the goroutine that the stream takes another piece
+	blocked bool          // it waits for that
+}
+
+// forwards tells whether x is forwarded if it needs the leader, and not redirected.
+func (s *Server) forwards(x *exchange) bool { return s.options.Proxy != nil && !proxy.Declined(x.req) }
+
+// refusalOfHead tells why a write's body need not be sent to this node, or nil.
+func (l *loop) refusalOfHead(x *exchange) error {
+	err := l.broker.Enter(&x.Request)
+	if _, waits := err.(*broker.Wait); waits || err == broker.ErrNotLeader && l.server.forwards(x) {
+		return nil
+	}
+	return err
+}
+
+// toLeader forwards x. If it does not, it returns the answer.
+func (l *loop) toLeader(x *exchange) error {
+	if !l.server.forwards(x) {
+		return l.server.redirect(x)
+	}
+	to, err := l.server.leaderOf(x)
+	if err != nil {
+		return err
+	}
+	r := &relay{call: call{x: l.keep(x)}, to: to, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
+	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated)
+	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
+	home := x.conn.loop
+	l.at(home, func() { r.begin(home) })
+	return nil
+}
+
+func (r *relay) begin(l *loop) {
+	c := r.x.conn
+	if c.gone() {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	if r.cancel, c.call = cancel, &r.call; r.waits {
+		c.beginIdleWait()
+	}
+	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
+	go func() {
+		defer cancel()
+		a, err := l.server.options.Proxy.Do(ctx, r.to, r.request, func(piece *proxy.Answer) {
+			l.net.Post(func() { r.show(l, piece) })
+			<-r.room
+		})
+		l.net.Post(func() { r.finish(l, a, err) })
+	}()
+}
+
+// check gives up on a node that has ceased to lead and is silent. One that is alive has until the next check to say
+// what became of the request.
+func (r *relay) check(at int64) {
+	l := r.x.conn.loop
+	to, _ := l.server.leaderOf(r.x.exchange)
+	if r.deposed && to != r.to || r.waits && l.draining {
+		r.cancel()
+	}
+	r.deposed = to != r.to
+	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
+}
+
+func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
+	x := r.x
+	l.broker.StopTimer(&r.timer)
+	if x.conn.call == &r.call { // after the HEAD of a stream the connection has gone on
+		x.conn.call = nil
+	}
+	switch s := x.conn.stream; {
+	case r.streaming && (s == nil || s.source != r): // it has ended
+	case r.streaming && err == nil:
+		s.end()
+	case r.streaming: // without the last chunk, so that the client sees it break off
+		s.close(l)
+		x.conn.net.CloseWhenSent()
+	case err != nil:
+		l.finishError(x.conn, &x.meta, r.failure(l, err))
+	case a.Status == wire.ErrRedirect.Status: // that node has done nothing
+		if x.declined++; x.declined == relayDeclineMax {
+			err = problem.NoLeader
+		}
+		l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayPause), func(int64) { l.rerunUnless(x, err) })
+	case !r.request.Write && !l.mayKeep(len(a.Body)):
+		l.finishError(x.conn, &x.meta, errUnread)
+	default:
+		r.answer(l, a)
+	}
+}
+
+func (r *relay) failure(l *loop, err error) error {
+	switch {
+	case errors.Is(err, proxy.ErrNotSent): // the client may reach what this node cannot
+		l.decode(r.x.exchange)
+		return l.server.redirect(r.x.exchange)
+	case errors.Is(err, proxy.ErrFull):
+		return problem.Overloaded.With("%v", err)
+	case r.request.Write:
+		return errWriteUnanswered
+	}
+	return errReadUnanswered
+}
+
+// answer sends what the leader said. The wait for it counts as a write's commit, and a long poll's not at all.
+func (r *relay) answer(l *loop, a *proxy.Answer) {
+	x, at := r.x, now()
+	switch took := at - x.started; {
+	case r.waits:
+		x.first, x.complete, x.started = x.first+took, x.complete+took, at
+	case r.request.Write && x.conn.owed == 1: // otherwise finish has to hold it back, which it does with no commit
+		x.appended = x.started
+	}
+	l.finish(x.conn, &x.meta, at, &reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body})
+}
+
+// show writes a piece of a stream. The next is not read before the client has room, so a slow one slows the leader.
+func (r *relay) show(l *loop, piece *proxy.Answer) {
+	if !r.streaming {
+		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
+		l.stream(r.x.exchange, piece.ContentType == wire.EventsType, r)
+	}
+	s := r.x.conn.stream
+	if s != nil {
+		s.write(piece.Body)
+	}
+	if r.blocked = true; s == nil || !s.full() {
+		r.more(l, s)
+	}
+}
+
+// more and gone implement streamSource.
+func (r *relay) more(*loop, *stream) {
+	if r.blocked {
+		r.blocked = false
+		r.room <- struct{}{}
+	}
+}
+
+func (r *relay) gone(l *loop) {
+	r.cancel()
+	r.more(l, nil)
+}
