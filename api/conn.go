@@ -39,7 +39,7 @@ type conn struct {
 	chunked  *chunkedBody
 	deadline int64
 
-	call     *call // in the plain lane, under way
+	call     *call // under way in the plain lane, or at the leader
 	stream   *stream
 	longPoll *longPoll // on any loop; it may have woken by now
 	idleWait bool      // see beginIdleWait
@@ -161,7 +161,7 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 		err = x.checkEncoding()
 	}
 	if err == nil && req.Expect100 && x.route != nil && x.Access == broker.LeaderOnly {
-		err = l.broker.Enter(&x.Request)
+		err = l.refusalOfHead(x)
 	}
 	if err != nil && x.req.Method != httpparse.OPTIONS {
 		x.flags |= wantsClose

@@ -11,4 +11,6 @@
 // another loop, or when what it waits for has happened (rerun.go).
 //
 // Every other call is in package plain, as sequential code on a goroutine (call.go).
+//
+// What needs the leader and came to a follower is forwarded (relay.go, package proxy) or redirected (redirect.go).
 package api

@@ -30,6 +30,7 @@ type exchange struct {
 // progress is what a request remembers from one run to the next.
 type progress struct {
 	inflated bool          // body is no longer compressed
+	declined uint8         // how often it was forwarded to a node that did not lead
 	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for
 	lines    ndjson.Lines  // of its body, once that was checked
 	cloud    *cloudCall    // its events, if they were read off the loop
@@ -108,7 +109,9 @@ func (l *loop) refuse(x *exchange, err error) {
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored
 		err = problem.LeadershipLost
 	default:
-		err = l.server.redirect(x)
+		if err = l.toLeader(x); err == nil {
+			return
+		}
 	}
 	if !l.outlastElection(x, err) {
 		l.finishError(x.conn, &x.meta, err)

@@ -61,6 +61,7 @@ func table() []route {
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
 		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, 0),
 		offLoop("GET /ready", plain.Ready, anybody, anywhere, 0),
+		offLoop("GET /leader", plain.Leader, anybody, anywhere, 0),
 		offLoop("GET /metrics", plain.Metrics, read, anywhere, 0),
 		offLoop("GET /metrics_ha", plain.ClusterMetrics, read, anywhere, 0),
 		offLoop("GET /ha/membership", plain.ListNodes, admin, anywhere, 0, global),

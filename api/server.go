@@ -2,6 +2,7 @@ package api
 
 import (
 	"ayder/api/plain"
+	"ayder/api/proxy"
 	"ayder/broker"
 	"ayder/httpparse"
 	"ayder/internal/auth"
@@ -11,6 +12,7 @@ import (
 // Options are the settings of the HTTP face.
 type Options struct {
 	plain.Options
+	Proxy        *proxy.Proxy // nil: a follower redirects to the leader
 	Tokens       *auth.Holder
 	HTTP         httpparse.Limits
 	HeaderNs     int64 // time for a request's head to arrive

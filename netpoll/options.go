@@ -27,6 +27,8 @@ type Options struct {
 	TLSConfig *tls.Config // for TLSAddr
 
 	Logger *slog.Logger // default slog.Default()
+
+	OwnFiles int // descriptors that the handler needs, left free when ConnsMax is fitted to the limit of open files
 }
 
 // complete fills in defaults and refuses what makes no sense.

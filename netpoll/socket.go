@@ -55,7 +55,7 @@ func openFilesMax() int {
 // its next file stops. Under a very low limit connections still get an eighth. A TLS connection has three descriptors.
 func (s *Server) fitConnsMax() {
 	open := openFilesMax()
-	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved, open/8, 1)
+	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved-s.opts.OwnFiles, open/8, 1)
 	if s.front != nil {
 		room = max(room/3, 1)
 	}

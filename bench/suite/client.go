@@ -92,6 +92,7 @@ func (p *failoverClient) exchange(
 		return 0, "", nil, err
 	}
 	request.Header.Set("Authorization", "Bearer dev")
+	request.Header.Set("Ayder-Forward", "0")
 	response, err := p.client.Do(request)
 	if err != nil {
 		return 0, "", nil, err

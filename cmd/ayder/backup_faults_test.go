@@ -52,8 +52,8 @@ func (b *backupTest) stopped() []byte {
 	return digest(b.T, b.server.Dir)
 }
 
-// proxy stands before a server and calls at when the n-th file is asked for.
-func proxy(t *testing.T, addr string, n int64, at func()) string {
+// faultyProxy stands before a server and calls at when the n-th file is asked for.
+func faultyProxy(t *testing.T, addr string, n int64, at func()) string {
 	t.Helper()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
 	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) {
@@ -77,7 +77,7 @@ func TestBackupClientIsKilled(t *testing.T) {
 	want := show(t, b.server.Addr)
 	cmd := exec.CommandContext(t.Context(), proc.Binary(t), "backup", b.dest)
 	started, killed := make(chan struct{}), make(chan struct{})
-	through := proxy(t, b.server.Addr, 6, func() {
+	through := faultyProxy(t, b.server.Addr, 6, func() {
 		<-started
 		if err := cmd.Process.Kill(); err != nil {
 			t.Error(err)
@@ -106,7 +106,7 @@ func TestBackupServerIsKilled(t *testing.T) {
 	t.Parallel()
 	b := stocked(t)
 	want := show(t, b.server.Addr)
-	through := proxy(t, b.server.Addr, 5, func() {
+	through := faultyProxy(t, b.server.Addr, 5, func() {
 		if err := b.server.Kill(); err != nil {
 			t.Error(err)
 		}

@@ -45,6 +45,9 @@ func (n *groupNode) running() bool { return n.Server != nil && n.Alive() }
 // ignorePriorities keeps a node with a higher priority from taking leadership back.
 const ignorePriorities = "--raft-priority-hold-ms=1h"
 
+// redirecting lets a test know which node has answered. forward_test.go and tools/histcheck have nodes that forward.
+const redirecting = "RF_HA_FORWARD=0"
+
 // newGroup prepares nodes; nothing is started. o is what all have in common.
 func newGroup(t *testing.T, count int, o proc.Options) *group {
 	t.Helper()
@@ -72,7 +75,9 @@ func (g *group) environment(self *groupNode, nodes []*groupNode) []string {
 	for i, n := range nodes {
 		members = append(members, fmt.Sprintf("%s:%s:%d:%d", n.id, n.raft, 10*(len(nodes)-i), n.options.Port))
 	}
-	return []string{"RF_HA_ENABLED=1", "RF_HA_NODE_ID=" + self.id, "RF_HA_NODES=" + strings.Join(members, ",")}
+	return []string{
+		"RF_HA_ENABLED=1", "RF_HA_NODE_ID=" + self.id, "RF_HA_NODES=" + strings.Join(members, ","), redirecting,
+	}
 }
 
 func freeAddr(t *testing.T) string {

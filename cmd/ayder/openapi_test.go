@@ -231,6 +231,7 @@ var singleCalls = []documentCall{
 	{200, "DELETE", "/broker/groups/g", "", ""},
 	{200, "GET", "/health", "", ""},
 	{200, "GET", "/ready", "", ""},
+	{200, "GET", "/leader", "", ""},
 	{200, "GET", "/metrics", "", ""},
 	{200, "GET", "/metrics_ha", "", ""},
 	{200, "GET", "/metrics_ha", "", "Accept: application/json"},
@@ -359,6 +360,7 @@ var (
 		{200, "GET", "/kv/n", "", ""},
 		{200, "GET", "/metrics_ha", "", "Accept: application/json"},
 		{200, "GET", "/ready", "", ""},
+		{503, "GET", "/leader", "", ""},
 	}
 )
 
@@ -629,7 +631,7 @@ func elsewhere(what string) bool {
 // clusterOnly is what a single healthy node does not show.
 var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
-	"Error.leader", "Page.role", ".role", "Readiness.reason",
+	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
 	"BackupList.incomplete",
 }
 

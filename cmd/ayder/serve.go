@@ -108,6 +108,7 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 		return err
 	}
 	b, o := broker.New(brokerOptions(c, st, cores)), apiOptions(c, st, tokens, exposition)
+	o.Proxy = newProxy(c, held)
 	var listener *netpoll.Server
 	o.Observe = func(s *metrics.Sample) {
 		st.observe(s)
@@ -138,7 +139,7 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 func prepareNetwork(c *config.Config, held *secrets) (_ *netpoll.Prepared, err error) {
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
-		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: held.logger,
+		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: held.logger, OwnFiles: forwardConns(c),
 	}
 	if c.TLSCert != "" {
 		if held.https, err = loadKeyPair(c.TLSCert, c.TLSKey); err != nil {

@@ -18,6 +18,7 @@ func cluster(t *testing.T) []*proc.Server {
 	}
 	timeouts := []string{"AYDER_RAFT_HEARTBEAT_MS=2000", "AYDER_RAFT_ELECTION_MS=2000", "AYDER_RAFT_LEASE_MS=1500"}
 	o := proc.Options{Bin: proc.Binary(t), Dir: t.TempDir(), Args: smallSegments, Env: append(timeouts, tokens...)}
+	o.Env = append(o.Env, "RF_HA_FORWARD=0") // a follower that forwards refuses nothing
 	var nodes []*proc.Server
 	for i := range c {
 		s, err := proc.Launch(c.Options(i, o))

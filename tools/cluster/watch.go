@@ -97,7 +97,7 @@ func (w *watcher) introduce() {
 		fmt.Fprintf(w.out, "  %s  http://%s  raft %s  pid %d%s\n", m.ID, m.Addr(), m.RaftAddr(), m.Pid(), role)
 	}
 	fmt.Fprintf(w.out, `
-write through any node (a follower redirects to the leader, --location-trusted keeps the token), read from any:
+write through any node (a follower forwards to the leader), read from any:
 
   curl -s --location-trusted -H 'Authorization: Bearer dev' --data hello 'http://%[1]s/broker/topics/greetings/produce?partition=0'
   curl -s -H 'Authorization: Bearer dev' 'http://%[1]s/broker/consume/greetings/readers/0'

@@ -13,7 +13,7 @@ import (
 var arrows = map[string][]string{
 	// The only place that reads flags and the environment and wires everything together.
 	"cmd/ayder/...": {
-		"api", "api/plain", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
+		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"internal/...", "cmd/ayder/...",
 	},
 	"cmd/ayder/internal/cli":    {"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "aof"},
@@ -35,6 +35,7 @@ var arrows = map[string][]string{
 	},
 	"api/page":   {"broker", "broker/eval", "internal/cloudevent", "internal/jsonscan", "internal/record"},
 	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record"},
+	"api/proxy":  {"api/wire", "httpparse"},
 	"api/wire":   {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// What every face asks for; knows no HTTP.
 	"broker": {

@@ -49,6 +49,7 @@ type Config struct {
 	HANodes           string        // id:host:raft_port:priority[:http_port[:https_port]],…
 	HABootstrapLeader bool          // this node founds the cluster if there is none yet
 	HAWriteConcern    string        // on how many disks a write is before it is answered; empty: the majority
+	HAForward         bool          // a follower forwards to the leader; otherwise it redirects
 	HADedicatedWorker bool          // accepted and ignored
 	HATLS             bool          // mutual TLS between the nodes
 	HATLSCA           string        // file with the PEM certificate of the cluster's authority

@@ -175,6 +175,10 @@ func cluster(c *Config) []setting {
 			"found the cluster if there is none yet; on one node only",
 		},
 		{
+			"ha-forward", "RF_HA_FORWARD", "true", boolean(&c.HAForward),
+			"a follower forwards writes to the leader; false: it redirects (307)",
+		},
+		{
 			"ha-write-concern", "RF_HA_WRITE_CONCERN", "", text(&c.HAWriteConcern),
 			"answer a write when so many have it: 1 leader, N all; default the majority",
 		},
