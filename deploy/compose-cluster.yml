@@ -2,8 +2,7 @@
 #
 #   node1  http://localhost:1109    node2  http://localhost:2109    node3  http://localhost:3109    token change-me
 #
-# Followers redirect writes to the leader by the name that it has among the containers (http://node1:1109): a client outside gives all
-# three addresses, or asks the leader that GET /metrics_ha names.
+# Any of them takes any request: followers forward to the leader.
 x-node: &node
   build: {context: ..}
   image: ayder

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Writes one message: produce.sh TOPIC MESSAGE. It asks one node after the other until one has taken it. A follower redirects
-# to the leader, and --location-trusted sends the token there too. A write that got no answer, 503 or 504 may be in the log or not;
+# Writes one message: produce.sh TOPIC MESSAGE. It asks one node after the other until one has taken it. A follower forwards it
+# to the leader; should it redirect, --location-trusted keeps the token. A write that got no answer, 503 or 504 may be in the log or not;
 # because of the idempotency key it can be sent again all the same.
 set -eu
 cd "$(dirname "$0")"
