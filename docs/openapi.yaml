@@ -75,7 +75,7 @@ paths:
       summary: A partition's durable messages, as one page or as a stream
       description: |
         On a cluster's leader linearizable: every write that was answered before the request came is visible. Another node shows
-        what it has, committed but perhaps not all, and says `"role":"follower"`. Of a rocket topic it has nothing, and redirects.
+        what it has, committed but perhaps not all, and says `"role":"follower"`. Of a rocket topic it has nothing, and asks the leader.
 
         `Accept: text/event-stream` asks for server-sent events (`id` is the offset, `data` the message as in a page; a comment
         every 15 s in which nothing else is sent), `Accept: application/x-ndjson` for one message per line. Both go on until the
@@ -1035,6 +1035,14 @@ paths:
       responses:
         '200': {description: They are, content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
         '503': {description: 'They are not; `reason` says why (starting, stopping, storage failed; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
+  /leader:
+    get:
+      summary: This node leads
+      description: For the health check of a load balancer that sends everything to the leader. A single node leads itself.
+      security: []
+      responses:
+        '200': {description: It does, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: true}}}}}}
+        '503': {description: It does not, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
   /metrics:
     get:
       summary: Prometheus text
@@ -1064,7 +1072,7 @@ paths:
   /ha/membership/add:
     post:
       summary: Bring a node in that receives the log and has no vote yet
-      description: To be sent to the leader; another node redirects. Answered when the change is committed. On a single node 409 `not_clustered`.
+      description: Done by the leader. Answered when the change is committed. On a single node 409 `not_clustered`.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Member'}}}}
       responses:
@@ -1219,11 +1227,11 @@ components:
     ts_ms: {name: ts_ms, in: query, description: "event time; omitted, the server's", schema: {type: integer, minimum: 0}}
     concern: {name: concern, in: query, description: 'what to wait for: `async`, the leader''s disk (with idempotency_key: the majority all the same); `sync-majority`, the commit; `sync-all`, the disks of all voters, and past the deadline a 504 that says how many have it. Omitted: the cluster''s. All the same on a single node', schema: {enum: [async, sync-majority, sync-all]}}
     query_timeout_ms: {name: timeout_ms, in: query, description: 'how long the evaluation may take, from the arrival of the request; then it answers with what it has', schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
-    consistency: {name: consistency, in: query, description: '`leader`: as the leader sees it; another node redirects instead of showing what it has', schema: {enum: [leader]}}
+    consistency: {name: consistency, in: query, description: '`leader`: as the leader sees it; another node asks the leader instead of showing what it has', schema: {enum: [leader]}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if it is the next offset, else 412', schema: {type: integer, minimum: 0}}
   responses:
     Redirect:
-      description: This node does not lead; repeat the request, body included, at `Location`, which has the same path and query
+      description: 'This node does not lead and has not forwarded the request (`RF_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, body included, at `Location`, which has the same path and query'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
