@@ -46,6 +46,7 @@ func TestDefaults(t *testing.T) {
 		GroupRetention:  35 * 24 * time.Hour,
 		IdempotencyKeys: 1_000_000,
 		CommitIs:        "next", RequestLineBytesMax: 8 << 10, HeadBytesMax: 32 << 10, HeadFieldsMax: 100,
+		HAForward:    true,
 		BodyBytesMax: 8 << 20,
 		HeadTimeout:  10 * time.Second, IdleTimeout: 2 * time.Minute, ConnsMax: 65536, OutputBytesMax: 1 << 20,
 		ServerTiming: true,
