@@ -70,6 +70,32 @@ paths:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/consume/{topic}/{group}:
+    get:
+      summary: A page of all partitions' messages, with one cursor
+      description: |
+        Partitions are merged by `ts_ms`. Each keeps its own order, even where its times do not rise, and a later page may have
+        older messages. The call joins no group and commits nothing. It gives pages only, no streams.
+
+        A cursor holds on every node, after restarts, and when the topic grows. 410 `cursor_gone`: it is of another topic, or a
+        partition no longer has its place. In the second case `earliest_cursor` goes on at the floor of such partitions, and keeps
+        the place in all others. In a cluster the call is as consistent as the read of one partition.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+        - {name: cursor, in: query, description: 'of the page before; it overrides `offset` and `from_ts_ms`', schema: {type: string}}
+        - {name: offset, in: query, description: "`0` is `earliest`; omitted, the group's committed offsets, else the floors", schema: {enum: [earliest, latest, '0']}}
+        - {name: from_ts_ms, in: query, description: begin each partition with its first message whose ts_ms is at least this, schema: {type: integer, minimum: 0}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: max_bytes, in: query, description: 'largest size of `messages`; one is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
+        - {name: wait_ms, in: query, description: 'if no partition has a message yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/consistency'
+      responses:
+        '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/TopicPage'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}/{partition}:
     get:
       summary: A partition's durable messages, as one page or as a stream
@@ -85,7 +111,13 @@ paths:
         for streams and waiting requests.
 
         Each event is followed by an id without data, like `id:7-0-3`. It is no event, but what an `EventSource` resumes with:
-        unlike an offset it tells the topic from an earlier one of the same name.
+        unlike an offset it tells the topic from an earlier one of the same name. A stream also begins with one, unless it first
+        searches for `from_ts_ms`. If the place of a `Last-Event-ID` is not in the log, events go on at the floor after an
+        `event: reset`, whose `reason` is `deleted` or `restored`; lines are refused. A follower waits for an offset above its end.
+        While a leader is needed and there is none, resuming events gives an empty stream instead of 503.
+
+        A quiet stream of lines gets a space every 15 s, which becomes part of the next line. If the server ends the stream after
+        a space, that line is the error `stream_ended`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -95,7 +127,7 @@ paths:
           in: query
           description: inclusive; omitted, the group's committed offset, else the floor
           schema: {oneOf: [{type: integer, minimum: 0}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: the default is for pages; a stream without it does not end, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of the answer; one message is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: from_ts_ms, in: query, description: 'begin with the first message, in the order of offsets, whose ts_ms is at least this; later ones may be older. Searched from offset on; without one from the floor', schema: {type: integer, minimum: 0}}
@@ -855,7 +887,8 @@ paths:
         With `watch=1` the answer is a stream of events, one per change in the order of changes: `put` with key, cas, `expiry_ms` and the value in base64,
         `delete` and `expire` with key and cas; `id` is the change's number. It begins with what changes from now on, or behind `Last-Event-ID`: that
         of an event, or a list's `last_event_id`. Where changes behind it are no longer stored there is a `reset`, a `put` without id for every
-        key that there is, and `synced`; then it goes on.
+        key that there is, and `synced`; then it goes on. The reset's `reason` is `compacted`, or `restored` if the number is higher than any
+        that a leader or single node has; a follower waits for it. A watch begins with an id without data, to resume with.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'
@@ -875,6 +908,9 @@ paths:
         CloudEvents 1.0.2 over HTTP. `Content-Type` says the mode: `application/cloudevents+json`, `application/cloudevents-batch+json`,
         or the data's own type and `ce-` headers. An event is stored as the Kafka binding's binary mode does: the message's value is the
         data, its headers are `ce_` attributes and `content-type`, its time is the attribute `time`. Values of extension attributes become strings.
+
+        `ce-` headers are percent-decoded once. A `%` without two hex digits is kept, and so are the escapes of a `source` or `dataschema`
+        that would be no URI without them. An event or a batch in JSON is UTF-8; a byte order mark before it is skipped.
 
         An event goes to `partition`, else where `key` leads, else its attribute `partitionkey`, else its `source` and `id`. Source and id are its idempotency key: what comes
         again within the window (of a partition, an hour and a million keys unless configured otherwise) is stored once and answered with the first
@@ -913,7 +949,8 @@ paths:
       description: |
         Every message is an event: one that was produced as something else has `topic@number/partition/offset` for its id (the number tells the topic from deleted ones of its name), `/broker/topics/{topic}` for its source, the type `ayder.message`,
         and its key as `partitionkey`. Data is JSON where the media type says so, a string where it is text, else `data_base64`. Where to go on is in the answer's
-        `Ayder-Next-Offset`, and `Link` is the next request. `Accept: text/event-stream` asks for server-sent events, whose `id` is the offset, as in consume.
+        `Ayder-Next-Offset`, and `Link` is the next request: it repeats `limit`, `max_bytes`, `wait_ms` and `consistency`, and `from_ts_ms` until a message
+        is found, but no credentials. `Accept: text/event-stream` asks for server-sent events, whose `id` is the offset, as in consume.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -922,7 +959,7 @@ paths:
           in: query
           description: inclusive; omitted, the floor
           schema: {oneOf: [{type: integer, minimum: 0}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: the default is for batches; a stream without it does not end, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of a batch; one event is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: from_ts_ms, in: query, description: begin with the first message whose time is at least this, schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: 'if there is no event yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
@@ -947,6 +984,7 @@ paths:
         partitions; with `token`, `partition` and `cursor` the answer is a line per event, `{"data":…}`, and `{"cursor":…}` behind the last one,
         or, of a `stream`, behind every piece. A message that is a JSON object is embedded, any other is a string of its bytes; those that are no text come in
         base64 and the line has `"encoding":"base64"`. Lines of version 1 have `"partition"` besides. With `headers` a line has the message's headers.
+        A quiet stream repeats its cursor every 15 s. With a filter a page may be empty before the end; its cursor has moved on then.
 
         The token stands for the topic's partitions. 409 `stale_token`: there are more now, or it is another topic of that name; discover again. A stream
         whose token becomes stale ends. Cursors survive restarts, changes of leaders and growth. 410 `cursor_gone`: retention has overtaken the cursor
@@ -964,8 +1002,10 @@ paths:
         - {name: stream, in: query, description: 'milliseconds that the answer lasts, or `y` for as long as it is read', schema: {oneOf: [{type: integer, minimum: 0}, {enum: [y]}]}}
         - {name: wait_ms, in: query, description: 'if there is no event yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - {name: headers, in: query, description: 'names of message headers, separated by commas, or `_all`', schema: {type: string}}
+        - {name: event-types, in: query, description: 'only these types, separated by `;`, in any case. A type is the header `ce_type`, which CloudEvents have, else `ayder.message`', schema: {type: string, maxLength: 4096}}
+        - {name: skip-event-types, in: query, description: 'all but these types; not with `event-types`', schema: {type: string, maxLength: 4096}}
         - {name: n, in: query, description: 'of version 1: how many partitions the feed has', schema: {type: integer, minimum: 1}}
-        - {name: cursor0, in: query, description: 'of version 1, `cursor1` and so on: the partition and its cursor', schema: {type: string}}
+        - {name: cursor0, in: query, description: 'of version 1, `cursor1` and so on: a cursor for each partition to read. The page merges them by time, and ends with a cursor for each', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
       responses:
         '200':
@@ -1801,6 +1841,18 @@ components:
         key_b64: {type: [string, 'null']}
         ts_ms: {type: integer}
         headers: {type: object, additionalProperties: {type: string}, description: a value that is not UTF-8 comes as base64 under the name with _b64 behind it}
+    TopicPage:
+      type: object
+      required: [messages, count, next_offsets, cursor, truncated]
+      properties:
+        messages:
+          type: array
+          items: {$ref: '#/components/schemas/Message'}
+        count: {type: integer}
+        next_offsets: {type: object, additionalProperties: {type: integer}, description: 'the next offset to read, by partition'}
+        cursor: {type: string, description: 'the same, for the next request'}
+        truncated: {type: boolean, description: more was there than fitted}
+        role: {const: follower, description: a node that does not lead has answered}
     Page:
       type: object
       required: [messages, count, next_offset, committed_offset, truncated]
@@ -1889,6 +1941,7 @@ components:
             - no_leader # 503
             - node_removed # 503
             - leader_without_tls # 503
+            - stream_ended # 503
             - leadership_lost # 503
             - change_failed # 503
             - commit_timeout # 504
