@@ -261,7 +261,8 @@ func TestParametersOfEveryRoute(t *testing.T) {
 			check(strings.ToUpper(name)+"="+good, 400, "unknown_parameter", strings.ToUpper(name))
 			check(name+"=%zz", 400, "bad_parameter", "escape")
 			check(name+"=a%2", 400, "bad_parameter", "escape")
-			if !slices.Contains([]string{"key", "prefix", "after"}, name) { // which may be empty
+			mayBeEmpty := []string{"key", "prefix", "after", "event-types", "skip-event-types"}
+			if !slices.Contains(mayBeEmpty, name) {
 				check(name, 400, "bad_parameter", name)
 			}
 			for _, v := range badValues[name] {

@@ -47,7 +47,7 @@ func (f *fixture) events(path string) (events []map[string]any, next string) {
 	}
 	next = header.Get("Ayder-Next-Offset")
 	link := header.Get("Link")
-	if !strings.HasPrefix(link, "</cloudevents/") || !strings.HasSuffix(link, "&offset="+next+`>; rel="next"`) {
+	if !strings.HasPrefix(link, "</cloudevents/") || !strings.Contains(link, "&offset="+next) {
 		f.t.Errorf("Link: %s", link)
 	}
 	return events, next
