@@ -379,7 +379,7 @@ func TestUnknownPaths(t *testing.T) {
 	for _, path := range []string{
 		"/nowhere", "/healthz", "/Health", "/%68ealth/x", "/broker", "/broker/",
 		"/broker/topic", "/broker/topics/t/x",
-		"/broker/consume/t/g", "/broker/consume/t", "/broker/consume/t/g/0/0", "/docs/none/x",
+		"/broker/consume/t", "/broker/consume/t/g/0/0", "/docs/none/x",
 		"/admin", "/broker%2Ftopics", "/metrics/x",
 		"/" + strings.Repeat("x/", 1000),
 	} {

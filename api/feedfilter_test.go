@@ -7,6 +7,19 @@ import (
 	"ayder/api/wire"
 )
 
+// firstData reads a feed up to its first event.
+func (s *live) firstData() string {
+	for {
+		e, err := s.next()
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		if data := decodeFeedLine(s.t, []byte(e.data)).Data; data != nil {
+			return string(data)
+		}
+	}
+}
+
 func TestFeedFiltersByType(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(1)
@@ -30,9 +43,8 @@ func TestFeedFiltersByType(t *testing.T) {
 		}
 		all, some := f.follow(last+"&stream=y", wire.LinesType), f.follow(last+"&stream=y&event-types=c", "*/*")
 		f.wantWoken(first+"&event-types=c", `"data":"c"`, func() { put("a"); put("c") })
-		readFeed(t, all, 2)
-		if events, _ := readFeed(t, some, 1); string(events[0].Data) != `"c"` {
-			t.Errorf("%s", events[0].Data)
+		if a, c := all.firstData(), some.firstData(); a != `"a"` || c != `"c"` {
+			t.Error(a, c)
 		}
 	})
 }
@@ -53,5 +65,7 @@ func TestFeedFilterBoundsItsSearch(t *testing.T) {
 	if events, _ := f.fetch(path + "&wait_ms=30000"); len(events) != 1 {
 		t.Error(len(events))
 	}
-	readFeed(t, f.follow(path+"&stream=y", wire.LinesType), 1)
+	if got := f.follow(path+"&stream=y", wire.LinesType).firstData(); got != `"rare"` {
+		t.Error(got)
+	}
 }

@@ -20,6 +20,7 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 		"/broker/consume/{topic}/{group}/{partition}": {
 			"/broker/consume/t/g/0?offset=latest", "/broker/consume/t/g/0?offset=latest&wait_ms=30000",
 		},
+		"/broker/consume/{topic}/{group}": {"/broker/consume/t/g?offset=latest&wait_ms=30000"},
 		"/cloudevents/{topic}": {
 			"/cloudevents/t?partition=0&offset=latest", "/cloudevents/t?partition=0&offset=latest&wait_ms=30000",
 		},

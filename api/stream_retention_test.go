@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/api/wire"
 )
 
 // TestStreamsOfDeletedTopic: those who wait for messages of a topic that is deleted are told so, whichever loop they
@@ -65,7 +67,7 @@ func TestStreamOvertakenByTheFloor(t *testing.T) {
 				t.Fatalf("after %d messages: %.200s %v", next, e.data, err)
 			}
 			s.ended("")
-			if s := f.tryFollow(path, accept, "Last-Event-ID", "5"); s.resp.StatusCode != 410 {
+			if s := f.tryFollow(path, wire.LinesType, "Last-Event-ID", "5"); s.resp.StatusCode != 410 {
 				t.Error(s.resp.Status)
 			}
 		}
