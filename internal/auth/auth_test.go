@@ -204,7 +204,7 @@ func TestParseFile(t *testing.T) {
 		"a\n\nb@raed\n":                     `line 3: unknown role "raed"`,
 		"a\na\n":                            "line 2: it is the same token as number 1",
 		"a b\n":                             "line 1: it contains white space",
-		"a\n" + strings.Repeat("x", 100000): "token too long",
+		"a\n" + strings.Repeat("x", 100000): "line 2: it is longer than",
 	} {
 		path := write(text)
 		if _, err := ParseFile(path); err == nil || !strings.HasPrefix(err.Error(), "read tokens: "+path+": ") ||

@@ -8,11 +8,14 @@
 //	scope            = role *( "+" role ) [ "/" prefix ] *( ";" limit )
 //	limit            = "rate=" N "/s"                requests per second; N may end in K or M
 //	                 | "burst=" N                    requests at once after a pause; by default one second's worth
+//	                 | "daily=" N                    requests per day; they come back evenly over 24 hours
 //	                 | "bytes=" N "/s"               bytes of request bodies per second, as they are sent;
 //	                                                 N may end in K, M, G, KiB, MiB or GiB
 //	role             = "read" | "write" | "admin"    a role does not contain another
 //
 // For example secret@read+write/orders.;rate=1000/s;burst=2000;bytes=10M/s. A token without limits has none.
+//
+// RF_BEARER_TOKENS may also be the C program's list, t1@rate:burst:daily,t2.
 //
 // White space and quotes around a token are not part of it.
 //

@@ -12,13 +12,14 @@ import (
 
 // Limit bounds what the bearer of a token may do. Its settings never change; it may be used by any goroutine.
 type Limit struct {
-	requests, bytes rate
-	state           *buckets
+	requests, bytes, daily rate
+	state                  *buckets
 }
 
 // rate is a bucket's settings; the zero value is without bound.
 type rate struct {
-	perSecond uint64
+	perPeriod uint64
+	period    time.Duration
 	burstNs   int64 // how long an empty bucket takes to fill
 }
 
@@ -30,7 +31,7 @@ type rate struct {
 // there is no timer, and a bucket that nobody uses costs nothing. A body is let in as long as its bucket is not empty,
 // and may then leave it in debt: one that is larger than a burst must pass sooner or later. Rejected: a bucket per
 // loop, because a token's connections are not spread evenly.
-type buckets struct{ requests, bytes atomic.Int64 }
+type buckets struct{ requests, bytes, daily atomic.Int64 }
 
 // Take takes one request with a body of size bytes at the moment now, nanoseconds of a monotonic clock that never
 // stands at 0, and returns 0; or it takes nothing and returns how long it will be until a request is let in again. It
@@ -39,25 +40,26 @@ func (m *Limit) Take(now int64, size int) (wait time.Duration) {
 	if m == nil {
 		return 0
 	}
-	if wait := m.bytes.wait(&m.state.bytes, now); wait > 0 {
+	if wait := max(m.bytes.wait(&m.state.bytes, now), m.daily.wait(&m.state.daily, now)); wait > 0 {
 		return wait
 	}
 	if wait := m.requests.takeOne(&m.state.requests, now); wait > 0 {
 		return wait
 	}
 	m.bytes.put(&m.state.bytes, now, uint64(size))
+	m.daily.put(&m.state.daily, now, 1)
 	return 0
 }
 
 // cost is how long n units take to come in again.
 func (r *rate) cost(n uint64) int64 {
-	whole, rest := n/r.perSecond, n%r.perSecond
-	return int64(whole)*int64(time.Second) + int64(float64(rest)/float64(r.perSecond)*float64(time.Second))
+	whole, rest := n/r.perPeriod, n%r.perPeriod
+	return int64(whole)*int64(r.period) + int64(float64(rest)/float64(r.perPeriod)*float64(r.period))
 }
 
 // wait is how long the bucket has been overdrawn for; 0: something is in it.
 func (r *rate) wait(full *atomic.Int64, now int64) time.Duration {
-	if r.perSecond == 0 {
+	if r.perPeriod == 0 {
 		return 0
 	}
 	return time.Duration(max(full.Load()-now-r.burstNs+1, 0))
@@ -65,7 +67,7 @@ func (r *rate) wait(full *atomic.Int64, now int64) time.Duration {
 
 // takeOne takes a whole unit if the bucket has one.
 func (r *rate) takeOne(full *atomic.Int64, now int64) (wait time.Duration) {
-	if r.perSecond == 0 {
+	if r.perPeriod == 0 {
 		return 0
 	}
 	for {
@@ -82,7 +84,7 @@ func (r *rate) takeOne(full *atomic.Int64, now int64) (wait time.Duration) {
 
 // put takes n units whatever is in the bucket.
 func (r *rate) put(full *atomic.Int64, now int64, n uint64) {
-	for r.perSecond != 0 && n != 0 {
+	for r.perPeriod != 0 && n != 0 {
 		at := full.Load()
 		if full.CompareAndSwap(at, max(at, now)+r.cost(n)) {
 			return
@@ -93,7 +95,7 @@ func (r *rate) put(full *atomic.Int64, now int64, n uint64) {
 // parseLimit reads what stands behind a token's scope: name=value joined by ";".
 func parseLimit(text []byte) (*Limit, error) {
 	m := &Limit{state: &buckets{}}
-	var requests, burst, size uint64
+	var requests, burst, size, daily uint64
 	for option := range bytes.SplitSeq(text, []byte(";")) {
 		name, value, _ := bytes.Cut(option, []byte("="))
 		to, unit, parse := (*uint64)(nil), "/s", parseCount
@@ -102,11 +104,13 @@ func parseLimit(text []byte) (*Limit, error) {
 			to = &requests
 		case "burst":
 			to, unit = &burst, ""
+		case "daily":
+			to, unit = &daily, ""
 		case "bytes":
 			to, parse = &size, parseBytes
 		default:
-			return nil, errors.New(
-				"unknown limit (not shown: it may be part of a secret); the limits are rate=N/s, burst=N and bytes=N/s")
+			return nil, errors.New("unknown limit (not shown: it may be part of a secret); " +
+				"the limits are rate=N/s, burst=N, daily=N and bytes=N/s")
 		}
 		number, ok := bytes.CutSuffix(value, []byte(unit))
 		n, valid := parse(number)
@@ -121,14 +125,19 @@ func parseLimit(text []byte) (*Limit, error) {
 	if burst != 0 && requests == 0 {
 		return nil, errors.New("the limit burst needs a rate")
 	}
-	if m.bytes.perSecond, m.bytes.burstNs = size, int64(time.Second); requests != 0 {
+	m.bytes = rate{size, time.Second, int64(time.Second)}
+	if daily != 0 {
+		m.daily = rate{perPeriod: daily, period: 24 * time.Hour}
+		m.daily.burstNs = m.daily.cost(1)*int64(daily-1) + 1 // the last request overdraws it, as a body may
+	}
+	if requests != 0 {
 		if burst == 0 {
 			burst = requests
 		}
 		if burst/requests > burstSecondsMax {
 			return nil, fmt.Errorf("the limit burst is more than %d seconds of its rate", burstSecondsMax)
 		}
-		m.requests.perSecond = requests
+		m.requests = rate{perPeriod: requests, period: time.Second}
 		m.requests.burstNs = m.requests.cost(1) * int64(burst) // not cost(burst): no fraction of a request is left over
 	}
 	return m, nil

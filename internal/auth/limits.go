@@ -7,6 +7,9 @@ const (
 	// tokensMax is how many tokens one server knows.
 	tokensMax = 10_000
 
+	// fileBytesMax is the longest token file, in bytes.
+	fileBytesMax = 64 << 20
+
 	// prefixBytesMax is the longest scope prefix, in bytes: the longest topic name.
 	prefixBytesMax = 249
 

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
@@ -49,7 +48,7 @@ func Parse(text string) (*Tokens, error) {
 		return t, nil
 	}
 	position := 0
-	for token := range strings.SplitSeq(text, ":") {
+	for token := range strings.SplitSeq(fromCList(text), ":") {
 		position++
 		if err := t.add([]byte(token), position); err != nil {
 			return nil, fmt.Errorf("token %d: %w", position, err)
@@ -84,19 +83,27 @@ func Dev() *Tokens {
 }
 
 func parseLines(r io.Reader) (*Tokens, error) {
-	t := newTokens()
-	lines := bufio.NewScanner(r)
-	for number := 1; lines.Scan(); number++ {
-		line := bytes.TrimSpace(lines.Bytes())
+	file, err := io.ReadAll(io.LimitReader(r, fileBytesMax+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(file) > fileBytesMax {
+		return nil, fmt.Errorf("the file is longer than %d bytes", fileBytesMax)
+	}
+	text, err := decodeText(file)
+	if err != nil {
+		return nil, err
+	}
+	t, number := newTokens(), 0
+	for line := range bytes.Lines([]byte(text)) {
+		number++
+		line = bytes.TrimSpace(line)
 		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
 		if err := t.add(line, number); err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
-	}
-	if err := lines.Err(); err != nil {
-		return nil, err
 	}
 	if t.size() == 0 {
 		return nil, errors.New("the file holds no token")
