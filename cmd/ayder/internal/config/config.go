@@ -41,6 +41,7 @@ type Config struct {
 	IdempotencyKeys   int           // how many are remembered per partition
 	GroupRetention    time.Duration // how long an unused group keeps its offsets; 0: forever
 	CommitIs          string        // "next" or "last": what a client's commit offset means
+	Compat            string        // "off", or "c": answer as the C program does
 
 	// Cluster, as given. HA is what they mean together.
 

@@ -45,6 +45,7 @@ func TestDefaults(t *testing.T) {
 		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour,
 		GroupRetention:  35 * 24 * time.Hour,
 		IdempotencyKeys: 1_000_000,
+		Compat:          "off",
 		CommitIs:        "next", RequestLineBytesMax: 8 << 10, HeadBytesMax: 32 << 10, HeadFieldsMax: 100,
 		HAForward:    true,
 		BodyBytesMax: 8 << 20,

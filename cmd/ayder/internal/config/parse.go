@@ -32,14 +32,22 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	}
 	var faults []error
 	var given []string
+	isSet := map[string]bool{} // by flag
 	for _, g := range groups {
 		for i := range g.settings {
 			source, err := g.settings[i].fill(flags, env)
 			faults = append(faults, err)
+			isSet[g.settings[i].flag] = source != ""
 			if g.title == clusterTitle && g.settings[i].flag != haSwitch && source != "" {
 				given = append(given, source)
 			}
 		}
+	}
+	if c.Compat == "c" && !isSet["commit-is"] {
+		c.CommitIs = "last"
+	}
+	if !isSet["listen"] && !isSet["port"] && !c.HAEnabled {
+		c.takeFallbackPort(env)
 	}
 	c.clusterGiven = strings.Join(given, ", ")
 	if err := errors.Join(faults...); err != nil {
@@ -58,6 +66,9 @@ func (s *setting) fill(flags map[string]*rawFlag, env func(string) string) (sour
 	if err != nil {
 		return "", err
 	}
+	if nextLine.MatchString(text) && !s.namesFile(text) {
+		return "", fmt.Errorf("%s holds several lines that end in CR alone; save the environment file with LF", name)
+	}
 	if text != "" {
 		return name, s.store(text, name)
 	}
@@ -71,10 +82,11 @@ func (s *setting) fill(flags map[string]*rawFlag, env func(string) string) (sour
 func (s *setting) fromEnv(env func(string) string) (text, name string, err error) {
 	alias := s.alias()
 	read := func(name string) string {
-		if isServiceLink(name, env(name)) {
+		text := lookup(env, name)
+		if isServiceLink(name, text) || s.isBlank(text) {
 			return ""
 		}
-		return s.clean(env(name))
+		return s.clean(text)
 	}
 	text, other := read(s.env), read(alias)
 	switch {
@@ -86,19 +98,31 @@ func (s *setting) fromEnv(env func(string) string) (text, name string, err error
 	return text, s.env, nil
 }
 
+// isBlank recognizes what is left of "NAME=" in a file with Windows line ends. It counts as unset, with the exceptions
+// that Clean and clean explain.
+func (s *setting) isBlank(text string) bool {
+	return text == "\r" && !strings.HasPrefix(s.env, "RF_BEARER_TOKENS") && !s.namesFile(text)
+}
+
+// namesFile tells whether the setting is a path, and text one that exists.
+func (s *setting) namesFile(text string) bool {
+	if _, isPath := s.to.(pathValue); !isPath {
+		return false
+	}
+	_, err := os.Lstat(text)
+	return err == nil
+}
+
 // Clean drops white space and quotes around a value. It never leaves nothing, because blank tokens must not mean dev
 // mode.
 func Clean(text string) string { return cmp.Or(string(auth.Unquote([]byte(text))), text) }
 
 // clean is Clean, but a path that exists as it is written stays, or the server would open an empty log beside its own.
 func (s *setting) clean(text string) string {
-	bare := Clean(text)
-	if _, isPath := s.to.(pathValue); isPath && bare != text {
-		if _, err := os.Lstat(text); err == nil {
-			return text
-		}
+	if bare := Clean(text); bare != text && !s.namesFile(text) {
+		return bare
 	}
-	return bare
+	return text
 }
 
 // alias is the variable's name under the other prefix.
@@ -135,10 +159,19 @@ func (f *rawFlag) Set(text string) error {
 	return nil
 }
 
+// The C program's names for flags.
+var (
+	shortFlags  = map[string]string{"port": "p"}
+	flagAliases = map[string]string{"workers": "loops"}
+)
+
 // parseFlags reads the command line into raw texts by flag name.
 func parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
 	set := pflag.NewFlagSet("ayder", pflag.ContinueOnError)
 	set.Usage = func() {}
+	set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(flagAliases[name], name))
+	})
 	raw := make(map[string]*rawFlag)
 	for _, g := range groups {
 		for _, s := range g.settings {
@@ -146,7 +179,7 @@ func parseFlags(args []string, groups []group) (map[string]*rawFlag, error) {
 				continue
 			}
 			raw[s.flag] = &rawFlag{}
-			f := set.VarPF(raw[s.flag], s.flag, "", "")
+			f := set.VarPF(raw[s.flag], s.flag, shortFlags[s.flag], "")
 			if _, isBool := s.to.(boolValue); isBool {
 				f.NoOptDefVal = "true" // "--dev" alone
 			}

@@ -58,7 +58,7 @@ func listening(c *Config) []setting {
 		},
 		{
 			"port", "AYDER_PORT", "0", number(&c.Port, 0, portMax),
-			"port of HTTP, in place of the one in --listen; 0: as listen says",
+			"(or -p) port of HTTP, in place of the one in --listen; without both, RF_HTTP_PORT or PORT",
 		},
 		{
 			"tls-listen", "AYDER_TLS_LISTEN", "", text(&c.TLSListen),
@@ -73,8 +73,8 @@ func listening(c *Config) []setting {
 		},
 		{
 			"loops", "AYDER_LOOPS", "0", number(&c.Loops, 0, 1024),
-			"event loops, of which at most " + strconv.Itoa(loopsMax) +
-				" are used; 0: one less than the cores, at least one",
+			"(or --workers) event loops, at most " + strconv.Itoa(loopsMax) +
+				"; 0: one less than the cores, at least one",
 		},
 		{
 			"cors-origin", "AYDER_CORS_ORIGIN", "", text(&c.CORSOrigin),
@@ -157,6 +157,10 @@ func topics(c *Config) []setting {
 		{
 			"commit-is", "RF_COMMIT_IS", "next", choice(&c.CommitIs, "next", "last"),
 			"a commit's offset is the next to read, or the last that was processed",
+		},
+		{
+			"compat", "RF_COMPAT", "off", choice(&c.Compat, "off", "c"),
+			"c: answer as the C program does; metrics need no token, and --commit-is defaults to last",
 		},
 	}
 }
