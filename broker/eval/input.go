@@ -62,6 +62,9 @@ func (in *Input) begin(p *engine.Partition) (extent, error) {
 			return s, &problem.Absent{Err: problem.OffsetOutOfRange.WithOffsets(st.Floor, st.Next), Shard: p.Shard()}
 		}
 	}
+	if to := in.source.ToOffset; to != nil {
+		s.end = max(s.first, min(s.end, *to))
+	}
 	s.next = s.first
 	return s, nil
 }

@@ -30,6 +30,11 @@ func NewPlan(env *Env, d Definition) (*Plan, error) {
 	if err := p.parse(); err != nil {
 		return nil, err
 	}
+	for _, s := range p.Sources() {
+		if s.ToOffset != nil {
+			return nil, problem.BadQuery.With("to_offset is for queries and joins: a pipeline has no end")
+		}
+	}
 	_, err := p.operator(env.schemaByID)
 	return p, err
 }
@@ -74,6 +79,10 @@ func (p *Plan) Sources() []*query.Source {
 func (p *Plan) NewOption() string {
 	for _, s := range p.Sources() {
 		switch d := s.Decode; {
+		case s.FromOffset != nil:
+			return "from_offset"
+		case s.GivenPartition != nil && s.Partition == nil:
+			return "partition -1"
 		case d == nil:
 		case d.TimeFields != nil:
 			return "time_fields"

@@ -45,12 +45,16 @@ func decodeStrict(body []byte, v any) error {
 // Source says which messages are read: those of a query, or of one side of a join.
 type Source struct {
 	Topic     string            `json:"topic"`
-	Partition *uint32           `json:"partition"` // nil: all
-	Group     string            `json:"group"`     // whose commit is where reading begins
-	Offset    *uint64           `json:"offset"`    // the first that is read
-	Offsets   map[string]uint64 `json:"offsets"`   // the same per partition; checked to be decimal numbers
-	Limit     *int              `json:"limit"`     // messages; not nil once parsed
-	Decode    *Decode           `json:"decode"`    // nil: JSON
+	Partition *uint32           `json:"-"`       // nil: all
+	Group     string            `json:"group"`   // whose commit is where reading begins
+	Offset    *uint64           `json:"offset"`  // the first that is read
+	Offsets   map[string]uint64 `json:"offsets"` // the same per partition; checked to be decimal numbers
+	Limit     *int              `json:"limit"`   // messages; not nil once parsed
+	Decode    *Decode           `json:"decode"`  // nil: JSON
+
+	GivenPartition *int64  `json:"partition"`   // becomes Partition; -1: all
+	FromOffset     *uint64 `json:"from_offset"` // another name for Offset
+	ToOffset       *uint64 `json:"to_offset"`   // the first that is not read
 }
 
 // Decode says what the messages' bytes are.
@@ -132,6 +136,9 @@ func ParseQuery(body []byte) (*QueryRequest, error) {
 
 // check is for sources of queries and joins; path is where in the request it stands. Afterwards Limit is not nil.
 func (s *Source) check(path string, limitDefault int) error {
+	if err := s.resolveRange(path); err != nil {
+		return err
+	}
 	switch {
 	case s.Topic == "":
 		return badQuery(path+".topic", "is missing")
@@ -155,6 +162,25 @@ func (s *Source) check(path string, limitDefault int) error {
 		return err
 	}
 	return s.Decode.check(path + ".decode")
+}
+
+// resolveRange fills in Partition and Offset.
+func (s *Source) resolveRange(path string) error {
+	if p := s.GivenPartition; p != nil && *p != -1 {
+		if s.Partition = new(uint32(*p)); int64(*s.Partition) != *p {
+			return badQuery(path+".partition", "has to be a whole number of 32 bits that is not negative, or -1")
+		}
+	}
+	if s.FromOffset != nil {
+		if s.Offset != nil {
+			return badQuery(path+".from_offset", "cannot be given besides offset")
+		}
+		s.Offset = s.FromOffset
+	}
+	if s.Offset != nil && s.ToOffset != nil && *s.ToOffset < *s.Offset {
+		return badQuery(path+".to_offset", "is before the first offset")
+	}
+	return nil
 }
 
 // check knows the names that there are; what a schema is made of is the formats' business.

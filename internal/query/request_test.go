@@ -22,7 +22,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{"source":{"topic":"t","topic":"u"}}`, "bad_json", `"source.topic" occurs twice`},
 		{`{"source":[]}`, "bad_query", "source has to be an object, not an array"},
 		{`{"source":{"topic":7}}`, "bad_query", "source.topic has to be a string, not a number"},
-		{`{"source":{"topic":"t","partition":-1}}`, "bad_query", "source.partition"},
+		{`{"source":{"topic":"t","partition":-2}}`, "bad_query", "source.partition"},
 		{`{"source":{"topic":"t","partition":4294967296}}`, "bad_query", "source.partition"},
 		{`{"source":{"topic":"t","offset":1.5}}`, "bad_query", "source.offset"},
 		{`{"source":{"topic":"t","offset":18446744073709551616}}`, "bad_query", "source.offset"},
