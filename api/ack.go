@@ -14,6 +14,7 @@ type ack struct {
 	conn      *conn // may belong to another loop
 	kind      ackKind
 	duplicate bool // the request has changed nothing
+	keyed     bool // it has an idempotency key
 	partition uint32
 	count     uint32
 	offset    uint64 // of a key: its cas
@@ -39,13 +40,14 @@ var alreadyDurable = broker.Outcome{Durable: true, Synced: true}
 
 // acknowledge answers x with a when b is committed, or now if there is no batch or the client does not wait for it.
 func (l *loop) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter) reply {
-	w.Soft = x.args.has(pTimeout) && a.refusal == nil
+	a.keyed = x.args.has(pIdem)
+	w.Soft = x.args.has(pTimeout) && a.refusal == nil && a.kind != ackCommit // whose answer cannot say "not yet"
 	switch {
 	case b == nil:
 		return l.acknowledgeNow(x, a, alreadyDurable)
 	case w.Soft && x.args.timeoutMs == 0 && !a.duplicate:
 		return l.acknowledgeNow(x, a, broker.Outcome{})
-	case w.Soft:
+	case w.Soft, a.kind == ackCommit && x.args.timeoutMs > 0:
 		w.Deadline = x.started + x.args.timeoutMs*1e6
 	default:
 		w.Deadline = x.started + l.server.broker.Options().CommitTimeoutNs
@@ -105,7 +107,9 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 	case ackKV, ackKVDelete:
 		b = a.appendKV(b, o)
 	default:
-		b = a.appendProduce(b, o)
+		if b = a.appendProduce(b, o); a.keyed && !a.duplicate {
+			b = append(b, `,"duplicate":false`...)
+		}
 	}
 	if o.Acked > 0 {
 		b = jsonscan.AppendUintMember(b, "acked_nodes", uint64(o.Acked))

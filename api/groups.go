@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"strconv"
 
 	"ayder/api/wire"
@@ -42,7 +43,12 @@ func commitOffset(l *loop, x *exchange) (reply, error) {
 			x.pin = p.Stream()
 		}
 	}
-	got, err := l.broker.CommitOffset(&x.Request, p, group, l.server.options.CommitIsLast.In(*q.Offset))
+	next := l.server.options.CommitIsLast.In(*q.Offset)
+	got, err := l.broker.CommitOffset(&x.Request, p, group, next)
+	if next != *q.Offset && errors.Is(err, problem.OffsetOutOfRange) {
+		// The client may have committed the end itself. The message that gets that offset must not be skipped.
+		got, err = l.broker.CommitOffset(&x.Request, p, group, *q.Offset)
+	}
 	if err != nil {
 		return reply{}, err
 	}

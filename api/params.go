@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"strconv"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -20,6 +21,8 @@ const (
 	pKey
 	pIdem
 	pTimeout
+	pReadTimeout // linearizable_timeout_ms
+	pDurable
 	pTiming
 	pTime
 	pConcern
@@ -54,10 +57,12 @@ const (
 	pDedupe
 
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
+	readTimeouts  = pTimeout | pReadTimeout
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
-	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pKeepHeaders
-	lineParams    = produceParams | pEnvelope
-	feedParams    = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
+	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
+		pKeepHeaders
+	lineParams = produceParams | pEnvelope
+	feedParams = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
 		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
 	cloudReading  = pPartition | pOffset | pLimit | pMaxBytes | pConsistency | pWait | pSince
@@ -88,13 +93,15 @@ type args struct {
 	timeMs, expected, cas, ttlMs uint64
 	concern                      broker.Concern
 	timing, envelope, dedupe     bool
+	durable                      bool
 
 	// Of reads.
 	start                       start
 	b64, raw, watch             bool
 	offset, sinceMs, generation uint64
 	limit, maxBytes             int
-	waitMs                      int64
+	streamLimit                 int // limit as it was given: only pages have a maximum
+	waitMs, readTimeoutMs       int64
 	prefix, after, member       []byte
 
 	// Of feeds.
@@ -134,6 +141,10 @@ func paramOf(name []byte) param {
 		return pIdem
 	case "timeout_ms":
 		return pTimeout
+	case "linearizable_timeout_ms":
+		return pReadTimeout
+	case "durable":
+		return pDurable
 	case "timing":
 		return pTiming
 	case "ts_ms":
@@ -243,6 +254,9 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 			a.query[string(name)] = string(v)
 		}
 	}
+	if a.query != nil && a.has(pLimit) {
+		a.query["limit"] = strconv.Itoa(a.limit) // it may have been lowered
+	}
 	return nil
 }
 
@@ -260,6 +274,11 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pTimeout:
 		n, ok = parseUint(v, wire.TimeoutMsMax)
 		a.timeoutMs = int64(n)
+	case pReadTimeout:
+		n, ok = parseUint(v, wire.TimeoutMsMax)
+		a.readTimeoutMs = int64(n)
+	case pDurable:
+		a.durable, ok = parseBool(v)
 	case pMember:
 		a.member, ok = v, engine.ValidName(v)
 	case pGeneration:
@@ -286,8 +305,8 @@ func (a *args) put(p param, v []byte) (ok bool) {
 	case pOffset:
 		ok = a.putOffset(v)
 	case pLimit:
-		n, ok = parseUint(v, consumeLimitMax)
-		a.limit, ok = int(n), ok && n > 0
+		n, ok = parseUint(v, 1<<63-1)
+		a.limit, a.streamLimit, ok = int(min(n, consumeLimitMax)), int(n), ok && n > 0
 	case pMaxBytes:
 		n, ok = parseUint(v, consumeBytesMax)
 		a.maxBytes, ok = int(n), ok && n > 0
@@ -353,7 +372,7 @@ func (a *args) putStream(v []byte) bool {
 
 func (a *args) putOffset(v []byte) (ok bool) {
 	switch string(v) {
-	case "earliest":
+	case "earliest", "-1":
 		a.start, ok = startEarliest, true
 	case "latest":
 		a.start, ok = startLatest, true

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 
 	"ayder/api/plain"
@@ -10,7 +11,9 @@ import (
 )
 
 // table is every call that the server has. HEAD works wherever GET does, OPTIONS everywhere.
-func table() []route {
+func table() []route { return slices.Concat(dataRoutes(), serverRoutes()) }
+
+func dataRoutes() []route {
 	const (
 		anybody, read, write, admin = auth.Role(0), auth.Read, auth.Write, auth.Admin
 
@@ -20,9 +23,9 @@ func table() []route {
 	return []route{
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams, gzipped, pipelined),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, gzipped, pipelined),
-		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
+		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams|readTimeouts),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
-		hot("POST /broker/commit", commitOffset, read, leader, 0, pipelined),
+		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0),
 		hot("GET /broker/groups/{group}/poll", poll, read, coordinated, pollParams),
 		hot("POST /cloudevents/{topic}", produceCloudEvents, write, leader, cloudParams, gzipped, pipelined),
@@ -51,8 +54,8 @@ func table() []route {
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, 0),
 		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, 0),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, 0),
-		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency),
-		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency),
+		offLoop("POST /broker/query", plain.Query, read, linearizable, pTimeout|pConsistency, safe),
+		offLoop("POST /broker/join", plain.Join, read, linearizable, pTimeout|pConsistency, safe),
 		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, 0),
 		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, pConsistency),
 		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, pConsistency),
@@ -60,6 +63,15 @@ func table() []route {
 		offLoop("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency),
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
 		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, 0),
+	}
+}
+
+func serverRoutes() []route {
+	const (
+		anybody, read, admin = auth.Role(0), auth.Read, auth.Admin
+		anywhere, leader     = broker.Anywhere, broker.LeaderOnly
+	)
+	return []route{
 		offLoop("GET /ready", plain.Ready, anybody, anywhere, 0),
 		offLoop("GET /leader", plain.Leader, anybody, anywhere, 0),
 		offLoop("GET /metrics", plain.Metrics, read, anywhere, 0),
@@ -70,6 +82,10 @@ func table() []route {
 		offLoop("POST /ha/membership/remove", plain.RemoveNode, admin, leader, 0, global),
 		offLoop("POST /ha/transfer", plain.Transfer, admin, leader, 0, global),
 		offLoop("GET /admin/timing", plain.Timing, read, anywhere, pReset),
+		offLoop("GET /admin/sealed/status", plain.LogStatus, read, anywhere, 0),
+		offLoop("POST /admin/compact", plain.Compact, admin, anywhere, 0, global),
+		offLoop("POST /admin/sealed/gc", plain.CompactAndWait, admin, anywhere, 0, global),
+		offLoop("POST /admin/sealed/release", plain.Release, admin, anywhere, 0, global),
 		offLoop("GET /admin/backup", plain.ListFiles, admin, anywhere, 0, global),
 		offLoop("GET /admin/backup/{piece}", plain.ReadFile, admin, anywhere, pOffset|pMaxBytes, global),
 		offLoop("GET /openapi.json", plain.OpenAPI, anybody, anywhere, 0),
@@ -104,6 +120,7 @@ type trait uint8
 const (
 	global    trait = 1 << iota // a token that reaches only names with a prefix does not suffice
 	gzipped                     // the body may be compressed
+	safe                        // a POST that changes nothing, so the method QUERY works too
 	pipelined                   // it may run while its connection is owed earlier answers; every hot write is
 	anyToken                    // it needs a token, though no role
 	plainLane

@@ -164,7 +164,7 @@ func DescribeGroup(r *Request) (any, error) {
 		stream, s := p.Partition.Stream(), p.Partition.Stats()
 		row := groupPartition{place: place{p.Topic, stream.Partition}, Earliest: s.Floor, Next: s.Next, Lag: p.Lag()}
 		if p.HasCommitted {
-			row.Committed = new(r.Server.CommitIsLast.Out(p.Committed))
+			row.Committed = r.committed(p.Committed)
 		}
 		if m != nil {
 			row.Member = orNull(m.Owner(stream))
@@ -173,6 +173,14 @@ func DescribeGroup(r *Request) (any, error) {
 		a.Lag += row.Lag
 	}
 	return a, nil
+}
+
+// committed is a committed offset as clients count.
+func (r *Request) committed(offset uint64) *uint64 {
+	if r.Server.CommitIsLast.Null(offset) {
+		return nil
+	}
+	return new(r.Server.CommitIsLast.Out(offset))
 }
 
 func byPlace(a, b broker.Position) int {
@@ -193,8 +201,8 @@ func DeleteGroup(r *Request) (any, error) {
 // ResetGroup sets what a group has committed in one partition of a topic, or in all.
 func ResetGroup(r *Request) (any, error) {
 	type partition struct {
-		Partition uint32 `json:"partition"`
-		Committed uint64 `json:"committed_offset"`
+		Partition uint32  `json:"partition"`
+		Committed *uint64 `json:"committed_offset"`
 	}
 	type answer struct {
 		OK         ok          `json:"ok"`
@@ -209,7 +217,7 @@ func ResetGroup(r *Request) (any, error) {
 	offsets, err := r.ResetGroup(to)
 	a := answer{Group: to.Group, Topic: to.Topic}
 	for _, n := range slices.Sorted(maps.Keys(offsets)) {
-		a.Partitions = append(a.Partitions, partition{n, r.Server.CommitIsLast.Out(offsets[n])})
+		a.Partitions = append(a.Partitions, partition{n, r.committed(offsets[n])})
 	}
 	return a, err
 }

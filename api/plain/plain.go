@@ -26,6 +26,7 @@ type Options struct {
 	Observe      func(*metrics.Sample) // adds the log, the network and the backend
 	Backup       Backup                // nil: the log cannot be copied
 	Self         func() Self           // may block, and may be nil
+	Storage      Storage
 	CommitIsLast wire.CommitIsLast
 }
 

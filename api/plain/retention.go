@@ -44,8 +44,8 @@ func DeleteBefore(r *Request) (any, error) {
 }
 
 type retentionRequest struct {
-	Topic     string  `json:"topic"` // "*": all
-	Partition *uint32 `json:"partition"`
+	Topic     string  `json:"topic"`     // "*": all
+	Partition *int64  `json:"partition"` // nil or -1: all
 	TTLMs     *uint64 `json:"ttl_ms"`
 	MaxBytes  *uint64 `json:"max_bytes"`
 }
@@ -53,21 +53,28 @@ type retentionRequest struct {
 // SetRetention changes how long messages are kept: in a partition, a topic, or all topics.
 func SetRetention(r *Request) (any, error) {
 	type answer struct {
-		OK        ok      `json:"ok"`
-		Topic     string  `json:"topic"`
-		Partition *uint32 `json:"partition,omitempty"`
+		OK        ok     `json:"ok"`
+		Topic     string `json:"topic"`
+		Partition *int64 `json:"partition,omitempty"`
 		policy
+		TTLApplied  bool `json:"ttl_applied"`
+		SizeApplied bool `json:"size_applied"`
 	}
 	var q retentionRequest
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
 		return nil, err
+	}
+	if q.Partition != nil && *q.Partition == -1 {
+		q.Partition = nil
 	}
 	u, err := q.update(r)
 	if err != nil {
 		return nil, err
 	}
 	now, err := r.SetRetention(u)
-	return answer{Topic: q.Topic, Partition: q.Partition, policy: policy(now)}, err
+	return answer{
+		Topic: q.Topic, Partition: q.Partition, policy: policy(now), TTLApplied: u.SetTTL, SizeApplied: u.SetMaxBytes,
+	}, err
 }
 
 func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err error) {
@@ -84,6 +91,8 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 		return u, problem.BadJSON.With("ttl_ms or max_bytes is required; 0 clears it")
 	case max(u.TTLMs, u.MaxBytes) > math.MaxInt64:
 		return u, problem.BadJSON.With("ttl_ms and max_bytes are integers from 0 to 2^63-1")
+	case q.Partition != nil && uint64(*q.Partition) > math.MaxUint32:
+		return u, problem.BadJSON.With("partition is an integer from 0 to 2^32-1, or -1 for all")
 	case all && q.Partition != nil:
 		return u, problem.BadJSON.With(`a partition is of one topic, not of "*"`)
 	case all && r.Scope.Restricted():
@@ -93,7 +102,7 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 	}
 	u.Scope, u.Topic = engine.OneTopic, []byte(q.Topic)
 	if q.Partition != nil {
-		u.Scope, u.Partition = engine.OnePartition, *q.Partition
+		u.Scope, u.Partition = engine.OnePartition, uint32(*q.Partition)
 	}
 	return u, r.CheckTopic(u.Topic)
 }

@@ -1,0 +1,125 @@
+package api
+
+import (
+	"errors"
+
+	"ayder/api/ndjson"
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/broker/problem"
+)
+
+// cRoute is a route as RF_COMPAT=c has it.
+type cRoute struct {
+	route
+	softErrors map[string]string // our codes that are answered with 200, and the C program's names for them
+}
+
+// cRoutes are indexed like routes.
+var cRoutes []cRoute
+
+// compileLikeC lists everything that RF_COMPAT=c changes about requests.
+func compileLikeC(routes []route) []cRoute {
+	all := make([]cRoute, len(routes))
+	for i := range all {
+		c := &all[i]
+		switch c.route = routes[i]; c.path {
+		case "/health":
+			c.handler = healthLikeC
+		case "/metrics", "/metrics_ha":
+			c.role = 0
+		case "/broker/topics/{topic}/produce-ndjson":
+			c.handler = produceLinesLikeC
+		case "/broker/consume/{topic}/{group}/{partition}":
+			c.handler = consumeLikeC
+		case "/kv/{ns}/{key...}", "/kv/{ns}/{key...}/meta":
+			c.softErrors = map[string]string{
+				problem.UnknownKey.Code: "not_found", problem.CASMismatch.Code: "cas_mismatch",
+				problem.TooLarge.Code: "payload_too_large",
+			}
+		case "/broker/query", "/broker/join":
+			c.softErrors = map[string]string{problem.BadJSON.Code: "invalid_json", problem.BadQuery.Code: "bad_query"}
+		}
+	}
+	return all
+}
+
+// routeLikeC chooses the C program's form of r, unless the client opts out.
+func (x *exchange) routeLikeC(r *route) *route {
+	if string(x.req.Lookup("ayder-compat")) == "off" {
+		return r
+	}
+	x.flags |= likeC
+	return &cRoutes[r.id].route
+}
+
+func errorLikeC(e *wire.Error, m *meta) *wire.Error {
+	code, soft := cRoutes[m.route].softErrors[e.Code]
+	if !soft {
+		return e
+	}
+	return &wire.Error{Status: 200, Code: code, Message: e.Message, Fields: e.Fields}
+}
+
+func healthLikeC(l *loop, _ *exchange) (reply, error) {
+	l.body = append(l.body[:0], `{"ok":1}`...)
+	return reply{status: 200, body: l.body}, nil
+}
+
+// produceLinesLikeC counts the lines, so that produceNDJSON takes them as checked.
+func produceLinesLikeC(l *loop, x *exchange) (_ reply, err error) {
+	if x.lines.Count == 0 && !x.args.envelope {
+		if x.lines, err = ndjson.Count(x.body); err != nil {
+			return reply{}, err
+		}
+	}
+	return produceNDJSON(l, x)
+}
+
+// withoutQuotes is what the C program stores of a line: of one that is a string, the inside, with its escapes.
+func withoutQuotes(line []byte) []byte {
+	if line[0] != '"' {
+		return line
+	}
+	end := 1
+	for ; end < len(line) && line[end] != '"'; end++ {
+		if line[end] == '\\' {
+			end++
+		}
+	}
+	if end != len(line)-1 {
+		return line
+	}
+	return line[1:end]
+}
+
+// consumeLikeC goes on at the floor, and shows what is not there yet as an empty page. Streams and long polls, which
+// the C program does not have, keep their errors: their clients would ask again without a pause.
+func consumeLikeC(l *loop, x *exchange) (reply, error) {
+	r, err := consume(l, x)
+	accept := wire.Preferred(x.req.Accept)
+	switch {
+	case err == nil, x.args.waitMs > 0, accept == wire.EventsType, accept == wire.LinesType:
+		return r, err
+	case errors.Is(err, problem.OffsetGone):
+		x.args.start = startEarliest
+		return consume(l, x)
+	}
+	_, err = l.broker.Verify(&x.Request, err) // an empty page has to be as true as the refusal
+	var committed uint64
+	if errors.Is(err, problem.OffsetOutOfRange) {
+		p, err := l.broker.OpenPartition(&x.Request, x.args.topic, x.args.partition)
+		if err != nil {
+			return reply{}, err
+		}
+		committed, _ = p.Committed(x.args.group)
+	} else if !errors.Is(err, problem.UnknownTopic) && !errors.Is(err, problem.UnknownPartition) {
+		return reply{}, err
+	}
+	last := l.server.options.CommitIsLast
+	pg := page.Page{
+		First: x.args.offset, Committed: last.Out(committed), NoCommit: last.Null(committed), Follower: x.Follower,
+	}
+	pg.Reset(l.body)
+	return l.pageReply(&pg, nil), nil
+}

@@ -1,0 +1,73 @@
+package plain
+
+import (
+	"time"
+
+	"ayder/api/wire"
+)
+
+// compactWait is how long a request waits for a pass, which is slow on purpose.
+const compactWait = 10 * time.Second
+
+// Storage is this node's log. Any goroutine may call its methods, and none waits for the disk.
+type Storage interface {
+	// Synced is the batch up to which all are committed and on this node's disk.
+	Synced() uint64
+	DiskBytes() int64
+	// Reclaim asks for a pass that gives back the space of deleted data. The channel is closed when it has ended.
+	Reclaim() <-chan struct{}
+}
+
+// LogStatus tells how far the log is durable.
+func LogStatus(r *Request) (any, error) {
+	type answer struct {
+		OK     ok     `json:"ok"`
+		Synced uint64 `json:"last_synced_batch_id"`
+	}
+	return answer{Synced: r.Server.Storage.Synced()}, nil
+}
+
+// Compact starts giving back disk space.
+func Compact(r *Request) (any, error) {
+	type answer struct {
+		OK     ok     `json:"ok"`
+		Result string `json:"result"`
+		Async  bool   `json:"async"`
+	}
+	r.Server.Storage.Reclaim()
+	return answer{Result: "compaction_started", Async: true}, nil
+}
+
+// CompactAndWait gives back disk space and tells what is left. The C program cuts its log to the limits in the body.
+// Here that would lose messages and keys that nobody has deleted, so the answer says that they were not applied.
+func CompactAndWait(r *Request) (any, error) {
+	var limits struct {
+		MaxAgeMs uint64 `json:"max_age_ms"`
+		MaxBytes uint64 `json:"max_bytes"`
+	}
+	var answer struct {
+		OK            ok    `json:"ok"`
+		Bytes         int64 `json:"sealed_bytes_after"`
+		Finished      bool  `json:"finished"`
+		LimitsApplied bool  `json:"limits_applied"`
+	}
+	if err := wire.DecodeCommand(r.Body, &limits); err != nil {
+		return nil, err
+	}
+	select {
+	case <-r.Server.Storage.Reclaim():
+		answer.Finished = true
+	case <-time.After(compactWait):
+	}
+	answer.Bytes = r.Server.Storage.DiskBytes()
+	return answer, nil
+}
+
+// Release lets go of the syncs that the C program's tests hold back. Here none ever is.
+func Release(*Request) (any, error) {
+	type answer struct {
+		OK       ok  `json:"ok"`
+		Released int `json:"released"`
+	}
+	return answer{}, nil
+}
