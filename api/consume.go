@@ -47,6 +47,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	pg := &page.Page{
 		Source: source, First: p.Floor(), End: p.Next(), Since: a.sinceMs, Limit: a.limit, Bytes: a.maxBytes,
 		Committed: l.server.options.CommitIsLast.Out(committed), Follower: x.Follower,
+		NoCommit: l.server.options.CommitIsLast.Null(committed),
 	}
 	switch {
 	case streams && len(x.req.LastEventID) > 0:

@@ -58,6 +58,7 @@ const (
 	wantsClose
 	wantsTiming
 	inParts // it is written in several commits (cloudplaces.go)
+	likeC   // it is answered as by the C program (compat.go)
 )
 
 // execute runs a request for the first time; its answer is owed from here on.
@@ -185,6 +186,9 @@ func (l *loop) resolve(x *exchange) (err error) {
 	r := n.byMethod[x.req.Method]
 	if r == nil {
 		return l.noMethod(x, n)
+	}
+	if l.server.options.LikeC {
+		r = x.routeLikeC(r)
 	}
 	x.route, x.meta.route, x.Access = r, uint16(r.id), r.access
 	if x.Scope, err = l.authorize(x, r); err != nil {

@@ -36,7 +36,7 @@ func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
 	}
 	if x.args.has(pLimit) {
-		f.left = x.args.limit
+		f.left = x.args.streamLimit
 	}
 	if reset != "" {
 		f.opening = appendReset(nil, reset)

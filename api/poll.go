@@ -211,7 +211,7 @@ func (pp *pollPage) answer(err error) {
 			b = append(b, ',')
 		}
 		b = jsonscan.AppendUintMember(appendPlace(append(b, '{'), p.topic, p.stream.Partition), "next_offset", p.next)
-		if p.has {
+		if p.has && !l.server.options.CommitIsLast.Null(p.committed) {
 			b = jsonscan.AppendUintMember(b, "committed_offset", l.server.options.CommitIsLast.Out(p.committed))
 		} else {
 			b = append(b, `,"committed_offset":null`...)

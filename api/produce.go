@@ -63,7 +63,9 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		if x.args.envelope {
 			return x.lines.Envelope(i, m)
 		}
-		m.Value, rest = ndjson.Next(rest)
+		if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
+			m.Value = withoutQuotes(m.Value)
+		}
 		return m
 	})
 	if err != nil {
@@ -139,6 +141,8 @@ func (a *args) checkRocket() error {
 		return problem.NeedsSealed.With("idempotency_key %s, and would forget the key with them", why)
 	case a.has(pDedupe) && a.dedupe:
 		return problem.NeedsSealed.With("dedupe %s, and would forget the key with them", why)
+	case a.durable:
+		return problem.NeedsSealed.With("durable %s", why)
 	case a.has(pConcern) && a.concern != broker.ConcernAsync:
 		return problem.NeedsSealed.With("concern %s", why)
 	}
@@ -217,7 +221,7 @@ func (l *loop) appended(x *exchange, p *engine.Partition, to broker.Appender, go
 	case p.Rocket():
 		return l.acknowledgeNow(x, a, broker.Outcome{Rocket: true})
 	case !got.Duplicate:
-		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem))
+		concern := l.broker.WriteConcern(x.args.concern, x.args.has(pConcern), x.args.has(pIdem) || x.args.durable)
 		return l.acknowledge(x, to.Batch(), a, broker.Waiter{Target: p, Concern: concern})
 	case a.kind != ackEvents: // which are counted one by one
 		l.counters.Duplicates.Add(1)

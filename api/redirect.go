@@ -38,13 +38,15 @@ func (s *Server) redirect(x *exchange) error {
 	if to.TLS {
 		location = "https://"
 	}
-	location += addr + inASCII(x.req.Path)
+	leaderURL := location + addr
+	location = leaderURL + inASCII(x.req.Path)
 	if x.req.Query != nil {
 		location += "?" + inASCII(x.req.Query)
 	}
 	e := *wire.ErrRedirect
 	e.Header = "Location: " + location + "\r\n"
 	e.Fields = `,"leader":` + string(jsonscan.AppendString(nil, []byte(addr)))
+	e.Fields += `,"leader_url":` + string(jsonscan.AppendString(nil, []byte(leaderURL)))
 	return &e
 }
 

@@ -2,6 +2,8 @@ package api
 
 import (
 	"bytes"
+	"cmp"
+	"time"
 
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -60,13 +62,29 @@ func (l *loop) forward(there *loop, x *exchange) {
 // await reruns x on its connection's loop when the wait is over. Only a write goes on if its client has gone.
 func (l *loop) await(w *broker.Wait, x *exchange) {
 	k, home := l.keep(x), x.conn.loop
-	l.broker.Await(w, func(err error) {
+	then := func(err error) {
 		home.net.Post(func() {
 			if k.Access == broker.LeaderOnly || !k.conn.gone() {
 				home.rerunUnless(k, err)
 			}
 		})
+	}
+	if ms := cmp.Or(x.args.readTimeoutMs, x.args.timeoutMs); ms > 0 && x.route.params&pReadTimeout != 0 {
+		then = withReadTimeout(time.Duration(ms)*time.Millisecond, then)
+	}
+	l.broker.Await(w, then)
+}
+
+// withReadTimeout has then called once: by the function that it returns, or when the time is up.
+func withReadTimeout(d time.Duration, then func(error)) func(error) {
+	timer := time.AfterFunc(d, func() {
+		then(problem.NoLeader.With("this node could not confirm within %v that it is up to date", d))
 	})
+	return func(err error) {
+		if timer.Stop() {
+			then(err)
+		}
+	}
 }
 
 // retry reruns x when a batch may have room, until its time is up.

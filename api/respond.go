@@ -54,6 +54,9 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 // finishError is finish for an error.
 func (l *loop) finishError(c *conn, m *meta, err error) {
 	e := wire.From(err)
+	if m.flags&likeC != 0 {
+		e = errorLikeC(e, m)
+	}
 	if m.flags&inParts != 0 {
 		e = e.With("%s. Some of the events may be stored: sending the batch again stores none of them twice, "+
 			"unless with dedupe=0 or in a rocket topic", e.Message)

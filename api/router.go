@@ -30,6 +30,7 @@ func init() {
 		routeNames = append(routeNames, routes[i].method.String()+" "+routes[i].path)
 	}
 	routeNames = append(routeNames, "other")
+	cRoutes = compileLikeC(routes)
 }
 
 // node is one path segment of the compiled table; finding a route allocates nothing. A literal segment wins over a
@@ -54,6 +55,9 @@ func compile(routes []route) *node {
 			}
 		}
 		n.add(r.method, r)
+		if r.is(safe) {
+			n.add(httpparse.QUERY, r)
+		}
 	}
 	return top
 }

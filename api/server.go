@@ -20,6 +20,7 @@ type Options struct {
 	LastCallNs   int64 // once the server stops, time for one more request on an idle connection
 	ServerTiming bool
 	CORSOrigin   string // origins joined by commas; empty: no CORS
+	LikeC        bool   // answer as the C program does (compat.go)
 }
 
 // Server is a netpoll.Handler that speaks HTTP, and runs a broker on the same loops.

@@ -3,7 +3,7 @@ package httpparse
 // Method is a request method that routes can switch on.
 type Method uint8
 
-// The methods of RFC 9110 and RFC 5789. Every other token is Other, its text in
+// The methods of RFC 9110 and RFC 5789, and QUERY. Every other token is Other, its text in
 // Request.MethodText: an unknown method is well-formed, what to answer is the router's affair.
 const (
 	Other Method = iota
@@ -16,9 +16,12 @@ const (
 	PATCH
 	CONNECT
 	TRACE
+	QUERY
 )
 
-var methodNames = [...]string{"OTHER", "GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "CONNECT", "TRACE"}
+var methodNames = [...]string{
+	"OTHER", "GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "CONNECT", "TRACE", "QUERY",
+}
 
 // String is the name in the request line, "OTHER" for an unknown one.
 func (m Method) String() string {
@@ -49,6 +52,8 @@ func methodOf(text []byte) Method {
 		return CONNECT
 	case "TRACE":
 		return TRACE
+	case "QUERY":
+		return QUERY
 	}
 	return Other
 }

@@ -107,7 +107,11 @@ func (pg *Page) finishNative() []byte {
 	b := append(pg.Out, `],"count":`...)
 	b = strconv.AppendInt(b, int64(pg.Count), 10)
 	b = jsonscan.AppendUintMember(b, "next_offset", pg.Next)
-	b = jsonscan.AppendUintMember(b, "committed_offset", pg.Committed)
+	if pg.NoCommit {
+		b = append(b, `,"committed_offset":null`...)
+	} else {
+		b = jsonscan.AppendUintMember(b, "committed_offset", pg.Committed)
+	}
 	if pg.Next < pg.End {
 		b = append(b, `,"truncated":true`...)
 	} else {
@@ -140,6 +144,9 @@ func (pg *Page) Tag() string {
 	}
 	if pg.Next < pg.End {
 		b = append(b, 't')
+	}
+	if pg.NoCommit {
+		b = append(b, 'n')
 	}
 	if pg.Follower {
 		b = append(b, 'f')

@@ -58,6 +58,7 @@ type Page struct {
 	Limit      int    // messages
 	Bytes      int    // of Out; the first message may exceed it
 	Committed  uint64 // the group's offset, as the client counts
+	NoCommit   bool   // Committed is shown as null
 	Follower   bool   // this node does not lead
 	Query      []byte // what a link to the next page repeats of the request
 	Marked     bool   // stop at a gap, and fill Ends

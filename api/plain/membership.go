@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"ayder/api/wire"
@@ -103,9 +104,13 @@ func readPeer(body []byte) (p raftlog.Peer, err error) {
 		HTTPSAddr *string `json:"https_addr"`
 		Priority  int     `json:"priority"`
 	}
-	switch err := wire.DecodeCommand(body, &q); {
-	case err != nil:
+	if err := wire.DecodeCommand(body, &q); err != nil {
 		return p, err
+	}
+	if q.HTTPAddr != nil { // the C program takes a URL
+		*q.HTTPAddr = strings.TrimPrefix(*q.HTTPAddr, "http://")
+	}
+	switch {
 	case !validNodeID(q.NodeID):
 		return p, wire.ErrBadMember.With("node_id is required, 1 to %d characters", nodeIDBytesMax)
 	case q.RaftAddr != nil && !validAddr(*q.RaftAddr):

@@ -47,6 +47,9 @@ func (last CommitIsLast) In(offset uint64) uint64 {
 	return offset
 }
 
+// Null tells whether clients have no number for the broker's committed offset: before offset 0 there is no last one.
+func (last CommitIsLast) Null(offset uint64) bool { return bool(last) && offset == 0 }
+
 // Out translates the broker's committed offset into a client's.
 func (last CommitIsLast) Out(offset uint64) uint64 {
 	if last && offset > 0 {

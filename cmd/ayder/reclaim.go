@@ -63,8 +63,28 @@ func (st *store) startReclaiming(snapshots func(done func([]engine.KVSnapshot)))
 	})
 }
 
+// Synced implements plain.Storage.
+func (st *store) Synced() uint64 { return min(st.log.Durable(), st.applied()) }
+
+// DiskBytes implements plain.Storage.
+func (st *store) DiskBytes() int64 { return st.log.DiskBytes() }
+
+// Reclaim implements plain.Storage. All who ask before a pass begins share it.
+func (st *store) Reclaim() <-chan struct{} {
+	for {
+		if done := st.passWanted.Load(); done != nil {
+			return *done
+		}
+		st.passWanted.CompareAndSwap(nil, new(make(chan struct{})))
+	}
+}
+
 // tick makes a pass if there is a reason for one.
 func (r *reclaimer) tick() {
+	if r.st.passWanted.Load() != nil && !r.held() {
+		defer close(*r.st.passWanted.Swap(nil))
+		r.passed, r.marked, r.keysMade = time.Time{}, time.Time{}, time.Time{} // everything is due
+	}
 	if r.st.log.Full() {
 		r.report(r.urgentPass())
 		return
@@ -97,7 +117,7 @@ func (r *reclaimer) urgentPass() error {
 	}
 	r.listKeys()
 	if r.keys != nil && !r.keysUsable() {
-		r.st.mark(r.applied())
+		r.st.mark(r.st.applied())
 	}
 	e := r.st.engine
 	freed, err := r.reclaimAll(e.NeededFrom)
@@ -114,7 +134,7 @@ func (r *reclaimer) urgentPass() error {
 // reclaimAll gives back what is not alive, and makes the checkpoints that this takes.
 func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 	done, err := r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
-	if index := r.applied(); done.Waiting > 0 && index > 0 {
+	if index := r.st.applied(); done.Waiting > 0 && index > 0 {
 		r.st.mark(index - 1) // it takes two, and no further frame may come
 		r.st.mark(index)
 		done, err = r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
@@ -134,7 +154,7 @@ func (r *reclaimer) listKeys() {
 			end += all[i].Next()
 		}
 		if end != r.keysEnd {
-			r.keys, r.keysEnd, r.keysAt = engine.NewKVAlive(all), end, r.applied()
+			r.keys, r.keysEnd, r.keysAt = engine.NewKVAlive(all), end, r.st.applied()
 		}
 	case <-r.st.closing:
 	case <-time.After(reclaimKeysWait):
@@ -142,11 +162,11 @@ func (r *reclaimer) listKeys() {
 }
 
 // applied is an index after which nothing has been applied yet.
-func (r *reclaimer) applied() uint64 {
-	if r.st.cluster != nil {
-		return r.st.cluster.Applied()
+func (st *store) applied() uint64 {
+	if st.cluster != nil {
+		return st.cluster.Applied()
 	}
-	return r.st.log.Durable()
+	return st.log.Durable()
 }
 
 // keysUsable tells whether the list may be used.

@@ -153,7 +153,7 @@ func prepareNetwork(c *config.Config, held *secrets) (_ *netpoll.Prepared, err e
 func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exposition) api.Options {
 	return api.Options{
 		Options: plain.Options{
-			Exposition: e, Backup: st, CommitIsLast: c.CommitIs == "last",
+			Exposition: e, Backup: st, Storage: st, CommitIsLast: c.CommitIs == "last",
 			Self: func() plain.Self { return st.self(c) },
 		},
 		HTTP: httpparse.Limits{
@@ -162,7 +162,7 @@ func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exp
 		},
 		HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
 		LastCallNs: int64(min(lastCall, c.ShutdownTimeout/4)),
-		Tokens:     tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin,
+		Tokens:     tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
 	}
 }
 

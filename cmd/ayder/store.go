@@ -50,6 +50,8 @@ type store struct {
 	since        int64         // bytes of segments completed since sealed made one; the log's goroutine's
 	closing      chan struct{} // closed when no loop will answer any more
 	tasks        sync.WaitGroup
+
+	passWanted atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
 }
 
 // openStore opens the store. A node of a cluster whose log is damaged puts aside what it must, at the worst everything,

@@ -29,7 +29,8 @@ export async function open(method, path, { query, body, headers = {}, signal } =
   for (;;) {
     const used = token();
     const authorization = used ? { Authorization: `Bearer ${used}` } : {};
-    const response = await send(withQuery(path, query), { method, body, signal, headers: { ...headers, ...authorization } });
+    const all = { ...headers, ...authorization, 'Ayder-Compat': 'off' }; // or a refusal may have the status 200
+    const response = await send(withQuery(path, query), { method, body, signal, headers: all });
     if (response.type === 'opaqueredirect') throw await elsewhere(signal);
     if (response.status !== 401) return response;
     await renew(used);
