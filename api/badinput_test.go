@@ -67,6 +67,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 	for name := range m {
 		if !slices.Contains([]string{
 			"ok", "error", "message", "docs", "earliest_offset", "next_offset", "leader", "committed", "acked_nodes",
+			"leader_url",
 			"current", "rejoin",
 		}, name) {
 			f.t.Errorf("%s: member %q in %s", what, name, text)
@@ -85,6 +86,7 @@ func (r refusal) want(t testing.TB, what string, status int, code, part string) 
 
 // goodBodies are what each call with a body takes.
 var goodBodies = map[string]string{
+	"/admin/sealed/gc":                      `{"max_bytes":1}`,
 	"/broker/topics/{topic}/produce":        "v",
 	"/broker/topics/{topic}/produce-ndjson": "1\n",
 	"/broker/query":                         `{"source":{"topic":"t"}}`,
@@ -193,6 +195,7 @@ var badValues = map[string][]string{
 	"key":             {strings.Repeat("k", wire.KeyBytesMax+1)},
 	"idempotency_key": {"", strings.Repeat("k", idemBytesMax+1)},
 	"timeout_ms":      {"", "-1", "600001", "1s", "18446744073709551616", "1e3"},
+	"durable":         {"", "2"},
 	"timing":          {"", "2", "yes", "TRUE"},
 	"ts_ms":           {"", "-1", "9223372036854775808", "2024-01-01"},
 	"concern":         {"", "sync", "ASYNC", "1"},
@@ -201,8 +204,8 @@ var badValues = map[string][]string{
 	"keep_headers":    {"authorization"},
 	"member":          {"", "a/b", ".", strings.Repeat("m", 250)},
 	"generation":      {"", "-1", "9223372036854775808", "now"},
-	"offset":          {"", "-1", "first", "Earliest", "9223372036854775808", "1,2"},
-	"limit":           {"", "0", "1001", "-1", "all"},
+	"offset":          {"", "-2", "first", "Earliest", "9223372036854775808", "1,2"},
+	"limit":           {"", "0", "9223372036854775808", "-1", "all"},
 	"max_bytes":       {"", "0", "16777217", "1M"},
 	"encoding":        {"", "base64", "B64", "hex"},
 	"reset":           {"", "yes"},
@@ -227,6 +230,8 @@ var badValues = map[string][]string{
 	"headers":      {"", strings.Repeat("h", 1025)},
 	"dedupe":       {"", "2", "no"},
 	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
+
+	"linearizable_timeout_ms": {"", "-1", "600001"},
 }
 
 func TestParametersOfEveryRoute(t *testing.T) {
@@ -410,6 +415,9 @@ func TestMethodsOfEveryPath(t *testing.T) {
 			allowed[path] = []string{"OPTIONS"}
 		}
 		allowed[path] = append(allowed[path], r.method.String())
+		if r.is(safe) {
+			allowed[path] = append(allowed[path], "QUERY")
+		}
 		if r.method == httpparse.GET {
 			allowed[path] = append(allowed[path], "HEAD")
 		}

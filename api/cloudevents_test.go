@@ -163,7 +163,7 @@ func TestCloudEventsOnce(t *testing.T) {
 			t.Error(i, m)
 		}
 		m = f.send("t?partition=5&idempotency_key=own", cloudEvent(strconv.Itoa(i), ""), 200)
-		if m["duplicate"] != want {
+		if m["duplicate"] != (want == true) {
 			t.Error(i, m)
 		}
 	}

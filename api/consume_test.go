@@ -188,7 +188,8 @@ func TestCommittedOffsets(t *testing.T) {
 		}
 		resume := func(group string) (first, committed float64) {
 			_, m := f.call("GET", "/broker/consume/t/"+group+"/0?limit=1", "")
-			return m["next_offset"].(float64) - m["count"].(float64), m["committed_offset"].(float64)
+			committed, _ = m["committed_offset"].(float64)
+			return m["next_offset"].(float64) - m["count"].(float64), committed
 		}
 		shift := 0 // from what a client commits to where it resumes
 		if last {
@@ -205,7 +206,7 @@ func TestCommittedOffsets(t *testing.T) {
 					first, committed)
 			}
 		}
-		status, m := commit("g", 11-shift)
+		status, m := commit("g", 11)
 		if status != 416 || m["error"] != "offset_out_of_range" || m["next_offset"] != 10.0 ||
 			m["earliest_offset"] != 0.0 {
 			t.Errorf("last %v: a commit above the end: %d %v", last, status, m)

@@ -138,7 +138,7 @@ func referenceValue(name, v string) bool {
 		return len(v) <= 64<<10
 	case "idempotency_key":
 		return len(v) >= 1 && len(v) <= 512
-	case "timeout_ms":
+	case "timeout_ms", "linearizable_timeout_ms":
 		return number(0, 600_000)
 	case "wait_ms":
 		return number(0, 30_000)
@@ -151,9 +151,9 @@ func referenceValue(name, v string) bool {
 	case "ts_ms", "expected_offset", "from_ts_ms", "cas", "generation":
 		return number(0, 1<<63-1)
 	case "offset":
-		return v == "earliest" || v == "latest" || number(0, 1<<63-1)
+		return v == "earliest" || v == "-1" || v == "latest" || number(0, 1<<63-1)
 	case "limit":
-		return number(1, 1000)
+		return number(1, 1<<63-1)
 	case "max_bytes":
 		return number(1, 16<<20)
 	case "encoding":
@@ -200,7 +200,7 @@ func checkArgs(t *testing.T, a *args, want map[string]string) {
 	switch {
 	case uint64(a.partition) != number("partition"), uint64(a.timeoutMs) != number("timeout_ms"),
 		a.timeMs != number("ts_ms"),
-		a.expected != number("expected_offset"), a.offset != number("offset"), uint64(a.limit) != number("limit"),
+		a.expected != number("expected_offset"), a.offset != number("offset"), uint64(a.streamLimit) != number("limit"),
 		uint64(a.maxBytes) != number("max_bytes"):
 		t.Fatalf("numbers of %v: %+v", want, a)
 	case string(a.key) != want["key"], string(a.idem) != want["idempotency_key"]:

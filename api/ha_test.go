@@ -250,7 +250,7 @@ func TestMembershipOfASingleNode(t *testing.T) {
 		t.Error(status, m)
 	}
 	eachRoute(func(r *route, path, body string) {
-		if r.is(global) && r.method.String() == "POST" {
+		if strings.HasPrefix(path, "/ha/") && r.method.String() == "POST" {
 			f.refused("POST", path, body).want(t, path, 409, "not_clustered", "")
 		}
 	})

@@ -143,6 +143,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 		Tokens:  auth.NewHolder(tokens), HTTP: httpparse.DefaultLimits(), ServerTiming: true,
 		HeaderNs: int64(30 * time.Second), IdleNs: int64(60 * time.Second),
 	}
+	o.Storage = noStorage{}
 	o.brokerOptions = broker.Options{
 		NewReader: func() broker.Reader { return log },
 		OpenLog:   func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },

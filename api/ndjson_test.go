@@ -165,7 +165,8 @@ func TestNDJSONIdempotency(t *testing.T) {
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":2}`)
 	path := "/broker/topics/t/produce-ndjson?partition=0&idempotency_key="
 	for i, want := range []string{
-		`map[batch_id:2 count:3 durable:true first_offset:0 mode:sealed ok:true partition:0 sealed:true synced:true]`,
+		`map[batch_id:2 count:3 duplicate:false durable:true first_offset:0 mode:sealed ok:true partition:0 ` +
+			`sealed:true synced:true]`,
 		`map[batch_id:0 count:3 duplicate:true durable:true first_offset:0 mode:sealed ok:true partition:0 ` +
 			`sealed:true synced:<nil>]`,
 	} {
@@ -176,14 +177,14 @@ func TestNDJSONIdempotency(t *testing.T) {
 	if _, m := f.call("POST", path+"a", "4\n"); m["count"] != 3.0 || m["duplicate"] != true {
 		t.Error("the key decides, not the body: ", m)
 	}
-	if _, m := f.call("POST", strings.Replace(path, "=0", "=1", 1)+"a", "4\n"); m["duplicate"] != nil {
+	if _, m := f.call("POST", strings.Replace(path, "=0", "=1", 1)+"a", "4\n"); m["duplicate"] != false {
 		t.Error("keys are per partition: ", m)
 	}
 	if status, _ := f.call("POST", path+"b", "5\nx\n"); status != 400 {
 		t.Error(status)
 	}
 	_, m := f.call("POST", path+"b", "5\n6\n")
-	if m["first_offset"] != 3.0 || m["count"] != 2.0 || m["duplicate"] != nil {
+	if m["first_offset"] != 3.0 || m["count"] != 2.0 || m["duplicate"] != false {
 		t.Error("a refused body has used up its key: ", m)
 	}
 	_, m = f.call("POST", "/broker/topics/t/produce?partition=0&idempotency_key=b", "7")

@@ -100,8 +100,8 @@ func paramNames(set param) (names []string) {
 		"partition", "key", "idempotency_key", "timeout_ms", "timing", "ts_ms", "concern", "expected_offset",
 		"keep_headers",
 		"envelope", "offset", "limit", "max_bytes", "encoding", "reset", "consistency", "wait_ms", "from_ts_ms", "cas",
-		"ttl_ms", "raw", "prefix", "after", "watch",
 		"event-types", "skip-event-types",
+		"ttl_ms", "raw", "prefix", "after", "watch", "durable", "linearizable_timeout_ms",
 		"member", "generation", "token", "cursor", "cursor0", "pageSizeHint", "stream", "n", "headers", "dedupe",
 	} {
 		if set&paramOf([]byte(name)) != 0 {

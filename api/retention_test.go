@@ -256,6 +256,8 @@ func TestRetention(t *testing.T) {
 		}
 		set := func(body, want string) {
 			t.Helper()
+			want = strings.Replace(want, "}", fmt.Sprintf(`,"ttl_applied":%t,"size_applied":%t}`,
+				strings.Contains(body, "ttl_ms"), strings.Contains(body, "max_bytes")), 1)
 			if status, text, _ := f.raw("POST", "/broker/retention", body); status != 200 || string(text) != want+"\n" {
 				t.Fatalf("%d %s, want %s", status, text, want)
 			}

@@ -201,7 +201,7 @@ func TestFrameOfThePastTermIsCommitted(t *testing.T) {
 		for _, want := range []string{
 			`first map[batch_id:0 duplicate:true durable:true mode:sealed offset:0 ok:true partition:4 sealed:true ` +
 				`synced:<nil>]`,
-			`second map[durable:true mode:sealed offset:1 ok:true partition:4 sealed:true synced:true]`,
+			`second map[duplicate:false durable:true mode:sealed offset:1 ok:true partition:4 sealed:true synced:true]`,
 		} {
 			key, text, _ := strings.Cut(want, " ")
 			_, m := f.call("POST", "/broker/topics/t/produce?partition=4&idempotency_key="+key, "x")
