@@ -68,6 +68,7 @@ func table() []section {
 			guide("cluster", "Running a cluster"),
 			guide("benchmarks", "Benchmarks"),
 			guide("comparison", "Comparison"),
+			guide("moving", "Moving from the C program"),
 			guide("faq", "Questions"),
 		}},
 		{"Reference", []*page{
