@@ -7,7 +7,7 @@ info:
     Every answer carries `Server-Timing` (unless switched off). Errors have the shape of
     `#/components/schemas/Error`; the codes are listed there and explained at `/docs/errors`.
     64-bit values are JSON integers. Unknown query parameters and unknown JSON fields are a 400
-    that names them. `HEAD` works wherever `GET` does, `OPTIONS` everywhere. A request that breaks
+    that names them. `HEAD` works wherever `GET` does, `OPTIONS` everywhere, `QUERY` for queries and joins. A request that breaks
     HTTP's framing or limits is answered 400, 408, 413, 414, 431, 501 or 505 and the connection is closed.
 
     A token whose limits are used up is answered 429 with `Retry-After`. With `--cors-origin` web pages of those origins may call,
@@ -41,6 +41,7 @@ paths:
         - $ref: '#/components/parameters/concern'
         - $ref: '#/components/parameters/expected_offset'
         - $ref: '#/components/parameters/keep_headers'
+        - $ref: '#/components/parameters/durable'
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
@@ -61,6 +62,7 @@ paths:
         - $ref: '#/components/parameters/concern'
         - $ref: '#/components/parameters/expected_offset'
         - $ref: '#/components/parameters/keep_headers'
+        - $ref: '#/components/parameters/durable'
         - name: envelope
           in: query
           description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the lines of `kcat -J` are accepted, and their topic, partition and offset ignored
@@ -125,10 +127,12 @@ paths:
         - {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
         - name: offset
           in: query
-          description: inclusive; omitted, the group's committed offset, else the floor
-          schema: {oneOf: [{type: integer, minimum: 0}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, description: the default is for pages; a stream without it does not end, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+          description: inclusive; -1 is `earliest`; omitted, the group's committed offset, else the floor
+          schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
+        - {name: limit, in: query, description: a page has at most 1000; a stream without it does not end, schema: {type: integer, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of the answer; one message is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: linearizable_timeout_ms, in: query, description: 'how long a leader may wait to confirm that it is up to date; then 503. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
+        - {name: timeout_ms, in: query, description: 'the same, if that is omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: from_ts_ms, in: query, description: 'begin with the first message, in the order of offsets, whose ts_ms is at least this; later ones may be older. Searched from offset on; without one from the floor', schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: 'if there is no message yet, wait so long for one; then the page is empty', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
@@ -397,8 +401,10 @@ paths:
   /broker/commit:
     post:
       summary: Move a group's committed offset (the next one to read) forward; answered when durable
-      description: An offset at or below the committed one changes nothing. With `RF_COMMIT_IS=last` the offset is the last one processed.
+      description: An offset at or below the committed one changes nothing. With `RF_COMMIT_IS=last` the offset is the last one processed; the partition's end is accepted too, and stands for its last message.
       x-role: read
+      parameters:
+        - {name: timeout_ms, in: query, description: 'how long to wait for the commit; then 504. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
       requestBody:
         required: true
         content:
@@ -424,7 +430,7 @@ paths:
       description: A token that is restricted to a prefix sees what concerns the topics that it reaches.
       x-role: read
       parameters:
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
         - {name: after, in: query, description: go on behind this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
       responses:
@@ -491,7 +497,7 @@ paths:
                   ok: {const: true}
                   group: {type: string}
                   topic: {type: string}
-                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: integer}}}}
+                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: [integer, 'null']}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/join:
@@ -580,7 +586,7 @@ paths:
         - $ref: '#/components/parameters/group'
         - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
         - {name: generation, in: query, description: 'of the answer that it acts by. Omitted: of the answer to its last poll or join', schema: {type: integer, minimum: 0}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of the messages; one is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'if there is no message yet and the generation is the present one, wait so long for one, at most a third of the session', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
@@ -777,7 +783,7 @@ paths:
               required: [topic]
               properties:
                 topic: {oneOf: [{$ref: '#/components/schemas/Name'}, {const: '*'}]}
-                partition: {type: integer, minimum: 0, description: 'only this one; not with `*`'}
+                partition: {type: integer, minimum: -1, description: 'only this one; not with `*`. -1 is the same as omitted'}
                 ttl_ms: {type: integer, minimum: 0}
                 max_bytes: {type: integer, minimum: 0}
       responses:
@@ -793,6 +799,8 @@ paths:
                   topic: {type: string}
                   partition: {type: integer}
                   ttl_ms: {type: integer}
+                  ttl_applied: {type: boolean, description: the request had ttl_ms}
+                  size_applied: {type: boolean, description: the request had max_bytes}
                   max_bytes: {type: integer}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
@@ -893,7 +901,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
         - {name: after, in: query, description: 'only keys above it: `next_after` of the page before', schema: {type: string, maxLength: 1024}}
         - {name: watch, in: query, description: 'stream changes instead, as server-sent events; not with limit or after', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
@@ -958,8 +966,8 @@ paths:
         - name: offset
           in: query
           description: inclusive; omitted, the floor
-          schema: {oneOf: [{type: integer, minimum: 0}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, description: the default is for batches; a stream without it does not end, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+          schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
+        - {name: limit, in: query, description: a page has at most 1000; a stream without it does not end, schema: {type: integer, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of a batch; one event is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: from_ts_ms, in: query, description: begin with the first message whose time is at least this, schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: 'if there is no event yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
@@ -1165,6 +1173,80 @@ paths:
       responses:
         '200': {description: Percentiles, content: {application/json: {schema: {$ref: '#/components/schemas/Timing'}}}}
         default: {$ref: '#/components/responses/Error'}
+  /admin/sealed/status:
+    get:
+      summary: How far the log is durable
+      description: Every node answers for itself.
+      x-role: read
+      responses:
+        '200':
+          description: The result
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, last_synced_batch_id]
+                properties:
+                  ok: {const: true}
+                  last_synced_batch_id: {type: integer, description: all batches up to this one are committed and on this node's disk}
+        default: {$ref: '#/components/responses/Error'}
+  /admin/compact:
+    post:
+      summary: Start giving back the disk space of deleted data
+      description: On this node. It also happens by itself every few seconds.
+      x-role: admin
+      requestBody: {description: ignored, required: false, content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: The result
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, result, async]
+                properties:
+                  ok: {const: true}
+                  result: {const: compaction_started}
+                  async: {const: true}
+        default: {$ref: '#/components/responses/Error'}
+  /admin/sealed/gc:
+    post:
+      summary: Give back the disk space of deleted data, and wait for it
+      description: On this node. The limits are accepted and not applied; use retention to delete messages.
+      x-role: admin
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {max_age_ms: {type: integer, minimum: 0}, max_bytes: {type: integer, minimum: 0}}}}}}
+      responses:
+        '200':
+          description: The result
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, sealed_bytes_after, finished, limits_applied]
+                properties:
+                  ok: {const: true}
+                  sealed_bytes_after: {type: integer, description: 'size of the log on disk, spare segments included'}
+                  finished: {type: boolean, description: false if it is still at work after 10 s}
+                  limits_applied: {const: false}
+        default: {$ref: '#/components/responses/Error'}
+  /admin/sealed/release:
+    post:
+      summary: Does nothing
+      description: The C program's tests release held syncs with it. Here no sync is ever held.
+      x-role: admin
+      requestBody: {description: ignored, required: false, content: {application/octet-stream: {}}}
+      responses:
+        '200':
+          description: The result
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, released]
+                properties:
+                  ok: {const: true}
+                  released: {const: 0}
+        default: {$ref: '#/components/responses/Error'}
   /admin/backup:
     get:
       summary: The files of the log that make up a backup
@@ -1266,6 +1348,7 @@ components:
     timing: {name: timing, in: query, description: timing in the body, schema: {type: boolean, default: false}}
     ts_ms: {name: ts_ms, in: query, description: "event time; omitted, the server's", schema: {type: integer, minimum: 0}}
     concern: {name: concern, in: query, description: 'what to wait for: `async`, the leader''s disk (with idempotency_key: the majority all the same); `sync-majority`, the commit; `sync-all`, the disks of all voters, and past the deadline a 504 that says how many have it. Omitted: the cluster''s. All the same on a single node', schema: {enum: [async, sync-majority, sync-all]}}
+    durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: 'how long the evaluation may take, from the arrival of the request; then it answers with what it has', schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: '`leader`: as the leader sees it; another node asks the leader instead of showing what it has', schema: {enum: [leader]}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if it is the next offset, else 412', schema: {type: integer, minimum: 0}}
@@ -1345,9 +1428,11 @@ components:
       required: [topic]
       properties:
         topic: {$ref: '#/components/schemas/Name'}
-        partition: {type: integer, minimum: 0, description: 'omitted: all'}
+        partition: {type: integer, minimum: -1, description: 'omitted or -1: all'}
         group: {$ref: '#/components/schemas/Name', description: whose committed offsets are where reading begins}
         offset: {type: integer, minimum: 0, description: inclusive}
+        from_offset: {type: integer, minimum: 0, description: another name for offset}
+        to_offset: {type: integer, minimum: 0, description: 'exclusive, in every partition; not in pipelines'}
         offsets: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'the same for each partition, by its number; not with partition'}
         limit: {type: integer, minimum: 1, description: 'messages that are looked at; omitted: all'}
         decode: {$ref: '#/components/schemas/Decode'}
@@ -1753,7 +1838,7 @@ components:
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk, in a cluster on a majority''s'}
         mode: {enum: [sealed, rocket]}
-        duplicate: {const: true}
+        duplicate: {type: boolean}
         synced: {type: [boolean, 'null'], description: what its concern asks for was reached}
         acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
         recv_parse_us: {type: integer}
@@ -1773,7 +1858,7 @@ components:
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk, in a cluster on a majority''s'}
         mode: {enum: [sealed, rocket]}
-        duplicate: {const: true}
+        duplicate: {type: boolean}
         synced: {type: [boolean, 'null'], description: what its concern asks for was reached}
         acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
         recv_parse_us: {type: integer}
@@ -1798,7 +1883,7 @@ components:
         sealed: {type: boolean, description: 'false: a rocket topic'}
         durable: {type: boolean, description: 'on disk, in a cluster on a majority''s'}
         mode: {enum: [sealed, rocket]}
-        duplicate: {const: true}
+        duplicate: {type: boolean}
         synced: {type: [boolean, 'null'], description: what its concern asks for was reached}
         acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
         recv_parse_us: {type: integer}
@@ -1862,7 +1947,7 @@ components:
           items: {$ref: '#/components/schemas/Message'}
         count: {type: integer}
         next_offset: {type: integer, description: behind the last message of this answer}
-        committed_offset: {type: integer, description: the group's; 0 without one}
+        committed_offset: {type: [integer, 'null'], description: "the group's; without one 0, or null with `RF_COMMIT_IS=last`"}
         truncated: {type: boolean, description: more was there than fitted}
         role: {const: follower, description: a node that does not lead has answered}
     Error:
@@ -1976,6 +2061,7 @@ components:
         next_offset: {type: integer, description: 'of 410, 412 and 416'}
         current: {type: integer, description: 'of 409 `cas_mismatch` and 412 `precondition_failed`: the cas that the key has, 0 for none'}
         leader: {type: string, description: 'of 307: host:port'}
+        leader_url: {type: string, description: 'of 307: the same with its scheme'}
         committed: {const: true, description: 'of 504 with `sync-all`: a majority has the write'}
         rejoin: {const: true, description: 'of `unknown_member`: join again'}
         acked_nodes: {type: integer, description: 'of 504 with `sync-all`: voters that have it'}
