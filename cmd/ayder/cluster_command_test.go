@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 // The command ayder cluster, on real nodes.

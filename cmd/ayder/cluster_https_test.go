@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 // Clients that speak TLS with a cluster. They are never sent to a plain port.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 // TLS between the nodes. Who has no certificate of the cluster's authority, or one that has expired, or one of another

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 // httpsArgs are the flags of a server that shows the certificate "server" in dir.

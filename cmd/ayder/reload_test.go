@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 // SIGHUP: what is good is taken over, what is not changes nothing.

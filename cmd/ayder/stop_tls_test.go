@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 // A stop, seen by clients that speak TLS and keep their connections: every request is answered, the last one with the

@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/tools/certs/authority"
+	"ayder/internal/certs/authority"
 )
+
+const day = 24 * time.Hour
 
 // certs runs the program.
 func certs(args ...string) (code int, stdout, stderr string) {
@@ -64,7 +66,7 @@ func TestReplacingIsAskedFor(t *testing.T) {
 	dir := t.TempDir()
 	certs("-dir", dir, "node1", "node2")
 	old := leaf(t, dir, "node1").Leaf
-	if code, _, said := certs("-dir", dir, "node1"); code != 1 || !strings.HasSuffix(said, "; -renew replaces it\n") {
+	if code, _, said := certs("-dir", dir, "node1"); code != 1 || !strings.HasSuffix(said, "; --renew replaces it\n") {
 		t.Errorf("%d %s", code, said)
 	}
 	if !leaf(t, dir, "node1").Leaf.Equal(old) {
@@ -82,7 +84,7 @@ func TestReplacingIsAskedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, _, said := certs("-dir", dir, "node5"); code != 1 ||
-		!strings.Contains(said, "ca.key: no such file or directory; -new-ca replaces it") {
+		!strings.Contains(said, "ca.key: no such file or directory; --new-ca replaces it") {
 		t.Errorf("%d %s", code, said)
 	}
 }
@@ -108,11 +110,11 @@ func TestExpiredOnesCanBeMade(t *testing.T) {
 func TestWrongUsage(t *testing.T) {
 	dir := t.TempDir() + "/none"
 	for _, tt := range []struct{ args, want string }{
-		{"", "certs: want -dir DIR and nodes"},
-		{"-dir " + dir, "certs: want -dir DIR and nodes"},
-		{"node1", "certs: want -dir DIR and nodes"},
-		{"-dir " + dir + " -days 0 node1", "certs: want -dir DIR and nodes"},
-		{"-dir " + dir + " -from yesterday node1", "certs: -from yesterday: want a day"},
+		{"", "certs: want --dir DIR and nodes"},
+		{"-dir " + dir, "certs: want --dir DIR and nodes"},
+		{"node1", "certs: want --dir DIR and nodes"},
+		{"-dir " + dir + " -days 0 node1", "certs: want --dir DIR and nodes"},
+		{"-dir " + dir + " -from yesterday node1", "certs: --from yesterday: want a day"},
 		{"-dir " + dir + " node1=", `certs: node1=: node node1: host "" is neither`},
 		{"-dir " + dir + " node1 =127.0.0.1", `certs: =127.0.0.1: node id ""`},
 		{"-dir " + dir + " node1=a Node1=b", "certs: node Node1 is given twice"},

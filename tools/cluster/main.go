@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
-	"ayder/tools/certs/authority"
 )
 
 const nodesMax = 9

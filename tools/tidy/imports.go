@@ -16,7 +16,10 @@ var arrows = map[string][]string{
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
 		"internal/...", "cmd/ayder/...",
 	},
-	"cmd/ayder/internal/cli":    {"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "aof"},
+	"cmd/ayder/internal/cli": {
+		"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "aof",
+		"broker", // for the partition of a key
+	},
 	"cmd/ayder/internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"cmd/ayder/internal/manual": {},
 	// Reads each limit and default from the package that enforces it.
@@ -70,6 +73,7 @@ var arrows = map[string][]string{
 	"internal/timing":      {},
 	"internal/metrics":     {"internal/timing"}, // renders its snapshots
 	"internal/auth":        {"internal/units"},
+	"internal/certs/...":   {"internal/certs/..."},
 	"internal/units":       {},
 	"internal/console":     {},
 	"internal/jsonscan":    {},
@@ -82,7 +86,7 @@ var arrows = map[string][]string{
 	"aof/aoftest":          {"aof"}, // for tests: an aof.FS in memory
 
 	"bench/...":  {"internal/testkit/...", "bench/..."},
-	"tools/...":  {"internal/record", "internal/testkit/...", "tools/..."}, // crashtest drives servers as tests do
+	"tools/...":  {"internal/record", "internal/certs/...", "internal/testkit/...", "tools/..."},
 	"tools/tidy": {},
 }
 
