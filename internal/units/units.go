@@ -19,9 +19,15 @@ var (
 	M = Unit{"M", 1e6}
 	G = Unit{"G", 1e9}
 
+	KB = Unit{"KB", 1e3}
+	MB = Unit{"MB", 1e6}
+	GB = Unit{"GB", 1e9}
+	TB = Unit{"TB", 1e12}
+
 	KiB = Unit{"KiB", 1 << 10}
 	MiB = Unit{"MiB", 1 << 20}
 	GiB = Unit{"GiB", 1 << 30}
+	TiB = Unit{"TiB", 1 << 40}
 )
 
 // Parse reads a whole number that is not negative, optionally followed by one of the allowed units.

@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"text/tabwriter"
-
-	"ayder/internal/units"
 )
 
 // get asks for path and decodes the answer into v, unless it is to be printed as it is.
@@ -69,10 +66,10 @@ func decode(body []byte, v any) error {
 
 // printAnswer makes a call and prints what the server says.
 //
-// The JSON is printed unchanged, so that scripts can rely on it.
+// The JSON is printed unchanged, so that scripts can rely on it. They get it even with --quiet.
 func (s *session) printAnswer(q call) error {
 	body, _, err := s.client.do(s.ctx, q)
-	if err != nil {
+	if err != nil || q.writes() && s.quiet && s.tables {
 		return err
 	}
 	return s.printJSON(body)
@@ -83,24 +80,5 @@ func (s *session) printJSON(body []byte) error {
 	return err
 }
 
-// table prints rows in columns; cells are separated by tabs.
-func (s *session) table(head string, rows []string) error {
-	w := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, head)
-	for _, r := range rows {
-		fmt.Fprintln(w, r)
-	}
-	return w.Flush()
-}
-
 // segment escapes one segment of a path.
 func segment(name string) string { return url.PathEscape(name) }
-
-// sizeArg reads a size that was given on the command line.
-func sizeArg(text string) (int64, error) {
-	n, ok := units.ParseSize(text)
-	if !ok {
-		return 0, usagef("size %q is not a number of bytes, KiB, MiB or GiB", text)
-	}
-	return n, nil
-}

@@ -45,11 +45,20 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, "+
-			"%d bytes of what was there; removed %d files\n",
-			r.Point.Index, backup.ShowTime(r.Point.TimeMs), r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
+		damage := s.Out
+		if s.output == "json" {
+			damage = s.Err
+			err = json.NewEncoder(s.Out).Encode(map[string]any{
+				"ok": r.OK(), "index": r.Point.Index, "ts_ms": r.Point.TimeMs, "removed": r.Removed,
+				"fetched": r.Fetched, "fetched_bytes": r.FetchedBytes, "kept": r.Kept, "kept_bytes": r.KeptBytes,
+			})
+		} else {
+			_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, "+
+				"%d bytes of what was there; removed %d files\n", r.Point.Index, backup.ShowTime(r.Point.TimeMs),
+				r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
+		}
 		if !r.OK() {
-			return errors.Join(errIncomplete, err, r.Print(s.Out))
+			return errors.Join(errIncomplete, err, r.Print(damage))
 		}
 		return err
 	}

@@ -15,10 +15,11 @@ import (
 
 // Streams are what a command reads and writes.
 type Streams struct {
-	In       io.Reader
-	Out      io.Writer
-	Err      io.Writer
-	Terminal bool // Err is one: progress is shown there
+	In          io.Reader
+	Out         io.Writer
+	Err         io.Writer
+	Terminal    bool // Err is one: progress is shown there
+	OutTerminal bool // Out is one: a person reads it, not a script
 }
 
 // command is one line of the table.
@@ -61,7 +62,9 @@ type session struct {
 	ctx context.Context
 	Streams
 	client  *client
-	json    bool
+	output  string // -o
+	json    bool   // answers are printed as they are
+	tables  bool   // a person reads them
 	quiet   bool
 	getenv  func(string) string
 	server  string
@@ -134,25 +137,44 @@ func (s *session) run(args []string) error {
 		return s.list(args[0])
 	}
 	s.command = c
+	flags, do := s.flags(c)
+	if err := flags.Parse(rest); errors.Is(err, pflag.ErrHelp) {
+		s.usage(flags)
+		return err
+	} else if err != nil {
+		return usagef("%s; see ayder %s --help", flagMistake(err), c.name)
+	}
+	if n := flags.NArg(); n < c.count[0] || c.count[1] >= 0 && n > c.count[1] {
+		return usagef("usage: ayder %s %s", c.name, c.args)
+	}
+	if err := s.setUp(flags); err != nil {
+		return err
+	}
+	return do(s, flags.Args())
+}
+
+// flags declares a command's flags, and returns what runs it once they are parsed.
+func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) error) {
 	flags := pflag.NewFlagSet(c.name, pflag.ContinueOnError)
 	flags.SetOutput(s.Err)
 	flags.SortFlags = false
 	flags.Usage = func() {}
 	do := c.build(flags)
 	s.common(flags)
-	if err := flags.Parse(rest); errors.Is(err, pflag.ErrHelp) {
-		s.usage(flags)
-		return err
-	} else if err != nil {
-		return usagef("%v; see ayder %s --help", err, c.name)
+	return flags, do
+}
+
+// setUp applies the flags that every command has.
+func (s *session) setUp(flags *pflag.FlagSet) (err error) {
+	if s.output != "" && s.output != "json" && s.output != "table" {
+		return usagef("--output %q is not json or table", s.output)
 	}
-	if n := flags.NArg(); n < c.count[0] || c.count[1] >= 0 && n > c.count[1] {
-		return usagef("usage: ayder %s %s", c.name, c.args)
+	s.json = s.json || s.output == "json"
+	s.tables = !s.json && (s.OutTerminal || s.output == "table")
+	if s.client, err = newClient(s.server, s.token, s.caFile, s.retry, s.notice); err == nil {
+		s.client.failFast.Store(!flags.Changed("retry"))
 	}
-	if s.client, err = newClient(s.server, s.token, s.caFile, s.retry, s.notice); err != nil {
-		return err
-	}
-	return do(s, flags.Args())
+	return err
 }
 
 // findCommand splits args into a command and its arguments. No command and no error: a group's name alone, or with
@@ -194,9 +216,11 @@ func (s *session) common(f *pflag.FlagSet) {
 	f.StringVar(&s.token, "token", s.env("AYDER_TOKEN", tokenDefault), "bearer token [AYDER_TOKEN]")
 	f.Lookup("token").DefValue = tokenDefault // help does not show a secret
 	f.StringVar(&s.caFile, "ca", s.env("AYDER_CA", ""), "file of certificates to trust for https [AYDER_CA]")
-	f.DurationVar(&s.retry, "retry", retryDefault, "how long to go on trying while no server can answer")
+	f.DurationVar(&s.retry, "retry", retryDefault,
+		"how long to go on trying while no server can answer; reads wait for one to start only if this is given")
+	f.StringVarP(&s.output, "output", "o", "", "print `json|table`, whether to a terminal or a pipe")
 	f.BoolVar(&s.json, "json-answer", false, "print the server's answers as they are")
-	f.BoolVarP(&s.quiet, "quiet", "q", false, "say nothing on standard error but errors")
+	f.BoolVarP(&s.quiet, "quiet", "q", false, "no progress or notices, and on a terminal no confirmations")
 }
 
 func (s *session) env(name, initial string) string {

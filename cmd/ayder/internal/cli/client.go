@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -31,6 +32,8 @@ type call struct {
 	asks   bool          // a POST that changes nothing the first time either
 	wait   time.Duration // how long the server may be silent on purpose
 }
+
+func (q *call) writes() bool { return q.method != http.MethodGet && !q.asks }
 
 // answerError is an answer that is not a success.
 type answerError struct {
@@ -67,6 +70,7 @@ type client struct {
 	lag         atomic.Int64            // how long the last good answer took to begin, as a time.Duration
 	token       string
 	retry       time.Duration // how long to go on trying
+	failFast    atomic.Bool   // reads give up if every server is down; cleared by the first connection
 	http        *http.Client
 	notice      func(format string, args ...any) // told of repetitions
 	noticing    sync.Mutex                       // one at a time
@@ -90,12 +94,15 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 	}
 	if caFile != "" {
 		pem, err := os.ReadFile(caFile)
+		if err == nil {
+			pem, err = toUTF8(caFile, pem)
+		}
 		if err != nil {
 			return nil, usagef("--ca: %v", err)
 		}
 		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(pem) {
-			return nil, usagef("--ca %s holds no certificate", caFile)
+		if !pool.AppendCertsFromPEM(trimMark(pem)) {
+			return nil, usagef("--ca %s holds no certificate in PEM format", caFile)
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}
@@ -155,13 +162,26 @@ func (c *client) send(ctx context.Context, q call, at string, timeout time.Durat
 		req.Header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}
 	resp, err := c.roundTrip(req, timeout)
+	if connected.Load() {
+		c.failFast.Store(false)
+	}
 	switch {
 	case err != nil && connected.Load():
 		return nil, unanswered{err}
+	case isDown(err):
+		return nil, retryable{error: fmt.Errorf("%w; is the server running? --server or AYDER_SERVER says where it is",
+			errors.Unwrap(err))}
 	case errors.As(err, new(*net.OpError)) || errors.Is(err, errSilent):
 		return nil, retryable{error: err}
 	}
 	return resp, err
+}
+
+// isDown tells that nothing listens at an address, or that there is no such host.
+func isDown(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound || errors.Is(err, syscall.ECONNREFUSED) ||
+		errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // answerOf makes an error of an answer that is not a success.

@@ -3,8 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -22,16 +21,6 @@ var consumeCommands = []command{
 		name: "consume", args: "TOPIC", count: [2]int{1, 1}, build: consume,
 		help: "Print messages, of one partition or of all",
 	},
-}
-
-// message is one as the server gives it with encoding=b64.
-type message struct {
-	Offset    uint64            `json:"offset"`
-	Partition uint32            `json:"partition"`
-	Value     string            `json:"value_b64"`
-	Key       *string           `json:"key_b64"`
-	TimeMs    uint64            `json:"ts_ms"`
-	Headers   map[string]string `json:"headers,omitempty"`
 }
 
 // consumer is one run of consume.
@@ -48,23 +37,32 @@ type consumer struct {
 	query  url.Values
 	follow bool
 	commit bool
-	format string
+	format string       // as --format has it, or formatAnswers
+	only   *uint32      // the partition to read; nil: all
+	tail   uint64       // begin so many messages before the end of each partition
 	left   atomic.Int64 // messages that may still be printed
 	print  sync.Mutex
 
 	commitIsNext atomic.Bool // the server is known to want the next offset to read; any reader may find out
 }
 
+// formatAnswers prints whole pages, for --json-answer.
+const formatAnswers = "answers"
+
+// errLongPage is why a page cannot be printed whole: other partitions have used up some of the limit meanwhile.
+var errLongPage = errors.New("the page exceeds the limit")
+
 // errEnough ends a reader because the limit is reached.
 var errEnough = errors.New("limit reached")
 
 func consume(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "of this partition only")
-	group := f.String("group", "", "begin at this group's committed offsets")
-	from := f.String("offset", "", "earliest, latest or an offset (default earliest, with --group where the group is)")
-	since := f.String("since", "", "begin at the first message not older than a time like 2026-01-31T12:00:00Z")
+	group := f.String("group", "", "begin at the committed offsets of the group with this `name`")
+	from := f.String("offset", "", "earliest, latest, an offset, or -N for the last N of each partition "+
+		"(default earliest, with --group where the group is)")
+	since := f.String("since", "", "begin at "+timeForms)
 	limit := f.Int64("limit", 0, "print so many messages at most")
-	follow := f.BoolP("follow", "f", false, "wait for more at the end")
+	follow := f.BoolP("follow", "f", false, "wait for more at the end, and for a topic that does not exist yet")
 	commit := f.Bool("commit", false, "move the group's offsets on behind what was printed")
 	format := f.String("format", "value", "value: a line each; raw: nothing between them; json: an object a line")
 	return func(s *session, args []string) error {
@@ -79,10 +77,19 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 		if err := c.prepare(*from, *since); err != nil {
 			return err
 		}
-		defer c.p.end()
-		if f.Changed("partition") {
-			return enough(c.read(s.ctx, *partition, maps.Clone(c.query)))
+		switch {
+		case f.Changed("format"):
+		case s.output == "json":
+			c.format = "json"
+		case s.json:
+			c.format = formatAnswers
+			c.query.Del("encoding")
 		}
+		if f.Changed("partition") {
+			c.only = partition
+		}
+		c.p.hidden = s.OutTerminal
+		defer c.p.end()
 		return c.all()
 	}
 }
@@ -97,12 +104,19 @@ func (c *consumer) prepare(from, since string) error {
 	case from != "" && since != "":
 		return usagef("--offset and --since exclude each other")
 	case since != "":
-		ms, err := milliseconds(since)
-		if err != nil {
-			return err
+		ms, ok := parseTime(since, time.Now())
+		if !ok {
+			return usagef("--since %q is not %s", since, timeForms)
 		}
 		c.query.Set("from_ts_ms", strconv.FormatInt(ms, 10))
 	case from != "":
+		n, err := strconv.ParseInt(from, 10, 64)
+		if err != nil && from != "earliest" && from != "latest" {
+			return usagef("--offset %q is not earliest, latest, an offset, or -N for the last N", from)
+		}
+		if n < 0 {
+			c.tail, from = uint64(-n), "earliest"
+		}
 		c.query.Set("offset", from)
 	case c.group == "":
 		c.query.Set("offset", "earliest")
@@ -114,7 +128,6 @@ func (c *consumer) prepare(from, since string) error {
 		c.query.Set("consistency", "leader")
 	}
 	c.query.Set("encoding", "b64")
-	c.query.Set("limit", strconv.Itoa(pageMessages))
 	c.query.Set("max_bytes", strconv.Itoa(pageBytes))
 	return nil
 }
@@ -141,27 +154,72 @@ func (c *consumer) all() error {
 	return cmp.Or(failure, c.s.ctx.Err())
 }
 
-// eachPartition calls start for the topic's partitions, and with --follow for those that it gets later.
-func (c *consumer) eachPartition(ctx context.Context, start func(partition uint32, query url.Values)) error {
-	describe := getCall("/broker/topics/"+segment(c.topic), nil)
-	if c.commit {
-		describe.query = url.Values{"consistency": {"leader"}}
-	}
-	for known := uint32(0); ; {
-		var t topic
-		if err := c.s.client.fetch(ctx, describe, &t); err != nil {
+// eachPartition calls start for the partitions to read, and with --follow for those that the topic gets later.
+func (c *consumer) eachPartition(ctx context.Context, start func(partition uint32, query url.Values)) (err error) {
+	var t topic
+	if c.only == nil || c.follow || c.tail > 0 {
+		if t, err = c.awaitTopic(ctx); err != nil {
 			return err
 		}
+	}
+	if c.only != nil {
+		start(*c.only, c.firstQuery(&t, *c.only))
+		return nil
+	}
+	for known := uint32(0); err == nil; t, err = c.describe(ctx) {
 		for ; known < t.Partitions; known++ {
-			start(known, maps.Clone(c.query))
+			start(known, c.firstQuery(&t, known))
 		}
 		if !c.follow || !sleep(ctx, growthEvery) {
 			return nil
 		}
-		if c.query.Has("offset") { // all messages of a new partition are new
-			c.query.Set("offset", "earliest")
+		c.beginAtEarliest()
+	}
+	return err
+}
+
+func (c *consumer) describe(ctx context.Context) (t topic, err error) {
+	q := getCall("/broker/topics/"+segment(c.topic), nil)
+	if c.commit {
+		q.query = url.Values{"consistency": {"leader"}}
+	}
+	err = c.s.client.fetch(ctx, q, &t)
+	return t, err
+}
+
+// awaitTopic describes the topic, and with --follow waits until there is one.
+func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
+	for first := true; ; first = false {
+		t, err := c.describe(ctx)
+		if !c.follow || refusal(err).Code != "unknown_topic" {
+			return t, err
+		}
+		if first {
+			c.s.notice("waiting for topic %q to be created", c.topic)
+			c.beginAtEarliest()
+		}
+		if !sleep(ctx, topicEvery) {
+			return t, ctx.Err()
 		}
 	}
+}
+
+// beginAtEarliest sets --offset aside for partitions that are yet to be created: all their messages are new.
+func (c *consumer) beginAtEarliest() {
+	if c.tail = 0; c.query.Has("offset") {
+		c.query.Set("offset", "earliest")
+	}
+}
+
+// firstQuery asks for a partition's first page.
+func (c *consumer) firstQuery(t *topic, partition uint32) url.Values {
+	query := maps.Clone(c.query)
+	for _, p := range t.List {
+		if c.tail > 0 && p.Partition == partition && p.Next-p.Earliest > c.tail {
+			query.Set("offset", strconv.FormatUint(p.Next-c.tail, 10))
+		}
+	}
+	return query
 }
 
 func enough(err error) error {
@@ -175,19 +233,27 @@ func enough(err error) error {
 type page struct {
 	Messages []message `json:"messages"`
 	Next     uint64    `json:"next_offset"`
+	body     []byte
 }
 
 // read prints a partition's messages until its end, the limit, or for ever. query is its own.
 func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) error {
 	for q := c.pageCall(partition, query); ; {
 		var pg page
-		err := c.s.client.fetch(ctx, q, &pg)
+		var err error
+		query.Set("limit", strconv.FormatInt(max(1, min(c.left.Load(), pageMessages)), 10))
+		if pg.body, _, err = c.s.client.do(ctx, q); err == nil {
+			err = decode(pg.body, &pg)
+		}
 		if refusal(err).Status == http.StatusRequestedRangeNotSatisfiable && !query.Has("consistency") {
 			query.Set("consistency", "leader") // this node may be behind the one that gave the last page
 			continue
 		}
 		if err == nil {
-			err = c.show(ctx, pg.Messages)
+			err = c.show(ctx, &pg)
+		}
+		if errors.Is(err, errLongPage) {
+			pg.Next, err = pg.Messages[0].Offset, nil
 		}
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", partition, err)
@@ -209,11 +275,11 @@ func (c *consumer) pageCall(partition uint32, query url.Values) call {
 }
 
 // show prints messages and moves the group on behind the last one printed.
-func (c *consumer) show(ctx context.Context, messages []message) error {
-	if len(messages) == 0 {
+func (c *consumer) show(ctx context.Context, pg *page) error {
+	if len(pg.Messages) == 0 {
 		return nil
 	}
-	printed, err := c.write(ctx, messages)
+	printed, err := c.write(ctx, pg)
 	if n := len(printed); n > 0 && c.commit {
 		if err := c.commitBehind(&printed[n-1]); err != nil {
 			return fmt.Errorf("offsets %d to %d were printed; commit: %w", printed[0].Offset, printed[n-1].Offset, err)
@@ -251,46 +317,43 @@ func (c *consumer) commitOffset(partition uint32, offset uint64) error {
 }
 
 // write prints as many messages as the limit allows.
-func (c *consumer) write(ctx context.Context, messages []message) (printed []message, err error) {
+func (c *consumer) write(ctx context.Context, pg *page) (printed []message, err error) {
 	c.print.Lock()
 	defer c.print.Unlock()
-	for i := range messages {
-		if err := ctx.Err(); err != nil {
-			return messages[:i], err
+	n := int(max(0, min(c.left.Load(), int64(len(pg.Messages)))))
+	switch {
+	case n == 0:
+	case c.format != formatAnswers:
+		printed, err = c.writeEach(ctx, pg.Messages[:n])
+	case n < len(pg.Messages):
+		err = errLongPage
+	default:
+		if err = c.s.printJSON(pg.body); err == nil {
+			printed = pg.Messages
+			c.p.add(n, len(pg.body))
 		}
-		if c.left.Add(-1) < 0 {
-			return messages[:i], errEnough
-		}
-		size, err := c.writeOne(&messages[i])
-		if err != nil {
-			return messages[:i], err
-		}
-		c.p.add(1, size)
 	}
-	if c.left.Load() == 0 {
-		return messages, errEnough
+	if c.left.Add(-int64(len(printed))) <= 0 {
+		err = errEnough
 	}
-	return messages, nil
+	return printed, err
 }
 
-func (c *consumer) writeOne(m *message) (size int, err error) {
-	value, err := base64.StdEncoding.DecodeString(m.Value)
-	if err != nil {
-		return 0, fmt.Errorf("the value at offset %d does not decode: %w", m.Offset, err)
-	}
-	switch c.format {
-	case "json":
-		line, err := json.Marshal(m)
-		if err != nil {
-			return 0, err
+func (c *consumer) writeEach(ctx context.Context, messages []message) (printed []message, err error) {
+	for i, m := range messages {
+		switch err = ctx.Err(); {
+		case err != nil:
+		case c.format == "json": // scripts that give --format json may read base64 only
+			err = m.writeJSON(c.s.Out, c.topic, !c.s.OutTerminal && c.s.output != "json")
+		case c.format == "value":
+			_, err = c.s.Out.Write(append(m.Value, '\n'))
+		default:
+			_, err = c.s.Out.Write(m.Value)
 		}
-		_, err = fmt.Fprintf(c.s.Out, "%s\n", line)
-		return len(value), err
-	case "value":
-		value = append(value, '\n')
-		_, err = c.s.Out.Write(value)
-		return len(value) - 1, err
+		if err != nil {
+			return messages[:i], err
+		}
+		c.p.add(1, len(m.Value))
 	}
-	_, err = c.s.Out.Write(value)
-	return len(value), err
+	return messages, nil
 }

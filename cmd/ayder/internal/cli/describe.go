@@ -11,18 +11,19 @@ import (
 // Describe lists the commands and their flags, for the manual and for shells.
 func Describe() (all []manual.Command) {
 	for _, c := range commands() {
-		flags := pflag.NewFlagSet(c.name, pflag.ContinueOnError)
-		flags.SortFlags = false
-		c.build(flags)
-		(&session{getenv: func(string) string { return "" }}).common(flags)
-		d := manual.Command{Name: c.name, Args: c.args, Help: c.help}
-		flags.VisitAll(func(f *pflag.Flag) {
-			kind, help := pflag.UnquoteUsage(f)
-			d.Flags = append(d.Flags, manual.Flag{Name: f.Name, Kind: kind, Default: shownDefault(f), Help: help})
-		})
-		all = append(all, d)
+		flags, _ := (&session{getenv: func(string) string { return "" }}).flags(&c)
+		all = append(all, manual.Command{Name: c.name, Args: c.args, Help: c.help, Flags: DescribeFlags(flags)})
 	}
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Name < all[j].Name })
+	return all
+}
+
+// DescribeFlags lists a command's flags.
+func DescribeFlags(flags *pflag.FlagSet) (all []manual.Flag) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		kind, help := pflag.UnquoteUsage(f)
+		all = append(all, manual.Flag{Name: f.Name, Kind: kind, Default: shownDefault(f), Help: help})
+	})
 	return all
 }
 

@@ -11,7 +11,8 @@
 // What has certainly not happened is tried again: a connection that was refused, an answer that says so (429, 503).
 // What may have happened is tried again only where a second time changes nothing: reads, writes with an
 // idempotency key (produce makes one for every batch), commits, and the settings of topics. Any other write then
-// fails, and says that it may have taken effect.
+// fails, and says that it may have taken effect. A command that only reads does not wait for servers that were down
+// when it began, unless --retry is given.
 //
 // # Exit codes
 //

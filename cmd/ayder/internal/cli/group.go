@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
-	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -28,25 +28,28 @@ var groupCommands = []command{
 
 func groupList(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, _ []string) error {
-		return s.printAnswer(call{method: http.MethodGet, path: "/broker/groups", repeat: true})
+		return s.show("/broker/groups", view{"groups", "group state members partitions lag topics"})
 	}
 }
 
 func groupDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		return s.printAnswer(call{method: http.MethodGet, path: "/broker/groups/" + segment(args[0]), repeat: true})
+		return s.show("/broker/groups/"+segment(args[0]),
+			view{"", "group state generation lag"},
+			view{"partitions", "topic partition committed_offset next_offset lag member"},
+			view{"members", "member session_ms topics"})
 	}
 }
 
 func groupCommit(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		partition, err := strconv.ParseUint(args[2], 10, 32)
+		partition, err := numberArg("PARTITION", args[2], 32)
 		if err != nil {
-			return usagef("PARTITION: %v", err)
+			return err
 		}
-		offset, err := strconv.ParseUint(args[3], 10, 63)
+		offset, err := numberArg("OFFSET", args[3], 63)
 		if err != nil {
-			return usagef("OFFSET: %v", err)
+			return err
 		}
 		q, err := commitCall(args[0], args[1], uint32(partition), offset)
 		if err != nil {
@@ -58,7 +61,7 @@ func groupCommit(*pflag.FlagSet) func(*session, []string) error {
 
 func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "of this partition only")
-	to := f.String("to", "", "earliest, latest, an offset, or a time like 2026-01-31T12:00:00Z (required)")
+	to := f.String("to", "", "earliest, latest, an offset, "+timeForms+" (required)")
 	return func(s *session, args []string) error {
 		target, err := resetTarget(*to)
 		if err != nil {
@@ -73,21 +76,17 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 }
 
 // resetTarget is "to" as the server takes it.
-//
-// The forms are told apart by their looks: a word, a time (which has a colon), or an offset.
 func resetTarget(to string) (any, error) {
-	switch {
-	case to == "earliest" || to == "latest":
+	if to == "earliest" || to == "latest" {
 		return to, nil
-	case strings.Contains(to, ":"):
-		ms, err := milliseconds(to)
-		return map[string]any{"ts_ms": ms}, err
 	}
-	offset, err := strconv.ParseUint(to, 10, 63)
-	if err != nil {
-		return nil, usagef("--to %q is not earliest, latest, an offset or a time", to)
+	if offset, err := strconv.ParseUint(to, 10, 63); err == nil {
+		return map[string]any{"offset": offset}, nil
 	}
-	return map[string]any{"offset": offset}, nil
+	if ms, ok := parseTime(to, time.Now()); ok {
+		return map[string]any{"ts_ms": ms}, nil
+	}
+	return nil, usagef("--to %q is not earliest, latest, an offset, %s", to, timeForms)
 }
 
 func groupDelete(*pflag.FlagSet) func(*session, []string) error {

@@ -21,6 +21,7 @@ func health(f *pflag.FlagSet) func(*session, []string) error {
 	wait := f.Duration("wait", 0, "how long to wait for it")
 	return func(s *session, _ []string) error {
 		s.client.retry = *wait
+		s.client.failFast.Store(*wait == 0)
 		q := call{method: http.MethodGet, path: "/health", repeat: true}
 		if *ready {
 			q.path = "/ready"

@@ -52,7 +52,7 @@ func (p *producer) distribute(source *lineSource, lanes []chan keyedLine) (dealt
 		}
 		key, value, ok := bytes.Cut(line, []byte(p.separator))
 		if !ok {
-			return dealt, fmt.Errorf("line %d of the input has no %q", dealt+1, p.separator)
+			return dealt, fmt.Errorf("line %d of the input has no --key-separator %q", dealt+1, p.separator)
 		}
 		select {
 		case lanes[hash(key)%keyWorkers] <- keyedLine{dealt + 1, key, value}:

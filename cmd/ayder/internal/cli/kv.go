@@ -72,7 +72,7 @@ func kvMeta(*pflag.FlagSet) func(*session, []string) error {
 
 func kvPut(f *pflag.FlagSet) func(*session, []string) error {
 	cas := f.Uint64("cas", 0, "only if the key has this version; 0: only if it does not exist")
-	ttl := f.Duration("ttl", 0, "delete it after this time")
+	ttl := ageFlag(f, "ttl", "delete it after this time")
 	file := f.String("file", "", "take the value from this file")
 	return func(s *session, args []string) error {
 		value, err := s.value(args[2:], *file)
@@ -133,6 +133,9 @@ func kvList(f *pflag.FlagSet) func(*session, []string) error {
 		query := url.Values{"limit": {strconv.Itoa(listLimit)}}
 		if *prefix != "" {
 			query.Set("prefix", *prefix)
+		}
+		if s.tables {
+			fmt.Fprintln(s.Out, "CAS\tKEY")
 		}
 		for {
 			body, _, err := s.client.do(s.ctx, getCall("/kv/"+segment(args[0]), query))

@@ -15,6 +15,8 @@ const (
 	heartbeatEvery = 15 * time.Second       // of a server's stream of events
 	recountEvery   = time.Minute            // produce asks whether the topic has grown
 	growthEvery    = 2 * time.Second        // and so does consume --follow
+	topicEvery     = 500 * time.Millisecond // consume --follow asks whether the topic exists yet
+	completeWait   = 2 * time.Second        // for names to complete
 	retryDefault   = 30 * time.Second       // how long to go on trying
 	retryPauseMin  = 50 * time.Millisecond  // before the second try
 	retryPauseMax  = 2 * time.Second        // before any

@@ -4,25 +4,32 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
+	"unicode/utf8"
 )
 
 // lineSource reads lines and hands them out. It has one reader and one taker.
 //
 // A batch is what there is, so that a slow input (somebody who types) is sent line by line and a fast one in full
 // batches; reading and sending overlap. A last line without a newline counts; an empty line is an empty message; a
-// carriage return is part of its line.
+// carriage return is part of its line, unless the input is text.
 type lineSource struct {
 	ctx    context.Context // ends by stop; an interrupt ends the input, and what was read is still handed out
 	stop   context.CancelFunc
 	lines  chan []byte
 	failed error // set before lines is closed
 	kept   []byte
+
+	text    bool        // the input is converted to plain UTF-8
+	windows atomic.Bool // it is not, but the reader has seen a file that looks as if it should be
 }
 
-func newLineSource() *lineSource {
-	s := &lineSource{lines: make(chan []byte, batchesAhead*batchLines)}
+func newLineSource(text bool) *lineSource {
+	s := &lineSource{text: text, lines: make(chan []byte, batchesAhead*batchLines)}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -33,7 +40,12 @@ func (s *lineSource) read(inputs func(use func(name string, r io.Reader) error) 
 	close(s.lines)
 }
 
-func (s *lineSource) readOne(name string, r io.Reader) error {
+func (s *lineSource) readOne(name string, r io.Reader) (err error) {
+	if s.text {
+		if r, err = textReader(r); err != nil {
+			return fmt.Errorf("read %s: %w", name, err)
+		}
+	}
 	scanner := bufio.NewScanner(r)
 	scanner.Buffer(make([]byte, 64<<10), lineBytesMax)
 	scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
@@ -45,14 +57,29 @@ func (s *lineSource) readOne(name string, r io.Reader) error {
 		}
 		return 0, nil, nil
 	})
-	for scanner.Scan() {
+	number := 1
+	for ; scanner.Scan(); number++ {
+		line := scanner.Bytes()
+		plain := trimMark(bytes.TrimSuffix(line, []byte("\r"))) // where files were joined, any line may have a mark
+		switch {
+		case s.text && !utf8.Valid(plain):
+			return notUTF8(name, number)
+		case s.text && bytes.ContainsRune(bytes.TrimSpace(plain), '\r') && !json.Valid(plain):
+			return fmt.Errorf(`%s has lines that end with a carriage return alone; tr '\r' '\n' converts them`, name)
+		case s.text:
+			line = plain
+		case number == 1 && (len(plain) < len(line) || utf16Order(line) != nil):
+			s.windows.Store(true)
+		}
 		select {
-		case s.lines <- bytes.Clone(scanner.Bytes()):
+		case s.lines <- bytes.Clone(line):
 		case <-s.ctx.Done():
 			return s.ctx.Err()
 		}
 	}
-	if err := scanner.Err(); err != nil {
+	if err := scanner.Err(); errors.Is(err, bufio.ErrTooLong) {
+		return fmt.Errorf("line %d of %s is longer than %d bytes", number, name, lineBytesMax)
+	} else if err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
 	}
 	return nil

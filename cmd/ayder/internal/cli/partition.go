@@ -17,15 +17,17 @@ func (p *producer) choosePartition(n int) (url.Values, error) {
 	if p.query.Has("partition") || p.query.Has("key") {
 		return where, nil
 	}
-	if p.counted.IsZero() || !p.full && time.Since(p.counted) > recountEvery {
-		if err := p.countPartitions(); err != nil {
-			return nil, err
-		}
+	if err := p.countPartitions(); err != nil {
+		return nil, err
 	}
 	if p.partitions > 0 {
-		where.Set("partition", strconv.FormatUint((uint64(hash([]byte(p.prefix)))+uint64(n))%p.partitions, 10))
+		where.Set("partition", strconv.FormatUint(p.partitionInTurn(n), 10))
 	}
 	return where, nil
+}
+
+func (p *producer) partitionInTurn(n int) uint64 {
+	return (uint64(hash([]byte(p.prefix))) + uint64(n)) % p.partitions
 }
 
 var partitionCount = regexp.MustCompile(`(\d+) partitions$`)
@@ -33,6 +35,9 @@ var partitionCount = regexp.MustCompile(`(\d+) partitions$`)
 // countPartitions reads their number from the refusal of a partition that cannot exist. Unlike the
 // topic's description, that works with a token that may only write, and before the topic is created.
 func (p *producer) countPartitions() error {
+	if !p.counted.IsZero() && (p.full || time.Since(p.counted) <= recountEvery) {
+		return nil
+	}
 	q := p.call("/produce", []byte("?"), url.Values{"partition": {strconv.FormatUint(math.MaxUint32, 10)}})
 	q.repeat, q.asks = true, true
 	_, err := p.s.finish(q)

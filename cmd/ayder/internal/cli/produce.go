@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -31,10 +32,11 @@ var produceCommands = []command{
 
 // producer is one run of produce.
 //
-// Input comes in three ways:
+// Input comes in four ways:
 //
 //	lines          each line a message; many go in one request (produce-ndjson with envelopes), all or none of them
 //	--key-separator  the same with a key in front; a key decides the partition, so each message is one request
+//	--envelope     each line a message in JSON, with key, headers and time; a batch is one request per partition
 //	--whole        each file is one message
 //
 // Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so trying
@@ -47,7 +49,9 @@ type producer struct {
 	topic     string
 	query     url.Values
 	header    map[string]string
-	json      bool
+	json      bool // lines are JSON, and go to the server as they are
+	envelope  bool
+	text      bool
 	separator string
 	batch     int
 	prefix    string
@@ -67,7 +71,10 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	concern := f.String("concern", "", "async, sync-majority or sync-all")
 	whole := f.Bool("whole", false, "each file, or all of standard input, is one message")
 	f.BoolVar(&p.json, "json", false, "every line must be JSON")
-	f.StringVar(&p.separator, "key-separator", "", "what is in front of this in a line is the message's key")
+	f.BoolVar(&p.envelope, "envelope", false,
+		"every line is a message with key, headers and time, as consume -o json and kcat -J print them")
+	f.BoolVar(&p.text, "text", false, "the input is text: convert UTF-16, drop byte order marks and carriage returns")
+	f.StringVar(&p.separator, "key-separator", "", `a line's key ends at this text; \t is a tab`)
 	f.IntVar(&p.batch, "batch", batchLines, "lines of one request at most")
 	f.StringVar(&p.prefix, "idempotency-prefix", "", "repeating a run with the same prefix, "+
 		"input and settings appends nothing twice, as long as the server remembers the keys (an hour)")
@@ -82,9 +89,13 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 		if *concern != "" {
 			p.query.Set("concern", *concern)
 		}
+		if *whole && (p.envelope || p.text) {
+			return usagef("--whole excludes --envelope and --text")
+		}
 		if err := p.prepare(*headers); err != nil {
 			return err
 		}
+		s.client.failFast.Store(false) // input from a pipe cannot be read again
 		defer p.p.end()
 		if *whole {
 			return p.whole(args[1:])
@@ -106,8 +117,9 @@ func (p *producer) prepare(headers []string) error {
 	if p.batch < 1 {
 		return usagef("--batch must be at least 1")
 	}
+	p.json, p.separator = p.json || p.envelope, unescape(p.separator)
 	if len(p.separator) > 0 && (p.json || p.query.Has("key")) {
-		return usagef("--key-separator excludes --json and --key")
+		return usagef("--key-separator excludes --json, --envelope and --key")
 	}
 	if p.full = p.prefix != ""; !p.full {
 		random := make([]byte, 12)
@@ -164,8 +176,13 @@ func (p *producer) whole(files []string) error {
 
 // lines sends the inputs line by line.
 func (p *producer) lines(files []string) error {
-	source := newLineSource()
-	defer source.stop()
+	source := newLineSource(p.text || p.json)
+	defer func() {
+		if source.stop(); source.windows.Load() {
+			p.s.notice("the input looks like UTF-16, or has a byte order mark or carriage returns; " +
+				"its bytes were sent as they are, and --text would convert them")
+		}
+	}()
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })
 	if p.separator != "" {
 		return p.keyed(source)
@@ -176,6 +193,9 @@ func (p *producer) lines(files []string) error {
 			return stoppedAfter(total, source.err())
 		}
 		done, err := p.sendBatch(lines, n)
+		if partly, ok := errors.AsType[partlyAppended](err); ok {
+			return partly.explain(total, total+done)
+		}
 		if total += done; err != nil {
 			return stoppedAfter(total, fmt.Errorf("from line %d of the input: %w", total+1, err))
 		}
@@ -190,14 +210,22 @@ func stoppedAfter(lines int, err error) error {
 	return fmt.Errorf("%w; lines 1 to %d were appended", err, lines)
 }
 
-// sendBatch appends the n-th batch, in pieces if it is too large for the server, and returns how many lines are done.
-// A piece's idempotency key says where it begins, and the answer says how many messages are stored under that key. So
-// an earlier run may have cut the batch elsewhere, or ended in the middle of it.
+// sendBatch appends the n-th batch, and returns how many lines are done.
 func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
+	if p.envelope && !p.query.Has("partition") {
+		return p.sendEnvelopes(lines, n)
+	}
 	where, err := p.choosePartition(n)
 	if err != nil {
 		return 0, err
 	}
+	return p.sendPieces(lines, n, where)
+}
+
+// sendPieces is sendBatch for one partition. It splits what is too large for the server.
+// A piece's idempotency key says where it begins, and the answer says how many messages are stored under that key. So
+// an earlier run may have cut the batch elsewhere, or ended in the middle of it.
+func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int, err error) {
 	id, stored, most := strconv.Itoa(n), 0, len(lines)
 	for i, line := range lines {
 		if p.blank(line) {
@@ -220,10 +248,8 @@ func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
 	return len(lines), nil
 }
 
-// blank tells that the server makes no message of a line.
-func (p *producer) blank(line []byte) bool {
-	return p.json && len(bytes.TrimPrefix(bytes.TrimSuffix(line, []byte("\r")), []byte("\uFEFF"))) == 0
-}
+// blank tells that a line makes no message.
+func (p *producer) blank(line []byte) bool { return p.json && len(bytes.TrimSpace(line)) == 0 }
 
 func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequestEntityTooLarge }
 
@@ -231,15 +257,15 @@ func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequest
 func (p *producer) sendPiece(lines [][]byte, id string, where url.Values) (stored int, err error) {
 	var body []byte
 	for _, line := range lines {
-		if p.json {
-			body = append(body, line...)
-		} else {
+		if !p.json {
 			body = appendEnvelope(body, line)
+		} else if !p.blank(line) {
+			body = append(body, line...)
 		}
 		body = append(body, '\n')
 	}
 	q := p.call("/produce-ndjson", body, where)
-	if !p.json {
+	if !p.json || p.envelope {
 		q.query.Set("envelope", "1")
 	}
 	stored, err = p.request(q, id)
@@ -259,7 +285,8 @@ func (p *producer) call(action string, body []byte, where url.Values) call {
 // request returns how many messages are stored under id, and prints the answer if the user wants them.
 func (p *producer) request(q call, id string) (stored int, err error) {
 	body, err := p.once(q, id)
-	if p.partitions > 0 && refusal(err).Code == "unknown_partition" { // the topic was made anew, with fewer
+	// The topic was made anew, with fewer partitions. Any will do, except for envelopes, which were placed by key.
+	if p.partitions > 0 && !p.envelope && refusal(err).Code == "unknown_partition" {
 		p.counted = time.Time{}
 		q.query.Del("partition")
 		body, err = p.once(q, id)

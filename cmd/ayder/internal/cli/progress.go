@@ -11,6 +11,7 @@ type progress struct {
 	s        *session
 	verb     string
 	totals   bool // are worth a line although nobody watches
+	hidden   bool // until the end, because messages are printed to the same terminal
 	began    time.Time
 	mu       sync.Mutex // several workers count
 	shown    time.Time
@@ -28,7 +29,7 @@ func (p *progress) add(messages, bytes int) {
 	defer p.mu.Unlock()
 	p.messages += uint64(messages)
 	p.bytes += uint64(bytes)
-	if p.s.Terminal && !p.s.quiet && time.Since(p.shown) >= progressEvery {
+	if p.s.Terminal && !p.s.quiet && !p.hidden && time.Since(p.shown) >= progressEvery {
 		p.shown = time.Now()
 		fmt.Fprintf(p.s.Err, "\r%s\x1b[K", p.line())
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -14,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 )
@@ -40,11 +40,11 @@ var queryCommands = []command{
 	},
 	{name: "pipeline list", count: [2]int{0, 0}, help: "List the pipelines", build: pipelineList},
 	{
-		name: "pipeline describe", args: "NAME", count: [2]int{1, 1}, build: pipelineDescribe,
+		name: "pipeline describe", args: "PIPELINE", count: [2]int{1, 1}, build: pipelineDescribe,
 		help: "Show a pipeline, its state and its lag",
 	},
 	{
-		name: "pipeline delete", args: "NAME", count: [2]int{1, 1}, build: pipelineDelete,
+		name: "pipeline delete", args: "PIPELINE", count: [2]int{1, 1}, build: pipelineDelete,
 		help: "Stop a pipeline and forget it; what it has written stays",
 	},
 }
@@ -61,11 +61,20 @@ func (s *session) readFile(name string) ([]byte, error) {
 	return text, nil
 }
 
+// readJSON is readFile for a request.
+func (s *session) readJSON(name string) ([]byte, error) {
+	text, err := s.readFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return jsonText(name, text)
+}
+
 func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 	return func(f *pflag.FlagSet) func(*session, []string) error {
 		timeout := f.Duration("timeout", 0, "how long the server may take, up to 10m (default 30s)")
 		return func(s *session, args []string) error {
-			body, err := s.readFile(args[0])
+			body, err := s.readJSON(args[0])
 			if err != nil {
 				return err
 			}
@@ -117,6 +126,7 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 func (s *session) showProgress(r *bufio.Reader) io.Reader {
 	const prefix = `{"progress":`
 	for shown := false; ; shown = true {
+		skipHeartbeats(r)
 		next, _ := r.Peek(len(prefix))
 		if shown {
 			fmt.Fprint(s.Err, "\r\x1b[K")
@@ -133,6 +143,13 @@ func (s *session) showProgress(r *bufio.Reader) io.Reader {
 	}
 }
 
+// skipHeartbeats reads past the spaces and blank lines that keep a quiet stream open.
+func skipHeartbeats(r *bufio.Reader) {
+	for next, _ := r.Peek(1); bytes.ContainsAny(next, " \r\n"); next, _ = r.Peek(1) {
+		_, _ = r.Discard(1)
+	}
+}
+
 func schemaAdd(f *pflag.FlagSet) func(*session, []string) error {
 	kind := f.String("type", "",
 		"avro, proto, or descriptors (default by the file's name: .avsc, .proto, anything else)")
@@ -145,16 +162,21 @@ func schemaAdd(f *pflag.FlagSet) func(*session, []string) error {
 		command := map[string]any{}
 		switch schemaType(*kind, args[0]) {
 		case "avro":
-			if !utf8.Valid(text) { // encoding it would put U+FFFD into its defaults
-				return fmt.Errorf("%s is not UTF-8", args[0])
-			}
+			text, err = jsonText(args[0], text)
 			command["type"], command["schema_text"] = "avro", string(text)
-		case "proto":
+		case "proto": // its compiler takes a mark, and comments in a code page
+			text, err = toUTF8(args[0], text)
+			if !bytes.ContainsRune(text, '\n') { // or the first comment would swallow the rest
+				text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+			}
 			command["type"], command["schema_text"] = "proto", string(text)
 		case "descriptors":
 			command["type"], command["descriptor_set_b64"] = "proto", base64.StdEncoding.EncodeToString(text)
 		default:
 			return usagef("--type %q is not avro, proto or descriptors", *kind)
+		}
+		if err != nil {
+			return err
 		}
 		if *message != "" {
 			command["message"] = *message
@@ -183,8 +205,8 @@ func schemaType(flag, file string) string {
 
 func schemaGet(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		if _, err := strconv.ParseUint(args[0], 10, 32); err != nil {
-			return usagef("ID: %v", err)
+		if _, err := numberArg("ID", args[0], 32); err != nil {
+			return err
 		}
 		var sc struct {
 			Text        string `json:"schema_text"`
@@ -224,7 +246,7 @@ func schemaList(*pflag.FlagSet) func(*session, []string) error {
 
 func pipelineCreate(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		body, err := s.readFile(args[0])
+		body, err := s.readJSON(args[0])
 		if err != nil {
 			return err
 		}
@@ -235,13 +257,16 @@ func pipelineCreate(*pflag.FlagSet) func(*session, []string) error {
 
 func pipelineList(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, _ []string) error {
-		return s.printAnswer(call{method: http.MethodGet, path: "/broker/pipelines", repeat: true})
+		return s.show("/broker/pipelines", view{"pipelines", "name state lag rows reason"})
 	}
 }
 
 func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		return s.printAnswer(call{method: http.MethodGet, path: "/broker/pipelines/" + segment(args[0]), repeat: true})
+		return s.show("/broker/pipelines/"+segment(args[0]),
+			view{"", "name state lag rows scanned skipped late lost reason"},
+			view{"positions", "side topic partition offset end"},
+			view{"", "spec"})
 	}
 }
 

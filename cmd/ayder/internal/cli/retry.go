@@ -62,7 +62,7 @@ func (c *client) open(ctx context.Context, q call) (resp *http.Response, err err
 // round and with the time that the last answer took, and a try that none can follow is not cut short.
 func (c *client) exchange(ctx context.Context, q call, take func(*http.Response) error) error {
 	var until time.Time
-	silences, uncertain := 0, false
+	silences, down, uncertain := 0, 0, false
 	for pause := retryPauseMin; ; pause = min(2*pause, retryPauseMax) {
 		asked := c.current.Load()
 		resp, err := c.try(ctx, q, c.servers[asked], func(timeout, more time.Duration) time.Duration {
@@ -78,19 +78,26 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 		if err == nil {
 			return nil
 		}
+		if isDown(err) && !q.writes() && c.failFast.Load() {
+			if down++; down == len(c.servers) {
+				return err
+			}
+			c.moveOn(asked)
+			continue
+		}
 		if until.IsZero() {
 			until = time.Now().Add(c.retry)
 		}
 		if errors.Is(err, errSilent) {
 			silences++
 		}
-		uncertain = uncertain || q.method != http.MethodGet && !q.asks && mayBeDone(err)
+		uncertain = uncertain || q.writes() && mayBeDone(err)
 		again, wait := q.mayRepeat(err)
 		if wait = max(wait, pause); again && ctx.Err() == nil && time.Until(until) > wait {
 			c.noticing.Lock()
 			c.notice("trying again: %v", err)
 			c.noticing.Unlock()
-			c.current.CompareAndSwap(asked, (asked+1)%int32(len(c.servers))) // unless another call has moved on
+			c.moveOn(asked)
 			if sleep(ctx, wait) {
 				continue
 			}
@@ -104,6 +111,9 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 		return err
 	}
 }
+
+// moveOn turns to the next server, unless another call has done so.
+func (c *client) moveOn(from int32) { c.current.CompareAndSwap(from, (from+1)%int32(len(c.servers))) }
 
 // limiter says how long a try may be silent, given the usual timeout and what the request needs beyond it.
 type limiter func(timeout, more time.Duration) time.Duration

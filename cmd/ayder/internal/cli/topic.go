@@ -3,8 +3,6 @@ package cli
 import (
 	"fmt"
 	"net/http"
-	"strconv"
-	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -13,23 +11,23 @@ var topicCommands = []command{
 	{name: "topic list", count: [2]int{0, 0}, help: "List the topics", build: topicList},
 	{name: "topic create", args: "NAME", count: [2]int{1, 1}, help: "Create a topic", build: topicCreate},
 	{
-		name: "topic describe", args: "NAME", count: [2]int{1, 1}, build: topicDescribe,
+		name: "topic describe", args: "TOPIC", count: [2]int{1, 1}, build: topicDescribe,
 		help: "Show a topic's settings and the extent of its partitions",
 	},
 	{
-		name: "topic delete", args: "NAME", count: [2]int{1, 1}, build: topicDelete,
+		name: "topic delete", args: "TOPIC", count: [2]int{1, 1}, build: topicDelete,
 		help: "Delete a topic with all its messages",
 	},
 	{
-		name: "topic grow", args: "NAME PARTITIONS", count: [2]int{2, 2}, build: topicGrow,
+		name: "topic grow", args: "TOPIC PARTITIONS", count: [2]int{2, 2}, build: topicGrow,
 		help: "Give a topic more partitions",
 	},
 	{
-		name: "topic delete-before", args: "NAME PARTITION OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
+		name: "topic delete-before", args: "TOPIC PARTITION OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
 		help: "Delete a partition's messages below an offset",
 	},
 	{
-		name: "topic retention", args: "NAME|'*'", count: [2]int{1, 1}, build: topicRetention,
+		name: "topic retention", args: "TOPIC|'*'", count: [2]int{1, 1}, build: topicRetention,
 		help: "Set how long and how much a topic keeps; 0 clears",
 	},
 }
@@ -69,13 +67,9 @@ func topicList(*pflag.FlagSet) func(*session, []string) error {
 func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 	partitions := f.Uint32("partitions", 0, "how many (default the server's)")
 	mode := f.String("mode", "", "sealed, on disk before it is acknowledged, or rocket, in memory only")
-	ttl := f.Duration("ttl", 0, "age at which messages may go")
-	size := f.String("max-bytes", "0", "size of a partition beyond which the oldest messages may go")
+	ttl := ageFlag(f, "ttl", "age at which messages may go")
+	size := sizeFlag(f, "max-bytes", "size of a partition beyond which the oldest messages may go")
 	return func(s *session, args []string) error {
-		most, err := sizeArg(*size)
-		if err != nil {
-			return err
-		}
 		command := map[string]any{"name": args[0]}
 		if *partitions > 0 {
 			command["partitions"] = *partitions
@@ -86,8 +80,8 @@ func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
 		if *ttl > 0 {
 			command["ttl_ms"] = ttl.Milliseconds()
 		}
-		if most > 0 {
-			command["max_bytes"] = most
+		if *size > 0 {
+			command["max_bytes"] = *size
 		}
 		return s.set("/broker/topics", command)
 	}
@@ -117,9 +111,9 @@ func topicDelete(*pflag.FlagSet) func(*session, []string) error {
 
 func topicGrow(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		n, err := strconv.ParseUint(args[1], 10, 32)
+		n, err := numberArg("PARTITIONS", args[1], 32)
 		if err != nil {
-			return usagef("PARTITIONS: %v", err)
+			return err
 		}
 		return s.set("/broker/topics/"+segment(args[0])+"/partitions", map[string]any{"partitions": n})
 	}
@@ -127,13 +121,13 @@ func topicGrow(*pflag.FlagSet) func(*session, []string) error {
 
 func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		partition, err := strconv.ParseUint(args[1], 10, 32)
+		partition, err := numberArg("PARTITION", args[1], 32)
 		if err != nil {
-			return usagef("PARTITION: %v", err)
+			return err
 		}
-		offset, err := strconv.ParseUint(args[2], 10, 63)
+		offset, err := numberArg("OFFSET", args[2], 63)
 		if err != nil {
-			return usagef("OFFSET: %v", err)
+			return err
 		}
 		return s.set("/broker/delete-before",
 			map[string]any{"topic": args[0], "partition": partition, "before_offset": offset})
@@ -142,8 +136,8 @@ func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 
 func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "of this partition only")
-	ttl := f.Duration("ttl", 0, "age at which messages go")
-	size := f.String("max-bytes", "", "size of a partition beyond which the oldest messages go")
+	ttl := ageFlag(f, "ttl", "age at which messages go")
+	size := sizeFlag(f, "max-bytes", "size of a partition beyond which the oldest messages go")
 	return func(s *session, args []string) error {
 		command := map[string]any{"topic": args[0]}
 		if f.Changed("partition") {
@@ -153,21 +147,8 @@ func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 			command["ttl_ms"] = ttl.Milliseconds()
 		}
 		if f.Changed("max-bytes") {
-			most, err := sizeArg(*size)
-			if err != nil {
-				return err
-			}
-			command["max_bytes"] = most
+			command["max_bytes"] = *size
 		}
 		return s.set("/broker/retention", command)
 	}
-}
-
-// milliseconds is a point in time as the server counts.
-func milliseconds(text string) (int64, error) {
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return 0, usagef("time %q is not like 2026-01-31T12:00:00Z", text)
-	}
-	return at.UnixMilli(), nil
 }

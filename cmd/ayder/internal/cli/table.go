@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+)
+
+// table prints rows in columns; cells are separated by tabs.
+func (s *session) table(head string, rows []string) error {
+	w := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, head)
+	for _, r := range rows {
+		fmt.Fprintln(w, r)
+	}
+	return w.Flush()
+}
+
+// view is one table of an answer.
+type view struct {
+	list    string // the member that holds the rows; empty: the answer is the only row
+	columns string // members of a row, separated by spaces
+}
+
+type object map[string]json.RawMessage
+
+// show prints the answer to a GET: as tables for people, as it is for scripts.
+func (s *session) show(path string, views ...view) error {
+	if !s.tables {
+		return s.printAnswer(getCall(path, nil))
+	}
+	var answer object
+	if err := s.client.fetch(s.ctx, getCall(path, nil), &answer); err != nil {
+		return err
+	}
+	for i, v := range views {
+		rows, err := v.rows(answer)
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			if len(rows) == 0 {
+				continue
+			}
+			fmt.Fprintln(s.Out)
+		}
+		if err := s.table(strings.ToUpper(strings.ReplaceAll(v.columns, " ", "\t")), rows); err != nil {
+			return err
+		}
+	}
+	if string(answer["truncated"]) == "true" {
+		s.notice("there are more than the server lists in one answer")
+	}
+	return nil
+}
+
+func (v view) rows(answer object) (rows []string, err error) {
+	var objects []object
+	if v.list == "" {
+		objects = append(objects, answer)
+	} else if list, ok := answer[v.list]; ok {
+		err = decode(list, &objects)
+	}
+	for _, o := range objects {
+		var cells []string
+		for column := range strings.FieldsSeq(v.columns) {
+			cells = append(cells, cmp.Or(cell(o[column]), "-"))
+		}
+		rows = append(rows, strings.Join(cells, "\t"))
+	}
+	return rows, err
+}
+
+func cell(value json.RawMessage) string {
+	var text string
+	if json.Unmarshal(value, &text) == nil {
+		return text
+	}
+	var names []string
+	if json.Unmarshal(value, &names) == nil {
+		return strings.Join(names, ",")
+	}
+	return string(value)
+}

@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"errors"
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"ayder/internal/units"
+)
+
+// ageValue is a flag like --ttl 7d.
+type ageValue time.Duration
+
+func ageFlag(f *pflag.FlagSet, name, help string) *time.Duration {
+	age := new(time.Duration)
+	f.Var((*ageValue)(age), name, help+", like 90s, 12h or 7d")
+	return age
+}
+
+// Type implements pflag.Value.
+func (*ageValue) Type() string { return "duration" }
+
+// String implements pflag.Value. Help leaves out a default of "0".
+func (a *ageValue) String() string {
+	if *a == 0 {
+		return "0"
+	}
+	return time.Duration(*a).String()
+}
+
+// Set implements pflag.Value.
+func (a *ageValue) Set(text string) error {
+	age, ok := parseAge(text)
+	if !ok {
+		return errors.New("want a duration like 500ms, 90s, 12h, 7d or 2w")
+	}
+	*a = ageValue(age)
+	return nil
+}
+
+var daysOrWeeks = regexp.MustCompile(`\d*\.?\d+[dw]`)
+
+// parseAge is time.ParseDuration with days and weeks. It refuses what would round to 0 ms, which means "for ever".
+func parseAge(text string) (time.Duration, bool) {
+	age, err := time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(text, func(part string) string {
+		days, _ := strconv.ParseFloat(part[:len(part)-1], 64)
+		if part[len(part)-1] == 'w' {
+			days *= 7
+		}
+		return strconv.FormatFloat(24*days, 'f', 9, 64) + "h"
+	}))
+	return age, err == nil && (age == 0 || age >= time.Millisecond)
+}
+
+const timeForms = "an age like 1h or 7d, a date like 2026-01-31, or a time like 2026-01-31T12:00:00Z"
+
+// parseTime reads one of timeForms as Unix milliseconds. Without a zone it is in that of now.
+func parseTime(text string, now time.Time) (ms int64, ok bool) {
+	if age, ok := parseAge(text); ok && text != "0" { // 0 could be now, or 1970
+		return max(0, now.Add(-age).UnixMilli()), true
+	}
+	if n := len(time.DateOnly); len(text) > n && text[n] == ' ' {
+		text = text[:n] + "T" + text[n+1:]
+	}
+	for _, clock := range []string{"", "T15:04", "T15:04Z07:00", "T15:04:05", "T15:04:05Z07:00"} {
+		if at, err := time.ParseInLocation(time.DateOnly+clock, text, now.Location()); err == nil {
+			return max(0, at.UnixMilli()), true
+		}
+	}
+	return 0, false
+}
+
+// sizeValue is a flag like --max-bytes 1GB.
+type sizeValue int64
+
+func sizeFlag(f *pflag.FlagSet, name, help string) *int64 {
+	size := new(int64)
+	f.Var((*sizeValue)(size), name, help+", like 500MB or 1GiB")
+	return size
+}
+
+// Type implements pflag.Value.
+func (*sizeValue) Type() string { return "size" }
+
+// String implements pflag.Value.
+func (s *sizeValue) String() string { return units.FormatSize(int64(*s)) }
+
+// Set implements pflag.Value.
+func (s *sizeValue) Set(text string) error {
+	n, ok := units.Parse(text, units.KB, units.MB, units.GB, units.TB, units.KiB, units.MiB, units.GiB, units.TiB)
+	if !ok {
+		return errors.New("want a whole number of bytes, KB, MB, GB, TB, KiB, MiB, GiB or TiB")
+	}
+	*s = sizeValue(n)
+	return nil
+}
+
+// numberArg reads the argument that help calls name.
+func numberArg(name, text string, bits int) (uint64, error) {
+	n, err := strconv.ParseUint(text, 10, bits)
+	if err != nil {
+		return 0, usagef("%s %q is not a whole number from 0 to %d", name, text, uint64(1)<<bits-1)
+	}
+	return n, nil
+}
+
+// unescape reads escapes like \t and \x1f, for characters that are hard to type. Other text stands for itself.
+func unescape(text string) string {
+	if plain, err := strconv.Unquote(`"` + text + `"`); err == nil {
+		return plain
+	}
+	return text
+}
+
+// flagMistake says what is wrong with a flag. For numbers and durations pflag would quote Go's parsers.
+func flagMistake(err error) string {
+	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
+	if !ok {
+		return err.Error()
+	}
+	why, flag := bad.Unwrap().Error(), bad.GetFlag()
+	_, isAge := flag.Value.(*ageValue)
+	switch kind := flag.Value.Type(); {
+	case errors.Is(err, strconv.ErrRange):
+		why = "the number is too large"
+	case kind == "bool":
+		why = "want true or false"
+	case errors.Is(err, strconv.ErrSyntax):
+		why = "want a whole number, 0 or more"
+	case kind == "duration" && !isAge:
+		why = "want a duration like 30s or 5m"
+	}
+	return "--" + flag.Name + " " + strconv.Quote(bad.GetValue()) + ": " + why
+}
