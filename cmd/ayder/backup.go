@@ -6,10 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"ayder/cmd/ayder/internal/backup"
-	"ayder/cmd/ayder/internal/manual"
 )
 
 // Contents implements plain.Backup.
@@ -51,63 +48,6 @@ func (st *store) committed() func() uint64 {
 	}
 	return st.cluster.Applied
 }
-
-// dirTool is a command that works on directories.
-type dirTool struct {
-	manual.Command
-	flags *pflag.FlagSet
-	run   func(args []string) (status int, err error)
-}
-
-// newTool begins a tool.
-func newTool(name, args, help string) *dirTool {
-	t := &dirTool{
-		Command: manual.Command{Name: name, Args: args, Help: help},
-		flags:   pflag.NewFlagSet(name, pflag.ContinueOnError),
-	}
-	t.flags.SortFlags = false
-	t.flags.Usage = func() {}
-	return t
-}
-
-// tools are all of them.
-func tools() []*dirTool { return []*dirTool{restoreTool(), repairTool()} }
-
-// describeTools lists them for the manual and for shells.
-func describeTools() (all []manual.Command) {
-	for _, t := range tools() {
-		c := t.Command
-		t.flags.VisitAll(func(f *pflag.Flag) {
-			kind, help := pflag.UnquoteUsage(f)
-			c.Flags = append(c.Flags, manual.Flag{Name: f.Name, Kind: kind, Help: help})
-		})
-		all = append(all, c)
-	}
-	return all
-}
-
-// runTool runs the tool of that name; false: there is none.
-func runTool(name string, args []string) (status int, ok bool) {
-	for _, t := range tools() {
-		if t.Name != name {
-			continue
-		}
-		if err := t.flags.Parse(args); errors.Is(err, pflag.ErrHelp) {
-			fmt.Printf("ayder %s %s\n\n%s.\n\n%s", t.Name, t.Args, t.Help, t.flags.FlagUsages())
-			return 0, true
-		} else if err != nil {
-			return report(usageError{fmt.Errorf("%w; see ayder %s --help", err, name)}), true
-		}
-		status, err := t.run(t.flags.Args())
-		if err != nil {
-			return report(err), true
-		}
-		return status, true
-	}
-	return 0, false
-}
-
-func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s %s", t.Name, t.Args)} }
 
 // restoreTool makes a data directory of a backup, or tells what can be restored.
 func restoreTool() *dirTool {

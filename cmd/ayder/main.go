@@ -1,13 +1,4 @@
-// Command ayder is the server and the tools for its data, in one binary.
-//
-//	ayder [serve] [flags]   serve (the default); ayder --help lists every setting
-//	ayder check DIR         verify every checksum of a data directory
-//	ayder dump DIR          print its frames, one line per section
-//	ayder restore DEST DIR  make a data directory of a backup (ayder backup DEST is the client's)
-//	ayder repair DIR        say what is damaged, mend it from a backup or cut it off
-//	ayder version           what was built, and how
-//	ayder man               the manual page; ayder completion bash|zsh|fish
-//	ayder topic|produce|consume|group|kv …    the client; ayder client lists its commands
+// Command ayder is the server, its client and the tools for its data, in one binary. ayder --help lists the commands.
 //
 // This is the only place that reads flags and the environment. Exit status: 0 done, 1 failed,
 // 2 wrong usage, 3 damage found, 78 (serve) wrong settings; more of the client's in package cli.
@@ -28,6 +19,7 @@ import (
 
 	"ayder/cmd/ayder/internal/cli"
 	"ayder/cmd/ayder/internal/config"
+	"ayder/cmd/ayder/internal/manual"
 	"ayder/internal/uring"
 	"ayder/raftlog"
 )
@@ -46,11 +38,14 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 // run chooses the subcommand; the first argument that is not a flag names it.
 func run(args []string) int {
+	if len(args) > 0 && isHelp(args[0]) {
+		return help(args[1:])
+	}
 	command := "serve"
 	if len(args) > 0 && slices.Contains(cli.Words(), args[0]) {
 		return client(args)
 	}
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+	if len(args) > 0 && (!strings.HasPrefix(args[0], "-") || args[0] == "--version") {
 		command, args = args[0], args[1:]
 	}
 	if status, ok := runTool(command, args); ok {
@@ -59,11 +54,7 @@ func run(args []string) int {
 	switch command {
 	case "serve":
 		return serve(args)
-	case "check":
-		return check(args)
-	case "dump":
-		return report(dump(args))
-	case "version":
+	case "version", "--version":
 		printVersion()
 		return 0
 	case "man":
@@ -72,14 +63,29 @@ func run(args []string) int {
 		return report(printCompletion(os.Stdout, args))
 	case "client":
 		return report(cli.Help(os.Stdout))
-	case "help":
-		return report(config.Help(os.Stdout))
+	case manual.NamesCommand:
+		for _, name := range cli.Complete(context.Background(), strings.Join(args, " "), clientEnv) {
+			fmt.Println(name)
+		}
+		return 0
 	}
-	fmt.Fprintf(os.Stderr,
-		"ayder: unknown command %q; known are serve, check, dump, restore, repair, version, man, completion, "+
-			"client, help, %s\n", command, strings.Join(cli.Words(), ", "))
+	fmt.Fprintf(os.Stderr, "ayder: unknown command %q; ayder --help lists the commands\n", command)
 	return 2
 }
+
+func isHelp(arg string) bool { return arg == "help" || arg == "--help" || arg == "-h" }
+
+// help explains the command that words name, or the program. Flags are dropped: one could take --help for its value.
+func help(words []string) int {
+	words = slices.DeleteFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
+	if len(words) > 0 {
+		return run(append(words, "--help"))
+	}
+	_, err := fmt.Print(overview)
+	return report(err)
+}
+
+func clientEnv(name string) string { return config.Clean(os.Getenv(name)) }
 
 // client runs a command of the client. SIGINT and SIGTERM end it once it has stored what it read and committed what it
 // printed. A second signal ends it at once, but not within a second of the first: timeout(1) sends two.
@@ -91,9 +97,9 @@ func client(args []string) int {
 		stop()
 		fmt.Fprintln(os.Stderr, "ayder: finishing what is under way; interrupt again to quit at once")
 	})()
-	getenv := func(name string) string { return config.Clean(os.Getenv(name)) }
-	return cli.Run(ctx, args, getenv, cli.Streams{
-		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Terminal: isTerminal(os.Stderr),
+	return cli.Run(ctx, args, clientEnv, cli.Streams{
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
+		Terminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout),
 	})
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -9,6 +10,50 @@ import (
 	"ayder/cmd/ayder/internal/config"
 	"ayder/cmd/ayder/internal/manual"
 )
+
+// overview is what ayder --help prints.
+const overview = `Ayder is a durable event log and message bus over HTTP.
+This program is its server, its client and the tools for its data.
+
+Usage: ayder [COMMAND] [ARGUMENTS] [FLAGS]
+
+Server:
+  serve       run the server (the default)
+  certs       make the certificates of a cluster
+
+Client:
+  produce     append lines or files to a topic
+  consume     print or follow a topic's messages
+  topic       list, create, change and delete topics
+  group       show and move the offsets of consumer groups
+  kv          get, put, list and watch keys
+  query       filter and aggregate messages
+  join        join two streams
+  pipeline    keep a query or join running
+  schema      register Avro and Protobuf schemas
+  health      ask whether a server is up
+  cluster     show a cluster's state, add and remove nodes
+
+Data:
+  backup      copy a server's log
+  restore     make a data directory from a backup
+  check       verify every checksum
+  repair      mend a damaged log
+  dump        print a log's frames
+
+Other:
+  client      list the client's commands with their arguments
+  man         print the manual page
+  completion  print a completion script for bash, zsh or fish
+  version     print the version (also --version)
+
+Examples:
+  ayder serve --listen 127.0.0.1:1109 --data-dir data
+  echo hello | ayder produce greetings && ayder consume greetings
+
+"ayder serve --help" lists the server's settings,
+"ayder COMMAND --help" the flags of any other command.
+`
 
 // shells are what completion is for.
 var shells = strings.Join(manual.Shells, "|")
@@ -26,11 +71,9 @@ func program() *manual.Program {
 		},
 		Commands: []manual.Command{
 			{Name: "serve", Help: "Run the server; its flags are the settings below"},
-			{Name: "check", Args: "DIR", Help: "Verify every checksum of a stopped server's data"},
-			{Name: "dump", Args: "DIR", Help: "Print the frames of a stopped server's log, a line for each section"},
 			{Name: "version", Help: "Print what was built, and how"},
 			{Name: "man", Help: "Print this page"},
-			{Name: "completion", Args: shells, Help: "Print a script that completes commands and flags"},
+			{Name: "completion", Args: shells, Help: "Print a script that completes commands, flags and names"},
 			{Name: "client", Help: "List the commands of the client"},
 		},
 		Groups: config.Describe(),
@@ -55,11 +98,17 @@ func printManual(w io.Writer) error {
 }
 
 func printCompletion(w io.Writer, args []string) error {
+	usage := "usage: ayder completion " + shells
 	if len(args) == 1 {
+		if isHelp(args[0]) {
+			_, err := fmt.Fprintf(w, "%s\n\nIn bash or zsh: source <(ayder completion SHELL)\n"+
+				"In fish: ayder completion fish | source\n", usage)
+			return err
+		}
 		if script := program().Completion(args[0]); script != nil {
 			_, err := w.Write(script)
 			return err
 		}
 	}
-	return usageError{fmt.Errorf("usage: ayder completion %s", shells)}
+	return usageError{errors.New(usage)}
 }

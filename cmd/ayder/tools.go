@@ -2,29 +2,89 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
+
+	"github.com/spf13/pflag"
 
 	"ayder/aof"
 	"ayder/aof/repair"
 	"ayder/cmd/ayder/internal/backup"
+	"ayder/cmd/ayder/internal/cli"
+	"ayder/cmd/ayder/internal/manual"
+	"ayder/internal/certs"
 )
 
-// The commands that only look at a directory. Their findings go to standard output, and an error to standard error
-// means that they could not look. So a script can tell a damaged log, status 3, from a wrong path or a running server,
-// status 1.
+// dirTool is a command that works on directories.
+type dirTool struct {
+	manual.Command
+	flags *pflag.FlagSet
+	run   func(args []string) (status int, err error)
+}
 
-// check verifies a data directory or a backup and prints what it found.
-func check(args []string) int {
-	dir, err := oneDir("check", args)
-	if err != nil {
-		return report(err)
+// newTool begins a tool.
+func newTool(name, args, help string) *dirTool {
+	t := &dirTool{
+		Command: manual.Command{Name: name, Args: args, Help: help},
+		flags:   pflag.NewFlagSet(name, pflag.ContinueOnError),
 	}
-	sound, err := checkDir(dir)
-	if err != nil {
-		return report(err)
+	t.flags.SortFlags = false
+	t.flags.Usage = func() {}
+	return t
+}
+
+// tools are all of them.
+func tools() []*dirTool {
+	return []*dirTool{checkTool(), dumpTool(), restoreTool(), repairTool(), certsTool()}
+}
+
+// describeTools lists them for the manual and for shells.
+func describeTools() (all []manual.Command) {
+	for _, t := range tools() {
+		c := t.Command
+		c.Flags = cli.DescribeFlags(t.flags)
+		all = append(all, c)
 	}
-	return statusOf(sound)
+	return all
+}
+
+// runTool runs the tool of that name; false: there is none.
+func runTool(name string, args []string) (status int, ok bool) {
+	for _, t := range tools() {
+		if t.Name != name {
+			continue
+		}
+		if err := t.flags.Parse(args); errors.Is(err, pflag.ErrHelp) {
+			fmt.Printf("ayder %s %s\n\n%s.\n\n%s", t.Name, t.Args, t.Help, t.flags.FlagUsages())
+			return 0, true
+		} else if err != nil {
+			return report(usageError{fmt.Errorf("%w; see ayder %s --help", err, name)}), true
+		}
+		status, err := t.run(t.flags.Args())
+		if err != nil {
+			return report(err), true
+		}
+		return status, true
+	}
+	return 0, false
+}
+
+func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s %s", t.Name, t.Args)} }
+
+// checkTool verifies a data directory or a backup. Its findings go to standard output, and an error means that it could
+// not look. So a script can tell a damaged log, status 3, from a wrong path or a running server, status 1.
+func checkTool() *dirTool {
+	t := newTool("check", "DIR", "Verify every checksum of a stopped server's data, or of a backup")
+	t.run = func(args []string) (int, error) {
+		dir, err := oneDir("check", args)
+		if err != nil {
+			return 0, err
+		}
+		sound, err := checkDir(dir)
+		return statusOf(sound), err
+	}
+	return t
 }
 
 func checkDir(dir string) (sound bool, err error) {
@@ -54,13 +114,32 @@ func statusOf(sound bool) int {
 	return exitDamaged
 }
 
-// dump prints a data directory's frames, their sections and records.
-func dump(args []string) error {
-	dir, err := oneDir("dump", args)
-	if err != nil {
-		return err
+func dumpTool() *dirTool {
+	t := newTool("dump", "DIR", "Print the frames of a stopped server's log, a line for each section")
+	t.run = func(args []string) (int, error) {
+		dir, err := oneDir("dump", args)
+		if err != nil {
+			return 0, err
+		}
+		return 0, repair.Dump(os.Stdout, aof.OS(), dir)
 	}
-	return repair.Dump(os.Stdout, aof.OS(), dir)
+	return t
+}
+
+func certsTool() *dirTool {
+	t := newTool("certs", "--dir DIR ID[=HOST,…]…",
+		"Make a certificate for each node of a cluster, and their authority unless DIR has one")
+	var flags flag.FlagSet
+	issue := certs.Command(&flags)
+	t.flags.AddGoFlagSet(&flags)
+	t.run = func(nodes []string) (int, error) {
+		err := issue(nodes, os.Stdout)
+		if errors.As(err, new(certs.UsageError)) {
+			err = usageError{err}
+		}
+		return 0, err
+	}
+	return t
 }
 
 func oneDir(command string, args []string) (string, error) {

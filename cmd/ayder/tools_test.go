@@ -20,7 +20,7 @@ import (
 // The command line: what it prints, how it refuses, and the tools that look at a stopped server's data.
 
 func TestHelpListsEverySetting(t *testing.T) {
-	for _, args := range [][]string{{"--help"}, {"-h"}, {"help"}, {"serve", "--help"}} {
+	for _, args := range [][]string{{"serve", "--help"}, {"serve", "-h"}, {"help", "serve"}, {"--dev", "--help"}} {
 		out, code := ayder(t, nil, args...)
 		if code != 0 {
 			t.Errorf("ayder %v: exit status %d", args, code)

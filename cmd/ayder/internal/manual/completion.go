@@ -10,6 +10,9 @@ import (
 // Shells are the shells that Completion knows.
 var Shells = []string{"bash", "zsh", "fish"}
 
+// NamesCommand is the hidden command that the scripts run with the line up to the cursor. It prints the names that fit.
+const NamesCommand = "__complete"
+
 // Completion is a script for one of Shells, nil for another.
 //
 // Each shell gets a list of what may stand where; the scripts that look it up are as short as that allows.
@@ -18,7 +21,8 @@ var Shells = []string{"bash", "zsh", "fish"}
 //	topic           second words
 //	topic create    flags
 //
-// What a table does not know (names of topics, files) is left to the shell, which offers files. zsh runs bash's script.
+// Names of topics and the like come from NamesCommand. Where nothing fits, the shell offers files. zsh runs bash's
+// script.
 func (p *Program) Completion(shell string) []byte {
 	switch shell {
 	case "bash":
@@ -67,6 +71,8 @@ func (p *Program) bash() []byte {
 	var b bytes.Buffer
 	places, next := p.words()
 	fmt.Fprintf(&b, "_%[1]s() {\n\tlocal word=${COMP_WORDS[COMP_CWORD]} place=\"\" i list\n", p.Name)
+	fmt.Fprintf(&b, "\tCOMPREPLY=($(\"${COMP_WORDS[0]}\" %s \"${COMP_LINE:0:$COMP_POINT}\" 2>/dev/null))\n"+
+		"\t[ -z \"${COMPREPLY[*]}\" ] || return 0\n", NamesCommand)
 	b.WriteString("\tfor ((i = 1; i < COMP_CWORD && i < 3; i++)); do\n" +
 		"\t\tcase ${COMP_WORDS[i]} in -*) break ;; *) place=\"$place${place:+ }${COMP_WORDS[i]}\" ;; esac\n\tdone\n")
 	b.WriteString("\twhile :; do\n\t\tcase $place in\n")
@@ -82,6 +88,7 @@ func (p *Program) bash() []byte {
 
 func (p *Program) fish() []byte {
 	var b bytes.Buffer
+	fmt.Fprintf(&b, "complete -c %s -a %s\n", p.Name, p.fishNames())
 	seen := map[string]bool{}
 	for _, c := range p.Commands {
 		first, second, two := strings.Cut(c.Name, " ")
@@ -104,6 +111,10 @@ func (p *Program) fish() []byte {
 	return b.Bytes()
 }
 
+func (p *Program) fishNames() string {
+	return quoted("(" + p.Name + " " + NamesCommand + " (commandline -cp) 2>/dev/null)")
+}
+
 func (p *Program) fishFlags(b *bytes.Buffer, where string, flags []Flag) {
 	for _, f := range flags {
 		if f.Name == "" {
@@ -112,6 +123,8 @@ func (p *Program) fishFlags(b *bytes.Buffer, where string, flags []Flag) {
 		value := ""
 		if strings.Contains(f.Kind, "|") {
 			value = " -x -a " + quoted(strings.ReplaceAll(f.Kind, "|", " "))
+		} else if f.Kind == "name" {
+			value = " -x -a " + p.fishNames()
 		} else if f.Kind != "" {
 			value = " -r"
 		}
