@@ -42,7 +42,7 @@ func TestReadmeClusterCommandsAreReal(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(root, "deploy", "cluster", filepath.Base(words[0]))); err != nil {
 				t.Error(err)
 			}
-		case words[0] == "tools/certs", code == "ayder cluster":
+		case code == "ayder certs", code == "ayder cluster":
 		case strings.HasPrefix(code, "concern="): // docs/openapi.yaml and its test have them
 		case strings.HasPrefix(code, "--") || strings.HasPrefix(code, "RF_"):
 			if name, _, _ := strings.Cut(code, "="); !strings.Contains(help.String(), name) {

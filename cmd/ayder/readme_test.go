@@ -54,7 +54,7 @@ func TestReadmeCommandsAreReal(t *testing.T) {
 		switch {
 		case words[0] == "make":
 			dry(t, root, append([]string{"make", "-n"}, words[1:]...))
-		case code == "go run ./cmd/ayder --help", words[0] == "curl" && len(words) == 1:
+		case code == "go run ./cmd/ayder serve --help", words[0] == "curl" && len(words) == 1:
 		case words[0] == "ayder" && len(words) == 3 && slices.Contains([]string{"check", "dump", "repair"}, words[1]),
 			code == "ayder backup DEST", code == "ayder restore DEST DATA_DIR", code == "ayder client",
 			code == "ayder man", code == "ayder completion "+shells, slices.Contains(cli.Words(), code):
@@ -105,7 +105,8 @@ func (r *pageReader) judgeReadme(ctx context.Context, m *commandPage) {
 	if err != nil || !strings.Contains(out, "restored into ./again") {
 		r.t.Errorf("backup: %v %s", err, out)
 	}
-	if out, err := shell(ctx, r.dir, "go run ./cmd/ayder --help"); err != nil || !strings.Contains(out, "--listen") {
+	out, err = shell(ctx, r.dir, "go run ./cmd/ayder serve --help")
+	if err != nil || !strings.Contains(out, "--listen") {
 		r.t.Errorf("help: %v %s", err, out)
 	}
 	r.end(syscall.SIGINT, "") // what Ctrl-C does

@@ -204,9 +204,9 @@ func TestFaultsNameTheSetting(t *testing.T) {
 		{nil, []string{"RF_TLS_CERT=a", "AYDER_TLS_CERT=b"}, "RF_TLS_CERT and AYDER_TLS_CERT are both set and differ"},
 		{[]string{"--lisen=:1"}, nil, "unknown flag --lisen; did you mean --listen?"},
 		{[]string{"--datadir", "x"}, nil, "unknown flag --datadir; did you mean --data-dir?"},
-		{[]string{"--no-such-thing-at-all"}, nil, "unknown flag --no-such-thing-at-all; --help lists all flags"},
+		{[]string{"--no-such-thing-at-all"}, nil, "unknown flag --no-such-thing-at-all; serve --help lists all flags"},
 		{[]string{"--bearer-tokens=x"}, nil, "unknown flag --bearer-tokens"},
-		{[]string{"-x"}, nil, "unknown flag --x; --help lists all flags"},
+		{[]string{"-x"}, nil, "unknown flag --x; serve --help lists all flags"},
 		{[]string{"--listen"}, nil, "flag needs an argument: --listen"},
 		{[]string{"serve", "--dev"}, nil, `unexpected argument "serve"`},
 	}

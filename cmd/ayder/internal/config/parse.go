@@ -207,5 +207,5 @@ func explain(err error, flags []string) error {
 	if near := nearest(name, flags); near != "" {
 		return fmt.Errorf("unknown flag --%s; did you mean --%s?", name, near)
 	}
-	return fmt.Errorf("unknown flag --%s; --help lists all flags", name)
+	return fmt.Errorf("unknown flag --%s; serve --help lists all flags", name)
 }
