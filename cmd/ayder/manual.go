@@ -65,6 +65,7 @@ func program() *manual.Program {
 		About: []string{
 			"Without a command, or with serve, it is the server: topics with partitions and offsets, consumer " +
 				"groups, keys and values, answered after the sync that made them durable.",
+			"ayder --help lists the commands, and --help after a command lists its flags.",
 			"Every setting of the server is a flag and an environment variable. Sizes take KiB, MiB or GiB; times " +
 				"are milliseconds or take ms, s, m or h. SIGHUP reads tokens and certificates again, SIGTERM stops " +
 				"it when what it was asked is answered; sent again, it changes nothing.",
