@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -52,6 +53,22 @@ func TestGuideWordForWord(t *testing.T) {
 				rewritePage(t, filepath.Join(root, name), string(text), m)
 			}
 		})
+	}
+}
+
+// Ending a process by its name would hit other servers on the machine too.
+func TestServersAreFoundByTheirLock(t *testing.T) {
+	t.Parallel()
+	root, pages := guidePages(t)
+	byName := regexp.MustCompile(`pkill|killall|pgrep|pidof`)
+	for _, page := range append(pages, "README.md") {
+		if command := byName.Find(mustRead(t, filepath.Join(root, page))); command != nil {
+			t.Errorf("%s uses %s", page, command)
+		}
+	}
+	lsof, s := tool(t, "lsof"), runSmall(t, proc.Options{})
+	if got := strings.TrimSpace(mustRun(t, s.Dir, lsof, "-t", "LOCK")); got != strconv.Itoa(s.Pid()) {
+		t.Errorf("lsof finds %q, the server is %d", got, s.Pid())
 	}
 }
 

@@ -127,26 +127,28 @@ var instead = []struct {
 		"there is no container engine, and no package is installed, in a test", nil,
 	},
 	{
-		regexp.MustCompile(`^pkill -KILL (?:-x ayder|-f (\S+))$`), "it would end other people's servers as well",
-		func(r *pageReader, named string) { r.end(syscall.SIGKILL, named) },
+		kills("KILL"), "the next command has to wait for the server's end",
+		func(r *pageReader, dirs string) { r.end(syscall.SIGKILL, dirs) },
 	},
 	{
-		regexp.MustCompile(`^pkill -INT (?:-x ayder|-f (\S+))$`), "it would end other people's servers as well",
-		func(r *pageReader, named string) { r.end(syscall.SIGINT, named) },
+		kills("INT"), "the next command has to wait for the server's end",
+		func(r *pageReader, dirs string) { r.end(syscall.SIGINT, dirs) },
 	},
-	{
-		regexp.MustCompile(`^pkill -HUP -f (\S+)$`), "it would reach other people's servers as well",
-		func(r *pageReader, named string) { r.remind(named) },
-	},
+	{kills("HUP"), "lsof need not be here; TestServersAreFoundByTheirLock tries it", (*pageReader).remind},
 	{
 		regexp.MustCompile(`^export (\S+=\S+)$`), "every script has a shell of its own",
 		func(r *pageReader, named string) { r.exports += "export " + named + "\n" },
 	},
 }
 
+func kills(signal string) *regexp.Regexp {
+	return regexp.MustCompile(`^kill -` + signal + ` \$\(lsof -t (\S+)/LOCK\)$`)
+}
+
 var (
 	startsNode   = regexp.MustCompile(`^deploy/cluster/node[1-9]\.sh$`)
 	startsServer = regexp.MustCompile(`^(([A-Z_]+=\S* )*)(bin/ayder|go run \./cmd/ayder)( serve)?( --[^|]*)?$`)
+	dataDirIn    = regexp.MustCompile(`(?:--data-dir[ =]|deploy/cluster/)([\w-]+)`)
 	listensOn    = regexp.MustCompile(`(?:--listen[ =]|AYDER_LISTEN=)(\S+)`)
 )
 
@@ -357,20 +359,19 @@ func judgeAnswer(s *step, out string, err error) string {
 	return ""
 }
 
-// end ends the servers that run and have a text in their command line, as an operator would, and wants them to end
-// well.
-func (r *pageReader) end(by syscall.Signal, named string) {
+// end ends the servers of some data directories, as an operator would, and wants them to end well.
+func (r *pageReader) end(by syscall.Signal, dirs string) {
 	var ending, rest []*served
 	for _, n := range r.servers {
-		if !strings.Contains(n.script+n.arguments(), named) {
+		if !r.holds(n, dirs) {
 			rest = append(rest, n)
 			continue
 		}
 		ending = append(ending, n)
 		_ = syscall.Kill(-n.cmd.Process.Pid, by)
 	}
-	if r.servers = rest; len(ending) == 0 && named != "" {
-		r.t.Errorf("no server has %q in its command line", named)
+	if r.servers = rest; len(ending) == 0 && dirs != "" {
+		r.t.Errorf("no server has locked %s", dirs)
 	}
 	for _, n := range ending {
 		select {
@@ -396,19 +397,24 @@ func (r *pageReader) end(by syscall.Signal, named string) {
 	}
 }
 
-// remind sends SIGHUP to the servers that have a text in their command line.
-func (r *pageReader) remind(named string) {
+// remind sends SIGHUP to the servers of some data directories.
+func (r *pageReader) remind(dirs string) {
 	for _, n := range r.servers {
-		if strings.Contains(n.script+n.arguments(), named) {
+		if r.holds(n, dirs) {
 			_ = syscall.Kill(-n.cmd.Process.Pid, syscall.SIGHUP)
 		}
 	}
 }
 
-// arguments are a server's arguments behind the script that started it, as pkill would see them.
-func (n *served) arguments() string {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.cmd.Process.Pid))
-	return strings.ReplaceAll(string(text), "\x00", " ")
+// holds tells whether a server's data directory matches a shell's pattern. The empty pattern matches all.
+func (r *pageReader) holds(n *served, dirs string) bool {
+	dir := "data"
+	if m := dataDirIn.FindStringSubmatch(n.script); m != nil {
+		dir = m[1]
+	}
+	locks, _ := filepath.Glob(filepath.Join(r.dir, dirs, "LOCK"))
+	return dirs == "" ||
+		slices.ContainsFunc(locks, func(l string) bool { return strings.HasSuffix(l, "/"+dir+"/LOCK") })
 }
 
 // find is the step whose script has a text in it.
