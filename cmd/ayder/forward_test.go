@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/certs/authority"
 	"ayder/internal/testkit/proc"
 	"ayder/raftlog"
-	"ayder/tools/certs/authority"
 )
 
 // newForwardingGroup prepares three nodes that forward, as nodes do by default.
