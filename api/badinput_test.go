@@ -397,14 +397,7 @@ func TestUnknownPaths(t *testing.T) {
 	for _, path := range []string{"/docs/none", "/docs/index.html", "/docs/%2e%2e", "/docs/Concepts"} {
 		f.refused("GET", path, "", "Authorization", "").want(t, path, 404, "not_found", "")
 	}
-	// the topic is missing, as the contract's example says
-	for _, path := range []string{"/broker/topics//produce"} {
-		method := "GET"
-		if strings.HasSuffix(path, "produce") {
-			method = "POST"
-		}
-		f.refused(method, path, "").want(t, path, 400, "missing_topic", "required")
-	}
+	f.refused("POST", "/broker/topics//produce", "").want(t, "no topic", 400, "missing_topic", "required")
 }
 
 func TestMethodsOfEveryPath(t *testing.T) {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -117,7 +118,7 @@ func (f *clusterFixture) client(number int, stop chan struct{}) (all []written, 
 				return all, fmt.Errorf("answer %d: %w", i, err)
 			}
 			all[i].status = resp.StatusCode
-			if err := json.NewDecoder(resp.Body).Decode(&all[i].answer); err != nil {
+			if err := errors.Join(json.NewDecoder(resp.Body).Decode(&all[i].answer), resp.Body.Close()); err != nil {
 				return all, fmt.Errorf("answer %d: %w", i, err)
 			}
 			if w := all[i]; w.keyed && w.status != 200 && len(again) < 5 {

@@ -83,6 +83,9 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 			0: "", auth.Read: "read", auth.Write: "write", auth.Admin: "admin",
 			auth.Read | auth.Write | auth.Admin: "read+write+admin",
 		}[r.role]
+		if r.is(anyToken) {
+			role = "any"
+		}
 		if o.Role != role {
 			t.Errorf("%s %s needs role %q, documented is %q", r.method, r.path, role, o.Role)
 		}

@@ -1041,6 +1041,7 @@ paths:
   /broker/tickets:
     post:
       summary: Sign a URL for a client that cannot send a token
+      x-role: any
       description: |
         The answer's `url` has one more parameter, `ticket`, which must stay the last. It stands in for the caller's token in requests with exactly
         this method, path and query, on every node, until it expires or the token is removed. A stream that is open outlasts the expiry.

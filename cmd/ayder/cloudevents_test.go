@@ -81,7 +81,8 @@ func (s *eventSender) through(events int, happens func()) {
 			seen++
 		}
 	}
-	if r := s.ask("GET", fmt.Sprintf("/cloudevents/events?partition=0&offset=%d", seen), nil); string(r.Body) != "[]" {
+	end := fmt.Sprintf("/cloudevents/events?partition=0&offset=%d", seen)
+	if r := s.ask("GET", end, nil); string(r.Body) != "[]\n" {
 		s.Fatalf("more than the %d events: %s", sent, r.String())
 	}
 }

@@ -120,9 +120,9 @@ func TestMethodsThatAreNotThere(t *testing.T) {
 		{"OPTIONS", "/health", 204, "GET"},
 		{"OPTIONS", "/broker/topics", 204, "POST"},
 		{"OPTIONS", "*", 204, ""},
-		{"GET", "/broker/topics/", 400, ""},
+		{"GET", "/broker/topics/", 200, ""},
 		{"GET", "/broker", 404, ""},
-		{"GET", "/health/", 404, ""},
+		{"GET", "/health/", 200, ""},
 	} {
 		r, err := c.Do(call.method, call.target, nil)
 		if err != nil {

@@ -246,14 +246,16 @@ var singleCalls = []documentCall{
 	{409, "POST", "/ha/membership/remove", `{"node_id":"n"}`, ""},
 	{409, "POST", "/ha/transfer", `{"node_id":"n"}`, ""},
 	{200, "GET", "/admin/timing?reset=0", "", ""},
-	{200, "POST", "/broker/topics/c/produce?partition=0&durable=1", "1", ""},
-	{200, "POST", "/broker/topics/c/produce-ndjson?durable=1", "1", ""},
+	{200, "POST", "/broker/topics/c/produce?partition=0&durable=1&keep_headers=a", "1", ""},
+	{200, "POST", "/broker/topics/c/produce-ndjson?durable=1&keep_headers=a", "1", ""},
 	{200, "GET", "/broker/consume/c/g/0?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},
 	{200, "POST", "/broker/commit?timeout_ms=600000", `{"topic":"c","group":"c","partition":0,"offset":1}`, ""},
 	{200, "GET", "/admin/sealed/status", "", ""},
 	{200, "POST", "/admin/compact", "", ""},
 	{200, "POST", "/admin/sealed/gc", `{"max_age_ms":1,"max_bytes":1}`, ""},
 	{200, "POST", "/admin/sealed/release", "", ""},
+	{200, "POST", "/broker/tickets", `{"url":"/kv/n/k","method":"GET","ttl_ms":1}`, ""},
+	{307, "GET", "/", "", ""},
 	{200, "GET", "/openapi.json", "", ""},
 	{200, "GET", "/docs", "", ""},
 	{200, "GET", "/docs/errors", "", ""},
@@ -423,6 +425,9 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 func (d *documentTest) redirects() {
 	d.each(func(name, method string, op map[string]any) {
 		path := samplePath(name[len(method)+1:])
+		if path == "/" { // it leads to the console, not to the leader
+			return
+		}
 		if d.parametersOf(op)["query consistency"] != nil {
 			path += "?consistency=leader"
 		}
@@ -667,6 +672,9 @@ func (d *documentTest) refusals() {
 
 // wrongRole calls with a token that has another role than the one that is documented.
 func (d *documentTest) wrongRole(op map[string]any, method, path string) {
+	if op["x-role"] == "any" {
+		return
+	}
 	token := map[any]string{
 		"read": "writer", "write": "reader", "admin": "reader", "read+write+admin": "reader",
 	}[op["x-role"]]
