@@ -89,3 +89,12 @@ func (l *Log) capacity(active *segment, spares []*segment) (bytes int64) {
 	}
 	return bytes + last
 }
+
+// wakeRefused tells the writers that Admit turned away to ask again.
+func (l *Log) wakeRefused() {
+	l.mu.Lock()
+	refused := l.refused
+	l.refused = 0
+	l.mu.Unlock()
+	l.wakeWriters(refused)
+}

@@ -11,40 +11,54 @@ import (
 	"ayder/internal/uring"
 )
 
-// allocate is one step of the allocator, the log's goroutine for files: it renames segments that were taken into use,
-// keeps the memory of images within its limit, and makes spares ahead of need. It returns when to retry what could not
-// be done.
-func (l *Log) allocate() time.Duration {
+// allocator is the log's goroutine for files: it renames segments that were taken into use, keeps the memory of images
+// within its limit, and makes spares ahead of need. It hands them over in Log.ready.
+type allocator struct {
+	worker
+	l *Log
+
+	// Under Log.mu, because placing a frame changes some of them.
+	unnamed      []*segment // in use under a spare's name
+	sequence     uint64     // of the last spare
+	failing      bool       // the last step could not do its work
+	shrunk       bool       // there are fewer spares than usual, until the next frame
+	lastAtShrink uint64     // Log.last at the previous shrinkSpares
+}
+
+// step does all that is due, and returns when to retry what could not be done.
+func (a *allocator) step() time.Duration {
+	l := a.l
 	if l.Err() != nil {
 		return 0
 	}
-	if err := l.nameSegments(); err != nil {
-		return l.allocationFailed("name a segment", err)
+	if err := a.nameSegments(); err != nil {
+		return a.failed("name a segment", err)
 	}
-	l.evictImages()
-	l.reserving.Lock()
-	defer l.reserving.Unlock()
-	err := l.fillReserve()
-	for l.spareWanted() {
+	a.evictImages()
+	l.reserve.mu.Lock()
+	defer l.reserve.mu.Unlock()
+	err := l.reserve.fill()
+	for a.spareWanted() {
 		if err == nil {
-			err = l.addSpare()
+			err = a.addSpare()
 		}
 		if err != nil {
-			return l.allocationFailed("prepare a segment", err)
+			return a.failed("prepare a segment", err)
 		}
 	}
-	l.allocationSucceeded()
+	a.succeeded()
 	if err != nil {
 		return allocatorRetry
 	}
 	return 0
 }
 
-// allocationSucceeded notes that all spares are there.
-func (l *Log) allocationSucceeded() {
+// succeeded notes that all spares are there.
+func (a *allocator) succeeded() {
+	l := a.l
 	l.mu.Lock()
-	relieved := l.full && !l.sparesDropped()
-	l.allocationFailing = false
+	relieved := l.full && !a.sparesDropped()
+	a.failing = false
 	if relieved {
 		l.setFull(false)
 	}
@@ -55,10 +69,11 @@ func (l *Log) allocationSucceeded() {
 	}
 }
 
-// allocationFailed stops the log if the disk has failed: one that cannot write zeros will not keep data. If space,
+// failed stops the log if the disk has failed: one that cannot write zeros will not keep data. If space,
 // descriptors or memory are short it returns the time until the next attempt. On a full disk Admit refuses before the
 // room runs out (shortage.go).
-func (l *Log) allocationFailed(op string, err error) time.Duration {
+func (a *allocator) failed(op string, err error) time.Duration {
+	l := a.l
 	switch {
 	case errors.Is(err, ErrClosed):
 		return 0
@@ -67,8 +82,8 @@ func (l *Log) allocationFailed(op string, err error) time.Duration {
 		return 0
 	}
 	l.mu.Lock()
-	first, changed := !l.allocationFailing, l.full != NoSpace(err)
-	l.allocationFailing = true
+	first, changed := !a.failing, l.full != NoSpace(err)
+	a.failing = true
 	l.setFull(NoSpace(err))
 	l.mu.Unlock()
 	if changed {
@@ -80,22 +95,29 @@ func (l *Log) allocationFailed(op string, err error) time.Duration {
 	return allocatorRetry
 }
 
+// spareTaken notes that a spare has become the active segment: it needs a name and a successor. Under Log.mu.
+func (a *allocator) spareTaken(s *segment) {
+	a.unnamed = append(a.unnamed, s)
+	a.kick()
+}
+
 // nameSegments renames segments in use to their first index.
-func (l *Log) nameSegments() error {
-	l.maintenance.Lock()
-	defer l.maintenance.Unlock()
-	return l.nameAll()
+func (a *allocator) nameSegments() error {
+	a.l.maintenance.Lock()
+	defer a.l.maintenance.Unlock()
+	return a.nameAll()
 }
 
 // nameAll is nameSegments with maintenance held.
-func (l *Log) nameAll() error {
+func (a *allocator) nameAll() error {
+	l := a.l
 	for {
 		l.mu.Lock()
-		if len(l.unnamed) == 0 {
+		if len(a.unnamed) == 0 {
 			l.mu.Unlock()
 			return nil
 		}
-		s := l.unnamed[0]
+		s := a.unnamed[0]
 		l.mu.Unlock()
 		path := format.SegmentPath(l.dir, s.First)
 		if err := l.fs.Rename(s.Path(), path); err != nil {
@@ -107,43 +129,70 @@ func (l *Log) nameAll() error {
 		}
 		l.mu.Lock()
 		s.Named = true
-		l.unnamed = append(l.unnamed[:0], l.unnamed[1:]...)
+		a.unnamed = append(a.unnamed[:0], a.unnamed[1:]...)
 		l.mu.Unlock()
 		l.indexer.kick()
 	}
 }
 
 // spareWanted tells whether fewer spares are ready than Admit needs besides the active segment, and at least one.
-func (l *Log) spareWanted() bool {
+func (a *allocator) spareWanted() bool {
+	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.sparesDropped() || l.sparesShrunk && l.room.Load() >= l.need.Load() {
+	if a.sparesDropped() || a.shrunk && l.room.Load() >= l.need.Load() {
 		return false
 	}
-	return (len(l.ready) < l.sparesWanted() || l.oversized() > 0) && l.failure.Load() == nil
+	return (len(l.ready) < a.sparesWanted() || a.oversized() > 0) && l.failure.Load() == nil
 }
 
-func (l *Log) sparesWanted() int {
-	perSegment := (l.o.SegmentBytes - BlockBytes) / l.largest()
-	return int(max(1, (l.need.Load()+perSegment-1)/perSegment))
+func (a *allocator) sparesWanted() int {
+	perSegment := (a.l.o.SegmentBytes - BlockBytes) / a.l.largest()
+	return int(max(1, (a.l.need.Load()+perSegment-1)/perSegment))
 }
 
 // addSpare makes a spare and gives it to the writers.
-func (l *Log) addSpare() error {
-	size, err := l.nextSpareBytes()
+func (a *allocator) addSpare() error {
+	size, err := a.nextSpareBytes()
 	if err != nil {
 		return err
 	}
-	s, err := l.makeSpare(size)
+	s, err := a.makeSpare(size)
 	if err != nil {
 		return err
 	}
-	l.addReady(s)
-	l.wakeRefused()
+	a.addReady(s)
+	a.l.wakeRefused()
 	return nil
 }
 
-func (l *Log) addReady(s *segment) {
+// addFirstSpare is addSpare for Open, which a full disk must not stop.
+func (a *allocator) addFirstSpare() error {
+	err := a.addSpare()
+	if NoSpace(err) {
+		a.failed("prepare a segment", err)
+		return nil
+	}
+	return err
+}
+
+// adoptSpare gives the writers a spare that recovery found.
+func (a *allocator) adoptSpare(path string, h format.SegmentHeader) error {
+	img, err := a.newImage(h.Size)
+	if err != nil {
+		return err
+	}
+	spare, err := a.openSpare(path, h, img)
+	if err != nil {
+		img.release()
+		return err
+	}
+	a.addReady(spare)
+	return nil
+}
+
+func (a *allocator) addReady(s *segment) {
+	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := len(l.ready)
@@ -155,32 +204,24 @@ func (l *Log) addReady(s *segment) {
 	l.wakeThread()
 }
 
-// wakeRefused tells the writers that Admit turned away to ask again.
-func (l *Log) wakeRefused() {
-	l.mu.Lock()
-	refused := l.refused
-	l.refused = 0
-	l.mu.Unlock()
-	l.wakeWriters(refused)
-}
-
 // makeSpare makes one spare under a temporary name and renames it when it is durable, so a "ready" spare is complete.
 // It takes the memory first, so that nothing is written in vain when that is short. What a failed attempt leaves may be
 // what fills the disk, so it is removed.
-func (l *Log) makeSpare(size int64) (s *segment, err error) {
-	img, err := l.newImage(size)
+func (a *allocator) makeSpare(size int64) (s *segment, err error) {
+	l := a.l
+	img, err := a.newImage(size)
 	if err != nil {
 		return nil, err
 	}
 	l.mu.Lock()
-	l.sequence++
+	a.sequence++
 	h := format.SegmentHeader{
-		Size: size, Seed: l.o.newSeed(), Sequence: l.sequence, CreatedMs: uint64(time.Now().UnixMilli()), Log: l.id,
+		Size: size, Seed: l.o.newSeed(), Sequence: a.sequence, CreatedMs: uint64(time.Now().UnixMilli()), Log: l.id,
 	}
 	l.mu.Unlock()
 	tmp := format.SparePath(l.dir, h.Sequence, disk.TmpSuffix)
 	ready := format.SparePath(l.dir, h.Sequence, format.ReadySuffix)
-	err = l.writeSpare(tmp, &h)
+	err = a.writeSpare(tmp, &h)
 	if err == nil {
 		err = l.fs.Rename(tmp, ready)
 	}
@@ -188,7 +229,7 @@ func (l *Log) makeSpare(size int64) (s *segment, err error) {
 		err = l.fs.SyncDir(l.dir)
 	}
 	if err == nil {
-		s, err = l.openSpare(ready, h, img)
+		s, err = a.openSpare(ready, h, img)
 	}
 	if err != nil {
 		img.release()
@@ -200,14 +241,14 @@ func (l *Log) makeSpare(size int64) (s *segment, err error) {
 }
 
 // newImage returns the memory of a segment that is to be written to, within the bound if that can be.
-func (l *Log) newImage(size int64) (*image, error) {
-	l.evictImages()
-	return l.pool.get(size)
+func (a *allocator) newImage(size int64) (*image, error) {
+	a.evictImages()
+	return a.l.pool.get(size)
 }
 
 // openSpare makes the segment of a ready spare. The image is the segment's if there is no error.
-func (l *Log) openSpare(path string, h format.SegmentHeader, img *image) (*segment, error) {
-	file, err := l.fs.Open(path, WriteThrough)
+func (a *allocator) openSpare(path string, h format.SegmentHeader, img *image) (*segment, error) {
+	file, err := a.l.fs.Open(path, WriteThrough)
 	if err != nil {
 		return nil, err
 	}
@@ -221,8 +262,8 @@ func (l *Log) openSpare(path string, h format.SegmentHeader, img *image) (*segme
 //
 // A synced write into blocks that were written before costs half as much as one into new blocks: it needs no allocation
 // and no metadata.
-func (l *Log) writeSpare(path string, h *format.SegmentHeader) (err error) {
-	f, err := l.fs.Open(path, CreateBlocks)
+func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (err error) {
+	f, err := a.l.fs.Open(path, CreateBlocks)
 	if err != nil {
 		return err
 	}
@@ -238,7 +279,7 @@ func (l *Log) writeSpare(path string, h *format.SegmentHeader) (err error) {
 	h.Put(chunk)
 	for at := int64(0); at < h.Size; at += int64(len(chunk)) {
 		part := chunk[:min(int64(len(chunk)), h.Size-at)]
-		if err := l.paced(func() error { return disk.WriteBlocks(f, part, at) }); err != nil {
+		if err := a.paced(func() error { return disk.WriteBlocks(f, part, at) }); err != nil {
 			return err
 		}
 		clear(chunk[:BlockBytes])
@@ -251,16 +292,16 @@ func (l *Log) writeSpare(path string, h *format.SegmentHeader) (err error) {
 }
 
 // paced runs a write and then pauses for as long as it took, to leave the disk to commits, unless room is short.
-func (l *Log) paced(write func() error) error {
+func (a *allocator) paced(write func() error) error {
 	started := time.Now()
 	err := write()
-	if l.o.manual || err != nil {
+	if a.l.o.manual || err != nil {
 		return err
 	}
-	if l.allocator.stop != nil && l.allocator.halting() {
+	if a.stop != nil && a.halting() {
 		return ErrClosed
 	}
-	if l.room.Load() >= 2*l.need.Load() {
+	if a.l.room.Load() >= 2*a.l.need.Load() {
 		time.Sleep(time.Since(started))
 	}
 	return nil
@@ -268,10 +309,11 @@ func (l *Log) paced(write func() error) error {
 
 // evictImages gives up the oldest images while all of them, spares included, are over the bound, and unmaps what nobody
 // needs. Only segments with a sidecar may lose their image: their index entries are on disk.
-func (l *Log) evictImages() {
+func (a *allocator) evictImages() {
+	l := a.l
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
-	for _, s := range l.imagesToDrop() {
+	for _, s := range a.imagesToDrop() {
 		l.index.dropHeapEntries(s)
 		l.mu.Lock()
 		s.Marks = nil // the sidecar has the marks
@@ -281,7 +323,8 @@ func (l *Log) evictImages() {
 	l.pool.trim(imagesKept)
 }
 
-func (l *Log) imagesToDrop() (drop []*segment) {
+func (a *allocator) imagesToDrop() (drop []*segment) {
+	l := a.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	total := l.o.SegmentBytes // the next spare's

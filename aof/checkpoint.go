@@ -6,10 +6,21 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 )
+
+// checkpoints writes and removes the log's checkpoint files, and knows how much of the log they cover.
+type checkpoints struct {
+	l      *Log
+	newest atomic.Uint64 // its index: what it covers is never cut off the end
+
+	mu    sync.Mutex      // one checkpoint at a time
+	valid map[uint64]bool // whether a checkpoint can be read, as far as that is known
+}
 
 // WriteCheckpoint makes payload the state after index, durably, and removes all but the newest checkpoints. How large
 // it may be is its owner's to say: it is in memory already. It blocks: never on a loop. index must be durable.
@@ -17,8 +28,13 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	if index > l.Durable() {
 		return fmt.Errorf("aof: checkpoint at index %d: only %d is durable", index, l.Durable())
 	}
-	l.checkpointing.Lock()
-	defer l.checkpointing.Unlock()
+	return l.checkpoints.write(index, payload)
+}
+
+func (c *checkpoints) write(index uint64, payload []byte) error {
+	l := c.l
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	path := format.CheckpointPath(l.dir, index)
 	header := format.EncodeCheckpointHeader(index, l.Durable(), payload, l.id)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
@@ -26,14 +42,15 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	if err := l.WithReserve(write); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
-	l.checkpoint.Store(max(index, l.checkpoint.Load()))
-	l.checkpointValid[index] = true
-	return l.dropCheckpoints()
+	c.newest.Store(max(index, c.newest.Load()))
+	c.valid[index] = true
+	return c.dropOld()
 }
 
-// dropCheckpoints removes all but the newest ones that can be read.
-func (l *Log) dropCheckpoints() error {
-	keep, err := l.validCheckpoints()
+// dropOld removes all but the newest ones that can be read.
+func (c *checkpoints) dropOld() error {
+	l := c.l
+	keep, err := c.newestValid()
 	if err != nil || len(keep) < format.CheckpointsKept {
 		return err
 	}
@@ -48,20 +65,21 @@ func (l *Log) dropCheckpoints() error {
 		if err := l.fs.Remove(format.CheckpointPath(l.dir, index)); err != nil {
 			return fmt.Errorf("aof: %w", err)
 		}
-		delete(l.checkpointValid, index)
+		delete(c.valid, index)
 	}
 	return l.fs.SyncDir(l.dir)
 }
 
-// validCheckpoints returns the indexes of the newest checkpoints that can be read, growing, at most as many as are
-// kept. One that this process has neither written nor loaded is read once. Under checkpointing.
-func (l *Log) validCheckpoints() (newest []uint64, err error) {
+// newestValid returns the indexes of the newest checkpoints that can be read, growing, at most as many as are
+// kept. One that this process has neither written nor loaded is read once. Under c.mu.
+func (c *checkpoints) newestValid() (newest []uint64, err error) {
+	l := c.l
 	all, err := listCheckpoints(l.fs, l.dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, index := range slices.Backward(all) {
-		sound, known := l.checkpointValid[index]
+		sound, known := c.valid[index]
 		if !known {
 			path := format.CheckpointPath(l.dir, index)
 			_, err := format.VerifyCheckpoint(l.fs, path, index)
@@ -69,7 +87,7 @@ func (l *Log) validCheckpoints() (newest []uint64, err error) {
 				return nil, fmt.Errorf("aof: %s: %w", path, err)
 			}
 			sound = err == nil
-			l.checkpointValid[index] = sound
+			c.valid[index] = sound
 		}
 		if sound {
 			newest = append(newest, index)
@@ -80,6 +98,21 @@ func (l *Log) validCheckpoints() (newest []uint64, err error) {
 	}
 	slices.Reverse(newest)
 	return newest, nil
+}
+
+// covered is the index of the older checkpoint, or of the only one; 0 while fewer than least can be read. On a full
+// disk, where no further frame may come, the frame at the older one's index is covered as well: replay begins after it.
+func (c *checkpoints) covered(least int) (uint64, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	newest, err := c.newestValid()
+	if err != nil || len(newest) < least {
+		return 0, err
+	}
+	if len(newest) > 1 && c.l.Full() {
+		return newest[0] + 1, nil
+	}
+	return newest[0], nil
 }
 
 // listCheckpoints returns the indexes of dir's checkpoints, growing.

@@ -112,8 +112,6 @@ func (l *Log) committed(number uint64) (writers uint64) {
 		q.first++
 		q.begun--
 	}
-	if len(l.sealed) > 0 && l.durable.Load() >= l.sealed[0].Last {
-		l.indexer.kick()
-	}
+	l.indexer.kickIfDurable()
 	return writers
 }

@@ -20,7 +20,8 @@
 //
 // Ownership: a Writer and its batches belong to one loop, a Thread's Append to one goroutine at a time. Placement and
 // the durable prefix are under Log.mu, held for a few dozen instructions. Files are made, named and retired by two
-// goroutines of the log, the allocator and the indexer. Readers are anybody's.
+// goroutines of the log, the allocator and the indexer. Like the reserve, the checkpoints and the reclaimer, each is a
+// type of its own that shares the list of segments with the Log. Readers are anybody's.
 //
 // What is never done: no sync is tried twice, no acknowledged byte is written over except by the same byte
 // (Truncate is asked for what nobody was told is committed), no frame is acknowledged before every frame with a lower

@@ -15,7 +15,7 @@ import (
 // reader in one of them looks again. The bytes it holds stay valid, because images are reference-counted and an open
 // file outlives its name.
 func (l *Log) DropBefore(index uint64) error {
-	limit, err := l.covered(1)
+	limit, err := l.checkpoints.covered(1)
 	if err != nil {
 		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
 	}
@@ -37,21 +37,6 @@ func (l *Log) DropBefore(index uint64) error {
 		return fmt.Errorf("aof: remove segments before index %d: %w", index, err)
 	}
 	return nil
-}
-
-// covered is the index of the older checkpoint, or of the only one; 0 while fewer than least can be read. On a full
-// disk, where no further frame may come, the frame at the older one's index is covered as well: replay begins after it.
-func (l *Log) covered(least int) (uint64, error) {
-	l.checkpointing.Lock()
-	defer l.checkpointing.Unlock()
-	newest, err := l.validCheckpoints()
-	if err != nil || len(newest) < least {
-		return 0, err
-	}
-	if len(newest) > 1 && l.Full() {
-		return newest[0] + 1, nil
-	}
-	return newest[0], nil
 }
 
 // unlinkBefore takes the segments that end before limit out of the log, in memory.

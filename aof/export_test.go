@@ -12,12 +12,12 @@ func (o *Options) Seeds(next func() uint64) { o.newSeed = next }
 
 // Step runs one step of each of the log's goroutines.
 func (l *Log) Step() {
-	l.allocate()
-	l.indexSealed()
+	l.allocator.step()
+	l.indexer.step()
 }
 
 // StepIndexer runs a step of the indexer alone.
-func (l *Log) StepIndexer() { l.indexSealed() }
+func (l *Log) StepIndexer() { l.indexer.step() }
 
 // Abandon gives memory back after a simulated crash: nothing that was in flight will ever complete.
 func (l *Log) Abandon() {
@@ -42,9 +42,9 @@ func (t *Thread) Written(err error) {
 
 // RewriteAll is Reclaim with a deliberate bug: it also rewrites segments that a restart needs.
 func (l *Log) RewriteAll(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
-	segs, _ := l.sealedSegments(0, o.KeepBytes)
+	segs, _ := l.reclaimer.sealedSegments(0, o.KeepBytes)
 	for _, s := range segs {
-		if _, err := l.rewrite([]candidate{{s: s}}, live, &done); err != nil {
+		if _, err := l.reclaimer.rewrite([]candidate{{s: s}}, live, &done); err != nil {
 			return done, err
 		}
 	}

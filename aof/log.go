@@ -47,39 +47,26 @@ type Log struct {
 	// they have gathered meanwhile. Written under mu; Flush reads it without.
 	expected atomic.Uint64
 
-	mu                sync.Mutex
-	segs              []*segment // in log order; the last one is active (if it is not sealed)
-	active            *segment   // nil in an empty log
-	pos               int64      // where the last frame of the active segment ends
-	last              uint64     // index of the last frame placed
-	copied            uint64     // a Thread's frames up to this index are in their images: Entry may read them
-	timeMs            uint64     // its time
-	queue             commitQueue
-	claimed           int64      // bytes that open batches may still take
-	refused           uint64     // writers that wait for room, one bit each
-	ready             []*segment // spares
-	allocationFailing bool       // the allocator could not do its work at its last attempt
-	full              bool       // and that for want of space
-	awaited           int64      // bytes of the frame for which the Thread waits; 0: it does not
-	writers           []*Writer  // by id; the first writerCount are set, and constant from then on
-	writerCount       int
-	truncations       uint64          // how often the end was cut
-	thread            *Thread         // instead of writers
-	sequence          uint64          // of the last spare
-	hints             [hintSlots]hint // of readers by index, by index modulo
-	sealed            []*segment      // full segments that have no sidecar yet, oldest first
-	unnamed           []*segment      // in use under a spare's name
-	sparesShrunk      bool            // there are fewer spares than usual, until the next frame
-	lastAtShrink      uint64          // last at the previous shrinkSpares
-	wholeFrom         uint64          // see Contents.WholeFrom; 0: nothing was ever removed
+	mu          sync.Mutex
+	segs        []*segment // in log order; the last one is active (if it is not sealed)
+	active      *segment   // nil in an empty log
+	pos         int64      // where the last frame of the active segment ends
+	last        uint64     // index of the last frame placed
+	copied      uint64     // a Thread's frames up to this index are in their images: Entry may read them
+	timeMs      uint64     // its time
+	queue       commitQueue
+	claimed     int64      // bytes that open batches may still take
+	refused     uint64     // writers that wait for room, one bit each
+	ready       []*segment // spares
+	full        bool       // the allocator's last attempt failed for want of space
+	awaited     int64      // bytes of the frame for which the Thread waits; 0: it does not
+	writers     []*Writer  // by id; the first writerCount are set, and constant from then on
+	writerCount int
+	truncations uint64          // how often the end was cut
+	thread      *Thread         // instead of writers
+	hints       [hintSlots]hint // of readers by index, by index modulo
+	wholeFrom   uint64          // see Contents.WholeFrom; 0: nothing was ever removed
 
-	checkpointing   sync.Mutex      // one checkpoint at a time
-	checkpoint      atomic.Uint64   // index of the newest: what it covers is never cut off the end
-	checkpointValid map[uint64]bool // whether a checkpoint can be read, as far as that is known; under checkpointing
-
-	// reserving is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after
-	// checkpointing, before maintenance.
-	reserving sync.Mutex
 	// maintenance is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving
 	// its image up, cutting. Taken before mu, and before cuts.
 	maintenance sync.Mutex
@@ -88,17 +75,16 @@ type Log struct {
 	// swaps is held by whoever opens a file of a segment by its name, and by the moment in which another file gets that
 	// name. Taken before a segment's loading, after cuts.
 	swaps sync.RWMutex
-	// reclaiming is held by the one Reclaim that is at work.
-	reclaiming sync.Mutex
-	// stopping tells a Reclaim at work that the log is about to be closed.
-	stopping atomic.Bool
 
 	openReaders sync.Mutex
 	readers     map[*Reader]struct{} // those that have a file open; under openReaders
 
-	frames    frameReader // for reads by index
-	allocator worker
-	indexer   worker
+	frames      frameReader // for reads by index
+	allocator   allocator
+	reserve     reserve
+	indexer     indexer
+	checkpoints checkpoints
+	reclaimer   reclaimer
 }
 
 // Durable is the highest index for which it and all before it are on disk.
@@ -234,8 +220,8 @@ func (l *Log) Close() error {
 	l.EndReclaim()
 	l.allocator.halt()
 	l.indexer.halt()
-	l.reclaiming.Lock()
-	defer l.reclaiming.Unlock()
+	l.reclaimer.mu.Lock()
+	defer l.reclaimer.mu.Unlock()
 	var errs []error
 	idle := l.waitIdle()
 	if !idle {
@@ -248,7 +234,7 @@ func (l *Log) Close() error {
 		l.wakeThread()
 	}
 	all := append(append([]*segment(nil), l.segs...), l.ready...)
-	l.segs, l.ready, l.active, l.sealed, l.unnamed = nil, nil, nil, nil, nil
+	l.segs, l.ready, l.active, l.indexer.sealed, l.allocator.unnamed = nil, nil, nil, nil, nil
 	l.mu.Unlock()
 	l.frames.close()
 	for _, s := range all {

@@ -25,18 +25,18 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	}
 	l := &Log{
 		o: o, fs: o.FS, dir: o.Dir, lock: lock, index: newIndex(), readers: make(map[*Reader]struct{}),
-		checkpointValid: map[uint64]bool{o.ReplayAfter: true}, // the caller has loaded it
-		writers:         make([]*Writer, o.WritersMax),
-		allocator:       worker{kicks: make(chan struct{}, 1)},
-		indexer:         worker{kicks: make(chan struct{}, 1)},
+		writers: make([]*Writer, o.WritersMax),
 	}
-	l.frames.l = l
+	l.allocator = allocator{worker: newWorker(), l: l}
+	l.indexer = indexer{worker: newWorker(), l: l}
+	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it
+	l.frames.l, l.reserve.l, l.reclaimer.l = l, l, l
 	if err := l.recover(apply); err != nil {
 		return nil, errors.Join(fmt.Errorf("aof: open %s: %w", o.Dir, err), l.Close())
 	}
 	if !o.manual {
-		l.allocator.start(l.allocate)
-		l.indexer.start(l.indexSealed)
+		l.allocator.start(l.allocator.step)
+		l.indexer.start(l.indexer.step)
 	}
 	return l, nil
 }
@@ -72,7 +72,7 @@ func (l *Log) recover(apply func(record.Frame) error) error {
 
 // takeIdentity takes over identity and counters.
 func (l *Log) takeIdentity(v *format.Inventory) {
-	l.id, l.sequence = v.Id, v.Sequence
+	l.id, l.allocator.sequence = v.Id, v.Sequence
 	if l.id == (format.LogID{}) {
 		rand.Read(l.id[:])
 	}

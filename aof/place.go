@@ -45,8 +45,8 @@ func (l *Log) place(n int64, timeMs uint64) place {
 		skipped = l.roll()
 		pos = BlockBytes
 	}
-	if l.sparesShrunk {
-		l.restoreSpares()
+	if l.allocator.shrunk {
+		l.allocator.restoreSpares()
 	}
 	l.last++
 	l.timeMs = max(l.timeMs, timeMs)
@@ -79,16 +79,15 @@ func (l *Log) roll() (unused int64) {
 	}
 	if l.active != nil {
 		unused = l.active.Size - l.pos
-		l.sealed = append(l.sealed, l.active)
+		l.indexer.add(l.active)
 	}
 	s := l.ready[0]
 	l.ready = append(l.ready[:0], l.ready[1:]...)
 	s.First = l.last + 1
 	l.active = s
 	l.segs = append(l.segs, s)
-	l.unnamed = append(l.unnamed, s)
 	l.stats.Rolls.Add(1)
-	l.allocator.kick()
+	l.allocator.spareTaken(s)
 	return unused
 }
 
@@ -123,4 +122,12 @@ func (l *Log) header(p *place, b *record.Batch) record.Header {
 		h.Staged = l.o.Committed()
 	}
 	return h
+}
+
+// activeRoom is how many of the largest frames the active segment has room for. Under mu.
+func (l *Log) activeRoom() int64 {
+	if l.active == nil {
+		return 0
+	}
+	return l.active.freeFrom(l.pos) / l.largest()
 }

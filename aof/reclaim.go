@@ -2,6 +2,8 @@ package aof
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof/internal/disk"
@@ -29,6 +31,13 @@ type Reclaimed struct {
 	Files     int   // new files
 	Freed     int64 // bytes of disk
 	Waiting   int64 // bytes, about, that could be freed if both checkpoints were after the newest sealed segment
+}
+
+// reclaimer chooses the segments to drop or rewrite. It works on the goroutine that calls Reclaim.
+type reclaimer struct {
+	l        *Log
+	mu       sync.Mutex  // held by the one Reclaim that is at work
+	stopping atomic.Bool // tells it that the log is about to be closed
 }
 
 // candidate is a segment and what rewriting it would come to.
@@ -60,27 +69,32 @@ func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.l
 // the writing when messages die at random, it would be twice as much.) Messages mostly die from the front, and then
 // only one segment of each topic is ever in between.
 func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
-	l.reclaiming.Lock()
-	defer l.reclaiming.Unlock()
+	return l.reclaimer.run(live, o)
+}
+
+func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
+	l := r.l
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	began, before := time.Now(), l.DiskBytes()
 	full := l.Full()
 	defer l.allocator.kick() // it may be waiting for the space
-	cs, waiting, err := l.candidates(live, &o, full)
+	cs, waiting, err := r.candidates(live, &o, full)
 	if err == nil {
-		cs, err = l.dropDead(cs, &done)
+		cs, err = r.dropDead(cs, &done)
 	}
 	if err == nil && full {
-		cs, err = nil, l.reclaimUrgently(cs, live, &done)
+		cs, err = nil, r.rewriteUrgently(cs, live, &done)
 	}
 	groups := rewriteGroups(cs, l.o.SegmentBytes)
 	for err == nil && len(groups) > 0 && !l.Full() && (o.Hold == nil || !o.Hold()) {
 		var rest []candidate
-		rest, err = l.rewrite(groups[0], live, &done)
+		rest, err = r.rewrite(groups[0], live, &done)
 		groups = append(rewriteGroups(rest, l.o.SegmentBytes), groups[1:]...)
 	}
 	done.Freed, done.Waiting = before-l.DiskBytes(), waiting
 	if err == nil && o.ShrinkSpares {
-		err = l.shrinkSpares()
+		err = l.allocator.shrinkSpares()
 	}
 	if done.Dropped+done.Rewritten > 0 {
 		l.o.Logger.Info("space given back", "dir", l.dir, "bytes", done.Freed,
@@ -99,14 +113,14 @@ func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err erro
 
 // EndReclaim ends a Reclaim that is at work, also in the middle of a segment, and every later one: the log is about to
 // be closed. It does not wait.
-func (l *Log) EndReclaim() { l.stopping.Store(true) }
+func (l *Log) EndReclaim() { l.reclaimer.stopping.Store(true) }
 
-// mayReclaim is nil, or what ends a Reclaim.
-func (l *Log) mayReclaim() error {
-	if err := l.Err(); err != nil {
+// ended is nil, or what ends a Reclaim.
+func (r *reclaimer) ended() error {
+	if err := r.l.Err(); err != nil {
 		return err
 	}
-	if l.stopping.Load() {
+	if r.stopping.Load() {
 		return ErrClosed
 	}
 	return nil
@@ -114,20 +128,20 @@ func (l *Log) mayReclaim() error {
 
 // candidates weighs the segments that may be touched, oldest first; waiting is what could be freed of sealed segments
 // that may not, for want of a checkpoint.
-func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []candidate, waiting int64, err error) {
-	if err := l.mayReclaim(); err != nil {
+func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []candidate, waiting int64, err error) {
+	if err := r.ended(); err != nil {
 		return nil, 0, err
 	}
-	limit, err := l.covered(format.CheckpointsKept)
+	limit, err := r.l.checkpoints.covered(format.CheckpointsKept)
 	if err != nil {
 		return nil, 0, err
 	}
 	if o.Before > 0 {
 		limit = min(limit, o.Before)
 	}
-	segs, covered := l.sealedSegments(limit, o.KeepBytes)
+	segs, covered := r.sealedSegments(limit, o.KeepBytes)
 	for i, s := range segs {
-		if err := l.mayReclaim(); err != nil {
+		if err := r.ended(); err != nil {
 			return nil, 0, err
 		}
 		c := candidate{s, liveBytes(s, live)}
@@ -146,7 +160,8 @@ func (l *Log) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []cand
 
 // sealedSegments lists the sealed segments that have their sidecar, but for the newest ones of keep bytes; the first
 // covered of them lie before limit.
-func (l *Log) sealedSegments(limit uint64, keep int64) (segs []*segment, covered int) {
+func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, covered int) {
+	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.segs)
@@ -178,7 +193,7 @@ func liveBytes(s *segment, live Liveness) int64 {
 }
 
 // dropDead removes the oldest segments if nothing in them is alive.
-func (l *Log) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
+func (r *reclaimer) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
 	n := 0
 	for n < len(cs) && cs[n].live == 0 {
 		n++
@@ -187,7 +202,7 @@ func (l *Log) dropDead(cs []candidate, done *Reclaimed) ([]candidate, error) {
 		return cs, nil
 	}
 	done.Dropped = n
-	return cs[n:], l.DropBefore(cs[n-1].s.Last + 1)
+	return cs[n:], r.l.DropBefore(cs[n-1].s.Last + 1)
 }
 
 // rewriteGroups groups neighbours that should become one file.
@@ -256,7 +271,7 @@ type pacer struct {
 
 // pause is called between two pieces of work. The error is the end of the log.
 func (p *pacer) pause() error {
-	if err := p.l.mayReclaim(); err != nil {
+	if err := p.l.reclaimer.ended(); err != nil {
 		return err
 	}
 	if !p.l.o.manual && !p.l.Full() {

@@ -18,25 +18,25 @@ func (c *candidate) worthUrgentRewrite() bool {
 	return !c.s.damaged && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
 }
 
-// reclaimUrgently rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the
+// rewriteUrgently rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the
 // next.
 //
 // On a full disk Reclaim has other priorities: until writes can go on it does not rest, and takes smaller gains.
-func (l *Log) reclaimUrgently(cs []candidate, live Liveness, done *Reclaimed) error {
+func (r *reclaimer) rewriteUrgently(cs []candidate, live Liveness, done *Reclaimed) error {
 	cs = slices.DeleteFunc(cs, func(c candidate) bool { return !c.worthUrgentRewrite() })
 	slices.SortStableFunc(cs, func(a, b candidate) int { return cmp.Compare(a.live, b.live) })
 	for i, c := range cs {
-		if c.gain() < c.s.Size/deadShare && !l.Full() {
+		if c.gain() < c.s.Size/deadShare && !r.l.Full() {
 			continue
 		}
-		err := l.WithReserve(func() error {
-			_, err := l.rewrite(cs[i:i+1], live, done)
+		err := r.l.WithReserve(func() error {
+			_, err := r.rewrite(cs[i:i+1], live, done)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		l.allocator.kick()
+		r.l.allocator.kick()
 	}
 	return nil
 }

@@ -290,17 +290,7 @@ func (r *recovery) recycle(s *format.Segment) error {
 			return err
 		}
 	}
-	img, err := l.newImage(s.Size)
-	if err != nil {
-		return err
-	}
-	spare, err := l.openSpare(path, s.SegmentHeader, img)
-	if err != nil {
-		img.release()
-		return err
-	}
-	l.addReady(spare)
-	return nil
+	return l.allocator.adoptSpare(path, s.SegmentHeader)
 }
 
 // loadActive reads the last segment into its image and zeroes what is after its end, in memory and on disk.
@@ -375,7 +365,7 @@ func (r *recovery) index() error {
 		if s.indexed || (r.open && i == len(r.chain)-1) {
 			continue
 		}
-		if err := l.writeSidecar(s); err != nil {
+		if err := l.indexer.writeSidecar(s); err != nil {
 			l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
 		}
 		s.indexed = true
@@ -389,7 +379,7 @@ func (r *recovery) resume() error {
 	l := r.l
 	l.last, l.timeMs = r.end.Expect-1, r.timeMs
 	l.copied = l.last
-	l.checkpoint.Store(l.o.ReplayAfter)
+	l.checkpoints.newest.Store(l.o.ReplayAfter)
 	l.durable.Store(l.last)
 	if r.open {
 		l.active = r.chain[len(r.chain)-1]
@@ -402,10 +392,5 @@ func (r *recovery) resume() error {
 	if l.active != nil || len(l.ready) > 0 {
 		return nil
 	}
-	err := l.addSpare()
-	if NoSpace(err) {
-		l.allocationFailed("prepare a segment", err)
-		return nil
-	}
-	return err
+	return l.allocator.addFirstSpare()
 }

@@ -3,24 +3,34 @@ package aof
 import (
 	"errors"
 	"path/filepath"
+	"sync"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/uring"
 )
 
+// reserve keeps the space that leads out of a full disk.
+//
 // Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that
 // holds that space, against other programs and against the log's own spares, none of which is made while the reserve is
 // incomplete. Its content means nothing, so it need not be synced: after a crash the allocator makes it again.
+type reserve struct {
+	l *Log
+	// mu is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after
+	// checkpoints.mu, before Log.maintenance.
+	mu sync.Mutex
+}
 
 const (
 	reserveName  = "log.reserve"
 	reserveShare = 16 // the reserve grows in steps of this fraction of a segment, and has one step for small files
 )
 
-// reserveWanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
+// wanted is the size that the reserve should have, and the part of it that checkpoints need. The rest is a
 // quarter more than a segment, for Renew, and less while there is little to copy.
-func (l *Log) reserveWanted() (whole, checkpoints int64) {
+func (r *reserve) wanted() (whole, checkpoints int64) {
+	l := r.l
 	step := disk.BlockUp(l.o.SegmentBytes / reserveShare)
 	checkpoints = (format.CheckpointsKept*l.o.CheckpointBytes()/step + 2) * step
 	l.mu.Lock()
@@ -34,20 +44,20 @@ func (l *Log) reserveWanted() (whole, checkpoints int64) {
 	return checkpoints + min(sealed, l.o.SegmentBytes)*5/4/step*step, checkpoints
 }
 
-// fillReserve gives the reserve its size. Under reserving.
-func (l *Log) fillReserve() error {
-	if l.o.CheckpointBytes == nil {
+// fill gives the reserve its size. Under r.mu.
+func (r *reserve) fill() error {
+	if r.l.o.CheckpointBytes == nil {
 		return nil
 	}
-	whole, _ := l.reserveWanted()
-	return l.setReserve(whole)
+	whole, _ := r.wanted()
+	return r.resize(whole)
 }
 
-func (l *Log) reservePath() string { return filepath.Join(l.dir, reserveName) }
+func (r *reserve) path() string { return filepath.Join(r.l.dir, reserveName) }
 
-// reserved is the size of the reserve, 0 if that cannot be told.
-func (l *Log) reserved() int64 {
-	f, err := l.fs.Open(l.reservePath(), ReadOnly)
+// size is the size of the reserve, 0 if that cannot be told.
+func (r *reserve) size() int64 {
+	f, err := r.l.fs.Open(r.path(), ReadOnly)
 	if err != nil {
 		return 0
 	}
@@ -56,17 +66,17 @@ func (l *Log) reserved() int64 {
 	return size
 }
 
-// setReserve gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a
+// resize gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a
 // moment, could be taken by whatever else fills the disk.
-func (l *Log) setReserve(size int64) error {
-	had, mode := disk.BlockDown(l.reserved()), WriteThrough
+func (r *reserve) resize(size int64) error {
+	had, mode := disk.BlockDown(r.size()), WriteThrough
 	if had == size {
 		return nil
 	}
 	if had == 0 || had > size {
 		had, mode = 0, Create
 	}
-	f, err := l.fs.Open(l.reservePath(), mode)
+	f, err := r.l.fs.Open(r.path(), mode)
 	if err != nil {
 		return err
 	}
@@ -104,14 +114,18 @@ func occupy(f File, end, size int64) (int64, error) {
 // WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for what
 // leads to space being given back. It blocks; any goroutine.
 func (l *Log) WithReserve(write func() error) error {
+	return l.reserve.lend(write)
+}
+
+func (r *reserve) lend(write func() error) error {
 	err := write()
 	if !NoSpace(err) {
 		return err
 	}
-	l.reserving.Lock()
-	defer l.reserving.Unlock()
-	defer l.allocator.kick() // takes the space back
-	if err := l.removeIfThere(l.reservePath()); err != nil {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer r.l.allocator.kick() // takes the space back
+	if err := r.l.removeIfThere(r.path()); err != nil {
 		return err
 	}
 	return write()
@@ -121,21 +135,26 @@ func (l *Log) WithReserve(write func() error) error {
 // made from the reserve; Reclaim then pays the reserve back, since a checkpoint makes commands dead. Renew does nothing
 // unless enough space remains for that. Not at the same time as Reclaim.
 func (l *Log) Renew(live Liveness) error {
+	return l.reserve.renew(live)
+}
+
+func (r *reserve) renew(live Liveness) error {
+	l := r.l
 	if l.o.CheckpointBytes == nil || l.Shortage() < NoCommits || l.Starved() {
 		return nil
 	}
-	_, checkpoints := l.reserveWanted()
+	_, checkpoints := r.wanted()
 	keep := checkpoints + disk.BlockUp(l.activeKeptBytes(live))
-	l.reserving.Lock()
-	defer l.reserving.Unlock()
-	if keep+l.o.SegmentBytes > l.reserved() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if keep+l.o.SegmentBytes > r.size() {
 		return nil
 	}
 	defer l.allocator.kick()
-	if err := l.setReserve(keep); err != nil {
+	if err := r.resize(keep); err != nil {
 		return err
 	}
-	if err := l.addSpare(); err != nil {
+	if err := l.allocator.addSpare(); err != nil {
 		return err
 	}
 	l.rollEarly(0) // the new spare has the room that is given up

@@ -49,7 +49,8 @@ type rewriter struct {
 }
 
 // rewrite makes one file of a group, or of its first segments if they fill it, and returns the others.
-func (l *Log) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
+func (r *reclaimer) rewrite(group []candidate, live Liveness, done *Reclaimed) (rest []candidate, err error) {
+	l := r.l
 	w := &rewriter{l: l, pace: pacer{l, time.Now()}}
 	for _, c := range group {
 		w.in = append(w.in, c.s)

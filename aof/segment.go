@@ -20,7 +20,7 @@ type segment struct {
 	img     atomic.Pointer[image] // nil when only the file has the bytes; readers race with its eviction
 	side    atomic.Pointer[format.Sidecar]
 
-	damaged bool // could not be rewritten, being damaged; under Log.reclaiming
+	damaged bool // could not be rewritten, being damaged; under reclaimer.mu
 
 	loading sync.Mutex  // held to load or rebuild the sidecar, and to set gone
 	removed atomic.Bool // no longer part of the log; set once, after it was taken out of the index
@@ -73,4 +73,52 @@ func (l *Log) removeIfThere(path string) error {
 		return err
 	}
 	return nil
+}
+
+// sidecar returns the sidecar of a sealed segment, loaded on first use; one that turns out to be damaged is made again
+// from the segment. Blocks.
+func (l *Log) sidecar(s *segment) (*format.Sidecar, error) {
+	if c := s.side.Load(); c != nil {
+		return c, nil
+	}
+	l.swaps.RLock()
+	defer l.swaps.RUnlock()
+	s.loading.Lock()
+	defer s.loading.Unlock()
+	if c := s.side.Load(); c != nil {
+		return c, nil
+	}
+	if s.removed.Load() {
+		return nil, format.ErrGone
+	}
+	c, err := format.ReadSidecar(l.fs, format.SidecarPath(l.dir, s.First))
+	if err == nil {
+		err = c.Matches(s.Segment)
+	}
+	if err != nil {
+		l.o.Logger.Warn("sidecar made again from its segment", "segment", s.Path(), "err", err)
+		if c, err = l.rebuildSidecar(s); err != nil {
+			return nil, err
+		}
+	}
+	s.side.Store(c)
+	return c, nil
+}
+
+// rebuildSidecar reads the segment and makes its sidecar, in memory and, best effort, on disk.
+func (l *Log) rebuildSidecar(s *segment) (*format.Sidecar, error) {
+	file, err := l.fs.Open(s.Path(), ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	index := format.NewIndexBuilder(s.Segment)
+	if err := s.ScanAll(s.Walk(file), index.Add); err != nil {
+		return nil, err
+	}
+	c := format.EncodeSidecar(index.Segment)
+	if err := disk.WriteAtomically(l.fs, l.dir, format.SidecarPath(l.dir, s.First), c.Data); err != nil {
+		l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
+	}
+	return c, nil
 }

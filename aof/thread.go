@@ -154,7 +154,7 @@ func (t *Thread) awaitRoom(n int64) error {
 			continue
 		}
 		l.awaited = n
-		l.restoreSpares()
+		l.allocator.restoreSpares()
 		full := l.full
 		l.mu.Unlock()
 		l.o.Logger.Warn("append waits for the next segment", "dir", l.dir, "disk_full", full)
@@ -329,5 +329,5 @@ func (l *Log) Full() bool {
 func (l *Log) Starved() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.full && (l.awaited > 0 || l.sparesDropped())
+	return l.full && (l.awaited > 0 || l.allocator.sparesDropped())
 }

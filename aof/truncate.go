@@ -99,10 +99,10 @@ func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	if first := l.FirstIndex(); last+1 < first || (last+1 == first && first > 1) {
 		return nil, fmt.Errorf("the log begins with index %d", first)
 	}
-	if after := l.checkpoint.Load(); last < after {
+	if after := l.checkpoints.newest.Load(); last < after {
 		return nil, fmt.Errorf("a checkpoint was made at index %d", after)
 	}
-	if err := l.nameAll(); err != nil {
+	if err := l.allocator.nameAll(); err != nil {
 		return nil, err
 	}
 	c := &truncation{l: l, last: last}
@@ -254,7 +254,7 @@ func (c *truncation) finish() {
 	clear(l.segs[len(kept):])
 	clear(l.hints[:])
 	l.segs = kept
-	l.sealed = slices.DeleteFunc(l.sealed, func(s *segment) bool { return s.removed.Load() })
+	l.indexer.forgetRemoved()
 	l.last, l.copied = c.last, c.last
 	l.truncations++
 	l.wakeThread()

@@ -10,6 +10,8 @@ type worker struct {
 	done  chan struct{}
 }
 
+func newWorker() worker { return worker{kicks: make(chan struct{}, 1)} }
+
 // kick makes the worker run its step soon. It never blocks; many kicks may become one step.
 func (w *worker) kick() {
 	select {
