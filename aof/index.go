@@ -139,15 +139,9 @@ func (x *index) getOrAdd(s record.Stream) *stream {
 }
 
 // addFrame puts every records section of a frame into the index. The sections were checked by whoever made or
-// verified the frame; offsets that do not grow are reported as the offending section.
-func (x *index) addFrame(seg *segment, f *record.Frame, pos int64) (bad record.Section, ok bool) {
-	it := f.Iter()
-	for sec, more := it.Next(); more; sec, more = it.Next() {
-		if sec.Type == record.SectionRecords && !x.getOrAdd(sec.Stream).add(seg, &sec, pos) {
-			return sec, false
-		}
-	}
-	return bad, true
+// verified the frame. The error wraps ErrDamaged if the offsets of a stream do not grow.
+func (x *index) addFrame(seg *segment, f *record.Frame, pos int64) error {
+	return format.IndexSections(f, func(sec record.Section) bool { return x.getOrAdd(sec.Stream).add(seg, &sec, pos) })
 }
 
 // dropHeapEntries gives up the heap entries of a segment whose sidecar has them.

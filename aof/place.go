@@ -65,8 +65,8 @@ func (l *Log) fill(b *record.Batch, p *place) {
 	mem := p.seg.img.Load().mem[p.pos:][:size]
 	clear(mem[copy(mem, frame):])
 	view := b.Frame()
-	if sec, ok := l.index.addFrame(p.seg, &view, p.pos); !ok {
-		panic(fmt.Sprintf("bug: offset %d of %v appended again", sec.Base, sec.Stream))
+	if err := l.index.addFrame(p.seg, &view, p.pos); err != nil {
+		panic(fmt.Sprintf("bug: append: %v", err))
 	}
 	l.stats.AppendedBytes.Add(uint64(size))
 	l.stats.PaddingBytes.Add(uint64(p.skipped))

@@ -143,8 +143,8 @@ func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 			return err
 		}
 		if index {
-			if sec, ok := r.l.index.addFrame(s, &f.Frame, f.Pos); !ok {
-				return fmt.Errorf("%w: offset %d of %v again", ErrDamaged, sec.Base, sec.Stream)
+			if err := r.l.index.addFrame(s, &f.Frame, f.Pos); err != nil {
+				return err
 			}
 		}
 		if f.Index <= r.l.o.ReplayAfter {

@@ -136,20 +136,28 @@ func NewIndexBuilder(s *Segment) *IndexBuilder {
 // Add indexes the next frame. The error wraps ErrDamaged if the offsets of a stream do not grow.
 func (b *IndexBuilder) Add(f *Frame) error {
 	b.Note(f.Index, f.Pos, f.End(), f.TimeMs)
-	it := f.Iter()
-	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-		if sec.Type != record.SectionRecords {
-			continue
-		}
+	return IndexSections(&f.Frame, func(sec record.Section) bool {
 		r := b.byStream[sec.Stream]
 		if r == nil {
 			r = b.NewRun(sec.Stream)
 			b.byStream[sec.Stream] = r
 		}
 		if sec.Base < r.Next {
-			return fmt.Errorf("%w: offset %d of %v again", disk.ErrDamaged, sec.Base, sec.Stream)
+			return false
 		}
 		r.Add(&sec, f.Pos)
+		return true
+	})
+}
+
+// IndexSections gives each section of records to add, which refuses one whose offsets do not grow. The error then wraps
+// ErrDamaged. Sections go by value, so that nothing is allocated.
+func IndexSections(f *record.Frame, add func(record.Section) bool) error {
+	it := f.Iter()
+	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+		if sec.Type == record.SectionRecords && !add(sec) {
+			return fmt.Errorf("%w: offset %d of %v again", disk.ErrDamaged, sec.Base, sec.Stream)
+		}
 	}
 	return nil
 }
