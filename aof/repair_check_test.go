@@ -7,6 +7,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
+	"ayder/internal/record"
 )
 
 func (r *rig) mustReport() *repair.Report {
@@ -166,4 +167,32 @@ func TestDumpGoesOnBehindDamage(t *testing.T) {
 			t.Errorf("%q lacks %q", b.String(), part)
 		}
 	}
+}
+
+// editFrame changes the frame at pos of the first segment, and gives it a good checksum again.
+func (r *rig) editFrame(pos int, fn func(frame []byte)) {
+	r.edit(r.path(".aof", 0), func(b []byte) {
+		h, err := record.ReadHeader(b[pos:])
+		mustBe(r.t, err, nil)
+		frame := b[pos:][:h.Size]
+		seed := record.SeedOf(frame)
+		fn(frame)
+		record.PutHeader(frame, &h, seed)
+	})
+}
+
+func TestCheckOfARepeatedOffset(t *testing.T) {
+	r := newRig(t)
+	r.put(200)
+	r.put(200)
+	r.log.Step()
+	r.mustClose()
+	file, _ := r.fs.Get(r.path(".aof", 0))
+	r.editFrame(aof.BlockBytes+200, func(frame []byte) { copy(frame, file[aof.BlockBytes:]) })
+	got := r.mustReport().Damage
+	if len(got) != 1 || got[0].Index != 2 || got[0].Reason != "offset 0 of {1 0} again" {
+		t.Errorf("%v", got)
+	}
+	_, err := aof.Open(r.o, nil)
+	mustBe(t, err, aof.ErrDamaged)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"ayder/aof"
 	"ayder/aof/internal/disk"
@@ -210,7 +211,7 @@ func (a *checker) segment(s *format.Segment) error {
 			return true
 		}
 		if err := found.Add(f); err != nil {
-			a.add(&aof.Damage{File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: err.Error()})
+			a.add(frameDamage(s, f, err))
 			whole = false
 		}
 		return true
@@ -242,25 +243,21 @@ func (a *checker) rewritten(s *format.Segment) error {
 	found := format.NewIndexBuilder(s)
 	err = s.ScanAll(s.Walk(f), func(f *format.Frame) error {
 		a.count(s, f)
-		return found.Add(f)
+		if err := found.Add(f); err != nil {
+			return frameDamage(s, f, err)
+		}
+		return nil
 	})
-	if errors.Is(err, aof.ErrDamaged) {
-		return a.collectAt(s, err)
-	}
 	if err != nil {
-		return err
+		return a.collect(err)
 	}
 	return a.sidecar(s, found.Segment, true)
 }
 
-// collectAt keeps damage of a segment.
-func (a *checker) collectAt(s *format.Segment, err error) error {
-	var d *aof.Damage
-	if !errors.As(err, &d) {
-		d = &aof.Damage{File: s.Path(), Index: s.First, Reason: err.Error()}
-	}
-	a.add(d)
-	return nil
+// frameDamage describes what is wrong inside a frame. A Damage says by itself that the log is damaged.
+func frameDamage(s *format.Segment, f *format.Frame, err error) *aof.Damage {
+	reason := strings.TrimPrefix(err.Error(), aof.ErrDamaged.Error()+": ")
+	return &aof.Damage{File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: reason}
 }
 
 // sidecar checks the sidecar of s against found, the same segment as it was read.
@@ -346,7 +343,7 @@ func (a *checker) count(s *format.Segment, f *format.Frame) {
 	a.r.Bytes += uint64(f.Size)
 	a.r.Sections += uint64(f.Sections)
 	if err := f.Validate(); err != nil {
-		a.add(&aof.Damage{File: s.Path(), Pos: f.Pos, Index: f.Index, Reason: err.Error()})
+		a.add(frameDamage(s, f, err))
 		return
 	}
 	if a.hole == nil && a.visit != nil {
