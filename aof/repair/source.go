@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/bits"
 
 	"ayder/aof"
 	"ayder/aof/internal/disk"
@@ -86,8 +87,11 @@ func (c *source) read(fsys aof.FS, fn func(walker *format.Walker, tolerant *disk
 	return nil
 }
 
-// findSeed looks for the seed of a file without a header: among those given, in what is left of the header, and by
-// computing it from the first frame.
+// findSeed looks for the seed of a file without a header: among those given, by computing it from the first frame, and
+// in what is left of the header.
+//
+// What has overwritten a header may be known to a client, who can then seal a frame with it inside a message. So the
+// header comes last unless the first frame confirms it, and one that was wiped does not count.
 func (c *source) findSeed(fsys aof.FS, seeds []uint64) error {
 	return c.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {
 		b, err := walker.View(0, aof.BlockBytes+record.FrameHeaderBytes)
@@ -95,6 +99,7 @@ func (c *source) findSeed(fsys aof.FS, seeds []uint64) error {
 			return err
 		}
 		h, bad := record.ReadHeader(b[aof.BlockBytes:])
+		left := binary.LittleEndian.Uint64(b[24:])
 		fits := func(seed uint64, from int64) (ok bool, err error) {
 			walker.Reset(from, seed)
 			if _, ok, err = walker.Sweep(); ok {
@@ -102,13 +107,25 @@ func (c *source) findSeed(fsys aof.FS, seeds []uint64) error {
 			}
 			return ok, err
 		}
-		for _, seed := range append(seeds, binary.LittleEndian.Uint64(b[24:])) {
+		for _, seed := range seeds {
 			if ok, err := fits(seed, aof.BlockBytes); ok || err != nil {
 				return err
 			}
 		}
-		if b, err = walker.View(aof.BlockBytes, int(h.Size)); err == nil && bad == nil {
-			_, err = fits(record.SeedOf(b), aof.BlockBytes+int64(record.AlignedSize(len(b))))
+		if bad == nil {
+			if b, err = walker.View(aof.BlockBytes, int(h.Size)); err != nil {
+				return err
+			}
+			if _, bad = record.ReadFrame(b, left); bad == nil {
+				c.Seed = left
+				return nil
+			}
+			if ok, err := fits(record.SeedOf(b), aof.BlockBytes+int64(record.AlignedSize(len(b)))); ok || err != nil {
+				return err
+			}
+		}
+		if left != bits.RotateLeft64(left, 8) { // wiping makes all bytes the same
+			_, err = fits(left, aof.BlockBytes)
 		}
 		return err
 	})
@@ -120,6 +137,7 @@ func (c *source) scan(fsys aof.FS) error {
 		if c.Rewritten() {
 			c.spans = []span{{c, c.first, c.first - 1, aof.BlockBytes, aof.BlockBytes}}
 		}
+		var found []foundFrame
 		for {
 			f, ok, err := walker.Sweep()
 			if err != nil {
@@ -129,11 +147,17 @@ func (c *source) scan(fsys aof.FS) error {
 				break
 			}
 			if f.Validate() == nil {
-				c.note(&f)
+				c.acked = max(c.acked, f.Durable)
+				found = append(found, foundFrame{f.Index, f.Pos, f.End()})
 			}
 		}
+		kept, before := inOrder(found), -1
+		for _, i := range kept {
+			c.note(found[i], i == before+1)
+			before = i
+		}
 		short := c.length < c.Size
-		c.faulty = c.noHeader || short || len(tolerant.BadBlocks) > 0
+		c.faulty = c.noHeader || short || len(tolerant.BadBlocks) > 0 || len(kept) < len(found)
 		if c.Rewritten() {
 			if t := &c.spans[len(c.spans)-1]; t.end == c.Extent.End {
 				t.last = c.Extent.Last
@@ -152,22 +176,22 @@ func (c *source) scan(fsys aof.FS) error {
 	})
 }
 
-func (c *source) note(f *format.Frame) {
-	c.acked = max(c.acked, f.Durable)
+// note adds a frame to the spans. It continues the last one only if it is next: no frame was left out in between.
+func (c *source) note(f foundFrame, next bool) {
 	if c.first == 0 {
-		c.first = f.Index
+		c.first = f.index
 	}
 	if n := len(c.spans); n > 0 {
 		t := &c.spans[n-1]
-		if f.Index <= t.last {
+		if f.index <= t.last {
 			return
 		}
-		if f.Index == t.last+1 || c.Rewritten() && f.Pos == t.end {
-			t.last, t.end = f.Index, f.End()
+		if next && (f.index == t.last+1 || c.Rewritten() && f.pos == t.end) {
+			t.last, t.end = f.index, f.end
 			return
 		}
 	}
-	c.spans = append(c.spans, span{c, f.Index, f.Index, f.Pos, f.End()})
+	c.spans = append(c.spans, span{c, f.index, f.index, f.pos, f.end})
 }
 
 // frames visits the frames of a span.

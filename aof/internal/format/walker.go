@@ -66,20 +66,39 @@ func (w *Walker) Skip(index uint64) (f Frame, ok bool, err error) {
 // Sweep returns the next valid frame of any index, and searches past damage for it.
 func (w *Walker) Sweep() (f Frame, ok bool, err error) {
 	expect := w.index + 1
-	switch f, ok, err = w.Next(0, math.MaxUint64); {
-	case err != nil, ok && (f.Pos == w.From || f.Index == expect):
+	if f, ok, err = w.Next(0, math.MaxUint64); err != nil || ok && (f.Pos == w.From || f.Index == expect) {
 		return f, ok, err
-	case !ok:
+	}
+	if next, found, err := w.stepOver(expect); found || err != nil {
+		return next, found, err
+	}
+	if !ok {
 		return w.search(1)
 	}
 	// The step to the block boundary has left indexes out. Some of them may be intact, behind a damaged one.
 	boundary := f.Pos
-	w.Pos = w.From
 	if f, ok, err = w.search(1); err != nil || ok && f.Pos < boundary {
 		return f, ok, err
 	}
 	w.Pos = w.From
 	return w.Next(0, math.MaxUint64)
+}
+
+// stepOver goes back to where the last step began and, if the damaged frame with this index still has its header,
+// returns the frame that follows it. That saves searching a payload, which holds whatever a client sent.
+func (w *Walker) stepOver(index uint64) (f Frame, ok bool, err error) {
+	from, reason, before, last := w.From, w.Reason, w.index, index
+	if from == disk.BlockBytes { // a segment may begin with any index
+		last = math.MaxUint64
+	}
+	w.Pos = from
+	if f, ok, err = w.step(index, last, false); ok {
+		f, ok, err = w.Next(f.Index+1, f.Index+1)
+	}
+	if w.From, w.Reason, w.Jumped = from, reason, ok; !ok {
+		w.Pos, w.index = from, before
+	}
+	return f, ok, err
 }
 
 func (w *Walker) step(first, last uint64, verify bool) (f Frame, ok bool, err error) {
