@@ -193,3 +193,14 @@ func TestReadsDoNotWaitForServersThatAreDown(t *testing.T) {
 		})
 	}
 }
+
+func TestSeparatorsStandForThemselves(t *testing.T) {
+	for typed, meant := range map[string]string{
+		`\t`: "\t", `|\x1f`: "|\x1f", `\xfe`: "\xfe", "\xfe": "\xfe", `\`: `\`, `\\`: `\\`, `\n`: `\n`,
+		`"\t"`: "\"\t\"",
+	} {
+		if got, _ := sent(t, "produce t --key-separator "+typed, "k"+meant+"v"); !strings.Contains(got, `"76"`) {
+			t.Errorf("%q: %s", typed, got)
+		}
+	}
+}

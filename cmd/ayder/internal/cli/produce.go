@@ -74,7 +74,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	f.BoolVar(&p.envelope, "envelope", false,
 		"every line is a message with key, headers and time, as consume -o json and kcat -J print them")
 	f.BoolVar(&p.text, "text", false, "the input is text: convert UTF-16, drop byte order marks and carriage returns")
-	f.StringVar(&p.separator, "key-separator", "", `a line's key ends at this text; \t is a tab`)
+	f.StringVar(&p.separator, "key-separator", "", `a line's key ends at this text; \t is a tab, \x1f a byte`)
 	f.IntVar(&p.batch, "batch", batchLines, "lines of one request at most")
 	f.StringVar(&p.prefix, "idempotency-prefix", "", "repeating a run with the same prefix, "+
 		"input and settings appends nothing twice, as long as the server remembers the keys (an hour)")

@@ -107,12 +107,14 @@ func numberArg(name, text string, bits int) (uint64, error) {
 	return n, nil
 }
 
-// unescape reads escapes like \t and \x1f, for characters that are hard to type. Other text stands for itself.
+var escape = regexp.MustCompile(`\\(t|x[[:xdigit:]]{2})`)
+
+// unescape reads \t and bytes like \x1f, which are hard to type. Everything else stands for itself.
 func unescape(text string) string {
-	if plain, err := strconv.Unquote(`"` + text + `"`); err == nil {
+	return escape.ReplaceAllStringFunc(text, func(e string) string {
+		plain, _ := strconv.Unquote(`"` + e + `"`)
 		return plain
-	}
-	return text
+	})
 }
 
 // flagMistake says what is wrong with a flag. For numbers and durations pflag would quote Go's parsers.
