@@ -74,6 +74,7 @@ type client struct {
 	http        *http.Client
 	notice      func(format string, args ...any) // told of repetitions
 	noticing    sync.Mutex                       // one at a time
+	looked      atomic.Pointer[time.Time]        // when preferLeader last did
 }
 
 // newClient returns a client for comma-separated server URLs; caFile may be empty.

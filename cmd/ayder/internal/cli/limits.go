@@ -16,6 +16,7 @@ const (
 	recountEvery   = time.Minute            // produce asks whether the topic has grown
 	growthEvery    = 2 * time.Second        // and so does consume --follow
 	topicEvery     = 500 * time.Millisecond // consume --follow asks whether the topic exists yet
+	leaderEvery    = 10 * time.Second       // a client that writes asks whether its server leads
 	completeWait   = 2 * time.Second        // for names to complete
 	retryDefault   = 30 * time.Second       // how long to go on trying
 	retryPauseMin  = 50 * time.Millisecond  // before the second try

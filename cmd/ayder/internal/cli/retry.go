@@ -76,6 +76,9 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 			err = take(resp)
 		}
 		if err == nil {
+			if q.writes() {
+				c.preferLeader(asked)
+			}
 			return nil
 		}
 		if isDown(err) && !q.writes() && c.failFast.Load() {
