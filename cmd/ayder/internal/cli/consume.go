@@ -180,10 +180,13 @@ func (c *consumer) eachPartition(ctx context.Context, start func(partition uint3
 
 func (c *consumer) describe(ctx context.Context) (t topic, err error) {
 	q := getCall("/broker/topics/"+segment(c.topic), nil)
-	if c.commit {
-		q.query = url.Values{"consistency": {"leader"}}
+	if !c.commit {
+		err = c.s.client.fetch(ctx, q, &t)
 	}
-	err = c.s.client.fetch(ctx, q, &t)
+	if c.commit || c.tail > 0 && t.Mode == "rocket" { // only the leader knows where a rocket topic ends
+		q.query = url.Values{"consistency": {"leader"}}
+		err = c.s.client.fetch(ctx, q, &t)
+	}
 	return t, err
 }
 

@@ -248,8 +248,10 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 	return len(lines), nil
 }
 
-// blank tells that a line makes no message.
-func (p *producer) blank(line []byte) bool { return p.json && len(bytes.TrimSpace(line)) == 0 }
+// blank tells that a line makes no message. It must cover all that the server skips, or sendPieces counts wrong.
+func (p *producer) blank(line []byte) bool {
+	return p.json && len(bytes.TrimSpace(trimMark(line))) == 0
+}
 
 func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequestEntityTooLarge }
 
