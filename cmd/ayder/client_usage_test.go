@@ -136,6 +136,11 @@ func TestClientSaysWhichEnvelopesWereStored(t *testing.T) {
 		}
 		mustBeSameLines(t, u.pipe("", "consume "+topic), c.stored)
 	}
+	out, _ := ask(t, u.addr, `{"partition":0}`+"\n"+`{"partition":1}`,
+		"produce", "none", "--envelope", "--idempotency-prefix", "p")
+	if !strings.HasSuffix(out, "nothing was appended (400 bad_ndjson)\n") {
+		t.Errorf("the first request is refused: %s", out)
+	}
 }
 
 func TestClientBeginsWhereItIsTold(t *testing.T) {

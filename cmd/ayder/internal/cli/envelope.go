@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"ayder/broker"
@@ -36,9 +37,10 @@ func (p *producer) sendEnvelopes(lines [][]byte, n int) (done int, err error) {
 		}
 		shares[partition][done] = lines[done]
 	}
+	first := slices.IndexFunc(lines, func(line []byte) bool { return !p.blank(line) })
 	for i, partition := range order {
 		failed, err := p.sendPieces(shares[partition], n, url.Values{"partition": {strconv.FormatUint(partition, 10)}})
-		if err != nil && len(order) > 1 {
+		if err != nil && len(order) > 1 && (i > 0 || failed > first) {
 			err = partlyAppended{err, done, order[:i], partition}
 		}
 		if err != nil {
