@@ -13,6 +13,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
+	"ayder/internal/textfile"
 )
 
 // linesMax limits the messages of one request.
@@ -68,7 +69,7 @@ func nextLine(b []byte) (line, rest []byte) {
 	if n := len(line); n > 0 && line[n-1] == '\r' {
 		line = line[:n-1]
 	}
-	if line = jsonscan.TrimBOM(line); jsonscan.SkipSpace(line, 0) == len(line) {
+	if line = textfile.TrimBOM(line); jsonscan.SkipSpace(line, 0) == len(line) {
 		return nil, rest
 	}
 	return line, rest
@@ -107,13 +108,13 @@ func checkLines(body []byte) (n int, err error) {
 // diagnose says what is wrong with a line. from is the body from that line on.
 func diagnose(line, from []byte) string {
 	var scanner jsonscan.Scanner
-	from = bytes.TrimLeft(jsonscan.TrimBOM(from), " \t")
+	from = bytes.TrimLeft(textfile.TrimBOM(from), " \t")
 	end := scanner.Skip(from, 0)
 	spansLines := end > 0 && bytes.IndexByte(from[:end], '\n') >= 0
 	const not = "is not one JSON value: "
 	switch {
-	case jsonscan.LooksWide(from):
-		return jsonscan.WideAdvice
+	case textfile.LooksWide(from):
+		return textfile.WideAdvice
 	case !utf8.Valid(line):
 		return "is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1"
 	case spansLines && from[0] == '[':

@@ -16,7 +16,7 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	const windows = "\uFEFF# für alle\r\none@read\r\n\r\ntwo\r\n"
 	little := inUTF16(binary.LittleEndian, windows)
 	for _, file := range []string{
-		windows, little, inUTF16(binary.BigEndian, windows),
+		windows, little, little[2:], inUTF16(binary.BigEndian, windows),
 		"# f\xfcr alle\rone@read\rtwo\r\x1a", "\uFEFFone@read\n\uFEFF# joined\ntwo",
 	} {
 		got, err := parseLines(strings.NewReader(file))
@@ -25,7 +25,7 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 		}
 	}
 	for file, cause := range map[string]string{
-		little[2:]: "UTF-16 without", little[:len(little)-1]: "half a character", windows + "a b": "line 5",
+		"a\x00\x00\x00": "UTF-32", little[:len(little)-1]: "damaged", windows + "a b": "line 5",
 	} {
 		if _, err := parseLines(strings.NewReader(file)); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%q: %v, want %q", file, err, cause)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"ayder/internal/textfile"
 )
 
 // saltBytes leaves room for a 39-byte token in one SHA-256 block (64 bytes, nine of them padding).
@@ -82,6 +84,9 @@ func Dev() *Tokens {
 	return t
 }
 
+// plainLines also drops byte order marks, which any line may have where files were joined, and DOS's end-of-file mark.
+var plainLines = strings.NewReplacer("\r\n", "\n", "\r", "\n", textfile.BOM, "", "\x1a", "")
+
 func parseLines(r io.Reader) (*Tokens, error) {
 	file, err := io.ReadAll(io.LimitReader(r, fileBytesMax+1))
 	if err != nil {
@@ -90,12 +95,12 @@ func parseLines(r io.Reader) (*Tokens, error) {
 	if len(file) > fileBytesMax {
 		return nil, fmt.Errorf("the file is longer than %d bytes", fileBytesMax)
 	}
-	text, err := decodeText(file)
+	text, err := textfile.ToUTF8(file) // code pages need nothing: all but comments is ASCII
 	if err != nil {
 		return nil, err
 	}
 	t, number := newTokens(), 0
-	for line := range bytes.Lines([]byte(text)) {
+	for line := range bytes.Lines([]byte(plainLines.Replace(string(text)))) {
 		number++
 		line = bytes.TrimSpace(line)
 		if len(line) == 0 || line[0] == '#' {

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
+	"ayder/internal/textfile"
 )
 
 // Structured reads the event that is the JSON text b.
@@ -52,9 +53,9 @@ func (r *Reader) Batch(b []byte, most int) (events []Event, err *Error) {
 
 // checkText returns the JSON text that a body is, without its byte order mark.
 func (r *Reader) checkText(b []byte) ([]byte, *Error) {
-	switch b = bytes.TrimPrefix(b, []byte("\uFEFF")); {
-	case bytes.IndexByte(b[:min(len(b), 4)], 0) >= 0: // JSON begins with an ASCII character
-		return nil, invalid(nil, "the body looks like UTF-16; save it as UTF-8")
+	switch b = textfile.TrimBOM(b); {
+	case textfile.LooksWide(b):
+		return nil, invalid(nil, "the body "+textfile.WideAdvice)
 	case !utf8.Valid(b):
 		return nil, invalid(nil, "the body is not UTF-8; save it as that, and put binary data into data_base64")
 	case !r.scanner.Valid(b):

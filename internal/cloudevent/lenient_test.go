@@ -39,7 +39,7 @@ func TestBodiesAsPeopleSaveThem(t *testing.T) {
 	}
 	for _, tt := range []struct{ body, cause string }{
 		{"\xff\xfe{\x00}\x00", "UTF-16"},
-		{"\x00{\x00}", "UTF-16"},
+		{"\x00{\x00}\x00\r\x00\n", "UTF-16"},
 		{strings.Replace(event, "é", "\xe9", 1), "UTF-8"},
 		{"[" + event + "]", "cloudevents-batch+json"},
 		{event + "\n" + event, "line 2"},

@@ -5,6 +5,7 @@ import (
 
 	"ayder/internal/invariant"
 	"ayder/internal/jsonscan"
+	"ayder/internal/textfile"
 )
 
 // JSONFormat is the format of messages that are JSON texts.
@@ -44,13 +45,13 @@ type jsonDecoder struct {
 // Decode implements Decoder.
 func (d *jsonDecoder) Decode(b []byte, dst []Value) error {
 	invariant.Spoil(d.text)
-	b = jsonscan.TrimBOM(b)
+	b = textfile.TrimBOM(b)
 	d.message, d.text = b, d.text[:0]
 	d.finds.Begin(dst)
 	i := d.value(b, jsonscan.SkipSpace(b, 0), d.root, 0)
 	if i = jsonscan.SkipSpace(b, i); i != len(b) {
-		if jsonscan.LooksWide(b) {
-			return fmt.Errorf("%w: it %s", ErrUndecodable, jsonscan.WideAdvice)
+		if textfile.LooksWide(b) {
+			return fmt.Errorf("%w: it %s", ErrUndecodable, textfile.WideAdvice)
 		}
 		return fmt.Errorf("%w: not one JSON value", ErrUndecodable)
 	}

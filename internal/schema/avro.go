@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/avro"
 
 	"ayder/internal/jsonscan"
+	"ayder/internal/textfile"
 )
 
 // avroKind is a type of the specification; strings and bytes are read alike, and so on.
@@ -121,10 +122,10 @@ func parseAvro(text []byte) (s *avroSchema, err error) {
 	if len(text) > textBytesMax {
 		return nil, errSchemaSize(len(text))
 	}
-	if jsonscan.LooksWide(text) {
+	if textfile.LooksWide(text) {
 		return nil, errWide
 	}
-	source := lenient(string(jsonscan.TrimBOM(text)))
+	source := lenient(string(textfile.TrimBOM(text)))
 	if err := checkDefaults(source); err != nil {
 		return nil, err
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/avro"
 
-	"ayder/internal/jsonscan"
 	"ayder/internal/query"
+	"ayder/internal/textfile"
 )
 
 type avroFormat struct {
@@ -220,7 +220,7 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 		}
 	}
 	var tree any
-	switch err = lib.DecodeJSON(jsonscan.TrimBOM(b), &tree, avro.TaggedUnions()); {
+	switch err = lib.DecodeJSON(textfile.TrimBOM(b), &tree, avro.TaggedUnions()); {
 	case err != nil && whole:
 		return nil, undecodable("its %d objects may lack too much of what the schema has defaults for: %v",
 			objects, err)

@@ -28,7 +28,7 @@ import (
 	_ "google.golang.org/protobuf/types/known/typepb"
 	_ "google.golang.org/protobuf/types/known/wrapperspb"
 
-	"ayder/internal/jsonscan"
+	"ayder/internal/textfile"
 )
 
 const (
@@ -68,7 +68,7 @@ func parseProto(s Schema) (p *protoSchema, err error) {
 
 // compileProtoText compiles a .proto file.
 func compileProtoText(text string) ([]*descriptorpb.FileDescriptorProto, error) {
-	if jsonscan.LooksWide([]byte(text)) {
+	if textfile.LooksWide([]byte(text)) {
 		return nil, errWide
 	}
 	if !strings.Contains(text, "\n") { // or the first comment would swallow the rest

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"ayder/internal/jsonscan"
 	"ayder/internal/query"
+	"ayder/internal/textfile"
 )
 
 type protoFormat struct {
@@ -232,7 +232,7 @@ func (d *protoDecoder) fromJSON(p protoProgram, b []byte) (_ protoreflect.Messag
 	options := protojson.UnmarshalOptions{
 		AllowPartial: true, DiscardUnknown: true, RecursionLimit: depthMax, Resolver: p.types,
 	}
-	if err := options.Unmarshal(renamed(jsonscan.TrimBOM(b), p.table, d.aliases), m); err != nil {
+	if err := options.Unmarshal(renamed(textfile.TrimBOM(b), p.table, d.aliases), m); err != nil {
 		return nil, undecodable("%v", err)
 	}
 	return m, nil

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"ayder/internal/jsonscan"
 	"ayder/internal/query"
+	"ayder/internal/textfile"
 )
 
 // The types of schemas, as requests and registrations name them.
@@ -101,7 +101,7 @@ type schemas struct {
 // foreign tells that the ids in messages are not to be looked up here, where they would name unrelated schemas.
 func (s schemas) foreign() bool { return s.inline != nil && s.registered == nil }
 
-var errWide = errors.New("the schema " + jsonscan.WideAdvice)
+var errWide = errors.New("the schema " + textfile.WideAdvice)
 
 func errSchemaSize(size int) error {
 	return fmt.Errorf("the schema has %d bytes; the limit is %d, and no setting changes that", size, textBytesMax)

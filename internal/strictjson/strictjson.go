@@ -21,6 +21,7 @@ import (
 	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
+	"ayder/internal/textfile"
 )
 
 // Decode reads body, one JSON object, into the struct that into points to. The result shares no memory with body.
@@ -41,14 +42,14 @@ type Options struct {
 // Decode is the package's Decode with these options.
 func (o Options) Decode(body []byte, into any) error {
 	d := decoder{Options: o}
-	body = jsonscan.TrimBOM(body)
+	body = textfile.TrimBOM(body)
 	text := bytes.TrimSpace(body)
 	var problem string
 	switch {
 	case len(body) == 0:
 		problem = "is empty"
-	case jsonscan.LooksWide(body):
-		problem = jsonscan.WideAdvice
+	case textfile.LooksWide(body):
+		problem = textfile.WideAdvice
 	case !utf8.Valid(body):
 		problem = "is not UTF-8"
 	case !d.scan.Valid(body):

@@ -17,7 +17,7 @@ var arrows = map[string][]string{
 		"internal/...", "cmd/ayder/...",
 	},
 	"cmd/ayder/internal/cli": {
-		"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "aof",
+		"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "internal/textfile", "aof",
 		"broker", // for the partition of a key
 	},
 	"cmd/ayder/internal/backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
@@ -25,7 +25,7 @@ var arrows = map[string][]string{
 	// Reads each limit and default from the package that enforces it.
 	"cmd/ayder/internal/config": {
 		"aof", "api", "engine", "httpparse", "netpoll", "raftlog", "internal/auth", "internal/record",
-		"internal/units", "cmd/ayder/internal/manual",
+		"internal/units", "internal/textfile", "cmd/ayder/internal/manual",
 	},
 	// The HTTP face. It writes only through the broker.
 	"api": {
@@ -37,7 +37,7 @@ var arrows = map[string][]string{
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
 	},
 	"api/page":   {"broker", "broker/eval", "internal/cloudevent", "internal/jsonscan", "internal/record"},
-	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record"},
+	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile"},
 	"api/proxy":  {"api/wire", "httpparse"},
 	"api/wire":   {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// What every face asks for; knows no HTTP.
@@ -72,15 +72,16 @@ var arrows = map[string][]string{
 	"internal/mailbox":     {},
 	"internal/timing":      {},
 	"internal/metrics":     {"internal/timing"}, // renders its snapshots
-	"internal/auth":        {"internal/units"},
+	"internal/auth":        {"internal/units", "internal/textfile"},
 	"internal/certs/...":   {"internal/certs/..."},
+	"internal/textfile":    {},
 	"internal/units":       {},
 	"internal/console":     {},
 	"internal/jsonscan":    {},
-	"internal/cloudevent":  {"internal/jsonscan", "internal/record"}, // events in and out of messages
-	"internal/strictjson":  {"internal/jsonscan"},
-	"internal/query":       {"internal/jsonscan", "internal/strictjson"}, // records in, rows out
-	"internal/schema":      {"internal/query", "internal/jsonscan"},      // decodes messages for it
+	"internal/cloudevent":  {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
+	"internal/strictjson":  {"internal/jsonscan", "internal/textfile"},
+	"internal/query":       {"internal/jsonscan", "internal/strictjson", "internal/textfile"}, // records in, rows out
+	"internal/schema":      {"internal/query", "internal/jsonscan", "internal/textfile"},      // decodes its input
 	"internal/invariant":   {},
 	"internal/testkit/...": {},      // for tests and tools: real servers, a simulated network, slow disks
 	"aof/aoftest":          {"aof"}, // for tests: an aof.FS in memory

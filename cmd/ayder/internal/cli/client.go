@@ -19,6 +19,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"ayder/internal/textfile"
 )
 
 // call is one request.
@@ -102,7 +104,7 @@ func newClient(servers, token, caFile string, retry time.Duration, notice func(s
 			return nil, usagef("--ca: %v", err)
 		}
 		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(trimMark(pem)) {
+		if !pool.AppendCertsFromPEM(textfile.TrimBOM(pem)) {
 			return nil, usagef("--ca %s holds no certificate in PEM format", caFile)
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}

@@ -10,6 +10,8 @@ import (
 	"io"
 	"sync/atomic"
 	"unicode/utf8"
+
+	"ayder/internal/textfile"
 )
 
 // lineSource reads lines and hands them out. It has one reader and one taker.
@@ -42,7 +44,7 @@ func (s *lineSource) read(inputs func(use func(name string, r io.Reader) error) 
 
 func (s *lineSource) readOne(name string, r io.Reader) (err error) {
 	if s.text {
-		if r, err = textReader(r); err != nil {
+		if r, err = textfile.NewReader(r); err != nil {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
 	}
@@ -60,7 +62,7 @@ func (s *lineSource) readOne(name string, r io.Reader) (err error) {
 	number := 1
 	for ; scanner.Scan(); number++ {
 		line := scanner.Bytes()
-		plain := trimMark(bytes.TrimSuffix(line, []byte("\r"))) // where files were joined, any line may have a mark
+		plain := textfile.TrimBOM(bytes.TrimSuffix(line, []byte("\r"))) // in joined files, any line may have a mark
 		switch {
 		case s.text && !utf8.Valid(plain):
 			return notUTF8(name, number)
@@ -68,7 +70,7 @@ func (s *lineSource) readOne(name string, r io.Reader) (err error) {
 			return fmt.Errorf(`%s has lines that end with a carriage return alone; tr '\r' '\n' converts them`, name)
 		case s.text:
 			line = plain
-		case number == 1 && (len(plain) < len(line) || utf16Order(line) != nil):
+		case number == 1 && (len(plain) < len(line) || textfile.LooksWide(line)):
 			s.windows.Store(true)
 		}
 		select {

@@ -21,6 +21,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/textfile"
 )
 
 var produceCommands = []command{
@@ -250,7 +252,7 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 
 // blank tells that a line makes no message. It must cover all that the server skips, or sendPieces counts wrong.
 func (p *producer) blank(line []byte) bool {
-	return p.json && len(bytes.TrimSpace(trimMark(line))) == 0
+	return p.json && len(bytes.TrimSpace(textfile.TrimBOM(line))) == 0
 }
 
 func tooLarge(err error) bool { return refusal(err).Status == http.StatusRequestEntityTooLarge }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ayder/internal/textfile"
 )
 
 var (
@@ -20,11 +22,9 @@ var (
 	portVariables = []string{"RF_HTTP_PORT", "AYDER_HTTP_PORT", "PORT"}
 )
 
-// byteOrderMark sticks to the first name of an environment file if the program that reads the file does not know it.
-const byteOrderMark = "\uFEFF"
-
+// lookup also finds the first variable of an environment file whose byte order mark has stuck to its name.
 func lookup(env func(string) string, name string) string {
-	return cmp.Or(env(name), env(byteOrderMark+name))
+	return cmp.Or(env(name), env(textfile.BOM+name))
 }
 
 // takeFallbackPort uses the first of portVariables that is a port. Other values are no error, since they may be meant
@@ -59,7 +59,7 @@ func Unused(environ []string) (links, warnings []string) {
 		}
 	}
 	for _, pair := range environ {
-		switch name, text, _ := strings.Cut(strings.TrimPrefix(pair, byteOrderMark), "="); {
+		switch name, text, _ := strings.Cut(strings.TrimPrefix(pair, textfile.BOM), "="); {
 		case !strings.HasPrefix(name, "AYDER_") && !strings.HasPrefix(name, "RF_"):
 		case isServiceLink(name, text):
 			links = append(links, name)

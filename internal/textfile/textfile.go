@@ -1,11 +1,15 @@
-package jsonscan
+// Package textfile reads text as Windows programs save it: with a byte order mark, or in UTF-16.
+package textfile
 
 import "bytes"
 
-// TrimBOM removes the byte order mark that Windows programs put before UTF-8.
+// BOM is the byte order mark in UTF-8.
+const BOM = "\uFEFF"
+
+// TrimBOM removes a leading BOM.
 func TrimBOM(b []byte) []byte {
-	if len(b) >= 3 && string(b[:3]) == "\uFEFF" {
-		return b[3:]
+	if len(b) >= len(BOM) && string(b[:len(BOM)]) == BOM {
+		return b[len(BOM):]
 	}
 	return b
 }
