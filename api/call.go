@@ -65,8 +65,7 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 		s.write(body)
 		s.end()
 	case err != nil:
-		l.decode(x.exchange)
-		l.refuse(x.exchange, err)
+		l.refuseKept(x, err)
 	case response.Headroom > 0:
 		l.finishInPlace(x.conn, &x.meta, &r, response.Body)
 	case commitNs > 0:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/engine"
@@ -298,8 +299,8 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		ok = string(v) == "leader"
 	case pExpected:
 		a.expected, ok = parseUint(v, 1<<63-1)
-	case pKeepHeaders: // never the token: every reader of the topic would have it
-		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax && !listHas(v, []byte("authorization"))
+	case pKeepHeaders:
+		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax && mayKeepHeaders(v)
 	case pEnvelope:
 		a.envelope, ok = parseBool(v)
 	case pOffset:
@@ -348,6 +349,16 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax
 	}
 	return ok
+}
+
+// mayKeepHeaders refuses the token, which every reader of the topic would get, and what a follower does not pass on.
+func mayKeepHeaders(list []byte) bool {
+	for name := range bytes.SplitSeq(list, []byte(",")) {
+		if name = bytes.TrimSpace(name); httpparse.EqualFold(name, "authorization") || proxy.IsHopField(name) {
+			return false
+		}
+	}
+	return true
 }
 
 // putCursorOf takes the cursor of a.partition.

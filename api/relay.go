@@ -91,12 +91,18 @@ func (r *relay) begin(l *loop) {
 // what became of the request.
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
-	to, _ := l.server.leaderOf(r.x.exchange)
-	if r.deposed && to != r.to || r.waits && l.draining {
+	replaced := r.replaced(l)
+	if r.deposed && replaced || r.waits && l.draining {
 		r.cancel()
 	}
-	r.deposed = to != r.to
+	r.deposed = replaced
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
+}
+
+// replaced tells that the node which the request was meant for does not lead any more.
+func (r *relay) replaced(l *loop) bool {
+	to, _ := l.server.leaderOf(r.x.exchange)
+	return to != r.to
 }
 
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
@@ -112,8 +118,10 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	case r.streaming: // without the last chunk, so that the client sees it break off
 		s.close(l)
 		x.conn.net.CloseWhenSent()
+	case errors.Is(err, proxy.ErrNotSent) && r.replaced(l):
+		l.rerun(x)
 	case err != nil:
-		l.finishError(x.conn, &x.meta, r.failure(l, err))
+		l.refuseKept(x, r.failure(l, err))
 	case a.Status == wire.ErrRedirect.Status: // that node has done nothing
 		if x.declined++; x.declined == relayDeclineMax {
 			err = problem.NoLeader

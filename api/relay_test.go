@@ -239,3 +239,77 @@ func TestAnElectedNodeHoldsWrites(t *testing.T) {
 		}
 	}
 }
+
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
+
+// Connecting to a dead machine takes longer than an election. A redirect would then cost many clients their token.
+func TestRelayToTheLeaderElectedMeanwhile(t *testing.T) {
+	leader := newLeader(t, "auto", 1)
+	var follower atomic.Pointer[clusterFixture]
+	f := newClusterFixture(t, "auto", func(o *settings) {
+		elect := onWrite(func() { follower.Load().believeIn(leader.addr) }) // when the failure is logged
+		o.Proxy = proxy.New(proxy.Options{ConnsMax: 4, Logger: slog.New(slog.NewTextHandler(elect, nil))})
+	})
+	follower.Store(f)
+	f.believeIn("127.0.0.1") // without a port, so no connection is made
+	c, r := f.dial()
+	fmt.Fprint(c, post(relayedWrite, "a"))
+	expect(t, r, `200 "offset":0`)
+}
+
+func TestAnEventSourceOutlastsALeaderThatFailsLate(t *testing.T) {
+	t.Parallel()
+	unsure := newLeader(t, "auto", 1)
+	unsure.cluster.set(func(c *fakeCluster) { c.leased, c.refusal = false, raftlog.ErrNotLeader })
+	dies := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	for name, f := range map[string]*clusterFixture{
+		"dies":       newForwarder(t, "auto", scriptedLeader(t, dies)),
+		"is deposed": newForwarder(t, "auto", newClusterFixture(t, "auto").addr),
+		"is unsure":  unsure,
+	} {
+		if s := f.tryFollow(relayedRead, wire.EventsType, "Last-Event-ID", "0"); s.resp.StatusCode != 200 {
+			t.Errorf("the leader %s: %s", name, s.resp.Status)
+		}
+	}
+}
+
+func TestRelayEndsBehindAHeartbeat(t *testing.T) {
+	leader := newLeader(t, "auto", 1)
+	f := newForwarder(t, "auto", leader.addr)
+	lines := f.follow(relayedRead, wire.LinesType)
+	leader.eachStream(func(s *stream) { s.heartbeat(s.conn.loop) })
+	if b, err := lines.r.Peek(1); string(b) != " " {
+		t.Fatalf("%q, %v", b, err)
+	}
+	f.eachStream((*stream).end)
+	lines.ended("stream_ended")
+}
+
+func TestRelayOfTicketsAndChosenHeaders(t *testing.T) {
+	leader := newLeader(t, "auto", 1, func(o *settings) { o.LikeC = true })
+	f := newForwarder(t, "auto", leader.addr)
+	hook := f.ticket("dev", `{"method":"POST","url":"`+relayedWrite+`&keep_headers=x-event"}`)
+	c, r := f.dial()
+	fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: x\r\nX-Event: push\r\nAuthorization: its own\r\n\r\n", hook)
+	fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", f.ticket("reader", `{"url":"`+relayedRead+`"}`))
+	expect(t, r, `200 "offset":0`, `200 "headers":{"X-Event":"push"}`)
+
+	for value, want := range map[string]int{"off": 404, "on": 200} {
+		if got, _, _ := f.rawNoFollow("GET", "/kv/n/k?consistency=leader", "", "Ayder-Compat", value); got != want {
+			t.Errorf("Ayder-Compat: %s: %d", value, got)
+		}
+	}
+	fmt.Fprint(c, post(relayedWrite+"&keep_headers=a,Host", "")) // the leader would store its own address
+	expect(t, r, "400 keep_headers")
+}
+
+func TestRelayOfHeadKeepsTheLength(t *testing.T) {
+	f := newForwarder(t, "auto", newLeader(t, "auto", 1).addr)
+	const path = "/cloudevents/t?partition=0&consistency=leader"
+	_, body, _ := f.rawNoFollow("GET", path, "")
+	if _, _, h := f.rawNoFollow("HEAD", path, ""); h.Get("Content-Length") != fmt.Sprint(len(body)) {
+		t.Errorf("%q has the length %s", body, h.Get("Content-Length"))
+	}
+}

@@ -39,10 +39,16 @@ func (l *loop) rerun(x kept) { l.serve(x.exchange) }
 // rerunUnless reruns x, or answers it with the error that ended its wait.
 func (l *loop) rerunUnless(x kept, err error) {
 	if err != nil {
-		l.finishError(x.conn, &x.meta, err)
+		l.refuseKept(x, err)
 		return
 	}
 	l.rerun(x)
+}
+
+// refuseKept is refuse for a request that is not being run.
+func (l *loop) refuseKept(x kept, err error) {
+	l.decode(x.exchange)
+	l.refuse(x.exchange, err)
 }
 
 // forward reruns x on another loop. The answer comes back by itself.

@@ -124,17 +124,14 @@ func (s *stream) write(p []byte) {
 		b = append(b, '\r', '\n')
 	}
 	s.given += uint64(len(b) - before)
-	s.wroteAt, s.padded = s.conn.loop.net.Now(), false
+	s.wroteAt, s.padded = s.conn.loop.net.Now(), p[len(p)-1] == ' '
 	s.conn.net.SetBuffer(b)
 	s.conn.loop.noteUnread(s.conn, len(p))
 }
 
 // pad sends a space, which becomes part of the next line. JSON parsers skip it, whereas an empty line is an error to
 // most readers of lines, and any value would be taken for a message.
-func (s *stream) pad() {
-	s.write(padding)
-	s.padded = true
-}
+func (s *stream) pad() { s.write(padding) }
 
 // chunkBytesMax is what a chunk has besides its data.
 const chunkBytesMax = len("ffffffff\r\n\r\n")

@@ -28,14 +28,18 @@ var hopFields = []string{
 	"content-length", "expect", "ayder-forward",
 }
 
+// IsHopField tells that the leader would not see this field as the client sent it.
+func IsHopField(name []byte) bool {
+	return slices.ContainsFunc(hopFields, func(hop string) bool { return httpparse.EqualFold(name, hop) })
+}
+
 // NewRequest copies the head and keeps body. inflated says that body has lost its Content-Encoding.
 func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool) *Request {
 	head := fmt.Appendf(make([]byte, 0, r.HeadSize+64),
 		"%s %s HTTP/1.1\r\nHost: %s\r\nAyder-Forward: 0\r\nContent-Length: %d\r\n",
 		r.MethodText, r.Target, to.Addr, len(body))
 	for _, f := range r.Fields {
-		is := func(name string) bool { return httpparse.EqualFold(f.Name, name) }
-		if slices.ContainsFunc(hopFields, is) || inflated && is("content-encoding") {
+		if IsHopField(f.Name) || inflated && httpparse.EqualFold(f.Name, "content-encoding") {
 			continue
 		}
 		head = fmt.Appendf(head, "%s: %s\r\n", f.Name, f.Value)
@@ -48,7 +52,7 @@ type Answer struct {
 	Status      int
 	ContentType string
 	Header      string // further lines, each with CRLF
-	Body        []byte // after HEAD, zeros of the body's length
+	Body        []byte // after HEAD, only its length counts
 	Stream      bool
 }
 

@@ -5,6 +5,7 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -96,7 +97,10 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if !held.resize(size) && !r.Write {
 		return nil, ErrFull
 	}
-	if a.Body = make([]byte, size); r.method != http.MethodHead {
+	if r.method == http.MethodHead {
+		a.Body = bytes.Repeat([]byte("\n"), size) // so that no final newline is added to the length
+	} else {
+		a.Body = make([]byte, size)
 		_, err = io.ReadFull(response.Body, a.Body)
 	}
 	reusable = err == nil && writeErr == nil && !response.Close
