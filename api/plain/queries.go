@@ -7,23 +7,17 @@ import (
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/eval"
-	"ayder/broker/problem"
 	"ayder/netpoll"
 )
 
 const (
-	textBytesMax   = 1 << 20 // of a body with a query or a schema
-	textBytesSmall = 4 << 10 // a larger one waits for its turn to be parsed
+	textBytesSmall = 4 << 10 // a larger query or schema waits for its turn to be parsed
 	headroomBytes  = 1 << 10
 )
 
 // parseText runs parse on a body with a query or a schema, which may take much memory.
 func (r *Request) parseText(parse func() error) error {
-	switch n := len(r.Body); {
-	case n > textBytesMax:
-		return problem.TooLarge.With(
-			"the body has %d bytes; this call takes at most %d, and no setting changes that", n, textBytesMax)
-	case n > textBytesSmall:
+	if len(r.Body) > textBytesSmall {
 		return r.Offload(func(broker.Reader) error { return parse() })
 	}
 	return parse()

@@ -10,6 +10,7 @@ import (
 // Limits of requests.
 const (
 	CommandBytesMax = 64 << 10 // the body of a call that carries no message, query or schema
+	TextBytesMax    = 1 << 20  // a body with a query or a schema
 	KeyBytesMax     = 64 << 10 // of a message's key
 	HeadersMax      = 32       // of one message
 	TimeoutMsMax    = 600_000

@@ -1,0 +1,20 @@
+package api
+
+import (
+	"strings"
+	"testing"
+)
+
+// Calls that ignore their body, some of which need no token, must not get a copy of a large one either.
+func TestNoPlainCallKeepsALargeBody(t *testing.T) {
+	f := newFixture(t, "auto")
+	body := strings.Repeat(" ", textBytesMax+1)
+	eachRoute(func(r *route, path, _ string) {
+		if !r.is(plainLane) {
+			return
+		}
+		if status, _, _ := f.raw(r.method.String(), path, body); status != 413 {
+			t.Fatalf("%s %s: %d", r.method, path, status)
+		}
+	})
+}
