@@ -101,7 +101,7 @@ func (n *node) add(m httpparse.Method, r *route) {
 // find walks the path. vars are the segments that stood for a {variable}, undecoded.
 //
 // It skips a slash too many, but not where a variable belongs: a script whose variable is empty must get an error and
-// not another call.
+// not another call. Only at the end of a path that is a call by itself are the two the same: /broker/topics/ lists.
 func find(path []byte, vars *[pathVarsMax][]byte) (n *node, nvars int) {
 	if len(path) == 0 || path[0] != '/' {
 		return nil, 0

@@ -24,14 +24,16 @@ func (r *route) takesTickets() bool {
 	return r.role == auth.Read && r.method == httpparse.GET || r.role == auth.Write && r.is(pipelined)
 }
 
-// splitTicket takes the ticket off the query. It is the last parameter, and signs all before it.
+// splitTicket takes the ticket off the query. It signs all before it, and anything after it makes it invalid.
 func (x *exchange) splitTicket() (query, ticket []byte) {
-	query = x.req.Query
-	last := bytes.LastIndexByte(query, '&')
-	if ticket, has := bytes.CutPrefix(query[last+1:], []byte("ticket=")); has && x.route.takesTickets() {
-		return query[:max(last, 0)], ticket
+	if !x.route.takesTickets() {
+		return x.req.Query, nil
 	}
-	return query, nil
+	if ticket, alone := bytes.CutPrefix(x.req.Query, []byte("ticket=")); alone {
+		return nil, ticket
+	}
+	query, ticket, _ = bytes.Cut(x.req.Query, []byte("&ticket="))
+	return query, ticket
 }
 
 // signed is what a ticket for x covers.

@@ -119,3 +119,11 @@ func TestWebhooksKeepChosenHeaders(t *testing.T) {
 		t.Error(status, m)
 	}
 }
+
+func TestAParameterBehindATicketIsNamedAsTheCause(t *testing.T) {
+	f := newFixture(t, "auto")
+	url := f.ticket("dev", `{"url":"/kv/a/k"}`) + "&raw=1"
+	if _, text, _ := f.raw("GET", url, "", "Authorization", ""); !bytes.Contains(text, []byte("this method and URL")) {
+		t.Errorf("%s", text)
+	}
+}
