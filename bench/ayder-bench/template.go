@@ -67,6 +67,9 @@ func newTemplate(c *config, method, target string, body []byte) template {
 	if c.token != "" {
 		fmt.Fprintf(&b, "Authorization: Bearer %s\r\n", c.token)
 	}
+	if len(c.nodes) > 1 { // a write to a deposed leader counts as an error, not as a slow write
+		b.WriteString("Ayder-Forward: 0\r\n")
+	}
 	if method != "GET" {
 		fmt.Fprintf(&b, "Content-Length: %s\r\n", strconv.Itoa(len(body)))
 	}
