@@ -17,6 +17,7 @@ type merge struct {
 	topic      uint32
 	partitions uint32 // of the topic, at the last run
 	positions  []position
+	atCommits  bool // reading begins at what the group has committed
 }
 
 // consumeTopic answers with a page of all partitions' messages, and one cursor to go on with.
@@ -35,18 +36,15 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 		if err != nil {
 			return reply{}, err
 		}
-		group := a.group
-		if a.has(pCursor | pOffset | pSince) {
-			group = nil
-		}
-		if x.waited.merge = (&merge{topic: t.ID(), positions: list}); l.askOwners(x, group, list) {
+		x.waited.merge = &merge{topic: t.ID(), positions: list, atCommits: !a.has(pCursor | pOffset | pSince)}
+		if l.askOwners(x, a.group, list) { // which also keeps the group from expiring
 			return reply{later: true}, nil
 		}
 	}
 	m := x.waited.merge
 	m.partitions = t.Partitions()
 	for n := uint32(len(m.positions)); n < m.partitions; n++ { // the topic has grown
-		m.positions = append(m.positions, position{stream: t.Partition(n).Stream()})
+		m.positions = append(m.positions, position{stream: t.Partition(n).Stream(), exact: a.has(pCursor)})
 	}
 	if lost, err := m.refresh(l, x, t); err != nil {
 		return reply{}, err
@@ -113,7 +111,10 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 		if p.exact && (p.first < st.Floor || p.first > max(st.Next, p.assigned) && !x.Follower) {
 			p.first, lost = st.Floor, at
 		}
-		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, p.committed, st.Floor)), st.Next
+		if m.atCommits {
+			p.first = max(p.first, p.committed)
+		}
+		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, st.Floor)), st.Next
 	}
 	return lost, nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -137,6 +138,43 @@ func TestWholeTopicBeginsWhereAsked(t *testing.T) {
 		f.create(3)
 		f.refused("GET", wholeTopic+"cursor="+p.Cursor, "").want(t, "anew", 410, "cursor_gone", "another topic")
 	})
+}
+
+func TestWholeTopicReportsLossInANewPartition(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	cursor := "cursor=" + f.topicPage("").Cursor
+	f.call("POST", "/broker/topics/t/partitions", `{"partitions":2}`)
+	f.put(1, "a", "b")
+	f.call("POST", "/broker/delete-before", `{"topic":"t","partition":1,"before_offset":1}`)
+	status, m := f.call("GET", wholeTopic+cursor, "")
+	if status != 410 {
+		t.Fatal(status, m)
+	}
+	f.wantTopic(fmt.Sprint("cursor=", m["earliest_cursor"]), "b")
+}
+
+func TestWholeTopicKeepsItsGroupAlive(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 1 })
+	f.create(1)
+	cursor := "cursor=" + f.topicPage("").Cursor
+	f.put(0, "a")
+	f.answersWith(commitOfG("", 1), 200, "")
+	l, ages := f.server.loops[0], make(chan uint32, 1)
+	ageThenTick := func() uint32 {
+		l.net.Post(func() {
+			age := maps.Collect(l.engine.Topic([]byte("t")).Partition(0).GroupAges)["g"]
+			l.broker.Shard().TickGroups()
+			ages <- age.Unused
+		})
+		return <-ages
+	}
+	ageThenTick()
+	for _, query := range []string{cursor, "offset=-1", "from_ts_ms=1"} {
+		if f.wantTopic(query, "a"); ageThenTick() != 0 {
+			t.Errorf("%s did not count as a use", query)
+		}
+	}
 }
 
 func TestWholeTopicWaits(t *testing.T) {
