@@ -58,7 +58,6 @@ const (
 	pDedupe
 
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
-	readTimeouts  = pTimeout | pReadTimeout
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
 		pKeepHeaders
@@ -67,7 +66,7 @@ const (
 		pConsistency | pTypes | pSkipTypes
 	cloudParams   = pPartition | pKey | pIdem | pTimeout | pTiming | pConcern | pDedupe
 	cloudReading  = pPartition | pOffset | pLimit | pMaxBytes | pConsistency | pWait | pSince
-	consumeParams = pOffset | pLimit | pMaxBytes | pEncoding | pConsistency | pWait | pSince
+	consumeParams = pOffset | pLimit | pMaxBytes | pEncoding | pConsistency | pWait | pSince | pTimeout | pReadTimeout
 )
 
 // start says where a consumer begins.

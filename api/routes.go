@@ -23,7 +23,7 @@ func dataRoutes() []route {
 	return []route{
 		hot("POST /broker/topics/{topic}/produce", produce, write, leader, produceParams, gzipped, pipelined),
 		hot("POST /broker/topics/{topic}/produce-ndjson", produceNDJSON, write, leader, lineParams, gzipped, pipelined),
-		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams|readTimeouts),
+		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, linearizable, consumeParams),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, linearizable, consumeParams|pCursor),
 		hot("POST /broker/commit", commitOffset, read, leader, pTimeout, pipelined),
 		hot("POST /broker/groups/{group}/heartbeat", heartbeat, read, coordinated, 0),

@@ -87,12 +87,14 @@ paths:
         - $ref: '#/components/parameters/topic'
         - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
         - {name: cursor, in: query, description: 'of the page before; it overrides `offset` and `from_ts_ms`', schema: {type: string}}
-        - {name: offset, in: query, description: "`0` is `earliest`; omitted, the group's committed offsets, else the floors", schema: {enum: [earliest, latest, '0']}}
+        - {name: offset, in: query, description: "`0` and `-1` are `earliest`; omitted, the group's committed offsets, else the floors", schema: {enum: [earliest, latest, '0', '-1']}}
         - {name: from_ts_ms, in: query, description: begin each partition with its first message whose ts_ms is at least this, schema: {type: integer, minimum: 0}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of `messages`; one is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: wait_ms, in: query, description: 'if no partition has a message yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/linearizable_timeout_ms'
+        - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/TopicPage'}}}}
@@ -131,8 +133,8 @@ paths:
           schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
         - {name: limit, in: query, description: a page has at most 1000; a stream without it does not end, schema: {type: integer, minimum: 1, default: 100}}
         - {name: max_bytes, in: query, description: 'largest size of the answer; one message is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: linearizable_timeout_ms, in: query, description: 'how long a leader may wait to confirm that it is up to date; then 503. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
-        - {name: timeout_ms, in: query, description: 'the same, if that is omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
+        - $ref: '#/components/parameters/linearizable_timeout_ms'
+        - $ref: '#/components/parameters/read_timeout_ms'
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
         - {name: from_ts_ms, in: query, description: 'begin with the first message, in the order of offsets, whose ts_ms is at least this; later ones may be older. Searched from offset on; without one from the floor', schema: {type: integer, minimum: 0}}
         - {name: wait_ms, in: query, description: 'if there is no message yet, wait so long for one; then the page is empty', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
@@ -1339,6 +1341,8 @@ components:
     kv_key: {name: key, in: path, required: true, description: percent-encoded bytes, schema: {type: string, minLength: 1, maxLength: 1024}}
     group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
+    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long a leader may wait to confirm that it is up to date; then 503. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
+    read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
     partition: {name: partition, in: query, description: 'omitted: hash of `key`, else of `idempotency_key`, else partitions take turns (one per group commit)', schema: {type: integer, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
     if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or with `*` exist; else 412 `precondition_failed` with `current`', schema: {type: string}}
