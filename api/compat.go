@@ -33,6 +33,7 @@ func compileLikeC(routes []route) []cRoute {
 		case "/broker/consume/{topic}/{group}/{partition}":
 			c.handler = consumeLikeC
 		case "/kv/{ns}/{key...}", "/kv/{ns}/{key...}/meta":
+			c.handler = kvLikeC(c.handler)
 			c.softErrors = map[string]string{
 				problem.UnknownKey.Code: "not_found", problem.CASMismatch.Code: "cas_mismatch",
 				problem.TooLarge.Code: "payload_too_large",
@@ -59,6 +60,16 @@ func errorLikeC(e *wire.Error, m *meta) *wire.Error {
 		return e
 	}
 	return &wire.Error{Status: 200, Code: code, Message: e.Message, Fields: e.Fields}
+}
+
+// kvLikeC keeps the status of errors where nothing else tells them from a value.
+func kvLikeC(h handler) handler {
+	return func(l *loop, x *exchange) (reply, error) {
+		if x.args.raw || x.flags&isHead != 0 {
+			x.flags &^= likeC
+		}
+		return h(l, x)
+	}
 }
 
 func healthLikeC(l *loop, _ *exchange) (reply, error) {
