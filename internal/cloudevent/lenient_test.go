@@ -39,7 +39,8 @@ func TestBodiesAsPeopleSaveThem(t *testing.T) {
 	}
 	for _, tt := range []struct{ body, cause string }{
 		{"\xff\xfe{\x00}\x00", "UTF-16"},
-		{"\x00{\x00}\x00\r\x00\n", "UTF-16"},
+		{"\x00{\x00\"\x00i\x00d", "UTF-16"},
+		{"\x1f\x8b\x08\x00\x00\x00\x00\x00", "binary data"}, // gzip
 		{strings.Replace(event, "é", "\xe9", 1), "UTF-8"},
 		{"[" + event + "]", "cloudevents-batch+json"},
 		{event + "\n" + event, "line 2"},
