@@ -79,6 +79,7 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/consume/t/g/0?offset=0&limit=3", "", "Accept: application/x-ndjson"},
 	{304, "GET", "/broker/consume/t/g/0?offset=0&limit=1", "", "If-None-Match: *"},
 	{200, "GET", "/broker/consume/t/g?offset=earliest&limit=9&max_bytes=9999&encoding=b64&consistency=leader", "", ""},
+	{200, "GET", "/broker/consume/t/g?offset=-1&timeout_ms=1&linearizable_timeout_ms=1", "", ""},
 	{200, "GET", "/broker/consume/t/g?from_ts_ms=1&wait_ms=1&cursor=AgIDAA", "", ""},
 	{400, "GET", "/broker/consume/t/g?cursor=x", "", ""},
 	{416, "GET", "/broker/consume/t/g/0?offset=999", "", ""},
