@@ -50,6 +50,8 @@ type Options struct {
 	// Restart starts the program over after the log's files were replaced (install.go); it does not return unless it
 	// fails. Nil: such an install is refused.
 	Restart func() error
+	// UnusedGroups is this node's answer to UnusedElsewhere. Any goroutine calls it. Nil: it gives none.
+	UnusedGroups func() []string
 	// Fatal is called when the node must not go on: its disk failed or hangs. Nil: panic.
 	Fatal func(error)
 

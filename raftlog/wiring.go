@@ -27,6 +27,7 @@ func (n *Node) newWiring() *wiring {
 		Shortage: o.Log.Shortage, OnShortage: n.space.observe, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
 		Bulk: n.bulk, Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 	}
+	w.transport.Bulk = withUnusedGroups(o.UnusedGroups, w.transport.Bulk)
 	if o.rewire != nil {
 		o.rewire(n, w)
 	} else if defaultRewire != nil {

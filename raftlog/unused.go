@@ -1,0 +1,57 @@
+package raftlog
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/raft"
+)
+
+// unusedGroupsName is pulled like a file, and holds Options.UnusedGroups, one per line. An older version refuses it.
+const unusedGroupsName = "unused-groups"
+
+type bulkOpener = func(peer hello, name string, offset int64) (io.ReadCloser, int64, error)
+
+// withUnusedGroups serves that list besides files.
+func withUnusedGroups(unused func() []string, files bulkOpener) bulkOpener {
+	return func(peer hello, name string, offset int64) (io.ReadCloser, int64, error) {
+		if name != unusedGroupsName || offset != 0 || unused == nil {
+			return files(peer, name, offset)
+		}
+		list := strings.NewReader(strings.Join(unused(), "\n"))
+		return io.NopCloser(list), list.Size(), nil
+	}
+}
+
+// UnusedElsewhere cuts groups down to those that every other member of n's cluster lists as unused. It fails unless
+// all of them answer.
+func UnusedElsewhere(ctx context.Context, n *Node, groups []string) ([]string, error) {
+	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+		if string(s.ID) == n.o.NodeID {
+			continue
+		}
+		unused, err := n.transport.pullUnusedGroups(ctx, s)
+		if err != nil {
+			return nil, fmt.Errorf("%s may be down, or not upgraded: %w", s.ID, err)
+		}
+		groups = slices.DeleteFunc(groups, func(name string) bool { return !unused[name] })
+	}
+	return groups, nil
+}
+
+func (t *transport) pullUnusedGroups(ctx context.Context, from raft.Server) (map[string]bool, error) {
+	in, _, err := t.pull(ctx, from.ID, string(from.Address), unusedGroupsName, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = in.Close() }() // it was read, not written
+	list, err := io.ReadAll(in)
+	unused := map[string]bool{}
+	for name := range strings.FieldsSeq(string(list)) {
+		unused[name] = true
+	}
+	return unused, err
+}
