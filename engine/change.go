@@ -145,7 +145,7 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 	case t == nil || f.Index <= t.created:
 		return fmt.Errorf("grow topic: no such topic: %w", ErrDiverged)
 	}
-	if err := e.growTopic(t, partitions, formerSize{t.Partitions(), f.TimeMs}); err != nil {
+	if err := e.growTopic(t, partitions, f.TimeMs); err != nil {
 		return fmt.Errorf("grow topic: %w: %w", err, ErrDiverged)
 	}
 	e.shards[CatalogueShard].pendingTopics.grown(t)
@@ -155,7 +155,7 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 // growTopic gives t so many partitions, if it has fewer.
 //
 // More partitions make another Topic that shares the old one's *Partition; nobody who holds one of them notices.
-func (e *Engine) growTopic(t *Topic, partitions uint32, former ...formerSize) error {
+func (e *Engine) growTopic(t *Topic, partitions uint32, timeMs uint64) error {
 	have := t.Partitions()
 	switch {
 	case partitions <= have:
@@ -166,7 +166,7 @@ func (e *Engine) growTopic(t *Topic, partitions uint32, former ...formerSize) er
 		return ErrTopicLimit
 	}
 	wider := *t
-	wider.former = slices.Concat(t.former, former)
+	wider.former = append(slices.Clip(t.former), formerSize{have, timeMs})
 	wider.spec.Partitions = partitions
 	wider.partitions = e.appendPartitions(t.partitions, t, partitions)
 	e.catalogue.replace(&wider)

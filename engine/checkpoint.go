@@ -26,6 +26,7 @@ type Capture struct {
 	timeMs     uint64
 	windowMs   uint64
 	topics     *topicList
+	undo       int // growths of each topic to leave out: see formerParts
 	partitions []captured
 	extensions []capturedExtension
 }
@@ -121,6 +122,7 @@ func (e *Engine) AppendState(dst []byte) []byte {
 // that one part knows to be deleted is, and of its partitions the highest number counts. Partitions that nothing has
 // happened to are left out. What the file around it looks like, its checksum above all, is up to the log.
 func EncodeCaptures(captures []*Capture) []byte {
+	captures = append(captures[CatalogueShard].formerParts(), captures...)
 	le := binary.LittleEndian
 	b := le.AppendUint32(nil, checkpointMagic)
 	b = le.AppendUint32(b, checkpointVersion)
@@ -141,7 +143,7 @@ func (c *Capture) appendTo(dst []byte) []byte {
 	at := len(dst)
 	dst = le.AppendUint32(dst, 0)
 	dst = le.AppendUint32(dst, uint32(len(c.partitions)))
-	dst, topics := c.topics.appendTo(dst)
+	dst, topics := c.appendTopics(dst)
 	le.PutUint32(dst[at:], topics)
 	for i := range c.partitions {
 		dst = c.partitions[i].appendTo(dst, c.timeMs, c.windowMs)
@@ -149,8 +151,8 @@ func (c *Capture) appendTo(dst []byte) []byte {
 	return c.appendExtensions(dst)
 }
 
-// appendTo encodes the topics and says how many entries that took.
-func (l *topicList) appendTo(dst []byte) (_ []byte, entries uint32) {
+// appendTopics encodes the topics and says how many entries that took.
+func (c *Capture) appendTopics(dst []byte) (_ []byte, entries uint32) {
 	le := binary.LittleEndian
 	before := uint32(0)
 	skip := func(id uint32) { // the ids between before and id, of topics that were deleted
@@ -161,14 +163,14 @@ func (l *topicList) appendTo(dst []byte) (_ []byte, entries uint32) {
 		}
 		before = id
 	}
-	for t := range l.all {
+	for t := range c.topics.all {
 		skip(t.id)
 		dst = le.AppendUint64(dst, t.created)
 		dst = le.AppendUint32(dst, uint32(specBytes+len(t.spec.Name)))
-		dst = appendSpec(dst, &t.spec)
+		dst = appendSpec(dst, new(c.specOf(t)))
 		entries++
 	}
-	skip(l.last + 1)
+	skip(c.topics.last + 1)
 	return dst, entries
 }
 

@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// formerSize is how many partitions a topic had until some time. Every node learns it from the log, but checkpoints do
-// not hold it.
+// formerSize is how many partitions a topic had until some time, at the latest.
 type formerSize struct {
 	partitions uint32
 	untilMs    uint64
@@ -28,6 +27,31 @@ func (e *Engine) FormerSizes(t *Topic, nowMs uint64) iter.Seq[uint32] {
 			}
 		}
 	}
+}
+
+// formerPartsMax bounds what former sizes add to a checkpoint, because each part lists all topics.
+const formerPartsMax = 8
+
+// formerParts are parts of a checkpoint that hold only the topics, as they were before their recent growths, oldest
+// first. Restore sees them grow from part to part. So does an older version, which would refuse a new extension.
+func (c *Capture) formerParts() (parts []*Capture) {
+	for t := range c.topics.all {
+		sizes := slices.Collect(c.engine.FormerSizes(t, c.timeMs))
+		for len(parts) < min(len(sizes), formerPartsMax) {
+			parts = append(parts, &Capture{engine: c.engine, timeMs: c.timeMs, topics: c.topics, undo: len(parts) + 1})
+		}
+	}
+	slices.Reverse(parts)
+	return parts
+}
+
+// specOf is t as the capture lists it.
+func (c *Capture) specOf(t *Topic) TopicSpec {
+	spec, sizes := t.spec, slices.Collect(c.engine.FormerSizes(t, c.timeMs))
+	if n := min(c.undo, len(sizes)); n > 0 {
+		spec.Partitions = sizes[n-1]
+	}
+	return spec
 }
 
 // Remembered is how many messages the partition has, or has in flight, under an idempotency key.

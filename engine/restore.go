@@ -86,7 +86,7 @@ func (e *Engine) restoreTopic(d *decoder, before uint32) (id uint32, err error) 
 	case t.spec.Name != spec.Name || t.spec.Mode != spec.Mode || t.created != created:
 		return 0, fmt.Errorf("topic %d differs between parts: %q and %q", id, t.spec.Name, spec.Name)
 	}
-	return id, e.growTopic(t, spec.Partitions)
+	return id, e.growTopic(t, spec.Partitions, e.shards[CatalogueShard].timeMs)
 }
 
 // restoreDeleted takes out the topics of count ids behind before, which other parts may know.

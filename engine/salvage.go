@@ -135,7 +135,7 @@ func (v *Salvager) preparePipeline(sec *record.Section) error {
 func (v *Salvager) partition(s record.Stream, mode Mode) (*Partition, error) {
 	err := v.topicsUpTo(s.Topic, mode)
 	if t := v.catalogue.get(s.Topic); t != nil {
-		err = v.growTopic(t, s.Partition+1)
+		err = v.growTopic(t, s.Partition+1, 0)
 	}
 	return v.catalogue.partition(s), err
 }
