@@ -43,7 +43,8 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 		return reply{}, err
 	}
 	source.Stream = p.Stream()
-	committed, _ := p.Resume(a.group)
+	l.server.broker.UseGroup(a.group)
+	committed, _ := p.Committed(a.group)
 	pg := &page.Page{
 		Source: source, First: p.Floor(), End: p.Next(), Since: a.sinceMs, Limit: a.limit, Bytes: a.maxBytes,
 		Committed: l.server.options.CommitIsLast.Out(committed), Follower: x.Follower,

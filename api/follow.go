@@ -35,6 +35,7 @@ func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
 		token: bytes.Clone(x.args.token), durationMs: x.args.streamMs,
 	}
+	f.subscription.Group = string(x.args.group)
 	if x.args.has(pLimit) {
 		f.left = x.args.streamLimit
 	}

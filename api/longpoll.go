@@ -82,6 +82,7 @@ func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 		streams = append(streams, p.stream)
 	}
 	lp.subscriptions = make([]broker.Subscription, len(streams))
+	lp.subscriptions[0].Group = string(x.args.group)
 	notify := lp.notify
 	for i, s := range streams {
 		l.broker.Subscribe(&lp.subscriptions[i], s, notify)

@@ -31,6 +31,7 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	l.server.broker.UseGroup(a.group)
 	if !x.waited.merge.isOf(t) {
 		list, err := topicPositions(x, t)
 		if err != nil {

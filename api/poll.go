@@ -98,7 +98,7 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 	ask := func(share []int) {
 		for _, i := range share {
 			if p := l.engine.Partition(list[i].stream); p != nil {
-				list[i].committed, list[i].has = p.Resume(group)
+				list[i].committed, list[i].has = p.Committed(group)
 				list[i].assigned = p.Assigned()
 			}
 		}

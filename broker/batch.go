@@ -32,6 +32,7 @@ type commit struct {
 	synced    bool // on this node's disk
 	onSynced  func(*record.Batch)
 	pipelines bool // it creates or deletes one
+	expires   bool // it deletes the offsets of unused groups
 }
 
 // room returns the open batch with room for size more bytes, and opens one if need be. On a full disk the log has space
@@ -264,7 +265,7 @@ func (l *Loop) applied(f *record.Frame, err error) {
 // recycle makes a commit that owes nothing ready for use again.
 func (l *Loop) recycle(c *commit) {
 	clear(c.waiters)
-	c.waiters, c.messages, c.synced, c.pipelines = c.waiters[:0], 0, false, false
+	c.waiters, c.messages, c.synced, c.pipelines, c.expires = c.waiters[:0], 0, false, false, false
 	c.batch.Reset(batchBytesKept)
 	l.idle = append(l.idle, c)
 }

@@ -19,6 +19,7 @@ type Broker struct {
 	loops   []*Loop // each loop sets its own; nobody goes on before all have
 	clock   logClock
 	env     eval.Env
+	groups  groupAges
 
 	// Three pools, so that neither a consumer of old messages nor a pipeline waits behind a query.
 	readers, queryWorkers, pipelineWorkers *eval.Pool

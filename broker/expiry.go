@@ -1,16 +1,57 @@
 package broker
 
 import (
+	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // groupTicks is how many sweeps make up Options.GroupRetention. Counting sweeps, not time, means that neither a clock
 // that jumps nor a machine that was paused makes a group look old.
 const groupTicks = 32
+
+// groupAges counts the sweeps since each group with offsets was last used on this node. Reads are not logged, so every
+// node counts for itself, from its start, and a group expires only when all of them find it unused.
+type groupAges struct {
+	byName  atomic.Pointer[map[string]*atomic.Uint32] // replaced by each sweep, never changed
+	members []raftlog.MemberStatus                    // of the cluster, at the last sweep
+}
+
+func (g *groupAges) all() map[string]*atomic.Uint32 {
+	if m := g.byName.Load(); m != nil {
+		return *m
+	}
+	return nil
+}
+
+func (g *groupAges) reset() {
+	for _, age := range g.all() {
+		age.Store(0)
+	}
+}
+
+// UseGroup puts off the expiry of all of a group's offsets. A face calls it for every read in a group's name.
+func (b *Broker) UseGroup(name []byte) {
+	if age := b.groups.all()[string(name)]; age != nil && age.Load() != 0 { // loops share it: write seldom
+		age.Store(0)
+	}
+}
+
+// UnusedGroups are those that nobody has used on this node for Options.GroupRetention.
+func (b *Broker) UnusedGroups() (names []string) {
+	for name, age := range b.groups.all() {
+		if age.Load() > groupTicks {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 // expireGroups runs until the broker stops.
 func (b *Broker) expireGroups() {
@@ -20,71 +61,99 @@ func (b *Broker) expireGroups() {
 			return
 		case <-time.After(b.options.GroupRetention / groupTicks):
 		}
-		c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
-		_ = c.sweepGroups() // a follower is refused; any other failure only puts expiry off
-		cancel()
+		if err := b.SweepGroups(); err != nil && b.lifetime.Err() == nil {
+			b.options.Logger.Info("unused groups keep their offsets for now", "reason", err)
+		}
 	}
 }
 
-// sweepGroups deletes the offsets of groups that have not been used, in any partition, for groupTicks sweeps.
-func (c *Call) sweepGroups() error {
+// SweepGroups makes all groups one tick older and, on the leader, deletes the offsets of those that have expired.
+// The broker calls it by itself unless Options.GroupRetention is 0. Calls must not overlap.
+func (b *Broker) SweepGroups() error {
+	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
+	defer cancel()
 	all := Partitions(c.Topics()...)
-	idle, err := c.ageGroups(all)
-	if err != nil || len(idle) == 0 {
+	if err := c.ageGroups(all); err != nil {
 		return err
 	}
-	err = c.walk(all, func(p *engine.Partition) (steps int) {
-		for name, age := range p.GroupAges {
-			if steps++; age.Unused <= groupTicks {
-				delete(idle, name)
-			}
-		}
-		return steps
-	})
-	if err != nil || len(idle) == 0 {
+	names, err := b.expiredGroups()
+	if err != nil || len(names) == 0 {
 		return err
 	}
-	c.broker.options.Logger.Info("deleting the offsets of unused groups", "groups", len(idle))
-	return c.writeEach(all, func(l *Loop, p *engine.Partition) (last *record.Batch, _ error) {
-		for name, age := range p.GroupAges {
-			if !idle[name] || age.Unneeded <= groupTicks {
-				continue
+	b.options.Logger.Info("deleting the offsets of unused groups", "groups", len(names))
+	expired := map[string]*atomic.Uint32{}
+	for _, name := range names {
+		expired[name] = b.groups.all()[name]
+	}
+	return c.writeEach(all, func(l *Loop, p *engine.Partition) (last *record.Batch, err error) {
+		p.EachGroup(func(name string, _ uint64) {
+			if age := expired[name]; err != nil || age == nil || age.Load() <= groupTicks { // it may be back by now
+				return
 			}
-			open, err := l.room(aof.NoCommits, commandBytes)
-			if err != nil {
-				return nil, err
+			var open *commit
+			if open, err = l.room(aof.NoCommits, commandBytes); err == nil {
+				l.shard.DeleteGroup(open.batch, p, []byte(name))
+				last, open.expires = open.batch, true
 			}
-			l.shard.DeleteGroup(open.batch, p, []byte(name))
-			last = open.batch
-		}
-		return last, nil
+		})
+		return last, err
 	})
 }
 
-// ageGroups counts one sweep, and returns the groups that are old enough to expire in some partition.
-func (c *Call) ageGroups(all []*engine.Partition) (map[string]bool, error) {
-	active, idle := map[string]bool{}, map[string]bool{}
-	err := c.write(Catalogue, func(l *Loop) (command, error) {
-		for _, m := range l.shard.Memberships() {
-			active[m.Name()] = true
-		}
-		return command{}, nil
-	})
-	if err == nil {
-		err = c.OnEachLoop(func(l *Loop) { l.shard.TickGroups() })
-	}
-	if err != nil {
-		return nil, err
-	}
-	return idle, c.walk(all, func(p *engine.Partition) int {
-		// On a quiet partition a live consumer gives no sign, if it holds a stream open or reads from a follower.
-		awaited := c.broker.options.Cluster != nil || c.broker.owner(p.Stream()).notifier.feeds[p.Stream()] != nil
-		steps := p.KeepGroups(active, awaited)
-		for name, age := range p.GroupAges {
-			if age.Unneeded > groupTicks {
-				idle[name] = true
-			}
-		}
+func (c *Call) ageGroups(all []*engine.Partition) error {
+	b, g := c.broker, &c.broker.groups
+	before, ages := g.all(), map[string]*atomic.Uint32{}
+	err := c.walk(all, func(p *engine.Partition) (steps int) {
+		p.EachGroup(func(name string, _ uint64) {
+			ages[name] = before[name]
+			steps++
+		})
 		return steps
 	})
+	if err != nil {
+		return err
+	}
+	for name := range ages {
+		if ages[name] == nil {
+			ages[name] = new(atomic.Uint32)
+		}
+		ages[name].Add(1)
+	}
+	g.byName.Store(&ages)
+	members := b.Status().Members
+	if g.members != nil && !slices.EqualFunc(g.members, members, sameNode) {
+		g.reset() // a node that has left cannot be asked what it has served
+	}
+	g.members = members
+	return c.OnEachLoop((*Loop).useOpenGroups)
+}
+
+func sameNode(a, b raftlog.MemberStatus) bool { return a.ID == b.ID }
+
+// useOpenGroups renews the groups that have members, or readers who wait on this loop.
+func (l *Loop) useOpenGroups() {
+	if l.index == engine.CatalogueShard {
+		for _, m := range l.shard.Memberships() {
+			l.broker.UseGroup([]byte(m.Name()))
+		}
+	}
+	for _, f := range l.notifier.feeds {
+		for _, sub := range f.subscriptions {
+			l.broker.UseGroup([]byte(sub.Group))
+		}
+	}
+}
+
+// expiredGroups are those that no node uses; none, unless this node leads.
+func (b *Broker) expiredGroups() ([]string, error) {
+	names := b.UnusedGroups()
+	switch cluster := b.options.Cluster; {
+	case cluster == nil || len(names) == 0:
+		return names, nil
+	case !cluster.Leading():
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(b.lifetime, changeTimeout)
+	defer cancel()
+	return b.options.UnusedElsewhere(ctx, names)
 }

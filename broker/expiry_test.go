@@ -1,11 +1,15 @@
 package broker
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 func (f *fixture) commitAt(p *engine.Partition, offset uint64, groups ...string) {
@@ -22,7 +26,7 @@ func (f *fixture) commitAt(p *engine.Partition, offset uint64, groups ...string)
 func (f *fixture) sweep(n int, p *engine.Partition, want ...string) {
 	f.t.Helper()
 	for range n {
-		f.must(f.call().sweepGroups())
+		f.must(f.SweepGroups())
 	}
 	var got []string
 	f.on(p.Stream(), func(*Loop) { p.EachGroup(func(name string, _ uint64) { got = append(got, name) }) })
@@ -40,13 +44,13 @@ func TestOnlyUnusedGroupsExpire(t *testing.T) {
 		f.commitAt(p, 1, "commits", "elsewhere", "g", "reads", "unused")
 		f.commitAt(p, 2, "waits")
 		f.must(joinAs("m")(f.call()))
-		var stream Subscription
+		stream := Subscription{Group: "waits"}
 		f.on(p.Stream(), func(l *Loop) { l.Subscribe(&stream, p.Stream(), func() {}) })
 		f.sweep(groupTicks, p, "commits", "elsewhere", "g", "reads", "unused", "waits")
 
 		f.commitAt(p, 1, "commits") // changes nothing
 		f.commitAt(other, 0, "elsewhere")
-		f.on(p.Stream(), func(*Loop) { p.Resume([]byte("reads")) })
+		f.UseGroup([]byte("reads"))
 		f.sweep(1, p, "commits", "elsewhere", "g", "reads", "waits")
 
 		f.must(f.call().Leave("g", "m"))
@@ -56,17 +60,59 @@ func TestOnlyUnusedGroupsExpire(t *testing.T) {
 	}
 }
 
+// changingCluster has one member, whom a test may replace.
+type changingCluster struct {
+	leadingCluster
+	member atomic.Value
+}
+
+func (c *changingCluster) Status() *raftlog.Status {
+	id, _ := c.member.Load().(string)
+	return &raftlog.Status{Leader: "a", Members: []raftlog.MemberStatus{{Peer: raftlog.Peer{ID: id}}}}
+}
+
 func TestGroupsExpireInACluster(t *testing.T) {
-	f := newFixture(t, 1, func(o *Options) { o.Cluster = new(leadingCluster) })
+	cluster, down := new(changingCluster), errors.New("a node is down")
+	f := newFixture(t, 1, func(o *Options) {
+		o.Cluster = cluster
+		o.UnusedElsewhere = func(_ context.Context, groups []string) ([]string, error) {
+			return slices.DeleteFunc(groups, func(name string) bool { return name == "elsewhere" }), down
+		}
+	})
 	p := f.create("t", 1).Partition(0)
-	f.must(<-f.append(p, "a"))
-	f.commitAt(p, 0, "behind")
-	f.commitAt(p, 1, "done")
-	f.sweep(groupTicks, p, "behind", "done")
-	f.BeginTerm() // another leader may have heard of them
-	f.sweep(groupTicks, p, "behind", "done")
-	f.sweep(1, p, "done") // it may be waiting at a follower
-	f.must(<-f.append(p, "b"))
-	f.sweep(groupTicks, p, "done")
-	f.sweep(1, p)
+	f.commitAt(p, 0, "elsewhere", "unused")
+	f.sweep(groupTicks, p, "elsewhere", "unused")
+	f.BeginTerm()
+	f.sweep(groupTicks, p, "elsewhere", "unused")
+	cluster.member.Store("b")
+	f.sweep(1+groupTicks, p, "elsewhere", "unused")
+	if err := f.SweepGroups(); err != down {
+		t.Fatal(err)
+	}
+	f.sweep(0, p, "elsewhere", "unused")
+	down = nil
+	f.sweep(1, p, "elsewhere")
+}
+
+func TestACommitThatMeetsItsGroupsExpiryIsKept(t *testing.T) {
+	f := newFixture(t, 1)
+	p := f.create("t", 1).Partition(0)
+	f.commitAt(p, 0, "g")
+	f.sweep(groupTicks, p, "g")
+	f.hold()
+	swept := f.begin(func(*Call) error { return f.SweepGroups() })
+	f.awaitCommits(1)
+	tried := make(chan struct{}, 2)
+	committed := f.begin(func(c *Call) error {
+		return c.write(p.Stream(), func(l *Loop) (command, error) {
+			tried <- struct{}{}
+			w, err := l.CommitOffset(&c.Request, p, []byte("g"), 0)
+			return command{batch: w.Batch}, err
+		})
+	})
+	<-tried
+	f.log.Release()
+	f.must(<-swept)
+	f.must(<-committed)
+	f.sweep(0, p, "g")
 }

@@ -51,6 +51,7 @@ func (r *Request) checkMember(m *engine.Member) error {
 func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	m.ID = cmp.Or(m.ID, newMemberID())
 	name, id := []byte(group), []byte(m.ID)
+	c.broker.UseGroup(name)
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		if err := c.checkMember(l.assignment(name, id).Member); err != nil {
 			return command{}, err

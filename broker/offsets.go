@@ -15,6 +15,12 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err := l.Route(r, p.Stream()); err != nil {
 		return Write{}, err
 	}
+	l.broker.UseGroup(group)
+	for c := range l.uncommitted {
+		if c.expires && c.term == l.term.number { // "it is committed already" might not hold for long
+			return Write{}, &Wait{batch: c.batch}
+		}
+	}
 	c, err := l.room(aof.NoCommits, commandBytes)
 	if err != nil {
 		return Write{}, err
@@ -179,6 +185,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	if err := c.checkNoMembers(to.Group); err != nil {
 		return nil, err
 	}
+	c.broker.UseGroup([]byte(to.Group))
 	wanted := map[*engine.Partition]uint64{}
 	for _, p := range partitions {
 		wanted[p] = to.Offset

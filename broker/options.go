@@ -41,6 +41,9 @@ type Options struct {
 	RetentionNs     int64 // between looks for messages that are too old or too many; 0: two seconds
 
 	GroupRetention time.Duration // how long the offsets of an unused group are kept; 0: forever
+	// UnusedElsewhere cuts groups down to those that are among the UnusedGroups of every other member. Only a cluster
+	// in which groups expire needs it.
+	UnusedElsewhere func(ctx context.Context, groups []string) ([]string, error)
 
 	AutoCreate        bool // a write to a topic that does not exist creates it
 	DefaultPartitions uint32

@@ -63,6 +63,7 @@ func (c *Call) input(s *query.Source) (none eval.Input, err error) {
 	if err != nil {
 		return none, err
 	}
+	c.broker.UseGroup([]byte(s.Group))
 	if t.Mode() == engine.Rocket && c.Follower { // only the leader has its messages
 		return none, ErrNotLeader
 	}

@@ -15,6 +15,8 @@ const (
 // Subscription is a wish to be notified of a stream's new messages. It is embedded in what waits, belongs to one loop,
 // and must not be copied while it is active.
 type Subscription struct {
+	Group string // if set before Subscribe, this group does not expire until Unsubscribe
+
 	feed   *feed // nil: not active
 	slot   int   // in feed.subscriptions
 	notify func()
@@ -51,7 +53,7 @@ type notifier struct {
 func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
 	n := &l.notifier
 	f := n.feedOf(s)
-	*sub = Subscription{feed: f, slot: len(f.subscriptions), notify: notify}
+	*sub = Subscription{Group: sub.Group, feed: f, slot: len(f.subscriptions), notify: notify}
 	f.subscriptions = append(f.subscriptions, sub)
 	if f.unnotified > 0 {
 		f.unnotified++ // it may stand among those that are due

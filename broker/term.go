@@ -28,6 +28,7 @@ func (b *Broker) BeginTerm() {
 	if !b.awaitStart() {
 		return
 	}
+	b.groups.reset() // the last leader may have left the cluster, with all that it knew of their use
 	b.onLoops(b.loops, func(l *Loop) {
 		l.endTerm()
 		l.term.over = false

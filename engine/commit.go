@@ -26,7 +26,6 @@ func (s *Shard) CommitOffset(b *record.Batch, p *Partition, name []byte, offset 
 		}
 		g = p.group(name)
 	}
-	g.used = s.ticks
 	if g.applied && offset <= g.committed {
 		return Commit{}, nil
 	}

@@ -43,7 +43,6 @@ type group struct {
 	pending   uint64 // the highest offset in flight; meaningful while batch is set
 	batch     *record.Batch
 	applied   bool // at least one commit was applied
-	groupUse
 }
 
 // Stats are a partition's figures for metrics: each is exact, all together perhaps of different moments.
@@ -78,7 +77,7 @@ func (p *Partition) Stats() Stats {
 }
 
 // Committed returns a group's committed offset, the next one to read, and whether it has any.
-// It does not allocate. Who reads messages for the group calls Resume instead.
+// It does not allocate.
 func (p *Partition) Committed(name []byte) (uint64, bool) {
 	g := p.groups[string(name)]
 	if g == nil || !g.applied {
@@ -94,7 +93,7 @@ func (p *Partition) group(name []byte) *group {
 		if p.groups == nil {
 			p.groups = make(map[string]*group)
 		}
-		g = &group{groupUse: groupUse{used: p.owner.ticks}}
+		g = &group{}
 		p.groups[string(name)] = g
 	}
 	return g

@@ -23,7 +23,6 @@ func (s *Shard) ResetOffset(b *record.Batch, p *Partition, name []byte, offset u
 	case p.groups[string(name)] == nil && len(p.groups) >= groupsPerPartition:
 		return ErrGroupLimit
 	}
-	p.Resume(name)
 	b.AppendCommand(record.SectionGroupReset, p.stream, offset, name)
 	return nil
 }

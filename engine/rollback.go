@@ -21,7 +21,6 @@ func (s *Shard) Rollback() {
 		c.rollback(g)
 	}
 	clear(s.pendingCommits)
-	s.termTick = s.ticks
 	s.rollbackKV()
 	s.rollbackPipelines()
 	clear(s.rockets)

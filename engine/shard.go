@@ -31,9 +31,6 @@ type Shard struct {
 	pendingCommits map[*group]pendingCommit    // groups with a commit in flight
 	pendingFloors  map[*Partition]pendingFloor // partitions whose floor is on its way
 
-	ticks    uint32 // by which groups age: see groupUse
-	termTick uint32 // ticks at the last Rollback
-
 	rockets map[*Partition]struct{} // partitions whose messages are in memory
 
 	pipelines map[uint32]*pipelineState // pipelines that write into partitions of this shard, once they have

@@ -85,7 +85,7 @@ func (in *Input) GroupPartitions() (list []*engine.Partition) {
 // SeekGroup begins p at what the group has committed there. It must be called on the loop that owns p.
 func (in *Input) SeekGroup(p *engine.Partition) {
 	s := &in.extents[p.Stream().Partition-in.extents[0].stream.Partition]
-	if committed, has := p.Resume([]byte(in.source.Group)); has && committed > s.first {
+	if committed, has := p.Committed([]byte(in.source.Group)); has && committed > s.first {
 		s.first, s.next = committed, committed
 		s.end = max(s.end, committed)
 	}

@@ -53,9 +53,13 @@ func (st *store) startNode(c *config.Config, b *broker.Broker, flushLog func()) 
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial",
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.fatal, Checkpoint: st.markSealed, Restart: cl.restart,
-		Logger: cl.logger,
+		UnusedGroups: b.UnusedGroups, Logger: cl.logger,
 	})
 	return err
+}
+
+func (cl *cluster) unusedElsewhere(ctx context.Context, groups []string) ([]string, error) {
+	return raftlog.UnusedElsewhere(ctx, cl.Node, groups)
 }
 
 // peerNetwork is how nodes reach each other: TCP, or TLS where it is configured.

@@ -182,6 +182,7 @@ func brokerOptions(c *config.Config, st *store, cores int) broker.Options {
 		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
 		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
 		o.AllKnowPieces = func() bool { return cl.AllKnowPieces() }
+		o.UnusedElsewhere = cl.unusedElsewhere
 	}
 	return o
 }
