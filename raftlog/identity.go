@@ -41,7 +41,7 @@ func (n *Node) hello() hello {
 		Cluster: *n.identity.cluster.Load(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
 		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: protocolVersion,
-		Times: n.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
+		Times: n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
 		h.Members = append(h.Members, incarnation{id, idBytes(s.Peers[id])})
@@ -68,7 +68,7 @@ func (n *Node) accept(peer hello) error {
 			return err
 		}
 	}
-	n.compareTimes(peer)
+	n.leases.observe(peer)
 	n.clocks.observe(raft.ServerID(peer.NodeID), peer.ClockMs)
 	n.updatePeer(&peer)
 	return nil

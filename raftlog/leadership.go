@@ -28,7 +28,7 @@ func (n *Node) followLeadership() {
 // lead follows a change of leadership. After a win, a barrier brings everything committed earlier to the state machine;
 // only then are reads linearizable and writes admitted. After a loss, proposals under way end with an unknown outcome.
 func (n *Node) lead(won bool) {
-	n.adaptTimeouts()
+	n.timeouts.adapt()
 	if !won {
 		n.stopAccepting()
 		n.leading.Store(false)
@@ -169,7 +169,7 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if _, leader := n.raft.LeaderWithID(); leader != id || n.failed.Load() {
 		return
 	}
-	turn := candidacyStagger + n.voteTime() // a candidate may store its own vote before it asks
+	turn := candidacyStagger + n.timeouts.voteTime() // a candidate may store its own vote before it asks
 	if !n.pause(time.Duration(n.rankAmongOthers(string(id))) * turn) {
 		return
 	}

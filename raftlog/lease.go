@@ -25,8 +25,11 @@ import (
 // times are what a node says of its heartbeat timeout, and of its lease for the others' logs. Zero: it did not say.
 type times struct{ heartbeatTimeout, lease time.Duration }
 
-// leases is what this node knows of the others' times.
+// leases is what this node has promised, and what it knows of the others' times.
 type leases struct {
+	o      *Options
+	stable *stable
+
 	mu    sync.Mutex
 	peers map[raft.ServerID]leaseTimes
 }
@@ -37,7 +40,7 @@ type leaseTimes struct {
 }
 
 // times are this node's own.
-func (n *Node) times() times { return times{n.o.Heartbeat, n.o.Lease} }
+func (l *leases) times() times { return times{l.o.Heartbeat, l.o.Lease} }
 
 // leaseFrom is how long a lease is that counts on a node's word.
 func (t times) leaseFrom(peer times) time.Duration {
@@ -50,63 +53,63 @@ func (t times) leaseFrom(peer times) time.Duration {
 	return time.Duration(float64(t.lease) * float64(peer.heartbeatTimeout) / float64(t.heartbeatTimeout))
 }
 
-// leaseOn is how long this node's lease counts on a voter's word, itself included.
-func (n *Node) leaseOn(id raft.ServerID) time.Duration {
-	if string(id) == n.o.NodeID {
-		return n.o.Lease
+// on is how long this node's lease counts on a voter's word, itself included.
+func (l *leases) on(id raft.ServerID) time.Duration {
+	if string(id) == l.o.NodeID {
+		return l.o.Lease
 	}
-	n.leases.mu.Lock()
-	defer n.leases.mu.Unlock()
-	return n.leases.peers[id].lease
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.peers[id].lease
 }
 
-// compareTimes notes a peer's times and logs, when they are new, if they do not fit this node's.
-func (n *Node) compareTimes(peer hello) {
-	own, id := n.times(), raft.ServerID(peer.NodeID)
+// observe notes a peer's times and logs, when they are new, if they do not fit this node's.
+func (l *leases) observe(peer hello) {
+	own, id := l.times(), raft.ServerID(peer.NodeID)
 	now := leaseTimes{peer.Times, own.leaseFrom(peer.Times)}
-	n.leases.mu.Lock()
-	before, known := n.leases.peers[id]
-	if n.leases.peers == nil {
-		n.leases.peers = make(map[raft.ServerID]leaseTimes)
+	l.mu.Lock()
+	before, known := l.peers[id]
+	if l.peers == nil {
+		l.peers = make(map[raft.ServerID]leaseTimes)
 	}
-	if known || len(n.leases.peers) < peersKept {
-		n.leases.peers[id] = now
+	if known || len(l.peers) < peersKept {
+		l.peers[id] = now
 	}
-	n.leases.mu.Unlock()
+	l.mu.Unlock()
 	if known && before == now {
 		return
 	}
 	switch said := peer.Times; {
 	case said.heartbeatTimeout <= 0:
-		n.o.Logger.Warn("a node does not say how long it waits for a leader: no lease counts on it, "+
+		l.o.Logger.Warn("a node does not say how long it waits for a leader: no lease counts on it, "+
 			"reads ask the others", "peer", peer.NodeID)
 	case said.lease > own.heartbeatTimeout:
-		n.o.Logger.Warn("a node's lease is longer than this one waits for a leader: it will count on a shorter one; "+
+		l.o.Logger.Warn("a node's lease is longer than this one waits for a leader: it will count on a shorter one; "+
 			"set the same on all nodes",
 			"peer", peer.NodeID, "its raft-lease-ms", said.lease.Milliseconds(),
 			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds())
 	case said.heartbeatTimeout < own.heartbeatTimeout:
-		n.o.Logger.Warn("a node waits less long for a leader than this one: leases that count on it are shorter; "+
+		l.o.Logger.Warn("a node waits less long for a leader than this one: leases that count on it are shorter; "+
 			"set the same on all nodes",
 			"peer", peer.NodeID, "its raft-heartbeat-ms", said.heartbeatTimeout.Milliseconds(),
 			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds(), "lease", now.lease)
 	}
 }
 
-// waitOutOldLeases waits until no lease can count any more on what this node promised before it stopped, and writes
+// waitOutOld waits until no lease can count any more on what this node promised before it stopped, and writes
 // down what it promises now.
-func (n *Node) waitOutOldLeases(fresh bool) error {
-	before := time.Duration(n.stable.get().HeartbeatTimeoutMs) * time.Millisecond
-	longest := max(n.o.Heartbeat, before)
+func (l *leases) waitOutOld(fresh bool) error {
+	before := time.Duration(l.stable.get().HeartbeatTimeoutMs) * time.Millisecond
+	longest := max(l.o.Heartbeat, before)
 	// Written even if it is the same: that repairs a torn copy, and measures the disk before the first election.
-	if err := n.stable.change(func(s *state) { s.HeartbeatTimeoutMs = longest.Milliseconds() }); err != nil {
+	if err := l.stable.change(func(s *state) { s.HeartbeatTimeoutMs = longest.Milliseconds() }); err != nil {
 		return fmt.Errorf("raftlog: the promise to leaders: %w", err)
 	}
 	if !fresh {
 		time.Sleep(longest)
 	}
-	if before <= n.o.Heartbeat {
+	if before <= l.o.Heartbeat {
 		return nil
 	}
-	return n.stable.change(func(s *state) { s.HeartbeatTimeoutMs = n.o.Heartbeat.Milliseconds() })
+	return l.stable.change(func(s *state) { s.HeartbeatTimeoutMs = l.o.Heartbeat.Milliseconds() })
 }

@@ -108,7 +108,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 	patient, hasty, same := said, said, said
 	patient.NodeID, patient.Times = "patient", times{4000 * ms, 3900 * ms}
 	hasty.NodeID, hasty.Times = "hasty", times{90 * ms, 60 * ms}
-	same.NodeID, same.Times = "same", m.node.times()
+	same.NodeID, same.Times = "same", m.node.leases.times()
 	for _, h := range []hello{said, patient, hasty, same, said, patient, hasty, same} {
 		if err := m.node.accept(h); err != nil {
 			t.Fatal(err)
@@ -117,7 +117,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 	for id, want := range map[raft.ServerID]time.Duration{
 		"old": 0, "patient": leaseDefault, "hasty": 60 * ms, "same": leaseDefault, "never met": 0, "n1": leaseDefault,
 	} {
-		if got := m.node.leaseOn(id); got != want {
+		if got := m.node.leases.on(id); got != want {
 			t.Errorf("%s is counted on for %v, want %v", id, got, want)
 		}
 	}

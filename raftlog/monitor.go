@@ -25,7 +25,7 @@ func (n *Node) monitor() {
 		case <-tick.C:
 		}
 		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
-		n.adaptTimeouts()
+		n.timeouts.adapt()
 		n.wakeRefused()
 		n.checkHealed()
 		disk.check(n)

@@ -41,10 +41,10 @@ type Node struct {
 	stable    *stable
 	proposals *proposals
 	identity  identity
-	leases    leases
+	leases    *leases
 	clocks    clocks
 	minors    sync.Map // node id to the minor version of its last hello
-	timeouts  timeouts
+	timeouts  *timeouts
 	space     space
 	incoming  incoming
 
@@ -133,6 +133,7 @@ func (n *Node) prepare() error {
 		log: o.Log, thread: n.thread, cache: newEntryCache(cacheEntries, cacheBytes), proposals: n.proposals,
 		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayTruncate: n.mayTruncate,
 	}
+	n.makeParts()
 	if index := n.stable.get().Contradicted; index != 0 {
 		return contradicted(index)
 	}
@@ -148,7 +149,14 @@ func (n *Node) prepare() error {
 		return err
 	}
 	n.identify()
-	return n.waitOutOldLeases(fresh)
+	return n.leases.waitOutOld(fresh)
+}
+
+// makeParts needs the state to be open. Raft and the transport come later, so parts reach them through functions.
+func (n *Node) makeParts() {
+	o := &n.o
+	n.leases = &leases{o: o, stable: n.stable}
+	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.rank}
 }
 
 // beforeStoring is called on raft's goroutine before entries are placed.
@@ -196,7 +204,7 @@ func (n *Node) startRaft() error {
 	n.applied.Store(b.index)
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(o.NodeID)
-	n.setTimeouts(c, 0)
+	n.timeouts.set(c, 0)
 	c.CommitTimeout = o.CommitTimeout
 	c.MaxAppendEntries = entriesPerMessageMax
 	c.BatchApplyCh = true
@@ -220,7 +228,7 @@ func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, &snapshots{n, b}, n.transport); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
-	n.timeouts.config = liveConfig(n.raft)
+	n.timeouts.attach(n.raft)
 	return nil
 }
 

@@ -18,6 +18,11 @@ import (
 //
 // Waiting longer is always safe. The lease for reads (lease.go) counts on the settings alone.
 type timeouts struct {
+	o      *Options
+	stable *stable
+	rank   func() int // this node's place in the order of priority
+
+	raft   *raft.Raft    // nil until attach
 	config *atomic.Value // holds the running raft's raft.Config
 
 	mu     sync.Mutex
@@ -25,6 +30,9 @@ type timeouts struct {
 	period time.Time        // when this one began
 	led    bool             // config has a leader's timeouts
 }
+
+// attach must be called before adapt.
+func (t *timeouts) attach(r *raft.Raft) { t.raft, t.config = r, liveConfig(r) }
 
 // liveConfig finds the configuration that a running raft reads before each wait. Raft's ReloadConfig will not do: it
 // cannot change when a leader steps down, which is the first timeout that a stall runs into.
@@ -49,57 +57,56 @@ func (t *timeouts) noteStall(late time.Duration) {
 }
 
 // voteTime is how long this node's disk takes for a vote.
-func (n *Node) voteTime() time.Duration {
-	return min(time.Duration(n.stable.file.took.Load()), slackMax)
+func (t *timeouts) voteTime() time.Duration {
+	return min(time.Duration(t.stable.file.took.Load()), slackMax)
 }
 
-// setTimeouts works them out for a process that has stalled for so long. The better a node's priority, the sooner it
+// set works out the timeouts for a process that has stalled for so long. The better a node's priority, the sooner it
 // becomes a candidate.
-func (n *Node) setTimeouts(c *raft.Config, stall time.Duration) {
-	o, vote := &n.o, n.voteTime()
+func (t *timeouts) set(c *raft.Config, stall time.Duration) {
+	o, vote := t.o, t.voteTime()
 	slack := min(vote+stallFactor*stall, slackMax)
-	turn := time.Duration(n.rank()) * (o.Election + vote) / rankShare
+	turn := time.Duration(t.rank()) * (o.Election + vote) / rankShare
 	c.HeartbeatTimeout = o.Heartbeat + slack + turn
 	c.ElectionTimeout = o.Election + slack + turn + vote
 	// silence begins when the next answer is due
-	c.LeaderLeaseTimeout = min(o.Lease+n.heartbeatInterval(), o.Heartbeat) + slack
+	c.LeaderLeaseTimeout = min(o.Lease+t.heartbeatInterval(), o.Heartbeat) + slack
 }
 
-// adaptTimeouts gives the running raft those that fit now.
-func (n *Node) adaptTimeouts() {
-	t := &n.timeouts
+// adapt gives the running raft the timeouts that fit now.
+func (t *timeouts) adapt() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.config.Load().(raft.Config)
-	n.setTimeouts(&c, max(t.stalls[0], t.stalls[1]))
-	leads := n.raft.State() == raft.Leader
+	t.set(&c, max(t.stalls[0], t.stalls[1]))
+	leads := t.raft.State() == raft.Leader
 	if leads {
 		// On a leader, raft sends a heartbeat of its own after one to two tenths of this: only if sendHeartbeats is
 		// late. It is also the node's heartbeat timeout just after it has stepped down, so it is never less than was
 		// promised.
-		c.HeartbeatTimeout = max(11*n.heartbeatInterval(), n.o.Heartbeat)
+		c.HeartbeatTimeout = max(11*t.heartbeatInterval(), t.o.Heartbeat)
 	} else if t.led {
 		// Raft has set the follower's timer by the leader's long timeout. ReloadConfig sets it anew; if it refuses, one
 		// wait is longer.
-		rc := n.raft.ReloadableConfig()
+		rc := t.raft.ReloadableConfig()
 		rc.HeartbeatTimeout, rc.ElectionTimeout = c.HeartbeatTimeout, c.ElectionTimeout
-		_ = n.raft.ReloadConfig(rc)
+		_ = t.raft.ReloadConfig(rc)
 	}
 	t.led = leads
 	t.config.Store(c)
 }
 
 // electionTime is how long an election may take that a hand-over waits for. Stalls do not count: writes wait meanwhile.
-func (n *Node) electionTime() time.Duration { return n.o.Election + 2*n.voteTime() }
+func (t *timeouts) electionTime() time.Duration { return t.o.Election + 2*t.voteTime() }
 
 // heartbeatInterval is short enough that one heartbeat may be missed without ending a lease or a follower's heartbeat
 // timeout.
-func (n *Node) heartbeatInterval() time.Duration { return min(n.o.Heartbeat*3/10, n.o.Lease*9/20) }
+func (t *timeouts) heartbeatInterval() time.Duration { return min(t.o.Heartbeat*3/10, t.o.Lease*9/20) }
 
 // sendHeartbeats has a leader send them to all followers at once. Raft has a random timer for each, and waking the
 // process is most of what an idle node costs.
 func (n *Node) sendHeartbeats() {
-	tick := time.NewTicker(n.heartbeatInterval())
+	tick := time.NewTicker(n.timeouts.heartbeatInterval())
 	defer tick.Stop()
 	for {
 		select {

@@ -79,17 +79,15 @@ func TestSimALeaderKeepsItsTimeout(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		live := leader.node()
-		n := &Node{
-			o:    Options{Heartbeat: time.Second, Election: time.Second, Lease: 50 * time.Millisecond},
-			raft: live.raft, stable: live.stable,
-		}
-		n.timeouts.config = live.timeouts.config
+		o := &Options{Heartbeat: time.Second, Election: time.Second, Lease: 50 * time.Millisecond}
+		x := &timeouts{o: o, stable: live.stable, rank: func() int { return 0 }}
+		x.attach(live.raft)
 		live.timeouts.mu.Lock()
 		defer live.timeouts.mu.Unlock()
-		defer n.timeouts.config.Store(n.timeouts.config.Load())
-		n.adaptTimeouts()
-		if got := n.raft.ReloadableConfig().HeartbeatTimeout; got < n.o.Heartbeat {
-			s.ledger.reportHarm("it waits for %v, and has promised %v", got, n.o.Heartbeat)
+		defer x.config.Store(x.config.Load())
+		x.adapt()
+		if got := live.raft.ReloadableConfig().HeartbeatTimeout; got < o.Heartbeat {
+			s.ledger.reportHarm("it waits for %v, and has promised %v", got, o.Heartbeat)
 		}
 	})
 }

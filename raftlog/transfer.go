@@ -45,7 +45,8 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 // for as long as an election may take each time.
 func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
-	if !n.pollUntil(ctx, n.electionTime(), func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }) {
+	current := func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }
+	if !n.pollUntil(ctx, n.timeouts.electionTime(), current) {
 		last := n.raft.LastIndex()
 		missing := last - min(n.transport.match.of(id), last)
 		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", missing))
@@ -54,7 +55,7 @@ func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 		return err
 	}
 	ended := func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }
-	if n.pollUntil(ctx, n.electionTime(), ended) {
+	if n.pollUntil(ctx, n.timeouts.electionTime(), ended) {
 		return nil
 	}
 	// A node whose raft waits for its disk does not hear of another leader: then this does not end before ctx.
@@ -139,7 +140,7 @@ func (n *Node) canLead(m *MemberStatus) bool {
 
 // handOver is Transfer for this node's own reasons. Its time runs out only if raft itself is stuck.
 func (n *Node) handOver(id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*n.voteTime())
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout+4*n.timeouts.voteTime())
 	defer cancel()
 	err := n.Transfer(ctx, id)
 	if err != nil {

@@ -22,7 +22,7 @@ func (n *Node) newWiring() *wiring {
 		Voters: n.voters, Member: n.isMemberAt, Addresses: n.addressesOf, OnPeerGone: n.peerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.committed, OnProgress: func() { n.progress(false) },
-		Lease: n.leaseOn, Leader: n.onLeaderContact, Clock: n.clocks.observe,
+		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe,
 		MayElect: n.mayElect, MayCampaign: n.mayCampaign, MayTakeOver: n.mayTakeOver,
 		Shortage: o.Log.Shortage, OnShortage: n.space.observe, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
 		Bulk: n.bulk, Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
