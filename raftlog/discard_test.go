@@ -84,8 +84,8 @@ func TestDiscard(t *testing.T) {
 	s := newStarved(t)
 	s.heartbeat(1, 1000)
 	until(t, "a restart that fails", s.node.failed.Load)
-	s.node.checkHealed()
-	if bound := s.node.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
+	s.node.healing.check()
+	if bound := s.node.healing.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
 		t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
 	}
 	if _, err := FinishInstall(s.dir); !errors.Is(err, aof.ErrLocked) {

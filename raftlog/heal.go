@@ -120,12 +120,19 @@ func laterEnd(old *logEnd, now logEnd) *logEnd {
 	return &now
 }
 
+// healing holds a node to the bound in its state until its log reaches it.
+type healing struct {
+	o      *Options
+	stable *stable
+	failed func() bool // the node cannot go on
+}
+
 // lost is the bound that the log has still to reach, nil for none.
-func (n *Node) lost() *logEnd { return n.stable.get().Lost }
+func (h *healing) lost() *logEnd { return h.stable.get().Lost }
 
 // mayElect refuses a vote that the log which was lost would have refused.
-func (n *Node) mayElect(candidate string, end logEnd) error {
-	bound := n.lost()
+func (h *healing) mayElect(candidate string, end logEnd) error {
+	bound := h.lost()
 	if bound == nil || end.reaches(*bound) {
 		return nil
 	}
@@ -134,10 +141,10 @@ func (n *Node) mayElect(candidate string, end logEnd) error {
 }
 
 // mayCampaign refuses to be a candidate, or a leader's successor.
-func (n *Node) mayCampaign() error {
-	if bound := n.lost(); bound != nil {
+func (h *healing) mayCampaign() error {
+	if bound := h.lost(); bound != nil {
 		return fmt.Errorf("raftlog: node %s does not stand for election before it has got back %v, "+
-			"which its damaged log had", n.o.NodeID, bound)
+			"which its damaged log had", h.o.NodeID, bound)
 	}
 	return nil
 }
@@ -150,20 +157,20 @@ func (e logEnd) String() string {
 	return fmt.Sprintf("index %d of term %d", e.Index, e.Term)
 }
 
-// checkHealed forgets the bound when the log on disk reaches it.
-func (n *Node) checkHealed() {
-	bound := n.lost()
-	if bound == nil || n.failed.Load() { // a failed node's log may be waiting to be discarded
+// check forgets the bound when the log on disk reaches it.
+func (h *healing) check() {
+	bound := h.lost()
+	if bound == nil || h.failed() { // a failed node's log may be waiting to be discarded
 		return
 	}
-	index := n.o.Log.Durable()
-	h, _, err := n.o.Log.Entry(index, nil)
-	end := logEnd{index, h.Term}
+	index := h.o.Log.Durable()
+	header, _, err := h.o.Log.Entry(index, nil)
+	end := logEnd{index, header.Term}
 	if index == 0 || err != nil || !end.reaches(*bound) {
 		return
 	}
-	if n.stable.change(func(s *state) { s.Lost = nil }) == nil {
-		n.o.Logger.Info("the damaged log is whole again", "node", n.o.NodeID, "index", index, "had", bound.String())
+	if h.stable.change(func(s *state) { s.Lost = nil }) == nil {
+		h.o.Logger.Info("the damaged log is whole again", "node", h.o.NodeID, "index", index, "had", bound.String())
 	}
 }
 

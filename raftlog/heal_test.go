@@ -366,21 +366,23 @@ func TestTheVoteOfADamagedNode(t *testing.T) {
 		o: Options{NodeID: "n1"}, stable: &stable{s: state{Lost: &logEnd{20, 3}}},
 		known: map[string]Peer{"n1": {RaftAddr: "a:1"}},
 	}
+	n.makeParts()
+	h := n.healing
 	n.identity.cluster.Store(&[16]byte{1})
-	if n.mayElect("n2", logEnd{19, 3}) == nil || n.mayElect("n2", logEnd{50, 2}) == nil {
+	if h.mayElect("n2", logEnd{19, 3}) == nil || h.mayElect("n2", logEnd{50, 2}) == nil {
 		t.Error("a vote for a log that lacks something")
 	}
-	if err := errors.Join(n.mayElect("n2", logEnd{20, 3}), n.mayElect("n2", logEnd{1, 4})); err != nil {
+	if err := errors.Join(h.mayElect("n2", logEnd{20, 3}), h.mayElect("n2", logEnd{1, 4})); err != nil {
 		t.Error(err)
 	}
-	if n.mayCampaign() == nil || n.mayVote("a:1") == nil {
+	if h.mayCampaign() == nil || n.mayVote("a:1") == nil {
 		t.Error("it stands for election")
 	}
 	if err := n.mayVote("b:1"); err != nil {
 		t.Error(err)
 	}
 	n.stable.s.Lost = nil
-	if err := errors.Join(n.mayElect("n2", logEnd{1, 1}), n.mayCampaign(), n.mayVote("a:1")); err != nil {
+	if err := errors.Join(h.mayElect("n2", logEnd{1, 1}), h.mayCampaign(), n.mayVote("a:1")); err != nil {
 		t.Error("raft decides alone:", err)
 	}
 }

@@ -89,7 +89,7 @@ func TestIncarnationsAreRemembered(t *testing.T) {
 	if err := m.node.Add(t.Context(), Peer{ID: "n9", RaftAddr: "a:1"}); err != nil {
 		t.Fatal(err)
 	}
-	peer := hello{NodeID: "n9", RaftAddr: "a:1", Cluster: *m.node.identity.cluster.Load(), Incarnation: [16]byte{2}}
+	peer := hello{NodeID: "n9", RaftAddr: "a:1", Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2}}
 	other := peer
 	other.Incarnation = [16]byte{3}
 	if err := errors.Join(m.node.accept(peer), m.node.accept(peer)); err != nil {
@@ -159,7 +159,7 @@ func TestANodeJoinsWhoseEntriesItTakes(t *testing.T) {
 	if err := first(1, &raft.Log{Index: 1, Term: 1, Type: raft.LogNoop}); err != nil {
 		t.Fatal(err)
 	}
-	if got := *m.node.identity.cluster.Load(); got != [16]byte{1} {
+	if got := m.node.identity.clusterID(); got != [16]byte{1} {
 		t.Errorf("it has joined %x", got)
 	}
 	if err := second(1000); err == nil || m.node.raft.CurrentTerm() != 1 {
@@ -190,7 +190,7 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 	<-applying
 	go func() { ended <- m.node.Add(context.Background(), Peer{ID: "n9", RaftAddr: inside}) }()
 	until(t, "a member", func() bool { return m.node.isMember("n9") })
-	peer := hello{NodeID: "n9", RaftAddr: inside, Cluster: *m.node.identity.cluster.Load(), Incarnation: [16]byte{2}}
+	peer := hello{NodeID: "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2}}
 	err := m.node.accept(peer)
 	busy.reopen()
 	if err := errors.Join(err, <-ended, <-ended); err != nil {

@@ -263,7 +263,7 @@ func (s *sink) Close() error {
 	if err := n.fetch(leader, &o); err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
-	err := errors.Join(n.stable.syncTerm(), n.join(), n.stable.configured(s.configIndex, s.configuration))
+	err := errors.Join(n.stable.syncTerm(), n.identity.join(), n.stable.configured(s.configIndex, s.configuration))
 	if err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if !n.refusedEverywhere(n.transport.addressesOf(id, raft.ServerAddress(n.peer(string(id)).RaftAddr))) {
 		return
 	}
-	if _, now := n.raft.LeaderWithID(); now == id && n.votes() && n.lost() == nil {
+	if _, now := n.raft.LeaderWithID(); now == id && n.votes() && n.healing.lost() == nil {
 		n.o.Logger.Info("the leader's process is gone: standing for election", "leader", id)
 		n.transport.injectTimeoutNow()
 	}

@@ -99,7 +99,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 	m.start(true)
 	c.leader()
 	old := encodeHello(nil, &hello{
-		Cluster: *m.node.identity.cluster.Load(), NodeID: "old", Version: protocolMajor<<16 | minorTimes - 1,
+		Cluster: m.node.identity.clusterID(), NodeID: "old", Version: protocolMajor<<16 | minorTimes - 1,
 	})
 	said, err := decodeHello(old[wireHeadBytes:])
 	if err != nil || said.Times != (times{}) {

@@ -27,7 +27,7 @@ func (n *Node) monitor() {
 		n.timeouts.noteStall(time.Since(asleep) - monitorEvery)
 		n.timeouts.adapt()
 		n.wakeRefused()
-		n.checkHealed()
+		n.healing.check()
 		disk.check(n)
 		full.check(n)
 		stuck.check(n)

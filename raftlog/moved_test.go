@@ -269,7 +269,7 @@ func TestIncarnationsAreToldOn(t *testing.T) {
 		t.Error("an emptied node was taken for the one that the others know")
 	}
 	later := emptied
-	later.Cluster, later.Configuration = *n1.identity.cluster.Load(), n1.hello().Configuration+1
+	later.Cluster, later.Configuration = n1.identity.clusterID(), n1.hello().Configuration+1
 	if err := n1.accept(later); err != nil {
 		t.Errorf("a node that was added while this one was away: %v", err)
 	}

@@ -40,7 +40,8 @@ type Node struct {
 	store     *store
 	stable    *stable
 	proposals *proposals
-	identity  identity
+	identity  *identity
+	healing   *healing
 	leases    *leases
 	clocks    clocks
 	minors    sync.Map // node id to the minor version of its last hello
@@ -89,7 +90,6 @@ func Start(o Options) (*Node, error) {
 		known: make(map[string]Peer), started: make(chan struct{}), changing: make(chan struct{}, 1),
 	}
 	n.damageSeen, n.offering = n.o.Recovery.damageSeen, make(chan struct{}, 1)
-	n.identity.cluster.Store(new([16]byte))
 	n.clocks.self, n.clocks.voters, n.clocks.logger = raft.ServerID(o.NodeID), n.voters, n.o.Logger
 	for _, p := range o.Peers {
 		n.known[p.ID] = p
@@ -148,7 +148,8 @@ func (n *Node) prepare() error {
 	if err := n.bootstrap(fresh); err != nil {
 		return err
 	}
-	n.identify()
+	n.identity.load() // a cluster may have been founded
+	n.stable.mayVote, n.stable.fatal = n.mayVote, n.fatal
 	return n.leases.waitOutOld(fresh)
 }
 
@@ -157,6 +158,13 @@ func (n *Node) makeParts() {
 	o := &n.o
 	n.leases = &leases{o: o, stable: n.stable}
 	n.timeouts = &timeouts{o: o, stable: n.stable, rank: n.rank}
+	n.healing = &healing{o: o, stable: n.stable, failed: n.failed.Load}
+	n.identity = &identity{
+		o: o, stable: n.stable, isMember: n.isMember,
+		elsewhere: func(h *hello) bool { return n.running() && n.transport.peerTable.elsewhere(h, o.Heartbeat) },
+		peers:     func() []peerStatus { return n.transport.peers() },
+	}
+	n.identity.load()
 }
 
 // beforeStoring is called on raft's goroutine before entries are placed.
@@ -165,7 +173,7 @@ func (n *Node) beforeStoring(last uint64) error {
 		n.transport.noteStored(last)
 	}
 	n.space.storingTerm.Store(n.stable.get().Term)
-	return errors.Join(n.stable.syncTerm(), n.join(), n.cancelInstall())
+	return errors.Join(n.stable.syncTerm(), n.identity.join(), n.cancelInstall())
 }
 
 // mayTruncate refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed;
@@ -297,9 +305,7 @@ func (n *Node) anyMember(is func(raft.Server) bool) bool {
 // onLeaderContact is called when the node that leads is heard of.
 func (n *Node) onLeaderContact(h *hello) {
 	n.updatePeer(h)
-	if n.identity.removed.Load() {
-		n.identity.removed.Store(false)
-	}
+	n.identity.noteLeader()
 }
 
 // addressesOf are where the settings of this node have another one, and where that one says that it is.

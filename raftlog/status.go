@@ -62,11 +62,11 @@ func (n *Node) Status() *Status {
 		DurableIndex: n.o.Log.Durable(), LastIndex: n.o.Log.LastIndex(),
 	}
 	s.AppliedIndex = n.appliedOf(s.CommitIndex)
-	if bound := n.lost(); bound != nil {
+	if bound := n.healing.lost(); bound != nil {
 		s.Lost = bound.Index
 	}
-	s.Removed, s.DiskFull = n.identity.removed.Load(), n.o.Log.Full()
-	if c := *n.identity.cluster.Load(); c != [16]byte{} {
+	s.Removed, s.DiskFull = n.identity.isRemoved(), n.o.Log.Full()
+	if c := n.identity.clusterID(); c != [16]byte{} {
 		s.Cluster = fmt.Sprintf("%x", c)
 	}
 	if p, ok := n.Leader(); ok {

@@ -96,7 +96,7 @@ func (n *Node) mayTakeOver(id string) error {
 	if leader, _ := n.Leader(); leader.ID != id {
 		return fmt.Errorf("raftlog: node %s does not succeed %q: %q leads", n.o.NodeID, id, leader.ID)
 	}
-	return n.mayCampaign()
+	return n.healing.mayCampaign()
 }
 
 // resumeLeading has this node begin its term anew if it still leads after an attempt to hand over: batches that came

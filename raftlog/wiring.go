@@ -18,12 +18,12 @@ func (n *Node) newWiring() *wiring {
 	w := &wiring{logs: n.store, fsm: &fsm{n}}
 	w.transport = transportOptions{
 		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,
-		Self: n.hello, Accept: n.accept, Recheck: n.recheck,
+		Self: n.hello, Accept: n.accept, Recheck: n.identity.recheck,
 		Voters: n.voters, Member: n.isMemberAt, Addresses: n.addressesOf, OnPeerGone: n.peerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.committed, OnProgress: func() { n.progress(false) },
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe,
-		MayElect: n.mayElect, MayCampaign: n.mayCampaign, MayTakeOver: n.mayTakeOver,
+		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.mayTakeOver,
 		Shortage: o.Log.Shortage, OnShortage: n.space.observe, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
 		Bulk: n.bulk, Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 	}
