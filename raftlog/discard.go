@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"ayder/aof"
 )
 
 // A follower whose disk alone is full falls behind, and cannot store the entries that lie between it and the deletion
@@ -20,16 +18,6 @@ import (
 // Discarding is an install of no files (install.go), so whichever version starts next carries it out.
 
 const discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
-
-// offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a
-// node would be sent entries instead, which take as much space as they did before, and on a simulated disk, whose files
-// cannot be fetched.
-func (n *Node) offerBytes() int64 {
-	if n.o.Log.FirstIndex() <= 1 || n.o.FS != aof.OS() {
-		return 0
-	}
-	return n.o.Log.CopyBytes()
-}
 
 // stuckFollower notices that discarding the log is the way out.
 type stuckFollower struct {
@@ -91,14 +79,5 @@ func (n *Node) discard() error {
 	if err := n.stable.change(func(s *state) { s.Lost = laterEnd(s.Lost, logEnd{index, term}) }); err != nil {
 		return err
 	}
-	return n.changeIncoming(func(dir string) error {
-		n.incoming.discarded = true
-		if _, err := os.Stat(filepath.Join(dir, installList)); err == nil {
-			return nil // the leader's files have just arrived, and replace the log anyway
-		}
-		if err := removeOthers(dir, &offer{}); err != nil { // which makes space for the list
-			return err
-		}
-		return writeList(dir, []byte("{}"))
-	})
+	return n.incoming.discardLog()
 }

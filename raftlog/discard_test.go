@@ -135,8 +135,8 @@ func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
 	c.startAll()
 	c.dropFront(c.write(0, 3), rewriteMiddle)
 	n := c.leader().node
-	if err := n.store.GetLog(1, new(raft.Log)); n.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("%d bytes are offered; the first entry: %v", n.offerBytes(), err)
+	if err := n.store.GetLog(1, new(raft.Log)); n.outgoing.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
+		t.Errorf("%d bytes are offered; the first entry: %v", n.outgoing.offerBytes(), err)
 	}
 }
 
@@ -146,7 +146,7 @@ func TestSimOffersNoFiles(t *testing.T) {
 	direct(t, func(s *sim, leader *simMachine) {
 		n := leader.node()
 		until(t, "a log without its beginning", func() bool { return n.o.Log.FirstIndex() > 1 })
-		if bytes := n.offerBytes(); bytes != 0 {
+		if bytes := n.outgoing.offerBytes(); bytes != 0 {
 			s.ledger.reportHarm("%d bytes are offered", bytes)
 		}
 	})

@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,9 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -109,7 +106,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, errors.Join(fmt.Errorf("raftlog: no snapshot %s", id), err)
 	}
 	m := all[0]
-	body, err := s.node.offer(m)
+	body, err := s.node.outgoing.offer(m)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -154,63 +151,9 @@ func (n *Node) prepareOffer(from uint64) error {
 	return errors.New("raftlog: there is no checkpoint at the end of a segment yet")
 }
 
-// offer lists the files that make up the state at m and the log before it, as JSON.
-func (n *Node) offer(m *raft.SnapshotMeta) ([]byte, error) {
-	files, err := n.o.Log.Files(m.Index)
-	if err != nil {
-		return nil, fmt.Errorf("raftlog: offer: %w", err)
-	}
-	o := offer{Index: m.Index, Term: m.Term}
-	for _, f := range files {
-		o.Files = append(o.Files, offerFile{f.Name, f.Size, f.ID})
-	}
-	return json.Marshal(&o)
-}
-
 // Offering tells that a node fetched one of this node's files a moment ago: they should stay as they are for now. (An
 // offer alone says nothing, for raft makes one again and again to a node that is not there.)
-func (n *Node) Offering() bool {
-	at := n.fetched.Load()
-	return at != nil && time.Since(*at) < offerPause
-}
-
-// bulk serves a pull: a file of the log.
-func (n *Node) bulk(peer hello, name string, offset int64) (io.ReadCloser, int64, error) {
-	name, id, _ := strings.Cut(name, "@")
-	if name != filepath.Base(name) || !offered(name) {
-		return nil, 0, fmt.Errorf("no file %q", name)
-	}
-	f, err := os.Open(filepath.Join(n.o.Dir, name))
-	if err != nil {
-		return nil, 0, err
-	}
-	info, err := f.Stat()
-	if err == nil && id != "" {
-		err = mustBeFile(f, id)
-	}
-	if err == nil {
-		_, err = f.Seek(offset, io.SeekStart)
-	}
-	if err != nil {
-		return nil, 0, errors.Join(err, f.Close())
-	}
-	if n.space.of(peer.NodeID) == aof.NoShortage { // else it may be waiting for this log to shrink
-		now := time.Now()
-		n.fetched.Store(&now)
-	}
-	return f, info.Size(), nil
-}
-
-// mustBeFile refuses a file that has taken the place of the one that was offered.
-func mustBeFile(f *os.File, id string) error {
-	switch is, err := aof.FileID(f); {
-	case err != nil:
-		return err
-	case is != id:
-		return fmt.Errorf("%s is another file by now", filepath.Base(f.Name()))
-	}
-	return nil
-}
+func (n *Node) Offering() bool { return n.outgoing.fetchedLately() }
 
 // offered tells whether a file of that name is the log's to give away.
 func offered(name string) bool {
@@ -260,162 +203,20 @@ func (s *sink) Close() error {
 	n.o.Logger.Info("too far behind: the leader's files are fetched",
 		"node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
 	n.space.storingTerm.Store(n.raft.CurrentTerm())
-	if err := n.fetch(leader, &o); err != nil {
+	if err := n.incoming.fetch(leader, &o); err != nil {
 		return fmt.Errorf("raftlog: fetch: %w", err)
 	}
 	err := errors.Join(n.stable.syncTerm(), n.identity.join(), n.stable.configured(s.configIndex, s.configuration))
 	if err != nil {
 		return err
 	}
-	if err := n.changeIncoming(func(dir string) error { return writeList(dir, s.body) }); err != nil {
+	if err := n.incoming.complete(s.body); err != nil {
 		return fmt.Errorf("raftlog: %w", err)
 	}
-	n.installable = true
 	if n.o.Restart == nil {
 		return errors.New("raftlog: the files are there; start the node again to use them")
 	}
 	return n.o.Restart()
-}
-
-// incoming guards installDir, which raft's goroutine fetches into and a discard empties.
-type incoming struct {
-	sync.Mutex
-	discarded bool // no other install may begin or end
-}
-
-// changeIncoming makes installDir and runs change on it, with the log's reserve if the disk is full.
-func (n *Node) changeIncoming(change func(dir string) error) error {
-	n.incoming.Lock()
-	defer n.incoming.Unlock()
-	if n.incoming.discarded {
-		return ErrStopped
-	}
-	dir := filepath.Join(n.o.Dir, installDir)
-	return n.o.Log.WithReserve(func() error {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return err
-		}
-		return change(dir)
-	})
-}
-
-// writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the
-// node from starting.
-func writeList(dir string, list []byte) error {
-	path := filepath.Join(dir, installList)
-	if err := aof.WriteSynced(path+".tmp", list); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return errors.Join(aof.OS().SyncDir(dir), aof.OS().SyncDir(filepath.Dir(dir)))
-}
-
-// cancelInstall gives up an install that was to begin with a start that did not happen: what is stored from now on, and
-// confirmed, is not in those files. They stay, because another offer may name them.
-func (n *Node) cancelInstall() error {
-	if !n.installable {
-		return nil
-	}
-	dir := filepath.Join(n.o.Dir, installDir)
-	err := os.Remove(filepath.Join(dir, installList))
-	if err == nil {
-		err = aof.OS().SyncDir(dir)
-	}
-	if err != nil {
-		return fmt.Errorf("raftlog: give an install up: %w", err)
-	}
-	n.installable = false
-	return nil
-}
-
-// fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer
-// is the same.
-func (n *Node) fetch(from Peer, o *offer) error {
-	if err := n.changeIncoming(func(dir string) error { return removeOthers(dir, o) }); err != nil {
-		return err
-	}
-	dir := filepath.Join(n.o.Dir, installDir)
-	for _, f := range slices.Backward(o.Files) { // the checkpoint first: the leader makes new ones and drops the old
-		if f.Name != filepath.Base(f.Name) || !offered(f.Name) || strings.Trim(f.ID, "0123456789abcdef") != "" {
-			return fmt.Errorf("the offer names %q", f.request())
-		}
-		for tries := 0; ; tries++ {
-			err := n.fetchFile(filepath.Join(dir, f.request()), from, f)
-			if err == nil {
-				break
-			}
-			if aof.NoSpace(err) {
-				err = errors.Join(err, n.o.Log.DropSpares())
-			}
-			var remote remoteError
-			if tries == fetchTries || errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy) {
-				return err // the leader does not have it any more: its next offer names what there is
-			}
-			n.o.Logger.Warn("fetching goes on after a fault", "file", f.Name, "error", err)
-			select {
-			case <-n.stop:
-				return ErrStopped
-			case <-time.After(fetchPause):
-			}
-		}
-	}
-	return aof.OS().SyncDir(dir)
-}
-
-// removeOthers removes what came of other offers.
-func removeOthers(dir string, o *offer) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if slices.ContainsFunc(o.Files, func(f offerFile) bool { return f.request() == e.Name() }) {
-			continue
-		}
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (n *Node) fetchFile(path string, from Peer, f offerFile) (err error) {
-	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	have, err := out.Seek(0, io.SeekEnd)
-	if err != nil {
-		return err
-	}
-	if have > f.Size { // of another offer
-		have = 0
-		if err := out.Truncate(0); err != nil {
-			return err
-		}
-	}
-	if have < f.Size {
-		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
-		defer cancel()
-		in, _, err := n.transport.pull(ctx, raft.ServerID(from.ID), from.RaftAddr, f.request(), have)
-		if err != nil {
-			return err
-		}
-		defer in.Close()
-		if _, err := io.Copy(io.NewOffsetWriter(out, have), io.LimitReader(in, f.Size-have)); err != nil {
-			return err
-		}
-	}
-	if err := out.Sync(); err != nil {
-		return err
-	}
-	if info, err := out.Stat(); err != nil || info.Size() != f.Size {
-		return errors.Join(fmt.Errorf("%s has not the size that was offered", f.Name), err)
-	}
-	return nil
 }
 
 // FinishInstall puts files that were fetched completely in the place of the log in dir. To be called before anything in

@@ -390,13 +390,13 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 	}
 	for _, f := range files {
 		of := offerFile{f.Name, f.Size, f.ID}
-		r, size, err := l.node.bulk(hello{}, of.request(), 0)
+		r, size, err := l.node.outgoing.bulk(hello{}, of.request(), 0)
 		if err != nil || size != f.Size {
 			t.Fatal(f, size, err)
 		}
 		_ = r.Close()
 		of.ID = strings.Repeat("0", len(of.ID))
-		if _, _, err := l.node.bulk(hello{}, of.request(), 0); err == nil {
+		if _, _, err := l.node.outgoing.bulk(hello{}, of.request(), 0); err == nil {
 			t.Error(f.Name, "is given away under another id")
 		}
 	}
@@ -417,16 +417,17 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 
 // Nothing but the log's files is given away, and none taken.
 func TestOnlyTheLogsFilesTravel(t *testing.T) {
-	n := &Node{o: Options{Dir: t.TempDir()}}
+	o := &Options{Dir: t.TempDir()}
+	sender, receiver := &outgoing{o: o, space: new(space)}, &incoming{o: o}
 	for _, name := range []string{stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", ""} {
-		if _, _, err := n.bulk(hello{}, name, 0); err == nil {
+		if _, _, err := sender.bulk(hello{}, name, 0); err == nil {
 			t.Error(name, "was given away")
 		}
-		if err := n.fetch(Peer{}, &offer{Files: []offerFile{{Name: name, Size: 1}}}); err == nil {
+		if err := receiver.fetch(Peer{}, &offer{Files: []offerFile{{Name: name, Size: 1}}}); err == nil {
 			t.Error(name, "was taken")
 		}
 	}
-	if err := n.fetch(Peer{}, &offer{Files: []offerFile{{"1.aof", 1, "/../../x"}}}); err == nil {
+	if err := receiver.fetch(Peer{}, &offer{Files: []offerFile{{"1.aof", 1, "/../../x"}}}); err == nil {
 		t.Error("a path was taken for an id")
 	}
 }

@@ -409,7 +409,7 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 	t.Parallel()
 	c, l, follower := behindAProxy(t)
 	c.dropFront(c.write(0, 3), (*aof.Log).DropBefore)
-	body, err := l.node.offer(&raft.SnapshotMeta{Index: l.node.checkpoint.Load()})
+	body, err := l.node.outgoing.offer(&raft.SnapshotMeta{Index: l.node.checkpoint.Load()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -418,7 +418,7 @@ func TestFilesComeFromBehindAProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, _ := follower.node.Leader()
-	if err := follower.node.fetch(leader, &o); err != nil || len(o.Files) == 0 {
+	if err := follower.node.incoming.fetch(leader, &o); err != nil || len(o.Files) == 0 {
 		t.Errorf("%d files: %v", len(o.Files), err)
 	}
 }

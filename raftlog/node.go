@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -47,7 +47,8 @@ type Node struct {
 	minors    sync.Map // node id to the minor version of its last hello
 	timeouts  *timeouts
 	space     space
-	incoming  incoming
+	incoming  *incoming
+	outgoing  *outgoing
 
 	// gate is held by Append while it proposes, and taken to stop proposals: afterwards raft knows of all there are.
 	gate          sync.RWMutex
@@ -59,19 +60,16 @@ type Node struct {
 	connected     atomic.Pointer[map[string]bool] // peers connected when this node won; immutable, set before leading
 	applied       atomic.Uint64
 	caughtUp      atomic.Bool
-	checkpoint    atomic.Uint64             // index of the newest checkpoint
-	fetched       atomic.Pointer[time.Time] // when another node was last given a file, by the monotonic clock
-	notify        chan bool                 // raft's word about this node
-	transferEnded chan struct{}             // leadership was not handed over
-	changing      chan struct{}             // held while the members are changed
-	offering      chan struct{}             // held while files for another node are prepared
-	damageSeen    chan struct{}             // the log was found to be damaged
+	checkpoint    atomic.Uint64 // index of the newest checkpoint
+	notify        chan bool     // raft's word about this node
+	transferEnded chan struct{} // leadership was not handed over
+	changing      chan struct{} // held while the members are changed
+	offering      chan struct{} // held while files for another node are prepared
+	damageSeen    chan struct{} // the log was found to be damaged
 
 	mu        sync.Mutex
 	proposers []*Proposer
 	known     map[string]Peer // by id: configured, and as the nodes themselves say
-
-	installable bool // raft's goroutine's own: a whole install is in incoming, and nothing newer was stored
 
 	started  chan struct{} // closed when raft and transport are set: some callbacks come earlier
 	stopping atomic.Bool   // stop is closed, or is being
@@ -165,6 +163,13 @@ func (n *Node) makeParts() {
 		peers:     func() []peerStatus { return n.transport.peers() },
 	}
 	n.identity.load()
+	n.outgoing = &outgoing{o: o, space: &n.space}
+	n.incoming = &incoming{
+		o: o, stop: n.stop,
+		pull: func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error) {
+			return n.transport.pull(ctx, raft.ServerID(from.ID), from.RaftAddr, name, offset)
+		},
+	}
 }
 
 // beforeStoring is called on raft's goroutine before entries are placed.
@@ -173,7 +178,7 @@ func (n *Node) beforeStoring(last uint64) error {
 		n.transport.noteStored(last)
 	}
 	n.space.storingTerm.Store(n.stable.get().Term)
-	return errors.Join(n.stable.syncTerm(), n.identity.join(), n.cancelInstall())
+	return errors.Join(n.stable.syncTerm(), n.identity.join(), n.incoming.cancel())
 }
 
 // mayTruncate refuses to cut what was committed. That cannot happen unless others have lost what they had confirmed;

@@ -24,8 +24,9 @@ func (n *Node) newWiring() *wiring {
 		Committed: n.committed, OnProgress: func() { n.progress(false) },
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe,
 		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.mayTakeOver,
-		Shortage: o.Log.Shortage, OnShortage: n.space.observe, OfferBytes: n.offerBytes, OnOfferBytes: n.space.offered,
-		Bulk: n.bulk, Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
+		Shortage: o.Log.Shortage, OnShortage: n.space.observe,
+		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered, Bulk: n.outgoing.bulk,
+		Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 	}
 	w.transport.Bulk = withUnusedGroups(o.UnusedGroups, w.transport.Bulk)
 	if o.rewire != nil {

@@ -1,0 +1,187 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ayder/aof"
+)
+
+// incoming is the follower's side of an install (install.go). It owns installDir, which raft's goroutine fetches into
+// and a discard empties.
+type incoming struct {
+	o    *Options
+	stop <-chan struct{}
+	pull func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error)
+
+	installable bool // raft's goroutine's own: a whole install is in installDir, and nothing newer was stored
+
+	mu        sync.Mutex
+	discarded bool // no other install may begin or end
+}
+
+// change makes installDir and runs fn on it, with the log's reserve if the disk is full.
+func (in *incoming) change(fn func(dir string) error) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.discarded {
+		return ErrStopped
+	}
+	dir := filepath.Join(in.o.Dir, installDir)
+	return in.o.Log.WithReserve(func() error {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		return fn(dir)
+	})
+}
+
+// complete has the next start install the files of list, which were all fetched.
+func (in *incoming) complete(list []byte) error {
+	if err := in.change(func(dir string) error { return writeList(dir, list) }); err != nil {
+		return err
+	}
+	in.installable = true
+	return nil
+}
+
+// discardLog completes an install of no files, and allows no other after it.
+func (in *incoming) discardLog() error {
+	return in.change(func(dir string) error {
+		in.discarded = true
+		if _, err := os.Stat(filepath.Join(dir, installList)); err == nil {
+			return nil // the leader's files have just arrived, and replace the log anyway
+		}
+		if err := removeOthers(dir, &offer{}); err != nil { // which makes space for the list
+			return err
+		}
+		return writeList(dir, []byte("{}"))
+	})
+}
+
+// writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the
+// node from starting.
+func writeList(dir string, list []byte) error {
+	path := filepath.Join(dir, installList)
+	if err := aof.WriteSynced(path+".tmp", list); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return errors.Join(aof.OS().SyncDir(dir), aof.OS().SyncDir(filepath.Dir(dir)))
+}
+
+// cancel gives up an install that was to begin with a start that did not happen: what is stored from now on, and
+// confirmed, is not in those files. They stay, because another offer may name them.
+func (in *incoming) cancel() error {
+	if !in.installable {
+		return nil
+	}
+	dir := filepath.Join(in.o.Dir, installDir)
+	err := os.Remove(filepath.Join(dir, installList))
+	if err == nil {
+		err = aof.OS().SyncDir(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("raftlog: give an install up: %w", err)
+	}
+	in.installable = false
+	return nil
+}
+
+// fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer
+// is the same.
+func (in *incoming) fetch(from Peer, o *offer) error {
+	if err := in.change(func(dir string) error { return removeOthers(dir, o) }); err != nil {
+		return err
+	}
+	dir := filepath.Join(in.o.Dir, installDir)
+	for _, f := range slices.Backward(o.Files) { // the checkpoint first: the leader makes new ones and drops the old
+		if f.Name != filepath.Base(f.Name) || !offered(f.Name) || strings.Trim(f.ID, "0123456789abcdef") != "" {
+			return fmt.Errorf("the offer names %q", f.request())
+		}
+		for tries := 0; ; tries++ {
+			err := in.fetchFile(filepath.Join(dir, f.request()), from, f)
+			if err == nil {
+				break
+			}
+			if aof.NoSpace(err) {
+				err = errors.Join(err, in.o.Log.DropSpares())
+			}
+			var remote remoteError
+			if tries == fetchTries || errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy) {
+				return err // the leader does not have it any more: its next offer names what there is
+			}
+			in.o.Logger.Warn("fetching goes on after a fault", "file", f.Name, "error", err)
+			select {
+			case <-in.stop:
+				return ErrStopped
+			case <-time.After(fetchPause):
+			}
+		}
+	}
+	return aof.OS().SyncDir(dir)
+}
+
+// removeOthers removes what came of other offers.
+func removeOthers(dir string, o *offer) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if slices.ContainsFunc(o.Files, func(f offerFile) bool { return f.request() == e.Name() }) {
+			continue
+		}
+		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (in *incoming) fetchFile(path string, from Peer, f offerFile) (err error) {
+	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, out.Close()) }()
+	have, err := out.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	if have > f.Size { // of another offer
+		have = 0
+		if err := out.Truncate(0); err != nil {
+			return err
+		}
+	}
+	if have < f.Size {
+		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
+		defer cancel()
+		body, _, err := in.pull(ctx, from, f.request(), have)
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		if _, err := io.Copy(io.NewOffsetWriter(out, have), io.LimitReader(body, f.Size-have)); err != nil {
+			return err
+		}
+	}
+	if err := out.Sync(); err != nil {
+		return err
+	}
+	if info, err := out.Stat(); err != nil || info.Size() != f.Size {
+		return errors.Join(fmt.Errorf("%s has not the size that was offered", f.Name), err)
+	}
+	return nil
+}
