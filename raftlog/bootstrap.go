@@ -8,18 +8,29 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/aof"
 )
 
+// bootstrapper decides whether a starting node founds a cluster, and founds it. There is no raft and no transport yet.
+type bootstrapper struct {
+	o      *Options
+	stable *stable
+	store  *store
+	thread *aof.Thread
+	hello  func() hello
+}
+
 // bootstrap writes the first configuration of a cluster, once.
-func (n *Node) bootstrap(fresh bool) error {
-	o := &n.o
-	s := n.stable.get()
+func (b *bootstrapper) bootstrap(fresh bool) error {
+	o := b.o
+	s := b.stable.get()
 	if s.Cluster != "" {
 		return nil
 	}
 	founds := o.Bootstrap
 	if fresh && founds {
-		if err := n.probePeers(); err != nil {
+		if err := b.probePeers(); err != nil {
 			o.Logger.Warn("no cluster is founded, because there is one: to belong to it, "+
 				"this node is removed and added there", "node", o.NodeID, "error", err)
 			founds = false
@@ -31,7 +42,7 @@ func (n *Node) bootstrap(fresh bool) error {
 				"with RF_HA_BOOTSTRAP_LEADER=1 it becomes the first node of a cluster, "+
 				"to join another one it must be empty", o.Dir)
 		}
-		return n.stable.change(func(*state) {})
+		return b.stable.change(func(*state) {})
 	}
 	if !fresh {
 		return nil // it has joined, and waits to hear from a leader
@@ -40,25 +51,25 @@ func (n *Node) bootstrap(fresh bool) error {
 	for _, p := range o.Peers {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: raft.ServerAddress(p.RaftAddr)})
 	}
-	index, term, err := n.lastEntry()
+	index, term, err := b.store.lastEntry()
 	if err != nil {
 		return err
 	}
 	if len(o.Peers) > 1 && index > 0 {
-		if err := n.sealForOffer(index); err != nil {
+		if err := b.sealForOffer(index); err != nil {
 			return err
 		}
 	}
 	term = max(term, 1)
 	entry := &raft.Log{Index: index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
-	if err := n.store.StoreLogs([]*raft.Log{entry}); err != nil {
+	if err := b.store.StoreLogs([]*raft.Log{entry}); err != nil {
 		return err
 	}
-	if !n.thread.WaitDurable(entry.Index) {
+	if !b.thread.WaitDurable(entry.Index) {
 		return fmt.Errorf("raftlog: the first configuration was not written: %w", o.Log.Err())
 	}
 	o.Logger.Info("cluster founded", "node", o.NodeID, "index", entry.Index, "members", len(o.Peers))
-	return n.stable.change(func(s *state) {
+	return b.stable.change(func(s *state) {
 		s.Cluster, s.Term, s.Founding = randomID(), term, true
 		s.Configurations = nil // the entry is in the log, after what is applied
 	})
@@ -66,28 +77,28 @@ func (n *Node) bootstrap(fresh bool) error {
 
 // probePeers asks the nodes of the configuration, before this one founds their cluster, whether they belong to one. An
 // error: one does.
-func (n *Node) probePeers() error {
+func (b *bootstrapper) probePeers() error {
 	var asked sync.WaitGroup
-	answers := make([]error, len(n.o.Peers))
-	for i, p := range n.o.Peers {
-		if p.ID != n.o.NodeID {
-			asked.Go(func() { answers[i] = n.probePeer(p.RaftAddr) })
+	answers := make([]error, len(b.o.Peers))
+	for i, p := range b.o.Peers {
+		if p.ID != b.o.NodeID {
+			asked.Go(func() { answers[i] = b.probePeer(p.RaftAddr) })
 		}
 	}
 	asked.Wait()
 	return errors.Join(answers...)
 }
 
-func (n *Node) probePeer(addr string) error {
+func (b *bootstrapper) probePeer(addr string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	conn, err := n.o.Dial(ctx, addr)
+	conn, err := b.o.Dial(ctx, addr)
 	if err != nil {
 		return nil // nobody is there yet
 	}
 	defer closeNow(conn)
 	deadline, _ := ctx.Deadline()
-	own, w := n.hello(), newWire(conn)
+	own, w := b.hello(), newWire(conn)
 	own.Founding = true // and in no cluster yet: nobody is to remember this directory, which may be given up
 	if tlsHandshake(ctx, conn) != nil || w.send(encodeHello(nil, &own), deadline) != nil {
 		return nil
@@ -104,12 +115,12 @@ func (n *Node) probePeer(addr string) error {
 
 // sealForOffer applies and seals the log that a cluster is founded on, up to its end at index. Where its first entries
 // are gone, or go while the founder waits, the others need its files before they can commit anything.
-func (n *Node) sealForOffer(index uint64) error {
-	for end := time.Now().Add(offerWait); n.o.Log.Sealed() < index && !n.o.Log.Roll(); time.Sleep(offerPoll) {
+func (b *bootstrapper) sealForOffer(index uint64) error {
+	for end := time.Now().Add(offerWait); b.o.Log.Sealed() < index && !b.o.Log.Roll(); time.Sleep(offerPoll) {
 		if time.Now().After(end) {
 			return errors.New("raftlog: no spare segments could be made to found the cluster: is the disk full?")
 		}
 	}
-	n.o.Recovery.committed = index
-	return n.o.Recovery.passCommitted()
+	b.o.Recovery.committed = index
+	return b.o.Recovery.passCommitted()
 }

@@ -69,7 +69,7 @@ func (n *Node) discard() error {
 		return errors.New("there is a new leader: the node starts over to compare their logs first")
 	}
 	n.thread.Close()
-	index, term, err := n.lastEntry()
+	index, term, err := n.store.lastEntry()
 	if err != nil {
 		return err
 	}

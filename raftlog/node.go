@@ -143,7 +143,8 @@ func (n *Node) prepare() error {
 			return err
 		}
 	}
-	if err := n.bootstrap(fresh); err != nil {
+	b := bootstrapper{o: o, stable: n.stable, store: n.store, thread: n.thread, hello: n.hello}
+	if err := b.bootstrap(fresh); err != nil {
 		return err
 	}
 	n.identity.load() // a cluster may have been founded
@@ -195,15 +196,6 @@ func contradicted(index uint64) error {
 		"the directory of another node was put back to an earlier state, say by a snapshot of its machine. "+
 		"This node may be the only one that has the newest messages: save its directory. "+
 		"To go on without them, remove the node from the cluster, empty the directory and add it again", index)
-}
-
-// lastEntry is index and term of the log's end, zeros for an empty log.
-func (n *Node) lastEntry() (index, term uint64, err error) {
-	if index = n.o.Log.LastIndex(); index == 0 {
-		return 0, 0, nil
-	}
-	h, _, err := n.o.Log.Entry(index, nil)
-	return index, h.Term, err
 }
 
 // startRaft starts raft after what was applied.

@@ -217,3 +217,12 @@ func (s *store) DeleteRange(first, last uint64) error {
 	}
 	return nil
 }
+
+// lastEntry is index and term of the log's end, zeros for an empty log.
+func (s *store) lastEntry() (index, term uint64, err error) {
+	if index = s.log.LastIndex(); index == 0 {
+		return 0, 0, nil
+	}
+	h, _, err := s.log.Entry(index, nil)
+	return index, h.Term, err
+}
