@@ -101,7 +101,13 @@ func (in *incoming) cancel() error {
 // fetch brings every file of a node's offer into installDir and syncs it. What is there already is kept, if the offer
 // is the same.
 func (in *incoming) fetch(from Peer, o *offer) error {
-	if err := in.change(func(dir string) error { return removeOthers(dir, o) }); err != nil {
+	err := in.change(func(dir string) error {
+		if err := in.cancel(); err != nil { // an earlier install's list must go before its files do
+			return err
+		}
+		return removeOthers(dir, o)
+	})
+	if err != nil {
 		return err
 	}
 	dir := filepath.Join(in.o.Dir, installDir)

@@ -471,3 +471,22 @@ func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
 		t.Error("it has a cluster's log, and belongs to none")
 	}
 }
+
+// A restart that failed leaves a complete install behind. If the next offer cannot be fetched, entries are still taken.
+func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	m := c.members[0]
+	m.start(true)
+	want := c.write(0, 3)
+	c.agree(want)
+	first := sink{node: m.node, body: []byte("{}")}
+	if err := first.Close(); err == nil || !strings.Contains(err.Error(), "start the node again") {
+		t.Fatal(err)
+	}
+	second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}
+	if err := second.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
+		t.Fatal(err)
+	}
+	c.agree(append(want, c.write(3, 6)...))
+}
