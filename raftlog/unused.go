@@ -26,9 +26,8 @@ func withUnusedGroups(unused func() []string, files bulkOpener) bulkOpener {
 	}
 }
 
-// UnusedElsewhere cuts groups down to those that every other member of n's cluster lists as unused. It fails unless
-// all of them answer.
-func UnusedElsewhere(ctx context.Context, n *Node, groups []string) ([]string, error) {
+// UnusedElsewhere cuts groups down to those that every other member lists as unused. It fails unless all answer.
+func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, error) {
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
 		if string(s.ID) == n.o.NodeID {
 			continue

@@ -59,7 +59,7 @@ func (st *store) startNode(c *config.Config, b *broker.Broker, flushLog func()) 
 }
 
 func (cl *cluster) unusedElsewhere(ctx context.Context, groups []string) ([]string, error) {
-	return raftlog.UnusedElsewhere(ctx, cl.Node, groups)
+	return cl.UnusedElsewhere(ctx, groups)
 }
 
 // peerNetwork is how nodes reach each other: TCP, or TLS where it is configured.

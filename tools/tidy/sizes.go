@@ -45,9 +45,6 @@ func cases(fn *ast.FuncDecl) (n int) {
 	return n
 }
 
-// unsplit are the types that are still above methodsMax. They must not grow.
-var unsplit = map[string]int{"aof.Log": 137, "raftlog.Node": 119}
-
 // checkMethods finds types with too many methods. One that is written once for each system counts once.
 func checkMethods(t *tree) []fault {
 	var faults []fault
@@ -58,9 +55,8 @@ func checkMethods(t *tree) []fault {
 			if fn.Recv == nil || slices.Contains(methods[key], fn.Name.Name) {
 				continue
 			}
-			limit := max(methodsMax, unsplit[key])
-			if methods[key] = append(methods[key], fn.Name.Name); len(methods[key]) == limit+1 {
-				text := fmt.Sprintf("%s has more than %d methods", key, limit)
+			if methods[key] = append(methods[key], fn.Name.Name); len(methods[key]) == methodsMax+1 {
+				text := fmt.Sprintf("%s has more than %d methods", key, methodsMax)
 				faults = append(faults, fault{s.path, s.line(fn.Pos()), text})
 			}
 		}
