@@ -71,7 +71,7 @@ func TestHeadersInADamagedMessageHideNoFrames(t *testing.T) {
 func TestAMisplacedBlockCostsOnlyWhatItOverwrote(t *testing.T) {
 	const frames, block = 50, aof.BlockBytes
 	for _, size := range []int{504, 512} { // across the ends of blocks, and not
-		for n := range 36 {
+		for n := range 42 {
 			from, to := n/6, n%6
 			if from == to {
 				continue

@@ -328,6 +328,9 @@ func (s *Salvage) Holes() (holes []Hole) {
 			h.BytesMax, h.Ends = (h.Last-h.First+1)*record.FrameBytesMax, s.endsAfter(h)
 			if before.src != nil && before.src.Seed == t.src.Seed {
 				h.BytesMax = uint64(t.pos - before.end)
+				if before.src.strays || t.src.strays {
+					h.BytesMax = uint64(t.src.Size)
+				}
 			}
 			holes = append(holes, h)
 		}

@@ -31,6 +31,7 @@ type source struct {
 	acked   uint64 // the highest index that it proves to have been durable
 	residue bool   // something that is no frame follows the last one
 	hidden  bool   // bytes that cannot be read may hold further frames
+	strays  bool   // some frames are out of order, so a position proves nothing
 }
 
 // span is indexes of which a source has all that is needed. In a rewritten segment that may be no frame at all.
@@ -157,7 +158,8 @@ func (c *source) scan(fsys aof.FS) error {
 			before = i
 		}
 		short := c.length < c.Size
-		c.faulty = c.noHeader || short || len(tolerant.BadBlocks) > 0 || len(kept) < len(found)
+		c.strays = len(kept) < len(found)
+		c.faulty = c.noHeader || short || len(tolerant.BadBlocks) > 0 || c.strays
 		if c.Rewritten() {
 			if t := &c.spans[len(c.spans)-1]; t.end == c.Extent.End {
 				t.last = c.Extent.Last
