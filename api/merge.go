@@ -17,7 +17,6 @@ type merge struct {
 	topic      uint32
 	partitions uint32 // of the topic, at the last run
 	positions  []position
-	atCommits  bool // reading begins at what the group has committed
 }
 
 // consumeTopic answers with a page of all partitions' messages, and one cursor to go on with.
@@ -37,8 +36,11 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 		if err != nil {
 			return reply{}, err
 		}
-		x.waited.merge = &merge{topic: t.ID(), positions: list, atCommits: !a.has(pCursor | pOffset | pSince)}
-		if l.askOwners(x, a.group, list) { // which also keeps the group from expiring
+		group := a.group
+		if a.has(pCursor | pOffset | pSince) {
+			group = nil
+		}
+		if x.waited.merge = (&merge{topic: t.ID(), positions: list}); l.askOwners(x, group, list) {
 			return reply{later: true}, nil
 		}
 	}
@@ -112,10 +114,7 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 		if p.exact && (p.first < st.Floor || p.first > max(st.Next, p.assigned) && !x.Follower) {
 			p.first, lost = st.Floor, at
 		}
-		if m.atCommits {
-			p.first = max(p.first, p.committed)
-		}
-		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, st.Floor)), st.Next
+		p.first, p.end = l.engine.SkipGaps(p.stream, max(p.first, p.committed, st.Floor)), st.Next
 	}
 	return lost, nil
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -152,29 +151,6 @@ func TestWholeTopicReportsLossInANewPartition(t *testing.T) {
 		t.Fatal(status, m)
 	}
 	f.wantTopic(fmt.Sprint("cursor=", m["earliest_cursor"]), "b")
-}
-
-func TestWholeTopicKeepsItsGroupAlive(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) { o.Loops = 1 })
-	f.create(1)
-	cursor := "cursor=" + f.topicPage("").Cursor
-	f.put(0, "a")
-	f.answersWith(commitOfG("", 1), 200, "")
-	l, ages := f.server.loops[0], make(chan uint32, 1)
-	ageThenTick := func() uint32 {
-		l.net.Post(func() {
-			age := maps.Collect(l.engine.Topic([]byte("t")).Partition(0).GroupAges)["g"]
-			l.broker.Shard().TickGroups()
-			ages <- age.Unused
-		})
-		return <-ages
-	}
-	ageThenTick()
-	for _, query := range []string{cursor, "offset=-1", "from_ts_ms=1"} {
-		if f.wantTopic(query, "a"); ageThenTick() != 0 {
-			t.Errorf("%s did not count as a use", query)
-		}
-	}
 }
 
 func TestWholeTopicWaits(t *testing.T) {
