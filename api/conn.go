@@ -34,6 +34,7 @@ type conn struct {
 	continued bool // the interim answer to Expect has been sent for the request coming in
 
 	needed   int                // size of the request coming in, once its head has told it
+	reserved int                // its share of the budget for uploads
 	firstAt  int64              // when the first byte of the request coming in was read; 0: none yet
 	progress httpparse.Progress // of its head
 	chunked  *chunkedBody
@@ -53,10 +54,11 @@ type conn struct {
 // chunkedBody is a request whose body comes in chunks. Its head is kept, because the
 // connection's buffer holds only what is not decoded yet.
 type chunkedBody struct {
-	decoder httpparse.Chunked
-	isHead  bool // a HEAD with a body: strange, but allowed
-	head    []byte
-	body    []byte
+	decoder   httpparse.Chunked
+	isHead    bool // a HEAD with a body: strange, but allowed
+	anonymous bool // it has no valid token
+	head      []byte
+	body      []byte
 }
 
 func (c *conn) gone() bool { return c.net.Closed() }
@@ -163,7 +165,13 @@ func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused boo
 	if err == nil && req.Expect100 && x.route != nil && x.Access == broker.LeaderOnly {
 		err = l.refusalOfHead(x)
 	}
-	if err != nil && x.req.Method != httpparse.OPTIONS {
+	if req.Method == httpparse.OPTIONS {
+		err = nil
+	}
+	if err == nil && !c.reserve(int(req.ContentLength), x.Scope == nil) {
+		err = errUploads
+	}
+	if err != nil {
 		x.flags |= wantsClose
 		c.owe()
 		c.closing = true
@@ -187,7 +195,8 @@ func (c *conn) beginChunked(req *httpparse.Request, head []byte, have int) int {
 	if req.Expect100 && have == len(head) && c.early(req, head, have) {
 		return have // otherwise the chunks are read first: what follows them may be good requests
 	}
-	c.chunked = &chunkedBody{isHead: req.Method == httpparse.HEAD, head: append([]byte(nil), head...)}
+	_, err := c.loop.server.options.Tokens.Load().Check(req.Authorization)
+	c.chunked = &chunkedBody{isHead: req.Method == httpparse.HEAD, anonymous: err != nil, head: bytes.Clone(head)}
 	return len(head)
 }
 
@@ -196,6 +205,9 @@ func (c *conn) nextChunk(buf []byte) int {
 	l, ch := c.loop, c.chunked
 	out, used, done, err := ch.decoder.Decode(ch.body, buf, l.server.options.HTTP.BodyMax)
 	ch.body = out
+	if err == nil && !c.reserve(len(out), ch.anonymous) {
+		err = errUploads
+	}
 	if err != nil {
 		c.chunked = nil
 		return c.refuse(err, ch.isHead, len(buf))
@@ -231,6 +243,9 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 		c.closing = true
 	}
 	l.execute(x)
+	if !c.exclusive { // else the request waits, with a copy of its body
+		c.release()
+	}
 	return size
 }
 
@@ -279,6 +294,7 @@ func (c *conn) refuse(err error, head bool, have int) int {
 		m.flags |= isHead
 	}
 	c.closing = true
+	c.release()
 	c.owe()
 	c.loop.finishError(c, &m, err)
 	return have
@@ -303,6 +319,9 @@ func (c *conn) answered(closes bool) {
 		closes = c.closing
 	}
 	if c.owed == 0 {
+		if c.exclusive {
+			c.release()
+		}
 		c.exclusive = false
 		c.net.Hold(-1)
 	}

@@ -15,6 +15,7 @@ type Options struct {
 	Proxy        *proxy.Proxy // nil: a follower redirects to the leader
 	Tokens       *auth.Holder
 	HTTP         httpparse.Limits
+	UploadBytes  int64 // what large requests may hold together; 0: no limit
 	HeaderNs     int64 // time for a request's head to arrive
 	IdleNs       int64 // time between requests
 	LastCallNs   int64 // once the server stops, time for one more request on an idle connection
@@ -30,11 +31,12 @@ type Server struct {
 	plain   *plain.Server
 	loops   []*loop
 	cors    corsLines
+	uploads uploads
 }
 
 // NewServer returns a server that is ready to be given to netpoll.Listen.
 func NewServer(b *broker.Broker, o Options) *Server {
-	s := &Server{options: o, broker: b, cors: newCORS(o.CORSOrigin)}
+	s := &Server{options: o, broker: b, cors: newCORS(o.CORSOrigin), uploads: uploads{limit: o.UploadBytes}}
 	s.plain = &plain.Server{Options: o.Options, Broker: b, Routes: routeNames}
 	for i := range b.Loops() {
 		l := newLoop(s, i)
@@ -85,6 +87,7 @@ func (s *Server) Close(n *netpoll.Conn, _ error) {
 	delete(c.loop.conns, c)
 	delete(c.loop.unread, c)
 	c.held, c.chunked = nil, nil
+	c.release()
 	if c.stream != nil {
 		c.stream.close(c.loop)
 	}

@@ -160,7 +160,7 @@ func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exp
 			RequestLineMax: c.RequestLineBytesMax, HeadMax: c.HeadBytesMax, FieldsMax: c.HeadFieldsMax,
 			BodyMax: c.BodyBytesMax,
 		},
-		HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
+		UploadBytes: c.UploadBytes, HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
 		LastCallNs: int64(min(lastCall, c.ShutdownTimeout/4)),
 		Tokens:     tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
 	}

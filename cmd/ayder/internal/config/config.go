@@ -70,6 +70,7 @@ type Config struct {
 	HeadBytesMax        int           // longest head, request line included, bytes (431)
 	HeadFieldsMax       int           // most header fields (431)
 	BodyBytesMax        int64         // longest body, bytes (413)
+	UploadBytes         int64         // large bodies on their way, together (503)
 	HeadTimeout         time.Duration // from a request's first byte to the end of its head (408)
 	IdleTimeout         time.Duration // between two requests of a connection
 	ConnsMax            int           // connections at the same time, TLS included

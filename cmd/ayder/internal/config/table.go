@@ -242,6 +242,10 @@ func limits(c *Config) []setting {
 			size(&c.BodyBytesMax, 64*kib, bodyBytesMax()), "longest request body (413)",
 		},
 		{
+			"upload-bytes", "AYDER_UPLOAD_BYTES", units.FormatSize(256 * mib), size(&c.UploadBytes, mib, 1024*gib),
+			"memory for all request bodies over 64 KiB that are on their way (503)",
+		},
+		{
 			"head-timeout", "AYDER_HEAD_TIMEOUT_MS", "10s", duration(&c.HeadTimeout, second, hour),
 			"longest time for a request's head to arrive (408)",
 		},

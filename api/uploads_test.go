@@ -1,0 +1,77 @@
+package api
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+const uploadBytes = 200_000
+
+// announce sends the head of a large request, and returns the head of the first answer.
+func (f *fixture) announce(t *testing.T, start string) (net.Conn, *bufio.Reader, string) {
+	c, r := f.dial()
+	fmt.Fprintf(c, "%sHost: x\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", start, uploadBytes)
+	return c, r, readHead(t, r, "HEAD")
+}
+
+const produceStart = "POST /broker/topics/t/produce HTTP/1.1\r\nAuthorization: Bearer dev\r\n"
+
+func uploadFixture(t *testing.T, backend string) *fixture {
+	f := newFixture(t, backend, func(s *settings) { s.UploadBytes = 2.2 * uploadBytes })
+	f.create(1)
+	return f
+}
+
+func TestUploadsShareABudget(t *testing.T) {
+	eachBackend(t, func(t *testing.T, backend string) {
+		f := uploadFixture(t, backend)
+		admitted := func() (net.Conn, *bufio.Reader) {
+			for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+				c, r, head := f.announce(t, produceStart)
+				if strings.Contains(head, " 100 ") {
+					return c, r
+				}
+				c.Close()
+			}
+			t.Fatal("no room comes free")
+			return nil, nil
+		}
+		finishes, r := admitted()
+		leaves, _ := admitted()
+		_, _, head := f.announce(t, produceStart)
+		if !strings.Contains(head, " 503 ") || !strings.Contains(head, "Retry-After") {
+			t.Fatal(head)
+		}
+		body := strings.Repeat("x", uploadBytes)
+		chunked, refusal := f.dial()
+		fmt.Fprintf(chunked, "%sHost: x\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s", produceStart, len(body), body)
+		if status, text := answer(t, refusal, "POST"); status != 503 || !strings.Contains(text, "--upload-bytes") {
+			t.Fatal(status, text)
+		}
+		if status, m := f.call("POST", "/broker/topics/t/produce", body[:60_000]); status != 200 {
+			t.Fatal("a small request:", status, m)
+		}
+
+		fmt.Fprint(finishes, body)
+		if status, text := answer(t, r, "POST"); status != 200 {
+			t.Fatal(status, text)
+		}
+		admitted()
+		leaves.Close()
+		admitted()
+	})
+}
+
+func TestUploadsWithoutATokenLeaveRoom(t *testing.T) {
+	f := uploadFixture(t, "auto")
+	for range 3 {
+		f.announce(t, "GET /health HTTP/1.1\r\n")
+	}
+	if _, _, head := f.announce(t, produceStart); !strings.Contains(head, " 100 ") {
+		t.Fatal(head)
+	}
+}
