@@ -22,7 +22,7 @@ type incoming struct {
 	stop <-chan struct{}
 	pull func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error)
 
-	installable bool // raft's goroutine's own: a whole install is in installDir, and nothing newer was stored
+	installable bool // raft's goroutine's own: a whole install may be in installDir, and nothing newer was stored
 
 	mu        sync.Mutex
 	discarded bool // no other install may begin or end
@@ -46,11 +46,10 @@ func (in *incoming) change(fn func(dir string) error) error {
 
 // complete has the next start install the files of list, which were all fetched.
 func (in *incoming) complete(list []byte) error {
-	if err := in.change(func(dir string) error { return writeList(dir, list) }); err != nil {
-		return err
-	}
-	in.installable = true
-	return nil
+	return in.change(func(dir string) error {
+		in.installable = true // first: a sync that fails leaves the list in place
+		return writeList(dir, list)
+	})
 }
 
 // discardLog completes an install of no files, and allows no other after it.
@@ -88,7 +87,7 @@ func (in *incoming) cancel() error {
 	}
 	dir := filepath.Join(in.o.Dir, installDir)
 	err := os.Remove(filepath.Join(dir, installList))
-	if err == nil {
+	if err == nil || errors.Is(err, os.ErrNotExist) {
 		err = aof.OS().SyncDir(dir)
 	}
 	if err != nil {

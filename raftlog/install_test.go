@@ -490,3 +490,23 @@ func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 	}
 	c.agree(append(want, c.write(3, 6)...))
 }
+
+// A list may be in place although writing it has failed. It must not be installed over entries that come later.
+func TestEntriesCancelAnInstallThatFailedToComplete(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	m := c.members[0]
+	m.start(true)
+	want := c.write(0, 3)
+	list := filepath.Join(m.node.o.Dir, installDir, installList)
+	if err := errors.Join(os.MkdirAll(list+".tmp/in the way", 0o755), os.WriteFile(list, nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if m.node.incoming.complete([]byte("{}")) == nil {
+		t.Fatal("the list was written")
+	}
+	c.agree(append(want, c.write(3, 6)...))
+	if _, err := os.Stat(list); err == nil {
+		t.Error("the next start would install it")
+	}
+}
