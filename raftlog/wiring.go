@@ -25,10 +25,10 @@ func (n *Node) newWiring() *wiring {
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe,
 		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.mayTakeOver,
 		Shortage: o.Log.Shortage, OnShortage: n.space.observe,
-		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered, Bulk: n.outgoing.bulk,
+		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered,
+		Bulk:  withUnusedGroups(o.UnusedGroups, n.outgoing.bulk),
 		Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },
 	}
-	w.transport.Bulk = withUnusedGroups(o.UnusedGroups, w.transport.Bulk)
 	if o.rewire != nil {
 		o.rewire(n, w)
 	} else if defaultRewire != nil {
