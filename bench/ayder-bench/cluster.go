@@ -108,8 +108,11 @@ func await[T any](ask func() (T, error)) (T, error) {
 //
 // Who leads is asked again when the run is over. A result of two leaders says so.
 func (c *config) leader() (string, error) {
-	if c.target == "nats" {
+	switch c.target {
+	case "nats":
 		return c.streamLeader()
+	case "floor": // has no elections
+		return c.nodes[0].addr, nil
 	}
 	return c.raftLeader()
 }

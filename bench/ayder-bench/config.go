@@ -161,8 +161,8 @@ func (c *config) check() error {
 			return fmt.Errorf("%s %d: want %d … %d", b.name, b.value, b.low, b.high)
 		}
 	}
-	if len(c.nodes) > 1 && c.target != "ayder" && c.target != "nats" {
-		return fmt.Errorf("-addr %s: a cluster is ayder or nats", c.addr)
+	if len(c.nodes) > 1 && (c.target == "redis" || c.target == "disk") {
+		return fmt.Errorf("-addr %s: %s has no clusters here", c.addr, c.target)
 	}
 	if c.engine != "auto" && c.engine != "uring" && c.engine != "epoll" {
 		return fmt.Errorf("unknown engine %q: uring, epoll or auto", c.engine)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"ayder/internal/testkit/proc"
@@ -55,6 +56,30 @@ func AyderCluster(name, binary, dir, certs string, count int, flags ...string) (
 		s.Env = nodes.Env(i)
 		if certs != "" {
 			s.Env = append(s.Env, n.TLSEnv(certs)...)
+		}
+		return s, nil
+	})
+}
+
+// FloorCluster is the floor program, first, and its followers. It connects to them once, so they need StartBackwards.
+func FloorCluster(binary, dir string, count int) ([]Spec, error) {
+	nodes, err := place(dir, count)
+	if err != nil {
+		return nil, err
+	}
+	const mib = 128 // a full file is written again from its start, so a larger one only takes longer to make
+	return specs(nodes, func(i int, n proc.Node) (Spec, error) {
+		s, err := Floor(binary, n.Addr(), filepath.Join(dir, n.ID), mib)
+		if err != nil {
+			return s, err
+		}
+		s.Name += "-" + n.ID
+		if i > 0 {
+			s.Argv[2] = "9" // the mode of a follower
+			return s, nil
+		}
+		for _, follower := range nodes[1:] {
+			s.Argv = append(s.Argv, strconv.Itoa(follower.HTTPPort))
 		}
 		return s, nil
 	})

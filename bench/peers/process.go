@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -63,6 +64,19 @@ func StartAll(ctx context.Context, all []Spec, logDir string) ([]*Process, error
 	}
 	if err != nil {
 		return nil, errors.Join(err, KillAll(list))
+	}
+	return list, nil
+}
+
+// StartBackwards starts the last node first, and each other one when those behind it are ready.
+func StartBackwards(ctx context.Context, all []Spec, logDir string) ([]*Process, error) {
+	var list []*Process
+	for _, s := range slices.Backward(all) {
+		p, err := Start(ctx, s, logDir)
+		if err != nil {
+			return nil, errors.Join(err, KillAll(list))
+		}
+		list = slices.Insert(list, 0, p)
 	}
 	return list, nil
 }

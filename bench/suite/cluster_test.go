@@ -384,11 +384,10 @@ func TestClusterRounds(t *testing.T) {
 		order = append(order, fmt.Sprint(r.Round, " ", r.Server, " ", r.Load))
 	}
 	want := []string{
-		"0 ayder uring 1", "0 ayder uring 64", "0 ayder uring 400", "0 ayder ×3 1", "0 ayder ×3 64", "0 ayder ×3 400",
-		"0 ayder ×3 async",
-		"0 ayder ×3 sync-all", "0 ayder ×3, mTLS 1", "0 ayder ×3, mTLS 64", "0 ayder ×3, mTLS 400",
+		"0 ayder ×3, mTLS 1", "0 ayder ×3, mTLS 64", "0 ayder ×3, mTLS 400",
+		"0 ayder ×3 1", "0 ayder ×3 64", "0 ayder ×3 400", "0 ayder ×3 async", "0 ayder ×3 sync-all",
 	}
-	if len(order) != 2*len(want) || !slices.Equal(order[:len(want)], want) || order[len(want)] != "1 ayder uring 1" {
+	if len(order) != 2*len(want) || !slices.Equal(order[:len(want)], want) || order[len(want)] != "1"+want[0][1:] {
 		t.Errorf("order %q", order)
 	}
 	args := l.runs[4].Result.Workload
@@ -466,7 +465,7 @@ func TestClusterReport(t *testing.T) {
 		}
 		l.runs = append(l.runs, sample{"cluster", server, load, 0, r})
 	}
-	add(uring, "1", 4000, 200)
+	add(floorThree, "1", 4000, 200, 1, 1)
 	add(threePlain, "1", 2000, 500, 7, 9)
 	add(threePlain, "64", 60_000, 900, 7, 9)
 	add(threePlain, asyncConcern, 70_000, 800, 7, 9)
@@ -477,22 +476,20 @@ func TestClusterReport(t *testing.T) {
 	var b strings.Builder
 	reportCluster(l, &b)
 	for _, want := range []string{
-		"| ayder uring | 4.0 k | 200 µs | 400 µs | 12.0 (3.0) | – |",
-		"| ayder ×3 | 2.0 k | 500 µs | 1000 µs | 12.0 + 8.0 (3.0) | 60 k |",
+		"| etcd ×3 | etcd's own | – |",
+		"| ayder ×3 | ayder-bench | 2.0 k | 500 µs | 1000 µs | 12.0 + 8.0 (3.0) | 60 k |",
 		"| async: the leader's disk | 70 k |", "| sync-majority: two disks of three | 60 k |",
-		"| requests/s ÷ nats R3, 1 connections | ≥ 2.00 × | 1.82 × | **missed** |",
-		"| requests/s ÷ nats R3, 400 connections | ≥ 2.00 × | – | – |",
-		"| requests/s ÷ etcd ×3, 64 connections | ≥ 4.00 × | 8.57 × | met |",
-		"| p50 at 1 connection ÷ single node's | ≤ 3.00 × | 2.50 × | met |",
-		"| p50 at 1 connection ÷ nats R3's | ≤ 1.00 × | 0.56 × | met |",
+		"| ayder ×3 ÷ nats R3, ayder-bench -c 1 | ≥ 1.70 × | 1.82 × | met |",
+		"| ayder ×3 ÷ nats R3, ayder-bench -c 400 | ≥ 2.30 × | – | – |",
+		"| ayder ×3 ÷ floor ×3, ayder-bench -c 1 | ≥ 0.60 × | 0.50 × | **missed** |",
 		"- etcd ×3, 64, round 1: **another node led in the end**",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}
 	}
-	if strings.Contains(b.String(), "etcd ×3, 1 connections") || strings.Contains(b.String(), "sync-all") {
-		t.Errorf("what was never promised or measured:\n%s", b.String())
+	if strings.Contains(b.String(), "| wrk |") || strings.Contains(b.String(), "sync-all") {
+		t.Errorf("what was never measured:\n%s", b.String())
 	}
 }
 

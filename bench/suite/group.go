@@ -22,6 +22,9 @@ const (
 	threeTLS   = "ayder ×3, mTLS"
 	natsR3     = "nats R3"
 	etcdThree  = "etcd ×3"
+	floorThree = "floor ×3"
+
+	timesThree = " ×3" // makes a cluster's name of a build's
 )
 
 // clusterNodes is how many processes a cluster has.
@@ -42,7 +45,10 @@ type group struct {
 
 // clusterSpecs describes a cluster's nodes; none if its program is not there. isCluster is false for single servers.
 func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool, err error) {
+	single, isThree := strings.CutSuffix(name, timesThree)
 	switch {
+	case isThree && l.build(single) != "":
+		specs, err = peers.AyderCluster(fileName(name), l.build(single), dir, "", clusterNodes, l.nodeFlags...)
 	case name == threePlain:
 		specs, err = peers.AyderCluster("ayder-3", l.ayder, dir, "", clusterNodes, l.nodeFlags...)
 	case name == threeTLS && l.certs != "":
@@ -54,7 +60,9 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 		specs, err = peers.NATSCluster(l.nats, dir, clusterNodes)
 	case name == etcdThree && l.etcd != "" && l.etcdBench != "":
 		specs, err = peers.EtcdCluster(l.etcd, dir, clusterNodes)
-	case name == threeTLS || name == natsR3 || name == etcdThree:
+	case name == floorThree && l.floor != "":
+		specs, err = peers.FloorCluster(l.floor, dir, clusterNodes)
+	case isThree || name == threeTLS || name == natsR3:
 		fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
 	default:
 		return nil, false, nil
@@ -76,7 +84,11 @@ func (l *lab) certify(dir string) error {
 
 // startGroup runs a cluster.
 func (l *lab) startGroup(name string, specs []peers.Spec) error {
-	nodes, err := peers.StartAll(l.ctx, specs, l.out)
+	start := peers.StartAll
+	if name == floorThree {
+		start = peers.StartBackwards
+	}
+	nodes, err := start(l.ctx, specs, l.out)
 	if err != nil {
 		return err
 	}

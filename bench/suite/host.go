@@ -21,6 +21,7 @@ func (l *lab) host(b *strings.Builder) {
 		{"memory", field(contents("/proc/meminfo"), "MemTotal")},
 		{"file system", output("stat", "-f", "-c", "%T", l.out)},
 		{"Go", runtime.Version()},
+		{"wrk", wrkVersion(l.wrk)},
 		{"redis", firstLine(output(l.redis, "--version"))},
 		{"nats", firstLine(output(l.nats, "--version"))},
 		{"etcd", firstLine(output(l.etcd, "--version"))},
@@ -33,8 +34,17 @@ func (l *lab) host(b *strings.Builder) {
 			fmt.Fprintf(b, "- %s: %s\n", fact[0], fact[1])
 		}
 	}
-	b.WriteString("\nClient and servers share the machine. `ayder-bench` is one thread; " +
-		"its processor time is given beside the server's.\n")
+	for i, program := range l.builds {
+		fmt.Fprintf(b, "- %s: %s\n", buildName(i), describeBuild(program))
+	}
+	b.WriteString("\n")
+}
+
+// wrkVersion ignores the exit code, which is 1 after -v.
+func wrkVersion(program string) string {
+	text, _ := exec.Command(program, "-v").Output()
+	version, _, _ := strings.Cut(firstLine(string(text)), " Copyright")
+	return version
 }
 
 // output is what a program prints, "" if it cannot be run.

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"ayder/bench/peers"
@@ -143,6 +144,8 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 		return peers.Ayder("ayder-uring", l.ayder, addr, dir, "--backend", "uring"), nil
 	case name == evio:
 		return peers.Ayder("ayder-evio", l.ayder, addr, dir, "--backend", "evio"), nil
+	case l.build(name) != "":
+		return peers.Ayder(fileName(name), l.build(name), addr, dir, l.nodeFlags...), nil
 	case name == redis && l.redis != "":
 		return peers.Redis(l.redis, addr, dir)
 	case name == nats && l.nats != "":
@@ -154,6 +157,26 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 	}
 	fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
 	return peers.Spec{}, nil
+}
+
+// fileName is a server's name as part of a file's.
+func fileName(server string) string { return strings.NewReplacer(" ", "-", "×", "").Replace(server) }
+
+// withFresh runs a server on new data for as long as use takes. If it is not installed, nothing happens.
+func (l *lab) withFresh(server string, use func() error) error {
+	err := l.start(server)
+	if err == nil && l.has(server) {
+		err = errors.Join(use(), l.stop(server))
+	}
+	return errors.Join(err, os.RemoveAll(l.dirs[server]))
+}
+
+// firstAddr is the address of a server, or of a cluster's first node.
+func (l *lab) firstAddr(server string) string {
+	if g := l.groups[server]; g != nil {
+		return g.nodes[0].Addr
+	}
+	return l.servers[server].Addr
 }
 
 // has tells whether a server runs.
@@ -212,8 +235,11 @@ func (l *lab) note(partName string, c cell, round int, r *result.Result) {
 		r.RequestsPerS, result.FormatMicros(r.Latency.P50), result.FormatMicros(r.Latency.P99), r.ErrorCount())
 }
 
-// measure runs ayder-bench once.
+// measure runs the cell's client once.
 func (l *lab) measure(c cell, round int) (*result.Result, error) {
+	if strings.HasSuffix(c.load, byWrk) {
+		return l.measureWithWrk(c)
+	}
 	args := append(l.target(c.server), "-d", l.duration.String(), "-warmup", l.warmup.String())
 	for _, arg := range c.args {
 		args = append(args, expand(arg, round))
@@ -229,16 +255,16 @@ func (l *lab) target(server string) []string {
 	if server == disk {
 		return []string{"-target", "disk", "-dir", l.work}
 	}
-	if g := l.groups[server]; g != nil && server == natsR3 {
-		return append(g.target(), "-target", nats)
-	} else if g != nil {
-		return g.target()
+	var args []string
+	if g := l.groups[server]; g != nil {
+		args = g.target()
+	} else {
+		p := l.servers[server]
+		args = []string{"-addr", p.Addr, "-pid", strconv.Itoa(p.Pid())}
 	}
-	p := l.servers[server]
-	args := []string{"-addr", p.Addr, "-pid", strconv.Itoa(p.Pid())}
-	switch server {
+	switch product, _, _ := strings.Cut(server, " "); product {
 	case redis, nats, floor:
-		args = append(args, "-target", server)
+		args = append(args, "-target", product)
 	}
 	return args
 }

@@ -9,12 +9,13 @@
 //	lab.go      starting servers, running the load generator, keeping every run
 //	group.go    clusters; rest.go waits until they have nothing to do
 //	writers.go  a load that outlives its leaders, through client.go; audit.go looks for what it wrote
+//	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	summary.go  medians
 //	part_*.go   what each part measures, and the tables it makes of it
-//	markdown.go tables and the comparison with the issue's targets
+//	markdown.go tables and the comparison with the targets
 //	host.go     on what machine it was
 //
-// In bench/out (or -out) it leaves report.md to paste into BENCHMARKS.md, raw.json with every single run, facts.json
+// In bench/out (or -out) it leaves report.md for bench/publish.sh, raw.json with every single run, facts.json
 // with what was measured otherwise, percentile files with their pictures, and the servers' logs. A part that fails does
 // not stop the others; the report says what failed, and the exit code is 1.
 package main
@@ -29,6 +30,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -60,11 +62,12 @@ type settings struct {
 	leaderTime     time.Duration // of the leader part
 	kills          int           // of the failover part
 	rejoinMessages int64         // that a follower misses
-	nodeFlags      []string      // of every node of a cluster of ayder
+	nodeFlags      []string      // of every node of a cluster of ayder, and of builds
+	builds         []string      // of ayder, to compare with the first
 
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, nethttp, plot, redis, nats, floor string
-	live                                            string
+	live, wrk                                       string
 	etcd, etcdBench, certs                          string
 	floorMiB                                        int
 }
@@ -74,18 +77,20 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	var s settings
 	f := flag.NewFlagSet("suite", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	names := f.String("parts", strings.Join(partNames(), " "), "`parts` to run, separated by blanks")
+	names := f.String("parts", "", "`parts` to run, separated by blanks (default all): "+strings.Join(partNames(), " "))
+	builds := f.String("compare", "", "`programs` of ayder to compare with the first of them, separated by blanks")
 	f.IntVar(&s.rounds, "rounds", 3, "interleaved rounds")
 	f.DurationVar(&s.duration, "d", 5*time.Second, "of one measurement")
 	f.DurationVar(&s.warmup, "warmup", time.Second, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 300*time.Millisecond, "after each measurement, for what the load has left to do")
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")
 	s.clusterFlags(f)
-	nodeFlags := f.String("node-flags", "", "further `flags` of every node of ayder's clusters, separated by blanks")
+	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
 	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart and rejoin parts")
 	f.Int64Var(&s.queryMessages, "query-messages", 1_000_000, "of the query part; a tenth on each side of its join")
 	f.StringVar(&s.ayder, "ayder", "bin/ayder", "server `program`")
 	f.StringVar(&s.bench, "bench", "", "ayder-bench `program`")
+	f.StringVar(&s.wrk, "wrk", "", "wrk `program`")
 	f.StringVar(&s.nethttp, "nethttp", "", "comparison `program` for pages")
 	f.StringVar(&s.live, "live", "", "`program` that follows (bench/live)")
 	f.StringVar(&s.plot, "plot", "", "plot `program`")
@@ -97,6 +102,10 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 		return s, err
 	}
 	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
+	s.builds = strings.Fields(*builds)
+	if len(s.parts) == 0 {
+		s.parts = slices.DeleteFunc(partNames(), func(name string) bool { return *builds == "" && isComparison(name) })
+	}
 	return s, s.check()
 }
 
@@ -121,6 +130,9 @@ func (s *settings) check() error {
 		return fmt.Errorf("%d rounds of %v, %v at the leader, %d kills", s.rounds, s.duration, s.leaderTime, s.kills)
 	}
 	for _, name := range s.parts {
+		if isComparison(name) && len(s.builds) < 2 {
+			return fmt.Errorf("part %s needs two programs or more in -compare", name)
+		}
 		if _, ok := findPart(name); !ok {
 			return fmt.Errorf("unknown part %q: %s", name, strings.Join(partNames(), " "))
 		}
@@ -175,7 +187,7 @@ func (l *lab) report(failed []error) string {
 	l.host(&b)
 	for _, name := range l.parts {
 		p, _ := findPart(name)
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n", p.title, p.about)
+		fmt.Fprintf(&b, "## %s\n\n%s\n\n", p.title, p.about)
 		p.report(l, &b)
 	}
 	for _, err := range failed {

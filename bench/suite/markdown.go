@@ -100,15 +100,22 @@ func ratio(a, b float64) float64 {
 	return a / b
 }
 
+func ratioText(a, b float64) string {
+	if r := ratio(a, b); r > 0 {
+		return fmt.Sprintf("%.2f", r)
+	}
+	return missing
+}
+
 // errorsNote warns below a table if requests failed.
 func (l *lab) errorsNote(b *strings.Builder, partName string) {
 	for _, r := range l.runs {
 		if r.Part == partName && r.Result.ErrorCount() > 0 {
-			fmt.Fprintf(b, "- %s, %s, round %d: **%d failed requests** %v\n",
+			fmt.Fprintf(b, "- %s, %s, round %d: **%d failed requests** %v\n\n",
 				r.Server, r.Load, r.Round+1, r.Result.ErrorCount(), r.Result.Errors)
 		}
 		if r.Part == partName && r.Result.LeaderMoved {
-			fmt.Fprintf(b, "- %s, %s, round %d: **another node led in the end**\n", r.Server, r.Load, r.Round+1)
+			fmt.Fprintf(b, "- %s, %s, round %d: **another node led in the end**\n\n", r.Server, r.Load, r.Round+1)
 		}
 	}
 }

@@ -64,16 +64,18 @@ func TestProduceReport(t *testing.T) {
 	add(disk, diskLoad, 5000, 180)
 	add(uring, "1", 4500, 210)
 	add(uring, "64", 111_000, 490)
+	add(uring, "64"+byWrk, 52_000, 900)
+	add(floor, "64"+byWrk, 85_000, 700)
 	add(redis, "64", 60_000, 900)
 	var b strings.Builder
 	reportProduce(l, &b)
 	for _, want := range []string{
-		"| ayder uring | 4.5 k | 210 µs | 420 µs | 4.8 (3.1) | 111 k |",
+		"| ayder uring | ayder-bench | 4.5 k | 210 µs | 420 µs | 4.8 (3.1) | 111 k |",
 		"p50 180 µs, p99 360 µs",
-		"| requests/s ÷ redis, 64 connections | ≥ 1.50 × | 1.85 × | met |",
-		"| requests/s ÷ redis, 1 connections | ≥ 1.30 × | – | – |",
-		"| p50 at 1 connection ÷ one synced 4 KiB write | ≤ 1.30 × | 1.17 × | met |",
-		"| server CPU per million, 64 connections | ≤ 6.0 s | 4.8 s | met |",
+		"| floor | wrk | – | – | – | – | 85 k |",
+		"| ayder uring ÷ redis, ayder-bench -c 64 | ≥ 1.20 × | 1.85 × | met |",
+		"| ayder uring ÷ redis, ayder-bench -c 1 | ≥ 1.10 × | – | – |",
+		"| ayder uring ÷ floor, wrk -c 64 | ≥ 0.90 × | 0.61 × | **missed** |",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())

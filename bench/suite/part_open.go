@@ -54,7 +54,7 @@ func runOpen(l *lab) error {
 
 // hgrmFile names a round's percentile file.
 func (l *lab) hgrmFile(server string, rate int, round string) string {
-	return filepath.Join(l.out, fmt.Sprintf("open-%d-%s-%s.hgrm", rate, strings.ReplaceAll(server, " ", "-"), round))
+	return filepath.Join(l.out, fmt.Sprintf("open-%d-%s-%s.hgrm", rate, fileName(server), round))
 }
 
 // draw makes one picture per rate of each server's typical round.

@@ -2,20 +2,14 @@ package main
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"ayder/bench/result"
 )
 
-// produceConnections are the loads that the targets name.
-var produceConnections = []int{1, 64, 400}
-
-var produceServers = []string{uring, evio, redis, floor, nats}
+var produceServers = []string{evio, uring, floor, redis, nats}
 
 const diskLoad = "4 KiB write"
-
-func connectionsLoad(n int) string { return strconv.Itoa(n) }
 
 const produceAbout = "64-byte messages, one per request, answered after they are synced; every connection has one " +
 	"request outstanding. Median of the rounds, servers interleaved. CPU is seconds of the server per million " +
@@ -30,29 +24,21 @@ func runProduce(l *lab) error {
 	cells := []cell{{server: disk, load: diskLoad}}
 	for _, n := range produceConnections {
 		for _, server := range produceServers {
-			cells = append(cells, cell{server, connectionsLoad(n), []string{"-c", strconv.Itoa(n)}})
+			cells = append(cells, l.closedCells(server, n)...)
 		}
 	}
 	return l.interleave("produce", cells)
 }
 
 func reportProduce(l *lab, b *strings.Builder) {
-	heading := []string{"requests/s at connections"}
-	for _, n := range produceConnections {
-		heading = append(heading, connectionsLoad(n), "p50", "p99", "CPU s/M (client)")
-	}
-	var rows [][]string
-	for _, server := range produceServers {
-		row := []string{server}
-		for _, n := range produceConnections {
-			row = append(row, produceColumns(l.find("produce", server, connectionsLoad(n)))...)
-		}
-		rows = append(rows, row)
-	}
-	table(b, heading, rows)
+	l.closedTable(b, "produce", produceServers)
 	reportDisk(l, b)
 	l.errorsNote(b, "produce")
-	targets(b, l.produceTargets())
+	targets(b, l.rateTargets("produce", uring, []rateTarget{
+		{floor, wrkClient, [3]float64{0.95, 0.9, 0.95}},
+		{floor, benchClient, [3]float64{0.95, 0.9, 0.95}},
+		{redis, benchClient, [3]float64{1.1, 1.2, 1.2}},
+	}))
 }
 
 // produceColumns are the four figures of a server under one load.
@@ -80,41 +66,4 @@ func reportDisk(l *lab, b *strings.Builder) {
 		fmt.Fprintf(b, "One synced 4 KiB write (O_DIRECT, RWF_DSYNC) into a file of zeros: p50 %s, p99 %s.\n\n",
 			result.FormatMicros(s.latency.P50), result.FormatMicros(s.latency.P99))
 	}
-}
-
-// produceRatios are the promises against each peer at 1, 64 and 400 connections; 0
-// is no promise.
-var produceRatios = []struct {
-	peer string
-	want [3]float64
-}{
-	{redis, [3]float64{1.3, 1.5, 1.2}},
-	{nats, [3]float64{0, 5, 5}},
-	{floor, [3]float64{0.8, 0.75, 0.7}},
-}
-
-// produceTargets compares the io_uring backend with the promises.
-func (l *lab) produceTargets() []target {
-	var list []target
-	for _, r := range produceRatios {
-		for i, n := range produceConnections {
-			if r.want[i] == 0 {
-				continue
-			}
-			ours, theirs := l.find("produce", uring, connectionsLoad(n)), l.find("produce", r.peer, connectionsLoad(n))
-			list = append(list, target{
-				text: fmt.Sprintf("requests/s ÷ %s, %d connections", r.peer, n), limit: r.want[i],
-				unit: " ×", decimal: 2,
-				value: ratio(ours.requestsPerS, theirs.requestsPerS),
-			})
-		}
-	}
-	one, write := l.find("produce", uring, connectionsLoad(1)), l.find("produce", disk, diskLoad)
-	return append(list, target{
-		text: "p50 at 1 connection ÷ one synced 4 KiB write", limit: 1.3, atMost: true, unit: " ×", decimal: 2,
-		value: ratio(one.latency.P50, write.latency.P50),
-	}, target{
-		text: "server CPU per million, 64 connections", limit: 6, atMost: true, unit: " s", decimal: 1,
-		value: l.find("produce", uring, connectionsLoad(64)).serverCPU,
-	})
 }

@@ -43,7 +43,7 @@ func runQuery(l *lab) error {
 	if err := l.start(uring); err != nil {
 		return err
 	}
-	q := queryBench{lab: l, base: "http://" + l.servers[uring].Addr}
+	q := queryBench{lab: l, part: "query", base: "http://" + l.servers[uring].Addr}
 	n := int(l.queryMessages)
 	for topic, messages := range map[string]int{"orders": n, "left": n / 10, "right": n / 10} {
 		if err := q.fill(topic, messages); err != nil {
@@ -73,6 +73,7 @@ func runQuery(l *lab) error {
 // queryBench asks one server.
 type queryBench struct {
 	*lab
+	part   string
 	base   string
 	client http.Client
 }
@@ -209,7 +210,7 @@ func (q *queryBench) join(messages int) error {
 // produce measures one load, beside queries if asked to.
 func (q *queryBench) produce(c cell, round int, beside bool) error {
 	if !beside {
-		return q.once("query", c, round)
+		return q.once(q.part, c, round)
 	}
 	c.load += besideQueries
 	stop := make(chan struct{})
@@ -220,14 +221,14 @@ func (q *queryBench) produce(c cell, round int, beside bool) error {
 		all.Go(func() { asked[i], errs[i] = q.askUntil(stop) })
 	}
 	begin := time.Now()
-	err := q.once("query", c, round)
+	err := q.once(q.part, c, round)
 	close(stop)
 	all.Wait()
 	total := 0
 	for _, n := range asked {
 		total += n
 	}
-	q.fact("queries/s "+c.load, float64(total)/time.Since(begin).Seconds())
+	q.fact("queries/s "+c.server+" "+c.load, float64(total)/time.Since(begin).Seconds())
 	return errors.Join(append(errs, err)...)
 }
 
@@ -247,6 +248,15 @@ func (q *queryBench) askUntil(stop chan struct{}) (n int, err error) {
 	}
 }
 
+// queriesPerS is how many queries were answered beside a load, "" if none were asked.
+func (l *lab) queriesPerS(server, load string) string {
+	rates := l.facts["queries/s "+server+" "+load]
+	if len(rates) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.1f", result.Median(rates))
+}
+
 func reportQuery(l *lab, b *strings.Builder) {
 	var rows [][]string
 	for _, name := range []string{"query", "join"} {
@@ -263,10 +273,7 @@ func reportQuery(l *lab, b *strings.Builder) {
 	for _, c := range queryLoads {
 		for _, load := range []string{c.load, c.load + besideQueries} {
 			if s := l.find("query", c.server, load); s.rounds > 0 {
-				queries := ""
-				if len(l.facts["queries/s "+load]) > 0 {
-					queries = fmt.Sprintf("%.1f", l.median("queries/s "+load))
-				}
+				queries := l.queriesPerS(c.server, load)
 				rows = append(rows,
 					append([]string{load, perSecond(s.requestsPerS), queries}, percentileTexts(s.latency)...))
 			}

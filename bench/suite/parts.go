@@ -15,7 +15,7 @@ type part struct {
 
 // parts lists all of them in the report's order.
 func parts() []part {
-	return []part{
+	return append([]part{
 		{"produce", "Synced produce", produceAbout, runProduce, reportProduce},
 		{"async", "Produce without waiting", asyncAbout, runAsync, reportAsync},
 		{"open", "Latency at a fixed rate", openAbout, runOpen, reportOpen},
@@ -31,7 +31,7 @@ func parts() []part {
 		{"failover", "The leader is killed", failoverAbout, runFailover, reportFailover},
 		{"rejoin", "Nodes come back", rejoinAbout, runRejoin, reportRejoin},
 		{"idle3", "Idle cluster", idleClusterAbout, runIdleCluster, reportIdleCluster},
-	}
+	}, comparisons()...)
 }
 
 // findPart looks a part up by name.

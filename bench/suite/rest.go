@@ -14,6 +14,19 @@ const (
 	restStep = 100 * time.Millisecond
 )
 
+// atRest measures each cell once, after its server's files have come to rest.
+func (l *lab) atRest(partName string, cells []cell, round int) error {
+	for _, c := range cells {
+		if err := l.settle(l.dirs[c.server]); err != nil {
+			return err
+		}
+		if err := l.once(partName, c, round); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // settle waits until nothing below dir has changed for a while, and ayder has no spare segment half made.
 //
 // A server that has just started, or has just been under load, goes on for a while: ayder fills spare segments with

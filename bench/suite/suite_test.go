@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,7 +89,11 @@ func TestParse(t *testing.T) {
 	if err != nil || len(s.parts) != 2 || s.rounds != 2 || s.messages != 8_000_000 {
 		t.Errorf("%+v, %v", s, err)
 	}
-	if s, err = parse([]string{"-bench", "b"}, io.Discard); err != nil || len(s.parts) != len(parts()) {
+	if s, err = parse([]string{"-bench", "b"}, io.Discard); err != nil || slices.ContainsFunc(s.parts, isComparison) {
+		t.Errorf("builds are compared though there are none: %v, %v", s.parts, err)
+	}
+	s, err = parse([]string{"-bench", "b", "-compare", "old new"}, io.Discard)
+	if err != nil || len(s.parts) != len(parts()) {
 		t.Errorf("all parts are not the default: %v, %v", s.parts, err)
 	}
 	for _, args := range [][]string{
@@ -96,6 +101,7 @@ func TestParse(t *testing.T) {
 		{"-bench", "b", "-parts", "dance"},
 		{"-bench", "b", "-rounds", "0"},
 		{"-bench", "b", "-d", "0s"},
+		{"-bench", "b", "-parts", "tails", "-compare", "alone"},
 		{"-nonsense"},
 		{"-bench", "b", "-kills", "0"},
 		{"-bench", "b", "-leader-d", "0s"},

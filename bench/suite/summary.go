@@ -13,6 +13,8 @@ type summary struct {
 	rounds       int
 	errors       int64 // of all rounds together
 	requestsPerS float64
+	slowestPerS  float64 // requests, of any round
+	fastestPerS  float64
 	messagesPerS float64
 	latency      result.Percentiles
 	serverCPU    float64 // s per million requests; of a cluster, the leader's
@@ -24,15 +26,19 @@ type summary struct {
 // find takes the median of what was measured for a cell; rounds is 0 if nothing was.
 func (l *lab) find(partName, server, load string) summary {
 	var list []*result.Result
+	var rates []float64
 	s := summary{}
 	for _, r := range l.runs {
 		if r.Part == partName && r.Server == server && r.Load == load {
 			list = append(list, r.Result)
+			rates = append(rates, r.Result.RequestsPerS)
 			s.errors += r.Result.ErrorCount()
 		}
 	}
 	s.rounds = len(list)
-	s.requestsPerS = middle(list, func(r *result.Result) float64 { return r.RequestsPerS })
+	if s.rounds > 0 {
+		s.slowestPerS, s.requestsPerS, s.fastestPerS = slices.Min(rates), result.Median(rates), slices.Max(rates)
+	}
 	s.messagesPerS = middle(list, func(r *result.Result) float64 { return r.MessagesPerS })
 	s.clientCPU = middle(list, func(r *result.Result) float64 { return r.ClientCPU.PerMillionS })
 	s.latency = medianPercentiles(list, func(r *result.Result) result.Percentiles { return r.Latency })

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// produceConnections are the loads that the targets name.
+var produceConnections = []int{1, 64, 400}
+
+// closedLoad names a closed loop of single messages.
+func closedLoad(client string, connections int) string {
+	if client == wrkClient {
+		return strconv.Itoa(connections) + byWrk
+	}
+	return strconv.Itoa(connections)
+}
+
+// closedCell is a server under that load. From a cluster of ours an answer must say that a majority has the message.
+func closedCell(server, client string, connections int) cell {
+	args := []string{"-c", strconv.Itoa(connections)}
+	if strings.HasPrefix(server, "ayder") && strings.Contains(server, timesThree) {
+		args = append(args, "-expect", `"durable":true,"mode":"sealed","synced":true`)
+	}
+	return cell{server, closedLoad(client, connections), args}
+}
+
+// closedCells has a cell for each client that the server is measured with: wrk drives ayder and the floor.
+func (l *lab) closedCells(server string, connections int) []cell {
+	cells := []cell{closedCell(server, benchClient, connections)}
+	if l.wrk != "" && slices.Contains([]string{uring, floor, threePlain, floorThree}, server) {
+		cells = append(cells, closedCell(server, wrkClient, connections))
+	}
+	return cells
+}
+
+// closedTable has a row for each server and client that were measured together.
+func (l *lab) closedTable(b *strings.Builder, partName string, servers []string) {
+	heading := []string{"requests/s at connections", "client"}
+	for _, n := range produceConnections {
+		heading = append(heading, strconv.Itoa(n), "p50", "p99", "CPU s/M (client)")
+	}
+	var rows [][]string
+	for _, client := range []string{wrkClient, benchClient} {
+		for _, server := range servers {
+			row, rounds := []string{server, client}, 0
+			if server == etcdThree {
+				row[1] = "etcd's own"
+			}
+			for _, n := range produceConnections {
+				s := l.find(partName, server, closedLoad(client, n))
+				row, rounds = append(row, produceColumns(s)...), rounds+s.rounds
+			}
+			if rounds > 0 {
+				rows = append(rows, row)
+			}
+		}
+	}
+	table(b, heading, rows)
+}
+
+// rateTarget is how many times a peer's rate we want at each of produceConnections.
+type rateTarget struct {
+	peer, client string
+	want         [3]float64
+}
+
+func (l *lab) rateTargets(partName, ours string, wanted []rateTarget) (list []target) {
+	for _, w := range wanted {
+		for i, n := range produceConnections {
+			load := closedLoad(w.client, n)
+			list = append(list, target{
+				text:  fmt.Sprintf("%s ÷ %s, %s -c %d", ours, w.peer, w.client, n),
+				value: ratio(l.find(partName, ours, load).requestsPerS, l.find(partName, w.peer, load).requestsPerS),
+				limit: w.want[i], unit: " ×", decimal: 2,
+			})
+		}
+	}
+	return list
+}

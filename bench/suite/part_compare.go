@@ -1,0 +1,190 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ayder/bench/result"
+)
+
+const (
+	compareAbout = "Synced produce of 64 bytes to one partition, closed loop. The builds take turns, one at a time " +
+		"on fresh data, in reverse order every other round. Ratios are to build A. CPU is that of all nodes together."
+	tailsAbout = "Open loop by `ayder-bench`, 64 connections, synced messages of 64 bytes, alone and beside two " +
+		"clients that run queries over 100,000 messages without a pause. The builds take turns. Ratios are to build A."
+)
+
+// release is the commit that the targets of a comparison refer to.
+const release = "2e756b0"
+
+// comparison measures the builds of -compare against the first of them.
+type comparison struct {
+	part   string
+	suffix string // of the servers' names: timesThree for clusters
+}
+
+// comparisons are the parts that need -compare.
+func comparisons() []part {
+	one, three := comparison{"compare", ""}, comparison{"compare3", timesThree}
+	tails, tails3 := comparison{"tails", ""}, comparison{"tails3", timesThree}
+	return []part{
+		{one.part, "Builds compared, one node", compareAbout, one.runRates, one.reportRates},
+		{three.part, "Builds compared, three nodes", compareAbout, three.runRates, three.reportRates},
+		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
+		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
+	}
+}
+
+func isComparison(name string) bool {
+	return slices.ContainsFunc(comparisons(), func(p part) bool { return p.name == name })
+}
+
+// buildName gives builds letters, since their files often have the same name.
+func buildName(i int) string { return fmt.Sprintf("ayder %c", 'A'+i) }
+
+// build is the program that buildName calls so, "" for any other server.
+func (l *lab) build(name string) string {
+	for i, program := range l.builds {
+		if name == buildName(i) {
+			return program
+		}
+	}
+	return ""
+}
+
+// describeBuild tells what stands behind a letter.
+func describeBuild(program string) string {
+	return fmt.Sprintf("`%s`, %s", filepath.Base(program), firstLine(output(program, "version")))
+}
+
+// againstRelease tells whether build A is the release. The targets then judge the last build.
+func (l *lab) againstRelease() bool {
+	return len(l.builds) > 1 && strings.Contains(describeBuild(l.builds[0]), release)
+}
+
+func (c comparison) servers(l *lab) (names []string) {
+	for i := range l.builds {
+		names = append(names, buildName(i)+c.suffix)
+	}
+	return names
+}
+
+// alternate gives every build a turn in every round. Reversing the order keeps a machine that is getting slower or
+// faster from favouring one of them.
+func (c comparison) alternate(l *lab, turn func(server string, round int) error) (err error) {
+	servers := c.servers(l)
+	for round := 0; round < l.rounds && l.ctx.Err() == nil; round++ {
+		for _, server := range servers {
+			err = errors.Join(err, l.withFresh(server, func() error { return turn(server, round) }))
+		}
+		slices.Reverse(servers)
+	}
+	return err
+}
+
+// compareClient is the ordinary client, if it is installed.
+func (l *lab) compareClient() string {
+	if l.wrk == "" {
+		return benchClient
+	}
+	return wrkClient
+}
+
+func (c comparison) runRates(l *lab) error {
+	return c.alternate(l, func(server string, round int) error {
+		var cells []cell
+		for _, n := range produceConnections {
+			cells = append(cells, closedCell(server, l.compareClient(), n))
+		}
+		return l.atRest(c.part, cells, round)
+	})
+}
+
+func (c comparison) reportRates(l *lab, b *strings.Builder) {
+	servers, client := c.servers(l), l.compareClient()
+	cpu := func(s summary) float64 { return s.serverCPU + (clusterNodes-1)*s.followerCPU }
+	var rows [][]string
+	for _, n := range produceConnections {
+		load := closedLoad(client, n)
+		for _, server := range servers {
+			if s, a := l.find(c.part, server, load), l.find(c.part, servers[0], load); s.rounds > 0 {
+				rows = append(rows, []string{
+					strconv.Itoa(n), server, perSecond(s.requestsPerS), ratioText(s.requestsPerS, a.requestsPerS),
+					perSecond(s.slowestPerS) + " to " + perSecond(s.fastestPerS),
+					fmt.Sprintf("%.1f", cpu(s)), ratioText(cpu(s), cpu(a)),
+					result.FormatMicros(s.latency.P50), result.FormatMicros(s.latency.P99),
+				})
+			}
+		}
+	}
+	table(b, []string{
+		"connections of " + client, "build", "messages/s", "ratio", "range", "CPU µs/message", "ratio", "p50", "p99",
+	}, rows)
+	l.errorsNote(b, c.part)
+	if c.suffix == timesThree && l.againstRelease() {
+		targets(b, l.rateTargets(c.part, servers[len(servers)-1], []rateTarget{
+			{servers[0], client, [3]float64{1.3, 1.7, 1.5}},
+		}))
+	}
+}
+
+func (c comparison) runTails(l *lab) error {
+	return c.alternate(l, func(server string, round int) error {
+		addr := l.firstAddr(server)
+		if g := l.groups[server]; g != nil {
+			leader, _, err := g.leader(l.ctx)
+			if err != nil {
+				return err
+			}
+			addr = g.nodes[leader].Addr
+		}
+		q := queryBench{lab: l, part: c.part, base: "http://" + addr}
+		if err := errors.Join(q.fill("orders", queryLimit), l.settle(l.dirs[server])); err != nil {
+			return err
+		}
+		for _, rate := range openRates {
+			load := cell{server, rateLoad(rate), []string{"-c", "64", "-rate", strconv.Itoa(rate)}}
+			if err := errors.Join(q.produce(load, round, false), q.produce(load, round, true)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (c comparison) reportTails(l *lab, b *strings.Builder) {
+	servers, judged := c.servers(l), l.againstRelease()
+	var rows [][]string
+	var list []target
+	for _, rate := range openRates {
+		for _, load := range []string{rateLoad(rate), rateLoad(rate) + besideQueries} {
+			for i, server := range servers {
+				s, a := l.find(c.part, server, load), l.find(c.part, servers[0], load).latency
+				if s.rounds == 0 {
+					continue
+				}
+				rows = append(rows, []string{
+					load, server, perSecond(s.requestsPerS), l.queriesPerS(server, load),
+					result.FormatMicros(s.latency.P50),
+					result.FormatMicros(s.latency.P99), ratioText(s.latency.P99, a.P99),
+					result.FormatMicros(s.latency.P999), ratioText(s.latency.P999, a.P999),
+				})
+				if judged && i == len(servers)-1 {
+					list = append(list, target{
+						text: "the worse ratio of p99 and p99.9, " + load, limit: 1, atMost: true, unit: " ×",
+						decimal: 2, value: max(ratio(s.latency.P99, a.P99), ratio(s.latency.P999, a.P999)),
+					})
+				}
+			}
+		}
+	}
+	table(b, []string{"load", "build", "answered/s", "queries/s", "p50", "p99", "ratio", "p99.9", "ratio"}, rows)
+	l.errorsNote(b, c.part)
+	if judged {
+		targets(b, list)
+	}
+}
