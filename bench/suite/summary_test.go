@@ -31,6 +31,7 @@ func TestMedians(t *testing.T) {
 	s := filledLab(t).find("open", uring, "5 k/s")
 	want := summary{
 		rounds: 3, errors: 3, requestsPerS: 200, messagesPerS: 2000, serverCPU: 4, clientCPU: 2, rssMiB: 200,
+		slowestPerS: 100, fastestPerS: 300,
 		latency: result.Percentiles{Count: 10, P50: 200, P999: 600, Max: 800},
 	}
 	if s != want {
