@@ -1,57 +1,48 @@
 #!/bin/sh
-# Makes BENCHMARKS.md out of runs of bench/run.sh: bench/preface.md, then each run's report as it is. Pictures are copied to
-# bench/pictures and linked there, raw figures to bench/results.
+# Replaces BENCHMARKS.md, bench/pictures and the raw figures in bench/results with one run of bench/run.sh.
 #
-#   bench/publish.sh                     the run in bench/out (or OUT)
-#   bench/publish.sh DIR…                the runs in these directories, one after the other
-#   bench/publish.sh -a DIR…             the same, below what BENCHMARKS.md holds already
+#   bench/publish.sh [DIR]     the run in DIR (default: OUT, or bench/out)
+#
+# The page is bench/preface.md, the run's report, and what stands below "Measured separately" now, except for sections
+# that the report has too. The raw figures of those sections lie in bench/results/separate, and stay.
 set -eu
+refuse() {
+	echo "$1" >&2
+	exit 1
+}
+[ $# -le 1 ] || refuse "usage: bench/publish.sh [DIR]"
+run=${1:+$(realpath "$1")}
 cd "$(dirname "$0")/.."
-append=
-if [ "${1:-}" = -a ]; then
-	append=1
-	shift
-fi
-[ $# -gt 0 ] || set -- "${OUT:-bench/out}"
-for run in "$@"; do
-	[ -f "$run/report.md" ] || { echo "no report in $run: run bench/run.sh first" >&2; exit 1; }
+run=${run:-${OUT:-bench/out}}
+report=$run/report.md
+
+for file in "$report" "$run/raw.json" "$run/facts.json"; do
+	[ -f "$file" ] || refuse "$file is missing: run bench/run.sh first"
 done
-mkdir -p bench/pictures bench/results
+grep -q '^- commit: ' "$report" && ! grep -q '^- commit: .*-dirty$' "$report" ||
+	refuse "the run is not of a commit: commit your changes and measure again"
+pictures=$(sed -n 's/^!\[.*](\(.*\.svg\))$/\1/p' "$report")
+[ -n "$pictures" ] || refuse "the run has no picture, and ayder does not build without one: add the part open"
+! grep '^\*\*Failed:' "$report" >&2 || echo "these failures are published with the rest" >&2
 
-# figures RUN NAME copies pictures and raw figures; NAME is empty for a run whose pictures keep their names.
-figures() {
-	for picture in "$1"/*.svg; do
-		[ -e "$picture" ] && cp "$picture" "bench/pictures/$2$(basename "$picture")"
-	done
-	day=$(sed -n 's/^# Measured \([0-9-]*\).*/\1/p' "$1/report.md" | head -n 1)
-	for raw in raw facts; do
-		[ -f "$1/$raw.json" ] && cp "$1/$raw.json" "bench/results/$day-$(basename "$1")-$raw.json"
-	done
-	return 0
-}
-
-# section RUN NAME prints a report, one level deeper and with its pictures where they are now.
-section() {
-	sed -e 's/^#/##/' -e "s|](\([^/)]*\.svg\))|](bench/pictures/$2\1)|" "$1/report.md"
-}
-
-new=$(mktemp)
-trap 'rm -f "$new"' EXIT
-if [ -n "$append" ]; then
-	cat BENCHMARKS.md >"$new"
-else
-	cat bench/preface.md >"$new"
-fi
-for run in "$@"; do
-	name=
-	if [ -n "$append" ] || [ $# -gt 1 ]; then # another run may have pictures of the same names
-		name=$(basename "$run")-
-	fi
-	figures "$run" "$name"
-	{
-		[ "$run" = "$1" ] && [ -z "$append" ] || echo
-		section "$run" "$name"
-	} >>"$new"
+new=$(mktemp -d)
+trap 'rm -rf "$new"' EXIT
+for picture in $pictures; do
+	cp "$run/$picture" "$new"
 done
-cat "$new" >BENCHMARKS.md
+{
+	cat bench/preface.md
+	echo
+	sed -e '1s/^#/##/' -e 's|](\([^/)]*\.svg\))|](bench/pictures/\1)|' "$report"
+	echo
+	awk 'NR == FNR { if (/^## /) measured["#" $0]; next }
+		$0 == "## Measured separately" { separate = 1 }
+		/^###? / { replaced = $0 in measured }
+		separate && !replaced' "$report" BENCHMARKS.md
+} | cat -s >"$new/page"
+
+rm -f bench/pictures/*.svg bench/results/*.json
+cp "$new"/*.svg bench/pictures/
+cp "$run/raw.json" "$run/facts.json" bench/results/
+cp "$new/page" BENCHMARKS.md
 echo "wrote BENCHMARKS.md"
