@@ -4,6 +4,7 @@
 //	suite/         the standard set: starts servers, runs rounds, writes a report
 //	peers/         how each compared server and cluster is started, as real processes
 //	peers/etcd/    etcd and its client, a module of its own
+//	peers/kafka/   names the jars of the Kafka broker for Maven
 //	nethttp/       the consume page served the usual way, for comparison
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
@@ -11,8 +12,9 @@
 //	plot/          .hgrm files to one SVG picture
 //	wrk/           scripts for wrk and wrk2, to check ayder-bench against another client
 //	run.sh         builds and runs suite; `make bench` calls it
+//	compare.sh     compares builds of ayder with each other
 //	slowdisk/      a file system whose syncs take a set time
-//	publish.sh     puts reports and their pictures into BENCHMARKS.md
+//	publish.sh     makes BENCHMARKS.md of preface.md and one run
 //	results/       raw figures of what BENCHMARKS.md shows
 //
 // Two habits hold everywhere here. A comparison is made in one run, in interleaved

@@ -3,8 +3,8 @@
 #
 #   ROUNDS=3 DUR=5s PARTS="produce open" bench/run.sh
 #
-#   PARTS     one node: produce async open ndjson consume loops live query idle restart
-#             three nodes: cluster leader failover rejoin idle3
+#   PARTS     one node: produce async open ndjson consume loops live query idle restart kafka
+#             three nodes: cluster leader failover rejoin idle3 kafka3
 #             with COMPARE: compare compare3 tails tails3 (default: all)
 #   ROUNDS    interleaved rounds (3)
 #   DUR       of one measurement (5s; wrk rounds up to whole seconds), WARMUP before it (1s), PAUSE after it (300ms)
@@ -18,7 +18,8 @@
 #   COMPARE   builds of ayder to compare with the first of them, separated by blanks; see bench/compare.sh
 #   NODE_FLAGS  further flags of those builds and of ayder's clusters
 #   WRK       wrk (the one in the PATH; empty: none)
-#   PEERS     those to look for or build (redis nats etcd floor)
+#   PEERS     those to look for or build (redis nats etcd kafka floor); Kafka needs Maven and Java 17 or later
+#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (5m)
 #   FLOOR_C   source of the floor program (../shared/floor/floor.c)
 #   REDIS, NATS, ETCD  programs to use instead of redis-server from the PATH and those built from bench/peers
 #
@@ -50,6 +51,14 @@ get_etcd() {
 	ETCD_BENCH=$BIN/etcd-bench
 }
 
+get_kafka() {
+	if [ ! -d "$BIN/kafka" ]; then
+		mvn -q -B -f bench/peers/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$BIN/kafka.tmp" || return
+		mv "$BIN/kafka.tmp" "$BIN/kafka"
+	fi
+	KAFKA=$BIN/kafka
+}
+
 get_floor() {
 	[ -x "$BIN/floor" ] || cc -w -O2 -pthread -o "$BIN/floor" "${FLOOR_C:-../shared/floor/floor.c}" || return
 	FLOOR=$BIN/floor
@@ -58,7 +67,7 @@ get_floor() {
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/live ./bench/nethttp ./bench/plot ./bench/suite \
 	./tools/certs
-for peer in ${PEERS-redis nats etcd floor}; do
+for peer in ${PEERS-redis nats etcd kafka floor}; do
 	"get_$peer" || echo "$peer cannot be had and is left out" >&2
 done
 
@@ -69,4 +78,5 @@ exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} -rounds "${ROUNDS:-3}" -
 	${REJOIN_MESSAGES:+-rejoin-messages "$REJOIN_MESSAGES"} \
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
 	-live "$BIN/live" -nethttp "$BIN/nethttp" -plot "$BIN/plot" -certs "$BIN/certs" \
+	-kafka "${KAFKA:-}" ${KAFKA_WARMUP:+-kafka-warmup "$KAFKA_WARMUP"} \
 	-redis "${REDIS:-}" -nats "${NATS:-}" -floor "${FLOOR:-}" -etcd "${ETCD:-}" -etcd-bench "${ETCD_BENCH:-}"

@@ -111,6 +111,8 @@ func (c *config) leader() (string, error) {
 	switch c.target {
 	case "nats":
 		return c.streamLeader()
+	case "kafka":
+		return c.kafkaLeader()
 	case "floor": // has no elections
 		return c.nodes[0].addr, nil
 	}

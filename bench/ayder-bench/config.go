@@ -32,6 +32,8 @@ type config struct {
 	idempotent bool
 	prefill    int64 // messages per partition
 
+	kafkaConfig string
+
 	connections int
 	pipeline    int
 	rate        float64 // requests per second; 0: closed loop
@@ -90,17 +92,19 @@ func parseConfig(args []string, stderr io.Writer) (*config, error) {
 // defaultAddr also names the targets.
 var defaultAddr = map[string]string{
 	"ayder": "127.0.0.1:1109", "redis": "127.0.0.1:6379", "nats": "127.0.0.1:4222",
-	"floor": "127.0.0.1:1109", "disk": "-",
+	"kafka": "127.0.0.1:9092", "floor": "127.0.0.1:1109", "disk": "-",
 }
 
 func (c *config) targetFlags(f *flag.FlagSet) {
-	f.StringVar(&c.target, "target", "ayder", "ayder, redis, nats, floor or disk")
+	f.StringVar(&c.target, "target", "ayder", "ayder, redis, nats, kafka, floor or disk")
 	f.StringVar(&c.addr, "addr", "",
 		"`host:port` (default the target's usual one); several, separated by commas, are a cluster, "+
 			"whose leader is measured")
 	f.StringVar(&c.dir, "dir", ".", "for -target disk: `directory` of the file")
 	f.StringVar(&c.token, "token", "dev", "bearer token; empty sends none")
 	f.StringVar(&c.topic, "topic", "bench", "topic, stream or subject; created if missing")
+	f.StringVar(&c.kafkaConfig, "kafka-config", "",
+		"`settings` of a Kafka topic that is created, separated by blanks; flush.messages=1 syncs every write")
 	f.StringVar(&c.workload, "workload", "produce", "produce, ndjson, consume, commit, kv, kv-get, health or mixed")
 	f.StringVar(&c.mix, "mix", "produce=8,consume=1,commit=1", "shares of -workload mixed")
 	f.StringVar(&c.query, "query", "", "added to the query of every call, such as timeout_ms=0")
@@ -144,7 +148,7 @@ type bound struct {
 // check refuses what could not run.
 func (c *config) check() error {
 	if defaultAddr[c.target] == "" {
-		return fmt.Errorf("unknown target %q: ayder, redis, nats, floor or disk", c.target)
+		return fmt.Errorf("unknown target %q: ayder, redis, nats, kafka, floor or disk", c.target)
 	}
 	for _, b := range []bound{
 		{"-c", int64(c.connections), 1, connectionsMax},
@@ -202,6 +206,8 @@ func (c *config) dialect() (dialect, error) {
 		return newRESPDialect(c)
 	case "nats":
 		return newNATSDialect(c)
+	case "kafka":
+		return newKafkaDialect(c)
 	case "floor":
 		floor := *c
 		floor.workload, floor.token = "floor", ""

@@ -7,7 +7,7 @@ import (
 )
 
 // A dialect is one wire protocol as the event loop needs it. This server and the
-// floor program speak HTTP, the peers RESP and NATS; all of them are driven by the
+// floor program speak HTTP, the peers their own protocols; all of them are driven by the
 // same loop, so that a comparison compares servers and not client libraries.
 //
 // All methods run on the loop's thread and must not allocate per request.
@@ -51,6 +51,7 @@ var (
 	errBadLength = errors.New("bad Content-Length")
 	errTooLarge  = errors.New("answer too large")
 	errNotRESP   = errors.New("not a RESP answer")
+	errNotKafka  = errors.New("not the expected Kafka answer")
 	errNotNATS   = errors.New("not a NATS protocol line")
 )
 

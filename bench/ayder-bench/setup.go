@@ -21,6 +21,10 @@ func setUp(c *config, d dialect) error {
 	if nats, ok := d.(*natsDialect); ok {
 		return nats.createStream(c.addr)
 	}
+	if c.target == "kafka" {
+		_, err := await(c.kafkaLeader)
+		return err
+	}
 	if c.target != "ayder" || c.workload == "health" {
 		return nil
 	}

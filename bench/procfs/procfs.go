@@ -80,13 +80,20 @@ func parseKiB(text []byte, name string) int64 {
 }
 
 // RunTime adds up what every living thread has run, from /proc/PID/task/*/schedstat.
-func RunTime(pid int) (time.Duration, error) {
+func RunTime(pid int) (time.Duration, error) { return RunTimeOf(pid, "") }
+
+// RunTimeOf counts only the threads whose name contains name.
+func RunTimeOf(pid int, name string) (time.Duration, error) {
 	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	if err != nil || len(files) == 0 {
 		return 0, fmt.Errorf("run time of %d: no threads found", pid)
 	}
 	var sum time.Duration
 	for _, file := range files {
+		comm, err := os.ReadFile(filepath.Join(filepath.Dir(file), "comm"))
+		if err != nil || !bytes.Contains(comm, []byte(name)) {
+			continue
+		}
 		text, err := os.ReadFile(file)
 		if err != nil {
 			continue // the thread has ended since

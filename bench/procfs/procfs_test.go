@@ -79,3 +79,16 @@ func TestParseSchedstat(t *testing.T) {
 		}
 	}
 }
+
+func TestRunTimeOfNamedThreads(t *testing.T) {
+	comm, err := os.ReadFile("/proc/self/comm")
+	if all, _ := RunTime(os.Getpid()); err != nil || all == 0 {
+		t.Skip("the kernel tells no run times")
+	}
+	if used, err := RunTimeOf(os.Getpid(), string(comm[1:4])); err != nil || used == 0 {
+		t.Errorf("own threads: %v, %v", used, err)
+	}
+	if used, err := RunTimeOf(os.Getpid(), "Compiler"); err != nil || used != 0 {
+		t.Errorf("threads that are not there: %v, %v", used, err)
+	}
+}

@@ -22,6 +22,7 @@ const (
 	threeTLS   = "ayder ×3, mTLS"
 	natsR3     = "nats R3"
 	etcdThree  = "etcd ×3"
+	kafkaThree = "kafka ×3"
 	floorThree = "floor ×3"
 
 	timesThree = " ×3" // makes a cluster's name of a build's
@@ -62,6 +63,10 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 		specs, err = peers.EtcdCluster(l.etcd, dir, clusterNodes)
 	case name == floorThree && l.floor != "":
 		specs, err = peers.FloorCluster(l.floor, dir, clusterNodes)
+	case name == kafka && l.kafka != "": // a cluster of one
+		specs, err = peers.Kafka(l.kafka, dir, 1)
+	case name == kafkaThree && l.kafka != "":
+		specs, err = peers.Kafka(l.kafka, dir, clusterNodes)
 	case isThree || name == threeTLS || name == natsR3:
 		fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
 	default:

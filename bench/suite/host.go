@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -24,6 +25,7 @@ func (l *lab) host(b *strings.Builder) {
 		{"wrk", wrkVersion(l.wrk)},
 		{"redis", firstLine(output(l.redis, "--version"))},
 		{"nats", firstLine(output(l.nats, "--version"))},
+		{"kafka", kafkaVersion(l.kafka)},
 		{"etcd", firstLine(output(l.etcd, "--version"))},
 		{
 			"rounds", fmt.Sprintf("%d of %v after %v of warming up, servers interleaved, medians",
@@ -38,6 +40,15 @@ func (l *lab) host(b *strings.Builder) {
 		fmt.Fprintf(b, "- %s: %s\n", buildName(i), describeBuild(program))
 	}
 	b.WriteString("\n")
+}
+
+// kafkaVersion names the broker's jar and the JVM.
+func kafkaVersion(jars string) string {
+	found, _ := filepath.Glob(filepath.Join(jars, "kafka_*.jar"))
+	if len(found) == 0 {
+		return ""
+	}
+	return filepath.Base(found[0]) + ", " + firstLine(output("java", "--version"))
 }
 
 // wrkVersion ignores the exit code, which is 1 after -v.

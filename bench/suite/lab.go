@@ -90,6 +90,7 @@ const (
 	evio    = "ayder evio"
 	redis   = "redis"
 	nats    = "nats"
+	kafka   = "kafka"
 	floor   = "floor"
 	netHTTP = "nethttp"
 	disk    = "disk"
@@ -263,7 +264,7 @@ func (l *lab) target(server string) []string {
 		args = []string{"-addr", p.Addr, "-pid", strconv.Itoa(p.Pid())}
 	}
 	switch product, _, _ := strings.Cut(server, " "); product {
-	case redis, nats, floor:
+	case redis, nats, kafka, floor:
 		args = append(args, "-target", product)
 	}
 	return args

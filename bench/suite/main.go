@@ -65,6 +65,9 @@ type settings struct {
 	nodeFlags      []string      // of every node of a cluster of ayder, and of builds
 	builds         []string      // of ayder, to compare with the first
 
+	kafka       string        // directory of its jars
+	kafkaWarmup time.Duration // at most
+
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, nethttp, plot, redis, nats, floor string
 	live, wrk                                       string
@@ -96,6 +99,8 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.plot, "plot", "", "plot `program`")
 	f.StringVar(&s.redis, "redis", "", "redis-server `program`")
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
+	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
+	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 5*time.Minute, "after so long Kafka is measured, warm or not")
 	f.StringVar(&s.floor, "floor", "", "floor `program`")
 	f.IntVar(&s.floorMiB, "floor-mib", 1024, "size of the floor program's file")
 	if err := f.Parse(args); err != nil {

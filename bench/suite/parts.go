@@ -27,6 +27,8 @@ func parts() []part {
 		{"idle", "Idle server", idleAbout, runIdle, reportIdle},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
 		{"cluster", "Clusters of three", clusterAbout, runCluster, reportCluster},
+		{kafkaAlone.part, "Beside Kafka, one node", kafkaAbout, kafkaAlone.run, kafkaAlone.report},
+		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
 		{"leader", "A leader at a fixed rate", leaderAbout, runLeader, reportLeader},
 		{"failover", "The leader is killed", failoverAbout, runFailover, reportFailover},
 		{"rejoin", "Nodes come back", rejoinAbout, runRejoin, reportRejoin},

@@ -1,0 +1,40 @@
+package main
+
+import (
+	"encoding/hex"
+	"errors"
+	"slices"
+	"testing"
+)
+
+func TestKafkaBatch(t *testing.T) {
+	// The same batch as MemoryRecords.withRecords of kafka-clients 4.4.0 encodes it.
+	const want = "000000000000000000000043ffffffff02243f2c8e0000000000010000018bcfe568000000018bcf" +
+		"e56800ffffffffffffffffffffffffffff00000002100000000104686900100000020104686900"
+	if got := hex.EncodeToString(kafkaBatch([]byte("hi"), 2, 1_700_000_000_000)); got != want {
+		t.Errorf("batch\n%s, want\n%s", got, want)
+	}
+}
+
+func kafkaAnswer(code int) []byte {
+	head := kafkaBytes{}.int32(0).int32(1).string("bench").int32(1).int32(0)
+	return kafkaBytes{}.bytes(head.int16(code).int64(7).int64(-1).int64(0).int32(0))
+}
+
+func TestKafkaReply(t *testing.T) {
+	d := &kafkaDialect{topic: "bench"}
+	for code, failure := range map[int]string{0: "", 6: "error code 6", -1: "error code -1"} {
+		answer := kafkaAnswer(code)
+		for cut := range answer {
+			if r, err := d.reply(answer[:cut], 0); err != nil || r.used != 0 || r.need > len(answer) {
+				t.Errorf("code %d, cut at %d: %+v, %v", code, cut, r, err)
+			}
+		}
+		if r, err := d.reply(slices.Repeat(answer, 2), 0); err != nil || r.used != len(answer) || r.failure != failure {
+			t.Errorf("code %d: %+v, %v", code, r, err)
+		}
+	}
+	if _, err := d.reply([]byte("HTTP/1.1 400"), 0); !errors.Is(err, errNotKafka) {
+		t.Errorf("another protocol: %v", err)
+	}
+}

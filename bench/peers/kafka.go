@@ -1,0 +1,47 @@
+package peers
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"ayder/internal/testkit/proc"
+)
+
+// kafkaProperties only says who the node is and where the others are.
+const kafkaProperties = `process.roles=broker,controller
+node.id=%s
+listeners=PLAINTEXT://%s,CONTROLLER://%s
+controller.listener.names=CONTROLLER
+controller.quorum.voters=%s
+log.dirs=%s
+`
+
+// kafkaScript formats the data directory and becomes the broker; $1 is the properties file. Heap, collector and
+// inlining are set as Kafka's own start script sets them. Compiler threads are kept, so that their time can be read.
+const kafkaScript = `java -XX:TieredStopAtLevel=1 kafka.tools.StorageTool format --ignore-formatted \
+	--cluster-id YXlkZXItYmVuY2htYXJrcw --config "$1" &&
+exec java -Xms1G -Xmx1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 \
+	-XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15 -XX:-UseDynamicNumberOfCompilerThreads \
+	-Dorg.slf4j.simpleLogger.defaultLogLevel=warn kafka.Kafka "$1"`
+
+// Kafka is count KRaft nodes, each both broker and controller, run from a directory of jars by the java in the PATH.
+// They sync only those topics that ask for it.
+func Kafka(jars, dir string, count int) ([]Spec, error) {
+	nodes, err := place(dir, count)
+	if err != nil {
+		return nil, err
+	}
+	id := func(n proc.Node) string { return strings.TrimPrefix(n.ID, "n") }
+	voters := list(nodes, func(n proc.Node) string { return id(n) + "@" + n.RaftAddr() })
+	return specs(nodes, func(_ int, n proc.Node) (Spec, error) {
+		file := filepath.Join(dir, n.ID+".properties")
+		text := fmt.Appendf(nil, kafkaProperties, id(n), n.Addr(), n.RaftAddr(), voters, filepath.Join(dir, n.ID))
+		return Spec{
+			Name: fmt.Sprintf("kafka-%d-%s", count, n.ID), Addr: n.Addr(), Ready: connects,
+			Argv: []string{"sh", "-c", kafkaScript, "kafka", file},
+			Env:  []string{"CLASSPATH=" + filepath.Join(jars, "*")},
+		}, os.WriteFile(file, text, 0o600)
+	})
+}
