@@ -214,7 +214,8 @@ func (d *natsDialect) ask(addr, subject string, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer s.Close()
-	if err := s.SetDeadline(time.Now().Add(setupMax)); err != nil {
+	// A cluster that has no leader yet drops requests without an answer, so this must leave time to ask again.
+	if err := s.SetDeadline(time.Now().Add(handshakeMax)); err != nil {
 		return nil, err
 	}
 	const setup = -1 // an inbox that no measured connection uses
