@@ -6,6 +6,7 @@
 //	peers/etcd/    etcd and its client, a module of its own
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	nethttp/       the consume page served the usual way, for comparison
+//	scale/         lists beside a producer, and starts, with many topics, groups and keys
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process

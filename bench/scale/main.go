@@ -1,0 +1,93 @@
+// Command scale measures what many topics, groups and idempotency keys cost: how long a producer waits while somebody
+// else lists them, and how much processor time a start takes.
+//
+//	go run ./bench/scale OLD NEW
+//
+// Each binary is measured at a tenth of the size and at the full size. Every topic has eight partitions, a retention
+// policy, one message and a group of its own; one more group reads a tenth of the topics. The producer writes to a
+// rocket topic, so that its waits show the loop and not the disk.
+//
+// "cpu" is the server's processor time. "wait" is the producer's longest wait in the median round, and in brackets in
+// the worst one; the row "no call" shows how much of that is the machine's own.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"ayder/internal/testkit/proc"
+)
+
+func main() {
+	topics := flag.Int("topics", 100_000, "topics and groups at the full size; there are ten times as many keys")
+	args := flag.String("args", "--loops 1", "flags for the servers")
+	rounds := flag.Int("rounds", 5, "of each call")
+	flag.Parse()
+	if flag.NArg() == 0 || *topics < 100 || *rounds < 1 {
+		fmt.Fprintln(os.Stderr, "usage: scale [-topics N, at least 100] [-rounds N] [-args FLAGS] BINARY...")
+		os.Exit(2)
+	}
+	for _, n := range []int{*topics / 10, *topics} {
+		if err := compare(os.Stdout, flag.Args(), strings.Fields(*args), n, *rounds); err != nil {
+			fmt.Fprintln(os.Stderr, "scale:", err)
+			os.Exit(1)
+		}
+	}
+}
+
+// compare prints one table, with a column for each binary.
+func compare(out io.Writer, binaries, args []string, topics, rounds int) error {
+	t := &table{cells: map[string]string{}}
+	for _, bin := range binaries {
+		t.add(fmt.Sprintf("%d topics and groups, %d keys; ms", topics, topics*keysPerTopic), filepath.Base(bin))
+		for _, measure := range []func(*trial) error{(*trial).manyTopics, (*trial).manyKeys} {
+			err := runTrial(proc.Options{Bin: bin, Args: args}, &trial{table: t, topics: topics, rounds: rounds}, measure)
+			if err != nil {
+				return fmt.Errorf("%s: %w", bin, err)
+			}
+		}
+	}
+	return t.print(out)
+}
+
+func runTrial(o proc.Options, t *trial, measure func(*trial) error) (err error) {
+	if o.Dir, err = os.MkdirTemp("", "ayder-scale"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(o.Dir)
+	if t.server, err = proc.Start(o); err != nil {
+		return err
+	}
+	err = measure(t)
+	return errors.Join(err, t.server.Kill())
+}
+
+type table struct {
+	rows  []string
+	cells map[string]string // by row, with a tab before each
+}
+
+func (t *table) add(row, cell string) {
+	if t.cells[row] == "" {
+		t.rows = append(t.rows, row)
+	}
+	t.cells[row] += "\t" + cell
+}
+
+func (t *table) print(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	for _, row := range t.rows {
+		fmt.Fprintln(w, row+t.cells[row])
+	}
+	fmt.Fprintln(w)
+	return w.Flush()
+}
+
+func ms(d time.Duration) string { return fmt.Sprintf("%.1f", d.Seconds()*1000) }
