@@ -2,7 +2,6 @@ package engine
 
 import (
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -118,18 +117,11 @@ func (t *Topic) Partition(i uint32) *Partition {
 	return t.partitions[i]
 }
 
-const catalogueBuckets = 256 // immutable maps that names are spread over
-
 // catalogue is written by one goroutine at a time, the catalogue's shard or recovery, and read by all.
-//
-// Every loop looks names up on every request, one loop in a long while adds a topic. So reading takes
-// no lock: names are spread over buckets, each an immutable map behind an atomic pointer, and adding a topic
-// replaces one bucket by a copy with one more entry. A single map would be simpler still, but copying it
-// for each of 100,000 topics makes creating them quadratic, and each copy a pause of its loop.
 type catalogue struct {
-	names [catalogueBuckets]atomic.Pointer[map[string]*Topic] // safe: the maps never change
-	list  atomic.Pointer[topicList]                           // safe: a list never changes
-	every atomic.Pointer[Policy]                              // the policy of all topics, or nil; shared like list
+	names nameTable
+	list  atomic.Pointer[topicList] // safe: a list never changes up to its last id
+	every atomic.Pointer[Policy]    // the policy of all topics, or nil; shared like list
 
 	partitions int          // of all topics; the writer's own
 	retaining  atomic.Int64 // topics that have a policy of their own; read by all shards
@@ -203,20 +195,15 @@ func (l *topicList) with(id uint32, t *Topic) *topicList {
 	return n
 }
 
-// bucket spreads names by FNV-1a, folded to a byte.
-func bucket[T string | []byte](name T) byte {
-	h := uint32(2166136261)
-	for i := range len(name) {
-		h = (h ^ uint32(name[i])) * 16777619
+// append adds the topic of the next id to the newest list. Nobody reads behind the last id of a list, so the chunk
+// need not be copied.
+func (l *topicList) append(t *Topic) *topicList {
+	at := int(l.last / topicsPerChunk)
+	if at == len(l.chunks) || l.chunks[at] == nil {
+		return l.with(t.id, t)
 	}
-	return byte(h ^ h>>8 ^ h>>16 ^ h>>24)
-}
-
-func (c *catalogue) lookup(name []byte) *Topic {
-	if m := c.names[bucket(name)].Load(); m != nil {
-		return (*m)[string(name)]
-	}
-	return nil
+	l.chunks[at][l.last%topicsPerChunk] = t
+	return &topicList{chunks: l.chunks, last: t.id, count: l.count + 1}
 }
 
 // topics returns the list as it is.
@@ -251,8 +238,8 @@ func (c *catalogue) add(t *Topic) {
 	if t.id != l.last+1 {
 		panic("bug: topic id is not the next one")
 	}
-	c.list.Store(l.with(t.id, t))
-	c.setName(t.spec.Name, t)
+	c.list.Store(l.append(t))
+	c.names.set(t.spec.Name, t)
 	c.partitions += len(t.partitions)
 	c.retaining.Add(t.retaining())
 }
@@ -262,14 +249,14 @@ func (c *catalogue) replace(t *Topic) {
 	l := c.topics()
 	old := l.get(t.id)
 	c.list.Store(l.with(t.id, t))
-	c.setName(t.spec.Name, t)
+	c.names.set(t.spec.Name, t)
 	c.partitions += len(t.partitions) - len(old.partitions)
 	c.retaining.Add(t.retaining() - old.retaining())
 }
 
 // remove takes a topic out: its name is free, its id is not.
 func (c *catalogue) remove(t *Topic) {
-	c.setName(t.spec.Name, nil)
+	c.names.set(t.spec.Name, nil)
 	c.list.Store(c.topics().with(t.id, nil))
 	c.partitions -= len(t.partitions)
 	c.retaining.Add(-t.retaining())
@@ -277,19 +264,6 @@ func (c *catalogue) remove(t *Topic) {
 
 // skipTo notes that ids up to id were given to topics that do not exist any more.
 func (c *catalogue) skipTo(id uint32) { c.list.Store(c.topics().with(id, nil)) }
-
-// setName makes t what is found under a name, nil for nothing.
-func (c *catalogue) setName(name string, t *Topic) {
-	at := &c.names[bucket(name)]
-	m := make(map[string]*Topic)
-	if old := at.Load(); old != nil {
-		maps.Copy(m, *old)
-	}
-	if delete(m, name); t != nil {
-		m[name] = t
-	}
-	at.Store(&m)
-}
 
 // newTopic makes a topic with empty partitions, not yet in the catalogue.
 func (e *Engine) newTopic(id uint32, spec TopicSpec, created uint64) *Topic {
@@ -318,14 +292,17 @@ func (e *Engine) appendPartitions(list []*Partition, t *Topic, count uint32) []*
 }
 
 // Topic returns the topic of that name, nil if there is none. Any goroutine may ask; it does not allocate.
-func (e *Engine) Topic(name []byte) *Topic { return e.catalogue.lookup(name) }
+func (e *Engine) Topic(name []byte) *Topic { return e.catalogue.names.get(name) }
 
 // TopicByID returns the topic with that number, nil if there is none. Any goroutine may ask.
 func (e *Engine) TopicByID(id uint32) *Topic { return e.catalogue.get(id) }
 
+// AllTopics yields the topics that exist now, oldest first. Any goroutine may ask.
+func (e *Engine) AllTopics() iter.Seq[*Topic] { return e.catalogue.topics().all }
+
 // Topics returns all topics sorted by name, in a list of the caller's own. Any goroutine may ask.
 func (e *Engine) Topics() []*Topic {
-	all := slices.AppendSeq([]*Topic(nil), e.catalogue.topics().all)
+	all := slices.Collect(e.AllTopics())
 	slices.SortFunc(all, func(a, b *Topic) int { return strings.Compare(a.spec.Name, b.spec.Name) })
 	return all
 }

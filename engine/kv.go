@@ -53,6 +53,15 @@ type kvBucket struct {
 // KVBucketOf returns the bucket that a namespace's keys are in.
 func KVBucketOf(namespace []byte) uint32 { return uint32(bucket(namespace)) % KVBuckets }
 
+// bucket spreads names by FNV-1a, folded to a byte.
+func bucket(name []byte) byte {
+	h := uint32(2166136261)
+	for i := range len(name) {
+		h = (h ^ uint32(name[i])) * 16777619
+	}
+	return byte(h ^ h>>8 ^ h>>16 ^ h>>24)
+}
+
 // KVStream is the stream that a bucket's changes are in.
 func KVStream(bucket uint32) record.Stream { return record.Stream{Topic: kvTopic, Partition: bucket} }
 
