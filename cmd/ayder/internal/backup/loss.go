@@ -146,7 +146,7 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) er
 			t.lose("the name and settings of a topic; its messages are kept in %s", topic.Name())
 		}
 	}
-	for name, p := range partitions(t.state.Engine) {
+	for name, p := range partitions(slices.Values(t.state.Topics())) {
 		for _, g := range missing(t.state.Engine, p, t.of(p.Stream()).ranges) {
 			t.lose("%s offsets %d to %d", name, g.First, g.Next-1)
 			t.state.GiveUp(p, g)
@@ -229,9 +229,9 @@ func (n partitionName) String() string {
 }
 
 // partitions walks those whose messages are in the log, each with its name for people.
-func partitions(e *engine.Engine) iter.Seq2[partitionName, *engine.Partition] {
+func partitions(topics iter.Seq[*engine.Topic]) iter.Seq2[partitionName, *engine.Partition] {
 	return func(yield func(partitionName, *engine.Partition) bool) {
-		for _, t := range e.Topics() {
+		for t := range topics {
 			for n := range t.Partitions() {
 				if t.Mode() != engine.Rocket && !yield(partitionName{t.Name(), n}, t.Partition(n)) {
 					return
@@ -280,7 +280,10 @@ func Missing(e *engine.Engine, l *aof.Log) string {
 		u, _ := l.Stream(s)
 		return []aof.Range{{First: u.First, Next: u.Next}}
 	}
-	for name, p := range partitions(e) {
+	for name, p := range partitions(e.AllTopics()) {
+		if p.Floor() == p.Next() {
+			continue
+		}
 		if gaps := missing(e, p, held(p.Stream())); len(gaps) > 0 {
 			return fmt.Sprintf("%s offsets %d to %d", name, gaps[0].First, gaps[0].Next-1)
 		}

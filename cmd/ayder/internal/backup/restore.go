@@ -239,7 +239,7 @@ func (r *Restored) open(dir string, index uint64) (err error) {
 		return fmt.Errorf("%w: it lacks %s", errDamaged, o.missing)
 	}
 	r.Index, r.TimeMs, r.Keys, r.Topics = index, o.log.LastTimeMs(), o.state.KVKeys(), len(o.state.Topics())
-	for _, p := range partitions(o.state) {
+	for _, p := range partitions(o.state.AllTopics()) {
 		for _, g := range missing(o.state, p, nil) { // all but its gaps
 			r.Messages += g.Next - g.First
 		}
