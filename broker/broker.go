@@ -143,13 +143,24 @@ func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 }
 
 // Checkpoint encodes the state of every shard, including all that was durable before the call. Each loop captures its
-// part in microseconds. It does not wait, and does not call done unless all loops run.
+// part in short turns. It does not wait, and does not call done unless all loops run.
 func (b *Broker) Checkpoint(done func(payload []byte)) {
-	capture := func(l *Loop) *engine.Capture {
+	complete := make([]bool, len(b.loops))
+	begin := func(l *Loop) *engine.Capture {
 		l.log.Deliver() // applies what is durable
-		return l.shard.Capture()
+		c := l.shard.BeginCapture()
+		complete[l.index] = c.Collect(captureSteps)
+		return c
 	}
-	collect(b, capture, func(all []*engine.Capture) { done(engine.EncodeCaptures(all)) })
+	collect(b, begin, func(all []*engine.Capture) {
+		proceed := func(l *Loop) { complete[l.index] = complete[l.index] || all[l.index].Collect(captureSteps) }
+		for slices.Contains(complete, false) {
+			if !b.onLoops(b.loops, proceed) {
+				return
+			}
+		}
+		done(engine.EncodeCaptures(all))
+	})
 }
 
 // KVSnapshots gives done the keys of all loops, in the manner of Checkpoint.

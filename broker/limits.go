@@ -20,7 +20,8 @@ const (
 	waitersMax        = 16 << 10                 // of one batch
 	retriesMax        = 4096                     // requests that wait for a batch, and as many for a barrier
 	unappliedBytesMax = 32 << 20                 // of other nodes' frames that are posted and not yet applied
-	walkSteps         = 8192                     // partitions and groups that a Call visits in one turn
+	walkSteps         = 2048                     // partitions and groups that a Call visits in one turn
+	captureSteps      = 8192                     // of a checkpoint in one turn: see engine.Capture
 )
 
 // Limits of the workers.

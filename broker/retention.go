@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	retentionEvery    = 2 * time.Second       // between looks for what may go by age or size
-	retentionStep     = 20 * time.Millisecond // where there are so many topics that a look is taken in steps
-	retentionCommands = 1000                  // floors that one step moves, besides those of one more topic
-	retentionBytes    = 128 << 10             // that the commands of one step take at most
+	retentionEvery    = 2 * time.Second      // between looks for what may go by age or size
+	retentionStep     = 5 * time.Millisecond // where there are so many topics that a look is taken in steps
+	retentionCommands = 1000                 // floors that one step moves, besides those of one more topic
+	retentionBytes    = 128 << 10            // that the commands of one step take at most
 )
 
 func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(retentionEvery)) }

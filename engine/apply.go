@@ -112,6 +112,7 @@ func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 	if !live && f.Index <= p.skipTo {
 		return nil
 	}
+	p.beforeChange()
 	p.asOf = f.Index
 	switch sec.Type {
 	case record.SectionRecords:
@@ -257,6 +258,7 @@ func (s *Shard) sweep() {
 		s.sweepAt = 0
 	}
 	p := s.windows[s.sweepAt]
+	p.beforeChange()
 	s.keysMu.Lock()
 	defer s.keysMu.Unlock()
 	if p.window.expire(s.timeMs, s.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {

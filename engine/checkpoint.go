@@ -2,10 +2,9 @@ package engine
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"sort"
-
-	"ayder/internal/record"
 )
 
 const (
@@ -14,82 +13,6 @@ const (
 	keyBytesMin              = 19 // a key as encoded, three varints of one byte
 )
 
-// Capture is a shard's state at one moment. It may be encoded on any goroutine.
-//
-// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition says up to
-// which frame it was captured, and replay skips that much. The number of shards does not show in what is restored.
-//
-// A capture is cheap: numbers are copied, and keys are only referred to, since entries in a window's chunks never
-// change. Encoding a million keys would stop the loop for 20 ms, so it may run on another goroutine.
-type Capture struct {
-	engine     *Engine
-	timeMs     uint64
-	windowMs   uint64
-	topics     *topicList
-	undo       int // growths of each topic to leave out: see formerParts
-	partitions []captured
-	extensions []capturedExtension
-}
-
-// captured is a partition's state at one moment.
-type captured struct {
-	stream                  record.Stream
-	asOf, floor, next, size uint64
-	groups                  []capturedGroup
-	keys                    queue
-}
-
-type capturedGroup struct {
-	name   string
-	offset uint64
-}
-
-// Capture notes the shard's state. The log may be read from the frame after index i on if every frame up to i
-// that belongs to this shard was applied to it, and the same holds for every other shard's capture.
-func (s *Shard) Capture() *Capture {
-	c := s.engine.capture(s.timeMs)
-	c.collect(s)
-	return c
-}
-
-func (e *Engine) capture(timeMs uint64) *Capture {
-	return &Capture{engine: e, timeMs: timeMs, windowMs: e.config.IdemWindowMs, topics: e.catalogue.topics()}
-}
-
-// collect notes the partitions of owner, or of everybody where that is nil.
-func (c *Capture) collect(owner *Shard) {
-	for t := range c.topics.all {
-		for _, p := range t.partitions {
-			if (owner == nil || p.owner == owner) && p.asOf != t.created {
-				c.partitions = append(c.partitions, p.capture())
-			}
-		}
-	}
-	c.extend(owner)
-}
-
-func (p *Partition) capture() captured {
-	c := captured{stream: p.stream, asOf: p.asOf, floor: p.floor.Load(), next: p.next.Load(), size: p.bytes.Load()}
-	if p.rocket != nil { // what is in memory is no part of the state
-		c.floor, c.next, c.size = p.rocket.ranges<<rangeBits, p.rocket.ranges<<rangeBits, 0
-	}
-	for name, g := range p.groups {
-		if g.applied {
-			c.groups = append(c.groups, capturedGroup{name, g.committed})
-		}
-	}
-	if p.window != nil {
-		c.keys = p.window.queue.capture()
-	}
-	return c
-}
-
-// capture returns a queue of the same entries that stays as it is.
-func (q *queue) capture() queue {
-	q.shared = q.tail
-	return queue{head: q.head, tail: q.tail, chunks: slices.Clone(q.chunks)}
-}
-
 // AppendState encodes the whole state, so that equal logs give equal bytes, with any number of shards
 // and wherever checkpoints were taken. Only when no loop runs.
 func (e *Engine) AppendState(dst []byte) []byte {
@@ -97,8 +20,8 @@ func (e *Engine) AppendState(dst []byte) []byte {
 	for _, s := range e.shards {
 		timeMs = max(timeMs, s.timeMs)
 	}
-	c := e.capture(timeMs)
-	c.collect(nil)
+	c := e.beginCapture(nil, timeMs)
+	c.Collect(math.MaxInt)
 	return c.appendTo(dst)
 }
 
@@ -142,12 +65,15 @@ func (c *Capture) appendTo(dst []byte) []byte {
 	dst = le.AppendUint64(dst, c.timeMs)
 	at := len(dst)
 	dst = le.AppendUint32(dst, 0)
-	dst = le.AppendUint32(dst, uint32(len(c.partitions)))
+	dst = le.AppendUint32(dst, 0)
 	dst, topics := c.appendTopics(dst)
 	le.PutUint32(dst[at:], topics)
-	for i := range c.partitions {
-		dst = c.partitions[i].appendTo(dst, c.timeMs, c.windowMs)
+	partitions := uint32(0)
+	for p := range c.eachPartition {
+		dst = p.appendTo(dst, c.timeMs, c.windowMs)
+		partitions++
 	}
+	le.PutUint32(dst[at+4:], partitions)
 	return c.appendExtensions(dst)
 }
 

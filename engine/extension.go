@@ -23,7 +23,7 @@ type capturedExtension func(dst []byte) []byte
 // extensionTable is every kind of further state, by rising tags.
 func extensionTable() []extension {
 	return []extension{
-		{1, captureRetention, restoreRetention},
+		{retentionTag, nil, restoreRetention}, // captured with the partitions
 		{membersTag, captureMembers, restoreMembers},
 		{kvExtension, captureKV, restoreKV},
 		{schemasTag, captureSchemas, restoreSchemas},
@@ -33,13 +33,16 @@ func extensionTable() []extension {
 	}
 }
 
-// extend captures further state of owner, of all shards where that is nil.
-func (c *Capture) extend(owner *Shard) {
+// captureExtensions captures further state of owner, of all shards where that is nil.
+func (e *Engine) captureExtensions(owner *Shard) []capturedExtension {
 	table := extensionTable()
-	c.extensions = make([]capturedExtension, len(table))
-	for i := range table {
-		c.extensions[i] = table[i].capture(c.engine, owner)
+	all := make([]capturedExtension, len(table))
+	for i, x := range table {
+		if x.capture != nil {
+			all[i] = x.capture(e, owner)
+		}
 	}
+	return all
 }
 
 // appendExtensions encodes what was captured.
@@ -49,6 +52,9 @@ func (c *Capture) appendExtensions(dst []byte) []byte {
 	dst = le.AppendUint32(dst, 0)
 	table := extensionTable()
 	for i, encode := range c.extensions {
+		if table[i].tag == retentionTag {
+			encode = c.retention()
+		}
 		if encode == nil {
 			continue
 		}

@@ -12,7 +12,7 @@ const (
 	idemKeyBytesMax     = 1020      // an idempotency key; with its prefix it fills what a record may hold
 	groupsPerPartition  = 10_000    // groups with a committed offset in one partition
 	ShardsMax           = 256       // loops
-	retainTopicsMax     = 4096      // topics that one call of Retain looks at
+	retainStepsMax      = 8192      // topics and partitions that one call of Retain looks at
 	topicIDMax          = 1 << 26   // topics that a log may ever have had
 	topicsTotalMax      = 1_000_000 // what Config.TopicsMax may at most allow
 	partitionsTotalMax  = 4_000_000 // what Config.PartitionsMax may at most allow

@@ -202,13 +202,14 @@ type partitionCursor struct {
 func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := s.engine, s.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})
-	for looked := 0; looked < retainTopicsMax && commands < commandsMax; looked++ {
+	for looked := 0; looked < retainStepsMax && commands < commandsMax; looked++ {
 		if s.retainCursor.topic++; s.retainCursor.topic > list.last {
 			s.retainCursor = partitionCursor{}
 			return commands, true
 		}
 		if t := list.get(s.retainCursor.topic); t != nil && (every || t.retaining() > 0) {
 			commands += s.retainTopic(b, t, now)
+			looked += len(t.partitions)
 		}
 	}
 	return commands, false

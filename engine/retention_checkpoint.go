@@ -9,10 +9,12 @@ import (
 	"ayder/internal/record"
 )
 
+const retentionTag = 1
+
 // capturedIndex is a partition's sparse index at one moment.
 type capturedIndex struct {
 	stream record.Stream
-	sparseIndex
+	*sparseIndex
 }
 
 // capturedRetention is what extension 1 has of a shard, or of all.
@@ -36,23 +38,21 @@ type capturedRetention struct {
 	indexes []capturedIndex
 }
 
-func captureRetention(e *Engine, owner *Shard) capturedExtension {
-	var c capturedRetention
-	topics := e.catalogue.topics()
-	if (owner == nil || owner.number == CatalogueShard) && (topics.last > 0 || e.EveryPolicy() != (Policy{})) {
-		c.topics, c.every = topics, e.EveryPolicy()
+// retention is extension 1 of a complete capture.
+func (c *Capture) retention() capturedExtension {
+	var r capturedRetention
+	if (c.owner == nil || c.owner.number == CatalogueShard) && (c.topics.last > 0 || c.every != (Policy{})) {
+		r.topics, r.every = c.topics, c.every
 	}
-	for t := range topics.all {
-		for _, p := range t.partitions {
-			if (owner == nil || p.owner == owner) && p.index != nil {
-				c.indexes = append(c.indexes, capturedIndex{p.stream, p.index.capture()})
-			}
+	for p := range c.eachPartition {
+		if p.index != nil {
+			r.indexes = append(r.indexes, capturedIndex{p.stream, p.index})
 		}
 	}
-	if c.topics == nil && len(c.indexes) == 0 {
+	if r.topics == nil && len(r.indexes) == 0 {
 		return nil
 	}
-	return c.appendTo
+	return r.appendTo
 }
 
 func (c *capturedRetention) appendTo(dst []byte) []byte {
@@ -143,20 +143,19 @@ func (e *Engine) restorePolicies(d *decoder) error {
 	if every := d.policy(); every != (Policy{}) {
 		e.catalogue.every.Store(&every)
 	}
-	for t := range e.catalogue.topics().all {
-		if t.id <= last && t.retaining() > 0 {
-			plain := t.withPolicy(Policy{})
-			plain.own = nil
-			e.catalogue.replace(plain)
-		}
-	}
+	policies := map[uint32]Policy{}
 	for range d.u32() {
 		id, p := d.u32(), d.policy()
 		if d.failed {
 			return errShort
 		}
-		if t := e.catalogue.get(id); t != nil {
-			e.catalogue.replace(t.withPolicy(p))
+		policies[id] = p
+	}
+	for t := range e.catalogue.topics().between(1, last) {
+		if p := policies[t.id]; p != t.Policy() || t.own != nil { // usually the topic was restored with it
+			t = t.withPolicy(p)
+			t.own = nil
+			e.catalogue.replace(t)
 		}
 	}
 	for range d.u32() {

@@ -38,6 +38,7 @@ type Shard struct {
 	deletionsSeen uint64          // the deletions that this shard has seen
 	needsCleanup  bool            // it applied, or left out, something of a topic that is deleted
 	retainCursor  partitionCursor // where Retain goes on
+	captures      []*Capture      // those that are not complete yet
 
 	kvPending map[keyHash]kvPendingChange // keys of the key-value store with a change in flight
 	kvOrder   []kvPendingRef

@@ -1,0 +1,154 @@
+package engine
+
+import (
+	"math"
+	"slices"
+
+	"ayder/internal/record"
+)
+
+// captureSteps is what copying a partition costs, where passing one or copying a group is one step.
+const captureSteps = 8
+
+// Capture is a shard's state at one moment. Once complete, it may be encoded on any goroutine.
+//
+// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition says up to
+// which frame it was captured, and replay skips that much. The number of shards does not show in what is restored.
+//
+// Numbers are copied, and keys are only referred to, since entries in a window's chunks never change. Even so a million
+// partitions are too many for one turn of a loop, so they are collected a few at a time. A partition that is about to
+// change before it is reached is copied first, which keeps the capture that of its first moment.
+type Capture struct {
+	engine     *Engine
+	owner      *Shard // nil: all shards
+	timeMs     uint64
+	windowMs   uint64
+	topics     *topicList
+	undo       int // growths of each topic to leave out: see formerParts
+	every      Policy
+	partitions [][]captured // a piece per Collect: growing a single slice would copy megabytes on the loop
+	extensions []capturedExtension
+
+	next  record.Stream           // the first partition that Collect has not reached
+	early map[*Partition]captured // those that changed before it did
+}
+
+// captured is a partition's state at one moment.
+type captured struct {
+	stream                  record.Stream
+	asOf, floor, next, size uint64
+	groups                  []capturedGroup
+	keys                    queue
+	index                   *sparseIndex
+}
+
+type capturedGroup struct {
+	name   string
+	offset uint64
+}
+
+// Capture is BeginCapture and all of Collect, for when nobody waits for the shard.
+func (s *Shard) Capture() *Capture {
+	c := s.BeginCapture()
+	c.Collect(math.MaxInt)
+	return c
+}
+
+// BeginCapture fixes the moment of a capture, which Collect must complete. The log may be read from the frame after
+// index i on if every frame up to i that belongs to this shard was applied to it, and the same holds for every other
+// shard's capture.
+func (s *Shard) BeginCapture() *Capture {
+	c := s.engine.beginCapture(s, s.timeMs)
+	s.captures = append(s.captures, c)
+	return c
+}
+
+func (e *Engine) beginCapture(owner *Shard, timeMs uint64) *Capture {
+	return &Capture{
+		engine: e, owner: owner, timeMs: timeMs, windowMs: e.config.IdemWindowMs, topics: e.catalogue.topics(),
+		every: e.EveryPolicy(), extensions: e.captureExtensions(owner),
+		next: record.Stream{Topic: 1}, early: map[*Partition]captured{},
+	}
+}
+
+// Collect goes on for about so many steps, on the shard's loop, and tells whether the capture is complete.
+func (c *Capture) Collect(steps int) (complete bool) {
+	piece, complete := c.nextPiece(steps)
+	if len(piece) > 0 {
+		c.partitions = append(c.partitions, piece)
+	}
+	if s := c.owner; complete && s != nil {
+		s.captures = slices.DeleteFunc(s.captures, func(other *Capture) bool { return other == c })
+	}
+	return complete
+}
+
+func (c *Capture) nextPiece(steps int) (piece []captured, last bool) {
+	for t := range c.topics.between(c.next.Topic, c.topics.last) {
+		for _, p := range t.partitions[c.next.Partition:] {
+			if steps--; steps < 0 {
+				c.next = p.stream
+				return piece, false
+			}
+			if c.owner != nil && p.owner != c.owner || p.asOf == t.created {
+				continue
+			}
+			state, changed := c.early[p]
+			if !changed {
+				state = p.capture()
+			}
+			if state.asOf != t.created {
+				piece = append(piece, state)
+				steps -= captureSteps + len(state.groups)
+			}
+		}
+		c.next.Partition = 0
+	}
+	return piece, true
+}
+
+// eachPartition yields what was collected.
+func (c *Capture) eachPartition(yield func(*captured) bool) {
+	for _, piece := range c.partitions {
+		for i := range piece {
+			if !yield(&piece[i]) {
+				return
+			}
+		}
+	}
+}
+
+// beforeChange must precede every change of what capture copies.
+func (p *Partition) beforeChange() {
+	for _, c := range p.owner.captures {
+		if _, has := c.early[p]; !has && p.stream.Topic >= c.next.Topic {
+			c.early[p] = p.capture()
+		}
+	}
+}
+
+func (p *Partition) capture() captured {
+	c := captured{stream: p.stream, asOf: p.asOf, floor: p.floor.Load(), next: p.next.Load(), size: p.bytes.Load()}
+	if p.rocket != nil { // what is in memory is no part of the state
+		c.floor, c.next, c.size = p.rocket.ranges<<rangeBits, p.rocket.ranges<<rangeBits, 0
+	}
+	c.groups = make([]capturedGroup, 0, len(p.groups))
+	for name, g := range p.groups {
+		if g.applied {
+			c.groups = append(c.groups, capturedGroup{name, g.committed})
+		}
+	}
+	if p.window != nil {
+		c.keys = p.window.queue.capture()
+	}
+	if p.index != nil {
+		c.index = new(p.index.capture())
+	}
+	return c
+}
+
+// capture returns a queue of the same entries that stays as it is.
+func (q *queue) capture() queue {
+	q.shared = q.tail
+	return queue{head: q.head, tail: q.tail, chunks: slices.Clone(q.chunks)}
+}
