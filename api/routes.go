@@ -42,7 +42,7 @@ func dataRoutes() []route {
 		hot("GET /health", health, anybody, anywhere, 0),
 
 		offLoop("POST /broker/topics", plain.CreateTopic, admin, leader, 0),
-		offLoop("GET /broker/topics", plain.ListTopics, read, local, pConsistency),
+		offLoop("GET /broker/topics", plain.ListTopics, read, local, pLimit|pAfter|pConsistency),
 		offLoop("GET /broker/topics/{topic}", plain.DescribeTopic, read, local, pConsistency),
 		offLoop("DELETE /broker/topics/{topic}", plain.DeleteTopic, admin, leader, 0),
 		offLoop("POST /broker/topics/{topic}/partitions", plain.GrowTopic, admin, leader, 0),

@@ -37,7 +37,8 @@ func TestWalkEndsWithItsClient(t *testing.T) {
 	c, cancel := f.loops[0].NewCall(Request{Access: Local})
 	defer cancel()
 	visited := 0
-	err := c.walk(Partitions(f.create("t", 4)), func(*engine.Partition) int {
+	f.create("t", 4)
+	err := c.walk(c.allPartitions, func(*engine.Partition) int {
 		cancel()
 		visited++
 		return walkSteps

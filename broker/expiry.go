@@ -72,8 +72,7 @@ func (b *Broker) expireGroups() {
 func (b *Broker) SweepGroups() error {
 	c, cancel := b.loops[0].NewCall(Request{Access: LeaderOnly})
 	defer cancel()
-	all := Partitions(c.Topics()...)
-	if err := c.ageGroups(all); err != nil {
+	if err := c.ageGroups(); err != nil {
 		return err
 	}
 	names, err := b.expiredGroups()
@@ -85,8 +84,9 @@ func (b *Broker) SweepGroups() error {
 	for _, name := range names {
 		expired[name] = b.groups.all()[name]
 	}
-	return c.writeEach(all, func(l *Loop, p *engine.Partition) (last *record.Batch, err error) {
+	return c.writeEach(c.allPartitions, func(l *Loop, p *engine.Partition) (last *record.Batch, steps int, err error) {
 		p.EachGroup(func(name string, _ uint64) {
+			steps++
 			if age := expired[name]; err != nil || age == nil || age.Load() <= groupTicks { // it may be back by now
 				return
 			}
@@ -96,14 +96,14 @@ func (b *Broker) SweepGroups() error {
 				last, open.expires = open.batch, true
 			}
 		})
-		return last, err
+		return last, steps, err
 	})
 }
 
-func (c *Call) ageGroups(all []*engine.Partition) error {
+func (c *Call) ageGroups() error {
 	b, g := c.broker, &c.broker.groups
 	before, ages := g.all(), map[string]*atomic.Uint32{}
-	err := c.walk(all, func(p *engine.Partition) (steps int) {
+	err := c.walk(c.allPartitions, func(p *engine.Partition) (steps int) {
 		p.EachGroup(func(name string, _ uint64) {
 			ages[name] = before[name]
 			steps++

@@ -64,6 +64,8 @@ func (p *Position) Lag() uint64 {
 
 // Positions visits each partition, of the topics that the token reaches, where a group has committed or that one of
 // its members handles. An empty group means all. It returns the memberships that it went by.
+//
+// The loops only copy positions. visit runs on the caller's goroutine, so it may take its time.
 func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membership, error) {
 	var memberships []*engine.Membership // they never change, so anybody may read them
 	err := c.on(c.broker.owner(Catalogue), func(l *Loop) {
@@ -82,28 +84,44 @@ func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membersh
 			byTopic[id] = append(byTopic[id], m)
 		}
 	}
-	return memberships, c.walk(Partitions(c.Topics()...), func(p *engine.Partition) (steps int) {
-		t := c.broker.Engine().TopicByID(p.Stream().Topic)
-		if t == nil {
-			return 0
+	var found []Position
+	read := func(p *engine.Partition) (steps int) {
+		before, handling := len(found), byTopic[p.Stream().Topic]
+		found = appendPositions(found, p, group, handling)
+		return len(found) - before + len(handling)
+	}
+	return memberships, c.broker.inTurns(c.allPartitions, func(l *Loop, left []*engine.Partition) (int, error) {
+		n, err := visitSome(c, l, left, read)
+		if err != nil {
+			return 0, err
 		}
-		committed := func(group string, offset uint64) {
-			steps++
-			visit(Position{group, t.Name(), p, offset, true})
-		}
-		if group == "" {
-			p.EachGroup(committed)
-		} else if offset, has := p.Committed([]byte(group)); has {
-			committed(group, offset)
-		}
-		for _, m := range byTopic[t.ID()] {
-			steps++
-			if _, has := p.Committed([]byte(m.Name())); !has && m.Owner(p.Stream()) != "" {
-				visit(Position{Group: m.Name(), Topic: t.Name(), Partition: p})
+		for _, at := range found {
+			if t := l.engine.TopicByID(at.Partition.Stream().Topic); t != nil {
+				at.Topic = t.Name()
+				visit(at)
 			}
 		}
-		return steps
+		found = found[:0]
+		return n, nil
 	})
+}
+
+// appendPositions adds the positions in p, without the topic's name. It runs on p's loop.
+func appendPositions(dst []Position, p *engine.Partition, group string, handling []*engine.Membership) []Position {
+	committed := func(group string, offset uint64) {
+		dst = append(dst, Position{Group: group, Partition: p, Committed: offset, HasCommitted: true})
+	}
+	if group == "" {
+		p.EachGroup(committed)
+	} else if offset, has := p.Committed([]byte(group)); has {
+		committed(group, offset)
+	}
+	for _, m := range handling {
+		if _, has := p.Committed([]byte(m.Name())); !has && m.Owner(p.Stream()) != "" {
+			dst = append(dst, Position{Group: m.Name(), Partition: p})
+		}
+	}
+	return dst
 }
 
 // checkNoMembers guards changes of a group's offsets, as Kafka does: a member would go on from where it thinks it is,
@@ -127,17 +145,17 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 		return false, err
 	}
 	name := []byte(group)
-	err = c.writeEach(Partitions(c.Topics()...), func(l *Loop, p *engine.Partition) (*record.Batch, error) {
+	err = c.writeEach(c.allPartitions, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if !p.HasGroup(name) {
-			return nil, nil
+			return nil, 0, nil
 		}
 		open, err := l.room(aof.NoCommits, commandBytes)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		l.shard.DeleteGroup(open.batch, p, name)
 		found = true
-		return open.batch, nil
+		return open.batch, 0, nil
 	})
 	if found && err == ErrNotLeader { // the next leader might say that there was no such group
 		err = problem.LeadershipLost
@@ -203,17 +221,17 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 			return nil, err
 		}
 	}
-	offsets := map[uint32]uint64{}
-	return offsets, c.writeEach(partitions, func(l *Loop, p *engine.Partition) (*record.Batch, error) {
+	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
+	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		open, err := l.room(aof.NoCommits, commandBytes)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		offset := wanted[p]
 		if !to.Exact {
 			offset = min(max(offset, p.Floor()), p.Next())
 		}
 		offsets[p.Stream().Partition] = offset
-		return open.batch, offsetError(l.shard.ResetOffset(open.batch, p, []byte(to.Group), offset), p)
+		return open.batch, 0, offsetError(l.shard.ResetOffset(open.batch, p, []byte(to.Group), offset), p)
 	})
 }

@@ -213,16 +213,27 @@ type InputStatus struct {
 }
 
 // Pipelines are those whose topics the token reaches, by name.
-func (c *Call) Pipelines() (all []PipelineStatus, err error) {
-	err = c.OnEachLoop(func(l *Loop) {
-		for _, p := range l.engine.Pipelines() {
-			if c.broker.owner(p.Spec().Into) == l {
-				all = append(all, l.pipelines.status(p))
+func (c *Call) Pipelines() ([]PipelineStatus, error) {
+	var all []PipelineStatus
+	for _, l := range c.broker.loops {
+		read := func(p *engine.Pipeline) (steps int) {
+			if c.broker.owner(p.Spec().Into) != l || l.engine.PipelineByID(p.ID()) == nil {
+				return 0
 			}
+			s := l.pipelines.status(p)
+			all = append(all, s)
+			return len(s.Inputs)
 		}
-	})
+		for left := l.engine.Pipelines(); len(left) > 0; {
+			n, err := visitSome(c, l, left, read)
+			if err != nil {
+				return nil, err
+			}
+			left = left[n:]
+		}
+	}
 	slices.SortFunc(all, func(a, b PipelineStatus) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) })
-	return slices.DeleteFunc(all, func(s PipelineStatus) bool { return c.checkPipeline(s.Pipeline) != nil }), err
+	return slices.DeleteFunc(all, func(s PipelineStatus) bool { return c.checkPipeline(s.Pipeline) != nil }), nil
 }
 
 // Pipeline finds one by its name.

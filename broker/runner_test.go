@@ -148,12 +148,15 @@ func TestPipelineCountsALossOnce(t *testing.T) {
 func TestPipelineWaitsForOlderBatches(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 2, func(o *Options) { o.CommitsInFlight = 1 })
-	of := f.byLoop(Partitions(f.create("l", 8)))
+	var of [2]*engine.Partition
+	for _, p := range Partitions(f.create("l", 8)) {
+		of[p.Shard()] = p
+	}
 	f.pipeline("p", `{"source":{"topic":"l"},"window":{"size_ms":1},"aggregate":{"measures":[{"op":"count"}]}}`)
 	f.hold()
 	var answers []<-chan error
 	for _, loop := range []int{0, 0, 1} {
-		answers = append(answers, f.append(of[loop][0], `{}`))
+		answers = append(answers, f.append(of[loop], `{}`))
 		f.awaitCommits(1 + loop)
 		time.Sleep(3 * time.Millisecond) // each in a window of its own
 	}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"slices"
 
 	"ayder/aof"
 	"ayder/broker/problem"
@@ -75,9 +74,13 @@ func (c *Call) Topic(name string) (*engine.Topic, error) {
 	return find(c, func() (*engine.Topic, error) { return c.broker.Topic([]byte(name)) })
 }
 
-// Topics are those that the token reaches, by name.
-func (c *Call) Topics() []*engine.Topic {
-	return slices.DeleteFunc(c.broker.Engine().Topics(), func(t *engine.Topic) bool { return !c.Reaches(t.Name()) })
+// Topics yields those that the token reaches, oldest first.
+func (c *Call) Topics(yield func(*engine.Topic) bool) {
+	for t := range c.broker.Engine().AllTopics() {
+		if c.Reaches(t.Name()) && !yield(t) {
+			return
+		}
+	}
 }
 
 // CreateTopic makes sure that there is a topic with what spec asks for, and tells how many partitions that has.

@@ -620,9 +620,11 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
-      summary: All topics that the token reaches
+      summary: The topics that the token reaches, in the order of their names
       x-role: read
       parameters:
+        - {name: limit, in: query, description: 'a page has at most 1000; without a limit, all topics are listed', schema: {type: integer, minimum: 1}}
+        - {name: after, in: query, description: go on behind this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
       responses:
         '200':
@@ -631,7 +633,7 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [ok, topics, count]
+                required: [ok, topics, count, truncated]
                 properties:
                   ok: {const: true}
                   topics:
@@ -646,6 +648,7 @@ paths:
                             appended: {type: integer, description: 'the sum of all `next_offset`s: it grows by one with each message, whatever retention takes away'}
                             bytes: {type: integer, description: 'of these, as encoded in the log'}
                   count: {type: integer}
+                  truncated: {type: boolean, description: 'there are more: ask again with the last name as `after`'}
                   role: {const: follower, description: this node does not lead}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}

@@ -14,10 +14,9 @@ import (
 )
 
 const (
-	groupsPage         = 100     // groups in a list unless asked otherwise
-	groupsPerLoopMax   = 100_000 // groups that a list is chosen from
-	groupTopicsListed  = 64      // topics that a list names per group
-	groupPartitionsMax = 10_000  // partitions in a group's description
+	groupsPage         = 100    // groups in a list unless asked otherwise
+	groupTopicsListed  = 64     // topics that a list names per group
+	groupPartitionsMax = 10_000 // partitions in a group's description
 )
 
 type groupSummary struct {
@@ -45,47 +44,51 @@ func ListGroups(r *Request) (any, error) {
 		Truncated bool            `json:"truncated"`
 		role
 	}
-	groups, err := summarizeGroups(r, r.Query["after"])
-	if err != nil {
-		return nil, err
-	}
-	list := slices.AppendSeq([]*groupSummary{}, maps.Values(groups))
-	slices.SortFunc(list, func(a, b *groupSummary) int { return cmp.Compare(a.Group, b.Group) })
-	n := min(len(list), r.number("limit", groupsPage))
-	return answer{Groups: list[:n], Count: n, Truncated: n < len(list), role: r.role()}, nil
-}
-
-func summarizeGroups(r *Request, after string) (map[string]*groupSummary, error) {
-	groups, most := map[string]*groupSummary{}, groupsPerLoopMax*r.Server.Broker.Loops()
-	reads := func(group, topic string) *groupSummary {
-		if groups[group] == nil {
-			groups[group] = &groupSummary{Group: group, State: groupState(nil)}
-		}
-		groups[group].addTopic(topic)
-		return groups[group]
-	}
+	limit := r.number("limit", groupsPage)
+	page := groupPage{after: r.Query["after"], most: limit + 1, groups: []*groupSummary{}}
 	memberships, err := r.Positions("", func(p broker.Position) {
-		if p.Group > after && len(groups) <= most {
-			s := reads(p.Group, p.Topic)
+		if s := page.add(p.Group, p.Topic); s != nil {
 			s.Partitions++
 			s.Lag += p.Lag()
 		}
 	})
-	if len(groups) > most {
-		return nil, problem.LimitReached.With("there are more than %d groups: ask for one by its name", most)
-	}
 	for _, m := range memberships {
-		if m.Name() <= after {
-			continue
-		}
 		for _, topic := range memberTopics(r, m) {
-			reads(m.Name(), topic)
+			page.add(m.Name(), topic)
 		}
-		if s := groups[m.Name()]; s != nil {
-			s.State, s.Members = groupState(m), len(m.Members())
+		if i, has := page.find(m.Name()); has {
+			page.groups[i].State, page.groups[i].Members = groupState(m), len(m.Members())
 		}
 	}
-	return groups, err
+	n := min(len(page.groups), limit)
+	return answer{Groups: page.groups[:n], Count: n, Truncated: n < len(page.groups), role: r.role()}, err
+}
+
+// groupPage keeps the first groups behind a name. One that is pushed out never fits again, so no summary is partial.
+type groupPage struct {
+	after  string
+	most   int
+	groups []*groupSummary // by name
+}
+
+func (p *groupPage) find(group string) (int, bool) {
+	return slices.BinarySearchFunc(p.groups, group, func(s *groupSummary, name string) int {
+		return cmp.Compare(s.Group, name)
+	})
+}
+
+// add notes that a group reads a topic. It returns the group's summary, or nil if that is not on the page.
+func (p *groupPage) add(group, topic string) *groupSummary {
+	if group <= p.after || len(p.groups) == p.most && group > p.groups[p.most-1].Group {
+		return nil
+	}
+	i, has := p.find(group)
+	if !has {
+		s := &groupSummary{Group: group, State: groupState(nil)}
+		p.groups = slices.Insert(p.groups, i, s)[:min(len(p.groups)+1, p.most)]
+	}
+	p.groups[i].addTopic(topic)
+	return p.groups[i]
 }
 
 // memberTopics are the topics of each of a group's members that the token reaches.

@@ -121,8 +121,11 @@ func (h Handler) Serve(r *Request) (Response, error) {
 		response = Response{Status: 200, value: value}
 	}
 	if response.value != nil {
-		var body bytes.Buffer
-		e := json.NewEncoder(&body)
+		if r.CommitNs == 0 { // a large answer with headroom can be refused, and a committed write must not be
+			response.Headroom = headroomBytes
+		}
+		body := bytes.NewBuffer(make([]byte, response.Headroom))
+		e := json.NewEncoder(body)
 		e.SetEscapeHTML(false)
 		err = e.Encode(response.value)
 		response.Body = body.Bytes()

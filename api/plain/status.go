@@ -44,19 +44,25 @@ func Metrics(r *Request) (any, error) {
 	if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeLoops(r, s)); err != nil {
 		return nil, err
 	}
-	for _, t := range r.Server.Broker.Engine().Topics() {
-		s.Topics++
-		if !r.Reaches(t.Name()) {
-			continue
-		}
-		s.Partitions = appendPartitions(s.Partitions, t)
-		s.PartitionsTotal += int(t.Partitions())
-	}
+	observeTopics(r, s)
 	r.Server.Broker.Observe(s)
 	r.Server.Observe(s)
 	var text bytes.Buffer
 	err := r.Server.Exposition.Render(&text, s)
 	return Response{Status: 200, ContentType: metrics.ContentType, Body: text.Bytes()}, err
+}
+
+func observeTopics(r *Request, s *metrics.Sample) {
+	first := smallest[*engine.Topic]{most: metrics.PartitionsMax, compare: byName}
+	for t := range r.Server.Broker.Engine().AllTopics() {
+		if s.Topics++; r.Reaches(t.Name()) {
+			first.add(t)
+			s.PartitionsTotal += int(t.Partitions())
+		}
+	}
+	for _, t := range first.sorted() {
+		s.Partitions = appendPartitions(s.Partitions, t)
+	}
 }
 
 func observeLoops(r *Request, s *metrics.Sample) error {

@@ -1,8 +1,10 @@
 package plain
 
 import (
+	"math"
+	"strings"
+
 	"ayder/api/wire"
-	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
 )
@@ -81,7 +83,9 @@ func settingsOf(t *engine.Topic) topicSettings {
 	return topicSettings{s.Name, s.Partitions, s.Mode.String(), policy{s.TTLMs, s.MaxBytes}, t.ID(), t.Created()}
 }
 
-// ListTopics names every topic that the token reaches.
+func byName(a, b *engine.Topic) int { return strings.Compare(a.Name(), b.Name()) }
+
+// ListTopics names the topics that the token reaches: all of them, unless a limit is given.
 func ListTopics(r *Request) (any, error) {
 	type topic struct {
 		topicSettings
@@ -90,23 +94,32 @@ func ListTopics(r *Request) (any, error) {
 		Bytes    uint64 `json:"bytes"`
 	}
 	type answer struct {
-		OK     ok      `json:"ok"`
-		Topics []topic `json:"topics"`
-		Count  int     `json:"count"`
+		OK        ok      `json:"ok"`
+		Topics    []topic `json:"topics"`
+		Count     int     `json:"count"`
+		Truncated bool    `json:"truncated"`
 		role
 	}
-	topics := []topic{}
-	for _, t := range r.Topics() {
+	first := smallest[*engine.Topic]{most: r.number("limit", math.MaxInt32), compare: byName}
+	after := r.Query["after"]
+	for t := range r.Topics {
+		if t.Name() > after {
+			first.add(t)
+		}
+	}
+	page := first.sorted()
+	topics := make([]topic, 0, len(page))
+	for _, t := range page {
 		sum := topic{topicSettings: settingsOf(t)}
-		for _, p := range broker.Partitions(t) {
-			s := p.Stats()
+		for i := range t.Partitions() {
+			s := t.Partition(i).Stats()
 			sum.Messages += s.Next - s.Floor
 			sum.Appended += s.Next
 			sum.Bytes += s.Bytes
 		}
 		topics = append(topics, sum)
 	}
-	return answer{Topics: topics, Count: len(topics), role: r.role()}, nil
+	return answer{Topics: topics, Count: len(topics), Truncated: first.total > len(page), role: r.role()}, nil
 }
 
 // DescribeTopic tells a topic's settings and the extent of every partition.

@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// spreadGroup has group g commit in more partitions than any turn takes, and returns how many.
+func (f *fixture) spreadGroup() (partitions int) {
+	for ; partitions <= captureSteps; partitions += engine.TopicPartitionsMax {
+		t := f.create(fmt.Sprint("t", partitions), engine.TopicPartitionsMax)
+		_, err := f.call().ResetGroup(Reset{Group: "g", Topic: t.Name()})
+		f.must(err)
+	}
+	return partitions
+}
+
+func TestPositionsAreVisitedBesideTheLoops(t *testing.T) {
+	for _, loops := range []int{1, 4} {
+		f := newFixture(t, loops)
+		want, visits, seen := f.spreadGroup(), 0, map[*engine.Partition]bool{}
+		_, err := f.call().Positions("", func(p Position) {
+			if visits++; visits == 1 {
+				served := f.begin(func(c *Call) error { return c.OnEachLoop(func(*Loop) {}) })
+				f.await("the loops to serve somebody else", func() bool { return len(served) > 0 })
+			}
+			seen[p.Partition] = true
+		})
+		if err != nil || visits != want || len(seen) != want {
+			t.Fatalf("%d visits of %d partitions, want %d: %v", visits, len(seen), want, err)
+		}
+		_, err = f.call().DeleteGroup("g")
+		f.must(err)
+		_, err = f.call().Positions("g", func(p Position) { t.Fatal("not deleted:", p) })
+		f.must(err)
+	}
+}
+
+func TestWritesCountTheirSteps(t *testing.T) {
+	f := newFixture(t, 1)
+	f.create("t", 3)
+	c, order := f.call(), ""
+	f.must(c.writeEach(c.allPartitions, func(l *Loop, _ *engine.Partition) (*record.Batch, int, error) {
+		order += "put "
+		l.net.Post(func() { order += "turn " })
+		return nil, walkSteps, nil
+	}))
+	f.on(Catalogue, func(*Loop) {})
+	if order != "put turn put turn put turn " {
+		t.Fatal(order)
+	}
+}
+
+func TestCheckpointOfManyTurnsIsWhole(t *testing.T) {
+	for _, loops := range []int{1, 4} {
+		f := newFixture(t, loops)
+		missing := f.spreadGroup()
+		payload := make(chan []byte)
+		f.Checkpoint(func(b []byte) { payload <- b })
+		e := engine.New(engine.Config{})
+		f.must(e.Restore(<-payload))
+		for _, p := range Partitions(e.Topics()...) {
+			p.EachGroup(func(string, uint64) { missing-- })
+		}
+		if missing != 0 {
+			t.Fatalf("%d loops: %d offsets are missing", loops, missing)
+		}
+	}
+}
