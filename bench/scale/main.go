@@ -48,8 +48,8 @@ func compare(out io.Writer, binaries, args []string, topics, rounds int) error {
 	for _, bin := range binaries {
 		t.add(fmt.Sprintf("%d topics and groups, %d keys; ms", topics, topics*keysPerTopic), filepath.Base(bin))
 		for _, measure := range []func(*trial) error{(*trial).manyTopics, (*trial).manyKeys} {
-			err := runTrial(proc.Options{Bin: bin, Args: args}, &trial{table: t, topics: topics, rounds: rounds}, measure)
-			if err != nil {
+			run := &trial{table: t, topics: topics, rounds: rounds}
+			if err := runTrial(proc.Options{Bin: bin, Args: args}, run, measure); err != nil {
 				return fmt.Errorf("%s: %w", bin, err)
 			}
 		}
