@@ -45,6 +45,7 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/topics", `{"name":"t","partitions":2}`, ""},
 	{409, "POST", "/broker/topics", `{"name":"t","partitions":3}`, ""},
 	{200, "GET", "/broker/topics", "", ""},
+	{200, "GET", "/broker/topics?limit=1&after=a", "", ""},
 	{200, "GET", "/broker/topics?consistency=leader", "", ""},
 	{200, "GET", "/broker/topics/t", "", ""},
 	{200, "GET", "/broker/topics/t?consistency=leader", "", ""},
