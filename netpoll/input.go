@@ -44,8 +44,14 @@ func (l *Loop) deliverBuffered(c *Conn) {
 		return
 	}
 	c.inStart += l.deliver(c, c.in[c.inStart:])
-	if c.held() == 0 || c.ended || c.closing {
+	switch {
+	case c.held() == 0 || c.ended || c.closing:
 		c.dropInput()
+	case cap(c.in) > 1<<poolBitsMax && max(c.held(), c.need) <= PausedInputBytes:
+		// The start of the next request must not keep a large body's memory.
+		rest := append(l.pool.get(c.held()), c.in[c.inStart:]...)
+		c.dropInput()
+		c.in = rest
 	}
 }
 
