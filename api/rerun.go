@@ -108,12 +108,17 @@ func (l *loop) retry(x *exchange) {
 	l.broker.Retry(deadline, try, func(err error) { l.finishError(k.conn, &k.meta, err) })
 }
 
-// prepare does work on a body that would hold up the loop, and reruns x afterwards.
+// prepare does work on a body that would hold up the loop, and reruns x afterwards. A body that was inflated needs a
+// larger share of the budget for uploads.
 func (l *loop) prepare(x *exchange, work func(kept) error) (reply, error) {
 	k := l.keep(x)
-	return reply{later: true}, l.broker.Offload(
-		func(broker.Reader) error { return work(k) },
-		func(err error) { l.rerunUnless(k, err) })
+	done := func(err error) {
+		if c := k.conn; err == nil && k.inflated && c.loop == l && !c.gone() && !c.reserve(len(k.body), false) {
+			err = errUploads
+		}
+		l.rerunUnless(k, err)
+	}
+	return reply{later: true}, l.broker.Offload(func(broker.Reader) error { return work(k) }, done)
 }
 
 // at runs f on a loop: now, if that is this one.

@@ -75,3 +75,21 @@ func TestUploadsWithoutATokenLeaveRoom(t *testing.T) {
 		t.Fatal(head)
 	}
 }
+
+func TestUploadsCountAsInflated(t *testing.T) {
+	f := uploadFixture(t, "auto")
+	f.announce(t, produceStart)
+	c, r := f.dial()
+	produce := func(size, want int) {
+		z := compress(t, strings.Repeat("x", size))
+		fmt.Fprintf(c, "%sHost: x\r\nContent-Encoding: gzip\r\nContent-Length: %d\r\n\r\n%s", produceStart, len(z), z)
+		if status, text := answer(t, r, "POST"); status != want {
+			t.Fatal(size, status, text)
+		}
+	}
+	produce(2*uploadBytes, 503)
+	produce(uploadBytes, 200)
+	if _, _, head := f.announce(t, produceStart); !strings.Contains(head, " 100 ") {
+		t.Fatal("the share was not given back:", head)
+	}
+}
