@@ -32,7 +32,7 @@ const (
 	followPause    = 250 * time.Millisecond // before a stream that broke is opened again
 	signalLag      = 25 * time.Millisecond  // by which a signal may trail the end of a pipe
 	progressEvery  = time.Second
-	listLimit      = 1000 // keys asked for at once
+	listLimit      = 1000 // keys or groups asked for at once
 	consumeGroup   = "ayder-cli"
 	errorBytesMax  = 4 << 10 // of an answer that is no JSON, in a message
 	nodeTimeout    = 3 * time.Second

@@ -28,11 +28,19 @@ type object map[string]json.RawMessage
 
 // show prints the answer to a GET: as tables for people, as it is for scripts.
 func (s *session) show(path string, views ...view) error {
+	body, _, err := s.client.do(s.ctx, getCall(path, nil))
+	if err != nil {
+		return err
+	}
+	return s.showAnswer(body, views...)
+}
+
+func (s *session) showAnswer(body []byte, views ...view) error {
 	if !s.tables {
-		return s.printAnswer(getCall(path, nil))
+		return s.printJSON(body)
 	}
 	var answer object
-	if err := s.client.fetch(s.ctx, getCall(path, nil), &answer); err != nil {
+	if err := decode(body, &answer); err != nil {
 		return err
 	}
 	for i, v := range views {
