@@ -90,6 +90,7 @@ func (s *Salvage) FromBackup() (all []FrameRange) {
 // RebuildOptions says how a log is made whole.
 type RebuildOptions struct {
 	NewState []byte                // the owner's state after End; needed unless the salvage is Exact
+	StateMs  uint64                // the time of NewState, which may be that of a frame that is lost
 	NewLogID bool                  // the result is another log, with an id of its own
 	Change   func(f *record.Frame) // as for NewCopier
 	Damaged  []*aof.Damage         // what Check found: derived files that it names are not kept
@@ -190,6 +191,7 @@ func (m *rebuilder) writeState() error {
 	if f.TimeMs, err = m.lastTime(); err != nil {
 		return err
 	}
+	f.TimeMs = max(f.TimeMs, m.StateMs)
 	return m.writeSegment(m.End+1, &h, func(out *zeroFiller) error {
 		for f.Index = m.End + 1; f.Index <= m.End+format.CheckpointsKept; f.Index++ {
 			f.Staged, f.Durable = f.Index-1, f.Index-1

@@ -103,3 +103,21 @@ func TestCutNamesALostSchema(t *testing.T) {
 	}
 	r.crashAndCut("Order", "lost: schema 1;")
 }
+
+// The frames that a cut adds must not be older than the state that they carry, or they look like another history.
+func TestRepairKnowsTheBackupOfALogWhoseEndWasCut(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a")
+	time.Sleep(5 * time.Millisecond)
+	r.put("b")
+	r.stopped()
+	r.rot("b")
+	r.repair(0, "offsets 1 to 1", "--cut")
+	added := filepath.Join(r.server.Dir, "00000000000000000004.aof")
+	r.start()
+	r.put("c d e")
+	r.backup()
+	must(t, r.server.Kill())
+	flipBit(t, added, 4096+64+20)
+	r.repair(0, "nothing is lost", "--from", r.dest)
+}

@@ -211,6 +211,7 @@ func (t *lossReport) wanted() func(*record.Section) bool {
 func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 	if len(t.lost) > 0 || !s.Exact() {
 		r.NewState = engine.EncodeCaptures([]*engine.Capture{t.state.Shard(0).Capture()})
+		r.StateMs = t.state.Shard(0).KVTime()
 		if _, err := restoreEngine(engine.Config{}, r.NewState); err != nil {
 			return fmt.Errorf("a server could not start from what is left: %w", err)
 		}
