@@ -417,7 +417,7 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 
 // Nothing but the log's files is given away, and none taken.
 func TestOnlyTheLogsFilesTravel(t *testing.T) {
-	o := &Options{Dir: t.TempDir()}
+	o := &Options{Dir: t.TempDir(), Log: new(aof.Log)}
 	sender, receiver := &outgoing{o: o, space: new(space)}, &incoming{o: o}
 	for _, name := range []string{stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", ""} {
 		if _, _, err := sender.bulk(hello{}, name, 0); err == nil {

@@ -57,7 +57,7 @@ func newPipeTest(t *testing.T, size int, ask func(method, target string, body []
 func (p *pipeTest) must(status int, method, target, body string) proc.Response {
 	p.Helper()
 	r := p.ask(method, target, []byte(body))
-	if r.Status != status {
+	if r.Status != status && (status != 201 || r.Status != 200) { // a try that lost its answer may have created it
 		p.Fatalf("%s %s %.100s: %s", method, target, body, r.String())
 	}
 	return r
