@@ -38,10 +38,12 @@ func NewRingSubmitter(ring *uring.Ring) *RingSubmitter {
 // Start implements Submitter.
 func (s *RingSubmitter) Start(complete func(token uint64, n int, err error)) { s.complete = complete }
 
-// Write implements Submitter. The entry goes to the kernel with the loop's next submit.
+// Write implements Submitter. The entry goes to the kernel at once: together with the turn's sends, the block layer
+// would hold it back until the last of them is done.
 func (s *RingSubmitter) Write(token uint64, f File, p []byte, off int64) {
 	s.pending[token%inFlightMaxLimit] = ringWrite{disk.Descriptor(f), p, off}
 	s.submit(token)
+	_ = s.ring.Submit() // an error comes again with the loop's next wait
 }
 
 func (s *RingSubmitter) submit(token uint64) {
