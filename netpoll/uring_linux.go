@@ -40,6 +40,8 @@ type uringLoop struct {
 	waker  *uring.Waker
 	accept acceptor // works on loop 0 only
 
+	yieldedAt int64
+
 	kindRecv, kindSend, kindClose uring.Kind
 }
 
@@ -167,14 +169,32 @@ func (u *uringLoop) serve() error {
 			break
 		}
 		u.bufs.Publish()
+		u.yield()
 		if err := u.ring.Wait(u.sleep()); err != nil {
 			u.ringFailed(err)
 			return fmt.Errorf("netpoll: loop %d: %w", l.index, err)
 		}
-		l.now = Now()
+		before := l.now
+		if l.now = Now(); l.now-before >= int64(yieldEvery) { // an idle loop has no need to
+			u.yieldedAt = l.now
+		}
 	}
 	l.stop()
 	return nil
+}
+
+// yieldEvery is a little less than the time slice of Go's scheduler.
+const yieldEvery = 8 * time.Millisecond
+
+// yield passes through Go's scheduler now and then, once the kernel has the turn's work. A goroutine that never does
+// looks like one that has overrun its slice: the runtime's monitor then takes its processor during a wait, and after
+// that wakes every 20 µs.
+func (u *uringLoop) yield() {
+	if u.l.now-u.yieldedAt >= int64(yieldEvery) {
+		u.yieldedAt = u.l.now
+		_ = u.ring.Submit() // an error comes again with the wait
+		runtime.Gosched()
+	}
 }
 
 // ringFailed ends a loop whose ring has failed: nothing can be sent or received any more, but the handler learns of
