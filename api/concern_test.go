@@ -108,8 +108,9 @@ func TestAsyncKeepsItsPlace(t *testing.T) {
 	for i := range 4 {
 		expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i))
 	}
-	f.await(2) // the open batch has followed
-	f.sync(2)
+	f.commit(1)
+	f.await(1) // the open batch has followed
+	f.sync(1)
 	expect(t, or, `200 "offset":4,`)
 	f.commit(-1)
 }

@@ -16,7 +16,7 @@ import (
 // commit is one batch and those who wait for it.
 //
 // Group commit paces itself by the disk. What arrived in one turn is in the open batch at EndTurn. That goes to the log
-// if fewer than Options.CommitsInFlight batches are under way, and else keeps filling. There is no timer.
+// if fewer than Options.CommitsInFlight batches are under way, and else keeps filling (see also gather.go).
 type commit struct {
 	batch     *record.Batch
 	loop      *Loop
@@ -217,6 +217,7 @@ func (l *Loop) done(b *record.Batch, err error) {
 	at := netpoll.Now()
 	switch {
 	case err == nil:
+		l.gatherAfter(c, at)
 		l.apply(c)
 		l.commits.Observe(at-c.submitted, c.messages, b.Size())
 		l.waits.committed(c, at)

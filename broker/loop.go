@@ -37,6 +37,7 @@ type Loop struct {
 	turns    uint32        // batches begun, for round robin
 	unseenMs atomic.Uint64 // read by workers: see Broker.settled
 
+	gathering gathering
 	waits     waits
 	timers    timers
 	notifier  notifier
@@ -96,12 +97,7 @@ func (l *Loop) EndTurn() {
 	l.log.Deliver()
 	l.pipelines.writeSteps() // before the batch goes, or a busy loop would never have one for them
 	l.expireKeys()
-	l.submit()
-	l.waits.retry()
-	l.submit()
-	if l.shared != nil {
-		l.shared.Flush()
-	}
+	l.submitGathered()
 	l.waits.scanIfDue()
 	l.noteUnseen()
 	l.sessions.watch()

@@ -113,7 +113,7 @@ func storage(c *Config) []setting {
 		},
 		{
 			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64),
-			"commits that are at the disk at once; in a cluster, that one loop has under way",
+			"most commits at the disk at once; in a cluster, that one loop has under way",
 		},
 		{
 			"commit-timeout", "RF_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour),
