@@ -159,10 +159,10 @@ func (r *recovery) scan(s *segment, index bool) (format.ScanEnd, error) {
 }
 
 // searchWitness fails if anything after the end proves that the index missing there had been durable: a later
-// frame's mark, a sidecar, or the caller's checkpoint.
+// frame's mark, a sidecar, or a checkpoint.
 func (r *recovery) searchWitness() error {
 	missing := r.end.Expect
-	if after := r.l.o.ReplayAfter; after >= missing || (after > 0 && len(r.chain) == 0) {
+	if after := max(r.l.o.ReplayAfter, r.files.Checkpointed()); after >= missing || (after > 0 && len(r.chain) == 0) {
 		return r.damage(after, fmt.Sprintf("a checkpoint was made at index %d", after))
 	}
 	if r.open {

@@ -123,7 +123,7 @@ func (a *checker) run() error {
 			return err
 		}
 	}
-	a.finish(newest)
+	a.finish(newest, v.Checkpointed())
 	for _, h := range v.Orphans {
 		if h.Last > a.r.Last {
 			a.add(&aof.Damage{
@@ -162,12 +162,12 @@ func (a *checker) order(v *format.Inventory) ([]*format.Segment, error) {
 	return all, nil
 }
 
-// finish draws the conclusions.
-func (a *checker) finish(newest uint64) {
+// finish draws the conclusions. newest is the newest good checkpoint, named the newest of all.
+func (a *checker) finish(newest, named uint64) {
 	a.r.Last = a.expect - 1
-	if newest > a.r.Last {
+	if named > a.r.Last {
 		a.add(&aof.Damage{
-			File: a.dir, Index: a.r.Last + 1, Lost: newest, Reason: "the log ends before its newest checkpoint",
+			File: a.dir, Index: a.r.Last + 1, Lost: named, Reason: "the log ends before its newest checkpoint",
 		})
 	}
 	if newest > 0 && a.r.Frames == 0 && a.rewrittenTo == 0 {

@@ -258,6 +258,11 @@ func (s *Salvage) findEnd() {
 		return
 	}
 	s.End = s.Reach
+	for _, name := range s.names { // a damaged checkpoint, too, shows how far the log had come
+		if index, ok := format.ParseCheckpointName(name); ok {
+			s.End = max(s.End, index)
+		}
+	}
 	for _, c := range s.sources {
 		if s.End = max(s.End, c.acked); !c.own && len(c.spans) > 0 {
 			s.End = max(s.End, c.spans[len(c.spans)-1].last)

@@ -3,11 +3,14 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"ayder/aof"
 )
 
 // A server on a log from which a cut has taken commands, or the last messages of a partition. What was lost had given
@@ -120,4 +123,20 @@ func TestRepairKnowsTheBackupOfALogWhoseEndWasCut(t *testing.T) {
 	must(t, r.server.Kill())
 	flipBit(t, added, 4096+64+20)
 	r.repair(0, "nothing is lost", "--from", r.dest)
+}
+
+// Nothing else proves that the last frame was acknowledged.
+func TestADamagedCheckpointShowsThatTheLogWasLonger(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a b")
+	r.stopped()
+	r.rot("b")
+	flipBit(t, filepath.Join(r.server.Dir, "checkpoint-00000000000000000003.ckp"), 70)
+	if _, err := aof.OpenQuiet(aof.Options{Dir: r.server.Dir}, nil); !errors.Is(err, aof.ErrDamaged) {
+		t.Fatal("a server would start: ", err)
+	}
+	r.tool(3, "ends before its newest checkpoint", "check", r.server.Dir)
+	r.repair(0, "topic t partition 0 offsets 1 and later", "--cut")
+	r.start()
+	r.has(r.c, "0a")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -113,7 +114,11 @@ func (s *survey) sidecar(_ *file, b []byte) {
 	}
 }
 
-func (s *survey) checkpoint(_ *file, b []byte) {
+func (s *survey) checkpoint(f *file, b []byte) {
+	var named uint64 // in a data directory the name is proof enough
+	if _, err := fmt.Sscanf(f.name, "checkpoint-%d.ckp", &named); err == nil && !strings.Contains(f.name, "@") {
+		s.proven = max(s.proven, named)
+	}
 	if len(b) < 64 || !bytes.HasPrefix(b, []byte("AYDERCKP\x01\x00\x00\x00")) ||
 		!sound(b[16:64], b[12:]) || !sound(b[64:], b[32:]) {
 		return

@@ -206,3 +206,12 @@ func SidecarOf(fsys disk.FS, dir string, s *Segment) (SidecarHeader, []Run, erro
 
 // SidecarMissing tells an absent sidecar from a bad one.
 func SidecarMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+
+// Checkpointed is the index of the newest checkpoint, or 0. Even a damaged one proves by its name that the log was
+// durable up to there.
+func (v *Inventory) Checkpointed() uint64 {
+	if len(v.Checkpoints) == 0 {
+		return 0
+	}
+	return v.Checkpoints[len(v.Checkpoints)-1]
+}
