@@ -108,9 +108,8 @@ func TestAsyncKeepsItsPlace(t *testing.T) {
 	for i := range 4 {
 		expect(t, r, fmt.Sprintf(`200 "offset":%d,`, i))
 	}
-	f.commit(1)
-	f.await(1) // the open batch has followed
-	f.sync(1)
+	f.await(2) // the open batch has followed, although it is smaller than the one in flight
+	f.sync(2)
 	expect(t, or, `200 "offset":4,`)
 	f.commit(-1)
 }

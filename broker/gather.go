@@ -54,9 +54,10 @@ func (l *Loop) submitGathered() {
 }
 
 // worthSubmitting keeps the last place in flight for a batch with as many waiters as the one before it. So lone writes
-// overlap, while the stragglers behind a large batch become part of the next large one.
+// overlap, while the stragglers behind a large batch become part of the next large one. A write with
+// ConcernAsync is not held: it would wait for the majority of the batch before it.
 func (l *Loop) worthSubmitting() bool {
 	n := len(l.inFlight)
 	return n == 0 || n < l.broker.options.CommitsInFlight-1 || l.open == nil || !l.open.takes(0) ||
-		l.openWaiters() >= len(l.inFlight[n-1].waiters)
+		l.open.batch.Synced != nil || l.openWaiters() >= len(l.inFlight[n-1].waiters)
 }
