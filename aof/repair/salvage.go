@@ -48,6 +48,7 @@ type Salvage struct {
 	sidecars    []sidecarHead
 	checkpoints []checkpointFile
 	stateFrom   checkpointFile
+	damagedAt   uint64 // index of the newest damaged checkpoint in Dir: the log had come that far
 	chosen      []span // by index, apart from each other
 }
 
@@ -135,6 +136,9 @@ func (s *Salvage) add(d BackupFile, own bool) error {
 func (s *Salvage) addCheckpoint(d BackupFile, index uint64, own bool) error {
 	info, err := format.VerifyCheckpoint(s.o.FS, d.Path, index)
 	if errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrVersion) || errors.Is(err, fs.ErrNotExist) {
+		if own {
+			s.damagedAt = max(s.damagedAt, index)
+		}
 		return nil // no checksum covers the version, so a wrong one may be damage
 	}
 	if err == nil {
@@ -257,12 +261,7 @@ func (s *Salvage) findEnd() {
 	if s.End = s.o.End; s.End != 0 {
 		return
 	}
-	s.End = s.Reach
-	for _, name := range s.names { // a damaged checkpoint, too, shows how far the log had come
-		if index, ok := format.ParseCheckpointName(name); ok {
-			s.End = max(s.End, index)
-		}
-	}
+	s.End = max(s.Reach, s.damagedAt)
 	for _, c := range s.sources {
 		if s.End = max(s.End, c.acked); !c.own && len(c.spans) > 0 {
 			s.End = max(s.End, c.spans[len(c.spans)-1].last)

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"ayder/aof"
+	"ayder/internal/testkit/proc"
 )
 
 // A server on a log from which a cut has taken commands, or the last messages of a partition. What was lost had given
@@ -137,6 +139,22 @@ func TestADamagedCheckpointShowsThatTheLogWasLonger(t *testing.T) {
 	}
 	r.tool(3, "ends before its newest checkpoint", "check", r.server.Dir)
 	r.repair(0, "topic t partition 0 offsets 1 and later", "--cut")
+	r.start()
+	r.has(r.c, "0a")
+}
+
+func TestACheckpointOfAnotherLogShowsNoLoss(t *testing.T) {
+	r := newRepairTest(t)
+	r.put("a")
+	r.stopped()
+	s := proc.Run(t, proc.Options{Args: smallSegments})
+	other := repairTest{&backupTest{T: t, server: s, c: s.Connect(t)}}
+	other.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
+	other.put("x y")
+	other.stopped()
+	const name = "checkpoint-00000000000000000003.ckp"
+	must(t, os.Rename(filepath.Join(s.Dir, name), filepath.Join(r.server.Dir, name)))
+	r.repair(0, "nothing is lost")
 	r.start()
 	r.has(r.c, "0a")
 }
