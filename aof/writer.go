@@ -132,7 +132,7 @@ func (w *Writer) place(b *record.Batch) (p place, refused uint64) {
 	return p, w.release()
 }
 
-// Flush says that the loop has appended what it has. It must be called at the end of every turn: the frames of other
+// Flush says that the loop has appended what it has. It must be called before the loop sleeps: the frames of other
 // writers may wait for it.
 func (w *Writer) Flush() {
 	if l := w.log; l.expected.Load()&w.bit != 0 {
