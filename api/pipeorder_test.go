@@ -5,6 +5,7 @@ package api
 // is taken up again must come to the same state.
 
 import (
+	"ayder/raftlog"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -196,7 +197,7 @@ func TestPipelinesOfLargeMessages(t *testing.T) {
 func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	const groups = 3000
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllKnowPieces = 64<<10, upgraded.Load })
+	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllKnow = 64<<10, knownOnce(&upgraded) })
 	f.topicsOf(1, "l")
 	for lines := range slices.Chunk(append(timed(0, groups, 1), `{"ts":1e6}`), 1000) {
 		f.produceTo("l", 0, lines...)
@@ -219,7 +220,7 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 
 func TestPipelineWithNewOptionsNeedsUpgradedMembers(t *testing.T) {
 	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllKnowPieces = upgraded.Load })
+	f := newFixture(t, "auto", func(o *settings) { o.AllKnow = knownOnce(&upgraded) })
 	f.topicsOf(1, "l")
 	const text = `"query":{"source":{"topic":"l","decode":{"time_fields":["at"]}}}`
 	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"out",`+text+`}`).
@@ -230,4 +231,9 @@ func TestPipelineWithNewOptionsNeedsUpgradedMembers(t *testing.T) {
 	}
 	upgraded.Store(true)
 	f.pipeline("p", text, "out")
+}
+
+// knownOnce stands for a cluster whose members know every feature once it is upgraded, and none before.
+func knownOnce(upgraded *atomic.Bool) func(raftlog.Feature) bool {
+	return func(raftlog.Feature) bool { return upgraded.Load() }
 }

@@ -43,6 +43,7 @@ type Loop struct {
 	notifier  notifier
 	sessions  sessions
 	pipelines runner
+	queues    queues
 	retention Timer
 	keysAt    int64 // when to look for keys that have expired; 0: none is known of
 }
@@ -74,6 +75,7 @@ func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) 
 	l.SetTimer(&l.retention, n.Now()+o.retentionEvery(), l.retain)
 	l.pipelines.reconcileIn(pipelineLeadEvery)
 	l.checkKeysBy(n.Now())
+	l.queues.start(l)
 	return l
 }
 
@@ -97,6 +99,7 @@ func (l *Loop) EndTurn() {
 	l.log.Deliver()
 	l.pipelines.writeSteps() // before the batch goes, or a busy loop would never have one for them
 	l.expireKeys()
+	l.queues.endTurn()
 	l.submitGathered()
 	l.waits.scanIfDue()
 	l.noteUnseen()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/netpoll"
@@ -28,8 +29,8 @@ type Options struct {
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
-	// AllKnowPieces tells whether every member can apply pipeline steps that read nothing. Nil: yes.
-	AllKnowPieces func() bool
+	// AllKnow tells whether every member can apply a feature. Nil: yes.
+	AllKnow func(raftlog.Feature) bool
 	// ClockCorrection is added to this machine's clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
 
@@ -50,7 +51,15 @@ type Options struct {
 	DefaultMode       engine.Mode
 }
 
-func (o *Options) allKnowPieces() bool { return o.AllKnowPieces == nil || o.AllKnowPieces() }
+func (o *Options) allKnow(f raftlog.Feature) bool { return o.AllKnow == nil || o.AllKnow(f) }
+
+// require refuses a write that some member could not apply.
+func (o *Options) require(f raftlog.Feature) error {
+	if !o.allKnow(f) {
+		return problem.NotUpgraded
+	}
+	return nil
+}
 
 // QueryWorkersFor is the Options.QueryWorkers that suits a process with so many cores.
 func QueryWorkersFor(cores int) int { return max(1, cores/2) }

@@ -13,6 +13,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/query"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // CreatePipeline makes sure that a pipeline of this name and definition exists: a query or join that keeps running and
@@ -56,7 +57,7 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		return nil, problem.BadJSON.With("%v", err)
 	case len(text) > engine.PipelineTextMax:
 		return nil, pipelineError(engine.ErrPipelineText, name)
-	case option != "" && !c.broker.options.allKnowPieces():
+	case option != "" && !c.broker.options.allKnow(raftlog.FeaturePieces):
 		return nil, problem.NodeConflict.With(
 			"to create a pipeline with %s, all members must be up, and upgraded", option)
 	}

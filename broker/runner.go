@@ -10,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 const (
@@ -263,7 +264,7 @@ func (p *pipeline) write() (done bool) {
 	if _, inFlight := l.shard.PipelineSteps(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}
-	if step.Piece && !l.broker.options.allKnowPieces() {
+	if step.Piece && !l.broker.options.allKnow(raftlog.FeaturePieces) {
 		p.state = stateWaiting
 		p.reason = "a window has more rows than fit one batch: all members must be up, and upgraded"
 		return false

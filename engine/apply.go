@@ -129,6 +129,8 @@ func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 		return p.applyFloor(sec)
 	case record.SectionPipelineStep:
 		return p.applyStep(sec)
+	case record.SectionProducer:
+		return p.applyProducer(f, sec)
 	}
 	return fmt.Errorf("section type %d: %w", sec.Type, ErrDiverged)
 }

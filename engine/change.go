@@ -191,6 +191,7 @@ func (s *Shard) dropDeleted() {
 	maps.DeleteFunc(s.pendingFloors, func(p *Partition, _ pendingFloor) bool { return gone(p) })
 	s.windows = slices.DeleteFunc(s.windows, gone)
 	s.dropDeletedPipelines()
+	s.dropDeletedProducers()
 	for p := range s.rockets {
 		if gone(p) {
 			p.rocket.clear(p)

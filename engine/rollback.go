@@ -23,6 +23,7 @@ func (s *Shard) Rollback() {
 	clear(s.pendingCommits)
 	s.rollbackKV()
 	s.rollbackPipelines()
+	s.rollbackProducers()
 	clear(s.rockets)
 	for t := range s.engine.catalogue.topics().all {
 		for _, p := range t.partitions {

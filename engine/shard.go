@@ -35,6 +35,8 @@ type Shard struct {
 
 	pipelines map[uint32]*pipelineState // pipelines that write into partitions of this shard, once they have
 
+	producers producers
+
 	deletionsSeen uint64          // the deletions that this shard has seen
 	needsCleanup  bool            // it applied, or left out, something of a topic that is deleted
 	retainCursor  partitionCursor // where Retain goes on

@@ -16,6 +16,9 @@ const (
 	minorTimes              // heartbeat timeout and lease in the hello
 	minorMembers            // the clock, and what the node knows of the members, in the hello
 	minorPieces             // steps of pipelines that read nothing, and states with pending rows
+	minorStreams            // Durable Streams
+	minorKafka              // producers' sequences, null values, and the Kafka address in the hello
+	minorQueues             // queue groups and delayed messages
 	minorEnd
 )
 
@@ -28,8 +31,19 @@ const (
 // ProtocolVersion is the version of the messages between nodes, as major.minor.
 func ProtocolVersion() string { return fmt.Sprintf("%d.%d", protocolMajor, protocolMinor) }
 
-// AllKnowPieces tells whether a pipeline may write the rows of a window in several steps.
-func (n *Node) AllKnowPieces() bool { return n.allKnow(minorPieces) }
+// Feature is something in the log that older versions cannot apply.
+type Feature int
+
+// The features, each with the minor version that brought it.
+const (
+	FeaturePieces  Feature = minorPieces
+	FeatureStreams Feature = minorStreams
+	FeatureKafka   Feature = minorKafka
+	FeatureQueues  Feature = minorQueues
+)
+
+// AllKnow tells whether f may be written: the last hello of every other member said that it knows it.
+func (n *Node) AllKnow(f Feature) bool { return n.allKnow(int(f)) }
 
 // allKnow tells whether the last hello of every other member had at least that minor version.
 func (n *Node) allKnow(minor int) bool {

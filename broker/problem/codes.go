@@ -63,6 +63,8 @@ var (
 	LeadershipLost = define("leadership_lost",
 		"This node stopped leading before the commit was known: the write may or may not have been committed; retry "+
 			"with the same idempotency_key")
+	NotUpgraded = define("not_upgraded",
+		"A node of the cluster runs an older version, or has not been heard from since the start; try again later")
 	ChangeFailed  = define("change_failed", "The cluster could not be changed; try again")
 	CommitTimeout = define("commit_timeout", "The commit did not finish in time; it may still take effect")
 	DiskFull      = define("disk_full", "The disk is full; writes resume when data is deleted or space is added")

@@ -24,6 +24,7 @@ import (
 	"ayder/internal/metrics"
 	"ayder/internal/uring"
 	"ayder/netpoll"
+	"ayder/raftlog"
 )
 
 // Serving: settings in, server up, signals, server down. Opened in the order store, HTTP face, listener and closed
@@ -181,7 +182,7 @@ func brokerOptions(c *config.Config, st *store, cores int) broker.Options {
 	if cl := st.cluster; cl != nil { // its node does not exist yet, so no method value may be taken
 		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
 		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
-		o.AllKnowPieces = func() bool { return cl.AllKnowPieces() }
+		o.AllKnow = func(f raftlog.Feature) bool { return cl.AllKnow(f) }
 		o.UnusedElsewhere = cl.unusedElsewhere
 	}
 	return o

@@ -6,6 +6,7 @@ import "encoding/binary"
 const (
 	FlagKey  uint8 = 1 << 0 // has a key, perhaps an empty one
 	FlagIdem uint8 = 1 << 1 // has an idempotency key
+	FlagNull uint8 = 1 << 2 // its value is null, not just empty
 )
 
 // Record is one message. Decoded, its slices alias the frame; to be encoded, they may alias anything.
@@ -13,6 +14,7 @@ type Record struct {
 	TimeMs  uint64 // event time, Unix milliseconds
 	HasKey  bool
 	HasIdem bool
+	Null    bool // there is no value; Value is empty
 	Key     []byte
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
@@ -37,6 +39,9 @@ func (r *Record) appendTo(b []byte) []byte {
 	}
 	if r.HasIdem {
 		h[4] |= FlagIdem
+	}
+	if r.Null {
+		h[4] |= FlagNull
 	}
 	le.PutUint16(h[6:], uint16(len(r.Idem)))
 	le.PutUint64(h[8:], r.TimeMs)
@@ -113,7 +118,7 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 		return 0, false
 	}
 	r.TimeMs = le.Uint64(b[8:])
-	r.HasKey, r.HasIdem = b[4]&FlagKey != 0, b[4]&FlagIdem != 0
+	r.HasKey, r.HasIdem, r.Null = b[4]&FlagKey != 0, b[4]&FlagIdem != 0, b[4]&FlagNull != 0
 	b = b[RecordHeaderBytes:size]
 	r.Key, b = b[:key:key], b[key:]
 	r.Idem, b = b[:idem:idem], b[idem:]

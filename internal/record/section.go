@@ -25,6 +25,8 @@ const (
 	SectionPipelineCreate SectionType = 16 // a pipeline comes into being
 	SectionPipelineDelete SectionType = 17 // a pipeline ceases to be
 	SectionPipelineStep   SectionType = 18 // a pipeline has read some messages
+
+	SectionProducer SectionType = 19 // an idempotent producer has written a batch
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.
