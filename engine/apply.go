@@ -98,6 +98,9 @@ func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 	if sec.Type == record.SectionSchema {
 		return e.applySchema(f, sec, live)
 	}
+	if sec.Stream == StreamLog {
+		return e.applyStreams(f, sec, live, nil)
+	}
 	if sec.Stream.Topic == kvTopic {
 		return e.applyKV(f, sec, live)
 	}

@@ -56,6 +56,7 @@ type Engine struct {
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start
 	kv        [KVBuckets]kvBucket
+	streams   streams
 }
 
 // New returns an empty engine.
@@ -71,6 +72,7 @@ func New(c Config) *Engine {
 		k.stream = KVStream(uint32(i))
 		k.owner = e.shards[e.ShardOf(k.stream)]
 	}
+	e.streams.owner, e.streams.pending = e.shards[e.ShardOf(StreamLog)], map[string]pendingStream{}
 	return e
 }
 

@@ -30,6 +30,7 @@ func extensionTable() []extension {
 		{pipelinesTag, capturePipelines, restorePipelines},
 		{progressTag, captureProgress, restoreProgress},
 		{gapsTag, captureGaps, restoreGaps},
+		{streamsTag, captureStreams, restoreStreams},
 		{producersTag, captureProducers, restoreProducers},
 	}
 }

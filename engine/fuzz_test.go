@@ -19,6 +19,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(EncodeCheckpoint([][]byte{part(func(*captured, *Topic) {})}))
 	f.Add(EncodeCheckpoint(nil))
 	f.Add(kvWorld(f).checkpoint())
+	f.Add(sampleStreams(f).checkpoint())
 	f.Add(changedWorld(f).checkpoint())
 	f.Add(sampleSchemas(f).checkpoint())
 	f.Add(samplePipelines(f, 2).checkpoint())
@@ -114,6 +115,7 @@ func kvWorld(t testing.TB) *world {
 
 func FuzzApplyReplay(f *testing.F) {
 	f.Add(fuzzSeed(kvWorld(f)))
+	f.Add(fuzzSeed(sampleStreams(f)))
 	f.Add(fuzzSeed(sampleWorld(f, 1)))
 	w := newWorld(f, Config{})
 	p := w.topic("t", 1).Partition(0)

@@ -7,12 +7,14 @@ import (
 	"ayder/internal/record"
 )
 
-// KVSnapshot is a bucket at one moment, for any goroutine.
+// KVSnapshot is a bucket at one moment, for any goroutine. StreamLog counts as one more bucket, without keys.
 type KVSnapshot struct {
 	bucket uint32
 	next   uint64
 	keys   int
 	tree   kvTree
+
+	streams *streamTable // of StreamLog
 }
 
 // KVSnapshots are those of the shard's buckets that anything has happened to. It takes microseconds.
@@ -22,13 +24,16 @@ func (s *Shard) KVSnapshots() (all []KVSnapshot) {
 			all = append(all, s.KVSnapshotOf(uint32(i)))
 		}
 	}
+	if st := &s.engine.streams; st.owner == s && st.next > 0 {
+		all = append(all, KVSnapshot{bucket: StreamLog.Partition, next: st.next, streams: st.table.snapshot()})
+	}
 	return all
 }
 
 // KVSnapshotOf is that of one of the shard's buckets.
 func (s *Shard) KVSnapshotOf(bucket uint32) KVSnapshot {
 	k := s.kvBucket(bucket)
-	return KVSnapshot{bucket, k.next, int(k.keys.Load()), k.tree.snapshot()}
+	return KVSnapshot{bucket: bucket, next: k.next, keys: int(k.keys.Load()), tree: k.tree.snapshot()}
 }
 
 // Next is the end of what was applied of the bucket's stream.
@@ -42,13 +47,13 @@ func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
 
 // KVAlive tells which records of the buckets' streams are wanted. It never changes.
 //
-// Only a key's present value is wanted. What deletions and expiries leave behind is in the checkpoints. It is computed
-// from snapshots of the trees, away from the loops, into one sorted list of offsets per bucket: 8 bytes a key for as
-// long as it is used. What is behind a snapshot counts as wanted. Nothing comes to life again, so a list that is old
-// errs on the safe side.
+// Only a key's present value is wanted, and the appends of durable streams that exist. What deletions and expiries
+// leave behind is in the checkpoints. It is computed from snapshots, away from the loops, into one sorted list of
+// offsets per bucket: 8 bytes a record for as long as it is used. What is behind a snapshot counts as wanted. Nothing
+// comes to life again, so a list that is old errs on the safe side.
 type KVAlive struct {
-	next    [KVBuckets]uint64 // what it knows of each stream ends here
-	offsets [KVBuckets][]uint64
+	next    [KVBuckets + 1]uint64 // what it knows of each stream ends here
+	offsets [KVBuckets + 1][]uint64
 }
 
 // NewKVAlive makes it of the snapshots of all shards. It takes a second for ten million keys.
@@ -56,17 +61,25 @@ func NewKVAlive(all []KVSnapshot) *KVAlive {
 	a := &KVAlive{}
 	for i := range all {
 		s := &all[i]
-		list := make([]uint64, 0, s.keys)
-		s.tree.ascend(nil, func(_ []byte, it *kvItem) bool {
-			if !it.dead {
-				list = append(list, it.offset)
-			}
-			return true
-		})
+		list := s.wanted()
 		slices.Sort(list)
 		a.next[s.bucket], a.offsets[s.bucket] = s.next, list
 	}
 	return a
+}
+
+func (s *KVSnapshot) wanted() []uint64 {
+	if s.streams != nil {
+		return s.streams.offsets()
+	}
+	list := make([]uint64, 0, s.keys)
+	s.tree.ascend(nil, func(_ []byte, it *kvItem) bool {
+		if !it.dead {
+			list = append(list, it.offset)
+		}
+		return true
+	})
+	return list
 }
 
 // in returns the wanted offsets in [first, next) below what it knows, and where that ends.
@@ -102,5 +115,5 @@ func (a *KVAlive) Each(s record.Stream, first, next uint64, fn func(first, next 
 	}
 }
 
-// IsKVStream tells whether a stream is a bucket's.
+// IsKVStream tells whether a stream is a bucket's, or StreamLog.
 func IsKVStream(s record.Stream) bool { return s.Topic == kvTopic }

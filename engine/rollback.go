@@ -22,6 +22,7 @@ func (s *Shard) Rollback() {
 	}
 	clear(s.pendingCommits)
 	s.rollbackKV()
+	s.rollbackStreams()
 	s.rollbackPipelines()
 	s.rollbackProducers()
 	clear(s.rockets)

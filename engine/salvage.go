@@ -20,11 +20,13 @@ type Salvager struct {
 
 	index   uint64
 	skipped map[*Partition]bool // their byte counts lack the missing messages
+
+	streamLosses map[string]*StreamLoss
 }
 
 // NewSalvager goes on from the state of e.
 func NewSalvager(e *Engine) *Salvager {
-	return &Salvager{Engine: e, skipped: make(map[*Partition]bool)}
+	return &Salvager{Engine: e, skipped: make(map[*Partition]bool), streamLosses: make(map[string]*StreamLoss)}
 }
 
 // Apply applies the next frame that there is. An error means that its records contradict the state.
@@ -32,10 +34,7 @@ func (v *Salvager) Apply(f record.Frame) error {
 	v.index = f.Index
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-		err := v.prepare(&sec)
-		if err == nil {
-			err = v.apply(&f, &sec, false)
-		}
+		err := v.applySection(&f, &sec)
 		if err != nil && sec.Type == record.SectionRecords {
 			return fmt.Errorf("index %d, stream %v: %w", f.Index, sec.Stream, err)
 		}
@@ -47,6 +46,16 @@ func (v *Salvager) Apply(f record.Frame) error {
 		s.finish(&f)
 	}
 	return it.Err()
+}
+
+func (v *Salvager) applySection(f *record.Frame, sec *record.Section) error {
+	if sec.Stream == StreamLog {
+		return v.salvageStreams(f, sec)
+	}
+	if err := v.prepare(sec); err != nil {
+		return err
+	}
+	return v.apply(f, sec, false)
 }
 
 func (v *Salvager) prepare(sec *record.Section) error {

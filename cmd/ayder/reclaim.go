@@ -27,6 +27,7 @@ const (
 	reclaimEvery      = 10 * time.Second // between passes without a reason
 	reclaimCheckpoint = 20 * time.Second // between checkpoints made for the sake of space
 	reclaimKeys       = 30 * time.Second // between lists of the keys' values
+	reclaimKeysRest   = 50               // and besides so many times what the last one took
 	reclaimKeysWait   = time.Minute      // for the loops' snapshots
 	reclaimLagging    = 2                // segments that a cluster's node keeps for nodes that lag
 )
@@ -155,6 +156,7 @@ func (r *reclaimer) listKeys() {
 		}
 		if end != r.keysEnd {
 			r.keys, r.keysEnd, r.keysAt = engine.NewKVAlive(all), end, r.st.applied()
+			r.keysMade = r.keysMade.Add(reclaimKeysRest * time.Since(r.keysMade))
 		}
 	case <-r.st.closing:
 	case <-time.After(reclaimKeysWait):

@@ -125,7 +125,7 @@ func (t *lossReport) lose(format string, args ...any) {
 // finish names what is lost and gives it up in the state. end and endUnknown are as in repair.Salvage.
 func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) error {
 	for _, h := range holes {
-		t.lose("log indexes %d to %d, with any commands and changes of keys in them", h.First, h.Last)
+		t.lose("log indexes %d to %d, with any commands and changes of keys or streams in them", h.First, h.Last)
 		for s, next := range h.Ends {
 			if err := t.state.Reserve(s, next, end+1); err != nil {
 				return err
@@ -163,6 +163,7 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) er
 		}
 	}
 	t.finishKeys(end, len(holes) > 0 || endUnknown)
+	t.finishStreams()
 	return nil
 }
 
@@ -192,6 +193,24 @@ func (t *lossReport) finishKeys(end uint64, unknown bool) {
 			t.state.ResetWatchers(bucket, end+1)
 		}
 	}
+}
+
+// finishStreams gives up the appends of durable streams that are gone.
+func (t *lossReport) finishStreams() {
+	held := t.of(engine.StreamLog).ranges
+	for _, loss := range t.state.GiveUpAppends(func(offset uint64) bool { return holds(held, offset) }) {
+		if loss.Settings {
+			t.lose("the content type and expiry of stream %s; its appends are kept", loss.Path)
+		}
+		if loss.Appends > 0 {
+			t.lose("%d of the appends to stream %s", loss.Appends, loss.Path)
+		}
+	}
+}
+
+func holds(held []aof.Range, offset uint64) bool {
+	i := sort.Search(len(held), func(i int) bool { return held[i].Next > offset })
+	return i < len(held) && held[i].First <= offset
 }
 
 // wanted tells whether a section has records that are alive.
@@ -264,8 +283,7 @@ func missingKeys(e *engine.Engine, bucket uint32, held []aof.Range) map[string]e
 	gone := make(map[string]engine.KVEntry)
 	keys := e.Shard(e.ShardOf(engine.KVStream(bucket))).KVSnapshotOf(bucket)
 	keys.Ascend(nil, func(full []byte, at engine.KVEntry) bool {
-		i := sort.Search(len(held), func(i int) bool { return held[i].Next > at.Offset })
-		if i == len(held) || held[i].First > at.Offset {
+		if !holds(held, at.Offset) {
 			gone[string(full)] = at
 		}
 		return true
@@ -294,6 +312,10 @@ func Missing(e *engine.Engine, l *aof.Log) string {
 		if (h[0].First > 0 || h[0].Next == 0) && len(missingKeys(e, bucket, h)) > 0 {
 			return "values of keys"
 		}
+	}
+	if h := held(engine.StreamLog)[0]; h.Next == 0 && e.LacksAppends(engine.LostAppend) ||
+		h.First > 0 && e.LacksAppends(h.First) {
+		return "appends to streams"
 	}
 	return ""
 }

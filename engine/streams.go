@@ -1,0 +1,217 @@
+package engine
+
+import (
+	"errors"
+	"hash/crc32"
+	"strings"
+	"unique"
+
+	"ayder/internal/record"
+)
+
+// StreamLog is where all durable streams are in the log: one record for each change of one of them. They share it, and
+// so one shard, because a fork and its source change together. docs/decisions/0020 says why they are not topics.
+var StreamLog = record.Stream{Topic: kvTopic, Partition: KVBuckets}
+
+// Limits of durable streams.
+const (
+	StreamPathBytesMax = 1 << 10
+	StreamTextBytesMax = 256  // a content type, a producer's id, a writer's sequence
+	StreamProducersMax = 1000 // remembered per stream: those that wrote last
+	streamsMax         = 1 << 25
+	forkDepthMax       = 1024 // a read walks the chain of sources
+	streamSlackMsMax   = 60_000
+)
+
+// Why a change of a durable stream is refused.
+var (
+	ErrNoStream      = errors.New("the stream does not exist")
+	ErrStreamDeleted = errors.New("the stream was deleted, and is kept only for its forks")
+	ErrStreamExists  = errors.New("the stream exists with other settings")
+	ErrStreamClosed  = errors.New("the stream is closed")
+	ErrStreamType    = errors.New("the stream has another content type")
+	ErrStreamSeq     = errors.New("the sequence is not above the last one")
+	ErrStaleEpoch    = errors.New("the producer has a newer epoch")
+	ErrEpochStart    = errors.New("a new epoch must start at sequence 0")
+	ErrSequenceGap   = errors.New("earlier appends of the producer are missing")
+	ErrStreamLimit   = errors.New("there are too many streams, or too many forks in a chain")
+)
+
+// DurableStream is a named sequence of appends. Its data stays in the log; this is the index. A pointer that a shard
+// returns is valid until its next change, and a copy is good for the exported fields.
+type DurableStream struct {
+	ID         uint64 // one above the offset of the record that created it
+	Generation uint64 // the ID of the stream that it was forked from in the end, or its own
+	Length     uint64 // appends, inherited ones included
+	TTLMs      uint64 // if Sliding
+	ExpiryMs   uint64 // Unix milliseconds, 0: never
+
+	Sliding bool // each use puts off the expiry
+	Closed  bool
+	Deleted bool // only its forks read it
+
+	closedByProducer bool // by the last of writers.producers
+	forks            uint32
+	contentType      unique.Handle[string]
+	epoch            uint64 // see streamTable
+	fork             *streamFork
+	writers          *streamWriters
+	appends          appendIndex // its own
+}
+
+// streamFork is what a fork inherits. It never changes.
+type streamFork struct {
+	source   string // no other stream gets this path while the fork exists
+	position uint64 // so many whole appends,
+	cut      uint64 // and so many bytes or messages of the next one
+	depth    int
+}
+
+// StreamOffset is a place between two appends. The zero value is the start of any stream.
+type StreamOffset struct{ Generation, Position uint64 }
+
+// StreamPart says where one append is.
+type StreamPart struct {
+	Offset uint64 // in StreamLog, or LostAppend
+	Cut    uint64 // only so many of its bytes or messages count; 0: all
+}
+
+// Tail is the end of the stream.
+func (s *DurableStream) Tail() StreamOffset { return StreamOffset{s.Generation, s.Length} }
+
+// ContentType is as it was given at creation.
+func (s *DurableStream) ContentType() string { return s.contentType.Value() }
+
+// Source is the path that the stream was forked from, if it was.
+func (s *DurableStream) Source() string {
+	if s.fork == nil {
+		return ""
+	}
+	return s.fork.source
+}
+
+// Position checks that o is of this stream. Errors: ErrOffsetBelow for an earlier stream of the same path,
+// ErrOffsetAbove.
+func (s *DurableStream) Position(o StreamOffset) (uint64, error) {
+	switch {
+	case o == StreamOffset{}:
+		return 0, nil
+	case o.Generation < s.Generation:
+		return 0, ErrOffsetBelow
+	case o.Generation > s.Generation || o.Position > s.Length:
+		return 0, ErrOffsetAbove
+	}
+	return o.Position, nil
+}
+
+// Due tells whether the stream has expired by the clock. It is gone only once the log says so.
+func (s *DurableStream) Due(nowMs uint64) bool { return s.ExpiryMs != 0 && s.ExpiryMs <= nowMs }
+
+// NeedsRenewal tells whether a use at this time must be logged. A renewal adds some slack to the TTL, so that most
+// reads write nothing, and still no restart or fail-over ends a stream early.
+func (s *DurableStream) NeedsRenewal(nowMs uint64) bool {
+	return s.Sliding && !s.Deleted && s.ExpiryMs < nowMs+s.TTLMs
+}
+
+func (s *DurableStream) renew(nowMs uint64) {
+	s.ExpiryMs = max(1, nowMs+s.TTLMs+min(s.TTLMs/10, streamSlackMsMax))
+}
+
+// inherited is how many of its appends are its source's.
+func (s *DurableStream) inherited() uint64 {
+	if s.fork == nil {
+		return 0
+	}
+	return s.fork.position + min(s.fork.cut, 1)
+}
+
+// SameMediaType compares two content types without their parameters and case.
+func SameMediaType(a, b string) bool {
+	a, _, _ = strings.Cut(a, ";")
+	b, _, _ = strings.Cut(b, ";")
+	return strings.EqualFold(strings.TrimSpace(a), strings.TrimSpace(b))
+}
+
+// streams is the state of StreamLog. It belongs to that stream's shard.
+type streams struct {
+	owner    *Shard
+	next     uint64 // one above the last applied offset
+	assigned uint64 // the offset that the next change gets. Invariant: next <= assigned
+	asOf     uint64 // index of the last frame that changed a stream
+	skipTo   uint64 // asOf when it was restored: replay leaves frames up to here out
+	table    streamTable
+	pending  map[string]pendingStream
+	head     []byte // scratch
+}
+
+func (s *Shard) streams() *streams {
+	if s.engine.streams.owner != s {
+		panic("bug: durable streams used by a shard that does not own them")
+	}
+	return &s.engine.streams
+}
+
+// OwnsStreams tells whether the durable streams are this shard's.
+func (s *Shard) OwnsStreams() bool { return s.engine.streams.owner == s }
+
+// StreamsUsed tells whether the log has ever had a durable stream.
+func (s *Shard) StreamsUsed() bool { return s.streams().next > 0 }
+
+// Stream finds a durable stream among what was applied; nil if there is none.
+func (s *Shard) Stream(path []byte) *DurableStream { return s.streams().table.get(path) }
+
+// PendingStream is Stream with the changes in flight.
+func (s *Shard) PendingStream(path []byte) *DurableStream { return decidedStreams{s.streams()}.get(path) }
+
+// EachStream shows the streams whose paths are not below from, in order, until fn returns false. The path is valid
+// during the call.
+func (s *Shard) EachStream(from []byte, fn func(path []byte, s *DurableStream) bool) {
+	s.streams().table.ascend(from, fn)
+}
+
+// StreamsDueMs is when the next stream expires, 0 if none does.
+func (s *Shard) StreamsDueMs() uint64 {
+	if due := s.streams().table.paths.mins().due; due != kvNone {
+		return due
+	}
+	return 0
+}
+
+// DueStreams lists up to most streams that are due and have no change in flight.
+func (s *Shard) DueStreams(nowMs uint64, most int) (paths []string) {
+	st := s.streams()
+	st.table.paths.eachDue(nowMs, func(path []byte, _ *kvItem) bool {
+		if _, changing := st.pending[string(path)]; !changing {
+			paths = append(paths, string(path))
+		}
+		return len(paths) < most
+	})
+	return paths
+}
+
+// StreamParts tells where up to most appends of an applied stream are, from a position on.
+func (s *Shard) StreamParts(stream *DurableStream, from uint64, most int) []StreamPart {
+	end := min(stream.Length, from+uint64(most))
+	parts := make([]StreamPart, end-from)
+	for {
+		own := stream.inherited()
+		for p := max(own, from); p < end; p++ {
+			parts[p-from].Offset = stream.appends.at(p - own)
+		}
+		if end = min(end, own); end <= from {
+			return parts
+		}
+		if last := &parts[end-1-from]; end == own && last.Cut == 0 { // a fork of this fork can only have cut more
+			last.Cut = stream.fork.cut
+		}
+		stream = s.Stream([]byte(stream.fork.source))
+	}
+}
+
+// StreamFeed is what to subscribe to for changes of one durable stream. It belongs to the shard of StreamLog. Two
+// paths rarely have the same, which costs a needless notification.
+func (e *Engine) StreamFeed(path []byte) record.Stream {
+	const feeds = 1 << 23 // times ShardsMax they fit a partition's number
+	n := 1 + crc32.ChecksumIEEE(path)%feeds
+	return record.Stream{Topic: StreamLog.Topic, Partition: StreamLog.Partition + n*uint32(len(e.shards))}
+}

@@ -1,0 +1,208 @@
+package engine
+
+import (
+	"ayder/internal/record"
+)
+
+// JSONType is the content type of streams whose appends are lists of messages.
+const JSONType = "application/json"
+
+// StreamRecordBytes is what a change of a durable stream takes at most, without its data.
+const StreamRecordBytes = 4 << 10
+
+// StreamWrite is a request to change a durable stream. Its texts are within their limits, and nothing of it is kept.
+type StreamWrite struct {
+	Path, Data []byte
+	Close      bool
+	NowMs      uint64
+
+	// Of an append.
+	ContentType string // of Data
+	Producer    StreamProducer
+	Seq         []byte // must be above the last one; empty: not checked
+}
+
+// StreamResult is how the stream stands after a change, or a refusal. It may count on changes in flight.
+type StreamResult struct {
+	Changed     bool // false: it was so already
+	Closed      bool
+	Tail        StreamOffset
+	ContentType string
+	Epoch, Seq  uint64 // of the request's producer; beside ErrSequenceGap, Seq is the one that is expected
+}
+
+func (s *DurableStream) result(changed bool) StreamResult {
+	return StreamResult{Changed: changed, Closed: s.Closed, Tail: s.Tail(), ContentType: s.ContentType()}
+}
+
+// open finds a stream that can be used. Errors: ErrNoStream, ErrStreamDeleted.
+func (st *streams) open(path []byte) (*DurableStream, error) {
+	switch s := (decidedStreams{st}).get(path); {
+	case s == nil:
+		return nil, ErrNoStream
+	case s.Deleted:
+		return nil, ErrStreamDeleted
+	default:
+		return s, nil
+	}
+}
+
+// CreateStream makes sure that there is a stream as spec says, with a record in b. w.Data is its first append, if it is
+// new. Errors: ErrStreamExists, ErrStreamLimit; of the source ErrNoStream, ErrStreamDeleted, ErrStreamType, and those
+// of Position.
+func (s *Shard) CreateStream(b *record.Batch, spec *StreamSpec, w *StreamWrite) (StreamResult, error) {
+	st := s.streams()
+	if old := (decidedStreams{st}).get(w.Path); old != nil {
+		if old.Deleted || old.Closed != w.Close || !old.matches(spec) {
+			return StreamResult{}, ErrStreamExists
+		}
+		return old.result(false), nil
+	}
+	if st.table.count+len(st.pending) >= streamsMax {
+		return StreamResult{}, ErrStreamLimit
+	}
+	c := streamChange{op: streamCreate, spec: *spec, at: StreamOffset{Generation: st.assigned + 1}}
+	if len(spec.Source) > 0 {
+		var err error
+		if c.at, err = st.forkPoint(spec); err != nil {
+			return StreamResult{}, err
+		}
+	}
+	return st.log(b, &c, w).result(true), nil
+}
+
+func (s *DurableStream) matches(spec *StreamSpec) bool {
+	if !SameMediaType(s.ContentType(), spec.ContentType) || s.Source() != string(spec.Source) ||
+		s.Sliding != spec.Sliding || s.TTLMs != spec.TTLMs || !s.Sliding && s.ExpiryMs != spec.ExpiryMs {
+		return false
+	}
+	if s.fork == nil || spec.At == nil {
+		return s.fork == nil || s.fork.cut == spec.Cut
+	}
+	position, err := s.Position(*spec.At)
+	return err == nil && position == s.fork.position && s.fork.cut == spec.Cut
+}
+
+func (st *streams) forkPoint(spec *StreamSpec) (at StreamOffset, err error) {
+	source, err := st.open(spec.Source)
+	switch {
+	case err != nil:
+		return at, err
+	case !SameMediaType(source.ContentType(), spec.ContentType):
+		return at, ErrStreamType
+	case source.depth() >= forkDepthMax:
+		return at, ErrStreamLimit
+	}
+	if at = source.Tail(); spec.At != nil {
+		at.Position, err = source.Position(*spec.At)
+	}
+	if err == nil && spec.Cut > 0 && at.Position == source.Length {
+		err = ErrOffsetAbove
+	}
+	return at, err
+}
+
+// AppendStream appends w.Data, closes the stream, or both. The producer's state is in the same record. Errors:
+// ErrNoStream, ErrStreamDeleted, ErrStreamClosed, ErrStreamType, ErrStaleEpoch, ErrEpochStart, ErrSequenceGap,
+// ErrStreamSeq.
+func (s *Shard) AppendStream(b *record.Batch, w *StreamWrite) (StreamResult, error) {
+	st := s.streams()
+	stream, err := st.open(w.Path)
+	if err != nil {
+		return StreamResult{}, err
+	}
+	got := stream.result(false)
+	duplicate, err := stream.checkProducer(&w.Producer, &got)
+	switch {
+	case stream.Closed && err != ErrStaleEpoch:
+		if len(w.Data) > 0 && !(duplicate && stream.closedBy(&w.Producer)) {
+			return got, ErrStreamClosed
+		}
+		return got, nil
+	case len(w.Data) > 0 && !stream.Closed && !SameMediaType(got.ContentType, w.ContentType):
+		return got, ErrStreamType
+	case err != nil || duplicate:
+		return got, err
+	case len(w.Seq) > 0 && stream.writers != nil && string(w.Seq) <= stream.writers.seq:
+		return got, ErrStreamSeq
+	}
+	c := streamChange{
+		op: streamAppend, at: got.Tail, json: SameMediaType(got.ContentType, JSONType),
+		producer: w.Producer, seq: w.Seq,
+	}
+	got = st.log(b, &c, w).result(true)
+	got.Epoch, got.Seq = w.Producer.Epoch, w.Producer.Seq
+	return got, nil
+}
+
+// checkProducer puts what the stream knows of p into got.
+func (s *DurableStream) checkProducer(p *StreamProducer, got *StreamResult) (duplicate bool, err error) {
+	if len(p.ID) == 0 {
+		return false, nil
+	}
+	got.Epoch = p.Epoch
+	expected := uint64(0)
+	if i := s.writers.find(p.ID); i >= 0 {
+		switch known := &s.writers.producers[i]; {
+		case p.Epoch < known.epoch:
+			got.Epoch = known.epoch
+			return false, ErrStaleEpoch
+		case p.Epoch > known.epoch && p.Seq > 0:
+			return false, ErrEpochStart
+		case p.Epoch > known.epoch:
+		case p.Seq <= known.seq:
+			got.Seq = known.seq
+			return true, nil
+		default:
+			expected = known.seq + 1
+		}
+	}
+	if got.Seq = expected; p.Seq != expected {
+		return false, ErrSequenceGap
+	}
+	return false, nil
+}
+
+// closedBy tells whether p repeats the request that closed the stream.
+func (s *DurableStream) closedBy(p *StreamProducer) bool {
+	if !s.closedByProducer {
+		return false
+	}
+	last := s.writers.producers[len(s.writers.producers)-1]
+	return last.id == string(p.ID) && last.epoch == p.Epoch && last.seq == p.Seq
+}
+
+// DeleteStream ends a stream. Its data stays while it has forks. Errors: ErrNoStream, ErrStreamDeleted.
+func (s *Shard) DeleteStream(b *record.Batch, path []byte, nowMs uint64) error {
+	st := s.streams()
+	stream, err := st.open(path)
+	if err == nil {
+		st.log(b, &streamChange{op: streamDelete, at: stream.Tail()}, &StreamWrite{Path: path, NowMs: nowMs})
+	}
+	return err
+}
+
+// RenewStream notes a use of a stream that has no record of its own, if that puts off its expiry.
+func (s *Shard) RenewStream(b *record.Batch, path []byte, nowMs uint64) {
+	st := s.streams()
+	if stream, err := st.open(path); err == nil && stream.NeedsRenewal(nowMs) {
+		st.log(b, &streamChange{op: streamRenew, at: stream.Tail()}, &StreamWrite{Path: path, NowMs: nowMs})
+	}
+}
+
+// log encodes a change into b, and returns the stream as it will be.
+func (st *streams) log(b *record.Batch, c *streamChange, w *StreamWrite) *DurableStream {
+	c.path, c.data, c.closes, c.timeMs = w.Path, w.Data, w.Close, w.NowMs
+	s := c.applyTo(decidedStreams{st}, st.assigned)
+	if s == nil {
+		panic("bug: a change of a stream that does not follow from the state")
+	}
+	if st.assigned%kvSectionRecords == 0 {
+		b.EndSection()
+	}
+	st.head = c.appendHead(st.head[:0])
+	b.AppendRecord(StreamLog, st.assigned,
+		&record.Record{TimeMs: c.timeMs, HasKey: true, Key: c.path, Headers: st.head, Value: c.data})
+	st.assigned++
+	return s
+}

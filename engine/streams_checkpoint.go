@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"unique"
+)
+
+const streamsTag = 8
+
+// Flags of a stream in a checkpoint, beside flagSliding to flagClosed.
+const (
+	flagNewType uint8 = 1 << iota // its content type is not that of the stream before
+	flagWriters
+	flagClosedByProducer
+	flagDeleted uint8 = 1 << 7
+)
+
+// captureStreams is an extension's capture. Numbers after the head are uvarints, and texts have their size in front.
+//
+//	extension 8  as_of u64 | next u64 | streams u64 | stream …, by path
+//	stream       shared | rest | flags u8 | id | id − generation | what the flags add | appends | × delta
+//	  new type   content type
+//	  sliding    ttl_ms
+//	  expires    expiry_ms
+//	  fork       source | position | cut
+//	  writers    sequence | producers | × ( id | epoch | seq )
+//	delta        one above the offset of an append, less that of the one before, or the id − 1; 0: lost
+func captureStreams(e *Engine, owner *Shard) capturedExtension {
+	st := &e.streams
+	if owner != nil && st.owner != owner || st.asOf == 0 {
+		return nil
+	}
+	asOf, next, table := st.asOf, st.next, st.table.snapshot()
+	return func(dst []byte) []byte {
+		const bytesTypical = 48
+		le := binary.LittleEndian
+		dst = slices.Grow(dst, table.count*bytesTypical)
+		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, asOf), next), uint64(table.count))
+		var before []byte
+		var contentType unique.Handle[string]
+		table.ascend(nil, func(path []byte, s *DurableStream) bool {
+			shared := commonPrefix(before, path)
+			dst = s.appendTo(appendText(appendNumbers(dst, uint64(shared)), path[shared:]), contentType)
+			before, contentType = append(before[:0], path...), s.contentType
+			return true
+		})
+		return dst
+	}
+}
+
+func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) []byte {
+	flags := flagIf(s.contentType != typeBefore, flagNewType) | flagIf(s.writers != nil, flagWriters) |
+		flagIf(s.closedByProducer, flagClosedByProducer) | flagIf(s.Sliding, flagSliding) |
+		flagIf(s.ExpiryMs != 0, flagExpires) | flagIf(s.fork != nil, flagFork) | flagIf(s.Closed, flagClosed) |
+		flagIf(s.Deleted, flagDeleted)
+	dst = appendNumbers(append(dst, flags), s.ID, s.ID-s.Generation)
+	if flags&flagNewType != 0 {
+		dst = appendText(dst, s.ContentType())
+	}
+	if s.Sliding {
+		dst = appendNumbers(dst, s.TTLMs)
+	}
+	if s.ExpiryMs != 0 {
+		dst = appendNumbers(dst, s.ExpiryMs)
+	}
+	if s.fork != nil {
+		dst = appendNumbers(appendText(dst, s.fork.source), s.fork.position, s.fork.cut)
+	}
+	if s.writers != nil {
+		dst = appendNumbers(appendText(dst, s.writers.seq), uint64(len(s.writers.producers)))
+		for _, p := range s.writers.producers {
+			dst = appendNumbers(appendText(dst, p.id), p.epoch, p.seq)
+		}
+	}
+	dst = appendNumbers(dst, s.appends.len())
+	end := s.ID - 1
+	for i := range s.appends.len() {
+		delta := uint64(0)
+		if offset := s.appends.at(i); offset != LostAppend {
+			delta, end = offset+1-end, offset+1
+		}
+		dst = binary.AppendUvarint(dst, delta)
+	}
+	return dst
+}
+
+// restoreStreams is an extension's restore.
+func restoreStreams(e *Engine, d *decoder) error {
+	st := &e.streams
+	asOf, next, count := d.u64(), d.u64(), d.u64()
+	if d.failed || st.asOf != 0 || asOf == 0 {
+		return fmt.Errorf("streams as of %d are there already, empty or cut short", asOf)
+	}
+	st.asOf, st.skipTo, st.next, st.assigned = asOf, asOf, next, next
+	var build kvBuilder
+	var path, before []byte
+	var contentType unique.Handle[string]
+	var forks []*DurableStream
+	for i := range count {
+		shared, rest := d.varint(), d.text(StreamPathBytesMax)
+		before = append(before[:0], path...)
+		path = append(path[:min(shared, uint64(len(path)))], rest...)
+		s := readStream(d, contentType, next)
+		if s == nil || shared > uint64(len(before)) || len(path) > StreamPathBytesMax || string(path) <= string(before) {
+			return fmt.Errorf("stream %d of %d is impossible", i, count)
+		}
+		if contentType = s.contentType; s.fork != nil {
+			forks = append(forks, s)
+		}
+		build.add(path, new(s.item(st.table.place(s))))
+	}
+	st.table.paths = build.tree()
+	slices.SortFunc(forks, func(a, b *DurableStream) int { return int(int64(a.ID - b.ID)) }) // sources first
+	for _, s := range forks {
+		if source := st.table.get([]byte(s.fork.source)); source == nil || !s.inherit(source) {
+			return fmt.Errorf("a fork of stream %q is impossible", s.fork.source)
+		}
+	}
+	return nil
+}
+
+// readStream takes what appendTo wrote, of a StreamLog that ends at next. It returns nil for what cannot be.
+func readStream(d *decoder, contentType unique.Handle[string], next uint64) *DurableStream {
+	flags := d.u8()
+	s := &DurableStream{
+		ID: d.varint(), contentType: contentType, Sliding: flags&flagSliding != 0, Closed: flags&flagClosed != 0,
+		Deleted: flags&flagDeleted != 0, closedByProducer: flags&flagClosedByProducer != 0,
+	}
+	s.Generation = s.ID - d.varint()
+	if flags&flagNewType != 0 {
+		s.contentType = unique.Make(string(d.text(StreamTextBytesMax)))
+	}
+	if s.Sliding {
+		s.TTLMs = d.varint()
+	}
+	if flags&flagExpires != 0 {
+		s.ExpiryMs = d.varint()
+	}
+	if flags&flagFork != 0 {
+		s.fork = &streamFork{source: string(d.text(StreamPathBytesMax)), position: d.varint(), cut: d.varint()}
+	}
+	if flags&flagWriters != 0 {
+		s.writers = readWriters(d)
+	}
+	if s.ID == 0 || s.ID > next || s.Generation > s.ID || s.contentType == (unique.Handle[string]{}) ||
+		s.closedByProducer && (s.writers == nil || len(s.writers.producers) == 0) || !s.readAppends(d, next) {
+		return nil
+	}
+	s.Length = s.inherited() + s.appends.len()
+	return s
+}
+
+func readWriters(d *decoder) *streamWriters {
+	w := &streamWriters{seq: string(d.text(StreamTextBytesMax))}
+	for n := d.varint(); n > 0 && !d.failed; n-- {
+		w.producers = append(w.producers, producerEntry{string(d.text(StreamTextBytesMax)), d.varint(), d.varint()})
+	}
+	return w
+}
+
+func (s *DurableStream) readAppends(d *decoder, next uint64) bool {
+	count, end := d.varint(), s.ID-1
+	if count > uint64(len(d.left)) {
+		return false
+	}
+	s.appends.last = make([]uint64, 0, min(count, appendChunkLength))
+	for range count {
+		switch delta := d.varint(); {
+		case delta > next-end:
+			return false
+		case delta == 0:
+			s.appends.add(LostAppend)
+		default:
+			end += delta
+			s.appends.add(end - 1)
+		}
+	}
+	return !d.failed
+}

@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"slices"
+	"unique"
+
+	"ayder/internal/record"
+)
+
+// StreamLoss is what a repair has given up of one durable stream.
+type StreamLoss struct {
+	Path     string
+	Appends  int
+	Settings bool // its creation: content type, expiry, and what it was forked from
+}
+
+// salvageStreams applies a section of StreamLog, whatever is missing before it.
+func (v *Salvager) salvageStreams(f *record.Frame, sec *record.Section) error {
+	if st := &v.streams; f.Index > st.skipTo {
+		st.next = max(st.next, sec.Base)
+	}
+	return v.applyStreams(f, sec, false, v.fitStream)
+}
+
+// fitStream makes up for the lost changes that c proves.
+func (v *Salvager) fitStream(c *streamChange) {
+	if c.op != streamCreate {
+		contentType := "application/octet-stream"
+		if c.json {
+			contentType = JSONType
+		}
+		if s := v.streams.table.get(c.path); s != nil && s.Closed && c.op == streamAppend {
+			v.purgeStream(c.path)
+		}
+		v.extendStream(c.path, c.at, contentType, true)
+		return
+	}
+	v.purgeStream(c.path)
+	if len(c.spec.Source) > 0 {
+		end := StreamOffset{c.at.Generation, c.at.Position + min(c.spec.Cut, 1)}
+		v.extendStream(c.spec.Source, end, c.spec.ContentType, false)
+	}
+}
+
+// extendStream makes sure that the stream at path reaches end, or with exact, that it ends there.
+func (v *Salvager) extendStream(path []byte, end StreamOffset, contentType string, exact bool) {
+	st := &v.streams
+	s := st.table.edit(path)
+	if s == nil || s.Deleted || s.Generation != end.Generation || exact && s.Length > end.Position {
+		v.purgeStream(path)
+		s = &DurableStream{ID: end.Generation, Generation: end.Generation, contentType: unique.Make(contentType)}
+		st.table.put(path, s)
+		v.streamLoss(path).Settings = true
+	}
+	for ; s.Length < end.Position; s.Length++ {
+		s.appends.add(LostAppend)
+		v.streamLoss(path).Appends++
+	}
+}
+
+// purgeStream removes a stream whose path has been used again. So it was deleted, and its forks were too.
+func (v *Salvager) purgeStream(path []byte) {
+	table := &v.streams.table
+	if s := table.get(path); s != nil && s.forks > 0 {
+		var forks [][]byte
+		table.ascend(nil, func(fork []byte, s *DurableStream) bool {
+			if s.Source() == string(path) {
+				forks = append(forks, slices.Clone(fork))
+			}
+			return true
+		})
+		for _, fork := range forks {
+			v.purgeStream(fork)
+		}
+	}
+	if s := table.edit(path); s != nil {
+		deleteStream(table, path, s)
+	}
+	delete(v.streamLosses, string(path))
+}
+
+func (v *Salvager) streamLoss(path []byte) *StreamLoss {
+	if v.streamLosses[string(path)] == nil {
+		v.streamLosses[string(path)] = &StreamLoss{Path: string(path)}
+	}
+	return v.streamLosses[string(path)]
+}
+
+// GiveUpAppends gives up the appends whose records are not held, and lists all that streams have lost, by path.
+func (v *Salvager) GiveUpAppends(held func(offset uint64) bool) (losses []StreamLoss) {
+	v.streams.table.ascend(nil, func(path []byte, s *DurableStream) bool {
+		for i := range s.appends.len() {
+			if offset := s.appends.entry(i); *offset != LostAppend && !held(*offset) {
+				*offset = LostAppend
+				v.streamLoss(path).Appends++
+			}
+		}
+		if loss := v.streamLosses[string(path)]; loss != nil {
+			losses = append(losses, *loss)
+		}
+		return true
+	})
+	return losses
+}
+
+// LacksAppends tells whether a durable stream has an append below first in StreamLog. No loop may run.
+func (e *Engine) LacksAppends(first uint64) (lacks bool) {
+	e.streams.table.ascend(nil, func(_ []byte, s *DurableStream) bool {
+		for i := range s.appends.len() {
+			if offset := s.appends.at(i); offset != LostAppend {
+				lacks = offset < first
+				break
+			}
+		}
+		return !lacks
+	})
+	return lacks
+}

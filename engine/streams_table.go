@@ -1,0 +1,156 @@
+package engine
+
+import (
+	"math"
+	"slices"
+)
+
+const (
+	streamChunkSlots  = 256
+	appendChunkLength = 4096
+)
+
+// LostAppend stands for the offset of an append that a repair has given up. Readers pass over it.
+const LostAppend = math.MaxUint64
+
+// streamTable holds the applied durable streams. A tree of paths keeps them in order and knows which expires next; its
+// items have no pointers, so they name a slot.
+//
+// Like the tree it is copied on write: a snapshot begins an epoch, and a chunk or a stream of an earlier one is cloned
+// before it changes.
+type streamTable struct {
+	paths  kvTree // an item's offset is the slot
+	chunks []*streamChunk
+	free   []uint64 // slots
+	count  int
+}
+
+type streamChunk struct {
+	epoch uint64
+	slots [streamChunkSlots]*DurableStream
+}
+
+// snapshot is the table as it is now, for any goroutine to read.
+func (t *streamTable) snapshot() *streamTable {
+	return &streamTable{paths: t.paths.snapshot(), chunks: slices.Clone(t.chunks), count: t.count}
+}
+
+func (t *streamTable) at(slot uint64) *DurableStream {
+	return t.chunks[slot/streamChunkSlots].slots[slot%streamChunkSlots]
+}
+
+func (t *streamTable) set(slot uint64, s *DurableStream) {
+	c := &t.chunks[slot/streamChunkSlots]
+	if (*c).epoch != t.paths.epoch {
+		*c = &streamChunk{t.paths.epoch, (*c).slots}
+	}
+	(*c).slots[slot%streamChunkSlots] = s
+}
+
+func (t *streamTable) get(path []byte) *DurableStream {
+	if it := t.paths.get(path); it != nil {
+		return t.at(it.offset)
+	}
+	return nil
+}
+
+// edit is get for a stream that is about to change.
+func (t *streamTable) edit(path []byte) *DurableStream {
+	it := t.paths.get(path)
+	if it == nil {
+		return nil
+	}
+	s := t.at(it.offset)
+	if s.epoch != t.paths.epoch {
+		s = s.clone()
+		s.epoch = t.paths.epoch
+		t.set(it.offset, s)
+	}
+	return s
+}
+
+// put adds a stream, or notes the new expiry of one that edit returned.
+func (t *streamTable) put(path []byte, s *DurableStream) {
+	if it := t.paths.get(path); it != nil {
+		t.paths.put(path, s.item(it.offset))
+	} else {
+		t.paths.put(path, s.item(t.place(s)))
+	}
+}
+
+func (s *DurableStream) item(slot uint64) kvItem {
+	return kvItem{offset: slot, cas: 1, expiry: s.ExpiryMs}
+}
+
+// place gives a new stream a slot.
+func (t *streamTable) place(s *DurableStream) uint64 {
+	slot := uint64(t.count)
+	if n := len(t.free) - 1; n >= 0 {
+		slot, t.free = t.free[n], t.free[:n]
+	} else if slot%streamChunkSlots == 0 {
+		t.chunks = append(t.chunks, &streamChunk{epoch: t.paths.epoch})
+	}
+	s.epoch = t.paths.epoch
+	t.set(slot, s)
+	t.count++
+	return slot
+}
+
+func (t *streamTable) remove(path []byte) {
+	slot := t.paths.get(path).offset
+	t.paths.remove(path)
+	t.set(slot, nil)
+	t.free = append(t.free, slot)
+	t.count--
+}
+
+func (t *streamTable) ascend(from []byte, fn func(path []byte, s *DurableStream) bool) {
+	t.paths.ascend(from, func(path []byte, it *kvItem) bool { return fn(path, t.at(it.offset)) })
+}
+
+// offsets lists where the appends of all streams are, in no order. LostAppend may be among them.
+func (t *streamTable) offsets() []uint64 {
+	var pieces [][]uint64
+	t.ascend(nil, func(_ []byte, s *DurableStream) bool {
+		pieces = append(append(pieces, s.appends.full...), s.appends.last)
+		return true
+	})
+	return slices.Concat(pieces...)
+}
+
+// clone shares the index, of which only the newer copy may grow.
+func (s *DurableStream) clone() *DurableStream {
+	c := *s
+	if s.writers != nil {
+		c.writers = &streamWriters{s.writers.seq, slices.Clone(s.writers.producers)}
+	}
+	return &c
+}
+
+// appendIndex lists the offsets in StreamLog of a stream's appends. It only grows, so a copy stays valid. It is in
+// chunks because copying the index of a long stream would hold up the loop.
+type appendIndex struct {
+	full [][]uint64
+	last []uint64
+}
+
+func (x *appendIndex) len() uint64 { return uint64(len(x.full)*appendChunkLength + len(x.last)) }
+
+func (x *appendIndex) at(i uint64) uint64 { return *x.entry(i) }
+
+func (x *appendIndex) entry(i uint64) *uint64 {
+	if n := i / appendChunkLength; n < uint64(len(x.full)) {
+		return &x.full[n][i%appendChunkLength]
+	}
+	return &x.last[i%appendChunkLength]
+}
+
+func (x *appendIndex) add(offset uint64) {
+	if len(x.last) == appendChunkLength {
+		x.full, x.last = append(x.full, x.last), nil
+	}
+	if n := len(x.last); n == cap(x.last) { // in smaller steps than append takes: most streams are short
+		x.last = append(make([]uint64, 0, min(n+max(4, n/2), appendChunkLength)), x.last...)
+	}
+	x.last = append(x.last, offset)
+}
