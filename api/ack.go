@@ -20,6 +20,10 @@ type ack struct {
 	offset    uint64 // of a key: its cas
 	refusal   error  // the answer, if the batch that it counts on is committed
 
+	// Of ackDurable, whose answer is known beforehand.
+	status              int
+	contentType, header string
+
 	places *places // of ackEvents
 	rest   kept    // the request, if other loops have yet to store some of its events
 }
@@ -32,6 +36,7 @@ const (
 	ackEvents // CloudEvents that are not just one after the other
 	ackKV
 	ackKVDelete
+	ackDurable // of the Durable Streams protocol
 	ackCommit
 )
 
@@ -94,6 +99,9 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 }
 
 func (a *ack) reply(o broker.Outcome, at int64) reply {
+	if a.kind == ackDurable {
+		return reply{status: a.status, contentType: a.contentType, header: a.header}
+	}
 	if a.duplicate { // it may have waited for a later batch than the one that it is in
 		o.Index = 0
 	}

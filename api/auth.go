@@ -15,6 +15,9 @@ func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
 	if r.role == 0 && !r.is(anyToken) {
 		return nil, nil
 	}
+	if r.is(durableStreams) && l.server.options.OpenStreams && x.req.Authorization == nil {
+		return nil, nil
+	}
 	scope, err := l.authenticate(x)
 	switch {
 	case err != nil:

@@ -37,6 +37,7 @@ type progress struct {
 	places   *places       // where they are, once some are stored
 	waited   waited        // for messages
 	poll     *memberPoll
+	durable  durableProgress
 }
 
 // meta is what rendering an answer needs to know of its request.
@@ -136,8 +137,7 @@ func (l *loop) dispatch(x *exchange) (reply, error) {
 	if x.route == nil {
 		return reply{status: 204, header: x.conn.preflight}, nil
 	}
-	query, _ := x.splitTicket()
-	if err := l.parseQuery(&x.args, query, x.route.params); err != nil {
+	if err := l.decodeQuery(x); err != nil {
 		return reply{}, err
 	}
 	if x.args.timing {
@@ -159,6 +159,14 @@ func (l *loop) dispatch(x *exchange) (reply, error) {
 		return l.acknowledge(x, batch, &ack{refusal: err}, broker.Waiter{}), nil
 	}
 	return r, err
+}
+
+func (l *loop) decodeQuery(x *exchange) error {
+	if x.route.is(durableStreams) {
+		return l.parseDurableQuery(x)
+	}
+	query, _ := x.splitTicket()
+	return l.parseQuery(&x.args, query, x.route.params)
 }
 
 // decode reads the head of a kept request again; the result is valid until the loop's next request.

@@ -36,10 +36,11 @@ type longPoll struct {
 
 // waited is what a request remembers of waiting for messages.
 type waited struct {
-	until    int64  // when it is answered anyhow; 0: it has not asked to wait
-	at       cursor // where it stood; zero: it has not waited yet
-	merge    *merge // where it stands, if it reads several partitions
-	finished bool   // it must not wait again
+	until    int64        // when it is answered anyhow; 0: it has not asked to wait
+	at       cursor       // where it stood; zero: it has not waited yet
+	merge    *merge       // where it stands, if it reads several partitions
+	durable  *durableWait // where it stands, if it reads a durable stream
+	finished bool         // it must not wait again
 }
 
 // mayWait tells whether x has time left to wait for messages.
@@ -69,7 +70,7 @@ func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 	l.exclude(x.conn)
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
-		waited: waited{until: x.waited.until, at: at, merge: x.waited.merge}, poll: x.poll,
+		waited: waited{until: x.waited.until, at: at, merge: x.waited.merge, durable: x.waited.durable}, poll: x.poll,
 	}
 	var positions []position
 	if x.poll != nil {
@@ -117,6 +118,9 @@ func (lp *longPoll) ready() bool {
 	}
 	if m := lp.waited.merge; m != nil {
 		return m.ready(lp.loop.engine)
+	}
+	if w := lp.waited.durable; w != nil {
+		return w.ready()
 	}
 	at := lp.waited.at
 	p := lp.loop.engine.Partition(at.stream)

@@ -89,7 +89,11 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 		if o.Role != role {
 			t.Errorf("%s %s needs role %q, documented is %q", r.method, r.path, role, o.Role)
 		}
-		if got, want := d.names(&o, "query"), paramNames(r.params); !slices.Equal(got, want) {
+		want := paramNames(r.params)
+		if r.is(durableStreams) && r.method == httpparse.GET {
+			want = []string{"cursor", "live", "offset"}
+		}
+		if got := d.names(&o, "query"); !slices.Equal(got, want) {
 			t.Errorf("%s %s takes %v, documented are %v", r.method, r.path, want, got)
 		}
 		if (o.RequestBody != nil) != (r.method == httpparse.POST || r.method == httpparse.PUT) {

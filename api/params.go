@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"ayder/api/durable"
 	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker"
@@ -103,6 +104,10 @@ type args struct {
 	streamLimit                 int // limit as it was given: only pages have a maximum
 	waitMs, readTimeoutMs       int64
 	prefix, after, member       []byte
+
+	// Of durable streams.
+	stream []byte
+	read   durable.Query
 
 	// Of feeds.
 	token, cursor, headers []byte

@@ -156,14 +156,15 @@ func (r *relay) answer(l *loop, a *proxy.Answer) {
 	case r.request.Write && x.conn.owed == 1: // otherwise finish has to hold it back, which it does with no commit
 		x.appended = x.started
 	}
-	l.finish(x.conn, &x.meta, at, &reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body})
+	l.finish(x.conn, &x.meta, at,
+		&reply{status: a.Status, contentType: a.ContentType, header: a.Header, body: a.Body, exact: true})
 }
 
 // show writes a piece of a stream. The next is not read before the client has room, so a slow one slows the leader.
 func (r *relay) show(l *loop, piece *proxy.Answer) {
 	if !r.streaming {
 		r.streaming, r.x.Consistent = true, false // the leader ends it when it ceases to lead
-		l.stream(r.x.exchange, piece.ContentType == wire.EventsType, r)
+		l.streamWith(r.x.exchange, reply{contentType: piece.ContentType, header: piece.Header}, r)
 	}
 	s := r.x.conn.stream
 	if s != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"ayder/api/durable"
 	"ayder/api/wire"
 	"ayder/internal/timing"
 )
@@ -14,13 +15,14 @@ type reply struct {
 	contentType string // empty: application/json
 	header      string // further lines, each with CRLF
 	body        []byte // may alias the loop's scratch
+	exact       bool   // the body gets no ending
 	endless     bool   // the head of a stream (stream.go)
 	later       bool   // an ack, another goroutine or another loop will answer
 }
 
 // ending follows the body. JSON ends with a newline, so that a shell's prompt does not stick to it.
 func (r *reply) ending() string {
-	if n := len(r.body); n > 0 && r.body[n-1] != '\n' && (r.contentType == "" || r.contentType == cloudBatchType) {
+	if n := len(r.body); n > 0 && !r.exact && r.body[n-1] != '\n' && (r.contentType == "" || r.contentType == cloudBatchType) {
 		return "\n"
 	}
 	return ""
@@ -63,6 +65,9 @@ func (l *loop) finishError(c *conn, m *meta, err error) {
 	}
 	l.body = e.AppendJSON(l.body[:0])
 	r := reply{status: e.Status, header: e.Header, body: l.body}
+	if int(m.route) != routeOther && routes[m.route].is(durableStreams) {
+		r.header += durable.Safety
+	}
 	if e.RetryAfter > 0 {
 		r.header += "Retry-After: " + strconv.Itoa(e.RetryAfter) + "\r\n"
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"ayder/api/durable"
 	"ayder/api/wire"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -189,6 +190,11 @@ func (x *exchange) putPath(name string, v []byte) error {
 		if a.kvKey = v; len(v) == 0 || len(v) > engine.KVKeyBytesMax {
 			return wire.ErrBadKey.With("a key has 1 to %d bytes", engine.KVKeyBytesMax)
 		}
+	case "stream":
+		if a.stream = v; durable.Reserved(v) {
+			return wire.ErrNotFound.With("paths below __ds are for subscriptions, which this server does not offer")
+		}
+		return x.CheckStream(v)
 	case "partition":
 		n, ok := parseUint(v, 1<<32-1)
 		if a.partition = uint32(n); !ok {

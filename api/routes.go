@@ -11,7 +11,7 @@ import (
 )
 
 // table is every call that the server has. HEAD works wherever GET does, OPTIONS everywhere.
-func table() []route { return slices.Concat(dataRoutes(), serverRoutes()) }
+func table() []route { return slices.Concat(dataRoutes(), streamRoutes(), serverRoutes()) }
 
 func dataRoutes() []route {
 	const (
@@ -63,6 +63,19 @@ func dataRoutes() []route {
 		offLoop("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency),
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
 		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, 0),
+	}
+}
+
+func streamRoutes() []route {
+	const read, write, coordinated, leader = auth.Read, auth.Write, broker.Coordinated, broker.LeaderOnly
+	return []route{
+		hot("PUT /v1/stream/{stream...}", createStream, write, leader, 0, durableStreams, gzipped),
+		hot("POST /v1/stream/{stream...}", appendStream, write, leader, 0, durableStreams, gzipped, pipelined),
+		hot("GET /v1/stream/{stream...}", readStream, read, coordinated, 0, durableStreams),
+		hot("DELETE /v1/stream/{stream...}", deleteStream, write, leader, 0, durableStreams),
+
+		offLoop("GET /broker/streams", plain.ListStreams, read, coordinated, pPrefix|pAfter|pLimit),
+		offLoop("GET /broker/streams/{stream...}", plain.DescribeStream, read, coordinated, pOffset|pLimit),
 	}
 }
 
@@ -118,11 +131,12 @@ type route struct {
 type trait uint8
 
 const (
-	global    trait = 1 << iota // a token that reaches only names with a prefix does not suffice
-	gzipped                     // the body may be compressed
-	safe                        // a POST that changes nothing, so the method QUERY works too
-	pipelined                   // it may run while its connection is owed earlier answers; every hot write is
-	anyToken                    // it needs a token, though no role
+	global         trait = 1 << iota // a token that reaches only names with a prefix does not suffice
+	gzipped                          // the body may be compressed
+	safe                             // a POST that changes nothing, so the method QUERY works too
+	pipelined                        // it may run while its connection is owed earlier answers; every hot write is
+	anyToken                         // it needs a token, though no role
+	durableStreams                   // of the Durable Streams protocol, which has its own rules for the query
 	plainLane
 )
 

@@ -19,6 +19,8 @@ type Options struct {
 	HeaderNs     int64 // time for a request's head to arrive
 	IdleNs       int64 // time between requests
 	LastCallNs   int64 // once the server stops, time for one more request on an idle connection
+	StreamPollNs int64 // how long a long poll of a durable stream waits
+	OpenStreams  bool  // durable streams need no token
 	ServerTiming bool
 	CORSOrigin   string // origins joined by commas; empty: no CORS
 	LikeC        bool   // answer as the C program does (compat.go)

@@ -49,10 +49,16 @@ type stream struct {
 // stream begins an answer without an end to x: events if sse, else lines. It must be called on the connection's loop,
 // after all that could refuse the request, because the head is sent at once.
 func (l *loop) stream(x *exchange, sse bool, source streamSource) reply {
-	r := reply{status: 200, contentType: wire.LinesType, endless: true}
 	if sse {
-		r.contentType = wire.EventsType
+		return l.streamWith(x, reply{contentType: wire.EventsType}, source)
 	}
+	return l.streamWith(x, reply{contentType: wire.LinesType}, source)
+}
+
+// streamWith is stream with the content type and the header lines of r.
+func (l *loop) streamWith(x *exchange, r reply, source streamSource) reply {
+	r.status, r.endless = 200, true
+	sse := r.contentType == wire.EventsType
 	switch c := x.conn; {
 	case c.loop != l || c.stream != nil || !c.gone() && c.owed != 1:
 		panic("bug: a stream on another loop's connection, or beside other answers")

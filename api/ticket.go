@@ -29,6 +29,15 @@ func (x *exchange) splitTicket() (query, ticket []byte) {
 	if !x.route.takesTickets() {
 		return x.req.Query, nil
 	}
+	if x.route.is(durableStreams) { // it signs no query there: clients add their offsets to a stream's URL
+		it := httpparse.Query(x.req.Query)
+		for name, value, ok := it.Next(); ok; name, value, ok = it.Next() {
+			if string(name) == "ticket" {
+				return nil, value
+			}
+		}
+		return nil, nil
+	}
 	if ticket, alone := bytes.CutPrefix(x.req.Query, []byte("ticket=")); alone {
 		return nil, ticket
 	}
@@ -86,11 +95,12 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 		expiresMs = uint64(time.Now().UnixMilli()) + ttlMs
 		expires = strconv.FormatUint(expiresMs, 10)
 	}
+	signed, _ := wanted.splitTicket()
 	if query != "" {
 		query += "&"
 	}
 	l.body = fmt.Appendf(l.body[:0], `{"ok":true,"url":"%s?%sticket=%s","expires_ms":%s}`,
-		path, query, x.Scope.Ticket(wanted.signed(wanted.req.Query), expiresMs), expires)
+		path, query, x.Scope.Ticket(wanted.signed(signed), expiresMs), expires)
 	return reply{status: 200, body: l.body}, nil
 }
 
@@ -99,8 +109,8 @@ func (l *loop) checkTicketURL(x *exchange) error {
 	switch err := l.resolve(x); {
 	case x.route == nil || !x.route.takesTickets():
 		return problem.BadJSON.With("%s %s is not a call that takes a ticket: those are reads with GET, "+
-			"and writes of messages and keys", x.req.Method, x.req.Path)
-	case err != nil:
+			"writes of messages and keys, and appends to streams", x.req.Method, x.req.Path)
+	case err != nil || x.route.is(durableStreams):
 		return err
 	}
 	return l.parseQuery(&x.args, x.req.Query, x.route.params)

@@ -12,6 +12,7 @@
 //	commit an offset  Fence, CommitOffset, Park
 //	stay in a group   Heartbeat
 //	keys              Key, PutKey, DeleteKey, GetKey
+//	durable streams   Streams
 //
 // An operation that cannot be done here and now says so by its error, and the face runs the request again:
 //

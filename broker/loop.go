@@ -44,6 +44,7 @@ type Loop struct {
 	sessions  sessions
 	pipelines runner
 	queues    queues
+	streams   Streams
 	retention Timer
 	keysAt    int64 // when to look for keys that have expired; 0: none is known of
 }
@@ -76,6 +77,8 @@ func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) 
 	l.pipelines.reconcileIn(pipelineLeadEvery)
 	l.checkKeysBy(n.Now())
 	l.queues.start(l)
+	l.streams.loop = l
+	l.streams.watchExpiry()
 	return l
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/engine"
 	"ayder/internal/record"
 )
 
@@ -129,7 +130,9 @@ func (n *notifier) applied(f *record.Frame) {
 	}
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
-		n.changed(sec.Stream)
+		if n.changed(sec.Stream); sec.Stream == engine.StreamLog {
+			n.streamsChanged(&sec)
+		}
 	}
 }
 

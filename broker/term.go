@@ -33,6 +33,7 @@ func (b *Broker) BeginTerm() {
 		l.endTerm()
 		l.term.over = false
 		l.checkKeysBy(l.net.Now())
+		l.streams.watchExpiry()
 		l.pipelines.reconcileIn(pipelineLeadEvery)
 	})
 }

@@ -914,6 +914,139 @@ paths:
         '200': {description: A page; it may have fewer than `limit` keys and be truncated all the same, content: {application/json: {schema: {$ref: '#/components/schemas/KVPage'}}, text/event-stream: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/stream/{stream}:
+    put:
+      summary: Create a durable stream, or a fork of one
+      description: |
+        This call and the next three are the [Durable Streams](https://github.com/durable-streams/durable-streams) protocol, version 1.0,
+        without subscriptions. Unlike all other calls they ignore unknown query parameters, and in dev mode on loopback they need no token.
+        The body, if any, is the first append. `Content-Type` is the stream's; a fork inherits it, and its source's expiry.
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/stream'
+        - {name: Stream-TTL, in: header, description: seconds without a read or write after which it expires, schema: {type: integer, minimum: 0}}
+        - {name: Stream-Expires-At, in: header, description: when it expires; not with Stream-TTL, schema: {type: string, format: date-time}}
+        - $ref: '#/components/parameters/stream_closed'
+        - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
+        - {name: Stream-Fork-Offset, in: header, description: "how far the source is inherited; omitted, to its tail", schema: {type: string}}
+        - {name: Stream-Fork-Sub-Offset, in: header, description: 'bytes, or JSON messages, of the next append that are inherited too', schema: {type: integer, minimum: 0}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
+      responses:
+        '200': {description: It exists with these settings; the body was not appended}
+        '201': {description: Created, headers: {Location: {schema: {type: string}}, Stream-Next-Offset: {schema: {type: string}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      summary: Append to a durable stream, close it, or both
+      description: |
+        `Content-Type` must be the stream's. To a stream of `application/json` an array appends its elements. With the three `Producer-` headers
+        a request is stored once and in order: 403 `stale_epoch` has the present `Producer-Epoch`, 409 `sequence_gap` the `Producer-Expected-Seq`.
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/stream'
+        - $ref: '#/components/parameters/stream_closed'
+        - {name: Stream-Seq, in: header, description: must sort after the last one of this stream, schema: {type: string, maxLength: 256}}
+        - {name: Producer-Id, in: header, schema: {type: string, minLength: 1, maxLength: 256}}
+        - {name: Producer-Epoch, in: header, schema: {type: integer, minimum: 0}}
+        - {name: Producer-Seq, in: header, description: from 0 in each epoch, schema: {type: integer, minimum: 0}}
+      requestBody: {description: 'may be compressed, `Content-Encoding: gzip`; empty only to close', required: false, content: {application/octet-stream: {}}}
+      responses:
+        '200': {description: "A producer's data was appended", headers: {Stream-Next-Offset: {schema: {type: string}}}}
+        '204': {description: "Appended or closed; with a producer's data, it was stored before", headers: {Stream-Next-Offset: {schema: {type: string}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      summary: Read a durable stream, wait for more, or follow it
+      description: |
+        A page ends after 1,000 appends or the one that takes it to 1 MiB; `Stream-Up-To-Date` says that it reaches the tail, and `Stream-Closed` that
+        nothing will follow. `HEAD` tells the tail and the expiry, and does not renew it. Always served by the leader.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/stream'
+        - {name: offset, in: query, description: '`-1` (the start, and the default unless live), `now`, or a `Stream-Next-Offset`', schema: {type: string}}
+        - {name: live, in: query, schema: {enum: [long-poll, sse]}}
+        - {name: cursor, in: query, description: the last `Stream-Cursor`; it keeps caches from repeating an answer, schema: {type: string}}
+      responses:
+        '200':
+          description: The bytes, or a JSON array of the messages, in the stream's content type; or events
+          headers: {Stream-Next-Offset: {schema: {type: string}}, ETag: {schema: {type: string}}}
+          content: {application/octet-stream: {}, application/json: {}, text/event-stream: {}}
+        '204': {description: 'A long poll has found nothing in its time, or the stream is closed'}
+        '304': {description: The page is the one that `If-None-Match` names}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      summary: Delete a durable stream; while it has forks its path answers 410
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/stream'
+      responses:
+        '204': {description: Deleted}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/streams:
+    get:
+      summary: The durable streams that the token reaches, by path
+      x-role: read
+      parameters:
+        - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
+        - {name: after, in: query, description: '`next_after` of the page before', schema: {type: string, maxLength: 1024}}
+        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
+      responses:
+        '200':
+          description: A page; it may have fewer than `limit` streams and not be the last
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  ok: {const: true}
+                  streams:
+                    type: array
+                    items:
+                      type: object
+                      properties: &stream_summary
+                        path: {type: string}
+                        content_type: {type: string}
+                        appends: {type: integer}
+                        closed: {type: boolean}
+                        expires_ms: {type: [integer, 'null']}
+                        ttl_ms: {type: integer}
+                        forked_from: {type: string}
+                  next_after: {type: [string, 'null']}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/streams/{stream}:
+    get:
+      summary: A durable stream and a page of its appends; this does not renew its expiry
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/stream'
+        - {name: offset, in: query, description: the number of the first append, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
+      responses:
+        '200':
+          description: Each append has `messages` if the stream is JSON, else `value`, or `value_b64` if it is not UTF-8
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  ok: {const: true}
+                  stream: {type: object, properties: *stream_summary}
+                  page:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        offset: {type: integer}
+                        ts_ms: {type: integer}
+                        messages: {type: array}
+                        value: {type: string}
+                        value_b64: {type: string}
+                  next_offset: {type: integer}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /cloudevents/{topic}:
     post:
       summary: Store CloudEvents, in structured, binary or batched mode
@@ -1340,6 +1473,8 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    stream: {name: stream, in: path, required: true, description: 'up to 1024 bytes; it may have slashes', schema: {type: string}}
+    stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream for good', schema: {type: string}}
     namespace: {name: ns, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     kv_key: {name: key, in: path, required: true, description: percent-encoded bytes, schema: {type: string, minLength: 1, maxLength: 1024}}
     group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
@@ -2016,6 +2151,17 @@ components:
             - cursor_gone # 410
             - bad_cursor # 400
             - file_gone # 410
+            - bad_stream # 400
+            - bad_stream_header # 400
+            - bad_stream_body # 400
+            - bad_stream_offset # 400
+            - bad_epoch # 400
+            - stale_epoch # 403
+            - unknown_stream # 404
+            - stream_conflict # 409
+            - stream_closed # 409
+            - sequence_gap # 409
+            - stream_gone # 410
             - bad_cloudevent # 400
             - unsupported_media_type # 415
             - unexpected_offset # 412

@@ -64,13 +64,15 @@ func answerOf(r *http.Response) *Answer {
 	for name, values := range r.Header {
 		switch {
 		case name == "Date", name == "Server-Timing", name == "Connection", name == "Vary", name == "Content-Type",
-			name == "Content-Length", strings.HasPrefix(name, "Access-Control-"):
+			name == "Content-Length", name == "X-Accel-Buffering", strings.HasPrefix(name, "Access-Control-"):
 			continue
 		case respell[name] != "":
 			name = respell[name]
 		}
 		for _, v := range values {
-			a.Header += name + ": " + v + "\r\n"
+			if !a.Stream || name != "Cache-Control" || v != "no-store" { // every node says that of a stream
+				a.Header += name + ": " + v + "\r\n"
+			}
 		}
 	}
 	return a
@@ -112,7 +114,20 @@ func relay(body io.Reader, a *Answer, held *reservation, stream func(*Answer)) e
 // whole is what can be passed on of buf, which has no end before searched. Spaces between lines are a heartbeat.
 func whole(buf []byte, searched int, end []byte) []byte {
 	if i := bytes.LastIndex(buf[searched:], end); i >= 0 {
-		return buf[:searched+i+len(end)]
+		return withoutLoneData(buf[:searched+i+len(end)])
 	}
 	return buf[:len(buf)-len(bytes.TrimLeft(buf, " "))]
+}
+
+// withoutLoneData holds back a data event of a durable stream until its control event has come. A client whose answer
+// ends between the two takes the data, and then asks for it again.
+func withoutLoneData(events []byte) []byte {
+	last := 0
+	if i := bytes.LastIndex(events[:len(events)-1], []byte("\n\n")); i >= 0 {
+		last = i + 2
+	}
+	if bytes.HasPrefix(events[last:], []byte("event: data\n")) {
+		return events[:last]
+	}
+	return events
 }

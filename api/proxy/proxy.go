@@ -5,7 +5,6 @@
 package proxy
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -97,10 +96,7 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if !held.resize(size) && !r.Write {
 		return nil, ErrFull
 	}
-	if r.method == http.MethodHead {
-		a.Body = bytes.Repeat([]byte("\n"), size) // so that no final newline is added to the length
-	} else {
-		a.Body = make([]byte, size)
+	if a.Body = make([]byte, size); r.method != http.MethodHead {
 		_, err = io.ReadFull(response.Body, a.Body)
 	}
 	reusable = err == nil && writeErr == nil && !response.Close

@@ -7,19 +7,21 @@ var statuses = map[int][]*problem.Error{
 	400: {
 		problem.BadJSON, problem.UnknownField, problem.MissingTopic, problem.BadTopic,
 		problem.BadPartitions, problem.BadGroup, problem.BadSchema, problem.BadQuery,
+		problem.BadStream, problem.BadStreamOffset, problem.BadEpoch,
 		problem.NeedsSealed,
 	},
-	403: {problem.Forbidden},
+	403: {problem.Forbidden, problem.StaleEpoch},
 	404: {
 		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
-		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode,
+		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode, problem.UnknownStream,
 	},
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
+		problem.StreamConflict, problem.StreamClosed, problem.SequenceGap,
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.GroupActive,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 	},
-	410: {problem.OffsetGone},
+	410: {problem.OffsetGone, problem.StreamGone},
 	412: {problem.UnexpectedOffset, ErrPrecondition},
 	413: {problem.TooLarge},
 	416: {problem.OffsetOutOfRange},
@@ -56,6 +58,8 @@ var (
 	ErrBadMemberID   = define(400, "bad_member_id", "A member's id is 1 to 249 of A-Z a-z 0-9 . _ -")
 	ErrBadEvent      = define(400, "bad_cloudevent", "An event is not a CloudEvent; nothing was appended")
 	ErrBadCursor     = define(400, "bad_cursor", "The cursor is not one of this partition of this feed")
+	ErrStreamHeader  = define(400, "bad_stream_header", "A header of the Durable Streams protocol is missing or wrong")
+	ErrStreamBody    = define(400, "bad_stream_body", "The body cannot be appended to the stream")
 	ErrUnauthorized  = define(401, "unauthorized", "A valid token is required")
 	ErrNotFound      = define(404, "not_found", "There is nothing at this path")
 	ErrMethod        = define(405, "method_not_allowed", "The path exists, but not with this method")

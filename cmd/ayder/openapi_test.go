@@ -291,7 +291,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	s := runSmall(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
-	for _, call := range singleCalls {
+	for _, call := range slices.Concat(singleCalls, streamCalls) {
 		d.call(call)
 	}
 	d.skips()
@@ -659,7 +659,9 @@ func (d *documentTest) refusals() {
 			d.refused(401, method, path, "", "Authorization: Bearer nobody")
 			d.wrongRole(op, method, path)
 		}
-		d.refused(400, method, path+"?no_such_parameter=1", "", "", "unknown_parameter")
+		if !strings.HasPrefix(path, "/v1/stream/") { // that protocol wants them ignored
+			d.refused(400, method, path+"?no_such_parameter=1", "", "", "unknown_parameter")
+		}
 		for p, about := range d.parametersOf(op) {
 			if bad := badValue(about); strings.HasPrefix(p, "query ") && bad != "" {
 				d.refused(400, method, path+"?"+strings.TrimPrefix(p, "query ")+"="+bad, "", "", "bad_parameter")
@@ -709,7 +711,7 @@ func (d *documentTest) refused(status int, method, path, body, header string, co
 // samplePath fills in a path's variables with what there is.
 func samplePath(template string) string {
 	return strings.NewReplacer("{topic}", "t", "{group}", "g", "{partition}", "0", "{ns}", "n", "{key...}", "k",
-		"{schema}", "1", "{piece}", "x@1").Replace(template)
+		"{schema}", "1", "{piece}", "x@1", "{stream}", "s").Replace(template)
 }
 
 // badValue is a value that a parameter cannot have, empty if it takes anything.

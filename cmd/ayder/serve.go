@@ -162,8 +162,9 @@ func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exp
 			BodyMax: c.BodyBytesMax,
 		},
 		UploadBytes: c.UploadBytes, HeaderNs: int64(c.HeadTimeout), IdleNs: int64(c.IdleTimeout),
-		LastCallNs: int64(min(lastCall, c.ShutdownTimeout/4)),
-		Tokens:     tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
+		LastCallNs:   int64(min(lastCall, c.ShutdownTimeout/4)),
+		StreamPollNs: int64(c.StreamPollTimeout), OpenStreams: c.OpenStreams(),
+		Tokens: tokens, ServerTiming: c.ServerTiming, CORSOrigin: c.CORSOrigin, LikeC: c.Compat == "c",
 	}
 }
 

@@ -63,6 +63,14 @@ func (s *Scope) AllowsName(name []byte) bool {
 	return len(name) >= len(s.prefix) && string(name[:len(s.prefix)]) == s.prefix
 }
 
+// Narrow returns the prefix of the names that begin with prefix and that the scope reaches, if there are any.
+func (s *Scope) Narrow(prefix string) (string, bool) {
+	if strings.HasPrefix(s.prefix, prefix) {
+		return s.prefix, true
+	}
+	return prefix, strings.HasPrefix(prefix, s.prefix)
+}
+
 // Restricted reports whether the scope reaches only names with a prefix, so that lists must be
 // filtered.
 func (s *Scope) Restricted() bool { return s.prefix != "" }

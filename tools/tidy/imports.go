@@ -33,13 +33,17 @@ var arrows = map[string][]string{
 		"internal/cloudevent", "internal/jsonscan", "internal/metrics", "internal/record", "internal/timing",
 	},
 	"api/plain": {
-		"api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
+		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs",
 		"internal/auth", "internal/console", "internal/metrics", "internal/record", "internal/timing",
 	},
 	"api/page":   {"broker", "broker/eval", "internal/cloudevent", "internal/jsonscan", "internal/record"},
 	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile"},
-	"api/proxy":  {"api/wire", "httpparse"},
-	"api/wire":   {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
+	"api/durable": {
+		"api/page", "api/wire", "broker", "broker/problem", "engine", "httpparse", "internal/jsonscan",
+		"internal/record",
+	},
+	"api/proxy": {"api/wire", "httpparse"},
+	"api/wire":  {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
 	// What every face asks for; knows no HTTP.
 	"broker": {
 		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll",

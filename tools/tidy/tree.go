@@ -98,10 +98,10 @@ func skipped(name string) bool {
 		return false
 	case base == ".ci" || base == ".github":
 		return false
-	case base == "testdata" || strings.HasPrefix(base, "."):
+	case base == "testdata" || base == "node_modules" || base == "site-packages" || strings.HasPrefix(base, "."):
 		return true
 	}
-	return name == "bin" || name == "data" || name == "bench/out" || name == "tools/web/node_modules"
+	return name == "bin" || name == "data" || name == "bench/out"
 }
 
 func (s *source) isGo() bool   { return path.Ext(s.path) == ".go" }

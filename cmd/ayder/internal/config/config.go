@@ -72,6 +72,7 @@ type Config struct {
 	BodyBytesMax        int64         // longest body, bytes (413)
 	UploadBytes         int64         // large bodies on their way, together (503)
 	HeadTimeout         time.Duration // from a request's first byte to the end of its head (408)
+	StreamPollTimeout   time.Duration // of a long poll of a durable stream
 	IdleTimeout         time.Duration // between two requests of a connection
 	ConnsMax            int           // connections at the same time, TLS included
 	OutputBytesMax      int           // replies queued on a connection before it is no longer read, bytes

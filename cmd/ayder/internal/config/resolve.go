@@ -17,6 +17,16 @@ import (
 // DevMode reports whether no token is configured: the token is then "dev".
 func (c *Config) DevMode() bool { return c.BearerTokens == "" && c.BearerTokensFile == "" }
 
+// OpenStreams reports whether durable streams need no token: in dev mode, if the server listens on loopback only.
+func (c *Config) OpenStreams() bool {
+	for _, addr := range []string{c.Listen, c.TLSListen} {
+		if host, _, _ := net.SplitHostPort(addr); addr != "" && !isLoopback(host) {
+			return false
+		}
+	}
+	return c.DevMode()
+}
+
 // Resolve fills in Listen, TLSListen, Loops and HA where they were left open, has segments of whole blocks, and checks
 // that the settings fit together. All faults come in one joined error. It reads no file, but looks whether those of the
 // cluster's TLS can be read.

@@ -253,6 +253,11 @@ func limits(c *Config) []setting {
 			"idle-timeout", "AYDER_IDLE_TIMEOUT_MS", "120s", duration(&c.IdleTimeout, second, 24*hour),
 			"longest silence of a connection between two requests",
 		},
+		{
+			"stream-poll-timeout", "AYDER_STREAM_POLL_TIMEOUT_MS", "20s",
+			duration(&c.StreamPollTimeout, time.Millisecond, 300*second),
+			"how long a long poll of a durable stream waits for data",
+		},
 		{"conns", "AYDER_CONNS", "65536", number(&c.ConnsMax, 1, 10_000_000), "connections at the same time"},
 		{
 			"output-bytes", "AYDER_OUTPUT_BYTES", units.FormatSize(netpoll.OutputMaxDefault),

@@ -1,0 +1,187 @@
+package durable
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/httpparse"
+)
+
+// Header lines.
+const (
+	// Safety is in every answer.
+	Safety = "X-Content-Type-Options: nosniff\r\nCross-Origin-Resource-Policy: cross-origin\r\n"
+
+	// A stream may be HTML. It must not run as a page of this origin, where the console keeps its token.
+	sandbox = "Content-Security-Policy: sandbox\r\n"
+
+	noStore   = "Cache-Control: no-store\r\n"
+	cacheable = "Cache-Control: private, max-age=60, stale-while-revalidate=300\r\n"
+	// What reaches the tail of an open stream is soon out of date. A browser must ask again, which may get a 304.
+	revalidate = "Cache-Control: private, no-cache\r\n"
+)
+
+const (
+	cursorEpoch    = 1728432000 // 2024-10-09, as the protocol says
+	cursorInterval = 20         // seconds
+	cursorJitter   = 3600 / cursorInterval
+)
+
+// NextCursor is the cursor for a live reader that sent one, or 0. It is above that, so that no cache answers the
+// reader's next request with this answer.
+func NextCursor(sent uint64) uint64 {
+	if now := uint64(max(time.Now().Unix()-cursorEpoch, 0)) / cursorInterval; now > sent {
+		return now
+	}
+	return sent + 1 + rand.Uint64N(cursorJitter)
+}
+
+// AppendOffset renders an offset so that later ones sort after it.
+func AppendOffset(dst []byte, o engine.StreamOffset) []byte {
+	return appendDigits(append(appendDigits(dst, o.Generation), '_'), o.Position)
+}
+
+func appendDigits(dst []byte, n uint64) []byte {
+	var digits [offsetDigits]byte
+	for i := len(digits) - 1; i >= 0; i-- {
+		digits[i], n = '0'+byte(n%10), n/10
+	}
+	return append(dst, digits[:]...)
+}
+
+func appendTail(dst []byte, o engine.StreamOffset, closed bool) []byte {
+	dst = append(AppendOffset(append(dst, "Stream-Next-Offset: "...), o), "\r\n"...)
+	if closed {
+		dst = append(dst, "Stream-Closed: true\r\n"...)
+	}
+	return dst
+}
+
+func appendNumber(dst []byte, name string, n uint64) []byte {
+	return append(strconv.AppendUint(append(append(dst, name...), ": "...), n, 10), "\r\n"...)
+}
+
+// Created is the status and the header of the answer to a PUT.
+func Created(got *engine.StreamResult, r *httpparse.Request, secure bool) (status int, header string) {
+	h := appendTail([]byte(Safety), got.Tail, got.Closed)
+	if !got.Changed {
+		return 200, string(h)
+	}
+	scheme := "http"
+	if secure || httpparse.EqualFold(r.Lookup("x-forwarded-proto"), "https") {
+		scheme = "https"
+	}
+	if len(r.Host) > 0 {
+		h = fmt.Appendf(h, "Location: %s://%s%s\r\n", scheme, r.Host, r.Path)
+	}
+	return 201, string(h)
+}
+
+// Appended is the same for a POST.
+func Appended(got *engine.StreamResult, w *engine.StreamWrite) (status int, header string) {
+	var buf [256]byte
+	h := appendTail(append(buf[:0], Safety...), got.Tail, got.Closed)
+	if len(w.Producer.ID) == 0 {
+		return 204, string(h)
+	}
+	h = appendNumber(appendNumber(h, "Producer-Epoch", got.Epoch), "Producer-Seq", got.Seq)
+	if got.Changed && len(w.Data) > 0 {
+		return 200, string(h)
+	}
+	return 204, string(h)
+}
+
+// Refused adds to the refusal of a POST what the client needs to go on.
+func Refused(got *broker.StreamChange, w *engine.StreamWrite) error {
+	var h []byte
+	switch err := got.Refusal; {
+	case errors.Is(err, problem.StreamClosed):
+		h = appendTail(h, got.Tail, true)
+	case errors.Is(err, problem.StaleEpoch):
+		h = appendNumber(h, "Producer-Epoch", got.Epoch)
+	case errors.Is(err, problem.SequenceGap):
+		h = appendNumber(appendNumber(h, "Producer-Expected-Seq", got.Seq), "Producer-Received-Seq", w.Producer.Seq)
+	default:
+		return err
+	}
+	e := wire.From(got.Refusal)
+	e.Header = string(h)
+	return e
+}
+
+// Described is the header of the answer to a HEAD.
+func Described(s *engine.DurableStream) string {
+	h := appendTail([]byte(Safety+noStore), s.Tail(), s.Closed)
+	if s.Sliding {
+		h = appendNumber(h, "Stream-TTL", s.TTLMs/1000)
+	} else if s.ExpiryMs != 0 {
+		at := time.UnixMilli(int64(s.ExpiryMs)).UTC()
+		h = append(at.AppendFormat(append(h, "Stream-Expires-At: "...), "2006-01-02T15:04:05.000Z"), "\r\n"...)
+	}
+	return string(h)
+}
+
+// Ended tells that a page that has been read is the last that its stream will ever have.
+func Ended(p *broker.StreamPage) bool { return p.AtTail() && p.Stream.Closed }
+
+// Read is the status and the header of the answer with a page. known is the request's If-None-Match.
+func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header string) {
+	h := appendTail(append(make([]byte, 0, 512), Safety+sandbox...), p.End(), Ended(p))
+	if p.AtTail() {
+		h = append(h, "Stream-Up-To-Date: true\r\n"...)
+	}
+	if q.Live == LongPoll && !Ended(p) {
+		h = appendNumber(h, "Stream-Cursor", NextCursor(q.Cursor))
+	}
+	switch {
+	case q.Live == LongPoll && p.First == p.Next:
+		return 204, string(append(h, noStore...))
+	case q.Now:
+		return 200, string(append(h, noStore...))
+	case q.Offset == engine.StreamOffset{}, p.AtTail() && !Ended(p): // the start may be another stream's next time
+		h = append(h, revalidate...)
+	default:
+		h = append(h, cacheable...)
+	}
+	state := ""
+	if Ended(p) {
+		state = ":c"
+	} else if !p.AtTail() {
+		state = ":more"
+	}
+	tag := fmt.Sprintf(`"%d:%d:%d%s"`, p.Stream.ID, p.First, p.Next, state)
+	if h = append(append(append(h, "ETag: "...), tag...), "\r\n"...); wire.NotModified(known, tag) {
+		return 304, string(h)
+	}
+	return 200, string(h)
+}
+
+// EventsHeader is the header of an answer with events.
+func EventsHeader(contentType string) string {
+	const always = Safety + "Cache-Control: no-cache\r\n"
+	if isText(contentType) {
+		return always
+	}
+	return always + "Stream-SSE-Data-Encoding: base64\r\n"
+}
+
+// AppendControlEvent tells a reader of events where it stands after a page.
+func AppendControlEvent(dst []byte, p *broker.StreamPage, cursor uint64) []byte {
+	dst = AppendOffset(append(dst, "event: control\ndata:{\"streamNextOffset\":\""...), p.End())
+	if Ended(p) {
+		dst = append(dst, `","streamClosed":true`...)
+	} else {
+		dst = append(strconv.AppendUint(append(dst, `","streamCursor":"`...), cursor, 10), '"')
+	}
+	if p.AtTail() {
+		dst = append(dst, `,"upToDate":true`...)
+	}
+	return append(dst, "}\n\n"...)
+}

@@ -1,0 +1,119 @@
+package durable
+
+import (
+	"bytes"
+	"strings"
+	"unicode/utf8"
+
+	"ayder/api/page"
+	"ayder/api/wire"
+	"ayder/engine"
+	"ayder/internal/jsonscan"
+	"ayder/internal/record"
+)
+
+// IsJSON tells whether streams of this content type hold messages rather than bytes.
+func IsJSON(contentType string) bool { return engine.SameMediaType(contentType, engine.JSONType) }
+
+// isText tells whether events can carry such a stream as it is.
+func isText(contentType string) bool {
+	return IsJSON(contentType) || len(contentType) > 5 && strings.EqualFold(contentType[:5], "text/")
+}
+
+// CheckJSON refuses a body that would spoil the array that readers get.
+func CheckJSON(body []byte) error {
+	var s jsonscan.Scanner
+	if !s.Valid(body) || !utf8.Valid(body) {
+		return wire.ErrStreamBody.With("the stream is application/json, and the body is not one JSON value in UTF-8")
+	}
+	return nil
+}
+
+// Messages is what is stored of valid JSON: its messages with commas between them. Of an array they are the elements.
+func Messages(body []byte) []byte {
+	if body = bytes.TrimSpace(body); body[0] == '[' {
+		return bytes.TrimSpace(body[1 : len(body)-1])
+	}
+	return body
+}
+
+// Cut returns the first n bytes of an append, or messages if it is JSON, and whether it has so many. 0 means all.
+func Cut(data []byte, json bool, n uint64) (prefix []byte, ok bool) {
+	switch {
+	case n == 0:
+		return data, true
+	case !json:
+		return data[:min(n, uint64(len(data)))], n <= uint64(len(data))
+	}
+	var s jsonscan.Scanner
+	for at := 0; at < len(data); at = jsonscan.SkipSpace(data, at) + 1 { // past the comma
+		if at = s.Skip(data, jsonscan.SkipSpace(data, at)); at < 0 {
+			break
+		}
+		if n--; n == 0 {
+			return data[:at], true
+		}
+	}
+	return data, false
+}
+
+// Body gathers appends into what a reader gets.
+type Body struct {
+	Appends int
+	out     []byte
+	limit   int
+	json    bool
+}
+
+// NewBody begins one in buf, which ends with the append that takes it to limit bytes.
+func NewBody(buf []byte, contentType string, limit int) *Body {
+	b := &Body{out: buf[:0], limit: limit, json: IsJSON(contentType)}
+	if b.json {
+		b.out = append(b.out, '[')
+	}
+	return b
+}
+
+// Add is for broker.StreamPage.Read.
+func (b *Body) Add(m *record.Record, cut uint64) (more bool) {
+	if b.json && b.Appends > 0 {
+		b.out = append(b.out, ',')
+	}
+	data, _ := Cut(m.Value, b.json, cut)
+	b.out = append(b.out, data...)
+	b.Appends++
+	return len(b.out) < b.limit
+}
+
+// Detach moves the body out of the buffer that it began in.
+func (b *Body) Detach() { b.out = bytes.Clone(b.out) }
+
+// Finish returns the whole.
+func (b *Body) Finish() []byte {
+	if b.json {
+		return append(b.out, ']')
+	}
+	return b.out
+}
+
+// AppendDataEvent renders a finished body as a server-sent event.
+func AppendDataEvent(dst, body []byte, contentType string) []byte {
+	dst = append(dst, "event: data\n"...)
+	if !isText(contentType) {
+		return append(page.AppendBase64(append(dst, "data:"...), body), "\n\n"...)
+	}
+	for { // a line break of any kind must begin a new data line, or the text could forge events
+		end := bytes.IndexAny(body, "\r\n")
+		if dst = append(dst, "data:"...); len(body) > 0 && body[0] == ' ' {
+			dst = append(dst, ' ') // readers drop the first
+		}
+		if end < 0 {
+			return append(append(dst, body...), "\n\n"...)
+		}
+		dst = append(append(dst, body[:end]...), '\n')
+		if body = body[end:]; bytes.HasPrefix(body, []byte("\r\n")) {
+			body = body[1:]
+		}
+		body = body[1:]
+	}
+}

@@ -1,0 +1,149 @@
+package api
+
+import (
+	"time"
+
+	"ayder/api/durable"
+	"ayder/api/wire"
+	"ayder/broker"
+)
+
+// eventsLast is how long one answer with events goes on. The client then connects again, as the protocol wants, and so
+// its ticket is checked again.
+const eventsLast = time.Minute
+
+// streamFollower sends a durable stream to one client as server-sent events. The connection's loop asks for one piece
+// at a time, whenever the client has room. The loop that owns the streams waits for data and renders the piece.
+type streamFollower struct {
+	home, owner *loop
+	cursor      uint64
+
+	// Of the connection's loop.
+	stream  *stream
+	timer   broker.Timer
+	next    uint64 // the position that the client has
+	asked   bool
+	greeted bool // it has had a control event
+
+	// Of the owner.
+	wait         durableWait
+	subscription broker.Subscription
+	waiting      bool // for data, to make the piece that was asked for
+}
+
+// streamPiece is a data event, if there was data, and a control event.
+type streamPiece struct {
+	events         []byte // nil: there are none, and will be none
+	next           uint64 // the position after it
+	appends, bytes int
+	last           bool
+}
+
+// followStream begins the events for x, which stands where x.waited says. It runs on the owner.
+func (l *loop) followStream(x *exchange, contentType string) reply {
+	f := &streamFollower{
+		home: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
+	}
+	f.next = f.wait.at.Position
+	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
+	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
+	k := l.keep(x)
+	l.at(f.home, func() { f.home.streamWith(k.exchange, r, f) })
+	return reply{later: true}
+}
+
+// more implements streamSource.
+func (f *streamFollower) more(l *loop, s *stream) {
+	if f.stream == nil {
+		f.stream = s
+		l.broker.SetTimer(&f.timer, l.net.Now()+int64(eventsLast), func(int64) { s.end() })
+		l.at(f.owner, func() { f.wait.streams.Subscribe(&f.subscription, f.wait.path, f.notify) })
+	}
+	if f.asked || s.full() {
+		return
+	}
+	f.asked = true
+	from, greeted := f.next, f.greeted
+	l.at(f.owner, func() {
+		f.wait.at.Position = from
+		if f.waiting = greeted && !f.wait.ready(); !f.waiting {
+			f.read()
+		}
+	})
+}
+
+// gone implements streamSource.
+func (f *streamFollower) gone(l *loop) {
+	l.broker.StopTimer(&f.timer)
+	l.at(f.owner, func() { f.owner.broker.Unsubscribe(&f.subscription) })
+}
+
+func (f *streamFollower) notify() {
+	if f.waiting && f.wait.ready() {
+		f.waiting = false
+		f.read()
+	}
+}
+
+// read makes the next piece. If the stream is gone the events end, and the client's next request learns why.
+func (f *streamFollower) read() {
+	l, w := f.owner, &f.wait
+	s := w.streams.Peek(w.path)
+	if s == nil || s.Deleted || s.ID != w.id {
+		f.send(streamPiece{})
+		return
+	}
+	p, _ := w.streams.Page(s, w.at) // the offset is this stream's own
+	body := durable.NewBody(l.body, s.ContentType(), streamPieceBytes)
+	if p.Read(l.broker.Reader(), false, body.Add) == nil {
+		f.send(f.render(p, body))
+		return
+	}
+	body.Detach()
+	var piece streamPiece
+	read := func(r broker.Reader) error {
+		err := p.Read(r, true, body.Add)
+		if err == nil {
+			piece = f.render(p, body)
+		}
+		return err
+	}
+	if l.offload(streamPieceBytes, read, func(error) { f.send(piece) }) != nil {
+		l.at(f.home, f.retry)
+	}
+}
+
+func (f *streamFollower) render(p *broker.StreamPage, body *durable.Body) streamPiece {
+	const controlBytes = 192
+	data := body.Finish()
+	piece := streamPiece{make([]byte, 0, len(data)+controlBytes), p.Next, body.Appends, len(data), durable.Ended(p)}
+	if body.Appends > 0 {
+		piece.events = durable.AppendDataEvent(piece.events, data, p.Stream.ContentType())
+	}
+	piece.events = durable.AppendControlEvent(piece.events, p, f.cursor)
+	return piece
+}
+
+// send takes a piece from the owner to the client.
+func (f *streamFollower) send(piece streamPiece) {
+	f.owner.at(f.home, func() {
+		l, s := f.home, f.stream
+		if !l.mayKeep(len(piece.events)) {
+			f.retry()
+			return
+		}
+		l.consumed(piece.appends, piece.bytes)
+		if s.write(piece.events); piece.events == nil || piece.last {
+			s.end()
+		}
+		f.asked, f.greeted, f.next = false, true, piece.next
+		f.more(l, s)
+	})
+}
+
+// retry asks again in a while: there was no room to make or keep a piece.
+func (f *streamFollower) retry() {
+	if f.asked = false; !f.stream.over {
+		f.stream.retryLater()
+	}
+}

@@ -1,0 +1,113 @@
+package api
+
+import (
+	"bytes"
+
+	"ayder/api/durable"
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/httpparse"
+)
+
+// durableWait is where a reader of a durable stream stands.
+type durableWait struct {
+	streams *broker.Streams
+	path    []byte
+	id      uint64 // of the stream
+	at      engine.StreamOffset
+}
+
+// ready tells whether there is something to say to the reader. It must run on the loop that owns the streams.
+func (w *durableWait) ready() bool {
+	s := w.streams.Peek(w.path)
+	return s == nil || s.ID != w.id || s.Deleted || s.Closed || s.Length > w.at.Position
+}
+
+// parseDurableQuery takes the place of parseQuery for the calls of the protocol.
+func (l *loop) parseDurableQuery(x *exchange) (err error) {
+	if x.req.Method == httpparse.GET {
+		if x.args.read, err = durable.ParseQuery(x.req.Query); x.args.read.Live == durable.LongPoll {
+			x.args.waitMs = l.server.options.StreamPollNs / 1e6
+		}
+	}
+	return err
+}
+
+// readStream serves GET and HEAD.
+func readStream(l *loop, x *exchange) (reply, error) {
+	streams, err := l.broker.Streams(&x.Request)
+	if err != nil {
+		return reply{}, err
+	}
+	s, err := streams.Open(x.args.stream, x.flags&isHead == 0)
+	if err != nil {
+		return reply{}, err
+	}
+	q, waited := &x.args.read, x.waited.durable
+	from := q.Offset
+	switch {
+	case x.flags&isHead != 0:
+		return reply{status: 200, contentType: s.ContentType(), header: durable.Described(s)}, nil
+	case waited != nil && waited.id != s.ID:
+		return reply{}, problem.UnknownStream.With("the stream was deleted")
+	case waited != nil:
+		from = waited.at
+	case q.Now:
+		from = s.Tail()
+	}
+	p, err := streams.Page(s, from)
+	if err != nil {
+		return reply{}, err
+	}
+	if q.Live == durable.Events || p.AtTail() && !s.Closed && l.mayWait(x) {
+		x.waited.durable = &durableWait{streams, bytes.Clone(x.args.stream), s.ID, p.End()}
+		if q.Live == durable.Events {
+			return l.followStream(x, s.ContentType()), nil
+		}
+		return l.beginLongPoll(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
+	}
+	return l.answerStreamPage(x, streams, p)
+}
+
+// answerStreamPage reads a page on the loop if it is in memory, which is where readers that keep up read.
+func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
+	limit := l.pageBytes(wire.PageBytes)
+	body := durable.NewBody(l.body, p.Stream.ContentType(), limit)
+	if p.Read(l.broker.Reader(), false, body.Add) == nil {
+		l.body = body.Finish()
+		return l.streamPageReply(p, &x.args.read, x.req.IfNoneMatch, l.body, body.Appends, limit)
+	}
+	body.Detach()
+	k, q, known, path := l.keep(x), x.args.read, bytes.Clone(x.req.IfNoneMatch), bytes.Clone(x.args.stream)
+	read := func(r broker.Reader) error { return p.Read(r, true, body.Add) }
+	return reply{later: true}, l.offload(limit, read, func(err error) {
+		var r reply
+		if err == nil {
+			r, err = l.streamPageReply(p, &q, known, body.Finish(), body.Appends, limit)
+		}
+		switch {
+		case err == nil:
+			l.finish(k.conn, &k.meta, 0, &r)
+		case streams.Outdated(path, p):
+			l.rerun(k)
+		default:
+			l.finishError(k.conn, &k.meta, err)
+		}
+	})
+}
+
+func (l *loop) streamPageReply(
+	p *broker.StreamPage, q *durable.Query, known, body []byte, appends, limit int,
+) (reply, error) {
+	if len(body) > 2*limit && !l.mayKeep(len(body)) {
+		return reply{}, errUnread
+	}
+	r := reply{contentType: p.Stream.ContentType(), exact: true}
+	if r.status, r.header = durable.Read(p, q, known); r.status == 200 {
+		r.body = body
+		l.consumed(appends, len(body))
+	}
+	return r, nil
+}

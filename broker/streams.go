@@ -1,0 +1,190 @@
+package broker
+
+import (
+	"bytes"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+const (
+	streamsExpireTurn  = 200 // streams that expire in one turn
+	streamsExpireBusy  = 5 * time.Millisecond
+	streamsExpireEvery = time.Second // a request does not wait for this: it ends an expired stream itself
+)
+
+// CheckStream tells whether path may name a durable stream, and whether the token reaches it.
+func (r *Request) CheckStream(path []byte) error {
+	if len(path) > engine.StreamPathBytesMax || !utf8.Valid(path) || bytes.ContainsFunc(path, unicode.IsControl) {
+		return problem.BadStream
+	}
+	for segment := range bytes.SplitSeq(path, []byte("/")) {
+		if s := string(segment); s == "" || s == "." || s == ".." {
+			return problem.BadStream
+		}
+	}
+	if r.Scope != nil && !r.Scope.AllowsName(path) {
+		return problem.Forbidden.With("the token does not reach stream %q", path)
+	}
+	return nil
+}
+
+// Streams are the operations on durable streams. One loop owns them all; see Loop.Streams.
+type Streams struct {
+	loop   *Loop
+	expiry Timer
+}
+
+// Streams routes r to the loop that owns the durable streams.
+func (l *Loop) Streams(r *Request) (*Streams, error) { return &l.streams, l.Route(r, engine.StreamLog) }
+
+// StreamChange is the outcome of a write to a durable stream. All of it, a refusal too, may count on changes in flight.
+type StreamChange struct {
+	engine.StreamResult
+	Batch   *record.Batch // Park on it before answering; nil: answer now
+	Refusal error
+}
+
+// Create makes sure that a stream exists as spec says.
+func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWrite) (StreamChange, error) {
+	l := s.loop
+	if !l.shard.StreamsUsed() {
+		if err := l.broker.options.require(raftlog.FeatureStreams); err != nil {
+			return StreamChange{}, err
+		}
+	}
+	c, err := s.room(aof.NoData, w)
+	if err != nil {
+		return StreamChange{}, err
+	}
+	s.expireIfDue(c, spec.Source, w.NowMs)
+	got, err := l.shard.CreateStream(c.batch, spec, w)
+	switch err {
+	case engine.ErrStreamDeleted:
+		err = problem.StreamConflict.With("the source of the fork was deleted")
+	case engine.ErrOffsetBelow:
+		err = problem.BadStreamOffset.With("the offset is of an earlier stream at the source's path")
+	}
+	if spec.Sliding || spec.ExpiryMs != 0 {
+		s.watchExpiry()
+	}
+	return s.changed(r, c, w, got, err)
+}
+
+// Append appends to a stream, closes it, or both.
+func (s *Streams) Append(r *Request, w *engine.StreamWrite) (StreamChange, error) {
+	c, err := s.room(aof.NoData, w)
+	if err != nil {
+		return StreamChange{}, err
+	}
+	got, err := s.loop.shard.AppendStream(c.batch, w)
+	return s.changed(r, c, w, got, err)
+}
+
+// Delete ends a stream.
+func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
+	w := &engine.StreamWrite{Path: path}
+	c, err := s.room(aof.NoKeyDeletes, w)
+	if err != nil {
+		return StreamChange{}, err
+	}
+	err = s.loop.shard.DeleteStream(c.batch, path, w.NowMs)
+	return s.changed(r, c, w, engine.StreamResult{Changed: err == nil}, err)
+}
+
+// room gives w its time and a batch, and ends its stream there if that has expired.
+func (s *Streams) room(refused aof.Shortage, w *engine.StreamWrite) (*commit, error) {
+	c, err := s.loop.room(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
+	if err == nil {
+		w.NowMs = s.loop.broker.clock.now()
+		s.expireIfDue(c, w.Path, w.NowMs)
+	}
+	return c, err
+}
+
+func (s *Streams) changed(
+	r *Request, c *commit, w *engine.StreamWrite, got engine.StreamResult, refusal error,
+) (StreamChange, error) {
+	l := s.loop
+	switch {
+	case got.Changed && len(w.Data) > 0:
+		c.messages++
+		l.counters.MessagesAppended.Add(1)
+		l.counters.BytesAppended.Add(uint64(len(w.Data)))
+	case !got.Changed && refusal == nil: // a repeat is a use, too
+		l.shard.RenewStream(c.batch, w.Path, w.NowMs)
+	}
+	change := StreamChange{got, l.LastBatch(), streamProblem(refusal)}
+	if change.Batch == nil {
+		return change, l.confirm(r)
+	}
+	return change, nil
+}
+
+func streamProblem(err error) error {
+	switch err {
+	case engine.ErrNoStream:
+		return problem.UnknownStream
+	case engine.ErrStreamDeleted:
+		return problem.StreamGone
+	case engine.ErrOffsetBelow:
+		return problem.StreamGone.With("the offset is of an earlier stream at this path, which was deleted")
+	case engine.ErrOffsetAbove:
+		return problem.BadStreamOffset
+	case engine.ErrStreamExists, engine.ErrStreamType, engine.ErrStreamSeq:
+		return problem.StreamConflict.With("%v", err)
+	case engine.ErrStreamClosed:
+		return problem.StreamClosed
+	case engine.ErrStaleEpoch:
+		return problem.StaleEpoch
+	case engine.ErrEpochStart:
+		return problem.BadEpoch
+	case engine.ErrSequenceGap:
+		return problem.SequenceGap
+	case engine.ErrStreamLimit:
+		return problem.LimitReached.With("%v", err)
+	}
+	return err
+}
+
+// expireIfDue logs the end of a stream that has expired by the clock. A reader that waits keeps a sliding one alive.
+func (s *Streams) expireIfDue(c *commit, path []byte, nowMs uint64) {
+	l := s.loop
+	switch stream := l.shard.PendingStream(path); {
+	case stream == nil || !stream.Due(nowMs):
+	case stream.TTLMs > 0 && l.notifier.feeds[l.engine.StreamFeed(path)] != nil:
+		l.shard.RenewStream(c.batch, path, nowMs)
+	default:
+		_ = l.shard.DeleteStream(c.batch, path, nowMs) // it is there, and a deleted one is never due
+	}
+}
+
+// watchExpiry has the loop look for expired streams for as long as any stream can expire.
+func (s *Streams) watchExpiry() {
+	if l := s.loop; s.expiry.slot == 0 && l.shard.OwnsStreams() {
+		l.SetTimer(&s.expiry, l.net.Now()+int64(streamsExpireEvery), s.expire)
+	}
+}
+
+func (s *Streams) expire(at int64) {
+	l := s.loop
+	due, now := l.shard.StreamsDueMs(), l.broker.clock.now()
+	if l.term.over || due == 0 && l.LastBatch() == nil {
+		return // the next term, or the next stream with an expiry, starts this again
+	}
+	if s.watchExpiry(); due == 0 || due > now || !l.mayMaintain() {
+		return
+	}
+	if c, err := l.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64)); err == nil {
+		for _, path := range l.shard.DueStreams(now, streamsExpireTurn) {
+			s.expireIfDue(c, []byte(path), now)
+		}
+		l.SetTimer(&s.expiry, at+int64(streamsExpireBusy), s.expire)
+	}
+}

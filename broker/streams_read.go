@@ -1,0 +1,197 @@
+package broker
+
+import (
+	"time"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+const (
+	streamPageAppends = 1000
+	streamFindTries   = 10 // for an append that may be on its way to another segment
+)
+
+// Peek finds a committed stream as it is, deleted or expired too; nil if there is none. The result is valid until the
+// loop's next operation.
+func (s *Streams) Peek(path []byte) *engine.DurableStream { return s.loop.shard.Stream(path) }
+
+// Open finds a committed stream for reading, valid until the loop's next operation. If it has expired by the clock,
+// that is logged first, so that no reader sees it again, whoever leads then. A use puts off a sliding expiry.
+func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
+	l, stream := s.loop, s.Peek(path)
+	switch {
+	case stream == nil:
+		return nil, problem.UnknownStream
+	case stream.Deleted:
+		return nil, problem.StreamGone
+	case stream.ExpiryMs == 0:
+		return stream, nil
+	}
+	now := l.broker.clock.now()
+	due := stream.Due(now)
+	if !due && (!use || !stream.NeedsRenewal(now)) {
+		return stream, nil
+	}
+	c, err := s.room(aof.NoKeyDeletes, &engine.StreamWrite{Path: path})
+	switch {
+	case err == ErrStall || err == ErrNotLeader:
+		return nil, err
+	case due && err == nil:
+		return nil, &Wait{batch: l.LastBatch()}
+	case due: // nothing can be written: the clock must do
+		return nil, problem.UnknownStream
+	case err == nil:
+		l.shard.RenewStream(c.batch, path, now)
+	}
+	return stream, nil
+}
+
+// StreamPage is some appends of a durable stream. Any one goroutine may read it.
+type StreamPage struct {
+	Stream engine.DurableStream // as it was when the page began
+	First  uint64               // position
+	Next   uint64               // behind what was read
+	parts  []engine.StreamPart  // still to be read
+}
+
+// Page begins a page at an offset of a stream that Open has just returned.
+func (s *Streams) Page(stream *engine.DurableStream, from engine.StreamOffset) (*StreamPage, error) {
+	first, err := stream.Position(from)
+	if err != nil {
+		return nil, streamProblem(err)
+	}
+	return &StreamPage{*stream, first, first, s.loop.shard.StreamParts(stream, first, streamPageAppends)}, nil
+}
+
+// End is where the next page begins.
+func (p *StreamPage) End() engine.StreamOffset {
+	return engine.StreamOffset{Generation: p.Stream.Generation, Position: p.Next}
+}
+
+// AtTail tells that all appends have been read.
+func (p *StreamPage) AtTail() bool { return p.Next == p.Stream.Length }
+
+// Read shows appends, from Next on, until visit returns false after taking one. Of an append with a cut, only so many
+// bytes or messages belong to the stream. Without block the error may be ErrCold, and a later call goes on.
+func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut uint64) bool) error {
+	var m record.Record
+	more := true
+	section := func(sec record.Section) bool { // takes all the parts that it has
+		it, at := sec.Records(), sec.Base
+		for more && len(p.parts) > 0 && p.parts[0].Offset >= at && p.parts[0].Offset < sec.Base+uint64(sec.Count) {
+			part := p.parts[0]
+			if it.Skip(int(part.Offset - at)); !it.Read(&m) {
+				break
+			}
+			more, at = visit(&m, part.Cut), part.Offset+1
+			p.parts, p.Next = p.parts[1:], p.Next+1
+		}
+		return false
+	}
+	for tries := 0; more && len(p.parts) > 0; {
+		offset, before := p.parts[0].Offset, p.Next
+		if offset == engine.LostAppend {
+			p.parts, p.Next = p.parts[1:], p.Next+1
+			continue
+		}
+		switch _, err := r.Read(engine.StreamLog, offset, offset+1, block, section); {
+		case err != nil && !block:
+			return ErrCold // or damaged, which a blocking read says
+		case err != nil:
+			return problem.Damaged.With("%v", err)
+		case p.Next > before:
+		case !block:
+			return ErrCold
+		case tries == streamFindTries:
+			return problem.Damaged.With("append %d of the stream is not in the log", p.Next)
+		default:
+			tries++
+			time.Sleep(time.Duration(tries) * time.Millisecond)
+		}
+	}
+	return nil
+}
+
+// Outdated tells that the stream of a page is gone, so that its appends may be too.
+func (s *Streams) Outdated(path []byte, p *StreamPage) bool {
+	now := s.Peek(path)
+	return now == nil || now.Deleted || now.ID != p.Stream.ID
+}
+
+// Subscribe is Loop.Subscribe for one durable stream.
+func (s *Streams) Subscribe(sub *Subscription, path []byte, notify func()) {
+	s.loop.Subscribe(sub, s.loop.engine.StreamFeed(path), notify)
+}
+
+// streamsChanged notifies the readers of the streams that a section of engine.StreamLog changes.
+func (n *notifier) streamsChanged(sec *record.Section) {
+	var m record.Record
+	for it := sec.Records(); it.Read(&m); {
+		n.changed(n.loop.engine.StreamFeed(m.Key))
+	}
+}
+
+// ListedStream is a durable stream with its path.
+type ListedStream struct {
+	Path string
+	engine.DurableStream
+}
+
+// ListStreams returns up to limit streams that the token reaches, begin with prefix and come after a path, in order.
+// If there may be more, next is the path to go on after.
+func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStream, next string, err error) {
+	if c.Scope != nil {
+		var reaches bool
+		if prefix, reaches = c.Scope.Narrow(prefix); !reaches {
+			return nil, "", nil
+		}
+	}
+	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
+		now, seen, last := l.broker.clock.now(), 0, ""
+		l.shard.EachStream([]byte(max(prefix, after+"\x00")), func(path []byte, s *engine.DurableStream) bool {
+			if len(path) < len(prefix) || string(path[:len(prefix)]) != prefix {
+				return false
+			}
+			if seen++; len(found) == limit || seen > 10*limit { // deleted ones must not make the turn long
+				next = last
+				return false
+			}
+			if last = string(path); !s.Deleted && !s.Due(now) {
+				found = append(found, ListedStream{last, *s})
+			}
+			return true
+		})
+		return command{}, nil
+	})
+	return found, next, err
+}
+
+// ReadStream reads a page of a stream from a position on, as StreamPage.Read does.
+func (c *Call) ReadStream(
+	path string, position uint64, visit func(p *StreamPage, m *record.Record, cut uint64) bool,
+) (p *StreamPage, err error) {
+	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
+		stream, err := l.streams.Open([]byte(path), false)
+		if err == nil {
+			p, err = l.streams.Page(stream, engine.StreamOffset{Generation: stream.Generation, Position: position})
+		}
+		return command{}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = c.Offload(func(r Reader) error {
+		return p.Read(r, true, func(m *record.Record, cut uint64) bool { return visit(p, m, cut) })
+	})
+	if err != nil {
+		_ = c.on(c.broker.owner(engine.StreamLog), func(l *Loop) { // if that fails, err stands
+			if l.streams.Outdated([]byte(path), p) {
+				err = problem.UnknownStream.With("the stream was deleted")
+			}
+		})
+	}
+	return p, err
+}
