@@ -11,7 +11,7 @@ import (
 )
 
 // notSource are directories in which there is nothing that a build needs, most of it made by those who use the tree.
-var notSource = []string{"bin", "data", "dist", "node_modules", "out", "run", "testdata"}
+var notSource = []string{"bin", "data", "dist", "node_modules", "site-packages", "out", "run", "testdata"}
 
 // CopySource copies what a build of the module needs to a directory: the named files and directories of the module's
 // root, all of them if none is named. A temporary file of somebody else that goes meanwhile is left out.

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"time"
+
+	"ayder/internal/testkit/proc"
+)
+
+const (
+	appendsPerStream = 10
+	singleCalls      = 100
+)
+
+// many fills streams in ten rounds, so that the appends of each lie far apart in the log.
+func (s *settings) many() error {
+	fmt.Fprint(s.out, "| streams of ten appends | MiB when filled | start after kill -9 | after a stop | MiB then "+
+		"| one create | one append | one read |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n")
+	for _, streams := range []int{s.streams / 10, s.streams} {
+		if err := s.with("ayder", func(server *proc.Server) error { return s.fill(server, streams) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *settings) fill(server *proc.Server, streams int) error {
+	err := writeAll(server.Addr, "PUT", streams, 1, nil)
+	for i := 0; i < appendsPerStream && err == nil; i++ {
+		err = writeAll(server.Addr, "POST", streams, 16, message)
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(s.out, "| %d | %.0f ", streams, mib(server))
+	for _, end := range []func(*proc.Server) error{(*proc.Server).Kill, (*proc.Server).Stop} {
+		if err := end(server); err != nil {
+			return err
+		}
+		began := time.Now()
+		again, err := proc.Start(server.Options)
+		if err != nil {
+			return err
+		}
+		*server = *again
+		fmt.Fprintf(s.out, "| %.2f s ", time.Since(began).Seconds())
+	}
+	fmt.Fprintf(s.out, "| %.0f ", mib(server))
+	return s.singles(server, streams)
+}
+
+// singles prints the median times of single calls. Each read is the first of its stream since the start.
+func (s *settings) singles(server *proc.Server, streams int) error {
+	c, err := dial(server.Addr)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, call := range []struct {
+		method string
+		first  int
+		body   []byte
+	}{{"PUT", streams, nil}, {"POST", 0, message}, {"GET", streams / 2, nil}} {
+		var times []float64
+		for i := range min(singleCalls, streams/2) {
+			began := time.Now()
+			r, err := c.Do(call.method, pathOf(call.first+i*(streams/2/singleCalls+1)%(streams/2)), call.body)
+			if times = append(times, ms(time.Since(began))); succeeded(r, err) != nil {
+				return succeeded(r, err)
+			}
+			if call.method == "GET" && !bytes.Equal(r.Body, bytes.Repeat(message, appendsPerStream)) {
+				return errors.New("a stream does not have its appends")
+			}
+		}
+		fmt.Fprintf(s.out, "| %.2f ms ", quantile(times, 0.5))
+	}
+	fmt.Fprintln(s.out, "|")
+	return nil
+}

@@ -1,0 +1,27 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"ayder/internal/testkit/proc"
+)
+
+func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
+
+func TestEveryPartIsMeasured(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts many servers")
+	}
+	parts, rows := []string{"readers", "many"}, 3+4
+	if _, err := exec.LookPath("wrk"); err == nil {
+		parts, rows = append(parts, "appends"), rows+5
+	}
+	var out strings.Builder
+	s := settings{ayder: proc.Binary(t), rounds: 1, readers: 20, streams: 100, out: &out}
+	if err := s.run(parts); err != nil || strings.Count(out.String(), "|\n") != rows {
+		t.Fatal(err, out.String())
+	}
+}

@@ -1,0 +1,170 @@
+package streams
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"ayder/internal/testkit/proc"
+)
+
+var killFor = flag.Duration("kill-for", 8*time.Second, "how long clients write while servers are killed")
+
+func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
+
+func need(t *testing.T, installed string) {
+	t.Helper()
+	proc.NotEmulated(t, "the clients assume some speed")
+	if _, err := os.Stat(installed); err != nil {
+		t.Skipf("run tools/streams/install.sh first: %v", err)
+	}
+}
+
+// site is one server or a cluster.
+type site struct {
+	*testing.T
+	cluster proc.Cluster
+	servers []*proc.Server
+}
+
+func start(t *testing.T, nodes int, o proc.Options) *site {
+	s := &site{T: t}
+	var err error
+	if s.cluster, err = proc.LocalCluster(nodes); err != nil {
+		t.Fatal(err)
+	}
+	o.Bin = proc.Binary(t)
+	o.Args = append(o.Args, "--cors-origin", "*", "--stream-poll-timeout", "500ms", "--segment-bytes", "32MiB")
+	s.servers = make([]*proc.Server, nodes)
+	for i := range nodes {
+		o.Dir, o.Port = t.TempDir(), s.cluster[i].HTTPPort
+		if nodes == 1 {
+			s.launch(i, o)
+		} else {
+			s.launch(i, s.cluster.Options(i, o))
+		}
+	}
+	for _, server := range s.servers {
+		if err := server.WaitReady(proc.HangGuard); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func (s *site) launch(i int, o proc.Options) {
+	server, err := proc.Launch(o)
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.servers[i] = server
+	s.Cleanup(func() {
+		if err := server.End(s); err != nil {
+			s.Error(err)
+		}
+	})
+}
+
+func (s *site) leader() int {
+	for end := time.Now().Add(proc.HangGuard); len(s.servers) > 1; time.Sleep(50 * time.Millisecond) {
+		if i, _ := s.cluster.Leader(proc.Dial, time.Second); i >= 0 {
+			return i
+		}
+		if time.Now().After(end) {
+			s.Fatal("there is no leader")
+		}
+	}
+	return 0
+}
+
+func (s *site) url(i int) string { return "http://" + s.cluster[i].Addr() }
+
+// The suite has 338 cases. Six are about subscriptions, which the server does not offer.
+func TestConformance(t *testing.T) {
+	need(t, "node_modules/.bin/vitest")
+	if testing.Short() {
+		t.Skip("its cases have time limits")
+	}
+	backends := proc.Backends(t)
+	for _, backend := range backends[:proc.BriefOrLong(1, len(backends))] {
+		for _, where := range []string{"alone", "leader", "follower"}[:proc.BriefOrLong(1, 3)] {
+			t.Run(backend+"/"+where, func(t *testing.T) {
+				t.Parallel()
+				s := start(t, map[string]int{"alone": 1, "leader": 3, "follower": 3}[where], proc.Options{Backend: backend})
+				node := s.leader()
+				if where == "follower" {
+					node = (node + 1) % 3
+				}
+				conform(t, s.url(node))
+			})
+		}
+	}
+}
+
+// conform repeats a case that fails: some sleep until shortly before a stream expires, which a slow machine misses.
+func conform(t *testing.T, url string) {
+	file := filepath.Join(t.TempDir(), "report.json")
+	cmd := exec.CommandContext(t.Context(), "node_modules/.bin/vitest", "run", "--retry=5", "--testTimeout=120000",
+		"--reporter=dot", "--reporter=json", "--outputFile.json="+file, "conformance.test.mjs")
+	cmd.Env = append(os.Environ(), "STREAMS_SERVER="+url, "NO_COLOR=1")
+	out, err := cmd.CombinedOutput()
+	text, unread := os.ReadFile(file)
+	var report struct{ NumPassedTests int }
+	if err = errors.Join(err, unread, json.Unmarshal(text, &report)); err != nil || report.NumPassedTests != 332 {
+		t.Fatalf("%d passed: %v\n%s", report.NumPassedTests, err, out)
+	}
+	t.Log(report.NumPassedTests, "passed")
+}
+
+func TestOfficialClientsOutliveKills(t *testing.T) {
+	need(t, "node_modules/@durable-streams/client")
+	need(t, "site-packages/durable_streams")
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			s := start(t, nodes, proc.Options{})
+			ctx, cancel := context.WithTimeout(t.Context(), *killFor+2*proc.HangGuard)
+			defer cancel()
+			done := make(chan error, 2)
+			go func() { done <- s.runClient(ctx, "node", "crash.mjs") }()
+			go func() { done <- s.runClient(ctx, "python3", "crash.py") }()
+			kills := 0
+			for end := time.Now().Add(*killFor); time.Now().Before(end); kills++ {
+				time.Sleep(2500 * time.Millisecond)
+				i := s.leader()
+				if err := s.servers[i].Kill(); err != nil {
+					t.Error(err)
+				}
+				s.launch(i, s.servers[i].Options)
+			}
+			if err := errors.Join(<-done, <-done); err != nil {
+				t.Fatal(err)
+			}
+			t.Log(kills, "kills")
+		})
+	}
+}
+
+func (s *site) runClient(ctx context.Context, program, script string) error {
+	streams := 100
+	if testing.Short() {
+		streams = 10
+	}
+	cmd := exec.CommandContext(ctx, program, script, fmt.Sprint(streams), fmt.Sprint(killFor.Seconds()))
+	for i := range s.cluster {
+		cmd.Args = append(cmd.Args, s.url(i))
+	}
+	cmd.Env = append(os.Environ(), "PYTHONPATH=site-packages", "NO_PROXY=*")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %w\n%s", script, err, out)
+	}
+	s.Logf("%s: %s", script, out)
+	return nil
+}
