@@ -5,7 +5,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { DurableStream, IdempotentProducer, stream } from "@durable-streams/client";
 
 const [streams, seconds, ...servers] = process.argv.slice(2);
-const end = Date.now() + seconds * 1000;
 const backoffOptions = { initialDelay: 50, maxDelay: 500, multiplier: 1.3 };
 
 // The producer leaves it to its fetch to repeat a request.
@@ -20,7 +19,7 @@ async function patientFetch(...request) {
 async function write(handle) {
   const producer = new IdempotentProducer(handle, "writer", { fetch: patientFetch, onError: assert.ifError });
   let count = 0;
-  for (; Date.now() < end; await sleep(100)) producer.append(JSON.stringify({ n: count++ }));
+  for (; count < seconds * 10; await sleep(100)) producer.append(JSON.stringify({ n: count++ }));
   await producer.close();
   return count;
 }

@@ -10,7 +10,7 @@ import httpx
 from durable_streams import DurableStream, DurableStreamError, FetchError, SeqConflictError, stream
 
 streams, servers = int(sys.argv[1]), sys.argv[3:]
-end = time.time() + float(sys.argv[2])
+messages = int(2 * float(sys.argv[2]))
 written, seen = {}, {}
 tls = httpx.create_ssl_context()  # or each client would make its own, which takes long
 
@@ -30,7 +30,7 @@ def write(i, handle):
     """This client has no idempotent producer. A refused sequence number says that the first try was stored."""
     n, last = 0, False
     while not last:
-        last = time.time() >= end
+        last = n + 1 >= messages
         try:
             patiently(lambda: handle.append({"n": n, "last": last}, seq=f"{n:09}"))
         except SeqConflictError:

@@ -15,7 +15,10 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-var killFor = flag.Duration("kill-for", 8*time.Second, "how long clients write while servers are killed")
+var (
+	writeFor = flag.Duration("write-for", 5*time.Second, "how long the clients would write if nothing held them up")
+	killsMax = flag.Int("kills", 5, "after so many the clients finish in peace")
+)
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
@@ -129,13 +132,13 @@ func TestOfficialClientsOutliveKills(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			s := start(t, nodes, proc.Options{})
-			ctx, cancel := context.WithTimeout(t.Context(), *killFor+2*proc.HangGuard)
+			ctx, cancel := context.WithTimeout(t.Context(), *writeFor+2*proc.HangGuard)
 			defer cancel()
 			done := make(chan error, 2)
 			go func() { done <- s.runClient(ctx, "node", "crash.mjs") }()
 			go func() { done <- s.runClient(ctx, "python3", "crash.py") }()
 			kills := 0
-			for end := time.Now().Add(*killFor); time.Now().Before(end); kills++ {
+			for ; len(done) < 2 && kills < *killsMax; kills++ {
 				time.Sleep(2500 * time.Millisecond)
 				i := s.leader()
 				if err := s.servers[i].Kill(); err != nil {
@@ -156,7 +159,7 @@ func (s *site) runClient(ctx context.Context, program, script string) error {
 	if testing.Short() {
 		streams = 10
 	}
-	cmd := exec.CommandContext(ctx, program, script, fmt.Sprint(streams), fmt.Sprint(killFor.Seconds()))
+	cmd := exec.CommandContext(ctx, program, script, fmt.Sprint(streams), fmt.Sprint(writeFor.Seconds()))
 	for i := range s.cluster {
 		cmd.Args = append(cmd.Args, s.url(i))
 	}
