@@ -47,6 +47,9 @@ func Metrics(r *Request) (any, error) {
 	observeTopics(r, s)
 	r.Server.Broker.Observe(s)
 	r.Server.Observe(s)
+	if err := observeQueues(r, s); err != nil {
+		return nil, err
+	}
 	var text bytes.Buffer
 	err := r.Server.Exposition.Render(&text, s)
 	return Response{Status: 200, ContentType: metrics.ContentType, Body: text.Bytes()}, err
