@@ -15,13 +15,19 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 	b = append(b, `{"offset":`...)
 	b = strconv.AppendUint(b, offset, 10)
 	b = append(b, pg.partitionText...)
-	if pg.Base64 {
+	between := pg.keyPrefix(m.HasKey)
+	switch {
+	case m.Null && pg.Base64:
+		b, between = append(b, `"value_b64":null`...), between[1:] // there is no quote to close
+	case m.Null:
+		b = append(b, `"value":null`...)
+	case pg.Base64:
 		b = append(b, `"value_b64":"`...)
 		b = AppendBase64(b, m.Value)
-	} else {
+	default:
 		b = AppendBytes(b, "value", m.Value, false)
 	}
-	b = append(b, pg.keyPrefix(m.HasKey)...)
+	b = append(b, between...)
 	if m.HasKey {
 		b = AppendBytes(b, "key", m.Key, pg.Base64)
 	}
