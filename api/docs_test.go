@@ -27,7 +27,8 @@ func TestDocsAreServed(t *testing.T) {
 		}
 		policy := h.Get("Content-Security-Policy")
 		if !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") ||
-			strings.Contains(policy, "script-src") || h.Get("X-Content-Type-Options") != "nosniff" {
+			strings.Count(policy, "script-src") != strings.Count(policy, "script-src 'sha256-") ||
+			h.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: its policy is %q", path, policy)
 		}
 		status, packed, h := f.raw("GET", path, "", "Authorization", "", "Accept-Encoding", "br, gzip")

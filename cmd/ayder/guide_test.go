@@ -154,7 +154,8 @@ func (n *names) has(t *testing.T, code string) bool {
 	case flagName.MatchString(code):
 		return strings.Contains(n.manual, flagName.FindString(code))
 	case envName.MatchString(code):
-		return strings.Contains(n.manual, envName.FindString(code))
+		_, name, _ := strings.Cut(envName.FindString(code), "_") // either prefix works
+		return strings.Contains(n.manual, "AYDER_"+name) || strings.Contains(n.manual, "RF_"+name)
 	case metricName.MatchString(code):
 		name := metricName.FindString(code)
 		return n.metrics[name] || n.metrics[metricSuffix.ReplaceAllString(name, "")]
