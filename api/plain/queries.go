@@ -29,6 +29,9 @@ func Query(r *Request) (any, error) { return evaluate(r, eval.ParseQuery) }
 // Join finds pairs of messages whose keys are equal and whose times are close.
 func Join(r *Request) (any, error) { return evaluate(r, eval.ParseJoin) }
 
+// Search finds whole messages, the newest or the oldest first.
+func Search(r *Request) (any, error) { return evaluate(r, eval.ParseSearch) }
+
 func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, error) {
 	timeoutMs := r.number("timeout_ms", int(broker.QueryTimeout.Milliseconds()))
 	t := &eval.Task{Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond, Headroom: headroomBytes}

@@ -1,5 +1,6 @@
-// Package eval runs queries, joins and pipelines over stored messages, on workers. Package query says what they mean;
-// this one finds their messages, orders them, and keeps the work from slowing producers down. It never touches a loop.
+// Package eval runs queries, joins, searches and pipelines over stored messages, on workers. Package query says what
+// they mean; this one finds their messages, orders them, and keeps the work from slowing producers down. It never
+// touches a loop.
 package eval
 
 import (

@@ -26,6 +26,13 @@ const (
 	mergePagesBytes    = 4 << 20   // bytes of messages after which a merge copies no more, over all partitions
 )
 
+// Limits of searches.
+const (
+	searchChunkMessages = 4096    // messages of a partition that are searched at a time,
+	searchChunkBytes    = 2 << 20 // or as many as have this size on average
+	searchReasonBytes   = 512     // of why a value does not decode: the text may quote it
+)
+
 // Limits of pipelines.
 const (
 	pipeStepMessages = 2048                   // messages that a step takes

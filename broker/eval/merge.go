@@ -85,7 +85,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 		return true, nil
 	}
 	g.alone.reset()
-	err = g.fill(&g.alone, &extent{stream: c.stream, next: e.offset, end: e.offset + 1}, 1, 1)
+	err = g.fill(&g.alone, &extent{stream: c.stream, next: e.offset, end: e.offset + 1, headers: c.headers}, 1, 1)
 	if err != nil || len(g.alone.messages) == 0 {
 		return false, err
 	}

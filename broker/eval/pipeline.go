@@ -28,6 +28,7 @@ type Run struct {
 	paced   query.Paced    // of a join
 	windows query.Windowed // nil: event time does not matter
 	flusher query.Flusher  // of a query
+	headers bool           // its filter reads them
 
 	schemas   uint32                  // how many its formats may know
 	from      engine.PipelineProgress // where it was taken up
@@ -140,6 +141,7 @@ func (r *Run) build() error {
 	}
 	r.op, r.steps, r.state = op, r.from.Steps, len(r.from.State)
 	r.since = len(r.from.Journal)
+	r.headers = p.query != nil && p.query.Filter.ReadsHeaders()
 	if len(r.pipe.Spec().Inputs) > 1 {
 		r.paced, _ = op.(query.Paced)
 	}
@@ -277,7 +279,7 @@ func (r *Run) cursor(source uint8, partition uint32) *pipeCursor {
 		at := r.pipe.Position(&r.from, source, partition)
 		stream := record.Stream{Topic: r.pipe.Spec().Inputs[source].Topic, Partition: partition}
 		c = &pipeCursor{source: source, read: at, saved: at, latestMs: noTime}
-		c.extent = &extent{stream: stream, first: at, next: at}
+		c.extent = &extent{stream: stream, first: at, next: at, headers: r.headers}
 		r.sources[source].cursors[partition] = c
 	}
 	return c

@@ -77,6 +77,9 @@ func (p *Plan) Sources() []*query.Source {
 // NewOption names an option of the plan that came with the same version as pieces, "" if it has none. An older leader
 // could not run such a pipeline.
 func (p *Plan) NewOption() string {
+	if p.query != nil && p.query.Filter.ReadsParts() {
+		return "a condition on a part or a header"
+	}
 	for _, s := range p.Sources() {
 		switch d := s.Decode; {
 		case s.FromOffset != nil:

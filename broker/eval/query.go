@@ -27,6 +27,9 @@ func (q queryEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		return nil, err
 	}
 	s := t.scan(0, w)
+	for i := range s.extents {
+		s.extents[i].headers = q.request.Filter.ReadsHeaders()
+	}
 	found, err := compiled.Run(t.limits(), s.all())
 	if s.err != nil {
 		return nil, s.err

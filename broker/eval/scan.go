@@ -18,6 +18,7 @@ type extent struct {
 	next   uint64 // the first that was not shown yet
 
 	committed bool // first is the group's, if it has committed anything
+	headers   bool // messages are wanted with their headers
 }
 
 // scan yields an input's messages. It copies them a page at a time, so that no piece of the log is held while they are
@@ -98,12 +99,12 @@ type scanPage struct {
 	large    int // bytes of key and value above which they are left out; 0: never
 }
 
-// pageMessage says where a message is in the page's bytes: its key, then its value.
+// pageMessage says where a message is in the page's bytes: its key, its value, then any headers.
 type pageMessage struct {
-	offset, timeMs  uint64
-	key, value, end int
-	hasKey          bool
-	absent          bool // key and value were left out
+	offset, timeMs           uint64
+	key, value, headers, end int
+	hasKey, null             bool
+	absent                   bool // key and value were left out
 }
 
 // reset empties the page. Memory that a few large messages took is given back.
@@ -146,6 +147,9 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 	it := sec.Records()
 	it.Skip(int(at.next - sec.Base))
 	for at.next < at.end && it.Read(&p.record) {
+		if !at.headers {
+			p.record.Headers = nil
+		}
 		p.append(at.next, &p.record)
 		at.next++
 		if len(p.messages) >= most || len(p.bytes) >= mostBytes {
@@ -156,17 +160,19 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 }
 
 func (p *scanPage) append(offset uint64, r *record.Record) {
+	at := len(p.bytes)
 	m := pageMessage{
-		offset: offset, timeMs: r.TimeMs, hasKey: r.HasKey, key: len(p.bytes), value: len(p.bytes), end: len(p.bytes),
+		offset: offset, timeMs: r.TimeMs, hasKey: r.HasKey, null: r.Null, key: at, value: at, headers: at, end: at,
 	}
-	if p.large > 0 && len(r.Key)+len(r.Value) > p.large {
+	if p.large > 0 && len(r.Key)+len(r.Value)+len(r.Headers) > p.large {
 		m.absent = true
 		p.messages = append(p.messages, m)
 		return
 	}
 	m.value = m.key + len(r.Key)
-	m.end = m.value + len(r.Value)
-	p.bytes = append(append(p.bytes, r.Key...), r.Value...)
+	m.headers = m.value + len(r.Value)
+	m.end = m.headers + len(r.Headers)
+	p.bytes = append(append(append(p.bytes, r.Key...), r.Value...), r.Headers...)
 	p.messages = append(p.messages, m)
 }
 
@@ -174,7 +180,15 @@ func (p *scanPage) append(offset uint64, r *record.Record) {
 func (p *scanPage) get(i int, m *query.Message) {
 	e := &p.messages[i]
 	m.Offset, m.TimeMs, m.HasKey = e.offset, e.timeMs, e.hasKey
-	m.Key, m.Value = p.bytes[e.key:e.value:e.value], p.bytes[e.value:e.end:e.end]
+	m.Key, m.Value = p.bytes[e.key:e.value:e.value], p.bytes[e.value:e.headers:e.headers]
+	m.Headers = m.Headers[:0]
+	for rest := p.bytes[e.headers:e.end]; len(rest) > 0; {
+		var h query.Header
+		var ok bool
+		if h.Name, h.Value, rest, ok = record.NextHeader(rest); ok {
+			m.Headers = append(m.Headers, h)
+		}
+	}
 }
 
 // bytesFrom is what the messages from the i-th on take.
@@ -194,6 +208,6 @@ func (p *scanPage) drop(n int) {
 	p.bytes = p.bytes[:kept]
 	for i := range p.messages {
 		e := &p.messages[i]
-		e.key, e.value, e.end = e.key-from, e.value-from, e.end-from
+		e.key, e.value, e.headers, e.end = e.key-from, e.value-from, e.headers-from, e.end-from
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Evaluation is a query or a join that was parsed.
+// Evaluation is a query, a join or a search that was parsed.
 type Evaluation interface {
 	Sources() []*query.Source
 	// answer evaluates, and renders all of the answer but its last members.

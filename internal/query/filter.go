@@ -39,8 +39,10 @@ var opNames = map[string]op{
 // for a time only where the field is known to be one: the ts_field, one of time_fields, or by its format.
 type condition struct {
 	op     op
-	place  int  // of the field's value
-	isTime bool // the field is the ts_field
+	part   part
+	header []byte // the name, of partHeader
+	place  int    // of the field's value
+	isTime bool   // the field is the ts_field
 	value  constant
 	items  []constant // of in, sorted by Order
 	times  []instant  // the strings among them that are times, sorted
@@ -74,15 +76,17 @@ func (c *filterCompiler) one(from *Condition, path string) (condition, error) {
 		return condition{}, badQuery(path, "is one of more than %d conditions", conditionsMax)
 	}
 	forms := 0
-	for _, given := range []bool{from.Field != nil, from.Any != nil, from.All != nil, from.Not != nil} {
+	for _, given := range []bool{
+		from.Field != nil, from.Part != nil, from.Header != nil, from.Any != nil, from.All != nil, from.Not != nil,
+	} {
 		if given {
 			forms++
 		}
 	}
 	switch {
 	case forms != 1:
-		return condition{}, badQuery(path, "has to have one of field, any, all and not")
-	case from.Field != nil:
+		return condition{}, badQuery(path, "has to have one of field, any, all and not, or a part or a header")
+	case from.Field != nil, from.Part != nil, from.Header != nil:
 		return c.leaf(from, path)
 	case from.Op != "":
 		return condition{}, badQuery(path+".op", "needs a field beside it")
@@ -108,7 +112,7 @@ func (c *filterCompiler) composite(from *Condition, path string) (node condition
 	return node, err
 }
 
-// leaf is a condition on a field.
+// leaf is a condition on a field, a part or a header.
 func (c *filterCompiler) leaf(from *Condition, path string) (node condition, err error) {
 	var known bool
 	switch node.op, known = opNames[from.Op]; {
@@ -117,10 +121,9 @@ func (c *filterCompiler) leaf(from *Condition, path string) (node condition, err
 	case !known:
 		return node, badQuery(path+".op", "is %q: it can be eq, ne, lt, le, gt, ge, in, contains or exists", from.Op)
 	}
-	if node.place, err = c.fields.add(path+".field", *from.Field); err != nil {
+	if err := c.subject(&node, from, path); err != nil {
 		return node, err
 	}
-	node.isTime = node.place == c.tsField
 	return node, c.operand(&node, &from.Value, path+".value")
 }
 
@@ -163,9 +166,10 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 
 // matcher judges messages. It belongs to one goroutine.
 type matcher struct {
+	message *Message // at hand
 	scan    jsonscan.Scanner
 	expired func() bool // see Limits; may be nil
-	looked  int         // bytes that contains has looked through since that was asked
+	looked  int         // bytes that were looked through since that was asked
 	stopped bool        // time was up before the message was judged
 }
 
@@ -192,10 +196,16 @@ func (m *matcher) holds(c *condition, values []Value) bool {
 		return false
 	case opNot:
 		return !m.holds(&c.inner[0], values)
-	case opExists:
-		return c.exists == (values[c.place].kind != Missing)
 	}
-	v := values[c.place]
+	var v Value
+	if c.part == partField {
+		v = values[c.place]
+	} else {
+		v = m.message.text(c.part, c.header)
+	}
+	if c.op == opExists {
+		return c.exists == (v.kind != Missing)
+	}
 	return v.kind != Missing && m.compares(c, v)
 }
 
@@ -275,12 +285,17 @@ func (c *condition) in(v Value) bool {
 	return found
 }
 
-// contains looks for text in text, or for an element of an array.
-func (m *matcher) contains(v Value, w *constant) bool {
-	if m.looked += len(v.text); m.looked > expiryBytes { // a filter may look through a large message a thousand times
+// charge counts bytes that were looked through, and asks now and then whether time is up.
+func (m *matcher) charge(bytes int) {
+	if m.looked += bytes; m.looked > expiryBytes {
 		m.looked = 0
 		m.stopped = m.stopped || m.expired != nil && m.expired()
 	}
+}
+
+// contains looks for text in text, or for an element of an array.
+func (m *matcher) contains(v Value, w *constant) bool {
+	m.charge(len(v.text)) // a filter may look through a large message a thousand times
 	switch {
 	case m.stopped:
 		return false

@@ -34,6 +34,13 @@ const (
 	timeMsMax = 8_640_000_000_000_000
 )
 
+// Limits of searches.
+const (
+	searchLimitDefault  = 50       // messages in an answer
+	searchLimitMax      = 1000     // the same, at most
+	searchValueBytesMax = 64 << 20 // of a value in an answer
+)
+
 // Limits of joins.
 const (
 	joinSizeMsDefault = 60_000 // window.size_ms

@@ -14,6 +14,7 @@ type Message struct {
 	HasKey    bool
 	Key       []byte
 	Value     []byte
+	Headers   []Header // only for a filter that reads them
 }
 
 // ErrUndecodable means that a message's bytes are not what its format says. Such messages are counted and passed over.

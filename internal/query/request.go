@@ -73,21 +73,23 @@ type Decode struct {
 
 // QueryRequest is the body of POST /broker/query.
 type QueryRequest struct {
-	Source    Source      `json:"source"`
-	Filter    []Condition `json:"filter"`
-	Window    *Window     `json:"window"`
-	Aggregate Aggregate   `json:"aggregate"`
-	Transform Transform   `json:"transform"`
+	Source    Source    `json:"source"`
+	Filter    Filter    `json:"filter"`
+	Window    *Window   `json:"window"`
+	Aggregate Aggregate `json:"aggregate"`
+	Transform Transform `json:"transform"`
 }
 
-// Condition is one element of a filter: a field's, or any, all, not.
+// Condition is one element of a filter: about a field, a part of the message or a header; or any, all, not.
 type Condition struct {
-	Field *string     `json:"field"`
-	Op    string      `json:"op"`
-	Value literal     `json:"value"`
-	Any   []Condition `json:"any"`
-	All   []Condition `json:"all"`
-	Not   *Condition  `json:"not"`
+	Field  *string    `json:"field"`
+	Part   *string    `json:"part"` // "key", or "value" for the bytes of the value as text
+	Header *string    `json:"header"`
+	Op     string     `json:"op"`
+	Value  literal    `json:"value"`
+	Any    Filter     `json:"any"`
+	All    Filter     `json:"all"`
+	Not    *Condition `json:"not"`
 }
 
 // Window says how time is cut.
@@ -146,14 +148,9 @@ func (s *Source) check(path string, limitDefault int) error {
 		return badQuery(path+".offsets", "cannot be given besides offset")
 	case s.Partition != nil && s.Offsets != nil:
 		return badQuery(path+".offsets", "is for all partitions: leave partition out, or give offset")
-	case len(s.Offsets) > offsetsMax:
-		return badQuery(path+".offsets", "names more than %d partitions", offsetsMax)
 	}
-	for _, name := range sortedNames(s.Offsets) {
-		n, err := strconv.ParseUint(name, 10, 32)
-		if err != nil || strconv.FormatUint(n, 10) != name {
-			return badQuery(path+".offsets", "has the member %q, which is no partition", name)
-		}
+	if err := checkOffsets(path+".offsets", s.Offsets); err != nil {
+		return err
 	}
 	if s.Limit == nil {
 		s.Limit = &limitDefault
@@ -162,6 +159,20 @@ func (s *Source) check(path string, limitDefault int) error {
 		return err
 	}
 	return s.Decode.check(path + ".decode")
+}
+
+// checkOffsets wants partitions as names.
+func checkOffsets(path string, offsets map[string]uint64) error {
+	if len(offsets) > offsetsMax {
+		return badQuery(path, "names more than %d partitions", offsetsMax)
+	}
+	for _, name := range sortedNames(offsets) {
+		n, err := strconv.ParseUint(name, 10, 32)
+		if err != nil || strconv.FormatUint(n, 10) != name {
+			return badQuery(path, "has the member %q, which is no partition", name)
+		}
+	}
+	return nil
 }
 
 // resolveRange fills in Partition and Offset.

@@ -58,6 +58,7 @@ func (e *evaluator) evaluate(m *Message) verdict {
 		return skipped
 	}
 	e.q.fields.resolve(e.values)
+	e.matcher.message = m
 	if !e.matcher.all(e.q.filter, e.values) {
 		return unmatched
 	}

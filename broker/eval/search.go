@@ -1,0 +1,230 @@
+package eval
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"ayder/broker/problem"
+	"ayder/internal/query"
+	"ayder/internal/schema"
+)
+
+type searchEvaluation struct{ request *query.SearchRequest }
+
+// ParseSearch reads a search. Its answer names the offsets that it covers: it has every match between them, so that the
+// next request can go on at either end.
+func ParseSearch(body []byte) (Evaluation, error) {
+	r, err := query.ParseSearch(body)
+	return searchEvaluation{r}, queryError(err)
+}
+
+func (e searchEvaluation) Sources() []*query.Source { return []*query.Source{&e.request.Source} }
+
+func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
+	f := schema.Detect(t.env.schemaByID)
+	if e.request.Decode != nil {
+		if f, err = t.format(0, "search"); err != nil {
+			return nil, err
+		}
+	}
+	s := &search{scan: t.scan(0, w), request: e.request, backward: e.request.Order != "oldest"}
+	if s.judge, err = e.request.Compile(f); err != nil {
+		return nil, err
+	}
+	s.expired = t.limits().Expired
+	s.judge.StopWhen(s.expired)
+	if err := s.begin(); err != nil {
+		return nil, err
+	}
+	s.out = append(t.beginAnswer(), `"messages":[`...)
+	limit, err := s.run()
+	if err != nil {
+		return nil, err
+	}
+	w.pool.scanned.Add(s.scanned)
+	return s.finish(limit), nil
+}
+
+// search merges the matches of partitions by time, forward or backward.
+//
+// The log is only read forward, so each partition is searched in chunks, and of a match only the offset and the time
+// are kept. The partition whose turn it is gives its next match or, if it has none at hand, searches another chunk.
+type search struct {
+	*scan
+	request  *query.SearchRequest
+	judge    *query.Search
+	backward bool
+	expired  func() bool
+	cursors  []*searchCursor
+	message  query.Message
+
+	out     []byte
+	count   int
+	scanned uint64
+}
+
+// searchCursor is how far a partition has been searched.
+type searchCursor struct {
+	progress   *extent // of the input, which Task.report reads
+	floor, top uint64  // what the partition held when the request came
+	start      uint64  // where the search began
+	low, high  uint64  // what is still to be searched
+	chunk      uint64  // messages that are searched next
+	chunkMax   uint64
+	reachedMs  int64 // time of the message that the search has come to
+	hits       []hit // in the order of the search
+}
+
+type hit struct {
+	offset uint64
+	timeMs int64
+}
+
+// begin narrows the partitions to the request's offsets. One that lies outside its partition stands for the nearest.
+func (s *search) begin() error {
+	for _, offsets := range []map[string]uint64{s.request.FromOffsets, s.request.ToOffsets} {
+		for name := range offsets {
+			if n, _ := strconv.ParseUint(name, 10, 32); n >= uint64(s.topic.Partitions()) {
+				return problem.UnknownPartition.With("topic %q has %d partitions", s.topic.Name(), s.topic.Partitions())
+			}
+		}
+	}
+	for i := range s.extents {
+		e := &s.extents[i]
+		name := strconv.Itoa(int(e.stream.Partition))
+		c := &searchCursor{progress: e, floor: e.first, top: e.end, high: e.end, reachedMs: math.MinInt64}
+		if to, given := s.request.ToOffsets[name]; given {
+			c.high = min(max(to, c.floor), c.top)
+		}
+		c.low = min(max(s.request.FromOffsets[name], c.floor), c.high)
+		if c.start = c.low; s.backward {
+			c.start, c.reachedMs = c.high, math.MaxInt64
+		}
+		meanBytes := 1 + s.topic.Partition(e.stream.Partition).Stats().Bytes/max(1, c.top-c.floor)
+		c.chunkMax = min(max(1, searchChunkBytes/meanBytes), searchChunkMessages)
+		c.chunk = min(uint64(2+*s.request.Limit/len(s.extents)), c.chunkMax)
+		e.first, e.next, e.end = c.low, c.low, c.high
+		s.cursors = append(s.cursors, c)
+	}
+	return nil
+}
+
+// run renders matches until there are no more, or names the limit that it reached before.
+func (s *search) run() (limit string, err error) {
+	var heap mergeHeap[*searchCursor]
+	for _, c := range s.cursors {
+		if c.more() {
+			heap.push(s.rank(c), c)
+		}
+	}
+	for len(heap) > 0 {
+		c := heap[0].of
+		switch {
+		case s.count == *s.request.Limit:
+			return "limit", nil
+		case len(s.out) > queryOutputMax:
+			return "output", nil
+		case s.judge.Stopped() || s.expired():
+			return "time", nil
+		case len(c.hits) > 0:
+			err = s.render(c, c.hits[0].offset)
+			c.hits = c.hits[1:]
+		default:
+			err = s.searchChunk(c)
+		}
+		if err != nil {
+			return "", err
+		}
+		heap.moved(s.rank(c), c.more())
+	}
+	return "", nil
+}
+
+func (c *searchCursor) more() bool { return len(c.hits) > 0 || c.low < c.high }
+
+// rank places a partition by the first in order of its next few matches, so that one wrong time does not hold it up.
+func (s *search) rank(c *searchCursor) mergeRank {
+	inOrder := func(ms int64) int64 {
+		if s.backward {
+			return -ms
+		}
+		return ms
+	}
+	r := mergeRank{inOrder(c.reachedMs), c.progress.stream.Partition}
+	for _, h := range c.hits[:min(len(c.hits), mergeAheadMessages)] {
+		r.ms = min(r.ms, inOrder(h.timeMs))
+	}
+	return r
+}
+
+// searchChunk looks at the next messages of a partition. If time is up before it is through, nothing has changed.
+func (s *search) searchChunk(c *searchCursor) error {
+	size := min(c.chunk, c.high-c.low)
+	at := extent{stream: c.progress.stream, next: c.low, headers: s.request.Filter.ReadsHeaders()}
+	if s.backward {
+		at.next = c.high - size
+	}
+	at.end = at.next + size
+	seen, err := s.judgeAll(&at)
+	if err != nil || at.next < at.end || s.judge.Stopped() {
+		return err
+	}
+	if s.backward {
+		slices.Reverse(seen.hits)
+		c.high -= size
+	} else {
+		c.low += size
+	}
+	if seen.count > 0 {
+		if c.reachedMs = seen.lastMs; s.backward {
+			c.reachedMs = seen.firstMs
+		}
+	}
+	c.hits, c.chunk = seen.hits, min(2*c.chunk, c.chunkMax)
+	c.progress.next += size
+	s.scanned += seen.count
+	return nil
+}
+
+// chunkSeen is what a chunk holds.
+type chunkSeen struct {
+	hits            []hit
+	count           uint64
+	firstMs, lastMs int64
+}
+
+// judgeAll reads an extent to its end, unless time is up before.
+func (s *search) judgeAll(at *extent) (seen chunkSeen, err error) {
+	p := s.page
+	for at.next < at.end && (seen.count == 0 || !s.expired()) {
+		p.reset()
+		if err := s.fill(p, at, scanPageMessages, scanPageBytes); err != nil {
+			return seen, err
+		}
+		for i := 0; i < len(p.messages) && !s.judge.Stopped(); i++ {
+			p.get(i, &s.message)
+			seen.lastMs = int64(s.message.TimeMs)
+			if seen.count++; seen.count == 1 {
+				seen.firstMs = seen.lastMs
+			}
+			if s.judge.Matches(&s.message) {
+				seen.hits = append(seen.hits, hit{s.message.Offset, seen.lastMs})
+			}
+		}
+	}
+	return seen, nil
+}
+
+// covered is the part of the partition of which the answer has every match.
+func (s *search) covered(c *searchCursor) (from, to uint64) {
+	switch {
+	case s.backward && len(c.hits) > 0:
+		return c.hits[0].offset + 1, c.start
+	case s.backward:
+		return c.high, c.start
+	case len(c.hits) > 0:
+		return c.start, c.hits[0].offset
+	}
+	return c.start, c.low
+}

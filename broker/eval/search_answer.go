@@ -1,0 +1,109 @@
+package eval
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"ayder/internal/jsonscan"
+	"ayder/internal/query"
+	"ayder/internal/schema"
+)
+
+// render reads a match again and adds it to the answer, in the form that consumers get. It may have been deleted since.
+func (s *search) render(c *searchCursor, offset uint64) error {
+	p, m := s.page, &s.message
+	p.reset()
+	at := extent{stream: c.progress.stream, next: offset, end: offset + 1, headers: true}
+	if err := s.fill(p, &at, 1, 1); err != nil || len(p.messages) == 0 {
+		return err
+	}
+	p.get(0, m)
+	b := s.out
+	if s.count++; s.count > 1 {
+		b = append(b, ',')
+	}
+	b = fmt.Appendf(b, `{"offset":%d,"partition":%d,"ts_ms":%d,"size":%d,`,
+		offset, at.stream.Partition, m.TimeMs, len(m.Value))
+	shown := cutText(m.Value, *s.request.ValueBytes)
+	b = append(appendBytes(b, "key", m.Key, m.HasKey), ',')
+	b = appendBytes(b, "value", shown, !p.messages[0].null)
+	b = appendHeaders(b, m.Headers)
+	b, whole := s.appendDecoded(b, m.Value)
+	if !whole || len(shown) < len(m.Value) {
+		b = append(b, `,"cut":true`...)
+	}
+	s.out = append(b, '}')
+	return nil
+}
+
+// appendDecoded adds the JSON that a value stands for, unless it is plain JSON or text. whole is false if that is too
+// long. It is a string, so that a client which rounds large numbers does not have to parse it.
+func (s *search) appendDecoded(b, value []byte) (_ []byte, whole bool) {
+	if s.request.Decode == nil && !schema.HasHeader(value) {
+		return b, true
+	}
+	text, err := s.judge.Decode(value, *s.request.ValueBytes)
+	switch {
+	case err != nil:
+		reason := strings.ToValidUTF8(err.Error(), "\uFFFD")
+		return appendBytes(append(b, ','), "decode_error", cutText([]byte(reason), searchReasonBytes), true), true
+	case text == nil:
+		return b, false
+	}
+	return jsonscan.AppendString(append(b, `,"decoded":`...), text), true
+}
+
+// cutText is the first most bytes, or a few less so that text stays text.
+func cutText(b []byte, most int) []byte {
+	if len(b) <= most {
+		return b
+	}
+	for n := most; n >= max(0, most-utf8.UTFMax+1); n-- {
+		if utf8.RuneStart(b[n]) {
+			return b[:n]
+		}
+	}
+	return b[:most]
+}
+
+// appendBytes appends `"name":"text"`, `"name_b64":"…"` if the bytes are not UTF-8, or `"name":null`.
+func appendBytes(b []byte, name string, v []byte, there bool) []byte {
+	if there && !utf8.Valid(v) {
+		name, v = name+"_b64", base64.StdEncoding.AppendEncode(nil, v)
+	}
+	b = append(jsonscan.AppendString(b, []byte(strings.ToValidUTF8(name, "\uFFFD"))), ':')
+	if !there {
+		return append(b, "null"...)
+	}
+	return jsonscan.AppendString(b, v)
+}
+
+func appendHeaders(b []byte, headers []query.Header) []byte {
+	if len(headers) == 0 {
+		return b
+	}
+	b = append(b, `,"headers":{`...)
+	for _, h := range headers {
+		b = append(appendBytes(b, string(h.Name), h.Value, true), ',')
+	}
+	return append(b[:len(b)-1], '}')
+}
+
+// finish appends what the answer covers, and how many messages lie on either side of that.
+func (s *search) finish(limit string) []byte {
+	var froms, tos []byte
+	var older, newer uint64
+	for _, c := range s.cursors {
+		from, to := s.covered(c)
+		froms = fmt.Appendf(froms, `,"%d":%d`, c.progress.stream.Partition, from)
+		tos = fmt.Appendf(tos, `,"%d":%d`, c.progress.stream.Partition, to)
+		older, newer = older+from-c.floor, newer+c.top-to
+	}
+	b := strconv.AppendInt(append(s.out, `],"count":`...), int64(s.count), 10)
+	b = fmt.Appendf(b, `,"topic_id":%d,"from_offsets":{%s},"to_offsets":{%s},"older":%d,"newer":%d,"scanned":%d`,
+		s.topic.ID(), froms[1:], tos[1:], older, newer, s.scanned)
+	return appendTruncated(b, limit != "", limit)
+}

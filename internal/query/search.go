@@ -1,0 +1,97 @@
+package query
+
+// SearchRequest is the body of POST /broker/search. Where a query computes rows, a search finds whole messages.
+type SearchRequest struct {
+	Topic       string            `json:"topic"`
+	Partition   *uint32           `json:"partition"`    // nil: all
+	Order       string            `json:"order"`        // "newest" (also "") or "oldest" first
+	FromOffsets map[string]uint64 `json:"from_offsets"` // by partition: the lowest that is looked at
+	ToOffsets   map[string]uint64 `json:"to_offsets"`   // and the first above the highest
+	Filter      Filter            `json:"filter"`
+	Decode      *Decode           `json:"decode"`      // nil: as each message says, else JSON
+	Limit       *int              `json:"limit"`       // messages in the answer; not nil once parsed
+	ValueBytes  *int              `json:"value_bytes"` // of each value, at most; not nil once parsed
+
+	Source Source `json:"-"` // the partitions, whole
+}
+
+// ParseSearch reads a request, and keeps nothing of body. The error is a *RequestError.
+func ParseSearch(body []byte) (*SearchRequest, error) {
+	r := new(SearchRequest)
+	if err := decodeStrict(body, r); err != nil {
+		return nil, err
+	}
+	switch {
+	case r.Topic == "":
+		return nil, badQuery("topic", "is missing")
+	case r.Order != "" && r.Order != "newest" && r.Order != "oldest":
+		return nil, badQuery("order", "is %q: it can be newest or oldest", r.Order)
+	}
+	_, unfit := r.Compile(JSONFormat()) // everything but the format
+	for _, err := range []error{
+		checkOffsets("from_offsets", r.FromOffsets), checkOffsets("to_offsets", r.ToOffsets),
+		inRange("limit", r.Limit, 1, searchLimitMax), inRange("value_bytes", r.ValueBytes, 1, searchValueBytesMax),
+		r.Decode.check("decode"), unfit,
+	} {
+		if err != nil {
+			return nil, err
+		}
+	}
+	if r.Limit == nil {
+		r.Limit = new(searchLimitDefault)
+	}
+	if r.ValueBytes == nil {
+		r.ValueBytes = new(searchValueBytesMax)
+	}
+	r.Source = Source{Topic: r.Topic, Partition: r.Partition, Decode: r.Decode, Limit: new(scanMax)}
+	return r, nil
+}
+
+// Search judges messages by a filter. It belongs to one goroutine.
+type Search struct{ e *evaluator }
+
+// Compile makes a search in messages of a format. The error is a *RequestError.
+func (r *SearchRequest) Compile(f Format) (*Search, error) {
+	fields, err := newFieldSet(r.Decode, "decode")
+	if err != nil {
+		return nil, err
+	}
+	c := filterCompiler{fields: fields, tsField: -1}
+	filter, err := c.compile(r.Filter, "filter")
+	if err != nil {
+		return nil, err
+	}
+	return &Search{newEvaluator(&Query{format: f, fields: fields, filter: filter})}, nil
+}
+
+// StopWhen has Matches ask now and then whether time is up.
+func (s *Search) StopWhen(expired func() bool) { s.e.matcher.expired = expired }
+
+// Stopped tells that time was up, so that what Matches said last means nothing.
+func (s *Search) Stopped() bool { return s.e.matcher.stopped }
+
+// Matches judges a message. One that does not decode has no fields, but can still be found by its key, its headers or
+// its text. The value is only decoded if the filter names a field.
+func (s *Search) Matches(m *Message) bool {
+	e := s.e
+	if len(e.values) > 0 {
+		if e.decoder.Decode(m.Value, e.values) != nil {
+			clear(e.values)
+		}
+		e.q.fields.resolve(e.values)
+		e.matcher.charge(e.decoder.Work())
+	}
+	e.matcher.message = m
+	return e.matcher.all(e.q.filter, e.values)
+}
+
+// Decode returns a value as JSON, or nil if that would be longer than most bytes.
+func (s *Search) Decode(value []byte, most int) ([]byte, error) {
+	if err := s.e.decoder.Decode(value, s.e.values); err != nil {
+		return nil, err
+	}
+	if text := s.e.decoder.AppendJSON(nil, most); len(text) <= most {
+		return text, nil
+	}
+	return nil, nil
+}
