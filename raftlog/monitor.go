@@ -28,6 +28,7 @@ func (n *Node) monitor() {
 		n.timeouts.adapt()
 		n.wakeRefused()
 		n.healing.check()
+		n.leaders.check(n)
 		disk.check(n)
 		full.check(n)
 		stuck.check(n)

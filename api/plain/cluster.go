@@ -32,21 +32,22 @@ type selfAndClock struct {
 
 // clusterAnswer is the cluster as this node sees it.
 type clusterAnswer struct {
-	OK           ok      `json:"ok"`
-	NodeID       string  `json:"node_id"`
-	Role         string  `json:"role"`
-	RoleCode     int     `json:"role_code"`
-	Term         uint64  `json:"term"`
-	FreshQuorum  bool    `json:"fresh_quorum"`
-	Leader       *leader `json:"leader"`
-	CommitIndex  uint64  `json:"commit_index"`
-	AppliedIndex uint64  `json:"applied_index"`
-	LastIndex    uint64  `json:"last_index"`
-	Lag          uint64  `json:"lag"`
-	CaughtUp     bool    `json:"caught_up"`
-	LostIndex    uint64  `json:"lost_index"`
-	WriteConcern int     `json:"write_concern"`
-	Peers        []node  `json:"peers"`
+	OK            ok             `json:"ok"`
+	NodeID        string         `json:"node_id"`
+	Role          string         `json:"role"`
+	RoleCode      int            `json:"role_code"`
+	Term          uint64         `json:"term"`
+	FreshQuorum   bool           `json:"fresh_quorum"`
+	Leader        *leader        `json:"leader"`
+	CommitIndex   uint64         `json:"commit_index"`
+	AppliedIndex  uint64         `json:"applied_index"`
+	LastIndex     uint64         `json:"last_index"`
+	Lag           uint64         `json:"lag"`
+	CaughtUp      bool           `json:"caught_up"`
+	LostIndex     uint64         `json:"lost_index"`
+	WriteConcern  int            `json:"write_concern"`
+	Peers         []node         `json:"peers"`
+	LeaderChanges []leaderChange `json:"leader_changes,omitempty"`
 	*selfAndClock
 }
 
@@ -54,6 +55,25 @@ type leader struct {
 	NodeID    string `json:"node_id"`
 	HTTPAddr  string `json:"http_addr"`
 	HTTPSAddr string `json:"https_addr"`
+}
+
+type leaderChange struct {
+	AtMs     int64   `json:"at_ms"`
+	Term     uint64  `json:"term"`
+	Leader   string  `json:"leader"`
+	Previous *string `json:"previous"`
+	GapMs    *int64  `json:"gap_ms"`
+}
+
+func leaderChangesOf(st *broker.Status) (list []leaderChange) {
+	for _, c := range st.LeaderChanges {
+		change := leaderChange{AtMs: c.At.UnixMilli(), Term: c.Term, Leader: c.Leader, Previous: orNull(c.Previous)}
+		if c.Previous != "" {
+			change.GapMs = new(c.Gap.Milliseconds())
+		}
+		list = append(list, change)
+	}
+	return list
 }
 
 type node struct {
@@ -97,6 +117,7 @@ func ClusterMetrics(r *Request) (_ any, err error) {
 		NodeID: st.NodeID, Role: st.Role.String(), RoleCode: int(st.Role), Term: st.Term, FreshQuorum: st.FreshQuorum,
 		CommitIndex: st.CommitIndex, AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, Lag: st.Lag(),
 		CaughtUp: st.CaughtUp, LostIndex: st.Lost, WriteConcern: st.WriteDisks, Peers: nodesOf(st),
+		LeaderChanges: leaderChangesOf(st),
 	}
 	if st.Leader != "" {
 		a.Leader = &leader{st.Leader, st.LeaderHTTP, st.LeaderHTTPS}

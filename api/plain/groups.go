@@ -35,60 +35,102 @@ func (s *groupSummary) addTopic(name string) {
 	}
 }
 
+var groupFigures = map[string]func(*groupSummary) uint64{
+	"lag":     func(g *groupSummary) uint64 { return g.Lag },
+	"members": func(g *groupSummary) uint64 { return uint64(g.Members) },
+}
+
 // ListGroups names the groups that have committed in, or have members for, a topic that the token reaches.
 func ListGroups(r *Request) (any, error) {
 	type answer struct {
-		OK        ok              `json:"ok"`
-		Groups    []*groupSummary `json:"groups"`
-		Count     int             `json:"count"`
-		Truncated bool            `json:"truncated"`
+		OK     ok              `json:"ok"`
+		Groups []*groupSummary `json:"groups"`
+		pageEnd
 		role
 	}
-	limit := r.number("limit", groupsPage)
-	page := groupPage{after: r.Query["after"], most: limit + 1, groups: []*groupSummary{}}
-	memberships, err := r.Positions("", func(p broker.Position) {
-		if s := page.add(p.Group, p.Topic); s != nil {
+	list, err := newListing(r, groupsPage, func(g *groupSummary) string { return g.Group }, groupFigures)
+	if err != nil {
+		return nil, err
+	}
+	found := groupSet{list: list, topic: r.Query["topic"], groups: map[string]*groupSummary{}}
+	memberships, err := r.positions("", func(p broker.Position) {
+		if s := found.add(p.Group, p.Topic); s != nil {
 			s.Partitions++
 			s.Lag += p.Lag()
 		}
 	})
 	for _, m := range memberships {
 		for _, topic := range memberTopics(r, m) {
-			page.add(m.Name(), topic)
+			found.add(m.Name(), topic)
 		}
-		if i, has := page.find(m.Name()); has {
-			page.groups[i].State, page.groups[i].Members = groupState(m), len(m.Members())
+		if s := found.groups[m.Name()]; s != nil {
+			s.State, s.Members = groupState(m), len(m.Members())
 		}
 	}
-	n := min(len(page.groups), limit)
-	return answer{Groups: page.groups[:n], Count: n, Truncated: n < len(page.groups), role: r.role()}, err
+	for _, s := range found.groups {
+		list.first.add(s)
+	}
+	page, end := list.page()
+	return answer{Groups: page, pageEnd: end, role: r.role()}, err
 }
 
-// groupPage keeps the first groups behind a name. One that is pushed out never fits again, so no summary is partial.
-type groupPage struct {
-	after  string
-	most   int
-	groups []*groupSummary // by name
+// groupSet sums up the groups of a list.
+type groupSet struct {
+	list   *listing[*groupSummary]
+	topic  string // the only one that counts, if set
+	groups map[string]*groupSummary
+	last   string // if set, no later name can be on the page
 }
 
-func (p *groupPage) find(group string) (int, bool) {
-	return slices.BinarySearchFunc(p.groups, group, func(s *groupSummary, name string) int {
-		return cmp.Compare(s.Group, name)
-	})
-}
-
-// add notes that a group reads a topic. It returns the group's summary, or nil if that is not on the page.
-func (p *groupPage) add(group, topic string) *groupSummary {
-	if group <= p.after || len(p.groups) == p.most && group > p.groups[p.most-1].Group {
+// add notes that a group reads a topic. It returns the group's summary, or nil if that is not needed.
+func (s *groupSet) add(group, topic string) *groupSummary {
+	// A plain list by name only needs its first groups. One that is dropped never fits again, so no sum is partial.
+	if most := s.list.first.most; !s.list.counted && len(s.groups) > 2*most {
+		s.last = slices.Sorted(maps.Keys(s.groups))[most]
+		maps.DeleteFunc(s.groups, func(name string, _ *groupSummary) bool { return name > s.last })
+	}
+	if s.topic != "" && topic != s.topic || s.last != "" && group > s.last || !s.list.takes(group) {
 		return nil
 	}
-	i, has := p.find(group)
-	if !has {
-		s := &groupSummary{Group: group, State: groupState(nil)}
-		p.groups = slices.Insert(p.groups, i, s)[:min(len(p.groups)+1, p.most)]
+	g := s.groups[group]
+	if g == nil {
+		g = &groupSummary{Group: group, State: groupState(nil)}
+		s.groups[group] = g
 	}
-	p.groups[i].addTopic(topic)
-	return p.groups[i]
+	g.addTopic(topic)
+	return g
+}
+
+// positions is Positions. With whole_topics it also visits the partitions where a group has neither a commit nor a
+// member, if it reads others of that topic: a consumer that has died may never have got to them.
+func (r *Request) positions(group string, visit func(broker.Position)) ([]*engine.Membership, error) {
+	if !r.flag("whole_topics") {
+		return r.Positions(group, visit)
+	}
+	type reading struct {
+		group string
+		topic uint32
+	}
+	seen := map[reading][]uint32{}
+	memberships, err := r.Positions(group, func(p broker.Position) {
+		stream := p.Partition.Stream()
+		of := reading{p.Group, stream.Topic}
+		seen[of] = append(seen[of], stream.Partition)
+		visit(p)
+	})
+	for of, partitions := range seen {
+		t := r.Server.Broker.Engine().TopicByID(of.topic)
+		if t == nil {
+			continue
+		}
+		slices.Sort(partitions)
+		for n := range t.Partitions() {
+			if _, has := slices.BinarySearch(partitions, n); !has {
+				visit(broker.Position{Group: of.group, Topic: t.Name(), Partition: t.Partition(n)})
+			}
+		}
+	}
+	return memberships, err
 }
 
 // memberTopics are the topics of each of a group's members that the token reaches.
@@ -142,7 +184,7 @@ type groupPartition struct {
 func DescribeGroup(r *Request) (any, error) {
 	group := r.Path["group"]
 	first := smallest[broker.Position]{most: groupPartitionsMax, compare: byPlace}
-	memberships, err := r.Positions(group, first.add)
+	memberships, err := r.positions(group, first.add)
 	if err != nil {
 		return nil, err
 	}
@@ -201,11 +243,12 @@ func DeleteGroup(r *Request) (any, error) {
 	return answer{Deleted: found}, err
 }
 
-// ResetGroup sets what a group has committed in one partition of a topic, or in all.
+// ResetGroup sets what a group has committed in one partition of a topic, or in all. A dry run only tells.
 func ResetGroup(r *Request) (any, error) {
 	type partition struct {
 		Partition uint32  `json:"partition"`
 		Committed *uint64 `json:"committed_offset"`
+		Lag       *uint64 `json:"lag,omitempty"` // of a dry run
 	}
 	type answer struct {
 		OK         ok          `json:"ok"`
@@ -213,26 +256,35 @@ func ResetGroup(r *Request) (any, error) {
 		Topic      string      `json:"topic"`
 		Partitions []partition `json:"partitions"`
 	}
-	to, err := readReset(r)
+	to, dry, err := readReset(r)
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := r.ResetGroup(to)
+	reset := r.ResetGroup
+	if dry {
+		reset = r.PreviewReset
+	}
+	offsets, err := reset(to)
 	a := answer{Group: to.Group, Topic: to.Topic}
 	for _, n := range slices.Sorted(maps.Keys(offsets)) {
-		a.Partitions = append(a.Partitions, partition{n, r.committed(offsets[n])})
+		row := partition{Partition: n, Committed: r.committed(offsets[n])}
+		if p, gone := r.Server.Broker.Partition([]byte(to.Topic), n); dry && gone == nil {
+			row.Lag = new((&broker.Position{Partition: p, Committed: offsets[n]}).Lag())
+		}
+		a.Partitions = append(a.Partitions, row)
 	}
 	return a, err
 }
 
-func readReset(r *Request) (to broker.Reset, err error) {
+func readReset(r *Request) (to broker.Reset, dry bool, err error) {
 	var q struct {
 		Topic     string          `json:"topic"`
 		Partition *uint32         `json:"partition"`
 		To        json.RawMessage `json:"to"`
+		DryRun    bool            `json:"dry_run"`
 	}
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
-		return to, err
+		return to, false, err
 	}
 	var word string
 	var at struct {
@@ -246,11 +298,11 @@ func readReset(r *Request) (to broker.Reset, err error) {
 	case word == "latest":
 		to.Offset = math.MaxUint64
 	case !isObject || (at.Offset == nil) == (at.TimeMs == nil) || *cmp.Or(at.Offset, at.TimeMs) > math.MaxInt64:
-		return to, problem.BadJSON.With(`to is "earliest", "latest", {"offset":n} or {"ts_ms":t}`)
+		return to, false, problem.BadJSON.With(`to is "earliest", "latest", {"offset":n} or {"ts_ms":t}`)
 	case at.Offset != nil:
 		to.Offset, to.Exact = r.Server.CommitIsLast.In(*at.Offset), q.Partition != nil
 	default:
 		to.TimeMs = at.TimeMs
 	}
-	return to, r.CheckTopic([]byte(q.Topic))
+	return to, q.DryRun, r.CheckTopic([]byte(q.Topic))
 }

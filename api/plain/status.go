@@ -3,7 +3,6 @@ package plain
 import (
 	"bytes"
 	"cmp"
-	"strconv"
 
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -41,8 +40,13 @@ func Leader(r *Request) (any, error) {
 // Metrics answers in Prometheus' text format. Of topics, groups and pipelines it shows those that the token reaches.
 func Metrics(r *Request) (any, error) {
 	s := &metrics.Sample{Routes: r.Server.Routes}
-	if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeLoops(r, s)); err != nil {
+	if err := observeLoops(r, s); err != nil {
 		return nil, err
+	}
+	if !r.flag("totals") { // which is for whoever looks often: with thousands of topics these series are megabytes
+		if err := cmp.Or(observeGroups(r, s), observePipelines(r, s)); err != nil {
+			return nil, err
+		}
 	}
 	observeTopics(r, s)
 	r.Server.Broker.Observe(s)
@@ -57,8 +61,9 @@ func Metrics(r *Request) (any, error) {
 
 func observeTopics(r *Request, s *metrics.Sample) {
 	first := smallest[*engine.Topic]{most: metrics.PartitionsMax, compare: byName}
+	series := !r.flag("totals")
 	for t := range r.Server.Broker.Engine().AllTopics() {
-		if s.Topics++; r.Reaches(t.Name()) {
+		if s.Topics++; series && r.Reaches(t.Name()) {
 			first.add(t)
 			s.PartitionsTotal += int(t.Partitions())
 		}
@@ -119,7 +124,7 @@ func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partit
 
 // Timing answers percentiles by route and stage. reset=1 starts them anew; the histograms of Metrics only grow.
 func Timing(r *Request) (any, error) {
-	reset, _ := strconv.ParseBool(r.Query["reset"])
+	reset := r.flag("reset")
 	if reset && !r.Scope.Allows(auth.Admin) {
 		return nil, problem.Forbidden.With("reset needs the role admin")
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ayder/api/wire"
+	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
 )
@@ -85,52 +86,61 @@ func settingsOf(t *engine.Topic) topicSettings {
 
 func byName(a, b *engine.Topic) int { return strings.Compare(a.Name(), b.Name()) }
 
-// ListTopics names the topics that the token reaches: all of them, unless a limit is given.
-func ListTopics(r *Request) (any, error) {
-	type topic struct {
-		topicSettings
-		Messages uint64 `json:"messages"`
-		Appended uint64 `json:"appended"`
-		Bytes    uint64 `json:"bytes"`
-	}
-	type answer struct {
-		OK        ok      `json:"ok"`
-		Topics    []topic `json:"topics"`
-		Count     int     `json:"count"`
-		Truncated bool    `json:"truncated"`
-		role
-	}
-	first := smallest[*engine.Topic]{most: r.number("limit", math.MaxInt32), compare: byName}
-	after := r.Query["after"]
-	for t := range r.Topics {
-		if t.Name() > after {
-			first.add(t)
-		}
-	}
-	page := first.sorted()
-	topics := make([]topic, 0, len(page))
-	for _, t := range page {
-		sum := topic{topicSettings: settingsOf(t)}
-		for i := range t.Partitions() {
-			s := t.Partition(i).Stats()
-			sum.Messages += s.Next - s.Floor
-			sum.Appended += s.Next
-			sum.Bytes += s.Bytes
-		}
-		topics = append(topics, sum)
-	}
-	return answer{Topics: topics, Count: len(topics), Truncated: first.total > len(page), role: r.role()}, nil
+type topicSummary struct {
+	topicSettings
+	Messages uint64 `json:"messages"`
+	Appended uint64 `json:"appended"`
+	Bytes    uint64 `json:"bytes"`
 }
 
-// DescribeTopic tells a topic's settings and the extent of every partition.
+func summarizeTopic(t *engine.Topic) topicSummary {
+	sum := topicSummary{topicSettings: settingsOf(t)}
+	for i := range t.Partitions() {
+		s := t.Partition(i).Stats()
+		sum.Messages += s.Next - s.Floor
+		sum.Appended += s.Next
+		sum.Bytes += s.Bytes
+	}
+	return sum
+}
+
+var topicFigures = map[string]func(topicSummary) uint64{
+	"partitions": func(t topicSummary) uint64 { return uint64(t.Partitions) },
+	"messages":   func(t topicSummary) uint64 { return t.Messages },
+	"bytes":      func(t topicSummary) uint64 { return t.Bytes },
+}
+
+// ListTopics names the topics that the token reaches: all of them, unless a limit is given.
+func ListTopics(r *Request) (any, error) {
+	type answer struct {
+		OK     ok             `json:"ok"`
+		Topics []topicSummary `json:"topics"`
+		pageEnd
+		role
+	}
+	list, err := newListing(r, math.MaxInt32, func(t topicSummary) string { return t.Topic }, topicFigures)
+	if err != nil {
+		return nil, err
+	}
+	for t := range r.Topics {
+		if list.takes(t.Name()) {
+			list.first.add(summarizeTopic(t))
+		}
+	}
+	topics, end := list.page()
+	return answer{Topics: topics, pageEnd: end, role: r.role()}, nil
+}
+
+// DescribeTopic tells a topic's settings and the extent of every partition, and where a time falls in it if one is given.
 func DescribeTopic(r *Request) (any, error) {
 	type partition struct {
-		Partition uint32 `json:"partition"`
-		Earliest  uint64 `json:"earliest_offset"`
-		Next      uint64 `json:"next_offset"`
-		Messages  uint64 `json:"messages"`
-		Bytes     uint64 `json:"bytes"`
-		Retention policy `json:"retention"`
+		Partition uint32  `json:"partition"`
+		Earliest  uint64  `json:"earliest_offset"`
+		Next      uint64  `json:"next_offset"`
+		Messages  uint64  `json:"messages"`
+		Bytes     uint64  `json:"bytes"`
+		Retention policy  `json:"retention"`
+		AtTime    *uint64 `json:"offset_at_time,omitempty"`
 	}
 	type answer struct {
 		OK ok `json:"ok"`
@@ -142,10 +152,23 @@ func DescribeTopic(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var atTime map[*engine.Partition]uint64
+	if timeMs := r.number("from_ts_ms", -1); timeMs >= 0 {
+		if t.Mode() == engine.Rocket && r.Follower { // only the leader has its messages
+			return nil, broker.ErrNotLeader
+		}
+		if atTime, err = r.OffsetsAt(broker.Partitions(t), uint64(timeMs)); err != nil {
+			return nil, err
+		}
+	}
 	a := answer{topicSettings: settingsOf(t), role: r.role()}
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
-		a.List = append(a.List, partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention)})
+		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), nil}
+		if offset, found := atTime[t.Partition(i)]; found {
+			p.AtTime = new(max(offset, s.Floor))
+		}
+		a.List = append(a.List, p)
 	}
 	return a, nil
 }

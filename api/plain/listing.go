@@ -1,0 +1,80 @@
+package plain
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ayder/api/wire"
+)
+
+// listing picks the page of a list that the parameters search, sort, after, offset and limit ask for.
+type listing[T any] struct {
+	first         smallest[T]
+	name          func(T) string
+	search, after string
+	skip          int
+	counted       bool // the answer says how many there are
+}
+
+// newListing takes the figures that the list can be sorted by, besides the name.
+func newListing[T any](r *Request, limit int, name func(T) string, figures map[string]func(T) uint64) (
+	*listing[T], error,
+) {
+	l := &listing[T]{name: name, search: strings.ToLower(r.Query["search"]), after: r.Query["after"]}
+	l.skip = min(max(r.number("offset", 0), 0), math.MaxInt32)
+	l.counted = r.Query["sort"] != "" || r.Query["search"] != "" || r.Query["offset"] != ""
+	by, descending := strings.CutPrefix(cmp.Or(r.Query["sort"], "name"), "-")
+	figure, sign := figures[by], 1
+	switch {
+	case figure == nil && by != "name":
+		return nil, wire.ErrBadParameter.With("sort is name or one of %s, with a minus before it for the largest first",
+			strings.Join(slices.Sorted(maps.Keys(figures)), ", "))
+	case l.after != "" && (by != "name" || descending):
+		return nil, wire.ErrBadParameter.With("after is for a list by name; page through this one with offset")
+	case descending:
+		sign = -1
+	}
+	l.first.most = l.skip + r.number("limit", limit)
+	l.first.compare = func(a, b T) int {
+		if figure == nil {
+			return sign * strings.Compare(name(a), name(b))
+		}
+		if order := cmp.Compare(figure(a), figure(b)); order != 0 {
+			return sign * order
+		}
+		return strings.Compare(name(a), name(b))
+	}
+	return l, nil
+}
+
+// takes tells whether a name belongs in the list.
+func (l *listing[T]) takes(name string) bool {
+	return name > l.after && (l.search == "" || strings.Contains(strings.ToLower(name), l.search))
+}
+
+// pageEnd follows the items in the answer.
+type pageEnd struct {
+	Count     int  `json:"count"`
+	Total     *int `json:"total,omitempty"`
+	Truncated bool `json:"truncated"`
+}
+
+func (l *listing[T]) page() ([]T, pageEnd) {
+	first := l.first.sorted()
+	items := append([]T{}, first[min(l.skip, len(first)):]...)
+	end := pageEnd{Count: len(items), Truncated: l.first.total > len(first)}
+	if l.counted {
+		end.Total = &l.first.total
+	}
+	return items, end
+}
+
+// flag is a query parameter that was checked to be true or false.
+func (r *Request) flag(name string) bool {
+	on, _ := strconv.ParseBool(r.Query[name])
+	return on
+}

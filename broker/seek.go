@@ -1,0 +1,55 @@
+package broker
+
+import (
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// OffsetsAt finds in each partition the first message that is not older than timeMs, else the end.
+func (c *Call) OffsetsAt(partitions []*engine.Partition, timeMs uint64) (map[*engine.Partition]uint64, error) {
+	offsets := map[*engine.Partition]uint64{}
+	return offsets, c.Offload(func(r Reader) (err error) {
+		for _, p := range partitions {
+			if offsets[p], err = SeekTime(r, p.Stream(), p.Floor(), p.Next(), timeMs); err != nil {
+				return problem.Damaged.With("%v", err)
+			}
+		}
+		return nil
+	})
+}
+
+// wanted is the offset that a reset asks for in each partition. It may lie outside.
+func (c *Call) wanted(to *Reset, partitions []*engine.Partition) (map[*engine.Partition]uint64, error) {
+	if to.TimeMs != nil {
+		return c.OffsetsAt(partitions, *to.TimeMs)
+	}
+	offsets := map[*engine.Partition]uint64{}
+	for _, p := range partitions {
+		offsets[p] = to.Offset
+	}
+	return offsets, nil
+}
+
+// PreviewReset returns the offsets that ResetGroup would set, and changes nothing. The group may have members.
+func (c *Call) PreviewReset(to Reset) (map[uint32]uint64, error) {
+	partitions, err := find(c, func() ([]*engine.Partition, error) { return to.partitions(c.broker) })
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := c.wanted(&to, partitions)
+	if err != nil {
+		return nil, err
+	}
+	offsets := map[uint32]uint64{}
+	for p, offset := range wanted {
+		s := p.Stats()
+		switch {
+		case to.Exact && offset < s.Floor:
+			return nil, offsetError(engine.ErrOffsetBelow, p)
+		case to.Exact && offset > s.Next:
+			return nil, offsetError(engine.ErrOffsetAbove, p)
+		}
+		offsets[p.Stream().Partition] = min(max(offset, s.Floor), s.Next)
+	}
+	return offsets, nil
+}
