@@ -43,6 +43,11 @@ const (
 	pRaw
 	pPrefix
 	pAfter
+	pSort
+	pSearch
+	pTopic
+	pWholeTopics
+	pTotals
 	pWatch
 	pMember
 	pGeneration
@@ -57,6 +62,7 @@ const (
 	pSkipTypes
 	pDedupe
 
+	listParams    = pLimit | pAfter | pOffset | pSort | pSearch | pConsistency
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
@@ -183,6 +189,16 @@ func paramOf(name []byte) param {
 		return pPrefix
 	case "after":
 		return pAfter
+	case "sort":
+		return pSort
+	case "search":
+		return pSearch
+	case "topic":
+		return pTopic
+	case "whole_topics":
+		return pWholeTopics
+	case "totals":
+		return pTotals
 	case "watch":
 		return pWatch
 	case "member":
@@ -312,8 +328,10 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.maxBytes, ok = int(n), ok && n > 0
 	case pEncoding:
 		a.b64, ok = true, string(v) == "b64"
-	case pReset:
+	case pReset, pWholeTopics, pTotals:
 		_, ok = parseBool(v)
+	case pSort, pSearch, pTopic:
+		ok = len(v) > 0 && len(v) <= engine.NameBytesMax
 	case pWatch:
 		a.watch, ok = parseBool(v)
 	case pCAS:

@@ -204,22 +204,9 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 		return nil, err
 	}
 	c.broker.UseGroup([]byte(to.Group))
-	wanted := map[*engine.Partition]uint64{}
-	for _, p := range partitions {
-		wanted[p] = to.Offset
-	}
-	if to.TimeMs != nil {
-		err := c.Offload(func(r Reader) (err error) {
-			for _, p := range partitions {
-				if wanted[p], err = SeekTime(r, p.Stream(), p.Floor(), p.Next(), *to.TimeMs); err != nil {
-					return problem.Damaged.With("%v", err)
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
+	wanted, err := c.wanted(to, partitions)
+	if err != nil {
+		return nil, err
 	}
 	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {

@@ -190,6 +190,80 @@ paths:
             application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/search:
+    post:
+      summary: Find whole messages, the newest or the oldest first
+      description: |
+        Merges the partitions by time; each keeps its own order. The answer has every match between its `from_offsets` and `to_offsets`.
+        For the page of older messages send its `from_offsets` as `to_offsets`; for newer ones send its `to_offsets` as `from_offsets`,
+        with the order `oldest`. It stops at `limit` matches, at 16 MiB of output, and when its time is up.
+
+        A message that does not decode has no fields, but is still found by its key, its headers and its text. Without `decode`, a message
+        with Confluent's header is decoded by the schema that is registered under its id, and any other as JSON.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/query_timeout_ms'
+        - $ref: '#/components/parameters/consistency'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [topic]
+              properties:
+                topic: {$ref: '#/components/schemas/Name'}
+                partition: {type: integer, minimum: 0, description: 'omitted: all'}
+                order: {enum: [newest, oldest], default: newest}
+                from_offsets: {type: object, additionalProperties: {type: integer}, description: 'by partition, the lowest offset that is searched; one outside the partition stands for the nearest'}
+                to_offsets: {type: object, additionalProperties: {type: integer}, description: 'by partition, the first offset above those that are searched'}
+                filter: {type: array, items: {$ref: '#/components/schemas/Condition'}}
+                decode: {$ref: '#/components/schemas/Decode'}
+                limit: {type: integer, minimum: 1, maximum: 1000, default: 50}
+                value_bytes: {type: integer, minimum: 1, maximum: 67108864, description: 'longer values are cut; omitted: 64 MiB'}
+      responses:
+        '200':
+          description: What was found
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, messages, count, topic_id, from_offsets, to_offsets, older, newer, scanned, truncated, limits]
+                properties:
+                  ok: {const: true}
+                  messages:
+                    type: array
+                    items:
+                      type: object
+                      required: [offset, partition, ts_ms, size]
+                      properties:
+                        offset: {type: integer}
+                        partition: {type: integer}
+                        ts_ms: {type: integer}
+                        key: {type: [string, 'null']}
+                        key_b64: {type: string}
+                        value: {type: [string, 'null']}
+                        value_b64: {type: string}
+                        headers: {type: object, additionalProperties: {type: string}}
+                        size: {type: integer, description: bytes of the whole value}
+                        cut: {const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be and is left out'}
+                        decoded: {type: string, description: 'the value as JSON text; with `decode`, or if it has Confluent''s header'}
+                        decode_error: {type: string, description: why it does not decode}
+                  count: {type: integer}
+                  topic_id: {type: integer, description: 'another one means that the topic was made anew, and its offsets too'}
+                  from_offsets: {type: object, additionalProperties: {type: integer}}
+                  to_offsets: {type: object, additionalProperties: {type: integer}}
+                  older: {type: integer, description: 'messages below `from_offsets`, matching or not'}
+                  newer: {type: integer, description: 'messages from `to_offsets` on, matching or not'}
+                  scanned: {type: integer}
+                  truncated: {type: boolean, description: not all that was asked for has been searched}
+                  truncated_by: {enum: [limit, output, time]}
+                  limits: {$ref: '#/components/schemas/QueryLimits'}
+                  role: {const: follower, description: this node does not lead}
+            application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/join:
     post:
       summary: Join the messages of two streams
@@ -432,6 +506,11 @@ paths:
       description: A token that is restricted to a prefix sees what concerns the topics that it reaches.
       x-role: read
       parameters:
+        - {name: sort, in: query, description: 'with a minus, the largest first', schema: {enum: [name, -name, lag, -lag, members, -members]}}
+        - {name: topic, in: query, description: 'only the groups that read this topic, with their lag in it', schema: {$ref: '#/components/schemas/Name'}}
+        - $ref: '#/components/parameters/whole_topics'
+        - $ref: '#/components/parameters/list_search'
+        - $ref: '#/components/parameters/list_offset'
         - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
         - {name: after, in: query, description: go on behind this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
@@ -444,6 +523,7 @@ paths:
       summary: How far a group is in every partition, and who its members are
       x-role: read
       parameters:
+        - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/group'
         - $ref: '#/components/parameters/consistency'
       responses:
@@ -480,6 +560,7 @@ paths:
               additionalProperties: false
               required: [topic, to]
               properties:
+                dry_run: {type: boolean, description: 'change nothing, and tell the offsets and the `lag` that would result; the group may have members'}
                 topic: {$ref: '#/components/schemas/Name'}
                 partition: {type: integer, minimum: 0}
                 to:
@@ -499,7 +580,7 @@ paths:
                   ok: {const: true}
                   group: {type: string}
                   topic: {type: string}
-                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: [integer, 'null']}}}}
+                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: [integer, 'null']}, lag: {type: integer, description: of a dry run}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/join:
@@ -624,6 +705,9 @@ paths:
       x-role: read
       parameters:
         - {name: limit, in: query, description: 'a page has at most 1000; without a limit, all topics are listed', schema: {type: integer, minimum: 1}}
+        - {name: sort, in: query, description: 'with a minus, the largest first', schema: {enum: [name, -name, partitions, -partitions, messages, -messages, bytes, -bytes]}}
+        - $ref: '#/components/parameters/list_search'
+        - $ref: '#/components/parameters/list_offset'
         - {name: after, in: query, description: go on behind this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
       responses:
@@ -648,6 +732,7 @@ paths:
                             appended: {type: integer, description: 'the sum of all `next_offset`s: it grows by one with each message, whatever retention takes away'}
                             bytes: {type: integer, description: 'of these, as encoded in the log'}
                   count: {type: integer}
+                  total: {type: integer, description: 'on all pages; only with `search`, `sort` or `offset`'}
                   truncated: {type: boolean, description: 'there are more: ask again with the last name as `after`'}
                   role: {const: follower, description: this node does not lead}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -657,6 +742,7 @@ paths:
       summary: A topic's settings and the extent of every partition
       x-role: read
       parameters:
+        - {name: from_ts_ms, in: query, description: 'adds `offset_at_time` to every partition', schema: {type: integer, minimum: 0}}
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/consistency'
       responses:
@@ -682,6 +768,7 @@ paths:
                             next_offset: {type: integer}
                             messages: {type: integer}
                             bytes: {type: integer, description: as encoded in the log}
+                            offset_at_time: {type: integer, description: 'the first message whose time is at least `from_ts_ms`, else `next_offset`'}
                             retention:
                               type: object
                               description: what holds for this partition; 0 is no limit
@@ -1101,6 +1188,8 @@ paths:
     get:
       summary: Prometheus text
       x-role: read
+      parameters:
+        - {name: totals, in: query, description: 'leave out the series of partitions, groups and pipelines', schema: {type: boolean, default: false}}
       responses:
         '200': {description: Metrics, content: {text/plain: {}}}
         default: {$ref: '#/components/responses/Error'}
@@ -1357,6 +1446,9 @@ components:
     ts_ms: {name: ts_ms, in: query, description: "event time; omitted, the server's", schema: {type: integer, minimum: 0}}
     concern: {name: concern, in: query, description: 'what to wait for: `async`, the leader''s disk (with idempotency_key: the majority all the same); `sync-majority`, the commit; `sync-all`, the disks of all voters, and past the deadline a 504 that says how many have it. Omitted: the cluster''s. All the same on a single node', schema: {enum: [async, sync-majority, sync-all]}}
     durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
+    list_search: {name: search, in: query, description: 'only names that contain this, in any case', schema: {type: string, minLength: 1, maxLength: 249}}
+    list_offset: {name: offset, in: query, description: 'leave out the first so many; for a list that is not in the order of names', schema: {type: integer, minimum: 0}}
+    whole_topics: {name: whole_topics, in: query, description: 'count every partition of the topics that a group reads, also where it has neither a commit nor a member', schema: {type: boolean, default: false}}
     query_timeout_ms: {name: timeout_ms, in: query, description: 'how long the evaluation may take, from the arrival of the request; then it answers with what it has', schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: '`leader`: as the leader sees it; another node asks the leader instead of showing what it has', schema: {enum: [leader]}}
     expected_offset: {name: expected_offset, in: query, description: 'append only if it is the next offset, else 412', schema: {type: integer, minimum: 0}}
@@ -1467,10 +1559,12 @@ components:
       description: by field, how many values were not numbers in a sum or average, or not times in one of `time_fields`. Absent if there were none
     Condition:
       type: object
-      description: 'a field, its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
+      description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
       additionalProperties: false
       properties:
         field: {type: string, description: names joined by dots}
+        part: {enum: [key, value], description: 'the bytes of the message''s key or value, as a string'}
+        header: {type: string, description: 'the first header of that name, in any case, as a string'}
         op: {enum: [eq, ne, lt, le, gt, ge, in, contains, exists]}
         value: {description: 'a string, number, truth value or null; for `in` an array of them'}
         any: {type: array, items: {$ref: '#/components/schemas/Condition'}}
@@ -1785,6 +1879,7 @@ components:
               partitions: {type: integer, description: 'in which it has committed, or which a member handles'}
               lag: {type: integer, description: messages that it has not read there}
         count: {type: integer}
+        total: {type: integer, description: 'on all pages; only with `search`, `sort` or `offset`'}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}
         role: {const: follower}
     GroupState: {enum: [empty, stable, rebalancing], description: 'no members, all is settled, partitions move'}
@@ -2134,6 +2229,18 @@ components:
         lost_index: {type: integer, description: 'up to here the node lacks entries that its log had before it was damaged; 0: none'}
         write_concern: {type: integer}
         peers: {type: array, items: {$ref: '#/components/schemas/Peer'}}
+        leader_changes:
+          type: array
+          description: 'the last 16 leaders that this node has seen since it started, newest first; absent on a single node'
+          items:
+            type: object
+            required: [at_ms, term, leader, previous, gap_ms]
+            properties:
+              at_ms: {type: integer}
+              term: {type: integer}
+              leader: {type: string}
+              previous: {type: [string, 'null'], description: 'null: the first that it has seen'}
+              gap_ms: {type: [integer, 'null'], description: 'from its last contact with the previous leader until it knew this one, give or take 100 ms'}
         version: {type: string, description: of the program}
         advertise_addr: {type: string, description: 'where this node''s own settings have the others reach it; empty on a single node'}
         disk_free_bytes: {type: integer, description: 'of the file system that has the data; 0: not known'}

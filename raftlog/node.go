@@ -44,6 +44,7 @@ type Node struct {
 	healing   *healing
 	leases    *leases
 	clocks    clocks
+	leaders   leaderHistory
 	minors    sync.Map // node id to the minor version of its last hello
 	timeouts  *timeouts
 	space     space

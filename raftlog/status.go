@@ -43,6 +43,8 @@ type Status struct {
 	Lost         uint64 // index up to which this node lacks entries that its log had before it was damaged; 0: none
 	FreshQuorum  bool   // the leader (on the leader: a majority) was heard within the heartbeat timeout
 	Members      []MemberStatus
+
+	LeaderChanges []LeaderChange // since this process began, newest first; shared, so nobody may change it
 }
 
 // MemberStatus is one member as this node sees it. On a follower only its own numbers are known.
@@ -59,7 +61,7 @@ type MemberStatus struct {
 func (n *Node) Status() *Status {
 	s := &Status{
 		NodeID: n.o.NodeID, Role: n.role(), Term: n.raft.CurrentTerm(), CommitIndex: n.committed(),
-		DurableIndex: n.o.Log.Durable(), LastIndex: n.o.Log.LastIndex(),
+		DurableIndex: n.o.Log.Durable(), LastIndex: n.o.Log.LastIndex(), LeaderChanges: n.leaders.list(),
 	}
 	s.AppliedIndex = n.appliedOf(s.CommitIndex)
 	if bound := n.healing.lost(); bound != nil {

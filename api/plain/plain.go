@@ -28,6 +28,7 @@ type Options struct {
 	Self         func() Self           // may block, and may be nil
 	Storage      Storage
 	CommitIsLast wire.CommitIsLast
+	DevMode      bool // the token is "dev", and the console may know it
 }
 
 // Server is what all requests share.
@@ -51,6 +52,8 @@ type Request struct {
 	Body  []byte
 
 	Accept, AcceptEncoding, IfNoneMatch []byte
+
+	TrailingSlash bool // the path ends with one, which changes what relative addresses in a page mean
 
 	// Progress says that the answer takes long. A client that accepts JSON lines is sent the line, and later the
 	// answer as the last one. Any goroutine may call it.

@@ -133,7 +133,7 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 	handleSignals(c, held, func() { stop(c, logger, st, listener) })
 	logger.Info("serving", "listen", listener.Addr().String(), "backend", listener.Backend(),
 		"reason", listener.Reason(), "io_uring", uring.Implementation(),
-		"loops", c.Loops, "cores", cores, "data", c.DataDir)
+		"loops", c.Loops, "cores", cores, "data", c.DataDir, "console", consoleURL(listener.Addr()))
 	return errors.Join(listener.Serve(), st.close())
 }
 
@@ -154,7 +154,7 @@ func prepareNetwork(c *config.Config, held *secrets) (_ *netpoll.Prepared, err e
 func apiOptions(c *config.Config, st *store, tokens *auth.Holder, e *metrics.Exposition) api.Options {
 	return api.Options{
 		Options: plain.Options{
-			Exposition: e, Backup: st, Storage: st, CommitIsLast: c.CommitIs == "last",
+			Exposition: e, Backup: st, Storage: st, CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(),
 			Self: func() plain.Self { return st.self(c) },
 		},
 		HTTP: httpparse.Limits{
