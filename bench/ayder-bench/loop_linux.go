@@ -185,15 +185,18 @@ func (l *loop) overdue() int64 {
 // spreads them, in a closed one it happens once per connection and phase.
 func (l *loop) dispatch() error {
 	for l.freeN > 0 {
-		start, ok := l.pacer.take(l.now)
-		if !ok {
-			return nil
-		}
 		c := l.free[l.freeAt]
+		l.send = l.send[:0]
+		if c.room() { // refill may have used it up
+			start, ok := l.pacer.take(l.now)
+			if !ok {
+				return nil
+			}
+			l.send = l.add(l.send, c, start)
+		}
 		l.freeAt = (l.freeAt + 1) % len(l.free)
 		l.freeN--
 		c.free = false
-		l.send = l.add(l.send[:0], c, start)
 		if err := l.flush(c); err != nil {
 			return err
 		}

@@ -504,3 +504,15 @@ func loopAllocates(t *testing.T) {
 		t.Errorf("%v allocations for 2000 requests", allocs)
 	}
 }
+
+// Input without an answer, such as a NATS PING, can fill a connection while it stands among the free ones.
+func TestConnectionThatFilledWhileFree(t *testing.T) {
+	c := newConn(0, 1)
+	l := &loop{conns: []*conn{c}, free: make([]*conn, 1), base: time.Now()}
+	p := newClosedPacer(0, 0, 1)
+	l.begin(p, nil)
+	c.push(inFlight{})
+	if err := l.dispatch(); err != nil || l.freeN != 0 || p.done(l.now) {
+		t.Errorf("%v; %d connections are free", err, l.freeN)
+	}
+}
