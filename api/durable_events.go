@@ -6,6 +6,7 @@ import (
 	"ayder/api/durable"
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/engine"
 )
 
 // eventsLast is how long one answer with events goes on. The client then connects again, as the protocol wants, and so
@@ -21,7 +22,7 @@ type streamFollower struct {
 	// Of the connection's loop.
 	stream  *stream
 	timer   broker.Timer
-	next    uint64 // the position that the client has
+	next    engine.StreamOffset // what the client has
 	asked   bool
 	greeted bool // it has had a control event
 
@@ -34,7 +35,8 @@ type streamFollower struct {
 // streamPiece is a data event, if there was data, and a control event.
 type streamPiece struct {
 	events         []byte // nil: there are none, and will be none
-	next           uint64 // the position after it
+	end            engine.StreamOffset
+	err            error
 	appends, bytes int
 	last           bool
 }
@@ -44,7 +46,7 @@ func (l *loop) followStream(x *exchange, contentType string) reply {
 	f := &streamFollower{
 		home: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
 	}
-	f.next = f.wait.at.Position
+	f.next = f.wait.at
 	x.Consistent = true // a node that has ceased to lead would let the stream expire under its reader
 	r := reply{contentType: wire.EventsType, header: durable.EventsHeader(contentType)}
 	k := l.keep(x)
@@ -65,7 +67,7 @@ func (f *streamFollower) more(l *loop, s *stream) {
 	f.asked = true
 	from, greeted := f.next, f.greeted
 	l.at(f.owner, func() {
-		f.wait.at.Position = from
+		f.wait.at = from
 		if f.waiting = greeted && !f.wait.ready(); !f.waiting {
 			f.read()
 		}
@@ -75,7 +77,10 @@ func (f *streamFollower) more(l *loop, s *stream) {
 // gone implements streamSource.
 func (f *streamFollower) gone(l *loop) {
 	l.broker.StopTimer(&f.timer)
-	l.at(f.owner, func() { f.owner.broker.Unsubscribe(&f.subscription) })
+	l.at(f.owner, func() {
+		f.wait.leave()
+		f.owner.broker.Unsubscribe(&f.subscription)
+	})
 }
 
 func (f *streamFollower) notify() {
@@ -108,7 +113,13 @@ func (f *streamFollower) read() {
 		}
 		return err
 	}
-	if l.offload(streamPieceBytes, read, func(error) { f.send(piece) }) != nil {
+	done := func(err error) {
+		if !w.streams.Outdated(w.path, p) {
+			piece.err = err
+		}
+		f.send(piece)
+	}
+	if l.offload(streamPieceBytes, read, done) != nil {
 		l.at(f.home, f.retry)
 	}
 }
@@ -116,7 +127,10 @@ func (f *streamFollower) read() {
 func (f *streamFollower) render(p *broker.StreamPage, body *durable.Body) streamPiece {
 	const controlBytes = 192
 	data := body.Finish()
-	piece := streamPiece{make([]byte, 0, len(data)+controlBytes), p.Next, body.Appends, len(data), durable.Ended(p)}
+	piece := streamPiece{
+		events: make([]byte, 0, len(data)+controlBytes), end: p.End, appends: body.Appends, bytes: len(data),
+		last: durable.Ended(p),
+	}
 	if body.Appends > 0 {
 		piece.events = durable.AppendDataEvent(piece.events, data, p.Stream.ContentType())
 	}
@@ -133,10 +147,12 @@ func (f *streamFollower) send(piece streamPiece) {
 			return
 		}
 		l.consumed(piece.appends, piece.bytes)
-		if s.write(piece.events); piece.events == nil || piece.last {
+		if s.write(piece.events); piece.err != nil {
+			s.fail(piece.err)
+		} else if piece.events == nil || piece.last {
 			s.end()
 		}
-		f.asked, f.greeted, f.next = false, true, piece.next
+		f.asked, f.greeted, f.next = false, true, piece.end
 		f.more(l, s)
 	})
 }

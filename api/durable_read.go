@@ -25,6 +25,9 @@ func (w *durableWait) ready() bool {
 	return s == nil || s.ID != w.id || s.Deleted || s.Closed || s.Length > w.at.Position
 }
 
+// leave must be called on that loop when the reader stops waiting, which has kept the stream alive until now.
+func (w *durableWait) leave() { _ = w.streams.Renew(w.path) } // it stays as it is if nothing can be written
+
 // parseDurableQuery takes the place of parseQuery for the calls of the protocol.
 func (l *loop) parseDurableQuery(x *exchange) (err error) {
 	if x.req.Method == httpparse.GET {
@@ -62,7 +65,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	if q.Live == durable.Events || p.AtTail() && !s.Closed && l.mayWait(x) {
-		x.waited.durable = &durableWait{streams, bytes.Clone(x.args.stream), s.ID, p.End()}
+		x.waited.durable = &durableWait{streams, bytes.Clone(x.args.stream), s.ID, p.End}
 		if q.Live == durable.Events {
 			return l.followStream(x, s.ContentType()), nil
 		}

@@ -58,11 +58,7 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 	if x.Scope != nil && !x.Scope.Allows(auth.Read) {
 		return nil, problem.Forbidden.With("a fork reads its source, so the token needs the role read")
 	}
-	source := streams.Peek(path)
-	if source == nil {
-		return nil, problem.UnknownStream.With("the source of the fork does not exist")
-	}
-	return source, nil
+	return streams.Source(path)
 }
 
 // checkCut reads the append that a fork wants a part of, and reruns x if that is long enough.
@@ -81,7 +77,7 @@ func (l *loop) checkCut(
 	read := func(r broker.Reader) error {
 		return p.Read(r, true, func(m *record.Record, cut uint64) bool {
 			_, fits = durable.Cut(m.Value, durable.IsJSON(p.Stream.ContentType()), wanted)
-			fits = fits && p.Next == p.First && (cut == 0 || wanted <= cut)
+			fits = fits && p.End.Position == p.First && (cut == 0 || wanted <= cut)
 			return false
 		})
 	}

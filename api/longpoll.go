@@ -134,6 +134,9 @@ func (lp *longPoll) end() bool {
 		return false
 	}
 	delete(l.longPolls, lp)
+	if w := lp.waited.durable; w != nil {
+		w.leave()
+	}
 	l.broker.StopTimer(&lp.timer)
 	for i := range lp.subscriptions {
 		l.broker.Unsubscribe(&lp.subscriptions[i])

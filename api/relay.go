@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"ayder/api/proxy"
@@ -150,6 +151,10 @@ func (r *relay) failure(l *loop, err error) error {
 // answer sends what the leader said. The wait for it counts as a write's commit, and a long poll's not at all.
 func (r *relay) answer(l *loop, a *proxy.Answer) {
 	x, at := r.x, now()
+	if a.Status == 201 { // its Location must be where the client asked
+		l.decode(x.exchange)
+		a.Header = strings.Replace(a.Header, "://"+r.to.Addr+"/", "://"+string(x.req.Host)+"/", 1)
+	}
 	switch took := at - x.started; {
 	case r.waits:
 		x.first, x.complete, x.started = x.first+took, x.complete+took, at

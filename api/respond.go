@@ -6,6 +6,7 @@ import (
 
 	"ayder/api/durable"
 	"ayder/api/wire"
+	"ayder/httpparse"
 	"ayder/internal/timing"
 )
 
@@ -22,7 +23,8 @@ type reply struct {
 
 // ending follows the body. JSON ends with a newline, so that a shell's prompt does not stick to it.
 func (r *reply) ending() string {
-	if n := len(r.body); n > 0 && !r.exact && r.body[n-1] != '\n' && (r.contentType == "" || r.contentType == cloudBatchType) {
+	json := r.contentType == "" || r.contentType == cloudBatchType
+	if n := len(r.body); json && !r.exact && n > 0 && r.body[n-1] != '\n' {
 		return "\n"
 	}
 	return ""
@@ -50,7 +52,18 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 	out := l.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
 	closes := m.flags&wantsClose != 0
 	home := c.loop
-	home.net.Post(func() { c.deliver(out, closes) })
+	if len(out) < unreadPageBytes || routes[m.route].method != httpparse.GET {
+		home.net.Post(func() { c.deliver(out, closes) })
+		return
+	}
+	refused := *m
+	home.net.Post(func() { // only the loop that will keep a large answer knows whether it has room
+		if home.mayMake() {
+			c.deliver(out, closes)
+		} else {
+			home.finishError(c, &refused, errUnread)
+		}
+	})
 }
 
 // finishError is finish for an error.

@@ -69,7 +69,7 @@ func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWr
 	case engine.ErrStreamDeleted:
 		err = problem.StreamConflict.With("the source of the fork was deleted")
 	case engine.ErrOffsetBelow:
-		err = problem.BadStreamOffset.With("the offset is of an earlier stream at the source's path")
+		err = problem.BadStreamOffset.With("the offset is not one of the source")
 	}
 	if spec.Sliding || spec.ExpiryMs != 0 {
 		s.watchExpiry()
@@ -134,7 +134,8 @@ func streamProblem(err error) error {
 	case engine.ErrStreamDeleted:
 		return problem.StreamGone
 	case engine.ErrOffsetBelow:
-		return problem.StreamGone.With("the offset is of an earlier stream at this path, which was deleted")
+		return problem.StreamGone.With(
+			"the offset is of an earlier stream at this path, or of the source beyond this fork")
 	case engine.ErrOffsetAbove:
 		return problem.BadStreamOffset
 	case engine.ErrStreamExists, engine.ErrStreamType, engine.ErrStreamSeq:

@@ -30,51 +30,77 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	case stream.ExpiryMs == 0:
 		return stream, nil
 	}
-	now := l.broker.clock.now()
-	due := stream.Due(now)
-	if !due && (!use || !stream.NeedsRenewal(now)) {
+	if !stream.Due(l.broker.clock.now()) {
+		if use && s.Renew(path) == ErrStall {
+			return nil, ErrStall
+		}
 		return stream, nil
 	}
-	c, err := s.room(aof.NoKeyDeletes, &engine.StreamWrite{Path: path})
-	switch {
-	case err == ErrStall || err == ErrNotLeader:
-		return nil, err
-	case due && err == nil:
+	switch _, err := s.room(aof.NoKeyDeletes, &engine.StreamWrite{Path: path}); err {
+	case nil:
+		l.net.WakeAt(l.net.Now()) // this turn's batch may have gone already
 		return nil, &Wait{batch: l.LastBatch()}
-	case due: // nothing can be written: the clock must do
-		return nil, problem.UnknownStream
-	case err == nil:
-		l.shard.RenewStream(c.batch, path, now)
+	case ErrStall, ErrNotLeader:
+		return nil, err
 	}
-	return stream, nil
+	return nil, problem.UnknownStream // nothing can be written: the clock must do
+}
+
+// Renew puts off a sliding expiry, and does not wait for that to be committed. A reader that has waited calls it when
+// it leaves.
+func (s *Streams) Renew(path []byte) error {
+	l := s.loop
+	now := l.broker.clock.now()
+	if stream := l.shard.PendingStream(path); stream == nil || !stream.NeedsRenewal(now) || !l.mayMaintain() {
+		return nil
+	}
+	c, err := l.room(aof.NoCommits, engine.StreamRecordBytes)
+	if err == nil {
+		l.shard.RenewStream(c.batch, path, now)
+		l.net.WakeAt(l.net.Now())
+	}
+	return err
+}
+
+// Source is Peek for the source of a fork. It waits if another stream is about to take the path.
+func (s *Streams) Source(path []byte) (*engine.DurableStream, error) {
+	source, next := s.Peek(path), s.loop.shard.PendingStream(path)
+	switch {
+	case source == nil:
+		return nil, problem.UnknownStream.With("the source of the fork does not exist")
+	case next != nil && next.ID != source.ID:
+		return nil, &Wait{batch: s.loop.LastBatch()}
+	}
+	return source, nil
 }
 
 // StreamPage is some appends of a durable stream. Any one goroutine may read it.
 type StreamPage struct {
 	Stream engine.DurableStream // as it was when the page began
 	First  uint64               // position
-	Next   uint64               // behind what was read
+	End    engine.StreamOffset  // behind what was read
 	parts  []engine.StreamPart  // still to be read
 }
 
 // Page begins a page at an offset of a stream that Open has just returned.
 func (s *Streams) Page(stream *engine.DurableStream, from engine.StreamOffset) (*StreamPage, error) {
-	first, err := stream.Position(from)
+	shard := s.loop.shard
+	first, err := shard.StreamPosition(stream, from)
 	if err != nil {
 		return nil, streamProblem(err)
 	}
-	return &StreamPage{*stream, first, first, s.loop.shard.StreamParts(stream, first, streamPageAppends)}, nil
+	parts := shard.StreamParts(stream, first, streamPageAppends)
+	return &StreamPage{*stream, first, shard.StreamOffsetAt(stream, first), parts}, nil
 }
 
-// End is where the next page begins.
-func (p *StreamPage) End() engine.StreamOffset {
-	return engine.StreamOffset{Generation: p.Stream.Generation, Position: p.Next}
+func (p *StreamPage) advance() {
+	p.parts, p.End = p.parts[1:], engine.StreamOffset{ID: p.parts[0].ID, Position: p.End.Position + 1}
 }
 
 // AtTail tells that all appends have been read.
-func (p *StreamPage) AtTail() bool { return p.Next == p.Stream.Length }
+func (p *StreamPage) AtTail() bool { return p.End.Position == p.Stream.Length }
 
-// Read shows appends, from Next on, until visit returns false after taking one. Of an append with a cut, only so many
+// Read shows appends, from End on, until visit returns false after taking one. Of an append with a cut, only so many
 // bytes or messages belong to the stream. Without block the error may be ErrCold, and a later call goes on.
 func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut uint64) bool) error {
 	var m record.Record
@@ -87,14 +113,14 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 				break
 			}
 			more, at = visit(&m, part.Cut), part.Offset+1
-			p.parts, p.Next = p.parts[1:], p.Next+1
+			p.advance()
 		}
 		return false
 	}
 	for tries := 0; more && len(p.parts) > 0; {
-		offset, before := p.parts[0].Offset, p.Next
+		offset, before := p.parts[0].Offset, p.End.Position
 		if offset == engine.LostAppend {
-			p.parts, p.Next = p.parts[1:], p.Next+1
+			p.advance()
 			continue
 		}
 		switch _, err := r.Read(engine.StreamLog, offset, offset+1, block, section); {
@@ -102,11 +128,11 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 			return ErrCold // or damaged, which a blocking read says
 		case err != nil:
 			return problem.Damaged.With("%v", err)
-		case p.Next > before:
+		case p.End.Position > before:
 		case !block:
 			return ErrCold
 		case tries == streamFindTries:
-			return problem.Damaged.With("append %d of the stream is not in the log", p.Next)
+			return problem.Damaged.With("append %d of the stream is not in the log", p.End.Position)
 		default:
 			tries++
 			time.Sleep(time.Duration(tries) * time.Millisecond)
@@ -176,7 +202,7 @@ func (c *Call) ReadStream(
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
 		stream, err := l.streams.Open([]byte(path), false)
 		if err == nil {
-			p, err = l.streams.Page(stream, engine.StreamOffset{Generation: stream.Generation, Position: position})
+			p, err = l.streams.Page(stream, l.shard.StreamOffsetAt(stream, position))
 		}
 		return command{}, err
 	})

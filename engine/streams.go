@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"hash/crc32"
 	"strings"
@@ -40,11 +41,10 @@ var (
 // DurableStream is a named sequence of appends. Its data stays in the log; this is the index. A pointer that a shard
 // returns is valid until its next change, and a copy is good for the exported fields.
 type DurableStream struct {
-	ID         uint64 // one above the offset of the record that created it
-	Generation uint64 // the ID of the stream that it was forked from in the end, or its own
-	Length     uint64 // appends, inherited ones included
-	TTLMs      uint64 // if Sliding
-	ExpiryMs   uint64 // Unix milliseconds, 0: never
+	ID       uint64 // one above the offset of the record that created it
+	Length   uint64 // appends, inherited ones included
+	TTLMs    uint64 // if Sliding
+	ExpiryMs uint64 // Unix milliseconds, 0: never
 
 	Sliding bool // each use puts off the expiry
 	Closed  bool
@@ -65,19 +65,28 @@ type streamFork struct {
 	position uint64 // so many whole appends,
 	cut      uint64 // and so many bytes or messages of the next one
 	depth    int
+	id       uint64 // of the offset at position
 }
 
-// StreamOffset is a place between two appends. The zero value is the start of any stream.
-type StreamOffset struct{ Generation, Position uint64 }
+// StreamOffset is a place between two appends. ID is that of the stream, or where a fork inherits the place, that of
+// its source. So an offset never means something else in a later stream of the same path. The zero value is the start
+// of any stream.
+type StreamOffset struct{ ID, Position uint64 }
 
 // StreamPart says where one append is.
 type StreamPart struct {
 	Offset uint64 // in StreamLog, or LostAppend
 	Cut    uint64 // only so many of its bytes or messages count; 0: all
+	ID     uint64 // of the StreamOffset behind it
 }
 
 // Tail is the end of the stream.
-func (s *DurableStream) Tail() StreamOffset { return StreamOffset{s.Generation, s.Length} }
+func (s *DurableStream) Tail() StreamOffset {
+	if s.fork != nil && s.Length == s.fork.position {
+		return StreamOffset{s.fork.id, s.Length}
+	}
+	return StreamOffset{s.ID, s.Length}
+}
 
 // ContentType is as it was given at creation.
 func (s *DurableStream) ContentType() string { return s.contentType.Value() }
@@ -90,22 +99,27 @@ func (s *DurableStream) Source() string {
 	return s.fork.source
 }
 
-// Position checks that o is of this stream. Errors: ErrOffsetBelow for an earlier stream of the same path,
-// ErrOffsetAbove.
-func (s *DurableStream) Position(o StreamOffset) (uint64, error) {
-	switch {
-	case o == StreamOffset{}:
-		return 0, nil
-	case o.Generation < s.Generation:
-		return 0, ErrOffsetBelow
-	case o.Generation > s.Generation || o.Position > s.Length:
-		return 0, ErrOffsetAbove
+func (s *DurableStream) offsetAt(set streamSet, position uint64) StreamOffset {
+	for s.fork != nil && position <= s.fork.position {
+		s = set.get([]byte(s.fork.source))
 	}
-	return o.Position, nil
+	return StreamOffset{s.ID, position}
+}
+
+func (s *DurableStream) position(set streamSet, o StreamOffset) (uint64, error) {
+	switch {
+	case o == StreamOffset{}, o.Position <= s.Length && o == s.offsetAt(set, o.Position):
+		return o.Position, nil
+	case o.ID < s.ID:
+		return 0, ErrOffsetBelow
+	}
+	return 0, ErrOffsetAbove
 }
 
 // Due tells whether the stream has expired by the clock. It is gone only once the log says so.
-func (s *DurableStream) Due(nowMs uint64) bool { return s.ExpiryMs != 0 && s.ExpiryMs <= nowMs }
+func (s *DurableStream) Due(nowMs uint64) bool {
+	return !s.Deleted && s.ExpiryMs != 0 && s.ExpiryMs <= nowMs
+}
 
 // NeedsRenewal tells whether a use at this time must be logged. A renewal adds some slack to the TTL, so that most
 // reads write nothing, and still no restart or fail-over ends a stream early.
@@ -161,7 +175,9 @@ func (s *Shard) StreamsUsed() bool { return s.streams().next > 0 }
 func (s *Shard) Stream(path []byte) *DurableStream { return s.streams().table.get(path) }
 
 // PendingStream is Stream with the changes in flight.
-func (s *Shard) PendingStream(path []byte) *DurableStream { return decidedStreams{s.streams()}.get(path) }
+func (s *Shard) PendingStream(path []byte) *DurableStream {
+	return decidedStreams{s.streams()}.get(path)
+}
 
 // EachStream shows the streams whose paths are not below from, in order, until fn returns false. The path is valid
 // during the call.
@@ -189,6 +205,17 @@ func (s *Shard) DueStreams(nowMs uint64, most int) (paths []string) {
 	return paths
 }
 
+// StreamPosition checks that o is of an applied stream. Errors: ErrOffsetBelow if it may be of an earlier stream of the
+// same path, else ErrOffsetAbove.
+func (s *Shard) StreamPosition(stream *DurableStream, o StreamOffset) (uint64, error) {
+	return stream.position(&s.streams().table, o)
+}
+
+// StreamOffsetAt is the reverse.
+func (s *Shard) StreamOffsetAt(stream *DurableStream, position uint64) StreamOffset {
+	return stream.offsetAt(&s.streams().table, position)
+}
+
 // StreamParts tells where up to most appends of an applied stream are, from a position on.
 func (s *Shard) StreamParts(stream *DurableStream, from uint64, most int) []StreamPart {
 	end := min(stream.Length, from+uint64(most))
@@ -197,12 +224,13 @@ func (s *Shard) StreamParts(stream *DurableStream, from uint64, most int) []Stre
 		own := stream.inherited()
 		for p := max(own, from); p < end; p++ {
 			parts[p-from].Offset = stream.appends.at(p - own)
+			parts[p-from].ID = cmp.Or(parts[p-from].ID, stream.ID)
 		}
 		if end = min(end, own); end <= from {
 			return parts
 		}
-		if last := &parts[end-1-from]; end == own && last.Cut == 0 { // a fork of this fork can only have cut more
-			last.Cut = stream.fork.cut
+		if last := &parts[end-1-from]; end == own && stream.fork.cut > 0 && last.Cut == 0 {
+			last.Cut, last.ID = stream.fork.cut, stream.ID // a fork of this fork can only have cut more
 		}
 		stream = s.Stream([]byte(stream.fork.source))
 	}

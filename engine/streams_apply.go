@@ -130,21 +130,21 @@ func (c *streamChange) applyTo(set streamSet, offset uint64) *DurableStream {
 }
 
 func (c *streamChange) follows(s *DurableStream) bool {
-	return !s.Deleted && s.Tail() == c.at && (!s.Closed || c.op != streamAppend)
+	return !s.Deleted && s.ID == c.id && s.Length == c.position && (!s.Closed || c.op != streamAppend)
 }
 
 func (c *streamChange) create(set streamSet, offset uint64) *DurableStream {
 	s := &DurableStream{
-		ID: offset + 1, Generation: c.at.Generation, contentType: unique.Make(c.spec.ContentType),
+		ID: offset + 1, contentType: unique.Make(c.spec.ContentType),
 		Sliding: c.spec.Sliding, TTLMs: c.spec.TTLMs, ExpiryMs: c.spec.ExpiryMs,
 	}
-	if set.get(c.path) != nil || s.Generation > s.ID {
+	if set.get(c.path) != nil {
 		return nil
 	}
 	if len(c.spec.Source) > 0 {
-		s.fork = &streamFork{source: string(c.spec.Source), position: c.at.Position, cut: c.spec.Cut}
+		s.fork = &streamFork{source: string(c.spec.Source), position: c.position, cut: c.spec.Cut}
 		source := set.edit(c.spec.Source)
-		if source == nil || source.Deleted || !s.inherit(source) {
+		if source == nil || source.Deleted || source.ID != c.id || !s.inherit(set, source) {
 			return nil
 		}
 		s.Length = s.inherited()
@@ -157,13 +157,12 @@ func (c *streamChange) create(set streamSet, offset uint64) *DurableStream {
 }
 
 // inherit ties a fork to its source. False: that does not have what the fork wants.
-func (s *DurableStream) inherit(source *DurableStream) bool {
-	if source.Generation != s.Generation || source.ID >= s.ID ||
-		s.fork.position > source.Length || s.inherited() > source.Length {
+func (s *DurableStream) inherit(set streamSet, source *DurableStream) bool {
+	if source.ID >= s.ID || s.fork.position > source.Length || s.inherited() > source.Length {
 		return false
 	}
 	source.forks++
-	s.fork.depth = source.depth() + 1
+	s.fork.depth, s.fork.id = source.depth()+1, source.offsetAt(set, s.fork.position).ID
 	return true
 }
 
@@ -193,7 +192,7 @@ func (s *DurableStream) write(c *streamChange) {
 
 // deleteStream keeps s while it has forks. Otherwise it removes s, and the deleted sources that only s has kept.
 func deleteStream(set streamSet, path []byte, s *DurableStream) {
-	s.Deleted, s.closedByProducer, s.ExpiryMs, s.writers = true, false, 0, nil
+	s.Deleted, s.closedByProducer, s.writers = true, false, nil
 	set.put(path, s)
 	for s.Deleted && s.forks == 0 {
 		if set.remove(path); s.fork == nil {

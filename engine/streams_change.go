@@ -49,11 +49,11 @@ func (st *streams) open(path []byte) (*DurableStream, error) {
 
 // CreateStream makes sure that there is a stream as spec says, with a record in b. w.Data is its first append, if it is
 // new. Errors: ErrStreamExists, ErrStreamLimit; of the source ErrNoStream, ErrStreamDeleted, ErrStreamType, and those
-// of Position.
+// of StreamPosition.
 func (s *Shard) CreateStream(b *record.Batch, spec *StreamSpec, w *StreamWrite) (StreamResult, error) {
 	st := s.streams()
 	if old := (decidedStreams{st}).get(w.Path); old != nil {
-		if old.Deleted || old.Closed != w.Close || !old.matches(spec) {
+		if old.Deleted || old.Closed != w.Close || !st.matches(old, spec) {
 			return StreamResult{}, ErrStreamExists
 		}
 		return old.result(false), nil
@@ -61,17 +61,17 @@ func (s *Shard) CreateStream(b *record.Batch, spec *StreamSpec, w *StreamWrite) 
 	if st.table.count+len(st.pending) >= streamsMax {
 		return StreamResult{}, ErrStreamLimit
 	}
-	c := streamChange{op: streamCreate, spec: *spec, at: StreamOffset{Generation: st.assigned + 1}}
+	c := streamChange{op: streamCreate, spec: *spec}
 	if len(spec.Source) > 0 {
 		var err error
-		if c.at, err = st.forkPoint(spec); err != nil {
+		if c.id, c.position, err = st.forkPoint(spec); err != nil {
 			return StreamResult{}, err
 		}
 	}
 	return st.log(b, &c, w).result(true), nil
 }
 
-func (s *DurableStream) matches(spec *StreamSpec) bool {
+func (st *streams) matches(s *DurableStream, spec *StreamSpec) bool {
 	if !SameMediaType(s.ContentType(), spec.ContentType) || s.Source() != string(spec.Source) ||
 		s.Sliding != spec.Sliding || s.TTLMs != spec.TTLMs || !s.Sliding && s.ExpiryMs != spec.ExpiryMs {
 		return false
@@ -79,27 +79,32 @@ func (s *DurableStream) matches(spec *StreamSpec) bool {
 	if s.fork == nil || spec.At == nil {
 		return s.fork == nil || s.fork.cut == spec.Cut
 	}
-	position, err := s.Position(*spec.At)
+	position, err := s.position(decidedStreams{st}, *spec.At)
 	return err == nil && position == s.fork.position && s.fork.cut == spec.Cut
 }
 
-func (st *streams) forkPoint(spec *StreamSpec) (at StreamOffset, err error) {
+func (st *streams) forkPoint(spec *StreamSpec) (id, position uint64, err error) {
 	source, err := st.open(spec.Source)
 	switch {
 	case err != nil:
-		return at, err
+		return 0, 0, err
 	case !SameMediaType(source.ContentType(), spec.ContentType):
-		return at, ErrStreamType
+		return 0, 0, ErrStreamType
 	case source.depth() >= forkDepthMax:
-		return at, ErrStreamLimit
+		return 0, 0, ErrStreamLimit
 	}
-	if at = source.Tail(); spec.At != nil {
-		at.Position, err = source.Position(*spec.At)
+	if position = source.Length; spec.At != nil {
+		position, err = source.position(decidedStreams{st}, *spec.At)
 	}
-	if err == nil && spec.Cut > 0 && at.Position == source.Length {
+	if err == nil && spec.Cut > 0 && position == source.Length {
 		err = ErrOffsetAbove
 	}
-	return at, err
+	return source.ID, position, err
+}
+
+// change begins a change of s.
+func (s *DurableStream) change(op streamOp) *streamChange {
+	return &streamChange{op: op, id: s.ID, position: s.Length, json: SameMediaType(s.ContentType(), JSONType)}
 }
 
 // AppendStream appends w.Data, closes the stream, or both. The producer's state is in the same record. Errors:
@@ -126,11 +131,9 @@ func (s *Shard) AppendStream(b *record.Batch, w *StreamWrite) (StreamResult, err
 	case len(w.Seq) > 0 && stream.writers != nil && string(w.Seq) <= stream.writers.seq:
 		return got, ErrStreamSeq
 	}
-	c := streamChange{
-		op: streamAppend, at: got.Tail, json: SameMediaType(got.ContentType, JSONType),
-		producer: w.Producer, seq: w.Seq,
-	}
-	got = st.log(b, &c, w).result(true)
+	c := stream.change(streamAppend)
+	c.producer, c.seq = w.Producer, w.Seq
+	got = st.log(b, c, w).result(true)
 	got.Epoch, got.Seq = w.Producer.Epoch, w.Producer.Seq
 	return got, nil
 }
@@ -177,7 +180,7 @@ func (s *Shard) DeleteStream(b *record.Batch, path []byte, nowMs uint64) error {
 	st := s.streams()
 	stream, err := st.open(path)
 	if err == nil {
-		st.log(b, &streamChange{op: streamDelete, at: stream.Tail()}, &StreamWrite{Path: path, NowMs: nowMs})
+		st.log(b, stream.change(streamDelete), &StreamWrite{Path: path, NowMs: nowMs})
 	}
 	return err
 }
@@ -186,7 +189,7 @@ func (s *Shard) DeleteStream(b *record.Batch, path []byte, nowMs uint64) error {
 func (s *Shard) RenewStream(b *record.Batch, path []byte, nowMs uint64) {
 	st := s.streams()
 	if stream, err := st.open(path); err == nil && stream.NeedsRenewal(nowMs) {
-		st.log(b, &streamChange{op: streamRenew, at: stream.Tail()}, &StreamWrite{Path: path, NowMs: nowMs})
+		st.log(b, stream.change(streamRenew), &StreamWrite{Path: path, NowMs: nowMs})
 	}
 }
 

@@ -20,7 +20,7 @@ const (
 // captureStreams is an extension's capture. Numbers after the head are uvarints, and texts have their size in front.
 //
 //	extension 8  as_of u64 | next u64 | streams u64 | stream …, by path
-//	stream       shared | rest | flags u8 | id | id − generation | what the flags add | appends | × delta
+//	stream       shared | rest | flags u8 | id | what the flags add | appends | × delta
 //	  new type   content type
 //	  sliding    ttl_ms
 //	  expires    expiry_ms
@@ -55,7 +55,7 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 		flagIf(s.closedByProducer, flagClosedByProducer) | flagIf(s.Sliding, flagSliding) |
 		flagIf(s.ExpiryMs != 0, flagExpires) | flagIf(s.fork != nil, flagFork) | flagIf(s.Closed, flagClosed) |
 		flagIf(s.Deleted, flagDeleted)
-	dst = appendNumbers(append(dst, flags), s.ID, s.ID-s.Generation)
+	dst = appendNumbers(append(dst, flags), s.ID)
 	if flags&flagNewType != 0 {
 		dst = appendText(dst, s.ContentType())
 	}
@@ -103,7 +103,8 @@ func restoreStreams(e *Engine, d *decoder) error {
 		before = append(before[:0], path...)
 		path = append(path[:min(shared, uint64(len(path)))], rest...)
 		s := readStream(d, contentType, next)
-		if s == nil || shared > uint64(len(before)) || len(path) > StreamPathBytesMax || string(path) <= string(before) {
+		if s == nil || shared > uint64(len(before)) ||
+			len(path) > StreamPathBytesMax || string(path) <= string(before) {
 			return fmt.Errorf("stream %d of %d is impossible", i, count)
 		}
 		if contentType = s.contentType; s.fork != nil {
@@ -114,7 +115,7 @@ func restoreStreams(e *Engine, d *decoder) error {
 	st.table.paths = build.tree()
 	slices.SortFunc(forks, func(a, b *DurableStream) int { return int(int64(a.ID - b.ID)) }) // sources first
 	for _, s := range forks {
-		if source := st.table.get([]byte(s.fork.source)); source == nil || !s.inherit(source) {
+		if source := st.table.get([]byte(s.fork.source)); source == nil || !s.inherit(&st.table, source) {
 			return fmt.Errorf("a fork of stream %q is impossible", s.fork.source)
 		}
 	}
@@ -128,7 +129,6 @@ func readStream(d *decoder, contentType unique.Handle[string], next uint64) *Dur
 		ID: d.varint(), contentType: contentType, Sliding: flags&flagSliding != 0, Closed: flags&flagClosed != 0,
 		Deleted: flags&flagDeleted != 0, closedByProducer: flags&flagClosedByProducer != 0,
 	}
-	s.Generation = s.ID - d.varint()
 	if flags&flagNewType != 0 {
 		s.contentType = unique.Make(string(d.text(StreamTextBytesMax)))
 	}
@@ -144,7 +144,7 @@ func readStream(d *decoder, contentType unique.Handle[string], next uint64) *Dur
 	if flags&flagWriters != 0 {
 		s.writers = readWriters(d)
 	}
-	if s.ID == 0 || s.ID > next || s.Generation > s.ID || s.contentType == (unique.Handle[string]{}) ||
+	if s.ID == 0 || s.ID > next || s.contentType == (unique.Handle[string]{}) ||
 		s.closedByProducer && (s.writers == nil || len(s.writers.producers) == 0) || !s.readAppends(d, next) {
 		return nil
 	}

@@ -48,7 +48,7 @@ type StreamProducer struct {
 //
 //	key       the path
 //	value     the data, if there is any
-//	headers   op u8 | flags u8 | generation | position | what the op and the flags add, in this order:
+//	headers   op u8 | flags u8 | id | position | what the op and the flags add, in this order:
 //	          create      content type
 //	          sliding     ttl_ms
 //	          expires     expiry_ms
@@ -56,18 +56,18 @@ type StreamProducer struct {
 //	          producer    id | epoch | seq
 //	          seq         the writer's sequence
 //
-// Numbers are uvarints, and texts have their size in front. The position is the stream's length before the change;
-// of a fork's creation it is how many whole appends are inherited.
+// Numbers are uvarints, and texts have their size in front. Id and position are the stream's id and its length
+// before the change. Of a creation they are the source's id and how many whole appends are inherited, or 0.
 type streamChange struct {
-	op         streamOp
-	path, data []byte
-	timeMs     uint64
-	at         StreamOffset
-	json       bool
-	closes     bool
-	spec       StreamSpec // without At
-	producer   StreamProducer
-	seq        []byte
+	op           streamOp
+	path, data   []byte
+	timeMs       uint64
+	id, position uint64
+	json         bool
+	closes       bool
+	spec         StreamSpec // without At
+	producer     StreamProducer
+	seq          []byte
 }
 
 func flagIf(set bool, flag uint8) uint8 {
@@ -99,7 +99,7 @@ func (c *streamChange) appendHead(dst []byte) []byte {
 	flags := flagIf(c.json, flagJSON) | flagIf(len(c.producer.ID) > 0, flagProducer) | flagIf(len(c.seq) > 0, flagSeq) |
 		flagIf(c.spec.Sliding, flagSliding) | flagIf(c.spec.ExpiryMs != 0, flagExpires) |
 		flagIf(len(c.spec.Source) > 0, flagFork) | flagIf(c.closes, flagClosed)
-	dst = appendNumbers(append(dst, byte(c.op), flags), c.at.Generation, c.at.Position)
+	dst = appendNumbers(append(dst, byte(c.op), flags), c.id, c.position)
 	if c.op == streamCreate {
 		dst = appendText(dst, c.spec.ContentType)
 	}
@@ -125,7 +125,7 @@ func (c *streamChange) read(r *record.Record) (ok bool) {
 	d := decoder{left: r.Headers}
 	op, flags := streamOp(d.u8()), d.u8()
 	*c = streamChange{
-		op: op, path: r.Key, data: r.Value, timeMs: r.TimeMs, at: StreamOffset{d.varint(), d.varint()},
+		op: op, path: r.Key, data: r.Value, timeMs: r.TimeMs, id: d.varint(), position: d.varint(),
 		json: flags&flagJSON != 0, closes: flags&flagClosed != 0,
 	}
 	if op == streamCreate {

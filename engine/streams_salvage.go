@@ -32,12 +32,12 @@ func (v *Salvager) fitStream(c *streamChange) {
 		if s := v.streams.table.get(c.path); s != nil && s.Closed && c.op == streamAppend {
 			v.purgeStream(c.path)
 		}
-		v.extendStream(c.path, c.at, contentType, true)
+		v.extendStream(c.path, StreamOffset{c.id, c.position}, contentType, true)
 		return
 	}
 	v.purgeStream(c.path)
 	if len(c.spec.Source) > 0 {
-		end := StreamOffset{c.at.Generation, c.at.Position + min(c.spec.Cut, 1)}
+		end := StreamOffset{c.id, c.position + min(c.spec.Cut, 1)}
 		v.extendStream(c.spec.Source, end, c.spec.ContentType, false)
 	}
 }
@@ -46,9 +46,9 @@ func (v *Salvager) fitStream(c *streamChange) {
 func (v *Salvager) extendStream(path []byte, end StreamOffset, contentType string, exact bool) {
 	st := &v.streams
 	s := st.table.edit(path)
-	if s == nil || s.Deleted || s.Generation != end.Generation || exact && s.Length > end.Position {
+	if s == nil || s.Deleted || s.ID != end.ID || exact && s.Length > end.Position {
 		v.purgeStream(path)
-		s = &DurableStream{ID: end.Generation, Generation: end.Generation, contentType: unique.Make(contentType)}
+		s = &DurableStream{ID: end.ID, contentType: unique.Make(contentType)}
 		st.table.put(path, s)
 		v.streamLoss(path).Settings = true
 	}

@@ -79,6 +79,9 @@ func (t *streamTable) put(path []byte, s *DurableStream) {
 }
 
 func (s *DurableStream) item(slot uint64) kvItem {
+	if s.Deleted {
+		return kvItem{offset: slot, cas: 1}
+	}
 	return kvItem{offset: slot, cas: 1, expiry: s.ExpiryMs}
 }
 

@@ -38,7 +38,10 @@ func contentsOf(e *Engine, values map[uint64]string) map[string][]string {
 	shard.EachStream(nil, func(path []byte, s *DurableStream) bool {
 		appends := []string{}
 		for from := uint64(0); from < s.Length; from += 2 {
-			for _, part := range shard.StreamParts(s, from, 2) {
+			for i, part := range shard.StreamParts(s, from, 2) {
+				if end := shard.StreamOffsetAt(s, from+uint64(i)+1); part.ID != end.ID {
+					panic(fmt.Sprint(part, " does not end at ", end))
+				}
 				value, held := values[part.Offset]
 				if !held {
 					value = "?"
@@ -103,7 +106,8 @@ func (m streamModels) step(w *world, random *rand.Rand, n int) {
 		want, s = !exists, streamModel{}
 		if source, has := m[other]; op > 0 && has {
 			at := random.IntN(len(source.appends) + 1)
-			spec.Source, spec.At = []byte(other), &StreamOffset{shard.PendingStream([]byte(other)).Generation, uint64(at)}
+			spec.Source = []byte(other)
+			spec.At = new(shard.PendingStream(spec.Source).offsetAt(decidedStreams{shard.streams()}, uint64(at)))
 			want, s = want && !source.deleted, streamModel{source: other, appends: slices.Clone(source.appends[:at])}
 			if at < len(source.appends) && op == 2 {
 				spec.Cut = 1 + random.Uint64N(uint64(len(source.appends[at])))
@@ -158,7 +162,8 @@ func randomStreams(t testing.TB, seed uint64, steps int) (*world, streamModels) 
 			sameContents(t, contentsOf(w.e, w.streamRecords()), model.contents())
 		case 6:
 			if captures == nil || random.IntN(10) == 0 {
-				captures, capturedAt = []*Capture{w.e.Shard(owner).Capture()}, random.IntN(len(w.frames)-len(w.pending[owner])+1)
+				captures = []*Capture{w.e.Shard(owner).Capture()}
+				capturedAt = random.IntN(len(w.frames) - len(w.pending[owner]) + 1)
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func NextCursor(sent uint64) uint64 {
 
 // AppendOffset renders an offset so that later ones sort after it.
 func AppendOffset(dst []byte, o engine.StreamOffset) []byte {
-	return appendDigits(append(appendDigits(dst, o.Generation), '_'), o.Position)
+	return appendDigits(append(appendDigits(dst, o.ID), '_'), o.Position)
 }
 
 func appendDigits(dst []byte, n uint64) []byte {
@@ -133,7 +133,7 @@ func Ended(p *broker.StreamPage) bool { return p.AtTail() && p.Stream.Closed }
 
 // Read is the status and the header of the answer with a page. known is the request's If-None-Match.
 func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header string) {
-	h := appendTail(append(make([]byte, 0, 512), Safety+sandbox...), p.End(), Ended(p))
+	h := appendTail(append(make([]byte, 0, 512), Safety+sandbox...), p.End, Ended(p))
 	if p.AtTail() {
 		h = append(h, "Stream-Up-To-Date: true\r\n"...)
 	}
@@ -141,7 +141,7 @@ func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header stri
 		h = appendNumber(h, "Stream-Cursor", NextCursor(q.Cursor))
 	}
 	switch {
-	case q.Live == LongPoll && p.First == p.Next:
+	case q.Live == LongPoll && p.First == p.End.Position:
 		return 204, string(append(h, noStore...))
 	case q.Now:
 		return 200, string(append(h, noStore...))
@@ -156,7 +156,7 @@ func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header stri
 	} else if !p.AtTail() {
 		state = ":more"
 	}
-	tag := fmt.Sprintf(`"%d:%d:%d%s"`, p.Stream.ID, p.First, p.Next, state)
+	tag := fmt.Sprintf(`"%d:%d:%d%s"`, p.Stream.ID, p.First, p.End.Position, state)
 	if h = append(append(append(h, "ETag: "...), tag...), "\r\n"...); wire.NotModified(known, tag) {
 		return 304, string(h)
 	}
@@ -174,7 +174,7 @@ func EventsHeader(contentType string) string {
 
 // AppendControlEvent tells a reader of events where it stands after a page.
 func AppendControlEvent(dst []byte, p *broker.StreamPage, cursor uint64) []byte {
-	dst = AppendOffset(append(dst, "event: control\ndata:{\"streamNextOffset\":\""...), p.End())
+	dst = AppendOffset(append(dst, "event: control\ndata:{\"streamNextOffset\":\""...), p.End)
 	if Ended(p) {
 		dst = append(dst, `","streamClosed":true`...)
 	} else {

@@ -22,8 +22,10 @@ func isText(contentType string) bool {
 
 // CheckJSON refuses a body that would spoil the array that readers get.
 func CheckJSON(body []byte) error {
+	const enclosing = 8 // levels that answers put around a message
 	var s jsonscan.Scanner
-	if !s.Valid(body) || !utf8.Valid(body) {
+	end := s.SkipInside(body, jsonscan.SkipSpace(body, 0), enclosing)
+	if jsonscan.SkipSpace(body, end) != len(body) || !utf8.Valid(body) {
 		return wire.ErrStreamBody.With("the stream is application/json, and the body is not one JSON value in UTF-8")
 	}
 	return nil

@@ -102,9 +102,9 @@ func parseOffset(v []byte) (o engine.StreamOffset, ok bool) {
 	if len(v) != 2*offsetDigits+1 || v[offsetDigits] != '_' {
 		return o, false
 	}
-	generation, err1 := strconv.ParseUint(string(v[:offsetDigits]), 10, 64)
+	id, err1 := strconv.ParseUint(string(v[:offsetDigits]), 10, 64)
 	position, err2 := strconv.ParseUint(string(v[offsetDigits+1:]), 10, 64)
-	return engine.StreamOffset{Generation: generation, Position: position}, err1 == nil && err2 == nil
+	return engine.StreamOffset{ID: id, Position: position}, err1 == nil && err2 == nil
 }
 
 // parseNumber takes digits without a sign or a leading zero.
@@ -183,7 +183,8 @@ func parseExpiry(r *httpparse.Request, spec *engine.StreamSpec) error {
 	case ttl != nil:
 		seconds, ok := parseNumber(ttl)
 		if !ok || seconds > ttlSecondsMax {
-			return wire.ErrStreamHeader.With("Stream-TTL is 0 to %d seconds in plain digits, not %q", ttlSecondsMax, ttl)
+			return wire.ErrStreamHeader.With(
+				"Stream-TTL is 0 to %d seconds in plain digits, not %q", ttlSecondsMax, ttl)
 		}
 		spec.Sliding, spec.TTLMs = true, seconds*1000
 	case at != nil:

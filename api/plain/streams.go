@@ -68,7 +68,7 @@ func DescribeStream(r *Request) (any, error) {
 	}
 	page, size, limit := []streamAppend{}, 0, r.number("limit", streamsPageDefault)
 	take := func(p *broker.StreamPage, m *record.Record, cut uint64) bool {
-		a, isJSON := streamAppend{Offset: p.Next, TimeMs: m.TimeMs}, durable.IsJSON(p.Stream.ContentType())
+		a, isJSON := streamAppend{Offset: p.End.Position, TimeMs: m.TimeMs}, durable.IsJSON(p.Stream.ContentType())
 		switch data, _ := durable.Cut(m.Value, isJSON, cut); {
 		case isJSON:
 			a.Messages = append(append([]byte("["), data...), ']')
@@ -89,5 +89,5 @@ func DescribeStream(r *Request) (any, error) {
 		Stream     streamSummary  `json:"stream"`
 		Page       []streamAppend `json:"page"`
 		NextOffset uint64         `json:"next_offset"`
-	}{Stream: r.summarize(r.Path["stream"], &p.Stream), Page: page, NextOffset: p.Next}, nil
+	}{Stream: r.summarize(r.Path["stream"], &p.Stream), Page: page, NextOffset: p.End.Position}, nil
 }

@@ -40,8 +40,8 @@ func (s *settings) follow() error {
 			}
 		}
 	}
-	fmt.Fprintf(s.out, "| %d readers of %d streams | MiB without them | with them | append to last reader, p50 | p99 |\n"+
-		"| --- | ---: | ---: | ---: | ---: |\n", s.readers, s.readers/readersPerStream)
+	fmt.Fprintf(s.out, "| %d readers of %d streams | MiB without them | with them | append to last reader, p50 "+
+		"| p99 |\n| --- | ---: | ---: | ---: | ---: |\n", s.readers, s.readers/readersPerStream)
 	for _, name := range s.servers() {
 		f := all[name]
 		fmt.Fprintf(s.out, "| %s | %.0f | %.0f | %.2f ms | %.2f ms |\n",

@@ -60,7 +60,7 @@ func TestGuideAnswerSurvivesAReload(t *testing.T) {
 			if err != nil {
 				t.Fatalf("the page shows %q, want %q: %v", shown, said, err)
 			}
-			shown, err = chromedp.Run(browser, chromedp.Evaluate[string](`document.querySelector("#answer").textContent`))
+			shown, err = chromedp.Run(browser, chromedp.Evaluate[string](`answer.textContent`))
 		}
 	}
 	if _ = tokens.Close(); agent.Wait() != nil {

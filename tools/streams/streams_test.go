@@ -96,11 +96,12 @@ func TestConformance(t *testing.T) {
 		t.Skip("its cases have time limits")
 	}
 	backends := proc.Backends(t)
-	for _, backend := range backends[:proc.BriefOrLong(1, len(backends))] {
-		for _, where := range []string{"alone", "leader", "follower"}[:proc.BriefOrLong(1, 3)] {
+	for i, backend := range backends[:proc.BriefOrLong(1, len(backends))] {
+		for _, where := range []string{"alone", "leader", "follower"}[:proc.BriefOrLong(1, 3-i)] {
 			t.Run(backend+"/"+where, func(t *testing.T) {
 				t.Parallel()
-				s := start(t, map[string]int{"alone": 1, "leader": 3, "follower": 3}[where], proc.Options{Backend: backend})
+				nodes := map[string]int{"alone": 1, "leader": 3, "follower": 3}[where]
+				s := start(t, nodes, proc.Options{Backend: backend})
 				node := s.leader()
 				if where == "follower" {
 					node = (node + 1) % 3

@@ -45,7 +45,7 @@ func copier(root, to string) fs.WalkDirFunc {
 			return err
 		case d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || slices.Contains(notSource, d.Name())):
 			return fs.SkipDir
-		case !d.Type().IsRegular():
+		case !d.Type().IsRegular(), name == ".git": // in a linked work tree it is a file that leads to the repository
 			return nil
 		}
 		info, err := d.Info()
