@@ -427,6 +427,7 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	for _, member := range []string{
 		"Page.role", "QueryResult.role", "JoinResult.role", "KVValue.role", "Produced.acked_nodes",
 		"ProducedMany.acked_nodes", "KVChanged.acked_nodes", "Error.leader", "Peer.match_index",
+		"ClusterStatus.leader_changes",
 	} {
 		if !d.doc.seen[member] {
 			t.Errorf("the member %s was never seen", member)
@@ -658,7 +659,7 @@ func elsewhere(what string) bool {
 var clusterOnly = []string{
 	" 307", "GET /ready 503", " default", "POST /ha/", "Member", "Peer.", ".acked_nodes", "Error.committed",
 	"Error.leader", "Page.role", ".role", "Readiness.reason", "GET /leader 503",
-	"BackupList.incomplete",
+	"BackupList.incomplete", "ClusterStatus.leader_changes",
 }
 
 // refusals makes every operation's bad calls: a parameter that there is not, values that a parameter cannot have, no
