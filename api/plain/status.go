@@ -44,16 +44,13 @@ func Metrics(r *Request) (any, error) {
 		return nil, err
 	}
 	if !r.flag("totals") { // which is for whoever looks often: with thousands of topics these series are megabytes
-		if err := cmp.Or(observeGroups(r, s), observePipelines(r, s)); err != nil {
+		if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeQueues(r, s)); err != nil {
 			return nil, err
 		}
 	}
 	observeTopics(r, s)
 	r.Server.Broker.Observe(s)
 	r.Server.Observe(s)
-	if err := observeQueues(r, s); err != nil {
-		return nil, err
-	}
 	var text bytes.Buffer
 	err := r.Server.Exposition.Render(&text, s)
 	return Response{Status: 200, ContentType: metrics.ContentType, Body: text.Bytes()}, err
