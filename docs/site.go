@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"html"
@@ -13,7 +14,7 @@ import (
 	"ayder"
 )
 
-//go:embed FORMAT.md guide/*.md decisions/*.md
+//go:embed *.md guide/*.md decisions/*.md
 var texts embed.FS
 
 //go:embed openapi.yaml
@@ -50,6 +51,12 @@ var (
 	pagesByFile = map[string]*page{} // by path in the repository
 )
 
+// moved maps the names of former pages to the page that has their content now.
+var moved = map[string]string{"backup": "repair", "broken-disk": "repair"}
+
+// find returns the page with a current or former name, or nil.
+func find(name string) *page { return pagesByName[cmp.Or(moved[name], name)] }
+
 // table lists the site's pages in order. A page of the guide is a Markdown file and a line in the table; decisions are
 // found by themselves. The name is what stands behind /docs/ and never has a slash, so a link between pages is the same
 // from everywhere.
@@ -60,12 +67,13 @@ func table() []section {
 	return withOthers([]section{
 		{"Guide", []*page{
 			{name: "", label: "Quick start", file: "docs/guide/quickstart.md"},
+			guide("install", "Install"),
 			guide("concepts", "Concepts"),
 			guide("api", "API, with curl"),
 			guide("client", "Command line client"),
 			guide("operations", "Operations"),
-			guide("broken-disk", "The disk is broken"),
 			guide("cluster", "Running a cluster"),
+			guide("repair", "Backup and repair"),
 			guide("benchmarks", "Benchmarks"),
 			guide("comparison", "Comparison"),
 			guide("moving", "Moving from the C program"),
@@ -80,6 +88,8 @@ func table() []section {
 		}},
 		{"Inside", []*page{
 			{name: "architecture", label: "Architecture", file: "ARCHITECTURE.md"},
+			{name: "internals", label: "Internals", file: "docs/internals.md"},
+			{name: "testing", label: "Testing", file: "docs/testing.md"},
 			{name: "results", label: "Every measurement", file: "BENCHMARKS.md"},
 			{name: "decisions", label: "Decisions", body: decisionList},
 		}},
@@ -180,8 +190,8 @@ func read(file string) ([]byte, error) {
 // decisionList is the page that leads to the decisions.
 func decisionList() *content {
 	var b strings.Builder
-	b.WriteString("<h1>Decisions</h1>\n<p>Why it is built this way: each page is one question, " +
-		"what was tried and what was decided.</p>\n<ul>\n")
+	b.WriteString("<h1>Decisions</h1>\n<p>Why Ayder is built this way. Each page gives one choice, " +
+		"the reason for it, and what was rejected.</p>\n<ul>\n")
 	for _, p := range decisions {
 		text, err := read(p.file)
 		if err != nil {

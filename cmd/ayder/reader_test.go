@@ -127,6 +127,10 @@ var instead = []struct {
 		"there is no container engine, and no package is installed, in a test", nil,
 	},
 	{
+		regexp.MustCompile(`^(git clone|make -C ayder|tar -xzf ayder_|sudo install) ?.*$`),
+		"TestInstallPage in tools/release runs it", nil,
+	},
+	{
 		kills("KILL"), "the next command has to wait for the server's end",
 		func(r *pageReader, dirs string) { r.end(syscall.SIGKILL, dirs) },
 	},
@@ -136,7 +140,7 @@ var instead = []struct {
 	},
 	{kills("HUP"), "lsof need not be here; TestServersAreFoundByTheirLock tries it", (*pageReader).remind},
 	{
-		regexp.MustCompile(`^export (\S+=\S+)$`), "every script has a shell of its own",
+		regexp.MustCompile(`^export (\S+=.+)$`), "every script has a shell of its own",
 		func(r *pageReader, named string) { r.exports += "export " + named + "\n" },
 	},
 }
@@ -230,6 +234,10 @@ func (r *pageReader) follow(steps []*step, then func(context.Context)) {
 
 // do does one step. A block that starts servers is taken line by line, any other in one piece.
 func (r *pageReader) do(ctx context.Context, s *step) {
+	if _, err := exec.LookPath("python3"); err != nil && strings.HasPrefix(s.script, "python3 ") {
+		r.t.Logf("%s:%d is skipped: %v", s.page, s.line, err)
+		return
+	}
 	lines := strings.Split(s.script, "\n")
 	if !slices.ContainsFunc(lines, special) {
 		r.ask(ctx, s, s.script)
