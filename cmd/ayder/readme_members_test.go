@@ -33,11 +33,11 @@ func TestReadmeWithTwoMembers(t *testing.T) {
 	}
 	workers := []string{"worker-1", "worker-2"}
 	for _, worker := range workers {
-		run("share partitions", worker)
+		run("join a group", worker)
 	}
 	readBy := map[int]string{}
 	for _, worker := range append(workers, workers...) {
-		for _, m := range run("messages of my share", worker).Messages {
+		for _, m := range run("poll as a member", worker).Messages {
 			if other := readBy[m.Partition]; other != "" && other != worker {
 				t.Errorf("both read partition %d", m.Partition)
 			}

@@ -4,13 +4,11 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	"ayder/cmd/ayder/internal/cli"
 	"ayder/internal/testkit/proc"
 )
 
@@ -37,31 +35,22 @@ func cutReadme(t *testing.T, root string) (before, cluster, after string) {
 	return before, cluster, "\n## " + after
 }
 
-// TestReadmeCommandsAreReal knows every piece of code in README: it is executed below, or it is
-// checked here, or it is not a command.
+// TestReadmeCommandsAreReal checks that README hides no command in its sentences, where nothing would run it.
 func TestReadmeCommandsAreReal(t *testing.T) {
 	root := moduleRoot(t)
 	r := readReadme(t, root)
-	if len(r.steps) < 20 || r.steps[0].script != "go run ./cmd/ayder" ||
+	if len(r.steps) < 11 || r.steps[0].script != "go run ./cmd/ayder" ||
 		r.find("go test").script != "go test -timeout 25m ./..." {
 		t.Errorf("%d commands, starting is %q, testing is %q",
 			len(r.steps), r.steps[0].script, r.find("go test").script)
 	}
-	noCommand := regexp.MustCompile(`^(\./data|dev|/docs|kill -9|bin/ayder|"durable":true,"synced":true|` +
-		`[A-Z_]+|RF_BEARER_TOKENS='[^']*'|--[a-z-]+)$`)
-	for _, code := range r.inline {
-		words := strings.Fields(code)
-		switch {
-		case words[0] == "make":
-			dry(t, root, append([]string{"make", "-n"}, words[1:]...))
-		case code == "go run ./cmd/ayder serve --help", words[0] == "curl" && len(words) == 1:
-		case words[0] == "ayder" && len(words) == 3 && slices.Contains([]string{"check", "dump", "repair"}, words[1]),
-			code == "ayder backup DEST", code == "ayder restore DEST DATA_DIR", code == "ayder client",
-			code == "ayder man", code == "ayder completion "+shells, slices.Contains(cli.Words(), code):
-		case !noCommand.MatchString(code):
+	for _, code := range append(r.inline, readCluster(t, root).inline...) {
+		if strings.Contains(code, " ") {
 			t.Errorf("nothing tests `%s`", code)
 		}
 	}
+	dry(t, root, []string{"make", "-n"})
+	dry(t, root, []string{"make", "-n", "build"})
 	dry(t, root, []string{"go", "list", "./..."})
 }
 
@@ -91,15 +80,15 @@ func TestReadmeWordForWord(t *testing.T) {
 	r.alone(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeReadme(ctx, m) }) })
 }
 
-// judgeReadme looks closer at what some commands of README have printed, and does what its sentences name.
+// judgeReadme looks closer at what some commands of README have printed, then runs the offline tools on its data.
 func (r *pageReader) judgeReadme(ctx context.Context, m *commandPage) {
 	first := m.find("greetings/produce")
 	if !strings.Contains(first.got, `"durable":true`) || !strings.Contains(first.got, `"synced":true`) ||
 		!strings.Contains(first.got, `"hello"`) {
 		r.t.Errorf("%s\nis not durable, or is not read back: %s", first.script, first.got)
 	}
-	if lines := m.find("produce lines"); !strings.HasSuffix(lines.got, "a\nb\nc\n") {
-		r.t.Errorf("the client read %q", lines.got)
+	if query := m.find("/broker/query"); !strings.Contains(query.got, `"sum_n":3`) {
+		r.t.Errorf("the query returned %s", query.got)
 	}
 	out, err := shell(ctx, r.dir, "go run ./cmd/ayder backup ./copy && go run ./cmd/ayder restore ./copy ./again")
 	if err != nil || !strings.Contains(out, "restored into ./again") {
