@@ -42,7 +42,7 @@ func TestDocumentIsJSON(t *testing.T) {
 // writes.
 func TestPagesAreWellFormed(t *testing.T) {
 	for _, name := range Names() {
-		page := Page(name).Body
+		page := bytes.Replace(Page(name).Body, []byte("<script>"+script+"</script>"), nil, 1) // the only one allowed
 		d := xml.NewDecoder(bytes.NewReader(page))
 		d.Strict = true
 		for {
@@ -131,18 +131,8 @@ var markdownLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 // The same links are good where the Markdown is shown as it is: each leads to a file of the repository, and to a
 // heading that it has.
 func TestMarkdownLinksLeadSomewhere(t *testing.T) {
-	files := []string{"README.md"}
-	for file := range pagesByFile {
-		if strings.HasSuffix(file, ".md") {
-			files = append(files, file)
-		}
-	}
-	for _, file := range files {
-		text, err := os.ReadFile("../" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range markdownLink.FindAllStringSubmatch(withoutCode(string(text)), -1) {
+	for _, file := range markdownFiles(t) {
+		for _, m := range markdownLink.FindAllStringSubmatch(withoutCode(textOf(t, file)), -1) {
 			target, anchor, _ := strings.Cut(m[1], "#")
 			if strings.Contains(target, "://") {
 				continue
@@ -168,12 +158,8 @@ func withoutCode(text string) string {
 
 func hasHeading(t *testing.T, file, anchor string) bool {
 	t.Helper()
-	text, err := os.ReadFile("../" + file)
-	if err != nil {
-		t.Fatal(err)
-	}
 	ids := slugs{}
-	for line := range strings.Lines(regexp.MustCompile("(?ms)^```.*?^```").ReplaceAllString(string(text), "")) {
+	for line := range strings.Lines(regexp.MustCompile("(?ms)^```.*?^```").ReplaceAllString(textOf(t, file), "")) {
 		if says := strings.TrimLeft(line, "#"); says != line && strings.HasPrefix(says, " ") {
 			if string(ids.Generate([]byte(strings.TrimSpace(says)), 0)) == anchor {
 				return true

@@ -3,6 +3,7 @@ package docs
 import (
 	"bytes"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/base64"
 	"fmt"
 	"html"
@@ -17,7 +18,14 @@ body{font:16px/1.55 system-ui,sans-serif;margin:0 auto;max-width:78rem;padding:0
 a{color:var(--link)}
 a:focus-visible,pre:focus-visible,.wide:focus-visible{outline:2px solid var(--link);outline-offset:2px}
 header{display:flex;gap:1rem;align-items:baseline;padding:.8rem 0;border-bottom:1px solid var(--line);margin-bottom:1rem}
-header b{font-size:1.15rem}
+header b{font-size:1.15rem;white-space:nowrap}
+input,button{font:inherit;color:inherit;background:var(--page);border:1px solid #888;border-radius:5px}
+header input{margin-left:auto;min-width:0;flex:0 1 18rem;padding:.25rem .6rem}
+.tolist{white-space:nowrap}
+#results{border-bottom:1px solid var(--line);margin-bottom:1rem;overflow-wrap:anywhere}
+#results li p{margin:0 0 .6rem;font-size:.9rem}
+.copy{display:block;margin:0 0 .2rem auto;padding:.15rem .6rem;font-size:.8rem;cursor:pointer}
+.copy+pre{margin-top:0}
 main{min-width:0;max-width:52rem;overflow-wrap:break-word}
 h1{font-size:1.7rem;line-height:1.25;margin:.6rem 0 1rem}
 h2{font-size:1.25rem;margin-top:2.4rem;border-top:1px solid var(--line);padding-top:1rem}
@@ -48,20 +56,26 @@ nav{grid-row:1;grid-column:1;border:0;margin:0;position:sticky;top:0;align-self:
 main{grid-row:1;grid-column:2}
 .tolist{display:none}
 }
-@media print{nav,.tolist,.anchor{display:none}}
+@media print{nav,input,.copy,.tolist,.anchor{display:none}}
 `
 
-// Policy is the Content-Security-Policy of the pages: their own style and drawings, nothing else and from nowhere else.
-var Policy = func() string {
-	sum := sha256.Sum256([]byte(style))
-	return "default-src 'none'; style-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) +
-		"'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-}()
+//go:embed site.js
+var script string
+
+// Policy is the Content-Security-Policy of the pages. It allows exactly one style sheet and one script, by their
+// hashes, and requests to this server only, which the search needs.
+var Policy = "default-src 'none'; style-src " + hashSource(style) + "; script-src " + hashSource(script) +
+	"; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+func hashSource(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+}
 
 // layout puts a page together.
 //
-// There is no script. On a narrow screen the list comes behind the page, and the first link leads to it; on a wide one
-// it stands at the left. Colours follow the reader's system.
+// On a narrow screen the list of pages comes after the text, and the first link jumps to it; on a wide one it is on
+// the left. Colours follow the reader's system.
 func layout(p *page, c *content) []byte {
 	b := &bytes.Buffer{}
 	fmt.Fprintf(b,
@@ -80,7 +94,7 @@ func layout(p *page, c *content) []byte {
 		}
 		b.WriteString("</ul>\n")
 	}
-	b.WriteString("</nav>\n</div>\n</body></html>\n")
+	b.WriteString("</nav>\n</div>\n<script>" + script + "</script>\n</body></html>\n")
 	return b.Bytes()
 }
 

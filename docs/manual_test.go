@@ -1,0 +1,106 @@
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// markdownFiles lists the manual's files by their paths in the repository, served or not.
+func markdownFiles(t *testing.T) (files []string) {
+	t.Helper()
+	for _, pattern := range []string{"*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md"} {
+		found, err := filepath.Glob("../" + pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("%s: %d files, %v", pattern, len(found), err)
+		}
+		for _, file := range found {
+			files = append(files, strings.TrimPrefix(file, "../"))
+		}
+	}
+	return files
+}
+
+func textOf(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile("../" + file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestPagesStayShort(t *testing.T) {
+	limits := map[string]int{"README.md": 120, "ARCHITECTURE.md": 120}
+	for _, p := range decisions {
+		limits[p.file] = 20
+	}
+	for file, limit := range limits {
+		if lines := strings.Count(textOf(t, file), "\n"); lines > limit {
+			t.Errorf("%s has %d lines, the limit is %d", file, lines, limit)
+		}
+	}
+}
+
+var sourcePath = regexp.MustCompile(
+	"`((?:aof|api|bench|broker|cmd|deploy|docs|engine|httpparse|internal|netpoll|raftlog|tools)/[\\w./*-]+)`")
+
+// The maps of the code are useless once a file they name has moved.
+func TestNamedFilesExist(t *testing.T) {
+	files := []string{"README.md", "ARCHITECTURE.md", "docs/internals.md", "docs/testing.md"}
+	for _, p := range decisions {
+		files = append(files, p.file)
+	}
+	for _, file := range files {
+		for _, m := range sourcePath.FindAllStringSubmatch(textOf(t, file), -1) {
+			if found, err := filepath.Glob("../" + m[1]); err != nil || len(found) == 0 {
+				t.Errorf("%s names %s, which does not exist", file, m[1])
+			}
+		}
+	}
+}
+
+// measurement matches what only a benchmark can tell: fine-grained times, and rates.
+var measurement = regexp.MustCompile(
+	`\d ?(µs|ns)\b|\d ?[kM]/s|\d(,000| k| million)( [a-z]+){0,2} (per|a) second|\bp(50|99)[^ ]* \d`)
+
+// A figure that is copied goes stale. Only the README's headline may repeat one.
+func TestMeasurementsStayInBenchmarks(t *testing.T) {
+	for _, sample := range []string{"takes 175 µs", "208 k/s", "50,000 synced writes per second", "p99 1.3 ms"} {
+		if !measurement.MatchString(sample) {
+			t.Errorf("%q is not recognized as a measurement", sample)
+		}
+	}
+	allowed := []string{
+		"BENCHMARKS.md", "README.md", "docs/guide/benchmarks.md",
+		// These still quote figures of their own. Do not add to the list.
+		"docs/guide/comparison.md", "docs/guide/faq.md", "docs/guide/operations.md",
+	}
+	for _, file := range markdownFiles(t) {
+		if slices.Contains(allowed, file) {
+			continue
+		}
+		for line := range strings.Lines(withoutCode(textOf(t, file))) {
+			if figure := measurement.FindString(line); figure != "" {
+				t.Errorf("%s has a measurement (%q); link to BENCHMARKS.md instead:\n%s", file, figure, line)
+			}
+		}
+	}
+}
+
+// Links to these addresses are out there, in bookmarks and in older copies of the manual.
+func TestOldAddressesStillWork(t *testing.T) {
+	for name, heading := range map[string]string{
+		"backup": "back-up", "broken-disk": "the-disk-is-broken", "cluster": "upgrade", "moving": "",
+		"api": "", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
+		"concepts": "", "decisions": "", "deploy": "", "faq": "", "format": "", "operations": "", "reference": "",
+		"results": "", "0001-own-loop-evio-fallback": "", "0019-many-loops": "",
+	} {
+		if !Has(name) || !strings.Contains(string(Page(name).Body), ` id="`+heading) {
+			t.Errorf("/docs/%s is gone, or has no heading %q", name, heading)
+		}
+	}
+}
