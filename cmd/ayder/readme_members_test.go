@@ -24,7 +24,7 @@ func TestReadmeWithTwoMembers(t *testing.T) {
 		call, _, _ = strings.Cut(call, "`")
 		call = strings.NewReplacer("127.0.0.1:1109", s.Addr, "worker-1", worker,
 			"curl -s ", "curl -sS --fail-with-body --noproxy '*' ",
-			`"topics"`, `"session_ms":300000,"topics"`).Replace(call) // no session ends because the machine is slow
+			`"session_ms":60000`, `"session_ms":300000`).Replace(call) // no session ends because the machine is slow
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", call).CombinedOutput()
 		if err != nil || json.Unmarshal(out, &page) != nil {
 			t.Fatalf("%s: %s: %v\n%s", row, call, err, out)
