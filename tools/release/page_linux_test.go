@@ -34,7 +34,7 @@ func TestInstallPage(t *testing.T) {
 	t.Run("git", func(t *testing.T) {
 		repo := t.TempDir()
 		proc.CopySource(t, repo)
-		shell(t, repo, "git init -q; git add .; git -c user.name=test -c user.email=test@ayder.invalid commit -qm test")
+		shell(t, repo, newRepository)
 		t.Setenv("REPO", "file://"+repo)
 		servesAlone(t, install(t, t.TempDir(), "From a Git URL"), nil)
 	})
@@ -50,6 +50,11 @@ func TestInstallPage(t *testing.T) {
 		servesAlone(t, filepath.Join(dir, "ayder"), containerEnv(t))
 	})
 }
+
+// newRepository commits a copy of the source. A linked worktree's .git file, or the variables of a Git hook, would send
+// the commit to the real repository, so both go first.
+const newRepository = `rm -f .git; unset $(git rev-parse --local-env-vars)
+git init -q; git add .; git -c user.name=test -c user.email=test@ayder.invalid commit -qm test`
 
 // commands returns the first shell block under a heading of the page, without sudo.
 func commands(t *testing.T, heading string) string {
