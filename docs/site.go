@@ -71,6 +71,7 @@ func table() []section {
 			guide("concepts", "Concepts"),
 			guide("api", "API, with curl"),
 			guide("client", "Command line client"),
+			guide("streams", "Durable Streams"),
 			guide("operations", "Operations"),
 			guide("cluster", "Running a cluster"),
 			guide("repair", "Backup and repair"),
