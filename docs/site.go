@@ -76,6 +76,7 @@ func table() []section {
 			guide("operations", "Operations"),
 			guide("cluster", "Running a cluster"),
 			guide("repair", "Backup and repair"),
+			guide("kafka", "Kafka clients"),
 			guide("benchmarks", "Benchmarks"),
 			guide("comparison", "Comparison"),
 			guide("moving", "Moving from the C program"),
