@@ -74,6 +74,7 @@ func table() []section {
 			guide("client", "Command line client"),
 			guide("streams", "Durable Streams"),
 			guide("operations", "Operations"),
+			guide("console", "Console"),
 			guide("cluster", "Running a cluster"),
 			guide("repair", "Backup and repair"),
 			guide("kafka", "Kafka clients"),
