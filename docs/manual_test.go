@@ -77,7 +77,7 @@ func TestMeasurementsStayInBenchmarks(t *testing.T) {
 	allowed := []string{
 		"BENCHMARKS.md", "README.md", "docs/guide/benchmarks.md",
 		// These still quote figures of their own. Do not add to the list.
-		"docs/guide/comparison.md", "docs/guide/faq.md", "docs/guide/operations.md",
+		"docs/guide/faq.md", "docs/guide/operations.md",
 	}
 	for _, file := range markdownFiles(t) {
 		if slices.Contains(allowed, file) {
