@@ -1,0 +1,126 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/aof"
+	"ayder/engine"
+)
+
+// onChat shows the stream at chat, with the changes in flight, on its loop. It may be nil.
+func (f *fixture) onChat(look func(*engine.DurableStream)) {
+	l := f.streamsLoop()
+	l.on(func() { look(l.broker.Shard().PendingStream([]byte(strings.TrimPrefix(chat, "/v1/stream/")))) })
+}
+
+// After the log has stopped, what was in flight is never applied, and there is no batch to wait for.
+func TestForkOfAStreamWhoseReplacementFailedIsRefused(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.onStream(201, "PUT", chat, `"old"`)
+	f.log.Set(func(l *memLog) { l.Hold = true })
+	for i, method := range []string{"DELETE", "PUT"} {
+		c, _ := f.dial()
+		fmt.Fprintf(c, "%s %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer dev\r\nContent-Length: 0\r\n\r\n",
+			method, chat)
+		waitFor(t, "the change is in flight", func() bool { return f.parked() == i+1 })
+	}
+	f.log.Set(func(l *memLog) { l.Failure = errors.New("the disk is broken") })
+	f.log.Release()
+	waitFor(t, "both have failed", func() bool { return !f.busy() })
+	if status, body, _ := f.raw("PUT", chat+"/fork", "", "Stream-Forked-From", chat); status < 500 {
+		t.Errorf("%d %s", status, body)
+	}
+}
+
+// A disk that is too full for renewals still takes deletions.
+func TestStreamThatIsReadOutlivesAFullDisk(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) {
+		o.Shortage, o.ShortBatchBytes = func() aof.Shortage { return aof.NoCommits }, aof.ShortBatchBytes
+	})
+	began := time.Now()
+	f.onStream(201, "PUT", chat, "1", "Stream-TTL", "2")
+	f.log.Set(func(l *memLog) { l.Refusal = aof.ErrNoSpace })
+	for last := began; time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
+		asked := time.Now()
+		status, body, _ := f.raw("GET", chat, "")
+		if time.Since(last) >= 2*time.Second {
+			t.Skip("the machine stood still for longer than the TTL")
+		}
+		if status != 200 {
+			t.Fatalf("%v after the last read: %d %s", time.Since(last), status, body)
+		}
+		last = asked
+	}
+}
+
+// The log's expiry is all that the next leader, or this node after a restart, knows of a reader that was waiting.
+func TestFollowedStreamHasTimeLeftForAFailOver(t *testing.T) {
+	f := newFixture(t, "auto")
+	began := time.Now()
+	f.onStream(201, "PUT", chat, "", "Stream-TTL", "5")
+	c, r := f.dial()
+	fmt.Fprint(c, get(chat+"?offset=now&live=sse"))
+	readHead(t, r, "GET")
+	for last := began; time.Since(began) < 6*time.Second; time.Sleep(50 * time.Millisecond) {
+		var left time.Duration
+		f.onChat(func(s *engine.DurableStream) {
+			if s != nil {
+				left = time.Until(time.UnixMilli(int64(s.ExpiryMs)))
+			}
+		})
+		if time.Since(last) >= time.Second {
+			t.Skip("the machine stood still")
+		}
+		if last = time.Now(); left < 200*time.Millisecond {
+			t.Fatalf("a stream with a reader and a TTL of 5s would not outlive a pause of %v", left)
+		}
+	}
+}
+
+// Without room pages become small, and only a message that is large by itself is refused: see mayMake.
+func TestPagesBecomeSmallOnEveryLoop(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 3 })
+	f.topic(1)
+	f.onStream(201, "PUT", chat, "", "Content-Type", "text/plain")
+	for range 20 {
+		small := strings.Repeat("x", 30_000)
+		f.onStream(204, "POST", chat, small, "Content-Type", "text/plain")
+		f.put(0, small)
+	}
+	for _, home := range f.server.loops {
+		c, r := f.dial()
+		for f.home(c) != home {
+			c, r = f.dial()
+		}
+		f.onLoops(func(l *loop) {
+			if l.making = 0; l == home {
+				l.making = unreadBytesMax
+			}
+		})
+		for _, path := range []string{chat, "/broker/consume/t/g/0?offset=0"} {
+			fmt.Fprint(c, get(path))
+			if status, body := answer(t, r, "GET"); status != 200 {
+				t.Errorf("%s on loop %d: %d %s", path, home.index, status, body)
+			}
+		}
+	}
+}
+
+// Like the start, an inherited offset is good for the next fork at the path too, which has other data behind it.
+func TestPageOfAForkFromAnInheritedOffsetIsNotKeptByBrowsers(t *testing.T) {
+	f := newFixture(t, "auto")
+	const fork = chat + "/fork"
+	_, h := f.onStream(201, "PUT", chat, `"question"`)
+	url := fork + "?offset=" + h.Get("Stream-Next-Offset")
+	f.onStream(201, "PUT", fork, `"first answer"`, "Stream-Forked-From", chat, "Stream-Closed", "true")
+	first, h := f.onStream(200, "GET", url, "")
+	f.onStream(204, "DELETE", fork, "")
+	f.onStream(201, "PUT", fork, `"second answer"`, "Stream-Forked-From", chat)
+	if second, _ := f.onStream(200, "GET", url, ""); strings.Contains(h.Get("Cache-Control"), "max-age") {
+		t.Errorf("one URL gave %s with %q, and then %s", first, h.Get("Cache-Control"), second)
+	}
+}
