@@ -59,7 +59,10 @@ func (f *streamFollower) more(l *loop, s *stream) {
 	if f.stream == nil {
 		f.stream = s
 		l.broker.SetTimer(&f.timer, l.net.Now()+int64(eventsLast), func(int64) { s.end() })
-		l.at(f.owner, func() { f.wait.streams.Subscribe(&f.subscription, f.wait.path, f.notify) })
+		l.at(f.owner, func() {
+			f.wait.streams.Subscribe(&f.subscription, f.wait.path, f.notify)
+			f.wait.keepAlive(f.owner.broker)
+		})
 	}
 	if f.asked || s.full() {
 		return
@@ -78,7 +81,7 @@ func (f *streamFollower) more(l *loop, s *stream) {
 func (f *streamFollower) gone(l *loop) {
 	l.broker.StopTimer(&f.timer)
 	l.at(f.owner, func() {
-		f.wait.leave()
+		f.wait.leave(f.owner.broker)
 		f.owner.broker.Unsubscribe(&f.subscription)
 	})
 }

@@ -17,6 +17,7 @@ type durableWait struct {
 	path    []byte
 	id      uint64 // of the stream
 	at      engine.StreamOffset
+	renewal broker.Timer
 }
 
 // ready tells whether there is something to say to the reader. It must run on the loop that owns the streams.
@@ -25,8 +26,21 @@ func (w *durableWait) ready() bool {
 	return s == nil || s.ID != w.id || s.Deleted || s.Closed || s.Length > w.at.Position
 }
 
-// leave must be called on that loop when the reader stops waiting, which has kept the stream alive until now.
-func (w *durableWait) leave() { _ = w.streams.Renew(w.path) } // it stays as it is if nothing can be written
+// keepAlive renews a stream with a sliding expiry until leave is called. Both run on that loop, too.
+func (w *durableWait) keepAlive(l *broker.Loop) {
+	const renewalsPerTTL, pauseMsMax = 10, 3_600_000
+	if s := w.streams.Peek(w.path); s != nil && s.TTLMs > 0 {
+		l.SetTimer(&w.renewal, now()+int64(min(s.TTLMs/renewalsPerTTL, pauseMsMax))*1e6, func(int64) {
+			w.streams.Renew(w.path)
+			w.keepAlive(l)
+		})
+	}
+}
+
+func (w *durableWait) leave(l *broker.Loop) {
+	l.StopTimer(&w.renewal)
+	w.streams.Renew(w.path)
+}
 
 // parseDurableQuery takes the place of parseQuery for the calls of the protocol.
 func (l *loop) parseDurableQuery(x *exchange) (err error) {
@@ -65,10 +79,11 @@ func readStream(l *loop, x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	if q.Live == durable.Events || p.AtTail() && !s.Closed && l.mayWait(x) {
-		x.waited.durable = &durableWait{streams, bytes.Clone(x.args.stream), s.ID, p.End}
+		x.waited.durable = &durableWait{streams: streams, path: bytes.Clone(x.args.stream), id: s.ID, at: p.End}
 		if q.Live == durable.Events {
 			return l.followStream(x, s.ContentType()), nil
 		}
+		x.waited.durable.keepAlive(l.broker)
 		return l.beginLongPoll(x, cursor{stream: l.engine.StreamFeed(x.args.stream)}), nil
 	}
 	return l.answerStreamPage(x, streams, p)
@@ -76,7 +91,10 @@ func readStream(l *loop, x *exchange) (reply, error) {
 
 // answerStreamPage reads a page on the loop if it is in memory, which is where readers that keep up read.
 func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
-	limit := l.pageBytes(wire.PageBytes)
+	limit := l.pageBytes(x.fitting(wire.PageBytes))
+	if limit < wire.PageBytes {
+		limit /= 2 // a body ends with the append that passes its limit
+	}
 	body := durable.NewBody(l.body, p.Stream.ContentType(), limit)
 	if p.Read(l.broker.Reader(), false, body.Add) == nil {
 		l.body = body.Finish()

@@ -29,6 +29,7 @@ type exchange struct {
 
 // progress is what a request remembers from one run to the next.
 type progress struct {
+	cramped  bool          // its connection's loop had no room for a large answer when it forwarded it
 	inflated bool          // body is no longer compressed
 	declined uint8         // how often it was forwarded to a node that did not lead
 	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for

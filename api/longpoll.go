@@ -135,7 +135,7 @@ func (lp *longPoll) end() bool {
 	}
 	delete(l.longPolls, lp)
 	if w := lp.waited.durable; w != nil {
-		w.leave()
+		w.leave(l.broker)
 	}
 	l.broker.StopTimer(&lp.timer)
 	for i := range lp.subscriptions {

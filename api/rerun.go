@@ -7,6 +7,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/httpparse"
 )
 
 // kept is a request that owns its bytes, and is decoded again where it is run. Whatever takes a request past the end of
@@ -53,6 +54,9 @@ func (l *loop) refuseKept(x kept, err error) {
 
 // forward reruns x on another loop. The answer comes back by itself.
 func (l *loop) forward(there *loop, x *exchange) {
+	if x.conn.loop == l && x.route.method == httpparse.GET {
+		x.cramped = !l.mayMake()
+	}
 	k := l.keep(x)
 	c, writes := x.conn, x.route.is(pipelined) // once posted, x may be the other loop's
 	if !there.net.TryPost(func() { there.rerun(k) }) {

@@ -52,7 +52,7 @@ func (l *loop) finish(c *conn, m *meta, durable int64, r *reply) {
 	out := l.render(make([]byte, 0, headBytesTypical+len(r.body)), m, durable, r)
 	closes := m.flags&wantsClose != 0
 	home := c.loop
-	if len(out) < unreadPageBytes || routes[m.route].method != httpparse.GET {
+	if len(r.body) < unreadPageBytes || routes[m.route].method != httpparse.GET {
 		home.net.Post(func() { c.deliver(out, closes) })
 		return
 	}

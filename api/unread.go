@@ -66,6 +66,14 @@ func (l *loop) pageBytes(most int) int {
 	return unreadPageBytes - 1
 }
 
+// fitting is the same for the loop that x was forwarded from, which will keep the page.
+func (x *exchange) fitting(most int) int {
+	if x.cramped {
+		return min(most, unreadPageBytes-1)
+	}
+	return most
+}
+
 var errUnread = problem.Overloaded.With("too many large answers wait for slow readers")
 
 // offload is broker.Loop.Offload for a job that makes an answer of about size bytes.

@@ -77,7 +77,7 @@ func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) 
 	l.pipelines.reconcileIn(pipelineLeadEvery)
 	l.checkKeysBy(n.Now())
 	l.queues.start(l)
-	l.streams.loop = l
+	l.streams = Streams{loop: l, unlogged: map[string]uint64{}}
 	l.streams.watchExpiry()
 	return l
 }

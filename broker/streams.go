@@ -37,8 +37,9 @@ func (r *Request) CheckStream(path []byte) error {
 
 // Streams are the operations on durable streams. One loop owns them all; see Loop.Streams.
 type Streams struct {
-	loop   *Loop
-	expiry Timer
+	loop     *Loop
+	expiry   Timer
+	unlogged map[string]uint64 // when sliding streams were last used, if there was no room to log that
 }
 
 // Streams routes r to the loop that owns the durable streams.
@@ -94,6 +95,7 @@ func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
 	if err != nil {
 		return StreamChange{}, err
 	}
+	delete(s.unlogged, string(path))
 	err = s.loop.shard.DeleteStream(c.batch, path, w.NowMs)
 	return s.changed(r, c, w, engine.StreamResult{Changed: err == nil}, err)
 }
@@ -154,16 +156,24 @@ func streamProblem(err error) error {
 	return err
 }
 
-// expireIfDue logs the end of a stream that has expired by the clock. A reader that waits keeps a sliding one alive.
+// expireIfDue logs the end of a stream that has expired by the clock, or renews it if it is in use after all.
 func (s *Streams) expireIfDue(c *commit, path []byte, nowMs uint64) {
 	l := s.loop
 	switch stream := l.shard.PendingStream(path); {
 	case stream == nil || !stream.Due(nowMs):
-	case stream.TTLMs > 0 && l.notifier.feeds[l.engine.StreamFeed(path)] != nil:
+		return
+	case s.inUse(path, stream, nowMs):
 		l.shard.RenewStream(c.batch, path, nowMs)
 	default:
 		_ = l.shard.DeleteStream(c.batch, path, nowMs) // it is there, and a deleted one is never due
 	}
+	delete(s.unlogged, string(path))
+}
+
+// inUse tells whether a sliding stream has readers that the log does not know of.
+func (s *Streams) inUse(path []byte, stream *engine.DurableStream, nowMs uint64) bool {
+	waiting := s.loop.notifier.feeds[s.loop.engine.StreamFeed(path)] != nil
+	return stream.TTLMs > 0 && (waiting || s.unlogged[string(path)]+stream.TTLMs > nowMs)
 }
 
 // watchExpiry has the loop look for expired streams for as long as any stream can expire.

@@ -30,9 +30,9 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	case stream.ExpiryMs == 0:
 		return stream, nil
 	}
-	if !stream.Due(l.broker.clock.now()) {
-		if use && s.Renew(path) == ErrStall {
-			return nil, ErrStall
+	if now := l.broker.clock.now(); !stream.Due(now) || s.inUse(path, stream, now) {
+		if use {
+			s.Renew(path)
 		}
 		return stream, nil
 	}
@@ -46,20 +46,20 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	return nil, problem.UnknownStream // nothing can be written: the clock must do
 }
 
-// Renew puts off a sliding expiry, and does not wait for that to be committed. A reader that has waited calls it when
-// it leaves.
-func (s *Streams) Renew(path []byte) error {
+// Renew puts off a sliding expiry, and does not wait for that to be committed. A reader that waits calls it now and
+// then. It leaves the last room on a full disk to deletions.
+func (s *Streams) Renew(path []byte) {
 	l := s.loop
 	now := l.broker.clock.now()
 	if stream := l.shard.PendingStream(path); stream == nil || !stream.NeedsRenewal(now) || !l.mayMaintain() {
-		return nil
+		return
 	}
-	c, err := l.room(aof.NoCommits, engine.StreamRecordBytes)
-	if err == nil {
+	if c, err := l.room(aof.NoCommits, engine.StreamRecordBytes); err != nil {
+		s.unlogged[string(path)] = now
+	} else {
 		l.shard.RenewStream(c.batch, path, now)
 		l.net.WakeAt(l.net.Now())
 	}
-	return err
 }
 
 // Source is Peek for the source of a fork. It waits if another stream is about to take the path.

@@ -22,7 +22,6 @@ func (s *Shard) Rollback() {
 	}
 	clear(s.pendingCommits)
 	s.rollbackKV()
-	s.rollbackStreams()
 	s.rollbackPipelines()
 	s.rollbackProducers()
 	clear(s.rockets)
@@ -38,10 +37,11 @@ func (s *Shard) Rollback() {
 	}
 }
 
-// RollbackCommands takes back the changes in flight that a request for the same waits for: of topics, groups, schemas
-// and pipelines. It is enough where the log has failed: nothing can be written any more, and nobody will end their
-// batches, but rocket topics go on.
+// RollbackCommands takes back the changes in flight that a request for the same waits for: of topics, groups, schemas,
+// pipelines and durable streams. It is enough where the log has failed: nothing can be written any more, and nobody
+// will end their batches, but rocket topics go on.
 func (s *Shard) RollbackCommands() {
+	s.rollbackStreams()
 	if s.number == CatalogueShard {
 		s.pendingTopics = pendingTopics{}
 		clear(s.engine.memberships.pending)

@@ -145,7 +145,7 @@ func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header stri
 		return 204, string(append(h, noStore...))
 	case q.Now:
 		return 200, string(append(h, noStore...))
-	case q.Offset == engine.StreamOffset{}, p.AtTail() && !Ended(p): // the start may be another stream's next time
+	case q.Offset.ID != p.Stream.ID, p.AtTail() && !Ended(p): // a later stream may have the same start or source
 		h = append(h, revalidate...)
 	default:
 		h = append(h, cacheable...)
