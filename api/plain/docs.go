@@ -54,10 +54,15 @@ func article(r *Request, a *docs.Article) Response {
 // server has its new console at once.
 func Console(r *Request) (any, error) {
 	name, named := r.Path["file"]
-	if !named {
-		name = console.Index
-	}
 	f := console.Find(name)
+	switch {
+	case !named && r.TrailingSlash:
+		f = console.Find(console.Index)
+	case !named:
+		f = console.Page()
+	case name == console.Settings && r.Server.DevMode:
+		f = console.DevSettings()
+	}
 	if f == nil {
 		return nil, wire.ErrNotFound
 	}
@@ -77,7 +82,7 @@ func static(r *Request, tag string, file Response, gzipped []byte) Response {
 	return file
 }
 
-// Home leads to the console.
+// Home leads to the console, by a relative address that also holds under a proxy's prefix.
 func Home(*Request) (any, error) {
-	return Response{Status: 307, ContentType: "text/plain", Header: "Location: /console\r\n"}, nil
+	return Response{Status: 307, ContentType: "text/plain", Header: "Location: console\r\n"}, nil
 }

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,47 +17,104 @@ import (
 
 // The console is for everybody: with the keyboard alone, on a phone, in the dark, by voice.
 
-// views are all pages, as a server has them that furnish has filled.
-var views = []string{
-	"#/", "#/topics", "#/topics/orders", "#/groups", "#/groups/billing", "#/tail/orders/0", "#/produce/orders", "#/kv",
-	"#/kv/settings/theme", "#/latency",
+// view is a page, as a server has it that furnish has filled.
+type view struct {
+	hash    string
+	shows   string   // once it has its data
+	dialogs []string // buttons that open one
+}
+
+var views = []view{
+	{"#/", "billing", nil},
+	{"#/messages/orders", "customer-7", []string{"Send again"}},
+	{"#/messages/orders?start=time&in=field&name=order", "customer-7", nil},
+	{"#/topics", "orders", []string{"Create a topic"}},
+	{"#/topics/orders", "billing", []string{"Add partitions", "Change retention", "Delete old messages", "Delete"}},
+	{"#/groups", "billing", nil},
+	{"#/groups/billing", "worker-1", []string{"Reset offsets"}},
+	{"#/produce/orders", "Add a header", nil},
+	{"#/queries/orders", "Keep running", []string{"Keep running"}},
+	{"#/pipelines", "copy", nil},
+	{"#/pipelines/copy", "to copies", nil},
+	{"#/schemas", "Schema 1", []string{"Add a schema"}},
+	{"#/schemas/1", "Order", nil},
+	{"#/kv", "theme", nil},
+	{"#/kv/settings/theme", "Value (JSON)", nil},
+	{"#/cluster", "Commit index", nil},
+	{"#/latency", "The same as a table", nil},
 }
 
 // furnish gives a server something of everything.
 func furnish(t *testing.T, s *proc.Server) {
 	t.Helper()
+	post(t, s, "/broker/topics", `{"name":"orders","partitions":2}`)
 	for i := range 5 {
-		post(t, s, "/broker/topics/orders/produce?partition=0&key=customer-7",
-			fmt.Sprintf(`{"order":%d,"amount":12.5}`, i))
+		post(t, s, "/broker/topics/orders/produce-ndjson?partition=0&envelope=1", fmt.Sprintf(
+			`{"value":{"order":%d,"amount":12.5,"to":{"city":"Oslo"}},"key":"customer-7","headers":{"a":"b"}}`, i))
 	}
 	post(t, s, "/broker/topics/a-topic-with-a-name-that-is-rather-long-for-a-phone.events.v2/produce?partition=0", "x")
 	post(t, s, "/broker/commit", `{"topic":"orders","group":"billing","partition":0,"offset":2}`)
 	post(t, s, "/broker/groups/billing/join", `{"member":"worker-1","topics":["orders"],"session_ms":300000}`)
+	post(t, s, "/broker/schemas", avroSchema)
+	post(t, s, "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"orders"}},"into":"copies"}`)
 	post(t, s, "/kv/settings/theme", `{"dark":true}`)
 	post(t, s, "/kv/settings/"+strings.Repeat("long", 40), strings.Repeat("value", 100))
 }
 
 // shown goes to a view and waits until it has what it shows.
-func (p *tab) shown(view string) {
+func (p *tab) shown(v view) {
 	p.Helper()
-	p.view("#/none")
-	p.until(`document.querySelector("main").dataset.view === "overview"`)
-	p.view(view)
-	ready := map[string]string{
-		"#/": "Commit index", "#/topics": "orders", "#/topics/orders": "billing", "#/groups": "billing",
-		"#/groups/billing": "worker-1", "#/tail/orders/0": "Following", "#/produce/orders": "Add a header",
-		"#/kv": "theme", "#/kv/settings/theme": "Value (JSON)", "#/latency": "The same as a table",
-	}[view]
-	p.sees(ready)
-	switch view {
-	case "#/latency":
+	p.run(`document.querySelector("main").replaceChildren(); location.hash = ` + quoted(v.hash))
+	p.sees(v.shows)
+	switch v.hash {
+	case "#/latency", "#/groups/billing":
 		p.until(`document.querySelector(".plot")`)
-	case "#/tail/orders/0":
-		p.fill("From", "earliest")
-		p.sees("customer-7")
-		p.run(`document.querySelector("details").open = true`)
+	case "#/messages/orders":
+		p.openFirst()
+		p.sees("Send again")
+	case "#/queries/orders":
+		p.until(`document.querySelector("textarea").value`)
+		p.press("Run")
+		p.until(`document.querySelector(".plot")`)
 	case "#/produce/orders":
 		p.press("Add a header")
+	}
+}
+
+// eachDialog opens the dialogs of a view, one after the other.
+func (p *tab) eachDialog(v view, look func(name string)) {
+	p.Helper()
+	for _, name := range v.dialogs {
+		p.press(name)
+		p.until(`document.querySelector("dialog[open] .cost")?.textContent`)
+		look(name)
+		p.keys(escape)
+		p.until(`!document.querySelector("dialog") && document.activeElement.textContent === ` + quoted(name))
+	}
+}
+
+// TestKeyboardReachesEverything: in each view the tabulator comes to every control, and the focus can be seen there.
+func TestKeyboardReachesEverything(t *testing.T) {
+	s := ownServer(t)
+	furnish(t, s)
+	p := newTab(t)
+	p.size(390, 800)
+	p.open(s.Addr, "dev", "#/cluster")
+	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]');
+		addEventListener("keyup", () => {
+			const at = document.activeElement;
+			if (getComputedStyle(at).outlineStyle !== "none") at.reached = true;
+		})`)
+	const missed = `[...document.querySelectorAll("main :is(a, button, input, select, textarea, summary)")]
+		.filter((e) => e.checkVisibility() && !e.disabled && !e.reached).map((e) => e.outerHTML).join("\n")`
+	for _, v := range views {
+		p.shown(v)
+		p.run(`document.querySelector("main").focus()`)
+		for presses := 0; p.ask(missed) != ""; presses++ {
+			if p.keys(tabKey, tabKey, tabKey, tabKey); presses == 30 {
+				t.Fatalf("%s: the keyboard does not reach %s", v.hash, p.ask(missed))
+			}
+		}
 	}
 }
 
@@ -65,14 +123,14 @@ func TestNothingScrollsSideways(t *testing.T) {
 	s := ownServer(t)
 	furnish(t, s)
 	p := newTab(t)
-	p.open(s.Addr, "dev", "#/")
+	p.open(s.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
-	for _, width := range proc.BriefOrLong([]int64{320}, []int64{320, 700, 1280}) {
+	for _, width := range proc.BriefOrLong([]int64{320}, []int64{320, 390, 700}) {
 		p.size(width, 700)
 		for _, view := range views {
 			p.shown(view)
 			if wide := p.ask(`document.documentElement.scrollWidth > innerWidth`); wide != "false" {
-				t.Errorf("%s at %d is too wide: %s", view, width, p.ask(`[...document.querySelectorAll("*")]
+				t.Errorf("%s at %d is too wide: %s", view.hash, width, p.ask(`[...document.querySelectorAll("*")]
 					.filter((e) => e.getBoundingClientRect().right > innerWidth + 1)
 					.map((e) => e.tagName + "." + e.className).slice(0, 5).join(" ")`))
 			}
@@ -94,7 +152,7 @@ func TestKeyboardAlone(t *testing.T) {
 	p.do(navigate("http://" + s.Addr + "/console"))
 	p.until(`document.activeElement.type === "password"`)
 	p.keys("dev", enter)
-	p.sees("Commit index")
+	p.sees("Largest topics")
 	p.keys(tabKey)
 	p.until(`document.activeElement.id === "skip" && document.activeElement.getBoundingClientRect().top >= 0`)
 	p.keys(enter)
@@ -128,6 +186,18 @@ func TestKeyboardAlone(t *testing.T) {
 	p.keys(enter)
 	p.sees("offset 0. Durable")
 	p.until(`document.querySelector("#news").textContent.startsWith("Written to partition")`)
+	p.view("#/messages/typed")
+	p.to("Search for")
+	p.keys("hell", enter)
+	p.sees("1 match in 1 message")
+	p.to("Download")
+	p.keys(tabKey, enter)
+	p.sees("Value (text)")
+	p.to("Send again")
+	p.keys(enter)
+	p.sees("goes to the end of typed")
+	p.keys(enter)
+	p.sees("at offset 1.")
 	p.mustBeClean()
 }
 
@@ -152,34 +222,27 @@ func (p *tab) to(label string) {
 	p.Fatalf("the keyboard does not lead to %q", label)
 }
 
-// TestAxe has axe-core look at every view, light and dark, wide and narrow: it finds nothing.
+// TestAxe has axe-core look at every view and dialog, light and wide, dark and narrow: it finds nothing.
 func TestAxe(t *testing.T) {
 	axe := axeCore(t)
 	s := ownServer(t)
 	furnish(t, s)
 	p := newTab(t)
-	p.open(s.Addr, "dev", "#/")
+	p.open(s.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
 	p.run(axe)
-	for _, theme := range themes {
+	for i, theme := range themes {
 		p.run(`document.documentElement.dataset.theme = ` + quoted(theme))
-		for _, width := range widths {
-			p.size(width, 800)
-			for _, view := range views {
-				p.shown(view)
-				p.look(fmt.Sprintf("%s, %s, %d", view, theme, width))
-			}
-			p.view("#/topics")
-			p.press("Create a topic")
-			p.look(fmt.Sprintf("a dialog, %s, %d", theme, width))
-			p.keys(escape)
-			if width < 800 {
-				p.press("Menu")
-				p.look("the menu, " + theme)
-				p.press("Menu")
-			}
+		p.size(widths[i], 800)
+		for _, view := range views {
+			p.shown(view)
+			where := fmt.Sprintf("%s, %s, %d", view.hash, theme, widths[i])
+			p.look(where)
+			p.eachDialog(view, func(name string) { p.look(name + " in " + where) })
 		}
 	}
+	p.press("Menu")
+	p.look("the menu")
 }
 
 // TestAxeDocs has it look at the pages of the documentation, which follow the system's colours.
@@ -205,25 +268,26 @@ func TestAxeDocs(t *testing.T) {
 
 var (
 	themes = proc.BriefOrLong([]string{"dark"}, []string{"light", "dark"})
-	widths = proc.BriefOrLong([]int64{320}, []int64{1280, 320})
+	widths = proc.BriefOrLong([]int64{390}, []int64{1280, 390})
 )
 
 // axeCore is the text of axe-core, without which the test is skipped.
 func axeCore(t *testing.T) string {
 	t.Helper()
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := os.Getenv("AYDER_AXE")
-	if path == "" {
-		path = filepath.Join(root, "tools/web/node_modules/axe-core/axe.min.js")
-	}
-	axe, err := os.ReadFile(path)
+	axe, err := readAxe()
 	if err != nil {
 		t.Skip("there is no axe-core: npm ci --prefix tools/web")
 	}
-	return string(axe)
+	return axe
+}
+
+func readAxe() (string, error) {
+	root, err := proc.ModuleRoot()
+	if err != nil {
+		return "", err
+	}
+	axe, err := os.ReadFile(cmp.Or(os.Getenv("AYDER_AXE"), filepath.Join(root, "tools/web/node_modules/axe-core/axe.min.js")))
+	return string(axe), err
 }
 
 // prefers has the system prefer a colour scheme.

@@ -18,6 +18,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"path"
+	"strings"
 	"sync"
 )
 
@@ -29,8 +30,23 @@ const Policy = "Content-Security-Policy: default-src 'none'; script-src 'self'; 
 	"Referrer-Policy: no-referrer\r\n" +
 	"Cross-Origin-Opener-Policy: same-origin\r\n"
 
-// Index is the name of the page itself.
-const Index = "index.html"
+// Names of files that the server has a second form of.
+const (
+	Index    = "index.html"
+	Settings = "settings.js"
+)
+
+// Page is Index for the address /console, which lies one level above the files. All addresses in it are relative, so
+// that it works under any prefix that a proxy adds.
+var Page = sync.OnceValue(func() *File {
+	inside := strings.NewReplacer(`="./`, `="console/`, `="../`, `="`)
+	return newFile(Index, []byte(inside.Replace(string(Find(Index).Body))))
+})
+
+// DevSettings is Settings for a server in dev mode, whose token is no secret.
+var DevSettings = sync.OnceValue(func() *File {
+	return newFile(Settings, bytes.Replace(Find(Settings).Body, []byte("''"), []byte("'dev'"), 1))
+})
 
 //go:embed assets
 var assets embed.FS

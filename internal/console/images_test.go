@@ -7,6 +7,7 @@ import (
 	"image"
 	"image/color"
 	"image/png"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -29,34 +30,54 @@ func TestImages(t *testing.T) {
 	if dir == "" {
 		t.Skip("AYDER_IMAGES is not set")
 	}
-	nodes := cluster(t)
+	nodes, _ := cluster(t)
 	atWork(t, nodes[0])
 	p := newTab(t)
-	p.size(1280, 800)
 	p.open(nodes[0].Addr, "dev", "#/")
-	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
-	shoot := func(name, theme, view string, width, height int64, ready string) {
+	shoot := func(name, theme string, width, height int64, ready string) {
 		p.size(width, height)
 		p.run(`document.documentElement.dataset.theme = ` + quoted(theme) +
 			`; document.getElementById("theme").lastChild.textContent = ` + quoted(theme))
-		p.view(view)
 		p.until(ready)
-		p.run(`document.activeElement.blur(); document.getElementById("news").textContent = ""`)
+		p.run(`document.activeElement.blur(); document.getElementById("news").textContent = ""; scrollTo(0, 0);
+			await new Promise((drawn) => setTimeout(drawn, 300))`)
 		p.picture(filepath.Join(dir, "console-"+name+".png"))
 	}
-	p.until(`document.querySelector(".spark .line")?.points.numberOfItems > 20`)
-	shoot("light", "light", "#/", 1280, 680, `document.querySelectorAll("tbody tr").length === 3`)
-	shoot("dark", "dark", "#/latency", 1280, 800, `document.querySelectorAll(".plot polyline").length >= 4`)
-	shoot("narrow", "light", "#/tail/orders/0", 390, 844, `document.querySelectorAll(".messages li").length > 12`)
-	if os.Getenv("AYDER_IMAGES_ALL") == "" {
-		return
+	shoot("light", "light", 1280, 830, `document.querySelector(".tile .line")?.points.length > 15`)
+	p.view("#/groups/warehouse")
+	shoot("group", "light", 1280, 1060, `document.querySelector(".plot .line")?.points.length > 24`)
+	p.view("#/messages/orders?in=field&name=amount&test=gt&for=300")
+	p.sees("Live")
+	p.run(`document.querySelector(".messages li:nth-child(3) summary").click()`)
+	shoot("messages", "light", 1280, 1020, `document.querySelector(".tree")`)
+	p.view("#/queries/orders")
+	p.until(`document.querySelector("textarea")?.value`)
+	p.fill("Example", p.ask(`document.querySelector("select").options[1].text`))
+	p.press("Run")
+	shoot("dark", "dark", 1280, 1060, `document.querySelectorAll(".plot polyline").length >= 4`)
+	p.view("#/messages/orders")
+	shoot("narrow", "light", 390, 844, `document.querySelectorAll(".messages li").length > 12`)
+}
+
+// TestImagesOfAll is for looking at every view and dialog after a change of the styles.
+func TestImagesOfAll(t *testing.T) {
+	dir := os.Getenv("AYDER_IMAGES_ALL")
+	if dir == "" {
+		t.Skip("AYDER_IMAGES_ALL is not set")
 	}
-	for _, theme := range []string{"light", "dark"} {
-		for _, width := range []int64{1280, 320} {
-			for i, view := range views {
-				shoot(fmt.Sprintf("all-%s-%d-%d", theme, width, i), theme, view, width, 900,
-					`document.querySelector("h1")`)
-			}
+	nodes, _ := cluster(t)
+	furnish(t, nodes[0])
+	p := newTab(t)
+	p.open(nodes[0].Addr, "dev", "#/cluster")
+	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
+	for theme, width := range map[string]int64{"light": 1280, "dark": 390} {
+		p.size(width, 900)
+		p.prefers(theme)
+		for i, view := range views {
+			p.shown(view)
+			name := filepath.Join(dir, fmt.Sprintf("%s-%02d", theme, i))
+			p.picture(name + ".png")
+			p.eachDialog(view, func(dialog string) { p.picture(name + " " + dialog + ".png") })
 		}
 	}
 }
@@ -125,50 +146,73 @@ func mostOf(times map[color.RGBA]int, count int) (p color.Palette) {
 	return p
 }
 
-// atWork gives a server a day's data, and producers that go on until the test ends.
+// atWork gives a server some hours of a shop's data, and producers and consumers that go on until the test ends.
 func atWork(t *testing.T, s *proc.Server) {
 	t.Helper()
 	for _, topic := range []string{
-		`{"name":"orders","partitions":6}`, `{"name":"payments","partitions":4,"ttl_ms":604800000}`,
+		`{"name":"orders","partitions":4}`, `{"name":"payments","partitions":4,"ttl_ms":604800000}`,
 		`{"name":"shipments","partitions":3}`,
 		`{"name":"page-views","partitions":8,"ttl_ms":86400000}`, `{"name":"prices","partitions":2,"mode":"rocket"}`,
 	} {
 		post(t, s, "/broker/topics", topic)
 	}
-	for _, key := range []string{
-		"checkout/currency", "checkout/express", "theme/colour", "theme/font", "limits/basket",
+	const past = 6 * time.Hour
+	var lines [4][]byte
+	for n, ago := 0, past; ago > 0; n++ {
+		line := order(n, time.Now().Add(-ago))
+		lines[n%4] = append(append(lines[n%4], line...), '\n')
+		ago -= time.Duration(float64(time.Second) / (1.3 + math.Sin(float64(past-ago)/float64(past)*7-1)*0.6))
+	}
+	for part, some := range lines {
+		post(t, s, fmt.Sprint("/broker/topics/orders/produce-ndjson?envelope=1&partition=", part), string(some))
+	}
+	post(t, s, "/broker/groups/warehouse/join", `{"member":"picker-1","topics":["orders"],"session_ms":300000}`)
+	for topic, perSecond := range map[string]int{
+		"orders": 6, "payments": 40, "shipments": 15, "page-views": 200, "prices": 80,
 	} {
-		post(t, s, "/kv/settings/"+key, `{"value":"`+key+`","by":"ana"}`)
-	}
-	for part := range 6 {
-		post(t, s, "/broker/commit",
-			fmt.Sprintf(`{"topic":"orders","group":"billing","partition":%d,"offset":0}`, part))
-	}
-	post(t, s, "/broker/groups/warehouse/join",
-		`{"member":"picker-1","topics":["orders","shipments"],"session_ms":300000}`)
-	for topic, perSecond := range map[string]int{"orders": 90, "payments": 60, "page-views": 300, "prices": 120} {
 		go produceUntil(t.Context(), s.Connect(t), topic, perSecond)
 	}
+	go consumeUntil(t.Context(), s.Connect(t), "warehouse", "orders", true)
+	go consumeUntil(t.Context(), s.Connect(t), "billing", "payments", false)
+	go consumeUntil(t.Context(), s.Connect(t), "analytics", "page-views", false)
+}
+
+// order is a message in an envelope.
+func order(n int, at time.Time) []byte {
+	country := []string{"DE", "DE", "DE", "DE", "FR", "FR", "FR", "JP", "JP", "NO"}[rand.IntN(10)]
+	return fmt.Appendf(nil, `{"key":"customer-%d","ts_ms":%d,"headers":{"source":"checkout","trace":"%08x"},`+
+		`"value":{"id":%d,"country":%q,"amount":%d.%02d,"items":[{"sku":"A-%d","count":%d}]}}`,
+		100+rand.IntN(900), at.UnixMilli(), rand.Uint32(), 10000+n, country, rand.IntN(400), 1+rand.IntN(99),
+		rand.IntN(900), 1+rand.IntN(4))
 }
 
 // produceUntil is a producer with a rate that wanders.
 func produceUntil(ctx context.Context, c *proc.Client, topic string, perSecond int) {
-	countries := []string{"DE", "FR", "IT", "PT", "NO", "JP"}
-	for i := 0; ctx.Err() == nil; i++ {
-		body := fmt.Sprintf(`{"id":%d,"country":%q,"amount":%d.%02d,"items":%d}`,
-			10000+i, countries[rand.IntN(6)], rand.IntN(400), rand.IntN(100), 1+rand.IntN(9))
-		key := fmt.Sprintf("customer-%d", rand.IntN(900))
-		if _, err := c.Post("/broker/topics/"+topic+"/produce?key="+key+partition(i, topic), []byte(body)); err != nil {
+	for n := 40000; ctx.Err() == nil; n++ {
+		if _, err := c.Post("/broker/topics/"+topic+"/produce-ndjson?envelope=1", order(n, time.Now())); err != nil {
 			return
 		}
-		time.Sleep(time.Duration(float64(time.Second) / float64(perSecond) * (0.3 + 1.4*rand.Float64())))
+		wave := 1 + 0.4*math.Sin(float64(time.Now().UnixMilli())/3000+float64(perSecond))
+		time.Sleep(time.Duration(float64(time.Second) / float64(perSecond) * wave))
 	}
 }
 
-// partition has every other order in partition 0, which is the one in the picture.
-func partition(i int, topic string) string {
-	if topic == "orders" && i%2 == 0 {
-		return "&partition=0"
+// consumeUntil commits every few seconds. A consumer that is stuck stops in partition 2 after a while.
+func consumeUntil(ctx context.Context, c *proc.Client, group, topic string, stuck bool) {
+	for round := 0; ctx.Err() == nil; round++ {
+		var described struct {
+			List []struct {
+				Next uint64 `json:"next_offset"`
+			} `json:"partition_list"`
+		}
+		if r, err := c.Get("/broker/topics/" + topic); err != nil || r.JSON(&described) != nil {
+			return
+		}
+		for part, p := range described.List {
+			if (!stuck || part != 2 || round < 4) && c.Commit(topic, group, part, p.Next) != nil {
+				return
+			}
+		}
+		time.Sleep(3300 * time.Millisecond)
 	}
-	return ""
 }

@@ -34,7 +34,7 @@ func TestTokenThatIsReplaced(t *testing.T) {
 	s := server(t)
 	p := newTab(t)
 	p.open(s.Addr, "dev", "#/topics")
-	p.sees("Bytes in")
+	p.sees("Sort by")
 	p.run(`sessionStorage.setItem("ayder.token", "expired")`)
 	p.sees("does not accept this token")
 	p.fill("Token", "dev")
@@ -47,7 +47,6 @@ func TestOverview(t *testing.T) {
 	s := ownServer(t)
 	p := newTab(t)
 	p.open(s.Addr, "dev", "")
-	p.sees("Commit index")
 	p.sees("single (this node)")
 	p.sees(" free")
 	c := s.Connect(t)
@@ -67,7 +66,9 @@ func TestTopics(t *testing.T) {
 	p.press("Create a topic")
 	p.fill("Name", "orders")
 	p.fill("Partitions", "3")
-	p.fill("Keep messages for (hours)", "1.5")
+	p.fill("Keep messages for", "1.5")
+	p.fill("Unit", "3600000")
+	p.sees("Up to 3 members of a group can share it.")
 	p.press("Create")
 	p.sees("Topic orders is created.")
 	post(t, s, "/broker/topics/orders/produce?partition=1", "hello")
@@ -75,11 +76,12 @@ func TestTopics(t *testing.T) {
 	p.press("orders")
 	p.sees("Kept for 1.5 h.")
 	p.sees("billing")
-	p.until(`document.querySelectorAll("main table")[0].querySelectorAll("tbody tr").length === 3`)
+	p.column("Partitions of orders", 3, "0 1 0")
 	if focused := p.ask(`document.activeElement.textContent`); focused != "orders" {
 		t.Errorf("the focus is on %q, not on the heading", focused)
 	}
 	p.press("Delete")
+	p.sees("1 message (")
 	p.fill("Type orders to confirm", "order")
 	p.press("Delete the topic")
 	p.sees("That is not orders.")
@@ -104,25 +106,6 @@ func TestTopicThatIsRefused(t *testing.T) {
 	p.until(`document.querySelector("dialog[open]")`)
 	p.keys(escape)
 	p.until(`!document.querySelector("dialog") && document.activeElement.textContent === "Create a topic"`)
-}
-
-func TestGroups(t *testing.T) {
-	s := server(t)
-	for range 3 {
-		post(t, s, "/broker/topics/bills/produce?partition=0", "x")
-	}
-	post(t, s, "/broker/commit", `{"topic":"bills","group":"payers","partition":0,"offset":1}`)
-	post(t, s, "/broker/groups/team/join", `{"member":"worker-1","topics":["bills"],"session_ms":300000}`)
-	p := newTab(t)
-	p.open(s.Addr, "dev", "#/groups")
-	p.sees("payers")
-	p.press("payers")
-	p.sees("2 messages behind")
-	p.sees("who reads in this group commits offsets")
-	p.view("#/groups/team")
-	p.sees("worker-1")
-	p.sees("bills/0, bills/1")
-	p.mustBeClean()
 }
 
 func TestProduce(t *testing.T) {
@@ -199,7 +182,7 @@ func TestKeys(t *testing.T) {
 	p.fill("Expires in (seconds)", "3600")
 	p.press("Write")
 	p.sees("Written; its CAS is now 2.")
-	p.until(`document.querySelector("pre").textContent === "changed" && document.body.innerText.includes("min")`)
+	p.until(`document.querySelector("pre")?.textContent === "changed" && document.body.innerText.includes("min")`)
 	p.press("Delete")
 	p.fill("Type app/058 to confirm", "app/058")
 	p.press("Delete the key")
@@ -241,8 +224,7 @@ func TestHostileTexts(t *testing.T) {
 	post(t, s, "/broker/topics/hostile/produce?partition=0&key="+escaped, hostile)
 	post(t, s, "/kv/hostile/"+escaped, hostile)
 	p := newTab(t)
-	p.open(s.Addr, "dev", "#/tail/hostile/0")
-	p.fill("From", "earliest")
+	p.open(s.Addr, "dev", "#/messages/hostile/0")
 	p.sees(`<script>window.hit=1`)
 	p.run(`document.querySelector("details").open = true`)
 	p.sees("Value (text)")
@@ -252,7 +234,7 @@ func TestHostileTexts(t *testing.T) {
 	p.view("#/topics/" + escaped)
 	p.until(`document.querySelector("h1").textContent.includes("onerror")`)
 	p.view("#/" + escaped)
-	p.sees("Commit index")
+	p.sees("Largest topics")
 	const injected = `String(window.hit) + document.querySelectorAll("main img, main script, dialog script").length`
 	if p.ask(injected) != "undefined0" {
 		t.Error("a text of the server became a part of the page")

@@ -14,7 +14,7 @@ import { snapshot } from 'lighthouse';
 import puppeteer from 'puppeteer-core';
 
 const leastScore = 0.95;
-const views = ['', 'topics', 'groups', 'tail', 'produce', 'kv', 'latency'];
+const views = ['', 'messages', 'topics', 'groups', 'produce', 'queries', 'pipelines', 'schemas', 'kv', 'cluster', 'latency'];
 
 const [server = 'http://127.0.0.1:1109', token = 'dev'] = process.argv.slice(2);
 const profile = await mkdtemp(join(tmpdir(), 'ayder-lighthouse-'));
@@ -28,10 +28,12 @@ try {
   const page = await browser.newPage();
   await page.setViewport({ width: 412, height: 823, isMobile: true, hasTouch: true, deviceScaleFactor: 1 });
   await page.goto(`${server}/console`);
-  await page.waitForSelector('#sign-in input[type=password]');
-  await judge(page, 'sign in');
-  await page.type('#sign-in input[type=password]', token);
-  await page.keyboard.press('Enter');
+  await page.waitForSelector('#sign-in, main h1');
+  if (await page.$('#sign-in')) { // in dev mode there is none
+    await judge(page, 'sign in');
+    await page.type('#sign-in input[type=password]', token);
+    await page.keyboard.press('Enter');
+  }
   for (const view of views) {
     await page.goto(`${server}/console#/${view}`);
     await page.waitForSelector(`main[data-view="${view || 'overview'}"] h1`);

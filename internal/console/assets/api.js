@@ -5,12 +5,24 @@
 // The error then says where the leader's console is.
 
 import { token, renew } from './session.js';
+import { parseExact } from './bytes.js';
+
+// root is the server's address, with the path prefix of any proxy before it.
+const root = new URL('..', import.meta.url).href.slice(0, -1);
+
+// How long the server may stay silent. Without a limit, a frozen machine would look alive until TCP gives up.
+const readSilenceMs = 8000, writeSilenceMs = 60000;
 
 // Failure is an answer that is not a success, or the lack of one. status 0: there was none.
 export class Failure extends Error {
   constructor(status, code, message, fields = {}) {
     super(message);
     Object.assign(this, { status, code, fields });
+  }
+
+  // passing tells that the same request may work later.
+  get passing() {
+    return this.status === 0 || this.status === 429 || this.status > 500;
   }
 }
 
@@ -19,44 +31,84 @@ export function address(strings, ...values) {
   return strings.reduce((out, part, i) => out + encodeURIComponent(values[i - 1]) + part);
 }
 
-function withQuery(path, query = {}) {
+// withQuery adds the parameters that have a value.
+export function withQuery(path, query = {}) {
   const pairs = Object.entries(query).filter(([, v]) => v !== undefined && v !== null && v !== '');
   return pairs.length ? `${path}?${pairs.map(([k, v]) => `${k}=${encodeURIComponent(v)}`).join('&')}` : path;
 }
 
-// open sends a request and returns the response once its head is there. A refused token is asked for again.
-export async function open(method, path, { query, body, headers = {}, signal } = {}) {
-  for (;;) {
-    const used = token();
-    const authorization = used ? { Authorization: `Bearer ${used}` } : {};
-    const all = { ...headers, ...authorization, 'Ayder-Compat': 'off' }; // or a refusal may have the status 200
-    const response = await send(withQuery(path, query), { method, body, signal, headers: all });
-    if (response.type === 'opaqueredirect') throw await elsewhere(signal);
-    if (response.status !== 401) return response;
-    await renew(used);
-    signal?.throwIfAborted();
-  }
-}
-
-async function send(path, options) {
-  try {
-    return await fetch(path, { ...options, redirect: 'manual', cache: 'no-store', credentials: 'omit' });
-  } catch (e) {
-    if (options.signal?.aborted) throw e;
-    throw new Failure(0, 'unreachable', 'The server cannot be reached.');
-  }
-}
-
-// call sends a request and returns its answer: {status, data, headers, ms}. data is what the JSON says.
+// call sends a request and returns its answer: {status, data, ms}. data is what the JSON says. A refused token is asked
+// for again. Options besides query, body, headers and signal:
+//   any         an error status is an answer like any other
+//   safe        a POST that changes nothing
+//   exact       numbers keep all their digits: see parseExact
+//   silenceMs   how long the server may send nothing
+//   onProgress  gets the lines of progress of a long query
 export async function call(method, path, options = {}) {
-  const started = performance.now();
-  const response = await open(method, path, options);
-  const content = await response.text();
-  const ms = performance.now() - started;
-  let data = content;
-  if (response.headers.get('content-type')?.startsWith('application/json')) data = JSON.parse(content);
-  if (!response.ok && !options.any) throw failure(response, data);
-  return { status: response.status, data, headers: response.headers, ms };
+  for (;;) {
+    const used = token(), started = performance.now();
+    const { response, content } = await send(method, withQuery(path, options.query), used, options);
+    const ms = performance.now() - started;
+    if (response.type === 'opaqueredirect') throw await elsewhere(options.signal);
+    if (response.status === 401) {
+      await renew(used);
+      options.signal?.throwIfAborted();
+      continue;
+    }
+    const json = /^application\/(x-nd)?json/.test(response.headers.get('content-type'));
+    if (!json && response.status > 501) throw unreachable(method, options); // a proxy speaks for it
+    const data = json ? (options.exact ? parseExact : JSON.parse)(content) : content;
+    if ((!response.ok || data.ok === false) && !options.any) throw failure(response, data);
+    return { status: response.status, data, ms };
+  }
+}
+
+async function send(method, path, used, options) {
+  const { body, signal, onProgress, safe = method === 'GET', silenceMs = safe ? readSilenceMs : writeSilenceMs } = options;
+  const headers = { ...options.headers, 'Ayder-Compat': 'off' }; // or a refusal may have the status 200
+  if (used) headers.Authorization = `Bearer ${used}`;
+  if (onProgress) headers.Accept = 'application/x-ndjson';
+  signal?.throwIfAborted();
+  const request = new AbortController(), abort = () => request.abort();
+  let timer;
+  const heard = () => {
+    clearTimeout(timer);
+    timer = setTimeout(abort, silenceMs);
+  };
+  signal?.addEventListener('abort', abort);
+  try {
+    heard();
+    const response = await fetch(root + path, { method, body, headers, signal: request.signal, redirect: 'manual', cache: 'no-store', credentials: 'omit' });
+    const content = await read(response, heard, onProgress);
+    signal?.throwIfAborted();
+    return { response, content };
+  } catch (e) {
+    throw signal?.aborted ? e : unreachable(method, options);
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', abort);
+  }
+}
+
+// read returns a body as text, without the lines of progress before the answer.
+async function read(response, heard, onProgress) {
+  const reader = response.body?.getReader(), decoder = new TextDecoder();
+  let content = '';
+  for (let piece; reader && !(piece = await reader.read()).done;) {
+    heard();
+    content += decoder.decode(piece.value, { stream: true });
+    for (let line; onProgress && (line = /^\s*(\{"progress":.*)\n/.exec(content));) {
+      onProgress(JSON.parse(line[1]).progress);
+      content = content.slice(line[0].length);
+    }
+  }
+  if (onProgress && response.ok && !content.trim()) throw new Error('the answer was cut off');
+  return content;
+}
+
+function unreachable(method, { safe = method === 'GET' }) {
+  return safe ? new Failure(0, 'unreachable', 'The server cannot be reached.')
+    : new Failure(0, 'unanswered', 'The server did not answer. The change may or may not have been made.');
 }
 
 // get is call for what is read as JSON.
@@ -64,9 +116,17 @@ export async function get(path, options) {
   return (await call('GET', path, options)).data;
 }
 
+// post is call for a body of JSON.
+export async function post(path, body, options) {
+  return (await call('POST', path, { ...options, body: JSON.stringify(body) })).data;
+}
+
+// clusterStatus is the cluster as this node sees it.
+export const clusterStatus = (options) => get('/metrics_ha', { ...options, headers: { Accept: 'application/json' } });
+
 // failure is what an answer says of itself, in words.
-export function failure(response, data) {
-  const { error = 'error', message = `The server answered ${response.status}.`, ...fields } = data ?? {};
+function failure(response, data) {
+  const { error = 'error', message = `The server answered ${response.status}.`, ...fields } = typeof data === 'object' ? data : {};
   const said = message[0].toUpperCase() + message.slice(1);
   const words = response.status === 403 ? `Your token is not enough for this: ${message}. Sign out and use another one.` : said;
   return new Failure(response.status, error, words, fields);
@@ -76,7 +136,7 @@ export function failure(response, data) {
 async function elsewhere(signal) {
   let leader = null;
   try {
-    ({ leader } = await get('/metrics_ha', { headers: { Accept: 'application/json' }, signal }));
+    ({ leader } = await clusterStatus({ signal }));
   } catch (e) {
     if (signal?.aborted) throw e;
   }

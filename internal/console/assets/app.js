@@ -1,23 +1,30 @@
 // The frame of the console: which view is shown, what the node says of itself, the theme, signing out.
 //
-// A view is a module with a function show({main, args, signal, say}). It builds its page in main once and keeps it up to
-// date until signal is aborted, which happens when another view is chosen. The address is #/view/argument….
+// A view is a module with a function show({main, args, params, signal, say, remember}). It builds its page in main once
+// and keeps it up to date until signal is aborted, which happens when another view is chosen. The address is
+// #/view/argument…?parameters.
 
 import { h, text } from './dom.js';
-import { call, consoleOf } from './api.js';
+import { clusterStatus, consoleOf, get, withQuery } from './api.js';
 import { Notice, poll, words } from './poll.js';
+import { devToken } from './settings.js';
 import * as session from './session.js';
 import * as overview from './overview.js';
+import * as messages from './messages.js';
 import * as topics from './topics.js';
 import * as groups from './groups.js';
-import * as tail from './tail.js';
 import * as produce from './produce.js';
+import * as queries from './queries.js';
+import * as pipelines from './pipelines.js';
+import * as schemas from './schemas.js';
 import * as kv from './kv.js';
+import * as cluster from './cluster.js';
 import * as latency from './latency.js';
 
 const views = [
-  ['', 'Overview', overview], ['topics', 'Topics', topics], ['groups', 'Groups', groups], ['tail', 'Tail', tail],
-  ['produce', 'Produce', produce], ['kv', 'Keys', kv], ['latency', 'Latency', latency],
+  ['', 'Overview', overview], ['messages', 'Messages', messages], ['topics', 'Topics', topics], ['groups', 'Groups', groups],
+  ['produce', 'Produce', produce], ['queries', 'Queries', queries], ['pipelines', 'Pipelines', pipelines],
+  ['schemas', 'Schemas', schemas], ['kv', 'Keys', kv], ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
 ];
 
 const main = document.getElementById('main');
@@ -35,8 +42,14 @@ function say(message) {
 }
 
 function route() {
-  const args = location.hash.replace(/^#\/?/, '').split('/').map(decode);
-  return { view: views.find(([name]) => name === args[0]) ?? views[0], args };
+  const [path, query] = location.hash.replace(/^#\/?/, '').replace(/^tail\b/, 'messages').split('?'); // old bookmarks say tail
+  const args = path.split('/').map(decode);
+  return { view: views.find(([name]) => name === args[0]) ?? views[0], args, params: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+// remember puts a view's state into the address, without showing the view anew.
+function remember(params, path = location.hash.split('?')[0]) {
+  history.replaceState(null, '', withQuery(path, params));
 }
 
 function decode(part) {
@@ -51,17 +64,18 @@ function decode(part) {
 async function show(arriving) {
   current.abort();
   const { signal } = current = new AbortController();
-  const { view: [name, title, view], args } = route();
+  const { view: [name, title, view], args, params } = route();
   document.title = `${[...args.slice(1).filter(Boolean), title].join(' · ')} – Ayder`;
   for (const link of nav.querySelectorAll('a')) {
     if (link.dataset.view === name) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
   }
   openMenu(false);
+  for (const dialog of document.querySelectorAll('dialog:not(.sign-in)')) dialog.close();
   main.replaceChildren();
   main.dataset.view = name || 'overview';
   try {
-    const showing = view.show({ main, args, signal, say });
+    const showing = view.show({ main, args, params, signal, say, remember });
     if (!arriving) headline();
     await showing;
   } catch (e) {
@@ -97,14 +111,15 @@ function watchNode() {
   const notice = { clear() {}, show: () => condition('bad', 'not reachable') };
   function condition(kind, says) {
     line.className = `node ${kind}`;
+    document.body.classList.toggle('lost', says === 'not reachable');
     text(said, says);
   }
   poll(new AbortController().signal, notice, async () => {
-    const ready = await call('GET', '/ready', { any: true });
-    const status = await call('GET', '/metrics_ha', { any: true, headers: { Accept: 'application/json' } });
-    const { node_id, role, leader: leads } = status.status === 200 ? status.data : {};
+    const options = { any: true, silenceMs: 4000 };
+    const ready = await get('/ready', options);
+    const { node_id, role, leader: leads } = await clusterStatus(options);
     const name = node_id === 'single' ? 'single node' : [node_id, role].filter(Boolean).join(', ');
-    condition(ready.data.ready ? 'good' : 'bad', [name, ready.data.ready ? 'ready' : ready.data.reason].filter(Boolean).join(' · '));
+    condition(ready.ready ? 'good' : 'bad', [name, ready.ready ? 'ready' : ready.reason].filter(Boolean).join(' · '));
     followed = role && role !== 'leader' ? leads : null;
     showLeader();
   }, 3000);
@@ -142,7 +157,7 @@ function watchTheme() {
 }
 
 nav.append(h('ul', {}, views.map(([name, title]) => h('li', {}, h('a', { href: `#/${name}`, 'data-view': name }, title)))),
-  h('p', { class: 'aside' }, h('a', { href: '/docs' }, 'Documentation')));
+  h('p', { class: 'aside' }, h('a', { href: new URL('../docs', import.meta.url) }, 'Documentation')));
 menu.addEventListener('click', () => openMenu(menu.getAttribute('aria-expanded') !== 'true'));
 nav.addEventListener('keydown', (e) => {
   if (e.key === 'Escape' && nav.classList.contains('open')) {
@@ -158,6 +173,7 @@ document.getElementById('sign-out').addEventListener('click', () => {
   session.forget();
   location.reload();
 });
+document.getElementById('sign-out').hidden = session.token() === devToken && devToken !== '';
 addEventListener('hashchange', () => show(false));
 watchTheme();
 if (!session.token()) await session.ask();

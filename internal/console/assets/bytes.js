@@ -1,8 +1,6 @@
 // Bytes that may be text, JSON, or anything: reading them, showing them.
-//
-// JSON is indented by looking at its punctuation, not by parsing and writing it again: that would round large numbers.
 
-export const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
+export const fromBase64 = (text) => Uint8Array.fromBase64?.(text) ?? Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
 export const fromHex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 export const hex = (bytes) => Array.from(bytes, (b) => b.toString(16).padStart(2, '0')).join(' ');
 
@@ -16,32 +14,28 @@ export function asText(bytes) {
   }
 }
 
-export function isJSON(text) {
-  if (!/^\s*[[{]/.test(text)) return false;
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+// parseExact is JSON.parse, except that a number which JavaScript would round keeps its text. JSON.stringify writes such
+// a number as it came. A browser without JSON.rawJSON rounds.
+export function parseExact(json) {
+  if (!JSON.rawJSON || !/\d[\d.]{15}|\de/i.test(json)) return JSON.parse(json); // a reviver is slow
+  return JSON.parse(json, (_, value, { source }) => (typeof value === 'number' && source !== String(value) ? JSON.rawJSON(source) : value));
 }
 
-// indent lays out a text that is JSON.
-export function indent(json) {
-  let out = '', depth = 0;
-  const line = () => '\n' + '  '.repeat(depth);
-  const tokens = json.match(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
-  tokens.forEach((t, i) => {
-    if (t === '{' || t === '[') {
-      depth++;
-      out += t + (/[}\]]/.test(tokens[i + 1]) ? '' : line());
-    } else if (t === '}' || t === ']') {
-      depth--;
-      out += (/[{[]/.test(tokens[i - 1]) ? '' : line()) + t;
-    } else if (t === ',') out += t + line();
-    else out += t === ':' ? ': ' : t;
-  });
-  return out;
+export const isExact = (value) => JSON.isRawJSON?.(value) ?? false;
+
+// toNumber is a number of parseExact for arithmetic; anything else stays as it is.
+export const toNumber = (value) => (isExact(value) ? Number(value.rawJSON) : value);
+
+const lineMax = 100;
+
+// layOut writes a value as JSON for people: what fits on a line stays on one.
+export function layOut(value, indent = '') {
+  if (value === null || typeof value !== 'object' || isExact(value)) return JSON.stringify(value);
+  const list = Array.isArray(value), [open, close] = list ? '[]' : '{}', inner = `${indent}  `;
+  const members = Object.entries(value).filter(([, v]) => v !== undefined).map(([name, v]) => (list ? '' : `${JSON.stringify(name)}: `) + layOut(v, inner));
+  const line = open + members.join(', ') + close;
+  if (!members.length || (indent && line.length + indent.length < lineMax && !line.includes('\n'))) return line;
+  return `${open}\n${inner}${members.join(`,\n${inner}`)}\n${indent}${close}`;
 }
 
 const dumpBytesMax = 4096; // shown as hex; more of them help nobody
@@ -58,14 +52,7 @@ export function dump(bytes) {
   return lines.join('\n');
 }
 
-// describe says what bytes are and how to show them: {kind, shown, preview}. given: {text} or {base64}.
-export function describe({ text, base64 }) {
-  if (text == null) {
-    const bytes = fromBase64(base64);
-    text = asText(bytes);
-    if (text === null) return { kind: 'binary', shown: dump(bytes), preview: hex(bytes.subarray(0, 32)), base64 };
-  }
-  const preview = text.slice(0, 300).replace(/\s+/g, ' ');
-  if (isJSON(text)) return { kind: 'JSON', shown: indent(text), preview };
-  return { kind: text === '' ? 'empty' : 'text', shown: text, preview };
+// preview is the start of {text} or {base64}, for one line.
+export function preview({ text, base64 }) {
+  return text == null ? hex(fromBase64(base64.slice(0, 44))) : text.slice(0, 300).replace(/\s+/g, ' ');
 }

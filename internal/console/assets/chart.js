@@ -1,6 +1,7 @@
-// Two small charts, drawn as SVG with attributes and classes only.
+// Small charts, drawn as SVG with attributes and classes only.
 
-import { s } from './dom.js';
+import { h, s } from './dom.js';
+import { compact, dateTime } from './format.js';
 
 const kept = 60; // points of a sparkline
 
@@ -14,14 +15,86 @@ export class Sparkline {
   }
 
   add(value) {
-    this.values = [...this.values, value].slice(-kept);
-    const top = Math.max(...this.values) || 1;
-    const step = 100 / (kept - 1);
-    const first = 100 - (this.values.length - 1) * step;
-    const points = this.values.map((v, i) => `${(first + i * step).toFixed(2)},${(28 - 25 * v / top).toFixed(2)}`);
-    this.line.setAttribute('points', points.join(' '));
-    this.area.setAttribute('points', `${first.toFixed(2)},30 ${points.join(' ')} 100,30`);
+    this.draw([...this.values, value].slice(-kept));
   }
+
+  draw(values) {
+    this.values = values;
+    if (values.length < 2) return;
+    const top = Math.max(...values) || 1;
+    const points = values.map((v, i) => `${(100 * i / (values.length - 1)).toFixed(2)},${(28 - 25 * v / top).toFixed(2)}`).join(' ');
+    this.line.setAttribute('points', points);
+    this.area.setAttribute('points', `0,30 ${points} 100,30`);
+  }
+}
+
+export const seriesMax = 5; // lines that can be told apart
+
+// legend names the lines of a chart, in their order.
+export function legend(names) {
+  return h('ul', { class: 'legend', 'aria-hidden': 'true' },
+    names.map((name, i) => h('li', {}, s('svg', { width: 26, height: 8 }, s('line', { class: `line s${i}`, x1: 1, x2: 25, y1: 4, y2: 4 })), name)));
+}
+
+// TimeChart draws series of {name, points: [[ms, value], …]} over time, as wide as its place is.
+export class TimeChart {
+  constructor(signal, height) {
+    this.height = height;
+    this.series = [];
+    this.node = h('div', { class: 'figure' });
+    this.node.style.minHeight = `${height}px`;
+    let width;
+    const resized = new ResizeObserver(() => width !== this.node.clientWidth && requestAnimationFrame(() => {
+      width = this.node.clientWidth;
+      this.draw(this.series, this.label);
+    }));
+    resized.observe(this.node);
+    signal.addEventListener('abort', () => resized.disconnect());
+  }
+
+  draw(series, label) {
+    Object.assign(this, { series, label });
+    const width = this.node.clientWidth;
+    if (!width || !series.some((line) => line.points.length)) return this.node.replaceChildren();
+    this.node.replaceChildren(series.length > 1 ? legend(series.map((line) => line.name)) : '', timePlot(width, this.height, series, label));
+  }
+}
+
+const timeSteps = [1, 5, 15, 30, 60, 300, 900, 1800, 3600, 10800, 21600, 43200, 86400].map((seconds) => seconds * 1000);
+
+// roundStep is 1, 2 or 5 times a power of ten, and at least so large.
+function roundStep(least) {
+  const power = 10 ** Math.floor(Math.log10(least));
+  return [1, 2, 5, 10].find((n) => n * power >= least) * power;
+}
+
+function timePlot(width, height, series, label) {
+  const all = series.flatMap((line) => line.points);
+  const range = (i, start) => all.reduce(([low, high], p) => [Math.min(low, p[i]), Math.max(high, p[i])], start);
+  const [least, most] = range(1, [0, 0]), [earliest, last] = range(0, [Infinity, -Infinity]);
+  const first = earliest < last ? earliest : last - 10000;
+  const step = Math.max(all.every(([, v]) => Number.isInteger(v)) ? 1 : 0, roundStep((most - least || 1) / 4));
+  const low = Math.floor(least / step), high = Math.max(Math.ceil(most / step), low + 1);
+  const x = (ms) => margin.left + (width - margin.left - margin.right) * (ms - first) / (last - first);
+  const y = (v) => height - margin.bottom - (height - margin.top - margin.bottom) * (v / step - low) / (high - low);
+  const node = s('svg', { class: 'plot', width, height, viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': label });
+  for (let i = low; i <= high; i++) {
+    node.append(s('line', { class: 'grid', x1: margin.left, x2: width - margin.right, y1: y(i * step), y2: y(i * step) }),
+      s('text', { class: 'tick', x: margin.left - 8, y: y(i * step) + 4, 'text-anchor': 'end' }, compact(i * step)));
+  }
+  const apart = (last - first) / Math.max(2, width / 120), zone = new Date(first).getTimezoneOffset() * 6e4;
+  const every = timeSteps.find((ms) => ms >= apart) ?? roundStep(apart / 864e5) * 864e5;
+  const [from, to] = every >= 864e5 ? [0, 10] : last - first > 864e5 ? [5, 16] : [11, every < 6e4 ? 19 : 16];
+  for (let ms = Math.ceil((first - zone) / every) * every + zone; ms <= last && x(ms) < width - 34; ms += every) {
+    node.append(s('text', { class: 'tick', x: x(ms), y: height - margin.bottom + 20, 'text-anchor': 'middle' }, dateTime(ms).slice(from, to)));
+  }
+  series.forEach(({ points }, i) => {
+    const places = points.map(([ms, v]) => `${x(ms).toFixed(1)},${y(v).toFixed(1)}`).join(' ');
+    if (series.length === 1) node.append(s('polygon', { class: 'area', points: `${x(points[0][0])},${y(0)} ${places} ${x(last)},${y(0)}` }));
+    node.append(s('polyline', { class: `line s${i}`, points: places }));
+    if (points.length) node.append(s('circle', { class: `point s${i}`, cx: x(points.at(-1)[0]), cy: y(points.at(-1)[1]), r: 3 }));
+  });
+  return node;
 }
 
 // Percentiles are marked on an axis on which each further nine takes the same room: at -log10(1 - p).

@@ -1,28 +1,46 @@
 // Dialogs: the browser's own, which keep the focus inside, close on Escape and give the focus back.
 
 import { h, field } from './dom.js';
-import { Notice } from './poll.js';
+import { Notice, words } from './poll.js';
 
 let dialogs = 0;
 
 // form opens a dialog with fields. submit does the work; while it fails the dialog stays and says why. Resolves to what
 // submit returned, or to undefined if the user thought better of it.
-export function form({ title, content, action, danger = false, submit }) {
+//
+// cost says what the action will do, as {says, plan}, and is asked again after every change of a field. The form cannot
+// be sent before it has answered, and submit gets the plan that was shown.
+export function form({ title, content, action, danger = false, cost, submit }) {
   return new Promise((resolve) => {
     const id = `dialog-${++dialogs}`;
     const notice = new Notice();
     const button = h('button', { type: 'submit', class: danger ? 'danger' : 'primary' }, action);
+    const told = cost && h('div', { class: 'cost', role: 'status' });
     const body = h('form', { method: 'dialog' },
-      h('h2', { id }, title), notice.node, content,
+      h('h2', { id }, title), notice.node, content, told,
       h('div', { class: 'actions' }, h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'), button));
     const dialog = h('dialog', { 'aria-labelledby': id }, body);
-    let result;
+    let result, plan, asking;
+    async function tellCost() {
+      asking?.abort();
+      const { signal } = asking = new AbortController();
+      button.disabled = true;
+      try {
+        const answer = await cost(signal);
+        if (signal.aborted) return;
+        told.replaceChildren(...answer.says.filter(Boolean).map((said) => (typeof said === 'string' ? h('p', {}, said) : said)));
+        ({ plan } = answer);
+        button.disabled = false;
+      } catch (error) {
+        if (!signal.aborted) told.replaceChildren(h('p', { class: 'problem' }, words(error)));
+      }
+    }
     body.addEventListener('submit', async (e) => {
       e.preventDefault();
       if (button.disabled) return;
       button.disabled = true;
       try {
-        result = await submit();
+        result = await submit(plan);
         dialog.close();
       } catch (error) {
         notice.clear();
@@ -31,10 +49,13 @@ export function form({ title, content, action, danger = false, submit }) {
         button.disabled = false;
       }
     });
-    dialog.addEventListener('close', () => { dialog.remove(); resolve(result); });
+    dialog.addEventListener('close', () => { asking?.abort(); dialog.remove(); resolve(result); });
     document.body.append(dialog);
     dialog.showModal();
-    (body.querySelector('input, select, textarea') ?? button).focus();
+    body.querySelector('input, select, textarea, button').focus();
+    if (!cost) return;
+    body.addEventListener('input', tellCost);
+    tellCost();
   });
 }
 
@@ -43,7 +64,7 @@ export function confirm({ title, text, name, action, submit }) {
   const typed = h('input', { autocomplete: 'off', spellcheck: 'false' });
   return form({
     title, action, danger: true,
-    content: [h('p', {}, text), field(`Type ${name} to confirm`, typed)],
+    content: [h('p', { class: 'cost' }, text), field(`Type ${name} to confirm`, typed)],
     submit() {
       if (typed.value !== name) throw new Error(`That is not ${name}.`);
       return submit();

@@ -4,6 +4,9 @@
 // Pages are built once and then updated in place: what is replaced while somebody reads it with a screen reader, or
 // stands on it with the keyboard, is lost to them.
 
+import { count } from './format.js';
+
+const rowsAtOnce = 100; // that a table shows until it is asked for more
 const svgNamespace = 'http://www.w3.org/2000/svg';
 
 // h makes an element. Properties: on… are listeners, class and others attributes; true is an empty attribute, and
@@ -69,25 +72,33 @@ export class Table {
       h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' },
         columns.map((c) => h('th', { role: 'columnheader', scope: 'col', class: c.num ? 'num' : false }, c.name)))),
       this.body);
-    this.node = h('div', { class: 'table' }, this.table, this.empty);
+    this.most = rowsAtOnce;
+    this.more = h('button', { type: 'button', class: 'more small', hidden: true, onclick: () => { this.most += rowsAtOnce; this.update(this.all); } });
+    this.node = h('div', { class: 'table' }, this.table, this.empty, this.more);
   }
 
-  update(rows) {
-    const gone = new Set(this.rows.keys());
+  update(all) {
+    const rows = all.slice(0, this.most);
+    this.all = all;
+    this.more.hidden = rows.length === all.length;
+    if (!this.more.hidden) text(this.more, `Show more of the ${count(all.length)}`);
+    const keys = new Set(rows.map(this.key));
+    for (const [key, line] of this.rows) {
+      if (keys.has(key)) continue;
+      line.row.remove();
+      this.rows.delete(key);
+    }
+    const focused = document.activeElement;
     let place = this.body.firstChild;
     for (const row of rows) {
       const key = this.key(row);
-      gone.delete(key);
       let line = this.rows.get(key);
       if (!line) this.rows.set(key, line = this.make(row));
       if (line.row === place) place = place.nextSibling;
       else this.body.insertBefore(line.row, place);
       for (const set of line.setters) set(row);
     }
-    for (const key of gone) {
-      this.rows.get(key).row.remove();
-      this.rows.delete(key);
-    }
+    if (focused !== document.activeElement) focused?.focus({ preventScroll: true }); // its row has moved
     this.table.hidden = rows.length === 0;
     this.empty.hidden = rows.length > 0;
   }

@@ -6,6 +6,11 @@ const exact = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
 
 export const count = (n) => whole.format(n);
 
+export const countOrUnknown = (n) => (n === null ? 'unknown' : count(n));
+
+// compact is a number in few characters.
+export const compact = (n) => short.format(n);
+
 // rate is a number per second.
 export const rate = (n) => (n < 1000 ? exact.format(n) : short.format(n)) + '/s';
 
@@ -40,9 +45,21 @@ export function clock(ms) {
   return `${two(d.getHours())}:${two(d.getMinutes())}:${two(d.getSeconds())}.${String(d.getMilliseconds()).padStart(3, '0')}`;
 }
 
+// isTime tells that a number can be shown as a date. A client may have given any, such as nanoseconds.
+export const isTime = (ms) => typeof ms === 'number' && Math.abs(ms) < 253402300800000;
+
 export function dateTime(ms) {
+  if (!isTime(ms)) return JSON.stringify(ms);
   const d = new Date(ms);
   return `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())} ${clock(ms)}`;
 }
+
+// moment is a time of today without its date.
+export const moment = (ms) => dateTime(ms).replace(dateTime(Date.now()).slice(0, 11), '');
+
+// localTime is a time as a field of the type datetime-local wants it.
+export const localTime = (ms) => dateTime(ms).slice(0, 19).replace(' ', 'T');
+
+export const sum = (list, of) => list.reduce((total, item) => total + of(item), 0);
 
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;

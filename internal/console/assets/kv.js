@@ -5,7 +5,8 @@ import { h, text, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice } from './poll.js';
 import { confirm, form } from './dialog.js';
-import { asText, describe, fromBase64, hex } from './bytes.js';
+import { asText, fromBase64, hex } from './bytes.js';
+import { valueView } from './value.js';
 import { bytes, count, duration } from './format.js';
 
 const pageKeys = 50;
@@ -114,11 +115,10 @@ async function showKey({ main, signal, say }, namespace, key) {
 }
 
 function showValue(section, { base64, cas, ttl }, size) {
-  const value = describe({ base64 });
   const facts = [['Size', bytes(size)], ['CAS', count(cas)], ['Expires in', ttl === null ? 'never' : duration(ttl)]];
   section.replaceChildren(
     h('dl', { class: 'facts' }, facts.map(([name, v]) => h('div', {}, h('dt', {}, name), h('dd', {}, v)))),
-    h('h2', {}, `Value (${value.kind})`), h('pre', {}, value.shown));
+    ...valueView({ base64 }));
 }
 
 // put asks for a value and writes it: a new key, or entry, the one that is shown.

@@ -1,9 +1,9 @@
 // How long requests take, per stage: percentiles since the start of the node or the last reset, as a plot and as a table.
 
-import { h, s, text, field, Table } from './dom.js';
+import { h, text, field, Table } from './dom.js';
 import { call, get } from './api.js';
 import { Notice, poll } from './poll.js';
-import { percentilePlot, pointsOf } from './chart.js';
+import { legend, percentilePlot, pointsOf } from './chart.js';
 import { count, micros } from './format.js';
 
 const stages = [
@@ -23,7 +23,7 @@ export async function show({ main, signal, say }) {
   ], (r) => r.name, 'Nothing was measured yet.');
   main.append(h('h1', {}, 'Latency'), notice.node,
     h('div', { class: 'panel controls' }, field('Request', choice), h('div', { class: 'actions' }, reset)),
-    h('section', { class: 'panel', 'aria-label': 'Plot' }, summary, legend(), figure), h('section', { class: 'panel' }, h('h2', {}, 'The same as a table'), table.node));
+    h('section', { class: 'panel', 'aria-label': 'Plot' }, summary, legend(stages.map(([, label]) => label)), figure), h('section', { class: 'panel' }, h('h2', {}, 'The same as a table'), table.node));
 
   let routes = [];
   const draw = () => {
@@ -62,10 +62,6 @@ function choose(choice, routes) {
   for (const r of [...routes].sort((a, b) => produces(b) - produces(a) || requests(b) - requests(a))) {
     if (!known.has(r.route)) choice.append(h('option', { value: r.route }, r.route));
   }
-}
-
-function legend() {
-  return h('ul', { class: 'legend', 'aria-hidden': 'true' }, stages.map(([, label], i) => h('li', {}, s('svg', { width: 26, height: 8 }, s('line', { class: `line s${i}`, x1: 1, x2: 25, y1: 4, y2: 4 })), label)));
 }
 
 function plot(figure, route, rows) {

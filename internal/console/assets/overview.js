@@ -1,115 +1,61 @@
-// The node and its cluster: who leads, how far everybody is, what comes in, how full the disk is.
+// The server at a glance: what comes in, who is behind, what is large, which nodes there are.
 
-import { h, text, badge, Table, updating } from './dom.js';
-import { call, get, consoleOf } from './api.js';
+import { h, Table } from './dom.js';
+import { clusterStatus, get } from './api.js';
 import { Notice, poll } from './poll.js';
-import { Sparkline } from './chart.js';
-import { bytes, count, duration, rate } from './format.js';
+import { link, panel, Tile, tileRow } from './parts.js';
+import { columns, worstGroups } from './lag.js';
+import { largestTopics } from './names.js';
+import { nodeRows, nodeTable } from './nodes.js';
+import { bytes, count, rate } from './format.js';
+
+const listed = 5;
 
 export async function show({ main, signal }) {
   const notice = new Notice();
-  const tiles = new Tiles();
-  const facts = h('dl', { class: 'facts' });
+  const activity = new Activity();
   const nodes = nodeTable();
-  main.append(h('h1', {}, 'Overview'), notice.node,
-    h('section', { 'aria-label': 'Activity' }, tiles.node),
-    h('section', { class: 'panel' }, h('h2', {}, 'Cluster'), facts, nodes.node));
-  poll(signal, notice, async () => {
-    const status = await get('/metrics_ha', { headers: { Accept: 'application/json' }, signal });
-    const ready = (await call('GET', '/ready', { any: true, signal })).data;
-    showFacts(facts, status, ready);
-    nodes.update(status.peers);
-  });
-  poll(signal, notice, async () => tiles.update((await call('GET', '/metrics', { signal })).data));
+  const groups = new Table('Groups furthest behind', [columns.group, columns.state, columns.lagAndCourse], (g) => g.group, 'There is no group yet.');
+  const topics = new Table('Largest topics', [
+    { name: 'Topic', node: (t) => link('topics', t.topic) },
+    { name: 'Messages', num: true, text: (t) => count(t.messages) },
+    { name: 'Size', num: true, text: (t) => bytes(t.bytes) },
+  ], (t) => t.id, 'There is no topic yet.');
+  main.append(h('h1', {}, 'Overview'), notice.node, h('section', { 'aria-label': 'Activity' }, activity.node),
+    h('div', { class: 'halves' }, panel('Groups furthest behind', groups.node), panel('Largest topics', topics.node)), panel('Nodes', nodes.node));
+  poll(signal, notice, () => Promise.all([
+    get('/metrics', { query: { totals: 1 }, signal }).then((metrics) => activity.update(metrics)),
+    clusterStatus({ signal }).then((status) => nodes.update(nodeRows(status))),
+    worstGroups({ limit: listed }, signal).then((worst) => groups.update(worst.groups)),
+    largestTopics(listed, signal).then((largest) => topics.update(largest)),
+  ]));
 }
 
-function nodeTable() {
-  return new Table('Nodes', [
-    { name: 'Node', node: nodeName },
-    { name: 'Role', node: role },
-    { name: 'Log index', num: true, text: (p) => (p.progress_known ? count(p.match_index) : 'only the leader knows') },
-    { name: 'Behind', num: true, text: (p) => (p.progress_known ? count(p.lag) : '–') },
-    { name: 'Heard from', text: heard },
-    { name: 'Priority', num: true, text: (p) => String(p.priority) },
-  ], (p) => p.node_id);
-}
-
-function nodeName(peer) {
-  const link = peer.self ? null : consoleOf(peer);
-  const name = link ? h('a', { href: link }, peer.node_id) : peer.node_id;
-  return h('span', {}, name, peer.self ? ' (this node)' : '');
-}
-
-function role() {
-  const node = h('span');
-  let shown = '';
-  return updating(node, (p) => {
-    const now = p.leader ? 'leader' : p.voter ? 'follower' : 'learner';
-    const lost = !p.connected && !p.self;
-    if (shown === now + lost) return;
-    shown = now + lost;
-    node.replaceChildren(badge(p.leader ? 'good' : 'plain', now), lost ? badge('bad', 'no connection') : '');
-  });
-}
-
-function heard(peer) {
-  if (peer.self) return 'here';
-  return peer.last_contact_ms == null ? 'never' : `${duration(peer.last_contact_ms)} ago`;
-}
-
-// showFacts fills the list of what holds for the node as a whole.
-function showFacts(list, status, ready) {
-  const rows = {
-    Ready: ready.ready ? 'yes' : `no: ${ready.reason}`,
-    'This node': `${status.node_id}, ${status.role}`,
-    Term: count(status.term),
-    'Commit index': count(status.commit_index),
-    'Applied index': count(status.applied_index),
-    'Still to apply': count(status.lag),
-    'A write waits for': status.write_concern === 1 ? 'one disk' : `${status.write_concern} disks`,
-  };
-  for (const [name, value] of Object.entries(rows)) {
-    const id = `fact-${name.replaceAll(' ', '-')}`;
-    let dd = list.querySelector(`#${id}`);
-    if (!dd) list.append(h('div', {}, h('dt', {}, name), dd = h('dd', { id })));
-    text(dd, value);
-  }
-}
-
-// Tiles are the figures that move, from two scrapes of /metrics.
-class Tiles {
+// Activity is the figures that move, from two scrapes of /metrics.
+class Activity {
   constructor() {
-    this.tiles = { messages: tile('Messages in', true), bytes: tile('Bytes in', true), requests: tile('Requests', true), disk: tile('Disk') };
+    this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
     this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Part of the disk that is in use' }));
-    this.node = h('div', { class: 'tiles' }, Object.values(this.tiles).map((t) => t.node));
+    this.tiles.disk.node.classList.add('tall');
+    this.node = tileRow(this.tiles);
   }
 
   update(metrics) {
     const now = read(metrics), at = performance.now();
     const { before, at: then } = this;
     Object.assign(this, { before: now, at });
-    const per = (name) => (before ? Math.max(0, (now[name] - before[name]) / (at - then) * 1000) : null);
-    this.tiles.messages.set(per('messages'), rate, `${count(now.messages)} since the start`);
-    this.tiles.bytes.set(per('bytes'), (n) => `${bytes(n)}/s`, `${bytes(now.bytes)} since the start`);
-    this.tiles.requests.set(per('requests'), rate, `${count(now.connections)} connections`);
-    const used = now.diskSize - now.diskFree;
-    this.tiles.disk.set(now.diskFree, (n) => (now.diskSize ? `${bytes(n)} free` : 'unknown'), now.diskSize ? `of ${bytes(now.diskSize)}` : '');
+    const moving = (name, format, note) => {
+      const perSecond = before && Math.max(0, (now[name] - before[name]) / (at - then) * 1000);
+      this.tiles[name].set(before ? format(perSecond) : '–', note);
+      if (before) this.tiles[name].spark.add(perSecond);
+    };
+    moving('messages', rate, `${count(now.messages)} since the start`);
+    moving('bytes', (n) => `${bytes(n)}/s`, `${bytes(now.bytes)} since the start`);
+    moving('requests', rate, `${count(now.connections)} connections`);
+    this.tiles.disk.set(now.diskSize ? `${bytes(now.diskFree)} free` : 'unknown', now.diskSize ? `of ${bytes(now.diskSize)}` : '');
     this.meter.hidden = !now.diskSize;
-    this.meter.value = now.diskSize ? used / now.diskSize : 0;
+    this.meter.value = now.diskSize ? 1 - now.diskFree / now.diskSize : 0;
   }
-}
-
-function tile(name, moving) {
-  const value = h('p', { class: 'value' }, '–'), note = h('p', { class: 'note' });
-  const spark = moving ? new Sparkline() : null;
-  return {
-    node: h('div', { class: 'tile' }, h('h2', {}, name), value, note, spark?.node),
-    set(figure, format, below) {
-      text(value, figure === null ? '–' : format(figure));
-      text(note, below);
-      if (figure !== null) spark?.add(figure);
-    },
-  };
 }
 
 // read takes the figures out of Prometheus' text format.

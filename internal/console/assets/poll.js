@@ -6,29 +6,55 @@ import { h } from './dom.js';
 import { consoleOf } from './api.js';
 import { clock } from './format.js';
 
-export const pollMs = 2000;
+const pollMs = 2000;
+const retryMs = 1000;
+const restFactor = 40, restMsMax = 10000; // a task that costs the server much is run less often
 
 // poll runs task now and every ms until signal is aborted; notice says what goes wrong.
 export async function poll(signal, notice, task, ms = pollMs) {
   while (!signal.aborted) {
+    let rest = 0;
     try {
       if (!document.hidden) {
+        const began = performance.now();
         await task();
+        rest = Math.min(restFactor * (performance.now() - began), restMsMax);
         notice.clear();
       }
     } catch (e) {
       if (signal.aborted) return;
-      notice.show(e);
+      notice.show(e, true);
     }
-    await pause(ms, signal);
+    await pause(Math.max(ms, rest), signal);
+  }
+}
+
+// retry runs task until it works, or fails in a way that will not pass.
+export async function retry(signal, notice, task) {
+  for (;;) {
+    signal.throwIfAborted();
+    try {
+      const result = await task();
+      notice.clear();
+      return result;
+    } catch (e) {
+      if (!e.passing) throw e;
+      notice.show(e, true);
+    }
+    await pause(retryMs, signal);
   }
 }
 
 // pause waits; it ends early, without an error, when signal is aborted.
 export function pause(ms, signal) {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms);
-    signal.addEventListener('abort', () => { clearTimeout(timer); resolve(); }, { once: true });
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms);
+    signal.addEventListener('abort', end);
   });
 }
 
@@ -39,10 +65,10 @@ export class Notice {
     this.said = '';
   }
 
-  show(error) {
+  show(error, retrying = false) {
     if (this.said === error.message) return;
     this.said = error.message;
-    const since = error.status === 0 ? ` Since ${clock(Date.now()).slice(0, 8)}; trying again.` : '';
+    const since = retrying && error.status === 0 ? ` Since ${clock(Date.now()).slice(0, 8)}; trying again.` : '';
     this.node.replaceChildren(...words(error), since);
     this.node.hidden = false;
   }

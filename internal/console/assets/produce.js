@@ -4,7 +4,7 @@ import { h, field, select } from './dom.js';
 import { address, call } from './api.js';
 import { Notice } from './poll.js';
 import { fromBase64, fromHex } from './bytes.js';
-import { suggest } from './tail.js';
+import { topicField } from './names.js';
 import { count, micros } from './format.js';
 
 export async function show({ main, args, signal, say }) {
@@ -12,7 +12,6 @@ export async function show({ main, args, signal, say }) {
   const answer = h('section', { class: 'panel answer', hidden: true, 'aria-label': 'Answer' });
   const page = inputs(args[1] ?? '');
   main.append(h('h1', {}, 'Produce'), page.node, notice.node, answer);
-  suggest(page.names, signal);
   page.node.addEventListener('submit', async (e) => {
     e.preventDefault();
     if (page.send.disabled) return;
@@ -32,11 +31,10 @@ export async function show({ main, args, signal, say }) {
 }
 
 function inputs(topicName) {
-  const names = h('datalist', { id: 'produce-topics' });
+  const topic = topicField('Topic', topicName);
   const plain = { autocomplete: 'off', spellcheck: 'false' };
   const page = {
-    names,
-    topic: h('input', { required: true, list: 'produce-topics', value: topicName, ...plain }),
+    topic: topic.control,
     partition: h('input', { type: 'number', min: 0, max: 1023, placeholder: 'by key, or in turns' }),
     key: h('input', { placeholder: 'none', ...plain }),
     encoding: select({}, [['text', 'text'], ['base64', 'base64'], ['hex', 'hex']]),
@@ -47,8 +45,8 @@ function inputs(topicName) {
   const more = h('button', { type: 'button', onclick: () => addHeader(page.headers, more) }, 'Add a header');
   page.headers.append(more);
   page.node = h('form', { class: 'panel' },
-    h('div', { class: 'columns' }, field('Topic', page.topic), field('Partition', page.partition), field('Key', page.key), field('Value is', page.encoding)),
-    field('Value', page.value), page.headers, h('div', { class: 'actions' }, page.send), names);
+    h('div', { class: 'columns' }, topic.node, field('Partition', page.partition), field('Key', page.key), field('Value is', page.encoding)),
+    field('Value', page.value), page.headers, h('div', { class: 'actions' }, page.send));
   return page;
 }
 

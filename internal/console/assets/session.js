@@ -3,11 +3,12 @@
 // Whoever gets a 401 calls renew and tries again; all of them wait for the same dialog.
 
 import { h, field } from './dom.js';
+import { devToken } from './settings.js';
 
 const place = 'ayder.token';
 let asking = null;
 
-export const token = () => sessionStorage.getItem(place) ?? '';
+export const token = () => sessionStorage.getItem(place) ?? devToken;
 
 // ask has the user type a token and resolves when there is one.
 export function ask(reason = '') {
@@ -29,7 +30,7 @@ function open(reason, resolve) {
   const input = h('input', { type: 'password', autocomplete: 'current-password', required: true, spellcheck: 'false' });
   const problem = h('p', { class: 'problem', role: 'alert' }, reason);
   const form = h('form', { method: 'dialog' },
-    h('img', { src: '/console/icon.svg', alt: '', width: 40, height: 40 }),
+    h('img', { src: new URL('icon.svg', import.meta.url), alt: '', width: 40, height: 40 }),
     h('h2', { id: 'sign-in-title' }, 'Sign in'),
     h('p', {}, 'This server asks for a token. It is kept in this tab until you close it or sign out.'),
     problem,

@@ -1,0 +1,61 @@
+// Giving a group another place in a topic, after a preview of what it would read again or never.
+
+import { h, field, select, Table } from './dom.js';
+import { address, get, post } from './api.js';
+import { form } from './dialog.js';
+import { reveal, timeInput } from './parts.js';
+import { count, localTime, plural, sum } from './format.js';
+
+// position is the offset that a group reads next in a partition, whether or not it has committed there.
+export const position = (p) => p.next_offset - p.lag;
+
+// membersBlock warns that the server will refuse a change.
+export function membersBlock({ members }) {
+  return members.length ? `The group has ${plural(members.length, 'member')}. Stop them first: offsets cannot be changed while anybody reads.` : '';
+}
+
+export function reset(group) {
+  const path = address`/broker/groups/${group.group}`;
+  const topic = select({}, [...new Set(group.partitions.map((p) => p.topic))]);
+  const partition = h('input', { type: 'number', min: 0, max: 1023, placeholder: 'all' });
+  const to = select({}, [['earliest', 'the earliest message'], ['latest', 'the end'], ['time', 'a time'], ['offset', 'an offset']]);
+  const time = timeInput(), offset = h('input', { type: 'number', min: 0, value: 0, required: true });
+  time.value = localTime(Date.now() - 36e5);
+  return form({
+    title: 'Reset offsets', action: 'Reset', danger: true,
+    content: [h('div', { class: 'row' }, field('Topic', topic), field('Partition', partition)), field('Reset to', to), field('Time', time), field('Offset', offset)],
+    async cost(signal) {
+      reveal(time, to.value === 'time');
+      reveal(offset, to.value === 'offset');
+      if (to.value === 'time' && !time.value) throw new Error('Choose a time.');
+      const place = { time: { ts_ms: Math.max(0, new Date(time.value).getTime()) }, offset: { offset: Number(offset.value) } }[to.value] ?? to.value;
+      const plan = { topic: topic.value, partition: partition.value ? Number(partition.value) : undefined, to: place };
+      const [now, then] = await Promise.all([
+        get(path, { query: { whole_topics: 1 }, signal }), post(`${path}/reset`, { ...plan, dry_run: true }, { safe: true, signal })]);
+      return { says: [membersBlock(now), ...preview(now, then)], plan };
+    },
+    submit: (plan) => post(`${path}/reset`, plan),
+  });
+}
+
+function preview(now, then) {
+  const before = new Map(now.partitions.filter((p) => p.topic === then.topic).map((p) => [p.partition, p]));
+  // The two offsets are counted alike. Lags are not: messages may have come between the two answers.
+  const rows = then.partitions.filter((p) => before.has(p.partition)).map((p) => {
+    const was = before.get(p.partition);
+    const both = was.committed_offset !== null && p.committed_offset !== null && was.committed_offset >= was.earliest_offset;
+    return { ...p, was: was.committed_offset, back: both ? was.committed_offset - p.committed_offset : p.lag - was.lag };
+  });
+  const again = sum(rows, (p) => Math.max(0, p.back)), skipped = sum(rows, (p) => Math.max(0, -p.back));
+  const offset = (n) => (n === null ? 'nothing' : count(n));
+  const table = new Table('Offsets before and after', [
+    { name: 'Partition', text: (p) => String(p.partition) },
+    { name: 'Now', num: true, text: (p) => offset(p.was) },
+    { name: 'After', num: true, text: (p) => offset(p.committed_offset) },
+    { name: 'Lag after', num: true, text: (p) => count(p.lag) },
+  ], (p) => p.partition);
+  table.most = 8;
+  table.update(rows);
+  const effects = [again && `read ${plural(again, 'message')} again`, skipped && `skip ${plural(skipped, 'message')}`].filter(Boolean);
+  return [effects.length ? `The group will ${effects.join(' and ')}.` : 'The group stays where it is.', table.node];
+}

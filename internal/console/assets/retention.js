@@ -1,0 +1,112 @@
+// How long a topic keeps its messages, and deleting old ones now. Both say first what would be lost, and by whom.
+
+import { h, field, select } from './dom.js';
+import { address, get, post } from './api.js';
+import { form } from './dialog.js';
+import { reveal, timeInput } from './parts.js';
+import { worstGroups } from './lag.js';
+import { bytes, count, duration, localTime, plural, sum } from './format.js';
+
+const units = [[864e5, 'days'], [36e5, 'hours'], [6e4, 'minutes']];
+const groupsChecked = 5;
+
+// kept is a policy in words.
+export function kept({ ttl_ms, max_bytes }) {
+  return `${ttl_ms ? `Kept for ${duration(ttl_ms)}` : 'No time limit'}${max_bytes ? `, at most ${bytes(max_bytes)} per partition` : ''}.`;
+}
+
+// retentionOf is what holds for a topic: a partition's own policy, or that for all topics, may come into it.
+export function retentionOf(topic) {
+  const all = new Set(topic.partition_list.map((p) => kept(p.retention)));
+  if (all.size > 1) return `${kept(topic)} Some partitions have a policy of their own.`;
+  return all.has(kept(topic)) ? kept(topic) : `${[...all][0]} This comes from the policy for all topics, or from the partitions’ own.`;
+}
+
+// retentionFields are {nodes, policy()}.
+export function retentionFields({ ttl_ms = 0, max_bytes = 0 }) {
+  const [size] = units.find(([ms]) => ttl_ms % ms === 0) ?? units.at(-1);
+  const number = (value) => h('input', { type: 'number', min: 0, step: 'any', placeholder: 'no limit', value: value || '' });
+  const time = number(ttl_ms / size), mebibytes = number(max_bytes / 2 ** 20), unit = select({}, units);
+  unit.value = size;
+  return {
+    nodes: [h('div', { class: 'row' }, field('Keep messages for', time), field('Unit', unit)), field('Keep per partition at most (MiB)', mebibytes)],
+    policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20) }),
+  };
+}
+
+// partitionsAt are a topic's partitions, each with the offset at a time if one is given.
+async function partitionsAt(topic, ms, signal) {
+  const query = { from_ts_ms: ms === null ? null : Math.max(0, ms) };
+  return (await get(address`/broker/topics/${topic}`, { query, signal })).partition_list;
+}
+
+// slowestReaders are the groups that a deletion hurts first, each with its partitions in the topic.
+async function slowestReaders(topic) {
+  const { groups, truncated } = await worstGroups({ topic, limit: groupsChecked });
+  const described = await Promise.all(groups.filter((g) => g.lag).map((g) => get(address`/broker/groups/${g.group}`, { query: { whole_topics: 1 } })));
+  return { more: truncated && described.length === groupsChecked, groups: described.map((g) => ({ ...g, partitions: g.partitions.filter((p) => p.topic === topic) })) };
+}
+
+// losses says what goes if each partition is cut at its member before.
+function losses(partitions, readers, about) {
+  const gone = (p) => p.before - p.earliest_offset;
+  const messages = sum(partitions, gone);
+  if (!messages) return ['No stored message is deleted now.'];
+  const cuts = new Map(partitions.map((p) => [p.partition, p.before]));
+  const unread = readers.groups.map((g) => [g.group, sum(g.partitions, (p) => Math.max(0, (cuts.get(p.partition) ?? 0) - (p.next_offset - p.lag)))]).filter(([, n]) => n);
+  const size = sum(partitions, (p) => (p.messages ? gone(p) * p.bytes / p.messages : 0));
+  return [
+    `${about ? 'About ' : ''}${count(messages)} of ${plural(sum(partitions, (p) => p.messages), 'message')} (about ${bytes(size)}) will be deleted for good.`,
+    ...unread.map(([group, n]) => `The group ${group} has not read ${count(n)} of them.`),
+    readers.more && `Only the ${groupsChecked} groups that are furthest behind were checked.`,
+  ];
+}
+
+export async function changeRetention(topic) {
+  const fields = retentionFields(topic), readers = await slowestReaders(topic.topic);
+  const set = await form({
+    title: 'Change retention', action: 'Save', content: fields.nodes,
+    async cost(signal) {
+      const policy = fields.policy();
+      const partitions = await partitionsAt(topic.topic, policy.ttl_ms ? Date.now() - policy.ttl_ms : null, signal);
+      for (const p of partitions) {
+        const fitting = policy.max_bytes && p.bytes > policy.max_bytes ? Math.floor(p.messages * policy.max_bytes / p.bytes) : p.messages;
+        p.before = Math.max(p.offset_at_time ?? 0, p.next_offset - fitting);
+      }
+      const caveat = policy.ttl_ms > 0 && 'The estimate goes by the messages’ own times; retention goes by when they were stored.';
+      return { says: [kept(policy), ...losses(partitions, readers, true), caveat], plan: policy };
+    },
+    submit: (policy) => post('/broker/retention', { topic: topic.topic, ...policy }),
+  });
+  return set && `Retention of ${topic.topic} is changed.`;
+}
+
+export async function deleteOld({ topic, partitions: n }) {
+  const readers = await slowestReaders(topic);
+  const by = select({}, [['time', 'a time'], ['offset', 'an offset'], ['end', 'the end: all messages']]);
+  const time = timeInput(), offset = h('input', { type: 'number', min: 0, value: 0, required: true });
+  const partition = h('input', { type: 'number', min: 0, max: n - 1, placeholder: 'all' });
+  time.value = localTime(Date.now() - 864e5);
+  const deleted = await form({
+    title: 'Delete old messages', action: 'Delete the messages', danger: true,
+    content: [field('Delete before', by), field('Time', time), field('Offset', offset, 'The first one that is kept.'), field('Partition', partition)],
+    async cost(signal) {
+      reveal(time, by.value === 'time');
+      reveal(offset, by.value === 'offset');
+      if (by.value === 'time' && !time.value) throw new Error('Choose a time.');
+      const all = await partitionsAt(topic, by.value === 'time' ? new Date(time.value).getTime() : null, signal);
+      const partitions = all.filter((p) => partition.value === '' || p.partition === Number(partition.value));
+      for (const p of partitions) {
+        const wanted = { time: p.offset_at_time ?? 0, offset: Number(offset.value), end: p.next_offset }[by.value];
+        p.before = Math.min(Math.max(wanted, p.earliest_offset), p.next_offset);
+      }
+      return { says: losses(partitions, readers, false), plan: partitions.filter((p) => p.before > p.earliest_offset) };
+    },
+    async submit(partitions) { // exactly what was shown, whatever has come since
+      const answers = [];
+      for (const p of partitions) answers.push(await post('/broker/delete-before', { topic, partition: p.partition, before_offset: p.before }));
+      return answers;
+    },
+  });
+  return deleted && `Deleted ${plural(sum(deleted, (d) => d.deleted_count), 'message')} (${bytes(sum(deleted, (d) => d.freed_bytes))}).`;
+}

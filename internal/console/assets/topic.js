@@ -1,0 +1,94 @@
+// One topic: its size, its settings, its partitions and who reads it.
+
+import { h, text, field, Table } from './dom.js';
+import { address, call, get, post } from './api.js';
+import { Notice, poll } from './poll.js';
+import { confirm, form } from './dialog.js';
+import { button, crumb, head, linkButton, panel, Tile, tileRow } from './parts.js';
+import { useTopic } from './names.js';
+import { groupTable, worstGroups } from './lag.js';
+import { changeRetention, deleteOld, retentionOf } from './retention.js';
+import { bytes, count, plural, sum } from './format.js';
+
+export async function showTopic({ main, signal, say }, name) {
+  const notice = new Notice();
+  const tiles = { messages: new Tile('Messages'), size: new Tile('Size'), groups: new Tile('Groups') };
+  const partitions = partitionTable(name), groups = groupTable('Groups that read it', 'No group reads this topic.');
+  const told = { partitions: h('p'), retention: h('p') };
+  const change = (dialog) => async () => {
+    try {
+      const done = await dialog(await describe());
+      if (!done) return;
+      say(done);
+      await refresh();
+    } catch (e) {
+      if (!signal.aborted) notice.show(e);
+    }
+  };
+  const setting = (title, words, action) => h('div', { class: 'setting' }, h('div', {}, h('h3', {}, title), words), action);
+  main.append(crumb('Topics', '#/topics'),
+    head(name, linkButton('Messages', address`#/messages/${name}`), linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`)),
+    notice.node, tileRow(tiles),
+    panel('Settings', h('div', {},
+      setting('Partitions', told.partitions, button('Add partitions', change(grow))),
+      setting('Retention', told.retention, button('Change retention', change(changeRetention))),
+      setting('Old messages', h('p', {}, 'Delete what lies before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
+      setting('The whole topic', h('p', {}, 'Delete it with all that it holds.'), button('Delete', change((topic) => remove(topic, say)), 'danger')))),
+    panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
+
+  const describe = () => get(address`/broker/topics/${name}`, { signal });
+  async function refresh() {
+    const [topic, readers] = await Promise.all([describe(), worstGroups({ topic: name, limit: 100 }, signal)]);
+    const list = topic.partition_list;
+    useTopic(name);
+    tiles.messages.set(count(sum(list, (p) => p.messages)), `in ${plural(list.length, 'partition')}`);
+    tiles.size.set(bytes(sum(list, (p) => p.bytes)), topic.mode === 'rocket' ? 'in memory only (rocket)' : 'on disk (sealed)');
+    tiles.groups.set(count(readers.total), readers.total ? `the slowest is ${count(readers.groups[0].lag)} behind` : '');
+    text(told.partitions, `${count(list.length)}. So many members of a group can share the work.`);
+    text(told.retention, retentionOf(topic));
+    partitions.update(list);
+    groups.update(readers.groups);
+  }
+  poll(signal, notice, refresh);
+}
+
+function partitionTable(topic) {
+  return new Table(`Partitions of ${topic}`, [
+    { name: 'Partition', node: (p) => h('a', { href: address`#/messages/${topic}/${p.partition}` }, `Partition ${p.partition}`) },
+    { name: 'Begin', num: true, text: (p) => count(p.earliest_offset) },
+    { name: 'End', num: true, text: (p) => count(p.next_offset) },
+    { name: 'Messages', num: true, text: (p) => count(p.messages) },
+    { name: 'Size', num: true, text: (p) => bytes(p.bytes) },
+  ], (p) => p.partition);
+}
+
+async function grow({ topic, partitions: now }) {
+  const wanted = h('input', { type: 'number', min: now + 1, max: 1024, value: Math.min(2 * now, 1024), required: true });
+  const grown = await form({
+    title: 'Add partitions', action: 'Add', content: field('Partitions in all', wanted, `It has ${count(now)}.`),
+    cost() {
+      if (!(wanted.value > now)) throw new Error(`It needs more than the ${count(now)} that it has.`);
+      return {
+        says: [`This adds ${plural(wanted.value - now, 'empty partition')} and cannot be undone. Stored messages stay where they are.`,
+          'A key may go to another partition from now on, so its new messages can be read before its old ones. Groups with members will rebalance.'],
+      };
+    },
+    submit: () => post(address`/broker/topics/${topic}/partitions`, { partitions: Number(wanted.value) }),
+  });
+  return grown && `${topic} has ${grown.partitions} partitions now.`;
+}
+
+async function remove({ topic, partition_list: list }, say) {
+  const { total, groups } = await worstGroups({ topic, limit: 5 });
+  const names = groups.map((g) => g.group).join(', ') + (total > groups.length ? ', …' : '');
+  const gone = await confirm({
+    title: 'Delete this topic?', name: topic, action: 'Delete the topic',
+    text: `${plural(sum(list, (p) => p.messages), 'message')} (${bytes(sum(list, (p) => p.bytes))}) will be gone for good${
+      total ? `, and so will the offsets of ${plural(total, 'group')} in it: ${names}` : ''}. A pipeline that uses the topic will fail.`,
+    submit: () => call('DELETE', address`/broker/topics/${topic}`),
+  });
+  if (!gone) return;
+  useTopic('');
+  location.hash = '#/topics';
+  say(`Topic ${topic} is deleted.`);
+}

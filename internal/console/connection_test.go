@@ -1,0 +1,106 @@
+package console_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"syscall"
+	"testing"
+
+	"ayder/internal/testkit/proc"
+)
+
+// How the console gets to its server, and what it does when it cannot.
+
+func TestDevModeSignsInByItself(t *testing.T) {
+	s := proc.Run(t, proc.Options{Args: smallSegments})
+	address := "http://" + s.Addr + "/console"
+	if err := s.WaitLog("console="+address, proc.HangGuard); err != nil {
+		t.Fatal(err)
+	}
+	p := newTab(t)
+	p.do(navigate(address))
+	p.sees("There is no topic yet.")
+	p.until(`!document.querySelector("dialog") && document.getElementById("sign-out").hidden`)
+	p.mustBeClean()
+	if r, err := server(t).Connect(t).Get("/console/settings.js"); err != nil || strings.Contains(string(r.Body), "'dev'") {
+		t.Errorf("a server with tokens says %s %v", r.Body, err)
+	}
+}
+
+// Every request goes to the page's own origin, below the prefix.
+func TestUnderAPrefix(t *testing.T) {
+	s := ownServer(t)
+	furnish(t, s)
+	upstream := http.StripPrefix("/tools/ayder", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Addr}))
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.Path, "/tools/ayder/") {
+			t.Errorf("%s was asked for", r.URL)
+		}
+		upstream.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	p := newTab(t)
+	root := proxy.URL + "/tools/ayder/"
+	p.do(navigate(root))
+	p.fill("Token", "dev")
+	p.press("Sign in")
+	for _, page := range []string{"console/", "console/index.html", "console"} {
+		p.do(navigate(root + page))
+		p.sees("billing")
+		p.until(`document.querySelector("nav .aside a").href === ` + quoted(root+"docs"))
+	}
+	p.run(`performance.setResourceTimingBufferSize(10000); sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
+	for _, view := range views {
+		p.shown(view)
+	}
+	outside := p.ask(`performance.getEntriesByType("resource").map((r) => r.name).filter((name) => !name.startsWith(` +
+		quoted(root) + `))`)
+	if outside != "" {
+		t.Errorf("it asked for %s", outside)
+	}
+	p.mustBeClean()
+	p.view("#/topics")
+	if err := s.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	p.sees("The server cannot be reached.") // though the proxy answers
+}
+
+// A process that is frozen keeps its connections open, as a machine without power does.
+func TestFrozenServer(t *testing.T) {
+	s := ownServer(t)
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/topics")
+	p.sees("single node · ready")
+	if err := s.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.SignalIfAlive(syscall.SIGCONT) }()
+	p.sees("not reachable")
+	p.sees("The server cannot be reached.")
+	if err := s.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	post(t, s, "/broker/topics", `{"name":"thawed","partitions":1}`)
+	p.sees("single node · ready")
+	p.sees("thawed")
+}
+
+func TestPollingKeepsNoListeners(t *testing.T) {
+	p := newTab(t)
+	p.open(server(t).Addr, "dev", "#/")
+	left := p.ask(`(async () => {
+		const [{ pause }, { get }] = await Promise.all([import("/console/poll.js"), import("/console/api.js")]);
+		const { signal } = new AbortController(), listeners = new Set();
+		signal.addEventListener = (_, f) => listeners.add(f);
+		signal.removeEventListener = (_, f) => listeners.delete(f);
+		for (let i = 0; i < 20; i++) await Promise.all([pause(0, signal), get("/health", { signal })]);
+		return listeners.size;
+	})()`)
+	if left != "0" {
+		t.Errorf("20 polls have left %s listeners", left)
+	}
+}
