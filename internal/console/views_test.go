@@ -66,7 +66,7 @@ func TestTopics(t *testing.T) {
 	p.press("Create a topic")
 	p.fill("Name", "orders")
 	p.fill("Partitions", "3")
-	p.fill("Keep messages for", "1.5")
+	p.fill("Keep for", "1.5")
 	p.fill("Unit", "3600000")
 	p.sees("Up to 3 members of a group can share it.")
 	p.press("Create")

@@ -82,7 +82,7 @@ func TestTopicChanged(t *testing.T) {
 
 	p.press("Change retention")
 	p.sees("No stored message is deleted now.")
-	p.fill("Keep messages for", "2")
+	p.fill("Keep for", "2")
 	p.sees("About 70 of 73 messages")
 	p.press("Save")
 	p.sees("Retention of changed is changed.")
@@ -107,7 +107,7 @@ func TestGroups(t *testing.T) {
 	p.press("team")
 	p.sees("bills/0, bills/1")
 	p.press("Reset offsets")
-	p.sees("The group has 1 member. Stop them first")
+	p.sees("The group has 1 member. Stop its consumers first")
 	p.view("#/groups/payers")
 	p.column("Lag per partition", 2, "nothing 6")
 	p.sees("d old")

@@ -33,11 +33,9 @@ export class Finder {
     }
     topic.node.classList.add('wide');
     const wanted = field('Search for', c.for);
-    wanted.classList.add('wide');
-    const time = field('Time', c.time);
-    time.classList.add('wide');
-    this.node = h('form', { class: 'panel finder', 'aria-label': 'Find messages' },
-      h('div', { class: 'row' }, topic.node, field('Partition', this.partition), field('Start at', c.start), time, field('Offset', c.offset), field('Decode', c.format)),
+    wanted.classList.add('rest');
+    this.node = h('form', { class: 'panel', 'aria-label': 'Find messages' },
+      h('div', { class: 'row' }, topic.node, field('Partition', this.partition), field('Start at', c.start), field('Time', c.time), field('Offset', c.offset), field('Decode', c.format)),
       h('div', { class: 'row' }, field('Search in', c.in), field('Name', c.name), field('Test', c.test), wanted, h('button', { type: 'submit', class: 'primary' }, 'Search')));
     this.arrange();
     this.node.addEventListener('change', ({ target }) => {

@@ -28,7 +28,7 @@ export async function showGroup({ main, signal, say }, name) {
   const deleteButton = button('Delete', () => remove(group, say), 'danger');
   resetButton.disabled = deleteButton.disabled = true;
   main.append(crumb('Groups', '#/groups'), head(name, resetButton, deleteButton), notice.node, tileRow(tiles),
-    panel('Lag since this tab first saw the group', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
+    panel('Lag, as this tab has seen it', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
 
   async function refresh() {
     group = await get(address`/broker/groups/${name}`, { query: { whole_topics: 1 }, signal });

@@ -39,6 +39,7 @@ class MessageList {
     this.notice = new Notice();
     this.rows = new Map();
     this.state = h('p', { class: 'summary', id: 'messages-state' });
+    this.voice = h('p', { class: 'unseen', role: 'status' }); // the state changes too often to be read out
     this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Part of the topic that has been searched' });
     this.toggle = button('Go live', () => (this.job ? this.stop() : this.goLive()));
     this.newer = button('Newer', () => this.turn({ order: 'oldest', from: this.page.to }));
@@ -48,7 +49,7 @@ class MessageList {
     this.list = h('ol', { class: 'messages', 'aria-label': 'Messages' });
     // A message that somebody reads must not move away.
     for (const event of ['focusin', 'click']) this.list.addEventListener(event, () => this.job?.live && this.stop());
-    this.nodes = [this.notice.node, h('div', { class: 'toolbar' }, h('div', { class: 'status' }, this.state, this.progress), this.actions), this.list];
+    this.nodes = [this.notice.node, h('div', { class: 'toolbar' }, h('div', { class: 'status' }, this.state, this.progress), this.actions), this.voice, this.list];
   }
 
   // begin starts a new search; start finds its first page's place.
@@ -113,7 +114,7 @@ class MessageList {
     const nothing = this.page && !job.slow && !page.messages.length && page.topicID === this.page.topicID;
     if (!nothing) this.draw(page);
     else this.draw(place.order === 'newest' ? joined(this.page, page) : joined(page, this.page));
-    if (this.request.filter.length) this.say(`${plural(page.messages.length, 'match', 'matches')} found.`);
+    if (this.request.filter.length) text(this.voice, `${plural(page.messages.length, 'match', 'matches')} found.`);
   }
 
   // follow adds what comes. If that is more than a page, the newest page takes the place of the old one.

@@ -11,7 +11,7 @@ export const position = (p) => p.next_offset - p.lag;
 
 // membersBlock warns that the server will refuse a change.
 export function membersBlock({ members }) {
-  return members.length ? `The group has ${plural(members.length, 'member')}. Stop them first: offsets cannot be changed while anybody reads.` : '';
+  return members.length ? `The group has ${plural(members.length, 'member')}. Stop its consumers first: offsets cannot be changed while it has members.` : '';
 }
 
 export function reset(group) {
@@ -49,7 +49,7 @@ function preview(now, then) {
   const again = sum(rows, (p) => Math.max(0, p.back)), skipped = sum(rows, (p) => Math.max(0, -p.back));
   const offset = (n) => (n === null ? 'nothing' : count(n));
   const table = new Table('Offsets before and after', [
-    { name: 'Partition', text: (p) => String(p.partition) },
+    { name: 'Partition', text: (p) => `${then.topic}/${p.partition}` },
     { name: 'Now', num: true, text: (p) => offset(p.was) },
     { name: 'After', num: true, text: (p) => offset(p.committed_offset) },
     { name: 'Lag after', num: true, text: (p) => count(p.lag) },

@@ -29,7 +29,7 @@ export function retentionFields({ ttl_ms = 0, max_bytes = 0 }) {
   const time = number(ttl_ms / size), mebibytes = number(max_bytes / 2 ** 20), unit = select({}, units);
   unit.value = size;
   return {
-    nodes: [h('div', { class: 'row' }, field('Keep messages for', time), field('Unit', unit)), field('Keep per partition at most (MiB)', mebibytes)],
+    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Keep per partition at most (MiB)', mebibytes)],
     policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20) }),
   };
 }

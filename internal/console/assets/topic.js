@@ -32,8 +32,8 @@ export async function showTopic({ main, signal, say }, name) {
     panel('Settings', h('div', {},
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
       setting('Retention', told.retention, button('Change retention', change(changeRetention))),
-      setting('Old messages', h('p', {}, 'Delete what lies before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
-      setting('The whole topic', h('p', {}, 'Delete it with all that it holds.'), button('Delete', change((topic) => remove(topic, say)), 'danger')))),
+      setting('Old messages', h('p', {}, 'Delete everything before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
+      setting('The whole topic', h('p', {}, 'Delete it, with its messages and committed offsets.'), button('Delete', change((topic) => remove(topic, say)), 'danger')))),
     panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
 
   const describe = () => get(address`/broker/topics/${name}`, { signal });
@@ -44,7 +44,7 @@ export async function showTopic({ main, signal, say }, name) {
     tiles.messages.set(count(sum(list, (p) => p.messages)), `in ${plural(list.length, 'partition')}`);
     tiles.size.set(bytes(sum(list, (p) => p.bytes)), topic.mode === 'rocket' ? 'in memory only (rocket)' : 'on disk (sealed)');
     tiles.groups.set(count(readers.total), readers.total ? `the slowest is ${count(readers.groups[0].lag)} behind` : '');
-    text(told.partitions, `${count(list.length)}. So many members of a group can share the work.`);
+    text(told.partitions, `Up to ${plural(list.length, 'member')} of a group can share the work.`);
     text(told.retention, retentionOf(topic));
     partitions.update(list);
     groups.update(readers.groups);
