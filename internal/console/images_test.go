@@ -43,9 +43,11 @@ func TestImages(t *testing.T) {
 			await new Promise((drawn) => setTimeout(drawn, 300))`)
 		p.picture(filepath.Join(dir, "console-"+name+".png"))
 	}
-	shoot("light", "light", 1280, 830, `document.querySelector(".tile .line")?.points.length > 15`)
+	time.Sleep(20 * time.Second) // for the charts to have a course
+	shoot("light", "light", 1280, 830, `document.querySelector(".tile .line")?.points.length > 12`)
 	p.view("#/groups/warehouse")
-	shoot("group", "light", 1280, 1060, `document.querySelector(".plot .line")?.points.length > 24`)
+	time.Sleep(30 * time.Second)
+	shoot("group", "light", 1280, 1060, `document.querySelector(".plot .line")?.points.length > 18`)
 	p.view("#/messages/orders?in=field&name=amount&test=gt&for=300")
 	p.sees("Live")
 	p.run(`document.querySelector(".messages li:nth-child(3) summary").click()`)

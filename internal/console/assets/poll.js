@@ -8,7 +8,7 @@ import { clock } from './format.js';
 
 const pollMs = 2000;
 const retryMs = 1000;
-const restFactor = 40, restMsMax = 10000; // a task that costs the server much is run less often
+const restFactor = 10, restMsMax = 5000; // a task that costs the server much is run less often
 
 // poll runs task now and every ms until signal is aborted; notice says what goes wrong.
 export async function poll(signal, notice, task, ms = pollMs) {
