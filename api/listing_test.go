@@ -28,7 +28,8 @@ func TestListsAreSearchedAndSorted(t *testing.T) {
 			f.createTopic(name, 2)
 			f.produceTo(name, 0, numbered(0, 1+i)...)
 			f.produceTo(name, 1, numbered(0, 10)...)
-			f.call("POST", "/broker/commit", fmt.Sprintf(`{"topic":%q,"group":"g%d","partition":0,"offset":1}`, name, i))
+			f.call("POST", "/broker/commit",
+				fmt.Sprintf(`{"topic":%q,"group":"g%d","partition":0,"offset":1}`, name, i))
 		}
 		for query, want := range map[string]string{
 			"search=LOG": "a-log b-Log d-log of 3", "sort=-messages&limit=2&offset=1": "c a-log of 4",

@@ -66,7 +66,8 @@ func TestSearchPages(t *testing.T) {
 			} {
 				var got []string
 				for place, more := "", true; more; {
-					a := f.search(fmt.Sprintf(`,"order":%q,"limit":%d%s%s`, order, 1+rng.IntN(len(all)/5), filter, place))
+					limit := 1 + rng.IntN(len(all)/5)
+					a := f.search(fmt.Sprintf(`,"order":%q,"limit":%d%s%s`, order, limit, filter, place))
 					got, place, more = append(got, a.values()...), goOn(a), a.Truncated
 					if filter == "" && a.Older+len(a.Messages)+a.Newer != len(all) {
 						t.Fatalf("%d older, %d here, %d newer", a.Older, len(a.Messages), a.Newer)
@@ -128,8 +129,8 @@ func TestSearchCutsAndDecodes(t *testing.T) {
 	f.call("POST", "/broker/schemas", `{"type":"avro","schema_text":`+
 		`"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}"}`)
 	f.call("POST", "/broker/schemas", `{"type":"proto","schema_text":"syntax=\"proto3\"; message M { int32 id = 1; }"}`)
-	f.put(0, "\x00\x00\x00\x00\x01\x0e", "\x00\x00\x00\x00\x02\x00\x08\x07", "\x00\x00\x00\x00\x09{\"id\":7}", `{"id":7}`,
-		"\x00\x00\x00\x00\x01", "\x0e", "größer")
+	f.put(0, "\x00\x00\x00\x00\x01\x0e", "\x00\x00\x00\x00\x02\x00\x08\x07", "\x00\x00\x00\x00\x09{\"id\":7}",
+		`{"id":7}`, "\x00\x00\x00\x00\x01", "\x0e", "größer")
 	a := f.search(`,"order":"oldest","filter":[{"field":"id","op":"eq","value":7}]`)
 	for i, m := range a.Messages {
 		if want := []string{`{"id":7}`, ""}[i/3]; m.Offset != i || m.Decoded != want {
@@ -170,6 +171,15 @@ func TestSearchBounds(t *testing.T) {
 	}
 	if got := strings.Join(found, ""); got != `{"n":49999}{"n":25000}{"n":11}` {
 		t.Error(got)
+	}
+}
+
+func TestSearchOfARocketTopic(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.call("POST", "/broker/topics", `{"name":"t","partitions":2,"mode":"rocket"}`)
+	f.produceTo("t", 1, numbered(0, 100)...)
+	if a := f.search(`,"limit":2`); !slices.Equal(a.values(), []string{`{"n":99}`, `{"n":98}`}) || a.Older != 98 {
+		t.Errorf("%+v", a)
 	}
 }
 

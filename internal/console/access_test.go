@@ -286,7 +286,8 @@ func readAxe() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	axe, err := os.ReadFile(cmp.Or(os.Getenv("AYDER_AXE"), filepath.Join(root, "tools/web/node_modules/axe-core/axe.min.js")))
+	installed := filepath.Join(root, "tools/web/node_modules/axe-core/axe.min.js")
+	axe, err := os.ReadFile(cmp.Or(os.Getenv("AYDER_AXE"), installed))
 	return string(axe), err
 }
 

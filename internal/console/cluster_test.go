@@ -51,7 +51,8 @@ func TestCluster(t *testing.T) {
 	post(t, leader, "/broker/topics", `{"name":"orders","partitions":1}`)
 	p := newTab(t)
 	p.open(leader.Addr, "dev", "#/")
-	p.column("Nodes", 2, "0 0 0")
+	p.until(`[...document.querySelectorAll("tbody tr")]
+		.filter((row) => /follower\s+0\s/.test(row.innerText)).length === 2`)
 	p.sees("leader · ready")
 	p.open(follower.Addr, "dev", "#/")
 	p.until(`[...document.querySelectorAll("tbody tr")]

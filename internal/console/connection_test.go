@@ -25,7 +25,8 @@ func TestDevModeSignsInByItself(t *testing.T) {
 	p.sees("There is no topic yet.")
 	p.until(`!document.querySelector("dialog") && document.getElementById("sign-out").hidden`)
 	p.mustBeClean()
-	if r, err := server(t).Connect(t).Get("/console/settings.js"); err != nil || strings.Contains(string(r.Body), "'dev'") {
+	r, err := server(t).Connect(t).Get("/console/settings.js")
+	if err != nil || strings.Contains(string(r.Body), "'dev'") {
 		t.Errorf("a server with tokens says %s %v", r.Body, err)
 	}
 }
@@ -34,7 +35,9 @@ func TestDevModeSignsInByItself(t *testing.T) {
 func TestUnderAPrefix(t *testing.T) {
 	s := ownServer(t)
 	furnish(t, s)
-	upstream := http.StripPrefix("/tools/ayder", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Addr}))
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Addr})
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(502) }
+	upstream := http.StripPrefix("/tools/ayder", forward)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/tools/ayder/") {
 			t.Errorf("%s was asked for", r.URL)

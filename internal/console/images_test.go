@@ -44,7 +44,7 @@ func TestImages(t *testing.T) {
 		p.picture(filepath.Join(dir, "console-"+name+".png"))
 	}
 	time.Sleep(20 * time.Second) // for the charts to have a course
-	shoot("light", "light", 1280, 830, `document.querySelector(".tile .line")?.points.length > 12`)
+	shoot("light", "light", 1280, 900, `document.querySelector(".tile .line")?.points.length > 12`)
 	p.view("#/groups/warehouse")
 	time.Sleep(30 * time.Second)
 	shoot("group", "light", 1280, 1060, `document.querySelector(".plot .line")?.points.length > 18`)

@@ -110,7 +110,9 @@ func TestMessagesSearched(t *testing.T) {
 	p := newTab(t)
 	p.open(s.Addr, "dev", "#/messages/searched")
 	for _, c := range [][4]string{
-		{"text", "", "needle", "1/0"}, {"key", "", "k2", "1/2"}, {"header", "trace", "abc", "1/1"},
+		{"text", "", "needle", "1/0"},
+		{"key", "", "k2", "1/2"},
+		{"header", "trace", "abc", "1/1"},
 		{"field", "user.id", "7", "1/2 1/1"},
 	} {
 		if p.fill("Search in", c[0]); c[1] != "" {

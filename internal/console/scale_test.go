@@ -27,11 +27,19 @@ const (
 
 // scalePages are views, each with a selector that finds something once the view has its data.
 var scalePages = [][2]string{
-	{"#/", ".halves .panel:first-child tbody tr"}, {"#/topics", "tbody tr"}, {"#/topics?sort=-bytes&offset=5000", "tbody tr"},
-	{"#/topics/big", "tbody tr"}, {"#/groups", "tbody tr"}, {"#/groups/group-0", "tbody tr"},
-	{"#/messages/big", ".messages li"}, {"#/messages/big?start=offset&offset=600000", ".messages li"},
-	{"#/messages/big?start=time&time=2024-02-01T00:00:00", ".messages li"}, {"#/queries/big", "select option"},
-	{"#/pipelines", ".empty:not([hidden])"}, {"#/schemas", ".empty:not([hidden])"}, {"#/cluster", "tbody tr"},
+	{"#/", ".halves .panel:first-child tbody tr"},
+	{"#/topics", "tbody tr"},
+	{"#/topics?sort=-bytes&offset=5000", "tbody tr"},
+	{"#/topics/big", "tbody tr"},
+	{"#/groups", "tbody tr"},
+	{"#/groups/group-0", "tbody tr"},
+	{"#/messages/big", ".messages li"},
+	{"#/messages/big?start=offset&offset=600000", ".messages li"},
+	{"#/messages/big?start=time&time=2024-02-01T00:00:00", ".messages li"},
+	{"#/queries/big", "select option"},
+	{"#/pipelines", ".empty:not([hidden])"},
+	{"#/schemas", ".empty:not([hidden])"},
+	{"#/cluster", "tbody tr"},
 	{"#/latency", ".plot"},
 }
 

@@ -30,9 +30,9 @@ export function micros(us) {
 }
 
 // duration is one given in milliseconds, in the largest unit that fits.
-export function duration(ms) {
+export function duration(ms, digits = 3) {
   for (const [size, unit] of [[864e5, 'd'], [36e5, 'h'], [6e4, 'min'], [1e3, 's']]) {
-    if (ms >= size) return `${exact.format(ms / size)} ${unit}`;
+    if (ms >= size) return `${ms / size >= 100 ? whole.format(ms / size) : Number((ms / size).toPrecision(digits))} ${unit}`;
   }
   return `${whole.format(ms)} ms`;
 }

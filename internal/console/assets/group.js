@@ -62,7 +62,7 @@ async function nextMessage(p, signal) {
   const request = { topic: p.topic, partition: p.partition, order: 'oldest', from_offsets: { [p.partition]: position(p) }, limit: 1, value_bytes: 1 };
   const where = `in ${p.topic}/${p.partition}`;
   const m = await search(request, { signal }).then((found) => found.messages[0], () => null); // a follower may not have it
-  return m && isTime(m.ts_ms) ? [`${duration(Math.max(0, Date.now() - m.ts_ms))} old`, where] : ['unknown age', where];
+  return m && isTime(m.ts_ms) ? [`${duration(Math.max(0, Date.now() - m.ts_ms), 2)} old`, where] : ['unknown age', where];
 }
 
 function partitionTable() {

@@ -14,7 +14,7 @@ export function nodeRows(status) {
   const leads = status.role === 'leader';
   return status.peers.map((p) => ({
     ...p, status, lost: !isHeard(p) && (leads || p.leader),
-    known: p.self ? leads || status.fresh_quorum : p.progress_known && isHeard(p),
+    known: p.self ? status.fresh_quorum : p.progress_known && isHeard(p),
   }));
 }
 
@@ -22,7 +22,7 @@ export function nodeTable(...more) {
   return new Table('Nodes', [
     { name: 'Node', node: nodeName },
     { name: 'Role', node: role },
-    { name: 'Entries behind', num: true, text: (p) => (p.known ? count(p.lag) : 'unknown') },
+    { name: 'Entries behind', num: true, text: (p) => (p.self && p.leader ? '–' : p.known ? count(p.lag) : 'unknown') },
     { name: 'Heard from', text: heard },
     { name: 'Disk', text: disk },
     ...more,
