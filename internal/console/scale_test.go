@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/bench/procfs"
 	"ayder/internal/testkit/proc"
 
 	"github.com/chromedp/chromedp"
@@ -52,11 +53,15 @@ func TestAtScale(t *testing.T) {
 	p := newTab(t)
 	p.open(s.Addr, "dev", "#/kv")
 	for _, page := range scalePages {
-		var times []float64
+		var times, work []float64
 		for range scaleRounds {
+			before, _ := procfs.RunTime(s.Pid())
 			times = append(times, p.timeToShow(page[0], page[1]))
+			after, _ := procfs.RunTime(s.Pid())
+			work = append(work, (after-before).Seconds()*1000)
 		}
-		t.Logf("%-52s median %4.0f ms, worst %4.0f ms", page[0], median(times), slices.Max(times))
+		t.Logf("%-52s median %4.0f ms, worst %4.0f ms; the server's processor time %5.1f ms",
+			page[0], median(times), slices.Max(times), median(work))
 	}
 	t.Logf("a search through all messages: %.0f ms", p.timeToShow("#/messages/big?in=key&for=none", ".live"))
 	p.view("#/topics")
