@@ -13,7 +13,7 @@ import (
 	"ayder/internal/uring"
 )
 
-// acceptor is the listening socket of loop 0; on other loops it is closed and does nothing.
+// acceptor is a listening socket of loop 0.
 //
 // One multishot request on loop 0 accepts, and connections are spread over the loops in turn. (A listener per loop with
 // SO_REUSEPORT would save the hop, but then a second server could share the port unnoticed, and the kernel spreads by
@@ -22,7 +22,7 @@ import (
 // When descriptors or memory run out, accept fails at once and would fail again at once: it rests for AcceptPauseMs.
 // Connections that wait meanwhile stay in the kernel's backlog.
 type acceptor struct {
-	kind     uring.Kind
+	index    uint64 // in uringLoop.acceptors; any but the first is Options.AltAddr
 	listener *socket
 	armed    bool  // the multishot request is under way
 	retryAt  int64 // rest until then, monotonic ns, 0: not resting
@@ -89,7 +89,7 @@ func (a *acceptor) arm(u *uringLoop) {
 	}
 	s := u.ring.SQE()
 	s.PrepAcceptMultishot(a.listener.fd)
-	s.UserData = a.kind.UserData(0)
+	s.UserData = u.kindAccept.UserData(a.index)
 	a.armed = true
 	a.retryAt = 0
 }
@@ -114,7 +114,7 @@ func (a *acceptor) stop(u *uringLoop) {
 	a.stopped = true
 	a.retryAt = 0
 	if a.armed {
-		u.ring.SQE().PrepCancel(a.kind.UserData(0))
+		u.ring.SQE().PrepCancel(u.kindAccept.UserData(a.index))
 	} else {
 		a.finish(u)
 	}
@@ -127,15 +127,15 @@ func (a *acceptor) finish(u *uringLoop) {
 		if err != nil {
 			break
 		}
-		u.accepted(fd)
+		a.accepted(u, fd)
 	}
 	a.close()
 	u.l.srv.listenerClosed()
 }
 
-// ended reports that the port is free again. The kernel's request holds the listening socket until it has completed,
-// ring or no ring; whoever restarts the server at once must not find the port taken.
-func (a *acceptor) ended() bool { return a.listener == nil }
+// listening reports that the port is not free yet. The kernel's request holds the listening socket until it has
+// completed, ring or no ring; whoever restarts the server at once must not find the port taken.
+func (a *acceptor) listening() bool { return a.listener != nil }
 
 func (a *acceptor) close() {
 	if a.listener != nil {
@@ -144,15 +144,15 @@ func (a *acceptor) close() {
 	}
 }
 
-func (u *uringLoop) onAccept(_ uint64, res int32, flags uint32) {
-	a := &u.accept
+func (u *uringLoop) onAccept(index uint64, res int32, flags uint32) {
+	a := u.acceptors[index]
 	if !uring.More(flags) {
 		a.armed = false
 	}
 	if res >= 0 {
-		u.accepted(int(res))
+		a.accepted(u, int(res))
 	} else if errno := syscall.Errno(-res); errno != unix.ECANCELED {
-		u.acceptFailed(errno)
+		a.failed(u, errno)
 	}
 	switch {
 	case a.stopped && !a.armed:
@@ -163,29 +163,29 @@ func (u *uringLoop) onAccept(_ uint64, res int32, flags uint32) {
 }
 
 // accepted gives a new connection to the loop whose turn it is.
-func (u *uringLoop) accepted(fd int) {
+func (a *acceptor) accepted(u *uringLoop, fd int) {
 	if !u.l.srv.admit() {
 		u.refuse(fd, false)
 		return
 	}
 	loops := u.engine.loops
-	to := loops[u.accept.next%len(loops)]
-	u.accept.next++
+	to, from := loops[a.next%len(loops)], origin{alt: a.index > 0}
+	a.next++
 	if to == u {
-		u.begin(fd, "", false)
+		u.begin(fd, from)
 		return
 	}
-	to.l.Post(func() { to.begin(fd, "", false) })
+	to.l.Post(func() { to.begin(fd, from) })
 }
 
-// acceptFailed rests after a failure that would come again at once.
-func (u *uringLoop) acceptFailed(errno syscall.Errno) {
+// failed rests after a failure that would come again at once.
+func (a *acceptor) failed(u *uringLoop, errno syscall.Errno) {
 	u.l.stats.AcceptErrors++
 	switch errno {
 	case unix.EINTR, unix.EAGAIN, unix.ECONNABORTED, unix.EPROTO:
 		return // about that one connection
 	}
-	u.accept.retryAt = u.l.now + ms(AcceptPauseMs)
+	a.retryAt = u.l.now + ms(AcceptPauseMs)
 	if u.l.stats.AcceptErrors&(u.l.stats.AcceptErrors-1) == 0 { // 1st, 2nd, 4th, 8th …
 		u.l.srv.log.Warn("accept failed, trying again", "error", errno, "times", u.l.stats.AcceptErrors,
 			"connections", u.l.srv.Conns(), "pause_ms", AcceptPauseMs)

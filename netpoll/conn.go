@@ -49,6 +49,7 @@ type Conn struct {
 	dirty      bool // on Loop.dirty
 	resumed    bool // on Loop.resumed
 	secure     bool // it came over TLS; then the front has admitted it and releases it
+	alt        bool // it came to Options.AltAddr or AltTLSAddr
 	writable   bool // on Loop.writable
 
 	movesTo *Loop     // by Move
@@ -71,6 +72,9 @@ func (c *Conn) RemoteAddr() string {
 
 // Secure reports that the peer speaks TLS with the server. It never changes; for any goroutine.
 func (c *Conn) Secure() bool { return c.secure }
+
+// Alt reports that the peer connected to Options.AltAddr or AltTLSAddr. It never changes; for any goroutine.
+func (c *Conn) Alt() bool { return c.alt }
 
 // Closed reports that c has ended: nothing queued from now on reaches the peer.
 func (c *Conn) Closed() bool { return c.ended }

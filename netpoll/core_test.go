@@ -83,7 +83,7 @@ func newTestLoop(t *testing.T, h Handler, o Options) (*Loop, *fakeSystem) {
 }
 
 func newTestConn(l *Loop) *Conn {
-	c := l.open(-1, "test", true)
+	c := l.open(-1, origin{remote: "test", secure: true})
 	l.updateReceiving(c)
 	return c
 }

@@ -44,7 +44,7 @@ type evioEngine struct {
 	started  bool   // Handler.Start was called
 	stopping bool   // Handler.Stop was called, evio is to end; until it does, it goes on with what it has read
 
-	listeners       []int // descriptors of the listener, until it is closed (evio_listener.go)
+	listeners       []int // descriptors of the listeners, until they are closed (evio_listener.go)
 	listenerClosed  bool  // it is closed, as far as that can be done
 	closeListenerBy int64 // when it is closed in any case, 0: not draining yet
 
@@ -54,7 +54,7 @@ type evioEngine struct {
 	wakerID token       // written before evio's loop begins
 
 	mu     sync.Mutex
-	expect map[token]string // connections that were dialled, by token; the value is the peer's name; under mu
+	expect map[token]origin // connections that were dialled, by token; under mu
 
 	timer   *time.Timer // wakes at timerAt
 	timerAt int64
@@ -83,7 +83,7 @@ func newEvioEngine(s *Server) engine {
 		s.log.Info("one loop: the evio backend has no more", "asked_for", s.opts.Loops)
 	}
 	e := &evioEngine{
-		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]string),
+		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]origin),
 		bound: make(chan error, 1), stopped: make(chan struct{}), ended: make(chan struct{}),
 	}
 	e.l.sys, e.l.closesOnEOF = e, true
@@ -114,13 +114,17 @@ func (e *evioEngine) abandon() {}
 // run is the goroutine in which evio is set up and torn down; its loop is another one.
 func (e *evioEngine) run() {
 	defer close(e.ended)
+	var addrs []string
+	for _, addr := range e.srv.opts.plainAddrs() {
+		addrs = append(addrs, "tcp://"+addr)
+	}
 	err := evio.Serve(evio.Events{
 		NumLoops: 1,
 		Serving:  e.onServing,
 		Opened:   e.onOpened,
 		Data:     e.onData,
 		Closed:   e.onClosed,
-	}, "tcp://"+e.srv.opts.Addr, "unix://"+e.socketPath())
+	}, append(addrs, "unix://"+e.socketPath())...)
 	e.cleanUp()
 	if err != nil {
 		e.bound <- err
@@ -147,14 +151,16 @@ func (e *evioEngine) cleanUp() {
 
 // onServing is called when the addresses are bound, before the loop exists. It holds evio until Serve.
 func (e *evioEngine) onServing(server evio.Server) evio.Action {
-	e.srv.addr = server.Addrs[0]
-	e.listeners = listenerFds(e.srv.addr)
+	e.srv.addrs = server.Addrs[:len(server.Addrs)-1] // the last is the private one
+	for _, addr := range e.srv.addrs {
+		e.listeners = append(e.listeners, listenerFds(addr)...)
+	}
 	e.bound <- nil
 	<-e.srv.gate
 	if !e.srv.served {
 		return evio.Shutdown
 	}
-	far, id, err := e.dial("")
+	far, id, err := e.dial(origin{})
 	if err != nil {
 		e.err = err
 		return evio.Shutdown
@@ -165,11 +171,11 @@ func (e *evioEngine) onServing(server evio.Server) evio.Action {
 }
 
 // dial makes a connection of the private listener.
-func (e *evioEngine) dial(remote string) (*net.UnixConn, token, error) {
+func (e *evioEngine) dial(from origin) (*net.UnixConn, token, error) {
 	var id token
 	_, _ = rand.Read(id[:]) // never fails
 	e.mu.Lock()
-	e.expect[id] = remote
+	e.expect[id] = from
 	e.mu.Unlock()
 	far, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: e.socketPath(), Net: "unix"})
 	if err == nil {
@@ -181,8 +187,8 @@ func (e *evioEngine) dial(remote string) (*net.UnixConn, token, error) {
 	return far, id, nil
 }
 
-func (e *evioEngine) bridge(remote string) (net.Conn, error) {
-	far, _, err := e.dial(remote)
+func (e *evioEngine) bridge(from origin) (net.Conn, error) {
+	far, _, err := e.dial(from)
 	return far, err
 }
 
@@ -228,7 +234,7 @@ func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) 
 	if e.stopping {
 		return nil, opts, evio.Close
 	}
-	if ec.AddrIndex() == 1 {
+	if ec.AddrIndex() == len(e.srv.addrs) {
 		if fd, _ := descriptors(ec); !sameUser(fd) {
 			return nil, opts, evio.Close
 		}
@@ -240,18 +246,18 @@ func (e *evioEngine) onOpened(ec evio.Conn) ([]byte, evio.Options, evio.Action) 
 		e.wake()
 		return nil, opts, evio.Close
 	}
-	e.open(ec, "", false)
+	e.open(ec, origin{alt: ec.AddrIndex() > 0})
 	return nil, opts, evio.None
 }
 
 // open makes a Conn of a connection of evio's. The poll has it for reading already.
-func (e *evioEngine) open(ec evio.Conn, remote string, secure bool) {
+func (e *evioEngine) open(ec evio.Conn, from origin) {
 	fd, poll := descriptors(ec)
 	unix.CloseOnExec(fd)
-	if remote == "" {
+	if !from.secure {
 		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
 	}
-	c := e.l.open(fd, remote, secure)
+	c := e.l.open(fd, from)
 	if c == nil {
 		panic("bug: more connections than slots")
 	}
@@ -299,7 +305,7 @@ func (e *evioEngine) identify(ec evio.Conn, p *privateConn, in []byte) evio.Acti
 	}
 	id := token(p.got)
 	e.mu.Lock()
-	remote, ok := e.expect[id]
+	from, ok := e.expect[id]
 	delete(e.expect, id)
 	e.mu.Unlock()
 	switch {
@@ -309,7 +315,7 @@ func (e *evioEngine) identify(ec evio.Conn, p *privateConn, in []byte) evio.Acti
 		ec.SetContext(nil)
 		return e.turn()
 	}
-	e.open(ec, remote, true)
+	e.open(ec, from)
 	return e.data(ec.Context().(*Conn), in[n:])
 }
 
@@ -324,7 +330,9 @@ func (e *evioEngine) turn() evio.Action {
 	l.endTurn()
 	if l.Draining() && !e.listenerClosed && e.closeListener() {
 		e.listenerClosed = true
-		e.srv.listenerClosed()
+		for range e.srv.addrs {
+			e.srv.listenerClosed()
+		}
 	}
 	if l.done() {
 		e.stopping = true

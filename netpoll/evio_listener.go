@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -37,7 +38,7 @@ func (e *evioEngine) closeListener() bool {
 	if e.closeListenerBy == 0 {
 		e.closeListenerBy = e.l.now + ms(LastBacklogMs)
 	}
-	if hasBacklog(e.listeners[0]) && e.l.now < e.closeListenerBy {
+	if slices.ContainsFunc(e.listeners, hasBacklog) && e.l.now < e.closeListenerBy {
 		return false
 	}
 	if err := e.replaceListener(); err != nil {

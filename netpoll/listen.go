@@ -1,6 +1,7 @@
 package netpoll
 
 import (
+	"errors"
 	"fmt"
 
 	"ayder/internal/uring"
@@ -51,18 +52,19 @@ func (p *Prepared) Listen(h Handler) (*Server, error) {
 	for _, l := range s.loops {
 		l.handler = h
 	}
-	err := s.listenTLS()
+	err := errors.Join(s.listenTLS(s.opts.TLSAddr, false), s.listenTLS(s.opts.AltTLSAddr, true))
 	if err == nil {
 		s.fitConnsMax()
 		err = s.engine.listen()
 	}
 	if err != nil {
-		s.front.close()
+		s.eachFront((*tlsFront).close)
 		p.Close()
 		return nil, err
 	}
-	s.openListeners.Add(1)
-	s.log.Info("listening", "addr", s.addr.String(), "backend", s.backend, "reason", s.reason, "loops", len(s.loops))
+	s.openListeners.Add(int32(len(s.addrs)))
+	s.log.Info("listening",
+		"addr", s.Addr().String(), "backend", s.backend, "reason", s.reason, "loops", len(s.loops))
 	go func() {
 		s.err = s.engine.wait()
 		close(s.done)

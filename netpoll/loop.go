@@ -145,9 +145,16 @@ func (l *Loop) sleepFor() int64 {
 	return l.untilTimer()
 }
 
-// open begins a connection on the socket fd, which is a bridge to the TLS front where secure. It has been admitted.
-func (l *Loop) open(fd int, remote string, secure bool) *Conn {
-	c := &Conn{loop: l, fd: fd, remote: remote, need: 1, outMax: l.outputMax, secure: secure}
+// origin is how a connection came.
+type origin struct {
+	remote string // empty: the socket knows
+	secure bool   // its socket is a bridge to a TLS front
+	alt    bool
+}
+
+// open begins a connection on the socket fd. It has been admitted.
+func (l *Loop) open(fd int, from origin) *Conn {
+	c := &Conn{loop: l, fd: fd, remote: from.remote, need: 1, outMax: l.outputMax, secure: from.secure, alt: from.alt}
 	if !l.slots.add(c) {
 		return nil
 	}

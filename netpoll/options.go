@@ -24,7 +24,11 @@ type Options struct {
 	InputMax  int    // unconsumed bytes that a connection may hold; it is not read while it holds as many
 
 	TLSAddr   string      // host:port of a second listener that speaks TLS; "" for none
-	TLSConfig *tls.Config // for TLSAddr
+	TLSConfig *tls.Config // for TLSAddr and AltTLSAddr
+
+	// AltAddr and AltTLSAddr are further listeners, for another protocol on the same loops; "" for none. The handler
+	// tells their connections by Conn.Alt.
+	AltAddr, AltTLSAddr string
 
 	Logger *slog.Logger // default slog.Default()
 
@@ -49,8 +53,16 @@ func (o *Options) complete() error {
 	case o.Backend != BackendAuto && o.Backend != BackendUring && o.Backend != BackendEvio:
 		return fmt.Errorf("netpoll: unknown backend %q: want %s, %s or %s",
 			o.Backend, BackendAuto, BackendUring, BackendEvio)
-	case o.TLSAddr != "" && o.TLSConfig == nil:
-		return fmt.Errorf("netpoll: TLS address %s without a TLS configuration", o.TLSAddr)
+	case cmp.Or(o.TLSAddr, o.AltTLSAddr) != "" && o.TLSConfig == nil:
+		return fmt.Errorf("netpoll: TLS address %s without a TLS configuration", cmp.Or(o.TLSAddr, o.AltTLSAddr))
 	}
 	return nil
+}
+
+// plainAddrs are the addresses without TLS: Addr, and AltAddr if there is one.
+func (o *Options) plainAddrs() []string {
+	if o.AltAddr == "" {
+		return []string{o.Addr}
+	}
+	return []string{o.Addr, o.AltAddr}
 }

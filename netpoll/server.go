@@ -30,10 +30,10 @@ type Server struct {
 	log     *slog.Logger
 	backend string
 	reason  string
-	addr    net.Addr
+	addrs   []net.Addr // of Options.plainAddrs
 	loops   []*Loop
 	engine  engine
-	front   *tlsFront // nil without TLS
+	fronts  []*tlsFront
 
 	phase         atomic.Int32  // only ever grows; written by Drain and Shutdown, read by the loops
 	conns         atomic.Int64  // admitted and not released; changed by loops and TLS goroutines
@@ -54,11 +54,11 @@ type Server struct {
 func (s *Server) Serve() error {
 	if s.gated.CompareAndSwap(false, true) {
 		s.served = true
-		s.front.serve()
+		s.eachFront((*tlsFront).serve)
 		close(s.gate)
 	}
 	<-s.done
-	s.front.close()
+	s.eachFront((*tlsFront).close)
 	return s.err
 }
 
@@ -82,7 +82,7 @@ func (s *Server) Drain(ctx context.Context) error {
 
 func (s *Server) beginDrain() {
 	if s.phase.CompareAndSwap(phaseServing, phaseDraining) {
-		s.front.drain()
+		s.eachFront((*tlsFront).drain)
 		s.engine.drain()
 		s.wakeAll()
 	}
@@ -119,7 +119,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	s.abortAt.CompareAndSwap(0, Now())
 	s.phase.Store(phaseAborting)
-	s.front.abort()
+	s.eachFront((*tlsFront).abort)
 	s.wakeAll()
 	<-s.done
 	return fmt.Errorf("netpoll: connections aborted by shutdown: %w", ctx.Err())
@@ -129,6 +129,12 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) graceOver(now int64) bool {
 	at := s.abortAt.Load()
 	return at != 0 && now > at+ms(StopGraceMs)
+}
+
+func (s *Server) eachFront(do func(*tlsFront)) {
+	for _, f := range s.fronts {
+		do(f)
+	}
 }
 
 func (s *Server) wakeAll() {
@@ -157,14 +163,14 @@ func (s *Server) release() {
 }
 
 // Addr is where the server listens, with the port the system chose.
-func (s *Server) Addr() net.Addr { return s.addr }
+func (s *Server) Addr() net.Addr { return s.addrs[0] }
 
 // TLSAddr is where it listens for TLS, nil if it does not.
 func (s *Server) TLSAddr() net.Addr {
-	if s.front == nil {
+	if s.opts.TLSAddr == "" {
 		return nil
 	}
-	return s.front.listener.Addr()
+	return s.fronts[0].listener.Addr()
 }
 
 // Backend is the backend in use, BackendUring or BackendEvio.

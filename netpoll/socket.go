@@ -56,7 +56,7 @@ func openFilesMax() int {
 func (s *Server) fitConnsMax() {
 	open := openFilesMax()
 	room := max(open-len(s.loops)*descriptorsPerLoop-descriptorsReserved-s.opts.OwnFiles, open/8, 1)
-	if s.front != nil {
+	if len(s.fronts) > 0 {
 		room = max(room/3, 1)
 	}
 	if room < s.opts.ConnsMax {

@@ -21,15 +21,15 @@ type system interface {
 
 // engine is a backend as the server sees it: all its loops.
 type engine interface {
-	// listen binds the plain address and sets Server.addr.
+	// listen binds the plain addresses and sets Server.addrs.
 	listen() error
 	// abandon frees the loops of an engine that does not listen.
 	abandon()
 	// drain stops accepting. For any goroutine.
 	drain()
-	// bridge makes a new connection for the handler, as if it came from remote, and returns its far end. It is
-	// already counted by Server.admit. For any goroutine.
-	bridge(remote string) (net.Conn, error)
+	// bridge makes a new connection for the handler, and returns its far end. It is already
+	// counted by Server.admit. For any goroutine.
+	bridge(from origin) (net.Conn, error)
 	// wait returns when every loop has ended, with the first failure.
 	wait() error
 }

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tlsFront is the TLS listener with its connections. A nil one does nothing.
+// tlsFront is a TLS listener with its connections.
 //
 // Package crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two goroutines
 // of its own, one per direction, and the plain bytes go through a local socket to a loop, which cannot tell them from
@@ -33,6 +33,7 @@ import (
 type tlsFront struct {
 	srv      *Server
 	listener *net.TCPListener
+	alt      bool
 	stall    time.Duration // see stallLimit
 
 	mu     sync.Mutex
@@ -42,24 +43,23 @@ type tlsFront struct {
 	wg sync.WaitGroup
 }
 
-func (s *Server) listenTLS() error {
-	if s.opts.TLSAddr == "" {
+func (s *Server) listenTLS(addr string, alt bool) error {
+	if addr == "" {
 		return nil
 	}
-	ln, err := net.Listen("tcp", s.opts.TLSAddr)
+	ln, err := net.Listen("tcp", addr)
 	if err != nil {
 		return fmt.Errorf("netpoll: TLS: %w", err)
 	}
-	s.front = &tlsFront{srv: s, listener: ln.(*net.TCPListener), conns: make(map[net.Conn]bool)}
-	s.front.stall = CloseFlushMs * time.Millisecond
+	s.fronts = append(s.fronts, &tlsFront{
+		srv: s, listener: ln.(*net.TCPListener), alt: alt, conns: make(map[net.Conn]bool),
+		stall: CloseFlushMs * time.Millisecond,
+	})
 	return nil
 }
 
 // serve accepts until the listener is closed, or drain's deadline.
 func (f *tlsFront) serve() {
-	if f == nil {
-		return
-	}
 	f.srv.openListeners.Add(1)
 	f.wg.Go(func() {
 		defer f.srv.listenerClosed()
@@ -119,7 +119,7 @@ func (f *tlsFront) run(c net.Conn) error {
 	if !f.handshakeDone(c) {
 		return ErrShutdown
 	}
-	inner, err := f.srv.engine.bridge(c.RemoteAddr().String())
+	inner, err := f.srv.engine.bridge(origin{remote: c.RemoteAddr().String(), secure: true, alt: f.alt})
 	if err != nil {
 		return err
 	}
@@ -255,9 +255,6 @@ func (f *tlsFront) untrack(c net.Conn) {
 
 // drain stops accepting, and after a while ends handshakes; established connections go on.
 func (f *tlsFront) drain() {
-	if f == nil {
-		return
-	}
 	_ = f.listener.SetDeadline(time.Now().Add(LastAcceptMs * time.Millisecond))
 	time.AfterFunc(LastHandshakeMs*time.Millisecond, func() { f.end(func(shaking bool) bool { return shaking }) })
 }
@@ -267,16 +264,11 @@ func (f *tlsFront) abort() { f.end(func(bool) bool { return true }) }
 
 // close ends everything and waits for the goroutines.
 func (f *tlsFront) close() {
-	if f != nil {
-		f.abort()
-		f.wg.Wait()
-	}
+	f.abort()
+	f.wg.Wait()
 }
 
 func (f *tlsFront) end(which func(shaking bool) bool) {
-	if f == nil {
-		return
-	}
 	_ = f.listener.Close()
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -182,7 +182,7 @@ func TestBridgeComesTooLate(t *testing.T) {
 	defer far.Close()
 	id := token{1, 2, 3}
 	e.mu.Lock()
-	e.expect[id] = "somebody"
+	e.expect[id] = origin{remote: "somebody", secure: true}
 	e.mu.Unlock()
 	c := connect() // what came before it has been accepted when it is served
 	sendText(t, c, "hello\n")

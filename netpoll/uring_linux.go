@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -38,11 +39,12 @@ type uringLoop struct {
 	ring   *uring.Ring
 	bufs   *uring.BufRing
 	waker  *uring.Waker
-	accept acceptor // works on loop 0 only
+
+	acceptors []*acceptor // of loop 0 only
 
 	yieldedAt int64
 
-	kindRecv, kindSend, kindClose uring.Kind
+	kindRecv, kindSend, kindClose, kindAccept uring.Kind
 }
 
 // uringEngine is all loops.
@@ -103,9 +105,23 @@ func (e *uringEngine) addLoop(entries uint32) error {
 	return nil
 }
 
-func (e *uringEngine) listen() (err error) {
-	e.loops[0].accept.listener, e.srv.addr, err = listenTCP(e.srv.opts.Addr)
-	return err
+func (e *uringEngine) listen() error {
+	u := e.loops[0]
+	for i, addr := range e.srv.opts.plainAddrs() {
+		listener, bound, err := listenTCP(addr)
+		if err != nil {
+			return err
+		}
+		u.acceptors = append(u.acceptors, &acceptor{index: uint64(i), listener: listener})
+		e.srv.addrs = append(e.srv.addrs, bound)
+	}
+	return nil
+}
+
+func (u *uringLoop) eachAcceptor(do func(*acceptor, *uringLoop)) {
+	for _, a := range u.acceptors {
+		do(a, u)
+	}
 }
 
 // abandon lets the loops end without having begun, and leaves the server fit for another engine.
@@ -119,12 +135,12 @@ func (e *uringEngine) abandon() {
 func (u *uringLoop) run(entries uint32, ready chan<- error) {
 	// Never unlocked: the thread ends with the goroutine, and takes the kernel's side of the ring along.
 	runtime.LockOSThread()
-	defer func() {
-		if u.accept.listener != nil {
-			u.accept.close()
+	defer u.eachAcceptor(func(a *acceptor, u *uringLoop) {
+		if a.listening() {
+			a.close()
 			u.l.srv.listenerClosed()
 		}
-	}()
+	})
 	err := u.setUp(entries)
 	ready <- err
 	if err != nil {
@@ -151,7 +167,7 @@ func (u *uringLoop) setUp(entries uint32) (err error) {
 	u.kindRecv = u.ring.Handle(u.onRecv)
 	u.kindSend = u.ring.Handle(u.onSend)
 	u.kindClose = u.ring.Handle(u.onClose)
-	u.accept.kind = u.ring.Handle(u.onAccept)
+	u.kindAccept = u.ring.Handle(u.onAccept)
 	u.l.ring = u.ring
 	return nil
 }
@@ -160,12 +176,12 @@ func (u *uringLoop) setUp(entries uint32) (err error) {
 func (u *uringLoop) serve() error {
 	l := u.l
 	l.start()
-	u.accept.arm(u)
+	u.eachAcceptor((*acceptor).arm)
 	for {
 		u.ring.Dispatch()
-		u.accept.rearm(u)
+		u.eachAcceptor((*acceptor).rearm)
 		l.endTurn()
-		if l.done() && u.accept.ended() {
+		if l.done() && !slices.ContainsFunc(u.acceptors, (*acceptor).listening) {
 			break
 		}
 		u.bufs.Publish()
@@ -216,7 +232,9 @@ func (u *uringLoop) ringFailed(err error) {
 func (u *uringLoop) sleep() time.Duration {
 	d := u.l.sleepFor()
 	if d != 0 {
-		d = u.accept.limit(u.l.now, d)
+		for _, a := range u.acceptors {
+			d = a.limit(u.l.now, d)
+		}
 	}
 	if d != 0 && u.l.Draining() {
 		d = limit(d, ms(drainTickMs))
@@ -346,12 +364,12 @@ func (u *uringLoop) closeIfQuiet(c *Conn) {
 // handOver gives the socket of c to the loop that it moves to.
 func (u *uringLoop) handOver(c *Conn) {
 	u.l.freeSlot(c)
-	to, fd, remote, secure, with := c.movesTo.sys.(*uringLoop), c.fd, c.remote, c.secure, c.moved
+	to, fd, from, with := c.movesTo.sys.(*uringLoop), c.fd, origin{c.remote, c.secure, c.alt}, c.moved
 	to.l.Post(func() {
-		if next := to.l.open(fd, remote, secure); next != nil {
+		if next := to.l.open(fd, from); next != nil {
 			to.l.arrive(next, with)
 		} else {
-			to.refuse(fd, !secure)
+			to.refuse(fd, !from.secure)
 		}
 	})
 }
@@ -368,10 +386,10 @@ func (u *uringLoop) onClose(id uint64, res int32, _ uint32) {
 }
 
 // begin opens a connection on this loop. The caller has admitted it.
-func (u *uringLoop) begin(fd int, remote string, secure bool) {
-	c := u.l.open(fd, remote, secure)
+func (u *uringLoop) begin(fd int, from origin) {
+	c := u.l.open(fd, from)
 	if c == nil {
-		u.refuse(fd, !secure)
+		u.refuse(fd, !from.secure)
 		return
 	}
 	u.l.handler.Open(c)
@@ -397,10 +415,10 @@ func (l *Loop) Inject(fd int) {
 	}
 	// The ring waits by itself; on a non-blocking socket it would return EAGAIN instead.
 	_ = unix.SetNonblock(fd, false)
-	l.Post(func() { u.begin(fd, "", false) })
+	l.Post(func() { u.begin(fd, origin{}) })
 }
 
-func (e *uringEngine) bridge(remote string) (net.Conn, error) {
+func (e *uringEngine) bridge(from origin) (net.Conn, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("netpoll: socket pair for a bridged connection: %w", err)
@@ -413,13 +431,13 @@ func (e *uringEngine) bridge(remote string) (net.Conn, error) {
 		return nil, fmt.Errorf("netpoll: bridged connection: %w", err)
 	}
 	u := e.loops[int(e.next.Add(1))%len(e.loops)]
-	u.l.Post(func() { u.begin(pair[1], remote, true) })
+	u.l.Post(func() { u.begin(pair[1], from) })
 	return far, nil
 }
 
 func (e *uringEngine) drain() {
 	u := e.loops[0]
-	u.l.Post(func() { u.accept.stop(u) })
+	u.l.Post(func() { u.eachAcceptor((*acceptor).stop) })
 }
 
 // fail notes that a loop has failed, and ends the others: they may wait for it.
