@@ -21,7 +21,8 @@ import (
 //	| "ayder-ha" 8 | version 4 | cluster 16 | incarnation 16 | flags 1 | priority 4 |
 //	| id text | raft address text | HTTP address text |
 //	| HTTPS address text (1.1) | patience 4 | lease 4 (1.2) |
-//	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) (1.3) | …
+//	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) (1.3) |
+//	| Kafka address text | Kafka TLS address text (1.6) | …
 //
 // The upper half of version is the major version: both must have the same. The lower half is the minor one: a newer
 // node may say more at the end, and an older one does not read it. What a node says, and what is read of another's
@@ -49,6 +50,8 @@ type hello struct {
 	ClockMs       uint64
 	Configuration uint64
 	Members       []incarnation
+
+	KafkaAddr, KafkaTLSAddr string // host:port, empty for none; since minorKafka
 }
 
 // incarnation is a member's data directory, as a node knows it.
@@ -91,6 +94,9 @@ func encodeHello(b []byte, h *hello) []byte {
 		for _, m := range h.Members {
 			b = append(appendText(b, m.ID), m.Dir[:]...)
 		}
+	}
+	if h.minor() >= minorKafka {
+		b = appendText(appendText(b, h.KafkaAddr), h.KafkaTLSAddr)
 	}
 	return b
 }
@@ -137,6 +143,9 @@ func decodeHello(body []byte) (hello, error) {
 			h.Members = append(h.Members, m)
 		}
 	}
+	if h.minor() >= minorKafka {
+		h.KafkaAddr, h.KafkaTLSAddr = string(f.text()), string(f.text())
+	}
 	if h.NodeID == "" {
 		f.short = true
 	}
@@ -145,7 +154,7 @@ func decodeHello(body []byte) (hello, error) {
 
 // check keeps a hello that nobody could read from being sent.
 func (h *hello) check() error {
-	for _, s := range []string{h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr} {
+	for _, s := range []string{h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr, h.KafkaAddr, h.KafkaTLSAddr} {
 		if len(s) > textBytesMax {
 			return fmt.Errorf("raftlog: a name of %d bytes, the limit is %d", len(s), textBytesMax)
 		}

@@ -186,6 +186,7 @@ func (n *Node) hello() hello {
 		Cluster: n.identity.clusterID(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
 		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: protocolVersion,
+		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr,
 		Times: n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
@@ -208,6 +209,7 @@ func (n *Node) accept(peer hello) error {
 // updatePeer takes over what a peer says of itself. Of what its version does not say the configuration's word stands.
 func (n *Node) updatePeer(h *hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
+	p.KafkaAddr, p.KafkaTLSAddr = h.KafkaAddr, h.KafkaTLSAddr
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if h.minor() < minorHTTPS {

@@ -104,6 +104,7 @@ func Start(o Options) (*Node, error) {
 	n.tasks.Go(n.monitor)
 	n.tasks.Go(n.sendHeartbeats)
 	n.tasks.Go(n.scrub)
+	n.tasks.Go(n.greet)
 	return n, nil
 }
 

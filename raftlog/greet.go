@@ -1,0 +1,31 @@
+package raftlog
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const greetEvery = 500 * time.Millisecond
+
+// greet exchanges hellos with the members that this node has not heard from. Followers do not talk to each other, yet
+// Kafka's clients ask any node for the addresses of all. A node without a Kafka address has no need of it.
+func (n *Node) greet() {
+	if self := n.peer(n.o.NodeID); self.KafkaAddr == "" && self.KafkaTLSAddr == "" {
+		return
+	}
+	for n.pause(greetEvery) {
+		for _, s := range n.raft.GetConfiguration().Configuration().Servers {
+			if _, heard := n.minors.Load(string(s.ID)); !heard && string(s.ID) != n.o.NodeID {
+				n.transport.greet(s)
+			}
+		}
+	}
+}
+
+// greet opens a connection for the sake of its hellos. A node that is down says hello itself when it is back.
+func (t *transport) greet(s raft.Server) {
+	if c, err := t.dial(t.ctx, s.ID, s.Address, time.Now().Add(helloTimeoutMax)); err == nil {
+		t.disconnect(c)
+	}
+}
