@@ -30,6 +30,7 @@ type Broker struct {
 
 	running   atomic.Int32          // loops
 	failure   atomic.Pointer[error] // why the log stopped; set once, by the loop that saw it first
+	producer  atomic.Uint64         // the last number in a producer's id
 	changing  atomic.Int32          // changes of the cluster under way
 	unapplied int                   // bytes of frames posted since the loops were last waited for; ApplyCommitted's own
 }
@@ -80,6 +81,14 @@ func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *
 		}
 	}
 	<-b.started
+	return l
+}
+
+// Attach adds a face to a loop that another one has started, before the loop's first turn. The first face goes on
+// calling EndTurn and Stop.
+func (b *Broker) Attach(n *netpoll.Loop, face Face) *Loop {
+	l := b.loops[n.Index()]
+	l.faces = append(l.faces, face)
 	return l
 }
 

@@ -71,6 +71,11 @@ func (c *Call) post(l *Loop, f func(done func(error))) error {
 	}
 }
 
+// Confirm tells whether this node may answer the call from what it has in memory.
+func (c *Call) Confirm() error {
+	return c.run(c.home, func(*Loop) (command, error) { return command{}, nil })
+}
+
 // Offload runs job on one of the few goroutines that may wait for the disk or take much memory.
 func (c *Call) Offload(job func(Reader) error) error {
 	return c.broker.readers.Do(c.ctx, func(w *eval.Worker) error { return job(w.Reader()) })

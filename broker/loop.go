@@ -16,7 +16,7 @@ type Loop struct {
 	broker   *Broker
 	engine   *engine.Engine
 	net      *netpoll.Loop
-	face     Face
+	faces    []Face
 	index    int
 	shard    *engine.Shard
 	reader   Reader
@@ -51,7 +51,7 @@ type Loop struct {
 func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) *Loop {
 	o := &b.options
 	l := &Loop{
-		broker: b, engine: o.Engine, net: n, face: face, index: n.Index(), shard: o.Engine.Shard(n.Index()),
+		broker: b, engine: o.Engine, net: n, faces: []Face{face}, index: n.Index(), shard: o.Engine.Shard(n.Index()),
 		reader: b.newReader(), counters: counters, commits: metrics.NewCommitStats(),
 		term: term{over: o.Cluster != nil}, // until BeginTerm
 	}
@@ -90,6 +90,9 @@ func (b brokenLog) Deliver() {}
 
 // Index is the number of the loop, and of its shard.
 func (l *Loop) Index() int { return l.index }
+
+// Counters are the loop's, for all faces.
+func (l *Loop) Counters() *metrics.Counters { return l.counters }
 
 // Shard is for reading what only this loop may read. Changes go through the loop's operations.
 func (l *Loop) Shard() *engine.Shard { return l.shard }

@@ -74,7 +74,9 @@ func (l *Loop) endTermAt(lost *commit, err error) {
 	l.shard.Rollback()
 	clear(l.sessions.groups)
 	l.pipelines.stopAll()
-	l.face.TermEnded()
+	for _, f := range l.faces {
+		f.TermEnded()
+	}
 }
 
 // Removed tells whether this node is known to have left its cluster.
@@ -86,6 +88,8 @@ func (l *Loop) checkMembership() {
 	}
 	before := l.removed
 	if l.removed = l.broker.Status().removed(); l.removed && !before {
-		l.face.Removed()
+		for _, f := range l.faces {
+			f.Removed()
+		}
 	}
 }

@@ -1,18 +1,327 @@
 package engine
 
-import "ayder/internal/record"
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
 
-const producersTag = 9
+	"ayder/internal/record"
+)
 
-// producers is what a shard remembers of idempotent producers. Nothing writes their sections yet.
-type producers struct{}
+// An idempotent producer numbers the messages that it sends to a partition. The partition remembers where its last
+// batches went, so a retry is stored once and a batch cannot overtake another. Each batch's records are followed, in
+// the same frame, by
+//
+//	SectionProducer  stream: the partition; base: the offset of the batch's first record
+//	   0 producer u64 | 8 epoch u16 | 10 zero u16 | 12 sequence u32 | 16 count u32
+//
+// A section with an empty body only says that the log has such sections (MarkProducers).
 
-func (p *Partition) applyProducer(*record.Frame, *record.Section) error { return ErrDiverged }
+const (
+	producersTag = 9
 
-func (s *Shard) rollbackProducers() { s.producers = producers{} }
+	producerBytes     = 20
+	producerBatches   = 5              // remembered of each producer: as many as it may have in flight
+	producersMax      = 10_000         // of one partition; the one that has been silent longest makes room
+	producerSilenceMs = 24 * 3_600_000 // after which a new producer has it forgotten
+	sequenceMask      = 1<<31 - 1      // sequence numbers wrap around
+)
 
-func (s *Shard) dropDeletedProducers() {}
+// Refusals of a producer's batch.
+var (
+	ErrSequence   = errors.New("the batch does not follow the producer's last one")
+	ErrNoProducer = errors.New("the producer's first batch for a partition must have sequence number 0")
+	ErrStaleEpoch = errors.New("the producer has written with a later epoch")
+)
 
-func captureProducers(*Engine, *Shard) capturedExtension { return nil }
+// Sequence is a batch's place among those of its producer.
+type Sequence struct {
+	Producer uint64 // a later producer has a higher id
+	Epoch    uint16 // with a higher one the numbers start over
+	First    uint32 // the number of the first message, below 2^31
+	Count    uint32
+}
 
-func restoreProducers(*Engine, *decoder) error { return errCheckpoint }
+// producer is what a partition knows of one.
+type producer struct {
+	id      uint64
+	timeMs  uint64 // of its last batch
+	epoch   uint16
+	batches [producerBatches]sequenced // newest first
+}
+
+// sequenced is a stored batch; one with count 0 is none.
+type sequenced struct {
+	offset       uint64
+	first, count uint32
+}
+
+// producerTable is the producers of a partition.
+type producerTable struct {
+	list      []producer // by id
+	forgotten uint64     // above all ids that were dropped
+	shared    bool       // a capture has list, so it must be copied before it changes
+}
+
+type producerKey struct {
+	partition *Partition
+	id        uint64
+}
+
+// pendingProducer is a producer as it will be once batch is applied.
+type pendingProducer struct {
+	producer
+	batch *record.Batch
+}
+
+// producers is what a shard remembers of idempotent producers.
+type producers struct {
+	tables  map[*Partition]*producerTable
+	pending map[producerKey]pendingProducer
+	used    atomic.Bool // a section was applied; all loops read it
+}
+
+// ProducersInUse tells whether the log has sections about producers. Any goroutine may ask.
+func (e *Engine) ProducersInUse() bool {
+	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.producers.used.Load() })
+}
+
+// MarkProducers has ProducersInUse become true, with a command in b.
+func (p *Partition) MarkProducers(b *record.Batch) {
+	b.AppendCommand(record.SectionProducer, p.stream, 0, nil)
+}
+
+// CheckSequence tells whether a batch may be appended, or is a duplicate. Errors: ErrSequence, ErrNoProducer,
+// ErrStaleEpoch.
+func (p *Partition) CheckSequence(q Sequence) (dup Append, err error) {
+	last, known := p.producer(q.Producer)
+	switch t := p.owner.producers.tables[p]; {
+	case !known && (q.First == 0 || t != nil && q.Producer < t.forgotten):
+		return dup, nil
+	case !known: // its earlier batches may still come
+		return dup, ErrNoProducer
+	case q.Epoch < last.epoch:
+		return dup, ErrStaleEpoch
+	case q.Epoch > last.epoch && q.First == 0:
+		return dup, nil
+	case q.Epoch > last.epoch:
+		return dup, ErrSequence
+	}
+	for _, b := range last.batches {
+		if b.first == q.First && b.count == q.Count {
+			return Append{Offset: b.offset, Count: b.count, Duplicate: true, Pending: last.batch}, nil
+		}
+	}
+	if b := last.batches[0]; q.First != (b.first+b.count)&sequenceMask {
+		return dup, ErrSequence
+	}
+	return dup, nil
+}
+
+// NoteSequence says, with a command in b, that the records which were just put there are this batch.
+func (p *Partition) NoteSequence(b *record.Batch, q Sequence) {
+	offset := p.assigned - uint64(q.Count)
+	last, _ := p.producer(q.Producer)
+	last.add(q, offset)
+	last.batch = b
+	all := &p.owner.producers
+	if all.pending == nil {
+		all.pending = map[producerKey]pendingProducer{}
+	}
+	all.pending[producerKey{p, q.Producer}] = last
+
+	le := binary.LittleEndian
+	var body [producerBytes]byte
+	le.PutUint64(body[0:], q.Producer)
+	le.PutUint16(body[8:], q.Epoch)
+	le.PutUint32(body[12:], q.First)
+	le.PutUint32(body[16:], q.Count)
+	b.AppendCommand(record.SectionProducer, p.stream, offset, body[:])
+}
+
+// producer finds a producer, with what is in flight.
+func (p *Partition) producer(id uint64) (_ pendingProducer, known bool) {
+	all := &p.owner.producers
+	if pending, ok := all.pending[producerKey{p, id}]; ok {
+		return pending, true
+	}
+	if t := all.tables[p]; t != nil {
+		if i, ok := t.find(id); ok {
+			return pendingProducer{producer: t.list[i]}, true
+		}
+	}
+	return pendingProducer{}, false
+}
+
+func (t *producerTable) find(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(t.list, id, func(r producer, id uint64) int { return cmp.Compare(r.id, id) })
+}
+
+func (r *producer) add(q Sequence, offset uint64) {
+	if q.Epoch != r.epoch {
+		clear(r.batches[:])
+	}
+	copy(r.batches[1:], r.batches[:])
+	r.id, r.epoch, r.batches[0] = q.Producer, q.Epoch, sequenced{offset, q.First, q.Count}
+}
+
+// producerTable returns the partition's table, made if need be.
+func (p *Partition) producerTable() *producerTable {
+	all := &p.owner.producers
+	if all.tables == nil {
+		all.tables = map[*Partition]*producerTable{}
+		all.used.Store(true)
+	}
+	if all.tables[p] == nil {
+		all.tables[p] = &producerTable{}
+	}
+	return all.tables[p]
+}
+
+// applyProducer does not ask whether the batch follows the last one: a repair may have taken that out.
+func (p *Partition) applyProducer(f *record.Frame, sec *record.Section) error {
+	if len(sec.Body) == 0 {
+		p.producerTable()
+		return nil
+	}
+	if len(sec.Body) != producerBytes {
+		return fmt.Errorf("producer of %d bytes: %w", len(sec.Body), record.ErrMalformed)
+	}
+	le, b := binary.LittleEndian, sec.Body
+	q := Sequence{le.Uint64(b), le.Uint16(b[8:]), le.Uint32(b[12:]), le.Uint32(b[16:])}
+	if q.Count == 0 || sec.Base > p.Next() || uint64(q.Count) > p.Next()-sec.Base {
+		return fmt.Errorf("producer %d wrote %d records at %d, the end is %d: %w",
+			q.Producer, q.Count, sec.Base, p.Next(), ErrDiverged)
+	}
+	p.producerTable().put(q, sec.Base, f.TimeMs)
+	key, pending := producerKey{p, q.Producer}, p.owner.producers.pending
+	if pending[key].batches[0].offset <= sec.Base { // no later batch is in flight
+		delete(pending, key)
+	}
+	return nil
+}
+
+func (t *producerTable) put(q Sequence, offset, nowMs uint64) {
+	if t.shared {
+		t.list, t.shared = slices.Clone(t.list), false
+	}
+	i, known := t.find(q.Producer)
+	if !known {
+		t.makeRoom(nowMs)
+		i, _ = t.find(q.Producer)
+		t.list = slices.Insert(t.list, i, producer{})
+	}
+	t.list[i].add(q, offset)
+	t.list[i].timeMs = nowMs
+}
+
+// makeRoom forgets the producers that have been silent for too long, and in a full table the one silent longest.
+func (t *producerTable) makeRoom(nowMs uint64) {
+	full, oldest := len(t.list) >= producersMax, uint64(0)
+	if full {
+		oldest = slices.MinFunc(t.list, func(a, b producer) int { return cmp.Compare(a.timeMs, b.timeMs) }).id
+	}
+	t.list = slices.DeleteFunc(t.list, func(r producer) bool {
+		drop := r.timeMs+producerSilenceMs < nowMs || full && r.id == oldest
+		if drop {
+			t.forgotten = max(t.forgotten, r.id+1)
+		}
+		return drop
+	})
+}
+
+func (s *Shard) rollbackProducers() { clear(s.producers.pending) }
+
+func (s *Shard) dropDeletedProducers() {
+	all := &s.producers
+	maps.DeleteFunc(all.tables, func(p *Partition, _ *producerTable) bool { return p.GoneAt() != 0 })
+	maps.DeleteFunc(all.pending, func(k producerKey, _ pendingProducer) bool { return k.partition.GoneAt() != 0 })
+}
+
+// captureProducers refers to the tables, which are copied when they next change.
+//
+//	extension 9  partitions u32 | × ( topic u32 | partition u32 | forgotten u64 | producers u32 |
+//	             × ( id u64 | time_ms u64 | epoch u16 | 5 × ( offset u64 | sequence u32 | count u32 ) ) )
+func captureProducers(e *Engine, owner *Shard) capturedExtension {
+	type captured struct {
+		stream record.Stream
+		producerTable
+	}
+	var all []captured
+	for _, s := range e.shards {
+		if owner != nil && s != owner {
+			continue
+		}
+		for p, t := range s.producers.tables {
+			if t.shared = true; p.GoneAt() == 0 {
+				all = append(all, captured{p.stream, *t})
+			}
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return func(dst []byte) []byte {
+		slices.SortFunc(all, func(a, b captured) int {
+			return cmp.Or(
+				cmp.Compare(a.stream.Topic, b.stream.Topic), cmp.Compare(a.stream.Partition, b.stream.Partition))
+		})
+		le := binary.LittleEndian
+		dst = le.AppendUint32(dst, uint32(len(all)))
+		for _, c := range all {
+			dst = c.appendTo(le.AppendUint32(le.AppendUint32(dst, c.stream.Topic), c.stream.Partition))
+		}
+		return dst
+	}
+}
+
+func (t *producerTable) appendTo(dst []byte) []byte {
+	le := binary.LittleEndian
+	dst = le.AppendUint32(le.AppendUint64(dst, t.forgotten), uint32(len(t.list)))
+	for _, r := range t.list {
+		dst = le.AppendUint16(le.AppendUint64(le.AppendUint64(dst, r.id), r.timeMs), r.epoch)
+		for _, b := range r.batches {
+			dst = le.AppendUint32(le.AppendUint32(le.AppendUint64(dst, b.offset), b.first), b.count)
+		}
+	}
+	return dst
+}
+
+func restoreProducers(e *Engine, d *decoder) error {
+	for range d.u32() {
+		stream := record.Stream{Topic: d.u32(), Partition: d.u32()}
+		p := e.restored(stream)
+		switch {
+		case d.failed:
+			return errShort
+		case p == nil || p.owner.producers.tables[p] != nil:
+			return fmt.Errorf("producers of %v: no such partition, or they are there already", stream)
+		}
+		if err := p.producerTable().restore(d); err != nil {
+			return fmt.Errorf("producers of %v: %w", stream, err)
+		}
+	}
+	return nil
+}
+
+func (t *producerTable) restore(d *decoder) error {
+	t.forgotten = d.u64()
+	for i := range d.u32() {
+		r := producer{id: d.u64(), timeMs: d.u64(), epoch: d.u16()}
+		for i := range r.batches {
+			r.batches[i] = sequenced{d.u64(), d.u32(), d.u32()}
+		}
+		switch {
+		case d.failed:
+			return errShort
+		case i > 0 && r.id <= t.list[i-1].id:
+			return fmt.Errorf("producer %d is out of place", r.id)
+		}
+		t.list = append(t.list, r)
+	}
+	return nil
+}

@@ -34,6 +34,9 @@ func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
 	return scope, nil
 }
 
+// Find looks up a token that comes without a scheme; nil if it is not one of the set's.
+func (t *Tokens) Find(secret []byte) *Scope { return t.find(secret) }
+
 // findBasic decodes base64(user ":" token) and looks the token up, whoever the user is.
 func (t *Tokens) findBasic(encoded []byte) *Scope {
 	var buf [basicBytesMax]byte

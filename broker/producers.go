@@ -1,0 +1,88 @@
+package broker
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
+
+// Refusals of an idempotent producer's batch.
+var (
+	ErrSequence   = sequenceError("out_of_sequence", engine.ErrSequence)
+	ErrNoProducer = sequenceError("unknown_producer", engine.ErrNoProducer)
+	ErrStaleEpoch = sequenceError("stale_epoch", engine.ErrStaleEpoch)
+)
+
+var sequenceErrors = map[error]error{
+	engine.ErrSequence: ErrSequence, engine.ErrNoProducer: ErrNoProducer, engine.ErrStaleEpoch: ErrStaleEpoch,
+}
+
+func sequenceError(code string, err error) *problem.Error {
+	return &problem.Error{Code: code, Message: err.Error(), FromState: true}
+}
+
+// SequenceBytes is the room that AppendSequenced and AllowNull take together, besides the messages.
+const SequenceBytes = 4 * record.SectionHeaderBytes
+
+// producerEpochMs is where the time in producers' ids begins: 2025. Its 41 bits last until 2094.
+const producerEpochMs = 1_735_689_600_000
+
+// NewProducerID returns an id for an idempotent producer. Any node gives ids without asking the others, so an id is
+// made of the time (41 bits), the node's place among the members (6) and a counter (16). The counter starts anew at a
+// random number in each millisecond, in case a restart brings an earlier time.
+func (b *Broker) NewProducerID() uint64 {
+	const counterBits, nodeBits = 16, 6
+	st := b.Status()
+	node := slices.IndexFunc(st.Members, func(m raftlog.MemberStatus) bool { return m.ID == st.NodeID })
+	for {
+		last := b.producer.Load()
+		ms := max(b.NowMs(), producerEpochMs) - producerEpochMs
+		next := last + 1
+		if ms > last>>counterBits {
+			next = ms<<counterBits | rand.Uint64N(1<<counterBits)
+		}
+		if b.producer.CompareAndSwap(last, next) {
+			return (next>>counterBits<<nodeBits|uint64(node)%(1<<nodeBits))<<counterBits | next%(1<<counterBits)
+		}
+	}
+}
+
+// AppendSequenced is AppendAll for a batch of an idempotent producer, to a sealed topic.
+func (a Appender) AppendSequenced(
+	p *engine.Partition, q engine.Sequence, message func(i int) *record.Record,
+) (engine.Append, error) {
+	if l := a.loop; !l.engine.ProducersInUse() {
+		if err := l.broker.options.require(raftlog.FeatureKafka); err != nil {
+			return engine.Append{}, err
+		}
+	}
+	switch dup, err := p.CheckSequence(q); {
+	case err != nil:
+		return dup, sequenceErrors[err]
+	case dup.Duplicate:
+		a.loop.counters.Duplicates.Add(1)
+		return dup, nil
+	}
+	got, err := a.AppendAll(p, int(q.Count), nil, engine.ProduceOptions{}, message)
+	if err == nil {
+		p.NoteSequence(a.commit.batch, q)
+	}
+	return got, err
+}
+
+// AllowNull must succeed before a message with a null value is appended to p: an older node would show it as empty.
+// The first time it leaves a mark in the log, so that the members need not be asked again.
+func (a Appender) AllowNull(p *engine.Partition) error {
+	if a.commit == nil || a.loop.engine.ProducersInUse() {
+		return nil
+	}
+	err := a.loop.broker.options.require(raftlog.FeatureKafka)
+	if err == nil {
+		p.MarkProducers(a.commit.batch)
+	}
+	return err
+}
