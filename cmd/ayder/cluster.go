@@ -43,9 +43,13 @@ func (st *store) startNode(c *config.Config, b *broker.Broker, flushLog func()) 
 	}
 	var peers []raftlog.Peer
 	for _, n := range h.Nodes {
-		peers = append(peers, raftlog.Peer{
+		p := raftlog.Peer{
 			ID: n.ID, RaftAddr: n.RaftAddr(), HTTPAddr: n.HTTPAddr(), HTTPSAddr: n.HTTPSAddr(), Priority: n.Priority,
-		})
+		}
+		if n.ID == h.NodeID {
+			p.KafkaAddr, p.KafkaTLSAddr = c.KafkaAdvertise, c.KafkaTLSAdvertise
+		}
+		peers = append(peers, p)
 	}
 	cl.Node, err = raftlog.Start(raftlog.Options{
 		Log: st.log, Dir: c.DataDir, NodeID: h.NodeID, Peers: peers, Recovery: st.replay, Bootstrap: h.BootstrapLeader,

@@ -116,7 +116,7 @@ func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 		observeNetwork(s, listener)
 		s.Certificates = held.certificates()
 	}
-	listener, err = network.Listen(api.NewServer(b, o))
+	listener, err = network.Listen(withKafka(api.NewServer(b, o), c, b, held))
 	if err != nil {
 		return errors.Join(err, st.close())
 	}
@@ -141,6 +141,7 @@ func prepareNetwork(c *config.Config, held *secrets) (_ *netpoll.Prepared, err e
 	o := netpoll.Options{
 		Addr: c.Listen, Backend: c.Backend, Loops: c.Loops, ConnsMax: c.ConnsMax, OutputMax: c.OutputBytesMax,
 		InputMax: c.HeadBytesMax + int(c.BodyBytesMax), Logger: held.logger, OwnFiles: forwardConns(c),
+		AltAddr: c.KafkaListen, AltTLSAddr: c.KafkaTLSListen,
 	}
 	if c.TLSCert != "" {
 		if held.https, err = loadKeyPair(c.TLSCert, c.TLSKey); err != nil {

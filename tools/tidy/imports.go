@@ -14,7 +14,7 @@ var arrows = map[string][]string{
 	// The only place that reads flags and the environment and wires everything together.
 	"cmd/ayder/...": {
 		"api", "api/plain", "api/proxy", "broker", "engine", "netpoll", "httpparse", "aof", "aof/repair", "raftlog",
-		"internal/...", "cmd/ayder/...",
+		"kafka", "internal/...", "cmd/ayder/...",
 	},
 	"cmd/ayder/internal/cli": {
 		"cmd/ayder/internal/manual", "cmd/ayder/internal/backup", "internal/units", "internal/textfile", "aof",
@@ -40,6 +40,11 @@ var arrows = map[string][]string{
 	"api/ndjson": {"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile"},
 	"api/proxy":  {"api/wire", "httpparse"},
 	"api/wire":   {"broker/problem", "httpparse", "internal/jsonscan", "internal/strictjson"},
+	// The face for Kafka's clients. It writes only through the broker.
+	"kafka": {
+		"kafka/...", "broker", "broker/problem", "engine", "netpoll", "internal/auth", "internal/record",
+	},
+	"kafka/recordbatch": {"internal/record"},
 	// What every face asks for; knows no HTTP.
 	"broker": {
 		"broker/eval", "broker/problem", "engine", "aof", "raftlog", "netpoll",
@@ -101,7 +106,9 @@ var modules = map[string][]string{
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
 	"github.com/spf13/pflag":                  {"cmd/ayder/..."},
-	"github.com/klauspost/compress":           {"api", "internal/schema"}, // gzip bodies, Avro files
+	"github.com/klauspost/compress":           {"api", "internal/schema", "kafka/recordbatch"},
+	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
+	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/..."}, // the codec of Kafka's protocol
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
@@ -118,6 +125,9 @@ var modules = map[string][]string{
 	"github.com/yuin/goldmark":         {"docs"}, // the guide
 	"github.com/hanwen/go-fuse/v2":     {"bench/slowdisk"},
 	"go.etcd.io/etcd/client/v3":        {"bench/..."},
+	"github.com/twmb/franz-go":         {"bench/kafka"}, // Kafka's clients, in a module of their own
+	"github.com/IBM/sarama":            {},
+	"github.com/segmentio/kafka-go":    {},
 }
 
 // exclusive are the modules that even test files must not import elsewhere: what hides them is a

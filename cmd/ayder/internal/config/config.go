@@ -17,6 +17,12 @@ type Config struct {
 	Loops      int    // event loops; 0: one less than the cores, at least one (Resolve fills it in)
 	CORSOrigin string // origins joined by commas, or *; empty: no CORS
 
+	// Kafka's protocol. Each is host:port; an empty address to listen on means no listener.
+	KafkaListen       string
+	KafkaAdvertise    string // where clients are told to connect; Resolve fills it in
+	KafkaTLSListen    string
+	KafkaTLSAdvertise string
+
 	// Access.
 
 	Dev              bool   // without tokens, listening on other addresses than loopback is meant

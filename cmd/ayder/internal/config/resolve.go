@@ -35,6 +35,7 @@ func (c *Config) Resolve() error {
 		c.resolveHA(), // first: it may say where HTTP is served
 		c.resolveListen(),
 		c.resolveTLS(),
+		c.resolveKafka(),
 		c.checkTokens(),
 		c.checkOrigins(),
 		c.checkSizes(),

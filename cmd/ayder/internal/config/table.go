@@ -67,6 +67,22 @@ func listening(c *Config) []setting {
 		{"tls-cert", "RF_TLS_CERT", "", path(&c.TLSCert), "file with the PEM certificate chain"},
 		{"tls-key", "RF_TLS_KEY", "", path(&c.TLSKey), "file with the PEM private key"},
 		{
+			"kafka-listen", "AYDER_KAFKA_LISTEN", "", text(&c.KafkaListen),
+			"host:port of Kafka's protocol; without one it is not served",
+		},
+		{
+			"kafka-advertise", "AYDER_KAFKA_ADVERTISE", "", text(&c.KafkaAdvertise),
+			"host:port that Kafka's clients are told to connect to, if not that of --kafka-listen",
+		},
+		{
+			"kafka-tls-listen", "AYDER_KAFKA_TLS_LISTEN", "", text(&c.KafkaTLSListen),
+			"host:port of Kafka's protocol over TLS, with the certificate of HTTPS",
+		},
+		{
+			"kafka-tls-advertise", "AYDER_KAFKA_TLS_ADVERTISE", "", text(&c.KafkaTLSAdvertise),
+			"what --kafka-advertise is, for --kafka-tls-listen",
+		},
+		{
 			"backend", "AYDER_BACKEND", netpoll.BackendAuto,
 			choice(&c.Backend, netpoll.BackendAuto, netpoll.BackendUring, netpoll.BackendEvio),
 			"how sockets are served; auto: io_uring where the kernel allows it",

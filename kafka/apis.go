@@ -1,0 +1,89 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+)
+
+// api is a kind of request.
+type api struct {
+	key      kmsg.Key
+	min, max int16
+	access   broker.Access
+	serve    handler // nil: it is served on the loop
+}
+
+// handler serves a request on a goroutine, by filling in the answer.
+type handler func(*call, kmsg.Request, kmsg.Response)
+
+func handle[Q kmsg.Request, A kmsg.Response](f func(*call, Q, A)) handler {
+	return func(c *call, req kmsg.Request, resp kmsg.Response) { f(c, req.(Q), resp.(A)) }
+}
+
+// apis is every request that is served. The versions end before those that name topics by id, or that belong to
+// transactions and to the newer protocol of groups.
+var apis = []api{
+	{key: kmsg.Produce, min: produceVersionMin, max: 11},
+	{key: kmsg.Fetch, min: 4, max: 12},
+	{kmsg.ListOffsets, 1, 6, broker.Coordinated, handle(listOffsets)},
+	{kmsg.Metadata, 0, 12, broker.LeaderOnly, handle(metadata)},
+	{kmsg.OffsetCommit, 2, 8, broker.Coordinated, handle(offsetCommit)},
+	{kmsg.OffsetFetch, 1, 8, broker.Coordinated, handle(offsetFetch)},
+	{kmsg.FindCoordinator, 0, 4, broker.Anywhere, handle(findCoordinator)},
+	{kmsg.JoinGroup, 0, 9, broker.Coordinated, handle(joinGroup)},
+	{kmsg.Heartbeat, 0, 4, broker.Coordinated, handle(heartbeat)},
+	{kmsg.LeaveGroup, 0, 5, broker.Coordinated, handle(leaveGroup)},
+	{kmsg.SyncGroup, 0, 5, broker.Coordinated, handle(syncGroup)},
+	{kmsg.DescribeGroups, 0, 5, broker.Coordinated, handle(describeGroups)},
+	{kmsg.ListGroups, 0, 5, broker.Coordinated, handle(listGroups)},
+	{key: kmsg.SASLHandshake, min: 0, max: 1},
+	{key: kmsg.ApiVersions, min: 0, max: 4},
+	{kmsg.CreateTopics, 0, 7, broker.LeaderOnly, handle(createTopics)},
+	{kmsg.DeleteTopics, 0, 6, broker.LeaderOnly, handle(deleteTopics)},
+	{kmsg.DeleteRecords, 0, 2, broker.LeaderOnly, handle(deleteRecords)},
+	{kmsg.InitProducerID, 0, 4, broker.Anywhere, handle(initProducerID)},
+	{kmsg.OffsetForLeaderEpoch, 0, 4, broker.Coordinated, handle(offsetForLeaderEpoch)},
+	{kmsg.DescribeConfigs, 0, 4, broker.Local, handle(describeConfigs)},
+	{kmsg.AlterConfigs, 0, 2, broker.LeaderOnly, handle(alterConfigs)},
+	{key: kmsg.SASLAuthenticate, min: 0, max: 2},
+	{kmsg.CreatePartitions, 0, 3, broker.LeaderOnly, handle(createPartitions)},
+	{kmsg.DeleteGroups, 0, 2, broker.Coordinated, handle(deleteGroups)},
+	{kmsg.IncrementalAlterConfigs, 0, 1, broker.LeaderOnly, handle(incrementalAlterConfigs)},
+	{kmsg.DescribeCluster, 0, 1, broker.Anywhere, handle(describeCluster)},
+}
+
+// produceVersionMin is the first version with record batches.
+const produceVersionMin = 3
+
+// findAPI returns nil for a request that is not served. ApiVersions is answered in any version.
+func findAPI(h header) *api {
+	for i := range apis {
+		if a := &apis[i]; a.key == h.key && (a.serves(h.version) || a.key == kmsg.ApiVersions) {
+			return a
+		}
+	}
+	return nil
+}
+
+func (a *api) serves(version int16) bool { return a.min <= version && version <= a.max }
+
+// apiVersions lists what is served. To a version that is too new it answers in version 0, with the ones to ask in.
+func apiVersions(version int16) kmsg.Response {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	if findAPI(header{key: kmsg.ApiVersions}).serves(version) {
+		resp.Version = version
+	} else {
+		resp.ErrorCode = unsupportedVersion
+	}
+	for _, a := range apis {
+		if a.key == kmsg.Produce {
+			a.min = 0 // as Kafka says too: without it librdkafka does not compress
+		}
+		if resp.ErrorCode == 0 || a.key == kmsg.ApiVersions {
+			resp.ApiKeys = append(resp.ApiKeys,
+				kmsg.ApiVersionsResponseApiKey{ApiKey: int16(a.key), MinVersion: a.min, MaxVersion: a.max})
+		}
+	}
+	return resp
+}

@@ -1,0 +1,127 @@
+package kafka
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit/proc"
+	"ayder/kafka/recordbatch"
+)
+
+func framed(request []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...)
+}
+
+func TestBadRequestsEndTheirConnection(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o proc.Options) {
+		o.Args = append(o.Args, "--head-timeout", "1s")
+		s := run(t, o)
+		good := encode(&kmsg.MetadataRequest{Version: 1, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}})
+		const produceHead = "\x00\x00\x00\x03\x00\x00\x00\x07\x00\x00" + "\xff\xff\x00\x01\x00\x00\x00\x00"
+		cases := map[string][]byte{
+			"nothing":              nil,
+			"half a size":          good[:2],
+			"truncated":            good[:len(good)-1],
+			"a size that is short": framed(good[4 : len(good)-1]),
+			"no header":            framed([]byte{0, 3}),
+			"a negative size":      {0xff, 0xff, 0xff, 0xff},
+			"HTTP":                 []byte("GET / HTTP/1.1\r\n\r\n"),
+			"oversized":            append([]byte{0, 0x20, 0, 0}, good[4:]...),
+			"an upload that stops": append([]byte{6, 0, 0, 0}, produceHead...),
+			"an unknown key":       framed([]byte("\x7f\x00\x00\x00\x00\x00\x00\x07\x00\x00")),
+			"an unknown version":   encode(&kmsg.FetchRequest{Version: 13}),
+			"a count that lies":    framed(append([]byte(produceHead+"\x00\x50\x00\x00"), make([]byte, 6<<20)...)),
+			"tags that lie": framed([]byte("\x00\x03\x00\x09\x00\x00\x00\x07\x00\x00\x00" +
+				"\x01\x00\x00\x00\xff\xff\xff\xff\x07")),
+		}
+		peers := map[string]peer{}
+		for name, request := range cases {
+			peers[name] = dial(t, s.kafka)
+			_, _ = peers[name].Write(request) // it may be cut off
+		}
+		for name, p := range peers {
+			p.wantEnd(name)
+		}
+		want(t, "nodes afterwards", len(dial(t, s.kafka).metadata(false).Brokers), 1)
+	})
+}
+
+func TestBadBatchesAreRefused(t *testing.T) {
+	t.Parallel()
+	s := run(t, proc.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 4), 0)
+	changed := values("a")
+	changed[len(changed)-2]++
+	var zeros bytes.Buffer
+	w := gzip.NewWriter(&zeros)
+	_, _ = w.Write(make([]byte, 64<<20))
+	must(t, w.Close())
+	bomb := append(values("a")[:61], zeros.Bytes()...)
+	bomb[22] = byte(recordbatch.Gzip)
+	got := ask[*kmsg.ProduceResponse](p,
+		producing("t", changed, reseal(bomb), values(strings.Repeat("v", 9<<20)), values("good"), values("nowhere")))
+	for i, code := range []int16{corruptMessage, messageTooLarge, messageTooLarge, 0, unknownTopicOrPartition} {
+		want(t, "error", got.Topics[0].Partitions[i].ErrorCode, code)
+	}
+	want(t, "records", len(p.valuesIn("t", 0))+len(p.valuesIn("t", 1))+len(p.valuesIn("t", 2)), 0)
+
+	inTransaction := producing("t", values("a"))
+	inTransaction.TransactionID = new("x")
+	r := ask[*kmsg.ProduceResponse](p, inTransaction).Topics[0].Partitions[0]
+	want(t, "a transaction", text(r.ErrorMessage), errTransactions.Error())
+}
+
+// A request larger than the whole budget for uploads is served while it is alone. Others wait their turn.
+func TestUploadsTakeTurns(t *testing.T) {
+	t.Parallel()
+	s := run(t, proc.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	want(t, "creation", dial(t, s.kafka).create("t", 3), 0)
+	req := producing("t", slices.Repeat([][]byte{values(strings.Repeat("v", 4<<20))}, 3)...)
+	var peers []peer
+	for range 3 {
+		p, request := dial(t, s.kafka), encode(req)
+		go func() { _, _ = p.Write(request) }()
+		peers = append(peers, p)
+	}
+	for _, p := range peers {
+		want(t, "error", receive[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[2].ErrorCode, 0)
+	}
+	want(t, "records", len(peers[0].valuesIn("t", 2)), 3)
+}
+
+// The parts of a request that are not left to kmsg: its header, the counts of a Produce, the topics of a member.
+func FuzzRequest(f *testing.F) {
+	for version := range int16(12) {
+		req := producing("t", values("a"), nil)
+		req.Version = max(version, produceVersionMin)
+		f.Add(encode(req)[sizeBytes:])
+	}
+	f.Add(encode(&kmsg.JoinGroupRequest{
+		ProtocolType: consumerProtocol, Protocols: []kmsg.JoinGroupRequestProtocol{{Metadata: subscription("t")}},
+	})[sizeBytes:])
+	f.Fuzz(func(t *testing.T, request []byte) {
+		if len(request) < headerBytesMin || findAPI(readHeader(request)) == nil {
+			return
+		}
+		req := kmsg.RequestForKey(int16(readHeader(request).key))
+		_, body, ok := splitRequest(request, req)
+		switch req := req.(type) {
+		case *kmsg.ProduceRequest:
+			plausible := plausibleProduce(body, req.IsFlexible())
+			if ok && req.ReadFrom(body) == nil && !plausible && len(body) < produceEntriesMax {
+				t.Fatal("a Produce that kmsg decodes is not plausible")
+			}
+		case *kmsg.JoinGroupRequest:
+			if ok && req.ReadFrom(body) == nil && len(subscribed(req)) > len(body) {
+				t.Fatal("more topics than bytes")
+			}
+		}
+	})
+}

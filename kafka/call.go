@@ -1,0 +1,93 @@
+package kafka
+
+import (
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/auth"
+)
+
+// call is a request that is served on a goroutine.
+type call struct {
+	*broker.Call
+	server   *Server
+	client   string // the id that the client gives itself
+	host     string
+	secure   bool
+	password []byte // nil: it needs none
+}
+
+// beginCall serves req on a goroutine, and calls release when it is done with it.
+func (c *conn) beginCall(h header, req kmsg.Request, client string, release func()) {
+	l, a := c.loop, findAPI(h)
+	k := &call{server: l.server, client: client, secure: c.net.Secure(), password: c.password}
+	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
+	c.begin()
+	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})
+	cancel := c.cancel
+	go func() {
+		defer cancel()
+		resp := k.forward(req)
+		if resp == nil {
+			resp = req.ResponseKind()
+			a.serve(k, req, resp)
+		}
+		answer := appendAnswer(nil, h.correlation, resp)
+		l.net.Post(func() {
+			release()
+			if len(answer) > fetchBytesMax && !l.mayKeep() {
+				c.end("too many large answers wait for slow readers")
+			} else {
+				c.net.Write(answer)
+			}
+			c.finish()
+		})
+	}()
+}
+
+func (c *call) allows(role auth.Role) bool { return allows(&c.Request, role) }
+
+// topic finds a topic that the token may use in a role.
+func (c *call) topic(name string, role auth.Role) (*engine.Topic, error) {
+	if err := checkTopic(&c.Request, name, role); err != nil {
+		return nil, err
+	}
+	return c.Topic(name)
+}
+
+// partitions returns a function that finds the partitions of a topic, or says why none can be had. failed comes first.
+func (c *call) partitions(name string, role auth.Role, failed error) func(int32) (*engine.Partition, error) {
+	var t *engine.Topic
+	if failed == nil {
+		t, failed = c.topic(name, role)
+	}
+	return func(index int32) (*engine.Partition, error) {
+		if failed != nil {
+			return nil, failed
+		}
+		return broker.PartitionOf(t, uint32(index))
+	}
+}
+
+// distinct drops the items whose key has come before, so that a short request cannot ask for a huge answer.
+func distinct[T any, K comparable](items []T, key func(T) K) (kept []T) {
+	seen := map[K]bool{}
+	for _, item := range items {
+		if k := key(item); !seen[k] {
+			seen[k], kept = true, append(kept, item)
+		}
+	}
+	return kept
+}
+
+func itself(s string) string { return s }
+
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

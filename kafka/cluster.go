@@ -1,0 +1,227 @@
+package kafka
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/crc32"
+	"math"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/auth"
+)
+
+// cluster is what a client is told of the nodes.
+type cluster struct {
+	id       string
+	nodes    []node // those that it can reach, by the kind of listener that it came to
+	leader   *node  // nil: there is none among them
+	epoch    int32  // of the leader
+	replicas []int32
+	inSync   []int32
+	offline  []int32
+}
+
+type node struct {
+	id         int32
+	addr, host string
+	port       int32
+	self       bool
+}
+
+// noNode stands for the id of a node where there is none, and for an epoch that is not known.
+const noNode = -1
+
+func (c *call) cluster() *cluster {
+	st, o := c.server.broker.Status(), &c.server.options
+	view := &cluster{id: cmp.Or(st.Cluster, "ayder"), epoch: noNode, offline: []int32{}}
+	ids, leader := nodeIDs(st), -1
+	for i, m := range st.Members {
+		n := node{id: ids[i], addr: m.KafkaAddr, self: m.ID == st.NodeID}
+		switch {
+		case n.self && c.secure:
+			n.addr = o.AdvertiseTLS
+		case n.self:
+			n.addr = o.Advertise
+		case c.secure:
+			n.addr = m.KafkaTLSAddr
+		}
+		up := m.Connected || st.Leader != st.NodeID // only the leader hears from all
+		if m.Voter {
+			view.replicas = append(view.replicas, n.id)
+		}
+		if m.Voter && up {
+			view.inSync = append(view.inSync, n.id)
+		} else if m.Voter {
+			view.offline = append(view.offline, n.id)
+		}
+		host, port, err := net.SplitHostPort(n.addr)
+		if number, _ := strconv.ParseUint(port, 10, 16); up && err == nil {
+			if n.host, n.port = host, int32(number); m.ID == st.Leader {
+				leader = len(view.nodes)
+			}
+			view.nodes = append(view.nodes, n)
+		}
+	}
+	if leader >= 0 {
+		view.leader, view.epoch = &view.nodes[leader], int32((st.Term-1)&math.MaxInt32)
+	}
+	return view
+}
+
+// nodeIDs numbers the members alike on every node: by the numbers that their names end in, as in n1, n2 and n3, or if
+// those do not tell them apart, by a hash of their names.
+func nodeIDs(st *broker.Status) []int32 {
+	ids := make([]int32, len(st.Members))
+	for i, m := range st.Members {
+		n, err := strconv.ParseInt(m.ID[len(strings.TrimRight(m.ID, "0123456789")):], 10, 32)
+		if err != nil && len(ids) == 1 {
+			return []int32{1}
+		}
+		if ids[i] = int32(n); err != nil || slices.Contains(ids[:i], ids[i]) {
+			for i, m := range st.Members {
+				ids[i] = int32(crc32.ChecksumIEEE([]byte(m.ID)) >> 2)
+			}
+			break
+		}
+	}
+	return ids
+}
+
+func (view *cluster) leaderID() int32 {
+	if view.leader == nil {
+		return noNode
+	}
+	return view.leader.id
+}
+
+// topicID is unique among the topics that a cluster has ever had.
+func topicID(t *engine.Topic) (id [16]byte) {
+	copy(id[:], "aydr")
+	binary.BigEndian.PutUint64(id[4:], t.Created())
+	binary.BigEndian.PutUint32(id[12:], t.ID())
+	return id
+}
+
+// topicByID finds a topic that the token reaches.
+func (c *call) topicByID(id [16]byte) (*engine.Topic, error) {
+	t := c.server.broker.Engine().TopicByID(binary.BigEndian.Uint32(id[12:]))
+	if t == nil || topicID(t) != id || !c.Reaches(t.Name()) {
+		return nil, refuse(unknownTopicID, "there is no topic with this id")
+	}
+	return t, nil
+}
+
+func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+	view := c.cluster()
+	resp.ClusterID, resp.ControllerID = &view.id, view.leaderID()
+	for _, n := range view.nodes {
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})
+	}
+	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+		for t := range c.Topics {
+			resp.Topics = append(resp.Topics, view.describe(t))
+		}
+		return
+	}
+	key := func(t kmsg.MetadataRequestTopic) string {
+		if t.Topic != nil {
+			return *t.Topic
+		}
+		return string(t.TopicID[:])
+	}
+	for _, asked := range distinct(req.Topics, key) {
+		t, err := c.metadataTopic(asked, req.Version < 4 || req.AllowAutoTopicCreation)
+		if err == nil {
+			resp.Topics = append(resp.Topics, view.describe(t))
+			continue
+		}
+		missing := kmsg.NewMetadataResponseTopic()
+		missing.Topic, missing.TopicID, missing.ErrorCode = asked.Topic, asked.TopicID, codeOf(err)
+		if missing.ErrorCode == notLeaderOrFollower || missing.ErrorCode == requestTimedOut {
+			missing.ErrorCode = leaderNotAvailable
+		}
+		resp.Topics = append(resp.Topics, missing)
+	}
+}
+
+// metadataTopic finds a topic, and creates it where a write over HTTP would.
+func (c *call) metadataTopic(asked kmsg.MetadataRequestTopic, create bool) (*engine.Topic, error) {
+	if asked.Topic == nil || *asked.Topic == "" && asked.TopicID != [16]byte{} {
+		return c.topicByID(asked.TopicID)
+	}
+	b, name := c.server.broker, *asked.Topic
+	t, err := c.topic(name, 0)
+	if codeOf(err) != unknownTopicOrPartition || !create || !b.Options().AutoCreate || !c.allows(auth.Write) {
+		return t, err
+	}
+	if _, _, err := c.CreateTopic(b.DefaultSpec(name)); err != nil && codeOf(err) != topicAlreadyExists {
+		return nil, err
+	}
+	return c.Topic(name)
+}
+
+func (view *cluster) describe(t *engine.Topic) kmsg.MetadataResponseTopic {
+	topic, p := kmsg.NewMetadataResponseTopic(), kmsg.NewMetadataResponseTopicPartition()
+	topic.Topic, topic.TopicID = new(t.Name()), topicID(t)
+	p.Leader, p.LeaderEpoch = view.leaderID(), view.epoch
+	p.Replicas, p.ISR, p.OfflineReplicas = view.replicas, view.inSync, view.offline
+	if view.leader == nil {
+		p.ErrorCode = leaderNotAvailable
+	}
+	for p.Partition = range int32(t.Partitions()) {
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	return topic
+}
+
+func describeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {
+	const brokers = 1
+	if req.Version > 0 && req.EndpointType != brokers {
+		resp.ErrorCode, resp.ErrorMessage = unsupportedEndpointType, new("Ayder has no separate controllers")
+		return
+	}
+	view := c.cluster()
+	resp.ClusterID, resp.ControllerID = view.id, view.leaderID()
+	for _, n := range view.nodes {
+		resp.Brokers = append(resp.Brokers,
+			kmsg.DescribeClusterResponseBroker{NodeID: n.id, Host: n.host, Port: n.port})
+	}
+}
+
+// findCoordinator names the leader, for every group.
+func findCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
+	const ofGroup, ofTransaction = 0, 1
+	var err error
+	leader := c.cluster().leader
+	switch {
+	case req.CoordinatorType == ofTransaction && req.Version <= 2:
+		// librdkafka asks in these versions, and gives up only at this code. Java would drop its message.
+		err = refuse(transactionalIDAuthorizationFailed, "%v", errTransactions)
+	case req.CoordinatorType == ofTransaction:
+		err = errTransactions
+	case req.CoordinatorType != ofGroup:
+		err = refuse(invalidRequest, "Ayder has no coordinators of type %d", req.CoordinatorType)
+	case !c.allows(auth.Read):
+		err = errGroupRole
+	case leader == nil:
+		err = refuse(coordinatorNotAvailable, "the cluster has no leader with a Kafka address just now")
+	}
+	if err != nil {
+		leader = &node{id: noNode, port: -1}
+	}
+	resp.ErrorCode, resp.ErrorMessage = codeOf(err), messageOf(err)
+	resp.NodeID, resp.Host, resp.Port = leader.id, leader.host, leader.port
+	for _, key := range distinct(req.CoordinatorKeys, itself) {
+		resp.Coordinators = append(resp.Coordinators, kmsg.FindCoordinatorResponseCoordinator{
+			Key: key, NodeID: leader.id, Host: leader.host, Port: leader.port,
+			ErrorCode: resp.ErrorCode, ErrorMessage: resp.ErrorMessage,
+		})
+	}
+}

@@ -1,0 +1,302 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/netpoll"
+)
+
+// conn is a client's connection. It belongs to its loop.
+type conn struct {
+	net  *netpoll.Conn
+	loop *loop
+	login
+
+	arriving bool         // the beginning of a request has come, and the deadline is that for its rest
+	upload   *upload      // a large request on its way
+	pause    broker.Timer // until its token's limit, or the budget for uploads, lets the next request in
+
+	busy   bool       // a request is under way that no other may overtake
+	owed   []*produce // oldest first
+	fetch  *fetch     // while busy with one
+	cancel func()     // while busy with a call
+
+	refused bool // a batch was refused on it, and those behind that one are out of order
+}
+
+// upload is a request that is gathered outside the connection's input, which is too small for it.
+type upload struct {
+	buffer *buffer
+	size   int
+	share  int // of the budget
+	began  int64
+}
+
+// data runs the requests in buf, as far as it may, and returns how much it has used.
+func (c *conn) data(buf []byte) (used int) {
+	for used < len(buf) && !c.net.Full() && !c.net.Closed() {
+		n := 0
+		if c.upload != nil {
+			n = c.gather(buf[used:])
+		} else {
+			n = c.next(buf[used:])
+		}
+		if n == 0 {
+			break
+		}
+		used += n
+	}
+	return used
+}
+
+// next begins the request at the start of buf. It returns 0 if that has to wait.
+func (c *conn) next(buf []byte) (used int) {
+	switch {
+	case c.busy || len(c.owed) == owedMax:
+		c.net.Pause()
+		return 0
+	case c.step == rejected:
+		return 0
+	case len(buf) < sizeBytes:
+		return c.await(sizeBytes)
+	}
+	size := int(binary.BigEndian.Uint32(buf))
+	switch {
+	case !c.checkToken():
+		return c.end("its token is gone")
+	case size > produceBytesMax || !c.authenticated() && size > anonymousBytesMax:
+		return c.end("a request of %d bytes", size)
+	case c.step == awaitingBareToken:
+		return c.bareToken(buf, size)
+	case size < headerBytesMin:
+		return c.end("a request of %d bytes", size)
+	case len(buf) < sizeBytes+headerBytesMin:
+		return c.await(sizeBytes + headerBytesMin)
+	}
+	h := readHeader(buf[sizeBytes:])
+	switch a := findAPI(h); {
+	case a == nil: // Kafka hangs up too: ApiVersions has said what may be asked
+		return c.end("version %d of request %d (%s) is not supported", h.version, h.key, h.key.Name())
+	case !c.authenticated() && !isLogin(h.key):
+		c.loop.broker.Counters().AuthFailures.Add(1)
+		return c.end("%s without authentication: use SASL/PLAIN with a token as the password", h.key.Name())
+	case h.key != kmsg.Produce && size > requestBytesMax:
+		return c.end("%s of %d bytes", h.key.Name(), size)
+	case h.key != kmsg.Produce && len(c.owed) > 0:
+		c.net.Pause()
+		return 0
+	case size > smallRequestBytes:
+		return c.beginUpload(h, size)
+	case len(buf) < sizeBytes+size:
+		return c.await(sizeBytes + size)
+	case !c.withinLimit(size):
+		return 0
+	}
+	c.run(buf[sizeBytes:sizeBytes+size], nil)
+	return sizeBytes + size
+}
+
+// await waits until n bytes are there.
+func (c *conn) await(n int) (used int) {
+	c.net.Need(n)
+	if !c.arriving && c.authenticated() {
+		c.arriving = true
+		c.net.SetDeadline(c.loop.net.Now() + int64(c.loop.server.options.HeadTimeout))
+	}
+	return 0
+}
+
+// withinLimit takes a request off its token's limits. If they are used up, it holds the client back as Kafka's quotas
+// do: the protocol has no refusal for it.
+func (c *conn) withinLimit(size int) bool {
+	if c.scope == nil {
+		return true
+	}
+	wait := c.scope.Limit().Take(c.loop.net.Now(), size)
+	if wait > 0 {
+		c.loop.broker.Counters().RateLimited.Add(1)
+		c.pauseFor(wait)
+	}
+	return wait == 0
+}
+
+func (c *conn) pauseFor(d time.Duration) {
+	c.net.Pause()
+	c.setIdle()
+	c.loop.broker.SetTimer(&c.pause, c.loop.net.Now()+int64(d), func(int64) { c.net.Resume() })
+}
+
+func (c *conn) setIdle() {
+	if c.arriving = false; c.authenticated() { // until then the first deadline stays
+		c.net.SetDeadline(c.loop.net.Now() + int64(idleTimeout))
+	}
+}
+
+func (c *conn) beginUpload(h header, size int) (used int) {
+	s, u := c.loop.server, &upload{size: size, began: c.loop.net.Now()}
+	if h.key != kmsg.Produce {
+		size *= decodedPerByte
+	}
+	if !s.uploads.grow(&u.share, size) {
+		c.pauseFor(uploadsRetry)
+		return 0
+	}
+	if !c.withinLimit(u.size) {
+		s.uploads.release(&u.share)
+		return 0
+	}
+	u.buffer, c.upload = newBuffer(u.size), u
+	return sizeBytes
+}
+
+// gather adds to the upload, and runs it once it is whole.
+func (c *conn) gather(buf []byte) (used int) {
+	u := c.upload
+	used = min(len(buf), u.size-len(u.buffer.b))
+	u.buffer.b = append(u.buffer.b, buf[:used]...)
+	if got := len(u.buffer.b); got < u.size {
+		c.arriving = true
+		c.net.SetDeadline(u.began + int64(c.loop.server.options.HeadTimeout+time.Duration(got/bodyRateMin)*time.Second))
+		return used
+	}
+	c.upload = nil
+	c.run(u.buffer.b, u)
+	return used
+}
+
+// run begins a whole request. If it came as an upload, that is its to release.
+func (c *conn) run(request []byte, u *upload) {
+	c.setIdle()
+	h := readHeader(request)
+	if h.key == kmsg.Produce {
+		c.beginProduce(h, request, u)
+		return
+	}
+	share := 0
+	if u != nil {
+		share = u.share
+	}
+	release := func() { c.loop.server.uploads.release(&share) }
+	if h.key == kmsg.ApiVersions {
+		c.answer(h, apiVersions(h.version))
+		release()
+		return
+	}
+	if u == nil { // what kmsg decodes refers to it
+		request = append([]byte(nil), request...)
+	}
+	req := kmsg.RequestForKey(int16(h.key))
+	client, body, ok := splitRequest(request, req)
+	if !ok || req.ReadFrom(body) != nil {
+		c.end("a malformed %s", h.key.Name())
+		release()
+		return
+	}
+	switch req := req.(type) {
+	case *kmsg.SASLHandshakeRequest:
+		c.handshake(h, req)
+	case *kmsg.SASLAuthenticateRequest:
+		c.authenticate(h, req)
+	case *kmsg.FetchRequest:
+		c.beginFetch(h, req)
+	default:
+		c.beginCall(h, req, string(client), release)
+		return
+	}
+	release()
+}
+
+// answer sends the answer to a request.
+func (c *conn) answer(h header, resp kmsg.Response) {
+	c.net.SetBuffer(appendAnswer(c.net.Buffer(), h.correlation, resp))
+}
+
+// begin and finish enclose a request that is answered later, and that no other may overtake.
+func (c *conn) begin() {
+	c.busy = true
+	c.net.Hold(1)
+}
+
+func (c *conn) finish() {
+	c.busy, c.fetch, c.cancel = false, nil, nil
+	c.setIdle()
+	c.noteUnread()
+	c.net.Hold(-1)
+	c.net.Resume()
+}
+
+// end closes the connection for what the client did. The protocol has no other answer to a request that cannot be read.
+func (c *conn) end(format string, args ...any) (used int) {
+	c.loop.server.options.Logger.Debug("a Kafka client is disconnected",
+		"remote", c.net.RemoteAddr(), "reason", fmt.Sprintf(format, args...))
+	c.step = rejected
+	c.net.CloseWhenSent()
+	return 0
+}
+
+func (c *conn) timeout() {
+	if c.upload == nil && (c.busy || len(c.owed) > 0) { // a member may wait long for its group
+		c.setIdle()
+		return
+	}
+	c.net.Abort()
+}
+
+func (c *conn) closed() {
+	l := c.loop
+	delete(l.conns, c)
+	delete(l.unread, c)
+	l.broker.StopTimer(&c.pause)
+	if u := c.upload; u != nil {
+		l.server.uploads.release(&u.share)
+		c.upload = nil
+	}
+	if c.fetch != nil {
+		c.fetch.stopWaiting()
+	}
+	if c.cancel != nil {
+		c.cancel()
+	}
+}
+
+// unread is how much of a large answer was left at the last look, and since when.
+type unread struct {
+	queued int
+	since  int64
+}
+
+func (c *conn) noteUnread() {
+	if n := c.net.Queued(); n > fetchBytesShort {
+		c.loop.unread[c] = unread{n, c.loop.net.Now()}
+	}
+}
+
+// mayKeep tells whether there is room for another large answer. Reading slowly costs a client nothing, so what a loop
+// keeps for all of them is bounded. Without room, those that have taken nothing for a while are cut off.
+func (l *loop) mayKeep() bool {
+	total, now := l.reading, l.net.Now()
+	for c, u := range l.unread {
+		n := c.net.Queued()
+		switch {
+		case n <= fetchBytesShort:
+			delete(l.unread, c)
+		case n != u.queued:
+			l.unread[c] = unread{n, now}
+		}
+		total += n
+	}
+	if total < unreadBytesMax {
+		return true
+	}
+	for c, u := range l.unread {
+		if now-u.since > int64(unreadStallMax) {
+			c.net.Abort()
+		}
+	}
+	return false
+}

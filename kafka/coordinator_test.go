@@ -1,0 +1,122 @@
+package kafka
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func subscription(topics ...string) []byte {
+	return (&kmsg.ConsumerMemberMetadata{Topics: topics}).AppendTo(nil)
+}
+
+func joining(id string, topics ...string) *kmsg.JoinGroupRequest {
+	return &kmsg.JoinGroupRequest{
+		Group: "g", MemberID: id, SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 300_000,
+		ProtocolType: consumerProtocol,
+		Protocols:    []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription(topics...)}},
+	}
+}
+
+// scene is a coordinator whose time is moved by hand.
+type scene struct {
+	coordinator
+	t *testing.T
+}
+
+func (s *scene) after(d time.Duration) { s.check(time.Now().Add(d)) }
+
+func (s *scene) enter(req *kmsg.JoinGroupRequest) <-chan joined {
+	return s.join(req, client{id: "c", topics: subscribed(req)})
+}
+
+func (s *scene) beat(m joined) int16 {
+	return groupCode(s.heartbeat("g", identity{id: m.member}, m.generation))
+}
+
+func (s *scene) assign(m joined, to ...joined) <-chan synced {
+	req := &kmsg.SyncGroupRequest{Group: "g", MemberID: m.member, Generation: m.generation}
+	for _, other := range to {
+		req.GroupAssignment = append(req.GroupAssignment,
+			kmsg.SyncGroupRequestGroupAssignment{MemberID: other.member, MemberAssignment: []byte(other.member)})
+	}
+	return s.sync(req)
+}
+
+// ready returns an answer that must be there.
+func ready[T any](t *testing.T, answer <-chan T) T {
+	t.Helper()
+	want(t, "answers", len(answer), 1)
+	return <-answer
+}
+
+// pair makes a stable group of two.
+func (s *scene) pair(first *kmsg.JoinGroupRequest) (a, b joined) {
+	one, two := s.enter(first), s.enter(joining("", "t"))
+	s.after(firstJoinDelay)
+	a, b = ready(s.t, one), ready(s.t, two)
+	want(s.t, "members that each is told of", [2]int{len(a.members), len(b.members)}, [2]int{2, 0})
+	waiting := s.assign(b)
+	want(s.t, "answers before the leader's sync", len(waiting), 0)
+	want(s.t, "a commit before it", groupCode(s.checkCommit("g", identity{id: b.member}, 1)), rebalanceInProgress)
+	want(s.t, "the leader's assignment", string(ready(s.t, s.assign(a, a, b)).assignment), a.member)
+	want(s.t, "the other's", string(ready(s.t, waiting).assignment), b.member)
+	return a, b
+}
+
+func TestRebalanceDropsWhoDoesNotJoin(t *testing.T) {
+	s := &scene{t: t}
+	a, b := s.pair(joining("", "t"))
+	want(t, "a member that joins again unchanged", ready(t, s.enter(joining(b.member, "t"))).generation, 1)
+	want(t, "a stranger's commit", groupCode(s.checkCommit("g", identity{}, -1)), unknownMemberID)
+
+	third := s.enter(joining("", "t"))
+	want(t, "heartbeat", s.beat(b), rebalanceInProgress)
+	want(t, "a last commit", s.checkCommit("g", identity{id: b.member}, 1), nil)
+	again := s.enter(joining(b.member, "t"))
+	want(t, "answers while one is missing", len(again), 0)
+	s.after(301 * time.Second)
+	c, next := ready(t, third), ready(t, again)
+	want(t, "generation and leader", [2]any{c.generation, c.leader}, [2]any{int32(2), b.member})
+	want(t, "who was dropped", s.beat(a), unknownMemberID)
+	want(t, "an old generation", s.beat(b), illegalGeneration)
+
+	waiting := s.assign(c)
+	s.after(602 * time.Second) // the leader never syncs
+	want(t, "the sync of the other", groupCode(ready(t, waiting).err), rebalanceInProgress)
+	want(t, "the leader", s.beat(next), unknownMemberID)
+	want(t, "leave", s.leave("g", identity{id: c.member}), nil)
+	want(t, "what is left", [2]int{len(s.groups), s.bytes}, [2]int{})
+}
+
+func TestStaticMemberKeepsItsAssignment(t *testing.T) {
+	s := &scene{t: t}
+	static := joining("", "t")
+	static.InstanceID = new("host-1")
+	a, b := s.pair(static)
+	back := ready(t, s.enter(static))
+	want(t, "it is told to assign", back.leader == back.member, false)
+	want(t, "its assignment", string(ready(t, s.assign(back)).assignment), a.member)
+	want(t, "the other's heartbeat", s.beat(b), 0)
+	want(t, "its former self", groupCode(s.heartbeat("g", identity{a.member, static.InstanceID}, 1)), fencedInstanceID)
+	want(t, "an operator removes it", s.leave("g", identity{instance: static.InstanceID}), nil)
+	want(t, "the other's heartbeat", s.beat(b), rebalanceInProgress)
+}
+
+func TestSessionsAndTermsEnd(t *testing.T) {
+	s := &scene{t: t}
+	short := joining("", "t")
+	short.SessionTimeoutMillis = 100_000
+	a, b := s.pair(short)
+	s.after(110 * time.Second)
+	want(t, "heartbeats", [2]int16{s.beat(a), s.beat(b)}, [2]int16{unknownMemberID, rebalanceInProgress})
+
+	waiting := s.enter(joining("", "t"))
+	s.reset()
+	want(t, "a join at the end of the term", groupCode(ready(t, waiting).err), notCoordinator)
+	s.began = time.Now().Add(time.Hour) // however slow the machine is
+	want(t, "a commit after it", s.checkCommit("g", identity{id: b.member}, 1), nil)
+	s.pair(joining("", "t"))
+	want(t, "once the group is back", groupCode(s.checkCommit("g", identity{id: b.member}, 1)), unknownMemberID)
+}

@@ -1,0 +1,162 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/kafka/recordbatch"
+)
+
+// Kafka's error codes, by their names in the protocol.
+const (
+	unknownServerError                 = -1
+	offsetOutOfRange                   = 1
+	corruptMessage                     = 2
+	unknownTopicOrPartition            = 3
+	leaderNotAvailable                 = 5
+	notLeaderOrFollower                = 6
+	requestTimedOut                    = 7
+	messageTooLarge                    = 10
+	coordinatorNotAvailable            = 15
+	notCoordinator                     = 16
+	invalidTopic                       = 17
+	notEnoughReplicas                  = 19
+	notEnoughReplicasAfterAppend       = 20
+	invalidRequiredAcks                = 21
+	illegalGeneration                  = 22
+	inconsistentGroupProtocol          = 23
+	invalidGroupID                     = 24
+	unknownMemberID                    = 25
+	invalidSessionTimeout              = 26
+	rebalanceInProgress                = 27
+	topicAuthorizationFailed           = 29
+	groupAuthorizationFailed           = 30
+	clusterAuthorizationFailed         = 31
+	unsupportedSASLMechanism           = 33
+	illegalSASLState                   = 34
+	unsupportedVersion                 = 35
+	topicAlreadyExists                 = 36
+	invalidPartitions                  = 37
+	invalidReplicationFactor           = 38
+	invalidReplicaAssignment           = 39
+	invalidConfig                      = 40
+	notController                      = 41
+	invalidRequest                     = 42
+	policyViolation                    = 44
+	outOfOrderSequenceNumber           = 45
+	invalidProducerEpoch               = 47
+	transactionalIDAuthorizationFailed = 53
+	kafkaStorageError                  = 56
+	saslAuthenticationFailed           = 58
+	unknownProducerID                  = 59
+	nonEmptyGroup                      = 68
+	groupIDNotFound                    = 69
+	fetchSessionIDNotFound             = 70
+	memberIDRequired                   = 79
+	groupMaxSizeReached                = 81
+	fencedInstanceID                   = 82
+	invalidRecord                      = 87
+	unknownTopicID                     = 100
+	unsupportedEndpointType            = 115
+)
+
+// refusal is an error that has its code already.
+type refusal struct {
+	code    int16
+	message string
+}
+
+func (r *refusal) Error() string { return r.message }
+
+func refuse(code int16, format string, args ...any) error {
+	return &refusal{code, fmt.Sprintf(format, args...)}
+}
+
+var errTransactions = refuse(unsupportedVersion, "Ayder does not support transactions: leave transactional.id unset")
+
+// codes translates the errors of other packages. The first that matches counts.
+var codes = []struct {
+	err  error
+	code int16
+}{
+	{broker.ErrNotLeader, notLeaderOrFollower},
+	{problem.NoLeader, notLeaderOrFollower},
+	{problem.LeadershipLost, notLeaderOrFollower},
+	{problem.NodeRemoved, notLeaderOrFollower},
+	{problem.CommitTimeout, requestTimedOut},
+	{problem.Overloaded, requestTimedOut},
+	{problem.NotUpgraded, notEnoughReplicas},
+	{problem.StorageFailed, kafkaStorageError},
+	{problem.DiskFull, kafkaStorageError},
+	{problem.Damaged, kafkaStorageError},
+	{problem.UnknownTopic, unknownTopicOrPartition},
+	{problem.UnknownPartition, unknownTopicOrPartition},
+	{problem.MissingTopic, invalidTopic},
+	{problem.BadTopic, invalidTopic},
+	{problem.Forbidden, topicAuthorizationFailed},
+	{problem.TopicExists, topicAlreadyExists},
+	{problem.BadPartitions, invalidPartitions},
+	{problem.FewerPartitions, invalidPartitions},
+	{problem.LimitReached, policyViolation},
+	{problem.OffsetGone, offsetOutOfRange},
+	{problem.OffsetOutOfRange, offsetOutOfRange},
+	{problem.GroupActive, nonEmptyGroup},
+	{problem.TooLarge, messageTooLarge},
+	{broker.ErrSequence, outOfOrderSequenceNumber},
+	{broker.ErrNoProducer, unknownProducerID},
+	{broker.ErrStaleEpoch, invalidProducerEpoch},
+	{recordbatch.ErrCorrupt, corruptMessage},
+	{recordbatch.ErrInvalid, invalidRecord},
+	{recordbatch.ErrTooLarge, messageTooLarge},
+}
+
+// codeOf is the code for err in an answer about a partition.
+func codeOf(err error) int16 {
+	if err == nil {
+		return 0
+	}
+	if r, ok := err.(*refusal); ok {
+		return r.code
+	}
+	if e, ok := err.(*problem.Error); ok && e.Acked > 0 {
+		return notEnoughReplicasAfterAppend
+	}
+	for _, c := range codes {
+		if errors.Is(err, c.err) {
+			return c.code
+		}
+	}
+	return unknownServerError
+}
+
+// groupCode is codeOf for an answer of a group's coordinator, from which clients expect other codes.
+func groupCode(err error) int16 {
+	switch code := codeOf(err); code {
+	case notLeaderOrFollower:
+		return notCoordinator
+	case requestTimedOut, kafkaStorageError:
+		return coordinatorNotAvailable
+	default:
+		return code
+	}
+}
+
+// adminError is the code and the message for an answer of the controller.
+func adminError(err error) (int16, *string) {
+	if code := codeOf(err); code != notLeaderOrFollower {
+		return code, messageOf(err)
+	}
+	return notController, messageOf(err)
+}
+
+func messageOf(err error) *string {
+	if err == nil {
+		return nil
+	}
+	if e, ok := errors.AsType[*problem.Error](err); ok {
+		return &e.Message
+	}
+	return new(err.Error())
+}

@@ -1,0 +1,59 @@
+package kafka
+
+import "time"
+
+// Limits of connections.
+const (
+	produceBytesMax   = 100 << 20 // a Produce request, and its batches once decompressed; Kafka's default
+	requestBytesMax   = 1 << 20   // any other request
+	anonymousBytesMax = 4 << 10   // a request before authentication
+	smallRequestBytes = 64 << 10  // a larger request takes its memory from Options.UploadBytes
+	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
+	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up
+	owedMax           = 64        // Produce requests of one connection that wait for their commits
+
+	idleTimeout  = 10 * time.Minute // Kafka's, which clients know
+	uploadsRetry = 10 * time.Millisecond
+)
+
+// Limits of Produce.
+const (
+	inlineBytes        = 64 << 10 // more records than this are decompressed and checked off the loop
+	producesKept       = 1024     // for reuse, per loop
+	produceEntriesMax  = 16 << 10 // topics and partitions in a request
+	producePartsKept   = 16       // a request with more partitions is not reused
+	produceBufferKept  = 16 << 20 // a larger buffer is not reused
+	produceInlineReuse = 4 << 10  // a request keeps a buffer up to this size to itself
+)
+
+// Limits of Fetch.
+const (
+	fetchBytesMax   = 1 << 20 // of records in an answer, unless the first is larger
+	fetchBytesShort = 16 << 10
+	fetchWaitMax    = time.Minute
+	unreadBytesMax  = 128 << 20 // answers that a loop keeps for slow readers; beyond it they have fetchBytesShort
+	unreadStallMax  = 30 * time.Second
+)
+
+// Limits of groups. The times are Kafka's defaults.
+const (
+	groupsMax       = 10_000
+	groupMembersMax = 1000
+	groupBytesMax   = 256 << 20 // what the members of all groups have said, and been assigned
+	memberBytes     = 512       // what a member counts for besides
+	clientIDMax     = 255       // bytes of a client's id in a member's
+
+	sessionMin       = 6 * time.Second
+	sessionMax       = 30 * time.Minute
+	firstJoinDelay   = 3 * time.Second  // a new group waits for more members
+	formerMembersFor = 45 * time.Second // after a fail-over, members of before may still commit
+	groupsCheckEvery = 100 * time.Millisecond
+)
+
+// Limits of the other requests.
+const (
+	entriesMax      = 10_000 // resources that a request may have described
+	forwardsMax     = 64     // requests on their way to the leader
+	forwardTimeout  = 15 * time.Second
+	forwardBytesMax = 64 << 20 // the leader's answer
+)

@@ -1,0 +1,128 @@
+package kafka
+
+import (
+	"bytes"
+	"net/netip"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+)
+
+const mechanism = "PLAIN"
+
+// login is who a connection's client is.
+type login struct {
+	step     loginStep
+	trusted  bool         // it needs no token
+	password []byte       // nil: it has given none
+	scope    *auth.Scope  // of the password
+	tokens   *auth.Tokens // that it was found in
+}
+
+type loginStep uint8
+
+const (
+	awaitingHandshake loginStep = iota
+	awaitingToken
+	awaitingBareToken // after version 0 of the handshake it comes without a header
+	loggedIn
+	rejected // the connection is closing
+)
+
+func isLoopback(addr string) bool {
+	a, err := netip.ParseAddrPort(addr)
+	return err == nil && a.Addr().Unmap().IsLoopback()
+}
+
+func isLogin(key kmsg.Key) bool {
+	return key == kmsg.ApiVersions || key == kmsg.SASLHandshake || key == kmsg.SASLAuthenticate
+}
+
+func (c *conn) authenticated() bool {
+	return c.step == loggedIn || c.step == awaitingHandshake && c.trusted
+}
+
+// checkToken looks the password up again when the tokens have changed. False: it is gone.
+func (c *conn) checkToken() bool {
+	if c.password == nil {
+		return true
+	}
+	if tokens := c.loop.server.options.Tokens.Load(); tokens != c.tokens {
+		c.tokens, c.scope = tokens, tokens.Find(c.password)
+	}
+	return c.scope != nil
+}
+
+func (c *conn) handshake(h header, req *kmsg.SASLHandshakeRequest) {
+	resp := &kmsg.SASLHandshakeResponse{Version: h.version, SupportedMechanisms: []string{mechanism}}
+	switch {
+	case c.step != awaitingHandshake:
+		resp.ErrorCode = illegalSASLState
+	case req.Mechanism != mechanism:
+		resp.ErrorCode = unsupportedSASLMechanism
+	case h.version == 0:
+		c.step = awaitingBareToken
+	default:
+		c.step = awaitingToken
+	}
+	if c.answer(h, resp); resp.ErrorCode != 0 {
+		c.end("its SASL handshake was refused")
+	}
+}
+
+func (c *conn) authenticate(h header, req *kmsg.SASLAuthenticateRequest) {
+	resp := &kmsg.SASLAuthenticateResponse{Version: h.version}
+	switch {
+	case c.step != awaitingToken:
+		resp.ErrorCode, resp.ErrorMessage = illegalSASLState, new("SaslAuthenticate must follow SaslHandshake")
+	case !c.logIn(req.SASLAuthBytes):
+		resp.ErrorCode = saslAuthenticationFailed
+		resp.ErrorMessage = new("Authentication failed: the password must be one of the server's tokens")
+	}
+	if c.answer(h, resp); resp.ErrorCode != 0 {
+		c.end("%s", *resp.ErrorMessage)
+	}
+}
+
+// bareToken takes the message of so many bytes at the start of buf. Its answer is an empty one.
+func (c *conn) bareToken(buf []byte, size int) (used int) {
+	if used = sizeBytes + size; len(buf) < used {
+		return c.await(used)
+	}
+	if !c.logIn(buf[sizeBytes:used]) {
+		return c.end("its password is not a token")
+	}
+	c.net.Write(make([]byte, sizeBytes))
+	return used
+}
+
+// logIn takes the message of SASL/PLAIN (RFC 4616): two names, which may be any, and the password.
+func (c *conn) logIn(message []byte) bool {
+	if fields := bytes.Split(message, []byte{0}); len(fields) == 3 {
+		if c.password = append([]byte{}, fields[2]...); c.checkToken() {
+			c.step = loggedIn
+			c.setIdle()
+			return true
+		}
+	}
+	c.loop.broker.Counters().AuthFailures.Add(1)
+	return false
+}
+
+// allows tells whether r has a role.
+func allows(r *broker.Request, role auth.Role) bool { return r.Scope == nil || r.Scope.Allows(role) }
+
+// checkTopic tells whether r may use a topic in a role.
+func checkTopic(r *broker.Request, topic string, role auth.Role) error {
+	if !allows(r, role) {
+		return problem.Forbidden.With("the token lacks the role %s", role)
+	}
+	if engine.ValidName(topic) && r.Reaches(topic) {
+		return nil
+	}
+	return r.CheckTopic([]byte(topic))
+}

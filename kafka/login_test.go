@@ -1,0 +1,80 @@
+package kafka
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/testkit/proc"
+)
+
+func TestTokens(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "tokens")
+	const tokens = "root\nreader@read\nshop@read+write/shop.\nslow@write;rate=20/s;burst=1\n"
+	must(t, os.WriteFile(file, []byte(tokens), 0o600))
+	s := run(t, proc.Options{Args: []string{"--bearer-tokens-file", file}})
+	as := func(token string) peer {
+		p := dial(t, s.kafka)
+		want(t, "login", p.logIn(token), 0)
+		return p
+	}
+	root, reader, shop := as("root"), as("reader"), as("shop")
+	want(t, "creation", root.create("bank", 1), 0)
+
+	p := dial(t, s.kafka)
+	want(t, "versions need no token", ask[*kmsg.ApiVersionsResponse](p, &kmsg.ApiVersionsRequest{}).ErrorCode, 0)
+	p.send(&kmsg.MetadataRequest{})
+	p.wantEnd("metadata without a token")
+	p = dial(t, s.kafka)
+	want(t, "a wrong token", p.logIn("dev"), saslAuthenticationFailed)
+	p.wantEnd("a wrong token")
+
+	want(t, "a reader writes", reader.produce("bank", values("v")).ErrorCode, topicAuthorizationFailed)
+	want(t, "a reader creates", reader.create("x", 1), topicAuthorizationFailed)
+	want(t, "a reader names a topic", reader.metadata(true, "x").Topics[0].ErrorCode, unknownTopicOrPartition)
+	want(t, "a reader reads", reader.fetch("bank", 0, 0).ErrorCode, 0)
+	want(t, "a writer names a topic", shop.metadata(true, "shop.a").Topics[0].ErrorCode, 0)
+	want(t, "topics of a prefix", len(shop.metadata(false).Topics), 1)
+	want(t, "a write beyond it", shop.produce("bank", values("v")).ErrorCode, topicAuthorizationFailed)
+	want(t, "a read beyond it", shop.fetch("bank", 0, 0).ErrorCode, topicAuthorizationFailed)
+	want(t, "a commit beyond it", shop.commit("g", "bank", 0), topicAuthorizationFailed)
+	want(t, "a member beyond it", ask[*kmsg.JoinGroupResponse](shop, joining("", "bank")).ErrorCode,
+		groupAuthorizationFailed)
+	first := joining("", "bank")
+	first.Version, first.RebalanceTimeoutMillis = 3, 1
+	want(t, "a member", ask[*kmsg.JoinGroupResponse](reader, first).ErrorCode, 0)
+	first.RebalanceTimeoutMillis = 60_000
+	reader.send(first)
+	eventually(t, "the group of others is closed to a prefix", func() bool {
+		return ask[*kmsg.JoinGroupResponse](shop, joining("", "shop.a")).ErrorCode == groupAuthorizationFailed
+	})
+
+	slow := as("slow")
+	for range 5 { // it is held back, and not refused
+		want(t, "a write over the rate", slow.produce("bank", values("v")).ErrorCode, 0)
+	}
+
+	must(t, os.WriteFile(file, []byte("root\n"), 0o600))
+	must(t, s.Signal(syscall.SIGHUP))
+	must(t, s.WaitLog("tokens read again", proc.HangGuard))
+	shop.send(&kmsg.MetadataRequest{})
+	shop.wantEnd("a token that is gone")
+	want(t, "a token that has stayed", root.fetch("bank", 0, 0).HighWatermark, 5)
+}
+
+func TestHandshakeOfVersion0(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, proc.Options{Env: []string{"RF_BEARER_TOKENS=root"}}).kafka)
+	_, err := exchange(p, &kmsg.SASLHandshakeRequest{Mechanism: mechanism})
+	must(t, err)
+	_, err = p.Write(framed([]byte("\x00\x00root")))
+	must(t, err)
+	_, err = io.ReadFull(p, make([]byte, sizeBytes))
+	must(t, err)
+	want(t, "creation", p.create("t", 1), 0)
+}

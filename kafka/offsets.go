@@ -1,0 +1,214 @@
+package kafka
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+	"ayder/internal/record"
+)
+
+// The times that stand for the ends of a partition, and what stands for no offset or time.
+const (
+	latest   = -1
+	earliest = -2
+	none     = -1
+)
+
+func listOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
+	failed := c.Confirm()
+	for _, t := range req.Topics {
+		topic, find := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, auth.Read, failed)
+		for _, asked := range t.Partitions {
+			r := kmsg.NewListOffsetsResponseTopicPartition()
+			p, err := find(asked.Partition)
+			if err == nil {
+				r.Offset, r.Timestamp, err = c.offsetAt(p, asked.Timestamp)
+			}
+			r.Partition, r.ErrorCode = asked.Partition, codeOf(err)
+			topic.Partitions = append(topic.Partitions, r)
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+}
+
+// offsetAt finds the first record that is not older than a time, and returns that record's time too.
+func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, err error) {
+	stats := p.Stats()
+	switch {
+	case atMs == latest:
+		return int64(stats.Next), none, nil
+	case atMs == earliest:
+		return int64(stats.Floor), none, nil
+	case atMs < 0:
+		return none, none, refuse(unsupportedVersion, "the time %d has no meaning in this version", atMs)
+	}
+	offset, timeMs = none, none
+	var found struct{ offset, timeMs uint64 } // the job may outlive a call that is cancelled
+	err = c.Offload(func(r broker.Reader) (err error) {
+		found.offset, err = broker.SeekTime(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
+		if err == nil && found.offset < stats.Next {
+			_, err = r.Read(p.Stream(), found.offset, found.offset+1, true, func(sec record.Section) bool {
+				it := sec.Records()
+				it.Skip(int(found.offset - sec.Base))
+				m, _ := it.Next()
+				found.timeMs = m.TimeMs
+				return false
+			})
+		}
+		if err != nil {
+			return problem.Damaged.With("%v", err)
+		}
+		return nil
+	})
+	if err == nil && found.offset < stats.Next {
+		offset, timeMs = int64(found.offset), int64(min(found.timeMs, math.MaxInt64))
+	}
+	return offset, timeMs, err
+}
+
+// offsetForLeaderEpoch lets a consumer find out whether a new leader lacks what it has read. Consumers see only what
+// is committed, so every epoch is said to reach to the partition's end.
+func offsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
+	failed, epoch := c.Confirm(), c.cluster().epoch
+	for _, t := range req.Topics {
+		topic, find := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, auth.Read, failed)
+		for _, asked := range t.Partitions {
+			p, err := find(asked.Partition)
+			r := kmsg.OffsetForLeaderEpochResponseTopicPartition{
+				Partition: asked.Partition, ErrorCode: codeOf(err), LeaderEpoch: none, EndOffset: none,
+			}
+			if err == nil && asked.LeaderEpoch >= 0 {
+				r.LeaderEpoch, r.EndOffset = min(asked.LeaderEpoch, epoch), int64(p.Next())
+			}
+			topic.Partitions = append(topic.Partitions, r)
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+}
+
+func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
+	failed := c.enterGroup(req.Group)
+	if failed == nil {
+		failed = c.server.groups.checkCommit(req.Group, identity{req.MemberID, req.InstanceID}, req.Generation)
+	}
+	offsets, codes := map[*engine.Partition]uint64{}, map[*int16]*engine.Partition{}
+	for _, t := range req.Topics {
+		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(t.Partitions))
+		find := c.partitions(t.Topic, auth.Read, failed)
+		for i, asked := range t.Partitions {
+			p, err := find(asked.Partition)
+			results[i].Partition, results[i].ErrorCode = asked.Partition, groupCode(err)
+			if err == nil && asked.Offset >= 0 { // some clients commit -1 for what they have not read yet
+				offsets[p], codes[&results[i].ErrorCode] = uint64(asked.Offset), p
+			}
+		}
+		resp.Topics = append(resp.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, Partitions: results})
+	}
+	refused, err := c.SetOffsets([]byte(req.Group), offsets)
+	for code, p := range codes {
+		*code = groupCode(cmp.Or(err, refused[p]))
+	}
+}
+
+func offsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
+	const severalGroups = 8 // the version from which on a request has a list of them
+	if req.Version >= severalGroups {
+		for _, g := range distinct(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
+			resp.Groups = append(resp.Groups, c.groupOffsets(g))
+		}
+		return
+	}
+	asked := kmsg.OffsetFetchRequestGroup{Group: req.Group}
+	if req.Topics != nil {
+		asked.Topics = []kmsg.OffsetFetchRequestGroupTopic{}
+	}
+	for _, t := range req.Topics {
+		asked.Topics = append(asked.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
+	}
+	g := c.groupOffsets(asked)
+	resp.ErrorCode = g.ErrorCode
+	for _, t := range g.Topics {
+		topic := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseTopicPartition{
+				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: none, Metadata: p.Metadata,
+				ErrorCode: p.ErrorCode,
+			})
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+}
+
+// groupOffsets tells what a group has committed: in the partitions that are asked for, or else in all.
+func (c *call) groupOffsets(asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+	var committed map[string]map[int32]int64
+	err := c.enterGroup(asked.Group)
+	if err == nil {
+		committed, err = c.committed(asked)
+	}
+	if asked.Topics == nil {
+		for _, name := range slices.Sorted(maps.Keys(committed)) {
+			asked.Topics = append(asked.Topics,
+				kmsg.OffsetFetchRequestGroupTopic{Topic: name, Partitions: slices.Sorted(maps.Keys(committed[name]))})
+		}
+	}
+	g := kmsg.OffsetFetchResponseGroup{Group: asked.Group, ErrorCode: groupCode(err)}
+	for _, t := range asked.Topics {
+		topic, code := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}, g.ErrorCode
+		if code == 0 && !c.Reaches(t.Topic) {
+			code = topicAuthorizationFailed
+		}
+		for _, index := range t.Partitions {
+			offset, has := committed[t.Topic][index]
+			if !has {
+				offset = none
+			}
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
+				Partition: index, Offset: offset, LeaderEpoch: none, Metadata: new(""), ErrorCode: code,
+			})
+		}
+		g.Topics = append(g.Topics, topic)
+	}
+	return g
+}
+
+// committed returns a group's offsets by topic and partition.
+func (c *call) committed(asked kmsg.OffsetFetchRequestGroup) (map[string]map[int32]int64, error) {
+	all := map[string]map[int32]int64{}
+	note := func(topic string, p *engine.Partition, offset uint64) {
+		if all[topic] == nil {
+			all[topic] = map[int32]int64{}
+		}
+		all[topic][int32(p.Stream().Partition)] = int64(offset)
+	}
+	if asked.Topics == nil {
+		_, err := c.Positions(asked.Group, func(at broker.Position) {
+			if at.HasCommitted {
+				note(at.Topic, at.Partition, at.Committed)
+			}
+		})
+		return all, err
+	}
+	topics := map[*engine.Partition]string{}
+	for _, t := range asked.Topics {
+		for _, index := range t.Partitions {
+			if p, err := c.server.broker.Partition([]byte(t.Topic), uint32(index)); err == nil && c.Reaches(t.Topic) {
+				topics[p] = t.Topic
+			}
+		}
+	}
+	group := []byte(asked.Group)
+	return all, c.Visit(slices.Collect(maps.Keys(topics)), func(p *engine.Partition) {
+		if offset, has := p.Committed(group); has {
+			note(topics[p], p, offset)
+		}
+	})
+}

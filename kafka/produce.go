@@ -1,0 +1,466 @@
+package kafka
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+	"ayder/internal/invariant"
+	"ayder/internal/record"
+	"ayder/kafka/recordbatch"
+	"ayder/netpoll"
+)
+
+// The values of acks.
+const (
+	acksNone   = 0
+	acksLeader = 1
+	acksAll    = -1
+)
+
+// produce is a Produce request. It goes through three stages: it is checked, off the loop if it is large; each write is
+// placed, which gives it its offsets on its partition's loop; and each is committed. The connection's next request may
+// begin when all are placed.
+type produce struct {
+	conn   *conn
+	header header
+	req    kmsg.ProduceRequest
+	writes []write // one for each partition of req, in order
+
+	small          []byte  // the request, unless it is large
+	large, records *buffer // the request if it is; what was decompressed
+	share          int     // of the budget for uploads
+
+	// Counted down by the loops. Each has one more for the stage before it, so the stages end in order.
+	unplaced, unfinished atomic.Int32
+	finished             bool
+}
+
+// write is one partition's batch. While it is under way it belongs to the partition's loop.
+type write struct {
+	produce *produce
+	loop    *loop
+	request broker.Request
+	topic   string
+	index   int32
+	batch   recordbatch.Batch
+	reader  recordbatch.Reader
+
+	partition *engine.Partition
+	offset    uint64
+	err       error
+}
+
+// buffer is memory for a large request.
+type buffer struct{ b []byte }
+
+var buffers = sync.Pool{New: func() any { return new(buffer) }}
+
+func newBuffer(size int) *buffer {
+	b := buffers.Get().(*buffer)
+	b.b = slices.Grow(b.b[:0], size)
+	return b
+}
+
+func (b *buffer) free() {
+	if b != nil && cap(b.b) <= produceBufferKept {
+		invariant.Spoil(b.b)
+		buffers.Put(b)
+	}
+}
+
+func (c *conn) beginProduce(h header, request []byte, u *upload) {
+	p := c.loop.newProduce()
+	p.conn, p.header = c, h
+	switch {
+	case u != nil:
+		p.large, p.share = u.buffer, u.share
+	case len(request) > produceInlineReuse:
+		p.large = newBuffer(len(request))
+		p.large.b = append(p.large.b, request...)
+		request = p.large.b
+	default:
+		p.small = append(p.small[:0], request...)
+		request = p.small
+	}
+	c.begin()
+	c.owed = append(c.owed, p)
+	r := broker.Request{Scope: c.scope, Access: broker.LeaderOnly}
+	if len(request) > inlineBytes {
+		p.offLoop(func() bool { return p.decode(request, r) && p.check() })
+	} else if ok := p.decode(request, r); ok && p.costly(len(request)) {
+		p.offLoop(p.check)
+	} else {
+		p.place(ok && p.check())
+	}
+}
+
+func (l *loop) newProduce() *produce {
+	n := len(l.produces)
+	if n == 0 {
+		return new(produce)
+	}
+	p := l.produces[n-1]
+	l.produces = l.produces[:n-1]
+	return p
+}
+
+// offLoop does work that would hold up the loop, and then goes on.
+func (p *produce) offLoop(work func() bool) {
+	l := p.conn.loop
+	go func() {
+		l.server.checkers <- struct{}{}
+		ok := work()
+		<-l.server.checkers
+		l.net.Post(func() { p.place(ok) })
+	}()
+}
+
+// decode makes the writes. False: the request is malformed.
+func (p *produce) decode(request []byte, r broker.Request) bool {
+	_, body, ok := splitRequest(request, &p.req)
+	if !ok || !plausibleProduce(body, p.req.IsFlexible()) || p.req.ReadFrom(body) != nil {
+		return false
+	}
+	for i := range p.req.Topics {
+		t := &p.req.Topics[i]
+		refused := cmp.Or(p.refusal(), checkTopic(&r, t.Topic, auth.Write))
+		for j := range t.Partitions {
+			w := write{produce: p, request: r, topic: t.Topic, index: t.Partitions[j].Partition, err: refused}
+			if w.err == nil {
+				w.batch, w.err = recordbatch.Parse(t.Partitions[j].Records)
+			}
+			p.writes = append(p.writes, w)
+		}
+	}
+	return true
+}
+
+func (p *produce) refusal() error {
+	switch acks := p.req.Acks; {
+	case p.req.TransactionID != nil:
+		return errTransactions
+	case acks != acksNone && acks != acksLeader && acks != acksAll:
+		return refuse(invalidRequiredAcks, "acks is %d: want 0, 1 or -1 (all)", acks)
+	}
+	return nil
+}
+
+// costly tells whether the batches of a request of size bytes may hold more than the loop should decompress.
+func (p *produce) costly(size int) bool {
+	for i := range p.writes {
+		codec := p.writes[i].batch.Codec()
+		if codec != recordbatch.None && (codec != recordbatch.Snappy || size*recordbatch.SnappyRatioMax > inlineBytes) {
+			return true
+		}
+	}
+	return false
+}
+
+var errUploads = problem.Overloaded.With("too many large requests are on their way; --upload-bytes is the limit")
+
+// check decompresses the batches and verifies their records. It always returns true.
+func (p *produce) check() bool {
+	s, work := p.conn.loop.server, 0
+	for i := range p.writes {
+		w := &p.writes[i]
+		switch {
+		case w.err != nil:
+		case w.batch.Codec() == recordbatch.None:
+			_, w.err = w.batch.Check(nil, s.options.BatchBytesMax)
+		case work > produceBytesMax:
+			w.err = errUploads
+		default:
+			work += p.decompress(w)
+		}
+	}
+	return true
+}
+
+// decompress checks a compressed batch, and returns how many bytes that may have made.
+func (p *produce) decompress(w *write) int {
+	s := p.conn.loop.server
+	if p.records == nil {
+		p.records = newBuffer(0)
+	}
+	before := len(p.records.b)
+	grown, err := w.batch.Check(p.records.b, s.options.BatchBytesMax)
+	if w.err = err; err != nil {
+		return s.options.BatchBytesMax
+	}
+	if len(grown) > inlineBytes && !s.uploads.grow(&p.share, len(grown)-before) {
+		w.batch, w.err = recordbatch.Batch{}, errUploads
+		return produceBytesMax + 1
+	}
+	p.records.b = grown
+	return len(grown) - before
+}
+
+// place hands each write to its partition's loop.
+func (p *produce) place(wellFormed bool) {
+	home := p.conn.loop
+	if !wellFormed {
+		p.conn.end("a malformed Produce")
+		p.req.Acks = acksNone
+	}
+	p.unplaced.Store(int32(len(p.writes)) + 1)
+	p.unfinished.Store(int32(len(p.writes)) + 1)
+	var others [netpoll.LoopsMax]bool
+	for i := range p.writes {
+		w := &p.writes[i]
+		w.loop = home
+		if w.partition = w.find(); w.partition != nil {
+			w.loop = home.server.loops[w.partition.Shard()]
+		}
+		others[w.loop.net.Index()] = w.loop != home
+	}
+	for i, there := range home.server.loops {
+		if others[i] {
+			p.unplaced.Add(1) // it looks at all writes, so they must not be reused before it is through
+			there.net.Post(func() { p.placeOn(there) })
+		}
+	}
+	p.placeOn(home)
+}
+
+func (p *produce) placeOn(l *loop) {
+	for i := range p.writes {
+		if w := &p.writes[i]; w.loop == l {
+			w.run()
+		}
+	}
+	p.placed(l)
+}
+
+func (w *write) find() *engine.Partition {
+	if t := w.loop.server.broker.Engine().Topic([]byte(w.topic)); t != nil && w.err == nil {
+		return t.Partition(uint32(w.index))
+	}
+	return nil
+}
+
+func (w *write) run() {
+	if w.attempt() {
+		w.loop.broker.Retry(w.deadline(), w.attempt, w.fail)
+	}
+}
+
+func (w *write) deadline() int64 {
+	return w.loop.net.Now() + w.loop.server.broker.Options().CommitTimeoutNs
+}
+
+// attempt places the write or refuses it, now or after a wait, unless it stalls.
+func (w *write) attempt() (stalled bool) {
+	l := w.loop
+	var batch *record.Batch
+	var concern broker.Concern
+	err := w.err
+	if err == nil {
+		if batch, concern, err = w.append(); err != nil {
+			batch, err = l.broker.Verify(&w.request, err)
+		}
+	}
+	switch wait, waits := err.(*broker.Wait); {
+	case err == broker.ErrStall:
+		return true
+	case waits:
+		l.await(wait, func(err error) {
+			w.err = err
+			w.run()
+		})
+	case batch == nil || err == nil && w.produce.req.Acks == acksNone:
+		w.fail(err)
+	default:
+		w.err = err // a refusal holds once the batch is committed
+		l.broker.Park(batch, broker.Waiter{
+			To: w, Target: w.partition, Deadline: w.deadline(), Concern: concern,
+		})
+		w.produce.placed(l)
+	}
+	return false
+}
+
+var (
+	errUnknownPartition = problem.UnknownPartition.With("there is no such topic or partition")
+	errRocketAcks       = refuse(invalidRequiredAcks,
+		"a rocket topic keeps its messages in memory only: use acks=1 or 0, and enable.idempotence=false")
+)
+
+// append puts the records into a batch of the log. It returns what to wait for.
+func (w *write) append() (*record.Batch, broker.Concern, error) {
+	l, p, b := w.loop.broker, w.partition, &w.batch
+	if err := l.Enter(&w.request); err != nil {
+		return nil, 0, err
+	}
+	if p == nil || p.GoneAt() != 0 { // the client asks for metadata and tries again
+		return nil, 0, errUnknownPartition
+	}
+	durable := w.produce.req.Acks == acksAll || b.Producer >= 0
+	if p.Rocket() && durable {
+		return nil, 0, errRocketAcks
+	}
+	if err := l.Route(&w.request, p.Stream()); err != nil {
+		return nil, 0, err
+	}
+	to, err := l.Reserve(b.Count, b.StoredBytes+broker.SequenceBytes, p)
+	if err == nil && b.HasNull {
+		err = to.AllowNull(p)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	w.reader = b.Records(to.TimeMs())
+	next := func(int) *record.Record { return w.reader.Next() }
+	var got engine.Append
+	if b.Producer >= 0 {
+		got, err = to.AppendSequenced(p, engine.Sequence{
+			Producer: uint64(b.Producer), Epoch: uint16(b.Epoch), First: uint32(b.Sequence), Count: uint32(b.Count),
+		}, next)
+	} else {
+		got, err = to.AppendAll(p, b.Count, nil, engine.ProduceOptions{}, next)
+	}
+	switch w.offset = got.Offset; {
+	case got.Duplicate:
+		return got.Pending, broker.ConcernMajority, nil
+	case durable:
+		return to.Batch(), l.CommandConcern(), err
+	}
+	return to.Batch(), l.WriteConcern(broker.ConcernAsync, true, false), err
+}
+
+// fail ends a write that waits for no batch. err may be nil.
+func (w *write) fail(err error) {
+	p, l := w.produce, w.loop
+	w.err = err
+	p.placed(l)
+	p.committed(l)
+}
+
+// Done implements broker.Receiver.
+func (w *write) Done(_ broker.Outcome, _ int64, err error) {
+	w.err = cmp.Or(err, w.err)
+	w.produce.committed(w.loop)
+}
+
+// placed and committed are called on l, once for each write.
+func (p *produce) placed(l *loop) {
+	home := p.conn.loop
+	switch {
+	case p.unplaced.Add(-1) > 0:
+	case l == home:
+		p.letNextBegin()
+	default:
+		home.net.Post(p.letNextBegin)
+	}
+}
+
+func (p *produce) committed(l *loop) {
+	home := p.conn.loop
+	switch {
+	case p.unfinished.Add(-1) > 0:
+	case l == home:
+		p.finish()
+	default:
+		home.net.Post(p.finish)
+	}
+}
+
+func (p *produce) letNextBegin() {
+	c := p.conn
+	p.large.free()
+	p.records.free()
+	p.large, p.records = nil, nil
+	c.loop.server.uploads.release(&p.share)
+	c.busy = false
+	c.net.Resume()
+	p.committed(c.loop)
+}
+
+// finish sends the answers that are ready, in the order of their requests.
+func (p *produce) finish() {
+	c, n := p.conn, 0
+	p.finished = true
+	for ; n < len(c.owed) && c.owed[n].finished; n++ {
+		c.owed[n].answer()
+		c.owed[n].recycle()
+		c.net.Hold(-1)
+	}
+	c.owed = slices.Delete(c.owed, 0, n)
+	c.net.Resume()
+}
+
+func (p *produce) answer() {
+	c, writes := p.conn, p.writes
+	if p.req.Acks == acksNone {
+		for i := range writes {
+			if err := writes[i].err; err != nil { // the only way to have the client ask for metadata
+				c.end("a Produce with acks=0 failed: %v", err)
+			}
+		}
+		return
+	}
+	resp := &c.loop.produced
+	resp.Version, resp.Topics = p.header.version, slices.Grow(resp.Topics[:0], len(p.req.Topics))[:len(p.req.Topics)]
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		t.Topic, t.Partitions = p.req.Topics[i].Topic, t.Partitions[:0]
+		for range p.req.Topics[i].Partitions {
+			t.Partitions, writes = append(t.Partitions, writes[0].result()), writes[1:]
+		}
+	}
+	c.answer(p.header, resp)
+	if len(p.writes) > producePartsKept {
+		resp.Topics = nil
+	}
+}
+
+func (w *write) result() kmsg.ProduceResponseTopicPartition {
+	r, c := kmsg.NewProduceResponseTopicPartition(), w.produce.conn
+	if r.Partition = w.index; w.err == nil {
+		r.BaseOffset, r.LogStartOffset = int64(w.offset), int64(w.partition.Floor())
+		return r
+	}
+	r.BaseOffset, r.ErrorCode, r.ErrorMessage = -1, codeOf(w.err), messageOf(w.err)
+	if w.partition != nil {
+		r.LogStartOffset = int64(w.partition.Floor())
+	}
+	// Behind a refused batch the client is to send both again. Told that it is unknown, it starts its numbers over.
+	if !errors.Is(w.err, broker.ErrNoProducer) {
+		c.refused = true
+	} else if c.refused {
+		r.ErrorCode = outOfOrderSequenceNumber
+	}
+	return r
+}
+
+func (p *produce) recycle() {
+	l := p.conn.loop
+	if len(l.produces) == producesKept || len(p.writes)+len(p.req.Topics) > producePartsKept {
+		return
+	}
+	clear(p.writes)
+	clear(p.req.Topics)
+	p.conn, p.writes, p.finished = nil, p.writes[:0], false
+	p.req = kmsg.ProduceRequest{Topics: p.req.Topics[:0]}
+	l.produces = append(l.produces, p)
+}
+
+// initProducerID gives an idempotent producer its id. One that has an id already gets a new one, as from Kafka.
+func initProducerID(c *call, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
+	switch {
+	case req.TransactionalID != nil:
+		resp.ErrorCode, resp.ProducerEpoch = codeOf(errTransactions), -1
+	case !c.allows(auth.Write):
+		resp.ErrorCode, resp.ProducerEpoch = clusterAuthorizationFailed, -1
+	default:
+		resp.ProducerID = int64(c.server.broker.NewProducerID())
+	}
+}

@@ -1,0 +1,196 @@
+package kafka
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/internal/record"
+	"ayder/internal/testkit/proc"
+)
+
+func TestBothFacesShowTheSameRecords(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o proc.Options) {
+		s := run(t, o)
+		p, http := dial(t, s.kafka), s.Connect(t)
+		want(t, "creation", p.create("t", 1), 0)
+		headers := record.AppendHeader(record.AppendHeader(nil, []byte("h"), []byte("1")), []byte("h"), []byte("2"))
+		want(t, "error", p.produce("t", batchOf(
+			record.Record{TimeMs: 5, HasKey: true, Key: []byte("k"), Value: []byte("v"), Headers: headers},
+			record.Record{TimeMs: 3, HasKey: true, Null: true},
+			record.Record{TimeMs: 4},
+		)).ErrorCode, 0)
+		_, err := http.Post("/broker/topics/t/produce?key=web&ts_ms=9", []byte("from HTTP"))
+		must(t, err)
+
+		var lines []string
+		for _, r := range recordsOf(t, p.fetch("t", 0, 0).RecordBatches) {
+			lines = append(lines, fmt.Sprintf("%d %q %t %q %t %q",
+				r.TimestampDelta64, r.Key, r.Key == nil, r.Value, r.Value == nil, r.Headers))
+		}
+		want(t, "records", strings.Join(lines, "\n"), `5 "k" false "v" false [{"h" "1"} {"h" "2"}]
+3 "" false "" true []
+4 "" true "" false []
+9 "web" false "from HTTP" false []`)
+
+		r, err := http.Get("/broker/consume/t/g/0?offset=0&limit=3")
+		must(t, err)
+		var page struct{ Messages json.RawMessage }
+		must(t, r.JSON(&page))
+		want(t, "page", string(page.Messages), `[`+
+			`{"offset":0,"partition":0,"value":"v","key":"k","ts_ms":5,"headers":{"h":"1","h":"2"}},`+
+			`{"offset":1,"partition":0,"value":null,"key":"","ts_ms":3},`+
+			`{"offset":2,"partition":0,"value":"","key":null,"ts_ms":4}]`)
+
+		for _, offset := range []int64{3, 1} { // unlike a commit over HTTP, one may go back
+			want(t, "commit", p.commit("g", "t", offset), 0)
+			got, err := http.Consume("t", 0, 0, "")
+			must(t, err)
+			r, err := http.Get("/broker/consume/t/g/0")
+			must(t, err)
+			must(t, r.JSON(&got))
+			want(t, "committed", got.Committed, uint64(offset))
+		}
+		want(t, "commit beyond the end", p.commit("g", "t", 5), offsetOutOfRange)
+	})
+}
+
+// Requests that are sent without waiting are stored and answered in order, over all loops and in any size, and each
+// batch once however often it comes: before its commit, after it, and after a crash.
+func TestPipelinedBatchesAreStoredOnce(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o proc.Options) {
+		const partitions, rounds = 5, 60
+		s := run(t, o)
+		p := dial(t, s.kafka)
+		want(t, "creation", p.create("t", partitions), 0)
+		id := ask[*kmsg.InitProducerIDResponse](p, &kmsg.InitProducerIDRequest{}).ProducerID
+		value := func(round int) string { return strconv.Itoa(round) + strings.Repeat(".", round%7*round%4*100_000) }
+		request := func(round int) *kmsg.ProduceRequest {
+			req := producing("t", slices.Repeat([][]byte{from(id, round, values(value(round)))}, partitions)...)
+			req.Version = int16(produceVersionMin + round%9)
+			return req
+		}
+		check := func(p peer, round int) {
+			for _, r := range receive[*kmsg.ProduceResponse](p, request(round)).Topics[0].Partitions {
+				want(t, "error and offset", [2]int64{int64(r.ErrorCode), r.BaseOffset}, [2]int64{0, int64(round)})
+			}
+		}
+		go func() {
+			for round := range rounds {
+				_, _ = p.Write(slices.Repeat(encode(request(round)), 2))
+			}
+		}()
+		for i := range 2 * rounds {
+			check(p, i/2)
+		}
+
+		must(t, s.Kill())
+		s.Server = s.Again(t)
+		p = dial(t, s.kafka)
+		p.send(request(rounds - 5))
+		check(p, rounds-5)
+		want(t, "a stranger", p.produce("t", from(id+1, 1, values("x"))).ErrorCode, unknownProducerID)
+		want(t, "a gap", p.produce("t", from(id, rounds+1, values("x"))).ErrorCode, outOfOrderSequenceNumber)
+		want(t, "a stranger behind a refusal", p.produce("t", from(id+1, 1, values("x"))).ErrorCode,
+			outOfOrderSequenceNumber)
+
+		must(t, s.Stop()) // with a checkpoint
+		must(t, s.CheckData())
+		s.Server = s.Again(t)
+		p = dial(t, s.kafka)
+		p.send(request(rounds - 1))
+		check(p, rounds-1)
+		for partition := range int32(partitions) {
+			got := p.valuesIn("t", partition)
+			want(t, "records", len(got), rounds)
+			for round, v := range got {
+				want(t, "a value is right", v == value(round), true)
+			}
+		}
+	})
+}
+
+func TestAcks(t *testing.T) {
+	t.Parallel()
+	s := run(t, proc.Options{})
+	p := dial(t, s.kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	with := func(acks int16, topic string) *kmsg.ProduceRequest {
+		req := producing(topic, values(fmt.Sprint(acks)))
+		req.Acks = acks
+		return req
+	}
+	result := func(req *kmsg.ProduceRequest) kmsg.ProduceResponseTopicPartition {
+		return ask[*kmsg.ProduceResponse](p, req).Topics[0].Partitions[0]
+	}
+	p.send(with(acksNone, "t"))
+	want(t, "offset after one without an answer", result(with(acksLeader, "t")).BaseOffset, 1)
+	want(t, "acks=2", result(with(2, "t")).ErrorCode, invalidRequiredAcks)
+
+	_, err := s.Connect(t).Post("/broker/topics", []byte(`{"name":"fast","partitions":1,"mode":"rocket"}`))
+	must(t, err)
+	want(t, "acks=all in memory", result(with(acksAll, "fast")).ErrorCode, invalidRequiredAcks)
+	got := result(with(acksLeader, "fast"))
+	want(t, "acks=1 in memory", got.ErrorCode, 0)
+	want(t, "its value", string(recordsOf(t, p.fetch("fast", 0, got.BaseOffset).RecordBatches)[0].Value), "1")
+
+	p.send(with(acksNone, "missing"))
+	p.wantEnd("a failure with acks=0")
+}
+
+func TestFetchWaits(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o proc.Options) {
+		s := run(t, o)
+		writer, p := dial(t, s.kafka), dial(t, s.kafka)
+		want(t, "creation", p.create("t", 1), 0)
+		answer := func(req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
+			return receive[*kmsg.FetchResponse](p, req).Topics[0].Partitions[0]
+		}
+		req := fetching("t", 0, 0, 50)
+		p.send(req)
+		want(t, "bytes at the end of the wait", len(answer(req).RecordBatches), 0)
+
+		req = fetching("t", 0, 0, 60_000)
+		req.MinBytes = 2500
+		p.send(req)
+		for range 3 {
+			writer.produce("t", values(strings.Repeat("v", 1000)))
+		}
+		want(t, "records for min_bytes", len(recordsOf(t, answer(req).RecordBatches)), 3)
+
+		req = fetching("t", 0, 1, 0)
+		req.MaxBytes = 1
+		p.send(req)
+		want(t, "records for max_bytes", len(recordsOf(t, answer(req).RecordBatches)), 1)
+
+		req = fetching("t", 0, 3, 60_000)
+		p.send(req)
+		ask[*kmsg.DeleteTopicsResponse](writer, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{"t"}})
+		want(t, "error after the deletion", answer(req).ErrorCode, unknownTopicOrPartition)
+
+		want(t, "creation", p.create("t", 1), 0)
+		req = fetching("t", 0, 0, 60_000)
+		p.send(req)
+		s.awaitWaiting(t, 1)
+		stopped := make(chan error)
+		go func() { stopped <- s.Stop() }()
+		want(t, "error when the server stops", answer(req).ErrorCode, 0)
+		must(t, <-stopped)
+	})
+}
+
+// awaitWaiting waits until the metrics count so many long polls.
+func (s server) awaitWaiting(t *testing.T, n int) {
+	t.Helper()
+	http := s.Connect(t)
+	eventually(t, "the fetches wait", func() bool {
+		r, err := http.Get("/metrics")
+		must(t, err)
+		return strings.Contains(string(r.Body), fmt.Sprintf("\nayder_long_polls_waiting %d\n", n))
+	})
+}

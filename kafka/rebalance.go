@@ -1,0 +1,337 @@
+package kafka
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The states of a group, by Kafka's names.
+//
+//	Empty ─join─▶ Preparing ─all have joined─▶ Completing ─the leader's sync─▶ Stable
+//	                  ▲───────── somebody joins, leaves or is silent ─────────────┘
+const (
+	stateEmpty      = "Empty"
+	statePreparing  = "PreparingRebalance"
+	stateCompleting = "CompletingRebalance"
+	stateStable     = "Stable"
+)
+
+// group is a group of Kafka's classic protocol. One of its members, the leader, decides who reads what; the
+// coordinator only collects what all have said and hands out the result. It is used under the coordinator's lock.
+type group struct {
+	name                   string
+	state                  string
+	generation             int32
+	protocolType, protocol string
+	members                []*member            // oldest first; the first is the leader
+	promised               map[string]time.Time // ids that were given and have not joined yet, until when they may
+
+	notBefore, deadline time.Time // for the present step of a rebalance to end
+	counted             int       // in coordinator.bytes
+}
+
+type member struct {
+	identity
+	client             client
+	protocols          []kmsg.JoinGroupRequestProtocol // best first
+	session, rebalance time.Duration
+	said               int // bytes
+	heard              time.Time
+	assignment         []byte
+
+	// Where it waits for an answer. Meanwhile its session does not end.
+	joining chan<- joined
+	syncing chan<- synced
+}
+
+type joined struct {
+	err                      error
+	member, leader, protocol string
+	generation               int32
+	members                  []kmsg.JoinGroupResponseMember // for the leader
+}
+
+type synced struct {
+	err                    error
+	protocolType, protocol string
+	assignment             []byte
+}
+
+func newMember(req *kmsg.JoinGroupRequest, from client) *member {
+	from.id = from.id[:min(len(from.id), clientIDMax)]
+	m := &member{
+		identity: identity{req.MemberID, req.InstanceID}, client: from, protocols: req.Protocols,
+		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
+		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
+		said:      memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType),
+	}
+	if m.rebalance <= 0 {
+		m.rebalance = m.session
+	}
+	for i, p := range m.protocols {
+		m.protocols[i].Metadata = bytes.Clone(p.Metadata) // or it would keep the whole request
+		m.said += memberBytes + len(p.Name) + 2*len(p.Metadata)
+	}
+	return m
+}
+
+func (m *member) size() int { return m.said + len(m.assignment) }
+
+func (m *member) metadata(protocol string) ([]byte, bool) {
+	for _, p := range m.protocols {
+		if p.Name == protocol {
+			return p.Metadata, true
+		}
+	}
+	return nil, false
+}
+
+// refuse ends the member's waits.
+func (m *member) refuse(err error) {
+	if m.joining != nil {
+		m.joining <- joined{err: err, member: m.id}
+	}
+	if m.syncing != nil {
+		m.syncing <- synced{err: err}
+	}
+	m.joining, m.syncing = nil, nil
+}
+
+func (g *group) size() int {
+	size := memberBytes * len(g.promised)
+	for _, m := range g.members {
+		size += m.size()
+	}
+	return size
+}
+
+// index is the place of the member that who is, or replaces; -1 if there is none.
+func (g *group) index(who identity) int {
+	return slices.IndexFunc(g.members, func(m *member) bool {
+		if who.instance != nil {
+			return m.instance != nil && *m.instance == *who.instance
+		}
+		return m.id == who.id
+	})
+}
+
+func (g *group) find(who identity) (*member, error) {
+	switch i := g.index(who); {
+	case i < 0:
+		return nil, errUnknownMember
+	case g.members[i].id != who.id:
+		return nil, errFenced
+	default:
+		return g.members[i], nil
+	}
+}
+
+// accepts tells whether m has a protocol that all others have.
+func (g *group) accepts(m *member, protocolType string) bool {
+	const protocolsMax = 32
+	if protocolType == "" || len(g.members) > 0 && protocolType != g.protocolType || len(m.protocols) > protocolsMax {
+		return false
+	}
+	own := g.index(m.identity)
+	common := func(p kmsg.JoinGroupRequestProtocol) bool { return g.allHave(p.Name, own) }
+	return slices.ContainsFunc(m.protocols, common)
+}
+
+// allHave tells whether all members have a protocol, but for the one at index except.
+func (g *group) allHave(protocol string, except int) bool {
+	for i, m := range g.members {
+		if _, has := m.metadata(protocol); !has && i != except {
+			return false
+		}
+	}
+	return true
+}
+
+// join adds m, or puts it in the place of its former self. That starts a rebalance unless nothing has changed.
+func (g *group) join(m *member, protocolType string, answer chan<- joined, now time.Time) {
+	delete(g.promised, m.id)
+	g.protocolType, m.heard = protocolType, now
+	i := g.index(m.identity)
+	if i < 0 {
+		m.joining, g.members = answer, append(g.members, m)
+		g.rebalance(now)
+		return
+	}
+	old := g.members[i]
+	restarted := old.id != m.id
+	if restarted {
+		old.refuse(errFenced)
+	}
+	old.refuse(errRebalance)
+	g.members[i], m.assignment = m, old.assignment
+	_, hasProtocol := m.metadata(g.protocol)
+	same := slices.EqualFunc(m.protocols, old.protocols, func(a, b kmsg.JoinGroupRequestProtocol) bool {
+		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
+	})
+	switch {
+	case restarted && g.state == stateStable && hasProtocol && slices.Equal(m.client.topics, old.client.topics):
+		got := g.joined(m)
+		if i == 0 { // told that it leads, it would assign anew
+			got.leader, got.members = old.id, nil
+		}
+		answer <- got
+	case !restarted && same && (g.state == stateCompleting || g.state == stateStable && i > 0):
+		answer <- g.joined(m) // it has missed the answer; a leader joins again to have a rebalance
+	default:
+		m.joining = answer
+		g.rebalance(now)
+	}
+}
+
+// rebalance has all members join again, unless they are at it.
+func (g *group) rebalance(now time.Time) {
+	if g.state != statePreparing {
+		g.notBefore = now
+		if g.state == stateEmpty {
+			g.notBefore = now.Add(firstJoinDelay)
+		}
+		for _, m := range g.members {
+			if m.syncing != nil {
+				m.refuse(errRebalance)
+				m.heard = now
+			}
+		}
+		g.enter(statePreparing, now)
+	}
+	g.completeJoin(now)
+}
+
+// enter begins a step of a rebalance, which may take as long as the most patient member allows.
+func (g *group) enter(state string, now time.Time) {
+	longest := time.Duration(0)
+	for _, m := range g.members {
+		longest = max(longest, m.rebalance)
+	}
+	g.state, g.deadline = state, now.Add(longest)
+}
+
+// completeJoin begins the next generation if all members have joined.
+func (g *group) completeJoin(now time.Time) {
+	if len(g.members) == 0 {
+		g.state = stateEmpty
+		return
+	}
+	if now.Before(g.notBefore) && now.Before(g.deadline) ||
+		slices.ContainsFunc(g.members, func(m *member) bool { return m.joining == nil }) {
+		return
+	}
+	g.generation++
+	g.protocol = g.vote()
+	g.enter(stateCompleting, now)
+	for _, m := range g.members {
+		m.joining <- g.joined(m)
+		m.joining, m.assignment, m.heard = nil, nil, now
+	}
+}
+
+// vote finds the protocol that most members like best, of those that all have.
+func (g *group) vote() (winner string) {
+	votes := map[string]int{}
+	for _, p := range g.members[0].protocols {
+		if g.allHave(p.Name, -1) {
+			votes[p.Name] = 0
+		}
+	}
+	most := 0
+	for _, m := range g.members {
+		for _, p := range m.protocols {
+			if n, common := votes[p.Name]; common {
+				if votes[p.Name]++; n == most {
+					winner, most = p.Name, n+1
+				}
+				break
+			}
+		}
+	}
+	return winner
+}
+
+func (g *group) joined(m *member) joined {
+	got := joined{member: m.id, leader: g.members[0].id, protocol: g.protocol, generation: g.generation}
+	if m != g.members[0] {
+		return got
+	}
+	for _, other := range g.members {
+		metadata, _ := other.metadata(g.protocol)
+		got.members = append(got.members,
+			kmsg.JoinGroupResponseMember{MemberID: other.id, InstanceID: other.instance, ProtocolMetadata: metadata})
+	}
+	return got
+}
+
+// sync has m wait for its assignment. The leader brings them all.
+func (g *group) sync(m *member, assigned []kmsg.SyncGroupRequestGroupAssignment, answer chan<- synced, now time.Time) {
+	switch g.state {
+	case statePreparing:
+		answer <- synced{err: errRebalance}
+		return
+	case stateStable:
+		answer <- synced{nil, g.protocolType, g.protocol, m.assignment}
+		return
+	}
+	m.refuse(errRebalance)
+	if m.syncing = answer; m != g.members[0] {
+		return
+	}
+	byID := map[string][]byte{}
+	for _, a := range assigned {
+		byID[a.MemberID] = a.MemberAssignment
+	}
+	g.state = stateStable
+	for _, m := range g.members {
+		if m.assignment = bytes.Clone(byID[m.id]); m.syncing != nil {
+			m.syncing <- synced{nil, g.protocolType, g.protocol, m.assignment}
+			m.syncing, m.heard = nil, now
+		}
+	}
+}
+
+func (g *group) leave(who identity, now time.Time) error {
+	if _, promised := g.promised[who.id]; promised {
+		delete(g.promised, who.id)
+		return nil
+	}
+	if i := g.index(who); i >= 0 && who.id == "" { // an operator removes a static member
+		who.id = g.members[i].id
+	}
+	leaving, err := g.find(who)
+	if err == nil {
+		g.remove(func(m *member) bool { return m == leaving }, now)
+	}
+	return err
+}
+
+func (g *group) remove(gone func(*member) bool, now time.Time) {
+	before := len(g.members)
+	g.members = slices.DeleteFunc(g.members, func(m *member) bool {
+		if !gone(m) {
+			return false
+		}
+		m.refuse(errUnknownMember)
+		return true
+	})
+	if len(g.members) < before {
+		g.rebalance(now)
+	}
+}
+
+// check removes the members whose sessions are over, and those that a rebalance has waited for in vain.
+func (g *group) check(now time.Time) {
+	maps.DeleteFunc(g.promised, func(_ string, until time.Time) bool { return now.After(until) })
+	late := g.state != stateStable && now.After(g.deadline)
+	g.remove(func(m *member) bool {
+		return m.joining == nil && m.syncing == nil && (late || now.Sub(m.heard) > m.session)
+	}, now)
+	if g.state == statePreparing {
+		g.completeJoin(now)
+	}
+}

@@ -1,0 +1,197 @@
+// Package recordbatch translates between Kafka's record batches (format 2) and the log's records.
+//
+//	 0 base offset i64 | 8 length i32 | 12 leader epoch i32 | 16 magic i8 | 17 CRC-32C of the rest u32
+//	21 attributes i16 | 23 last offset delta i32 | 27 base time i64 | 35 latest time i64
+//	43 producer i64 | 51 epoch i16 | 53 base sequence i32 | 57 count i32 | 61 records, perhaps compressed
+//
+// A record is varints and bytes: length, attributes (one byte), time delta, offset delta, key, value, and a count of
+// headers, each a name and a value. Package kmsg has these types too, but allocates for every record.
+package recordbatch
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"ayder/internal/record"
+)
+
+const (
+	headerBytes = 61
+	lengthAt    = 8
+	lengthEnd   = 12
+	magicAt     = 16
+	crcAt       = 17
+	checkedAt   = 21
+	magic       = 2
+
+	codecMask      = 0x07
+	inTransaction  = 0x10
+	controlRecords = 0x20
+)
+
+// What is wrong with a batch. Errors of this package wrap one of these.
+var (
+	ErrCorrupt  = errors.New("the record batch is corrupt")
+	ErrInvalid  = errors.New("the record batch is invalid")
+	ErrTooLarge = errors.New("the record batch is too large")
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Batch is a batch that a producer has sent. It refers to the bytes that it was parsed from.
+type Batch struct {
+	Producer int64 // below 0: it is not idempotent
+	Epoch    int16
+	Sequence int32
+	Count    int
+
+	// Set by Check.
+	StoredBytes int  // what the records take in the log
+	HasNull     bool // some value is null
+
+	codec   Codec
+	timeMs  int64
+	records []byte
+}
+
+// Parse reads the header of the one batch that b must be, and verifies its checksum.
+func Parse(b []byte) (Batch, error) {
+	be := binary.BigEndian
+	switch {
+	case len(b) > magicAt && b[magicAt] != magic:
+		return Batch{}, fmt.Errorf("%w: format %d, want %d (Kafka 0.11 or later)", ErrInvalid, b[magicAt], magic)
+	case len(b) < headerBytes:
+		return Batch{}, fmt.Errorf("%w: it has only %d bytes", ErrInvalid, len(b))
+	case int64(be.Uint32(b[lengthAt:])) != int64(len(b)-lengthEnd):
+		return Batch{}, fmt.Errorf("%w: its length is not that of the partition's data", ErrInvalid)
+	case be.Uint32(b[crcAt:]) != crc32.Checksum(b[checkedAt:], castagnoli):
+		return Batch{}, fmt.Errorf("%w: wrong CRC", ErrCorrupt)
+	}
+	attributes, lastDelta := be.Uint16(b[21:]), int(int32(be.Uint32(b[23:])))
+	batch := Batch{
+		Producer: int64(be.Uint64(b[43:])), Epoch: int16(be.Uint16(b[51:])), Sequence: int32(be.Uint32(b[53:])),
+		Count: int(int32(be.Uint32(b[57:]))), codec: Codec(attributes & codecMask), timeMs: int64(be.Uint64(b[27:])),
+		records: b[headerBytes:],
+	}
+	switch {
+	case attributes&(inTransaction|controlRecords) != 0:
+		return Batch{}, fmt.Errorf("%w: transactions are not supported", ErrInvalid)
+	case batch.Count <= 0 || lastDelta != batch.Count-1:
+		return Batch{}, fmt.Errorf("%w: %d records, but a last offset delta of %d", ErrInvalid, batch.Count, lastDelta)
+	case batch.Producer >= 0 && (batch.Epoch < 0 || batch.Sequence < 0):
+		return Batch{}, fmt.Errorf("%w: it has a producer id, but no epoch or sequence number", ErrInvalid)
+	}
+	return batch, nil
+}
+
+// Codec is how the records are compressed.
+func (b *Batch) Codec() Codec { return b.codec }
+
+// Check decompresses the records and makes sure that the log can hold each. They may have limit bytes. Those that were
+// compressed are appended to buf, which is returned.
+func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
+	if b.codec != None {
+		grown, err := decompress(buf, b.records, b.codec, limit)
+		if err != nil {
+			return buf, err
+		}
+		b.records, b.codec, buf = grown[len(buf):], None, grown
+	}
+	if len(b.records) > limit {
+		return buf, tooLarge(limit)
+	}
+	r := b.Records(0)
+	b.StoredBytes = 0
+	for i := range b.Count {
+		m := r.Next()
+		switch {
+		case r.failed:
+			return buf, fmt.Errorf("%w: record %d is malformed, or has a header name of more than %d bytes",
+				ErrInvalid, i, record.HeaderNameMax)
+		case len(m.Key) > record.KeyBytesMax:
+			return buf, fmt.Errorf("%w: the key of record %d has more than %d bytes", ErrInvalid, i, record.KeyBytesMax)
+		}
+		b.StoredBytes += m.Size()
+		b.HasNull = b.HasNull || m.Null
+	}
+	if len(r.rest) > 0 {
+		return buf, fmt.Errorf("%w: %d bytes follow its last record", ErrInvalid, len(r.rest))
+	}
+	return buf, nil
+}
+
+func tooLarge(limit int) error {
+	return fmt.Errorf("%w: more than %d bytes before compression", ErrTooLarge, limit)
+}
+
+// Reader walks the records of a batch that has passed Check.
+type Reader struct {
+	rest    []byte
+	failed  bool
+	baseMs  int64
+	nowMs   uint64
+	message record.Record
+}
+
+// Records starts at the first record. Those without a time get nowMs.
+func (b *Batch) Records(nowMs uint64) Reader {
+	return Reader{rest: b.records, baseMs: b.timeMs, nowMs: nowMs}
+}
+
+// Next returns the next record, which is valid until the next call.
+func (r *Reader) Next() *record.Record {
+	size := r.varint()
+	end := int64(len(r.rest)) - size
+	r.take(1) // attributes, of which there are none
+	m := &r.message
+	if m.TimeMs = uint64(r.baseMs + r.varint()); int64(m.TimeMs) < 0 {
+		m.TimeMs = r.nowMs
+	}
+	r.varint() // the offset delta: records are stored in their order
+	m.Key = r.bytes()
+	m.Value = r.bytes()
+	m.HasKey, m.Null, m.Headers = m.Key != nil, m.Value == nil, m.Headers[:0]
+	count := r.varint()
+	for ; count > 0 && !r.failed; count-- {
+		name, value := r.bytes(), r.bytes()
+		r.failed = r.failed || name == nil || len(name) > record.HeaderNameMax
+		m.Headers = record.AppendHeader(m.Headers, name, value)
+	}
+	r.failed = r.failed || count < 0 || int64(len(r.rest)) != end
+	return m
+}
+
+func (r *Reader) varint() int64 {
+	if len(r.rest) > 0 && r.rest[0] < 0x80 {
+		v := int64(r.rest[0])
+		r.rest = r.rest[1:]
+		return v>>1 ^ -(v & 1)
+	}
+	v, n := binary.Varint(r.rest)
+	if n <= 0 {
+		r.failed = true
+		return 0
+	}
+	r.rest = r.rest[n:]
+	return v
+}
+
+// bytes returns nil for null.
+func (r *Reader) bytes() []byte {
+	if n := r.varint(); n >= 0 {
+		return r.take(n)
+	}
+	return nil
+}
+
+func (r *Reader) take(n int64) []byte {
+	if n > int64(len(r.rest)) {
+		r.failed = true
+		return nil
+	}
+	b := r.rest[:n:n]
+	r.rest = r.rest[n:]
+	return b
+}

@@ -1,0 +1,94 @@
+package recordbatch
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"math"
+	"math/bits"
+
+	"ayder/internal/record"
+)
+
+// Writer appends records to Out, as uncompressed batches without a producer or a leader epoch.
+type Writer struct {
+	Out []byte
+
+	start         int // of the open batch in Out
+	count         int // 0: none is open
+	base          uint64
+	baseMs, maxMs int64
+}
+
+// Add appends m as the record at offset, unless Out would become longer than limit.
+func (w *Writer) Add(offset uint64, m *record.Record, limit int) bool {
+	if w.count > 0 && offset != w.base+uint64(w.count) {
+		w.Finish()
+	}
+	timeMs, b := int64(min(m.TimeMs, math.MaxInt64)), w.Out
+	if w.count == 0 {
+		w.start, w.base, w.baseMs, w.maxMs = len(b), offset, timeMs, timeMs
+		b = append(b, make([]byte, headerBytes)...)
+	}
+	keySize, valueSize := sizeOrNull(m.Key, !m.HasKey), sizeOrNull(m.Value, m.Null)
+	headers, headersSize := measureHeaders(m.Headers)
+	size := 1 + varintSize(timeMs-w.baseMs) + varintSize(int64(w.count)) + varintSize(keySize) + len(m.Key) +
+		varintSize(valueSize) + len(m.Value) + varintSize(headers) + headersSize
+	if len(b)+varintSize(int64(size))+size > limit {
+		return false
+	}
+	b = append(binary.AppendVarint(b, int64(size)), 0)
+	b = binary.AppendVarint(binary.AppendVarint(b, timeMs-w.baseMs), int64(w.count))
+	b = append(binary.AppendVarint(b, keySize), m.Key...)
+	b = append(binary.AppendVarint(b, valueSize), m.Value...)
+	b = binary.AppendVarint(b, headers)
+	for rest := m.Headers; headers > 0; headers-- {
+		var name, value []byte
+		name, value, rest, _ = record.NextHeader(rest)
+		b = append(binary.AppendVarint(b, int64(len(name))), name...)
+		b = append(binary.AppendVarint(b, int64(len(value))), value...)
+	}
+	w.Out, w.count, w.maxMs = b, w.count+1, max(w.maxMs, timeMs)
+	return true
+}
+
+// Finish completes the open batch, if there is one.
+func (w *Writer) Finish() {
+	if w.count == 0 {
+		return
+	}
+	be, b := binary.BigEndian, w.Out[w.start:]
+	be.PutUint64(b, w.base)
+	be.PutUint32(b[lengthAt:], uint32(len(b)-lengthEnd))
+	be.PutUint32(b[12:], math.MaxUint32)
+	b[magicAt] = magic
+	be.PutUint32(b[23:], uint32(w.count-1))
+	be.PutUint64(b[27:], uint64(w.baseMs))
+	be.PutUint64(b[35:], uint64(w.maxMs))
+	for i := 43; i < 57; i++ { // producer, epoch and sequence are -1
+		b[i] = 0xff
+	}
+	be.PutUint32(b[57:], uint32(w.count))
+	be.PutUint32(b[crcAt:], crc32.Checksum(b[checkedAt:], castagnoli))
+	w.count = 0
+}
+
+func sizeOrNull(b []byte, null bool) int64 {
+	if null {
+		return -1
+	}
+	return int64(len(b))
+}
+
+func measureHeaders(headers []byte) (count int64, size int) {
+	for len(headers) > 0 {
+		name, value, rest, ok := record.NextHeader(headers)
+		if !ok {
+			break
+		}
+		size += varintSize(int64(len(name))) + len(name) + varintSize(int64(len(value))) + len(value)
+		count, headers = count+1, rest
+	}
+	return count, size
+}
+
+func varintSize(v int64) int { return (bits.Len64(uint64(v<<1^v>>63)|1) + 6) / 7 }

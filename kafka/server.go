@@ -1,0 +1,173 @@
+package kafka
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/auth"
+	"ayder/netpoll"
+)
+
+// Options are the settings of the Kafka face.
+type Options struct {
+	// Advertise and AdvertiseTLS are host:port, where clients find this node; empty: nowhere.
+	Advertise, AdvertiseTLS string
+	// LeaderTLS is for a connection to the TLS listener of the leader at host.
+	LeaderTLS func(host string) *tls.Config
+
+	Tokens        *auth.Holder
+	TrustLoopback bool // clients on this machine may do everything without a token
+
+	BatchBytesMax int           // of a record batch, uncompressed
+	UploadBytes   int64         // what large requests may hold together
+	HeadTimeout   time.Duration // for a new connection to authenticate, and for a request to arrive
+	Logger        *slog.Logger
+}
+
+// Server is a netpoll.Handler that speaks Kafka's protocol, on loops that another face runs: see netpoll.Split.
+type Server struct {
+	options  Options
+	broker   *broker.Broker
+	loops    []*loop
+	groups   coordinator
+	uploads  budget
+	checkers chan struct{} // a slot for each goroutine that checks a large Produce
+	forwards chan struct{} // and for each request on its way to the leader
+}
+
+// NewServer returns a server for the loops of b.
+func NewServer(b *broker.Broker, o Options) *Server {
+	s := &Server{
+		options: o, broker: b, uploads: budget{limit: o.UploadBytes}, groups: coordinator{began: time.Now()},
+		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
+	}
+	for range b.Loops() {
+		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}, unread: map[*conn]unread{}})
+	}
+	return s
+}
+
+// Start joins a loop that the broker runs on.
+func (s *Server) Start(n *netpoll.Loop) {
+	l := s.loops[n.Index()]
+	l.net, l.broker = n, s.broker.Attach(n, l)
+}
+
+// Open greets a connection.
+func (s *Server) Open(n *netpoll.Conn) {
+	l := s.loops[n.Loop().Index()]
+	c := &conn{net: n, loop: l}
+	n.Context, l.conns[c] = c, struct{}{}
+	c.trusted = s.options.TrustLoopback && isLoopback(n.RemoteAddr())
+	n.SetDeadline(l.net.Now() + int64(s.options.HeadTimeout))
+	if l.draining {
+		n.CloseWhenSent()
+	}
+}
+
+// Data is shown what came in.
+func (s *Server) Data(n *netpoll.Conn, buf []byte) int { return n.Context.(*conn).data(buf) }
+
+// Timeout ends a connection that is silent or too slow.
+func (s *Server) Timeout(n *netpoll.Conn) { n.Context.(*conn).timeout() }
+
+// Close forgets a connection. Answers that are still owed to it find it gone.
+func (s *Server) Close(n *netpoll.Conn, _ error) { n.Context.(*conn).closed() }
+
+// Writable does nothing: input is shown again by itself.
+func (s *Server) Writable(*netpoll.Conn) {}
+
+// BeforeWait ends the connections once the server stops.
+func (s *Server) BeforeWait(n *netpoll.Loop) {
+	if l := s.loops[n.Index()]; n.Draining() && !l.draining {
+		l.drain()
+	}
+}
+
+// Stop does nothing: the other face stops the broker.
+func (s *Server) Stop(*netpoll.Loop) {}
+
+// loop is the Kafka side of one event loop. Only that loop's thread touches it.
+type loop struct {
+	server *Server
+	net    *netpoll.Loop
+	broker *broker.Loop
+
+	conns    map[*conn]struct{}
+	unread   map[*conn]unread // connections with a large answer that the client may not have read
+	reading  int              // bytes of answers that are being read from the disk
+	draining bool
+
+	produces []*produce           // for reuse
+	produced kmsg.ProduceResponse // the answer being rendered
+	records  []byte               // of the Fetch being answered
+}
+
+// TermEnded implements broker.Face.
+func (l *loop) TermEnded() {
+	if l.net.Index() == engine.CatalogueShard {
+		l.server.groups.reset()
+	}
+	for c := range l.conns {
+		if c.fetch != nil {
+			c.fetch.wake()
+		}
+	}
+}
+
+// Removed implements broker.Face.
+func (l *loop) Removed() { l.TermEnded() }
+
+// drain answers whoever waits and closes all connections. Kafka's clients connect again by themselves.
+func (l *loop) drain() {
+	l.draining = true
+	l.server.groups.close()
+	l.TermEnded()
+	for c := range l.conns {
+		c.net.CloseWhenSent()
+	}
+}
+
+// at runs f on another loop, or now if that is this one.
+func (l *loop) at(there *loop, f func()) {
+	if there == l {
+		f()
+	} else {
+		there.net.Post(f)
+	}
+}
+
+// await runs then on this loop when w is over.
+func (l *loop) await(w *broker.Wait, then func(error)) {
+	l.broker.Await(w, func(err error) { l.net.Post(func() { then(err) }) })
+}
+
+// budget is the memory that large requests share. Any goroutine may use it.
+type budget struct {
+	limit int64
+	used  atomic.Int64
+}
+
+// grow raises a request's share by n bytes, if there is room. A request that is alone always has room.
+func (b *budget) grow(share *int, n int) bool {
+	if used := b.used.Add(int64(n)); used > b.limit && used > int64(*share+n) {
+		b.used.Add(-int64(n))
+		return false
+	}
+	*share += n
+	return true
+}
+
+func (b *budget) release(share *int) {
+	if *share > 0 {
+		b.used.Add(-int64(*share))
+		*share = 0
+	}
+}

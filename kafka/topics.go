@@ -1,0 +1,148 @@
+package kafka
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+)
+
+// byDefault asks for the server's number of partitions or replicas.
+const byDefault = -1
+
+var errAssignment = refuse(invalidReplicaAssignment, "replicas cannot be assigned: every node has every partition")
+
+func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
+	replicas := len(c.cluster().replicas)
+	for _, asked := range req.Topics {
+		r := kmsg.NewCreateTopicsResponseTopic()
+		spec, err := c.topicSpec(asked, replicas)
+		if err == nil {
+			err = c.createTopic(spec, req.ValidateOnly)
+		}
+		r.Topic = asked.Topic
+		if r.ErrorCode, r.ErrorMessage = adminError(err); err == nil {
+			r.NumPartitions, r.ReplicationFactor = int32(spec.Partitions), int16(replicas)
+			if t := c.server.broker.Engine().Topic([]byte(spec.Name)); t != nil {
+				r.TopicID = topicID(t)
+			}
+			for _, s := range c.topicSettings(engine.Policy{TTLMs: spec.TTLMs, MaxBytes: spec.MaxBytes}) {
+				r.Configs = append(r.Configs, kmsg.CreateTopicsResponseTopicConfig{
+					Name: s.name, Value: &s.value, ReadOnly: s.readOnly, Source: int8(s.source),
+				})
+			}
+		}
+		resp.Topics = append(resp.Topics, r)
+	}
+}
+
+func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, replicas int) (engine.TopicSpec, error) {
+	spec := c.server.broker.DefaultSpec(asked.Topic)
+	if asked.NumPartitions != byDefault {
+		spec.Partitions = uint32(asked.NumPartitions)
+	}
+	switch err, factor := checkTopic(&c.Request, asked.Topic, auth.Admin), int(asked.ReplicationFactor); {
+	case err != nil:
+		return spec, err
+	case len(asked.ReplicaAssignment) > 0:
+		return spec, errAssignment
+	case spec.Partitions < 1 || spec.Partitions > engine.TopicPartitionsMax:
+		return spec, problem.BadPartitions
+	case factor != byDefault && (factor < 1 || factor > replicas):
+		return spec, refuse(invalidReplicationFactor,
+			"the replication factor is %d, and the number of nodes %d", factor, replicas)
+	}
+	var u engine.RetentionUpdate
+	for _, config := range asked.Configs {
+		if err := configure(&u, config.Name, config.Value); err != nil {
+			return spec, err
+		}
+	}
+	spec.TTLMs, spec.MaxBytes = u.TTLMs, u.MaxBytes
+	return spec, nil
+}
+
+func (c *call) createTopic(spec engine.TopicSpec, validateOnly bool) error {
+	exists := problem.TopicExists.With("topic %q already exists", spec.Name)
+	switch _, err := c.Topic(spec.Name); {
+	case err == nil:
+		return exists
+	case codeOf(err) != unknownTopicOrPartition:
+		return err
+	case validateOnly:
+		return nil
+	}
+	_, created, err := c.CreateTopic(spec)
+	if err == nil && !created {
+		return exists
+	}
+	return err
+}
+
+func deleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
+	for _, name := range req.TopicNames {
+		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})
+	}
+	for _, asked := range req.Topics {
+		r := kmsg.DeleteTopicsResponseTopic{Topic: asked.Topic, TopicID: asked.TopicID}
+		var t *engine.Topic
+		var err error
+		if asked.Topic != nil {
+			t, err = c.topic(*asked.Topic, auth.Admin)
+		} else if t, err = c.topicByID(asked.TopicID); err == nil {
+			err = checkTopic(&c.Request, t.Name(), auth.Admin)
+		}
+		if err == nil {
+			r.Topic, r.TopicID, err = new(t.Name()), topicID(t), c.DeleteTopic(t.Name())
+		}
+		r.ErrorCode, r.ErrorMessage = adminError(err)
+		resp.Topics = append(resp.Topics, r)
+	}
+}
+
+func createPartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
+	assigns := func(a kmsg.CreatePartitionsRequestTopicAssignment) bool { return len(a.Replicas) > 0 }
+	for _, asked := range req.Topics {
+		t, err := c.topic(asked.Topic, auth.Admin)
+		switch {
+		case err != nil:
+		case slices.ContainsFunc(asked.Assignment, assigns):
+			err = errAssignment
+		case asked.Count <= int32(t.Partitions()):
+			err = problem.FewerPartitions.With("topic %q already has %d partitions", t.Name(), t.Partitions())
+		case asked.Count > engine.TopicPartitionsMax:
+			err = problem.BadPartitions
+		case !req.ValidateOnly:
+			err = c.GrowTopic(asked.Topic, uint32(asked.Count))
+		}
+		r := kmsg.CreatePartitionsResponseTopic{Topic: asked.Topic}
+		r.ErrorCode, r.ErrorMessage = adminError(err)
+		resp.Topics = append(resp.Topics, r)
+	}
+}
+
+func deleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) {
+	failed := c.Confirm()
+	for _, t := range req.Topics {
+		topic, find := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}, c.partitions(t.Topic, auth.Admin, failed)
+		for _, asked := range t.Partitions {
+			r := kmsg.DeleteRecordsResponseTopicPartition{Partition: asked.Partition, LowWatermark: none}
+			p, err := find(asked.Partition)
+			if err == nil {
+				before := uint64(asked.Offset)
+				if asked.Offset == latest {
+					before = p.Next()
+				}
+				_, _, err = c.DeleteBefore(t.Topic, uint32(asked.Partition), before)
+			}
+			if r.ErrorCode = codeOf(err); err == nil {
+				r.LowWatermark = int64(p.Floor())
+			}
+			topic.Partitions = append(topic.Partitions, r)
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+}
