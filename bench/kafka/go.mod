@@ -1,0 +1,19 @@
+// franz-go as a load generator, kept out of the product's go.mod.
+module ayder/bench/kafka
+
+go 1.26.0
+
+replace ayder => ../..
+
+require (
+	ayder v0.0.0-00010101000000-000000000000
+	github.com/twmb/franz-go v1.22.4
+	github.com/twmb/franz-go/pkg/kadm v1.20.1
+	github.com/twmb/franz-go/pkg/kmsg v1.15.3
+)
+
+require (
+	github.com/HdrHistogram/hdrhistogram-go v1.4.0 // indirect
+	github.com/klauspost/compress v1.20.5 // indirect
+	github.com/pierrec/lz4/v4 v4.2.0 // indirect
+)

@@ -1,0 +1,141 @@
+// Command kafka measures the Kafka face: beside the HTTP face of the same server, and beside Kafka itself with the
+// same client. It starts the servers, takes the loads in turns, and prints the medians as a table.
+//
+//	make build && go build -o bin/ ./bench/ayder-bench && tools/kafka/install.sh
+//	go run -C bench/kafka . -nodes 1
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"ayder/bench/peers"
+	"ayder/internal/testkit/proc"
+)
+
+const recordBytes = 100
+
+var (
+	bin      = flag.String("bin", "../../bin", "`directory` with ayder and ayder-bench")
+	jars     = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
+	dir      = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
+	nodes    = flag.Int("nodes", 1, "nodes of each server")
+	rounds   = flag.Int("rounds", 5, "rounds that count")
+	warmup   = flag.Int("warmup", 2, "rounds before them, for the JVM")
+	records  = flag.Int("records", 2_000_000, "records of a load in batches")
+	duration = flag.Duration("d", 2*time.Second, "how long a load of single records lasts")
+)
+
+// load is one row of the table. run returns messages per second.
+type load struct {
+	name, server string
+	run          func() (float64, error)
+	rates        []float64
+}
+
+func main() {
+	flag.Parse()
+	work, err := os.MkdirTemp(*dir, "kafka-bench")
+	if err == nil {
+		err = errors.Join(measure(work), os.RemoveAll(work))
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func measure(work string) (err error) {
+	http, ours, stop, err := startAyder(work)
+	defer stop()
+	if err != nil {
+		return err
+	}
+	loads := slices.Concat(kafkaLoads("ayder, Kafka face", ours, nil), httpLoads(http))
+	if *jars != "" {
+		theirs, stop, err := startKafka(work)
+		defer stop()
+		if err != nil {
+			return err
+		}
+		loads = slices.Concat(loads, kafkaLoads("Kafka, synced", theirs, new("1")),
+			kafkaLoads("Kafka, defaults (no sync)", theirs, nil))
+	}
+	for round := -*warmup; round < *rounds; round++ {
+		for _, l := range loads {
+			if err := exec.Command("sync", "-f", work).Run(); err != nil { // Kafka leaves dirty pages
+				return err
+			}
+			rate, err := l.run()
+			if err != nil {
+				return fmt.Errorf("%s, %s: %w", l.server, l.name, err)
+			}
+			if log.Printf("round %d: %s, %s: %.0f", round, l.server, l.name, rate); round >= 0 {
+				l.rates = append(l.rates, rate)
+			}
+		}
+	}
+	fmt.Println("| server | load | messages/s | least | most |\n|---|---|--:|--:|--:|")
+	for _, l := range loads {
+		slices.Sort(l.rates)
+		fmt.Printf("| %s | %s | %.0f | %.0f | %.0f |\n",
+			l.server, l.name, l.rates[len(l.rates)/2], l.rates[0], l.rates[len(l.rates)-1])
+	}
+	fmt.Printf("\nfranz-go's batches to ayder had %d records on average.\n", batchRecords)
+	return nil
+}
+
+func startAyder(work string) (http, kafka []string, stop func(), err error) {
+	var servers []*proc.Server
+	stop = func() {
+		for _, s := range servers {
+			_ = s.Kill()
+		}
+	}
+	layout, err := proc.LocalCluster(*nodes)
+	for i := range layout {
+		addr, err := proc.FreeAddr()
+		if err != nil {
+			return nil, nil, stop, err
+		}
+		o := proc.Options{
+			Bin: filepath.Join(*bin, "ayder"), Dir: filepath.Join(work, "ayder"),
+			Args: []string{"--kafka-listen", addr},
+		}
+		if *nodes > 1 {
+			o = layout.Options(i, o)
+		}
+		s, err := proc.Launch(o)
+		if err != nil {
+			return nil, nil, stop, err
+		}
+		servers, http, kafka = append(servers, s), append(http, s.Addr), append(kafka, addr)
+	}
+	for _, s := range servers {
+		err = errors.Join(err, s.WaitReady(proc.HangGuard))
+	}
+	return http, kafka, stop, err
+}
+
+func startKafka(work string) (addrs []string, stop func(), err error) {
+	var running []*peers.Process
+	path, err := filepath.Abs(*jars)
+	if err != nil {
+		return nil, func() {}, err
+	}
+	specs, err := peers.Kafka(path, work, *nodes)
+	if err == nil {
+		running, err = peers.StartAll(context.Background(), specs, work)
+	}
+	for _, s := range specs {
+		addrs = append(addrs, s.Addr)
+	}
+	return addrs, func() { _ = peers.KillAll(running) }, err
+}

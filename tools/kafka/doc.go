@@ -1,0 +1,13 @@
+// Package kafka tests the Kafka face with Kafka's own clients and tools, and against Kafka itself.
+//
+//	tools/kafka/install.sh    # once: what pip, npm and Maven have goes to bin/kafka
+//	go test -C tools/kafka -parallel 16 .
+//
+// A test whose client is not installed skips itself. AYDER_TEST_LONG=1 makes the fail-over tests take a million
+// records each.
+//
+// Every client has a driver, in the directory drivers or in goclients_test.go, with two commands:
+//
+//	basics ADDR TOPIC TIME_MS    does what clients_test.go describes, and prints what it has read
+//	member ADDR TOPIC GROUP      reads as a member of a group until it is killed, and prints each value
+package kafka
