@@ -52,7 +52,7 @@ func appendAnswer(b []byte, correlation int32, resp kmsg.Response) []byte {
 }
 
 // plausibleProduce tells whether the body of a Produce has as many topics and partitions as it says, and not too many.
-// kmsg allocates what a count asks for if there is a byte for each, which in a request of this size is gigabytes.
+// kmsg allocates what a count asks for if there are a few bytes for each: gigabytes, in a request of this size.
 func plausibleProduce(body []byte, flexible bool) bool {
 	r, entries := reader{rest: body, flexible: flexible}, 0
 	more := func() bool {
