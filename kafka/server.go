@@ -135,15 +135,6 @@ func (l *loop) drain() {
 	}
 }
 
-// at runs f on another loop, or now if that is this one.
-func (l *loop) at(there *loop, f func()) {
-	if there == l {
-		f()
-	} else {
-		there.net.Post(f)
-	}
-}
-
 // await runs then on this loop when w is over.
 func (l *loop) await(w *broker.Wait, then func(error)) {
 	l.broker.Await(w, func(err error) { l.net.Post(func() { then(err) }) })
