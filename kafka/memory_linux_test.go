@@ -52,8 +52,11 @@ func TestSilentConnections(t *testing.T) {
 }
 
 func TestThousandLongPolls(t *testing.T) {
-	const count = 1000
-	needFiles(t, 2*count)
+	count := 1000
+	if testing.Short() {
+		count = 50
+	}
+	needFiles(t, 2000)
 	s := run(t, proc.Options{})
 	writer := dial(t, s.kafka)
 	want(t, "creation", writer.create("t", 1), 0)

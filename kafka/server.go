@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,7 @@ type Server struct {
 	options  Options
 	broker   *broker.Broker
 	loops    []*loop
+	started  sync.WaitGroup // of the loops
 	groups   coordinator
 	uploads  budget
 	checkers chan struct{} // a slot for each goroutine that checks a large Produce
@@ -48,16 +50,19 @@ func NewServer(b *broker.Broker, o Options) *Server {
 		options: o, broker: b, uploads: budget{limit: o.UploadBytes}, groups: coordinator{began: time.Now()},
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
+	s.started.Add(b.Loops())
 	for range b.Loops() {
 		s.loops = append(s.loops, &loop{server: s, conns: map[*conn]struct{}{}, unread: map[*conn]unread{}})
 	}
 	return s
 }
 
-// Start joins a loop that the broker runs on.
+// Start joins a loop that the broker runs on. It waits for the others: the first request may need any of them.
 func (s *Server) Start(n *netpoll.Loop) {
 	l := s.loops[n.Index()]
 	l.net, l.broker = n, s.broker.Attach(n, l)
+	s.started.Done()
+	s.started.Wait()
 }
 
 // Open greets a connection.
