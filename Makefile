@@ -24,7 +24,7 @@ ARM64_ALL      ?= ./...
 ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race lint fuzz bench cluster soak verify release giouring arm64 arm64-all arm64-vm openapi-lint golangci clean
+.PHONY: help build test race lint fuzz bench cluster soak verify release kafka giouring arm64 arm64-all arm64-vm openapi-lint golangci clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1|/p' $(MAKEFILE_LIST) | while IFS='|' read -r name text; do \
@@ -55,6 +55,8 @@ lint: ## vet (also the modules below bench), format, staticcheck, builds for arm
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	$(GO) -C bench/peers/etcd vet ./...
 	GOOS=linux $(GO) -C bench/slowdisk vet ./...
+	$(GO) -C tools/kafka vet ./...
+	$(GO) -C bench/kafka vet ./...
 	$(GO) mod tidy -diff
 
 fuzz: ## run every fuzz target for FUZZTIME (10s) each
@@ -78,6 +80,9 @@ verify: build lint test giouring ## all that must pass before a change is handed
 
 release: ## archives, packages and checksums of all targets, in dist
 	$(GO) run ./tools/release -version "$(VERSION)" -revision "$(REVISION)" -out dist
+
+kafka: ## Kafka's clients and tools against the server, and the server against Kafka; after tools/kafka/install.sh
+	$(GO) test -C tools/kafka -timeout $(TEST_MAX) -parallel 16 .
 
 giouring: ## run the tests of everything that touches a ring, over giouring
 	$(GO) test -tags giouring -ldflags=-checklinkname=0 ./internal/uring ./netpoll ./aof

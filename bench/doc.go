@@ -7,6 +7,9 @@
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	nethttp/       the consume page served the usual way, for comparison
 //	scale/         lists beside a producer, and starts, with many topics, groups and keys
+//	streams/       durable streams: appends, many readers, a million streams
+//	queues/        queue groups: rate beside NATS and Redis, a large backlog, killed workers and nodes
+//	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
 //	hgrm/          HdrHistogram percentile files, written and read
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process

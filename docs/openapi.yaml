@@ -2158,8 +2158,8 @@ components:
       properties:
         offset: {type: integer}
         partition: {type: integer}
-        value: {type: string}
-        value_b64: {type: string}
+        value: {type: [string, 'null'], description: 'null if a Kafka client wrote it so'}
+        value_b64: {type: [string, 'null']}
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}
         ts_ms: {type: integer}
