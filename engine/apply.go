@@ -131,6 +131,8 @@ func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 		return p.applyStep(sec)
 	case record.SectionProducer:
 		return p.applyProducer(f, sec)
+	case record.SectionQueueSettings, record.SectionQueueDelete, record.SectionQueueChanges:
+		return p.applyQueue(f, sec, live)
 	}
 	return fmt.Errorf("section type %d: %w", sec.Type, ErrDiverged)
 }

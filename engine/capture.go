@@ -40,6 +40,7 @@ type captured struct {
 	groups                  []capturedGroup
 	keys                    queue
 	index                   *sparseIndex
+	queues                  []QueueState
 }
 
 type capturedGroup struct {
@@ -99,7 +100,7 @@ func (c *Capture) nextPiece(steps int) (piece []captured, last bool) {
 			}
 			if state.asOf != t.created {
 				piece = append(piece, state)
-				steps -= captureSteps + len(state.groups)
+				steps -= captureSteps*(1+len(state.queues)) + len(state.groups)
 			}
 		}
 		c.next.Partition = 0
@@ -143,6 +144,11 @@ func (p *Partition) capture() captured {
 	}
 	if p.index != nil {
 		c.index = new(p.index.capture())
+	}
+	for _, q := range p.queues {
+		if q.state.ID != 0 {
+			c.queues = append(c.queues, q.state.clone())
+		}
 	}
 	return c
 }

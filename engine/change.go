@@ -192,6 +192,7 @@ func (s *Shard) dropDeleted() {
 	s.windows = slices.DeleteFunc(s.windows, gone)
 	s.dropDeletedPipelines()
 	s.dropDeletedProducers()
+	s.dropDeletedQueues()
 	for p := range s.rockets {
 		if gone(p) {
 			p.rocket.clear(p)

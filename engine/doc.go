@@ -55,6 +55,10 @@
 //	   0 pipeline u32 | 4 schemas u32 | 8 lost u64 | 16 rows u32 | 20 pages u16 | 22 has_state u8 | 23 zero u8
 //	   24 pages × ( partition u32 | source u32 | from u64 | to u64 ) | state
 //
+//	SectionQueueSettings, SectionQueueDelete, SectionQueueChanges
+//	                     stream: partition 0 of the topic; base: the queue group's id, 0 to create it
+//	   0 name_size u8 | name | and the settings, nothing, or changes: see queue.go and queue_state.go
+//
 //	SectionTopicDelete   stream: the topic's id, partition 0; base 0
 //	   (empty)
 //

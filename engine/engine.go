@@ -55,6 +55,7 @@ type Engine struct {
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start
+	queues    atomic.Int64  // queue groups
 	kv        [KVBuckets]kvBucket
 }
 

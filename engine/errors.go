@@ -42,6 +42,7 @@ var (
 	errNotSealed       = errors.New("a pipeline reads and writes sealed topics")
 	ErrNoPipeline      = errors.New("the pipeline does not exist")
 	errStale           = errors.New("the step does not follow from where the pipeline is")
+	ErrQueueLimit      = errors.New("no more queue groups allowed: 256 of one topic, and 10000 in all")
 	ErrSchemaLimit     = errors.New("no more schemas allowed: there are 10000, or 64 MiB of them")
 )
 

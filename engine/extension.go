@@ -31,6 +31,7 @@ func extensionTable() []extension {
 		{progressTag, captureProgress, restoreProgress},
 		{gapsTag, captureGaps, restoreGaps},
 		{producersTag, captureProducers, restoreProducers},
+		{queuesTag, nil, restoreQueues}, // captured with the partitions
 	}
 }
 
@@ -53,8 +54,11 @@ func (c *Capture) appendExtensions(dst []byte) []byte {
 	dst = le.AppendUint32(dst, 0)
 	table := extensionTable()
 	for i, encode := range c.extensions {
-		if table[i].tag == retentionTag {
+		switch table[i].tag {
+		case retentionTag:
 			encode = c.retention()
+		case queuesTag:
+			encode = c.queues()
 		}
 		if encode == nil {
 			continue

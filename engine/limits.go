@@ -73,6 +73,22 @@ const (
 	pipelineStatesMax  = 512 << 20              // of all together
 )
 
+// Limits of queue groups.
+const (
+	queuesMax         = 10_000           // queue groups
+	queuesPerTopic    = 256              // of one topic
+	QueueLeaseMsMax   = 12 * 3_600_000   // a lease, or one extension of it
+	queueBackoffMsMax = 366 * 86_400_000 // a wait between attempts
+	QueueReasonMax    = 256              // bytes of what a worker says about a failure
+	QueueRunMax       = 256              // new messages in a row from one partition, while others have some
+	queueInFlightMax  = 1_000_000        // what max_in_flight may be
+	queueWaitingMax   = 2_000_000        // waiting jobs of one group, from which on it looks at no new message
+	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
+	queueChangeBytes  = 72               // one change, without a worker's reason
+	queuePageJobs     = 256              // jobs in a page: 8 KiB
+	queueHeapSlack    = 1024             // items that a heap may have in excess
+)
+
 // The prefix and the longest key together are what the encoding allows, no more and no less.
 const _ uint = record.IdemBytesMax - idemPrefixBytes - idemKeyBytesMax
 

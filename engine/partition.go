@@ -32,9 +32,10 @@ type Partition struct {
 	skipTo uint64 // asOf when the partition was created or restored: replay leaves frames up to here out
 	groups map[string]*group
 	window *window
-	rocket *rocket // nil: the messages are in the log. Set before anybody else knows the partition
+	rocket *rocket           // nil: the messages are in the log. Set before anybody else knows the partition
+	queues map[string]*Queue // the topic's queue groups; only in partition 0
 
-	_ [128 - 13*8]byte
+	_ [128 - 14*8]byte
 }
 
 // group is one consumer group's progress in one partition.

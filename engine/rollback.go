@@ -1,7 +1,7 @@
 package engine
 
 // Rollback takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of
-// topics, schemas, pipelines and their steps, and ranges of rocket topics, whose messages are lost.
+// topics, schemas, queue groups, pipelines and their steps, and ranges of rocket topics, whose messages are lost.
 // Batches that hold any of it must not be appended afterwards; those that were, and are committed after all, must
 // come back through ApplyCommitted.
 //
@@ -41,6 +41,7 @@ func (s *Shard) Rollback() {
 // and pipelines. It is enough where the log has failed: nothing can be written any more, and nobody will end their
 // batches, but rocket topics go on.
 func (s *Shard) RollbackCommands() {
+	s.rollbackQueues()
 	if s.number == CatalogueShard {
 		s.pendingTopics = pendingTopics{}
 		clear(s.engine.memberships.pending)

@@ -156,6 +156,8 @@ func (v *Salvager) preparePartition(sec *record.Section) error {
 		}
 	case record.SectionRecords, record.SectionGroupCommit, record.SectionGroupReset:
 		v.skip(p, sec.Base)
+	case record.SectionQueueSettings, record.SectionQueueDelete, record.SectionQueueChanges:
+		return v.prepareQueue(p, sec)
 	case record.SectionFloor:
 		if v.skip(p, sec.Base); v.skipped[p] {
 			bytes := p.index.below(sec.Base).bytes

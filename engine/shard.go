@@ -37,6 +37,8 @@ type Shard struct {
 
 	producers producers
 
+	queueHosts map[*Partition]struct{} // partitions that have queue groups
+
 	deletionsSeen uint64          // the deletions that this shard has seen
 	needsCleanup  bool            // it applied, or left out, something of a topic that is deleted
 	retainCursor  partitionCursor // where Retain goes on
@@ -71,6 +73,7 @@ func newShard(e *Engine, number int) *Shard {
 		pendingCommits: make(map[*group]pendingCommit),
 		kvPending:      make(map[keyHash]kvPendingChange),
 		pendingFloors:  make(map[*Partition]pendingFloor),
+		queueHosts:     make(map[*Partition]struct{}),
 		rockets:        make(map[*Partition]struct{}),
 	}
 }

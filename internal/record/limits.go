@@ -5,6 +5,7 @@ const (
 	FrameHeaderBytes   = 64
 	SectionHeaderBytes = 32
 	RecordHeaderBytes  = 24
+	DelayBytes         = 8 // a record's time of delivery, if it has one
 	headerPrefixBytes  = 6
 	align              = 8
 )

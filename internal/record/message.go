@@ -4,9 +4,10 @@ import "encoding/binary"
 
 // Flags of a record.
 const (
-	FlagKey  uint8 = 1 << 0 // has a key, perhaps an empty one
-	FlagIdem uint8 = 1 << 1 // has an idempotency key
-	FlagNull uint8 = 1 << 2 // its value is null, not just empty
+	FlagKey   uint8 = 1 << 0 // has a key, perhaps an empty one
+	FlagIdem  uint8 = 1 << 1 // has an idempotency key
+	FlagNull  uint8 = 1 << 2 // its value is null, not just empty
+	FlagDelay uint8 = 1 << 3 // has a time of delivery, in front of the value
 )
 
 // Record is one message. Decoded, its slices alias the frame; to be encoded, they may alias anything.
@@ -19,11 +20,17 @@ type Record struct {
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
 	Value   []byte
+
+	DeliverAtMs uint64 // queue groups hand it out from then on, Unix milliseconds; 0: at once
 }
 
 // Size is what the record occupies in a section, in bytes.
 func (r *Record) Size() int {
-	return RecordHeaderBytes + len(r.Key) + len(r.Idem) + len(r.Headers) + len(r.Value)
+	size := RecordHeaderBytes + len(r.Key) + len(r.Idem) + len(r.Headers) + len(r.Value)
+	if r.DeliverAtMs != 0 {
+		size += DelayBytes
+	}
+	return size
 }
 
 // AppendTo encodes r at the end of b, as a batch has it.
@@ -43,6 +50,9 @@ func (r *Record) appendTo(b []byte) []byte {
 	if r.Null {
 		h[4] |= FlagNull
 	}
+	if r.DeliverAtMs != 0 {
+		h[4] |= FlagDelay
+	}
 	le.PutUint16(h[6:], uint16(len(r.Idem)))
 	le.PutUint64(h[8:], r.TimeMs)
 	le.PutUint32(h[16:], uint32(len(r.Key)))
@@ -51,6 +61,9 @@ func (r *Record) appendTo(b []byte) []byte {
 	b = append(b, r.Key...)
 	b = append(b, r.Idem...)
 	b = append(b, r.Headers...)
+	if r.DeliverAtMs != 0 {
+		b = le.AppendUint64(b, r.DeliverAtMs)
+	}
 	return append(b, r.Value...)
 }
 
@@ -119,10 +132,17 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	}
 	r.TimeMs = le.Uint64(b[8:])
 	r.HasKey, r.HasIdem, r.Null = b[4]&FlagKey != 0, b[4]&FlagIdem != 0, b[4]&FlagNull != 0
+	delayed := b[4]&FlagDelay != 0
 	b = b[RecordHeaderBytes:size]
 	r.Key, b = b[:key:key], b[key:]
 	r.Idem, b = b[:idem:idem], b[idem:]
 	r.Headers, r.Value = b[:headers:headers], b[headers:]
+	if r.DeliverAtMs = 0; delayed {
+		if len(r.Value) < DelayBytes {
+			return 0, false
+		}
+		r.DeliverAtMs, r.Value = le.Uint64(r.Value), r.Value[DelayBytes:]
+	}
 	return size, true
 }
 

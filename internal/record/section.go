@@ -27,6 +27,10 @@ const (
 	SectionPipelineStep   SectionType = 18 // a pipeline has read some messages
 
 	SectionProducer SectionType = 19 // an idempotent producer has written a batch
+
+	SectionQueueSettings SectionType = 20 // a queue group is created, or gets other settings
+	SectionQueueDelete   SectionType = 21 // a queue group is deleted
+	SectionQueueChanges  SectionType = 22 // messages of a queue group are taken, acknowledged and so on
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.

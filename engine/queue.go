@@ -1,0 +1,261 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"ayder/internal/record"
+)
+
+// QueueSettings say how a queue group hands out messages.
+type QueueSettings struct {
+	LeaseMs      uint64
+	BackoffMs    uint64 // the wait after the first failed attempt; it doubles with each further one
+	BackoffMaxMs uint64
+	MaxAttempts  uint32 // 0: no limit
+	MaxInFlight  uint32
+	Ordered      bool   // messages of one key are handed out one after the other
+	DeadTopic    string // where dead letters go
+}
+
+// DefaultQueueSettings are those of a group that a take has created.
+func DefaultQueueSettings(topic, group string) QueueSettings {
+	const suffix = ".dead"
+	dead := topic + "." + group
+	if dead = dead[:min(len(dead), NameBytesMax-len(suffix))] + suffix; dead == topic {
+		dead = dead[:len(dead)-1]
+	}
+	return QueueSettings{
+		LeaseMs: 30_000, BackoffMs: 1000, BackoffMaxMs: 300_000, MaxAttempts: 5, MaxInFlight: 10_000, DeadTopic: dead,
+	}
+}
+
+// Check says what is wrong with the settings of a group that reads this topic.
+func (s *QueueSettings) Check(topic string) error {
+	switch {
+	case s.LeaseMs < 1 || s.LeaseMs > QueueLeaseMsMax:
+		return fmt.Errorf("lease_ms is from 1 to %d", QueueLeaseMsMax)
+	case s.BackoffMs > s.BackoffMaxMs || s.BackoffMaxMs > queueBackoffMsMax:
+		return fmt.Errorf("backoff_ms is at most backoff_max_ms (%d), and that at most %d",
+			s.BackoffMaxMs, uint64(queueBackoffMsMax))
+	case s.MaxInFlight < 1 || s.MaxInFlight > queueInFlightMax:
+		return fmt.Errorf("max_in_flight is from 1 to %d", queueInFlightMax)
+	case !ValidName(s.DeadTopic) || s.DeadTopic == topic:
+		return fmt.Errorf("dead_letter_topic is the name of a topic other than %q", topic)
+	}
+	return nil
+}
+
+// backoff is the wait after so many failed attempts.
+func (s *QueueSettings) backoff(attempts uint32) uint64 {
+	if s.BackoffMs == 0 || s.BackoffMs <= s.BackoffMaxMs>>(attempts-1) {
+		return s.BackoffMs << (attempts - 1)
+	}
+	return s.BackoffMaxMs
+}
+
+func (s *QueueSettings) appendTo(b []byte) []byte {
+	for _, n := range [...]uint64{s.LeaseMs, s.BackoffMs, s.BackoffMaxMs} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, s.MaxAttempts), s.MaxInFlight)
+	flags := byte(0)
+	if s.Ordered {
+		flags = 1
+	}
+	return appendShortName(append(b, flags), s.DeadTopic)
+}
+
+func (d *decoder) queueSettings() QueueSettings {
+	return QueueSettings{
+		LeaseMs: d.u64(), BackoffMs: d.u64(), BackoffMaxMs: d.u64(), MaxAttempts: d.u32(), MaxInFlight: d.u32(),
+		Ordered: d.u8()&1 != 0, DeadTopic: string(d.shortName()),
+	}
+}
+
+func appendShortName(b []byte, name string) []byte {
+	return append(append(b, byte(len(name))), name...)
+}
+
+// shortName takes what appendShortName wrote, and fails unless that is a valid name.
+func (d *decoder) shortName() []byte {
+	name := d.bytes(uint64(d.u8()))
+	d.failed = d.failed || !ValidName(name)
+	return name
+}
+
+// Queue is a queue group: a group that reads a topic message by message.
+//
+// It belongs to the shard of its topic's partition 0, its host, and all its commands are in that stream. So one loop
+// decides for the whole topic. Applying a command looks at no partition, because other shards may be ahead or behind.
+type Queue struct {
+	host       *Partition
+	state      QueueState    // what was applied; its ID is 0 while the creation is in flight
+	dispatcher *Dispatcher   // nil unless this node leads and has needed it since
+	pending    *record.Batch // that creates, changes or deletes it
+}
+
+// Queue returns the queue group of that name of the topic whose partition 0 this is, or nil. It may be Pending.
+func (p *Partition) Queue(name []byte) *Queue { return p.queues[string(name)] }
+
+// Queues yields the shard's queue groups, in no particular order.
+func (s *Shard) Queues(yield func(*Queue) bool) {
+	for p := range s.queueHosts {
+		for _, q := range p.queues {
+			if q.Exists() && !yield(q) {
+				return
+			}
+		}
+	}
+}
+
+// HasQueues tells whether the shard has a queue group.
+func (s *Shard) HasQueues() bool { return len(s.queueHosts) > 0 }
+
+// QueueCount is how many queue groups the log has created and not deleted. Any goroutine may ask.
+func (e *Engine) QueueCount() int { return int(e.queues.Load()) }
+
+// Host is partition 0 of the group's topic. Any goroutine may ask.
+func (q *Queue) Host() *Partition { return q.host }
+
+// Exists tells that the group's creation was applied, and neither its deletion nor its topic's.
+func (q *Queue) Exists() bool { return q.state.ID != 0 && q.host.GoneAt() == 0 }
+
+// Pending is the batch that creates, changes or deletes the group, or nil. Nothing else may be done with it until then.
+func (q *Queue) Pending() *record.Batch { return q.pending }
+
+// Name is the group's name.
+func (q *Queue) Name() string { return q.state.Name }
+
+// Settings are those that were applied.
+func (q *Queue) Settings() QueueSettings { return q.state.Settings }
+
+// Snapshot returns what was applied. Any goroutine may read it.
+func (q *Queue) Snapshot() *QueueState { return new(q.state.clone()) }
+
+// ConfigureQueue adds a command to b that gives a queue group of t these settings, which the caller has checked.
+// A new group begins at the floor of each partition, or with latest at the end. Error: ErrQueueLimit.
+func (s *Shard) ConfigureQueue(b *record.Batch, t *Topic, name string, settings QueueSettings, latest bool) error {
+	host := t.partitions[0]
+	s.mustOwnSealed(host)
+	body := settings.appendTo(appendShortName(nil, name))
+	q := host.queues[name]
+	if q == nil {
+		if len(host.queues) >= queuesPerTopic || s.engine.QueueCount() >= queuesMax {
+			return ErrQueueLimit
+		}
+		q = host.openQueue(name)
+		for _, p := range t.partitions {
+			start := p.Floor()
+			if latest {
+				start = p.Next()
+			}
+			body = binary.AppendUvarint(body, start)
+		}
+	}
+	q.command(b, record.SectionQueueSettings, body)
+	return nil
+}
+
+// Delete adds a command to b that deletes the group. Its topic and its dead letters stay.
+func (q *Queue) Delete(b *record.Batch) {
+	q.command(b, record.SectionQueueDelete, appendShortName(nil, q.state.Name))
+}
+
+func (q *Queue) command(b *record.Batch, t record.SectionType, body []byte) {
+	if q.pending != nil {
+		panic("bug: a second command about a queue group in flight")
+	}
+	b.AppendCommand(t, q.host.stream, q.state.ID, body)
+	q.pending = b
+}
+
+// openQueue returns the named group, made without an id if need be.
+func (p *Partition) openQueue(name string) *Queue {
+	if p.queues == nil {
+		p.queues = map[string]*Queue{}
+		p.owner.queueHosts[p] = struct{}{}
+	}
+	if p.queues[name] == nil {
+		p.queues[name] = &Queue{host: p, state: QueueState{Name: name, Topic: p.stream.Topic}}
+	}
+	return p.queues[name]
+}
+
+// create gives the group its first state.
+func (q *Queue) create(state QueueState) {
+	q.state = state
+	q.host.owner.engine.queues.Add(1)
+}
+
+func (q *Queue) remove() {
+	p := q.host
+	if q.state.ID != 0 {
+		p.owner.engine.queues.Add(-1)
+	}
+	if delete(p.queues, q.state.Name); len(p.queues) == 0 {
+		p.queues = nil
+		delete(p.owner.queueHosts, p)
+	}
+	q.state, q.dispatcher, q.pending = QueueState{}, nil, nil
+}
+
+// applyQueue applies any command about a queue group.
+func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) error {
+	d := decoder{left: sec.Body}
+	name := d.shortName()
+	q := p.Queue(name)
+	switch exists := q != nil && q.state.ID != 0; {
+	case d.failed || p.stream.Partition != 0 || p.rocket != nil:
+		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
+	case !exists && sec.Base == 0 && sec.Type == record.SectionQueueSettings:
+		q = p.openQueue(string(name))
+		// The section's place in the log tells this group from all others, earlier ones of its name too.
+		q.create(QueueState{Name: q.state.Name, Topic: p.stream.Topic, ID: f.Index<<24 | uint64(sec.Pos)>>3})
+	case !exists || sec.Base != q.state.ID:
+		return fmt.Errorf("queue group %q with id %d does not exist: %w", name, sec.Base, ErrDiverged)
+	}
+	if !live || sec.Type != record.SectionQueueChanges {
+		q.dispatcher, q.pending = nil, nil
+	}
+	switch sec.Type {
+	case record.SectionQueueDelete:
+		q.remove()
+	case record.SectionQueueSettings:
+		q.state.Settings = d.queueSettings()
+		for sec.Base == 0 && len(d.left) > 0 && !d.failed && len(q.state.lanes) < TopicPartitionsMax {
+			q.state.lane(record.Stream{Topic: p.stream.Topic, Partition: uint32(len(q.state.lanes))}).next = d.varint()
+		}
+	default:
+		for c := range d.queueChanges {
+			if err := q.state.apply(&c); err != nil {
+				return fmt.Errorf("queue group %q, change %d at %v: %w", name, c.kind, c.ref, err)
+			}
+		}
+	}
+	if d.end() != nil {
+		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
+	}
+	return nil
+}
+
+func (s *Shard) rollbackQueues() {
+	for p := range s.queueHosts {
+		for _, q := range p.queues {
+			if q.dispatcher, q.pending = nil, nil; q.state.ID == 0 {
+				q.remove()
+			}
+		}
+	}
+}
+
+func (s *Shard) dropDeletedQueues() {
+	for p := range s.queueHosts {
+		if p.GoneAt() != 0 {
+			p.beforeChange()
+			for _, q := range p.queues {
+				q.remove()
+			}
+		}
+	}
+}

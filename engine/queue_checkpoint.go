@@ -1,0 +1,127 @@
+package engine
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"ayder/internal/record"
+)
+
+const queuesTag = 10
+
+// queues is extension 10 of a complete capture: the queue groups, as of the same frame as their hosts.
+// Numbers are varints.
+//
+//	extension 10  groups | × group, by topic and name
+//	group         topic | size u8, name | id | settings as in the command | delivered | retried | acked | dead |
+//	              expired | burial: topic, partition, offset | lanes | dead lanes | × lane
+//	lane          topic | partition | next | end | written | letters | jobs | × job
+//	job           offset, less the one's before | state | attempts | at_ms | key | and if dying: size, reason
+func (c *Capture) queues() capturedExtension {
+	var all []QueueState
+	for p := range c.eachPartition {
+		all = append(all, p.queues...)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	slices.SortFunc(all, func(a, b QueueState) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Name, b.Name))
+	})
+	return func(dst []byte) []byte {
+		dst = appendVarints(dst, uint64(len(all)))
+		for i := range all {
+			dst = all[i].appendTo(dst)
+		}
+		return dst
+	}
+}
+
+func appendVarints(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}
+
+func (s *QueueState) appendTo(b []byte) []byte {
+	b = appendVarints(appendShortName(appendVarints(b, uint64(s.Topic)), s.Name), s.ID)
+	t, at := s.Totals, s.burial
+	b = appendVarints(s.Settings.appendTo(b), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
+		uint64(at.Stream.Topic), uint64(at.Stream.Partition), at.Offset, uint64(len(s.lanes)), uint64(len(s.dead)))
+	for l := range s.allLanes {
+		jobs := 0
+		for _, page := range l.jobs.pages {
+			jobs += len(page.jobs)
+		}
+		b = appendVarints(b,
+			uint64(l.stream.Topic), uint64(l.stream.Partition), l.next, l.end, l.written, l.letters, uint64(jobs))
+		before := uint64(0)
+		for j := range l.jobs.all {
+			b = appendVarints(b, j.offset-before, uint64(j.state), uint64(j.attempts), j.atMs, j.key)
+			if before = j.offset; j.state == jobDying {
+				reason := s.reasons[QueueRef{l.stream, j.offset}]
+				b = append(appendVarints(b, uint64(len(reason))), reason...)
+			}
+		}
+	}
+	return b
+}
+
+func restoreQueues(e *Engine, d *decoder) error {
+	for range d.varint() {
+		s := QueueState{
+			Topic: uint32(d.varint()), Name: string(d.shortName()), ID: d.varint(), Settings: d.queueSettings(),
+			Totals: QueueTotals{d.varint(), d.varint(), d.varint(), d.varint(), d.varint()}, burial: d.queueRef(),
+		}
+		lanes, dead := d.varint(), d.varint()
+		for i := uint64(0); i < lanes+dead; i++ {
+			if err := s.restoreLane(d, i >= lanes); err != nil {
+				return fmt.Errorf("queue group %q: %w", s.Name, err)
+			}
+		}
+		switch host := e.catalogue.partition(record.Stream{Topic: s.Topic}); {
+		case d.failed:
+			return errShort
+		case e.catalogue.deleted(s.Topic):
+		case host == nil || host.rocket != nil || host.queues[s.Name] != nil || s.ID == 0 || host.asOf == 0:
+			return fmt.Errorf("queue group %q of topic %d is impossible", s.Name, s.Topic)
+		default:
+			host.openQueue(s.Name).create(s)
+		}
+	}
+	return nil
+}
+
+func (s *QueueState) restoreLane(d *decoder, dead bool) error {
+	at := d.queueRef()
+	l := lane{stream: at.Stream, next: at.Offset, end: d.varint(), written: d.varint(), letters: d.varint()}
+	offset := uint64(0)
+	for i := range d.varint() {
+		gap := d.varint()
+		j := job{offset: offset + gap, state: jobState(d.u8()), attempts: uint32(d.varint())}
+		j.atMs, j.key = d.varint(), d.varint()
+		if j.state < jobWaiting || j.state > jobDying || j.offset < offset || gap == 0 && i > 0 || j.offset >= l.next {
+			return fmt.Errorf("job %d of stream %v is impossible", i, l.stream)
+		}
+		if offset = j.offset; j.state == jobDying {
+			s.setReason(QueueRef{l.stream, offset}, string(d.bytes(d.varint())))
+		}
+		l.jobs.push(j)
+		s.counts[j.state]++
+	}
+	own := record.Stream{Topic: s.Topic, Partition: uint32(len(s.lanes))}
+	switch {
+	case d.failed:
+		return errShort
+	case !dead && l.stream == own && own.Partition < TopicPartitionsMax && l.end|l.written|l.letters == 0:
+		s.lanes = append(s.lanes, l)
+	case dead && l.stream.Topic != s.Topic && s.findLane(l.stream) == nil && l.next <= l.end && l.end <= l.written:
+		s.dead = append(s.dead, l)
+	default:
+		return fmt.Errorf("lane of stream %v is impossible", l.stream)
+	}
+	return nil
+}

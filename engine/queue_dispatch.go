@@ -1,0 +1,377 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"ayder/internal/record"
+)
+
+// Why a message was given up. A worker's own words may follow after a colon.
+const (
+	reasonExpired  = "lease_expired"
+	reasonNacked   = "nacked"
+	reasonRejected = "rejected"
+)
+
+// Dispatcher decides for a queue group on the leader. It works on a copy of the group's state that includes the changes
+// in flight, so taking these back is throwing the dispatcher away.
+//
+// Each decision changes that copy at once. Before the loop does anything else, Flush must put the changes into a batch.
+type Dispatcher struct {
+	queue *Queue
+	state QueueState
+	body  []byte // of the section that Flush appends
+
+	due     jobHeap               // waiting jobs whose key is free
+	leases  jobHeap               // leased ones
+	dying   []QueueRef            // oldest first; some may be buried by now
+	keys    map[uint64][]QueueRef // of an ordered group: each key's jobs in order; only the first may be taken
+	blocked int                   // jobs that are not the first of their key
+	turn    int                   // the lane that new messages are taken from,
+	run     int                   // and how many in a row were
+}
+
+// Dispatcher must be called only while this node leads, and not while the group is Pending.
+// The first call of a term walks all jobs.
+func (q *Queue) Dispatcher() *Dispatcher {
+	if q.dispatcher != nil {
+		return q.dispatcher
+	}
+	d := &Dispatcher{queue: q, state: q.state.clone(), keys: map[uint64][]QueueRef{}}
+	d.due = jobHeap{state: jobWaiting, items: make([]timedRef, 0, d.state.counts[jobWaiting])}
+	d.leases.state = jobLeased
+	for _, waiting := range [...]bool{false, true} { // a job in flight holds its key, whichever partition it is from
+		for l := range d.state.allLanes {
+			for j := range l.jobs.all {
+				if ref := (QueueRef{l.stream, j.offset}); (j.state == jobWaiting) == waiting {
+					d.joinKey(ref, j.key)
+					d.index(ref, j)
+				}
+			}
+		}
+	}
+	q.dispatcher = d
+	return d
+}
+
+// Idle tells that the group needs no dispatcher until somebody takes: no lease can end, nothing is to be buried, and
+// retention has removed nothing that it has yet to count.
+func (q *Queue) Idle() bool {
+	s := &q.state
+	if q.dispatcher != nil || s.counts[jobLeased]+s.counts[jobDying] > 0 {
+		return false
+	}
+	for l := range s.allLanes {
+		floor := q.host.owner.engine.floorOf(l.stream)
+		if l.next < floor || len(l.jobs.pages) > 0 && l.jobs.pages[0].jobs[0].offset < floor {
+			return false
+		}
+	}
+	return true
+}
+
+// ID is the group's.
+func (d *Dispatcher) ID() uint64 { return d.state.ID }
+
+func (d *Dispatcher) engine() *Engine { return d.queue.host.owner.engine }
+
+// QueueChangesBytes is the room that Flush needs at most for so many changes, each with a reason of that size.
+func QueueChangesBytes(changes, reasonBytes int) int {
+	return 1 + NameBytesMax + changes*(queueChangeBytes+reasonBytes)
+}
+
+// Flush appends the changes since the last call to b, and tells whether there were any.
+func (d *Dispatcher) Flush(b *record.Batch) bool {
+	if len(d.body) == 0 {
+		return false
+	}
+	b.AppendCommand(record.SectionQueueChanges, d.queue.host.stream, d.state.ID, d.body)
+	d.body = d.body[:0]
+	return true
+}
+
+func (d *Dispatcher) change(c queueChange) {
+	if len(d.body) == 0 {
+		d.body = appendShortName(d.body, d.state.Name)
+	}
+	d.body = c.appendTo(d.body)
+	if err := d.state.apply(&c); err != nil {
+		panic("bug: a queue group has decided on a change that it cannot make")
+	}
+}
+
+// set gives a job another state.
+func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
+	d.change(queueChange{kind: changeKind(j.state), ref: ref, n: uint64(j.attempts), to: j.atMs, text: reason})
+	d.index(ref, j)
+}
+
+// index notes a job's state where it is looked for.
+func (d *Dispatcher) index(ref QueueRef, j job) {
+	switch {
+	case j.state == jobDying:
+		d.dying = append(d.dying, ref)
+	case j.state == jobLeased:
+		d.leases.push(&d.state, timedRef{j.atMs, ref})
+	case !d.orders(j.key) || d.keys[j.key][0] == ref:
+		d.due.push(&d.state, timedRef{j.atMs, ref})
+	}
+}
+
+// finish removes a job, and frees its key for the next one.
+func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
+	if d.change(queueChange{kind: kind, ref: ref}); !d.orders(j.key) {
+		return
+	}
+	line := d.keys[j.key]
+	if len(line) == 1 {
+		delete(d.keys, j.key)
+		return
+	}
+	d.blocked--
+	if i := slices.Index(line, ref); i > 0 {
+		d.keys[j.key] = slices.Delete(line, i, i+1)
+		return
+	}
+	d.keys[j.key] = line[1:]
+	if next := d.state.job(line[1]); next.state == jobWaiting {
+		d.index(line[1], next)
+	}
+}
+
+func (d *Dispatcher) orders(key uint64) bool { return key != 0 && d.state.Settings.Ordered }
+
+// joinKey puts a job behind the others of its key, and tells whether it is the first.
+func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
+	if !d.orders(key) {
+		return true
+	}
+	line := d.keys[key]
+	if d.keys[key] = append(line, ref); len(line) > 0 {
+		d.blocked++
+	}
+	return len(line) == 0
+}
+
+// Limit names the limit that keeps the group from handing out new messages, or is empty.
+func (d *Dispatcher) Limit() string {
+	switch {
+	case d.Full():
+		return "max_in_flight"
+	case d.blocked >= queueBlockedMax:
+		return "max_blocked"
+	case d.state.counts[jobWaiting] >= queueWaitingMax:
+		return "max_delayed"
+	}
+	return ""
+}
+
+// Full tells that max_in_flight is reached. The dying count, too: if they cannot be buried, the group stops instead of
+// growing.
+func (d *Dispatcher) Full() bool {
+	return d.state.counts[jobLeased]+d.state.counts[jobDying] >= int(d.state.Settings.MaxInFlight)
+}
+
+// Next is the message to look at next: a job that is due, else a new one. The caller goes on with Drop, Skip or Offer.
+func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
+	if first, ok := d.due.first(&d.state); ok && first.atMs <= nowMs && !d.Full() {
+		return first.ref, false, true
+	}
+	t := d.engine().TopicByID(d.state.Topic)
+	if t == nil || d.Limit() != "" {
+		return ref, false, false
+	}
+	s := &d.state
+	s.lane(t.partitions[len(t.partitions)-1].stream)
+	if d.run >= QueueRunMax {
+		d.turn, d.run = d.turn+1, 0
+	}
+	for range len(t.partitions) + len(s.dead) {
+		if d.turn %= len(t.partitions) + len(s.dead); d.turn < len(t.partitions) {
+			if l := &s.lanes[d.turn]; l.next < t.partitions[d.turn].Next() {
+				return QueueRef{l.stream, l.next}, true, true
+			}
+		} else if l := &s.dead[d.turn-len(t.partitions)]; l.next < l.end {
+			return QueueRef{l.stream, l.next}, true, true
+		}
+		d.turn, d.run = d.turn+1, 0
+	}
+	return ref, false, false
+}
+
+// Due lists the jobs that Next would return, as far as they are due, at most n.
+func (d *Dispatcher) Due(nowMs uint64, n int) (refs []QueueRef) {
+	var taken []timedRef
+	for len(refs) < n {
+		first, ok := d.due.first(&d.state)
+		if !ok || first.atMs > nowMs {
+			break
+		}
+		d.due.pop()
+		refs, taken = append(refs, first.ref), append(taken, first)
+	}
+	for _, item := range taken {
+		d.due.push(&d.state, item)
+	}
+	return refs
+}
+
+// Drop gives up a message that Next has returned, or a dying one, if it is gone from its partition.
+func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
+	e := d.engine()
+	to := e.SkipGaps(ref.Stream, max(ref.Offset, e.floorOf(ref.Stream)))
+	if to == ref.Offset {
+		return false
+	}
+	if j := d.state.job(ref); j.state != 0 {
+		d.finish(changeExpire, ref, j)
+		return true
+	}
+	l := d.state.lane(ref.Stream)
+	lost := to - l.next
+	if ref.Stream.Topic != d.state.Topic { // only letters that were given back were still to be done
+		to, lost = min(to, l.written), min(to, l.end)-l.next
+	} else if to == math.MaxUint64 { // the group is about to go with its topic
+		return true
+	}
+	if to > l.next {
+		d.change(queueChange{kind: changeSkip, ref: ref, n: lost, to: to})
+	}
+	return true
+}
+
+// Skip passes over a new message that is none of the group's business: another one's dead letter.
+func (d *Dispatcher) Skip(ref QueueRef) {
+	d.run++
+	d.change(queueChange{kind: changeSkip, ref: ref, to: ref.Offset + 1})
+}
+
+// Offer leases the message that Next has returned until untilMs, and returns the receipt. A new message may have to
+// wait instead: for dueMs, or for its key.
+func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
+	j := d.state.job(ref)
+	c := queueChange{kind: changeLease, ref: ref, n: min(uint64(j.attempts)+1, math.MaxUint32), to: untilMs}
+	if j.state == 0 {
+		if d.run++; m.HasKey {
+			c.key = hashJobKey(m.Key)
+		}
+		if j.key = c.key; !d.joinKey(ref, c.key) || dueMs > nowMs {
+			c.kind, c.n, c.to = changeWait, 0, dueMs
+		}
+	}
+	d.change(c)
+	j.state, j.atMs = jobState(c.kind), c.to
+	d.index(ref, j)
+	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
+}
+
+// hashJobKey is FNV-1a, never 0. Keys that collide only wait for each other.
+func hashJobKey(key []byte) uint64 {
+	h := uint64(14695981039346656037)
+	for _, c := range key {
+		h = (h ^ uint64(c)) * 1099511628211
+	}
+	return max(h, 1)
+}
+
+// Verdict is what a worker says about a message that it has taken.
+type Verdict struct {
+	Kind   VerdictKind
+	Ms     uint64 // the delay of a Nack, or how long from now an Extend lasts; without HasMs the settings decide
+	HasMs  bool
+	Reason string // of a Nack or a Reject, for the dead letter
+}
+
+// VerdictKind is one of the four things that a worker can say.
+type VerdictKind uint8
+
+// The kinds of verdicts.
+const (
+	Ack    VerdictKind = iota // it is done
+	Nack                      // try again, unless that was the last attempt
+	Extend                    // the work goes on
+	Reject                    // give up now
+)
+
+// Settle acts on a verdict. False: the receipt is not that of a lease which still runs, and nothing has changed.
+func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
+	j := d.state.job(r.QueueRef)
+	if r.Queue != d.state.ID || j.state != jobLeased || j.attempts != r.Attempt || j.atMs <= nowMs {
+		return false
+	}
+	orElse := func(ms uint64) uint64 {
+		if v.HasMs {
+			return nowMs + v.Ms
+		}
+		return nowMs + ms
+	}
+	switch v.Kind {
+	case Ack:
+		d.finish(changeAck, r.QueueRef, j)
+	case Nack:
+		d.fail(r.QueueRef, j, orElse(d.state.Settings.backoff(j.attempts)), v.because(reasonNacked))
+	case Extend:
+		j.atMs = orElse(d.state.Settings.LeaseMs)
+		d.set(r.QueueRef, j, "")
+	case Reject:
+		j.state, j.atMs = jobDying, 0
+		d.set(r.QueueRef, j, v.because(reasonRejected))
+	}
+	return true
+}
+
+func (v *Verdict) because(reason string) string {
+	if v.Reason == "" {
+		return reason
+	}
+	return reason + ": " + v.Reason
+}
+
+// fail ends an attempt: the job waits until retryMs, or is given up.
+func (d *Dispatcher) fail(ref QueueRef, j job, retryMs uint64, reason string) {
+	if j.attempts >= cmp.Or(d.state.Settings.MaxAttempts, math.MaxUint32) {
+		j.state, j.atMs = jobDying, 0
+	} else {
+		j.state, j.atMs, reason = jobWaiting, retryMs, ""
+	}
+	d.set(ref, j, reason)
+}
+
+// NextExpiry is when the first lease ends, 0 if there is none.
+func (d *Dispatcher) NextExpiry() uint64 { return d.leases.firstMs(&d.state) }
+
+// NextDue is when the first waiting job may be taken, 0 if there is none.
+func (d *Dispatcher) NextDue() uint64 { return d.due.firstMs(&d.state) }
+
+// Expire ends leases that have run out, with at most so many changes.
+func (d *Dispatcher) Expire(nowMs uint64, changes int) {
+	for ; changes > 0; changes-- {
+		first, ok := d.leases.first(&d.state)
+		if !ok || first.atMs > nowMs {
+			return
+		}
+		j := d.state.job(first.ref)
+		d.fail(first.ref, j, j.atMs+d.state.Settings.backoff(j.attempts), reasonExpired)
+	}
+}
+
+// Gone lists at most n messages that retention has removed, for Drop. Those in flight may still be acknowledged.
+func (d *Dispatcher) Gone(n int) (refs []QueueRef) {
+	for l := range d.state.allLanes {
+		floor := d.engine().floorOf(l.stream)
+		for j := range l.jobs.all {
+			if j.offset >= floor || len(refs) == n {
+				break
+			}
+			if j.state == jobWaiting {
+				refs = append(refs, QueueRef{l.stream, j.offset})
+			}
+		}
+		if l.next < floor && len(refs) < n && (l.stream.Topic == d.state.Topic || l.next < l.written) {
+			refs = append(refs, QueueRef{l.stream, l.next})
+		}
+	}
+	return refs
+}

@@ -1,0 +1,422 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"ayder/internal/record"
+)
+
+// A queue group against a reference that keeps a line for every message and looks at all of them each time. The engine
+// chooses which message it hands out; the reference says whether it may, and whether it may say that it has none.
+
+type refState int
+
+const (
+	refWaiting refState = iota
+	refLeased
+	refDying
+	refOver
+)
+
+type refMessage struct {
+	ref      QueueRef
+	key      string
+	state    refState
+	atMs     uint64
+	attempts uint32
+}
+
+type refQueue struct {
+	messages []refMessage
+	letters  []refMessage // dead, and not given back
+	totals   QueueTotals
+}
+
+func (r refQueue) clone() refQueue {
+	return refQueue{slices.Clone(r.messages), slices.Clone(r.letters), r.totals}
+}
+
+func (r *refQueue) find(ref QueueRef) *refMessage {
+	if i := slices.IndexFunc(r.messages, func(m refMessage) bool { return m.ref == ref }); i >= 0 {
+		return &r.messages[i]
+	}
+	return nil
+}
+
+func (r *refQueue) count(state refState) (n uint64) {
+	for _, m := range r.messages {
+		if m.state == state {
+			n++
+		}
+	}
+	return n
+}
+
+type queueModel struct {
+	*world
+	random   *rand.Rand
+	settings QueueSettings
+	receipts []Receipt // all that were ever given, committed or not
+
+	ahead, committed refQueue
+	inFlight         []refQueue // after each batch that was appended and not applied
+
+	capture   []*Capture // begun, one for each shard
+	captureAt int
+	saved     []byte // the last complete checkpoint
+	savedAt   int
+}
+
+func newQueueModel(t *testing.T, seed uint64) *queueModel {
+	m := &queueModel{random: rand.New(rand.NewPCG(seed, 24))}
+	m.world = newWorld(t, Config{Shards: 1 + m.random.IntN(4)})
+	m.settings = QueueSettings{
+		LeaseMs: 60, BackoffMs: 10 * m.random.Uint64N(2), BackoffMaxMs: 25, MaxAttempts: m.random.Uint32N(5),
+		MaxInFlight: 1 + m.random.Uint32N(30), Ordered: seed%2 == 0, DeadTopic: "dead",
+	}
+	m.topic("dead", 1)
+	m.configureQueue(m.topic("t", 3), "g", m.settings)
+	return m
+}
+
+func (w *world) configureQueue(t *Topic, name string, s QueueSettings) *Queue {
+	w.t.Helper()
+	host := t.Partition(0)
+	if err := host.owner.ConfigureQueue(w.open[host.Shard()], t, name, s, false); err != nil {
+		w.t.Fatal(err)
+	}
+	w.commit()
+	return host.Queue([]byte(name))
+}
+
+// decide has f change a queue group in its shard's open batch.
+func (w *world) decide(q *Queue, f func(*Dispatcher)) {
+	f(q.Dispatcher())
+	q.Dispatcher().Flush(w.open[q.host.Shard()])
+}
+
+func (m *queueModel) queue() *Queue { return m.e.Topic([]byte("t")).Partition(0).Queue([]byte("g")) }
+
+func (m *queueModel) commitAll() {
+	m.commit()
+	m.committed, m.inFlight = m.ahead.clone(), nil
+}
+
+func (m *queueModel) produceSome() {
+	t := m.e.Topic([]byte("t"))
+	for range 1 + m.random.IntN(8) {
+		n := m.random.Uint32N(12)
+		p, line := t.Partition(n%t.Partitions()), refMessage{}
+		if n < 9 {
+			line.key = fmt.Sprint(n)
+		}
+		if m.random.IntN(4) == 0 {
+			line.atMs = m.now + m.random.Uint64N(200)
+		}
+		got, _ := m.produce(p, "v", "")
+		line.ref = QueueRef{p.stream, got.Offset}
+		m.ahead.messages = append(m.ahead.messages, line)
+	}
+	m.commitAll()
+}
+
+func (m *queueModel) fail(line *refMessage, fromMs uint64) {
+	backoff := min(m.settings.BackoffMs<<min(line.attempts-1, 9), m.settings.BackoffMaxMs)
+	line.state, line.atMs = refWaiting, fromMs+backoff
+	if m.settings.MaxAttempts > 0 && line.attempts >= m.settings.MaxAttempts {
+		line.state = refDying
+	}
+}
+
+// sweep ends leases and drops what retention has removed.
+func (m *queueModel) sweep() {
+	m.decide(m.queue(), func(d *Dispatcher) {
+		d.Expire(m.now, math.MaxInt)
+		for _, ref := range d.Gone(math.MaxInt) {
+			d.Drop(ref)
+		}
+	})
+	for i := range m.ahead.messages {
+		line := &m.ahead.messages[i]
+		if line.state == refLeased && line.atMs <= m.now {
+			m.fail(line, line.atMs)
+		}
+		if line.state == refWaiting && line.ref.Offset < m.e.floorOf(line.ref.Stream) {
+			line.state = refOver
+			m.ahead.totals.Expired++
+		}
+	}
+	m.ahead.messages = slices.DeleteFunc(m.ahead.messages, func(l refMessage) bool { return l.state == refOver })
+}
+
+// eligible tells whether a message may be handed out, and whether it must. They differ where its key is in two lanes.
+func (m *queueModel) eligible(line *refMessage) (may, must bool) {
+	if line.state != refWaiting || line.atMs > m.now ||
+		m.ahead.count(refLeased)+m.ahead.count(refDying) >= uint64(m.settings.MaxInFlight) {
+		return false, false
+	}
+	must = true
+	for _, other := range m.ahead.messages {
+		switch {
+		case !m.settings.Ordered || line.key == "" || other.key != line.key || other.ref == line.ref:
+		case other.state != refWaiting, other.ref.Stream == line.ref.Stream && other.ref.Offset < line.ref.Offset:
+			return false, false
+		case other.ref.Stream != line.ref.Stream:
+			must = false
+		}
+	}
+	return true, must
+}
+
+func (m *queueModel) take() {
+	m.sweep()
+	m.decide(m.queue(), func(d *Dispatcher) {
+		for ref, _, ok := d.Next(m.now); ok; ref, _, ok = d.Next(m.now) {
+			line := m.ahead.find(ref)
+			if line == nil {
+				m.t.Fatalf("%v is over, and is looked at again", ref)
+			}
+			message := record.Record{HasKey: line.key != "", Key: []byte(line.key)}
+			r, leased := d.Offer(ref, &message, line.atMs, m.now, m.now+m.settings.LeaseMs)
+			if !leased {
+				continue
+			}
+			if may, _ := m.eligible(line); !may || r.Attempt != line.attempts+1 {
+				m.t.Fatalf("at %d %+v is handed out as %+v", m.now, *line, r)
+			}
+			line.state, line.atMs, line.attempts = refLeased, m.now+m.settings.LeaseMs, r.Attempt
+			m.ahead.totals.Delivered++
+			m.ahead.totals.Retried += uint64(min(r.Attempt-1, 1))
+			m.receipts = append(m.receipts, r)
+			return
+		}
+		for i := range m.ahead.messages {
+			if _, must := m.eligible(&m.ahead.messages[i]); must {
+				m.t.Fatalf("at %d %+v is kept back", m.now, m.ahead.messages[i])
+			}
+		}
+	})
+}
+
+func (m *queueModel) settle() {
+	if len(m.receipts) == 0 {
+		return
+	}
+	r := m.receipts[len(m.receipts)-1-m.random.IntN(min(len(m.receipts), 6))]
+	v := Verdict{Kind: VerdictKind(max(m.random.IntN(7)-3, 0)), Ms: m.random.Uint64N(90), HasMs: m.random.IntN(2) == 0}
+	line := m.ahead.find(r.QueueRef)
+	want := line != nil && line.state == refLeased && line.attempts == r.Attempt && line.atMs > m.now
+	m.decide(m.queue(), func(d *Dispatcher) {
+		if got := d.Settle(r, v, m.now); got != want {
+			m.t.Fatalf("at %d %+v about %+v: %v", m.now, v, line, got)
+		}
+	})
+	switch {
+	case !want:
+		return
+	case v.Kind == Ack:
+		line.state = refOver
+		m.ahead.totals.Acked++
+	case v.Kind == Nack:
+		m.fail(line, m.now)
+	case v.Kind == Extend:
+		line.atMs = m.now + m.settings.LeaseMs
+	case v.Kind == Reject:
+		line.state = refDying
+	}
+	if v.HasMs {
+		line.atMs = m.now + v.Ms
+	}
+}
+
+func (m *queueModel) bury() {
+	p := m.e.Topic([]byte("dead")).Partition(0)
+	var letters []Receipt
+	m.decide(m.queue(), func(d *Dispatcher) {
+		d.BeginBurial(p)
+		for _, dying := range d.Dying(1 + m.random.IntN(4)) {
+			line := m.ahead.find(dying.QueueRef)
+			if line.state != refDying || line.attempts != dying.Attempt || dying.Reason == "" {
+				m.t.Fatalf("%+v is buried as %+v", *line, dying)
+			}
+			letters = append(letters, dying.Receipt)
+		}
+	})
+	first := p.Next()
+	for _, r := range letters {
+		got, _ := m.produce(p, "v", "")
+		line := m.ahead.find(r.QueueRef)
+		line.state = refOver
+		m.ahead.letters = append(m.ahead.letters, refMessage{ref: QueueRef{p.stream, got.Offset}, key: line.key})
+		m.ahead.totals.Dead++
+	}
+	m.commit()
+	m.decide(m.queue(), func(d *Dispatcher) { d.EndBurial(letters, first, p.Next()) })
+	m.commitAll()
+}
+
+func (m *queueModel) redrive() {
+	m.decide(m.queue(), func(d *Dispatcher) {
+		if n := d.Redrive(); n != uint64(len(m.ahead.letters)) {
+			m.t.Fatalf("%d of %d letters are given back", n, len(m.ahead.letters))
+		}
+	})
+	m.ahead.messages, m.ahead.letters = append(m.ahead.messages, m.ahead.letters...), nil
+}
+
+func (m *queueModel) cut() {
+	t := m.e.Topic([]byte("t"))
+	p := t.Partition(m.random.Uint32N(t.Partitions()))
+	at := p.MarkBelow(p.Floor())
+	at.Offset = min(p.Next(), at.Offset+m.random.Uint64N(30))
+	if _, err := p.owner.CutBefore(m.open[p.Shard()], p, at); err != nil {
+		m.t.Fatal(err)
+	}
+	m.commitAll()
+}
+
+// propose appends the open batch, or applies the oldest one in flight.
+func (m *queueModel) propose() {
+	shard := m.queue().host.Shard()
+	if m.random.IntN(2) == 0 && m.apply(shard) != nil {
+		m.committed, m.inFlight = m.inFlight[0], m.inFlight[1:]
+	} else if m.append(shard) != 0 {
+		m.inFlight = append(m.inFlight, m.ahead.clone())
+	}
+}
+
+// lose ends the term. Some of the batches in flight are committed after all.
+func (m *queueModel) lose() {
+	s := m.queue().host.owner
+	kept := m.random.IntN(len(m.inFlight) + 1)
+	s.Rollback()
+	for i, b := range m.pending[s.number][:kept] {
+		if err := s.ApplyCommitted(b.Frame()); err != nil {
+			m.t.Fatal(err)
+		}
+		m.committed = m.inFlight[i]
+	}
+	m.frames = m.frames[:len(m.frames)-len(m.inFlight)+kept]
+	m.ahead, m.inFlight = m.committed.clone(), nil
+	m.start(m.e)
+}
+
+// checkpointStep takes a fuzzy checkpoint a little further.
+func (m *queueModel) checkpointStep() {
+	if len(m.capture) == 0 {
+		m.captureAt = len(m.frames) - len(m.inFlight)
+	}
+	if n := len(m.capture); n < m.e.config.Shards {
+		m.capture = append(m.capture, m.e.Shard(n).BeginCapture())
+		return
+	}
+	for _, c := range m.capture {
+		c.Collect(math.MaxInt)
+	}
+	m.saved, m.savedAt, m.capture = EncodeCaptures(m.capture), m.captureAt, nil
+}
+
+func (m *queueModel) restart() {
+	m.lose()
+	e := m.recovered(Config{Shards: 1 + m.random.IntN(4)}, m.saved, m.savedAt)
+	sameState(m.t, m.e, e)
+	m.start(e)
+	m.capture = nil
+}
+
+func (m *queueModel) compare() {
+	m.sweep()
+	m.commitAll()
+	s, want := m.queue().Snapshot(), &m.ahead
+	c := s.Counts(m.e, m.now)
+	if s.Totals != want.totals || c.Waiting+c.Delayed != want.count(refWaiting) ||
+		c.InFlight != want.count(refLeased) || c.DeadPending != want.count(refDying) ||
+		c.DeadLetters != uint64(len(want.letters)) {
+		m.t.Fatalf("%+v %+v\nwant %+v", s.Totals, c, *want)
+	}
+}
+
+func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
+	m := newQueueModel(t, seed)
+	var operations []func()
+	for _, o := range []struct {
+		weight int
+		do     func()
+	}{
+		{5, m.produceSome},
+		{40, m.take},
+		{45, m.settle},
+		{20, m.propose},
+		{8, func() { m.later(m.random.Uint64N(25)) }},
+		{4, m.bury},
+		{1, m.redrive},
+		{1, m.cut},
+		{3, m.lose},
+		{6, m.checkpointStep},
+		{1, m.restart},
+		{2, m.compare},
+	} {
+		operations = append(operations, slices.Repeat([]func(){o.do}, o.weight)...)
+	}
+	for range steps {
+		operations[m.random.IntN(len(operations))]()
+	}
+	m.compare()
+	sameState(t, m.e, m.recovered(Config{}, nil, 0))
+	return m
+}
+
+func TestQueueAgainstModel(t *testing.T) {
+	t.Parallel()
+	var sum QueueTotals
+	for seed := range queueSeeds() {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			got := runQueueModel(t, seed, 3000).ahead.totals
+			sum = QueueTotals{
+				sum.Delivered + got.Delivered, sum.Retried + got.Retried, sum.Acked + got.Acked, sum.Dead + got.Dead,
+				sum.Expired + got.Expired,
+			}
+		})
+	}
+	if t.Logf("%+v", sum); min(sum.Retried, sum.Acked, sum.Dead, sum.Expired) < 100 {
+		t.Error("the runs have hardly done anything")
+	}
+}
+
+// With any frames left out, a repair ends in a state that a server starts from, and no message that is still to be done
+// is passed over.
+func TestSalvageOfQueues(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(20) {
+		m := runQueueModel(t, seed, 1000)
+		for _, percent := range []int{0, 5, 30} {
+			v := NewSalvager(New(Config{}))
+			for index := 1; index <= len(m.frames); index++ {
+				if index > 2 && m.random.IntN(100) < percent { // the topics keep their names
+					continue
+				}
+				if err := v.Apply(m.frame(index)); err != nil {
+					t.Fatalf("seed %d, %d%% missing: %v", seed, percent, err)
+				}
+			}
+			if percent == 0 {
+				sameState(t, v.Engine, m.e)
+			}
+			again := m.recovered(Config{}, checkpointOf(v.Engine), len(m.frames))
+			sameState(t, again, v.Engine)
+			topic := again.Topic([]byte("t"))
+			s := topic.Partition(0).Queue([]byte("g")).Snapshot()
+			for _, line := range m.ahead.messages {
+				l := s.findLane(line.ref.Stream)
+				if line.ref.Stream.Topic == topic.ID() && l != nil && line.ref.Offset < l.next &&
+					line.ref.Offset >= again.floorOf(l.stream) && s.job(line.ref).state == 0 {
+					t.Fatalf("seed %d, %d%% missing: %+v is lost", seed, percent, line)
+				}
+			}
+		}
+	}
+}

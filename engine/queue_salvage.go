@@ -1,0 +1,86 @@
+package engine
+
+import "ayder/internal/record"
+
+// prepareQueue brings a queue group to where a command follows from it. Where the missing frames leave a doubt, the
+// message is handed out again.
+func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
+	d := decoder{left: sec.Body}
+	name := string(d.shortName())
+	if d.failed || host.stream.Partition != 0 || host.rocket != nil {
+		return record.ErrMalformed
+	}
+	if q := host.queues[name]; q != nil && q.state.ID != sec.Base { // its deletion is missing
+		q.remove()
+	}
+	if sec.Base == 0 {
+		return v.prepareStarts(host, &d)
+	}
+	q := host.openQueue(name)
+	if q.state.ID == 0 { // its creation is missing
+		settings := DefaultQueueSettings(v.TopicByID(host.stream.Topic).Name(), name)
+		q.create(QueueState{Name: name, Topic: host.stream.Topic, ID: sec.Base, Settings: settings})
+		host.asOf = v.index
+	}
+	if sec.Type != record.SectionQueueChanges {
+		return nil
+	}
+	// The changes are made here, one by one, because each may need its own preparation. Apply gets what is left: none.
+	sec.Body = sec.Body[:len(sec.Body)-len(d.left)]
+	var failed error
+	for c := range d.queueChanges {
+		err := v.prepareChange(&q.state, &c)
+		if err == nil {
+			err = q.state.apply(&c)
+		}
+		if host.asOf = v.index; err != nil {
+			failed = err
+		}
+	}
+	return failed
+}
+
+// prepareStarts makes sure that the offsets at which a new group begins are not given again.
+func (v *Salvager) prepareStarts(host *Partition, d *decoder) error {
+	d.queueSettings()
+	for s := host.stream; len(d.left) > 0 && !d.failed; s.Partition++ {
+		if err := v.Reserve(s, d.varint(), v.index); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepareChange moves the cursor up to the message of a change. Those that it passes wait for their first attempt.
+func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
+	seen, upTo := c.ref.Offset+1, c.ref.Offset // the change proves that there were so many messages
+	switch c.kind {
+	case changeWait, changeLease:
+	case changeDie, changeAck, changeBuried, changeExpire:
+		upTo++
+	case changeSkip:
+		seen = c.to
+	case changeBury:
+		return v.Reserve(c.ref.Stream, c.ref.Offset, v.index)
+	case changeLetters:
+		return v.Reserve(c.ref.Stream, c.to, v.index)
+	default:
+		return nil
+	}
+	l := s.lane(c.ref.Stream)
+	if l == nil {
+		return ErrDiverged
+	}
+	if err := v.Reserve(l.stream, seen, v.index); err != nil {
+		return err
+	}
+	if l.stream.Topic != s.Topic { // a redrive may be missing
+		l.written = max(l.written, seen)
+		l.end = max(l.end, min(seen, c.ref.Offset+1))
+	}
+	for l.next = max(l.next, min(upTo, v.floorOf(l.stream))); l.next < upTo; l.next++ {
+		l.jobs.push(job{offset: l.next, state: jobWaiting})
+		s.counts[jobWaiting]++
+	}
+	return nil
+}

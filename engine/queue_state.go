@@ -1,0 +1,323 @@
+package engine
+
+import (
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+
+	"ayder/internal/record"
+)
+
+// QueueRef names a message: one of the group's topic, or a dead letter that was given back.
+type QueueRef struct {
+	Stream record.Stream
+	Offset uint64
+}
+
+// QueueTotals count what has happened to a queue group since it was created.
+type QueueTotals struct {
+	Delivered uint64 // attempts
+	Retried   uint64 // of these, those that were not a message's first
+	Acked     uint64
+	Dead      uint64 // messages copied to the dead-letter topic
+	Expired   uint64 // messages that retention or a repair removed before they were done
+}
+
+// QueueState is all that the log says about a queue group.
+//
+// In each partition the group has a cursor. Messages from there on cost nothing, however many they are. Below it, a
+// message is done unless it has a job. So one that is never acknowledged costs one job, whatever happens behind it.
+type QueueState struct {
+	Name     string
+	Topic    uint32
+	ID       uint64
+	Settings QueueSettings
+	Totals   QueueTotals
+
+	lanes   []lane              // of the topic, by partition; those behind the last are at offset 0
+	dead    []lane              // of the topics that hold its dead letters, oldest first
+	burial  QueueRef            // dead letters may have been written from here on and not noted yet; zero: none
+	reasons map[QueueRef]string // of the dying jobs
+	counts  [jobDying + 1]int   // of jobs, by state
+}
+
+// lane is a partition that a queue group reads.
+//
+// Dead letters are given back without a copy: the group reads them where they are, in a lane of their own.
+//
+//	next ≤ end ≤ written
+//	|-------|--------|
+//	given back   dead
+type lane struct {
+	stream record.Stream
+	next   uint64 // the cursor
+	jobs   jobTable
+
+	end, written uint64 // only of dead letters
+	letters      uint64 // how many of the messages from end to written are this group's
+}
+
+func (s *QueueState) clone() QueueState {
+	c := *s
+	c.lanes, c.dead, c.reasons = slices.Clone(s.lanes), slices.Clone(s.dead), maps.Clone(s.reasons)
+	for i := range s.lanes {
+		c.lanes[i].jobs = s.lanes[i].jobs.clone()
+	}
+	for i := range s.dead {
+		c.dead[i].jobs = s.dead[i].jobs.clone()
+	}
+	return c
+}
+
+// lane returns the lane of a stream, nil if there can be none. It is valid until the next call.
+func (s *QueueState) lane(stream record.Stream) *lane {
+	if stream.Topic == s.Topic && stream.Partition < TopicPartitionsMax {
+		for n := uint32(len(s.lanes)); n <= stream.Partition; n++ {
+			s.lanes = append(s.lanes, lane{stream: record.Stream{Topic: s.Topic, Partition: n}})
+		}
+	}
+	return s.findLane(stream)
+}
+
+// findLane is lane, but makes none.
+func (s *QueueState) findLane(stream record.Stream) *lane {
+	if stream.Topic == s.Topic && int(stream.Partition) < len(s.lanes) {
+		return &s.lanes[stream.Partition]
+	}
+	for i := range s.dead {
+		if s.dead[i].stream == stream {
+			return &s.dead[i]
+		}
+	}
+	return nil
+}
+
+func (s *QueueState) allLanes(yield func(*lane) bool) {
+	for _, lanes := range [...][]lane{s.lanes, s.dead} {
+		for i := range lanes {
+			if !yield(&lanes[i]) {
+				return
+			}
+		}
+	}
+}
+
+// job returns the zero job if the message has none.
+func (s *QueueState) job(ref QueueRef) job {
+	if l := s.findLane(ref.Stream); l != nil {
+		return l.jobs.get(ref.Offset)
+	}
+	return job{}
+}
+
+// changeKind says what a queueChange does. The values are on disk; the first three are those of jobState.
+type changeKind uint8
+
+const (
+	changeWait    changeKind = 1  // the message waits until atMs, after n attempts
+	changeLease   changeKind = 2  // it is leased until atMs, for attempt n
+	changeDie     changeKind = 3  // it is given up after n attempts, for the reason in text
+	changeAck     changeKind = 4  // it is done
+	changeBuried  changeKind = 5  // it is in the dead-letter topic
+	changeExpire  changeKind = 6  // it is gone from its partition
+	changeSkip    changeKind = 7  // the cursor moves from ref to offset to, past n messages that are gone
+	changeBury    changeKind = 8  // dead letters are about to be written, at ref or behind it
+	changeLetters changeKind = 9  // that is over: n were written, from ref to before offset to
+	changeRedrive changeKind = 10 // the dead letters in ref's stream are given back
+)
+
+// queueChange is one step of a queue group. It holds the outcome of a decision, so applying it needs no clock, no
+// settings and no message.
+type queueChange struct {
+	kind changeKind
+	ref  QueueRef
+	n    uint64
+	to   uint64 // a time or an offset
+	key  uint64 // only where the cursor passes the message
+	text string
+}
+
+func (c *queueChange) appendTo(b []byte) []byte {
+	b = append(b, byte(c.kind))
+	s := c.ref.Stream
+	for _, n := range [...]uint64{uint64(s.Topic), uint64(s.Partition), c.ref.Offset, c.n, c.to, c.key} {
+		b = binary.AppendUvarint(b, n)
+	}
+	return append(binary.AppendUvarint(b, uint64(len(c.text))), c.text...)
+}
+
+// queueChanges yields changes until nothing is left or one does not decode.
+func (d *decoder) queueChanges(yield func(queueChange) bool) {
+	for len(d.left) > 0 {
+		c := queueChange{
+			kind: changeKind(d.u8()), ref: d.queueRef(), n: d.varint(), to: d.varint(), key: d.varint(),
+			text: string(d.bytes(d.varint())),
+		}
+		if d.failed || !yield(c) {
+			return
+		}
+	}
+}
+
+func (d *decoder) queueRef() QueueRef {
+	return QueueRef{record.Stream{Topic: uint32(d.varint()), Partition: uint32(d.varint())}, d.varint()}
+}
+
+// apply makes a change. The error is ErrDiverged.
+func (s *QueueState) apply(c *queueChange) error {
+	l := s.lane(c.ref.Stream)
+	dead := c.ref.Stream.Topic != s.Topic
+	switch {
+	case c.kind == changeBury && dead:
+		s.burial = c.ref
+	case c.kind == changeLetters && dead:
+		return s.addLetters(l, c)
+	case l == nil:
+		return ErrDiverged
+	case c.kind == changeRedrive && dead:
+		l.end, l.letters = l.written, 0
+	case c.kind == changeSkip && c.ref.Offset == l.next && c.to > l.next && (!dead || c.to <= l.written):
+		l.next = c.to
+		s.Totals.Expired += c.n
+		if dead {
+			l.end = max(l.end, l.next)
+			l.letters = min(l.letters, l.written-l.end)
+		}
+	case c.kind >= changeWait && c.kind <= changeExpire:
+		if err := s.changeJob(l, c); err != nil {
+			return err
+		}
+	default:
+		return ErrDiverged
+	}
+	if dead {
+		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && len(l.jobs.pages) == 0 })
+	}
+	return nil
+}
+
+func (s *QueueState) addLetters(l *lane, c *queueChange) error {
+	s.burial = QueueRef{}
+	switch {
+	case c.n == 0:
+		return nil
+	case c.to < c.ref.Offset || c.n > c.to-c.ref.Offset:
+		return ErrDiverged
+	case l == nil:
+		s.dead = append(s.dead, lane{stream: c.ref.Stream, next: c.ref.Offset, end: c.ref.Offset})
+		l = &s.dead[len(s.dead)-1]
+	}
+	l.written = max(l.written, c.to)
+	l.letters += c.n
+	return nil
+}
+
+func (s *QueueState) changeJob(l *lane, c *queueChange) error {
+	old := l.jobs.get(c.ref.Offset)
+	j := job{offset: c.ref.Offset, atMs: c.to, key: old.key, attempts: uint32(c.n), state: jobState(c.kind)}
+	readable := l.stream.Topic == s.Topic && l.next < math.MaxUint64 || l.next < l.end
+	switch {
+	case old.state == 0 && (c.kind > changeLease || j.offset != l.next || !readable):
+		return ErrDiverged
+	case old.state == 0:
+		j.key = c.key
+		l.jobs.push(j)
+		l.next++
+	case c.kind <= changeDie:
+		l.jobs.replace(j)
+	default:
+		l.jobs.remove(j.offset)
+	}
+	if old.state != 0 {
+		s.counts[old.state]--
+	}
+	if old.state == jobDying {
+		delete(s.reasons, c.ref)
+	}
+	if c.kind <= changeDie {
+		s.counts[j.state]++
+	}
+	switch c.kind {
+	case changeLease:
+		if j.attempts != old.attempts { // else the lease is extended
+			s.Totals.Delivered++
+			s.Totals.Retried += min(c.n-1, 1)
+		}
+	case changeDie:
+		s.setReason(c.ref, c.text)
+	case changeAck:
+		s.Totals.Acked++
+	case changeBuried:
+		s.Totals.Dead++
+	case changeExpire:
+		s.Totals.Expired++
+	}
+	return nil
+}
+
+func (s *QueueState) setReason(ref QueueRef, text string) {
+	if s.reasons == nil {
+		s.reasons = map[QueueRef]string{}
+	}
+	s.reasons[ref] = text
+}
+
+// QueueCounts say where the messages of a queue group are at one moment.
+type QueueCounts struct {
+	Waiting     uint64 // may be taken now or when their key is free, or were not looked at yet
+	InFlight    uint64
+	Delayed     uint64
+	DeadPending uint64 // given up, and not yet in the dead-letter topic
+	DeadLetters uint64 // in that topic, and not given back
+
+	SinceMs uint64     // since when the oldest job waits; 0: none does
+	Unread  []QueueRef // the first message that was not looked at yet, of each partition that has one
+}
+
+// Counts walks all jobs. Any goroutine may call it on a snapshot.
+func (s *QueueState) Counts(e *Engine, nowMs uint64) QueueCounts {
+	c := QueueCounts{InFlight: uint64(s.counts[jobLeased]), DeadPending: uint64(s.counts[jobDying])}
+	for l := range s.allLanes {
+		floor := e.floorOf(l.stream)
+		c.Waiting += l.end - min(l.end, max(l.next, floor))
+		c.DeadLetters += l.deadLetters(floor)
+		for j := range l.jobs.all {
+			switch {
+			case j.state != jobWaiting || j.offset < floor:
+			case j.atMs > nowMs:
+				c.Delayed++
+			default:
+				if c.Waiting++; c.SinceMs == 0 || j.atMs < c.SinceMs {
+					c.SinceMs = max(j.atMs, 1)
+				}
+			}
+		}
+	}
+	if t := e.TopicByID(s.Topic); t != nil {
+		for _, p := range t.partitions {
+			st := p.Stats()
+			if l := s.findLane(p.stream); l != nil {
+				st.Floor = max(st.Floor, l.next)
+			}
+			if st.Floor < st.Next {
+				c.Waiting += st.Next - st.Floor
+				c.Unread = append(c.Unread, QueueRef{p.stream, st.Floor})
+			}
+		}
+	}
+	return c
+}
+
+// deadLetters is how many the lane could give back. It may be too high if retention has cut into a shared topic.
+func (l *lane) deadLetters(floor uint64) uint64 {
+	return min(l.letters, l.written-min(l.written, floor))
+}
+
+// floorOf is the first offset of a stream that is kept; above all offsets if its topic was deleted.
+func (e *Engine) floorOf(s record.Stream) uint64 {
+	if floor, kept := e.FloorOf(s); kept {
+		return floor
+	}
+	return math.MaxUint64
+}

@@ -1,0 +1,225 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/internal/record"
+)
+
+func queueSeeds() uint64 {
+	if os.Getenv("AYDER_TEST_LONG") != "" {
+		return 400
+	}
+	return 40
+}
+
+// queueOf is a group with the default settings, of a new topic that has so many messages.
+func (w *world) queueOf(topic string, messages int, change func(*QueueSettings)) *Queue {
+	t := w.topic(topic, 1)
+	for range messages {
+		w.produce(t.Partition(0), "v", "")
+	}
+	s := DefaultQueueSettings(topic, "g")
+	if change != nil {
+		change(&s)
+	}
+	return w.configureQueue(t, "g", s)
+}
+
+// take leases the next message that can be, as if each had this key and were due at dueMs.
+func (w *world) take(q *Queue, key string, dueMs uint64) (r Receipt, leased bool) {
+	m := record.Record{HasKey: key != "", Key: []byte(key)}
+	w.decide(q, func(d *Dispatcher) {
+		for ref, _, ok := d.Next(w.now); ok && !leased; ref, _, ok = d.Next(w.now) {
+			r, leased = d.Offer(ref, &m, dueMs, w.now, w.now+q.Settings().LeaseMs)
+		}
+	})
+	return r, leased
+}
+
+func (w *world) settle(q *Queue, r Receipt, v Verdict) (ok bool) {
+	w.decide(q, func(d *Dispatcher) { ok = d.Settle(r, v, w.now) })
+	return ok
+}
+
+// sampleQueues is a world in which every kind of command and change of queue groups occurs.
+func sampleQueues(t testing.TB) *world {
+	w := newWorld(t, Config{})
+	dead := w.topic("dead", 1).Partition(0)
+	q := w.queueOf("t", 9, nil)
+	w.configureQueue(w.e.Topic([]byte("t")), "gone", q.Settings()).Delete(w.open[0])
+	w.configureQueue(w.e.Topic([]byte("t")), "g", QueueSettings{100, 1, 2, 3, 40, false, "dead"})
+	var receipts []Receipt
+	for _, kind := range []VerdictKind{Nack, Ack, Extend, Reject, Reject, Reject} {
+		r, _ := w.take(q, "k", 0)
+		w.settle(q, r, Verdict{Kind: kind, Reason: "why"})
+		receipts = append(receipts, r)
+	}
+	for _, r := range receipts[3:5] {
+		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.BeginBurial(dead) })
+		w.produce(dead, "v", "")
+		w.commit()
+		w.decide(q, func(d *Dispatcher) { d.EndBurial([]Receipt{r}, dead.Next()-1, dead.Next()) })
+	}
+	q.host.owner.CutBefore(w.open[0], q.host, Mark{Offset: 7})
+	q.host.owner.Produce(w.open[0], q.host, &record.Record{Value: []byte("later"), DeliverAtMs: 5000}, ProduceOptions{})
+	w.commit()
+	w.decide(q, func(d *Dispatcher) {
+		for _, ref := range d.Gone(10) {
+			d.Drop(ref)
+		}
+		d.BeginBurial(dead)
+	})
+	w.commit()
+	if want := (QueueTotals{Delivered: 6, Acked: 1, Dead: 2, Expired: 2}); q.state.Totals != want {
+		t.Fatalf("%+v", q.state.Totals)
+	}
+	return w
+}
+
+func TestQueuesOfVersion2(t *testing.T) { goldenLog(t, "queues", sampleQueues(t)) }
+
+func TestOneStuckMessageCostsOneJob(t *testing.T) {
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 50_000, nil)
+	w.take(q, "", 0)
+	w.commit()
+	before := len(w.checkpoint())
+	for r, ok := w.take(q, "", 0); ok; r, ok = w.take(q, "", 0) {
+		w.settle(q, r, Verdict{})
+	}
+	w.commit()
+	grown, heap := len(w.checkpoint())-before, len(q.dispatcher.leases.items)
+	if q.state.Totals.Acked != 49_999 || grown > 8 || heap > 2*queueHeapSlack {
+		t.Errorf("%+v: the checkpoint has grown by %d bytes, the heap has %d items", q.state.Totals, grown, heap)
+	}
+}
+
+func TestQueueLimitsAreNamed(t *testing.T) {
+	for _, c := range []struct {
+		limit, key string
+		dueMs      uint64
+		jobs       int
+	}{
+		{"max_in_flight", "", 0, 10_000},
+		{"max_blocked", "k", 0, queueBlockedMax + 1},
+		{"max_delayed", "", math.MaxUint32, queueWaitingMax},
+	} {
+		w := newWorld(t, Config{})
+		q := w.queueOf("t", 1, func(s *QueueSettings) { s.Ordered = true })
+		q.host.next.Store(3_000_000) // only the end is looked at
+		for ok := true; ok; {
+			_, ok = w.take(q, c.key, c.dueMs)
+		}
+		d := q.Dispatcher()
+		if jobs := d.state.counts[jobWaiting] + d.state.counts[jobLeased]; d.Limit() != c.limit || jobs != c.jobs {
+			t.Errorf("%q with %d jobs, want %+v", d.Limit(), jobs, c)
+		}
+	}
+	w := newWorld(t, Config{})
+	topic := w.topic("t", 1)
+	for i := range queuesPerTopic + 1 {
+		err := w.e.Shard(0).ConfigureQueue(w.open[0], topic, fmt.Sprint(i), DefaultQueueSettings("t", "g"), false)
+		if errors.Is(err, ErrQueueLimit) != (i == queuesPerTopic) {
+			t.Fatal(i, err)
+		}
+	}
+	if w.e.Shard(0).Rollback(); w.e.Shard(0).HasQueues() {
+		t.Error("groups that were never created are left")
+	}
+}
+
+func TestReceiptIsOfOneGroup(t *testing.T) {
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 1, nil)
+	topic, s := w.e.Topic([]byte("t")), q.Settings()
+	old, _ := w.take(q, "", 0)
+	q.Delete(w.open[0])
+	w.commit()
+	if err := w.e.Shard(0).ConfigureQueue(w.open[0], topic, "h", s, false); err != nil {
+		t.Fatal(err)
+	}
+	q = w.configureQueue(topic, "g", s) // in the same frame
+	other, _ := w.take(q.host.Queue([]byte("h")), "", 0)
+	own, _ := w.take(q, "", 0)
+	if w.settle(q, old, Verdict{}) || w.settle(q, other, Verdict{}) || !w.settle(q, own, Verdict{}) {
+		t.Error(old, other, own)
+	}
+	if got, ok := ParseReceipt(own.AppendTo(nil)); !ok || got != own {
+		t.Error(got, own)
+	}
+	for _, text := range []string{"", "1-1-1-1", "1-1-1-1-1-1", "1-1-1-1-", "1-zzzzzzz-1-1-1", "1-1-1-1-!"} {
+		if _, ok := ParseReceipt([]byte(text)); ok {
+			t.Errorf("%q is a receipt", text)
+		}
+	}
+}
+
+func TestQueuesGoWithTheirTopic(t *testing.T) {
+	w := newWorld(t, Config{Shards: 2})
+	q := w.queueOf("t", 2, nil)
+	w.take(q, "", 0)
+	w.commit()
+	early := q.host.owner.Capture()
+	at := len(w.frames)
+	w.take(q, "", 0) // in flight behind the deletion
+	if _, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte("t")); err != nil {
+		t.Fatal(err)
+	}
+	w.commit()
+	again := w.recovered(Config{}, EncodeCaptures([]*Capture{w.e.Shard(0).Capture(), early}), at)
+	if sameState(t, w.e, again); q.Exists() || w.e.QueueCount() != 0 || again.QueueCount() != 0 {
+		t.Error("the group is left")
+	}
+}
+
+func TestBackoffDoublesUpToItsMaximum(t *testing.T) {
+	s := DefaultQueueSettings("t", "g")
+	for attempts, want := range map[uint32]uint64{1: 1000, 2: 2000, 9: 256e3, 10: 300e3, 64: 300e3, 1 << 31: 300e3} {
+		if got := s.backoff(attempts); got != want {
+			t.Errorf("after %d attempts: %d", attempts, got)
+		}
+	}
+}
+
+func TestDefaultSettingsSuitTheLongestNames(t *testing.T) {
+	for _, topic := range []string{strings.Repeat("t", NameBytesMax), strings.Repeat("t", NameBytesMax-5) + ".dead"} {
+		if s := DefaultQueueSettings(topic, topic); s.Check(topic) != nil {
+			t.Error(s.Check(topic))
+		}
+	}
+}
+
+// A clone stays as it was, whatever happens to the table, and stragglers do not keep pages.
+func TestJobTableAgainstSlice(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var table, clone jobTable
+	var want, cloned []job
+	for step := range uint64(40_000) {
+		switch i := random.IntN(len(want) + 1); {
+		case i == len(want) || step%20_000 < 6000:
+			want = append(want, job{offset: step, state: jobWaiting})
+			table.push(want[len(want)-1])
+		case step%2 == 0:
+			want[i].atMs = step
+			table.replace(want[i])
+		default:
+			table.remove(want[i].offset)
+			want = slices.Delete(want, i, i+1)
+		}
+		if step%500 == 0 {
+			if !slices.Equal(slices.Collect(clone.all), cloned) || !slices.Equal(slices.Collect(table.all), want) ||
+				len(table.pages) > 2+len(want)/16 {
+				t.Fatalf("step %d: %d jobs in %d pages", step, len(want), len(table.pages))
+			}
+			clone, cloned = table.clone(), slices.Clone(want)
+		}
+	}
+}
