@@ -20,6 +20,7 @@ type ack struct {
 	offset    uint64 // of a key: its cas
 	refusal   error  // the answer, if the batch that it counts on is committed
 
+	body   []byte  // of a take
 	places *places // of ackEvents
 	rest   kept    // the request, if other loops have yet to store some of its events
 }
@@ -33,6 +34,7 @@ const (
 	ackKV
 	ackKVDelete
 	ackCommit
+	ackQueue // a take, or a verdict on what was taken
 )
 
 // alreadyDurable is the outcome of a request that had nothing to write.
@@ -66,7 +68,7 @@ func (l *loop) acknowledge(x *exchange, b *record.Batch, a *ack, w broker.Waiter
 	*parked = *a
 	parked.meta, parked.loop, parked.conn = x.meta, l, x.conn
 	parked.appended = now()
-	w.To, w.Partial = parked, a.duplicate || a.kind == ackEvents || x.flags&inParts != 0
+	w.To, w.Partial = parked, w.Partial || a.duplicate || a.kind == ackEvents || x.flags&inParts != 0
 	l.broker.Park(b, w)
 	return reply{later: true}
 }
@@ -94,6 +96,9 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 }
 
 func (a *ack) reply(o broker.Outcome, at int64) reply {
+	if a.kind == ackQueue {
+		return a.queueReply()
+	}
 	if a.duplicate { // it may have waited for a later batch than the one that it is in
 		o.Index = 0
 	}

@@ -58,6 +58,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 				continue
 			}
 			if role&r.role == r.role {
+				body := f.prepare(r, body)
 				if status, text, _ := f.raw(method, path, body, "Authorization", header); status != 200 {
 					t.Errorf("%s with %q: %d %s", what, header, status, text)
 				}

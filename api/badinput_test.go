@@ -68,7 +68,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 		if !slices.Contains([]string{
 			"ok", "error", "message", "docs", "earliest_offset", "next_offset", "leader", "committed", "acked_nodes",
 			"leader_url",
-			"current", "rejoin",
+			"current", "rejoin", "stale", "count",
 		}, name) {
 			f.t.Errorf("%s: member %q in %s", what, name, text)
 		}
@@ -111,6 +111,11 @@ var goodBodies = map[string]string{
 	"/broker/tickets":                   `{"url":"/kv/t/k"}`,
 	"/ha/transfer":                      `{"node_id":"n2"}`,
 	"/kv/{ns}/{key...}":                 "v",
+
+	"/broker/queues/{topic}/{group}/ack":    someReceipts,
+	"/broker/queues/{topic}/{group}/nack":   someReceipts,
+	"/broker/queues/{topic}/{group}/extend": someReceipts,
+	"/broker/queues/{topic}/{group}/reject": someReceipts,
 }
 
 // pathOf fills in a route's variables.
@@ -182,7 +187,7 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 func TestEveryRouteWorksAsTheTestsCallIt(t *testing.T) {
 	f := everyRouteFixture(t)
 	eachRoute(func(r *route, path, body string) {
-		if status, text, _ := f.raw(r.method.String(), withQuery(path), body); status != 200 {
+		if status, text, _ := f.raw(r.method.String(), withQuery(path), f.prepare(r, body)); status != 200 {
 			t.Errorf("%s %s: %d %s", r.method, path, status, text)
 		}
 	})
@@ -237,6 +242,13 @@ var badValues = map[string][]string{
 	"dedupe":       {"", "2", "no"},
 	"after":        {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 
+	"delay_ms":      {"", "-1", "31622400001", "1s"},
+	"deliver_at_ms": {"", "-1", "35184372088833"},
+	"lease_ms":      {"", "0", "43200001"},
+	"receipt":       {"", "1", "1-1-1-1-1-1"},
+	"ack":           {"", "1"},
+	"reason":        {}, // any text will do
+
 	"linearizable_timeout_ms": {"", "-1", "600001"},
 }
 
@@ -264,7 +276,10 @@ func TestParametersOfEveryRoute(t *testing.T) {
 			}
 		}
 		for _, name := range known {
-			good := map[string]string{"concern": "async", "encoding": "b64", "consistency": "leader"}[name]
+			good := map[string]string{
+				"concern": "async", "encoding": "b64", "consistency": "leader",
+				"receipt": "1-1-1-1-1", "ack": "1-1-1-1-1",
+			}[name]
 			if good == "" {
 				good = "1"
 			}
@@ -272,14 +287,14 @@ func TestParametersOfEveryRoute(t *testing.T) {
 			check(strings.ToUpper(name)+"="+good, 400, "unknown_parameter", strings.ToUpper(name))
 			check(name+"=%zz", 400, "bad_parameter", "escape")
 			check(name+"=a%2", 400, "bad_parameter", "escape")
-			mayBeEmpty := []string{"key", "prefix", "after", "event-types", "skip-event-types"}
+			mayBeEmpty := []string{"key", "prefix", "after", "event-types", "skip-event-types", "reason"}
 			if !slices.Contains(mayBeEmpty, name) {
 				check(name, 400, "bad_parameter", name)
 			}
 			for _, v := range badValues[name] {
 				check(name+"="+v, 400, "bad_parameter", name)
 			}
-			if len(badValues[name]) == 0 {
+			if badValues[name] == nil {
 				t.Errorf("no bad values of %s are known", name)
 			}
 		}

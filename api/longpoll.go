@@ -32,6 +32,7 @@ type longPoll struct {
 	poll          *memberPoll // of a member of a group, which waits for several partitions
 	timer         broker.Timer
 	subscriptions []broker.Subscription
+	taker         broker.Taker // instead of those, of a take
 }
 
 // waited is what a request remembers of waiting for messages.
@@ -40,6 +41,7 @@ type waited struct {
 	at       cursor // where it stood; zero: it has not waited yet
 	merge    *merge // where it stands, if it reads several partitions
 	finished bool   // it must not wait again
+	acked    bool   // it is a take, and has acknowledged the job before
 }
 
 // mayWait tells whether x has time left to wait for messages.
@@ -64,13 +66,23 @@ func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64
 	return first
 }
 
-// beginLongPoll reruns x when there is a message at the cursor, or something new for its poll or merge.
-func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
+// newLongPoll reruns x when its time is up, unless something wakes it before.
+func (l *loop) newLongPoll(x *exchange, at cursor) *longPoll {
 	l.exclude(x.conn)
 	lp := &longPoll{
 		meta: x.meta, loop: l, conn: x.conn, head: bytes.Clone(x.head), began: now(),
-		waited: waited{until: x.waited.until, at: at, merge: x.waited.merge}, poll: x.poll,
+		waited: waited{until: x.waited.until, at: at, merge: x.waited.merge, acked: x.waited.acked}, poll: x.poll,
 	}
+	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
+	l.longPolls[lp] = struct{}{}
+	l.counters.Waiting.Add(1)
+	l.at(x.conn.loop, lp.attach)
+	return lp
+}
+
+// beginLongPoll reruns x when there is a message at the cursor, or something new for its poll or merge.
+func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
+	lp := l.newLongPoll(x, at)
 	var positions []position
 	if x.poll != nil {
 		positions = x.poll.positions
@@ -87,10 +99,6 @@ func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 	for i, s := range streams {
 		l.broker.Subscribe(&lp.subscriptions[i], s, notify)
 	}
-	l.broker.SetTimer(&lp.timer, x.waited.until, func(int64) { lp.wake(true) })
-	l.longPolls[lp] = struct{}{}
-	l.counters.Waiting.Add(1)
-	l.at(x.conn.loop, lp.attach)
 	return reply{later: true}
 }
 
@@ -131,6 +139,7 @@ func (lp *longPoll) end() bool {
 	}
 	delete(l.longPolls, lp)
 	l.broker.StopTimer(&lp.timer)
+	lp.taker.Cancel()
 	for i := range lp.subscriptions {
 		l.broker.Unsubscribe(&lp.subscriptions[i])
 	}

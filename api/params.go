@@ -61,12 +61,19 @@ const (
 	pTypes
 	pSkipTypes
 	pDedupe
+	pDelay
+	pDeliverAt
+	pLease
+	pReceipt
+	pReason
+	pAck
 
+	takeParams    = pLimit | pMaxBytes | pEncoding | pWait | pLease | pAck
 	listParams    = pLimit | pAfter | pOffset | pSort | pSearch | pConsistency
 	kvWriteParams = pCAS | pTimeout | pTiming | pConcern
 	pollParams    = pMember | pGeneration | pLimit | pMaxBytes | pEncoding | pWait
 	produceParams = pPartition | pKey | pIdem | pTimeout | pTiming | pTime | pConcern | pExpected | pDurable |
-		pKeepHeaders
+		pKeepHeaders | pDelay | pDeliverAt
 	lineParams = produceParams | pEnvelope
 	feedParams = pToken | pPartition | pCursor | pCursorOf | pPageSize | pStream | pCount | pHeaders | pWait |
 		pConsistency | pTypes | pSkipTypes
@@ -109,6 +116,11 @@ type args struct {
 	streamLimit                 int // limit as it was given: only pages have a maximum
 	waitMs, readTimeoutMs       int64
 	prefix, after, member       []byte
+
+	// Of queue groups.
+	delayMs, deliverAtMs, leaseMs uint64
+	receipt                       engine.Receipt
+	reason                        []byte
 
 	// Of feeds.
 	token, cursor, headers []byte
@@ -224,8 +236,29 @@ func paramOf(name []byte) param {
 	case "dedupe":
 		return pDedupe
 	}
+	if p := queueParamOf(name); p != 0 {
+		return p
+	}
 	if _, ok := cursorOf(name); ok {
 		return pCursorOf
+	}
+	return 0
+}
+
+func queueParamOf(name []byte) param {
+	switch string(name) {
+	case "delay_ms":
+		return pDelay
+	case "deliver_at_ms":
+		return pDeliverAt
+	case "lease_ms":
+		return pLease
+	case "receipt":
+		return pReceipt
+	case "reason":
+		return pReason
+	case "ack":
+		return pAck
 	}
 	return 0
 }
@@ -364,6 +397,25 @@ func (a *args) put(p param, v []byte) (ok bool) {
 		a.dedupe, ok = parseBool(v)
 	case pHeaders:
 		a.headers, ok = v, len(v) > 0 && len(v) <= headerListMax
+	default:
+		ok = a.putQueueParam(p, v)
+	}
+	return ok
+}
+
+func (a *args) putQueueParam(p param, v []byte) (ok bool) {
+	switch p {
+	case pDelay:
+		a.delayMs, ok = parseUint(v, wire.DelayMsMax)
+	case pDeliverAt:
+		a.deliverAtMs, ok = parseUint(v, wire.DeliverAtMsMax)
+	case pLease:
+		a.leaseMs, ok = parseUint(v, engine.QueueLeaseMsMax)
+		ok = ok && a.leaseMs > 0
+	case pReceipt, pAck:
+		a.receipt, ok = engine.ParseReceipt(v)
+	case pReason: // cut, not refused: a long error text must not keep a worker from giving the message back
+		a.reason, ok = bytes.ToValidUTF8(v[:min(len(v), engine.QueueReasonMax)], nil), true
 	}
 	return ok
 }

@@ -5,7 +5,6 @@ package api
 // is taken up again must come to the same state.
 
 import (
-	"ayder/raftlog"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -14,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/raftlog"
 )
 
 const (

@@ -24,7 +24,7 @@ func produce(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	m.TimeMs, m.Value = x.args.eventTime(to), x.body
+	m.TimeMs, m.DeliverAtMs, m.Value = x.args.eventTime(to), x.args.deliverAt(to), x.body
 	m.HasIdem, m.Idem = x.args.has(pIdem), x.args.idem
 	got, err := to.Append(p, m, x.args.produceOptions())
 	if err != nil {
@@ -53,15 +53,18 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return reply{}, err
 	}
 	count, each := x.lines.Count, record.RecordHeaderBytes+len(m.Key)+len(m.Headers)
+	if x.delayed() {
+		each += record.DelayBytes
+	}
 	p, to, err := l.reserve(x, count, len(x.body)+len(x.head)+count*each)
 	if err != nil {
 		return reply{}, err
 	}
-	m.TimeMs = x.args.eventTime(to)
+	m.TimeMs, m.DeliverAtMs = x.args.eventTime(to), x.args.deliverAt(to)
 	rest := x.body
 	got, err := to.AppendAll(p, count, x.args.idem, x.args.produceOptions(), func(i int) *record.Record {
 		if x.args.envelope {
-			return x.lines.Envelope(i, m)
+			return x.lines.Envelope(i, m, to.TimeMs())
 		}
 		if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
 			m.Value = withoutQuotes(m.Value)
@@ -76,6 +79,9 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 
 // reserve finds the partition of a produce, and room for count messages of size bytes in all.
 func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to broker.Appender, err error) {
+	if x.args.has(pDelay) && x.args.has(pDeliverAt) {
+		return nil, to, wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
+	}
 	t := l.engine.Topic(x.args.topic)
 	if t == nil {
 		return nil, to, l.autoCreate(x, size)
@@ -83,7 +89,10 @@ func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to br
 	if p, err = broker.PartitionOf(t, l.choosePartition(x, t)); err != nil {
 		return nil, to, err
 	}
-	if err = l.routeWrite(x, p); err == nil {
+	if err = l.routeWrite(x, p); err == nil && x.delayed() {
+		err = l.server.broker.CheckDelay(p)
+	}
+	if err == nil {
 		to, err = l.broker.Reserve(count, size, p)
 	}
 	return p, to, err
@@ -159,6 +168,17 @@ func (a *args) eventTime(to broker.Appender) uint64 {
 		return a.timeMs
 	}
 	return to.TimeMs()
+}
+
+// delayed tells whether some message of a produce has a time of delivery.
+func (x *exchange) delayed() bool { return x.args.delayMs+x.args.deliverAtMs > 0 || x.lines.Delayed }
+
+// deliverAt is the request's time of delivery, 0 if it has none.
+func (a *args) deliverAt(to broker.Appender) uint64 {
+	if a.delayMs > 0 {
+		return to.TimeMs() + a.delayMs
+	}
+	return a.deliverAtMs
 }
 
 const headerPrefix = "x-ayder-h-"

@@ -54,7 +54,7 @@ func (l *loop) refuseKept(x kept, err error) {
 // forward reruns x on another loop. The answer comes back by itself.
 func (l *loop) forward(there *loop, x *exchange) {
 	k := l.keep(x)
-	c, writes := x.conn, x.route.is(pipelined) // once posted, x may be the other loop's
+	c, writes := x.conn, x.Access == broker.LeaderOnly // once posted, x may be the other loop's
 	if !there.net.TryPost(func() { there.rerun(k) }) {
 		l.finishError(c, &x.meta, problem.Overloaded)
 		return

@@ -6,12 +6,13 @@ import (
 
 	"ayder/api/plain"
 	"ayder/broker"
+	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/auth"
 )
 
 // table is every call that the server has. HEAD works wherever GET does, OPTIONS everywhere.
-func table() []route { return slices.Concat(dataRoutes(), serverRoutes()) }
+func table() []route { return slices.Concat(dataRoutes(), queueRoutes(), serverRoutes()) }
 
 func dataRoutes() []route {
 	const (
@@ -64,6 +65,27 @@ func dataRoutes() []route {
 		offLoop("GET /broker/pipelines", plain.ListPipelines, read, local, pConsistency),
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, pConsistency),
 		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, 0),
+	}
+}
+
+func queueRoutes() []route {
+	const (
+		read, admin   = auth.Read, auth.Admin
+		local, leader = broker.Local, broker.LeaderOnly
+		queue         = "/broker/queues/{topic}/{group}"
+	)
+	return []route{
+		hot("POST "+queue+"/take", take, read, leader, takeParams),
+		hot("POST "+queue+"/ack", settle(engine.Ack), read, leader, pReceipt, pipelined),
+		hot("POST "+queue+"/nack", settle(engine.Nack), read, leader, pReceipt|pDelay|pReason, pipelined),
+		hot("POST "+queue+"/extend", settle(engine.Extend), read, leader, pReceipt|pLease, pipelined),
+		hot("POST "+queue+"/reject", settle(engine.Reject), read, leader, pReceipt|pReason, pipelined),
+
+		offLoop("GET /broker/queues", plain.ListQueues, read, local, pLimit|pAfter|pConsistency),
+		offLoop("GET "+queue, plain.DescribeQueue, read, local, pConsistency),
+		offLoop("PUT "+queue, plain.ConfigureQueue, admin, leader, 0),
+		offLoop("DELETE "+queue, plain.DeleteQueue, admin, leader, 0),
+		offLoop("POST "+queue+"/redrive", plain.RedriveQueue, admin, leader, 0),
 	}
 }
 

@@ -11,6 +11,7 @@
 //	wait              Subscribe, SetTimer
 //	commit an offset  Fence, CommitOffset, Park
 //	stay in a group   Heartbeat
+//	work queues       OpenQueue, Queue.Take, Queue.Settle, Park
 //	keys              Key, PutKey, DeleteKey, GetKey
 //
 // An operation that cannot be done here and now says so by its error, and the face runs the request again:

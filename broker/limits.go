@@ -24,6 +24,14 @@ const (
 	captureSteps      = 8192                     // of a checkpoint in one turn: see engine.Capture
 )
 
+// Limits of queue groups.
+const (
+	queueStepChanges = 128       // leases that end, or messages that a take passes over, in one step
+	queueReadBytes   = 256 << 10 // of messages that a group reads ahead, and one more message
+	queueAgeReads    = 32        // partitions whose next message is read to tell how long it has waited
+	burialLetters    = 1000      // dead letters that are written at once
+)
+
 // Limits of the workers.
 const (
 	readersMax         = 4 // goroutines that read from the disk

@@ -1,8 +1,319 @@
 package broker
 
-// queues is a loop's part of the queue groups. There are none yet.
-type queues struct{ loop *Loop }
+import (
+	"container/list"
+	"time"
 
-func (q *queues) start(l *Loop) { q.loop = l }
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/auth"
+	"ayder/internal/record"
+	"ayder/raftlog"
+)
 
-func (q *queues) endTurn() {}
+const (
+	queueSweepEvery = time.Second            // for leases of an earlier leader, and messages that retention has removed
+	queueRetryAfter = 100 * time.Millisecond // when the log took no change
+)
+
+// queues is a loop's part of the queue groups: those of the topics whose partition 0 it owns.
+type queues struct {
+	loop   *Loop
+	active map[*engine.Queue]*Queue
+	marked []*Queue // to be tended at the end of the turn
+	sweep  Timer
+}
+
+// Queue is a queue group at work on the leader. The engine decides; this reads the messages, keeps the time and wakes
+// those who wait. It belongs to one loop.
+type Queue struct {
+	loop  *Loop
+	group *engine.Queue
+
+	marked bool
+	swept  bool // a sweep has come by since it was last tended
+	used   bool // a take has, since the last sweep
+	timer  Timer
+
+	takers        list.List // of *Taker, longest waiting first
+	subscriptions []Subscription
+	resumes       []func(error) // takes that go on once nothing is being read
+	messages      queueMessages
+	burial        burial
+}
+
+func (qs *queues) start(l *Loop) { qs.loop, qs.active = l, map[*engine.Queue]*Queue{} }
+
+func (qs *queues) endTurn() {
+	l := qs.loop
+	if qs.sweep.slot == 0 && (len(qs.active) > 0 || l.shard.HasQueues()) {
+		l.SetTimer(&qs.sweep, l.net.Now()+int64(queueSweepEvery), qs.sweepAll)
+	}
+	n := len(qs.marked) // those that are marked from here on belong to the next turn
+	for i := range n {
+		q := qs.marked[i]
+		q.marked = false
+		q.tend()
+	}
+	if qs.marked = append(qs.marked[:0], qs.marked[n:]...); len(qs.marked) > 0 {
+		l.net.WakeAt(l.net.Now())
+	}
+}
+
+func (qs *queues) sweepAll(now int64) {
+	if qs.loop.mayMaintain() {
+		for group := range qs.loop.shard.Queues {
+			if !group.Idle() {
+				qs.of(group)
+			}
+		}
+	}
+	for _, q := range qs.active {
+		q.swept = true
+		q.mark()
+	}
+	qs.loop.net.WakeAt(now)
+}
+
+func (qs *queues) of(group *engine.Queue) *Queue {
+	q := qs.active[group]
+	if q == nil {
+		q = &Queue{loop: qs.loop, group: group}
+		qs.active[group] = q
+	}
+	return q
+}
+
+// requireQueues refuses the first use of queue groups or delays while a member of the cluster could not apply it.
+func (b *Broker) requireQueues() error {
+	if b.Engine().QueueCount() > 0 {
+		return nil
+	}
+	return b.options.require(raftlog.FeatureQueues)
+}
+
+// CheckDelay tells whether messages with a time of delivery may be appended to p.
+func (b *Broker) CheckDelay(p *engine.Partition) error {
+	if p.Rocket() {
+		return problem.NeedsSealed.With("a delay is for queue groups, and a rocket topic has none")
+	}
+	return b.requireQueues()
+}
+
+// findQueue routes r to the loop of a topic's queue groups. The group is nil if it does not exist.
+func (l *Loop) findQueue(r *Request, topic, group []byte) (*engine.Topic, *engine.Queue, error) {
+	t, err := l.broker.Topic(topic)
+	if err != nil {
+		return nil, nil, err
+	}
+	host := t.Partition(0)
+	if host.Rocket() {
+		return nil, nil, problem.NeedsSealed.With("a queue group needs a sealed topic: a rocket topic loses jobs")
+	}
+	if err := l.Route(r, host.Stream()); err != nil {
+		return nil, nil, err
+	}
+	q := host.Queue(group)
+	if q != nil && q.Pending() != nil {
+		return nil, nil, &Wait{batch: q.Pending()}
+	}
+	return t, q, nil
+}
+
+func unknownQueue(topic, group []byte) error {
+	return problem.UnknownQueue.With("topic %q has no queue group %q", topic, group)
+}
+
+// OpenQueue finds a queue group and routes r, which must be LeaderOnly, to it. With create, a missing group is created
+// with the default settings, and r has to Wait. The result is valid until the loop's next operation.
+func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, error) {
+	t, q, err := l.findQueue(r, topic, group)
+	switch {
+	case err != nil:
+		return nil, err
+	case q != nil:
+		return l.queues.of(q), nil
+	case !create:
+		return nil, unknownQueue(topic, group)
+	case r.Scope != nil && !r.Scope.Allows(auth.Write): // its dead letters would make a topic, and fill it
+		return nil, problem.Forbidden.With(
+			"topic %q has no queue group %q, and creating one by a take needs the role write", topic, group)
+	}
+	b, err := l.configureQueue(t, string(group), engine.DefaultQueueSettings(t.Name(), string(group)), false)
+	if err != nil {
+		return nil, err
+	}
+	return nil, &Wait{batch: b}
+}
+
+func (l *Loop) configureQueue(
+	t *engine.Topic, group string, s engine.QueueSettings, latest bool,
+) (*record.Batch, error) {
+	if err := l.broker.requireQueues(); err != nil {
+		return nil, err
+	}
+	open, err := l.room(aof.NoData, 2*commandBytes+10*int(t.Partitions()))
+	if err != nil {
+		return nil, err
+	}
+	if err := l.shard.ConfigureQueue(open.batch, t, group, s, latest); err != nil {
+		return nil, problem.LimitReached.With("%v", err)
+	}
+	return open.batch, nil
+}
+
+// change has decide make changes of at most size bytes, and puts them into the open batch. It returns that batch, or
+// nil if there were none.
+func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)) (*record.Batch, error) {
+	l, refused := q.loop, aof.NoCommits
+	if size > aof.ShortBatchBytes {
+		refused = aof.NoData
+	}
+	open, err := l.room(refused, size)
+	if err != nil {
+		return nil, err
+	}
+	d := q.group.Dispatcher()
+	decide(d, l.broker.clock.now())
+	if !d.Flush(open.batch) {
+		return nil, nil
+	}
+	q.mark()
+	return open.batch, nil
+}
+
+// Settle acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The answer
+// holds once the batch is committed; nil: it holds now.
+func (q *Queue) Settle(
+	r *Request, receipts []engine.Receipt, v engine.Verdict,
+) (_ *record.Batch, stale []engine.Receipt, err error) {
+	_, err = q.change(engine.QueueChangesBytes(len(receipts), len(v.Reason)), func(d *engine.Dispatcher, nowMs uint64) {
+		for _, receipt := range receipts {
+			if !d.Settle(receipt, v, nowMs) {
+				stale = append(stale, receipt)
+			}
+		}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if last := q.loop.LastBatch(); last != nil { // "too late" may rest on changes in flight, too
+		return last, stale, nil
+	}
+	return nil, stale, q.loop.confirm(r)
+}
+
+// Waiter is what to Park on a batch that the group has returned.
+func (q *Queue) Waiter() Waiter {
+	return Waiter{Target: q.group.Host(), Concern: q.loop.CommandConcern()}
+}
+
+func (q *Queue) mark() {
+	if !q.marked {
+		q.marked = true
+		q.loop.queues.marked = append(q.loop.queues.marked, q)
+	}
+}
+
+// markSoon is mark for what happens after the queues were tended in this turn.
+func (q *Queue) markSoon() {
+	q.mark()
+	q.loop.net.WakeAt(q.loop.net.Now())
+}
+
+// tend does what is due: it ends leases, wakes takers and has the dying buried.
+func (q *Queue) tend() {
+	l, swept := q.loop, q.swept
+	if q.swept = false; swept {
+		q.release()
+	}
+	if !q.messages.loading {
+		q.resume(nil)
+	}
+	if !q.group.Exists() {
+		for range q.takers.Len() {
+			q.wakeTaker()
+		}
+	}
+	if !q.group.Exists() || !l.mayMaintain() {
+		q.close()
+		return
+	}
+	if q.group.Pending() != nil {
+		q.wakeIn(queueRetryAfter)
+		return
+	}
+	err := q.expire()
+	if swept && err == nil {
+		err = q.dropGone()
+	}
+	q.wakeTakers()
+	q.beginBurial()
+	if err != nil {
+		q.wakeIn(queueRetryAfter)
+	} else if q.group.Exists() {
+		q.setTimer()
+	}
+}
+
+// release gives back what a group keeps for takers who have stayed away since the last sweep.
+func (q *Queue) release() {
+	if !q.used {
+		q.messages.clear()
+	}
+	if q.used = false; q.takers.Len() == 0 {
+		q.unsubscribe()
+	}
+}
+
+// close forgets q, unless something still refers to it.
+func (q *Queue) close() {
+	if q.takers.Len() == 0 && len(q.resumes) == 0 && !q.messages.loading && !q.burial.running && !q.marked {
+		q.unsubscribe()
+		q.loop.StopTimer(&q.timer)
+		delete(q.loop.queues.active, q.group)
+	}
+}
+
+func (q *Queue) expire() (err error) {
+	if at := q.group.Dispatcher().NextExpiry(); at != 0 && at <= q.loop.broker.clock.now() {
+		_, err = q.change(engine.QueueChangesBytes(queueStepChanges, 0), func(d *engine.Dispatcher, nowMs uint64) {
+			d.Expire(nowMs, queueStepChanges)
+		})
+	}
+	return err
+}
+
+// dropGone counts the messages that retention has removed, and forgets them.
+func (q *Queue) dropGone() error {
+	gone := q.group.Dispatcher().Gone(queueStepChanges)
+	if len(gone) == 0 {
+		return nil
+	}
+	q.swept = true // there may be more
+	_, err := q.change(engine.QueueChangesBytes(len(gone), 0), func(d *engine.Dispatcher, _ uint64) {
+		for _, ref := range gone {
+			d.Drop(ref)
+		}
+	})
+	return err
+}
+
+// setTimer has q tended when the next lease ends, or when a job becomes due that somebody waits for.
+func (q *Queue) setTimer() {
+	d, nowMs := q.group.Dispatcher(), q.loop.broker.clock.now()
+	at := d.NextExpiry()
+	if due := d.NextDue(); q.takers.Len() > 0 && due != 0 && !d.Full() && (at == 0 || due < at) {
+		at = due
+	}
+	if at == 0 {
+		q.loop.StopTimer(&q.timer)
+		return
+	}
+	q.wakeIn(time.Duration(min(max(at, nowMs+1)-nowMs, engine.QueueLeaseMsMax)) * time.Millisecond)
+}
+
+func (q *Queue) wakeIn(d time.Duration) {
+	q.loop.SetTimer(&q.timer, q.loop.net.Now()+int64(d), func(int64) { q.markSoon() })
+}

@@ -42,6 +42,8 @@ paths:
         - $ref: '#/components/parameters/expected_offset'
         - $ref: '#/components/parameters/keep_headers'
         - $ref: '#/components/parameters/durable'
+        - $ref: '#/components/parameters/delay_ms'
+        - $ref: '#/components/parameters/deliver_at_ms'
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/Produced'}}}}
@@ -63,9 +65,11 @@ paths:
         - $ref: '#/components/parameters/expected_offset'
         - $ref: '#/components/parameters/keep_headers'
         - $ref: '#/components/parameters/durable'
+        - $ref: '#/components/parameters/delay_ms'
+        - $ref: '#/components/parameters/deliver_at_ms'
         - name: envelope
           in: query
-          description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the lines of `kcat -J` are accepted, and their topic, partition and offset ignored
+          description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the lines of `kcat -J` are accepted, and their topic, partition and offset ignored
           schema: {type: boolean, default: false}
       requestBody: {description: 'one JSON value a line, in UTF-8; may be compressed, `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
       responses:
@@ -472,6 +476,151 @@ paths:
                 type: object
                 required: [ok, name, deleted]
                 properties: {ok: {const: true}, name: {type: string}, deleted: {const: true}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues:
+    get:
+      summary: List the queue groups, by topic and name
+      x-role: read
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}}
+        - {name: after, in: query, description: '`topic/group` of the last one that was listed', schema: {type: string}}
+        - $ref: '#/components/parameters/consistency'
+      responses:
+        '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer}, truncated: {type: boolean}, role: {const: follower}}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}:
+    get:
+      summary: Where the messages of a queue group are
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/consistency'
+      responses:
+        '200': {description: The group, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/Queue'}, {type: object, required: [ok], properties: {ok: {const: true}, role: {const: follower}}}]}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      summary: Create a queue group, or change those of its settings that the body names
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+      requestBody: {required: false, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/QueueSettings'}, {type: object, properties: {start: {enum: [earliest, latest], default: earliest, description: where a new group begins}}}]}}}}
+      responses:
+        '200': {description: It was there, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
+        '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      summary: Forget a queue group; its topic and its dead letters stay
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+      responses:
+        '200': {description: Deleted, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/take:
+    post:
+      summary: Lease messages of a queue group
+      description: |
+        A group that does not exist is created with the default settings, at the oldest message; that needs the role `write` too.
+        The answer comes when the leases are durable. A message that is not settled before its lease ends is handed out again.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+        - {name: limit, in: query, description: 'messages; more than 1000 counts as 1000', schema: {type: integer, minimum: 1, default: 1}}
+        - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale the answer is 409 and nothing is taken', schema: {type: string}}
+        - {name: wait_ms, in: query, description: how long to wait if there is none, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - $ref: '#/components/parameters/lease_ms'
+        - {name: max_bytes, in: query, description: 'of keys, values and headers; the first message may exceed it', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: encoding, in: query, description: keys and values in base64 even if they are text, schema: {enum: [b64]}}
+      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200': {description: The messages or none, content: {application/json: {schema: {$ref: '#/components/schemas/Taken'}}}}
+        '409': {description: '`stale_receipt`: the lease of `ack` was over; or `limit_reached`', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/ack:
+    post:
+      summary: Say that messages are done
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/receipt'
+      requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
+      responses:
+        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/nack:
+    post:
+      summary: Give messages back for another attempt; after the last one they are dead letters
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/receipt'
+        - {name: delay_ms, in: query, description: "before the next attempt; omitted: the group's backoff", schema: {type: integer, minimum: 0, maximum: 31622400000}}
+        - $ref: '#/components/parameters/reason'
+      requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
+      responses:
+        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/extend:
+    post:
+      summary: Let leases end later
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/receipt'
+        - $ref: '#/components/parameters/lease_ms'
+      requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
+      responses:
+        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/reject:
+    post:
+      summary: Move messages to the dead-letter topic
+      description: |
+        A dead letter keeps key, value, headers and time. It gets the headers `ayder-dead-topic`, `-partition`, `-offset`, `-group`, `-attempts`, `-id`
+        and `-reason`: `rejected`, `nacked` or `lease_expired`, with the worker's `reason` after a colon.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/receipt'
+        - $ref: '#/components/parameters/reason'
+      requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
+      responses:
+        '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/queues/{topic}/{group}/redrive:
+    post:
+      summary: Give a queue group its dead letters back
+      description: |
+        The group reads them from the dead-letter topic. Nothing is produced, so other groups of the topic do not see them again.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+        - $ref: '#/components/parameters/group'
+      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200': {description: How many they are, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/commit:
@@ -1429,6 +1578,11 @@ components:
     bearer: {type: http, scheme: bearer}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    delay_ms: {name: delay_ms, in: query, description: 'queue groups hand the message out only after this time; plain readers see it at once', schema: {type: integer, minimum: 0, maximum: 31622400000}}
+    deliver_at_ms: {name: deliver_at_ms, in: query, description: 'instead of `delay_ms`: from this time on, in Unix milliseconds', schema: {type: integer, minimum: 0, maximum: 35184372088832}}
+    receipt: {name: receipt, in: query, description: 'of one delivery, instead of a body', schema: {type: string}}
+    lease_ms: {name: lease_ms, in: query, description: "how long from now the lease lasts; omitted: the group's setting", schema: {type: integer, minimum: 1, maximum: 43200000}}
+    reason: {name: reason, in: query, description: 'what went wrong; a dead letter keeps the first 256 bytes', schema: {type: string}}
     namespace: {name: ns, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     kv_key: {name: key, in: path, required: true, description: percent-encoded bytes, schema: {type: string, minLength: 1, maxLength: 1024}}
     group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
@@ -2017,6 +2171,63 @@ components:
         partitions: {type: array, items: {type: object, required: [id], properties: {id: {type: string}}}}
         stream: {const: true}
         exactlyOnce: {type: boolean}
+    Counted: {type: object, required: [ok, count], properties: {ok: {const: true}, count: {type: integer}}}
+    Receipts: {type: object, additionalProperties: false, required: [receipts], properties: {receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}}}
+    Taken:
+      type: object
+      required: [ok, messages, count]
+      properties:
+        ok: {const: true}
+        messages:
+          type: array
+          items:
+            allOf:
+              - $ref: '#/components/schemas/Message'
+              - type: object
+                required: [attempt, receipt]
+                properties:
+                  attempt: {type: integer, description: 'how often it has been delivered, this time included'}
+                  receipt: {type: string, description: 'names this delivery; opaque, and safe in a URL'}
+        count: {type: integer}
+        lease_until_ms: {type: integer, description: "when the leases end, by the server's clock"}
+        limited: {enum: [max_in_flight, max_blocked, max_delayed], description: the limit that keeps further messages back}
+    QueueSettings:
+      type: object
+      properties:
+        lease_ms: {type: integer, minimum: 1, maximum: 43200000, default: 30000}
+        backoff_ms: {type: integer, minimum: 0, default: 1000, description: 'the wait after the first failed attempt; it doubles with each further one'}
+        backoff_max_ms: {type: integer, minimum: 0, maximum: 31622400000, default: 300000}
+        max_attempts: {type: integer, minimum: 0, default: 5, description: '0: no limit'}
+        max_in_flight: {type: integer, minimum: 1, maximum: 1000000, default: 10000}
+        ordered: {type: boolean, default: false, description: messages of one key are handed out one after the other}
+        dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group; created with the first dead letter'}
+    QueueSet:
+      type: object
+      required: [ok, topic, group, settings]
+      properties: {ok: {const: true}, topic: {type: string}, group: {type: string}, settings: {$ref: '#/components/schemas/QueueSettings'}}
+    Queue:
+      type: object
+      required: [topic, group, waiting, in_flight, delayed, oldest_ms, dead_letters, dead_pending, totals, settings]
+      properties:
+        topic: {type: string}
+        group: {type: string}
+        waiting: {type: integer, description: 'can be taken, wait for their key, or were not reached by a take yet'}
+        in_flight: {type: integer}
+        delayed: {type: integer, description: wait for their delay or backoff}
+        oldest_ms: {type: integer, description: how long the oldest waiting message has waited}
+        dead_letters: {type: integer, description: what a redrive would give back}
+        dead_pending: {type: integer, description: 'given up, and not yet in the dead-letter topic'}
+        dead_letter_error: {type: string, description: 'why those cannot be written; only the leader says so'}
+        totals:
+          type: object
+          required: [delivered, retried, acked, dead, expired]
+          properties:
+            delivered: {type: integer, description: attempts}
+            retried: {type: integer, description: "attempts that were not a message's first"}
+            acked: {type: integer}
+            dead: {type: integer}
+            expired: {type: integer, description: removed by retention before they were done}
+        settings: {$ref: '#/components/schemas/QueueSettings'}
     Message:
       type: object
       required: [offset, partition, ts_ms]
@@ -2028,6 +2239,7 @@ components:
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}
         ts_ms: {type: integer}
+        deliver_at_ms: {type: integer, description: 'of a delayed message: from when queue groups hand it out'}
         headers: {type: object, additionalProperties: {type: string}, description: a value that is not UTF-8 comes as base64 under the name with _b64 behind it}
     TopicPage:
       type: object
@@ -2104,6 +2316,9 @@ components:
             - redirect_to_leader # 307
             - topic_exists # 409
             - stale_token # 409
+            - stale_receipt # 409
+            - bad_receipt # 400
+            - unknown_queue # 404
             - fewer_partitions # 409
             - not_clustered # 409
             - node_conflict # 409
@@ -2167,6 +2382,8 @@ components:
         leader: {type: string, description: 'of 307: host:port'}
         leader_url: {type: string, description: 'of 307: the same with its scheme'}
         committed: {const: true, description: 'of 504 with `sync-all`: a majority has the write'}
+        stale: {type: array, items: {type: string}, description: 'of `stale_receipt`: the receipts that came too late'}
+        count: {type: integer, description: 'of `stale_receipt`: how many others took effect'}
         rejoin: {const: true, description: 'of `unknown_member`: join again'}
         acked_nodes: {type: integer, description: 'of 504 with `sync-all`: voters that have it'}
     Member:

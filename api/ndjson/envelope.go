@@ -26,6 +26,9 @@ type envelope struct {
 	Headers  headers         `json:"headers"`
 	TimeMs   *uint64         `json:"ts_ms"`
 
+	DeliverAtMs *uint64 `json:"deliver_at_ms"`
+	DelayMs     *uint64 `json:"delay_ms"`
+
 	// kcat's names for value and ts_ms.
 	Payload   json.RawMessage `json:"payload"`
 	Timestamp *int64          `json:"ts"`
@@ -42,6 +45,25 @@ type envelope struct {
 
 // timeUnset marks a record without a time of its own. No client can send it.
 const timeUnset = 1<<64 - 1
+
+// isDelay marks a record's DeliverAtMs as counted from when it is appended.
+const isDelay = 1 << 63
+
+func (e *envelope) deliverAt() (uint64, error) {
+	switch {
+	case e.DelayMs != nil && e.DeliverAtMs != nil:
+		return 0, problem.BadJSON.With("give delay_ms or deliver_at_ms, not both")
+	case e.DelayMs != nil && *e.DelayMs > wire.DelayMsMax:
+		return 0, problem.BadJSON.With("delay_ms is above %d", uint64(wire.DelayMsMax))
+	case e.DeliverAtMs != nil && *e.DeliverAtMs > wire.DeliverAtMsMax:
+		return 0, problem.BadJSON.With("deliver_at_ms is above %d", uint64(wire.DeliverAtMsMax))
+	case e.DelayMs != nil:
+		return *e.DelayMs | isDelay, nil
+	case e.DeliverAtMs != nil:
+		return *e.DeliverAtMs, nil
+	}
+	return 0, nil
+}
 
 func readEnvelope(line []byte) (r record.Record, err error) {
 	var e envelope
@@ -61,6 +83,9 @@ func readEnvelope(line []byte) (r record.Record, err error) {
 	r.TimeMs = timeUnset
 	if e.TimeMs != nil {
 		r.TimeMs = *e.TimeMs
+	}
+	if r.DeliverAtMs, err = e.deliverAt(); err != nil {
+		return r, err
 	}
 	if r.Value, err = textOrBase64("value", valueText(e.Value), e.ValueB64); err != nil {
 		return r, err

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"unicode/utf8"
 
 	"ayder/api/wire"
@@ -23,6 +24,7 @@ const linesMax = 1_000_000
 type Lines struct {
 	Count     int
 	Envelopes []record.Record // they own their bytes
+	Delayed   bool            // one of them has a time of delivery
 }
 
 // Read checks the lines of a body and decodes them if they are envelopes.
@@ -32,6 +34,7 @@ func Read(body []byte, envelope bool) (found Lines, err error) {
 	}
 	if envelope {
 		found.Envelopes, err = readEnvelopes(body)
+		found.Delayed = slices.ContainsFunc(found.Envelopes, func(r record.Record) bool { return r.DeliverAtMs != 0 })
 	}
 	return found, err
 }
@@ -44,9 +47,15 @@ func Next(body []byte) (value, rest []byte) {
 	return value, body
 }
 
-// Envelope returns the i-th message. What its line did not say is taken from defaults.
-func (l *Lines) Envelope(i int, defaults *record.Record) *record.Record {
+// Envelope returns the i-th message. What its line did not say is taken from defaults. A delay counts from nowMs.
+func (l *Lines) Envelope(i int, defaults *record.Record, nowMs uint64) *record.Record {
 	e := &l.Envelopes[i]
+	switch {
+	case e.DeliverAtMs == 0:
+		e.DeliverAtMs = defaults.DeliverAtMs
+	case e.DeliverAtMs&isDelay != 0:
+		e.DeliverAtMs = nowMs + e.DeliverAtMs&^isDelay
+	}
 	if e.TimeMs == timeUnset {
 		e.TimeMs = defaults.TimeMs
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"ayder/broker"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -32,10 +33,24 @@ func (pg *Page) appendMessage(b []byte, offset uint64, m *record.Record) []byte 
 		b = AppendBytes(b, "key", m.Key, pg.Base64)
 	}
 	b = append(b, pg.timeMember(m.TimeMs)...)
+	if m.DeliverAtMs != 0 {
+		b = jsonscan.AppendUintMember(b, "deliver_at_ms", m.DeliverAtMs)
+	}
 	if len(m.Headers) > 0 {
 		b = appendHeaders(b, m.Headers)
 	}
 	return append(b, '}')
+}
+
+// AppendDelivery renders a message that a queue group hands out: as in a page, with its attempt and receipt.
+func AppendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
+	pg := Page{Source: Source{Style: Style{Base64: b64}, Stream: record.Stream{Partition: d.Partition}}}
+	text := make([]byte, 0, 64)
+	pg.partitionText, pg.timeText, pg.timeMs = text[:0:32], text[32:32], ^d.Message.TimeMs
+	pg.namePartition()
+	b = pg.appendMessage(b, d.Offset, d.Message)
+	b = jsonscan.AppendUintMember(b[:len(b)-1], "attempt", uint64(d.Receipt.Attempt))
+	return append(d.Receipt.AppendTo(append(b, `,"receipt":"`...)), '"', '}')
 }
 
 // keyPrefix is what stands between value and key, or instead of the key. In base64 the value's

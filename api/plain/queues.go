@@ -1,6 +1,177 @@
 package plain
 
-import "ayder/internal/metrics"
+import (
+	"ayder/api/wire"
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/metrics"
+)
 
-// observeQueues adds the queue groups. There are none yet.
-func observeQueues(*Request, *metrics.Sample) error { return nil }
+// queuesPage is how many queue groups a list has unless asked otherwise.
+const queuesPage = 1000
+
+// queueSettings is engine.QueueSettings with names.
+type queueSettings struct {
+	LeaseMs      uint64 `json:"lease_ms"`
+	BackoffMs    uint64 `json:"backoff_ms"`
+	BackoffMaxMs uint64 `json:"backoff_max_ms"`
+	MaxAttempts  uint32 `json:"max_attempts"`
+	MaxInFlight  uint32 `json:"max_in_flight"`
+	Ordered      bool   `json:"ordered"`
+	DeadTopic    string `json:"dead_letter_topic"`
+}
+
+// queueTotals is engine.QueueTotals with names.
+type queueTotals struct {
+	Delivered uint64 `json:"delivered"`
+	Retried   uint64 `json:"retried"`
+	Acked     uint64 `json:"acked"`
+	Dead      uint64 `json:"dead"`
+	Expired   uint64 `json:"expired"`
+}
+
+type queueDescription struct {
+	Topic           string        `json:"topic"`
+	Group           string        `json:"group"`
+	Waiting         uint64        `json:"waiting"`
+	InFlight        uint64        `json:"in_flight"`
+	Delayed         uint64        `json:"delayed"`
+	OldestMs        uint64        `json:"oldest_ms"`
+	DeadLetters     uint64        `json:"dead_letters"`
+	DeadPending     uint64        `json:"dead_pending"`
+	DeadLetterError string        `json:"dead_letter_error,omitempty"`
+	Totals          queueTotals   `json:"totals"`
+	Settings        queueSettings `json:"settings"`
+}
+
+func describeQueue(s *broker.QueueStatus) queueDescription {
+	d := queueDescription{
+		Topic: s.Topic, Group: s.Group, Waiting: s.Waiting, InFlight: s.InFlight, Delayed: s.Delayed,
+		OldestMs: s.OldestMs, DeadLetters: s.DeadLetters, DeadPending: s.DeadPending,
+		Totals: queueTotals(s.Totals), Settings: queueSettings(s.Settings),
+	}
+	if s.BurialErr != nil && s.DeadPending > 0 {
+		d.DeadLetterError = s.BurialErr.Error()
+	}
+	return d
+}
+
+// ListQueues describes the queue groups of the topics that the token reaches.
+func ListQueues(r *Request) (any, error) {
+	type answer struct {
+		OK        ok                 `json:"ok"`
+		Queues    []queueDescription `json:"queues"`
+		Count     int                `json:"count"`
+		Truncated bool               `json:"truncated"`
+		role
+	}
+	all, more, err := r.Queues(r.Query["after"], r.number("limit", queuesPage))
+	a := answer{Queues: []queueDescription{}, Count: len(all), Truncated: more > 0, role: r.role()}
+	for _, s := range all {
+		a.Queues = append(a.Queues, describeQueue(s))
+	}
+	return a, err
+}
+
+// DescribeQueue says where the messages of a queue group are.
+func DescribeQueue(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+		queueDescription
+		role
+	}
+	s, err := r.Queue(r.Path["topic"], r.Path["group"])
+	if err != nil {
+		return nil, err
+	}
+	return answer{queueDescription: describeQueue(s), role: r.role()}, nil
+}
+
+type queueRequest struct {
+	LeaseMs      *uint64 `json:"lease_ms"`
+	BackoffMs    *uint64 `json:"backoff_ms"`
+	BackoffMaxMs *uint64 `json:"backoff_max_ms"`
+	MaxAttempts  *uint32 `json:"max_attempts"`
+	MaxInFlight  *uint32 `json:"max_in_flight"`
+	Ordered      *bool   `json:"ordered"`
+	DeadTopic    *string `json:"dead_letter_topic"`
+	Start        *string `json:"start"`
+}
+
+func (q *queueRequest) edit(s *engine.QueueSettings) {
+	setIfGiven(&s.LeaseMs, q.LeaseMs)
+	setIfGiven(&s.BackoffMs, q.BackoffMs)
+	s.BackoffMaxMs = max(s.BackoffMaxMs, s.BackoffMs) // a long first wait need not be said twice
+	setIfGiven(&s.BackoffMaxMs, q.BackoffMaxMs)
+	setIfGiven(&s.MaxAttempts, q.MaxAttempts)
+	setIfGiven(&s.MaxInFlight, q.MaxInFlight)
+	setIfGiven(&s.Ordered, q.Ordered)
+	setIfGiven(&s.DeadTopic, q.DeadTopic)
+}
+
+func setIfGiven[T any](field, given *T) {
+	if given != nil {
+		*field = *given
+	}
+}
+
+// ConfigureQueue creates a queue group, or changes those of its settings that the body names.
+func ConfigureQueue(r *Request) (any, error) {
+	type answer struct {
+		OK       ok            `json:"ok"`
+		Topic    string        `json:"topic"`
+		Group    string        `json:"group"`
+		Settings queueSettings `json:"settings"`
+	}
+	var q queueRequest
+	if len(r.Body) > 0 {
+		if err := wire.DecodeCommand(r.Body, &q); err != nil {
+			return nil, err
+		}
+	}
+	start := "earliest"
+	if setIfGiven(&start, q.Start); start != "earliest" && start != "latest" {
+		return nil, problem.BadJSON.With("start is earliest or latest")
+	}
+	topic, group := r.Path["topic"], r.Path["group"]
+	s, created, err := r.Call.ConfigureQueue(topic, group, start == "latest", q.edit)
+	return createdIf(created, answer{Topic: topic, Group: group, Settings: queueSettings(s)}), err
+}
+
+// DeleteQueue forgets a queue group.
+func DeleteQueue(r *Request) (any, error) {
+	type answer struct {
+		OK ok `json:"ok"`
+	}
+	return answer{}, r.Call.DeleteQueue(r.Path["topic"], r.Path["group"])
+}
+
+// RedriveQueue gives a queue group its dead letters back.
+func RedriveQueue(r *Request) (any, error) {
+	type answer struct {
+		OK    ok     `json:"ok"`
+		Count uint64 `json:"count"`
+	}
+	if len(r.Body) > 0 { // whoever names some letters must not get all
+		if err := wire.DecodeCommand(r.Body, &struct{}{}); err != nil {
+			return nil, err
+		}
+	}
+	n, err := r.Redrive(r.Path["topic"], r.Path["group"])
+	return answer{Count: n}, err
+}
+
+func observeQueues(r *Request, s *metrics.Sample) error {
+	all, more, err := r.Queues("", metrics.QueueGroupsMax)
+	s.QueueGroupsOmitted = more
+	for _, q := range all {
+		t := q.Totals
+		s.QueueGroups = append(s.QueueGroups, metrics.QueueGroup{
+			Topic: q.Topic, Group: q.Group, Waiting: q.Waiting, InFlight: q.InFlight, Delayed: q.Delayed,
+			OldestMs: q.OldestMs, DeadLetters: q.DeadLetters, DeadPending: q.DeadPending,
+			Delivered: t.Delivered, Retried: t.Retried, Acked: t.Acked, Dead: t.Dead, Expired: t.Expired,
+		})
+	}
+	return err
+}

@@ -14,6 +14,8 @@ const (
 	KeyBytesMax     = 64 << 10 // of a message's key
 	HeadersMax      = 32       // of one message
 	TimeoutMsMax    = 600_000
+	DelayMsMax      = 366 * 86_400_000
+	DeliverAtMsMax  = 1 << 45 // the year 3084: a time in microseconds is refused
 	PageBytes       = 1 << 20 // max_bytes unless it is given
 )
 

@@ -12,7 +12,7 @@ var statuses = map[int][]*problem.Error{
 	403: {problem.Forbidden},
 	404: {
 		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
-		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode,
+		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode, problem.UnknownQueue,
 	},
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
@@ -56,12 +56,15 @@ var (
 	ErrBadMemberID   = define(400, "bad_member_id", "A member's id is 1 to 249 of A-Z a-z 0-9 . _ -")
 	ErrBadEvent      = define(400, "bad_cloudevent", "An event is not a CloudEvent; nothing was appended")
 	ErrBadCursor     = define(400, "bad_cursor", "The cursor is not one of this partition of this feed")
+	ErrBadReceipt    = define(400, "bad_receipt", "The request has no receipt, or something that is not one")
 	ErrUnauthorized  = define(401, "unauthorized", "A valid token is required")
 	ErrNotFound      = define(404, "not_found", "There is nothing at this path")
 	ErrMethod        = define(405, "method_not_allowed", "The path exists, but not with this method")
 	ErrHeadTimeout   = define(408, "request_timeout", "The request took too long to arrive")
 	ErrStaleToken    = define(409, "stale_token",
 		"The feed's partitions are not those that the token stands for: ask without parameters for the present ones")
+	ErrStaleReceipt = define(409, "stale_receipt",
+		"The lease of this receipt is over: it ran out, or the message was acknowledged or given back before")
 	ErrCursorGone = define(410, "cursor_gone", "What the cursor points to is not there any more")
 	ErrPieceGone  = define(410, "file_gone", "The log has another file by now: ask for the list again")
 	ErrMedia      = define(415, "unsupported_media_type",

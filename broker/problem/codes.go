@@ -37,6 +37,7 @@ var (
 	UnknownTopic     = fromState("unknown_topic", "The topic does not exist")
 	UnknownPartition = fromState("unknown_partition", "The topic has no such partition")
 	UnknownGroup     = fromState("unknown_group", "The group has committed nothing and has no members")
+	UnknownQueue     = fromState("unknown_queue", "The topic has no such queue group")
 	TopicExists      = fromState("topic_exists", "The topic exists with other settings")
 	CASMismatch      = fromState("cas_mismatch", "The key has another cas than the request names")
 	UnknownMember    = fromState("unknown_member",

@@ -306,6 +306,7 @@ func TestOpenAPIDocument(t *testing.T) {
 		d.call(call)
 	}
 	d.skips()
+	d.queues()
 	d.backup()
 	d.refusals()
 	d.complete()
@@ -358,8 +359,11 @@ var (
 		{200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`, ""},
 		{200, "GET", "/metrics_ha", "", "Accept: application/json"},
 		{200, "GET", "/ha/membership", "", ""},
+		{201, "PUT", "/broker/queues/t/g", "", ""},
 	}
 	followerCalls = []documentCall{
+		{200, "GET", "/broker/queues", "", ""},
+		{200, "GET", "/broker/queues/t/g", "", ""},
 		{200, "GET", "/broker/topics", "", ""},
 		{200, "GET", "/broker/topics/t", "", ""},
 		{200, "GET", "/broker/consume/t/g/0?offset=0", "", ""},

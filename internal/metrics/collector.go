@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -94,6 +95,31 @@ var families = []family{
 		func(p *Pipeline) float64 { return float64(p.Rows) }),
 	perPipeline("pipeline_failed", "Whether the pipeline has failed (1) or not (0).",
 		func(p *Pipeline) float64 { return flag(p.State == "failed") }),
+
+	perQueueGroup("waiting", "Messages that wait for a worker.",
+		func(q *QueueGroup) float64 { return float64(q.Waiting) }),
+	perQueueGroup("in_flight", "Messages that workers have taken and not settled.",
+		func(q *QueueGroup) float64 { return float64(q.InFlight) }),
+	perQueueGroup("delayed", "Messages that wait for their time: a delay, or the backoff after a failed attempt.",
+		func(q *QueueGroup) float64 { return float64(q.Delayed) }),
+	perQueueGroup("oldest_seconds", "How long the oldest waiting message has waited.",
+		func(q *QueueGroup) float64 { return float64(q.OldestMs) / 1e3 }),
+	perQueueGroup("dead_letters", "Dead letters that were not given back.",
+		func(q *QueueGroup) float64 { return float64(q.DeadLetters) }),
+	perQueueGroup("dead_pending", "Messages that were given up and are not in the dead-letter topic yet.",
+		func(q *QueueGroup) float64 { return float64(q.DeadPending) }),
+	perQueueGroup("delivered_total", "Attempts.",
+		func(q *QueueGroup) float64 { return float64(q.Delivered) }),
+	perQueueGroup("retried_total", "Attempts that were not a message's first.",
+		func(q *QueueGroup) float64 { return float64(q.Retried) }),
+	perQueueGroup("acked_total", "Messages acknowledged.",
+		func(q *QueueGroup) float64 { return float64(q.Acked) }),
+	perQueueGroup("dead_total", "Messages written to the dead-letter topic.",
+		func(q *QueueGroup) float64 { return float64(q.Dead) }),
+	perQueueGroup("expired_total", "Messages that retention removed before they were done.",
+		func(q *QueueGroup) float64 { return float64(q.Expired) }),
+	gauge("queue_groups_omitted", "Queue groups that have no series of their own because there are too many.",
+		func(s *Sample) float64 { return float64(s.QueueGroupsOmitted) }),
 
 	gauge("log_last_index", "Index of the last frame handed to the log.",
 		func(s *Sample) float64 { return float64(s.Log.LastIndex) }),
@@ -201,6 +227,19 @@ func perPipeline(name, help string, read func(*Pipeline) float64) family {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, read(&s.Pipelines[i]), s.Pipelines[i].Name)
 		}
 	}}
+}
+
+func perQueueGroup(name, help string, read func(*QueueGroup) float64) family {
+	kind := prometheus.GaugeValue
+	if strings.HasSuffix(name, "_total") {
+		kind = prometheus.CounterValue
+	}
+	return labelled("queue_group_"+name, help, func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+		for i := range s.QueueGroups {
+			q := &s.QueueGroups[i]
+			ch <- prometheus.MustNewConstMetric(d, kind, read(q), q.Topic, q.Group)
+		}
+	}, "topic", "group")
 }
 
 func perPartition(name, help string, read func(*Partition) uint64) family {

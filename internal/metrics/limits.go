@@ -8,6 +8,9 @@ const (
 	// GroupLagsMax is how many of the places at which groups read get a series of their own.
 	GroupLagsMax = 2000
 
+	// QueueGroupsMax is how many queue groups get series of their own, eleven each.
+	QueueGroupsMax = 500
+
 	// boundsMax is the largest number of bounds of a Histogram.
 	boundsMax = 24
 

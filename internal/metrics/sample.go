@@ -48,6 +48,9 @@ type Sample struct {
 
 	Pipelines []Pipeline // those that are shown
 
+	QueueGroups        []QueueGroup // those that are shown
+	QueueGroupsOmitted int
+
 	Certificates []Certificate
 
 	Backend       string // netpoll.Server.Backend()
@@ -95,6 +98,15 @@ type Pipeline struct {
 	State string // waiting, running or failed
 	Lag   uint64 // messages that it has not read
 	Rows  uint64 // that it has written
+}
+
+// QueueGroup is where the messages of a queue group are, and what has happened to them since it was created.
+type QueueGroup struct {
+	Topic, Group string
+
+	Waiting, InFlight, Delayed, DeadLetters, DeadPending uint64
+	OldestMs                                             uint64
+	Delivered, Retried, Acked, Dead, Expired             uint64
 }
 
 // Certificate is one that the server depends on.

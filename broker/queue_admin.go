@@ -1,0 +1,222 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+
+	"ayder/aof"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// onQueue runs s on the loop of a topic's queue groups, when nothing about that group is pending. q is nil if the group
+// does not exist.
+func (c *Call) onQueue(topic, group string, s func(l *Loop, t *engine.Topic, q *engine.Queue) (command, error)) error {
+	for {
+		t, err := c.Topic(topic)
+		if err != nil {
+			return err
+		}
+		err = c.write(t.Partition(0).Stream(), func(l *Loop) (command, error) {
+			t, q, err := l.findQueue(&c.Request, []byte(topic), []byte(group))
+			if err != nil {
+				return command{}, err
+			}
+			cmd, err := s(l, t, q)
+			cmd.target, cmd.concern = t.Partition(0), l.CommandConcern()
+			return cmd, err
+		})
+		if _, madeAnew := err.(Elsewhere); !madeAnew {
+			return err
+		}
+	}
+}
+
+// changeQueue has decide make at most so many changes to q, and waits until all that it has seen is committed.
+func (c *Call) changeQueue(q *engine.Queue, changes int, decide func(*engine.Dispatcher)) error {
+	return c.write(q.Host().Stream(), func(l *Loop) (command, error) {
+		switch {
+		case !q.Exists():
+			return command{}, problem.UnknownQueue
+		case q.Pending() != nil:
+			return command{}, &Wait{batch: q.Pending()}
+		}
+		size := engine.QueueChangesBytes(changes, 0)
+		_, err := l.queues.of(q).change(size, func(d *engine.Dispatcher, _ uint64) { decide(d) })
+		return command{batch: l.LastBatch()}, err
+	})
+}
+
+// ConfigureQueue has edit change the settings of a queue group, or the default ones for a new group. With latest a new
+// group leaves out the messages that are there.
+func (c *Call) ConfigureQueue(
+	topic, group string, latest bool, edit func(*engine.QueueSettings),
+) (s engine.QueueSettings, created bool, err error) {
+	err = c.onQueue(topic, group, func(l *Loop, t *engine.Topic, q *engine.Queue) (command, error) {
+		if s, created = engine.DefaultQueueSettings(topic, group), q == nil; !created {
+			s = q.Settings()
+		}
+		edit(&s)
+		if err := s.Check(topic); err != nil {
+			return command{}, problem.BadJSON.With("%v", err)
+		}
+		if err := c.CheckTopic([]byte(s.DeadTopic)); err != nil {
+			return command{}, err
+		}
+		if dead := l.engine.Topic([]byte(s.DeadTopic)); dead != nil && dead.Mode() == engine.Rocket {
+			return command{}, errRocketLetters(s.DeadTopic)
+		}
+		if !created && s == q.Settings() {
+			return command{}, l.confirm(&c.Request)
+		}
+		b, err := l.configureQueue(t, group, s, latest)
+		return command{batch: b}, err
+	})
+	return s, created, err
+}
+
+// DeleteQueue forgets a queue group. Its topic and its dead letters stay.
+func (c *Call) DeleteQueue(topic, group string) error {
+	return c.onQueue(topic, group, func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
+		if q == nil {
+			return command{}, unknownQueue([]byte(topic), []byte(group))
+		}
+		open, err := l.room(aof.NoCommits, commandBytes)
+		if err != nil {
+			return command{}, err
+		}
+		q.Delete(open.batch)
+		return command{batch: open.batch, applied: func() { l.queues.of(q).markSoon() }}, nil
+	})
+}
+
+// Redrive gives a queue group its dead letters back, and tells how many. Other groups of the topic see nothing of it.
+func (c *Call) Redrive(topic, group string) (letters uint64, err error) {
+	err = c.onQueue(topic, group, func(l *Loop, _ *engine.Topic, q *engine.Queue) (command, error) {
+		if q == nil {
+			return command{}, unknownQueue([]byte(topic), []byte(group))
+		}
+		size := engine.QueueChangesBytes(q.Dispatcher().DeadTopics(), 0)
+		_, err := l.queues.of(q).change(size, func(d *engine.Dispatcher, _ uint64) { letters = d.Redrive() })
+		if last := l.LastBatch(); last != nil || err != nil {
+			return command{batch: last}, err
+		}
+		return command{}, l.confirm(&c.Request)
+	})
+	return letters, err
+}
+
+// QueueStatus is how a queue group stands on this node.
+type QueueStatus struct {
+	Topic, Group string
+	Settings     engine.QueueSettings
+	Totals       engine.QueueTotals
+	engine.QueueCounts
+	OldestMs  uint64 // how long the oldest waiting message has waited
+	BurialErr error  // why dead letters cannot be written; only the leader knows
+
+	queue *engine.Queue
+	state *engine.QueueState
+}
+
+// Name is "topic/group", by which queue groups are sorted.
+func (s *QueueStatus) Name() string { return s.Topic + "/" + s.Group }
+
+// capture runs on the group's loop.
+func (s *QueueStatus) capture(l *Loop) {
+	if !s.queue.Exists() {
+		return
+	}
+	s.state = s.queue.Snapshot()
+	if q := l.queues.active[s.queue]; q != nil {
+		s.BurialErr = q.burial.err
+	}
+}
+
+// Queue describes one queue group.
+func (c *Call) Queue(topic, group string) (*QueueStatus, error) {
+	t, err := c.Topic(topic)
+	if err != nil {
+		return nil, err
+	}
+	host, s := t.Partition(0), &QueueStatus{Topic: topic, Group: group}
+	err = c.write(host.Stream(), func(l *Loop) (command, error) {
+		if s.queue = host.Queue([]byte(group)); s.queue != nil {
+			s.capture(l)
+		}
+		if s.state == nil {
+			return command{}, &problem.Absent{Err: unknownQueue([]byte(topic), []byte(group)), Shard: l.index}
+		}
+		return command{}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.count(s)
+	return s, nil
+}
+
+// Queues describes the first queue groups whose Name is behind after, of the topics that the token reaches.
+// more is how many others there are.
+func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, err error) {
+	err = c.OnEachLoop(func(l *Loop) {
+		for q := range l.shard.Queues {
+			if t := l.engine.TopicByID(q.Host().Stream().Topic); t != nil {
+				all = append(all, &QueueStatus{Topic: t.Name(), Group: q.Name(), queue: q})
+			}
+		}
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return !c.Reaches(s.Topic) || s.Name() <= after })
+	slices.SortFunc(all, func(a, b *QueueStatus) int { return cmp.Compare(a.Name(), b.Name()) })
+	all, more = all[:min(len(all), limit)], max(len(all)-limit, 0)
+	shares := make([][]*QueueStatus, len(c.broker.loops))
+	for _, s := range all {
+		n := s.queue.Host().Shard()
+		shares[n] = append(shares[n], s)
+	}
+	for n, share := range shares {
+		l := c.broker.loops[n]
+		for some := range slices.Chunk(share, queueStepChanges) {
+			err := c.on(l, func(*Loop) {
+				for _, s := range some {
+					s.capture(l)
+				}
+			})
+			if err != nil {
+				return nil, 0, err
+			}
+		}
+	}
+	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return s.state == nil })
+	for _, s := range all {
+		c.count(s)
+	}
+	return all, more, nil
+}
+
+// count completes a status that was captured.
+func (c *Call) count(s *QueueStatus) {
+	nowMs, wallMs := c.broker.clock.now(), c.broker.clock.wall()
+	s.Settings, s.Totals, s.QueueCounts = s.state.Settings, s.state.Totals, s.state.Counts(c.broker.Engine(), nowMs)
+	if s.state = nil; s.SinceMs != 0 {
+		s.OldestMs = nowMs - s.SinceMs
+	}
+	if len(s.Unread) == 0 {
+		return
+	}
+	// Partitions are served in turns, so some of them tell the age well enough. The counts are worth having even if
+	// the messages cannot be read.
+	oldestMs := uint64(0)
+	_ = c.Offload(func(r Reader) error {
+		var decoder queueMessages
+		return readEach(r, s.Unread[:min(len(s.Unread), queueAgeReads)], true, func(_ engine.QueueRef, b []byte) bool {
+			m := decoder.decode(b)
+			oldestMs = max(oldestMs, wallMs-min(wallMs, cmp.Or(m.DeliverAtMs, m.TimeMs)))
+			return true
+		})
+	})
+	s.OldestMs = max(s.OldestMs, oldestMs)
+}

@@ -1,0 +1,194 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// queueMessages are the messages that a queue group has read ahead, encoded as in the log. Without them each take of
+// one message would search a section of thousands, or wait for the disk.
+type queueMessages struct {
+	at      engine.QueueRef // of the first in ahead
+	ahead   []byte          // new messages, in a row
+	due     map[engine.QueueRef][]byte
+	loading bool // a worker reads from the disk
+
+	scratch  []byte
+	message  record.Record
+	delivery Delivery
+}
+
+func (c *queueMessages) clear() { *c = queueMessages{loading: c.loading} }
+
+// decode returns the first message in b, valid until the next call.
+func (c *queueMessages) decode(b []byte) *record.Record {
+	section := record.Section{Type: record.SectionRecords, Body: b}
+	if it := section.Records(); !it.Read(&c.message) {
+		return nil
+	}
+	return &c.message
+}
+
+func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
+	if ref.Stream == c.at.Stream && ref.Offset >= c.at.Offset {
+		if pos, ok := record.SkipRecords(c.ahead, ref.Offset-c.at.Offset); ok && pos < len(c.ahead) {
+			c.at, c.ahead = ref, c.ahead[pos:]
+			return c.decode(c.ahead)
+		}
+	}
+	return nil
+}
+
+// message returns a message that Next has named. Nil without an error: look again after Resume.
+func (q *Queue) message(ref engine.QueueRef, isNew bool, nowMs uint64) (m *record.Record, err error) {
+	c, r := &q.messages, q.loop.reader
+	switch {
+	case !isNew && c.due[ref] != nil:
+		return c.decode(c.due[ref]), nil
+	case !isNew:
+		err = readEach(r, []engine.QueueRef{ref}, false, func(_ engine.QueueRef, encoded []byte) bool {
+			c.scratch = append(c.scratch[:0], encoded...)
+			m = c.decode(c.scratch)
+			return true
+		})
+	default:
+		if m = c.find(ref); m == nil && !c.loading {
+			c.at = ref
+			c.ahead, err = readAhead(r, ref, q.end(ref, engine.QueueRunMax), false)
+			m = c.find(ref)
+		}
+	}
+	switch {
+	case m != nil || c.loading:
+		return m, nil
+	case errors.Is(err, ErrCold):
+		return nil, q.load(ref, isNew, nowMs)
+	}
+	return nil, q.loop.broker.unreadable(ref, err)
+}
+
+// end is the offset behind at most n messages from ref on.
+func (q *Queue) end(ref engine.QueueRef, n uint64) uint64 {
+	if p := q.loop.engine.Partition(ref.Stream); p != nil {
+		return min(p.Next(), ref.Offset+n)
+	}
+	return ref.Offset
+}
+
+// unreadable says why a message was not found. Nil: it has just been removed, and the group will drop it.
+func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
+	why := b.WhyMissing(ref.Stream, ref.Offset)
+	switch {
+	case !errors.Is(why, problem.Damaged):
+		return nil
+	case err != nil:
+		return problem.Damaged.With("%v", err)
+	}
+	return why
+}
+
+// load has a worker read a message from the disk, and with it those that are likely to be taken next.
+func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
+	c := &q.messages
+	var ahead []byte
+	var due map[engine.QueueRef][]byte
+	end := q.end(ref, queueReadBytes/record.RecordHeaderBytes) // a trip to a worker is dear: fill the buffer
+	job := func(r Reader) (err error) {
+		ahead, err = readAhead(r, ref, end, true)
+		return err
+	}
+	if !isNew {
+		others := q.group.Dispatcher().Due(nowMs, engine.QueueRunMax)
+		job = func(r Reader) (err error) {
+			due, err = readSome(r, ref, others)
+			return err
+		}
+	}
+	err := q.loop.Offload(job, func(err error) {
+		c.loading = false
+		q.mark()
+		switch {
+		case len(ahead) > 0:
+			c.at, c.ahead, err = ref, ahead, nil
+		case due[ref] != nil:
+			c.due, err = due, nil
+		default:
+			err = q.loop.broker.unreadable(ref, err)
+		}
+		q.resume(err)
+	})
+	c.loading = err == nil
+	return err
+}
+
+// readAhead copies the messages from ref to before end, as far as they follow each other and fit queueReadBytes.
+func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []byte, err error) {
+	next := ref.Offset
+	_, err = r.Read(ref.Stream, next, end, block, func(sec record.Section) bool {
+		if sec.Base > next {
+			return false
+		}
+		from, _ := record.SkipRecords(sec.Body, next-sec.Base)
+		to := from
+		for next < end && len(ahead)+to-from < queueReadBytes {
+			size, ok := record.SkipRecords(sec.Body[to:], 1)
+			if !ok {
+				break
+			}
+			to, next = to+size, next+1
+		}
+		ahead = append(ahead, sec.Body[from:to]...)
+		return next < end && len(ahead) < queueReadBytes
+	})
+	return ahead, err
+}
+
+// readSome copies the message first, and as many of the others as fit queueReadBytes.
+func readSome(r Reader, first engine.QueueRef, others []engine.QueueRef) (map[engine.QueueRef][]byte, error) {
+	found, size := map[engine.QueueRef][]byte{}, 0
+	keep := func(ref engine.QueueRef, encoded []byte) bool {
+		found[ref] = bytes.Clone(encoded)
+		size += len(encoded)
+		return size < queueReadBytes
+	}
+	if err := readEach(r, []engine.QueueRef{first}, true, keep); err != nil || size >= queueReadBytes {
+		return found, err
+	}
+	slices.SortFunc(others, func(a, b engine.QueueRef) int {
+		return cmp.Or(cmp.Compare(a.Stream.Topic, b.Stream.Topic), cmp.Compare(a.Stream.Partition, b.Stream.Partition),
+			cmp.Compare(a.Offset, b.Offset))
+	})
+	return found, readEach(r, others, true, keep)
+}
+
+// readEach visits those of the messages that are there, until visit returns false. Neighbours in refs that lie in one
+// section, in rising order, cost one read.
+func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, []byte) bool) error {
+	for more := true; more && len(refs) > 0; {
+		first, done := refs[0], 0
+		_, err := r.Read(first.Stream, first.Offset, first.Offset+1, block, func(sec record.Section) bool {
+			offset, body := sec.Base, sec.Body
+			for ; more && done < len(refs) && refs[done].Stream == first.Stream && refs[done].Offset >= offset; done++ {
+				from, _ := record.SkipRecords(body, refs[done].Offset-offset)
+				size, ok := record.SkipRecords(body[from:], 1)
+				if !ok {
+					break
+				}
+				more = visit(refs[done], body[from:from+size])
+				offset, body = refs[done].Offset+1, body[from+size:]
+			}
+			return false
+		})
+		if err != nil {
+			return err
+		}
+		refs = refs[max(done, 1):]
+	}
+	return nil
+}

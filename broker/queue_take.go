@@ -1,0 +1,206 @@
+package broker
+
+import (
+	"cmp"
+	"container/list"
+
+	"ayder/aof"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// Take says what a worker asks for.
+type Take struct {
+	Limit   int    // messages
+	Bytes   int    // of their keys, values and headers; the first message may exceed it
+	LeaseMs uint64 // 0: that of the settings
+}
+
+// Delivery is a message that was taken. It is valid during the call that it is given to.
+type Delivery struct {
+	Receipt   engine.Receipt
+	Partition uint32 // where the message was produced, even if it has been a dead letter since
+	Offset    uint64
+	Message   *record.Record
+}
+
+// Taken is the result of a take.
+type Taken struct {
+	Count   int
+	Batch   *record.Batch // nobody may see the messages before this is committed
+	UntilMs uint64        // when their lease ends, by the wall clock
+	Limit   string        // the limit that keeps further messages back, if one does
+	Again   bool          // nothing was taken, but there may be something: run the request again after Resume
+}
+
+// Take leases messages and hands each to deliver.
+func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) {
+	l := q.loop
+	q.used = true
+	if err := q.expire(); err != nil {
+		return got, err
+	}
+	if d := q.group.Dispatcher(); !q.ready() {
+		return Taken{Limit: d.Limit()}, nil
+	}
+	if l.broker.shortage() != aof.NoShortage { // workers may go on, with the small batches that there is room for
+		want.Limit = min(want.Limit, queueStepChanges/2)
+	}
+	want.LeaseMs = cmp.Or(want.LeaseMs, q.group.Settings().LeaseMs)
+	var failed error
+	size := engine.QueueChangesBytes(want.Limit+queueStepChanges, 0)
+	batch, err := q.change(size, func(d *engine.Dispatcher, nowMs uint64) {
+		got, failed = q.lease(d, nowMs, want, deliver)
+	})
+	if got.Count == 0 { // else the next take meets the failure again
+		return got, cmp.Or(err, failed)
+	}
+	got.Batch, got.Again = batch, false
+	return got, nil
+}
+
+func (q *Queue) ready() bool {
+	_, _, ok := q.group.Dispatcher().Next(q.loop.broker.clock.now())
+	return ok
+}
+
+// lease looks at one message after the other. It passes over at most queueStepChanges, so that the loop goes on.
+func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery)) (got Taken, _ error) {
+	wallMs := min(nowMs, q.loop.broker.clock.wall())
+	got.UntilMs = wallMs + want.LeaseMs
+	for passed, bytes := 0, 0; got.Count < want.Limit; {
+		ref, isNew, ok := d.Next(nowMs)
+		if !ok {
+			got.Limit = d.Limit()
+			break
+		}
+		if got.Again = passed == queueStepChanges; got.Again {
+			break
+		}
+		if d.Drop(ref) {
+			passed++
+			continue
+		}
+		m, err := q.message(ref, isNew, nowMs)
+		if got.Again = m == nil; got.Again {
+			return got, err
+		}
+		size := len(m.Key) + len(m.Value) + len(m.Headers)
+		if got.Count > 0 && bytes+size > want.Bytes {
+			break
+		}
+		if q.offer(d, ref, m, nowMs-wallMs, nowMs, want.LeaseMs) {
+			deliver(&q.messages.delivery)
+			got.Count++
+			bytes += size
+			q.loop.counters.MessagesConsumed.Add(1)
+			q.loop.counters.BytesConsumed.Add(uint64(len(m.Key) + len(m.Value)))
+		} else {
+			passed++
+		}
+	}
+	return got, nil
+}
+
+// offer fills q.messages.delivery if it has leased m. The log's clock is aheadMs ahead of the times of messages.
+func (q *Queue) offer(
+	d *engine.Dispatcher, ref engine.QueueRef, m *record.Record, aheadMs, nowMs, leaseMs uint64,
+) bool {
+	out := &q.messages.delivery
+	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m}
+	dueMs := min(m.TimeMs+aheadMs, nowMs)
+	if m.DeliverAtMs != 0 {
+		dueMs = m.DeliverAtMs + aheadMs
+	}
+	if ref.Stream.Topic != q.group.Host().Stream().Topic {
+		letter, ok := readLetter(m, d.ID())
+		if !ok {
+			d.Skip(ref)
+			return false
+		}
+		out.Partition, out.Offset, dueMs = letter.partition, letter.offset, nowMs
+	}
+	var leased bool
+	out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)
+	return leased
+}
+
+// Resume calls back, on this loop, when a take that was told Again can go on: with nil, or with its answer.
+func (q *Queue) Resume(then func(error)) {
+	q.resumes = append(q.resumes, then)
+	q.markSoon()
+}
+
+func (q *Queue) resume(err error) {
+	all := q.resumes
+	q.resumes = nil
+	for _, then := range all {
+		then(err)
+	}
+}
+
+// Taker is a take that waits for a message. It is embedded in what waits, and must not be copied while it does.
+type Taker struct {
+	queue   *Queue // nil: it does not wait
+	element *list.Element
+	wake    func()
+}
+
+// Await has wake called once, when there may be a message for t or the group is gone. Takers are woken one at a time
+// and in the order of their coming, so a message does not wake a thousand.
+func (q *Queue) Await(t *Taker, wake func()) {
+	*t = Taker{queue: q, element: q.takers.PushBack(t), wake: wake}
+	q.markSoon()
+}
+
+// Cancel does nothing if t does not wait.
+func (t *Taker) Cancel() {
+	if t.queue != nil {
+		t.queue.takers.Remove(t.element)
+		*t = Taker{}
+	}
+}
+
+func (q *Queue) wakeTaker() {
+	if first := q.takers.Front(); first != nil {
+		t := first.Value.(*Taker)
+		wake := t.wake
+		t.Cancel()
+		wake()
+	}
+}
+
+func (q *Queue) wakeTakers() {
+	if q.takers.Len() == 0 {
+		return
+	}
+	q.subscribe()
+	// While an earlier take has yet to go on, the messages are there for it.
+	for n := 0; q.takers.Len() > 0 && len(q.resumes) == 0 && q.group.Exists() && q.ready(); n++ {
+		if n == notifyPerTurn {
+			q.mark()
+			return
+		}
+		q.wakeTaker()
+	}
+}
+
+// subscribe has q tended when any partition of its topic changes.
+func (q *Queue) subscribe() {
+	t := q.loop.engine.TopicByID(q.group.Host().Stream().Topic)
+	if t == nil || int(t.Partitions()) == len(q.subscriptions) {
+		return
+	}
+	q.unsubscribe()
+	q.subscriptions = make([]Subscription, t.Partitions())
+	for i := range t.Partitions() {
+		q.loop.Subscribe(&q.subscriptions[i], t.Partition(i).Stream(), q.markSoon)
+	}
+}
+
+func (q *Queue) unsubscribe() {
+	for i := range q.subscriptions {
+		q.loop.Unsubscribe(&q.subscriptions[i])
+	}
+	q.subscriptions = nil
+}
