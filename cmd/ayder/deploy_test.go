@@ -65,6 +65,9 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	if err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
+	if r, err := c.Post("/broker/queues/t/g/take", nil); err != nil || r.Status != 200 {
+		t.Fatal(&r, err)
+	}
 	there := map[string]bool{"ayder_build_info": true}
 	for _, path := range []string{"/metrics", "/metrics_ha"} {
 		r, err := c.Get(path)

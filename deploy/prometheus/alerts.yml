@@ -80,3 +80,34 @@ groups:
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
           description: Renew it and send SIGHUP. Once it has expired, new connections fail.
+
+      - alert: AyderQueueBehind
+        expr: max by (topic, group) (ayder_queue_group_oldest_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has a job that has waited for more than 15 minutes"
+          description: Its workers are gone or too slow, or it has reached a limit. A take says which.
+
+      - alert: AyderQueueRetries
+        expr: max by (topic, group) (rate(ayder_queue_group_retried_total[5m]) / rate(ayder_queue_group_delivered_total[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} repeats more than half of its deliveries"
+          description: Its jobs fail, or take longer than lease_ms.
+
+      - alert: AyderQueueDeadLetters
+        expr: max by (topic, group) (ayder_queue_group_dead_letters + ayder_queue_group_dead_pending) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has given up on jobs"
+          description: Read its dead-letter topic, fix the cause, and redrive.
+
+      - alert: AyderQueueLosesJobs
+        expr: max by (topic, group) (increase(ayder_queue_group_expired_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has lost jobs to retention"
+          description: The topic keeps messages for less time than they wait in this group.

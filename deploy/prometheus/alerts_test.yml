@@ -176,3 +176,46 @@ tests:
             exp_annotations:
               summary: The node certificate of a has 29d 23h 59m 0s left
               description: Renew it and send SIGHUP. Once it has expired, new connections fail.
+
+  - name: a queue group in every kind of trouble
+    interval: 15s
+    input_series:
+      - {series: 'ayder_queue_group_oldest_seconds{topic="t",group="g"}', values: '1000+15x80'}
+      - {series: 'ayder_queue_group_retried_total{topic="t",group="g"}', values: '0+9x80'}
+      - {series: 'ayder_queue_group_dead_letters{topic="t",group="g"}', values: '1x80'}
+      - {series: 'ayder_queue_group_expired_total{topic="t",group="g"}', values: '0+1x80'}
+      - {series: 'ayder_queue_group_delivered_total{topic="t",group="g"}', values: '0+10x80'}
+      - {series: 'ayder_queue_group_dead_pending{topic="t",group="g"}', values: '0x80'}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: AyderQueueBehind}
+      - eval_time: 15m
+        alertname: AyderQueueBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, group: g}
+            exp_annotations:
+              summary: Queue group g of t has a job that has waited for more than 15 minutes
+              description: Its workers are gone or too slow, or it has reached a limit. A take says which.
+      - {eval_time: 0m, alertname: AyderQueueRetries}
+      - eval_time: 15m
+        alertname: AyderQueueRetries
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, group: g}
+            exp_annotations:
+              summary: Queue group g of t repeats more than half of its deliveries
+              description: Its jobs fail, or take longer than lease_ms.
+      - {eval_time: 0m, alertname: AyderQueueDeadLetters}
+      - eval_time: 15m
+        alertname: AyderQueueDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, group: g}
+            exp_annotations:
+              summary: Queue group g of t has given up on jobs
+              description: Read its dead-letter topic, fix the cause, and redrive.
+      - {eval_time: 0m, alertname: AyderQueueLosesJobs}
+      - eval_time: 15m
+        alertname: AyderQueueLosesJobs
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, group: g}
+            exp_annotations:
+              summary: Queue group g of t has lost jobs to retention
+              description: The topic keeps messages for less time than they wait in this group.

@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/json"
 	"net/http"
-	"net/url"
 	"strconv"
 	"time"
 
@@ -29,38 +28,11 @@ var groupCommands = []command{
 
 func groupList(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, _ []string) error {
-		body, err := s.allGroups()
+		body, err := s.allPages("groups", func(last object) string { return cell(last["group"]) })
 		if err != nil {
 			return err
 		}
 		return s.showAnswer(body, view{"groups", "group state members partitions lag topics"})
-	}
-}
-
-// allGroups joins the server's pages into one answer, because scripts expect a single JSON document.
-func (s *session) allGroups() ([]byte, error) {
-	groups, query := []json.RawMessage{}, url.Values{"limit": {strconv.Itoa(listLimit)}}
-	for {
-		var page struct {
-			OK        bool              `json:"ok"`
-			Groups    []json.RawMessage `json:"groups"`
-			Count     int               `json:"count"`
-			Truncated bool              `json:"truncated"`
-			Role      string            `json:"role,omitempty"`
-		}
-		if err := s.client.fetch(s.ctx, getCall("/broker/groups", query), &page); err != nil {
-			return nil, err
-		}
-		groups = append(groups, page.Groups...)
-		if !page.Truncated || len(page.Groups) == 0 {
-			page.Groups, page.Count = groups, len(groups)
-			return json.Marshal(page)
-		}
-		var last object
-		if err := decode(groups[len(groups)-1], &last); err != nil {
-			return nil, err
-		}
-		query.Set("after", cell(last["group"]))
 	}
 }
 

@@ -14,6 +14,8 @@ type message struct {
 	Key       []byte            `json:"key_b64"` // nil: none
 	TimeMs    uint64            `json:"ts_ms"`
 	Headers   map[string]string `json:"headers"`
+
+	DeliverAtMs uint64 `json:"deliver_at_ms"`
 }
 
 // messageLine is a message as consume prints it. Scripts may rely on the order, so new members go last.
@@ -27,6 +29,8 @@ type messageLine struct {
 	Topic     string            `json:"topic"`
 	Key       any               `json:"key,omitempty"`
 	Value     any               `json:"value,omitempty"`
+
+	DeliverAtMs uint64 `json:"deliver_at_ms,omitempty"`
 }
 
 // writeJSON prints key and value as text where they are UTF-8, and as base64 where they are not or with alwaysB64.
@@ -43,6 +47,7 @@ func (m *message) writeJSON(w io.Writer, topic string, alwaysB64 bool) error {
 		return text, b64
 	}
 	line := messageLine{Offset: m.Offset, Partition: m.Partition, TimeMs: m.TimeMs, Headers: m.Headers, Topic: topic}
+	line.DeliverAtMs = m.DeliverAtMs
 	line.Key, line.KeyB64 = forms(m.Key)
 	line.Value, line.ValueB64 = forms(m.Value)
 	out := json.NewEncoder(w)

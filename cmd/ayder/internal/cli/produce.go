@@ -71,6 +71,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	key := f.String("key", "", "the key of every message")
 	headers := f.StringArray("header", nil, "NAME=VALUE, a header of every message; may be repeated")
 	concern := f.String("concern", "", "async, sync-majority or sync-all")
+	f.Duration("delay", 0, "queue groups hand the messages out only after this time")
 	whole := f.Bool("whole", false, "each file, or all of standard input, is one message")
 	f.BoolVar(&p.json, "json", false, "every line must be JSON")
 	f.BoolVar(&p.envelope, "envelope", false,
@@ -81,7 +82,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	f.StringVar(&p.prefix, "idempotency-prefix", "", "repeating a run with the same prefix, "+
 		"input and settings appends nothing twice, as long as the server remembers the keys (an hour)")
 	return func(s *session, args []string) error {
-		p.s, p.p, p.topic, p.query = s, s.progress("appended", true), args[0], url.Values{}
+		p.s, p.p, p.topic, p.query = s, s.progress("appended", true), args[0], queueQuery(f, "delay")
 		if f.Changed("partition") {
 			p.query.Set("partition", strconv.FormatUint(uint64(*partition), 10))
 		}

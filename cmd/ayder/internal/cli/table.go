@@ -20,7 +20,7 @@ func (s *session) table(head string, rows []string) error {
 
 // view is one table of an answer.
 type view struct {
-	list    string // the member that holds the rows; empty: the answer is the only row
+	list    string // the member that holds the rows, or the only one; empty: the answer is the only row
 	columns string // members of a row, separated by spaces
 }
 
@@ -68,7 +68,10 @@ func (v view) rows(answer object) (rows []string, err error) {
 	var objects []object
 	if v.list == "" {
 		objects = append(objects, answer)
-	} else if list, ok := answer[v.list]; ok {
+	} else if list, ok := answer[v.list]; ok && list[0] == '{' {
+		objects = make([]object, 1)
+		err = decode(list, &objects[0])
+	} else if ok {
 		err = decode(list, &objects)
 	}
 	for _, o := range objects {

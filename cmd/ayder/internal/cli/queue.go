@@ -1,0 +1,192 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+)
+
+const (
+	queueArgs    = "TOPIC QUEUE"
+	receiptArgs  = queueArgs + " RECEIPT…"
+	queueColumns = "topic group waiting in_flight delayed oldest_ms dead_letters"
+)
+
+var queueCommands = []command{
+	{name: "queue list", count: [2]int{0, 0}, help: "List the queue groups", build: queueList},
+	{
+		name: "queue describe", args: queueArgs, count: [2]int{2, 2}, build: queueDescribe,
+		help: "Show what waits in a queue group, and its settings",
+	},
+	{
+		name: "queue set", args: queueArgs, count: [2]int{2, 2}, build: queueSet,
+		help: "Create a queue group, or change its settings",
+	},
+	{
+		name: "queue take", args: queueArgs, count: [2]int{2, 2}, build: queueTake,
+		help: "Lease messages and print each as a line of JSON, with its receipt",
+	},
+	{
+		name: "queue ack", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("ack"),
+		help: "Say that messages are done",
+	},
+	{
+		name: "queue nack", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("nack"),
+		help: "Give messages back for another attempt",
+	},
+	{
+		name: "queue extend", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("extend"),
+		help: "Keep messages for longer",
+	},
+	{
+		name: "queue reject", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("reject"),
+		help: "Move messages to the dead-letter topic",
+	},
+	{
+		name: "queue redrive", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodPost, "/redrive"),
+		help: "Give a queue group its dead letters back",
+	},
+	{
+		name: "queue delete", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodDelete, ""),
+		help: "Forget a queue group",
+	},
+}
+
+func queuePath(args []string) string {
+	return "/broker/queues/" + segment(args[0]) + "/" + segment(args[1])
+}
+
+func queueList(*pflag.FlagSet) func(*session, []string) error {
+	return func(s *session, _ []string) error {
+		body, err := s.allPages("queues", func(last object) string {
+			return cell(last["topic"]) + "/" + cell(last["group"])
+		})
+		if err != nil {
+			return err
+		}
+		return s.showAnswer(body, view{"queues", queueColumns})
+	}
+}
+
+func queueDescribe(*pflag.FlagSet) func(*session, []string) error {
+	return func(s *session, args []string) error {
+		return s.show(queuePath(args), view{"", queueColumns + " dead_pending"},
+			view{"totals", "delivered retried acked dead expired"},
+			view{"settings", "lease_ms max_attempts backoff_ms backoff_max_ms max_in_flight ordered dead_letter_topic"})
+	}
+}
+
+func queueSet(f *pflag.FlagSet) func(*session, []string) error {
+	f.Duration("lease", 0, "how long a worker has for a message; 30s for a new group")
+	f.Uint32("max-attempts", 0, "after so many a message is a dead letter; 0 is no limit; 5 for a new group")
+	f.Duration("backoff", 0, "the wait after the first failed attempt, which then doubles; 1s for a new group")
+	f.Duration("backoff-max", 0, "the longest wait; 5m for a new group")
+	f.String("dead-letter-topic", "", "TOPIC.QUEUE.dead for a new group")
+	f.Uint32("max-in-flight", 0, "messages that may be leased at a time; 10000 for a new group")
+	f.Bool("ordered", false, "hand out the messages of a key one after the other")
+	f.String("start", "", "where a new group begins: earliest or latest")
+	names := []string{
+		"lease", "max-attempts", "backoff", "backoff-max", "dead-letter-topic", "max-in-flight", "ordered", "start",
+	}
+	return func(s *session, args []string) error {
+		settings := map[string]any{}
+		for _, flag := range names {
+			switch name, value := queueFlag(f, flag); {
+			case name == "":
+			case f.Lookup(flag).Value.Type() == "string":
+				settings[name] = value
+			default:
+				settings[name] = json.RawMessage(value)
+			}
+		}
+		body, err := json.Marshal(settings)
+		if err != nil {
+			return err
+		}
+		return s.printAnswer(call{method: http.MethodPut, path: queuePath(args), body: body, repeat: true})
+	}
+}
+
+// queueFlag is a flag's name and value as the server has them. The name is empty unless the flag was given.
+func queueFlag(f *pflag.FlagSet, flag string) (name, value string) {
+	if !f.Changed(flag) {
+		return "", ""
+	}
+	name = strings.ReplaceAll(flag, "-", "_")
+	if d, err := f.GetDuration(flag); err == nil {
+		return name + "_ms", strconv.FormatInt(d.Milliseconds(), 10)
+	}
+	return name, f.Lookup(flag).Value.String()
+}
+
+func queueQuery(f *pflag.FlagSet, flags ...string) url.Values {
+	query := url.Values{}
+	for _, flag := range flags {
+		if name, value := queueFlag(f, flag); name != "" {
+			query.Set(name, value)
+		}
+	}
+	return query
+}
+
+func queueTake(f *pflag.FlagSet) func(*session, []string) error {
+	f.Uint32("limit", 1, "messages at most")
+	f.Duration("lease", 0, "instead of the group's")
+	wait := f.Duration("wait", 0, "for a message, if there is none; at most 30s")
+	return func(s *session, args []string) error {
+		var answer struct {
+			Messages []json.RawMessage `json:"messages"`
+			Limited  string            `json:"limited"`
+		}
+		// Taking again after a lost answer costs the lost messages an attempt, as a worker's crash would.
+		done, err := s.ask(call{
+			method: http.MethodPost, path: queuePath(args) + "/take", query: queueQuery(f, "limit", "lease", "wait"),
+			repeat: true, wait: min(*wait, time.Minute),
+		}, &answer)
+		if done || err != nil {
+			return err
+		}
+		if answer.Limited != "" {
+			s.notice("the group has reached its limit %s", answer.Limited)
+		}
+		for _, m := range answer.Messages {
+			if _, err := fmt.Fprintf(s.Out, "%s\n", bytes.TrimSpace(m)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func queueVerdict(verb string) func(*pflag.FlagSet) func(*session, []string) error {
+	return func(f *pflag.FlagSet) func(*session, []string) error {
+		if verb == "nack" {
+			f.Duration("delay", 0, "before the next attempt, instead of the group's backoff")
+		}
+		if verb == "extend" {
+			f.Duration("lease", 0, "from now, instead of the group's")
+		}
+		if verb == "nack" || verb == "reject" {
+			f.String("reason", "", "what went wrong, for the dead letter")
+		}
+		return func(s *session, args []string) error {
+			q := call{path: queuePath(args) + "/" + verb, query: queueQuery(f, "delay", "lease", "reason")}
+			return s.postJSON(q, map[string]any{"receipts": args[2:]})
+		}
+	}
+}
+
+func queueCall(method, suffix string) func(*pflag.FlagSet) func(*session, []string) error {
+	return func(*pflag.FlagSet) func(*session, []string) error {
+		return func(s *session, args []string) error {
+			return s.printAnswer(call{method: method, path: queuePath(args) + suffix})
+		}
+	}
+}
