@@ -1,0 +1,305 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/internal/testkit/proc"
+)
+
+const (
+	chaosQueue      = "/broker/queues/jobs/g"
+	chaosWorkers    = 16
+	chaosPartitions = 8
+	leaseMs         = 1500
+	killWorkerEvery = 2 * time.Second
+	killNodeEvery   = 3 * time.Second
+	stuckAfter      = 2 * time.Minute // without an answer, or without progress
+)
+
+// storm is one run with failures.
+type storm struct {
+	*config
+	cluster proc.Cluster
+	servers []*proc.Server // only the goroutine that kills them uses them meanwhile
+	ledger  *ledger
+	doomed  [chaosWorkers]atomic.Bool // the worker dies with its next jobs in its hands
+
+	workerKills atomic.Int64
+	nodeKills   int
+}
+
+func chaos(c *config) (err error) {
+	s := &storm{config: c, ledger: newLedger(c.jobs, c.ordered)}
+	if s.cluster, err = proc.LocalCluster(c.nodes); err != nil {
+		return err
+	}
+	defer func() {
+		for _, server := range s.servers {
+			err = errors.Join(err, server.Kill())
+		}
+	}()
+	for i, node := range s.cluster {
+		o := proc.Options{Bin: c.ayder, Dir: c.dir + "/data", Port: node.HTTPPort, Args: c.flags}
+		if c.nodes > 1 {
+			o = s.cluster.Options(i, o)
+		}
+		server, err := proc.Launch(o)
+		if err != nil {
+			return err
+		}
+		s.servers = append(s.servers, server)
+	}
+	start := time.Now()
+	d, err := s.run()
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.out, "%d jobs on %d nodes in %.0f s, ordered %v: %d workers and %d nodes killed\n", c.jobs, c.nodes,
+		time.Since(start).Seconds(), c.ordered, s.workerKills.Load(), s.nodeKills)
+	fmt.Fprintf(c.out, "the server counts %+v\n", d.Totals)
+	return s.ledger.audit(c.out)
+}
+
+func (s *storm) run() (d description, err error) {
+	ctx, stop := context.WithCancelCause(context.Background())
+	var all sync.WaitGroup
+	defer func() {
+		stop(context.Canceled)
+		all.Wait()
+		if cause := context.Cause(ctx); cause != context.Canceled {
+			err = cause
+		}
+	}()
+	admin := &caller{ctx: ctx, storm: s}
+	defer admin.hangUp()
+	settings := fmt.Sprintf(`{"lease_ms":%d,"max_attempts":0,"backoff_ms":10,"max_in_flight":100000,"ordered":%v}`,
+		leaseMs, s.ordered)
+	topic := fmt.Sprintf(`{"name":"jobs","partitions":%d}`, chaosPartitions)
+	err = errors.Join(admin.insist("POST", "/broker/topics", topic, nil),
+		admin.insist("PUT", chaosQueue, settings, nil))
+	if err != nil {
+		return d, err
+	}
+	tasks := []func(*caller) error{s.produce, s.killWorkers, s.killNodes}
+	for n := range chaosWorkers {
+		tasks = append(tasks, func(c *caller) error { return s.work(c, n) })
+	}
+	for _, task := range tasks {
+		all.Go(func() {
+			c := &caller{ctx: ctx, storm: s}
+			defer c.hangUp()
+			if err := task(c); err != nil {
+				stop(err)
+			}
+		})
+	}
+	return s.finish(admin)
+}
+
+// finish waits until every job is done or dead, reads the dead letters, gives them back and waits again.
+func (s *storm) finish(admin *caller) (d description, err error) {
+	await := func(done func() bool) error {
+		for before, since := d, time.Now(); !done(); time.Sleep(50 * time.Millisecond) {
+			if err := admin.insist("GET", chaosQueue+"?consistency=leader", "", &d); err != nil {
+				return err
+			}
+			if d.Totals.Acked != before.Totals.Acked {
+				before, since = d, time.Now()
+			} else if time.Since(since) > stuckAfter {
+				return fmt.Errorf("the group is stuck at %+v", d)
+			}
+		}
+		return nil
+	}
+	if err := await(func() bool { return d.Totals.Acked+d.Totals.Dead >= s.jobs }); err != nil {
+		return d, err
+	}
+	for page := (proc.Page{Truncated: true}); page.Truncated; {
+		target := fmt.Sprint("/broker/consume/jobs.g.dead/audit/0?consistency=leader&offset=", page.Next)
+		page = proc.Page{}
+		if err := admin.insist("GET", target, "", &page); err != nil {
+			return d, err
+		}
+		for _, m := range page.Messages {
+			s.ledger.letter(number(*m.Value))
+		}
+	}
+	s.ledger.redrive()
+	if err := admin.insist("POST", chaosQueue+"/redrive", "", nil); err != nil {
+		return d, err
+	}
+	err = await(func() bool { return d.Totals.Acked >= s.jobs })
+	if d.Totals.Acked != s.jobs || d.Waiting+d.Delayed+d.InFlight+d.DeadPending+d.DeadLetters != 0 {
+		err = cmp.Or(err, fmt.Errorf("at the end the group has %+v", d))
+	}
+	return d, err
+}
+
+func number(text string) int {
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+// produce appends the jobs 0, 1, …, a thousand to each partition in turn. A job's key is its number modulo keys.
+func (s *storm) produce(c *caller) error {
+	for from := 0; from < s.jobs; from += 1000 {
+		var lines strings.Builder
+		for n := from; n < min(from+1000, s.jobs); n++ {
+			fmt.Fprintf(&lines, `{"key":"%d","value":"%d"}`+"\n", n%keys, n)
+		}
+		target := fmt.Sprintf("/broker/topics/jobs/produce-ndjson?envelope=1&partition=%d&idempotency_key=%d",
+			from/1000%chaosPartitions, from)
+		if err := c.insist("POST", target, lines.String(), nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// work is worker n. Worker 0 acknowledges only half of its jobs.
+func (s *storm) work(c *caller, n int) error {
+	for {
+		var got taken
+		if err := c.insist("POST", chaosQueue+"/take?limit=20&wait_ms=500", "", &got); err != nil {
+			return err
+		}
+		jobs := map[string]map[string]*delivery{"ack": {}, "reject": {}} // by verb and receipt
+		for _, m := range got.Messages {
+			d, verb := s.ledger.delivered(number(m.Value), m.Attempt, got.UntilMs)
+			if n > 0 || rand.IntN(2) == 0 {
+				jobs[verb][m.Receipt] = d
+			}
+		}
+		if len(got.Messages) > 0 && s.doomed[n].Swap(false) {
+			s.workerKills.Add(1)
+			c.hangUp()
+			continue
+		}
+		for verb, some := range jobs {
+			if err := s.settle(c, verb, some); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// settle asks once: what is not answered stays in doubt.
+func (s *storm) settle(c *caller, verb string, jobs map[string]*delivery) error {
+	if len(jobs) == 0 {
+		return nil
+	}
+	var receipts []string
+	for receipt := range jobs {
+		receipts = append(receipts, receipt)
+	}
+	body, _ := json.Marshal(map[string]any{"receipts": receipts})
+	r, answered := c.try("POST", chaosQueue+"/"+verb, string(body))
+	result, answer := inDoubt, struct{ Stale []string }{}
+	if answered {
+		if result = settled; r.Status != 200 && r.ErrorCode() != "stale_receipt" || r.JSON(&answer) != nil {
+			return fmt.Errorf("%s: %s", verb, &r)
+		}
+	}
+	for _, d := range jobs {
+		d.outcome = result
+	}
+	for _, receipt := range answer.Stale {
+		jobs[receipt].outcome = tooLate
+	}
+	return nil
+}
+
+func (s *storm) killWorkers(c *caller) error {
+	for c.sleep(killWorkerEvery) {
+		s.doomed[rand.IntN(chaosWorkers)].Store(true)
+	}
+	return nil
+}
+
+// killNodes kills the leader twice, then any node, and so on.
+func (s *storm) killNodes(c *caller) error {
+	for ; c.sleep(killNodeEvery); s.nodeKills++ {
+		n := rand.IntN(len(s.servers))
+		if leader, _ := s.cluster.Leader(proc.Dial, time.Second); leader >= 0 && s.nodeKills%3 < 2 {
+			n = leader
+		}
+		old := s.servers[n]
+		if !old.Alive() {
+			return fmt.Errorf("node %d has ended by itself: %s", n, old.Log())
+		}
+		if err := old.Kill(); err != nil {
+			return err
+		}
+		c.sleep(killNodeEvery / 6)
+		server, err := proc.Launch(old.Options)
+		if err != nil {
+			return err
+		}
+		s.servers[n] = server
+	}
+	return nil
+}
+
+// caller is a connection to any node, which is made anew when it fails.
+type caller struct {
+	ctx    context.Context
+	storm  *storm
+	client *proc.Client
+}
+
+func (c *caller) hangUp() {
+	if c.client != nil {
+		c.client.Close()
+		c.client = nil
+	}
+}
+
+func (c *caller) sleep(d time.Duration) (goOn bool) {
+	select {
+	case <-c.ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// try makes a request once. Unless it is answered, it may or may not have taken effect.
+func (c *caller) try(method, target, body string) (r proc.Response, answered bool) {
+	var err error
+	if c.client == nil {
+		c.client, err = proc.Dial(c.storm.cluster[rand.IntN(c.storm.nodes)].Addr())
+	}
+	if err == nil {
+		r, err = c.client.Do(method, target, []byte(body))
+	}
+	if err != nil || r.Status == 307 || r.Status == 503 || r.Status == 504 {
+		c.hangUp()
+		return r, false
+	}
+	return r, true
+}
+
+// insist makes a request until it is answered.
+func (c *caller) insist(method, target, body string, v any) error {
+	for start := time.Now(); c.ctx.Err() == nil; c.sleep(20 * time.Millisecond) {
+		switch r, answered := c.try(method, target, body); {
+		case answered && r.Status < 300 && v == nil:
+			return nil
+		case answered && r.Status < 300:
+			return r.JSON(v)
+		case answered || time.Since(start) > stuckAfter:
+			return fmt.Errorf("%s %s: %s", method, target, &r)
+		}
+	}
+	return c.ctx.Err()
+}

@@ -1,0 +1,112 @@
+// Command queues measures and checks queue groups on real servers.
+//
+//	queues rate    take and acknowledge beside synced produce, NATS and Redis
+//	queues scale   memory, restarts and the time of a take with a large backlog
+//	queues chaos   workers and nodes are killed; every delivery is checked
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"ayder/internal/testkit/proc"
+)
+
+type config struct {
+	ayder, nats, redis string
+	dir                string
+	flags              []string // of ayder
+	jobs               int
+	rounds             int
+	connections        int
+	nodes              int
+	ordered            bool
+	out                io.Writer
+}
+
+func main() {
+	if err := run(os.Args[1:], os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "queues:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string, out io.Writer) (err error) {
+	parts := map[string]struct {
+		run  func(*config) error
+		jobs int
+	}{"rate": {rate, 100_000}, "scale": {scale, 10_000_000}, "chaos": {chaos, 1_000_000}}
+	if len(args) == 0 || parts[args[0]].run == nil {
+		return errors.New("usage: queues rate|scale|chaos [flags] [-- flags of ayder]")
+	}
+	c, part := &config{out: out}, parts[args[0]]
+	f := flag.NewFlagSet("queues "+args[0], flag.ContinueOnError)
+	f.StringVar(&c.ayder, "ayder", "", "the server; built from this tree if not given")
+	f.StringVar(&c.nats, "nats", "", "rate: nats-server; left out if not given")
+	f.StringVar(&c.redis, "redis", "", "rate: redis-server; left out if not given")
+	f.StringVar(&c.dir, "dir", "", "where the data goes; the temporary directory if not given")
+	f.IntVar(&c.jobs, "jobs", part.jobs, "of a round; scale: that wait, with a tenth delayed and a hundredth in flight")
+	f.IntVar(&c.rounds, "rounds", 5, "rate: rounds")
+	f.IntVar(&c.connections, "connections", 64, "rate: connections")
+	f.IntVar(&c.nodes, "nodes", 3, "chaos: nodes")
+	f.BoolVar(&c.ordered, "ordered", false, "chaos, scale: the group keeps the order of each key")
+	if err := f.Parse(args[1:]); err != nil {
+		return err
+	}
+	if c.flags = f.Args(); min(c.jobs, c.rounds, c.connections, c.nodes) < 1 {
+		return errors.New("jobs, rounds, connections and nodes are at least 1")
+	}
+	if c.dir, err = os.MkdirTemp(c.dir, "queues"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(c.dir)) }()
+	if c.ayder == "" {
+		if c.ayder, err = proc.Build(c.dir); err != nil {
+			return err
+		}
+	}
+	return part.run(c)
+}
+
+// quantile sorts values.
+func quantile[T cmp.Ordered](values []T, q float64) T {
+	slices.Sort(values)
+	return values[int(q*float64(len(values)-1)+0.5)]
+}
+
+// call makes a request that must succeed, and decodes the answer into v unless that is nil.
+func call(c *proc.Client, method, target, body string, v any) error {
+	r, err := c.Do(method, target, []byte(body))
+	switch {
+	case err != nil:
+		return err
+	case r.Status >= 300:
+		return fmt.Errorf("%s %s: %s", method, target, &r)
+	case v == nil:
+		return nil
+	}
+	return r.JSON(v)
+}
+
+// taken is the answer to a take.
+type taken struct {
+	Messages []struct {
+		Value, Receipt string
+		Attempt        int
+	}
+	UntilMs int64 `json:"lease_until_ms"`
+}
+
+// description is what the server says about a queue group.
+type description struct {
+	Waiting, Delayed int
+	InFlight         int `json:"in_flight"`
+	DeadLetters      int `json:"dead_letters"`
+	DeadPending      int `json:"dead_pending"`
+	Totals           struct{ Delivered, Retried, Acked, Dead, Expired int }
+}

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ayder/internal/testkit/proc"
+)
+
+const (
+	scaleQueue = "/broker/queues/jobs/g"
+	timedTakes = 2000
+)
+
+// trial is one server with a backlog.
+type trial struct {
+	server  *proc.Server
+	client  *proc.Client
+	figures [][2]string // name and value
+}
+
+func scale(c *config) error {
+	var trials [2]trial
+	for i, waiting := range [...]int{c.jobs / 10, c.jobs} {
+		t, dir := &trials[i], filepath.Join(c.dir, "data")
+		err := t.start(proc.Options{Bin: c.ayder, Dir: dir, Args: c.flags})
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(t.run(waiting, c.ordered), t.server.Kill(), os.RemoveAll(dir)); err != nil {
+			return err
+		}
+	}
+	fmt.Fprint(c.out, "| | a tenth | the whole |\n|---|--:|--:|\n")
+	for i, figure := range trials[0].figures {
+		fmt.Fprintf(c.out, "| %s | %s | %s |\n", figure[0], figure[1], trials[1].figures[i][1])
+	}
+	return nil
+}
+
+func (t *trial) start(o proc.Options) error {
+	s, err := proc.Start(o)
+	if err != nil {
+		return err
+	}
+	t.server = s
+	t.client, err = proc.Dial(s.Addr)
+	return err
+}
+
+func (t *trial) note(name, format string, args ...any) {
+	t.figures = append(t.figures, [2]string{name, fmt.Sprintf(format, args...)})
+}
+
+func (t *trial) timed(name string, do func() error) error {
+	start := time.Now()
+	err := do()
+	t.note(name, "%.0f ms", time.Since(start).Seconds()*1e3)
+	return err
+}
+
+func (t *trial) memory(name string) error {
+	u, err := proc.UsageOf(t.server.Pid())
+	t.note(name, "%d MiB", u.RSS>>20)
+	return err
+}
+
+func (t *trial) run(waiting int, ordered bool) error {
+	delayed, inFlight, takes := waiting/10, waiting/100, min(timedTakes, waiting/10)
+	settings := fmt.Sprintf(`{"lease_ms":3600000,"max_in_flight":1000000,"ordered":%v}`, ordered)
+	for _, step := range []func() error{
+		func() error { return t.client.CreateTopic("jobs", 1) },
+		func() error { return t.fill(0, delayed, "&delay_ms=86400000") },
+		func() error { return t.fill(delayed, delayed+waiting+inFlight+takes+3, "") },
+		func() error { return t.restart("the topic alone", t.server.Stop) },
+		func() error { return t.memory("resident, the topic alone") },
+		func() error { return call(t.client, "PUT", scaleQueue, settings, nil) },
+		func() error { return t.timed("first take, past all delayed messages", t.job) },
+		func() error { return t.hold(inFlight) },
+		func() error { return t.timeTakes(takes) },
+		func() error { return t.restart("kill -9", t.server.Kill) },
+		func() error { return t.timed("first take after that", t.job) },
+		func() error { return t.restart("a clean stop", t.server.Stop) },
+		func() error { return t.timed("first take after that", t.job) },
+		func() error { return t.memory("resident after that") },
+	} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	var d description
+	err := call(t.client, "GET", scaleQueue, "", &d)
+	t.note("waiting, in flight, delayed at the end", "%d, %d, %d", d.Waiting, d.InFlight, d.Delayed)
+	if d.Waiting != waiting || d.InFlight != inFlight || d.Delayed != delayed {
+		return cmp.Or(err, fmt.Errorf("the group has %+v", d))
+	}
+	return nil
+}
+
+// fill produces messages that each have a key of their own.
+func (t *trial) fill(from, to int, query string) error {
+	var lines strings.Builder
+	for from < to {
+		lines.Reset()
+		for end := min(to, from+1000); from < end; from++ {
+			fmt.Fprintf(&lines, `{"key":"%d","value":%s}`+"\n", from, payload)
+		}
+		target := "/broker/topics/jobs/produce-ndjson?envelope=1" + query
+		if err := call(t.client, "POST", target, lines.String(), nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *trial) restart(after string, end func() error) error {
+	t.client.Close()
+	if err := end(); err != nil {
+		return err
+	}
+	return t.timed("start, "+after, func() error { return t.start(t.server.Options) })
+}
+
+func (t *trial) take(limit int) (got taken, err error) {
+	if err = call(t.client, "POST", fmt.Sprint(scaleQueue, "/take?limit=", limit), "", &got); len(got.Messages) == 0 {
+		err = cmp.Or(err, errors.New("a take has found nothing"))
+	}
+	return got, err
+}
+
+func (t *trial) ack(got taken) error {
+	return call(t.client, "POST", scaleQueue+"/ack?receipt="+got.Messages[0].Receipt, "", nil)
+}
+
+func (t *trial) job() error {
+	got, err := t.take(1)
+	if err != nil {
+		return err
+	}
+	return t.ack(got)
+}
+
+func (t *trial) hold(n int) error {
+	for n > 0 {
+		got, err := t.take(min(n, 1000))
+		if err != nil {
+			return err
+		}
+		n -= len(got.Messages)
+	}
+	return nil
+}
+
+func (t *trial) timeTakes(n int) error {
+	var took []time.Duration
+	for range n {
+		start := time.Now()
+		got, err := t.take(1)
+		if took = append(took, time.Since(start)); err != nil {
+			return err
+		}
+		if err := t.ack(got); err != nil {
+			return err
+		}
+	}
+	t.note("one take, median", "%d µs", quantile(took, 0.5).Microseconds())
+	t.note("one take, 99th percentile", "%d µs", quantile(took, 0.99).Microseconds())
+	return nil
+}
