@@ -37,8 +37,9 @@ func fullSample() *Sample {
 		Keys:        7,
 		RocketBytes: 262144,
 		GroupLags:   []GroupLag{{"g", "orders", 1, 7}}, GroupLagsTotal: 4,
-		Queries:   Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
-		Pipelines: []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
+		Queries:     Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
+		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3}},
+		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
 
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},
 		Network:      Network{Conns: 12, ConnsAccepted: 100, ConnsRefused: 1, BytesReceived: 4096, BytesSent: 8192},
