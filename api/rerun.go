@@ -58,7 +58,7 @@ func (l *loop) forward(there *loop, x *exchange) {
 		x.cramped = !l.mayMake()
 	}
 	k := l.keep(x)
-	c, writes := x.conn, x.route.is(pipelined) // once posted, x may be the other loop's
+	c, writes := x.conn, x.Access == broker.LeaderOnly // once posted, x may be the other loop's
 	if !there.net.TryPost(func() { there.rerun(k) }) {
 		l.finishError(c, &x.meta, problem.Overloaded)
 		return

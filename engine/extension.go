@@ -32,6 +32,7 @@ func extensionTable() []extension {
 		{gapsTag, captureGaps, restoreGaps},
 		{streamsTag, captureStreams, restoreStreams},
 		{producersTag, captureProducers, restoreProducers},
+		{queuesTag, nil, restoreQueues}, // captured with the partitions
 	}
 }
 
@@ -54,8 +55,11 @@ func (c *Capture) appendExtensions(dst []byte) []byte {
 	dst = le.AppendUint32(dst, 0)
 	table := extensionTable()
 	for i, encode := range c.extensions {
-		if table[i].tag == retentionTag {
+		switch table[i].tag {
+		case retentionTag:
 			encode = c.retention()
+		case queuesTag:
+			encode = c.queues()
 		}
 		if encode == nil {
 			continue

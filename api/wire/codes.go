@@ -14,6 +14,7 @@ var statuses = map[int][]*problem.Error{
 	404: {
 		problem.UnknownSchema, problem.UnknownPipeline, problem.UnknownTopic, problem.UnknownPartition,
 		problem.UnknownKey, problem.UnknownGroup, problem.UnknownNode, problem.UnknownStream,
+		problem.UnknownQueue,
 	},
 	409: {
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
@@ -60,12 +61,15 @@ var (
 	ErrBadCursor     = define(400, "bad_cursor", "The cursor is not one of this partition of this feed")
 	ErrStreamHeader  = define(400, "bad_stream_header", "A header of the Durable Streams protocol is missing or wrong")
 	ErrStreamBody    = define(400, "bad_stream_body", "The body cannot be appended to the stream")
+	ErrBadReceipt    = define(400, "bad_receipt", "The request has no receipt, or something that is not one")
 	ErrUnauthorized  = define(401, "unauthorized", "A valid token is required")
 	ErrNotFound      = define(404, "not_found", "There is nothing at this path")
 	ErrMethod        = define(405, "method_not_allowed", "The path exists, but not with this method")
 	ErrHeadTimeout   = define(408, "request_timeout", "The request took too long to arrive")
 	ErrStaleToken    = define(409, "stale_token",
 		"The feed's partitions are not those that the token stands for: ask without parameters for the present ones")
+	ErrStaleReceipt = define(409, "stale_receipt",
+		"The lease of this receipt is over: it ran out, or the message was acknowledged or given back before")
 	ErrCursorGone = define(410, "cursor_gone", "What the cursor points to is not there any more")
 	ErrPieceGone  = define(410, "file_gone", "The log has another file by now: ask for the list again")
 	ErrMedia      = define(415, "unsupported_media_type",
