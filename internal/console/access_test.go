@@ -32,6 +32,8 @@ var views = []view{
 	{"#/topics/orders", "billing", []string{"Add partitions", "Change retention", "Delete old messages", "Delete"}},
 	{"#/groups", "billing", nil},
 	{"#/groups/billing", "worker-1", []string{"Reset offsets"}},
+	{"#/queues", "jobs/mail", nil},
+	{"#/queues/jobs/mail", "Give dead letters back", []string{"Give dead letters back", "Change settings"}},
 	{"#/produce/orders", "Add a header", nil},
 	{"#/queries/orders", "Keep running", []string{"Keep running"}},
 	{"#/pipelines", "copy", nil},
@@ -55,6 +57,7 @@ func furnish(t *testing.T, s *proc.Server) {
 	post(t, s, "/broker/topics/a-topic-with-a-name-that-is-rather-long-for-a-phone.events.v2/produce?partition=0", "x")
 	post(t, s, "/broker/commit", `{"topic":"orders","group":"billing","partition":0,"offset":2}`)
 	post(t, s, "/broker/groups/billing/join", `{"member":"worker-1","topics":["orders"],"session_ms":300000}`)
+	deadLetter(t, s)
 	post(t, s, "/broker/schemas", avroSchema)
 	post(t, s, "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"orders"}},"into":"copies"}`)
 	post(t, s, "/kv/settings/theme", `{"dark":true}`)

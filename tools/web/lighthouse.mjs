@@ -14,7 +14,7 @@ import { snapshot } from 'lighthouse';
 import puppeteer from 'puppeteer-core';
 
 const leastScore = 0.95;
-const views = ['', 'messages', 'topics', 'groups', 'produce', 'queries', 'pipelines', 'schemas', 'kv', 'cluster', 'latency'];
+const views = ['', 'messages', 'topics', 'groups', 'queues', 'produce', 'queries', 'pipelines', 'schemas', 'kv', 'cluster', 'latency'];
 
 const [server = 'http://127.0.0.1:1109', token = 'dev'] = process.argv.slice(2);
 const profile = await mkdtemp(join(tmpdir(), 'ayder-lighthouse-'));

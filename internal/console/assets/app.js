@@ -13,6 +13,7 @@ import * as overview from './overview.js';
 import * as messages from './messages.js';
 import * as topics from './topics.js';
 import * as groups from './groups.js';
+import * as queues from './queues.js';
 import * as produce from './produce.js';
 import * as queries from './queries.js';
 import * as pipelines from './pipelines.js';
@@ -23,7 +24,7 @@ import * as latency from './latency.js';
 
 const views = [
   ['', 'Overview', overview], ['messages', 'Messages', messages], ['topics', 'Topics', topics], ['groups', 'Groups', groups],
-  ['produce', 'Produce', produce], ['queries', 'Queries', queries], ['pipelines', 'Pipelines', pipelines],
+  ['queues', 'Queues', queues], ['produce', 'Produce', produce], ['queries', 'Queries', queries], ['pipelines', 'Pipelines', pipelines],
   ['schemas', 'Schemas', schemas], ['kv', 'Keys', kv], ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
 ];
 

@@ -1,0 +1,104 @@
+// Work queues: what waits, what is being worked on, and what was given up.
+
+import { h, field, Table } from './dom.js';
+import { address, call, get } from './api.js';
+import { Notice, poll } from './poll.js';
+import { form } from './dialog.js';
+import { button, crumb, Facts, head, linkButton, panel, Tile, tileRow } from './parts.js';
+import { count, duration, plural } from './format.js';
+
+const oldest = (q) => (q.waiting ? duration(q.oldest_ms) : '–');
+
+export async function show(context) {
+  const [, topic, group] = context.args;
+  return group ? showQueue(context, topic, group) : showList(context);
+}
+
+async function showList({ main, signal }) {
+  const notice = new Notice();
+  const more = h('p', { class: 'summary' });
+  const table = new Table('Queues', [
+    { name: 'Queue', node: (q) => h('a', { href: address`#/queues/${q.topic}/${q.group}` }, `${q.topic}/${q.group}`) },
+    { name: 'Waiting', num: true, text: (q) => count(q.waiting) },
+    { name: 'In flight', num: true, text: (q) => count(q.in_flight) },
+    { name: 'Oldest', num: true, text: oldest },
+    { name: 'Retried', num: true, text: (q) => count(q.totals.retried) },
+    { name: 'Dead letters', num: true, text: (q) => count(q.dead_letters) },
+  ], (q) => `${q.topic}/${q.group}`, 'There is no queue yet. One is created when a worker first takes messages from a topic.');
+  main.append(h('h1', {}, 'Queues'), notice.node, table.node, more);
+  poll(signal, notice, async () => {
+    const { queues, truncated } = await get('/broker/queues', { signal });
+    more.textContent = truncated ? `Only the first ${count(queues.length)} by name are listed.` : '';
+    table.update(queues);
+  });
+}
+
+async function showQueue({ main, signal, say }, topic, group) {
+  const path = address`/broker/queues/${topic}/${group}`;
+  const notice = new Notice(), stuck = h('p', { class: 'notice info', hidden: true });
+  const tiles = { waiting: new Tile('Waiting', true), flying: new Tile('In flight', true), oldest: new Tile('Oldest'), dead: new Tile('Dead letters') };
+  const totals = new Facts(), settings = new Facts();
+  let queue;
+  const act = (dialog) => async () => {
+    const done = await dialog(path, queue);
+    if (!done) return;
+    say(done);
+    await refresh().catch(() => {}); // the next poll tells
+  };
+  const letters = linkButton('Show dead letters', '#/messages'), back = button('Give dead letters back', act(redrive));
+  const change = button('Change settings', act(configure));
+  letters.hidden = back.hidden = change.disabled = true;
+  main.append(crumb('Queues', '#/queues'), head(`${topic}/${group}`, letters, back, change), notice.node, stuck, tileRow(tiles),
+    panel('Totals', totals.node), panel('Settings', settings.node));
+
+  async function refresh() {
+    const q = queue = await get(path, { signal }), s = q.settings;
+    tiles.waiting.set(count(q.waiting), `and ${count(q.delayed)} not due yet`);
+    tiles.waiting.spark.add(q.waiting);
+    tiles.flying.set(count(q.in_flight), `of at most ${count(s.max_in_flight)}`);
+    tiles.flying.spark.add(q.in_flight);
+    tiles.oldest.set(oldest(q), q.waiting ? 'is its wait so far' : 'nothing waits');
+    tiles.dead.set(count(q.dead_letters), `in ${s.dead_letter_topic}`);
+    stuck.hidden = !q.dead_letter_error;
+    stuck.textContent = q.dead_letter_error ? `${plural(q.dead_pending, 'dead letter')} cannot be stored: ${q.dead_letter_error}` : '';
+    const { delivered, acked, retried, dead, expired } = q.totals;
+    totals.update({ Delivered: count(delivered), Acknowledged: count(acked), Retried: count(retried), 'Given up': count(dead), Expired: count(expired) });
+    settings.update({
+      Lease: duration(s.lease_ms), Attempts: s.max_attempts ? count(s.max_attempts) : 'no limit', 'First backoff': duration(s.backoff_ms),
+      'Longest backoff': duration(s.backoff_max_ms), Ordered: s.ordered ? 'yes' : 'no',
+    });
+    letters.href = address`#/messages/${s.dead_letter_topic}`;
+    letters.hidden = back.hidden = !q.dead_letters;
+    change.disabled = false;
+  }
+  poll(signal, notice, refresh);
+}
+
+async function redrive(path, q) {
+  const done = await form({
+    title: 'Give dead letters back?', action: 'Give them back',
+    cost: () => ({ says: [`The workers of ${q.group} get ${plural(q.dead_letters, 'message')} again. Fix what made them fail first, or they will be given up once more.`] }),
+    submit: () => call('POST', `${path}/redrive`),
+  });
+  return done && `Gave back ${plural(done.data.count, 'message')}.`;
+}
+
+// The settings that are numbers: name, label, and what a unit of the field is to the server.
+const numbers = [
+  ['lease_ms', 'Lease (seconds)', 1000], ['max_attempts', 'Attempts (0: no limit)', 1], ['backoff_ms', 'First backoff (seconds)', 1000],
+  ['backoff_max_ms', 'Longest backoff (seconds)', 1000], ['max_in_flight', 'In flight at most', 1],
+];
+
+async function configure(path, { settings }) {
+  const inputs = numbers.map(([name, , unit]) => h('input', { type: 'number', min: 0, step: 1 / unit, required: true, value: settings[name] / unit }));
+  const done = await form({
+    title: 'Change settings', action: 'Save', content: h('div', { class: 'columns' }, numbers.map(([, label], i) => field(label, inputs[i]))),
+    cost() {
+      const plan = Object.fromEntries(numbers.map(([name, , unit], i) => [name, Math.round(inputs[i].value * unit)]));
+      const end = plan.max_attempts ? `After ${plural(plan.max_attempts, 'attempt')} it becomes a dead letter.` : 'It is never given up.';
+      return { says: [`A message that is not acknowledged within ${duration(plan.lease_ms)} is delivered again. ${end}`], plan };
+    },
+    submit: (plan) => call('PUT', path, { body: JSON.stringify(plan) }),
+  });
+  return done && 'The settings are changed.';
+}

@@ -1,0 +1,48 @@
+package console_test
+
+import (
+	"testing"
+
+	"ayder/internal/testkit/proc"
+)
+
+// deadLetter makes the queue jobs/mail: one message was rejected, one is in flight, and one waits.
+func deadLetter(t *testing.T, s *proc.Server) {
+	t.Helper()
+	const queue = "/broker/queues/jobs/mail"
+	post(t, s, "/broker/topics/jobs/produce-ndjson?partition=0", "\"poison\"\n2\n3\n")
+	var taken struct{ Messages []struct{ Receipt string } }
+	r, err := s.Connect(t).Post(queue+"/take?limit=2&lease_ms=600000", nil)
+	if err != nil || r.JSON(&taken) != nil || len(taken.Messages) != 2 {
+		t.Fatalf("%s %v", r.Body, err)
+	}
+	post(t, s, queue+"/reject", `{"receipts":[`+quoted(taken.Messages[0].Receipt)+`]}`)
+}
+
+func TestQueues(t *testing.T) {
+	s := server(t)
+	deadLetter(t, s)
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/queues")
+	for _, waitingInFlightAndDead := range []int{1, 2, 5} {
+		p.column("Queues", waitingInFlightAndDead, "1")
+	}
+	p.press("jobs/mail")
+	p.press("Show dead letters")
+	p.sees(`"poison"`)
+	p.view("#/queues/jobs/mail")
+	p.press("Change settings")
+	p.fill("Lease (seconds)", "90")
+	p.sees("within 1.5 min")
+	p.press("Save")
+	p.sees("The settings are changed.")
+	mustSay(t, s, "/broker/queues/jobs/mail", `"lease_ms":90000`)
+	p.press("Give dead letters back")
+	p.sees("get 1 message again")
+	p.press("Give them back")
+	p.sees("Gave back 1 message.")
+	p.press("Queues")
+	p.column("Queues", 1, "2")
+	p.column("Queues", 5, "0")
+	p.mustBeClean()
+}
