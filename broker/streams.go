@@ -144,7 +144,7 @@ func streamProblem(err error) error {
 		return problem.StreamConflict.With("%v", err)
 	case engine.ErrStreamClosed:
 		return problem.StreamClosed
-	case engine.ErrStaleEpoch:
+	case engine.ErrStreamEpoch:
 		return problem.StaleEpoch
 	case engine.ErrEpochStart:
 		return problem.BadEpoch

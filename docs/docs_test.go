@@ -213,25 +213,24 @@ func TestSlugs(t *testing.T) {
 	}
 }
 
-// Every operation of the OpenAPI document is called by a curl in api.md.
+// Every operation of the OpenAPI document is called by a curl in api.md, or in the page of its feature.
 func TestEveryOperationHasACommand(t *testing.T) {
-	text, err := texts.ReadFile("guide/api.md")
-	if err != nil {
-		t.Fatal(err)
+	var called []string
+	for _, page := range []string{"api", "queues", "streams"} {
+		called = append(called, curls(textOf(t, "docs/guide/"+page+".md"))...)
 	}
-	called := curls(string(text))
 	p := &sheet{root: node{document()}}
 	p.operations(func(path, method string, _ node) {
 		segments := regexp.MustCompile(`\\\{(key)\\\}|\\\{[a-z]+\\\}`).ReplaceAllStringFunc(regexp.QuoteMeta(path),
 			func(v string) string {
-				if v == `\{key\}` {
+				if v == `\{key\}` || v == `\{stream\}` {
 					return `.+`
 				}
 				return `[^/]+`
 			})
 		at := regexp.MustCompile("^" + strings.ToUpper(method) + " " + segments + "$")
 		if !slices.ContainsFunc(called, at.MatchString) {
-			t.Errorf("docs/guide/api.md has no curl for %s %s", strings.ToUpper(method), path)
+			t.Errorf("the guide has no curl for %s %s", strings.ToUpper(method), path)
 		}
 	})
 }

@@ -32,7 +32,7 @@ var (
 	ErrStreamClosed  = errors.New("the stream is closed")
 	ErrStreamType    = errors.New("the stream has another content type")
 	ErrStreamSeq     = errors.New("the sequence is not above the last one")
-	ErrStaleEpoch    = errors.New("the producer has a newer epoch")
+	ErrStreamEpoch   = errors.New("the producer has a newer epoch")
 	ErrEpochStart    = errors.New("a new epoch must start at sequence 0")
 	ErrSequenceGap   = errors.New("earlier appends of the producer are missing")
 	ErrStreamLimit   = errors.New("there are too many streams, or too many forks in a chain")

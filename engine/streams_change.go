@@ -108,7 +108,7 @@ func (s *DurableStream) change(op streamOp) *streamChange {
 }
 
 // AppendStream appends w.Data, closes the stream, or both. The producer's state is in the same record. Errors:
-// ErrNoStream, ErrStreamDeleted, ErrStreamClosed, ErrStreamType, ErrStaleEpoch, ErrEpochStart, ErrSequenceGap,
+// ErrNoStream, ErrStreamDeleted, ErrStreamClosed, ErrStreamType, ErrStreamEpoch, ErrEpochStart, ErrSequenceGap,
 // ErrStreamSeq.
 func (s *Shard) AppendStream(b *record.Batch, w *StreamWrite) (StreamResult, error) {
 	st := s.streams()
@@ -119,7 +119,7 @@ func (s *Shard) AppendStream(b *record.Batch, w *StreamWrite) (StreamResult, err
 	got := stream.result(false)
 	duplicate, err := stream.checkProducer(&w.Producer, &got)
 	switch {
-	case stream.Closed && err != ErrStaleEpoch:
+	case stream.Closed && err != ErrStreamEpoch:
 		if len(w.Data) > 0 && !(duplicate && stream.closedBy(&w.Producer)) {
 			return got, ErrStreamClosed
 		}
@@ -149,7 +149,7 @@ func (s *DurableStream) checkProducer(p *StreamProducer, got *StreamResult) (dup
 		switch known := &s.writers.producers[i]; {
 		case p.Epoch < known.epoch:
 			got.Epoch = known.epoch
-			return false, ErrStaleEpoch
+			return false, ErrStreamEpoch
 		case p.Epoch > known.epoch && p.Seq > 0:
 			return false, ErrEpochStart
 		case p.Epoch > known.epoch:
