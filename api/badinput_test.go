@@ -134,7 +134,7 @@ func pathOf(r *route, topic, group, partition string) string {
 	}
 	return strings.NewReplacer("{file}", file, "{piece}", piece, "{pipeline}", pipeline, "{topic}", topic, "{ns}",
 		topic, "{key...}", "k", "{group}", group, "{partition}", partition, "{schema}", schema, "{page}",
-		"concepts").Replace(r.path)
+		"concepts", "{stream...}", topic).Replace(r.path)
 }
 
 // withQuery adds what a call cannot do without.
@@ -162,7 +162,9 @@ func eachRoute(f func(r *route, path, body string)) {
 	}
 	byTurn := func(a, b route) int { return turn[routeNames[a.id]] - turn[routeNames[b.id]] }
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), byTurn) {
-		f(&r, pathOf(&r, "t", "g", "0"), goodBodies[r.path])
+		if !r.is(durableStreams) { // that protocol has its own statuses and parameters, and its own tests
+			f(&r, pathOf(&r, "t", "g", "0"), goodBodies[r.path])
+		}
 	}
 }
 
@@ -181,6 +183,7 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 	f.call("POST", "/broker/topics/t/produce?partition=0", "first")
 	f.call("POST", "/broker/schemas", goodBodies["/broker/schemas"])
 	f.call("POST", "/broker/pipelines", goodBodies["/broker/pipelines"])
+	f.raw("PUT", "/v1/stream/t", "")
 	return f
 }
 

@@ -67,7 +67,10 @@ func TestEveryWriteOfAFollowerIsRedirected(t *testing.T) {
 				writes++
 				f.redirected(r.method.String(), path, body, "http://"+leaderAddr+path)
 			})
-			if writes != 33 {
+			for _, method := range []string{"PUT", "POST", "GET", "DELETE"} {
+				f.redirected(method, chat, "", "http://"+leaderAddr+chat)
+			}
+			if writes != 35 {
 				t.Errorf("%d routes are redirected", writes)
 			}
 			for _, query := range []string{"?key=a%20b%2F&idempotency_key=x&timeout_ms=0", "?"} {

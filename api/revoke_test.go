@@ -16,7 +16,9 @@ func openEnded(t *testing.T, f *fixture) map[string][]string {
 	_, feed := f.call("GET", "/feed/t", "")
 	cursor := fmt.Sprintf("?token=%v&partition=0&cursor=_last", feed["token"])
 	member := f.must("POST", "/broker/groups/g/join", `{"member":"m","topics":["t"],"session_ms":300000}`)
+	f.raw("PUT", "/broker/queues/t/g", "{}")
 	calls := map[string][]string{
+		"/broker/queues/{topic}/{group}/take": {"/broker/queues/t/g/take?wait_ms=30000"},
 		"/broker/consume/{topic}/{group}/{partition}": {
 			"/broker/consume/t/g/0?offset=latest", "/broker/consume/t/g/0?offset=latest&wait_ms=30000",
 		},
@@ -59,7 +61,11 @@ func endWhatIsOpen(t *testing.T, f *fixture, now string) {
 		if !strings.Contains(path, "wait_ms") && !strings.HasPrefix(path, "/feed") {
 			accept = "Accept: " + wire.EventsType + "\r\n"
 		}
-		fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n%s\r\n", path, token, accept)
+		method := "GET"
+		if strings.Contains(path, "/take") {
+			method = "POST"
+		}
+		fmt.Fprintf(c, "%s %s HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n%s\r\n", method, path, token, accept)
 		answer := make(chan string, 1)
 		go func() {
 			resp, err := http.ReadResponse(r, nil)

@@ -46,7 +46,7 @@ func TestReplayRefusesWhatDoesNotFollow(t *testing.T) {
 			func(b *record.Batch) { b.AppendRecord(record.Stream{Topic: 2}, 0, &record.Record{}) }, ErrDiverged,
 		},
 		"topic 0": {
-			func(b *record.Batch) { b.AppendRecord(record.Stream{Partition: KVBuckets}, 0, &record.Record{}) },
+			func(b *record.Batch) { b.AppendRecord(record.Stream{Partition: KVBuckets + 1}, 0, &record.Record{}) },
 			ErrDiverged,
 		},
 		"unknown partition": {
