@@ -140,12 +140,14 @@ func DescribeTopic(r *Request) (any, error) {
 		Messages  uint64  `json:"messages"`
 		Bytes     uint64  `json:"bytes"`
 		Retention policy  `json:"retention"`
+		Own       policy  `json:"own_retention,omitzero"`
 		AtTime    *uint64 `json:"offset_at_time,omitempty"`
 	}
 	type answer struct {
 		OK ok `json:"ok"`
 		topicSettings
-		List []partition `json:"partition_list"`
+		List    []partition `json:"partition_list"`
+		Default policy      `json:"default_retention,omitzero"`
 		role
 	}
 	t, err := r.Topic(r.Path["topic"])
@@ -161,10 +163,10 @@ func DescribeTopic(r *Request) (any, error) {
 			return nil, err
 		}
 	}
-	a := answer{topicSettings: settingsOf(t), role: r.role()}
+	a := answer{topicSettings: settingsOf(t), Default: policy(r.Server.Broker.Engine().EveryPolicy()), role: r.role()}
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
-		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), nil}
+		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), policy(t.OwnPolicy(i)), nil}
 		if offset, found := atTime[t.Partition(i)]; found {
 			p.AtTime = new(max(offset, s.Floor))
 		}

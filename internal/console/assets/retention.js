@@ -22,10 +22,16 @@ export function retentionOf(topic) {
   return all.has(kept(topic)) ? kept(topic) : `${[...all][0]} This comes from the policy for all topics, or from the partitions’ own.`;
 }
 
+// inForce takes each limit from the first policy that sets it, as the server does.
+function inForce(...policies) {
+  const first = (name) => policies.find((policy) => policy?.[name])?.[name] ?? 0;
+  return { ttl_ms: first('ttl_ms'), max_bytes: first('max_bytes') };
+}
+
 // retentionFields are {nodes, policy()}.
 export function retentionFields({ ttl_ms = 0, max_bytes = 0 }) {
   const [size] = units.find(([ms]) => ttl_ms % ms === 0) ?? units.at(-1);
-  const number = (value) => h('input', { type: 'number', min: 0, step: 'any', placeholder: 'no limit', value: value || '' });
+  const number = (value) => h('input', { type: 'number', min: 0, step: 'any', placeholder: 'not set', value: value || '' });
   const time = number(ttl_ms / size), mebibytes = number(max_bytes / 2 ** 20), unit = select({}, units);
   unit.value = size;
   return {
@@ -62,21 +68,33 @@ function losses(partitions, readers, about) {
   ];
 }
 
+// cutByPolicy estimates where a policy would cut each partition. One with a time limit of its own is cut there already.
+async function cutByPolicy({ topic }, policy, signal) {
+  const partitions = await partitionsAt(topic, policy.ttl_ms ? Date.now() - policy.ttl_ms : null, signal);
+  return partitions.map((p) => {
+    const { max_bytes: room } = inForce(p.own_retention, policy);
+    const fitting = room && p.bytes > room ? Math.floor(p.messages * room / p.bytes) : p.messages;
+    return { ...p, before: Math.max(p.own_retention?.ttl_ms ? 0 : p.offset_at_time ?? 0, p.next_offset - fitting) };
+  });
+}
+
 export async function changeRetention(topic) {
   const fields = retentionFields(topic), readers = await slowestReaders(topic.topic);
   const set = await form({
     title: 'Change retention', action: 'Save', content: fields.nodes,
     async cost(signal) {
-      const policy = fields.policy();
-      const partitions = await partitionsAt(topic.topic, policy.ttl_ms ? Date.now() - policy.ttl_ms : null, signal);
-      for (const p of partitions) {
-        const fitting = policy.max_bytes && p.bytes > policy.max_bytes ? Math.floor(p.messages * policy.max_bytes / p.bytes) : p.messages;
-        p.before = Math.max(p.offset_at_time ?? 0, p.next_offset - fitting);
-      }
-      const caveat = policy.ttl_ms > 0 && 'The estimate goes by the messages’ own times; retention goes by when they were stored.';
-      return { says: [kept(policy), ...losses(partitions, readers, true), caveat], plan: policy };
+      const plan = fields.policy(), policy = inForce(plan, topic.default_retention);
+      const partitions = await cutByPolicy(topic, policy, signal);
+      const inherited = kept(policy) === kept(plan) ? '' : ' Where this topic sets no limit, the policy for all topics applies.';
+      const own = partitions.filter((p) => p.own_retention).length;
+      return {
+        says: [kept(policy) + inherited, own > 0 && `${plural(own, 'partition has limits of its own', 'partitions have limits of their own')}, which come first.`,
+          ...losses(partitions, readers, true),
+          policy.ttl_ms > 0 && 'The estimate goes by the messages’ own times; retention goes by when they were stored.'],
+        plan,
+      };
     },
-    submit: (policy) => post('/broker/retention', { topic: topic.topic, ...policy }),
+    submit: (plan) => post('/broker/retention', { topic: topic.topic, ...plan }),
   });
   return set && `Retention of ${topic.topic} is changed.`;
 }

@@ -71,7 +71,10 @@ async function create(say, refresh) {
     cost() {
       const n = Number(partitions.value), policy = retention.policy();
       const room = policy.max_bytes ? `It will hold up to ${bytes(policy.max_bytes * n)}.` : policy.ttl_ms || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
-      return { says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`] };
+      return {
+        says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`,
+          !(policy.ttl_ms && policy.max_bytes) && 'But if there is a policy for all topics, it applies where you set no limit.'],
+      };
     },
     submit: () => call('POST', '/broker/topics', {
       body: JSON.stringify({ name: name.value, partitions: Number(partitions.value), mode: mode.value, ...retention.policy() }),
