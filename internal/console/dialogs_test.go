@@ -22,3 +22,46 @@ func TestRetentionPreviewKnowsAllPolicies(t *testing.T) {
 	p.sees("1 partition has limits of its own")
 	p.mustBeClean()
 }
+
+// hold keeps back the requests whose address has a part, until release.
+func (p *tab) hold(part string) {
+	p.Helper()
+	p.run(`const real = fetch, gate = new Promise((open) => { window.release = open; });
+		window.held = [];
+		window.fetch = (url, options) => {
+			if (!url.includes(` + quoted(part) + `)) return real(url, options);
+			held.push(gate.then(() => real(url, options)));
+			return held.at(-1);
+		}`)
+}
+
+// release lets the requests go, and gives the page a few round trips to act on the answers.
+func (p *tab) release() {
+	p.Helper()
+	p.run(`release(); await Promise.allSettled(held); for (let i = 0; i < 10; i++) await fetch("/health")`)
+}
+
+// A dialog that is slow to open must not appear over another topic's page, where it would be taken for that topic's.
+func TestDialogStaysWithItsTopic(t *testing.T) {
+	s := server(t)
+	post(t, s, "/broker/topics/left/produce", "x")
+	post(t, s, "/broker/topics/reached/produce", "x")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/topics")
+	for _, button := range []string{"Delete old messages", "Change retention", "Delete"} {
+		p.view("#/topics/left")
+		p.until(`document.querySelector("h1").textContent === "left"`)
+		p.hold("limit=5&")
+		p.press(button)
+		p.until(`held.length`)
+		p.view("#/topics/reached")
+		p.until(`document.querySelector("h1").textContent === "reached"`)
+		p.release()
+		if title := p.ask(`document.querySelector("dialog h2")?.textContent ?? ""`); title != "" {
+			t.Errorf("%q has opened over another topic", title)
+		}
+	}
+	p.press("Delete old messages")
+	p.sees("Delete old messages of reached")
+	p.mustBeClean()
+}

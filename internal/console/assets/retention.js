@@ -47,9 +47,9 @@ async function partitionsAt(topic, ms, signal) {
 }
 
 // slowestReaders are the groups that a deletion hurts first, each with its partitions in the topic.
-async function slowestReaders(topic) {
-  const { groups, truncated } = await worstGroups({ topic, limit: groupsChecked });
-  const described = await Promise.all(groups.filter((g) => g.lag).map((g) => get(address`/broker/groups/${g.group}`, { query: { whole_topics: 1 } })));
+async function slowestReaders(topic, signal) {
+  const { groups, truncated } = await worstGroups({ topic, limit: groupsChecked }, signal);
+  const described = await Promise.all(groups.filter((g) => g.lag).map((g) => get(address`/broker/groups/${g.group}`, { query: { whole_topics: 1 }, signal })));
   return { more: truncated && described.length === groupsChecked, groups: described.map((g) => ({ ...g, partitions: g.partitions.filter((p) => p.topic === topic) })) };
 }
 
@@ -78,10 +78,10 @@ async function cutByPolicy({ topic }, policy, signal) {
   });
 }
 
-export async function changeRetention(topic) {
-  const fields = retentionFields(topic), readers = await slowestReaders(topic.topic);
+export async function changeRetention(topic, view) {
+  const fields = retentionFields(topic), readers = await slowestReaders(topic.topic, view);
   const set = await form({
-    title: 'Change retention', action: 'Save', content: fields.nodes,
+    title: `Change retention of ${topic.topic}`, action: 'Save', content: fields.nodes,
     async cost(signal) {
       const plan = fields.policy(), policy = inForce(plan, topic.default_retention);
       const partitions = await cutByPolicy(topic, policy, signal);
@@ -99,14 +99,14 @@ export async function changeRetention(topic) {
   return set && `Retention of ${topic.topic} is changed.`;
 }
 
-export async function deleteOld({ topic, partitions: n }) {
-  const readers = await slowestReaders(topic);
+export async function deleteOld({ topic, partitions: n }, view) {
+  const readers = await slowestReaders(topic, view);
   const by = select({}, [['time', 'a time'], ['offset', 'an offset'], ['end', 'the end: all messages']]);
   const time = timeInput(), offset = h('input', { type: 'number', min: 0, value: 0, required: true });
   const partition = h('input', { type: 'number', min: 0, max: n - 1, placeholder: 'all' });
   time.value = localTime(Date.now() - 864e5);
   const deleted = await form({
-    title: 'Delete old messages', action: 'Delete the messages', danger: true,
+    title: `Delete old messages of ${topic}`, action: 'Delete the messages', danger: true,
     content: [field('Delete before', by), field('Time', time), field('Offset', offset, 'The first one that is kept.'), field('Partition', partition)],
     async cost(signal) {
       reveal(time, by.value === 'time');

@@ -15,9 +15,10 @@ export async function showTopic({ main, signal, say }, name) {
   const tiles = { messages: new Tile('Messages'), size: new Tile('Size'), groups: new Tile('Groups') };
   const partitions = partitionTable(name), groups = groupTable('Groups that read it', 'No group reads this topic.');
   const told = { partitions: h('p'), retention: h('p') };
+  // A dialog asks the server before it opens. It gets the signal so that it never opens over another view.
   const change = (dialog) => async () => {
     try {
-      const done = await dialog(await describe());
+      const done = await dialog(await describe(), signal);
       if (!done) return;
       say(done);
       await refresh();
@@ -33,7 +34,7 @@ export async function showTopic({ main, signal, say }, name) {
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
       setting('Retention', told.retention, button('Change retention', change(changeRetention))),
       setting('Old messages', h('p', {}, 'Delete everything before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
-      setting('The whole topic', h('p', {}, 'Delete it, with its messages and committed offsets.'), button('Delete', change((topic) => remove(topic, say)), 'danger')))),
+      setting('The whole topic', h('p', {}, 'Delete it, with its messages and committed offsets.'), button('Delete', change((topic) => remove(topic, signal, say)), 'danger')))),
     panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
 
   const describe = () => get(address`/broker/topics/${name}`, { signal });
@@ -65,7 +66,7 @@ function partitionTable(topic) {
 async function grow({ topic, partitions: now }) {
   const wanted = h('input', { type: 'number', min: now + 1, max: 1024, value: Math.min(2 * now, 1024), required: true });
   const grown = await form({
-    title: 'Add partitions', action: 'Add', content: field('Partitions in all', wanted, `It has ${count(now)}.`),
+    title: `Add partitions to ${topic}`, action: 'Add', content: field('Partitions in all', wanted, `It has ${count(now)}.`),
     cost() {
       if (!(wanted.value > now)) throw new Error(`It needs more than the ${count(now)} that it has.`);
       return {
@@ -78,8 +79,8 @@ async function grow({ topic, partitions: now }) {
   return grown && `${topic} has ${grown.partitions} partitions now.`;
 }
 
-async function remove({ topic, partition_list: list }, say) {
-  const { total, groups } = await worstGroups({ topic, limit: 5 });
+async function remove({ topic, partition_list: list }, signal, say) {
+  const { total, groups } = await worstGroups({ topic, limit: 5 }, signal);
   const names = groups.map((g) => g.group).join(', ') + (total > groups.length ? ', …' : '');
   const gone = await confirm({
     title: 'Delete this topic?', name: topic, action: 'Delete the topic',
