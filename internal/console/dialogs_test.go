@@ -65,3 +65,43 @@ func TestDialogStaysWithItsTopic(t *testing.T) {
 	p.sees("Delete old messages of reached")
 	p.mustBeClean()
 }
+
+// Once a change is sent, the dialog neither offers to cancel it nor sends it again.
+func TestDialogWhileItsChangeIsUnderWay(t *testing.T) {
+	s := server(t)
+	post(t, s, "/broker/topics/underway/produce-ndjson?partition=0&envelope=1", numbered(0, 10))
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/topics/underway")
+	p.press("Delete old messages")
+	p.sees("10 of 10 messages")
+	p.hold("/delete-before")
+	p.press("Delete the messages")
+	p.fill("Time", "2024-01-01T00:00:03")
+	p.sees("3 of 10 messages")
+	if offered := p.ask(`[...document.querySelectorAll("dialog button:enabled")].map((b) => b.textContent)`); offered != "" {
+		t.Errorf("it offers: %s", offered)
+	}
+	p.keys(escape)
+	p.release()
+	p.sees("Deleted 10 messages")
+	p.mustBeClean()
+}
+
+// After a refusal, the plan of an earlier preview cannot be sent while the fields say something else.
+func TestDialogSendsNoStalePlan(t *testing.T) {
+	s := server(t)
+	post(t, s, "/broker/topics/stale/produce-ndjson?partition=0&envelope=1", numbered(0, 10))
+	p := newTab(t)
+	p.open(s.Addr, "reader", "#/topics/stale")
+	p.press("Delete old messages")
+	p.sees("10 of 10 messages")
+	p.hold("/delete-before")
+	p.press("Delete the messages")
+	p.fill("Time", "")
+	p.sees("Choose a time.")
+	p.release()
+	p.sees("Your token is not enough")
+	if p.ask(`document.querySelector("dialog [type=submit]").disabled`) != "true" {
+		t.Error("it can be sent without a preview")
+	}
+}

@@ -15,22 +15,30 @@ export function form({ title, content, action, danger = false, cost, submit }) {
     const id = `dialog-${++dialogs}`;
     const notice = new Notice();
     const button = h('button', { type: 'submit', class: danger ? 'danger' : 'primary' }, action);
+    const cancel = h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel');
     const told = cost && h('div', { class: 'cost', role: 'status' });
     const body = h('form', { method: 'dialog' },
       h('h2', { id }, title), notice.node, content, told,
-      h('div', { class: 'actions' }, h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'), button));
+      h('div', { class: 'actions' }, cancel, button));
     const dialog = h('dialog', { 'aria-labelledby': id }, body);
+    const state = { previewed: !cost, sending: false };
     let result, plan, asking;
+    function update(change) {
+      Object.assign(state, change);
+      button.disabled = state.sending || !state.previewed;
+      cancel.disabled = state.sending; // it is too late for that
+      dialog.closedBy = state.sending ? 'none' : 'closerequest';
+    }
     async function tellCost() {
       asking?.abort();
       const { signal } = asking = new AbortController();
-      button.disabled = true;
+      update({ previewed: false });
       try {
         const answer = await cost(signal);
         if (signal.aborted) return;
         told.replaceChildren(...answer.says.filter(Boolean).map((said) => (typeof said === 'string' ? h('p', {}, said) : said)));
         ({ plan } = answer);
-        button.disabled = false;
+        update({ previewed: true });
       } catch (error) {
         if (!signal.aborted) told.replaceChildren(h('p', { class: 'problem' }, words(error)));
       }
@@ -38,7 +46,7 @@ export function form({ title, content, action, danger = false, cost, submit }) {
     body.addEventListener('submit', async (e) => {
       e.preventDefault();
       if (button.disabled) return;
-      button.disabled = true;
+      update({ sending: true });
       try {
         result = await submit(plan);
         dialog.close();
@@ -46,9 +54,10 @@ export function form({ title, content, action, danger = false, cost, submit }) {
         notice.clear();
         notice.show(error);
       } finally {
-        button.disabled = false;
+        update({ sending: false });
       }
     });
+    dialog.addEventListener('cancel', (e) => state.sending && e.preventDefault()); // for browsers without closedBy
     dialog.addEventListener('close', () => { asking?.abort(); dialog.remove(); resolve(result); });
     document.body.append(dialog);
     dialog.showModal();
