@@ -261,3 +261,33 @@ func TestScopesThatAreMissing(t *testing.T) {
 	p.open(s.Addr, "scoped", "#/topics")
 	p.sees("There is no topic yet")
 }
+
+// Two namespaces have a key of the same name: its link leads into the one that is listed.
+func TestKeyOfAnotherNamespace(t *testing.T) {
+	s := server(t)
+	post(t, s, "/kv/production/flag", "of production")
+	post(t, s, "/kv/staging/flag", "of staging")
+	post(t, s, "/kv/staging/other", "x")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/kv/production")
+	p.sees("1 key")
+	p.fill("Namespace", "staging")
+	p.press("Show")
+	p.sees("2 keys")
+	p.press("flag")
+	p.sees("of staging")
+	p.mustBeClean()
+}
+
+// A text field turns CR LF into LF, so such a value is not edited as text.
+func TestKeyKeepsItsLineEnds(t *testing.T) {
+	s := server(t)
+	post(t, s, "/kv/lines/k", "a\r\nb")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/kv/lines/k")
+	p.press("Change")
+	p.fill("Expires in (seconds)", "3600")
+	p.press("Write")
+	p.sees("Written; its CAS is now 2.")
+	mustSay(t, s, "/kv/lines/k", `"YQ0KYg=="`)
+}

@@ -44,25 +44,28 @@ async function showList({ main, signal, say }, namespace) {
       h('button', { type: 'button', onclick: () => put({ namespace: ns.value, say, done: load }) }, 'Put a key')),
     h('datalist', { id: 'namespaces' }, known.map((n) => h('option', { value: n }))));
   const summary = h('p', { class: 'summary', role: 'status' });
-  const table = keyTable(() => ns.value);
+  const table = keyTable();
   const next = h('button', { type: 'button', hidden: true }, 'Next page');
   const first = h('button', { type: 'button', hidden: true }, 'First page');
   main.append(h('h1', {}, 'Keys'), controls, notice.node, summary, table.node, h('div', { class: 'actions' }, first, next));
   table.node.hidden = true;
 
+  let asking;
   async function load(after) {
+    asking?.abort();
+    const mine = AbortSignal.any([signal, (asking = new AbortController()).signal]), listed = ns.value;
     notice.clear();
     try {
-      const page = await get(address`/kv/${ns.value}`, { query: { prefix: prefix.value, limit: pageKeys, after }, signal });
-      remember(ns.value);
+      const page = await get(address`/kv/${listed}`, { query: { prefix: prefix.value, limit: pageKeys, after }, signal: mine });
+      remember(listed);
       text(summary, `${page.count === 1 ? '1 key' : `${count(page.count)} keys`}${after || page.truncated ? ' on this page' : ''}`);
       table.node.hidden = false;
-      table.update(page.keys);
+      table.update(page.keys.map((k) => ({ ...k, href: address`#/kv/${listed}/` + encoded(k) })));
       next.hidden = !page.truncated || page.next_after === undefined;
       next.onclick = () => load(page.next_after);
       first.hidden = !after;
     } catch (e) {
-      if (!signal.aborted) notice.show(e);
+      if (!mine.aborted) notice.show(e);
     }
   }
   first.onclick = () => load();
@@ -73,13 +76,13 @@ async function showList({ main, signal, say }, namespace) {
   if (ns.value) await load();
 }
 
-function keyTable(namespace) {
+function keyTable() {
   return new Table('Keys', [
-    { name: 'Key', node: (k) => h('a', { href: `#/kv/${encodeURIComponent(namespace())}/${encoded(k)}` }, readable(k)) },
+    { name: 'Key', node: (k) => h('a', { href: k.href }, readable(k)) },
     { name: 'Size', num: true, text: (k) => bytes(k.size) },
     { name: 'CAS', num: true, text: (k) => count(k.cas) },
     { name: 'Expires in', text: (k) => (k.ttl_ms === null ? 'never' : duration(k.ttl_ms)) },
-  ], encoded, 'There is no such key.');
+  ], (k) => k.href, 'There is no such key.');
 }
 
 const recall = () => JSON.parse(sessionStorage.getItem(remembered) ?? '[]');
@@ -123,7 +126,8 @@ function showValue(section, { base64, cas, ttl }, size) {
 
 // put asks for a value and writes it: a new key, or entry, the one that is shown.
 async function put({ namespace, key, path, entry, say, done }) {
-  const content = entry ? asText(fromBase64(entry.base64)) : '';
+  const stored = entry ? asText(fromBase64(entry.base64)) : '';
+  const content = stored?.includes('\r') ? null : stored; // a textarea would change the line ends
   const inputs = {
     namespace: h('input', { required: true, value: namespace, autocomplete: 'off', spellcheck: 'false' }),
     key: h('input', { required: true, autocomplete: 'off', spellcheck: 'false' }),
