@@ -105,3 +105,23 @@ func TestDialogSendsNoStalePlan(t *testing.T) {
 		t.Error("it can be sent without a preview")
 	}
 }
+
+// Retention does not wait for a queue, and a topic takes its queues with it.
+func TestDeletionsNameQueues(t *testing.T) {
+	s := ownServer(t)
+	deadLetter(t, s)
+	post(t, s, "/broker/topics/jobs2/produce", "x")
+	post(t, s, "/broker/queues/jobs2/other/take", "")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/topics/jobs")
+	p.press("Delete old messages")
+	p.fill("Delete before", "end")
+	p.sees("The queue mail has not finished 2 messages.")
+	if p.ask(`document.querySelector("dialog").innerText.includes("other")`) != "false" {
+		t.Error("it names a queue of another topic")
+	}
+	p.press("Cancel")
+	p.press("Delete")
+	p.sees("Its queues are deleted too: mail.")
+	p.mustBeClean()
+}

@@ -118,6 +118,7 @@ func TestGroups(t *testing.T) {
 	p.sees("The group will read 6 messages again.")
 	p.fill("Reset to", "latest")
 	p.sees("The group will skip 24 messages.")
+	p.sees("It also skips what arrives before you confirm.")
 	p.fill("Reset to", "offset")
 	p.fill("Offset", "15")
 	p.column("Offsets before and after", 2, "10 15")

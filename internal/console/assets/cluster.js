@@ -96,7 +96,8 @@ async function promote(p) {
 async function remove(p) {
   const done = await confirm({
     title: `Remove ${p.node_id}?`, name: p.node_id, action: 'Remove the node',
-    text: `It gets no more messages and refuses its clients. ${p.voter ? quorum(votersBesides(p), p.status) : 'It has no vote, so the majority stays the same.'}`,
+    text: `It gets no more messages and refuses its clients. ${p.voter ? quorum(votersBesides(p), p.status) : 'It has no vote, so the majority stays the same.'}`
+      + (p.leader ? ' Another node takes over as leader, so rocket topics start empty.' : ''),
     submit: () => post('/ha/membership/remove', { node_id: p.node_id }),
   });
   return done && `${p.node_id} is removed.`;

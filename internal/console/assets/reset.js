@@ -32,7 +32,8 @@ export function reset(group) {
       const plan = { topic: topic.value, partition: partition.value ? Number(partition.value) : undefined, to: place };
       const [now, then] = await Promise.all([
         get(path, { query: { whole_topics: 1 }, signal }), post(`${path}/reset`, { ...plan, dry_run: true }, { safe: true, signal })]);
-      return { says: [membersBlock(now), ...preview(now, then)], plan };
+      const moving = place === 'latest' && 'It also skips what arrives before you confirm.';
+      return { says: [membersBlock(now), ...preview(now, then), moving], plan };
     },
     submit: (plan) => post(`${path}/reset`, plan),
   });

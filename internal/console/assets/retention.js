@@ -8,7 +8,7 @@ import { worstGroups } from './lag.js';
 import { bytes, count, duration, localTime, plural, sum } from './format.js';
 
 const units = [[864e5, 'days'], [36e5, 'hours'], [6e4, 'minutes']];
-const groupsChecked = 5;
+const groupsChecked = 5, queuesChecked = 20;
 
 // kept is a policy in words.
 export function kept({ ttl_ms, max_bytes }) {
@@ -46,11 +46,16 @@ async function partitionsAt(topic, ms, signal) {
   return (await get(address`/broker/topics/${topic}`, { query, signal })).partition_list;
 }
 
-// slowestReaders are the groups that a deletion hurts first, each with its partitions in the topic.
+// queuesOf are a topic's first queues. The list is sorted by topic/group, so they follow each other.
+export async function queuesOf(topic, signal) {
+  return (await get('/broker/queues', { query: { after: `${topic}/`, limit: queuesChecked }, signal })).queues.filter((q) => q.topic === topic);
+}
+
+// slowestReaders are the groups that a deletion hurts first, each with its partitions in the topic, and its queues.
 async function slowestReaders(topic, signal) {
-  const { groups, truncated } = await worstGroups({ topic, limit: groupsChecked }, signal);
+  const [{ groups, truncated }, queues] = await Promise.all([worstGroups({ topic, limit: groupsChecked }, signal), queuesOf(topic, signal)]);
   const described = await Promise.all(groups.filter((g) => g.lag).map((g) => get(address`/broker/groups/${g.group}`, { query: { whole_topics: 1 }, signal })));
-  return { more: truncated && described.length === groupsChecked, groups: described.map((g) => ({ ...g, partitions: g.partitions.filter((p) => p.topic === topic) })) };
+  return { queues, more: truncated && described.length === groupsChecked, groups: described.map((g) => ({ ...g, partitions: g.partitions.filter((p) => p.topic === topic) })) };
 }
 
 // losses says what goes if each partition is cut at its member before.
@@ -60,11 +65,13 @@ function losses(partitions, readers, about) {
   if (!messages) return ['No stored message is deleted now.'];
   const cuts = new Map(partitions.map((p) => [p.partition, p.before]));
   const unread = readers.groups.map((g) => [g.group, sum(g.partitions, (p) => Math.max(0, (cuts.get(p.partition) ?? 0) - (p.next_offset - p.lag)))]).filter(([, n]) => n);
+  const unfinished = readers.queues.map((q) => [q.group, q.waiting + q.in_flight + q.delayed]).filter(([, n]) => n);
   const size = sum(partitions, (p) => (p.messages ? gone(p) * p.bytes / p.messages : 0));
   return [
     `${about ? 'About ' : ''}${count(messages)} of ${plural(sum(partitions, (p) => p.messages), 'message')} (about ${bytes(size)}) will be deleted for good.`,
     ...unread.map(([group, n]) => `The group ${group} has not read ${count(n)} of them.`),
     readers.more && `Only the ${groupsChecked} groups that are furthest behind were checked.`,
+    ...unfinished.map(([queue, n]) => `The queue ${queue} has not finished ${plural(n, 'message')}. It loses any of them that are deleted.`),
   ];
 }
 

@@ -7,7 +7,7 @@ import { confirm, form } from './dialog.js';
 import { button, crumb, head, linkButton, panel, Tile, tileRow } from './parts.js';
 import { useTopic } from './names.js';
 import { groupTable, worstGroups } from './lag.js';
-import { changeRetention, deleteOld, retentionOf } from './retention.js';
+import { changeRetention, deleteOld, queuesOf, retentionOf } from './retention.js';
 import { bytes, count, plural, sum } from './format.js';
 
 export async function showTopic({ main, signal, say }, name) {
@@ -80,12 +80,13 @@ async function grow({ topic, partitions: now }) {
 }
 
 async function remove({ topic, partition_list: list }, signal, say) {
-  const { total, groups } = await worstGroups({ topic, limit: 5 }, signal);
+  const [{ total, groups }, queues] = await Promise.all([worstGroups({ topic, limit: 5 }, signal), queuesOf(topic, signal)]);
   const names = groups.map((g) => g.group).join(', ') + (total > groups.length ? ', …' : '');
   const gone = await confirm({
     title: 'Delete this topic?', name: topic, action: 'Delete the topic',
     text: `${plural(sum(list, (p) => p.messages), 'message')} (${bytes(sum(list, (p) => p.bytes))}) will be gone for good${
-      total ? `, and so will the offsets of ${plural(total, 'group')} in it: ${names}` : ''}. A pipeline that uses the topic will fail.`,
+      total ? `, and so will the offsets of ${plural(total, 'group')} in it: ${names}` : ''}. A pipeline that uses the topic will fail.`
+      + (queues.length ? ` Its queues are deleted too: ${queues.map((q) => q.group).join(', ')}.` : ''),
     submit: () => call('DELETE', address`/broker/topics/${topic}`),
   });
   if (!gone) return;
