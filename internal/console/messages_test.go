@@ -293,3 +293,22 @@ func TestMessagesSurviveTheServer(t *testing.T) {
 	p.until(`document.querySelector("#node").className.includes("good") && ` +
 		`document.querySelector("main > .notice").hidden`)
 }
+
+// A field that is removed while somebody types in it reports a change. That must not start a search for a view that is
+// gone.
+func TestLeavingMessagesWhileTyping(t *testing.T) {
+	s := server(t)
+	post(t, s, "/broker/topics/typed/produce", "x")
+	post(t, s, "/broker/topics/typed2/produce", "x")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/messages/typed")
+	p.sees("Live: 1 message")
+	p.run(`const topic = document.querySelector("input[list]"); topic.focus(); topic.setSelectionRange(5, 5)`)
+	p.keys("2")
+	p.view("#/schemas")
+	p.sees("Add a schema")
+	if hash := p.ask(`location.hash`); hash != "#/schemas" {
+		t.Errorf("the address is %s", hash)
+	}
+	p.mustBeClean()
+}

@@ -19,6 +19,7 @@ export async function show({ main, args, params, signal, say, remember }) {
   main.append(h('h1', {}, 'Messages'), finder.node, ...list.nodes);
   finder.node.addEventListener('submit', (e) => {
     e.preventDefault();
+    if (signal.aborted) return; // a field reports its change when it is removed
     const { topic, partition } = finder;
     remember(finder.params(), address`#/messages/${topic.value}` + (partition.value && `/${partition.value}`));
     list.begin(finder.request(), (signal) => finder.start(signal));
