@@ -312,3 +312,19 @@ func TestLeavingMessagesWhileTyping(t *testing.T) {
 	}
 	p.mustBeClean()
 }
+
+// A key that is not text chooses the partition like any other.
+func TestSendAgainByABinaryKey(t *testing.T) {
+	s := server(t)
+	post(t, s, "/broker/topics", `{"name":"keyed","partitions":64}`)
+	post(t, s, "/broker/topics/keyed/produce?key=%FF%01", "v")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/messages/keyed")
+	p.openFirst()
+	partition := strings.TrimSuffix(p.ask(`document.querySelector(".messages .partition").textContent`), "/")
+	p.press("Send again")
+	p.fill("Partition", "")
+	p.press("Send")
+	p.sees("Written to partition " + partition + " at offset 1.")
+	p.mustBeClean()
+}

@@ -5,7 +5,7 @@ import { h, text, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice } from './poll.js';
 import { confirm, form } from './dialog.js';
-import { asText, fromBase64, hex } from './bytes.js';
+import { asText, fromBase64, hex, percentEncoded } from './bytes.js';
 import { valueView } from './value.js';
 import { bytes, count, duration } from './format.js';
 
@@ -18,8 +18,7 @@ export async function show(context) {
 }
 
 // Keys are bytes. In addresses, and as names of rows, they stand percent-encoded.
-const encoded = (k) => (k.key !== undefined ? encodeURIComponent(k.key)
-  : Array.from(fromBase64(k.key_b64), (b) => `%${b.toString(16).padStart(2, '0')}`).join(''));
+const encoded = (k) => (k.key !== undefined ? encodeURIComponent(k.key) : percentEncoded(fromBase64(k.key_b64)));
 const readable = (k) => k.key ?? `0x ${hex(fromBase64(k.key_b64))}`;
 // A key that is not text cannot be decoded by the router, which then hands it on as it stands.
 const pathOf = (namespace, key) => `/kv/${encodeURIComponent(namespace)}/${isEscaped(key) ? key : encodeURIComponent(key)}`;

@@ -9,7 +9,7 @@ import { form } from './dialog.js';
 import { topicField } from './names.js';
 import { whole } from './search.js';
 import { valueView } from './value.js';
-import { preview } from './bytes.js';
+import { fromBase64, percentEncoded, preview } from './bytes.js';
 import { bytes, count, dateTime, moment } from './format.js';
 
 const keyOf = (m) => (m.key == null && m.key_b64 == null ? null : { text: m.key, base64: m.key_b64 });
@@ -82,11 +82,12 @@ async function sendAgain(m, from, say) {
   const topic = topicField('Topic', from);
   const partition = h('input', { type: 'number', min: 0, max: 1023, value: m.partition, placeholder: 'by key' });
   const { key, key_b64, headers, value, value_b64 } = m;
+  const byKey = key_b64 ? `&key=${percentEncoded(fromBase64(key_b64))}` : key === null ? '' : address`&key=${key}`;
+  const place = () => (partition.value ? address`&partition=${partition.value}` : byKey);
   const sent = await form({
     title: 'Send this message again', action: 'Send', content: [topic.node, field('Partition', partition)],
     cost: () => ({ says: [`A new message with the same key, headers and value goes to the end of ${topic.control.value}. Every group that reads there will get it.`] }),
-    submit: () => post(address`/broker/topics/${topic.control.value}/produce-ndjson`, { key, key_b64, headers, value, value_b64 },
-      { query: { envelope: 1, partition: partition.value, key: partition.value ? null : key } }),
+    submit: () => post(address`/broker/topics/${topic.control.value}/produce-ndjson?envelope=1` + place(), { key, key_b64, headers, value, value_b64 }),
   });
   if (sent) say(`Written to partition ${sent.partition} at offset ${sent.first_offset}.`);
 }
