@@ -328,3 +328,19 @@ func TestSendAgainByABinaryKey(t *testing.T) {
 	p.sees("Written to partition " + partition + " at offset 1.")
 	p.mustBeClean()
 }
+
+// A rocket topic's offsets jump when its server starts again. What lies between them is not counted as messages.
+func TestLiveOverAJumpOfOffsets(t *testing.T) {
+	s := ownServer(t)
+	post(t, s, "/broker/topics", `{"name":"r","partitions":1,"mode":"rocket"}`)
+	post(t, s, "/broker/topics/r/produce", "needle before")
+	p := newTab(t)
+	p.open(s.Addr, "dev", "#/messages/r?for=needle")
+	p.sees("Live: 1 match in 1 message.")
+	if err := s.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	post(t, s.Again(t), "/broker/topics/r/produce", "needle after")
+	p.sees("needle after")
+	p.sees("Live: 1 match in 1 message.")
+}

@@ -6,7 +6,7 @@ import { Notice, pause, retry } from './poll.js';
 import { button } from './parts.js';
 import { Finder } from './finder.js';
 import { likelyTopic, useTopic } from './names.js';
-import { collect, joined, span, trimmed } from './search.js';
+import { collect, joined, span, touch, trimmed } from './search.js';
 import { download, messageRow } from './message.js';
 import { count, plural } from './format.js';
 
@@ -118,7 +118,7 @@ class MessageList {
     if (this.request.filter.length) text(this.voice, `${plural(page.messages.length, 'match', 'matches')} found.`);
   }
 
-  // follow adds what comes. If that is more than a page, the newest page takes the place of the old one.
+  // follow adds what comes. If that leaves a gap, as more than a page does, the newest page replaces the old one.
   async follow(job) {
     Object.assign(job, { live: true, slow: false });
     for (this.draw(); ;) {
@@ -134,7 +134,7 @@ class MessageList {
         }
       });
       if (fresh.topicID !== this.page.topicID) return this.goLive();
-      this.draw(fresh.full ? fresh : trimmed(joined(fresh, this.page), liveMessages));
+      this.draw(touch(fresh, this.page) ? trimmed(joined(fresh, this.page), liveMessages) : fresh);
     }
   }
 

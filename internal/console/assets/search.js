@@ -1,5 +1,5 @@
 // Finding messages. A page holds every match between two sets of offsets, so it can be continued at either end:
-// {messages, from, to, older, newer, topicID, full}. Its messages are newest first.
+// {messages, from, to, older, newer, topicID}. Its messages are newest first.
 
 import { post } from './api.js';
 
@@ -20,11 +20,11 @@ export async function collect(request, { order, from, to }, signal, onStep = () 
     const answer = await search({ ...request, order, from_offsets: from, to_offsets: to, limit, value_bytes: previewBytes },
       { query: { timeout_ms: timeout }, silenceMs: timeout + 7000, signal });
     const part = {
-      messages: order === 'newest' ? answer.messages : answer.messages.reverse(), full: answer.truncated,
+      messages: order === 'newest' ? answer.messages : answer.messages.reverse(),
       from: answer.from_offsets, to: answer.to_offsets, older: answer.older, newer: answer.newer, topicID: answer.topic_id,
     };
     if (!page) page = part;
-    else page = { ...(order === 'newest' ? joined(page, part) : joined(part, page)), full: part.full };
+    else page = order === 'newest' ? joined(page, part) : joined(part, page);
     if (answer.truncated_by !== 'time') return page;
     onStep(page);
     if (span(part) === 0) timeout = Math.min(2 * timeout, 60000);
@@ -32,6 +32,9 @@ export async function collect(request, { order, from, to }, signal, onStep = () 
     else from = part.to;
   }
 }
+
+// touch tells that no offset lies between two pages.
+export const touch = (newer, older) => Object.entries(newer.from).every(([p, from]) => from <= (older.to[p] ?? 0));
 
 // joined is two pages that touch, as one.
 export function joined(newer, older) {
