@@ -78,7 +78,8 @@ func TestDialogWhileItsChangeIsUnderWay(t *testing.T) {
 	p.press("Delete the messages")
 	p.fill("Time", "2024-01-01T00:00:03")
 	p.sees("3 of 10 messages")
-	if offered := p.ask(`[...document.querySelectorAll("dialog button:enabled")].map((b) => b.textContent)`); offered != "" {
+	offered := p.ask(`[...document.querySelectorAll("dialog button:enabled")].map((b) => b.textContent)`)
+	if offered != "" {
 		t.Errorf("it offers: %s", offered)
 	}
 	p.keys(escape)
