@@ -923,6 +923,14 @@ paths:
                               description: what holds for this partition; 0 is no limit
                               required: [ttl_ms, max_bytes]
                               properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
+                            own_retention:
+                              type: object
+                              description: the partition's own policy, if it has one; a limit that is not 0 overrides the topic's
+                              properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
+                      default_retention:
+                        type: object
+                        description: the policy for all topics, if there is one; it applies where the topic's limit is 0
+                        properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
                       role: {const: follower, description: this node does not lead}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}

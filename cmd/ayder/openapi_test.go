@@ -194,6 +194,8 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/topics/t/partitions", `{"partitions":4}`, ""},
 	{409, "POST", "/broker/topics/t/partitions", `{"partitions":3}`, ""},
 	{200, "POST", "/broker/retention", `{"topic":"t","partition":0,"ttl_ms":600000,"max_bytes":0}`, ""},
+	{200, "POST", "/broker/retention", `{"topic":"*","ttl_ms":600000}`, ""},
+	{200, "GET", "/broker/topics/t", "", ""},
 	{200, "POST", "/broker/retention", `{"topic":"*","ttl_ms":0}`, ""},
 	{200, "POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`, ""},
 	{410, "GET", "/broker/consume/t/g/0?offset=0", "", ""},
