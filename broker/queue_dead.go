@@ -217,8 +217,14 @@ func (u *undertaker) write() error {
 	if err != nil {
 		return err
 	}
-	// The largest message with its new headers is more than a request may be, but less than a frame.
-	size = min(size, u.broker.options.FrameBytesMax-batchOverheadMax)
+	// The largest message with its new headers is more than a request may be, but less than a frame, unless it was
+	// produced under a higher limit.
+	most := u.broker.options.FrameBytesMax - batchOverheadMax
+	if size > most+batchOverheadMax/2 {
+		return problem.TooLarge.With("the message at partition %d, offset %d has %d bytes: raise --body-bytes "+
+			"to what it was when that was produced", u.buried[0].Stream.Partition, u.buried[0].Offset, size)
+	}
+	size = min(size, most)
 	return u.Call.write(u.from.Stream, func(l *Loop) (command, error) {
 		if l.term.number != u.term {
 			return command{}, errBurialOvertaken
