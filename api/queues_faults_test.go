@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // The message was produced when the limit of bodies was higher. The log panics at a frame that is too large.
@@ -20,5 +23,43 @@ func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
 	})
 	if m["dead_pending"] != 1.0 || !strings.Contains(fmt.Sprint(m["dead_letter_error"]), "offset 0") {
 		t.Error(m)
+	}
+}
+
+func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
+	t.Parallel()
+	f := newClusterFixture(t, "auto")
+	f.lead()
+	f.queueFixture(1, "")
+	f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead","partitions":1}`)
+	f.enqueue("", "v")
+	m := f.takeOne("")
+	f.rep.with(func() { f.rep.manual = true })
+	c, _ := f.dial()
+	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
+	proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
+	for range 3 { // the verdict, the beginning of the burial, the letter
+		proposed()
+		f.commit(1)
+	}
+	proposed()
+	f.depose("n2")
+
+	other := newOtherNode(1)
+	f.log.Set(func(l *memLog) { other.adopt(t, l.Frames...) })
+	f.foreign(other.seal(t, func(b *record.Batch) {
+		p := other.engine.Topic([]byte("t")).Partition(0)
+		if _, err := other.engine.Shard(0).CutBefore(b, p, engine.Mark{Offset: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}))
+	f.rep.with(func() { f.rep.manual = false })
+	f.lead()
+	f.awaitQueue(`"dead_pending":0`)
+	if got := f.expect(200, "POST", queuePath+"/redrive", ""); got["count"] != 1.0 {
+		t.Fatal(got, f.expect(200, "GET", queuePath, ""))
+	}
+	if again := f.takeOne(""); again.Value != "v" {
+		t.Error(again)
 	}
 }

@@ -115,7 +115,7 @@ type undertaker struct {
 var errBurialOvertaken = errors.New("leadership or the dead-letter topic has changed meanwhile")
 
 func (u *undertaker) bury() error {
-	for _, step := range [...]func() error{u.begin, u.awaitEarlier, u.list, u.findWritten, u.write} {
+	for _, step := range [...]func() error{u.begin, u.awaitEarlier, u.findWritten, u.list, u.write} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -171,17 +171,6 @@ func (u *undertaker) whileOpen(changes int, decide func(*engine.Dispatcher)) err
 	return cmp.Or(err, overtaken)
 }
 
-// list returns when it is committed that the listed messages are dying.
-func (u *undertaker) list() error {
-	return u.whileOpen(burialLetters, func(d *engine.Dispatcher) {
-		for _, m := range d.Dying(burialLetters) {
-			if !d.Drop(m.QueueRef) {
-				u.dying = append(u.dying, m)
-			}
-		}
-	})
-}
-
 // findWritten looks for letters that were written before a crash or a change of leaders.
 func (u *undertaker) findWritten() error {
 	from, end := max(u.from.Offset, u.into.Floor()), u.into.Next()
@@ -208,9 +197,24 @@ func (u *undertaker) findWritten() error {
 	})
 }
 
-// write appends the letters, all or none, unless findWritten has found some.
+// list returns when it is committed that the listed messages are dying. It lists none if findWritten has found
+// letters: their jobs must end as buried, even if retention has removed the messages since.
+func (u *undertaker) list() error {
+	if len(u.buried) > 0 {
+		return nil
+	}
+	return u.whileOpen(burialLetters, func(d *engine.Dispatcher) {
+		for _, m := range d.Dying(burialLetters) {
+			if !d.Drop(m.QueueRef) {
+				u.dying = append(u.dying, m)
+			}
+		}
+	})
+}
+
+// write appends the letters of the listed messages, all or none.
 func (u *undertaker) write() error {
-	if len(u.buried) > 0 || len(u.dying) == 0 {
+	if len(u.dying) == 0 {
 		return nil
 	}
 	letters, size, err := u.compose()
