@@ -63,3 +63,20 @@ func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
 		t.Error(again)
 	}
 }
+
+func TestWaitingTakesLeaveAFollowerConnectionsForWrites(t *testing.T) {
+	t.Parallel()
+	leader := newLeader(t, "auto", 1)
+	f := newForwarder(t, "auto", leader.addr)
+	for range 3 {
+		c, _ := f.dial()
+		fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	}
+	leader.awaitWaiting(3)
+	if status, _, _ := f.rawNoFollow("POST", queuePath+"/take?wait_ms=1", ""); status != 307 {
+		t.Errorf("%d: the last connection is for writes", status)
+	}
+	if status, text, _ := f.rawNoFollow("POST", relayedWrite, "v"); status != 200 {
+		t.Errorf("%d %s", status, text)
+	}
+}

@@ -62,6 +62,7 @@ func (l *loop) toLeader(x *exchange) error {
 	r := &relay{call: call{x: l.keep(x)}, to: to, waits: x.args.waitMs > 0, room: make(chan struct{}, 1)}
 	r.request = proxy.NewRequest(x.req, to, r.x.body, x.inflated)
 	r.request.Write = x.req.Method != httpparse.GET && x.flags&isHead == 0 && x.Access != broker.Linearizable
+	r.request.Waits = r.waits
 	home := x.conn.loop
 	l.at(home, func() { r.begin(home) })
 	return nil

@@ -18,6 +18,7 @@ func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward
 // Request is a client's request as the leader gets it.
 type Request struct {
 	Write      bool // it may change something
+	Waits      bool // it is a long poll, even if it is a write
 	method     string
 	head, body []byte
 }

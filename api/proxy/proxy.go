@@ -76,7 +76,7 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	if !held.resize(len(r.body)) {
 		return nil, ErrFull
 	}
-	c, err := p.get(ctx, to, r.Write)
+	c, err := p.get(ctx, to, r.Write && !r.Waits)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
