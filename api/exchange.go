@@ -107,6 +107,9 @@ func (l *loop) run(x *exchange) (stalled bool) {
 func (l *loop) refuse(x *exchange, err error) {
 	switch {
 	case err != broker.ErrNotLeader:
+	case x.waited.acked: // the next leader would call its receipt stale
+		l.finish(x.conn, &x.meta, 0, &reply{status: 200, body: nothingTaken})
+		return
 	case x.flags&inParts != 0: // a client that follows a redirect does not learn that some may be stored
 		err = problem.LeadershipLost
 	default:

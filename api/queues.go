@@ -13,6 +13,8 @@ import (
 	"ayder/internal/record"
 )
 
+var nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
+
 // take leases messages of a queue group. The answer is rendered at once, and sent when the leases are committed.
 func take(l *loop, x *exchange) (reply, error) {
 	a := &x.args
@@ -36,7 +38,9 @@ func take(l *loop, x *exchange) (reply, error) {
 	case err != nil:
 		return reply{}, err
 	case got.Count > 0:
-		return l.acknowledge(x, got.Batch, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, q.Waiter()), nil
+		w := q.Waiter()
+		w.Partial = x.waited.acked
+		return l.acknowledge(x, got.Batch, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, w), nil
 	case got.Again:
 		k := l.keep(x)
 		q.Resume(func(err error) { l.rerunUnless(k, err) })

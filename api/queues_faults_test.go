@@ -80,3 +80,15 @@ func TestWaitingTakesLeaveAFollowerConnectionsForWrites(t *testing.T) {
 		t.Errorf("%d %s", status, text)
 	}
 }
+
+func TestTakeThatHasAcknowledgedIsNotSentToTheNextLeader(t *testing.T) {
+	t.Parallel()
+	f := newLeader(t, "auto", 1)
+	f.enqueue("", "v")
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&ack="+f.takeOne("lease_ms=3600000").Receipt, ""))
+	f.awaitWaiting(1)
+	f.depose("n2")
+	f.broker.EndTerm()
+	expect(t, r, `200 "messages":[],"count":0`)
+}
