@@ -20,7 +20,7 @@ type ack struct {
 	offset    uint64 // of a key: its cas
 	refusal   error  // the answer, if the batch that it counts on is committed
 
-	body   []byte  // of a take
+	body   []byte  // of a take; it counts in loop.making until it is sent
 	places *places // of ackEvents
 	rest   kept    // the request, if other loops have yet to store some of its events
 }
@@ -82,6 +82,7 @@ func (l *loop) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
 // Done implements broker.Receiver.
 func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	l := a.loop
+	l.making -= len(a.body)
 	if err == nil {
 		err = a.refusal
 	}

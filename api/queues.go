@@ -38,9 +38,9 @@ func take(l *loop, x *exchange) (reply, error) {
 	case err != nil:
 		return reply{}, err
 	case got.Count > 0:
-		w := q.Waiter()
-		w.Partial = x.waited.acked
-		return l.acknowledge(x, got.Batch, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, w), nil
+		return l.handOut(x, q, got.Batch, x.waited.acked), nil
+	case got.Large:
+		return reply{}, errUnread
 	case got.Again:
 		k := l.keep(x)
 		q.Resume(func(err error) { l.rerunUnless(k, err) })
@@ -57,6 +57,9 @@ func take(l *loop, x *exchange) (reply, error) {
 func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 	a := &x.args
 	want := broker.Take{Limit: 1, Bytes: l.pageBytes(a.maxBytes), LeaseMs: a.leaseMs}
+	if !l.mayMake() {
+		want.Most = unreadPageBytes - 1
+	}
 	if a.has(pLimit) {
 		want.Limit = a.limit
 	}
@@ -78,6 +81,14 @@ func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 	return got, err
 }
 
+// handOut sends what lease has rendered once b is committed. partial: x has written to an earlier batch, too.
+func (l *loop) handOut(x *exchange, q *broker.Queue, b *record.Batch, partial bool) reply {
+	w := q.Waiter()
+	w.Partial = partial
+	l.making += len(l.body)
+	return l.acknowledge(x, b, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, w)
+}
+
 // ackAndTake acknowledges the last job and takes the next with one commit. If there is none at hand, the request goes
 // on as a plain take once the acknowledgement is committed.
 func (l *loop) ackAndTake(x *exchange, q *broker.Queue) (reply, error) {
@@ -85,12 +96,11 @@ func (l *loop) ackAndTake(x *exchange, q *broker.Queue) (reply, error) {
 	if err != nil || len(stale) > 0 {
 		return l.settled(x, q, batch, 0, stale, err)
 	}
-	w := q.Waiter()
 	if got, _ := l.lease(x, q); got.Count > 0 { // the plain take meets an error again
-		w.Partial = got.Batch != batch
-		return l.acknowledge(x, got.Batch, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, w), nil
+		return l.handOut(x, q, got.Batch, got.Batch != batch), nil
 	}
 	x.waited.acked = true
+	w := q.Waiter()
 	w.To, w.Deadline = takeAfterAck{l, l.keep(x)}, x.started+l.server.broker.Options().CommitTimeoutNs
 	l.broker.Park(batch, w)
 	return reply{later: true}, nil

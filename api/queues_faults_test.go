@@ -92,3 +92,34 @@ func TestTakeThatHasAcknowledgedIsNotSentToTheNextLeader(t *testing.T) {
 	f.broker.EndTerm()
 	expect(t, r, `200 "messages":[],"count":0`)
 }
+
+func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	f.enqueue("", "small")
+	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	l := f.server.loops[0]
+	making := func(more int) (n int) {
+		l.on(func() { l.making += more; n = l.making })
+		return n
+	}
+	making(unreadBytesMax)
+	if got := f.takeNow("limit=2").Messages; len(got) != 1 {
+		t.Fatal(len(got), "messages")
+	}
+	if status, _ := f.call("POST", queuePath+"/take", ""); status != 503 {
+		t.Fatal("a large message without room:", status)
+	}
+	making(-unreadBytesMax)
+
+	f.log.Set(func(l *memLog) { l.Hold = true })
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take", ""))
+	waitFor(t, "the lease", func() bool { return f.log.Commits() > 0 })
+	parked := making(0)
+	f.log.Release()
+	if expect(t, r, `200 "attempt":1`); parked < 2*unreadPageBytes || making(0) != 0 {
+		t.Errorf("%d bytes count before the commit, %d after it", parked, making(0))
+	}
+}

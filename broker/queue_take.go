@@ -13,6 +13,7 @@ import (
 type Take struct {
 	Limit   int    // messages
 	Bytes   int    // of their keys, values and headers; the first message may exceed it
+	Most    int    // unless it has more than this; 0: no limit
 	LeaseMs uint64 // 0: that of the settings
 }
 
@@ -30,6 +31,7 @@ type Taken struct {
 	Batch   *record.Batch // nobody may see the messages before this is committed
 	UntilMs uint64        // when their lease ends, by the wall clock
 	Limit   string        // the limit that keeps further messages back, if one does
+	Large   bool          // nothing was taken, because the next message has more than Most bytes
 	Again   bool          // nothing was taken, but there may be something: run the request again after Resume
 }
 
@@ -86,7 +88,8 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			return got, err
 		}
 		size := len(m.Key) + len(m.Value) + len(m.Headers)
-		if got.Count > 0 && bytes+size > want.Bytes {
+		got.Large = got.Count == 0 && want.Most > 0 && size > want.Most
+		if got.Large || got.Count > 0 && bytes+size > want.Bytes {
 			break
 		}
 		if q.offer(d, ref, m, nowMs-wallMs, nowMs, want.LeaseMs) {
