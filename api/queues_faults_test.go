@@ -123,3 +123,30 @@ func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
 		t.Errorf("%d bytes count before the commit, %d after it", parked, making(0))
 	}
 }
+
+func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
+	t.Parallel()
+	const takers = 2 * notifyPerTurn
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	for range takers {
+		c, _ := f.dial()
+		fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	}
+	f.awaitWaiting(takers)
+	f.log.Set(func(l *memLog) { l.Hold = true })
+	c, _ := f.dial()
+	fmt.Fprint(c, post("/broker/topics/t/produce", "v"))
+	waitFor(t, "the message", func() bool { return f.log.Commits() > 0 })
+	f.log.Set(func(l *memLog) { l.Busy = 1 })
+	f.log.Release()
+	l, left := f.server.loops[0], int64(takers)
+	waitFor(t, "a taker to wake", func() bool {
+		l.on(func() { left = l.counters.Waiting.Load() })
+		return left < takers
+	})
+	f.log.Set(func(l *memLog) { l.Busy = 0 })
+	if f.awaitQueue(`"in_flight":1`); left <= takers/2 {
+		t.Errorf("one message has woken %d takers", takers-left)
+	}
+}

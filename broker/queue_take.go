@@ -39,6 +39,7 @@ type Taken struct {
 func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) {
 	l := q.loop
 	q.used = true
+	defer func() { q.stalled = err == ErrStall }()
 	if err := q.expire(); err != nil {
 		return got, err
 	}
@@ -179,7 +180,7 @@ func (q *Queue) wakeTakers() {
 	}
 	q.subscribe()
 	// While an earlier take has yet to go on, the messages are there for it.
-	for n := 0; q.takers.Len() > 0 && len(q.resumes) == 0 && q.group.Exists() && q.ready(); n++ {
+	for n := 0; q.takers.Len() > 0 && len(q.resumes) == 0 && !q.stalled && q.group.Exists() && q.ready(); n++ {
 		if n == notifyPerTurn {
 			q.mark()
 			return

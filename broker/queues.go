@@ -36,6 +36,8 @@ type Queue struct {
 	used   bool // a take has, since the last sweep
 	timer  Timer
 
+	stalled bool // the last take waits for room in a batch; a sweep resets this, as that take may have been given up
+
 	takers        list.List // of *Taker, longest waiting first
 	subscriptions []Subscription
 	resumes       []func(error) // takes that go on once nothing is being read
@@ -70,7 +72,7 @@ func (qs *queues) sweepAll(now int64) {
 		}
 	}
 	for _, q := range qs.active {
-		q.swept = true
+		q.swept, q.stalled = true, false
 		q.mark()
 	}
 	qs.loop.net.WakeAt(now)
