@@ -1,10 +1,13 @@
 package api
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -148,5 +151,49 @@ func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
 	f.log.Set(func(l *memLog) { l.Busy = 0 })
 	if f.awaitQueue(`"in_flight":1`); left <= takers/2 {
 		t.Errorf("one message has woken %d takers", takers-left)
+	}
+}
+
+type countedReader struct {
+	broker.Reader
+	reads *atomic.Int64
+}
+
+func (r countedReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	r.reads.Add(1)
+	return r.Reader.Read(s, offset, end, block, visit)
+}
+
+// Each read walks a section from its start, on the loop, and a section may have a million messages.
+func TestDueMessagesOfOneSectionAreReadTogether(t *testing.T) {
+	t.Parallel()
+	var reads atomic.Int64
+	f := newFixture(t, "auto", func(o *settings) {
+		log := o.NewReader()
+		o.NewReader = func() broker.Reader { return countedReader{log, &reads} }
+	})
+	f.queueFixture(1, "")
+	var lines strings.Builder
+	for i := range 1000 {
+		fmt.Fprintln(&lines, i)
+	}
+	f.expect(200, "POST", "/broker/topics/t/produce-ndjson", lines.String())
+	var receipts []string
+	for _, m := range f.takeNow("limit=1000").Messages {
+		receipts = append(receipts, m.Receipt)
+	}
+	body, _ := json.Marshal(map[string]any{"receipts": receipts})
+	f.expect(200, "POST", queuePath+"/nack?delay_ms=0", string(body))
+	reads.Store(0)
+	again := f.takeNow("limit=1000").Messages
+	if len(again) != 1000 || reads.Load() > 10 {
+		t.Errorf("%d messages in %d reads", len(again), reads.Load())
+	}
+	for _, m := range again {
+		if m.Value != fmt.Sprint(m.Offset) {
+			t.Fatal(m)
+		}
 	}
 }

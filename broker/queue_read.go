@@ -19,7 +19,6 @@ type queueMessages struct {
 	due     map[engine.QueueRef][]byte
 	loading bool // a worker reads from the disk
 
-	scratch  []byte
 	message  record.Record
 	delivery Delivery
 }
@@ -45,18 +44,19 @@ func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
 	return nil
 }
 
-// message returns a message that Next has named. Nil without an error: look again after Resume.
-func (q *Queue) message(ref engine.QueueRef, isNew bool, nowMs uint64) (m *record.Record, err error) {
+// message returns a message that Next has named, the first of so many that are wanted. Nil without an error: look
+// again after Resume.
+func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint64) (m *record.Record, err error) {
 	c, r := &q.messages, q.loop.reader
 	switch {
 	case !isNew && c.due[ref] != nil:
 		return c.decode(c.due[ref]), nil
 	case !isNew:
-		err = readEach(r, []engine.QueueRef{ref}, false, func(_ engine.QueueRef, encoded []byte) bool {
-			c.scratch = append(c.scratch[:0], encoded...)
-			m = c.decode(c.scratch)
-			return true
-		})
+		var due map[engine.QueueRef][]byte
+		due, err = readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
+		if m = c.decode(due[ref]); m != nil {
+			c.due = due
+		}
 	default:
 		if m = c.find(ref); m == nil && !c.loading {
 			c.at = ref
@@ -106,7 +106,8 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	if !isNew {
 		others := q.group.Dispatcher().Due(nowMs, engine.QueueRunMax)
 		job = func(r Reader) (err error) {
-			due, err = readSome(r, ref, others)
+			slices.SortFunc(others, byPlace)
+			due, err = readSome(r, slices.Insert(others, 0, ref), true)
 			return err
 		}
 	}
@@ -149,22 +150,19 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, block bool) (ahead []b
 	return ahead, err
 }
 
-// readSome copies the message first, and as many of the others as fit queueReadBytes.
-func readSome(r Reader, first engine.QueueRef, others []engine.QueueRef) (map[engine.QueueRef][]byte, error) {
+// readSome copies the first of the messages, and as many of the others as fit queueReadBytes.
+func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef][]byte, error) {
 	found, size := map[engine.QueueRef][]byte{}, 0
-	keep := func(ref engine.QueueRef, encoded []byte) bool {
+	return found, readEach(r, refs, block, func(ref engine.QueueRef, encoded []byte) bool {
 		found[ref] = bytes.Clone(encoded)
 		size += len(encoded)
 		return size < queueReadBytes
-	}
-	if err := readEach(r, []engine.QueueRef{first}, true, keep); err != nil || size >= queueReadBytes {
-		return found, err
-	}
-	slices.SortFunc(others, func(a, b engine.QueueRef) int {
-		return cmp.Or(cmp.Compare(a.Stream.Topic, b.Stream.Topic), cmp.Compare(a.Stream.Partition, b.Stream.Partition),
-			cmp.Compare(a.Offset, b.Offset))
 	})
-	return found, readEach(r, others, true, keep)
+}
+
+func byPlace(a, b engine.QueueRef) int {
+	return cmp.Or(cmp.Compare(a.Stream.Topic, b.Stream.Topic), cmp.Compare(a.Stream.Partition, b.Stream.Partition),
+		cmp.Compare(a.Offset, b.Offset))
 }
 
 // readEach visits those of the messages that are there, until visit returns false. Neighbours in refs that lie in one

@@ -84,7 +84,7 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			passed++
 			continue
 		}
-		m, err := q.message(ref, isNew, nowMs)
+		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
 		if got.Again = m == nil; got.Again {
 			return got, err
 		}
