@@ -2,9 +2,11 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"ayder/aof"
+	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 )
@@ -191,32 +193,35 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 		}
 	}
 	all = slices.DeleteFunc(all, func(s *QueueStatus) bool { return s.state == nil })
-	for _, s := range all {
-		c.count(s)
-	}
+	c.count(all...)
 	return all, more, nil
 }
 
-// count completes a status that was captured.
-func (c *Call) count(s *QueueStatus) {
+// count completes statuses that were captured. The counts are worth having even if messages cannot be read, or not
+// soon: a scrape that times out loses all metrics, just when the disk is in trouble.
+func (c *Call) count(all ...*QueueStatus) {
 	nowMs, wallMs := c.broker.clock.now(), c.broker.clock.wall()
-	s.Settings, s.Totals, s.QueueCounts = s.state.Settings, s.state.Totals, s.state.Counts(c.broker.Engine(), nowMs)
-	if s.state = nil; s.SinceMs != 0 {
-		s.OldestMs = nowMs - s.SinceMs
+	for _, s := range all {
+		s.Settings, s.Totals = s.state.Settings, s.state.Totals
+		if s.QueueCounts, s.state = s.state.Counts(c.broker.Engine(), nowMs), nil; s.SinceMs != 0 {
+			s.OldestMs = nowMs - s.SinceMs
+		}
 	}
-	if len(s.Unread) == 0 {
-		return
-	}
-	// Partitions are served in turns, so some of them tell the age well enough. The counts are worth having even if
-	// the messages cannot be read.
-	oldestMs := uint64(0)
-	_ = c.Offload(func(r Reader) error {
-		var decoder queueMessages
-		return readEach(r, s.Unread[:min(len(s.Unread), queueAgeReads)], true, func(_ engine.QueueRef, b []byte) bool {
-			m := decoder.decode(b)
-			oldestMs = max(oldestMs, wallMs-min(wallMs, cmp.Or(m.DeliverAtMs, m.TimeMs)))
-			return true
+	ctx, cancel := context.WithTimeout(c.ctx, queueAgeWait)
+	defer cancel()
+	for _, s := range all {
+		// Partitions are served in turns, so some of them tell the age well enough.
+		unread := s.Unread[:min(len(s.Unread), queueAgeReads)]
+		if len(unread) == 0 {
+			continue
+		}
+		_ = c.broker.readers.Do(ctx, func(w *eval.Worker) error {
+			var decoder queueMessages
+			return readEach(w.Reader(), unread, true, func(_ engine.QueueRef, b []byte) bool {
+				m := decoder.decode(b)
+				s.OldestMs = max(s.OldestMs, wallMs-min(wallMs, cmp.Or(m.DeliverAtMs, m.TimeMs)))
+				return ctx.Err() == nil
+			})
 		})
-	})
-	s.OldestMs = max(s.OldestMs, oldestMs)
+	}
 }

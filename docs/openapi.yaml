@@ -1338,7 +1338,7 @@ paths:
       summary: Prometheus text
       x-role: read
       parameters:
-        - {name: totals, in: query, description: 'leave out the series of partitions, groups and pipelines', schema: {type: boolean, default: false}}
+        - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups and pipelines', schema: {type: boolean, default: false}}
       responses:
         '200': {description: Metrics, content: {text/plain: {}}}
         default: {$ref: '#/components/responses/Error'}

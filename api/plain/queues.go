@@ -163,6 +163,9 @@ func RedriveQueue(r *Request) (any, error) {
 }
 
 func observeQueues(r *Request, s *metrics.Sample) error {
+	if r.flag("totals") {
+		return nil
+	}
 	all, more, err := r.Queues("", metrics.QueueGroupsMax)
 	s.QueueGroupsOmitted = more
 	for _, q := range all {
