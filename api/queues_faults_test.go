@@ -218,3 +218,18 @@ func TestMetricsOfQueuesDoNotWaitForBusyReaders(t *testing.T) {
 		}
 	}
 }
+
+// Only one such message is kept from a read, so the take that goes on after it must ask for the same one.
+func TestLargeMessagesDueAtTheSameMomentAreTaken(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(2, "")
+	f.enqueue("partition=0", strings.Repeat("x", 300<<10))
+	f.enqueue("partition=1", strings.Repeat("y", 300<<10))
+	both := fmt.Sprintf(`{"receipts":[%q,%q]}`, f.takeOne("").Receipt, f.takeOne("").Receipt)
+	f.expect(200, "POST", queuePath+"/nack?delay_ms=0", both)
+	f.log.Set(func(l *memLog) { l.Cold = true })
+	if a, b := f.takeOne(""), f.takeOne(""); a.Partition == b.Partition {
+		t.Error("twice partition", a.Partition)
+	}
+}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"slices"
 
@@ -106,7 +105,7 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 	if !isNew {
 		others := q.group.Dispatcher().Due(nowMs, engine.QueueRunMax)
 		job = func(r Reader) (err error) {
-			slices.SortFunc(others, byPlace)
+			slices.SortFunc(others, engine.QueueRef.Compare)
 			due, err = readSome(r, slices.Insert(others, 0, ref), true)
 			return err
 		}
@@ -158,11 +157,6 @@ func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef
 		size += len(encoded)
 		return size < queueReadBytes
 	})
-}
-
-func byPlace(a, b engine.QueueRef) int {
-	return cmp.Or(cmp.Compare(a.Stream.Topic, b.Stream.Topic), cmp.Compare(a.Stream.Partition, b.Stream.Partition),
-		cmp.Compare(a.Offset, b.Offset))
 }
 
 // readEach visits those of the messages that are there, until visit returns false. Neighbours in refs that lie in one

@@ -14,8 +14,12 @@ type timedRef struct {
 	ref  QueueRef
 }
 
+// before leaves no two jobs equal, so the first stays the first when items are taken out and put back.
 func (a *timedRef) before(b *timedRef) bool {
-	return a.atMs < b.atMs || a.atMs == b.atMs && a.ref.Offset < b.ref.Offset
+	if a.atMs != b.atMs {
+		return a.atMs < b.atMs
+	}
+	return a.ref.Compare(b.ref) < 0
 }
 
 func (h *jobHeap) stale(s *QueueState, item timedRef) bool {

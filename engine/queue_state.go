@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -13,6 +14,12 @@ import (
 type QueueRef struct {
 	Stream record.Stream
 	Offset uint64
+}
+
+// Compare orders messages by partition, and within one by offset.
+func (r QueueRef) Compare(o QueueRef) int {
+	return cmp.Or(cmp.Compare(r.Stream.Topic, o.Stream.Topic), cmp.Compare(r.Stream.Partition, o.Stream.Partition),
+		cmp.Compare(r.Offset, o.Offset))
 }
 
 // QueueTotals count what has happened to a queue group since it was created.
