@@ -24,7 +24,7 @@ type ack struct {
 	status              int
 	contentType, header string
 
-	body   []byte  // of a take
+	body   []byte  // of a take; it counts in loop.making until it is sent
 	places *places // of ackEvents
 	rest   kept    // the request, if other loops have yet to store some of its events
 }
@@ -87,6 +87,7 @@ func (l *loop) acknowledgeNow(x *exchange, a *ack, o broker.Outcome) reply {
 // Done implements broker.Receiver.
 func (a *ack) Done(o broker.Outcome, at int64, err error) {
 	l := a.loop
+	l.making -= len(a.body)
 	if err == nil {
 		err = a.refusal
 	}

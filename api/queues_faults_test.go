@@ -1,0 +1,235 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// The message was produced when the limit of bodies was higher. The log panics at a frame that is too large.
+func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
+	t.Parallel()
+	f, other := newClusterFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 1 << 10 }), newOtherNode(1)
+	f.foreign(other.create(t, "t", 1), other.produce(t, "t", strings.Repeat("x", 2<<20), ""))
+	f.lead()
+	f.verdict(200, "reject", f.takeOne("lease_ms=3600000"), "")
+	var m map[string]any
+	waitFor(t, "the burial", func() bool {
+		m = f.expect(200, "GET", queuePath, "")
+		return m["dead_pending"] == 0.0 || m["dead_letter_error"] != nil
+	})
+	if m["dead_pending"] != 1.0 || !strings.Contains(fmt.Sprint(m["dead_letter_error"]), "offset 0") {
+		t.Error(m)
+	}
+}
+
+func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
+	t.Parallel()
+	f := newClusterFixture(t, "auto")
+	f.lead()
+	f.queueFixture(1, "")
+	f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead","partitions":1}`)
+	f.enqueue("", "v")
+	m := f.takeOne("")
+	f.rep.with(func() { f.rep.manual = true })
+	c, _ := f.dial()
+	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
+	proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
+	for range 3 { // the verdict, the beginning of the burial, the letter
+		proposed()
+		f.commit(1)
+	}
+	proposed()
+	f.depose("n2")
+
+	other := newOtherNode(1)
+	f.log.Set(func(l *memLog) { other.adopt(t, l.Frames...) })
+	f.foreign(other.seal(t, func(b *record.Batch) {
+		p := other.engine.Topic([]byte("t")).Partition(0)
+		if _, err := other.engine.Shard(0).CutBefore(b, p, engine.Mark{Offset: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}))
+	f.rep.with(func() { f.rep.manual = false })
+	f.lead()
+	f.awaitQueue(`"dead_pending":0`)
+	if got := f.expect(200, "POST", queuePath+"/redrive", ""); got["count"] != 1.0 {
+		t.Fatal(got, f.expect(200, "GET", queuePath, ""))
+	}
+	if again := f.takeOne(""); again.Value != "v" {
+		t.Error(again)
+	}
+}
+
+func TestWaitingTakesLeaveAFollowerConnectionsForWrites(t *testing.T) {
+	t.Parallel()
+	leader := newLeader(t, "auto", 1)
+	f := newForwarder(t, "auto", leader.addr)
+	for range 3 {
+		c, _ := f.dial()
+		fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	}
+	leader.awaitWaiting(3)
+	if status, _, _ := f.rawNoFollow("POST", queuePath+"/take?wait_ms=1", ""); status != 307 {
+		t.Errorf("%d: the last connection is for writes", status)
+	}
+	if status, text, _ := f.rawNoFollow("POST", relayedWrite, "v"); status != 200 {
+		t.Errorf("%d %s", status, text)
+	}
+}
+
+func TestTakeThatHasAcknowledgedIsNotSentToTheNextLeader(t *testing.T) {
+	t.Parallel()
+	f := newLeader(t, "auto", 1)
+	f.enqueue("", "v")
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&ack="+f.takeOne("lease_ms=3600000").Receipt, ""))
+	f.awaitWaiting(1)
+	f.depose("n2")
+	f.broker.EndTerm()
+	expect(t, r, `200 "messages":[],"count":0`)
+}
+
+func TestTakesOfLargeMessagesAreBounded(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	f.enqueue("", "small")
+	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	l := f.server.loops[0]
+	making := func(more int) (n int) {
+		l.on(func() { l.making += more; n = l.making })
+		return n
+	}
+	making(unreadBytesMax)
+	if got := f.takeNow("limit=2").Messages; len(got) != 1 {
+		t.Fatal(len(got), "messages")
+	}
+	if status, _ := f.call("POST", queuePath+"/take", ""); status != 503 {
+		t.Fatal("a large message without room:", status)
+	}
+	making(-unreadBytesMax)
+
+	f.log.Set(func(l *memLog) { l.Hold = true })
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take", ""))
+	waitFor(t, "the lease", func() bool { return f.log.Commits() > 0 })
+	parked := making(0)
+	f.log.Release()
+	if expect(t, r, `200 "attempt":1`); parked < 2*unreadPageBytes || making(0) != 0 {
+		t.Errorf("%d bytes count before the commit, %d after it", parked, making(0))
+	}
+}
+
+func TestOneTakerIsWokenWhileTheLogIsBusy(t *testing.T) {
+	t.Parallel()
+	const takers = 2 * notifyPerTurn
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	for range takers {
+		c, _ := f.dial()
+		fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	}
+	f.awaitWaiting(takers)
+	f.log.Set(func(l *memLog) { l.Hold = true })
+	c, _ := f.dial()
+	fmt.Fprint(c, post("/broker/topics/t/produce", "v"))
+	waitFor(t, "the message", func() bool { return f.log.Commits() > 0 })
+	f.log.Set(func(l *memLog) { l.Busy = 1 })
+	f.log.Release()
+	l, left := f.server.loops[0], int64(takers)
+	waitFor(t, "a taker to wake", func() bool {
+		l.on(func() { left = l.counters.Waiting.Load() })
+		return left < takers
+	})
+	f.log.Set(func(l *memLog) { l.Busy = 0 })
+	if f.awaitQueue(`"in_flight":1`); left <= takers/2 {
+		t.Errorf("one message has woken %d takers", takers-left)
+	}
+}
+
+type countedReader struct {
+	broker.Reader
+	reads *atomic.Int64
+}
+
+func (r countedReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	r.reads.Add(1)
+	return r.Reader.Read(s, offset, end, block, visit)
+}
+
+// Each read walks a section from its start, on the loop, and a section may have a million messages.
+func TestDueMessagesOfOneSectionAreReadTogether(t *testing.T) {
+	t.Parallel()
+	var reads atomic.Int64
+	f := newFixture(t, "auto", func(o *settings) {
+		log := o.NewReader()
+		o.NewReader = func() broker.Reader { return countedReader{log, &reads} }
+	})
+	f.queueFixture(1, "")
+	var lines strings.Builder
+	for i := range 1000 {
+		fmt.Fprintln(&lines, i)
+	}
+	f.expect(200, "POST", "/broker/topics/t/produce-ndjson", lines.String())
+	var receipts []string
+	for _, m := range f.takeNow("limit=1000").Messages {
+		receipts = append(receipts, m.Receipt)
+	}
+	body, _ := json.Marshal(map[string]any{"receipts": receipts})
+	f.expect(200, "POST", queuePath+"/nack?delay_ms=0", string(body))
+	reads.Store(0)
+	again := f.takeNow("limit=1000").Messages
+	if len(again) != 1000 || reads.Load() > 10 {
+		t.Errorf("%d messages in %d reads", len(again), reads.Load())
+	}
+	for _, m := range again {
+		if m.Value != fmt.Sprint(m.Offset) {
+			t.Fatal(m)
+		}
+	}
+}
+
+func TestMetricsOfQueuesDoNotWaitForBusyReaders(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	f.enqueue("", "v")
+	var stuck atomic.Int64
+	release := make(chan struct{})
+	defer close(release)
+	f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { stuck.Add(1); <-release } })
+	for range readersMax {
+		c, _ := f.dial()
+		fmt.Fprint(c, get("/broker/consume/t/g/0?offset=0"))
+	}
+	waitFor(t, "the readers", func() bool { return stuck.Load() == readersMax })
+	for query, want := range map[string]bool{"": true, "?totals=1": false} {
+		if _, text, _ := f.raw("GET", "/metrics"+query, ""); strings.Contains(string(text), `_waiting{group`) != want {
+			t.Errorf("/metrics%s has the queue group: %v", query, !want)
+		}
+	}
+}
+
+// Only one such message is kept from a read, so the take that goes on after it must ask for the same one.
+func TestLargeMessagesDueAtTheSameMomentAreTaken(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(2, "")
+	f.enqueue("partition=0", strings.Repeat("x", 300<<10))
+	f.enqueue("partition=1", strings.Repeat("y", 300<<10))
+	both := fmt.Sprintf(`{"receipts":[%q,%q]}`, f.takeOne("").Receipt, f.takeOne("").Receipt)
+	f.expect(200, "POST", queuePath+"/nack?delay_ms=0", both)
+	f.log.Set(func(l *memLog) { l.Cold = true })
+	if a, b := f.takeOne(""), f.takeOne(""); a.Partition == b.Partition {
+		t.Error("twice partition", a.Partition)
+	}
+}
