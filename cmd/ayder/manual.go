@@ -26,6 +26,7 @@ Client:
   consume     print or follow a topic's messages
   topic       list, create, change and delete topics
   group       show and move the offsets of consumer groups
+  queue       make work queues, take jobs and run them
   kv          get, put, list and watch keys
   query       filter and aggregate messages
   join        join two streams
