@@ -1,8 +1,11 @@
 package api
 
 import (
+	"bufio"
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -54,6 +57,63 @@ func TestStreamThatIsReadOutlivesAFullDisk(t *testing.T) {
 			t.Fatalf("%v after the last read: %d %s", time.Since(last), status, body)
 		}
 		last = asked
+	}
+}
+
+// A log that has stopped refuses writes, and reads go on.
+func TestStreamThatIsReadOutlivesABrokenDisk(t *testing.T) {
+	f := newFixture(t, "auto")
+	last := time.Now()
+	f.onStream(201, "PUT", chat, "1", "Stream-TTL", "2")
+	f.log.Set(func(l *memLog) { l.Failure = errors.New("the disk is broken") })
+	for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
+		asked := time.Now()
+		status, body, _ := f.raw("GET", chat, "")
+		_, list, _ := f.raw("GET", "/broker/streams", "")
+		if time.Since(last) >= 2*time.Second {
+			t.Skip("the machine stood still for longer than the TTL")
+		}
+		if status != 200 || !strings.Contains(string(list), strings.TrimPrefix(chat, "/v1/stream/")) {
+			t.Fatalf("%v after the last read: %d %s, and the list is %s", time.Since(last), status, body, list)
+		}
+		last = asked
+	}
+}
+
+// Or the stream could be gone when the server is back, a moment after it was read.
+func TestReadDuringAShutdownRenewsItsStream(t *testing.T) {
+	const ttl = 10 * time.Second
+	f := newFixture(t, "auto", func(o *settings) { o.Loops, o.LastCallNs = 1, int64(time.Hour) })
+	began := time.Now()
+	f.onStream(201, "PUT", chat, "1", "Stream-TTL", "10")
+	left := func(at time.Time) (d time.Duration) {
+		f.onChat(func(s *engine.DurableStream) {
+			if s != nil {
+				d = time.UnixMilli(int64(s.ExpiryMs)).Sub(at.Truncate(time.Millisecond))
+			}
+		})
+		return d
+	}
+	greeted := func() (net.Conn, *bufio.Reader) {
+		c, r := f.dial()
+		fmt.Fprint(c, get("/health"))
+		answer(t, r, "GET")
+		return c, r
+	}
+	c, r := greeted()
+	idle, _ := greeted() // keeps the server from ending
+	defer idle.Close()
+	waitFor(t, "a read must be logged", func() bool { return left(time.Now()) < ttl })
+	go func() { _ = f.net.Shutdown(context.Background()) }()
+	waitFor(t, "the drain", func() bool { return f.net.Loops()[0].Draining() })
+	asked := time.Now()
+	fmt.Fprint(c, get(chat))
+	status, body := answer(t, r, "GET")
+	if time.Since(began) >= ttl {
+		t.Skip("the machine stood still for longer than the TTL")
+	}
+	if d := left(asked); status != 200 || d < ttl {
+		t.Errorf("%d %s, and the stream expires %v after this read", status, body, d)
 	}
 }
 

@@ -39,7 +39,7 @@ func (r *Request) CheckStream(path []byte) error {
 type Streams struct {
 	loop     *Loop
 	expiry   Timer
-	unlogged map[string]uint64 // when sliding streams were last used, if there was no room to log that
+	unlogged map[string]uint64 // when sliding streams were last used, if that could not be logged
 }
 
 // Streams routes r to the loop that owns the durable streams.

@@ -30,9 +30,9 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	case stream.ExpiryMs == 0:
 		return stream, nil
 	}
-	if now := l.broker.clock.now(); !stream.Due(now) || s.inUse(path, stream, now) {
+	if !s.expired(path, stream, l.broker.clock.now()) {
 		if use {
-			s.Renew(path)
+			s.renew(path)
 		}
 		return stream, nil
 	}
@@ -46,12 +46,24 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	return nil, problem.UnknownStream // nothing can be written: the clock must do
 }
 
-// Renew puts off a sliding expiry, and does not wait for that to be committed. A reader that waits calls it now and
-// then. It leaves the last room on a full disk to deletions.
+// expired tells whether the time of a stream is up, whatever the log says so far.
+func (s *Streams) expired(path []byte, stream *engine.DurableStream, nowMs uint64) bool {
+	return stream.Due(nowMs) && !s.inUse(path, stream, nowMs)
+}
+
+// Renew is for a reader that waits, to call now and then. A loop that drains writes only for requests.
 func (s *Streams) Renew(path []byte) {
+	if !s.loop.net.Draining() {
+		s.renew(path)
+	}
+}
+
+// renew puts off a sliding expiry, and does not wait for that to be committed. It leaves the last room on a full disk
+// to deletions.
+func (s *Streams) renew(path []byte) {
 	l := s.loop
 	now := l.broker.clock.now()
-	if stream := l.shard.PendingStream(path); stream == nil || !stream.NeedsRenewal(now) || !l.mayMaintain() {
+	if stream := l.shard.PendingStream(path); stream == nil || !stream.NeedsRenewal(now) || !l.leading() {
 		return
 	}
 	if c, err := l.room(aof.NoCommits, engine.StreamRecordBytes); err != nil {
@@ -185,7 +197,7 @@ func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStrea
 				next = last
 				return false
 			}
-			if last = string(path); !s.Deleted && !s.Due(now) {
+			if last = string(path); !s.Deleted && !l.streams.expired(path, s, now) {
 				found = append(found, ListedStream{last, *s})
 			}
 			return true
