@@ -626,7 +626,7 @@ paths:
   /broker/commit:
     post:
       summary: Move a group's committed offset (the next one to read) forward; answered when durable
-      description: An offset at or below the committed one changes nothing. With `RF_COMMIT_IS=last` the offset is the last one processed; the partition's end is accepted too, and stands for its last message.
+      description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last` the offset is the last one processed; the partition's end is accepted too, and stands for its last message.
       x-role: read
       parameters:
         - {name: timeout_ms, in: query, description: 'how long to wait for the commit; then 504. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
@@ -841,7 +841,7 @@ paths:
               properties:
                 name: {$ref: '#/components/schemas/Name'}
                 partitions: {type: integer, minimum: 1, maximum: 1024, default: 8}
-                mode: {description: '`rocket`: messages are in memory only, on this node; default: `sealed`, or what `RF_ROCKET` says', enum: [sealed, rocket]}
+                mode: {description: '`rocket`: messages are in memory only, on this node; default: `sealed`, or what `AYDER_ROCKET` says', enum: [sealed, rocket]}
                 ttl_ms: {type: integer, minimum: 0}
                 max_bytes: {type: integer, minimum: 0}
       responses:
@@ -1751,7 +1751,7 @@ components:
     expected_offset: {name: expected_offset, in: query, description: 'append only if it is the next offset, else 412', schema: {type: integer, minimum: 0}}
   responses:
     Redirect:
-      description: 'This node does not lead and has not forwarded the request (`RF_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, body included, at `Location`, which has the same path and query'
+      description: 'This node does not lead and has not forwarded the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, body included, at `Location`, which has the same path and query'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
@@ -2405,7 +2405,7 @@ components:
           items: {$ref: '#/components/schemas/Message'}
         count: {type: integer}
         next_offset: {type: integer, description: behind the last message of this answer}
-        committed_offset: {type: [integer, 'null'], description: "the group's; without one 0, or null with `RF_COMMIT_IS=last`"}
+        committed_offset: {type: [integer, 'null'], description: "the group's; without one 0, or null with `AYDER_COMMIT_IS=last`"}
         truncated: {type: boolean, description: more was there than fitted}
         role: {const: follower, description: a node that does not lead has answered}
     Error:
