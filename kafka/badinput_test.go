@@ -125,3 +125,26 @@ func FuzzRequest(f *testing.F) {
 		}
 	})
 }
+
+// A member may wait for its group for minutes. If it kept its share of the budget for uploads meanwhile, it would hold
+// up all large writes, and the very members that it waits for.
+func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
+	t.Parallel()
+	s := run(t, proc.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	first, second, writer := dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka)
+	want(t, "creation", writer.create("t", 1), 0)
+	large := strings.Repeat("v", 2*smallRequestBytes)
+	join := func(id string) *kmsg.JoinGroupRequest {
+		req := joining(id, "t")
+		req.Version, req.Protocols[0].Metadata = 3, append(req.Protocols[0].Metadata, large...)
+		return req
+	}
+	leader := ask[*kmsg.JoinGroupResponse](first, join(""))
+	second.send(join(""))
+	eventually(t, "the second member waits", func() bool {
+		beat := &kmsg.HeartbeatRequest{Group: "g", MemberID: leader.MemberID, Generation: leader.Generation}
+		return ask[*kmsg.HeartbeatResponse](first, beat).ErrorCode == rebalanceInProgress
+	})
+	want(t, "a large write meanwhile", writer.produce("t", values(large)).ErrorCode, 0)
+	want(t, "members", len(ask[*kmsg.JoinGroupResponse](first, join(leader.MemberID)).Members), 2)
+}

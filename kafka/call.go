@@ -18,12 +18,13 @@ type call struct {
 	host     string
 	secure   bool
 	password []byte // nil: it needs none
+	release  func() // gives back the request's share of the budget for uploads
 }
 
 // beginCall serves req on a goroutine, and calls release when it is done with it.
 func (c *conn) beginCall(h header, req kmsg.Request, client string, release func()) {
 	l, a := c.loop, findAPI(h)
-	k := &call{server: l.server, client: client, secure: c.net.Secure(), password: c.password}
+	k := &call{server: l.server, client: client, secure: c.net.Secure(), password: c.password, release: release}
 	k.host, _, _ = net.SplitHostPort(c.net.RemoteAddr())
 	c.begin()
 	k.Call, c.cancel = l.broker.NewCall(broker.Request{Scope: c.scope, Access: a.access})

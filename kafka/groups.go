@@ -58,18 +58,26 @@ func subscribed(req *kmsg.JoinGroupRequest) (topics []string) {
 	return distinct(topics, itself)
 }
 
+// awaitGroup waits for the other members, which can take minutes. So it empties req first and gives back its share of
+// the budget for uploads: the coordinator has what it needs, and counts that itself.
+func awaitGroup[Q, A any](c *call, req *Q, answer <-chan A) A {
+	*req = *new(Q)
+	c.release()
+	return <-answer
+}
+
 func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
-	err, topics := c.enterGroup(req.Group), subscribed(req)
+	err, topics, protocolType := c.enterGroup(req.Group), subscribed(req), req.ProtocolType
 	if err == nil && !c.reachesAll(topics) {
 		err = errGroupReach
 	}
 	got := joined{err: err, member: req.MemberID}
 	if err == nil {
-		got = <-c.server.groups.join(req, client{c.client, c.host, topics})
+		got = awaitGroup(c, req, c.server.groups.join(req, client{c.client, c.host, topics}))
 	}
 	resp.ErrorCode, resp.MemberID, resp.Generation = groupCode(got.err), got.member, none
 	if got.err == nil {
-		resp.Generation, resp.ProtocolType, resp.Protocol = got.generation, &req.ProtocolType, &got.protocol
+		resp.Generation, resp.ProtocolType, resp.Protocol = got.generation, &protocolType, &got.protocol
 		resp.LeaderID, resp.Members = got.leader, got.members
 	}
 }
@@ -77,7 +85,7 @@ func joinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse
 func syncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
 	got := synced{err: c.enterGroup(req.Group)}
 	if got.err == nil {
-		got = <-c.server.groups.sync(req)
+		got = awaitGroup(c, req, c.server.groups.sync(req))
 	}
 	if resp.ErrorCode = groupCode(got.err); got.err == nil {
 		resp.ProtocolType, resp.Protocol, resp.MemberAssignment = &got.protocolType, &got.protocol, got.assignment
