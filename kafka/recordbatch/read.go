@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"unicode/utf8"
 
 	"ayder/internal/record"
 )
@@ -30,6 +31,9 @@ const (
 	inTransaction  = 0x10
 	controlRecords = 0x20
 )
+
+// headersMax is the most headers of a record. Showing it as a CloudEvent compares each with those before it, on a loop.
+const headersMax = 1024
 
 // What is wrong with a batch. Errors of this package wrap one of these.
 var (
@@ -107,9 +111,11 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 	for i := range b.Count {
 		m := r.Next()
 		switch {
+		case r.badHeaders:
+			return buf, fmt.Errorf("%w: record %d may have %d headers, each with a name of up to %d bytes of UTF-8",
+				ErrInvalid, i, headersMax, record.HeaderNameMax)
 		case r.failed:
-			return buf, fmt.Errorf("%w: record %d is malformed, or has a header name of more than %d bytes",
-				ErrInvalid, i, record.HeaderNameMax)
+			return buf, fmt.Errorf("%w: record %d is malformed", ErrInvalid, i)
 		case len(m.Key) > record.KeyBytesMax:
 			return buf, fmt.Errorf("%w: the key of record %d has more than %d bytes", ErrInvalid, i, record.KeyBytesMax)
 		}
@@ -128,11 +134,12 @@ func tooLarge(limit int) error {
 
 // Reader walks the records of a batch that has passed Check.
 type Reader struct {
-	rest    []byte
-	failed  bool
-	baseMs  int64
-	nowMs   uint64
-	message record.Record
+	rest       []byte
+	failed     bool
+	badHeaders bool // they are well formed, but HTTP could not show them
+	baseMs     int64
+	nowMs      uint64
+	message    record.Record
 }
 
 // Records starts at the first record. Those without a time get nowMs.
@@ -154,9 +161,11 @@ func (r *Reader) Next() *record.Record {
 	m.Value = r.bytes()
 	m.HasKey, m.Null, m.Headers = m.Key != nil, m.Value == nil, m.Headers[:0]
 	count := r.varint()
-	for ; count > 0 && !r.failed; count-- {
+	r.badHeaders = !r.failed && count > headersMax
+	for ; count > 0 && !r.failed && !r.badHeaders; count-- {
 		name, value := r.bytes(), r.bytes()
-		r.failed = r.failed || name == nil || len(name) > record.HeaderNameMax
+		r.failed = r.failed || name == nil
+		r.badHeaders = !r.failed && (len(name) > record.HeaderNameMax || !utf8.Valid(name))
 		m.Headers = record.AppendHeader(m.Headers, name, value)
 	}
 	r.failed = r.failed || count < 0 || int64(len(r.rest)) != end

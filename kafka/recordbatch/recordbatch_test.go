@@ -107,6 +107,10 @@ func TestBadBatches(t *testing.T) {
 		b[26] = n - 1
 		return reseal(b)
 	}
+	header := record.AppendHeader(nil, []byte("é"), []byte("\xff"))
+	if _, _, err := stored(write(record.Record{Headers: slices.Repeat(header, headersMax)}), 1<<20); err != nil {
+		t.Errorf("as many headers as allowed: %v", err)
+	}
 	longName := record.AppendHeader(nil, make([]byte, record.HeaderNameMax+1), nil)
 	for name, data := range map[string][]byte{
 		"empty": nil, "old format": set(magicAt, 1), "two batches": slices.Concat(good, good),
@@ -115,6 +119,9 @@ func TestBadBatches(t *testing.T) {
 		"length of a record": reseal(set(headerBytes, 4)), "producer without sequence": reseal(set(43, 0)),
 		"long key":  write(record.Record{HasKey: true, Key: make([]byte, record.KeyBytesMax+1)}),
 		"long name": write(record.Record{Headers: longName}),
+
+		"a name that is not UTF-8": write(record.Record{Headers: record.AppendHeader(nil, []byte("\xff"), nil)}),
+		"too many headers":         write(record.Record{Headers: slices.Repeat(header, headersMax+1)}),
 	} {
 		if _, _, err := stored(data, 1<<20); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
