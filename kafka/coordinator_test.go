@@ -1,8 +1,12 @@
 package kafka
 
 import (
+	"runtime"
+	"strings"
 	"testing"
 	"time"
+	"unsafe"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -119,4 +123,17 @@ func TestSessionsAndTermsEnd(t *testing.T) {
 	want(t, "a commit after it", s.checkCommit("g", identity{id: b.member}, 1), nil)
 	s.pair(joining("", "t"))
 	want(t, "once the group is back", groupCode(s.checkCommit("g", identity{id: b.member}, 1)), unknownMemberID)
+}
+
+// A member stays for up to half an hour after its connection is gone, and only what it is counted for may stay with it.
+func TestMemberDoesNotKeepItsRequest(t *testing.T) {
+	request, id := make([]byte, 1<<20), strings.Repeat("c", 32<<10)
+	kept := []weak.Pointer[byte]{weak.Make(&request[0]), weak.Make(unsafe.StringData(id))}
+	req := joining("", "t")
+	req.Protocols[0].Metadata = request[:10]
+	req.Protocols[0].UnknownTags.Set(9, request[10:])
+	m := newMember(req, client{id: id})
+	runtime.GC()
+	want(t, "request and client id are kept", [2]bool{kept[0].Value() != nil, kept[1].Value() != nil}, [2]bool{})
+	runtime.KeepAlive(m)
 }

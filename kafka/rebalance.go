@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,10 +62,11 @@ type synced struct {
 	assignment             []byte
 }
 
+// newMember copies what it needs: a slice of the request would keep all of it in memory.
 func newMember(req *kmsg.JoinGroupRequest, from client) *member {
-	from.id = from.id[:min(len(from.id), clientIDMax)]
+	from.id = strings.Clone(from.id[:min(len(from.id), clientIDMax)])
 	m := &member{
-		identity: identity{req.MemberID, req.InstanceID}, client: from, protocols: req.Protocols,
+		identity: identity{req.MemberID, req.InstanceID}, client: from,
 		session:   time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
 		said:      memberBytes + len(text(req.InstanceID)) + len(req.ProtocolType),
@@ -72,8 +74,9 @@ func newMember(req *kmsg.JoinGroupRequest, from client) *member {
 	if m.rebalance <= 0 {
 		m.rebalance = m.session
 	}
-	for i, p := range m.protocols {
-		m.protocols[i].Metadata = bytes.Clone(p.Metadata) // or it would keep the whole request
+	for _, p := range req.Protocols {
+		m.protocols = append(m.protocols,
+			kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 		m.said += memberBytes + len(p.Name) + 2*len(p.Metadata)
 	}
 	return m
