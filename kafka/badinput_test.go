@@ -148,3 +148,13 @@ func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
 	want(t, "a large write meanwhile", writer.produce("t", values(large)).ErrorCode, 0)
 	want(t, "members", len(ask[*kmsg.JoinGroupResponse](first, join(leader.MemberID)).Members), 2)
 }
+
+// A fetch that waits keeps a subscription for each of its partitions. Only the number of partitions bounds that.
+func TestFetchReadsARepeatedPartitionOnce(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, proc.Options{}).kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	req := fetching("t", 0, 0, 1)
+	req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, 30_000)
+	want(t, "partitions in the answer", len(ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions), 1)
+}

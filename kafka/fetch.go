@@ -38,8 +38,7 @@ type fetch struct {
 
 // read is what a fetch wants of one partition.
 type read struct {
-	topic    string
-	index    int32
+	topicPartition
 	maxBytes int32
 	offset   uint64
 
@@ -48,6 +47,11 @@ type read struct {
 	err          error
 	from, to     int // of its records in out
 	subscription broker.Subscription
+}
+
+type topicPartition struct {
+	topic string
+	index int32
 }
 
 func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
@@ -63,9 +67,13 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			f.reads = append(f.reads, read{
-				topic: t.Topic, index: p.Partition, maxBytes: p.PartitionMaxBytes, offset: uint64(p.FetchOffset),
+				topicPartition: topicPartition{t.Topic, p.Partition},
+				maxBytes:       p.PartitionMaxBytes, offset: uint64(p.FetchOffset),
 			})
 		}
+	}
+	if len(f.reads) > 1 { // so what a fetch keeps while it waits is bounded by the partitions that there are
+		f.reads = distinct(f.reads, func(r read) topicPartition { return r.topicPartition })
 	}
 	c.begin()
 	c.fetch = f
