@@ -24,6 +24,8 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 		s := run(t, o)
 		good := encode(&kmsg.MetadataRequest{Version: 1, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}})
 		const produceHead = "\x00\x00\x00\x03\x00\x00\x00\x07\x00\x00" + "\xff\xff\x00\x01\x00\x00\x00\x00"
+		echo := producing(strings.Repeat("t", 30_000))
+		echo.Topics = slices.Repeat(echo.Topics, requestBytesMax/30_000+1)
 		cases := map[string][]byte{
 			"nothing":              nil,
 			"half a size":          good[:2],
@@ -37,6 +39,7 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 			"an unknown key":       framed([]byte("\x7f\x00\x00\x00\x00\x00\x00\x07\x00\x00")),
 			"an unknown version":   encode(&kmsg.FetchRequest{Version: 13}),
 			"a count that lies":    framed(append([]byte(produceHead+"\x00\x50\x00\x00"), make([]byte, 6<<20)...)),
+			"names to be echoed":   encode(echo),
 			"tags that lie": framed([]byte("\x00\x03\x00\x09\x00\x00\x00\x07\x00\x00\x00" +
 				"\x01\x00\x00\x00\xff\xff\xff\xff\x07")),
 		}

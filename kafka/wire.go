@@ -53,8 +53,9 @@ func appendAnswer(b []byte, correlation int32, resp kmsg.Response) []byte {
 
 // plausibleProduce tells whether the body of a Produce has as many topics and partitions as it says, and not too many.
 // kmsg allocates what a count asks for if there are a few bytes for each: gigabytes, in a request of this size.
+// The names of its topics are limited too, because the answer repeats them and waits outside the budget for uploads.
 func plausibleProduce(body []byte, flexible bool) bool {
-	r, entries := reader{rest: body, flexible: flexible}, 0
+	r, entries, names := reader{rest: body, flexible: flexible}, 0, 0
 	more := func() bool {
 		entries++
 		r.failed = r.failed || entries > produceEntriesMax
@@ -63,7 +64,7 @@ func plausibleProduce(body []byte, flexible bool) bool {
 	r.take(r.length(2)) // the transaction's id
 	r.take(2 + 4)       // acks and timeout
 	for topics := r.length(4); topics > 0 && more(); topics-- {
-		r.take(r.length(2))
+		names += len(r.take(r.length(2)))
 		for partitions := r.length(4); partitions > 0 && more(); partitions-- {
 			r.take(4)
 			r.take(r.length(4))
@@ -72,7 +73,7 @@ func plausibleProduce(body []byte, flexible bool) bool {
 		r.skipTags()
 	}
 	r.skipTags()
-	return !r.failed
+	return !r.failed && names <= requestBytesMax
 }
 
 // reader steps over the fields of a request.
