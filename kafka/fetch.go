@@ -46,6 +46,7 @@ type read struct {
 	stats        engine.Stats // when it was read
 	err          error
 	from, to     int // of its records in out
+	grown        int // bytes since it was read, which the fetch has taken off what is missing
 	subscription broker.Subscription
 }
 
@@ -152,8 +153,9 @@ func (f *fetch) read() {
 	job := func(r broker.Reader) error { return f.collect(r, nil, limit, first, true) }
 	err := l.broker.Offload(job, func(error) {
 		l.reading -= max(limit, 0)
-		if f.conclude(); f.waiting {
-			f.notify() // of what has come meanwhile
+		f.conclude()
+		for i := 0; i < len(f.reads) && f.waiting; i++ {
+			f.notify(&f.reads[i]) // of what has come meanwhile
 		}
 	})
 	if err != nil { // the readers are busy: this one tries again
@@ -256,10 +258,10 @@ func (f *fetch) conclude() {
 func (f *fetch) wait(missing int, until int64) {
 	l := f.conn.loop.broker
 	f.waiting, f.missing, f.out = true, missing, nil
-	notify := f.notify
 	for i := range f.reads {
 		if r := &f.reads[i]; r.err == nil && missing > 0 {
-			l.Subscribe(&r.subscription, r.partition.Stream(), notify)
+			r.grown = 0
+			l.Subscribe(&r.subscription, r.partition.Stream(), func() { f.notify(r) })
 		}
 	}
 	l.SetTimer(&f.timer, until, func(int64) { f.wake() })
@@ -267,19 +269,16 @@ func (f *fetch) wait(missing int, until int64) {
 }
 
 // notify goes by the size of the records in the log. They are a little smaller in an answer, so it may be early.
-func (f *fetch) notify() {
-	grown := 0
-	for i := range f.reads {
-		r := &f.reads[i]
-		now := r.partition.Stats()
-		switch {
-		case r.partition.GoneAt() != 0 || now.Floor != r.stats.Floor:
-			grown = f.missing
-		case now.Next > r.stats.Next:
-			grown += max(int(now.Bytes-r.stats.Bytes), 1)
-		}
+// It looks at one partition only: each that another loop owns notifies once as soon as it is subscribed to.
+func (f *fetch) notify(r *read) {
+	switch now := r.partition.Stats(); {
+	case r.partition.GoneAt() != 0 || now.Floor != r.stats.Floor:
+		f.missing = 0
+	case now.Next > r.stats.Next:
+		grown := max(int(now.Bytes-r.stats.Bytes), 1)
+		f.missing, r.grown = f.missing-(grown-r.grown), grown
 	}
-	if grown >= f.missing {
+	if f.missing <= 0 {
 		f.wake()
 	}
 }

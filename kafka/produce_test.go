@@ -194,3 +194,49 @@ func (s server) awaitWaiting(t *testing.T, n int) {
 		return strings.Contains(string(r.Body), fmt.Sprintf("\nayder_long_polls_waiting %d\n", n))
 	})
 }
+
+// A client with acks=0 hangs up as soon as it has sent everything.
+func TestWritesBeforeAHangUpAreStored(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o proc.Options) {
+		const count = 500
+		s := run(t, o)
+		p, writer := dial(t, s.kafka), dial(t, s.kafka)
+		want(t, "creation", p.create("t", 2), 0)
+		for i := range count {
+			batch := values(strings.Repeat("v", i%50/49*2*smallRequestBytes))
+			req := producing("t", batch, batch)
+			req.Acks = acksNone
+			writer.send(req)
+		}
+		must(t, writer.Close())
+		eventually(t, "all are stored", func() bool {
+			return p.fetch("t", 0, 0).HighWatermark == count && p.fetch("t", 1, 0).HighWatermark == count
+		})
+	})
+}
+
+// What comes in several partitions, of several loops, adds up to min_bytes.
+func TestFetchWaitsForSeveralPartitions(t *testing.T) {
+	eachSetup(t, func(t *testing.T, o proc.Options) {
+		const partitions = 4
+		s := run(t, o)
+		writer, p := dial(t, s.kafka), dial(t, s.kafka)
+		want(t, "creation", p.create("t", partitions), 0)
+		req := fetching("t", 0, 0, 60_000)
+		for i := range int32(partitions - 1) {
+			req.Topics = append(req.Topics, fetching("t", i+1, 0, 0).Topics...)
+		}
+		req.MinBytes = 2 * partitions * 1000
+		p.send(req)
+		s.awaitWaiting(t, 1)
+		for range 2 {
+			batches := slices.Repeat([][]byte{values(strings.Repeat("v", 1000))}, partitions)
+			ask[*kmsg.ProduceResponse](writer, producing("t", batches...))
+		}
+		got := receive[*kmsg.FetchResponse](p, req).Topics[0].Partitions
+		want(t, "partitions", len(got), partitions)
+		for _, r := range got {
+			want(t, "records", len(recordsOf(t, r.RecordBatches)), 2)
+		}
+	})
+}
