@@ -8,6 +8,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
+	"ayder/netpoll"
 	"ayder/raftlog"
 )
 
@@ -21,8 +22,10 @@ type Request struct {
 	Stream    record.Stream // what it was last routed to: ask Leader about this after ErrNotLeader
 	Follower  bool          // it is served by a node that does not lead
 	Confirmed bool          // this node led at some moment after the request came
-	caughtUp  bool          // it has waited for the writes that might have brought what it missed
+	caughtUp  uint64        // a bit for each loop whose writes it has waited for, in case they brought what it missed
 }
+
+const _ uint64 = 1 << (netpoll.LoopsMax - 1) // caughtUp has a bit for every loop
 
 // Access says which node of a cluster may serve a request.
 type Access uint8
@@ -150,8 +153,9 @@ func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
 	if _, elsewhere := err.(Elsewhere); elsewhere || l.broker.options.Cluster == nil {
 		return nil, err
 	}
-	if owner := l.mayBring(err); owner != nil && !r.Follower && !r.caughtUp && (owner != l || l.LastBatch() != nil) {
-		r.caughtUp = true
+	owner := l.mayBring(err)
+	if owner != nil && !r.Follower && r.caughtUp&(1<<owner.index) == 0 && (owner != l || l.LastBatch() != nil) {
+		r.caughtUp |= 1 << owner.index
 		return nil, &Wait{loop: owner}
 	}
 	if e, ok := errors.AsType[*problem.Error](err); !ok || !e.FromState || r.Access != LeaderOnly {

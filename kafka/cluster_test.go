@@ -108,3 +108,53 @@ func TestCluster(t *testing.T) {
 	offsets := ask[*kmsg.OffsetFetchResponse](both[0], &kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
 	want(t, "the committed offset", offsets.Topics[0].Partitions[0].Offset, 1)
 }
+
+// With acks=1 a client learns of offsets that are not committed yet. Told that they are out of range, it would start
+// over at an end of the partition.
+func TestFetchAtOffsetsOfAcks1(t *testing.T) {
+	t.Parallel()
+	const partitions = 8
+	layout, err := proc.LocalCluster(3)
+	must(t, err)
+	var nodes []server
+	for i := range 3 {
+		o, addr := withListener(t, proc.Options{
+			Bin: proc.Binary(t), Dir: t.TempDir(), Args: []string{"--loops", "4", "--raft-priority-hold-ms", "1h"},
+		})
+		s, err := proc.Launch(layout.Options(i, o))
+		must(t, err)
+		t.Cleanup(func() { must(t, s.End(t)) })
+		nodes = append(nodes, server{s, addr})
+	}
+	var peers []peer
+	for _, s := range nodes {
+		must(t, s.WaitReady(proc.HangGuard))
+		peers = append(peers, dial(t, s.kafka))
+	}
+	write := producing("t", slices.Repeat([][]byte{values("v")}, partitions)...)
+	write.Acks = acksLeader
+	// round tells whether p's node has led throughout.
+	round := func(p peer) bool {
+		read := fetching("t", 0, 0, 0)
+		read.Topics = nil
+		for _, r := range ask[*kmsg.ProduceResponse](p, write).Topics[0].Partitions {
+			if r.ErrorCode != 0 {
+				return false
+			}
+			read.Topics = append(read.Topics, fetching("t", r.Partition, r.BaseOffset+1, 0).Topics...)
+		}
+		for _, r := range ask[*kmsg.FetchResponse](p, read).Topics[0].Partitions {
+			want(t, "an offset is out of range", r.ErrorCode == offsetOutOfRange, false)
+		}
+		return true
+	}
+	rounds := 0
+	eventually(t, "the leader has served all rounds", func() bool {
+		for _, p := range peers {
+			for p.create("t", partitions); rounds < 200 && round(p); {
+				rounds++
+			}
+		}
+		return rounds == 200
+	})
+}
