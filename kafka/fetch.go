@@ -154,7 +154,7 @@ func (f *fetch) read() {
 	err := l.broker.Offload(job, func(error) {
 		l.reading -= max(limit, 0)
 		f.conclude()
-		for i := 0; i < len(f.reads) && f.waiting; i++ {
+		for i := 0; i < len(f.reads) && f.waiting && f.missing > 0; i++ {
 			f.notify(&f.reads[i]) // of what has come meanwhile
 		}
 	})
