@@ -24,6 +24,8 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 		s := run(t, o)
 		good := encode(&kmsg.MetadataRequest{Version: 1, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}})
 		const produceHead = "\x00\x00\x00\x03\x00\x00\x00\x07\x00\x00" + "\xff\xff\x00\x01\x00\x00\x00\x00"
+		echo := producing(strings.Repeat("t", 30_000))
+		echo.Topics = slices.Repeat(echo.Topics, requestBytesMax/30_000+1)
 		cases := map[string][]byte{
 			"nothing":              nil,
 			"half a size":          good[:2],
@@ -37,6 +39,7 @@ func TestBadRequestsEndTheirConnection(t *testing.T) {
 			"an unknown key":       framed([]byte("\x7f\x00\x00\x00\x00\x00\x00\x07\x00\x00")),
 			"an unknown version":   encode(&kmsg.FetchRequest{Version: 13}),
 			"a count that lies":    framed(append([]byte(produceHead+"\x00\x50\x00\x00"), make([]byte, 6<<20)...)),
+			"names to be echoed":   encode(echo),
 			"tags that lie": framed([]byte("\x00\x03\x00\x09\x00\x00\x00\x07\x00\x00\x00" +
 				"\x01\x00\x00\x00\xff\xff\xff\xff\x07")),
 		}
@@ -124,4 +127,37 @@ func FuzzRequest(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A member may wait for its group for minutes. If it kept its share of the budget for uploads meanwhile, it would hold
+// up all large writes, and the very members that it waits for.
+func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
+	t.Parallel()
+	s := run(t, proc.Options{Args: []string{"--upload-bytes", "1MiB"}})
+	first, second, writer := dial(t, s.kafka), dial(t, s.kafka), dial(t, s.kafka)
+	want(t, "creation", writer.create("t", 1), 0)
+	large := strings.Repeat("v", 2*smallRequestBytes)
+	join := func(id string) *kmsg.JoinGroupRequest {
+		req := joining(id, "t")
+		req.Version, req.Protocols[0].Metadata = 3, append(req.Protocols[0].Metadata, large...)
+		return req
+	}
+	leader := ask[*kmsg.JoinGroupResponse](first, join(""))
+	second.send(join(""))
+	eventually(t, "the second member waits", func() bool {
+		beat := &kmsg.HeartbeatRequest{Group: "g", MemberID: leader.MemberID, Generation: leader.Generation}
+		return ask[*kmsg.HeartbeatResponse](first, beat).ErrorCode == rebalanceInProgress
+	})
+	want(t, "a large write meanwhile", writer.produce("t", values(large)).ErrorCode, 0)
+	want(t, "members", len(ask[*kmsg.JoinGroupResponse](first, join(leader.MemberID)).Members), 2)
+}
+
+// A fetch that waits keeps a subscription for each of its partitions. Only the number of partitions bounds that.
+func TestFetchReadsARepeatedPartitionOnce(t *testing.T) {
+	t.Parallel()
+	p := dial(t, run(t, proc.Options{}).kafka)
+	want(t, "creation", p.create("t", 1), 0)
+	req := fetching("t", 0, 0, 1)
+	req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, 30_000)
+	want(t, "partitions in the answer", len(ask[*kmsg.FetchResponse](p, req).Topics[0].Partitions), 1)
 }
