@@ -173,7 +173,7 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 }
 
 // ReadPiece reads bytes of a piece of a list into p, as many as there are up to the last frame at or before limit,
-// another list's Index. ErrNotFound: the file is not the log's any more; io.EOF: nothing is there. It may wait for the
+// another list's Index. ErrNotFound: the file has left the log; io.EOF: nothing is there. It may wait for the
 // disk; any goroutine.
 //
 // It verifies nothing: the copier has to check the checksums anyway.

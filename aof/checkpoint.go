@@ -152,7 +152,7 @@ func LoadCheckpoint(fsys FS, dir string, logger *slog.Logger) (index uint64, pay
 		if !errors.Is(err, ErrDamaged) {
 			return 0, nil, fmt.Errorf("aof: %s: %w", path, err)
 		}
-		o.Logger.Warn("checkpoint passed over", "file", path, "err", err)
+		o.Logger.Warn("checkpoint skipped", "file", path, "err", err)
 	}
 	return 0, nil, nil
 }

@@ -60,7 +60,7 @@ func (x *indexer) indexNext() *segment {
 		l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
 	}
 	if err := x.retire(s); err != nil {
-		l.o.Logger.Warn("sealed segment not closed well", "segment", s.Path(), "err", err)
+		l.o.Logger.Warn("closing a sealed segment failed", "segment", s.Path(), "err", err)
 	}
 	return s
 }

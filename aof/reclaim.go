@@ -97,7 +97,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 		err = l.allocator.shrinkSpares()
 	}
 	if done.Dropped+done.Rewritten > 0 {
-		l.o.Logger.Info("space given back", "dir", l.dir, "bytes", done.Freed,
+		l.o.Logger.Info("disk space reclaimed", "dir", l.dir, "bytes", done.Freed,
 			"dropped", done.Dropped, "rewritten", done.Rewritten, "files", done.Files,
 			"first", l.FirstIndex(), "took", time.Since(began).Round(time.Millisecond))
 	}

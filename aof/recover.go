@@ -83,7 +83,7 @@ func (r *recovery) visit(s *segment) error {
 		return r.attach(s, &h, runs)
 	}
 	if err != nil && !format.SidecarMissing(err) {
-		r.l.o.Logger.Warn("sidecar will be made again", "segment", s.Path(), "err", err)
+		r.l.o.Logger.Warn("sidecar will be rebuilt", "segment", s.Path(), "err", err)
 	}
 	end, scanErr := r.scan(s, err != nil)
 	if scanErr != nil {
@@ -249,7 +249,7 @@ func (r *recovery) cut() error {
 		}
 	}
 	for _, s := range r.files.Superseded {
-		l.o.Logger.Info("segment removed that a rewritten one stands for", "segment", s.Path())
+		l.o.Logger.Info("removed a segment that was replaced by a rewrite", "segment", s.Path())
 		if err := l.removeSegment(&segment{Segment: s}); err != nil {
 			return err
 		}
@@ -280,7 +280,7 @@ func (r *recovery) recycle(s *format.Segment) error {
 	l := r.l
 	if !r.empty[s] || s.Size != l.o.SegmentBytes {
 		if !r.empty[s] {
-			l.o.Logger.Warn("frames cut that were never acknowledged", "segment", s.Path(), "from", r.end.Expect)
+			l.o.Logger.Warn("truncated unacknowledged frames", "segment", s.Path(), "from", r.end.Expect)
 		}
 		return l.fs.Remove(s.Path())
 	}

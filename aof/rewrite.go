@@ -331,7 +331,7 @@ func (w *rewriter) exchange(side *format.Sidecar) error {
 		return err
 	}
 	if err := l.fs.Rename(w.sidePath(), format.SidecarPath(l.dir, first)); err != nil {
-		l.o.Logger.Warn("sidecar not renamed; the next start makes it again", "segment", w.out.Path(), "err", err)
+		l.o.Logger.Warn("sidecar not renamed; the next start rebuilds it", "segment", w.out.Path(), "err", err)
 	}
 	w.installed = true
 	w.out.side.Store(side)

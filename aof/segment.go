@@ -96,7 +96,7 @@ func (l *Log) sidecar(s *segment) (*format.Sidecar, error) {
 		err = c.Matches(s.Segment)
 	}
 	if err != nil {
-		l.o.Logger.Warn("sidecar made again from its segment", "segment", s.Path(), "err", err)
+		l.o.Logger.Warn("sidecar rebuilt from its segment", "segment", s.Path(), "err", err)
 		if c, err = l.rebuildSidecar(s); err != nil {
 			return nil, err
 		}

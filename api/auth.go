@@ -27,9 +27,9 @@ func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
 		}
 		err = e
 	case !scope.Allows(r.role):
-		err = problem.Forbidden.With("the token has not the role %s", r.role)
+		err = problem.Forbidden.With("the token lacks the role %s", r.role)
 	case r.is(global) && scope.Restricted():
-		err = problem.Forbidden.With("the token is for names with a prefix; this call concerns all")
+		err = problem.Forbidden.With("the token is limited to a prefix; this call needs access to all names")
 	default:
 		return scope, nil
 	}

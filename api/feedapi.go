@@ -144,7 +144,7 @@ func feedPositions(x *exchange, t *engine.Topic) (list []position, err error) {
 func (a *args) checkFeed() error {
 	switch v1 := a.has(pCount | pCursorOf); {
 	case a.has(pTypes) && a.has(pSkipTypes):
-		return wire.ErrBadParameter.With("event-types and skip-event-types do not go together")
+		return wire.ErrBadParameter.With("give event-types or skip-event-types, not both")
 	case v1 && a.set&(pToken|pPartition|pCursor|pStream) != 0:
 		return wire.ErrBadParameter.With(
 			"n and cursorN are of version 1 of the protocol, token, partition, cursor and stream of version 2: they " +
@@ -161,7 +161,7 @@ func (a *args) checkFeed() error {
 	case !a.has(pPartition):
 		return wire.ErrBadParameter.With("partition is needed")
 	case !a.has(pCursor):
-		return wire.ErrBadParameter.With("cursor is needed: %s, %s or one that was in an answer",
+		return wire.ErrBadParameter.With("cursor is required: %s, %s or one from an answer",
 			firstCursor, lastCursor)
 	case a.has(pStream) && a.set&(pPageSize|pWait) != 0:
 		return wire.ErrBadParameter.With(
@@ -236,7 +236,7 @@ func readCursor(text []byte, s record.Stream) (offset uint64, err error) {
 	at, ok := parseCursor(text)
 	switch {
 	case !ok:
-		return 0, wire.ErrBadCursor.With("%q is no cursor: take %s, %s or one that was in an answer",
+		return 0, wire.ErrBadCursor.With("%q is not a cursor: use %s, %s or one from an answer",
 			text, firstCursor, lastCursor)
 	case at.stream.Topic != s.Topic:
 		return 0, wire.ErrCursorGone.With(

@@ -52,7 +52,7 @@ func (l *loop) kvWatch(x *exchange) (reply, error) {
 	if id := x.req.LastEventID; len(id) > 0 && string(id) != "-1" {
 		last, ok := parseUint(id, 1<<63-1)
 		if !ok {
-			return reply{}, wire.ErrBadParameter.With("Last-Event-ID %q is not a number that an event had", id)
+			return reply{}, wire.ErrBadParameter.With("Last-Event-ID %q is not the id of an event", id)
 		}
 		w.next = last + 1
 	} else if len(id) > 0 {

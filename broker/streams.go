@@ -70,7 +70,7 @@ func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWr
 	case engine.ErrStreamDeleted:
 		err = problem.StreamConflict.With("the source of the fork was deleted")
 	case engine.ErrOffsetBelow:
-		err = problem.BadStreamOffset.With("the offset is not one of the source")
+		err = problem.BadStreamOffset.With("the offset does not belong to the source")
 	}
 	if spec.Sliding || spec.ExpiryMs != 0 {
 		s.watchExpiry()

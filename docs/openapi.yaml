@@ -251,7 +251,7 @@ paths:
                         value_b64: {type: string}
                         headers: {type: object, additionalProperties: {type: string}}
                         size: {type: integer, description: bytes of the whole value}
-                        cut: {const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be and is left out'}
+                        cut: {const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
                         decoded: {type: string, description: 'the value as JSON text; with `decode`, or if it has Confluent''s header'}
                         decode_error: {type: string, description: why it does not decode}
                   count: {type: integer}
@@ -369,7 +369,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines:
     post:
-      summary: Begin a query or join that runs for good and writes its rows into a topic
+      summary: Begin a query or join that runs continuously and writes its rows into a topic
       description: |
         Each row is written once, whatever is killed or fails over in between: it is in one batch with the position of what was read for it. Rows are messages of one
         partition; their key is the group's `key`, the join's key, or without groups that of the message (none if it is longer than 64 KiB), their time the end of
@@ -548,7 +548,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/ack:
     post:
-      summary: Say that messages are done
+      summary: Acknowledge messages
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -611,7 +611,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/redrive:
     post:
-      summary: Give a queue group its dead letters back
+      summary: Return dead letters to their queue group
       description: |
         The group reads them from the dead-letter topic. Nothing is produced, so other groups of the topic do not see them again.
       x-role: admin
@@ -955,7 +955,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/partitions:
     post:
-      summary: Give a topic more partitions; answered when durable
+      summary: Add partitions to a topic; answered when durable
       description: |
         Messages stay where they are, and new ones with a key may go to another partition than those before: the order of a key's messages is
         kept within a partition only. As many as there are changes nothing; fewer are refused with 409 `fewer_partitions`.
@@ -1504,7 +1504,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /ha/membership/add:
     post:
-      summary: Bring a node in that receives the log and has no vote yet
+      summary: Add a node that receives the log but does not vote yet
       description: Done by the leader. Answered when the change is committed. On a single node 409 `not_clustered`.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Member'}}}}

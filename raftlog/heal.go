@@ -170,7 +170,7 @@ func (h *healing) check() {
 		return
 	}
 	if h.stable.change(func(s *state) { s.Lost = nil }) == nil {
-		h.o.Logger.Info("the damaged log is whole again", "node", h.o.NodeID, "index", index, "had", bound.String())
+		h.o.Logger.Info("the damaged log is repaired", "node", h.o.NodeID, "index", index, "had", bound.String())
 	}
 }
 

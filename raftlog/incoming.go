@@ -126,7 +126,7 @@ func (in *incoming) fetch(from Peer, o *offer) error {
 			if tries == fetchTries || errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy) {
 				return err // the leader does not have it any more: its next offer names what there is
 			}
-			in.o.Logger.Warn("fetching goes on after a fault", "file", f.Name, "error", err)
+			in.o.Logger.Warn("retrying the fetch after an error", "file", f.Name, "error", err)
 			select {
 			case <-in.stop:
 				return ErrStopped

@@ -200,7 +200,7 @@ func (s *sink) Close() error {
 	if !ok {
 		return errors.New("raftlog: an offer from nobody")
 	}
-	n.o.Logger.Info("too far behind: the leader's files are fetched",
+	n.o.Logger.Info("too far behind: fetching the leader's files",
 		"node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
 	n.space.storingTerm.Store(n.raft.CurrentTerm())
 	if err := n.incoming.fetch(leader, &o); err != nil {

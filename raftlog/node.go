@@ -364,7 +364,7 @@ func (n *Node) fatal(err error) {
 	if n.failed.Swap(true) {
 		return
 	}
-	n.o.Logger.Error("this node cannot go on", "error", err)
+	n.o.Logger.Error("fatal error on this node", "error", err)
 	n.accepting.Store(false)
 	n.leading.Store(false)
 	if n.o.Fatal == nil {

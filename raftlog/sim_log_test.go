@@ -60,7 +60,7 @@ func (h simLog) WithGroup(name string) slog.Handler { return simLog{h.Handler.Wi
 
 // simCoverage is what every long series of runs must have seen.
 var simCoverage = []string{
-	"leader", "no longer leader", "log truncated", "handing leadership over", "this node cannot go on",
+	"leader", "no longer leader", "log truncated", "handing leadership over", "fatal error on this node",
 	"the leader's process is gone: standing for election",
 }
 

@@ -128,7 +128,7 @@ func TestSimRot(t *testing.T) {
 const (
 	quarantineLine = "the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; " +
 		"the other nodes have it"
-	wholeLine = "the damaged log is whole again"
+	wholeLine = "the damaged log is repaired"
 )
 
 // Without the bound the same faults lose what was acknowledged.

@@ -49,9 +49,9 @@ func ReadFile(r *Request) (any, error) {
 	case name == "" || id == "" || len(r.Path["piece"]) > pieceNameMax:
 		return nil, wire.ErrBadPath.With("a file of the list is named name@id")
 	case strings.Trim(name, "0123456789abcdefghijklmnopqrstuvwxyz-.") != "":
-		return nil, wire.ErrBadPath.With("%q is no name of a file", name)
+		return nil, wire.ErrBadPath.With("%q is not a file name", name)
 	case strings.Trim(id, "0123456789abcdef") != "":
-		return nil, wire.ErrBadPath.With("%q is no id of a file", id)
+		return nil, wire.ErrBadPath.With("%q is not a file id", id)
 	case r.Server.Backup == nil:
 		return nil, wire.ErrNotFound
 	case err != nil:
@@ -63,7 +63,7 @@ func ReadFile(r *Request) (any, error) {
 		n, err := r.Server.Backup.ReadPiece(name, id, b, offset)
 		switch {
 		case errors.Is(err, aof.ErrNotFound):
-			return wire.ErrPieceGone.With("the file is not the log's any more: %v", err)
+			return wire.ErrPieceGone.With("the file is no longer part of the log: %v", err)
 		case errors.Is(err, io.EOF):
 			return problem.OffsetOutOfRange.With("%s@%s has no byte %d that is committed", name, id, offset)
 		case err != nil:

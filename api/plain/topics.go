@@ -55,7 +55,7 @@ func GrowTopic(r *Request) (any, error) {
 		return nil, err
 	}
 	if q.Partitions == nil {
-		return nil, problem.BadJSON.With("partitions is required: how many the topic is to have")
+		return nil, problem.BadJSON.With("partitions is required: the new number of partitions")
 	}
 	return topicAnswer{Topic: r.Path["topic"], Partitions: *q.Partitions}, r.GrowTopic(r.Path["topic"], *q.Partitions)
 }

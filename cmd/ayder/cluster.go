@@ -110,7 +110,7 @@ func (cl *cluster) leading(won bool) {
 
 // fatal ends the process: a node whose disk has failed must not go on as a member, and another one takes over at once.
 func (cl *cluster) fatal(err error) {
-	cl.logger.Error("this node leaves its cluster and ends", "error", err)
+	cl.logger.Error("fatal cluster error, shutting down", "error", err)
 	cl.flushLog()
 	os.Exit(1)
 }

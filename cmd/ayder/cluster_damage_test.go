@@ -55,7 +55,7 @@ func (g *group) mustHeal(n *groupNode) {
 		strings.Contains(string(r.Body), "ayder_log_quarantine_bytes 0\n") {
 		g.t.Errorf("%s does not say how much it has put aside: %v", n.id, err)
 	}
-	mustSay(g.t, n.Server, "the damaged log is whole again")
+	mustSay(g.t, n.Server, "the damaged log is repaired")
 }
 
 func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {

@@ -54,7 +54,7 @@ func TestClusterIsFoundedOnALogWithoutItsStart(t *testing.T) {
 	g, founder := r.founding()
 	g.crashAfter(founder, "serving")
 	g.launch(founder)
-	g.crashAfter(g.nodes[1], "files are fetched")
+	g.crashAfter(g.nodes[1], "fetching the leader's files")
 	must(t, founder.Kill())
 	g.start(g.nodes[:2]...)
 	g.start(g.nodes[2])

@@ -222,7 +222,7 @@ func (r *reclaimer) report(err error) {
 		text = err.Error()
 	}
 	if text != "" && text != r.failed {
-		r.st.logger.Warn("disk space is not given back", "error", err)
+		r.st.logger.Warn("cannot reclaim disk space", "error", err)
 	}
 	r.failed = text
 }

@@ -262,7 +262,7 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 		mustHaveFrom(t, n.http, "kept", 0, 420, body)
 		deadline(t, n.id+" gives back too", func() bool { return logBytes(t, n.Dir) < goal })
 	}
-	if !strings.Contains(away.Log(), "the leader's files are fetched") {
+	if !strings.Contains(away.Log(), "fetching the leader's files") {
 		t.Error("the node that was away was sent entries: nothing that it needed was rewritten")
 	}
 	for _, n := range g.nodes {

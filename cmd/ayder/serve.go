@@ -223,7 +223,7 @@ func stop(c *config.Config, logger *slog.Logger, st *store, listener *netpoll.Se
 		ctx, cancel := context.WithTimeout(context.Background(), c.ShutdownTimeout/2)
 		defer cancel()
 		if err := listener.Drain(ctx); err != nil {
-			logger.Info("connections are left: the cluster is left now", "error", err)
+			logger.Info("stopping replication with connections still open", "error", err)
 		}
 		st.leave(c.ShutdownTimeout)
 	}

@@ -272,7 +272,7 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			began := time.Now()
 			if restart { // it is offered files that do not fit beside its own
 				deadline(u.t, "the leader has given space back", func() bool {
-					return strings.Contains(g.leader().Log(), "space given back")
+					return strings.Contains(g.leader().Log(), "disk space reclaimed")
 				})
 				g.launch(small)
 			}
@@ -284,7 +284,7 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			// After a restart or a change of leader the files may fit without that.
 			if strings.Contains(small.Log(), "discards") {
 				deadline(u.t, "the follower has what it discarded", func() bool {
-					return strings.Contains(small.Log(), "whole again")
+					return strings.Contains(small.Log(), "log is repaired")
 				})
 			}
 			g.mustAllHold("fill", 0, u.messages())

@@ -92,7 +92,7 @@ type Queries struct {
 	WorkedNs uint64
 }
 
-// Pipeline is how far a query that runs for good has come.
+// Pipeline is how far a query that runs continuously has come.
 type Pipeline struct {
 	Name  string
 	State string // waiting, running or failed

@@ -46,7 +46,7 @@ type queryOperator struct {
 // Operator makes what runs the query for good. The error is a *RequestError: the query has no end to wait for.
 func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 && q.window.none() {
-		return nil, badQuery("window", "is missing: a query that runs for good has a result for each window")
+		return nil, badQuery("window", "is missing: a query that runs continuously has a result for each window")
 	}
 	o := &queryOperator{evaluator: newEvaluator(q)}
 	if len(q.measures) > 0 {

@@ -15,7 +15,7 @@ import "errors"
 
 // What can go wrong besides what the file system says.
 var (
-	ErrGone     = errors.New("the file is not the log's any more") // from a Source: ask for the list again
+	ErrGone     = errors.New("the file is no longer part of the log") // from a Source: ask for the list again
 	ErrForeign  = errors.New("a backup of another log")
 	ErrNoBackup = errors.New("not a backup")
 

@@ -18,7 +18,7 @@ import (
 var backupCommands = []command{
 	{
 		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun,
-		help: "Copy a server's log into a directory, or what is new of it: " +
+		help: "Copy a server's log into a directory, or only what is new: " +
 			"run it again and again (messages of rocket topics are in no log)",
 	},
 }

@@ -16,13 +16,13 @@ var clusterCommands = []command{
 	},
 	{
 		name: "cluster add", args: "ID RAFT_ADDR", count: [2]int{2, 2}, build: clusterAdd,
-		help: "Bring a node in that receives the log and has no vote yet",
+		help: "Add a node that receives the log but does not vote yet",
 	},
 	{name: "cluster promote", args: "ID", count: [2]int{1, 1}, help: "Give a node a vote", build: clusterPromote},
-	{name: "cluster remove", args: "ID", count: [2]int{1, 1}, help: "Take a node out", build: clusterRemove},
+	{name: "cluster remove", args: "ID", count: [2]int{1, 1}, help: "Remove a node", build: clusterRemove},
 	{
 		name: "cluster transfer", args: "[ID]", count: [2]int{0, 1}, build: clusterTransfer,
-		help: "Make another node the leader: this one, or the best",
+		help: "Transfer leadership to the named node, or to the best one",
 	},
 	{
 		name: "cluster wait-ready", count: [2]int{0, 0}, build: clusterWaitReady,

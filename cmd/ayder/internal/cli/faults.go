@@ -99,7 +99,7 @@ func (v *survey) silent(n *node) (wrong, next string) {
 	}
 	next = "start it again; if it ended by itself, its log says why"
 	if v.led() {
-		next += "; if it is gone for good: ayder cluster remove " + n.NodeID
+		next += "; if it will not come back: ayder cluster remove " + n.NodeID
 	}
 	return fmt.Sprintf("it does not answer at %s: %v", n.at.Host, cause), next
 }

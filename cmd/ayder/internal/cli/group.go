@@ -23,7 +23,7 @@ var groupCommands = []command{
 		name: "group reset", args: "GROUP TOPIC", count: [2]int{2, 2}, build: groupReset,
 		help: "Move a group's committed offsets anywhere",
 	},
-	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Forget a group", build: groupDelete},
+	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Delete a group", build: groupDelete},
 }
 
 func groupList(*pflag.FlagSet) func(*session, []string) error {

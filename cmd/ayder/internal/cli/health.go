@@ -9,7 +9,7 @@ import (
 var healthCommands = []command{
 	{
 		name: "health", count: [2]int{0, 0}, build: health,
-		help: "Ask whether a server serves, or with --ready whether it can take writes: exit code 0 or 1",
+		help: "Check that a server is up, or with --ready that it accepts writes: exit code 0 or 1",
 	},
 }
 

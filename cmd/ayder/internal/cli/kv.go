@@ -17,7 +17,7 @@ import (
 var kvCommands = []command{
 	{
 		name: "kv get", args: "NS KEY", count: [2]int{2, 2}, build: kvGet,
-		help: "Print a key's value, its bytes as they are",
+		help: "Print a key's value, unchanged",
 	},
 	{
 		name: "kv meta", args: "NS KEY", count: [2]int{2, 2}, build: kvMeta,
@@ -25,12 +25,12 @@ var kvCommands = []command{
 	},
 	{
 		name: "kv put", args: "NS KEY [VALUE]", count: [2]int{2, 3}, build: kvPut,
-		help: "Set a key to VALUE, or to what standard input holds",
+		help: "Set a key to VALUE, or to standard input",
 	},
 	{name: "kv delete", args: "NS KEY", count: [2]int{2, 2}, help: "Delete a key", build: kvDelete},
 	{
 		name: "kv list", args: "NS", count: [2]int{1, 1}, build: kvList,
-		help: "List keys with their versions, one on a line",
+		help: "List keys with their versions, one per line",
 	},
 	{
 		name: "kv watch", args: "NS", count: [2]int{1, 1}, build: kvWatch,

@@ -36,7 +36,7 @@ var queryCommands = []command{
 	{name: "schema list", count: [2]int{0, 0}, help: "List the schemas", build: schemaList},
 	{
 		name: "pipeline create", args: "FILE|-", count: [2]int{1, 1}, build: pipelineCreate,
-		help: "Have a query or join run for good; FILE is the request's JSON",
+		help: "Run a query or join continuously; FILE is the request's JSON",
 	},
 	{name: "pipeline list", count: [2]int{0, 0}, help: "List the pipelines", build: pipelineList},
 	{
@@ -45,7 +45,7 @@ var queryCommands = []command{
 	},
 	{
 		name: "pipeline delete", args: "PIPELINE", count: [2]int{1, 1}, build: pipelineDelete,
-		help: "Stop a pipeline and forget it; what it has written stays",
+		help: "Delete a pipeline; the rows it has written stay",
 	},
 }
 

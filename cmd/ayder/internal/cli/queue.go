@@ -35,7 +35,7 @@ var queueCommands = []command{
 	},
 	{
 		name: "queue ack", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("ack"),
-		help: "Say that messages are done",
+		help: "Acknowledge messages",
 	},
 	{
 		name: "queue nack", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("nack"),
@@ -43,7 +43,7 @@ var queueCommands = []command{
 	},
 	{
 		name: "queue extend", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("extend"),
-		help: "Keep messages for longer",
+		help: "Extend the leases of messages",
 	},
 	{
 		name: "queue reject", args: receiptArgs, count: [2]int{3, -1}, build: queueVerdict("reject"),
@@ -51,11 +51,11 @@ var queueCommands = []command{
 	},
 	{
 		name: "queue redrive", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodPost, "/redrive"),
-		help: "Give a queue group its dead letters back",
+		help: "Return dead letters to their queue group",
 	},
 	{
 		name: "queue delete", args: queueArgs, count: [2]int{2, 2}, build: queueCall(http.MethodDelete, ""),
-		help: "Forget a queue group",
+		help: "Delete a queue group",
 	},
 }
 

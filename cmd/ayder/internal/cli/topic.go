@@ -12,7 +12,7 @@ var topicCommands = []command{
 	{name: "topic create", args: "NAME", count: [2]int{1, 1}, help: "Create a topic", build: topicCreate},
 	{
 		name: "topic describe", args: "TOPIC", count: [2]int{1, 1}, build: topicDescribe,
-		help: "Show a topic's settings and the extent of its partitions",
+		help: "Show a topic's settings and the offsets of its partitions",
 	},
 	{
 		name: "topic delete", args: "TOPIC", count: [2]int{1, 1}, build: topicDelete,
@@ -20,7 +20,7 @@ var topicCommands = []command{
 	},
 	{
 		name: "topic grow", args: "TOPIC PARTITIONS", count: [2]int{2, 2}, build: topicGrow,
-		help: "Give a topic more partitions",
+		help: "Add partitions to a topic",
 	},
 	{
 		name: "topic delete-before", args: "TOPIC PARTITION OFFSET", count: [2]int{3, 3}, build: topicDeleteBefore,
@@ -28,7 +28,7 @@ var topicCommands = []command{
 	},
 	{
 		name: "topic retention", args: "TOPIC|'*'", count: [2]int{1, 1}, build: topicRetention,
-		help: "Set how long and how much a topic keeps; 0 clears",
+		help: "Set a topic's retention by age and size; 0 clears a limit",
 	},
 }
 

@@ -14,7 +14,7 @@ type Config struct {
 	TLSCert    string // file with the PEM certificate chain
 	TLSKey     string // file with the PEM key
 	Backend    string // "auto", "uring" or "evio"
-	Loops      int    // event loops; 0: one less than the cores, at least one (Resolve fills it in)
+	Loops      int    // event loops; 0: one fewer than the cores, at least one (Resolve fills it in)
 	CORSOrigin string // origins joined by commas, or *; empty: no CORS
 
 	// Kafka's protocol. Each is host:port; an empty address to listen on means no listener.
@@ -63,7 +63,7 @@ type Config struct {
 	HATLSCert         string        // file with the PEM certificate chain of this node
 	HATLSKey          string        // file with its PEM key
 	RaftLeaderSync    string        // "parallel" or "serial": the leader's own sync beside replication, or before it
-	RaftHeartbeat     time.Duration // silence of the leader after which a follower stands for election
+	RaftHeartbeat     time.Duration // a follower starts an election after this long without a heartbeat
 	RaftElection      time.Duration // longest time of one election
 	RaftLease         time.Duration // a leader without a majority for this long steps down
 	RaftCommitTimeout time.Duration // longest time until followers learn of a commit when nothing else is sent

@@ -54,7 +54,7 @@ func listening(c *Config) []setting {
 	return []setting{
 		{
 			"listen", "AYDER_LISTEN", "", text(&c.Listen),
-			"host:port of HTTP; without one :1109, or 127.0.0.1:1109 in dev mode",
+			"HTTP address, host:port; default :1109, or 127.0.0.1:1109 in dev mode",
 		},
 		{
 			"port", "AYDER_PORT", "0", number(&c.Port, 0, portMax),
@@ -62,13 +62,13 @@ func listening(c *Config) []setting {
 		},
 		{
 			"tls-listen", "AYDER_TLS_LISTEN", "", text(&c.TLSListen),
-			"host:port of HTTPS; without one :1443 if there is a certificate",
+			"HTTPS address, host:port; default :1443 if there is a certificate",
 		},
 		{"tls-cert", "RF_TLS_CERT", "", path(&c.TLSCert), "file with the PEM certificate chain"},
 		{"tls-key", "RF_TLS_KEY", "", path(&c.TLSKey), "file with the PEM private key"},
 		{
 			"kafka-listen", "AYDER_KAFKA_LISTEN", "", text(&c.KafkaListen),
-			"host:port of Kafka's protocol; without one it is not served",
+			"address for Kafka clients, host:port; off by default",
 		},
 		{
 			"kafka-advertise", "AYDER_KAFKA_ADVERTISE", "", text(&c.KafkaAdvertise),
@@ -80,7 +80,7 @@ func listening(c *Config) []setting {
 		},
 		{
 			"kafka-tls-advertise", "AYDER_KAFKA_TLS_ADVERTISE", "", text(&c.KafkaTLSAdvertise),
-			"what --kafka-advertise is, for --kafka-tls-listen",
+			"like --kafka-advertise, for --kafka-tls-listen",
 		},
 		{
 			"backend", "AYDER_BACKEND", netpoll.BackendAuto,
@@ -90,11 +90,11 @@ func listening(c *Config) []setting {
 		{
 			"loops", "AYDER_LOOPS", "0", number(&c.Loops, 0, 1024),
 			"(or --workers) event loops, at most " + strconv.Itoa(loopsMax) +
-				"; 0: one less than the cores, at least one",
+				"; 0: one fewer than the cores, at least one",
 		},
 		{
 			"cors-origin", "AYDER_CORS_ORIGIN", "", text(&c.CORSOrigin),
-			"origins that web pages may call from, joined by commas, or *; without one no CORS",
+			"origins allowed by CORS, separated by commas, or *; off by default",
 		},
 	}
 }
@@ -129,7 +129,7 @@ func storage(c *Config) []setting {
 		},
 		{
 			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64),
-			"most commits at the disk at once; in a cluster, that one loop has under way",
+			"maximum concurrent commits; in a cluster, per loop",
 		},
 		{
 			"commit-timeout", "RF_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour),
@@ -192,7 +192,7 @@ func cluster(c *Config) []setting {
 		},
 		{
 			"ha-bootstrap-leader", "RF_HA_BOOTSTRAP_LEADER", "false", boolean(&c.HABootstrapLeader),
-			"found the cluster if there is none yet; on one node only",
+			"create the cluster at the first start; set it on one node only",
 		},
 		{
 			"ha-forward", "RF_HA_FORWARD", "true", boolean(&c.HAForward),
@@ -200,7 +200,7 @@ func cluster(c *Config) []setting {
 		},
 		{
 			"ha-write-concern", "RF_HA_WRITE_CONCERN", "", text(&c.HAWriteConcern),
-			"answer a write when so many have it: 1 leader, N all; default the majority",
+			"nodes that must store a write: 1 the leader, N all; default a majority",
 		},
 		{
 			"ha-dedicated-worker", "RF_HA_DEDICATED_WORKER", "false", boolean(&c.HADedicatedWorker),
@@ -233,7 +233,7 @@ func cluster(c *Config) []setting {
 		{
 			"raft-priority-hold-ms", "AYDER_RAFT_PRIORITY_HOLD_MS", formatDuration(d.PriorityHold),
 			duration(&c.RaftPriorityHold, 0, 24*hour),
-			"a better node leads after it was healthy for this long; 0: the default",
+			"a node of higher priority takes over once healthy for this long; 0: the default",
 		},
 	}
 }
@@ -259,7 +259,7 @@ func limits(c *Config) []setting {
 		},
 		{
 			"upload-bytes", "AYDER_UPLOAD_BYTES", units.FormatSize(256 * mib), size(&c.UploadBytes, mib, 1024*gib),
-			"memory for all request bodies over 64 KiB that are on their way (503)",
+			"memory for all request bodies over 64 KiB in transit (503)",
 		},
 		{
 			"head-timeout", "AYDER_HEAD_TIMEOUT_MS", "10s", duration(&c.HeadTimeout, second, hour),
@@ -267,7 +267,7 @@ func limits(c *Config) []setting {
 		},
 		{
 			"idle-timeout", "AYDER_IDLE_TIMEOUT_MS", "120s", duration(&c.IdleTimeout, second, 24*hour),
-			"longest silence of a connection between two requests",
+			"close a connection that is idle for this long",
 		},
 		{
 			"stream-poll-timeout", "AYDER_STREAM_POLL_TIMEOUT_MS", "20s",
@@ -277,7 +277,7 @@ func limits(c *Config) []setting {
 		{"conns", "AYDER_CONNS", "65536", number(&c.ConnsMax, 1, 10_000_000), "connections at the same time"},
 		{
 			"output-bytes", "AYDER_OUTPUT_BYTES", units.FormatSize(netpoll.OutputMaxDefault),
-			size(&c.OutputBytesMax, 64*kib, gib), "unsent replies of a connection before it is read no further",
+			size(&c.OutputBytesMax, 64*kib, gib), "stop reading a connection that has this much unsent output",
 		},
 	}
 }
@@ -290,9 +290,9 @@ func operation(c *Config) []setting {
 		},
 		{
 			"log-level", "AYDER_LOG_LEVEL", "info", choice(&c.LogLevel, "debug", "info", "warn", "error"),
-			"least level that is logged",
+			"lowest level that is logged",
 		},
-		{"log-format", "AYDER_LOG_FORMAT", "text", choice(&c.LogFormat, "text", "json"), "form of the log lines"},
+		{"log-format", "AYDER_LOG_FORMAT", "text", choice(&c.LogFormat, "text", "json"), "format of the log lines"},
 		{
 			"shutdown-timeout", "AYDER_SHUTDOWN_TIMEOUT_MS", "10s", duration(&c.ShutdownTimeout, 0, hour),
 			"longest wait for open requests at shutdown",
