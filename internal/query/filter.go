@@ -151,6 +151,9 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 	}
 	node.value = l.value
 	node.items = slices.Clone(l.items)
+	if node.part != partField && (node.op == opEq || node.op == opNe || node.op == opIn) {
+		node.forgetTimes()
+	}
 	slices.SortFunc(node.items, func(a, b constant) int { return a.value.Order(b.value) })
 	for _, item := range node.items {
 		if item.isTime && item.value.kind == String {

@@ -56,6 +56,14 @@ func (c *filterCompiler) subject(node *condition, from *Condition, path string) 
 	return nil
 }
 
+// forgetTimes has a condition take its operands as text. Two keys that spell the same instant are different keys.
+func (c *condition) forgetTimes() {
+	c.value.isTime = false
+	for i := range c.items {
+		c.items[i].isTime = false
+	}
+}
+
 // Filter is a list of conditions that all have to hold.
 type Filter []Condition
 
