@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -24,5 +25,19 @@ func TestSearchComparesKeysAndHeadersAsText(t *testing.T) {
 				t.Errorf("%s,%s finds %s, want %s", subject, test, got, want)
 			}
 		}
+	}
+}
+
+// A value can be hundreds of times as long once it is decoded.
+func TestSearchLeavesOutWhatDecodesBeyondTheOutputLimit(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	const items = 100_000
+	schema := `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"` + strings.Repeat("a", 200) +
+		`","type":"boolean"}]}}`
+	f.call("POST", "/broker/schemas", fmt.Sprintf(`{"type":"avro","schema_text":%q}`, schema))
+	f.put(0, string(binary.AppendVarint([]byte("\x00\x00\x00\x00\x01"), items))+strings.Repeat("\x01", items)+"\x00")
+	if m := f.search("").Messages[0]; m.Decoded != "" || m.DecodeError != "" || !m.Cut {
+		t.Errorf("%d bytes are decoded to %d; cut: %t, error: %q", m.Size, len(m.Decoded), m.Cut, m.DecodeError)
 	}
 }
