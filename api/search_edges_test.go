@@ -41,3 +41,33 @@ func TestSearchLeavesOutWhatDecodesBeyondTheOutputLimit(t *testing.T) {
 		t.Errorf("%d bytes are decoded to %d; cut: %t, error: %q", m.Size, len(m.Decoded), m.Cut, m.DecodeError)
 	}
 }
+
+// avroFileOfIDs is an object container file with a record {"id":n} for each id.
+func avroFileOfIDs(ids ...int64) string {
+	const sync = "0123456789abcdef"
+	long := func(n int) string { return string(binary.AppendVarint(nil, int64(n))) }
+	sized := func(s string) string { return long(len(s)) + s }
+	var records []byte
+	for _, id := range ids {
+		records = binary.AppendVarint(records, id)
+	}
+	schema := `{"type":"record","name":"R","fields":[{"name":"id","type":"long"}]}`
+	return "Obj\x01" + long(1) + sized("avro.schema") + sized(schema) + long(0) + sync +
+		long(len(ids)) + sized(string(records)) + sync
+}
+
+func TestSearchFindsAnAvroFileByAnyOfItsRecords(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	f.put(0, avroFileOfIDs(7), avroFileOfIDs(1, 7, 2), avroFileOfIDs(1, 2), avroFileOfIDs(), "no file")
+	for test, want := range map[string]string{`"op":"eq","value":7`: "10", `"op":"exists","value":false`: "43"} {
+		got := ""
+		a := f.search(`,"decode":{"type":"avro","encoding":"container"},"filter":[{"field":"id",` + test + `}]`)
+		for _, m := range a.Messages {
+			got += fmt.Sprint(m.Offset)
+		}
+		if got != want {
+			t.Errorf("%s finds the offsets %s, want %s", test, got, want)
+		}
+	}
+}

@@ -1,5 +1,7 @@
 package query
 
+import "slices"
+
 // SearchRequest is the body of POST /broker/search. Where a query computes rows, a search finds whole messages.
 type SearchRequest struct {
 	Topic       string            `json:"topic"`
@@ -71,17 +73,33 @@ func (s *Search) StopWhen(expired func() bool) { s.e.matcher.expired = expired }
 func (s *Search) Stopped() bool { return s.e.matcher.stopped }
 
 // Matches judges a message. One that does not decode has no fields, but can still be found by its key, its headers or
-// its text. The value is only decoded if the filter names a field.
+// its text. A file matches if any of its records does. The value is only decoded if the filter names a field.
 func (s *Search) Matches(m *Message) bool {
 	e := s.e
-	if len(e.values) > 0 {
-		if e.decoder.Decode(m.Value, e.values) != nil {
-			clear(e.values)
-		}
-		e.q.fields.resolve(e.values)
-		e.matcher.charge(e.decoder.Work())
-	}
 	e.matcher.message = m
+	if len(e.values) == 0 {
+		return e.matcher.all(e.q.filter, nil)
+	}
+	files, ok := e.decoder.(FileDecoder)
+	if !ok {
+		return s.matchesRecord(e.decoder, m.Value)
+	}
+	records, decoder, err := files.Split(m.Value)
+	e.matcher.charge(files.Work())
+	if err != nil || len(records) == 0 {
+		clear(e.values)
+		return e.matcher.all(e.q.filter, e.values)
+	}
+	return slices.ContainsFunc(records, func(r []byte) bool { return s.Stopped() || s.matchesRecord(decoder, r) })
+}
+
+func (s *Search) matchesRecord(d Decoder, record []byte) bool {
+	e := s.e
+	if d.Decode(record, e.values) != nil {
+		clear(e.values)
+	}
+	e.q.fields.resolve(e.values)
+	e.matcher.charge(1 + d.Work()) // a file may have a million empty records
 	return e.matcher.all(e.q.filter, e.values)
 }
 
