@@ -25,7 +25,11 @@ func newListing[T any](r *Request, limit int, name func(T) string, figures map[s
 	*listing[T], error,
 ) {
 	l := &listing[T]{name: name, search: strings.ToLower(r.Query["search"]), after: r.Query["after"]}
-	l.skip = min(max(r.number("offset", 0), 0), math.MaxInt32)
+	skip, err := strconv.ParseUint(cmp.Or(r.Query["offset"], "0"), 10, 64)
+	if err != nil { // the router also lets a consumer's "earliest" and "latest" through
+		return nil, wire.ErrBadParameter.With("offset is the number of items to leave out")
+	}
+	l.skip = int(min(skip, math.MaxInt32))
 	l.counted = r.Query["sort"] != "" || r.Query["search"] != "" || r.Query["offset"] != ""
 	by, descending := strings.CutPrefix(cmp.Or(r.Query["sort"], "name"), "-")
 	figure, sign := figures[by], 1
