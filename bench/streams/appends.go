@@ -10,7 +10,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-const appendStreams = 1000
+// The reference server keeps 100 files open, and answers some concurrent appends to more streams with 404.
+const appendStreams = 100
 
 // appends has wrk send 64 bytes a request on 64 connections.
 func (s *settings) appends() error {
@@ -24,9 +25,9 @@ func (s *settings) appends() error {
 	}{
 		{"ayder", "produce to one partition", []string{"/broker/topics/t/produce?partition=0"}},
 		{"ayder", "append to one stream", spread[:1]},
-		{"ayder", "append to 1,000 streams", spread},
+		{"ayder", "append to 100 streams", spread},
 		{"reference", "append to one stream", spread[:1]},
-		{"reference", "append to 1,000 streams", spread},
+		{"reference", "append to 100 streams", spread},
 	}[:1+2*len(s.servers())]
 	rates := make([][]float64, len(loads))
 	for range s.rounds {
