@@ -19,7 +19,7 @@ func (u Usage) String() string {
 	return fmt.Sprintf("RSS %.1f MiB, peak %.1f MiB", float64(u.RSS)/(1<<20), float64(u.RSSPeak)/(1<<20))
 }
 
-// UsageOf reads /proc/PID/status, proc_pid_status(5).
+// UsageOf reads /proc/PID/status, proc_pid_status(5). It fails on systems other than Linux.
 func UsageOf(pid int) (u Usage, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
