@@ -2,6 +2,27 @@ package engine
 
 import "ayder/internal/record"
 
+// ReserveForQueues makes sure that no offset which a queue group has seen is given again: the group would pass over the
+// new message. A checkpoint may hold a group as of a later frame than a partition of another shard, so this is needed
+// even if no command of the group was replayed. index is above all that was applied.
+func (v *Salvager) ReserveForQueues(index uint64) error {
+	for _, shard := range v.shards {
+		for q := range shard.Queues {
+			for l := range q.state.allLanes {
+				if err := v.Reserve(l.stream, max(l.next, l.written), index); err != nil {
+					return err
+				}
+			}
+			if b := q.state.burial; b != (QueueRef{}) {
+				if err := v.Reserve(b.Stream, b.Offset, index); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
 // prepareQueue brings a queue group to where a command follows from it. Where the missing frames leave a doubt, the
 // message is handed out again.
 func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {

@@ -132,6 +132,9 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) er
 			}
 		}
 	}
+	if err := t.state.ReserveForQueues(end + 1); err != nil {
+		return err
+	}
 	if endUnknown {
 		t.lose("log indexes %d and later, if there were any", end+1)
 	}
