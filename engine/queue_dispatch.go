@@ -242,8 +242,12 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	return true
 }
 
-// Skip passes over a new message that is none of the group's business: another one's dead letter.
+// Skip passes over a message that is none of the group's business: another one's dead letter.
 func (d *Dispatcher) Skip(ref QueueRef) {
+	if j := d.state.job(ref); j.state != 0 { // a repair makes jobs without reading their messages
+		d.finish(changeExpire, ref, j)
+		return
+	}
 	d.run++
 	d.change(queueChange{kind: changeSkip, ref: ref, to: ref.Offset + 1})
 }

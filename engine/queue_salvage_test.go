@@ -1,0 +1,54 @@
+package engine
+
+import "testing"
+
+// cutOut goes on from what a repair makes of the log without one frame, and returns the group g of the topic t.
+func (w *world) cutOut(lost int) *Queue {
+	w.t.Helper()
+	v := NewSalvager(New(Config{}))
+	for index := 1; index <= len(w.frames); index++ {
+		if index == lost {
+			continue
+		}
+		if err := v.Apply(w.frame(index)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	w.start(w.recovered(Config{}, checkpointOf(v.Engine), len(w.frames)))
+	return w.e.Topic([]byte("t")).Partition(0).Queue([]byte("g"))
+}
+
+// The lost frame had passed over another group's letter in a shared topic, and the repair has made a job of it.
+func TestLetterOfAnotherGroupIsSkippedAfterACut(t *testing.T) {
+	w := newWorld(t, Config{})
+	dead := w.topic("dead", 1).Partition(0)
+	q := w.queueOf("t", 2, nil)
+	for range 2 {
+		r, _ := w.take(q, "", 0)
+		w.settle(q, r, Verdict{Kind: Reject})
+		w.decide(q, func(d *Dispatcher) { d.BeginBurial(dead) })
+		w.produce(dead, "own", "")
+		w.produce(dead, "another group's", "")
+		w.commit()
+		w.decide(q, func(d *Dispatcher) { d.EndBurial([]Receipt{r}, dead.Next()-2, dead.Next()-1) })
+	}
+	w.decide(q, func(d *Dispatcher) { d.Redrive() })
+	w.take(q, "", 0)
+	w.commit()
+	foreign := QueueRef{dead.stream, 1}
+	w.decide(q, func(d *Dispatcher) { d.Skip(foreign) })
+	w.commit()
+	lost := len(w.frames)
+	w.take(q, "", 0)
+	w.commit()
+
+	q = w.cutOut(lost)
+	if ref, _, _ := q.Dispatcher().Next(w.now); ref != foreign {
+		t.Fatalf("next is %v", ref)
+	}
+	w.decide(q, func(d *Dispatcher) { d.Skip(foreign) })
+	w.commit()
+	if ref, _, ok := q.Dispatcher().Next(w.now); ok {
+		t.Errorf("next is %v", ref)
+	}
+}
