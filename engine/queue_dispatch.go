@@ -252,18 +252,20 @@ func (d *Dispatcher) Skip(ref QueueRef) {
 	d.change(queueChange{kind: changeSkip, ref: ref, to: ref.Offset + 1})
 }
 
-// Offer leases the message that Next has returned until untilMs, and returns the receipt. A new message may have to
-// wait instead: for dueMs, or for its key.
+// Offer leases the message that Next has returned until untilMs, and returns the receipt. One that has had no attempt
+// may have to wait instead: for dueMs, or for its key.
 func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
 	j := d.state.job(ref)
 	c := queueChange{kind: changeLease, ref: ref, n: min(uint64(j.attempts)+1, math.MaxUint32), to: untilMs}
+	blocked := false
 	if j.state == 0 {
 		if d.run++; m.HasKey {
 			c.key = hashJobKey(m.Key)
 		}
-		if j.key = c.key; !d.joinKey(ref, c.key) || dueMs > nowMs {
-			c.kind, c.n, c.to = changeWait, 0, dueMs
-		}
+		j.key, blocked = c.key, !d.joinKey(ref, c.key)
+	}
+	if blocked || j.attempts == 0 && dueMs > nowMs { // a job that a repair has made does not know its time yet
+		c.kind, c.n, c.to = changeWait, 0, dueMs
 	}
 	d.change(c)
 	j.state, j.atMs = jobState(c.kind), c.to

@@ -1,6 +1,10 @@
 package engine
 
-import "testing"
+import (
+	"testing"
+
+	"ayder/internal/record"
+)
 
 // cutOut goes on from what a repair makes of the log without one frame, and returns the group g of the topic t.
 func (w *world) cutOut(lost int) *Queue {
@@ -50,5 +54,29 @@ func TestLetterOfAnotherGroupIsSkippedAfterACut(t *testing.T) {
 	w.commit()
 	if ref, _, ok := q.Dispatcher().Next(w.now); ok {
 		t.Errorf("next is %v", ref)
+	}
+}
+
+// The lost frame had set the message aside until its time.
+func TestDelayOutlastsACut(t *testing.T) {
+	w := newWorld(t, Config{})
+	q, dueMs := w.queueOf("t", 2, nil), w.now+5000
+	w.decide(q, func(d *Dispatcher) {
+		ref, _, _ := d.Next(w.now)
+		d.Offer(ref, &record.Record{}, dueMs, w.now, w.now+1)
+	})
+	w.commit()
+	lost := len(w.frames)
+	w.take(q, "", 0)
+	w.commit()
+
+	q = w.cutOut(lost)
+	if r, leased := w.take(q, "", dueMs); leased {
+		t.Fatalf("%+v is handed out before its time", r)
+	}
+	w.commit()
+	w.later(5000)
+	if r, leased := w.take(q, "", dueMs); !leased || r.Offset != 0 || r.Attempt != 1 {
+		t.Errorf("at its time: %+v, %v", r, leased)
 	}
 }
