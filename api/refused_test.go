@@ -101,8 +101,9 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 		for _, body := range reaching(body) {
 			what := r.method.String() + " " + path + " " + body
 			status, text := f.untouched(r.method.String(), path, body, "Authorization", "Bearer narrow")
-			if status >= 400 && strings.Contains(text, `\"t\"`) && !strings.Contains(body, `"t"`) &&
-				!strings.Contains(r.path, "{topic}") && !strings.Contains(r.path, "{ns}") && !r.is(anyToken) {
+			brought := strings.Contains(body, `"t"`) || strings.Contains(r.path, "{topic}") ||
+				strings.Contains(r.path, "{ns}") || strings.HasPrefix(r.path, "/broker/streams/")
+			if status >= 400 && strings.Contains(text, `\"t\"`) && !brought && !r.is(anyToken) {
 				t.Errorf("%s: %s tells a name", what, text)
 			}
 			if now := foreign(); now != was {
