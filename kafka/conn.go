@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/internal/auth"
 	"ayder/netpoll"
 )
 
@@ -33,7 +34,7 @@ type conn struct {
 type upload struct {
 	buffer *buffer
 	size   int
-	share  int // of the budget
+	share  share
 	began  int64
 }
 
@@ -138,16 +139,20 @@ func (c *conn) setIdle() {
 }
 
 func (c *conn) beginUpload(h header, size int) (used int) {
-	s, u := c.loop.server, &upload{size: size, began: c.loop.net.Now()}
+	s := c.loop.server
+	u := &upload{size: size, share: share{budget: &s.uploads}, began: c.loop.net.Now()}
+	if c.scope != nil && !c.scope.Allows(auth.Write) {
+		u.share.budget = &s.readers
+	}
 	if h.key != kmsg.Produce {
 		size *= decodedPerByte
 	}
-	if !s.uploads.grow(&u.share, size) {
+	if !u.share.grow(size) {
 		c.pauseFor(uploadsRetry)
 		return 0
 	}
 	if !c.withinLimit(u.size) {
-		s.uploads.release(&u.share)
+		u.share.release()
 		return 0
 	}
 	u.buffer, c.upload = newBuffer(u.size), u
@@ -177,11 +182,11 @@ func (c *conn) run(request []byte, u *upload) {
 		c.beginProduce(h, request, u)
 		return
 	}
-	share := 0
+	var held share // a copy: a call that waits must not keep the upload's buffer
 	if u != nil {
-		share = u.share
+		held = u.share
 	}
-	release := func() { c.loop.server.uploads.release(&share) }
+	release := held.release
 	if h.key == kmsg.ApiVersions {
 		c.answer(h, apiVersions(h.version))
 		release()
@@ -253,7 +258,7 @@ func (c *conn) closed() {
 	delete(l.unread, c)
 	l.broker.StopTimer(&c.pause)
 	if u := c.upload; u != nil {
-		l.server.uploads.release(&u.share)
+		u.share.release()
 		c.upload = nil
 	}
 	if c.fetch != nil {

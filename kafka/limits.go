@@ -9,6 +9,7 @@ const (
 	anonymousBytesMax = 4 << 10   // a request before authentication
 	smallRequestBytes = 64 << 10  // a larger request takes its memory from Options.UploadBytes
 	decodedPerByte    = 64        // memory that a byte of a request can become when it is decoded
+	readersPart       = 4         // tokens that may not write have a budget of their own: Options.UploadBytes over this
 	bodyRateMin       = 16 << 10  // bytes a second: a request that comes slower is given up
 	owedMax           = 64        // Produce requests of one connection that wait for their commits
 

@@ -4,8 +4,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -77,4 +79,32 @@ func TestHandshakeOfVersion0(t *testing.T) {
 	_, err = io.ReadFull(p, make([]byte, sizeBytes))
 	must(t, err)
 	want(t, "creation", p.create("t", 1), 0)
+}
+
+// A request that comes slowly keeps its share of the budget for uploads, a large one for over an hour.
+func TestReadersHoldUpNoWrites(t *testing.T) {
+	t.Parallel()
+	s := run(t, proc.Options{
+		Env:  []string{"RF_BEARER_TOKENS=root:reader@read"},
+		Args: []string{"--upload-bytes", "1MiB", "--head-timeout", "1h"},
+	})
+	as := func(token string) peer {
+		p := dial(t, s.kafka)
+		want(t, "login", p.logIn(token), 0)
+		return p
+	}
+	root, large := as("root"), strings.Repeat("v", 1<<20)
+	want(t, "creation", root.create("t", 1), 0)
+	join := joining("", "t")
+	join.Protocols[0].Metadata = append(join.Protocols[0].Metadata, large[:2*smallRequestBytes]...)
+	for _, req := range []kmsg.Request{producing("t", values(large)), join} {
+		// The beginning comes with another request, whose answer shows that the server has seen it.
+		reader, first, request := as("reader"), &kmsg.ApiVersionsRequest{}, encode(req)
+		_, err := reader.Write(append(encode(first), request[:100]...))
+		must(t, err)
+		receive[*kmsg.ApiVersionsResponse](reader, first)
+		must(t, root.SetDeadline(time.Now().Add(proc.HangGuard)))
+		want(t, "a large write meanwhile", root.produce("t", values(large)).ErrorCode, 0)
+		must(t, reader.Close())
+	}
 }

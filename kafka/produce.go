@@ -37,7 +37,7 @@ type produce struct {
 
 	small          []byte  // the request, unless it is large
 	large, records *buffer // the request if it is; what was decompressed
-	share          int     // of the budget for uploads
+	share          share   // of a budget for uploads
 
 	// Counted down by the loops. Each has one more for the stage before it, so the stages end in order.
 	unplaced, unfinished atomic.Int32
@@ -79,7 +79,7 @@ func (b *buffer) free() {
 
 func (c *conn) beginProduce(h header, request []byte, u *upload) {
 	p := c.loop.newProduce()
-	p.conn, p.header = c, h
+	p.conn, p.header, p.share = c, h, share{budget: &c.loop.server.uploads}
 	switch {
 	case u != nil:
 		p.large, p.share = u.buffer, u.share
@@ -196,7 +196,7 @@ func (p *produce) decompress(w *write) int {
 	if w.err = err; err != nil {
 		return s.options.BatchBytesMax
 	}
-	if len(grown) > inlineBytes && !s.uploads.grow(&p.share, len(grown)-before) {
+	if len(grown) > inlineBytes && !p.share.grow(len(grown)-before) {
 		w.batch, w.err = recordbatch.Batch{}, errUploads
 		return produceBytesMax + 1
 	}
@@ -378,7 +378,7 @@ func (p *produce) letNextBegin() {
 	p.large.free()
 	p.records.free()
 	p.large, p.records = nil, nil
-	c.loop.server.uploads.release(&p.share)
+	p.share.release()
 	c.busy = false
 	c.net.Resume()
 	p.committed(c.loop)

@@ -40,6 +40,7 @@ type Server struct {
 	started  sync.WaitGroup // of the loops
 	groups   coordinator
 	uploads  budget
+	readers  budget        // for the uploads of tokens that may not write, which must not hold up those that may
 	checkers chan struct{} // a slot for each goroutine that checks a large Produce
 	forwards chan struct{} // and for each request on its way to the leader
 }
@@ -47,7 +48,8 @@ type Server struct {
 // NewServer returns a server for the loops of b.
 func NewServer(b *broker.Broker, o Options) *Server {
 	s := &Server{
-		options: o, broker: b, uploads: budget{limit: o.UploadBytes}, groups: coordinator{began: time.Now()},
+		options: o, broker: b, groups: coordinator{began: time.Now()},
+		uploads: budget{limit: o.UploadBytes}, readers: budget{limit: o.UploadBytes / readersPart},
 		checkers: make(chan struct{}, runtime.GOMAXPROCS(0)), forwards: make(chan struct{}, forwardsMax),
 	}
 	s.started.Add(b.Loops())
@@ -151,19 +153,26 @@ type budget struct {
 	used  atomic.Int64
 }
 
-// grow raises a request's share by n bytes, if there is room. A request that is alone always has room.
-func (b *budget) grow(share *int, n int) bool {
-	if used := b.used.Add(int64(n)); used > b.limit && used > int64(*share+n) {
+// share is what a request has of a budget.
+type share struct {
+	budget *budget
+	bytes  int
+}
+
+// grow raises the share by n bytes, if there is room. A request that is alone always has room.
+func (s *share) grow(n int) bool {
+	b := s.budget
+	if used := b.used.Add(int64(n)); used > b.limit && used > int64(s.bytes+n) {
 		b.used.Add(-int64(n))
 		return false
 	}
-	*share += n
+	s.bytes += n
 	return true
 }
 
-func (b *budget) release(share *int) {
-	if *share > 0 {
-		b.used.Add(-int64(*share))
-		*share = 0
+func (s *share) release() {
+	if s.bytes > 0 {
+		s.budget.used.Add(-int64(s.bytes))
+		s.bytes = 0
 	}
 }
