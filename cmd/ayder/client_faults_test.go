@@ -30,7 +30,7 @@ func eachRelease(t *testing.T, flags string, test func(t *testing.T, addr string
 	t.Run("this", func(t *testing.T) { test(t, proc.Run(t, o).Addr) })
 	if !testing.Short() {
 		t.Run("released", func(t *testing.T) {
-			o.Bin = released(t)
+			o.Bin = proc.Released(t)
 			test(t, proc.Run(t, o).Addr)
 		})
 	}

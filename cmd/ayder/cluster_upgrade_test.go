@@ -1,11 +1,7 @@
 package main
 
 import (
-	"fmt"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"ayder/internal/testkit/proc"
@@ -15,52 +11,13 @@ import (
 //
 //	AYDER_TEST_LONG=1 go test ./cmd/ayder -run TestUpgradeNodeByNode -count 20 -timeout 1h
 
-const releasedCommit = "2e756b032f31c5b2e4392f1acbce275c024b9ef2"
-
-// released is the program of the last release, built from the repository's history.
-func released(t *testing.T) string {
-	t.Helper()
-	proc.NotEmulated(t, "the test runs what it builds itself")
-	if out, err := exec.Command("git", "cat-file", "-e", releasedCommit).CombinedOutput(); err != nil {
-		t.Skipf("needs git and a clone that has the released commit %.7s: %v %s", releasedCommit, err, out)
-	}
-	bin, err := buildReleased()
-	must(t, err)
-	return bin
-}
-
-// buildReleased ignores AYDER_BUILD_FLAGS: what the race detector finds in a release cannot be mended.
-var buildReleased = sync.OnceValues(func() (string, error) {
-	root, err := proc.ModuleRoot()
-	if err != nil {
-		return "", err
-	}
-	dir, err := proc.Scratch()
-	if err != nil {
-		return "", err
-	}
-	source := filepath.Join(dir, "released")
-	for _, words := range [][]string{
-		{"git", "-C", root, "archive", "--prefix", "released/", "-o", source + ".tar", releasedCommit},
-		{"tar", "-C", dir, "-xf", source + ".tar"},
-		{"go", "-C", source, "build", "./cmd/ayder"},
-	} {
-		cmd := exec.Command(words[0], words[1:]...)
-		cmd.Env = append(cmd.Environ(), buildEnv()...)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, out)
-		}
-	}
-	return filepath.Join(source, "ayder"), nil
-})
-
 // A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads
 // once, the status finds nothing wrong, and a killed leader is replaced. Nothing is lost.
 func TestUpgradeNodeByNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restarts many nodes under load")
 	}
-	newer, older := proc.Binary(t), released(t)
+	newer, older := proc.Binary(t), proc.Released(t)
 	t.Parallel() // only now: the build would starve the clusters of other tests
 	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities}})
 	for _, n := range g.nodes {

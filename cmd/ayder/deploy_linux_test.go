@@ -30,7 +30,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		}
 	}
 	root := t.TempDir()
-	// buildEnv turns cgo off: the image has nothing to link with.
+	// proc.BuildEnv turns cgo off: the image has nothing to link with.
 	mustRun(t, deployed(t, "."), "go", "build", "-o", filepath.Join(root, "ayder"), "./cmd/ayder")
 	for _, dir := range []string{"data", "tmp"} {
 		must(t, os.Mkdir(filepath.Join(root, dir), 0o777))

@@ -34,7 +34,7 @@ func TestOrdinaryClients(t *testing.T) {
 	g.start(g.nodes...)
 	g.steadily(func(*groupNode) error {
 		cmd := exec.Command("python3", "../../tools/clients/run.py", "--messages=12", g.addr(0), g.addr(1), g.addr(2))
-		cmd.Env = append(append(cmd.Environ(), buildEnv()...), "AYDER_TOKEN=dev")
+		cmd.Env = append(append(cmd.Environ(), proc.BuildEnv()...), "AYDER_TOKEN=dev")
 		out, err := cmd.CombinedOutput()
 		t.Logf("\n%s", out)
 		return err
@@ -99,7 +99,7 @@ func TestForwardingToTheReleasedProgram(t *testing.T) {
 	t.Parallel()
 	g := newForwardingGroup(t)
 	old, follower := g.nodes[0], g.nodes[1]
-	old.options.Bin = released(t)
+	old.options.Bin = proc.Released(t)
 	g.start(g.nodes...)
 	g.eventually("a write is forwarded", func() bool {
 		g.lead(old)

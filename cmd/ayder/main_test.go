@@ -96,12 +96,6 @@ func runSmall(t *testing.T, o proc.Options) *proc.Server {
 	return proc.Run(t, o)
 }
 
-// buildEnv has the go command compile as "make build" does. Paths are then no part of the build cache's keys, so a copy
-// of the tree is not compiled all over again.
-func buildEnv() []string {
-	return []string{"CGO_ENABLED=0", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -trimpath"}
-}
-
 // ayder runs the program to its end and returns what it printed and its exit status.
 func ayder(t *testing.T, env []string, args ...string) (output string, code int) {
 	t.Helper()

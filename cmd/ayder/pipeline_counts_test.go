@@ -195,7 +195,7 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the last release")
 	}
-	newer, older := proc.Binary(t), released(t)
+	newer, older := proc.Binary(t), proc.Released(t)
 	t.Parallel()
 	g := newGroup(t, 3, proc.Options{Args: []string{ignorePriorities, "--body-bytes", "64KiB"}})
 	g.nodes[0].options.Bin = older

@@ -110,7 +110,7 @@ func (r *pageReader) judgeReadme(ctx context.Context, m *commandPage) {
 func readmeShell(ctx context.Context, dir, command string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
 	cmd.Dir = dir
-	cmd.Env = slices.Concat(proc.Environment(), buildEnv(), []string{"no_proxy=*", "NO_PROXY=*"})
+	cmd.Env = slices.Concat(proc.Environment(), proc.BuildEnv(), []string{"no_proxy=*", "NO_PROXY=*"})
 	return cmd
 }
 

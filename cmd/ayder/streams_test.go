@@ -73,7 +73,7 @@ func TestStreamsWaitForTheLastNodesUpgrade(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, proc.Options{})
 	last, current := g.nodes[2], g.nodes[2].options.Bin
-	last.options.Bin = released(t)
+	last.options.Bin = proc.Released(t)
 	g.start(g.nodes...)
 	g.lead(g.nodes[0])
 	create := func() proc.Response {
