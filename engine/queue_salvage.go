@@ -99,7 +99,8 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 		l.written = max(l.written, seen)
 		l.end = max(l.end, min(seen, c.ref.Offset+1))
 	}
-	for l.next = max(l.next, min(upTo, v.floorOf(l.stream))); l.next < upTo; l.next++ {
+	// The change's own message gets a job even below the floor: only a change that applies removes a finished lane.
+	for l.next = max(l.next, min(c.ref.Offset, v.floorOf(l.stream))); l.next < upTo; l.next++ {
 		l.jobs.push(job{offset: l.next, state: jobWaiting})
 		s.counts[jobWaiting]++
 	}

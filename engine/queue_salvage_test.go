@@ -80,3 +80,36 @@ func TestDelayOutlastsACut(t *testing.T) {
 		t.Errorf("at its time: %+v, %v", r, leased)
 	}
 }
+
+// The lost frame had given a letter back and leased it. Retention removed the letter before it was acknowledged.
+func TestRedriveAfterACutHasFinishedALane(t *testing.T) {
+	w := newWorld(t, Config{})
+	first, second := w.topic("first", 1).Partition(0), w.topic("second", 1).Partition(0)
+	q := w.queueOf("t", 2, nil)
+	bury := func(r Receipt, dead *Partition) {
+		w.settle(q, r, Verdict{Kind: Reject})
+		w.decide(q, func(d *Dispatcher) { d.BeginBurial(dead) })
+		w.produce(dead, "v", "")
+		w.commit()
+		w.decide(q, func(d *Dispatcher) { d.EndBurial([]Receipt{r}, 0, 1) })
+		w.commit()
+	}
+	a, _ := w.take(q, "", 0)
+	b, _ := w.take(q, "", 0)
+	bury(a, first)
+	w.decide(q, func(d *Dispatcher) { d.Redrive() })
+	a, _ = w.take(q, "", 0)
+	w.commit()
+	lost := len(w.frames)
+	bury(b, second)
+	first.owner.CutBefore(w.open[0], first, Mark{Offset: 1, Bytes: first.Bytes()})
+	w.commit()
+	w.settle(q, a, Verdict{Kind: Ack})
+	w.commit()
+
+	w.decide(w.cutOut(lost), func(d *Dispatcher) {
+		if n := d.Redrive(); n != 1 {
+			t.Errorf("%d letters are given back", n)
+		}
+	})
+}
