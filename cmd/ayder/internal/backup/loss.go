@@ -132,7 +132,7 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) er
 			}
 		}
 	}
-	if err := t.state.ReserveForQueues(end + 1); err != nil {
+	if err := cmp.Or(t.state.ReserveForQueues(end+1), t.state.ReserveForPipelines(end+1)); err != nil {
 		return err
 	}
 	if endUnknown {

@@ -55,6 +55,57 @@ func (l *sampleLog) decide(q *engine.Queue, decide func(*engine.Dispatcher)) {
 	})
 }
 
+// partitionOn is a partition of a new topic that belongs to the shard.
+func (l *sampleLog) partitionOn(shard int, topic string) *engine.Partition {
+	t := l.topic(topic, 2)
+	if p := t.Partition(0); p.Shard() == shard {
+		return p
+	}
+	return t.Partition(1)
+}
+
+func (l *sampleLog) pipeline(in, out *engine.Partition, start uint64) *engine.Pipeline {
+	input := engine.PipelineInput{Topic: in.Stream().Topic, Partition: in.Stream().Partition, Start: []uint64{start}}
+	spec := engine.PipelineSpec{Name: "p", Text: []byte("{}"), Into: out.Stream()}
+	spec.Inputs = append(spec.Inputs, input)
+	l.commit(engine.CatalogueShard, func(s *engine.Shard, b *record.Batch) error {
+		_, err := s.CreatePipeline(func(int) (*record.Batch, error) { return b, nil }, &spec)
+		return err
+	})
+	return l.e.Pipeline([]byte(spec.Name))
+}
+
+// readFirst makes a pipeline's first step, over the message at offset 0.
+func (l *sampleLog) readFirst(pipe *engine.Pipeline, out *engine.Partition) {
+	step := engine.PipelineStep{Pipeline: pipe.ID()}
+	step.Pages = []engine.PipelinePage{{Partition: pipe.Spec().Inputs[0].Partition, To: 1}}
+	l.commit(out.Shard(), func(s *engine.Shard, b *record.Batch) error { return s.StepPipeline(b, out, &step, nil) })
+}
+
+// cut is what a repair makes of a checkpoint at an index, if all frames after it are lost.
+func (l *sampleLog) cut(index int, checkpoint ...*engine.Capture) (e *engine.Engine, lost []string) {
+	l.Helper()
+	report, err := newLossReport(uint64(index), engine.EncodeCaptures(checkpoint))
+	l.must(err)
+	l.must(report.finish(nil, uint64(len(l.frames)), true))
+	state := engine.EncodeCaptures([]*engine.Capture{report.state.Shard(0).Capture()})
+	e, err = restoreEngine(engine.Config{Shards: 2}, state)
+	l.must(err)
+	return e, report.lost
+}
+
+func (l *sampleLog) wantFirstOffsetLost(e *engine.Engine, lost []string, p *engine.Partition) {
+	l.Helper()
+	s := p.Stream()
+	name := partitionName{e.TopicByID(s.Topic).Name(), s.Partition}.String()
+	if next := e.Partition(s).Next(); next != 1 || e.SkipGaps(s, 0) != 1 {
+		l.Errorf("%s goes on at offset %d, and has the gaps %v", name, next, e.Gaps(s, 0))
+	}
+	if !slices.Contains(lost, name+" offsets 0 to 0") {
+		l.Errorf("the loss in %s is not among %q", name, lost)
+	}
+}
+
 // Shards are captured at different moments, so a checkpoint may have a queue group that has seen messages of which the
 // same checkpoint knows nothing. If the frames between are lost, only the group shows that these offsets were given.
 func TestCutGivesNoOffsetAgainThatAQueueHasSeen(t *testing.T) {
@@ -78,19 +129,24 @@ func TestCutGivesNoOffsetAgainThatAQueueHasSeen(t *testing.T) {
 	l.produce(dead)
 	l.decide(q, func(d *engine.Dispatcher) { d.EndBurial([]engine.Receipt{r}, 0, 1) })
 
-	end, late := uint64(len(kept)), l.e.Shard(host.Shard()).Capture()
-	report, err := newLossReport(end, engine.EncodeCaptures([]*engine.Capture{early, late}))
-	l.must(err)
-	l.must(report.finish(nil, end, true))
-	e, err := restoreEngine(engine.Config{}, engine.EncodeCaptures([]*engine.Capture{report.state.Shard(0).Capture()}))
-	l.must(err)
-	for name, p := range map[string]*engine.Partition{"jobs partition 1": other, "dead partition 0": dead} {
-		s := p.Stream()
-		if next := e.Partition(s).Next(); next != 1 || e.SkipGaps(s, 0) != 1 {
-			t.Errorf("%s goes on at offset %d, and has the gaps %v", name, next, e.Gaps(s, 0))
-		}
-		if !slices.Contains(report.lost, "topic "+name+" offsets 0 to 0") {
-			t.Errorf("the loss in %s is not among %q", name, report.lost)
-		}
+	e, lost := l.cut(len(kept), early, l.e.Shard(host.Shard()).Capture())
+	l.wantFirstOffsetLost(e, lost, other)
+	l.wantFirstOffsetLost(e, lost, dead)
+}
+
+// A pipeline's positions are kept with its output, and where it begins is kept with the catalogue.
+func TestCutGivesNoOffsetAgainThatAPipelineHasPassed(t *testing.T) {
+	for name, start := range map[string]uint64{"read": 0, "begun behind": 1} {
+		t.Run(name, func(t *testing.T) {
+			l := &sampleLog{T: t, e: engine.New(engine.Config{Shards: 2})}
+			in, out := l.partitionOn(1, "in"), l.partitionOn(engine.CatalogueShard, "out")
+			early, kept := l.e.Shard(in.Shard()).Capture(), len(l.frames)
+			l.produce(in)
+			if pipe := l.pipeline(in, out, start); start == 0 {
+				l.readFirst(pipe, out)
+			}
+			e, lost := l.cut(kept, early, l.e.Shard(out.Shard()).Capture())
+			l.wantFirstOffsetLost(e, lost, in)
+		})
 	}
 }

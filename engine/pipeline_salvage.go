@@ -1,0 +1,30 @@
+package engine
+
+import "ayder/internal/record"
+
+// ReserveForPipelines is ReserveForQueues for the offsets that pipelines have read, or have begun behind. Positions are
+// kept with the output and starts with the catalogue, so a checkpoint may have either ahead of the input.
+func (v *Salvager) ReserveForPipelines(index uint64) error {
+	for _, p := range v.Pipelines() {
+		for _, at := range v.passed(p) {
+			s := record.Stream{Topic: p.spec.Inputs[at.Source].Topic, Partition: at.Partition}
+			if err := v.Reserve(s, at.Offset, index); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// passed lists where a pipeline began, and where it is.
+func (v *Salvager) passed(p *Pipeline) (all []PipelinePosition) {
+	for source, in := range p.spec.Inputs {
+		for i, offset := range in.Start {
+			all = append(all, PipelinePosition{uint8(source), in.Partition + uint32(i), offset})
+		}
+	}
+	if st := v.shards[v.ShardOf(p.spec.Into)].pipelines[p.id]; st != nil {
+		all = append(all, st.applied.Positions...)
+	}
+	return all
+}
