@@ -5,6 +5,7 @@ import "ayder/internal/record"
 // ReserveForPipelines is ReserveForQueues for the offsets that pipelines have read, or have begun behind. Positions are
 // kept with the output and starts with the catalogue, so a checkpoint may have either ahead of the input.
 func (v *Salvager) ReserveForPipelines(index uint64) error {
+	v.reservePipelineIDs(index)
 	for _, p := range v.Pipelines() {
 		for _, at := range v.passed(p) {
 			s := record.Stream{Topic: p.spec.Inputs[at.Source].Topic, Partition: at.Partition}
@@ -14,6 +15,20 @@ func (v *Salvager) ReserveForPipelines(index uint64) error {
 		}
 	}
 	return nil
+}
+
+// reservePipelineIDs counts a pipeline as deleted if its progress is known and its creation is missing. Otherwise the
+// next new pipeline would get its id, and go on from its positions.
+func (v *Salvager) reservePipelineIDs(index uint64) {
+	ps := &v.pipelines
+	for _, s := range v.shards {
+		for id := range s.pipelines {
+			if list := ps.now(); id > list.last {
+				ps.list.Store(&pipelineList{all: list.all, last: id, bytes: list.bytes})
+				ps.asOf = index - 1
+			}
+		}
+	}
 }
 
 // passed lists where a pipeline began, and where it is.

@@ -150,3 +150,19 @@ func TestCutGivesNoOffsetAgainThatAPipelineHasPassed(t *testing.T) {
 		})
 	}
 }
+
+// The catalogue was captured before the pipeline was created, and its output's shard after its first step.
+func TestNewPipelineInheritsNoProgressAfterACut(t *testing.T) {
+	l := &sampleLog{T: t, e: engine.New(engine.Config{Shards: 2})}
+	in, out := l.partitionOn(1, "in"), l.partitionOn(1, "out")
+	l.produce(in)
+	early, kept := l.e.Shard(engine.CatalogueShard).Capture(), len(l.frames)
+	l.readFirst(l.pipeline(in, out, 0), out)
+
+	l.e, _ = l.cut(kept, early, l.e.Shard(out.Shard()).Capture())
+	in, out = l.e.Partition(in.Stream()), l.e.Partition(out.Stream())
+	pipe := l.pipeline(in, out, 0)
+	if g := l.e.Shard(out.Shard()).PipelineProgress(out, pipe.ID()); g.Steps != 0 {
+		t.Errorf("the new pipeline begins with %+v", g)
+	}
+}
