@@ -308,12 +308,15 @@ func (r *pageReader) start(ctx context.Context, s *step, command string) {
 	}
 }
 
-// listens waits until a server accepts connections; false: it has ended, or the time is over.
+// listens waits until a server answers; false: it has ended, or the time is over. To connect is not enough: the kernel
+// closes the listener of a killed server's ring only some time after the process has ended.
 func (n *served) listens(ctx context.Context, addr string) bool {
 	for ctx.Err() == nil {
-		if c, err := net.Dial("tcp", addr); err == nil {
-			_ = c.Close()
-			return true
+		if c, err := proc.Dial(addr); err == nil {
+			_, err = c.Get("/health")
+			if c.Close(); err == nil {
+				return true
+			}
 		}
 		select {
 		case <-n.done:
