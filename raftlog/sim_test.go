@@ -205,11 +205,15 @@ func (s *sim) agreed() bool {
 	var index uint64
 	for i, m := range s.machines {
 		n := m.node()
-		if n == nil || n.o.Log.Durable() != n.o.Log.LastIndex() || n.Applied() != n.o.Log.LastIndex() ||
-			i > 0 && n.Applied() != index {
+		if n == nil {
 			return false
 		}
-		index = n.Applied()
+		// Not Applied: the log may end with a new leader's own entries, which nobody applies.
+		last, applied := n.o.Log.LastIndex(), n.appliedOf(n.raft.CommitIndex())
+		if n.o.Log.Durable() != last || applied != last || i > 0 && applied != index {
+			return false
+		}
+		index = applied
 	}
 	return true
 }
