@@ -78,6 +78,9 @@ type problems struct {
 // newTab opens a tab, or skips the test where there is no Chromium.
 func newTab(t *testing.T) *tab {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("a browser is slow, and the tests of api make the same calls")
+	}
 	if _, err := exec.LookPath("chromium"); err != nil {
 		if _, err = exec.LookPath("chromium-browser"); err != nil {
 			t.Skip("there is no chromium")
