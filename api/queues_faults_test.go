@@ -32,12 +32,7 @@ func TestDeadLetterThatFitsNoFrameSaysSo(t *testing.T) {
 func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
 	t.Parallel()
 	f := newClusterFixture(t, "auto")
-	f.lead()
-	f.queueFixture(1, "")
-	f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead","partitions":1}`)
-	f.enqueue("", "v")
-	m := f.takeOne("")
-	f.rep.with(func() { f.rep.manual = true })
+	m := f.takeThenHoldCommits()
 	c, _ := f.dial()
 	fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
 	proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }

@@ -327,6 +327,18 @@ func TestDeadLettersWaitForTheirTopic(t *testing.T) {
 	f.awaitQueue(`"dead_letters":1,"dead_pending":0,"totals"`)
 }
 
+// takeThenHoldCommits leases the only job of a queue that has a dead-letter topic. From then on the test commits.
+func (f *clusterFixture) takeThenHoldCommits() takenMessage {
+	f.t.Helper()
+	f.lead()
+	f.queueFixture(1, "")
+	f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead","partitions":1}`)
+	f.enqueue("", "v")
+	m := f.takeOne("")
+	f.rep.with(func() { f.rep.manual = true })
+	return m
+}
+
 // Leadership is lost at each commit of a burial, which the next leader may find committed or not.
 func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 	for i := range 6 {
@@ -334,12 +346,7 @@ func TestDeadLetterIsWrittenOnceWhereverLeadershipIsLost(t *testing.T) {
 		t.Run(fmt.Sprint(commits, committed), func(t *testing.T) {
 			t.Parallel()
 			f := newClusterFixture(t, "auto", func(o *settings) { o.Loops = 2 })
-			f.lead()
-			f.queueFixture(1, "")
-			f.expect(201, "POST", "/broker/topics", `{"name":"t.g.dead","partitions":1}`)
-			f.enqueue("", "v")
-			m := f.takeOne("")
-			f.rep.with(func() { f.rep.manual = true })
+			m := f.takeThenHoldCommits()
 			c, r := f.dial()
 			fmt.Fprint(c, post(queuePath+"/reject?receipt="+m.Receipt, ""))
 			proposed := func() { waitFor(t, "a proposal", func() bool { return f.rep.proposed() > 0 }) }
