@@ -64,7 +64,7 @@ func (a *allocator) succeeded() {
 	}
 	l.mu.Unlock()
 	if relieved {
-		l.o.Logger.Info("the disk has space again", "dir", l.dir)
+		l.o.Logger.Info("disk space is available again", "dir", l.dir)
 		l.wakeRefused()
 	}
 }
@@ -90,7 +90,7 @@ func (a *allocator) failed(op string, err error) time.Duration {
 		l.wakeRefused() // those that wait get another answer now
 	}
 	if first {
-		l.o.Logger.Warn("cannot "+op+"; trying again", "dir", l.dir, "every", allocatorRetry, "err", err)
+		l.o.Logger.Warn("cannot "+op+"; retrying", "dir", l.dir, "every", allocatorRetry, "err", err)
 	}
 	return allocatorRetry
 }

@@ -183,11 +183,11 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 	}
 	first, ok := format.ParseSegmentName(name)
 	if !ok {
-		return 0, fmt.Errorf("%w: %q is no file of a log", ErrNotFound, name)
+		return 0, fmt.Errorf("%w: %q is not a log file", ErrNotFound, name)
 	}
 	s, end := l.pieceOf(first, id)
 	if s == nil {
-		return 0, fmt.Errorf("%w: %s@%s has gone", ErrNotFound, name, id)
+		return 0, fmt.Errorf("%w: %s@%s no longer exists", ErrNotFound, name, id)
 	}
 	if limit = min(limit, l.Durable()); !s.Rewritten() && end.Index > limit {
 		f, err := l.frame(limit, nil, false)
@@ -202,7 +202,7 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 	p = p[:min(int64(len(p)), end.Pos-off)]
 	n, err := l.readSegmentAt(s, p, off)
 	if errors.Is(err, format.ErrGone) || errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: %s@%s has gone", ErrNotFound, name, id)
+		err = fmt.Errorf("%w: %s@%s no longer exists", ErrNotFound, name, id)
 	}
 	return n, err
 }
@@ -210,11 +210,11 @@ func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int
 func (l *Log) readCheckpointPiece(index uint64, id string, p []byte, off int64) (int, error) {
 	f, err := (&disk.TolerantFS{FS: l.fs}).Open(format.CheckpointPath(l.dir, index), ReadOnly)
 	if err != nil {
-		return 0, fmt.Errorf("%w: checkpoint at index %d has gone", ErrNotFound, index)
+		return 0, fmt.Errorf("%w: checkpoint at index %d no longer exists", ErrNotFound, index)
 	}
 	defer f.Close()
 	if is, err := FileID(f); err != nil || is != id {
-		return 0, fmt.Errorf("%w: checkpoint at index %d is another one", ErrNotFound, index)
+		return 0, fmt.Errorf("%w: checkpoint at index %d was replaced", ErrNotFound, index)
 	}
 	n, err := f.ReadAt(p, off)
 	if n > 0 && errors.Is(err, io.EOF) {

@@ -254,7 +254,7 @@ func TestMisuseIsABug(t *testing.T) {
 	mustPanic(t, "batch of 64 bytes", func() { r.loops[0].w.Append(b) })
 	r = newRig(t)
 	b.AppendCommand(record.SectionTopicCreate, one, 0, make([]byte, rigFrame))
-	mustPanic(t, "the most is", func() { r.loops[0].w.Append(b) })
+	mustPanic(t, "the limit is", func() { r.loops[0].w.Append(b) })
 	r = newRig(t)
 	for range 4 {
 		r.add(0, one, 200)

@@ -57,10 +57,10 @@ func (x *indexer) indexNext() *segment {
 	}
 	if err := x.writeSidecar(s); err != nil {
 		// The sidecar is derived: until the next Open makes it again it lives in memory.
-		l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
+		l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 	}
 	if err := x.retire(s); err != nil {
-		l.o.Logger.Warn("closing a sealed segment failed", "segment", s.Path(), "err", err)
+		l.o.Logger.Warn("cannot close sealed segment", "segment", s.Path(), "err", err)
 	}
 	return s
 }

@@ -75,7 +75,7 @@ func (l *Log) fill(b *record.Batch, p *place) {
 // roll seals the active segment and makes a spare the active one. It returns the bytes that stay unused.
 func (l *Log) roll() (unused int64) {
 	if len(l.ready) == 0 {
-		panic("bug: batch appended without room: Admit was not asked, or refused")
+		panic("bug: batch appended without a successful Admit")
 	}
 	if l.active != nil {
 		unused = l.active.Size - l.pos

@@ -185,7 +185,7 @@ func (r *Reader) section(sp span, img *image, e format.Entry) (record.Section, e
 		return sec, err
 	}
 	if sec.Base != e.Base || sec.Stream != sp.run.Stream || sec.Type != record.SectionRecords {
-		return sec, &Damage{File: sp.seg.Path(), Pos: int64(e.Frame), Reason: "the sidecar points to something else"}
+		return sec, &Damage{File: sp.seg.Path(), Pos: int64(e.Frame), Reason: "the sidecar points to the wrong data"}
 	}
 	return sec, nil
 }
@@ -205,7 +205,7 @@ func (r *Reader) coldSection(s *segment, e format.Entry) (sec record.Section, er
 	at := e.Pos() - record.FrameHeaderBytes
 	if at < 0 || at > len(r.frame.Payload) {
 		return sec, &Damage{
-			File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: "the sidecar points behind the frame",
+			File: s.Path(), Pos: int64(e.Frame), Index: r.frame.Index, Reason: "the sidecar points past the frame",
 		}
 	}
 	sec, err = record.ReadSection(r.frame.Payload[at:])

@@ -102,11 +102,11 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 			"first", l.FirstIndex(), "took", time.Since(began).Round(time.Millisecond))
 	}
 	if disk.Failed(err) {
-		l.fail("give space back", err)
+		l.fail("reclaim disk space", err)
 		err = l.Err()
 	}
 	if err != nil {
-		return done, fmt.Errorf("aof: give space back: %w", err)
+		return done, fmt.Errorf("aof: reclaim disk space: %w", err)
 	}
 	return done, nil
 }

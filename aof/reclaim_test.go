@@ -520,7 +520,7 @@ func TestReclaimPowerLoss(t *testing.T) {
 			mustBe(t, err, errDark)
 			r.log.Abandon()
 			s.left = forever
-			if report := mustCheck(t, r.fs); strings.Contains(fmt.Sprint(report.Warnings), "stands for it") {
+			if report := mustCheck(t, r.fs); strings.Contains(fmt.Sprint(report.Warnings), "replaced by") {
 				left++
 			}
 			r.mustOpen()

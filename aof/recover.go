@@ -40,13 +40,13 @@ func (r *recovery) walk() error {
 		if s.Rewritten() && s.Last > after {
 			return &Damage{
 				File: s.Path(), Index: s.First, Lost: s.Last,
-				Reason: fmt.Sprintf("what was dead in it is gone, and no state behind it is left: "+
-					"the state to replay into ends at %d", after),
+				Reason: fmt.Sprintf("the segment was compacted and no later checkpoint exists: "+
+					"the restored state ends at index %d", after),
 			}
 		}
 		switch {
 		case i == 0 && s.First > after+1:
-			r.end.Reason = fmt.Errorf("the log starts with index %d, the state to replay into ends at %d",
+			r.end.Reason = fmt.Errorf("the log starts at index %d, but the restored state ends at %d",
 				s.First, after)
 			r.pastEnd = r.files.Segments
 			return nil
@@ -119,7 +119,7 @@ func (r *recovery) attach(s *segment, h *format.SidecarHeader, runs []format.Run
 		if !r.l.index.getOrAdd(runs[i].Stream).attach(s, &runs[i]) {
 			return &Damage{
 				File: format.SidecarPath(r.l.dir, s.First), Index: s.First,
-				Reason: fmt.Sprintf("offsets of %v do not grow", runs[i].Stream),
+				Reason: fmt.Sprintf("offsets of %v are not increasing", runs[i].Stream),
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func (r *recovery) searchWitness() error {
 			return err
 		}
 		if rest.Witness != 0 {
-			return r.damage(rest.Acked, fmt.Sprintf("the frame at byte %d says that it was durable", rest.Witness))
+			return r.damage(rest.Acked, fmt.Sprintf("the frame at byte %d proves it was durable", rest.Witness))
 		}
 		r.residue = rest
 	}
@@ -187,14 +187,14 @@ func (r *recovery) searchWitness() error {
 		}
 		if rest.Witness != 0 {
 			return r.damage(rest.Acked,
-				fmt.Sprintf("%s, the frame at byte %d, says that it was durable", s.Path(), rest.Witness))
+				fmt.Sprintf("the frame in %s at byte %d proves it was durable", s.Path(), rest.Witness))
 		}
 		r.empty[s] = rest.To == 0
 	}
 	for _, h := range r.files.Orphans {
 		if h.Last >= missing {
 			path := format.SegmentPath(r.l.dir, h.First)
-			return r.damage(h.Last, path+" is missing, and its sidecar says that it was durable")
+			return r.damage(h.Last, path+" is missing, and its sidecar proves it was durable")
 		}
 	}
 	return nil
@@ -311,7 +311,7 @@ func (r *recovery) loadActive(s *segment) (err error) {
 	if r.residue.To == 0 {
 		return nil
 	}
-	l.o.Logger.Warn("bytes zeroed behind the last frame",
+	l.o.Logger.Warn("zeroed bytes after the last frame",
 		"segment", s.Path(), "at", r.end.Pos, "bytes", r.residue.To-r.end.Pos, "highest", r.residue.Highest)
 	if err := r.zeroRest(s, img.mem); err != nil {
 		return fmt.Errorf("%s: zero the rest: %w", s.Path(), err)
@@ -366,7 +366,7 @@ func (r *recovery) index() error {
 			continue
 		}
 		if err := l.indexer.writeSidecar(s); err != nil {
-			l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
+			l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 		}
 		s.indexed = true
 		l.index.dropHeapEntries(s)

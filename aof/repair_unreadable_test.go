@@ -34,7 +34,7 @@ func (d *deadBlocks) Open(path string, mode aof.Mode) (aof.File, error) {
 
 func (f *deadFile) ReadAt(p []byte, off int64) (int, error) {
 	if off < f.dead[1] && off+int64(len(p)) > f.dead[0] {
-		return 0, &aof.Damage{File: f.path, Pos: off, Reason: "it cannot be read: input/output error"}
+		return 0, &aof.Damage{File: f.path, Pos: off, Reason: "cannot be read: input/output error"}
 	}
 	return f.File.ReadAt(p, off)
 }

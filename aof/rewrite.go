@@ -210,7 +210,7 @@ func (w *rewriter) copyFrame(f *format.Frame) error {
 		return err
 	}
 	if len(w.frame) > record.FrameBytesMax {
-		return fmt.Errorf("%d bytes of what is alive: %w", len(w.frame), record.ErrMalformed)
+		return fmt.Errorf("%d bytes of live data: %w", len(w.frame), record.ErrMalformed)
 	}
 	h := f.Header
 	h.Size, h.Sections = uint32(len(w.frame)), sections
@@ -248,7 +248,7 @@ func (w *rewriter) appendFrame(h *record.Header) error {
 	end := pos + int64(record.AlignedSize(len(w.frame)))
 	if end > SegmentBytesMax {
 		// the headers of what is left of its sections make it larger than it was
-		return fmt.Errorf("more than a segment may hold: %w", record.ErrMalformed)
+		return fmt.Errorf("too large for one segment: %w", record.ErrMalformed)
 	}
 	w.out.Extent.End = end
 	w.out.Extent.Frames++
@@ -331,7 +331,8 @@ func (w *rewriter) exchange(side *format.Sidecar) error {
 		return err
 	}
 	if err := l.fs.Rename(w.sidePath(), format.SidecarPath(l.dir, first)); err != nil {
-		l.o.Logger.Warn("sidecar not renamed; the next start rebuilds it", "segment", w.out.Path(), "err", err)
+		l.o.Logger.Warn(
+			"cannot rename sidecar; it will be rebuilt at the next start", "segment", w.out.Path(), "err", err)
 	}
 	w.installed = true
 	w.out.side.Store(side)

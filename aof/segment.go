@@ -118,7 +118,7 @@ func (l *Log) rebuildSidecar(s *segment) (*format.Sidecar, error) {
 	}
 	c := format.EncodeSidecar(index.Segment)
 	if err := disk.WriteAtomically(l.fs, l.dir, format.SidecarPath(l.dir, s.First), c.Data); err != nil {
-		l.o.Logger.Warn("sidecar not written", "segment", s.Path(), "err", err)
+		l.o.Logger.Warn("cannot write sidecar", "segment", s.Path(), "err", err)
 	}
 	return c, nil
 }

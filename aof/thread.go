@@ -157,7 +157,7 @@ func (t *Thread) awaitRoom(n int64) error {
 		l.allocator.restoreSpares()
 		full := l.full
 		l.mu.Unlock()
-		l.o.Logger.Warn("append waits for the next segment", "dir", l.dir, "disk_full", full)
+		l.o.Logger.Warn("append is waiting for the next segment", "dir", l.dir, "disk_full", full)
 		l.mu.Lock()
 	}
 }

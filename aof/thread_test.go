@@ -250,7 +250,7 @@ func TestThreadWaitsForRoom(t *testing.T) {
 		})
 	}()
 	within(t, "the log line", func() {
-		for !strings.Contains(lines.String(), "append waits for the next segment") {
+		for !strings.Contains(lines.String(), "append is waiting for the next segment") {
 			time.Sleep(time.Millisecond)
 		}
 	})

@@ -57,17 +57,17 @@ func (l *Log) Truncate(last uint64) error {
 	defer l.cuts.Unlock()
 	c, err := l.planTruncation(last)
 	if disk.Failed(err) {
-		l.fail(fmt.Sprintf("truncate behind index %d", last), err)
+		l.fail(fmt.Sprintf("truncate after index %d", last), err)
 	}
 	if err != nil {
-		return fmt.Errorf("aof: truncate behind index %d: %w", last, err)
+		return fmt.Errorf("aof: truncate after index %d: %w", last, err)
 	}
 	if c == nil {
 		return nil
 	}
 	c.unindex()
 	if err := c.writeToDisk(); err != nil {
-		l.fail(fmt.Sprintf("truncate behind index %d", last), err)
+		l.fail(fmt.Sprintf("truncate after index %d", last), err)
 		return l.Err()
 	}
 	c.finish()

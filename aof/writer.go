@@ -107,7 +107,7 @@ func (w *Writer) Append(b *record.Batch) {
 		return
 	}
 	if b.Empty() || b.Size() > l.o.FrameBytesMax {
-		panic(fmt.Sprintf("bug: batch of %d bytes appended, the most is %d", b.Size(), l.o.FrameBytesMax))
+		panic(fmt.Sprintf("bug: batch of %d bytes appended, the limit is %d", b.Size(), l.o.FrameBytesMax))
 	}
 	if invariant.Enabled && w.claim > 0 && int64(b.Size()) > w.claim {
 		panic(fmt.Sprintf("bug: batch of %d bytes appended, %d were claimed", b.Size(), w.claim))

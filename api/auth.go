@@ -27,7 +27,7 @@ func (l *loop) authorize(x *exchange, r *route) (*auth.Scope, error) {
 		}
 		err = e
 	case !scope.Allows(r.role):
-		err = problem.Forbidden.With("the token lacks the role %s", r.role)
+		err = problem.Forbidden.With("the token lacks the %s role", r.role)
 	case r.is(global) && scope.Restricted():
 		err = problem.Forbidden.With("the token is limited to a prefix; this call needs access to all names")
 	default:

@@ -19,8 +19,8 @@ type call struct {
 // beginCall serves x on a goroutine. It runs on the connection's loop.
 func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if n := len(x.body); n > wire.TextBytesMax { // before it is copied
-		return reply{}, problem.TooLarge.With("the body has %d bytes; a query or a schema has at most %d, "+
-			"any other command %d, and no setting changes that", n, wire.TextBytesMax, wire.CommandBytesMax)
+		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query or schema, "+
+			"and %d for any other command", n, wire.TextBytesMax, wire.CommandBytesMax)
 	}
 	reserved := 0
 	if x.route.params&pMaxBytes != 0 {

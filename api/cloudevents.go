@@ -68,7 +68,7 @@ func cloudMode(media []byte) int {
 func readEvents(r *cloudevent.Reader, x *exchange) (*cloudCall, error) {
 	switch mode := cloudMode(x.req.ContentType); {
 	case mode < 0:
-		return nil, wire.ErrMedia.With("events come as %s, %s, or with ce- headers and any other type, not as %q",
+		return nil, wire.ErrMedia.With("send events as %s, %s, or with ce- headers and any other type, not as %q",
 			cloudType, cloudBatchType, x.req.ContentType)
 	case mode > 0:
 		return readBody(r, mode, x.body)

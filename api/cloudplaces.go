@@ -34,7 +34,7 @@ func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	t, at := l.engine.Topic(x.args.topic), x.places
 	switch {
 	case at != nil && (t == nil || t.ID() != at.topic):
-		return reply{}, problem.UnknownTopic.With("the topic was deleted before all of this was written")
+		return reply{}, problem.UnknownTopic.With("the topic was deleted before all events were written")
 	case at != nil:
 	case t == nil:
 		return reply{}, l.autoCreate(x, x.eventBytes(call.events, l.server.broker.Options().DefaultPartitions))

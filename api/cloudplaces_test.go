@@ -232,7 +232,7 @@ func TestCloudEventsPartlyStored(t *testing.T) {
 		f.await(1)
 		f.depose("n2")
 		text := <-answered
-		if !strings.HasPrefix(text, "503leadership_lost") || !strings.Contains(text, "may be stored") {
+		if !strings.HasPrefix(text, "503leadership_lost") || !strings.Contains(text, "may have been stored") {
 			t.Errorf("after %d commits: %s", commits, text)
 		}
 		f.lead()
@@ -251,7 +251,7 @@ func TestCloudEventsTooLate(t *testing.T) {
 	f.create(8)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	m := f.sendBatch("t", batchOf(0, 50), 504)
-	if m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may be stored") {
+	if m["error"] != "commit_timeout" || !strings.Contains(fmt.Sprint(m["message"]), "may have been stored") {
 		t.Error(m)
 	}
 }

@@ -36,7 +36,7 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	a, streams := &x.args, source.Form != page.JSON
 	if streams && a.has(pWait|pMaxBytes) {
 		return reply{}, wire.ErrBadParameter.With(
-			"wait_ms and max_bytes are for pages; Accept asks for a stream, which waits for as long as it is read")
+			"wait_ms and max_bytes do not apply when Accept requests a stream")
 	}
 	p, err := l.broker.OpenPartition(&x.Request, a.topic, a.partition)
 	if err != nil {

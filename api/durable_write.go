@@ -56,7 +56,7 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 		return nil, err
 	}
 	if x.Scope != nil && !x.Scope.Allows(auth.Read) {
-		return nil, problem.Forbidden.With("a fork reads its source, so the token needs the role read")
+		return nil, problem.Forbidden.With("a fork reads its source, so the token needs the read role")
 	}
 	return streams.Source(path)
 }
@@ -65,7 +65,7 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 func (l *loop) checkCut(
 	x *exchange, streams *broker.Streams, source *engine.DurableStream, spec *engine.StreamSpec,
 ) (reply, error) {
-	tooFar := problem.BadStreamOffset.With("the source has no append at the offset that is as long as the sub-offset")
+	tooFar := problem.BadStreamOffset.With("the sub-offset is past the end of the source's append at that offset")
 	if spec.At == nil {
 		return reply{}, tooFar
 	}

@@ -90,9 +90,9 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 	case err != nil:
 		return reply{}, err
 	case pg.First < p.Floor():
-		return reply{}, cursorGone(p, "retention has overtaken the cursor")
+		return reply{}, cursorGone(p, "retention has deleted the data at the cursor")
 	case pg.First > pg.End && !x.Follower: // which may just be behind
-		err := cursorGone(p, "the cursor points behind the partition's end: what was there is lost")
+		err := cursorGone(p, "the cursor points past the end of the partition: that data was lost")
 		return reply{}, &problem.Absent{Err: err, Shard: l.index}
 	case a.has(pStream):
 		return l.follow(x, pg, ""), nil
@@ -147,25 +147,25 @@ func (a *args) checkFeed() error {
 		return wire.ErrBadParameter.With("give event-types or skip-event-types, not both")
 	case v1 && a.set&(pToken|pPartition|pCursor|pStream) != 0:
 		return wire.ErrBadParameter.With(
-			"n and cursorN are of version 1 of the protocol, token, partition, cursor and stream of version 2: they " +
-				"do not go together")
+			"cannot mix protocol version 1 parameters (n, cursorN) with version 2 parameters (token, partition, " +
+				"cursor, stream)")
 	case v1 && !a.has(pCount):
-		return wire.ErrBadParameter.With("n, the number of partitions, is needed")
+		return wire.ErrBadParameter.With("n, the number of partitions, is required")
 	case v1 && !a.has(pCursorOf):
-		return wire.ErrBadParameter.With("cursorN, with the number of a partition for N, is needed")
+		return wire.ErrBadParameter.With("cursorN is required, where N is a partition number")
 	case v1:
 		return nil
 	case !a.has(pToken):
 		return wire.ErrBadParameter.With(
-			"token is needed; the discovery, which is this path without parameters, has it")
+			"token is required; get it by requesting this path without parameters")
 	case !a.has(pPartition):
-		return wire.ErrBadParameter.With("partition is needed")
+		return wire.ErrBadParameter.With("partition is required")
 	case !a.has(pCursor):
-		return wire.ErrBadParameter.With("cursor is required: %s, %s or one from an answer",
+		return wire.ErrBadParameter.With("cursor is required: %s, %s or a cursor from a response",
 			firstCursor, lastCursor)
 	case a.has(pStream) && a.set&(pPageSize|pWait) != 0:
 		return wire.ErrBadParameter.With(
-			"pageSizeHint and wait_ms are for pages; a stream waits for as long as it is read")
+			"pageSizeHint and wait_ms do not apply to a stream")
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func feedOffset(text []byte, p *engine.Partition) (uint64, error) {
 // cursorGone says that a cursor's events are not there, and where the feed begins.
 func cursorGone(p *engine.Partition, why string) *wire.Error {
 	st := p.Stats()
-	e := wire.ErrCursorGone.With("%s; earliest_cursor is where the feed begins now", why).WithOffsets(st.Floor, st.Next)
+	e := wire.ErrCursorGone.With("%s; the feed now begins at earliest_cursor", why).WithOffsets(st.Floor, st.Next)
 	e.Fields += `,"earliest_cursor":"` + string(page.AppendCursor(nil, p.Stream(), st.Floor)) + `"`
 	return e
 }
@@ -236,13 +236,13 @@ func readCursor(text []byte, s record.Stream) (offset uint64, err error) {
 	at, ok := parseCursor(text)
 	switch {
 	case !ok:
-		return 0, wire.ErrBadCursor.With("%q is not a cursor: use %s, %s or one from an answer",
+		return 0, wire.ErrBadCursor.With("%q is not a cursor: use %s, %s or a cursor from a response",
 			text, firstCursor, lastCursor)
 	case at.stream.Topic != s.Topic:
 		return 0, wire.ErrCursorGone.With(
-			"the cursor %q is of a topic that is not this one; it may have had the same name and was deleted", text)
+			"the cursor %q belongs to another topic, possibly a deleted one with the same name", text)
 	case at.stream.Partition != s.Partition:
-		return 0, wire.ErrBadCursor.With("the cursor %q is of partition %d, not %d",
+		return 0, wire.ErrBadCursor.With("the cursor %q belongs to partition %d, not %d",
 			text, at.stream.Partition, s.Partition)
 	}
 	return at.offset, nil

@@ -72,9 +72,9 @@ func (x *exchange) commitRequest() (q commitRequest, err error) {
 	case q.Partition == nil:
 		return q, problem.BadJSON.With("partition is required")
 	case q.Offset == nil || *q.Offset >= 1<<63:
-		return q, problem.BadJSON.With("offset is required, an integer from 0 to 2^63-1")
+		return q, problem.BadJSON.With("offset is required and must be an integer from 0 to 2^63-1")
 	case (q.Member == nil) != (q.Generation == nil):
-		return q, problem.BadJSON.With("member and generation go together")
+		return q, problem.BadJSON.With("member and generation must be given together")
 	case q.Member != nil && !engine.ValidName(*q.Member):
 		return q, wire.ErrBadMemberID
 	}

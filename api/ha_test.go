@@ -204,11 +204,11 @@ func TestReadinessInACluster(t *testing.T) {
 	}{
 		{func(*raftlog.Status) {}, ""},
 		{func(st *raftlog.Status) { st.Leader = "" }, "no leader"},
-		{func(st *raftlog.Status) { st.Lost, st.LastIndex = 9, 7 }, "it has index 7 and gets those up to index 9"},
+		{func(st *raftlog.Status) { st.Lost, st.LastIndex = 9, 7 }, "at index 7 and is fetching entries up to index 9"},
 		{func(st *raftlog.Status) { st.Lost, st.Leader = 9, "" }, "no leader is known"},
 		{func(st *raftlog.Status) { st.Lost = math.MaxUint64 }, "next term"},
 		// it was elected and has not begun
-		{func(st *raftlog.Status) { st.Role, st.Leader = raftlog.RoleLeader, "n1" }, "about to lead"},
+		{func(st *raftlog.Status) { st.Role, st.Leader = raftlog.RoleLeader, "n1" }, "about to become leader"},
 		{func(st *raftlog.Status) { st.FreshQuorum = false }, "majority"},
 		{func(st *raftlog.Status) { st.CaughtUp = false }, "catching up: 0 entries"},
 		{func(st *raftlog.Status) { st.AppliedIndex, st.LeaderCommit = 5, 5+readyLagMax }, ""},

@@ -24,7 +24,7 @@ type inflater struct {
 }
 
 // errInflated says that more than was allowed would come out.
-var errInflated = errors.New("inflates to more than allowed")
+var errInflated = errors.New("decompressed size exceeds the limit")
 
 // inflate appends what z stands for to dst: at most `most` bytes, else errInflated. Any other error means that z is not
 // gzip.
@@ -65,7 +65,7 @@ func (x *exchange) checkEncoding() error {
 	case wire.IsGzip(coding):
 		return nil
 	}
-	e := wire.ErrEncoding.With("the content coding %q is not supported; gzip is", coding)
+	e := wire.ErrEncoding.With("the content coding %q is not supported; use gzip", coding)
 	e.Header = "Accept-Encoding: gzip\r\n"
 	return e
 }
@@ -94,7 +94,7 @@ func (l *loop) inflate(x *exchange) (_ reply, err error) {
 		f := inflaters.Get().(*inflater)
 		defer inflaters.Put(f)
 		if k.body, err = f.inflate(nil, k.body, most); err == errInflated {
-			return problem.TooLarge.With("the body inflates to more than %d bytes", most)
+			return problem.TooLarge.With("the body decompresses to more than %d bytes", most)
 		}
 		k.inflated = true
 		return gzipError(err)

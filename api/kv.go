@@ -18,7 +18,7 @@ import (
 // kvPut gives a key a value.
 func kvPut(l *loop, x *exchange) (reply, error) {
 	if len(x.body) > engine.KVValueBytesMax {
-		return reply{}, problem.TooLarge.With("a value has at most %d bytes", engine.KVValueBytesMax)
+		return reply{}, problem.TooLarge.With("a value is limited to %d bytes", engine.KVValueBytesMax)
 	}
 	key, err := l.kvKey(x)
 	if err != nil {
@@ -149,7 +149,7 @@ func (l *loop) kvGetCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, 
 		case k.Follower: // it restarted, and has yet to hear of the changes that made this value useless
 			l.finishError(k.conn, &k.meta, problem.Starting)
 		default:
-			l.finishError(k.conn, &k.meta, problem.Damaged.With("the value of the key is not in the log"))
+			l.finishError(k.conn, &k.meta, problem.Damaged.With("the key's value is missing from the log"))
 		}
 	})
 }

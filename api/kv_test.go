@@ -156,7 +156,7 @@ func TestKVPipelinedCAS(t *testing.T) {
 	f.log.Release()
 	for _, want := range []string{
 		`200 {"ok":true,"cas":1,`, `200 {"ok":true,"cas":2,`,
-		`"error":"cas_mismatch","message":"The key has another cas than the request names","current":2,`,
+		`"error":"cas_mismatch","message":"The key's cas does not match the request","current":2,`,
 		`200 {"ok":true,"deleted":true,"cas":3,`, `,"current":0,`, `200 {"ok":true,"cas":4,`,
 	} {
 		status, body := answer(t, r, "PUT")

@@ -55,7 +55,7 @@ func condition(req *httpparse.Request) broker.Condition {
 	switch {
 	case req.Lookup("content-range") != nil: // RFC 9110 section 14.5: the part would replace the whole
 		return func(uint64) error {
-			return wire.ErrBadParameter.With("Content-Range is not supported: a value is written as a whole")
+			return wire.ErrBadParameter.With("Content-Range is not supported: write the whole value")
 		}
 	case hasPreconditions(req):
 		return func(cas uint64) error { return checkPreconditions(req, cas) }

@@ -44,7 +44,7 @@ type kvState struct {
 func (l *loop) kvWatch(x *exchange) (reply, error) {
 	a := &x.args
 	if a.has(pLimit) || a.has(pAfter) {
-		return reply{}, wire.ErrBadParameter.With("limit and after are not for watch=1")
+		return reply{}, wire.ErrBadParameter.With("limit and after do not apply to watch=1")
 	}
 	w := &kvWatcher{bucket: engine.KVBucketOf(a.namespace), ns: bytes.Clone(a.namespace)}
 	w.prefix = engine.AppendKVKey(nil, a.namespace, a.prefix)
@@ -52,7 +52,7 @@ func (l *loop) kvWatch(x *exchange) (reply, error) {
 	if id := x.req.LastEventID; len(id) > 0 && string(id) != "-1" {
 		last, ok := parseUint(id, 1<<63-1)
 		if !ok {
-			return reply{}, wire.ErrBadParameter.With("Last-Event-ID %q is not the id of an event", id)
+			return reply{}, wire.ErrBadParameter.With("Last-Event-ID %q is not a valid event id", id)
 		}
 		w.next = last + 1
 	} else if len(id) > 0 {

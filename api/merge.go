@@ -24,7 +24,8 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	a := &x.args
 	if accept := wire.Preferred(x.req.Accept); accept == wire.EventsType || accept == wire.LinesType {
 		return reply{}, wire.ErrBadParameter.With(
-			"Accept asks for a stream, which needs a partition in the path; follow a topic with cursor and wait_ms")
+			"Accept requests a stream, which needs a partition in the path; " +
+				"to follow a whole topic use cursor and wait_ms")
 	}
 	t, err := l.server.broker.Topic(a.topic)
 	if err != nil {
@@ -85,11 +86,12 @@ func cursorPositions(x *exchange, t *engine.Topic) (list []position, err error) 
 	c, ok := page.ParseTopicCursor(x.args.cursor)
 	switch foreign := c.Topic != t.ID() || len(c.Offsets) > int(t.Partitions()); {
 	case !ok:
-		return nil, wire.ErrBadCursor.With("the cursor is not from an answer of this call, or was cut short")
+		return nil, wire.ErrBadCursor.With("the cursor is truncated or did not come from this call")
 	case foreign && x.Follower && c.Topic >= t.ID(): // this node may be behind
 		return nil, broker.ErrNotLeader
 	case foreign:
-		err := wire.ErrCursorGone.With("the cursor is of another topic, which may have had this name; begin without it")
+		err := wire.ErrCursorGone.With(
+			"the cursor belongs to another topic, possibly one with the same name; start again without it")
 		return nil, &problem.Absent{Err: err, Shard: engine.CatalogueShard}
 	}
 	for n, offset := range c.Offsets {
@@ -125,7 +127,7 @@ func (m *merge) cursorGone(lost *engine.Partition) error {
 	for _, p := range m.positions {
 		c.Offsets = append(c.Offsets, p.first)
 	}
-	e := wire.ErrCursorGone.With("partition %d no longer has what the cursor points to; go on with earliest_cursor",
+	e := wire.ErrCursorGone.With("partition %d no longer has the data at the cursor; continue from earliest_cursor",
 		lost.Stream().Partition)
 	e.Fields = `,"earliest_cursor":"` + c.String() + `"`
 	return e

@@ -260,7 +260,7 @@ func TestBadEnvelopes(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	for _, tt := range []struct{ line, want string }{
-		{`{}`, "value or value_b64 is needed"},
+		{`{}`, "value or value_b64 is required"},
 		{`{"value":1,"value_b64":"YQ=="}`, "value and value_b64 differ"},
 		{`{"value":1,"key":"b","key_b64":"YQ=="}`, "key and key_b64 differ"},
 		{`{"value_b64":"YQ"}`, "value_b64 is not base64"},
@@ -280,10 +280,10 @@ func TestBadEnvelopes(t *testing.T) {
 		{`{"value":1,"value":2}`, `"value"`},
 		{"{\"value\":\"\xff\"}", "not UTF-8"},
 		{"{\"value\":\"a\",\"key\":\"\xff\"}", "not UTF-8"},
-		{`{"value":"\ud800"}`, "not Unicode text"},
-		{`{"value":"\ud800\u0041"}`, "not Unicode text"},
-		{`{"value":"\udc00\ud800"}`, "not Unicode text"},
-		{`{"value":"\\\ud83d\ud83d\ude00"}`, "not Unicode text"},
+		{`{"value":"\ud800"}`, "not valid Unicode text"},
+		{`{"value":"\ud800\u0041"}`, "not valid Unicode text"},
+		{`{"value":"\udc00\ud800"}`, "not valid Unicode text"},
+		{`{"value":"\\\ud83d\ud83d\ude00"}`, "not valid Unicode text"},
 		{`[1]`, "array"},
 		{`"text"`, "string"},
 		{`null`, "is needed"},
@@ -336,5 +336,5 @@ func TestJSONThatIsNotUTF8(t *testing.T) {
 func TestNDJSONErrorNamesTheCause(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.refused("POST", "/broker/topics/t/produce-ndjson", "1\n{\"a\":NaN}").
-		want(t, "NaN", 400, "bad_ndjson", "line 2 is not one JSON value: invalid character 'N'")
+		want(t, "NaN", 400, "bad_ndjson", "line 2 is not a single JSON value: invalid character 'N'")
 }

@@ -302,7 +302,7 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed param) error {
 			return err
 		}
 		if !a.put(p, v) {
-			return wire.ErrBadParameter.With("query parameter %s has the bad value %q", name, v)
+			return wire.ErrBadParameter.With("query parameter %s has an invalid value %q", name, v)
 		}
 		if a.query != nil {
 			a.query[string(name)] = string(v)
@@ -476,7 +476,7 @@ func (s *scratch) unescapeQuery(v []byte) ([]byte, error) {
 	n := len(s.unescaped)
 	out, err := httpparse.UnescapeQuery(s.unescaped, v)
 	if err != nil {
-		return nil, wire.ErrBadParameter.With("a query parameter has a broken percent escape")
+		return nil, wire.ErrBadParameter.With("a query parameter has an invalid percent escape")
 	}
 	s.unescaped = out
 	return out[n:], nil

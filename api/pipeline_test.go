@@ -420,7 +420,7 @@ func TestPipelinesThatFail(t *testing.T) {
 	}
 	f.produceTo("big", 0, lines...)
 	for name, reason := range map[string]string{
-		"output": "writes to was deleted", "input": "reads was deleted", "large": "state too large",
+		"output": "output topic was deleted", "input": "input topic was deleted", "large": "state too large",
 	} {
 		var m map[string]any
 		waitFor(t, name+" fails", func() bool {

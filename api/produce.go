@@ -144,12 +144,12 @@ func (l *loop) autoCreate(x *exchange, size int) error {
 
 // checkRocket refuses parameters whose promise a rocket topic cannot keep.
 func (a *args) checkRocket() error {
-	const why = "needs a sealed topic: a rocket topic keeps its messages in memory only"
+	const why = "requires a sealed topic: a rocket topic keeps its messages in memory only"
 	switch {
 	case a.has(pIdem):
-		return problem.NeedsSealed.With("idempotency_key %s, and would forget the key with them", why)
+		return problem.NeedsSealed.With("idempotency_key %s, and would lose the key along with them", why)
 	case a.has(pDedupe) && a.dedupe:
-		return problem.NeedsSealed.With("dedupe %s, and would forget the key with them", why)
+		return problem.NeedsSealed.With("dedupe %s, and would lose the key along with them", why)
 	case a.durable:
 		return problem.NeedsSealed.With("durable %s", why)
 	case a.has(pConcern) && a.concern != broker.ConcernAsync:

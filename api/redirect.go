@@ -21,8 +21,8 @@ func (s *Server) leaderOf(x *exchange) (proxy.Target, error) {
 	case err != nil || to.Addr != "":
 		return to, err
 	case to.TLS:
-		return to, wire.ErrNoHTTPS.With("This request came over TLS, and node %s, which leads, has no HTTPS port "+
-			"that this node knows of: give it an https_port in RF_HA_NODES "+
+		return to, wire.ErrNoHTTPS.With("This request came over TLS, but the HTTPS port of the leader, node %s, is "+
+			"unknown: give it an https_port in AYDER_HA_NODES "+
 			"(id:host:raft_port:priority:http_port:https_port)", leader.ID)
 	}
 	return to, problem.NoLeader

@@ -21,9 +21,9 @@ const (
 
 // Clients know by these two codes whether a request is safe to send again.
 var (
-	errWriteUnanswered = problem.LeadershipLost.With("The write was forwarded to the leader, which did not answer: " +
+	errWriteUnanswered = problem.LeadershipLost.With("The write was forwarded to the leader, which did not respond: " +
 		"it may or may not have been committed; retry with the same idempotency_key")
-	errReadUnanswered = problem.NoLeader.With("The read was forwarded to the leader, and no answer came; try again")
+	errReadUnanswered = problem.NoLeader.With("The read was forwarded to the leader, which did not respond; try again")
 )
 
 // relay is a request that a follower has forwarded to the leader. It belongs to its connection's loop. The connection

@@ -73,8 +73,8 @@ func (l *loop) finishError(c *conn, m *meta, err error) {
 		e = errorLikeC(e, m)
 	}
 	if m.flags&inParts != 0 {
-		e = e.With("%s. Some of the events may be stored: sending the batch again stores none of them twice, "+
-			"unless with dedupe=0 or in a rocket topic", e.Message)
+		e = e.With("%s. Some events may have been stored; resending the batch creates no duplicates, "+
+			"except with dedupe=0 or in a rocket topic", e.Message)
 	}
 	l.body = e.AppendJSON(l.body[:0])
 	r := reply{status: e.Status, header: e.Header, body: l.body}

@@ -24,7 +24,7 @@ func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, e
 	}
 	if !ok || at.stream.Partition != pg.Stream.Partition {
 		return reply{}, wire.ErrBadParameter.With(
-			"Last-Event-ID %q is not an offset, nor an id from this partition's stream", id)
+			"Last-Event-ID %q is neither an offset nor an id from this partition's stream", id)
 	}
 	var refusal error
 	reason := resetRestored
@@ -33,7 +33,7 @@ func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, e
 	case at.stream.Topic > pg.Stream.Topic && x.Follower: // it may be this node that still has the deleted one
 		return reply{}, broker.ErrNotLeader
 	case at.stream.Topic > pg.Stream.Topic:
-		err := wire.ErrBadParameter.With("Last-Event-ID %q is of a topic that was created after this one", id)
+		err := wire.ErrBadParameter.With("Last-Event-ID %q belongs to a topic that was created after this one", id)
 		refusal = &problem.Absent{Err: err, Shard: engine.CatalogueShard}
 	case at.offset < p.Floor():
 		refusal, reason = problem.OffsetGone.WithOffsets(p.Floor(), pg.End), resetDeleted

@@ -188,11 +188,12 @@ func (x *exchange) putPath(name string, v []byte) error {
 		return checkNamespace(v, x.Scope)
 	case "key":
 		if a.kvKey = v; len(v) == 0 || len(v) > engine.KVKeyBytesMax {
-			return wire.ErrBadKey.With("a key has 1 to %d bytes", engine.KVKeyBytesMax)
+			return wire.ErrBadKey.With("a key must be 1 to %d bytes long", engine.KVKeyBytesMax)
 		}
 	case "stream":
 		if a.stream = v; durable.Reserved(v) {
-			return wire.ErrNotFound.With("paths below __ds are for subscriptions, which this server does not offer")
+			return wire.ErrNotFound.With(
+				"paths under __ds are reserved for subscriptions, which this server does not support")
 		}
 		return x.CheckStream(v)
 	case "partition":
@@ -210,7 +211,7 @@ func checkNamespace(name []byte, scope *auth.Scope) error {
 		return wire.ErrBadNamespace
 	}
 	if scope != nil && !scope.AllowsName(name) {
-		return problem.Forbidden.With("the token does not reach namespace %q", name)
+		return problem.Forbidden.With("the token has no access to namespace %q", name)
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ func TestLostOnSeveralLoops(t *testing.T) {
 	for _, r := range readers {
 		for i := range 6 { // a request that was not executed yet is redirected
 			status, body := answer(t, r, "POST")
-			if status != 307 && !strings.Contains(body, "stopped leading") {
+			if status != 307 && !strings.Contains(body, "lost leadership") {
 				t.Fatalf("answer %d: %d %s", i, status, body)
 			}
 			lost += status / 503

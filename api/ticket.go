@@ -77,11 +77,11 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	method, known := methods[cmp.Or(q.Method, "GET")]
 	switch {
 	case !plainURL.MatchString(q.URL):
-		return reply{}, problem.BadJSON.With("url is a path and its query, percent-encoded and without the host")
+		return reply{}, problem.BadJSON.With("url must be a percent-encoded path and query, without the host")
 	case !known:
-		return reply{}, problem.BadJSON.With("method is GET, POST, PUT or DELETE")
+		return reply{}, problem.BadJSON.With("method must be GET, POST, PUT or DELETE")
 	case ttlMs > ttlMsMax:
-		return reply{}, problem.BadJSON.With("ttl_ms is at most %d; 0 means no expiry", ttlMsMax)
+		return reply{}, problem.BadJSON.With("ttl_ms must be at most %d; 0 means no expiry", ttlMsMax)
 	}
 	path, query, _ := strings.Cut(q.URL, "?")
 	wanted := &exchange{conn: x.conn, req: &httpparse.Request{
@@ -108,8 +108,8 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 func (l *loop) checkTicketURL(x *exchange) error {
 	switch err := l.resolve(x); {
 	case x.route == nil || !x.route.takesTickets():
-		return problem.BadJSON.With("%s %s is not a call that takes a ticket: those are reads with GET, "+
-			"writes of messages and keys, and appends to streams", x.req.Method, x.req.Path)
+		return problem.BadJSON.With("%s %s does not accept a ticket: tickets cover GET reads, "+
+			"message and key writes, and stream appends", x.req.Method, x.req.Path)
 	case err != nil || x.route.is(durableStreams):
 		return err
 	}

@@ -74,7 +74,7 @@ func (x *exchange) fitting(most int) int {
 	return most
 }
 
-var errUnread = problem.Overloaded.With("too many large answers wait for slow readers")
+var errUnread = problem.Overloaded.With("too many large responses are waiting for slow readers")
 
 // offload is broker.Loop.Offload for a job that makes an answer of about size bytes.
 func (l *loop) offload(size int, job func(broker.Reader) error, done func(error)) error {

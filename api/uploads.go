@@ -14,7 +14,7 @@ const (
 	freeAfterBurst    = 10 * time.Second // their memory goes back to the system this much later
 )
 
-var errUploads = problem.Overloaded.With("too many large request bodies are on their way; --upload-bytes is the limit")
+var errUploads = problem.Overloaded.With("too many large request bodies are in transit; see --upload-bytes")
 
 // uploads is the budget that large requests share, from their head until their body is stored. All loops use it.
 type uploads struct {

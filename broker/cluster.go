@@ -88,7 +88,7 @@ func (c *Call) changeCluster(change func(context.Context, Cluster) error) error 
 	}
 	defer b.changing.Add(-1)
 	if b.changing.Add(1) > changesMax {
-		return problem.Overloaded.With("%d changes of the cluster are under way", changesMax)
+		return problem.Overloaded.With("%d cluster changes are already in progress", changesMax)
 	}
 	ctx, cancel := context.WithTimeout(b.lifetime, changeTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (c *Call) changeCluster(change func(context.Context, Cluster) error) error 
 	case errors.Is(err, raftlog.ErrUnknownNode):
 		return problem.UnknownNode.With("no such node in the cluster: %v", err)
 	case errors.Is(err, raftlog.ErrConflict), errors.Is(err, raftlog.ErrNotCurrent):
-		return problem.NodeConflict.With("the cluster's present state does not allow that change: %v", err)
+		return problem.NodeConflict.With("the cluster's current state does not allow that change: %v", err)
 	case errors.Is(err, raftlog.ErrLeadershipLost):
 		return problem.LeadershipLost
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

@@ -62,7 +62,7 @@ func (b *Broker) expireGroups() {
 		case <-time.After(b.options.GroupRetention / groupTicks):
 		}
 		if err := b.SweepGroups(); err != nil && b.lifetime.Err() == nil {
-			b.options.Logger.Info("unused groups keep their offsets for now", "reason", err)
+			b.options.Logger.Info("cannot delete the offsets of unused groups yet", "reason", err)
 		}
 	}
 }

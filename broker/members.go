@@ -42,7 +42,7 @@ func (l *Loop) assignment(group, member []byte) (a Assignment) {
 // member's name, and its topics are not named either.
 func (r *Request) checkMember(m *engine.Member) error {
 	if m != nil && slices.ContainsFunc(m.Topics, func(topic string) bool { return !r.Reaches(topic) }) {
-		return problem.Forbidden.With("the token does not reach all topics of member %q", m.ID)
+		return problem.Forbidden.With("the token has no access to some topics of member %q", m.ID)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func memberError(err error) error {
 	case errors.Is(err, engine.ErrNoMember):
 		return problem.UnknownMember
 	case errors.Is(err, engine.ErrFenced):
-		return problem.Fenced.With("the group has not seen that generation yet: join again")
+		return problem.Fenced.With("the group has not reached that generation: join again")
 	case errors.Is(err, engine.ErrMemberLimit):
 		return problem.LimitReached.With("%v", err)
 	}

@@ -133,7 +133,7 @@ func (c *Call) checkNoMembers(group string) error {
 		}
 		if m := l.shard.Membership([]byte(group)); m != nil {
 			return command{}, problem.GroupActive.With(
-				"the group has %d live members: have them leave first", len(m.Members()))
+				"the group has %d live members: they must leave first", len(m.Members()))
 		}
 		return command{}, nil
 	})

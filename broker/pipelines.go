@@ -59,7 +59,7 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		return nil, pipelineError(engine.ErrPipelineText, name)
 	case option != "" && !c.broker.options.allKnow(raftlog.FeaturePieces):
 		return nil, problem.NodeConflict.With(
-			"to create a pipeline with %s, all members must be up, and upgraded", option)
+			"to create a pipeline with %s, all nodes must be up and upgraded", option)
 	}
 	inputs, err := c.inputs(plan.Sources())
 	if err != nil {
@@ -70,9 +70,9 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 		switch t := in.Topic(); {
 		case t.Mode() == engine.Rocket:
 			return nil, problem.NeedsSealed.With(
-				"a pipeline reads sealed topics: topic %q keeps its messages in memory only", t.Name())
+				"a pipeline's inputs must be sealed topics: topic %q keeps its messages in memory only", t.Name())
 		case t.Name() == d.Into:
-			return nil, problem.BadQuery.With("into is %q, which the pipeline reads", t.Name())
+			return nil, problem.BadQuery.With("into is %q, which is also an input of the pipeline", t.Name())
 		}
 		spec.Inputs = append(spec.Inputs, in.ForPipeline())
 	}
@@ -91,7 +91,7 @@ func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Defini
 		return none, err
 	case settings.Mode == engine.Rocket:
 		return none, problem.NeedsSealed.With(
-			"a pipeline writes into a sealed topic: topic %q would keep its rows in memory only", d.Into)
+			"a pipeline's output must be a sealed topic: topic %q would keep its rows in memory only", d.Into)
 	case d.IntoPartition >= settings.Partitions:
 		return none, problem.UnknownPartition.With("topic %q has %d partitions", d.Into, settings.Partitions)
 	case t != nil:
@@ -114,7 +114,7 @@ func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
 	switch have := l.engine.Pipeline([]byte(spec.Name)); {
 	case have != nil && !replaces(l.engine, spec, have): // the engine tells whether it is the same
 	case closesCycle(l.engine.Pipelines(), spec):
-		return problem.BadQuery.With("into is %q, from where pipelines lead back to this one", into)
+		return problem.BadQuery.With("into is %q, which would create a cycle of pipelines", into)
 	case have != nil:
 		change, err := l.shard.DeletePipeline(l.opener(aof.NoCommits), []byte(spec.Name))
 		return cmp.Or(pipelineError(err, spec.Name), waitFor(change.Batch()))
@@ -167,7 +167,7 @@ func pipelineCommand(change engine.Change, err error, name string) (command, err
 func pipelineError(err error, name string) error {
 	switch {
 	case errors.Is(err, engine.ErrPipelineExists):
-		return problem.PipelineExists.With("pipeline %q exists and does something else; delete it first", name)
+		return problem.PipelineExists.With("pipeline %q exists with a different definition; delete it first", name)
 	case errors.Is(err, engine.ErrNoPipeline):
 		return problem.UnknownPipeline.With("pipeline %q does not exist", name)
 	case errors.Is(err, engine.ErrPipelineLimit):
@@ -189,7 +189,7 @@ func (r *Request) checkPipeline(p *engine.Pipeline) error {
 	foreign := func(s *query.Source) bool { return !r.Reaches(s.Topic) }
 	plan, err := eval.ReadPlan(p.Spec().Text)
 	if err != nil || !r.Reaches(plan.Into) || slices.ContainsFunc(plan.Sources(), foreign) {
-		return problem.Forbidden.With("the token does not reach the topics of pipeline %q", p.Spec().Name)
+		return problem.Forbidden.With("the token has no access to the topics of pipeline %q", p.Spec().Name)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (b *Broker) WhyMissing(s record.Stream, offset uint64) error {
 	if st := p.Stats(); offset < st.Floor {
 		return problem.OffsetGone.WithOffsets(st.Floor, st.Next)
 	}
-	return problem.Damaged.With("the message at offset %d is not there", offset)
+	return problem.Damaged.With("the message at offset %d is missing", offset)
 }
 
 // SeekTime returns the first offset in [from, end) whose message is not older than timeMs, else end. It blocks.

@@ -53,7 +53,7 @@ func (r *Request) CheckTopic(name []byte) error {
 	case !engine.ValidName(name):
 		return problem.BadTopic
 	case r.Scope != nil && !r.Scope.AllowsName(name):
-		return problem.Forbidden.With("the token does not reach topic %q", name)
+		return problem.Forbidden.With("the token has no access to topic %q", name)
 	}
 	return nil
 }

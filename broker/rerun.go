@@ -95,7 +95,7 @@ func (q *waits) scanRetries(at int64) {
 			return false
 		}
 		r.giveUp(problem.Overloaded.With(
-			"the log took no writes in the time that this one had, and it was given up: try again"))
+			"the log accepted no writes before the timeout, so this write was dropped; try again"))
 		return true
 	})
 }
@@ -143,7 +143,7 @@ func (q *waits) beginBarrier() {
 
 func (b *barrier) end(err error) {
 	if err != nil {
-		err = problem.NoLeader.With("This node could not confirm that it still leads: %v", err)
+		err = problem.NoLeader.With("This node could not confirm that it is still the leader: %v", err)
 	}
 	for _, u := range b.current {
 		u.then(err)
@@ -157,7 +157,7 @@ func (q *waits) scanBarrier(at int64) {
 			q.scanBy(u.deadline)
 			return false
 		}
-		u.then(problem.NoLeader.With("This node could not confirm in time that it still leads"))
+		u.then(problem.NoLeader.With("This node could not confirm in time that it is still the leader"))
 		return true
 	}
 	q.barrier.current = slices.DeleteFunc(q.barrier.current, expired)

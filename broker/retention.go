@@ -133,7 +133,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 		case p.Floor() > from.Offset || p.GoneAt() != 0:
 			return errOvertaken
 		}
-		return problem.Damaged.With("messages from offset %d on are not there", from.Offset)
+		return problem.Damaged.With("messages from offset %d on are missing", from.Offset)
 	})
 	return at, err
 }

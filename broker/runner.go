@@ -115,10 +115,10 @@ func (r *runner) writeSteps() {
 
 func (r *runner) status(of *engine.Pipeline) PipelineStatus {
 	l, spec := r.loop, of.Spec()
-	s := PipelineStatus{Pipeline: of, State: stateWaiting, Reason: "it is about to begin"}
+	s := PipelineStatus{Pipeline: of, State: stateWaiting, Reason: "it is about to start"}
 	switch p := r.running[of.ID()]; {
 	case !l.Leads(spec.Into):
-		s.Reason = "this node does not lead"
+		s.Reason = "this node is not the leader"
 	case l.failed != nil:
 		s.Reason = problem.StorageFailed.Message
 	case p != nil:
@@ -155,7 +155,7 @@ func (p *pipeline) release() {
 func (p *pipeline) fail(reason string) {
 	p.state, p.reason = stateFailed, reason
 	p.release()
-	p.loop.broker.options.Logger.Warn("a pipeline has failed", "pipeline", p.Spec().Name, "reason", reason)
+	p.loop.broker.options.Logger.Warn("pipeline failed", "pipeline", p.Spec().Name, "reason", reason)
 }
 
 // wait gives the run up; reconcile begins another.
@@ -171,13 +171,13 @@ func (p *pipeline) subscribe() {
 	}
 	spec := p.Spec()
 	if p.loop.engine.Partition(spec.Into) == nil {
-		p.fail("the topic that it writes to was deleted")
+		p.fail("the output topic was deleted")
 		return
 	}
 	for i := range spec.Inputs {
 		streams := eval.Streams(p.loop.engine, &spec.Inputs[i])
 		if len(streams) == 0 {
-			p.fail("a topic that it reads was deleted")
+			p.fail("an input topic was deleted")
 			return
 		}
 		for _, s := range streams {
@@ -258,7 +258,7 @@ func (p *pipeline) write() (done bool) {
 	l, step := p.loop, p.step
 	at := l.engine.Partition(p.Spec().Into)
 	if at == nil {
-		p.fail("the topic that it writes to was deleted")
+		p.fail("the output topic was deleted")
 		return true
 	}
 	if _, inFlight := l.shard.PipelineSteps(at, p.ID()); inFlight >= stepsInFlightMax {
@@ -266,7 +266,7 @@ func (p *pipeline) write() (done bool) {
 	}
 	if step.Piece && !l.broker.options.allKnow(raftlog.FeaturePieces) {
 		p.state = stateWaiting
-		p.reason = "a window has more rows than fit one batch: all members must be up, and upgraded"
+		p.reason = "a window's rows exceed one batch: all nodes must be up and upgraded"
 		return false
 	}
 	c, err := l.room(aof.NoData, step.Size+batchOverheadMax)
@@ -280,7 +280,7 @@ func (p *pipeline) write() (done bool) {
 		p.wait("")
 		return true
 	case err != nil:
-		p.fail("its rows and what it remembers do not fit a batch: " + problem.From(err).Message)
+		p.fail("its rows and state do not fit in a batch: " + problem.From(err).Message)
 		return true
 	}
 	err = l.shard.StepPipeline(c.batch, at, &step.PipelineStep, step.Rows)

@@ -115,11 +115,11 @@ func (st *Status) unready() string {
 	case st.Leader == "":
 		return "no leader is known"
 	case st.Leader == st.NodeID && st.Role != raftlog.RoleLeader:
-		return "this node is about to lead"
+		return "this node is about to become leader"
 	case !st.FreshQuorum:
-		return "no majority was heard from lately"
+		return "no recent contact with a majority"
 	case st.DiskFull && st.Leader != st.NodeID && st.Lag() > 0:
-		return fmt.Sprintf("the disk is full: %d entries behind the leader cannot be stored", st.Lag())
+		return fmt.Sprintf("the disk is full: %d entries behind the leader, with no space to store them", st.Lag())
 	case !st.CaughtUp || st.Lag() > readyLagMax:
 		return fmt.Sprintf("catching up: %d entries behind the leader", st.Lag())
 	}
@@ -130,11 +130,11 @@ func (st *Status) unready() string {
 func (st *Status) healing() string {
 	until := fmt.Sprintf("up to index %d", st.Lost)
 	if st.Lost == math.MaxUint64 {
-		until = "which end with the next term (POST /ha/transfer begins one)"
+		until = "up to the next term (POST /ha/transfer starts one)"
 	}
 	s := fmt.Sprintf(
-		"entries of this node's log were damaged, or discarded for lack of space: it has index %d and gets those %s "+
-			"from the other nodes", st.LastIndex, until)
+		"this node's log was damaged, or discarded for lack of space: "+
+			"it is at index %d and is fetching entries %s from the other nodes", st.LastIndex, until)
 	if st.Leader == "" {
 		s += "; no leader is known"
 	}
@@ -156,7 +156,7 @@ func (b *Broker) spaceUnready(st *Status) string {
 	case b.shortage() == aof.NoShortage:
 		return ""
 	case st != nil && !st.DiskFull:
-		return "the disks of too many other nodes are full: writes are refused until data is deleted or space is added"
+		return "too many other nodes have full disks: writes are refused until data is deleted or space is added"
 	case st != nil && st.Role != raftlog.RoleLeader:
 		return "the disk is full: this node will fall behind unless data is deleted or space is added"
 	}

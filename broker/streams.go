@@ -30,7 +30,7 @@ func (r *Request) CheckStream(path []byte) error {
 		}
 	}
 	if r.Scope != nil && !r.Scope.AllowsName(path) {
-		return problem.Forbidden.With("the token does not reach stream %q", path)
+		return problem.Forbidden.With("the token has no access to stream %q", path)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func streamProblem(err error) error {
 		return problem.StreamGone
 	case engine.ErrOffsetBelow:
 		return problem.StreamGone.With(
-			"the offset is of an earlier stream at this path, or of the source beyond this fork")
+			"the offset belongs to an earlier stream at this path, or to the source after the fork point")
 	case engine.ErrOffsetAbove:
 		return problem.BadStreamOffset
 	case engine.ErrStreamExists, engine.ErrStreamType, engine.ErrStreamSeq:

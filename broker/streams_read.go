@@ -144,7 +144,7 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 		case !block:
 			return ErrCold
 		case tries == streamFindTries:
-			return problem.Damaged.With("append %d of the stream is not in the log", p.End.Position)
+			return problem.Damaged.With("append %d of the stream is missing from the log", p.End.Position)
 		default:
 			tries++
 			time.Sleep(time.Duration(tries) * time.Millisecond)

@@ -19,7 +19,7 @@ type term struct {
 }
 
 var errNotWritten = problem.NoLeader.With(
-	"This node stopped leading before the write was proposed: it was not stored, and is safe to send again")
+	"This node lost leadership before proposing the write: it was not stored and is safe to retry")
 
 // BeginTerm must be called when this node has become leader and ApplyCommitted has returned for everything before its
 // term, and before Cluster.Leading or Log.Admit say so. It returns when every loop has applied all that. After a lost

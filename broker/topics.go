@@ -145,7 +145,7 @@ func (c *Call) changeTopic(
 func topicError(err error, name string) error {
 	switch {
 	case errors.Is(err, engine.ErrTopicExists):
-		return problem.TopicExists.With("topic %q exists with other settings", name)
+		return problem.TopicExists.With("topic %q exists with different settings", name)
 	case errors.Is(err, engine.ErrTopicName):
 		return problem.BadTopic
 	case errors.Is(err, engine.ErrPartitions):

@@ -115,7 +115,7 @@ func (q *waits) tellCommitted(w *Waiter, index uint64, at int64, met bool) {
 		w.tell(o, at, nil)
 	default:
 		q.loop.counters.CommitTimeouts.Add(1)
-		e := problem.CommitTimeout.With("The write is committed, but not on every voter: %d have it", o.Acked)
+		e := problem.CommitTimeout.With("The write is committed, but only %d voters have it so far", o.Acked)
 		e.Acked = o.Acked
 		w.tell(o, at, e)
 	}

@@ -100,7 +100,7 @@ func (l *chunks) append(offset uint64, m *record.Record, nowMs, most uint64) {
 	}
 	used := len(m.AppendTo(c.buf[:c.used]))
 	if used != c.used+size {
-		panic("bug: a message of another size than it said")
+		panic("bug: a message's size differs from the size it declared")
 	}
 	c.used, c.newestMs = used, nowMs
 	c.count++

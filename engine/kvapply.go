@@ -81,7 +81,7 @@ func (k *kvBucket) apply(r *record.Record) error {
 	case had && h.cas != before.cas+1:
 		return fmt.Errorf("cas %d follows %d: %w", h.cas, before.cas, ErrDiverged)
 	case h.op != kvPut && !live:
-		return fmt.Errorf("the end of a key that does not exist: %w", ErrDiverged)
+		return fmt.Errorf("removal of a key that does not exist: %w", ErrDiverged)
 	}
 	if before.dead {
 		k.dead--

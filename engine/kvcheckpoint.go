@@ -98,7 +98,7 @@ func restoreKV(e *Engine, d *decoder) error {
 	for range d.u32() {
 		number := d.u32()
 		if d.failed || number >= KVBuckets || int(number) <= last {
-			return fmt.Errorf("bucket %d behind %d is impossible", number, last)
+			return fmt.Errorf("bucket %d after %d is impossible", number, last)
 		}
 		last = int(number)
 		if err := e.kv[number].restore(d); err != nil {
@@ -114,7 +114,7 @@ func (k *kvBucket) restore(d *decoder) error {
 	case d.failed || keys > uint64(len(d.left))/kvKeyBytesMin:
 		return errShort
 	case k.asOf != 0 || asOf == 0 || next == 0:
-		return fmt.Errorf("as of %d, ends at %d: is there already, or empty", asOf, next)
+		return fmt.Errorf("as of %d, ends at %d: duplicate or empty", asOf, next)
 	}
 	r := kvRestorer{next: next}
 	for i := range keys {
@@ -163,7 +163,7 @@ func (r *kvRestorer) key(d *decoder, bucket uint32) error {
 	r.full = append(r.full[:shared], rest...)
 	namespace, _, ok := SplitKVKey(r.full)
 	if !ok || KVBucketOf(namespace) != bucket || string(r.full) <= string(r.found) {
-		return fmt.Errorf("key %q behind %q is impossible", r.full, r.found)
+		return fmt.Errorf("key %q after %q is impossible", r.full, r.found)
 	}
 	if it.dead {
 		r.dead++

@@ -117,7 +117,7 @@ func (g *memberships) admit(old *Membership, c *membersCommand) error {
 	case next.apply(c) != nil:
 		return exceeds("a group has at most %d members", groupMembersMax)
 	case len(next.topics) > GroupTopicsMax:
-		return exceeds("the members of a group read at most %d topics between them", GroupTopicsMax)
+		return exceeds("the members of a group read at most %d topics in total", GroupTopicsMax)
 	case g.members-len(old.members)+len(next.members) > membersTotalMax:
 		return exceeds("all groups together have at most %d members", membersTotalMax)
 	case g.partitions-old.size()+next.size() > sharesTotalMax:

@@ -88,7 +88,7 @@ func restoreMembers(e *Engine, d *decoder) error {
 	case d.failed:
 		return errShort
 	case g.asOf != 0 || asOf == 0:
-		return fmt.Errorf("coordinated groups as of %d: are there already, or too early", asOf)
+		return fmt.Errorf("coordinated groups as of %d: duplicate or too early", asOf)
 	case uint64(groups)*groupBytesMin > uint64(len(d.left)):
 		return errShort
 	}

@@ -314,7 +314,7 @@ func (e *Engine) applyPipelineCreate(f *record.Frame, sec *record.Section, live 
 func (ps *pipelines) add(p *Pipeline) error {
 	list := ps.now()
 	if p.id != list.last+1 || list.named(p.spec.Name) != nil {
-		return fmt.Errorf("pipeline %d %q behind %d: %w", p.id, p.spec.Name, list.last, ErrPipelineExists)
+		return fmt.Errorf("pipeline %d %q after %d: %w", p.id, p.spec.Name, list.last, ErrPipelineExists)
 	}
 	ps.list.Store(list.with(p))
 	return nil

@@ -50,7 +50,7 @@ func restorePipelines(e *Engine, d *decoder) error {
 	case d.failed || uint64(count)*pipelineBytesMin > uint64(len(d.left)):
 		return errShort
 	case ps.asOf != 0 || asOf == 0 || last == 0 || last > pipelineIDMax:
-		return fmt.Errorf("pipelines up to %d as of %d: are there already, or too early", last, asOf)
+		return fmt.Errorf("pipelines up to %d as of %d: duplicate or too early", last, asOf)
 	}
 	list := &pipelineList{}
 	for range count {
@@ -64,7 +64,7 @@ func restorePipelines(e *Engine, d *decoder) error {
 			return err
 		}
 		if id <= list.last || id > last || created == 0 || created > asOf || list.named(p.spec.Name) != nil {
-			return fmt.Errorf("pipeline %d %q behind %d of %d", id, p.spec.Name, list.last, last)
+			return fmt.Errorf("pipeline %d %q after %d of %d", id, p.spec.Name, list.last, last)
 		}
 		list = list.with(p)
 	}
@@ -152,7 +152,7 @@ func restoreProgress(e *Engine, d *decoder) error {
 	for range d.u32() {
 		c := capturedProgress{id: d.u32()}
 		if d.failed || c.id <= last || c.id > pipelineIDMax {
-			return fmt.Errorf("progress of pipeline %d behind %d", c.id, last)
+			return fmt.Errorf("progress of pipeline %d after %d", c.id, last)
 		}
 		last = c.id
 		if err := c.restore(d); err != nil {
@@ -160,7 +160,7 @@ func restoreProgress(e *Engine, d *decoder) error {
 		}
 		p := e.restored(c.into)
 		if p == nil || p.rocket != nil || e.progressOf(c.id) {
-			return fmt.Errorf("pipeline %d into %v: no such partition, or is there already", c.id, c.into)
+			return fmt.Errorf("pipeline %d into %v: no such partition, or duplicate", c.id, c.into)
 		}
 		p.owner.setPipeline(c.id, &pipelineState{partition: p, applied: c.PipelineProgress})
 		p.owner.engine.pipelines.noteJournal(c.id, c.Journal)

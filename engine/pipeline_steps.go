@@ -171,7 +171,7 @@ func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, 
 	case pipe == nil:
 		return ErrNoPipeline
 	case pipe.spec.Into != p.stream:
-		panic("bug: step of a pipeline into another partition than its own")
+		panic("bug: pipeline step writes to the wrong partition")
 	}
 	st := s.pipelines[step.Pipeline]
 	if st == nil {
@@ -202,7 +202,7 @@ func (s *Shard) setPipeline(id uint32, st *pipelineState) {
 // admits tells whether a step may be next.
 func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
 	if !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax {
-		panic("bug: step of a pipeline that reads something else than its inputs")
+		panic("bug: pipeline step reads something other than its inputs")
 	}
 	journal := len(st.applied.Journal)
 	for i := range st.pending {
@@ -252,7 +252,7 @@ func (p *Partition) applyStep(sec *record.Section) error {
 		if list.deleted(step.Pipeline) {
 			return nil
 		}
-		return fmt.Errorf("step of pipeline %d, which never was: %w", step.Pipeline, ErrDiverged)
+		return fmt.Errorf("step of pipeline %d, which never existed: %w", step.Pipeline, ErrDiverged)
 	}
 	st := s.pipelines[step.Pipeline]
 	if st == nil {

@@ -35,7 +35,7 @@ const (
 var (
 	ErrSequence   = errors.New("the batch does not follow the producer's last one")
 	ErrNoProducer = errors.New("the producer's first batch for a partition must have sequence number 0")
-	ErrStaleEpoch = errors.New("the producer has written with a later epoch")
+	ErrStaleEpoch = errors.New("the producer has already written with a newer epoch")
 )
 
 // Sequence is a batch's place among those of its producer.
@@ -299,7 +299,7 @@ func restoreProducers(e *Engine, d *decoder) error {
 		case d.failed:
 			return errShort
 		case p == nil || p.owner.producers.tables[p] != nil:
-			return fmt.Errorf("producers of %v: no such partition, or they are there already", stream)
+			return fmt.Errorf("producers of %v: no such partition, or duplicate", stream)
 		}
 		if err := p.producerTable().restore(d); err != nil {
 			return fmt.Errorf("producers of %v: %w", stream, err)

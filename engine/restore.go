@@ -116,7 +116,7 @@ func (e *Engine) restorePartition(d *decoder) error {
 	case p == nil:
 		return fmt.Errorf("stream %v does not exist", stream)
 	case p.asOf != p.skipTo || p.next.Load() != 0 || asOf <= p.skipTo:
-		return fmt.Errorf("stream %v as of %d, created at %d: is there already, or too early", stream, asOf, p.skipTo)
+		return fmt.Errorf("stream %v as of %d, created at %d: duplicate or too early", stream, asOf, p.skipTo)
 	case floor > next:
 		return fmt.Errorf("stream %v: floor %d above end %d", stream, floor, next)
 	}

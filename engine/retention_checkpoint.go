@@ -213,7 +213,7 @@ func (l *sparseIndex) restoreMarks(d *decoder, count uint32, next uint64) error 
 			return errShort
 		case m.offset <= before.offset || m.offset > next || m.bytes < before.bytes || m.bytes > l.total ||
 			m.timeMs < before.timeMs || m.timeMs > l.lastMs:
-			return fmt.Errorf("mark %+v behind %+v is impossible", m, before)
+			return fmt.Errorf("mark %+v after %+v is impossible", m, before)
 		}
 		l.marks = append(l.marks, m)
 		before = m

@@ -209,7 +209,7 @@ func (r *schemas) add(id uint64, body []byte) error {
 	key := schemaKey(sha256.Sum256(body))
 	switch same := r.ids[key]; {
 	case id != uint64(len(list))+1 || id > schemasMax:
-		return fmt.Errorf("schema %d behind %d", id, len(list))
+		return fmt.Errorf("schema %d after %d", id, len(list))
 	case same != 0:
 		return fmt.Errorf("schema %d is schema %d", id, same)
 	}
@@ -260,7 +260,7 @@ func restoreSchemas(e *Engine, d *decoder) error {
 	case d.failed:
 		return errShort
 	case r.asOf != 0 || asOf == 0 || count == 0:
-		return fmt.Errorf("%d schemas as of %d: are there already, or too early", count, asOf)
+		return fmt.Errorf("%d schemas as of %d: duplicate or too early", count, asOf)
 	}
 	for i := range count {
 		body := d.bytes(uint64(d.u32()))

@@ -28,10 +28,10 @@ const (
 var (
 	ErrNoStream      = errors.New("the stream does not exist")
 	ErrStreamDeleted = errors.New("the stream was deleted, and is kept only for its forks")
-	ErrStreamExists  = errors.New("the stream exists with other settings")
+	ErrStreamExists  = errors.New("the stream exists with different settings")
 	ErrStreamClosed  = errors.New("the stream is closed")
-	ErrStreamType    = errors.New("the stream has another content type")
-	ErrStreamSeq     = errors.New("the sequence is not above the last one")
+	ErrStreamType    = errors.New("the stream has a different content type")
+	ErrStreamSeq     = errors.New("the sequence is not greater than the last one")
 	ErrStreamEpoch   = errors.New("the producer has a newer epoch")
 	ErrEpochStart    = errors.New("a new epoch must start at sequence 0")
 	ErrSequenceGap   = errors.New("earlier appends of the producer are missing")

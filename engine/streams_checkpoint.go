@@ -91,7 +91,7 @@ func restoreStreams(e *Engine, d *decoder) error {
 	st := &e.streams
 	asOf, next, count := d.u64(), d.u64(), d.u64()
 	if d.failed || st.asOf != 0 || asOf == 0 {
-		return fmt.Errorf("streams as of %d are there already, empty or cut short", asOf)
+		return fmt.Errorf("streams as of %d are duplicate, empty or truncated", asOf)
 	}
 	st.asOf, st.skipTo, st.next, st.assigned = asOf, asOf, next, next
 	var build kvBuilder

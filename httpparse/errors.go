@@ -22,24 +22,24 @@ var (
 	ErrFragment         = &Error{400, "bad_target", "the request target contains a fragment"}
 	ErrTargetForm       = &Error{400, "bad_target", "the request target is neither a path nor an http URI"}
 	ErrTargetTooLong    = &Error{414, "uri_too_long", "the request line is too long"}
-	ErrVersion          = &Error{505, "unsupported_version", "only HTTP/1.0 and HTTP/1.1 are spoken here"}
+	ErrVersion          = &Error{505, "unsupported_version", "only HTTP/1.0 and HTTP/1.1 are supported"}
 	ErrLineEnd          = &Error{400, "bad_line_end", "a line does not end in CRLF"}
 	ErrFieldName        = &Error{400, "bad_header", "a header name is not a token directly followed by a colon"}
 	ErrFieldFold        = &Error{400, "bad_header", "a header line starts with white space (line folding is obsolete)"}
 	ErrFieldValue       = &Error{400, "bad_header", "a header value contains a control byte"}
-	ErrFieldRepeated    = &Error{400, "repeated_header", "a header that may occur once occurs with two values"}
+	ErrFieldRepeated    = &Error{400, "repeated_header", "a single-valued header occurs with two values"}
 	ErrHeadTooLarge     = &Error{431, "headers_too_large", "the request's headers are too large"}
 	ErrFieldsTooMany    = &Error{431, "too_many_headers", "the request has too many header lines"}
 	ErrHostMissing      = &Error{400, "bad_host", "an HTTP/1.1 request needs a Host header"}
 	ErrHostRepeated     = &Error{400, "bad_host", "there is more than one Host header"}
 	ErrHost             = &Error{400, "bad_host", "the Host header is not host[:port]"}
-	ErrContentLength    = &Error{400, "bad_content_length", "Content-Length is not one number of decimal digits"}
+	ErrContentLength    = &Error{400, "bad_content_length", "Content-Length is not a single decimal number"}
 	ErrLengthRepeated   = &Error{400, "bad_content_length", "there is more than one Content-Length header"}
 	ErrTransferEncoding = &Error{
 		501, "unsupported_transfer_encoding", "the only supported Transfer-Encoding is chunked",
 	}
 	ErrTransferRepeated = &Error{400, "bad_transfer_encoding", "there is more than one Transfer-Encoding header"}
-	ErrTransferVersion  = &Error{400, "bad_transfer_encoding", "Transfer-Encoding does not exist in HTTP/1.0"}
+	ErrTransferVersion  = &Error{400, "bad_transfer_encoding", "Transfer-Encoding is not allowed in HTTP/1.0"}
 	ErrTwoLengths       = &Error{400, "bad_framing", "both Content-Length and Transfer-Encoding are present"}
 	ErrBodyTooLarge     = &Error{413, "body_too_large", "the request body is too large"}
 	ErrExpectation      = &Error{417, "expectation_failed", "the only supported expectation is 100-continue"}

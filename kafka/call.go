@@ -40,7 +40,7 @@ func (c *conn) beginCall(h header, req kmsg.Request, client string, release func
 		l.net.Post(func() {
 			release()
 			if len(answer) > fetchBytesMax && !l.mayKeep() {
-				c.end("too many large answers wait for slow readers")
+				c.end("too many large responses are waiting for slow readers")
 			} else {
 				c.net.Write(answer)
 			}

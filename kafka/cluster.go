@@ -211,7 +211,7 @@ func findCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindC
 	case !c.allows(auth.Read):
 		err = errGroupRole
 	case leader == nil:
-		err = refuse(coordinatorNotAvailable, "the cluster has no leader with a Kafka address just now")
+		err = refuse(coordinatorNotAvailable, "the cluster currently has no leader with a Kafka address")
 	}
 	if err != nil {
 		leader = &node{id: noNode, port: -1}

@@ -119,7 +119,7 @@ func describeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.Descr
 		var err error
 		switch {
 		case i >= entriesMax:
-			err = refuse(invalidRequest, "a request may describe %d resources", entriesMax)
+			err = refuse(invalidRequest, "a request may describe at most %d resources", entriesMax)
 		case asked.ResourceType == kmsg.ConfigResourceTypeBroker && asked.ResourceName == "":
 		case asked.ResourceType == kmsg.ConfigResourceTypeBroker:
 			settings = c.brokerSettings()

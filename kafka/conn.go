@@ -69,7 +69,7 @@ func (c *conn) next(buf []byte) (used int) {
 	size := int(binary.BigEndian.Uint32(buf))
 	switch {
 	case !c.checkToken():
-		return c.end("its token is gone")
+		return c.end("its token was removed")
 	case size > produceBytesMax || !c.authenticated() && size > anonymousBytesMax:
 		return c.end("a request of %d bytes", size)
 	case c.step == awaitingBareToken:
@@ -237,7 +237,7 @@ func (c *conn) finish() {
 
 // end closes the connection for what the client did. The protocol has no other answer to a request that cannot be read.
 func (c *conn) end(format string, args ...any) (used int) {
-	c.loop.server.options.Logger.Debug("a Kafka client is disconnected",
+	c.loop.server.options.Logger.Debug("disconnected a Kafka client",
 		"remote", c.net.RemoteAddr(), "reason", fmt.Sprintf(format, args...))
 	c.step = rejected
 	c.net.CloseWhenSent()

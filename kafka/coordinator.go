@@ -13,7 +13,7 @@ import (
 
 var (
 	errUnknownMember = refuse(unknownMemberID, "the group has no such member")
-	errGeneration    = refuse(illegalGeneration, "the group is in another generation")
+	errGeneration    = refuse(illegalGeneration, "the group is in a different generation")
 	errFenced        = refuse(fencedInstanceID, "another member has this instance id now")
 	errRebalance     = refuse(rebalanceInProgress, "the group is rebalancing")
 	errProtocol      = refuse(inconsistentGroupProtocol, "the member has no protocol in common with the group")
@@ -71,7 +71,7 @@ func (co *coordinator) admit(g *group, req *kmsg.JoinGroupRequest, from client) 
 	case co.closed:
 		return m, broker.ErrNotLeader
 	case m.session < sessionMin || m.session > sessionMax:
-		return m, refuse(invalidSessionTimeout, "a session lasts from %v to %v", sessionMin, sessionMax)
+		return m, refuse(invalidSessionTimeout, "the session timeout must be from %v to %v", sessionMin, sessionMax)
 	case !isNew:
 		if _, err := g.find(m.identity); err != nil {
 			return m, err

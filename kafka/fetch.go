@@ -85,7 +85,7 @@ func (c *conn) beginFetch(h header, req *kmsg.FetchRequest) {
 func (f *fetch) run(failed error) {
 	c, l := f.conn, f.conn.loop
 	if !c.checkToken() {
-		c.end("its token is gone")
+		c.end("its token was removed")
 		c.finish()
 		return
 	}

@@ -15,7 +15,7 @@ import (
 // forwarder is the client id of a request that a node has passed on. It is not passed on again.
 const forwarder = "ayder-forward"
 
-var errLeaderAnswer = errors.New("the leader's answer is malformed")
+var errLeaderAnswer = errors.New("the leader's response is malformed")
 
 // forward has the leader serve what clients ask of any node although it changes something, as Kafka's brokers do with
 // their controller. It returns nil if the request is to be served here; a follower then has the client try again.
@@ -46,7 +46,7 @@ func (c *call) forward(req kmsg.Request) kmsg.Response {
 	}
 	resp, err := c.askLeader(view.leader, req)
 	if err != nil {
-		c.server.options.Logger.Debug("a Kafka request was not forwarded", "to", view.leader.addr, "error", err)
+		c.server.options.Logger.Debug("cannot forward a Kafka request", "to", view.leader.addr, "error", err)
 		return nil
 	}
 	return resp

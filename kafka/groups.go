@@ -17,8 +17,8 @@ import (
 const consumerProtocol = "consumer"
 
 var (
-	errGroupRole  = refuse(groupAuthorizationFailed, "the token lacks the role read")
-	errGroupReach = refuse(groupAuthorizationFailed, "the token does not reach all topics of the group")
+	errGroupRole  = refuse(groupAuthorizationFailed, "the token lacks the read role")
+	errGroupReach = refuse(groupAuthorizationFailed, "the token has no access to some of the group's topics")
 )
 
 // enterGroup tells whether this node coordinates a group, and whether the token may have to do with it.
@@ -180,7 +180,7 @@ func deleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroup
 func (c *call) deleteGroup(name string) error {
 	notFound := refuse(groupIDNotFound, "there is no such group")
 	if !c.allows(auth.Admin) || c.Scope != nil && c.Scope.Restricted() {
-		return refuse(groupAuthorizationFailed, "it takes an admin token without a prefix")
+		return refuse(groupAuthorizationFailed, "an admin token without a prefix is required")
 	}
 	switch err := c.Confirm(); {
 	case err != nil:

@@ -94,7 +94,7 @@ func (c *conn) bareToken(buf []byte, size int) (used int) {
 		return c.await(used)
 	}
 	if !c.logIn(buf[sizeBytes:used]) {
-		return c.end("its password is not a token")
+		return c.end("its password is not a valid token")
 	}
 	c.net.Write(make([]byte, sizeBytes))
 	return used
@@ -119,7 +119,7 @@ func allows(r *broker.Request, role auth.Role) bool { return r.Scope == nil || r
 // checkTopic tells whether r may use a topic in a role.
 func checkTopic(r *broker.Request, topic string, role auth.Role) error {
 	if !allows(r, role) {
-		return problem.Forbidden.With("the token lacks the role %s", role)
+		return problem.Forbidden.With("the token lacks the %s role", role)
 	}
 	if engine.ValidName(topic) && r.Reaches(topic) {
 		return nil

@@ -63,7 +63,7 @@ func TestTokens(t *testing.T) {
 
 	must(t, os.WriteFile(file, []byte("root\n"), 0o600))
 	must(t, s.Signal(syscall.SIGHUP))
-	must(t, s.WaitLog("tokens read again", proc.HangGuard))
+	must(t, s.WaitLog("tokens reloaded", proc.HangGuard))
 	shop.send(&kmsg.MetadataRequest{})
 	shop.wantEnd("a token that is gone")
 	want(t, "a token that has stayed", root.fetch("bank", 0, 0).HighWatermark, 5)

@@ -48,7 +48,7 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (offset, timeMs int64, 
 	case atMs == earliest:
 		return int64(stats.Floor), none, nil
 	case atMs < 0:
-		return none, none, refuse(unsupportedVersion, "the time %d has no meaning in this version", atMs)
+		return none, none, refuse(unsupportedVersion, "timestamp %d is not supported in this version", atMs)
 	}
 	offset, timeMs = none, none
 	var found struct{ offset, timeMs uint64 } // the job may outlive a call that is cancelled

@@ -165,7 +165,7 @@ func (p *produce) costly(size int) bool {
 	return false
 }
 
-var errUploads = problem.Overloaded.With("too many large requests are on their way; --upload-bytes is the limit")
+var errUploads = problem.Overloaded.With("too many large requests are in transit; see --upload-bytes")
 
 // check decompresses the batches and verifies their records. It always returns true.
 func (p *produce) check() bool {

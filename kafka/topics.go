@@ -53,7 +53,7 @@ func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, replicas int) (eng
 		return spec, problem.BadPartitions
 	case factor != byDefault && (factor < 1 || factor > replicas):
 		return spec, refuse(invalidReplicationFactor,
-			"the replication factor is %d, and the number of nodes %d", factor, replicas)
+			"the replication factor is %d, but the number of nodes is %d", factor, replicas)
 	}
 	var u engine.RetentionUpdate
 	for _, config := range asked.Configs {

@@ -187,7 +187,7 @@ func (a *acceptor) failed(u *uringLoop, errno syscall.Errno) {
 	}
 	a.retryAt = u.l.now + ms(AcceptPauseMs)
 	if u.l.stats.AcceptErrors&(u.l.stats.AcceptErrors-1) == 0 { // 1st, 2nd, 4th, 8th …
-		u.l.srv.log.Warn("accept failed, trying again", "error", errno, "times", u.l.stats.AcceptErrors,
+		u.l.srv.log.Warn("accept failed, retrying", "error", errno, "times", u.l.stats.AcceptErrors,
 			"connections", u.l.srv.Conns(), "pause_ms", AcceptPauseMs)
 	}
 }

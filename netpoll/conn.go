@@ -164,7 +164,7 @@ func (c *Conn) Paused() bool { return c.paused }
 func (c *Conn) Hold(n int) {
 	c.holds += n
 	if c.holds < 0 {
-		panic("bug: connection holds fewer than no answers")
+		panic("bug: connection holds a negative number of responses")
 	}
 	if c.ended {
 		return

@@ -80,7 +80,7 @@ type privateConn struct{ got []byte }
 
 func newEvioEngine(s *Server) engine {
 	if s.opts.Loops > 1 {
-		s.log.Info("one loop: the evio backend has no more", "asked_for", s.opts.Loops)
+		s.log.Info("using one loop: the evio backend supports no more", "asked_for", s.opts.Loops)
 	}
 	e := &evioEngine{
 		srv: s, l: newLoop(s, 0), full: make(map[int]*Conn), expect: make(map[token]origin),
@@ -131,7 +131,7 @@ func (e *evioEngine) run() {
 		return
 	}
 	if e.started && !e.stopping {
-		e.err = errors.New("netpoll: evio ended by itself, probably because accept failed for want of descriptors")
+		e.err = errors.New("netpoll: evio stopped unexpectedly, probably because accept ran out of file descriptors")
 		e.l.killAll(e.err)
 		e.l.reap()
 		e.l.stop()
@@ -182,7 +182,7 @@ func (e *evioEngine) dial(from origin) (*net.UnixConn, token, error) {
 		_, err = far.Write(id[:])
 	}
 	if err != nil {
-		return nil, id, fmt.Errorf("netpoll: connection to the own loop: %w", err)
+		return nil, id, fmt.Errorf("netpoll: connect to own loop: %w", err)
 	}
 	return far, id, nil
 }
@@ -207,7 +207,7 @@ func (e *evioEngine) wait() error {
 	case <-e.ended:
 		return e.err
 	case <-time.After(evioEndMs * time.Millisecond):
-		return errors.New("netpoll: evio did not end; its listener stays open")
+		return errors.New("netpoll: evio did not stop; its listener stays open")
 	}
 }
 
@@ -449,6 +449,6 @@ func (e *evioEngine) drop(c *Conn) {
 	}
 	_ = unix.Shutdown(c.fd, unix.SHUT_RDWR)
 	if err := setReading(ev.poll, c.fd, true); err != nil {
-		e.srv.log.Error("connection cannot be closed", "fd", c.fd, "error", err)
+		e.srv.log.Error("cannot close connection", "fd", c.fd, "error", err)
 	}
 }

@@ -42,7 +42,7 @@ func (e *evioEngine) closeListener() bool {
 		return false
 	}
 	if err := e.replaceListener(); err != nil {
-		e.srv.log.Warn("the listener stays open until the server has ended", "error", err)
+		e.srv.log.Warn("the listener stays open until the server stops", "error", err)
 	}
 	e.listeners = nil
 	return true

@@ -32,7 +32,7 @@ func (l *Loop) deliver(c *Conn, p []byte) int {
 	used := l.handler.Data(c, p)
 	c.delivering = false
 	if used < 0 || used > len(p) {
-		panic("bug: Data used more than it was shown")
+		panic("bug: Data consumed more bytes than it was given")
 	}
 	invariant.Spoil(p[:used:used])
 	return used

@@ -60,7 +60,8 @@ func (s *Server) fitConnsMax() {
 		room = max(room/3, 1)
 	}
 	if room < s.opts.ConnsMax {
-		s.log.Warn("limit of open files bounds the connections", "open_files", open, "asked_for", s.opts.ConnsMax,
+		s.log.Warn(
+			"the open file limit caps the number of connections", "open_files", open, "asked_for", s.opts.ConnsMax,
 			"connections", room)
 		s.opts.ConnsMax = room
 	}

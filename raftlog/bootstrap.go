@@ -31,16 +31,15 @@ func (b *bootstrapper) bootstrap(fresh bool) error {
 	founds := o.Bootstrap
 	if fresh && founds {
 		if err := b.probePeers(); err != nil {
-			o.Logger.Warn("no cluster is founded, because there is one: to belong to it, "+
-				"this node is removed and added there", "node", o.NodeID, "error", err)
+			o.Logger.Warn("not bootstrapping: a cluster already exists; to join it, "+
+				"remove this node there and add it again", "node", o.NodeID, "error", err)
 			founds = false
 		}
 	}
 	if !founds {
 		if fresh && o.Log.LastIndex() > 0 {
-			return fmt.Errorf("raftlog: %s holds the log of a single node; "+
-				"with RF_HA_BOOTSTRAP_LEADER=1 it becomes the first node of a cluster, "+
-				"to join another one it must be empty", o.Dir)
+			return fmt.Errorf("raftlog: %s holds a single-node log; set AYDER_HA_BOOTSTRAP_LEADER=1 to make it the "+
+				"first node of a cluster, or empty it to join an existing one", o.Dir)
 		}
 		return b.stable.change(func(*state) {})
 	}
@@ -118,7 +117,8 @@ func (b *bootstrapper) probePeer(addr string) error {
 func (b *bootstrapper) sealForOffer(index uint64) error {
 	for end := time.Now().Add(offerWait); b.o.Log.Sealed() < index && !b.o.Log.Roll(); time.Sleep(offerPoll) {
 		if time.Now().After(end) {
-			return errors.New("raftlog: no spare segments could be made to found the cluster: is the disk full?")
+			return errors.New(
+				"raftlog: cannot create the spare segments needed to bootstrap the cluster: is the disk full?")
 		}
 	}
 	b.o.Recovery.committed = index

@@ -31,7 +31,7 @@ func sendStream(w *wire, buf []byte, r io.Reader, size int64, timeout time.Durat
 		}
 		buf = buf[:wireHeadBytes+n]
 		if _, err := io.ReadFull(r, buf[wireHeadBytes:]); err != nil {
-			err = fmt.Errorf("stream of which %d bytes were missing: %w", size, err)
+			err = fmt.Errorf("stream ended with %d bytes missing: %w", size, err)
 			return buf, errors.Join(err, w.send(appendError(begin(buf, kindBroken), err), time.Now().Add(timeout)))
 		}
 		if err := w.send(buf, time.Now().Add(timeout)); err != nil {

@@ -390,7 +390,7 @@ func TestInstallThatFails(t *testing.T) {
 	}{
 		"refused unread":       {refuse, bytes.NewReader(data), "unsupported version"},
 		"refused half way":     {half, bytes.NewReader(data), ""},
-		"shorter than it says": {whole, bytes.NewReader(data[:chunkBytes]), "bytes were missing: EOF"},
+		"shorter than it says": {whole, bytes.NewReader(data[:chunkBytes]), "bytes missing: EOF"},
 		"cannot be read":       {whole, iotest.ErrReader(errors.New("bad disk")), "bad disk"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -43,7 +43,8 @@ func (c *clocks) observe(id raft.ServerID, ms uint64) {
 		if correction == 0 {
 			c.logger.Info("this node's clock agrees with the others' again")
 		} else {
-			c.logger.Warn("this node's clock differs from the others': set it; as a leader this node goes by theirs",
+			c.logger.Warn(
+				"this node's clock differs from the others': correct it; as leader, this node uses their time",
 				"ahead", -correction)
 		}
 	}

@@ -43,10 +43,10 @@ func (s *stuckFollower) check(n *Node) {
 		return
 	}
 	if err := n.discard(); err != nil {
-		n.o.Logger.Warn("the log was not discarded", "error", err)
+		n.o.Logger.Warn("cannot discard the log", "error", err)
 	} else {
-		n.o.Logger.Warn("the disk is full and the leader's log is smaller: "+
-			"this node discards its log and fetches the leader's",
+		n.o.Logger.Warn(
+			"the disk is full and the leader's log is smaller: discarding this node's log and fetching the leader's",
 			"node", n.o.NodeID, "last_index", last, "bytes", bytes, "leader_bytes", needed)
 	}
 	n.fatal(n.o.Restart())
@@ -66,7 +66,7 @@ func bytesIn(dir string) (bytes int64) {
 // discard has the next start remove the log. The node stores nothing more.
 func (n *Node) discard() error {
 	if n.space.storingTerm.Load() != n.raft.CurrentTerm() { // its log may contradict this one (mayTruncate)
-		return errors.New("there is a new leader: the node starts over to compare their logs first")
+		return errors.New("the leader changed: restarting the node to compare logs first")
 	}
 	n.thread.Close()
 	index, term, err := n.store.lastEntry()
@@ -74,7 +74,7 @@ func (n *Node) discard() error {
 		return err
 	}
 	if n.space.leaderCommit.Load() <= index {
-		return errors.New("the node has caught up meanwhile")
+		return errors.New("the node has caught up in the meantime")
 	}
 	if err := n.stable.change(func(s *state) { s.Lost = laterEnd(s.Lost, logEnd{index, term}) }); err != nil {
 		return err

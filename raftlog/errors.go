@@ -14,7 +14,7 @@ var (
 	// ErrNotLeader: this node does not lead, or not yet; nothing was proposed.
 	ErrNotLeader = raft.ErrNotLeader
 	// ErrLeadershipLost: proposed, but this node stopped leading before it learned the outcome.
-	ErrLeadershipLost = errors.New("leadership was lost before the commit was known")
+	ErrLeadershipLost = errors.New("leadership was lost before the commit was confirmed")
 	// ErrNotProposed is the ErrLeadershipLost of a batch that reached no log, and never will. Neither did a later one
 	// of its term.
 	ErrNotProposed = fmt.Errorf("%w: nothing was proposed", ErrLeadershipLost)
@@ -23,7 +23,7 @@ var (
 	// ErrConflict: the change does not fit the members that there are.
 	ErrConflict = errors.New("conflict")
 	// ErrNotCurrent: the member is too far behind for what was asked.
-	ErrNotCurrent = errors.New("the member is not current")
+	ErrNotCurrent = errors.New("the member is not up to date")
 	// ErrStopped: the node is shutting down.
 	ErrStopped = errors.New("the node is stopping")
 )

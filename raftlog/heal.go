@@ -82,8 +82,8 @@ func Quarantine(fsys aof.FS, dir, node string, damage error, all bool, logger *s
 		return errors.Join(damage, err)
 	}
 	bound := boundOf(loss, s.Term)
-	logger.Error("the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; "+
-		"the other nodes have it",
+	logger.Error("the log is damaged: moving the unreadable part and everything after it to quarantine; "+
+		"the other nodes have a copy",
 		"dir", dir, "damage", damage, "found", loss.Reason, "files", len(loss.Files),
 		"first_index", loss.From, "had_index", loss.Index, "had_term", bound.Term)
 	if err := st.change(func(s *state) { s.Lost = laterEnd(s.Lost, bound) }); err != nil {
@@ -143,8 +143,8 @@ func (h *healing) mayElect(candidate string, end logEnd) error {
 // mayCampaign refuses to be a candidate, or a leader's successor.
 func (h *healing) mayCampaign() error {
 	if bound := h.lost(); bound != nil {
-		return fmt.Errorf("raftlog: node %s does not stand for election before it has got back %v, "+
-			"which its damaged log had", h.o.NodeID, bound)
+		return fmt.Errorf("raftlog: node %s cannot start an election until it has recovered %v, "+
+			"lost from its damaged log", h.o.NodeID, bound)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (h *healing) mayCampaign() error {
 // String says it for people.
 func (e logEnd) String() string {
 	if e.Index == unknownIndex {
-		return fmt.Sprintf("entries of term %d, nobody knows how many", e.Term)
+		return fmt.Sprintf("an unknown number of entries of term %d", e.Term)
 	}
 	return fmt.Sprintf("index %d of term %d", e.Index, e.Term)
 }
@@ -170,7 +170,7 @@ func (h *healing) check() {
 		return
 	}
 	if h.stable.change(func(s *state) { s.Lost = nil }) == nil {
-		h.o.Logger.Info("the damaged log is repaired", "node", h.o.NodeID, "index", index, "had", bound.String())
+		h.o.Logger.Info("the damaged log has been repaired", "node", h.o.NodeID, "index", index, "had", bound.String())
 	}
 }
 
@@ -185,7 +185,7 @@ func (n *Node) scrub() {
 			if errors.Is(err, aof.ErrDamaged) {
 				n.damaged(err)
 			} else if err != nil {
-				n.o.Logger.Warn("a segment was not verified", "from", next, "error", err)
+				n.o.Logger.Warn("cannot verify a segment", "from", next, "error", err)
 			}
 			if next = after; !n.pause(scrubRest * time.Since(began)) {
 				return
@@ -231,11 +231,11 @@ func (n *Node) damaged(damage error) {
 		n.handOver("")
 	}
 	if err := n.o.Log.RemoveSidecar(d.Index); err != nil {
-		n.o.Logger.Warn("the damage stays", "error", err)
+		n.o.Logger.Warn("the damage was not repaired", "error", err)
 		return
 	}
 	if err := n.o.Restart(); err != nil {
-		n.o.Logger.Warn("the damage stays until the next start", "error", err)
+		n.o.Logger.Warn("the damage will remain until the next start", "error", err)
 	}
 }
 

@@ -451,7 +451,7 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 	until(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })
 	until(t, "a refusal", func() bool {
 		err := c.leader().node.Transfer(t.Context(), best.id)
-		return err != nil && strings.Contains(err.Error(), "does not stand for election")
+		return err != nil && strings.Contains(err.Error(), "cannot start an election")
 	})
 	var b priorityWatch
 	until(t, "an attempt", func() bool { b.check(c.leader().node); return !b.backoffUntil[best.id].IsZero() })

@@ -65,7 +65,7 @@ const helloMagic = "ayder-ha"
 // tlsBegins is how a TLS client begins: a handshake record.
 const tlsBegins = "\x16\x03"
 
-var errTLSHere = fmt.Errorf("%w: it speaks TLS, this node does not", errMalformed)
+var errTLSHere = fmt.Errorf("%w: the peer uses TLS, but this node does not", errMalformed)
 
 // errRefused: one of the two nodes does not want to speak with the other.
 var errRefused = errors.New("refused")
@@ -209,7 +209,7 @@ func readHello(w *wire, deadline time.Time) (hello, error) {
 		f := fields{b: body}
 		return hello{}, fmt.Errorf("%w by the peer: %s", errRefused, f.text())
 	}
-	return hello{}, fmt.Errorf("%w: kind %d in place of a hello", errMalformed, k)
+	return hello{}, fmt.Errorf("%w: kind %d instead of a hello", errMalformed, k)
 }
 
 // checkPeer decides whether this node speaks with a peer.
@@ -219,7 +219,7 @@ func (t *transport) checkPeer(conn net.Conn, own *hello, peer hello) error {
 			peer.Version>>16, peer.Version&0xffff, own.Version>>16, own.Version&0xffff)
 	}
 	if peer.NodeID == own.NodeID {
-		return fmt.Errorf("%w: the peer calls itself %q, as this node does", errRefused, peer.NodeID)
+		return fmt.Errorf("%w: the peer calls itself %q, which is this node's id", errRefused, peer.NodeID)
 	}
 	if err := checkIdentity(conn, peer.NodeID); err != nil {
 		return err

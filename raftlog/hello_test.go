@@ -83,7 +83,8 @@ func TestWhoMaySpeak(t *testing.T) {
 			there: func(o *transportOptions) { self(o, func(h *hello) { h.Version = 2 << 16 }) },
 		},
 		{
-			name: "the same name", as: "a", refused: `calls itself "a", as this node does`, logsB: `calls itself "a"`,
+			name: "the same name", as: "a", refused: `calls itself "a", which is this node's id`,
+			logsB: `calls itself "a"`,
 			there: func(o *transportOptions) { self(o, func(h *hello) { h.NodeID = "a" }) },
 		},
 		{name: "another node", as: "c", refused: `the node there is "b", not "c"`},

@@ -61,8 +61,8 @@ func (i *identity) check(peer hello) error {
 	case ours != none && peer.Cluster != none && ours != peer.Cluster:
 		return foreign(&peer)
 	case i.elsewhere(&peer):
-		return fmt.Errorf("node %q answers at another address than %s: if this is a copy of its directory, "+
-			"switch it off", peer.NodeID, peer.RaftAddr)
+		return fmt.Errorf("node %q responds at an address other than %s: "+
+			"if it runs on a copy of that node's directory, stop it", peer.NodeID, peer.RaftAddr)
 	case ours == none && peer.Cluster != none:
 		i.noteCluster(&peer)
 	case ours != none:
@@ -73,7 +73,7 @@ func (i *identity) check(peer hello) error {
 
 func foreign(peer *hello) error {
 	return fmt.Errorf("node %q belongs to another cluster; if its directory was emptied by mistake, remove it here, "+
-		"start it empty without RF_HA_BOOTSTRAP_LEADER and add it again", peer.NodeID)
+		"start it empty without AYDER_HA_BOOTSTRAP_LEADER and add it again", peer.NodeID)
 }
 
 // recheck judges a peer by its cluster whenever it asks for something. A node that belongs nowhere will join the one
@@ -124,7 +124,7 @@ func (i *identity) checkIncarnation(peer *hello) error {
 	if known == "" || known == own || there > here {
 		return i.saveIncarnations(&s, peer, there >= here)
 	}
-	return fmt.Errorf("node %q has come back with another data directory and does not know what it had confirmed: "+
+	return fmt.Errorf("node %q has come back with a different data directory and has lost what it acknowledged: "+
 		"remove it from the cluster and add it again (POST /ha/membership/remove, add)", peer.NodeID)
 }
 

@@ -91,7 +91,7 @@ func (in *incoming) cancel() error {
 		err = aof.OS().SyncDir(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("raftlog: give an install up: %w", err)
+		return fmt.Errorf("raftlog: abandon an install: %w", err)
 	}
 	in.installable = false
 	return nil
@@ -186,7 +186,7 @@ func (in *incoming) fetchFile(path string, from Peer, f offerFile) (err error) {
 		return err
 	}
 	if info, err := out.Stat(); err != nil || info.Size() != f.Size {
-		return errors.Join(fmt.Errorf("%s has not the size that was offered", f.Name), err)
+		return errors.Join(fmt.Errorf("%s does not have the offered size", f.Name), err)
 	}
 	return nil
 }

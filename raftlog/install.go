@@ -198,7 +198,7 @@ func (s *sink) Close() error {
 	}
 	leader, ok := n.Leader()
 	if !ok {
-		return errors.New("raftlog: an offer from nobody")
+		return errors.New("raftlog: an offer without a sender")
 	}
 	n.o.Logger.Info("too far behind: fetching the leader's files",
 		"node", n.o.NodeID, "leader", leader.ID, "files", len(o.Files), "index", o.Index)
@@ -214,7 +214,7 @@ func (s *sink) Close() error {
 		return fmt.Errorf("raftlog: %w", err)
 	}
 	if n.o.Restart == nil {
-		return errors.New("raftlog: the files are there; start the node again to use them")
+		return errors.New("raftlog: the files have been fetched; restart the node to use them")
 	}
 	return n.o.Restart()
 }

@@ -444,7 +444,7 @@ func TestFilesComeBehindTheirTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := sink{node: m.node, body: []byte("{}")}
-	if err := s.Close(); err == nil || !strings.Contains(err.Error(), "start the node again") {
+	if err := s.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
 		t.Fatal(err)
 	}
 	st, _, err := openStable(aof.OS(), m.dir, m.id)
@@ -481,7 +481,7 @@ func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
 	want := c.write(0, 3)
 	c.agree(want)
 	first := sink{node: m.node, body: []byte("{}")}
-	if err := first.Close(); err == nil || !strings.Contains(err.Error(), "start the node again") {
+	if err := first.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
 		t.Fatal(err)
 	}
 	second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}

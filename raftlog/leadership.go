@@ -177,7 +177,7 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 		return
 	}
 	if _, now := n.raft.LeaderWithID(); now == id && n.votes() && n.healing.lost() == nil {
-		n.o.Logger.Info("the leader's process is gone: standing for election", "leader", id)
+		n.o.Logger.Info("the leader's process is gone: starting an election", "leader", id)
 		n.transport.injectTimeoutNow()
 	}
 }

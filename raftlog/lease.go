@@ -81,16 +81,16 @@ func (l *leases) observe(peer hello) {
 	}
 	switch said := peer.Times; {
 	case said.heartbeatTimeout <= 0:
-		l.o.Logger.Warn("a node does not say how long it waits for a leader: no lease counts on it, "+
-			"reads ask the others", "peer", peer.NodeID)
+		l.o.Logger.Warn("a node does not report its heartbeat timeout: leases will not rely on it, "+
+			"and reads will ask the other nodes", "peer", peer.NodeID)
 	case said.lease > own.heartbeatTimeout:
-		l.o.Logger.Warn("a node's lease is longer than this one waits for a leader: it will count on a shorter one; "+
-			"set the same on all nodes",
+		l.o.Logger.Warn("a node's lease is longer than this node's heartbeat timeout and will be shortened; "+
+			"use the same settings on all nodes",
 			"peer", peer.NodeID, "its raft-lease-ms", said.lease.Milliseconds(),
 			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds())
 	case said.heartbeatTimeout < own.heartbeatTimeout:
-		l.o.Logger.Warn("a node waits less long for a leader than this one: leases that count on it are shorter; "+
-			"set the same on all nodes",
+		l.o.Logger.Warn("a node has a shorter heartbeat timeout than this one, "+
+			"so leases that rely on it are shortened; use the same settings on all nodes",
 			"peer", peer.NodeID, "its raft-heartbeat-ms", said.heartbeatTimeout.Milliseconds(),
 			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds(), "lease", now.lease)
 	}

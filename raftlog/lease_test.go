@@ -189,7 +189,7 @@ func TestWhoMayBeSucceeded(t *testing.T) {
 		term, followers := leader.node.raft.CurrentTerm(), c.others(leader)
 		own := followers[1].node.hello()
 		err := followers[0].node.transport.sendTimeoutNow(raft.ServerID(own.NodeID), raft.ServerAddress(own.RaftAddr))
-		return err != nil && strings.Contains(err.Error(), "does not succeed") &&
+		return err != nil && strings.Contains(err.Error(), "cannot take over") &&
 			c.leader() == leader && leader.node.raft.CurrentTerm() == term
 	})
 	until(t, "the leader's word", func() bool {

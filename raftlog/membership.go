@@ -39,7 +39,7 @@ func (n *Node) add(p Peer) error {
 	m, err := n.member(p.ID)
 	switch {
 	case err == nil && m.Voter:
-		return fmt.Errorf("%w: node %q is a voter already", ErrConflict, p.ID)
+		return fmt.Errorf("%w: node %q is already a voter", ErrConflict, p.ID)
 	case err != nil: // what an earlier disk of that name held is gone
 		n.transport.match.reset(raft.ServerID(p.ID))
 	}
@@ -108,13 +108,13 @@ func (n *Node) correctAddress() {
 		if target == "" || target == string(m.Address) {
 			continue
 		}
-		n.o.Logger.Info("a node has another address: the cluster's configuration is corrected",
+		n.o.Logger.Info("a node's address has changed: updating the cluster configuration",
 			"peer", m.ID, "was", m.Address, "is", target)
 		n.correcting.Store(true)
 		n.tasks.Go(func() {
 			defer n.correcting.Store(false)
 			if err := n.correct(m, target, at); err != nil {
-				n.o.Logger.Warn("a node's address was not corrected", "peer", m.ID, "error", err)
+				n.o.Logger.Warn("cannot update a node's address", "peer", m.ID, "error", err)
 			}
 		})
 		return
@@ -154,8 +154,8 @@ func (n *Node) mayRemove(id string) error {
 	if answer > voters/2 || !n.leading.Load() {
 		return nil
 	}
-	return fmt.Errorf("%w: without node %q only %d of the %d others would answer, which is no majority, "+
-		"and nothing could be written any more; first start or remove %s",
+	return fmt.Errorf("%w: without node %q only %d of the %d others would respond, which is not a majority, "+
+		"so nothing could be written; first start or remove %s",
 		ErrConflict, id, answer, voters, strings.Join(silent, ", "))
 }
 

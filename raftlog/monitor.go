@@ -79,10 +79,10 @@ func (d *diskWatch) check(n *Node) {
 		n.fatal(fmt.Errorf("no write has reached the disk for %v", stuck.Round(time.Second)))
 	case stuck > diskHangsTransfer && !d.moved && n.leading.Load():
 		d.moved = true
-		n.o.Logger.Warn("the disk hangs: leadership goes to another node", "for", stuck.Round(time.Millisecond))
+		n.o.Logger.Warn("the disk is stalled: transferring leadership", "for", stuck.Round(time.Millisecond))
 		// A timeout means that raft itself waits for the disk. Once this process is gone the others can elect.
 		if err := n.handOver(""); errors.Is(err, context.DeadlineExceeded) {
-			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be handed over: %w",
+			n.fatal(fmt.Errorf("no write has reached the disk for %v, and leadership cannot be transferred: %w",
 				stuck.Round(time.Second), err))
 		}
 	}

@@ -143,7 +143,7 @@ func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
 	_, err = Start(Options{
 		Log: log, Dir: late.dir, NodeID: late.id, Peers: c.peers(), Bootstrap: true, Listener: l, Dial: dialTCP,
 	})
-	if err == nil || !strings.Contains(err.Error(), "must be empty") {
+	if err == nil || !strings.Contains(err.Error(), "or empty it") {
 		t.Fatal(err)
 	}
 	if err := errors.Join(log.Close(), os.RemoveAll(late.dir)); err != nil {

@@ -194,10 +194,10 @@ func (n *Node) mayTruncate(first uint64) error {
 }
 
 func contradicted(index uint64) error {
-	return fmt.Errorf("raftlog: the leader's log contradicts this node's at index %d, which is known to be committed: "+
-		"the directory of another node was put back to an earlier state, say by a snapshot of its machine. "+
-		"This node may be the only one that has the newest messages: save its directory. "+
-		"To go on without them, remove the node from the cluster, empty the directory and add it again", index)
+	return fmt.Errorf("raftlog: the leader's log contradicts this node's at committed index %d: another node's "+
+		"directory was rolled back, for example to a machine snapshot. This node may hold the only copy of the "+
+		"newest messages: save its directory. To continue without them, remove the node from the cluster, empty the "+
+		"directory and add it again", index)
 }
 
 // startRaft starts raft after what was applied.
@@ -229,7 +229,7 @@ func (n *Node) startRaft() error {
 func (n *Node) newRaft(c *raft.Config, w *wiring, b base) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("raftlog: raft does not start: %v", p)
+			err = fmt.Errorf("raftlog: cannot start raft: %v", p)
 		}
 	}()
 	if n.raft, err = raft.NewRaft(c, w.fsm, w.logs, n.stable, &snapshots{n, b}, n.transport); err != nil {

@@ -16,7 +16,7 @@ func IsHostText(text string) bool { return hostText.MatchString(text) }
 // CheckNodeID is the rule for the id of a node that starts, or is added to a cluster.
 func CheckNodeID(id string) error {
 	if len(id) > labelBytesMax || !IsHostText(id) {
-		return fmt.Errorf("node id %q: want 1 to %d letters, digits, '-', '_' or '.', a letter or digit first",
+		return fmt.Errorf("node id %q: want 1 to %d letters, digits, '-', '_' or '.', starting with a letter or digit",
 			id, labelBytesMax)
 	}
 	return nil

@@ -84,7 +84,7 @@ func mustBeFile(f *os.File, id string) error {
 	case err != nil:
 		return err
 	case is != id:
-		return fmt.Errorf("%s is another file by now", filepath.Base(f.Name()))
+		return fmt.Errorf("%s has been replaced", filepath.Base(f.Name()))
 	}
 	return nil
 }

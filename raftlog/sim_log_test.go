@@ -60,8 +60,8 @@ func (h simLog) WithGroup(name string) slog.Handler { return simLog{h.Handler.Wi
 
 // simCoverage is what every long series of runs must have seen.
 var simCoverage = []string{
-	"leader", "no longer leader", "log truncated", "handing leadership over", "fatal error on this node",
-	"the leader's process is gone: standing for election",
+	"leader", "no longer leader", "log truncated", "transferring leadership", "fatal error on this node",
+	"the leader's process is gone: starting an election",
 }
 
 // unseen are the messages of simCoverage that were not logged.

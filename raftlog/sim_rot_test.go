@@ -126,9 +126,9 @@ func TestSimRot(t *testing.T) {
 }
 
 const (
-	quarantineLine = "the log is damaged: what cannot be read, and all behind it, goes to the directory quarantine; " +
-		"the other nodes have it"
-	wholeLine = "the damaged log is repaired"
+	quarantineLine = "the log is damaged: moving the unreadable part and everything after it to quarantine; " +
+		"the other nodes have a copy"
+	wholeLine = "the damaged log has been repaired"
 )
 
 // Without the bound the same faults lose what was acknowledged.

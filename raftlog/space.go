@@ -102,7 +102,7 @@ func (f *fullDisk) check(n *Node) {
 	for _, m := range n.Status().Members {
 		if m.Voter && n.canLead(&m) && n.space.of(m.ID) <= majority {
 			f.tried = time.Now()
-			n.o.Logger.Warn("the disk is full: leadership goes to another node", "node", n.o.NodeID)
+			n.o.Logger.Warn("the disk is full: transferring leadership", "node", n.o.NodeID)
 			_ = n.handOver(m.ID)
 			return
 		}

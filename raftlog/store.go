@@ -78,7 +78,7 @@ func (s *store) place(ls []*raft.Log) error {
 		return aof.ErrClosed
 	}
 	if next := s.log.LastIndex() + 1; ls[0].Index != next {
-		panic(fmt.Sprintf("bug: raft stores index %d, the log goes on at %d", ls[0].Index, next))
+		panic(fmt.Sprintf("bug: raft stores index %d, the log continues at %d", ls[0].Index, next))
 	}
 	if err := s.prepare(ls[len(ls)-1].Index); err != nil {
 		s.fatal(err)

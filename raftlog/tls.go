@@ -155,7 +155,7 @@ func verifyChain(certs []*x509.Certificate, pool *x509.CertPool, use x509.ExtKey
 	return chains, nil
 }
 
-var errNoCertificate = errors.New("it shows no certificate")
+var errNoCertificate = errors.New("it presented no certificate")
 
 // checkIdentity compares the peer's certificate, if the connection has TLS, with whom the peer says it is.
 func checkIdentity(conn net.Conn, nodeID string) error {
@@ -207,7 +207,7 @@ func refusalText(err error) string {
 		return fmt.Sprintf("its certificate is valid from %s to %s only",
 			invalid.Cert.NotBefore.Format(time.DateTime), invalid.Cert.NotAfter.Format(time.DateTime))
 	case errors.As(err, &noTLS):
-		return "it does not speak TLS"
+		return "it does not use TLS"
 	case err.Error() == "tls: client didn't provide a certificate":
 		return errNoCertificate.Error()
 	}

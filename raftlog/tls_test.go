@@ -263,8 +263,8 @@ func TestTLSRefusals(t *testing.T) {
 		{"foreign CA", foreign.forged("a", nil), "", "was not signed by this cluster's CA"},
 		{"expired", ca.forged("a", expired), "", "is valid from"},
 		{"not yet valid", ca.forged("a", early), "", "is valid from"},
-		{"no certificate", &tls.Config{InsecureSkipVerify: true}, "client", "it shows no certificate"},
-		{"no TLS", nil, "client", "it does not speak TLS"},
+		{"no certificate", &tls.Config{InsecureSkipVerify: true}, "client", "it presented no certificate"},
+		{"no TLS", nil, "client", "it does not use TLS"},
 		{"another's name", ca.forged("a", otherName), "", `names "some machine" and ["c"], not the node "a"`},
 		{"not for a server", ca.forged("a", clientOnly), "server", "incompatible key usage"},
 	} {
@@ -304,7 +304,7 @@ func TestTLSToPlain(t *testing.T) {
 		t.Error("it is spoken to")
 	}
 	a.logged()
-	a.wantLines("it speaks TLS, this node does not")
+	a.wantLines("the peer uses TLS, but this node does not")
 }
 
 // TestTLSDialerThatShakesHands: refusals are logged also if the dialer completes the handshake itself.

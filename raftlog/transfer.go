@@ -26,7 +26,7 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 		return err
 	}
 	if !n.transferring.CompareAndSwap(false, true) {
-		return errors.New("leadership is being handed over already")
+		return errors.New("a leadership transfer is already in progress")
 	}
 	defer n.transferring.Store(false)
 	n.stopAccepting()
@@ -34,9 +34,9 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 	for until := time.Now().Add(transferDrain); n.proposals.count() > 0 && time.Now().Before(until); {
 		time.Sleep(transferPoll)
 	}
-	n.o.Logger.Info("handing leadership over", "node", n.o.NodeID, "to", to.ID)
+	n.o.Logger.Info("transferring leadership", "node", n.o.NodeID, "to", to.ID)
 	if err := n.transferTo(ctx, &to); err != nil {
-		return fmt.Errorf("hand over to %s: %w", to.ID, err)
+		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 	if !n.pollUntil(ctx, n.timeouts.electionTime(), current) {
 		last := n.raft.LastIndex()
 		missing := last - min(n.transport.match.of(id), last)
-		return errors.Join(ctx.Err(), fmt.Errorf("%d entries are missing there", missing))
+		return errors.Join(ctx.Err(), fmt.Errorf("it is %d entries behind", missing))
 	}
 	if err := n.transport.sendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (n *Node) mayTakeOver(id string) error {
 		return errors.New("raftlog: the node is still starting")
 	}
 	if leader, _ := n.Leader(); leader.ID != id {
-		return fmt.Errorf("raftlog: node %s does not succeed %q: %q leads", n.o.NodeID, id, leader.ID)
+		return fmt.Errorf("raftlog: node %s cannot take over from %q: the leader is %q", n.o.NodeID, id, leader.ID)
 	}
 	return n.healing.mayCampaign()
 }
@@ -111,7 +111,7 @@ func (n *Node) resumeLeading() {
 // successor is the node that leadership may go to: a voter that has almost everything and answered within a heartbeat.
 func (n *Node) successor(id string) (Peer, error) {
 	if id == n.o.NodeID {
-		return Peer{}, fmt.Errorf("node %q leads already", id)
+		return Peer{}, fmt.Errorf("node %q is already the leader", id)
 	}
 	var best Peer
 	found := false
@@ -128,7 +128,7 @@ func (n *Node) successor(id string) (Peer, error) {
 	case !found && id != "":
 		return best, fmt.Errorf("%w: %q", ErrUnknownNode, id)
 	case best.ID == "":
-		return best, errors.New("no other voter is current and answering")
+		return best, errors.New("no other voter is up to date and responding")
 	}
 	return best, nil
 }
@@ -144,7 +144,7 @@ func (n *Node) handOver(id string) error {
 	defer cancel()
 	err := n.Transfer(ctx, id)
 	if err != nil {
-		n.o.Logger.Warn("leadership was not handed over", "to", id, "error", err)
+		n.o.Logger.Warn("leadership transfer failed", "to", id, "error", err)
 	}
 	return err
 }

@@ -205,7 +205,8 @@ func (t *transport) Close() error {
 	case <-ended:
 		return err
 	case <-late.C:
-		return errors.Join(err, errors.New("raftlog: the transport closed, but an answer still waits for the disk"))
+		return errors.Join(err, errors.New(
+			"raftlog: the transport closed while a response was still waiting for the disk"))
 	}
 }
 

@@ -65,7 +65,7 @@ func (t *transport) accept() {
 		if t.ctx.Err() != nil {
 			return
 		}
-		t.o.Logger.Warn("no connection can be accepted", "error", err)
+		t.o.Logger.Warn("cannot accept connections", "error", err)
 		select {
 		case <-t.ctx.Done():
 			return
@@ -378,7 +378,7 @@ func (c *inbound) answer(p pending) error {
 	r, appended := said.Response.(*raft.AppendEntriesResponse)
 	if appended && r.Success && p.last > 0 {
 		if !c.t.o.WaitDurable(p.last) {
-			return errors.New("raftlog: the disk will not hold what was received")
+			return errors.New("raftlog: the received entries will not reach the disk")
 		}
 	}
 	c.out = encodeAnswer(c.out, p.kind, said)

@@ -123,7 +123,7 @@ func (e remoteError) Error() string { return string(e) }
 // without saying more, nor if it may be nil.
 func decodeAnswer(k, want kind, body []byte, decode func(*fields)) error {
 	if k != want {
-		return fmt.Errorf("%w: an answer of kind %d in place of %d", errMalformed, k, want)
+		return fmt.Errorf("%w: a response of kind %d instead of %d", errMalformed, k, want)
 	}
 	f := fields{b: body}
 	failed := string(f.text())

@@ -44,7 +44,7 @@ func (r *Report) Print(w io.Writer) error {
 		r.Frames, r.Sections, r.Messages, r.Bytes, r.First, r.Last)
 	if r.Unacknowledged > 0 {
 		r.Warnings = append(r.Warnings,
-			fmt.Sprintf("%d frames behind a hole were never acknowledged and will be cut", r.Unacknowledged))
+			fmt.Sprintf("%d frames after a hole were never acknowledged and will be truncated", r.Unacknowledged))
 	}
 	if r.Quarantined > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf(
@@ -132,10 +132,10 @@ func (a *checker) run() error {
 		}
 	}
 	for _, s := range v.Superseded {
-		a.warn(s, "a rewritten segment stands for it, will be removed")
+		a.warn(s, "replaced by a rewritten segment, will be removed")
 	}
 	for _, path := range v.Leftovers {
-		a.r.Warnings = append(a.r.Warnings, path+": half-made, will be removed")
+		a.r.Warnings = append(a.r.Warnings, path+": incomplete, will be removed")
 	}
 	return nil
 }
@@ -171,12 +171,12 @@ func (a *checker) finish(newest, named uint64) {
 		})
 	}
 	if newest > 0 && a.r.Frames == 0 && a.rewrittenTo == 0 {
-		a.add(&aof.Damage{File: a.dir, Index: 1, Lost: newest, Reason: "there is a checkpoint, and no log"})
+		a.add(&aof.Damage{File: a.dir, Index: 1, Lost: newest, Reason: "there is a checkpoint but no log"})
 	}
 	if a.rewrittenTo > newest {
 		a.add(&aof.Damage{
 			File: a.dir, Index: a.r.First, Lost: a.rewrittenTo,
-			Reason: "segments were rewritten, and there is no good checkpoint behind them",
+			Reason: "segments were rewritten, but no valid checkpoint follows them",
 		})
 	}
 	a.prove(newest)
@@ -271,7 +271,7 @@ func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 	case format.SidecarMissing(err):
 		return nil
 	case errors.Is(err, format.ErrSidecar):
-		a.warn(s, "%v; it will be made again", err)
+		a.warn(s, "%v; it will be rebuilt", err)
 		return nil
 	case err != nil:
 		return err
@@ -284,7 +284,7 @@ func (a *checker) sidecar(s, found *format.Segment, whole bool) error {
 	if whole && c.Last <= found.Last && !bytes.Equal(c.Data, format.EncodeSidecar(found).Data) {
 		a.add(&aof.Damage{
 			File: format.SidecarPath(a.dir, s.First), Index: s.First,
-			Reason: "the sidecar does not say what the segment holds; remove it",
+			Reason: "the sidecar does not match the segment; remove it",
 		})
 		return nil
 	}
@@ -385,7 +385,7 @@ func (a *checker) checkpoints(all []uint64) (newest uint64, err error) {
 		path := format.CheckpointPath(a.dir, index)
 		_, err := format.VerifyCheckpoint(a.fs, path, index)
 		if errors.Is(err, aof.ErrDamaged) {
-			a.r.Warnings = append(a.r.Warnings, fmt.Sprintf("%s: %v; recovery passes it over", path, err))
+			a.r.Warnings = append(a.r.Warnings, fmt.Sprintf("%s: %v; recovery will skip it", path, err))
 			a.r.PassedOver = append(a.r.PassedOver, &aof.Damage{File: path, Reason: "the checkpoint cannot be used"})
 			continue
 		}

@@ -53,7 +53,7 @@ func DiagnoseLoss(fsys aof.FS, dir string, everything bool) (*Loss, error) {
 	}
 	x := &diagnosis{fs: fsys, dir: dir, r: &Loss{}, bad: make(map[string]*aof.Damage)}
 	if err := errors.Join(x.run(everything), lock.Close()); err != nil {
-		return nil, fmt.Errorf("aof: what %s has lost: %w", dir, err)
+		return nil, fmt.Errorf("aof: assess the loss in %s: %w", dir, err)
 	}
 	return x.r, nil
 }
@@ -327,7 +327,7 @@ func QuarantineUsage(fsys aof.FS, dir string) (files int, bytes int64, err error
 		files, bytes, err = files+1, bytes+size, errors.Join(err, sizeErr)
 	}
 	if err != nil {
-		return files, bytes, fmt.Errorf("aof: what is in quarantine: %w", err)
+		return files, bytes, fmt.Errorf("aof: list quarantine: %w", err)
 	}
 	return files, bytes, nil
 }

@@ -208,7 +208,7 @@ func (t span) frames(fsys aof.FS, visit func(*format.Frame) error) error {
 			case err != nil:
 				return err
 			case !follows:
-				return fmt.Errorf("the frame at byte %d could be read a moment ago, and now cannot", walker.From)
+				return fmt.Errorf("the frame at byte %d has become unreadable", walker.From)
 			case f.Index > t.last:
 				return nil
 			case f.Index >= t.first:

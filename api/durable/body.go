@@ -26,7 +26,7 @@ func CheckJSON(body []byte) error {
 	var s jsonscan.Scanner
 	end := s.SkipInside(body, jsonscan.SkipSpace(body, 0), enclosing)
 	if jsonscan.SkipSpace(body, end) != len(body) || !utf8.Valid(body) {
-		return wire.ErrStreamBody.With("the stream is application/json, and the body is not one JSON value in UTF-8")
+		return wire.ErrStreamBody.With("the stream is application/json, but the body is not a single UTF-8 JSON value")
 	}
 	return nil
 }

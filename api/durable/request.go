@@ -68,7 +68,7 @@ func ParseQuery(query []byte) (q Query, err error) {
 		q.Live = Events
 	case "":
 	default:
-		return q, wire.ErrBadParameter.With("live is long-poll or sse, not %q", live)
+		return q, wire.ErrBadParameter.With("live must be long-poll or sse, not %q", live)
 	}
 	var ok bool
 	switch q.Now = string(offset) == "now"; {
@@ -77,7 +77,7 @@ func ParseQuery(query []byte) (q Query, err error) {
 		err = wire.ErrBadParameter.With("a live read needs an offset: -1, now, or a Stream-Next-Offset")
 	case offset != nil && !q.Now:
 		if q.Offset, ok = parseOffset(offset); !ok {
-			err = wire.ErrBadParameter.With("offset is -1, now, or a Stream-Next-Offset, not %q", offset)
+			err = wire.ErrBadParameter.With("offset must be -1, now, or a Stream-Next-Offset, not %q", offset)
 		}
 	}
 	return q, err
@@ -90,7 +90,7 @@ func once(name, before, v []byte) ([]byte, error) {
 	}
 	decoded, err := httpparse.UnescapeQuery([]byte{}, v)
 	if err != nil {
-		return nil, wire.ErrBadParameter.With("query parameter %s has a broken percent escape", name)
+		return nil, wire.ErrBadParameter.With("query parameter %s has an invalid percent escape", name)
 	}
 	return decoded, nil
 }
@@ -119,14 +119,14 @@ func parseNumber(v []byte) (uint64, bool) {
 func number(name string, v []byte) (uint64, error) {
 	n, ok := parseNumber(v)
 	if !ok {
-		return 0, wire.ErrStreamHeader.With("%s is a whole number from 0 to 2^53-1 in plain digits, not %q", name, v)
+		return 0, wire.ErrStreamHeader.With("%s must be a decimal integer from 0 to 2^53-1, not %q", name, v)
 	}
 	return n, nil
 }
 
 func checkText(name string, v []byte) error {
 	if len(v) == 0 || len(v) > engine.StreamTextBytesMax {
-		return wire.ErrStreamHeader.With("%s has 1 to %d bytes", name, engine.StreamTextBytesMax)
+		return wire.ErrStreamHeader.With("%s must be 1 to %d bytes long", name, engine.StreamTextBytesMax)
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func ParseAppend(r *httpparse.Request, w *engine.StreamWrite) (err error) {
 	w.Close, w.Seq = Closes(r), r.Lookup("stream-seq")
 	switch {
 	case len(w.Data) == 0 && !w.Close:
-		return wire.ErrStreamBody.With("the body is empty; only a request with Stream-Closed: true may be")
+		return wire.ErrStreamBody.With("an empty body requires Stream-Closed: true")
 	case len(w.Data) > 0 && len(r.ContentType) == 0:
 		return wire.ErrStreamHeader.With("an append needs the stream's Content-Type")
 	case len(w.Seq) > 0:
@@ -151,7 +151,7 @@ func ParseAppend(r *httpparse.Request, w *engine.StreamWrite) (err error) {
 	case err != nil || id == nil && epoch == nil && seq == nil:
 		return err
 	case id == nil || epoch == nil || seq == nil:
-		return wire.ErrStreamHeader.With("Producer-Id, Producer-Epoch and Producer-Seq must come together")
+		return wire.ErrStreamHeader.With("Producer-Id, Producer-Epoch and Producer-Seq must be sent together")
 	}
 	var badEpoch, badSeq error
 	w.Producer.ID = id
@@ -184,13 +184,13 @@ func parseExpiry(r *httpparse.Request, spec *engine.StreamSpec) error {
 		seconds, ok := parseNumber(ttl)
 		if !ok || seconds > ttlSecondsMax {
 			return wire.ErrStreamHeader.With(
-				"Stream-TTL is 0 to %d seconds in plain digits, not %q", ttlSecondsMax, ttl)
+				"Stream-TTL must be a decimal integer from 0 to %d (seconds), not %q", ttlSecondsMax, ttl)
 		}
 		spec.Sliding, spec.TTLMs = true, seconds*1000
 	case at != nil:
 		t, err := time.Parse(time.RFC3339, string(bytes.ToUpper(at)))
 		if err != nil {
-			return wire.ErrStreamHeader.With("Stream-Expires-At is a time like 2030-01-31T12:00:00Z, not %q", at)
+			return wire.ErrStreamHeader.With("Stream-Expires-At must be a time like 2030-01-31T12:00:00Z, not %q", at)
 		}
 		spec.ExpiryMs = uint64(max(t.UnixMilli(), 1))
 	}
@@ -207,12 +207,13 @@ func parseFork(r *httpparse.Request, spec *engine.StreamSpec) (err error) {
 	}
 	path, below := bytes.CutPrefix(from, []byte(Root))
 	if spec.Source, err = httpparse.UnescapePath(nil, path); err != nil || !below || len(path) == 0 {
-		return wire.ErrStreamHeader.With("Stream-Forked-From is the path of a stream's URL, %sNAME, not %q", Root, from)
+		return wire.ErrStreamHeader.With("Stream-Forked-From must be a stream's URL path, %sNAME, not %q", Root, from)
 	}
 	if at != nil {
 		offset, ok := parseOffset(at)
 		if !ok {
-			return wire.ErrStreamHeader.With("Stream-Fork-Offset is a Stream-Next-Offset of the source, not %q", at)
+			return wire.ErrStreamHeader.With(
+				"Stream-Fork-Offset must be a Stream-Next-Offset of the source, not %q", at)
 		}
 		spec.At = &offset
 	}

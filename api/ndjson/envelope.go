@@ -54,9 +54,9 @@ func (e *envelope) deliverAt() (uint64, error) {
 	case e.DelayMs != nil && e.DeliverAtMs != nil:
 		return 0, problem.BadJSON.With("give delay_ms or deliver_at_ms, not both")
 	case e.DelayMs != nil && *e.DelayMs > wire.DelayMsMax:
-		return 0, problem.BadJSON.With("delay_ms is above %d", uint64(wire.DelayMsMax))
+		return 0, problem.BadJSON.With("delay_ms exceeds %d", uint64(wire.DelayMsMax))
 	case e.DeliverAtMs != nil && *e.DeliverAtMs > wire.DeliverAtMsMax:
-		return 0, problem.BadJSON.With("deliver_at_ms is above %d", uint64(wire.DeliverAtMsMax))
+		return 0, problem.BadJSON.With("deliver_at_ms exceeds %d", uint64(wire.DeliverAtMsMax))
 	case e.DelayMs != nil:
 		return *e.DelayMs | isDelay, nil
 	case e.DeliverAtMs != nil:
@@ -74,11 +74,11 @@ func readEnvelope(line []byte) (r record.Record, err error) {
 	case err != nil:
 		return r, err
 	case jsonscan.HasHalfPair(line): // decoding has put U+FFFD in its place
-		return r, problem.BadJSON.With("it is not Unicode text; bytes can be sent as value_b64 and key_b64")
+		return r, problem.BadJSON.With("not valid Unicode text; send binary data as value_b64 and key_b64")
 	case e.Value == nil && e.ValueB64 == nil:
-		return r, problem.BadJSON.With("value or value_b64 is needed")
+		return r, problem.BadJSON.With("value or value_b64 is required")
 	case e.TimeMs != nil && *e.TimeMs >= 1<<63:
-		return r, problem.BadJSON.With("ts_ms is above 2^63-1")
+		return r, problem.BadJSON.With("ts_ms exceeds 2^63-1")
 	}
 	r.TimeMs = timeUnset
 	if e.TimeMs != nil {
@@ -138,7 +138,7 @@ func textOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
 	case err != nil:
 		return nil, problem.BadJSON.With("%s_b64 is not base64", name)
 	case text != nil && !bytes.Equal(text, b):
-		return nil, problem.BadJSON.With("%s and %[1]s_b64 differ: leave one out", name)
+		return nil, problem.BadJSON.With("%s and %[1]s_b64 differ: give only one", name)
 	}
 	return b, nil
 }
@@ -146,7 +146,7 @@ func textOrBase64(name string, text []byte, b64 *string) ([]byte, error) {
 // headers are an envelope's own; nil if it takes those of the request.
 type headers map[string]string
 
-var errHeaders = errors.New("has to be an object of strings, or an array of alternating names and values")
+var errHeaders = errors.New("must be an object of strings, or an array of alternating names and values")
 
 // UnmarshalJSON reads an object, or kcat's array.
 func (h *headers) UnmarshalJSON(text []byte) error {
@@ -163,7 +163,7 @@ func (h *headers) UnmarshalJSON(text []byte) error {
 	*h = headers{}
 	for pair := range slices.Chunk(list, 2) {
 		if value, has := (*h)[pair[0]]; has && value != pair[1] {
-			return fmt.Errorf("has two values for %.100q, and a message keeps one", pair[0])
+			return fmt.Errorf("has two values for %.100q; a message can have only one", pair[0])
 		}
 		(*h)[pair[0]] = pair[1]
 	}

@@ -120,18 +120,18 @@ func diagnose(line, from []byte) string {
 	from = bytes.TrimLeft(textfile.TrimBOM(from), " \t")
 	end := scanner.Skip(from, 0)
 	spansLines := end > 0 && bytes.IndexByte(from[:end], '\n') >= 0
-	const not = "is not one JSON value: "
+	const not = "is not a single JSON value: "
 	switch {
 	case textfile.LooksWide(from):
 		return textfile.WideAdvice
 	case !utf8.Valid(line):
 		return "is not UTF-8: convert the text, or send bytes as value_b64 with envelope=1"
 	case spansLines && from[0] == '[':
-		return not + "it begins a JSON array; put each element on a line of its own, as jq -c '.[]' does"
+		return not + "it starts a JSON array; put each element on its own line, as jq -c '.[]' does"
 	case spansLines:
-		return not + "it begins one that takes several lines; put each on one line, as jq -c does"
+		return not + "it starts a value that spans several lines; put each value on one line, as jq -c does"
 	case end > 0 && end < len(from) && from[end] == '\r':
-		return not + "a carriage return alone ends no line; save the file with LF or CRLF"
+		return not + "a carriage return alone does not end a line; save the file with LF or CRLF"
 	}
 	return fmt.Sprint(not, json.Unmarshal(line, new(json.RawMessage))) // the scanner does not say
 }

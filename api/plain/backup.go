@@ -47,7 +47,7 @@ func ReadFile(r *Request) (any, error) {
 	offset, err := strconv.ParseInt(cmp.Or(r.Query["offset"], "0"), 10, 64)
 	switch {
 	case name == "" || id == "" || len(r.Path["piece"]) > pieceNameMax:
-		return nil, wire.ErrBadPath.With("a file of the list is named name@id")
+		return nil, wire.ErrBadPath.With("specify a listed file as name@id")
 	case strings.Trim(name, "0123456789abcdefghijklmnopqrstuvwxyz-.") != "":
 		return nil, wire.ErrBadPath.With("%q is not a file name", name)
 	case strings.Trim(id, "0123456789abcdef") != "":
@@ -55,7 +55,7 @@ func ReadFile(r *Request) (any, error) {
 	case r.Server.Backup == nil:
 		return nil, wire.ErrNotFound
 	case err != nil:
-		return nil, wire.ErrBadParameter.With("offset is a number of bytes here")
+		return nil, wire.ErrBadParameter.With("offset must be a byte position")
 	}
 	answer := Response{Status: 200, ContentType: "application/octet-stream"}
 	err = r.Offload(func(broker.Reader) error {
@@ -65,7 +65,7 @@ func ReadFile(r *Request) (any, error) {
 		case errors.Is(err, aof.ErrNotFound):
 			return wire.ErrPieceGone.With("the file is no longer part of the log: %v", err)
 		case errors.Is(err, io.EOF):
-			return problem.OffsetOutOfRange.With("%s@%s has no byte %d that is committed", name, id, offset)
+			return problem.OffsetOutOfRange.With("%s@%s has no committed data at byte %d", name, id, offset)
 		case err != nil:
 			return problem.Damaged.With("%v", err)
 		}

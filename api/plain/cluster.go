@@ -161,27 +161,27 @@ func (a *clusterAnswer) text() (b []byte) {
 	}
 	value("role", "0 leader, 1 follower, 2 candidate, 3 learner.", a.RoleCode)
 	value("term", "Raft term.", a.Term)
-	value("fresh_quorum", "Whether a majority was heard from lately.", bit(a.FreshQuorum))
+	value("fresh_quorum", "Whether a majority responded recently.", bit(a.FreshQuorum))
 	value("commit_index", "Highest index known to be committed.", a.CommitIndex)
-	value("applied_index", "Highest index that is applied.", a.AppliedIndex)
+	value("applied_index", "Highest applied index.", a.AppliedIndex)
 	value("last_index", "Last index of this node's log.", a.LastIndex)
-	value("lag", "Committed entries that this node has still to apply.", a.Lag)
-	value("caught_up", "Whether this node has had everything committed since its start.", bit(a.CaughtUp))
-	value("lost_index", "Up to here this node lacks entries that its log had before it was damaged; 0: none.",
+	value("lag", "Committed entries not yet applied on this node.", a.Lag)
+	value("caught_up", "Whether this node has caught up since it started.", bit(a.CaughtUp))
+	value("lost_index", "Index up to which this node must recover entries lost to damage; 0 if none.",
 		a.LostIndex)
-	value("write_concern", "Disks that a write waits for unless it says otherwise.", a.WriteConcern)
-	gauge("leader_info", "Who leads; always 1, absent without a leader.")
+	value("write_concern", "Default number of disks that a write waits for.", a.WriteConcern)
+	gauge("leader_info", "The current leader; always 1, absent if there is none.")
 	if l := a.Leader; l != nil {
 		b = fmt.Appendf(b, "ramforge_ha_leader_info{node=%s,http_addr=%s} 1\n", label(l.NodeID), label(l.HTTPAddr))
 	}
 	all, known := a.Peers, slices.DeleteFunc(slices.Clone(a.Peers), func(n node) bool { return !n.ProgressKnown })
-	each(known, "match_index", "The node's log equals the leader's up to here.",
+	each(known, "match_index", "Index up to which the node's log matches the leader's.",
 		func(n node) any { return n.MatchIndex })
-	each(known, "lag", "Entries between the leader's last one and that.", func(n node) any { return n.Lag })
-	each(all, "last_contact_seconds", "Time since the node was heard from; NaN: never.", contactSeconds)
+	each(known, "lag", "Entries by which the node trails the leader.", func(n node) any { return n.Lag })
+	each(all, "last_contact_seconds", "Time since the node last responded; NaN if never.", contactSeconds)
 	each(all, "connected", "Whether there is a connection to the node.", func(n node) any { return bit(n.Connected) })
-	each(all, "voter", "Whether the node has a vote.", func(n node) any { return bit(n.Voter) })
-	each(all, "priority", "How much the node is preferred as leader.", func(n node) any { return n.Priority })
+	each(all, "voter", "Whether the node is a voter.", func(n node) any { return bit(n.Voter) })
+	each(all, "priority", "The node's leadership priority.", func(n node) any { return n.Priority })
 	return b
 }
 

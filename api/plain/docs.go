@@ -31,9 +31,9 @@ func DocsErrors(r *Request) (any, error) { return article(r, errorArticle()), ni
 
 var errorArticle = sync.OnceValue(func() *docs.Article {
 	var b strings.Builder
-	b.WriteString("<h1>Error codes</h1>\n<p>Every answer that is an error is JSON with <code>ok</code> false, " +
-		"the code in <code>error</code>, what is wrong in <code>message</code>, " +
-		"and in <code>docs</code> the path of its line here.</p>\n<dl>\n")
+	b.WriteString("<h1>Error codes</h1>\n<p>Every error response is JSON: <code>ok</code> is false, " +
+		"<code>error</code> is the code, <code>message</code> explains it, and <code>docs</code> links to its entry " +
+		"on this page.</p>\n<dl>\n")
 	for _, e := range wire.Errors() {
 		fmt.Fprintf(&b, "<dt id=%q><code>%d %s</code></dt><dd>%s</dd>\n",
 			e.Code, e.Status, e.Code, docs.Escape(e.Message))

@@ -193,7 +193,7 @@ func DescribeGroup(r *Request) (any, error) {
 		m = memberships[0]
 	}
 	if m == nil && first.total == 0 {
-		return nil, problem.UnknownGroup.With("the group %q has committed nothing and has no members", group)
+		return nil, problem.UnknownGroup.With("group %q has no committed offsets and no members", group)
 	}
 	a := groupAnswer{
 		Group: group, State: groupState(m), Members: []groupMember{}, Partitions: []groupPartition{},
@@ -298,7 +298,7 @@ func readReset(r *Request) (to broker.Reset, dry bool, err error) {
 	case word == "latest":
 		to.Offset = math.MaxUint64
 	case !isObject || (at.Offset == nil) == (at.TimeMs == nil) || *cmp.Or(at.Offset, at.TimeMs) > math.MaxInt64:
-		return to, false, problem.BadJSON.With(`to is "earliest", "latest", {"offset":n} or {"ts_ms":t}`)
+		return to, false, problem.BadJSON.With(`to must be "earliest", "latest", {"offset":n} or {"ts_ms":t}`)
 	case at.Offset != nil:
 		to.Offset, to.Exact = r.Server.CommitIsLast.In(*at.Offset), q.Partition != nil
 	default:

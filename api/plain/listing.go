@@ -27,7 +27,7 @@ func newListing[T any](r *Request, limit int, name func(T) string, figures map[s
 	l := &listing[T]{name: name, search: strings.ToLower(r.Query["search"]), after: r.Query["after"]}
 	skip, err := strconv.ParseUint(cmp.Or(r.Query["offset"], "0"), 10, 64)
 	if err != nil { // the router also lets a consumer's "earliest" and "latest" through
-		return nil, wire.ErrBadParameter.With("offset is the number of items to leave out")
+		return nil, wire.ErrBadParameter.With("offset must be the number of items to skip")
 	}
 	l.skip = int(min(skip, math.MaxInt32))
 	l.counted = r.Query["sort"] != "" || r.Query["search"] != "" || r.Query["offset"] != ""
@@ -35,10 +35,10 @@ func newListing[T any](r *Request, limit int, name func(T) string, figures map[s
 	figure, sign := figures[by], 1
 	switch {
 	case figure == nil && by != "name":
-		return nil, wire.ErrBadParameter.With("sort is name or one of %s, with a minus before it for the largest first",
+		return nil, wire.ErrBadParameter.With("sort must be name or one of %s; prefix it with - for descending order",
 			strings.Join(slices.Sorted(maps.Keys(figures)), ", "))
 	case l.after != "" && (by != "name" || descending):
-		return nil, wire.ErrBadParameter.With("after is for a list by name; page through this one with offset")
+		return nil, wire.ErrBadParameter.With("after requires sorting by name; use offset to page through this list")
 	case descending:
 		sign = -1
 	}

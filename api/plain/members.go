@@ -76,7 +76,7 @@ func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
 	m.SessionMs = sessionMsDefault
 	if q.SessionMs != nil {
 		if *q.SessionMs < engine.SessionMsMin || *q.SessionMs > engine.SessionMsMax {
-			return m, problem.BadJSON.With("session_ms is from %d to %d", engine.SessionMsMin, engine.SessionMsMax)
+			return m, problem.BadJSON.With("session_ms must be from %d to %d", engine.SessionMsMin, engine.SessionMsMax)
 		}
 		m.SessionMs = uint32(*q.SessionMs)
 	}
@@ -86,7 +86,7 @@ func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
 		}
 	}
 	if len(q.Topics) < 1 || len(q.Topics) > engine.GroupTopicsMax {
-		return m, problem.BadJSON.With("topics is a list of 1 to %d names", engine.GroupTopicsMax)
+		return m, problem.BadJSON.With("topics must be a list of 1 to %d names", engine.GroupTopicsMax)
 	}
 	m.Topics = slices.Clone(q.Topics)
 	slices.Sort(m.Topics)

@@ -43,7 +43,8 @@ func AddNode(r *Request) (any, error) {
 		return nil, err
 	}
 	if p.RaftAddr == "" {
-		return nil, wire.ErrBadMember.With("advertise_addr is required: the new node's host:port for the other nodes")
+		return nil, wire.ErrBadMember.With(
+			"advertise_addr is required: the host:port at which other nodes reach the new node")
 	}
 	if err := raftlog.CheckNodeID(p.ID); err != nil {
 		return nil, wire.ErrBadMember.With("%v", err)
@@ -89,7 +90,7 @@ func Transfer(r *Request) (any, error) {
 		}
 	}
 	if q.NodeID != nil && !validNodeID(*q.NodeID) {
-		return nil, wire.ErrBadMember.With("node_id is 1 to %d characters", nodeIDBytesMax)
+		return nil, wire.ErrBadMember.With("node_id must be 1 to %d characters", nodeIDBytesMax)
 	}
 	leader, err := r.Transfer(orEmpty(q.NodeID))
 	return answer{Leader: leader}, err
@@ -112,7 +113,7 @@ func readPeer(body []byte) (p raftlog.Peer, err error) {
 	}
 	switch {
 	case !validNodeID(q.NodeID):
-		return p, wire.ErrBadMember.With("node_id is required, 1 to %d characters", nodeIDBytesMax)
+		return p, wire.ErrBadMember.With("node_id is required and must be 1 to %d characters", nodeIDBytesMax)
 	case q.RaftAddr != nil && !validAddr(*q.RaftAddr):
 		return p, wire.ErrBadMember.With("advertise_addr %q is not host:port", *q.RaftAddr)
 	case q.HTTPAddr != nil && !validAddr(*q.HTTPAddr):

@@ -30,9 +30,9 @@ func CreatePipeline(r *Request) (any, error) {
 	case !engine.ValidName(q.Name):
 		return nil, wire.ErrBadPipeline
 	case q.Into == nil:
-		return nil, problem.BadQuery.With("into is missing: the topic that rows are written to")
+		return nil, problem.BadQuery.With("into is required: the topic that receives the rows")
 	case (q.Query == nil) == (q.Join == nil):
-		return nil, problem.BadQuery.With("either query or join is needed")
+		return nil, problem.BadQuery.With("either query or join is required")
 	}
 	d := eval.Definition{Into: *q.Into, IntoPartition: q.IntoPartition, Query: q.Query, Join: q.Join}
 	id, created, err := r.CreatePipeline(q.Name, d)

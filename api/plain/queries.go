@@ -43,7 +43,7 @@ func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, err
 		return nil, err
 	}
 	if timeoutMs == 0 {
-		return nil, wire.ErrBadParameter.With("timeout_ms is 1 to %d here", wire.TimeoutMsMax)
+		return nil, wire.ErrBadParameter.With("timeout_ms must be 1 to %d", wire.TimeoutMsMax)
 	}
 	t.Progress = func(scanned, total uint64) {
 		r.Progress(fmt.Appendf(nil, `{"progress":{"scanned":%d,"total":%d,"elapsed_ms":%d}}`+"\n",

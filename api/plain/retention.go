@@ -34,7 +34,7 @@ func DeleteBefore(r *Request) (any, error) {
 	case q.Partition == nil:
 		return nil, problem.BadJSON.With("partition is required")
 	case q.Before == nil || *q.Before > math.MaxInt64:
-		return nil, problem.BadJSON.With("before_offset is required, an integer from 0 to 2^63-1")
+		return nil, problem.BadJSON.With("before_offset is required and must be an integer from 0 to 2^63-1")
 	}
 	if err := r.CheckTopic([]byte(q.Topic)); err != nil {
 		return nil, err
@@ -90,13 +90,13 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 	case !u.SetTTL && !u.SetMaxBytes:
 		return u, problem.BadJSON.With("ttl_ms or max_bytes is required; 0 clears it")
 	case max(u.TTLMs, u.MaxBytes) > math.MaxInt64:
-		return u, problem.BadJSON.With("ttl_ms and max_bytes are integers from 0 to 2^63-1")
+		return u, problem.BadJSON.With("ttl_ms and max_bytes must be integers from 0 to 2^63-1")
 	case q.Partition != nil && uint64(*q.Partition) > math.MaxUint32:
-		return u, problem.BadJSON.With("partition is an integer from 0 to 2^32-1, or -1 for all")
+		return u, problem.BadJSON.With("partition must be an integer from 0 to 2^32-1, or -1 for all")
 	case all && q.Partition != nil:
-		return u, problem.BadJSON.With(`a partition is of one topic, not of "*"`)
+		return u, problem.BadJSON.With(`partition requires a single topic, not "*"`)
 	case all && r.Scope.Restricted():
-		return u, problem.Forbidden.With(`the token is for names with a prefix; "*" concerns all`)
+		return u, problem.Forbidden.With(`the token is limited to a prefix, but "*" affects all topics`)
 	case all:
 		return u, nil
 	}

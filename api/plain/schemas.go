@@ -29,11 +29,11 @@ func RegisterSchema(r *Request) (any, error) {
 	case err != nil:
 		return nil, problem.BadSchema.With("descriptor_set_b64: %v", err)
 	case q.Type == nil:
-		return nil, problem.BadSchema.With("type is required, avro or proto")
+		return nil, problem.BadSchema.With("type is required: avro or proto")
 	case q.Text == "" && len(set) == 0:
 		return nil, problem.BadSchema.With("schema_text or descriptor_set_b64 is required")
 	case q.Text != "" && len(set) > 0:
-		return nil, problem.BadSchema.With("schema_text and descriptor_set_b64 exclude each other")
+		return nil, problem.BadSchema.With("schema_text and descriptor_set_b64 are mutually exclusive")
 	}
 	s := &engine.Schema{Type: *q.Type, Text: q.Text, DescriptorSet: set, Message: q.Message}
 	id, created, err := r.RegisterSchema(s)

@@ -123,7 +123,7 @@ func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partit
 func Timing(r *Request) (any, error) {
 	reset := r.flag("reset")
 	if reset && !r.Scope.Allows(auth.Admin) {
-		return nil, problem.Forbidden.With("reset needs the role admin")
+		return nil, problem.Forbidden.With("reset requires the admin role")
 	}
 	var timings []*timing.Snapshot
 	err := r.OnEachLoop(func(l *broker.Loop) {

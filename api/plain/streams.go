@@ -64,7 +64,7 @@ type streamAppend struct {
 // DescribeStream answers with a durable stream and a page of its appends. It does not put off the stream's expiry.
 func DescribeStream(r *Request) (any, error) {
 	if r.Query["offset"] == "latest" {
-		return nil, wire.ErrBadParameter.With("offset is the number of an append, from 0")
+		return nil, wire.ErrBadParameter.With("offset must be the number of an append, counted from 0")
 	}
 	page, size, limit := []streamAppend{}, 0, r.number("limit", streamsPageDefault)
 	take := func(p *broker.StreamPage, m *record.Record, cut uint64) bool {

@@ -39,7 +39,7 @@ func CreateTopic(r *Request) (any, error) {
 	if q.Mode != nil {
 		var known bool
 		if spec.Mode, known = engine.ModeOf(*q.Mode); !known {
-			return nil, problem.BadJSON.With(`mode is "sealed" or "rocket"`)
+			return nil, problem.BadJSON.With(`mode must be "sealed" or "rocket"`)
 		}
 	}
 	partitions, created, err := r.CreateTopic(spec)

@@ -141,6 +141,6 @@ func (p *Proxy) warn(to Target, err error) {
 	defer p.mu.Unlock()
 	if time.Since(p.warnedAt) >= warnEvery {
 		p.warnedAt = time.Now()
-		p.options.Logger.Warn("cannot forward to the leader: clients are redirected", "leader", to.Addr, "error", err)
+		p.options.Logger.Warn("cannot forward to the leader; redirecting clients", "leader", to.Addr, "error", err)
 	}
 }

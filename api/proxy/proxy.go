@@ -31,7 +31,7 @@ var (
 	// ErrNotSent says that there was no connection for the request.
 	ErrNotSent = errors.New("no connection to the leader")
 	// ErrFull says that there was no memory for the request, or for the answer to a read. Nothing was changed.
-	ErrFull = errors.New("too many bytes are on their way to and from the leader")
+	ErrFull = errors.New("too much data is in transit to and from the leader")
 )
 
 // Options are a Proxy's settings.

@@ -22,7 +22,7 @@ const (
 // DecodeCommand is DecodeJSON for the body of a call that is not a message.
 func DecodeCommand(body []byte, v any) error {
 	if len(body) > CommandBytesMax {
-		return problem.TooLarge.With("the body of this call is at most %d bytes", CommandBytesMax)
+		return problem.TooLarge.With("the body of this call is limited to %d bytes", CommandBytesMax)
 	}
 	return DecodeJSON(body, v)
 }

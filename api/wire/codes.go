@@ -38,7 +38,7 @@ var statuses = map[int][]*problem.Error{
 
 // ErrPrecondition is a problem.Error because it depends on what is stored, which the broker has to know.
 var ErrPrecondition = &problem.Error{
-	Code: "precondition_failed", Message: "If-Match or If-None-Match does not hold for the key", FromState: true,
+	Code: "precondition_failed", Message: "The If-Match or If-None-Match condition failed for the key", FromState: true,
 }
 
 // The errors that only HTTP has.
@@ -47,37 +47,37 @@ var (
 	ErrBadParameter  = define(400, "bad_parameter", "A query parameter has an invalid value")
 	ErrUnknownParam  = define(400, "unknown_parameter", "Unknown query parameter")
 	ErrRepeatedParam = define(400, "repeated_parameter", "A query parameter occurs twice")
-	ErrBadPath       = define(400, "bad_path", "The path has a broken percent escape")
-	ErrBadNDJSON     = define(400, "bad_ndjson", "A line is not one JSON value; nothing was appended")
+	ErrBadPath       = define(400, "bad_path", "The path has an invalid percent escape")
+	ErrBadNDJSON     = define(400, "bad_ndjson", "A line is not a single JSON value; nothing was appended")
 	ErrEmptyNDJSON   = define(400, "empty_ndjson", "The body has no lines")
 	ErrBadKey        = define(400, "bad_key", "The key is too long")
-	ErrBadNamespace  = define(400, "bad_namespace", "A namespace is 1 to 249 of A-Z a-z 0-9 . _ -")
+	ErrBadNamespace  = define(400, "bad_namespace", "A namespace must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
 	ErrBadHeader     = define(400, "bad_message_header", "A message header is too long or there are too many")
 	ErrBadMember     = define(400, "bad_member", "The node's id or address is missing or invalid")
-	ErrBadPipeline   = define(400, "bad_pipeline", "A pipeline's name is 1 to 249 of A-Z a-z 0-9 . _ -")
+	ErrBadPipeline   = define(400, "bad_pipeline", "A pipeline name must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
 	ErrBadGzip       = define(400, "bad_gzip", "The request body does not match its Content-Encoding")
-	ErrBadMemberID   = define(400, "bad_member_id", "A member's id is 1 to 249 of A-Z a-z 0-9 . _ -")
-	ErrBadEvent      = define(400, "bad_cloudevent", "An event is not a CloudEvent; nothing was appended")
+	ErrBadMemberID   = define(400, "bad_member_id", "A member id must be 1 to 249 characters of A-Z a-z 0-9 . _ -")
+	ErrBadEvent      = define(400, "bad_cloudevent", "An event is not a valid CloudEvent; nothing was appended")
 	ErrBadCursor     = define(400, "bad_cursor", "The cursor does not belong to this partition of this feed")
-	ErrStreamHeader  = define(400, "bad_stream_header", "A header of the Durable Streams protocol is missing or wrong")
+	ErrStreamHeader  = define(400, "bad_stream_header", "A Durable Streams header is missing or invalid")
 	ErrStreamBody    = define(400, "bad_stream_body", "The body cannot be appended to the stream")
 	ErrBadReceipt    = define(400, "bad_receipt", "The receipt is missing or invalid")
 	ErrUnauthorized  = define(401, "unauthorized", "A valid token is required")
 	ErrNotFound      = define(404, "not_found", "There is nothing at this path")
-	ErrMethod        = define(405, "method_not_allowed", "The path exists, but not with this method")
+	ErrMethod        = define(405, "method_not_allowed", "The path does not support this method")
 	ErrHeadTimeout   = define(408, "request_timeout", "The request took too long to arrive")
 	ErrStaleToken    = define(409, "stale_token",
-		"The feed's partitions are not those that the token stands for: ask without parameters for the present ones")
+		"The feed's partitions no longer match the token; request the path without parameters to get the current ones")
 	ErrStaleReceipt = define(409, "stale_receipt",
-		"The lease of this receipt is over: it ran out, or the message was acknowledged or given back before")
+		"The receipt's lease has ended: it expired, or the message was already acknowledged or released")
 	ErrCursorGone = define(410, "cursor_gone", "The data at the cursor has been deleted")
-	ErrPieceGone  = define(410, "file_gone", "The file has been replaced: ask for the list again")
+	ErrPieceGone  = define(410, "file_gone", "The file has been replaced; fetch the list again")
 	ErrMedia      = define(415, "unsupported_media_type",
-		"The request body's Content-Type is not one that is read here")
+		"This call does not support the request's Content-Type")
 	ErrEncoding = define(415, "unsupported_encoding",
-		"The request body has a content coding that is not supported here")
-	ErrRateLimited = define(429, "rate_limited", "The token's limit is used up; try again after Retry-After")
-	ErrStreamEnded = define(503, "stream_ended", "The server has ended the stream: connect again")
+		"This call does not support the request's Content-Encoding")
+	ErrRateLimited = define(429, "rate_limited", "The token has exceeded its limit; try again after Retry-After")
+	ErrStreamEnded = define(503, "stream_ended", "The server ended the stream; reconnect")
 	ErrNoHTTPS     = define(503, "leader_without_tls",
 		"The request came over TLS and the leader's HTTPS port is not known")
 )

@@ -105,7 +105,7 @@ func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
 		if p := recover(); p != nil {
 			r.env.Logger.Error("bug: a pipeline failed",
 				"pipeline", r.pipe.Spec().Name, "panic", p, "stack", string(debug.Stack()))
-			step, more, err = nil, false, failPipe("it met a bug of this server, which is in its log")
+			step, more, err = nil, false, failPipe("it hit a server bug; see the server's log")
 		}
 	}()
 	r.reader = w.readers[0]
@@ -127,16 +127,16 @@ func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
 func (r *Run) build() error {
 	p, err := ReadPlan(r.pipe.Spec().Text)
 	if err != nil {
-		return failPipe("it cannot be read any more: %v", err)
+		return failPipe("its definition can no longer be read: %v", err)
 	}
 	r.schemas = 1<<32 - 1
 	op, err := p.operator(r.schema)
 	if err != nil {
-		return failPipe("it cannot be compiled any more: %v", err)
+		return failPipe("it no longer compiles: %v", err)
 	}
 	if len(r.from.State) > 0 {
 		if err := op.Restore(r.from.State); err != nil {
-			return failPipe("what it remembers cannot be restored: %v", err)
+			return failPipe("its state cannot be restored: %v", err)
 		}
 	}
 	r.op, r.steps, r.state = op, r.from.Steps, len(r.from.State)
@@ -290,12 +290,12 @@ func (r *Run) unread() (cursors []*pipeCursor, err error) {
 	for source := range r.pipe.Spec().Inputs {
 		streams := Streams(r.env.Engine, &r.pipe.Spec().Inputs[source])
 		if len(streams) == 0 {
-			return nil, failPipe("a topic that it reads was deleted")
+			return nil, failPipe("an input topic was deleted")
 		}
 		for _, s := range streams {
 			at := r.env.Engine.Partition(s)
 			if at == nil {
-				return nil, failPipe("a topic that it reads was deleted")
+				return nil, failPipe("an input topic was deleted")
 			}
 			c, st := r.cursor(uint8(source), s.Partition), at.Stats()
 			if st.Next > c.end {
@@ -362,7 +362,7 @@ func (r *Run) push(c *pipeCursor) (err error) {
 		return failPipe("message at offset %d of partition %d: %v", m.Offset, m.Partition, err)
 	}
 	if r.room < 0 {
-		return failPipe("message at offset %d of partition %d: more than %d bytes of rows come of it",
+		return failPipe("message at offset %d of partition %d produces more than %d bytes of rows",
 			m.Offset, m.Partition, pipeMessageRows)
 	}
 	return nil
@@ -405,11 +405,11 @@ func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
 // pass goes on where messages are, if those that come next are not kept any more.
 func (r *Run) pass(c *extent) error {
 	if r.env.Engine.TopicByID(c.stream.Topic) == nil {
-		return failPipe("a topic that it reads was deleted")
+		return failPipe("an input topic was deleted")
 	}
 	floor := r.floor(c)
 	if floor <= c.next {
-		return problem.Damaged.With("the message at offset %d of partition %d is not there", c.next, c.stream.Partition)
+		return problem.Damaged.With("the message at offset %d of partition %d is missing", c.next, c.stream.Partition)
 	}
 	c.next = min(floor, c.end)
 	return nil
@@ -450,7 +450,7 @@ func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 	if r.since++; r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
 		s.HasState, s.State = true, r.op.AppendState(nil)
 		if len(s.State) > engine.PipelineStateMax {
-			return nil, failPipe("state too large: it remembers %d bytes, %d are allowed",
+			return nil, failPipe("state too large: %d bytes, the limit is %d",
 				len(s.State), engine.PipelineStateMax)
 		}
 		r.since, r.state = 0, len(s.State)

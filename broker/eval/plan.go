@@ -32,7 +32,7 @@ func NewPlan(env *Env, d Definition) (*Plan, error) {
 	}
 	for _, s := range p.Sources() {
 		if s.ToOffset != nil {
-			return nil, problem.BadQuery.With("to_offset is for queries and joins: a pipeline has no end")
+			return nil, problem.BadQuery.With("to_offset applies only to queries and joins: a pipeline has no end")
 		}
 	}
 	_, err := p.operator(env.schemaByID)

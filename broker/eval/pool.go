@@ -74,7 +74,7 @@ func (p *Pool) Add(job func(*Worker)) bool {
 
 // Do runs a job and waits for it. If ctx ends before the job has begun, it never runs.
 func (p *Pool) Do(ctx context.Context, job func(*Worker) error) error {
-	late := problem.Overloaded.With("the request's turn did not come in time; try again")
+	late := problem.Overloaded.With("timed out waiting for a worker; try again")
 	if ctx.Err() != nil {
 		return late
 	}

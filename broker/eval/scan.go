@@ -84,7 +84,7 @@ func (s *scan) pass(at *extent) error {
 	}
 	floor := s.topic.Partition(at.stream.Partition).Stats().Floor
 	if floor <= at.next {
-		return problem.Damaged.With("the message at offset %d of partition %d is not there",
+		return problem.Damaged.With("the message at offset %d of partition %d is missing",
 			at.next, at.stream.Partition)
 	}
 	at.next = min(floor, at.end)

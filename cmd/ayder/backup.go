@@ -52,10 +52,10 @@ func (st *store) committed() func() uint64 {
 // restoreTool makes a data directory of a backup, or tells what can be restored.
 func restoreTool() *dirTool {
 	t := newTool("restore", "DEST [DATA_DIR]",
-		"Make a data directory of a backup, as it was at its end, an index or a time; "+
-			"without DATA_DIR, tell what can be restored")
-	index := t.flags.Uint64("index", 0, "the last log `index` that is restored")
-	at := t.flags.String("time", "", "the last `time` that is restored, like 2026-01-02T15:04:05.678Z")
+		"Restore a data directory from a backup, up to its end, an index or a time; without DATA_DIR, "+
+			"list what can be restored")
+	index := t.flags.Uint64("index", 0, "restore up to this log `index`")
+	at := t.flags.String("time", "", "restore up to this `time`, like 2026-01-02T15:04:05.678Z")
 	t.run = func(args []string) (int, error) {
 		switch {
 		case len(args) == 1 && t.flags.NFlag() == 0:
@@ -70,7 +70,7 @@ func restoreTool() *dirTool {
 		if t.flags.Changed("time") {
 			when, err := time.Parse(time.RFC3339Nano, *at)
 			if err != nil {
-				return 0, usageError{fmt.Errorf("--time %q is not like 2026-01-02T15:04:05Z", *at)}
+				return 0, usageError{fmt.Errorf("--time %q is not a time like 2026-01-02T15:04:05Z", *at)}
 			}
 			target.Time = &when
 		}
@@ -103,10 +103,10 @@ func describeBackup(dir string) error {
 // repairTool says what is damaged, and mends or cuts it.
 func repairTool() *dirTool {
 	t := newTool("repair", "DIR",
-		"Say what is damaged in a stopped server's data and what it would cost to mend it; with --yes, do it")
-	from := t.flags.String("from", "", "put good frames from this `backup` in the place of damaged ones")
-	cut := t.flags.Bool("cut", false, "give up what cannot be read and keep the rest; the result is another log")
-	yes := t.flags.Bool("yes", false, "do it; files that are replaced go to DIR/quarantine")
+		"Report damage in a stopped server's data and what a repair would lose; with --yes, repair it")
+	from := t.flags.String("from", "", "replace damaged frames with good ones from this `backup`")
+	cut := t.flags.Bool("cut", false, "discard what cannot be read and keep the rest; the result has a new log id")
+	yes := t.flags.Bool("yes", false, "apply the repair; replaced files are moved to DIR/quarantine")
 	t.run = func(args []string) (int, error) {
 		dir, err := oneDir("repair", args)
 		if err == nil {

@@ -241,7 +241,7 @@ func TestBackupIntoTheWrongPlace(t *testing.T) {
 	must(t, lock.Close())
 	other := runSmall(t, proc.Options{})
 	mustProduce(t, other.Connect(t), "t", 0, []byte("x"))
-	if out, code := ask(t, other.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "another log") {
+	if out, code := ask(t, other.Addr, "", "backup", b.dest); code != 1 || !strings.Contains(out, "a different log") {
 		t.Errorf("another log: %d %s", code, out)
 	}
 	full := t.TempDir()

@@ -16,7 +16,7 @@ func TestBackupFillsItsDisk(t *testing.T) {
 	b.dest = filepath.Join(d.Mount, "dest")
 	ballast := putBallast(t, d, 58<<20)
 	out, code := ask(t, b.server.Addr, "", "backup", b.dest)
-	if code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "goes on with it") {
+	if code != 1 || !strings.Contains(out, "no space left") || !strings.Contains(out, "the next run resumes") {
 		t.Errorf("%d %s", code, out)
 	}
 	must(t, os.Remove(ballast))

@@ -119,15 +119,15 @@ func (cl *cluster) fatal(err error) {
 func (cl *cluster) restart() error {
 	path, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("start over: %w", err)
+		return fmt.Errorf("restart the node: %w", err)
 	}
 	cl.flushLog()
 	if stopping.Load() { // the new program would not know, and go on serving
-		return errors.New("start over: the server is stopping")
+		return errors.New("restart the node: the server is stopping")
 	}
 	signal.Ignore(syscall.SIGHUP) // unlike a handler, this lasts until the new program has its own
 	defer signal.Notify(hangups, syscall.SIGHUP)
-	return fmt.Errorf("start over: %w", syscall.Exec(path, os.Args, os.Environ()))
+	return fmt.Errorf("restart the node: %w", syscall.Exec(path, os.Args, os.Environ()))
 }
 
 // handOver makes another node the leader, if this one is.
@@ -136,7 +136,7 @@ func (cl *cluster) handOver(timeout time.Duration) {
 	defer cancel()
 	if cl.Leading() {
 		if err := cl.Transfer(ctx, ""); err != nil {
-			cl.logger.Warn("leadership was not handed over; the others will elect a leader", "error", err)
+			cl.logger.Warn("leadership transfer failed; the other nodes will elect a leader", "error", err)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func TestClusterCommands(t *testing.T) {
 	// One ends: the others say so. It comes back, and the script that restarts it waits for it.
 	away := g.follower()
 	mustKill(t, away.Server)
-	g.told(g.leader(), 1, away.id+": it does not answer at "+away.http, "ayder cluster remove "+away.id)
+	g.told(g.leader(), 1, away.id+": it does not respond at "+away.http, "ayder cluster remove "+away.id)
 	g.launch(away)
 	mustAsk(t, away.http, "", "cluster", "wait-ready")
 	if status, err := away.Ready(); err != nil || status != 200 {
@@ -89,7 +89,7 @@ func TestClusterStatusWithoutAMajority(t *testing.T) {
 	for _, n := range g.nodes[:2] {
 		mustKill(t, n.Server)
 	}
-	g.told(g.nodes[2], 1, "no leader is known: answers came from 1 of 3 nodes with a vote, which is no majority",
+	g.told(g.nodes[2], 1, "no leader is known: only 1 of 3 voters responded, which is not a majority",
 		"until 2 run")
 	s := runSmall(t, proc.Options{})
 	out := mustAsk(t, s.Addr, "", "cluster", "status", "--timeout", "1m")
@@ -116,6 +116,6 @@ func TestClusterStatusOverTLS(t *testing.T) {
 	plain, leader, other := g.nodes[0], g.nodes[1], g.nodes[2]
 	g.lead(leader) // the others tell it where they are
 	g.toldBy([]string{"--ca", authority.CAFile(dir)}, "https://"+other.https, 1,
-		plain.id+": its address for TLS is not known", leader.https+"  leader", other.https+"  follower",
+		plain.id+": its TLS address is unknown", leader.https+"  leader", other.https+"  follower",
 		"faults found: 1")
 }

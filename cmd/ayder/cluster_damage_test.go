@@ -55,7 +55,7 @@ func (g *group) mustHeal(n *groupNode) {
 		strings.Contains(string(r.Body), "ayder_log_quarantine_bytes 0\n") {
 		g.t.Errorf("%s does not say how much it has put aside: %v", n.id, err)
 	}
-	mustSay(g.t, n.Server, "the damaged log is repaired")
+	mustSay(g.t, n.Server, "the damaged log has been repaired")
 }
 
 func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
@@ -76,7 +76,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 			if out, code := ayder(t, nil, "check", n.options.Dir); code != 3 || !strings.Contains(out, "damage:") {
 				t.Errorf("check: exit status %d: %s", code, out)
 			}
-			mustRepair(t, 1, "must not give up by itself what it confirmed", n.options.Dir, "--cut", "--yes")
+			mustRepair(t, 1, "must not discard entries it acknowledged", n.options.Dir, "--cut", "--yes")
 			if _, err := os.Stat(filepath.Join(n.options.Dir, "quarantine")); err == nil {
 				t.Error("what was refused has put something aside")
 			}
@@ -141,7 +141,7 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	for _, n := range g.others(late) {
 		g.eventually(n.id+" says what it waits for", func() bool {
 			r, err := n.get("/ready")
-			return err == nil && r.Status == 503 && strings.Contains(string(r.Body), "were damaged") &&
+			return err == nil && r.Status == 503 && strings.Contains(string(r.Body), "was damaged") &&
 				strings.Contains(string(r.Body), "no leader is known")
 		})
 	}

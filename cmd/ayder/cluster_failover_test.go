@@ -66,7 +66,7 @@ func TestSIGTERMHandsLeadershipOver(t *testing.T) {
 		before, err := leader.status()
 		must(t, err)
 		mustStop(t, leader.Server)
-		handed = handed || !strings.Contains(leader.Log(), "was not handed over")
+		handed = handed || !strings.Contains(leader.Log(), "leadership transfer failed")
 		next := g.leader()
 		after, err := next.status()
 		if err != nil || after.Term <= before.Term || next == leader {

@@ -214,7 +214,7 @@ func TestFurtherSignalsDoNotBreakAStopOff(t *testing.T) {
 	if code, err := leader.Exit(proc.HangGuard); code != 0 || err != nil {
 		t.Errorf("exit status %d, %v", code, err)
 	}
-	for _, fault := range []string{"leadership is being handed over already", "the node is stopping"} {
+	for _, fault := range []string{"a leadership transfer is already in progress", "the node is stopping"} {
 		if strings.Contains(leader.Log(), fault) {
 			t.Errorf("the hand-over was disturbed: %s", fault)
 		}

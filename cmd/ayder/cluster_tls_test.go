@@ -93,7 +93,7 @@ func TestStrangersAreRefused(t *testing.T) {
 	}{
 		"a foreign certificate":  {foreign, "not signed by this cluster's CA"},
 		"an expired certificate": {old, "is valid from"},
-		"no certificate":         {"", "shows no certificate"},
+		"no certificate":         {"", "presented no certificate"},
 	} {
 		before := strings.Count(g.nodes[0].Log(), c.want)
 		if err := stranger(t, g.nodes[0].raft, c.certs); err == nil {
@@ -110,7 +110,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		t.Error("without TLS: an answer")
 	}
 	g.eventually("the refusal of plain TCP is logged", func() bool {
-		return strings.Contains(g.nodes[0].Log(), "does not speak TLS")
+		return strings.Contains(g.nodes[0].Log(), "does not use TLS")
 	})
 	g.mustAllHold("secret", 0, append(want, g.putMany("secret", 3, 3)...))
 }

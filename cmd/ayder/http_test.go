@@ -265,11 +265,11 @@ func TestTokensAreReadAgainOnSIGHUP(t *testing.T) {
 	mustAnswer(t, first, 200)
 	mustAnswer(t, second, 401)
 	write("second@read\n")
-	hangUp(t, s, "tokens read again")
+	hangUp(t, s, "tokens reloaded")
 	mustAnswer(t, first, 401)
 	mustAnswer(t, second, 200)
 	write("third@reda\n")
-	hangUp(t, s, "not taken over")
+	hangUp(t, s, "not reloaded")
 	mustAnswer(t, second, 200)
 }
 

@@ -106,6 +106,6 @@ func TestSIGHUPDuringTheStart(t *testing.T) {
 	_, err := w.WriteString("old\n")
 	must(t, errors.Join(err, os.Remove(pipe), os.WriteFile(pipe, []byte("dev\n"), 0o600),
 		s.Signal(syscall.SIGHUP), w.Close()))
-	mustSay(t, s, "tokens read again")
+	mustSay(t, s, "tokens reloaded")
 	mustServe(t, s)
 }

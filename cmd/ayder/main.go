@@ -95,7 +95,7 @@ func client(args []string) int {
 	defer context.AfterFunc(ctx, func() {
 		time.Sleep(time.Second)
 		stop()
-		fmt.Fprintln(os.Stderr, "ayder: finishing what is under way; interrupt again to quit at once")
+		fmt.Fprintln(os.Stderr, "ayder: finishing work in progress; interrupt again to quit immediately")
 	})()
 	return cli.Run(ctx, args, clientEnv, cli.Streams{
 		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,

@@ -19,31 +19,31 @@ Usage: ayder [COMMAND] [ARGUMENTS] [FLAGS]
 
 Server:
   serve       run the server (the default)
-  certs       make the certificates of a cluster
+  certs       create certificates for a cluster
 
 Client:
   produce     append lines or files to a topic
   consume     print or follow a topic's messages
   topic       list, create, change and delete topics
   group       show and move the offsets of consumer groups
-  queue       make work queues, take jobs and run them
+  queue       create work queues, take jobs and run them
   kv          get, put, list and watch keys
   query       filter and aggregate messages
   join        join two streams
   pipeline    keep a query or join running
   schema      register Avro and Protobuf schemas
-  health      ask whether a server is up
+  health      check whether a server is up
   cluster     show a cluster's state, add and remove nodes
 
 Data:
   backup      copy a server's log
-  restore     make a data directory from a backup
+  restore     restore a data directory from a backup
   check       verify every checksum
-  repair      mend a damaged log
+  repair      repair a damaged log
   dump        print a log's frames
 
 Other:
-  client      list the client's commands with their arguments
+  client      list the client commands with their arguments
   man         print the manual page
   completion  print a completion script for bash, zsh or fish
   version     print the version (also --version)
@@ -64,19 +64,19 @@ func program() *manual.Program {
 	p := &manual.Program{
 		Name: "ayder", Summary: "a durable event log and message bus over HTTP, and its client", Version: version,
 		About: []string{
-			"Without a command, or with serve, it is the server: topics with partitions and offsets, consumer " +
-				"groups, keys and values, answered after the sync that made them durable.",
+			"Without a command, or with serve, it runs the server: partitioned topics, " +
+				"consumer groups and a key-value store. Writes are acknowledged once they are synced to disk.",
 			"ayder --help lists the commands, and --help after a command lists its flags.",
-			"Every setting of the server is a flag and an environment variable. Sizes take KiB, MiB or GiB; times " +
-				"are milliseconds or take ms, s, m or h. SIGHUP reads tokens and certificates again, SIGTERM stops " +
-				"it when what it was asked is answered; sent again, it changes nothing.",
+			"Every server setting has a flag and an environment variable. Sizes take KiB, MiB or GiB; times are " +
+				"milliseconds or take ms, s, m or h. SIGHUP reloads tokens and certificates. SIGTERM stops the " +
+				"server once open requests are answered; a second SIGTERM has no effect.",
 		},
 		Commands: []manual.Command{
 			{Name: "serve", Help: "Run the server; its flags are the settings below"},
-			{Name: "version", Help: "Print what was built, and how"},
+			{Name: "version", Help: "Print version and build information"},
 			{Name: "man", Help: "Print this page"},
 			{Name: "completion", Args: shells, Help: "Print a script that completes commands, flags and names"},
-			{Name: "client", Help: "List the commands of the client"},
+			{Name: "client", Help: "List the client commands"},
 		},
 		Groups: config.Describe(),
 		Exit: []manual.Status{
@@ -84,10 +84,10 @@ func program() *manual.Program {
 			{Code: 1, Meaning: "Failed."},
 			{Code: 2, Meaning: "Wrong usage, or a crash."},
 			{Code: 3, Meaning: "Something is damaged or missing (check, repair, backup, restore)."},
-			{Code: 4, Meaning: "There is no such thing (client)."},
-			{Code: 5, Meaning: "A conflict with what is there (client)."},
-			{Code: 6, Meaning: "Not allowed (client)."},
-			{Code: exitSettings, Meaning: "The server's settings are wrong."},
+			{Code: 4, Meaning: "Not found (client)."},
+			{Code: 5, Meaning: "Conflict with existing state (client)."},
+			{Code: 6, Meaning: "Permission denied (client)."},
+			{Code: exitSettings, Meaning: "Invalid server settings."},
 		},
 	}
 	p.Commands = append(append(p.Commands, describeTools()...), cli.Describe()...)

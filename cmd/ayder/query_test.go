@@ -390,6 +390,6 @@ func TestClientQueries(t *testing.T) {
 
 // firstSkipped is the member of stats for a message of partition 0 that does not decode.
 func firstSkipped(offset int, why string) string {
-	const member = `"first_skipped":{"partition":0,"offset":%d,"reason":"the message does not decode: %s"}`
+	const member = `"first_skipped":{"partition":0,"offset":%d,"reason":"cannot decode the message: %s"}`
 	return fmt.Sprintf(member, offset, why)
 }

@@ -43,10 +43,10 @@ func (s *secrets) reload() {
 // took logs what became of one.
 func (s *secrets) took(what string, err error) {
 	if err != nil {
-		s.logger.Error(what+" not taken over; what was read before stays in force", "error", err)
+		s.logger.Error(what+" not reloaded; the previous version stays in use", "error", err)
 		return
 	}
-	s.logger.Info(what + " read again")
+	s.logger.Info(what + " reloaded")
 }
 
 func (s *secrets) reloadTokens() error {
@@ -61,9 +61,9 @@ func loadTokens(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	if c.DevMode() {
 		return auth.Dev(), nil
 	}
-	variable, separator, parse, from := "RF_BEARER_TOKENS", "colons", auth.Parse, string(c.BearerTokens)
+	variable, separator, parse, from := "AYDER_BEARER_TOKENS", "colons", auth.Parse, string(c.BearerTokens)
 	if c.BearerTokensFile != "" {
-		variable, separator, parse, from = "RF_BEARER_TOKENS_FILE", "line breaks", auth.ParseFile, c.BearerTokensFile
+		variable, separator, parse, from = "AYDER_BEARER_TOKENS_FILE", "line breaks", auth.ParseFile, c.BearerTokensFile
 	}
 	t, err := parse(from)
 	if err != nil {

@@ -27,9 +27,9 @@ func shown(t *testing.T, addr string, cert *tls.Certificate) string {
 }
 
 const (
-	tookHTTPS    = "certificate for clients read again"
+	tookHTTPS    = "certificate for clients reloaded"
 	refusedHTTPS = "certificate for clients not taken over"
-	tookNodes    = "certificates between nodes read again"
+	tookNodes    = "certificates between nodes reloaded"
 	refusedNodes = "certificates between nodes not taken over"
 )
 

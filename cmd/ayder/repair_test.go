@@ -104,10 +104,10 @@ func TestRepairGivesUpNothingWithoutACut(t *testing.T) {
 	r.put("g")
 	r.has(r.c, "0a 1b 2c 4e 5f 6g")
 
-	r.tool(1, "another log", "backup", r.dest)
+	r.tool(1, "a different log", "backup", r.dest)
 	r.stopped()
 	r.rot("b")
-	r.repair(1, "another log", "--from", r.dest)
+	r.repair(1, "a different log", "--from", r.dest)
 }
 
 func TestEveryReaderPassesOverAGap(t *testing.T) {

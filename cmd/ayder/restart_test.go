@@ -24,10 +24,10 @@ func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 	reader, holder := n.Connect(t), n.Connect(t) // unfinished requests hold up the stop
 	read := reader.AppendRequest(nil, "GET", "/broker/consume/slabs/g/0?offset=6&limit=6", nil)
 	must(t, errors.Join(reader.Send(read[:1]), holder.Send(read[:1]), n.Signal(syscall.SIGTERM)))
-	mustSay(t, n.Server, "open requests are finished first")
+	mustSay(t, n.Server, "finishing open requests first")
 	g.rot(n, 0)
 	must(t, reader.Send(read[1:]))
-	mustSay(t, n.Server, "the damage stays until the next start")
+	mustSay(t, n.Server, "the damage will remain until the next start")
 	reader.Close()
 	holder.Close()
 	if code, err := n.Exit(proc.HangGuard); err != nil || code != 0 {

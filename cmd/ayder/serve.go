@@ -66,7 +66,7 @@ func serve(args []string) int {
 func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	links, unknown := config.Unused(os.Environ()) // first: a mistyped variable may be why the rest does not fit
 	if len(links) > 0 {
-		logger.Info("variables that Kubernetes or Docker set for a service are ignored", "variables", links)
+		logger.Info("ignoring service link variables set by Kubernetes or Docker", "variables", links)
 	}
 	for _, w := range unknown {
 		logger.Warn(w)
@@ -81,7 +81,7 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 		logger.Warn(w)
 	}
 	if c.DevMode() {
-		logger.Warn("no tokens are configured: the token is \"dev\" and may do everything", "listen", c.Listen)
+		logger.Warn("no tokens are configured: the token is \"dev\" and has full access", "listen", c.Listen)
 	}
 	return loadTokens(c, logger)
 }
@@ -204,12 +204,12 @@ func handleSignals(c *config.Config, held *secrets, stop func()) {
 	go func() {
 		sig := <-stops
 		stopping.Store(true)
-		held.logger.Info("stopping: open requests are finished first",
+		held.logger.Info("stopping: finishing open requests first",
 			"signal", sig.String(), "timeout", c.ShutdownTimeout)
 		go stop()
 		for sig := range stops {
-			held.logger.Info("already stopping: SIGKILL ends it at once, and loses nothing that was answered as "+
-				"durable", "signal", sig.String())
+			held.logger.Info("already stopping: SIGKILL exits immediately and loses no write acknowledged as durable",
+				"signal", sig.String())
 		}
 	}()
 }

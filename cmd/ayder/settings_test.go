@@ -74,7 +74,8 @@ func TestEnvironmentOfAContainer(t *testing.T) {
 		"AYDER_PORT=tcp://10.43.5.6:1109", "AYDER_LOPS=2", "RF_BEARER_TOKENS=\"dev:one,two\"\n",
 	}})
 	mustServe(t, s)
-	mustSay(t, s, "variables=[AYDER_PORT]", "did you mean AYDER_LOOPS?", "RF_BEARER_TOKENS: a token looks like a list")
+	mustSay(t, s, "variables=[AYDER_PORT]", "did you mean AYDER_LOOPS?",
+		"AYDER_BEARER_TOKENS: a token looks like a list")
 	out, code := ayder(t, []string{"AYDER_TOKEN=dev\n", `AYDER_SERVER="http://` + s.Addr + `"`}, "topic", "list")
 	if code != 0 {
 		t.Errorf("the client in that environment: exit status %d: %s", code, out)
@@ -86,7 +87,7 @@ func TestBlankTokensAreNotDevMode(t *testing.T) {
 		for _, blank := range []string{"\n", `""`} {
 			s := launched(t, proc.Options{Env: []string{variable + "=" + blank}})
 			code, err := s.Exit(proc.HangGuard)
-			if err != nil || code != exitSettings || !strings.Contains(s.Log(), variable+": ") {
+			if err != nil || code != exitSettings || !strings.Contains(s.Log(), variable[len("RF"):]+": ") {
 				t.Errorf("%s=%q: exit status %d, %v: %s", variable, blank, code, err, s.Log())
 			}
 		}

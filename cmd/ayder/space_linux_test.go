@@ -284,7 +284,7 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			// After a restart or a change of leader the files may fit without that.
 			if strings.Contains(small.Log(), "discards") {
 				deadline(u.t, "the follower has what it discarded", func() bool {
-					return strings.Contains(small.Log(), "log is repaired")
+					return strings.Contains(small.Log(), "log has been repaired")
 				})
 			}
 			g.mustAllHold("fill", 0, u.messages())

@@ -120,7 +120,7 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 // prepare looks at what the directory was used for. A node of a cluster may have begun to replace its log.
 func (st *store) prepare(c *config.Config) error {
 	if backup.Unfinished(c.DataDir) {
-		return fmt.Errorf("%s: a restore into it has not come to its end: empty it and restore again", c.DataDir)
+		return fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
 	}
 	if c.HA != nil {
 		installed, err := raftlog.FinishInstall(c.DataDir)
@@ -132,7 +132,7 @@ func (st *store) prepare(c *config.Config) error {
 	member, err := raftlog.HasState(aof.OS(), c.DataDir)
 	if err == nil && member {
 		err = fmt.Errorf(
-			"%s belongs to a node of a cluster: its newest entries may not be committed; start it with RF_HA_ENABLED=1",
+			"%s belongs to a cluster node: its newest entries may not be committed; start it with AYDER_HA_ENABLED=1",
 			c.DataDir)
 	}
 	return err
@@ -149,7 +149,7 @@ func checkFrame(c *config.Config) error {
 		return nil
 	}
 	return fmt.Errorf(
-		"body-bytes (%d) is too much for segment-bytes (%d) and head-bytes (%d): beside them the most is %d",
+		"body-bytes (%d) is too large for segment-bytes (%d) and head-bytes (%d): the maximum is %d",
 		c.BodyBytesMax, c.SegmentBytes, c.HeadBytesMax, c.BodyBytesMax-(over+1)/2)
 }
 
@@ -216,7 +216,7 @@ func (st *store) mark(index uint64) {
 	case <-written:
 	case <-st.closing:
 	case <-time.After(checkpointTimeout):
-		st.logger.Warn("no checkpoint was made: the loops did not answer", "index", index)
+		st.logger.Warn("checkpoint skipped: the loops did not respond", "index", index)
 	}
 }
 
@@ -229,7 +229,7 @@ func (st *store) write(index uint64, payload []byte) {
 	}
 	st.weight.Store(int64(len(payload)))
 	if err := st.log.WriteCheckpoint(index, payload); err != nil {
-		st.logger.Warn("no checkpoint was made", "index", index, "error", err)
+		st.logger.Warn("checkpoint failed", "index", index, "error", err)
 		return
 	}
 	newest := st.marked.Load()

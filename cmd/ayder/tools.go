@@ -115,7 +115,7 @@ func statusOf(sound bool) int {
 }
 
 func dumpTool() *dirTool {
-	t := newTool("dump", "DIR", "Print the frames of a stopped server's log, a line for each section")
+	t := newTool("dump", "DIR", "Print the frames of a stopped server's log, one line per section")
 	t.run = func(args []string) (int, error) {
 		dir, err := oneDir("dump", args)
 		if err != nil {
@@ -128,7 +128,7 @@ func dumpTool() *dirTool {
 
 func certsTool() *dirTool {
 	t := newTool("certs", "--dir DIR ID[=HOST,…]…",
-		"Make a certificate for each node of a cluster, and their authority unless DIR has one")
+		"Create a certificate for each cluster node, and a CA unless DIR has one")
 	var flags flag.FlagSet
 	issue := certs.Command(&flags)
 	t.flags.AddGoFlagSet(&flags)

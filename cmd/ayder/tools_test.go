@@ -26,7 +26,8 @@ func TestHelpListsEverySetting(t *testing.T) {
 			t.Errorf("ayder %v: exit status %d", args, code)
 		}
 		for _, want := range []string{
-			"--listen", "--data-dir", "--backend", "RF_BEARER_TOKENS", "RF_COMMIT_TIMEOUT_MS", "64MiB", "Storage:",
+			"--listen", "--data-dir", "--backend", "AYDER_BEARER_TOKENS", "AYDER_COMMIT_TIMEOUT_MS", "64MiB",
+			"Storage:",
 		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("ayder %v does not mention %s", args, want)
@@ -63,8 +64,8 @@ func TestUsageErrorsNameTheMistake(t *testing.T) {
 			[]string{"--segment-bytes", "256MiB", "--body-bytes", "32MiB"},
 		},
 		{
-			"body-bytes (1048576) is too much for segment-bytes (4194304) and head-bytes (1048576): " +
-				"beside them the most is 1046528",
+			"body-bytes (1048576) is too large for segment-bytes (4194304) and head-bytes (1048576): " +
+				"the maximum is 1046528",
 			nil,
 			[]string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB", "--head-bytes", "1MiB"},
 		},
@@ -122,7 +123,7 @@ func TestErrorsDoNotShowTokens(t *testing.T) {
 func TestDevModeRefusesOtherAddresses(t *testing.T) {
 	for _, addr := range []string{"0.0.0.0:0", "[::]:0", ":0", "192.0.2.1:0"} {
 		out, code := ayder(t, nil, "--listen", addr, "--data-dir", t.TempDir())
-		if code != exitSettings || !strings.Contains(out, "--dev") || !strings.Contains(out, "RF_BEARER_TOKENS") {
+		if code != exitSettings || !strings.Contains(out, "--dev") || !strings.Contains(out, "AYDER_BEARER_TOKENS") {
 			t.Errorf("--listen %s: exit status %d: %s", addr, code, out)
 		}
 	}

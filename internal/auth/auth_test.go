@@ -89,7 +89,7 @@ func TestParseErrors(t *testing.T) {
 		{"a b", "token 1: it contains white space"},
 		{"ü", "token 1: it contains"},
 		{strings.Repeat("x", tokenBytesMax+1), "token 1: it is longer than 512 bytes"},
-		{"a:b:a@read", "token 3: it is the same token as number 1"},
+		{"a:b:a@read", "token 3: it is a duplicate of token 1"},
 	}
 	for _, tt := range tests {
 		if tokens, err := Parse(tt.text); err == nil || !strings.HasPrefix(err.Error(), tt.want) || tokens != nil {
@@ -202,7 +202,7 @@ func TestParseFile(t *testing.T) {
 		"":                                  "the file holds no token",
 		"# nothing\n":                       "the file holds no token",
 		"a\n\nb@raed\n":                     `line 3: unknown role "raed"`,
-		"a\na\n":                            "line 2: it is the same token as number 1",
+		"a\na\n":                            "line 2: it is a duplicate of token 1",
 		"a b\n":                             "line 1: it contains white space",
 		"a\n" + strings.Repeat("x", 100000): "line 2: it is longer than",
 	} {

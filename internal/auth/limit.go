@@ -115,7 +115,7 @@ func parseLimit(text []byte) (*Limit, error) {
 		number, ok := bytes.CutSuffix(value, []byte(unit))
 		n, valid := parse(number)
 		if !ok || !valid || n == 0 {
-			return nil, fmt.Errorf("the limit %s is not a number above 0 with %q behind it", name, unit)
+			return nil, fmt.Errorf("the limit %s must be a positive number followed by %q", name, unit)
 		}
 		if *to != 0 {
 			return nil, fmt.Errorf("the limit %s occurs twice", name)
@@ -123,7 +123,7 @@ func parseLimit(text []byte) (*Limit, error) {
 		*to = n
 	}
 	if burst != 0 && requests == 0 {
-		return nil, errors.New("the limit burst needs a rate")
+		return nil, errors.New("the burst limit requires a rate")
 	}
 	m.bytes = rate{size, time.Second, int64(time.Second)}
 	if daily != 0 {
@@ -135,7 +135,7 @@ func parseLimit(text []byte) (*Limit, error) {
 			burst = requests
 		}
 		if burst/requests > burstSecondsMax {
-			return nil, fmt.Errorf("the limit burst is more than %d seconds of its rate", burstSecondsMax)
+			return nil, fmt.Errorf("the burst limit exceeds %d seconds of its rate", burstSecondsMax)
 		}
 		m.requests = rate{perPeriod: requests, period: time.Second}
 		m.requests.burstNs = m.requests.cost(1) * int64(burst) // not cost(burst): no fraction of a request is left over

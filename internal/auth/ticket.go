@@ -16,7 +16,7 @@ const (
 	ticketBytes       = ticketSignedBytes + 16
 )
 
-var errBadTicket = errors.New("the ticket is not for this method and URL, or its token was removed")
+var errBadTicket = errors.New("the ticket does not match this method and URL, or its token was removed")
 
 // ticketKey signs a token's tickets. It follows from the secret alone, so every node that knows the token accepts
 // them, also after a restart, and none does once the token is gone.

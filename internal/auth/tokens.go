@@ -154,7 +154,7 @@ func (t *Tokens) insert(e *entry) error {
 	key := binary.LittleEndian.Uint64(e.digest[:])
 	for other := t.entries[key]; other != nil; other = other.next {
 		if other.digest == e.digest {
-			return fmt.Errorf("it is the same token as number %d", other.position)
+			return fmt.Errorf("it is a duplicate of token %d", other.position)
 		}
 	}
 	e.next = t.entries[key]

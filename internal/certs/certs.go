@@ -44,15 +44,14 @@ const day = 24 * time.Hour
 // Command declares its flags in f, and returns what runs it once they are parsed.
 func Command(f *flag.FlagSet) func(nodes []string, stdout io.Writer) error {
 	var o options
-	f.StringVar(&o.dir, "dir", "", "directory of the certificates, made if it is missing")
+	f.StringVar(&o.dir, "dir", "", "directory for the certificates, created if missing")
 	f.BoolVar(&o.newCA, "new-ca", false,
-		"make a new authority even if there is one; certificates that it signed are worthless then, "+
-			"and those of the given nodes are renewed")
-	f.BoolVar(&o.renew, "renew", false, "replace the certificates and keys that nodes have already")
-	f.BoolVar(&o.keep, "keep", false, "keep certificates that are good for another 30 days, and replace the others")
-	f.IntVar(&o.caDays, "ca-days", 3650, "validity of a new authority")
+		"replace an existing CA; certificates it signed become invalid, and those of the given nodes are renewed")
+	f.BoolVar(&o.renew, "renew", false, "replace existing node certificates and keys")
+	f.BoolVar(&o.keep, "keep", false, "keep certificates that are valid for another 30 days, and replace the others")
+	f.IntVar(&o.caDays, "ca-days", 3650, "validity of a new CA")
 	f.IntVar(&o.days, "days", 825, "validity of the nodes' certificates")
-	f.StringVar(&o.from, "from", "", "first day of their validity, as 2006-01-02; default an hour ago")
+	f.StringVar(&o.from, "from", "", "first day of validity, like 2006-01-02; default an hour ago")
 	return func(nodes []string, stdout io.Writer) error {
 		if err := o.parse(nodes); err != nil {
 			return UsageError{err}
@@ -65,12 +64,12 @@ func (o *options) parse(nodes []string) (err error) {
 	begin := time.Now().Add(-time.Hour)
 	if o.from != "" {
 		if begin, err = time.Parse(time.DateOnly, o.from); err != nil {
-			return fmt.Errorf("--from %s: want a day as 2006-01-02", o.from)
+			return fmt.Errorf("--from %s: want a date like 2006-01-02", o.from)
 		}
 	}
 	if o.dir == "" || len(nodes) == 0 || o.days < 1 || o.caDays < 1 {
 		return errors.New("want --dir DIR and nodes, as in --dir certs node1=10.0.0.1 node2=10.0.0.2; " +
-			"validities are one day or more")
+			"validity must be at least one day")
 	}
 	for _, arg := range nodes {
 		n, err := parseNode(arg)
@@ -114,9 +113,9 @@ func (o *options) make(stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	verb := "uses the authority"
+	verb := "using the CA"
 	if created {
-		verb = "made the authority"
+		verb = "created the CA"
 	}
 	fmt.Fprintf(stdout, "%s %q, %s\n", verb, a.Name(), authority.CAFile(o.dir))
 	for _, n := range o.nodes {

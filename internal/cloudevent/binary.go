@@ -34,7 +34,7 @@ func (r *Reader) Header(name, value []byte) *Error {
 		}
 	}
 	if string(name) == dataTypeName {
-		return invalid(name, "in binary mode Content-Type says what the data is, and nothing else may")
+		return invalid(name, "in binary mode only Content-Type may give the data's type")
 	}
 	from = len(r.memory)
 	value = unquote(bytes.TrimSpace(value))
@@ -44,7 +44,7 @@ func (r *Reader) Header(name, value []byte) *Error {
 	}
 	value = r.memory[from:len(r.memory):len(r.memory)]
 	if !utf8.Valid(value) {
-		return invalid(name, "the header is not UTF-8 once it is percent-decoded; write a percent sign as %%25")
+		return invalid(name, "the header is not UTF-8 after percent-decoding; write a percent sign as %%25")
 	}
 	return r.add(name, value)
 }

@@ -12,15 +12,15 @@ import (
 // Rejected: net/url and mime, which take much that is neither a URI-reference nor a media type.
 func check(name, value []byte) *Error {
 	if !validName(name) {
-		return invalid(name, "a name is 1 to %d of a-z 0-9, and not data", nameBytesMax)
+		return invalid(name, "a name must be 1 to %d characters of a-z 0-9, and not data", nameBytesMax)
 	}
 	if !validText(value) {
-		return invalid(name, "the value is not UTF-8 without control characters")
+		return invalid(name, "the value must be UTF-8 without control characters")
 	}
 	switch string(name) {
 	case "specversion":
 		if string(value) != version {
-			return invalid(name, "the version %q is not known here, %s is", value, version)
+			return invalid(name, "version %q is not supported; use %s", value, version)
 		}
 	case "id", "type", "subject":
 		if len(value) == 0 {

@@ -20,7 +20,8 @@ func (r *Reader) Structured(b []byte) (Event, *Error) {
 	}
 	i := jsonscan.SkipSpace(b, 0)
 	if b[i] == '[' {
-		return Event{}, invalid(nil, "an event is a JSON object; send an array as application/cloudevents-batch+json")
+		return Event{}, invalid(nil, "an event must be a JSON object; "+
+			"send an array as application/cloudevents-batch+json")
 	}
 	return r.object(b, i)
 }
@@ -32,7 +33,7 @@ func (r *Reader) Batch(b []byte, most int) (events []Event, err *Error) {
 	}
 	i := jsonscan.SkipSpace(b, 0)
 	if b[i] != '[' {
-		return nil, invalid(nil, "a batch is a JSON array of events")
+		return nil, invalid(nil, "a batch must be a JSON array of events")
 	}
 	for i = jsonscan.SkipSpace(b, i+1); b[i] != ']'; {
 		if len(events) == most {
@@ -57,11 +58,11 @@ func (r *Reader) checkText(b []byte) ([]byte, *Error) {
 	case textfile.LooksWide(b):
 		return nil, invalid(nil, "the body "+textfile.WideAdvice)
 	case !utf8.Valid(b):
-		return nil, invalid(nil, "the body is not UTF-8; save it as that, and put binary data into data_base64")
+		return nil, invalid(nil, "the body is not UTF-8; convert it, and put binary data in data_base64")
 	case !r.scanner.Valid(b):
 		return nil, syntaxError(b)
 	case jsonscan.HasHalfPair(b):
-		return nil, invalid(nil, "the body is not Unicode text; data that is none goes into data_base64")
+		return nil, invalid(nil, "the body is not Unicode text; put binary data in data_base64")
 	}
 	return b, nil
 }
@@ -70,9 +71,10 @@ func (r *Reader) checkText(b []byte) ([]byte, *Error) {
 func syntaxError(b []byte) *Error {
 	e, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(b, new(json.RawMessage)))
 	if !ok {
-		return invalid(nil, "the body is not one JSON value")
+		return invalid(nil, "the body is not a single JSON value")
 	}
-	return invalid(nil, "the body is not one JSON value: line %d: %v", 1+bytes.Count(b[:e.Offset], []byte("\n")), e)
+	return invalid(nil, "the body is not a single JSON value: line %d: %v",
+		1+bytes.Count(b[:e.Offset], []byte("\n")), e)
 }
 
 // object reads the event at i of a text that was checked.
@@ -82,7 +84,7 @@ func syntaxError(b []byte) *Error {
 // which would lose repeated members and the data as it was written, and take ten times the memory of the text.
 func (r *Reader) object(b []byte, i int) (Event, *Error) {
 	if b[i] != '{' {
-		return Event{}, invalid(nil, "an event is a JSON object")
+		return Event{}, invalid(nil, "an event must be a JSON object")
 	}
 	r.begin()
 	for i = jsonscan.SkipSpace(b, i+1); b[i] != '}'; {
@@ -136,7 +138,7 @@ func (r *Reader) base64(name, value []byte) *Error {
 	case r.data.base64 != nil:
 		return invalid(name, "the member occurs twice")
 	case value[0] != '"':
-		return invalid(name, "a JSON string is needed")
+		return invalid(name, "a JSON string is required")
 	}
 	_, plain := jsonscan.String(value, 0)
 	text := r.text(value[1:len(value)-1], plain)
@@ -158,16 +160,16 @@ func (r *Reader) canonical(name, value []byte) ([]byte, *Error) {
 	case c == 'n':
 		return nil, nil
 	case isCore(name):
-		return nil, invalid(name, "a JSON string is needed")
+		return nil, invalid(name, "a JSON string is required")
 	case c == 't' || c == 'f':
 		return value, nil
 	case c == '-' || c-'0' < 10:
 		if n, err := strconv.ParseInt(string(value), 10, 32); err != nil || strconv.FormatInt(n, 10) != string(value) {
-			return nil, invalid(name, "a number is an integer of 32 bits")
+			return nil, invalid(name, "a number must be a 32-bit integer")
 		}
 		return value, nil
 	}
-	return nil, invalid(name, "a value is a string, an integer, a truth value or null")
+	return nil, invalid(name, "a value must be a string, an integer, a boolean or null")
 }
 
 // isCore tells whether an attribute is one that the specification defines, all of which are strings.
@@ -185,7 +187,7 @@ func (r *Reader) value(media []byte) (value, as []byte, err *Error) {
 	d := &r.data
 	switch {
 	case d.json != nil && d.base64 != nil:
-		return nil, nil, invalid([]byte(dataBase64Name), "an event has either data or data_base64")
+		return nil, nil, invalid([]byte(dataBase64Name), "an event cannot have both data and data_base64")
 	case d.base64 != nil:
 		return d.base64, media, nil
 	case d.json == nil:

@@ -200,7 +200,7 @@ func TestQueriesAndPipelines(t *testing.T) {
 	}
 	p.view("#/pipelines")
 	p.column("Pipelines", 1, "failed")
-	p.sees("It has failed: a topic that it reads was deleted.")
+	p.sees("It has failed: an input topic was deleted.")
 	p.press("large")
 	p.press("Delete")
 	p.fill("Type large to confirm", "large")

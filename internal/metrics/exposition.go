@@ -23,7 +23,7 @@ type Exposition struct {
 func NewExposition(b Build) (*Exposition, error) {
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "ayder_build_info",
-		Help: "Which program is running; always 1.",
+		Help: "Build information; always 1.",
 		ConstLabels: prometheus.Labels{
 			"version": b.Version, "revision": b.Revision, "ring": b.Ring, "goversion": runtime.Version(),
 		},

@@ -58,7 +58,7 @@ func TestOtherNamesAreBounded(t *testing.T) {
 	}
 	body := `{"source":{"topic":"t","decode":{"field_aliases":{"a":[` + strings.Join(others, ",") + `]}}},"filter":[` +
 		strings.Join(fields, ",") + `]}`
-	if _, err := ParseQuery([]byte(body)); err == nil || !strings.Contains(err.Error(), "other names") {
+	if _, err := ParseQuery([]byte(body)); err == nil || !strings.Contains(err.Error(), "aliases") {
 		t.Error(err)
 	}
 }

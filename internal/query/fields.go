@@ -90,7 +90,7 @@ func (f *fieldSet) add(path, name string) (int, error) {
 			continue
 		}
 		if len(f.paths)-f.spellings+len(a.other) > placesMax {
-			return 0, badQuery(path, "brings the fields and their other names to more than %d", placesMax)
+			return 0, badQuery(path, "brings the number of fields and aliases to more than %d", placesMax)
 		}
 		for _, other := range a.other {
 			others = append(others, f.place(slices.Concat(other, whole[len(a.of):])))

@@ -38,7 +38,7 @@ func (r *run) takeFile(m *Message) error {
 			}
 		}
 		if passed != "" {
-			return badQuery("source", "has a file at offset %d of partition %d that needs more %s than a query has",
+			return badQuery("source", "has a file at offset %d of partition %d that needs more %s than a query may use",
 				m.Offset, m.Partition, passed)
 		}
 		shown = shown && (r.groups == nil || r.result.rowCount < limits.Rows)

@@ -85,13 +85,13 @@ func (c *filterCompiler) one(from *Condition, path string) (condition, error) {
 	}
 	switch {
 	case forms != 1:
-		return condition{}, badQuery(path, "has to have one of field, any, all and not, or a part or a header")
+		return condition{}, badQuery(path, "must have exactly one of field, any, all, not, part and header")
 	case from.Field != nil, from.Part != nil, from.Header != nil:
 		return c.leaf(from, path)
 	case from.Op != "":
-		return condition{}, badQuery(path+".op", "needs a field beside it")
+		return condition{}, badQuery(path+".op", "requires a field")
 	case from.Value.given:
-		return condition{}, badQuery(path+".value", "needs a field beside it")
+		return condition{}, badQuery(path+".value", "requires a field")
 	}
 	return c.composite(from, path)
 }
@@ -119,7 +119,7 @@ func (c *filterCompiler) leaf(from *Condition, path string) (node condition, err
 	case from.Op == "":
 		return node, badQuery(path+".op", "is missing")
 	case !known:
-		return node, badQuery(path+".op", "is %q: it can be eq, ne, lt, le, gt, ge, in, contains or exists", from.Op)
+		return node, badQuery(path+".op", "is %q: want eq, ne, lt, le, gt, ge, in, contains or exists", from.Op)
 	}
 	if err := c.subject(&node, from, path); err != nil {
 		return node, err
@@ -135,14 +135,14 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 		node.exists = !l.given || l.value.value.Bool()
 		return nil
 	case node.op == opExists:
-		return badQuery(path, "has to be true or false")
+		return badQuery(path, "must be true or false")
 	case !l.given:
 		return badQuery(path, "is missing")
 	case l.list != (node.op == opIn):
 		if l.list {
-			return badQuery(path, "can be an array with the op in only")
+			return badQuery(path, "can be an array only with the op in")
 		}
-		return badQuery(path, "has to be an array")
+		return badQuery(path, "must be an array")
 	case kind == Null && node.op >= opLt && node.op <= opGe:
 		return badQuery(path, "is null, which has no order")
 	}

@@ -268,7 +268,7 @@ func (r *joinRun) addRow(p *pair) bool {
 	if end := len(r.found.text); r.limits.OutputBytes > 0 && end+len(r.found.order) > r.limits.OutputBytes {
 		r.stoppedBy, r.found.text = "output", r.found.text[:at]
 		if at == 0 {
-			r.err = &RequestError{"output_too_large", "the row of " + p.names() + " is larger than the answer may be"}
+			r.err = &RequestError{"output_too_large", "the row of " + p.names() + " exceeds the response size limit"}
 		}
 		return false
 	}

@@ -19,7 +19,7 @@ const (
 	stateMatched = 2
 )
 
-var errJoinState = errors.New("the state of the join is damaged, or of another one")
+var errJoinState = errors.New("the join's state is damaged or belongs to another join")
 
 // joinOperator is a continuous join. The request's limits of messages and rows do not apply. Its state is little
 // endian, with the waiting messages in the order in which they will be settled:
@@ -52,11 +52,11 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 	o.out, o.bytes = emit, 0
 	if !o.push(uint8(source), m) {
 		return fmt.Errorf(
-			"offset %d of partition %d of the %s side joins so many messages that its rows have more than %d bytes",
+			"offset %d of partition %d of the %s side matches so many messages that its rows exceed %d bytes",
 			m.Offset, m.Partition, [...]string{"left", "right"}[source], pushedBytesMax)
 	}
 	if size := o.buf.dataBytes + o.buf.waiting*joinEntryBytes; size > operatorBytesMax {
-		return fmt.Errorf("%d messages wait for a partner, with %d bytes: %d are allowed",
+		return fmt.Errorf("%d unmatched messages are buffered, using %d bytes: the limit is %d",
 			o.buf.waiting, size, operatorBytesMax)
 	}
 	return nil

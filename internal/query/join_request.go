@@ -102,7 +102,7 @@ func (r *JoinRequest) compileKind(j *Join) error {
 	case "full":
 		j.outer = [2]bool{true, true}
 	default:
-		return badQuery("join.type", "is %q: it can be inner, left, right or full", r.Join.Type)
+		return badQuery("join.type", "is %q: want inner, left, right or full", r.Join.Type)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (r *JoinRequest) compileEmit(j *Join) error {
 	case "empty":
 		j.missingEmpty = true
 	default:
-		return badQuery("emit.missing_as", "is %q: it can be null or empty", r.Emit.MissingAs)
+		return badQuery("emit.missing_as", "is %q: want null or empty", r.Emit.MissingAs)
 	}
 	return nil
 }
@@ -149,11 +149,11 @@ func (r *JoinRequest) compileDedupe(j *Join) error {
 		return nil
 	}
 	if r.Dedupe.Mode != "once" && r.Dedupe.Mode != "none" {
-		return badQuery("dedupe.mode", "is %q: it can be once or none", r.Dedupe.Mode)
+		return badQuery("dedupe.mode", "is %q: want once or none", r.Dedupe.Mode)
 	}
 	once := r.Dedupe.Mode == "once"
 	if r.DedupeOnce != nil && *r.DedupeOnce != once {
-		return badQuery("dedupe.mode", "says something else than dedupe_once")
+		return badQuery("dedupe.mode", "contradicts dedupe_once")
 	}
 	j.once = once
 	return nil
@@ -169,7 +169,7 @@ func (r *JoinRequest) compileSides(j *Join) error {
 		return err
 	}
 	if len(left) != len(right) {
-		return badQuery("on.right_keys", "has to have as many fields as left_keys")
+		return badQuery("on.right_keys", "must have as many fields as left_keys")
 	}
 	l := sideRequest{"left", &r.Left, left, leftPath, r.Window.LeftTsField, r.Window.TsField, r.Emit.LeftFields}
 	if j.sides[leftSide], err = l.compile(); err != nil {
@@ -184,7 +184,7 @@ func (r *JoinRequest) compileSides(j *Join) error {
 func keyFields(path string, many []string, one *string) ([]string, string, error) {
 	switch {
 	case one != nil && many != nil:
-		return nil, "", badQuery(path, "cannot be given besides "+path[len("on."):]+"s")
+		return nil, "", badQuery(path, "cannot be combined with "+path[len("on."):]+"s")
 	case one != nil:
 		return []string{*one}, path, nil
 	case len(many) == 0:

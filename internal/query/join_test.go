@@ -281,7 +281,7 @@ func TestParseJoinRefuses(t *testing.T) {
 		{`{` + joinSources + `,"on":{"left_key":"a"}}`, "bad_query", "on.right_keys is missing"},
 		{
 			`{` + joinSources + `,"on":{"left_key":"a","left_keys":["a"],"right_key":"b"}}`, "bad_query",
-			"on.left_key cannot be given besides left_keys",
+			"on.left_key cannot be combined with left_keys",
 		},
 		{
 			`{` + joinSources + `,"on":{"left_keys":["a","b"],"right_keys":["a"]}}`, "bad_query",
@@ -449,7 +449,7 @@ func TestJoinOperatorRefuses(t *testing.T) {
 			break
 		}
 	}
-	if err == nil || !strings.Contains(err.Error(), "rows have more than") {
+	if err == nil || !strings.Contains(err.Error(), "rows exceed") {
 		t.Errorf("a message that gives 9 MiB of rows: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ type Message struct {
 }
 
 // ErrUndecodable means that a message's bytes are not what its format says. Such messages are counted and passed over.
-var ErrUndecodable = errors.New("the message does not decode")
+var ErrUndecodable = errors.New("cannot decode the message")
 
 // Format makes decoders. Any goroutine may use it.
 type Format interface {
@@ -63,7 +63,7 @@ func ParsePath(s string) (Path, error) {
 	}
 	p = append(p, name.String())
 	if len(p) > pathNamesMax || slices.Contains(p, "") {
-		return nil, errors.New("a field is one to 32 names joined by dots")
+		return nil, errors.New("a field must be 1 to 32 names joined by dots")
 	}
 	return p, nil
 }

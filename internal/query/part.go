@@ -45,13 +45,13 @@ func (c *filterCompiler) subject(node *condition, from *Condition, path string) 
 		node.isTime = node.place == c.tsField
 		return err
 	case from.Header != nil && (*from.Header == "" || len(*from.Header) > nameBytesMax):
-		return badQuery(path+".header", "has to be 1 to %d bytes", nameBytesMax)
+		return badQuery(path+".header", "must be 1 to %d bytes", nameBytesMax)
 	case from.Header != nil:
 		node.part, node.header = partHeader, []byte(*from.Header)
 		return nil
 	}
 	if node.part = partNames[*from.Part]; node.part == partField {
-		return badQuery(path+".part", "is %q: it can be key or value", *from.Part)
+		return badQuery(path+".part", "is %q: want key or value", *from.Part)
 	}
 	return nil
 }

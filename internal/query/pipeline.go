@@ -16,7 +16,7 @@ const (
 )
 
 // errState: what is to be restored was not written by this operator.
-var errState = errors.New("the state is damaged, or of another query")
+var errState = errors.New("the state is damaged or belongs to another query")
 
 // queryOperator is a continuous query.
 //
@@ -46,7 +46,7 @@ type queryOperator struct {
 // Operator makes what runs the query for good. The error is a *RequestError: the query has no end to wait for.
 func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 && q.window.none() {
-		return nil, badQuery("window", "is missing: a query that runs continuously has a result for each window")
+		return nil, badQuery("window", "is required: a continuous query emits one result per window")
 	}
 	o := &queryOperator{evaluator: newEvaluator(q)}
 	if len(q.measures) > 0 {
@@ -125,7 +125,7 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	if err := o.advance(emit); err != nil || o.groups == nil || o.groups.memory <= openBytesMax {
 		return err
 	}
-	return fmt.Errorf("state too large: %d windows of groups are open, which take over %d bytes of memory",
+	return fmt.Errorf("state too large: %d group windows are open, using over %d bytes of memory",
 		len(o.groups.cells)-len(o.groups.freeCells), openBytesMax)
 }
 
@@ -266,7 +266,7 @@ func (o *queryOperator) Restore(state []byte) error {
 		return fmt.Errorf("%w: version %d", errState, version)
 	}
 	if r.u64() != o.q.fingerprint() {
-		return fmt.Errorf("%w: another fingerprint", errState)
+		return fmt.Errorf("%w: fingerprint mismatch", errState)
 	}
 	o.started, o.newest = r.bool(), r.varint()
 	for _, n := range []*uint64{&o.counts.Scanned, &o.counts.Matched, &o.counts.Skipped, &o.counts.Late} {

@@ -95,7 +95,7 @@ func nameFields(fields *fieldSet, path string, list []string, most int) ([]named
 	for i, name := range list {
 		where := fmt.Sprintf("%s[%d]", path, i)
 		if slices.Contains(list[:i], name) {
-			return nil, badQuery(where, "is %q once more", name)
+			return nil, badQuery(where, "is %q, a duplicate", name)
 		}
 		place, err := fields.add(where, name)
 		if err != nil {
@@ -115,7 +115,7 @@ func (a *Aggregate) compile(fields *fieldSet) ([]measure, error) {
 	case len(a.Measures) > measuresMax:
 		return nil, badQuery("aggregate.measures", "has more than %d measures", measuresMax)
 	case len(a.GroupBy) > 0 && len(a.Measures) == 0:
-		return nil, badQuery("aggregate.measures", "is empty: say what is to be computed of each group")
+		return nil, badQuery("aggregate.measures", "is empty: specify what to compute for each group")
 	}
 	var all []measure
 	for i := range a.Measures {
@@ -125,7 +125,7 @@ func (a *Aggregate) compile(fields *fieldSet) ([]measure, error) {
 			return nil, err
 		}
 		if slices.ContainsFunc(all, func(other measure) bool { return other.name == m.name }) {
-			return nil, badQuery(path+".as", "is needed: another measure is called %q", m.name)
+			return nil, badQuery(path+".as", "is required: another measure is already called %q", m.name)
 		}
 		all = append(all, m)
 		all[i].first = slices.IndexFunc(all, func(other measure) bool { return other.place == m.place })
@@ -139,7 +139,7 @@ func (m *Measure) compile(fields *fieldSet, path string) (c measure, err error) 
 	case m.Op == "":
 		return c, badQuery(path+".op", "is missing")
 	case !known:
-		return c, badQuery(path+".op", "is %q: it can be count, sum, avg, min or max", m.Op)
+		return c, badQuery(path+".op", "is %q: want count, sum, avg, min or max", m.Op)
 	case m.Field == nil && c.op != measureCount:
 		return c, badQuery(path+".field", "is missing")
 	}
@@ -155,9 +155,9 @@ func (m *Measure) compile(fields *fieldSet, path string) (c measure, err error) 
 	}
 	switch {
 	case c.name == "" || len(c.name) > nameBytesMax+len("count_"):
-		return c, badQuery(path+".as", "has to be 1 to %d bytes", nameBytesMax)
+		return c, badQuery(path+".as", "must be 1 to %d bytes", nameBytesMax)
 	case slices.Contains(reservedNames, c.name):
-		return c, badQuery(path+".as", "is %q, which each aggregate has already", c.name)
+		return c, badQuery(path+".as", "is %q, which every aggregate already has", c.name)
 	}
 	c.label = memberLabel(c.name)
 	return c, nil

@@ -145,9 +145,9 @@ func (s *Source) check(path string, limitDefault int) error {
 	case s.Topic == "":
 		return badQuery(path+".topic", "is missing")
 	case s.Offset != nil && s.Offsets != nil:
-		return badQuery(path+".offsets", "cannot be given besides offset")
+		return badQuery(path+".offsets", "cannot be combined with offset")
 	case s.Partition != nil && s.Offsets != nil:
-		return badQuery(path+".offsets", "is for all partitions: leave partition out, or give offset")
+		return badQuery(path+".offsets", "applies to all partitions: omit partition, or give offset")
 	}
 	if err := checkOffsets(path+".offsets", s.Offsets); err != nil {
 		return err
@@ -169,7 +169,7 @@ func checkOffsets(path string, offsets map[string]uint64) error {
 	for _, name := range sortedNames(offsets) {
 		n, err := strconv.ParseUint(name, 10, 32)
 		if err != nil || strconv.FormatUint(n, 10) != name {
-			return badQuery(path, "has the member %q, which is no partition", name)
+			return badQuery(path, "has the member %q, which is not a partition", name)
 		}
 	}
 	return nil
@@ -179,12 +179,12 @@ func checkOffsets(path string, offsets map[string]uint64) error {
 func (s *Source) resolveRange(path string) error {
 	if p := s.GivenPartition; p != nil && *p != -1 {
 		if s.Partition = new(uint32(*p)); int64(*s.Partition) != *p {
-			return badQuery(path+".partition", "has to be a whole number of 32 bits that is not negative, or -1")
+			return badQuery(path+".partition", "must be a non-negative 32-bit integer, or -1")
 		}
 	}
 	if s.FromOffset != nil {
 		if s.Offset != nil {
-			return badQuery(path+".from_offset", "cannot be given besides offset")
+			return badQuery(path+".from_offset", "cannot be combined with offset")
 		}
 		s.Offset = s.FromOffset
 	}
@@ -200,10 +200,10 @@ func (d *Decode) check(path string) error {
 		return nil
 	}
 	if !slices.Contains([]string{"", "json", "avro", "proto"}, d.Type) {
-		return badQuery(path+".type", "is %q: it can be json, avro or proto", d.Type)
+		return badQuery(path+".type", "is %q: want json, avro or proto", d.Type)
 	}
 	if !slices.Contains([]string{"", "json", "binary", "confluent", "container"}, d.Encoding) {
-		return badQuery(path+".encoding", "is %q: it can be json, binary, confluent or container", d.Encoding)
+		return badQuery(path+".encoding", "is %q: want json, binary, confluent or container", d.Encoding)
 	}
 	_, err := newFieldSet(d, path)
 	return err
@@ -212,7 +212,7 @@ func (d *Decode) check(path string) error {
 // inRange wants n, where it is given, to be between least and most.
 func inRange[T int | int64](path string, n *T, least, most T) error {
 	if n != nil && (*n < least || *n > most) {
-		return badQuery(path, "is %d: it can be %d to %d", *n, least, most)
+		return badQuery(path, "is %d: want %d to %d", *n, least, most)
 	}
 	return nil
 }

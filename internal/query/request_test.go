@@ -38,7 +38,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 			`{"source":{"topic":"t","decode":{"field_aliases":{"a":["b..c"]}}}}`, "bad_query",
 			"source.decode.field_aliases.a[0]",
 		},
-		{`{` + base + `,"filter":{}}`, "bad_query", "filter has to be an array"},
+		{`{` + base + `,"filter":{}}`, "bad_query", "filter must be an array"},
 		{`{` + base + `,"filter":[null]}`, "bad_query", "filter[0] has to have one of"},
 		{`{` + base + `,"filter":[{}]}`, "bad_query", "filter[0] has to have one of"},
 		{`{` + base + `,"filter":[{"any":[],"not":{"any":[]}}]}`, "bad_query", "filter[0] has to have one of"},
@@ -57,7 +57,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{` + base + `,"filter":[{"field":"a","op":"lt","value":null}]}`, "bad_query", "filter[0].value is null"},
 		{
 			`{` + base + `,"filter":[{"field":"a","op":"in","value":1}]}`, "bad_query",
-			"filter[0].value has to be an array",
+			"filter[0].value must be an array",
 		},
 		{`{` + base + `,"filter":[{"field":"a","op":"in","value":[1,[2]]}]}`, "bad_query", "filter[0].value[1]"},
 		{`{` + base + `,"filter":[{"field":"a","op":"exists","value":1}]}`, "bad_query", "filter[0].value"},
@@ -107,7 +107,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{` + base + `,"aggregate":{"measures":[{"op":"count","as":""}]}}`, "bad_query", "aggregate.measures[0].as"},
 		{`{` + base + `,"transform":{"emit_rows":-1}}`, "bad_query", "transform.emit_rows"},
 		{`{` + base + `,"transform":{"left_fields":["a","a"]}}`, "bad_query", "transform.left_fields[1]"},
-		{`{` + base + `,"transform":{"left_fields":"a"}}`, "bad_query", "transform.left_fields has to be an array"},
+		{`{` + base + `,"transform":{"left_fields":"a"}}`, "bad_query", "transform.left_fields must be an array"},
 		{
 			`{` + base + `,"filter":[` + strings.Repeat(`{},`, 30_000) + `{}]}`, "bad_query",
 			"filter brings the request to more than",

@@ -171,7 +171,7 @@ func (r *run) take(m *Message) (more bool, err error) {
 	}
 	r.result.TruncatedBy, err = r.takeRecord(m, r.result.rowCount < r.limits.Rows)
 	if r.result.TruncatedBy == "time" && r.result.Scanned == 0 {
-		err = badQuery("filter", "takes more time for the message at offset %d of partition %d than a query has",
+		err = badQuery("filter", "exceeds a query's time limit on the message at offset %d of partition %d",
 			m.Offset, m.Partition)
 	}
 	if err != nil || r.result.TruncatedBy != "" {
@@ -311,10 +311,10 @@ func (r *run) finish() (*Result, error) {
 
 // errAggregatesTooLarge: one message can be in a thousand windows, and of each the largest.
 var errAggregatesTooLarge = &RequestError{"output_too_large", fmt.Sprintf(
-	"the aggregates are larger than a result may be (%d bytes, which no setting changes)", rowBytesMax)}
+	"the aggregates exceed the fixed result size limit (%d bytes)", rowBytesMax)}
 
 func errRowTooLarge(m *Message) error {
 	return &RequestError{"output_too_large", fmt.Sprintf(
-		"the row of offset %d of partition %d is larger than a result may be (%d bytes); name fewer fields",
+		"the row for offset %d of partition %d exceeds the result size limit (%d bytes); select fewer fields",
 		m.Offset, m.Partition, rowBytesMax)}
 }

@@ -27,7 +27,7 @@ func ParseSearch(body []byte) (*SearchRequest, error) {
 	case r.Topic == "":
 		return nil, badQuery("topic", "is missing")
 	case r.Order != "" && r.Order != "newest" && r.Order != "oldest":
-		return nil, badQuery("order", "is %q: it can be newest or oldest", r.Order)
+		return nil, badQuery("order", "is %q: want newest or oldest", r.Order)
 	}
 	_, unfit := r.Compile(JSONFormat()) // everything but the format
 	for _, err := range []error{

@@ -88,14 +88,14 @@ func (w *Window) checkMembers(kind string) error {
 	case "":
 		return badQuery("window.size_ms", "is missing")
 	default:
-		return badQuery("window.type", "is %q: it can be tumbling, hopping or session", kind)
+		return badQuery("window.type", "is %q: want tumbling, hopping or session", kind)
 	}
 	for _, m := range w.durations() {
 		switch {
 		case m.of[kind] && m.ms == nil:
 			return badQuery("window."+m.name, "is missing")
 		case m.of != nil && !m.of[kind] && m.ms != nil:
-			return badQuery("window."+m.name, "has no meaning for a %s window", kind)
+			return badQuery("window."+m.name, "does not apply to a %s window", kind)
 		}
 	}
 	return nil

@@ -249,7 +249,7 @@ func (m avroTypes) resolve(name, namespace string) string {
 
 func (m avroTypes) missing(name, namespace string) error {
 	if m.named[m.resolve(name, namespace)] == nil {
-		return fmt.Errorf("the Avro schema: %q is named before it is defined", name)
+		return fmt.Errorf("the Avro schema: %q is used before it is defined", name)
 	}
 	return nil
 }

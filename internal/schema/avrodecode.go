@@ -22,7 +22,7 @@ type avroFormat struct {
 // compileAvro makes a format. With two schemas the registered one is the writer's.
 func compileAvro(d *query.Decode, s schemas, lookup Lookup) (query.Format, error) {
 	if d.Message != "" || d.DescriptorSetB64 != "" {
-		return nil, fmt.Errorf("decode: message and descriptor_set_b64 are for proto")
+		return nil, fmt.Errorf("decode: message and descriptor_set_b64 apply only to proto")
 	}
 	f := &avroFormat{encoding: d.Encoding, lookup: lookup, foreign: s.foreign()}
 	for _, given := range []struct {
@@ -160,7 +160,7 @@ func (d *avroDecoder) plan(p *avroProgram) (*avroPlan, error) {
 		d.plans = newAvroPlans()
 		p.wide = before == 0 // else again, without the plans of other schemas
 	}
-	return nil, undecodable("what is asked for leads to more than %d places of the schema", plansMax)
+	return nil, undecodable("the requested fields match more than %d places in the schema", plansMax)
 }
 
 // AppendJSON implements query.Decoder.
@@ -222,7 +222,7 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 	var tree any
 	switch err = lib.DecodeJSON(textfile.TrimBOM(b), &tree, avro.TaggedUnions()); {
 	case err != nil && whole:
-		return nil, undecodable("its %d objects may lack too much of what the schema has defaults for: %v",
+		return nil, undecodable("its %d objects could need too many of the schema's defaults: %v",
 			objects, err)
 	case err != nil:
 		return nil, undecodable("%v", err)

@@ -61,7 +61,7 @@ func checkDefaults(text string) error {
 		return err
 	}
 	if types.defaults().tooLarge() {
-		return fmt.Errorf("the defaults of the Avro schema stand for more than %d values or bytes", defaultsMax)
+		return fmt.Errorf("the Avro schema's defaults expand to more than %d values or bytes", defaultsMax)
 	}
 	return nil
 }

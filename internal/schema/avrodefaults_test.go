@@ -153,7 +153,7 @@ func TestFieldsWithoutBytesAreBounded(t *testing.T) {
 	}
 	text := query.Decode{Type: Avro, Encoding: "json", SchemaText: array(more.String())}
 	if err := compile(t, &text, none).NewDecoder(nil).Decode([]byte("["+strings.Repeat("{},", 30_000)+"{}]"),
-		nil); err == nil || !strings.Contains(err.Error(), "may lack") {
+		nil); err == nil || !strings.Contains(err.Error(), "could need too many") {
 		t.Errorf("30,001 objects that lack 300 values each: %v", err)
 	}
 }

@@ -20,7 +20,7 @@ const (
 	avroSyncBytes = 16
 )
 
-var errFileTooLarge = fmt.Errorf("unpacked it has over %d bytes", fileBytesMax)
+var errFileTooLarge = fmt.Errorf("it decompresses to over %d bytes", fileBytesMax)
 
 // avroFileDecoder is the query.FileDecoder for Avro object container files. The decoder inside reads the records of the
 // file that was split last.
@@ -66,7 +66,7 @@ func (d *avroFileDecoder) Split(b []byte) ([][]byte, query.Decoder, error) {
 func (d *avroFileDecoder) read(file *avroWalk) error {
 	text, codec, sync := fileHeader(file)
 	if sync == nil {
-		return errors.New("it has no header of an object container file")
+		return errors.New("it has no object container file header")
 	}
 	w, ok := d.writers[writerKey{text: string(text)}]
 	if !ok {
@@ -81,7 +81,7 @@ func (d *avroFileDecoder) read(file *avroWalk) error {
 		count, _ := file.long()
 		block, ok := file.bytes()
 		if marker, _ := file.take(avroSyncBytes); !ok || count < 0 || !bytes.Equal(marker, sync) {
-			return fmt.Errorf("the block at byte %d is cut short or damaged", at)
+			return fmt.Errorf("the block at byte %d is truncated or damaged", at)
 		}
 		if count > fileRecordsMax-records {
 			return fmt.Errorf("it has over %d records", fileRecordsMax)
@@ -145,7 +145,7 @@ func (d *avroFileDecoder) unpack(codec string, block []byte) error {
 		}
 		r = bytes.NewReader(content)
 	default:
-		return fmt.Errorf("its codec is %.40q; supported are null, deflate, snappy and zstandard", codec)
+		return fmt.Errorf("its codec is %.40q; want null, deflate, snappy or zstandard", codec)
 	}
 	n, err := d.unpacked.ReadFrom(io.LimitReader(r, int64(room)+1))
 	if n > int64(room) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-var errIntricate = errors.New("the reader's schema and the writer's are too large to be resolved")
+var errIntricate = errors.New("the reader's and writer's schemas are too large to resolve")
 
 // avroMatch is how one type of the writer is read as one of the reader.
 type avroMatch struct {

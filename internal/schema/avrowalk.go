@@ -43,7 +43,7 @@ func (w *avroWalk) begin(b []byte, dst []query.Value) {
 func (w *avroWalk) failure() error {
 	switch {
 	case w.renderer.full(w.text):
-		return undecodable("what is asked of it is over %d bytes of text", w.renderer.most)
+		return undecodable("the requested fields exceed %d bytes of text", w.renderer.most)
 	case w.depth > depthMax:
 		return undecodable("it nests over %d levels", depthMax)
 	case bytes.HasPrefix(w.b, []byte(avroFileMagic)):

@@ -38,8 +38,8 @@ func confluentHint(b []byte) string {
 }
 
 func errUnknownID(kind string, id uint32) error {
-	return undecodable("there is no %s schema %d; if that id is another registry's, give the writer's schema in the "+
-		"request, without schema_id", kind, id)
+	return undecodable("there is no %s schema %d; if the id comes from another registry, "+
+		"give the writer's schema in the request, without schema_id", kind, id)
 }
 
 // confluentJSON is the format of JSON behind the header. The id, that of a JSON Schema, is not needed to read it.

@@ -199,7 +199,7 @@ func (p *protoSchema) choose(name string) (protoreflect.MessageDescriptor, error
 	case len(found) == 0:
 		return nil, fmt.Errorf("the Protobuf schema has no message %q", name)
 	case len(found) > 1:
-		return nil, fmt.Errorf("the Protobuf schema has several messages %q: give the full name", name)
+		return nil, fmt.Errorf("the Protobuf schema has several messages named %q: give the full name", name)
 	}
 	return found[0], nil
 }

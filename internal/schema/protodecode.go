@@ -50,7 +50,7 @@ func compileProto(d *query.Decode, s schemas, lookup Lookup) (_ query.Format, er
 	if f.reader.message != nil {
 		f.given = newProtoType(f.reader, f.reader.message)
 	} else if d.Encoding != "confluent" {
-		return nil, fmt.Errorf("decode.message: the Protobuf schema has several messages, as %q: which?",
+		return nil, fmt.Errorf("decode.message is required: the Protobuf schema has several messages, such as %q",
 			f.reader.main.Messages().Get(0).FullName())
 	}
 	return f, nil
@@ -188,7 +188,7 @@ func (d *protoDecoder) pick() (err error) {
 	d.tree.message(d.made, d.paths)
 	d.work += shownMax(d.message) - d.tree.most + workPerValue*max(d.walk.values+d.tree.values, len(d.message)/8)
 	if d.tree.most < 0 {
-		return undecodable("what is asked of it is over %d bytes of text", shownMax(d.message))
+		return undecodable("the requested fields exceed %d bytes of text", shownMax(d.message))
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (d *protoDecoder) confluent(b []byte) (p protoProgram, rest []byte, err err
 	}
 	indexes, n := messageIndexes(rest)
 	if n < 0 {
-		return p, nil, undecodable("no message indexes behind the schema id")
+		return p, nil, undecodable("no message indexes after the schema id")
 	}
 	writer, err := d.writer(id)
 	if err != nil {

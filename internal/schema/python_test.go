@@ -194,7 +194,7 @@ func TestProtobufFieldAliases(t *testing.T) {
 		`{}`:                       `{"user_id":0,`,
 		`{"sentBy":{"uid":5}}`:     `"sent_by.user_id":5}`,
 		`{"from":{"id":4}}`:        `"sent_by.user_id":4}`,
-		`{"uid":7} x`:              `does not decode`,
+		`{"uid":7} x`:              `cannot decode`,
 	} {
 		wantPart(t, ask(t, d, none, fields("user_id", "sent_by.user_id"), []byte(message)), want)
 	}
@@ -247,9 +247,9 @@ func TestDefaultsOfEveryType(t *testing.T) {
 func TestErrorsNameTheirCause(t *testing.T) {
 	const decimal = `{"type":"bytes","logicalType":"decimal","precision":9,"scale":%d}`
 	for part, d := range map[string]query.Decode{
-		"descriptor_set_b64":                {Type: Proto, SchemaText: `import "shop/money.proto"; message M {}`},
-		"300000 bytes; the limit is 262144": {Type: Avro, SchemaText: strings.Repeat(" ", 300_000)},
-		"has 300000 bytes":                  {Type: Proto, DescriptorSetB64: strings.Repeat("A", 400_000)},
+		"descriptor_set_b64":                      {Type: Proto, SchemaText: `import "shop/money.proto"; message M {}`},
+		"300000 bytes; the fixed limit is 262144": {Type: Avro, SchemaText: strings.Repeat(" ", 300_000)},
+		"has 300000 bytes":                        {Type: Proto, DescriptorSetB64: strings.Repeat("A", 400_000)},
 		"cannot be read as decimal(9,3)": {
 			Type: Avro, SchemaText: fmt.Sprintf(decimal, 3), SchemaID: new(uint32(1)),
 		},

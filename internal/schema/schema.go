@@ -33,7 +33,7 @@ func Check(s Schema) error {
 	switch s.Type {
 	case Avro:
 		if len(s.DescriptorSet) > 0 || s.Message != "" {
-			return errors.New("an Avro schema is a text, without descriptor_set_b64 and message")
+			return errors.New("an Avro schema takes only text, not descriptor_set_b64 or message")
 		}
 		_, err := parseAvro(s.Text)
 		return err
@@ -64,7 +64,7 @@ func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 	case "", "binary", "json", "confluent":
 	case "container":
 		if d.Type != Avro {
-			return nil, errors.New(`decode.encoding "container" is for avro`)
+			return nil, errors.New(`decode.encoding "container" applies only to avro`)
 		}
 	default:
 		return nil, fmt.Errorf("decode.encoding %q: want binary, json, confluent or container", d.Encoding)
@@ -81,10 +81,10 @@ func Compile(d *query.Decode, lookup Lookup) (query.Format, error) {
 
 func compileJSON(d *query.Decode) (query.Format, error) {
 	if d.Encoding != "" && d.Encoding != "json" && d.Encoding != "confluent" {
-		return nil, fmt.Errorf("decode.encoding %q: JSON has the encoding json or confluent", d.Encoding)
+		return nil, fmt.Errorf("decode.encoding %q: want json or confluent for JSON", d.Encoding)
 	}
 	if d.SchemaText != "" || d.DescriptorSetB64 != "" || d.SchemaID != nil || d.Message != "" {
-		return nil, errors.New("decode: JSON has no schema")
+		return nil, errors.New("decode: JSON does not take a schema")
 	}
 	if d.Encoding == "confluent" {
 		return confluentJSON{}, nil
@@ -104,13 +104,13 @@ func (s schemas) foreign() bool { return s.inline != nil && s.registered == nil 
 var errWide = errors.New("the schema " + textfile.WideAdvice)
 
 func errSchemaSize(size int) error {
-	return fmt.Errorf("the schema has %d bytes; the limit is %d, and no setting changes that", size, textBytesMax)
+	return fmt.Errorf("the schema has %d bytes; the fixed limit is %d", size, textBytesMax)
 }
 
 // wanted finds the schemas that d names.
 func wanted(d *query.Decode, lookup Lookup) (w schemas, err error) {
 	if d.SchemaText != "" && d.DescriptorSetB64 != "" {
-		return w, errors.New("decode: schema_text and descriptor_set_b64 exclude each other")
+		return w, errors.New("decode: schema_text and descriptor_set_b64 are mutually exclusive")
 	}
 	if d.SchemaText != "" || d.DescriptorSetB64 != "" {
 		set, err := base64.StdEncoding.DecodeString(d.DescriptorSetB64)

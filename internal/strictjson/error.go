@@ -64,5 +64,5 @@ func WrongType(want string, value []byte) error {
 	case 'n':
 		got = "null"
 	}
-	return fmt.Errorf("has to be %s, not %s", want, got)
+	return fmt.Errorf("must be %s, not %s", want, got)
 }

@@ -199,13 +199,13 @@ func scalar(text []byte, v reflect.Value) error {
 	case v.CanInt():
 		n, err := strconv.ParseInt(string(text), 10, v.Type().Bits())
 		if err != nil {
-			return fmt.Errorf("has to be a whole number of %d bits", v.Type().Bits())
+			return fmt.Errorf("must be a %d-bit integer", v.Type().Bits())
 		}
 		v.SetInt(n)
 	case v.CanUint():
 		n, err := strconv.ParseUint(string(text), 10, v.Type().Bits())
 		if err != nil {
-			return fmt.Errorf("has to be a whole number of %d bits that is not negative", v.Type().Bits())
+			return fmt.Errorf("must be a non-negative %d-bit integer", v.Type().Bits())
 		}
 		v.SetUint(n)
 	default:

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-var errBadUTF16 = errors.New("it begins like UTF-16, but is UTF-32, binary or damaged; save it as UTF-8")
+var errBadUTF16 = errors.New("it starts like UTF-16, but is UTF-32, binary or damaged; save it as UTF-8")
 
 // utf16Order recognises UTF-16 by its mark, or by the zero byte of a first character that is ASCII. nil: it is not.
 func utf16Order(start []byte) binary.ByteOrder {

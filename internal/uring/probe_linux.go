@@ -62,7 +62,7 @@ func Probe() error {
 func (r *Ring) probeOperations() error {
 	p := new(probeReg)
 	if _, err := register(r.descriptor(), registerProbe, unsafe.Pointer(p), probeOps); err != nil {
-		return fmt.Errorf("uring: ask for operations: %w", err)
+		return fmt.Errorf("uring: probe operations: %w", err)
 	}
 	var missing []string
 	for _, o := range operations {
@@ -135,18 +135,18 @@ func explain(err error, disabled, kernel string) string {
 		return "the kernel has no io_uring, or a sandbox hides it; " +
 			"use Linux 6.1 or newer with CONFIG_IO_URING, and allow the io_uring_* system calls in the sandbox"
 	case errors.Is(err, unix.EPERM) && disabled == "2":
-		return "switched off by kernel.io_uring_disabled=2; enable it with: sysctl -w kernel.io_uring_disabled=0"
+		return "disabled by kernel.io_uring_disabled=2; enable it with: sysctl -w kernel.io_uring_disabled=0"
 	case errors.Is(err, unix.EPERM) && disabled == "1":
-		return "kernel.io_uring_disabled=1 leaves it to one group; enable it with: " +
-			"sysctl -w kernel.io_uring_disabled=0, or put this process into the group of kernel.io_uring_group"
+		return "kernel.io_uring_disabled=1 restricts it to one group; enable it with: " +
+			"sysctl -w kernel.io_uring_disabled=0, or add this process to the group kernel.io_uring_group"
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
 		return "forbidden by a seccomp profile or security module, as in a default container; allow io_uring_setup, " +
 			"io_uring_enter and io_uring_register in the profile (docker run --security-opt seccomp=profile.json)"
 	case errors.Is(err, unix.EINVAL):
 		return "kernel " + kernel + " is too old; Linux 6.1 or newer is needed"
 	case errors.Is(err, unix.ENOMEM):
-		return "no memory may be locked for the ring; raise the limit with ulimit -l, LimitMEMLOCK=infinity " +
-			"(systemd) or --ulimit memlock=-1 (docker)"
+		return "cannot lock memory for the ring; raise the limit with ulimit -l, " +
+			"LimitMEMLOCK=infinity (systemd) or --ulimit memlock=-1 (docker)"
 	case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE):
 		return "no file descriptor left; raise the limit with ulimit -n"
 	}

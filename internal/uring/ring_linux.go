@@ -223,7 +223,7 @@ func submitError(err error) error {
 	case nil, unix.EINTR, unix.ETIME, unix.EAGAIN, unix.EBUSY:
 		return nil
 	case unix.EEXIST:
-		return fmt.Errorf("uring: enter from another thread than the ring's own: %w", err)
+		return fmt.Errorf("uring: enter from a thread that does not own the ring: %w", err)
 	case unix.EBADR:
 		return fmt.Errorf("uring: the kernel had no memory and dropped completions: %w", err)
 	}

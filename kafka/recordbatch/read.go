@@ -69,7 +69,7 @@ func Parse(b []byte) (Batch, error) {
 	case len(b) < headerBytes:
 		return Batch{}, fmt.Errorf("%w: it has only %d bytes", ErrInvalid, len(b))
 	case int64(be.Uint32(b[lengthAt:])) != int64(len(b)-lengthEnd):
-		return Batch{}, fmt.Errorf("%w: its length is not that of the partition's data", ErrInvalid)
+		return Batch{}, fmt.Errorf("%w: its length does not match the partition's data", ErrInvalid)
 	case be.Uint32(b[crcAt:]) != crc32.Checksum(b[checkedAt:], castagnoli):
 		return Batch{}, fmt.Errorf("%w: wrong CRC", ErrCorrupt)
 	}
@@ -112,7 +112,8 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 		m := r.Next()
 		switch {
 		case r.badHeaders:
-			return buf, fmt.Errorf("%w: record %d may have %d headers, each with a name of up to %d bytes of UTF-8",
+			return buf, fmt.Errorf(
+				"%w: record %d may have at most %d headers, each with a UTF-8 name of up to %d bytes",
 				ErrInvalid, i, headersMax, record.HeaderNameMax)
 		case r.failed:
 			return buf, fmt.Errorf("%w: record %d is malformed", ErrInvalid, i)

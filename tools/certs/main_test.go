@@ -34,7 +34,7 @@ func TestCertificatesAreMade(t *testing.T) {
 	dir := t.TempDir() + "/made"
 	code, out, said := certs("-dir", dir, "node1=127.0.0.1,localhost", "node2=[::1]", "node3")
 	if code != 0 || said != "" || strings.Count(out, "\n") != 4 ||
-		!strings.HasPrefix(out, "made the authority \"Ayder cluster ") {
+		!strings.HasPrefix(out, "created the CA \"Ayder cluster ") {
 		t.Fatalf("%d %s %s", code, out, said)
 	}
 	first := leaf(t, dir, "node1").Leaf
@@ -54,7 +54,7 @@ func TestNodesAreAddedLater(t *testing.T) {
 	dir := t.TempDir()
 	certs("-dir", dir, "node1=127.0.0.1")
 	code, out, _ := certs("-dir", dir, "node4=127.0.0.1")
-	if code != 0 || !strings.HasPrefix(out, "uses the authority") {
+	if code != 0 || !strings.HasPrefix(out, "using the CA") {
 		t.Errorf("%d %s", code, out)
 	}
 	if issuer := leaf(t, dir, "node4").Leaf.Issuer.String(); issuer != leaf(t, dir, "node1").Leaf.Issuer.String() {
@@ -76,7 +76,7 @@ func TestReplacingIsAskedFor(t *testing.T) {
 		t.Errorf("not renewed: %d %s", code, said)
 	}
 	code, out, said := certs("-dir", dir, "-new-ca", "node1")
-	if code != 0 || !strings.HasPrefix(out, "made the authority") ||
+	if code != 0 || !strings.HasPrefix(out, "created the CA") ||
 		leaf(t, dir, "node1").Leaf.Issuer.String() == old.Issuer.String() {
 		t.Errorf("%d %s %s", code, out, said)
 	}

@@ -35,7 +35,7 @@ func TestTheProduct(t *testing.T) {
 	r.stops()
 	for _, id := range []string{"node1", "node2", "node3"} {
 		log := r.log(id)
-		if id != leader && !strings.Contains(log, "handing leadership over") && !strings.Contains(log, "stopping") {
+		if id != leader && !strings.Contains(log, "transferring leadership") && !strings.Contains(log, "stopping") {
 			t.Errorf("%s was not stopped as asked:\n%s", id, log)
 		}
 		if _, err := os.Stat(filepath.Join(r.dir, id)); err != nil {

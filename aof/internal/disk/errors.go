@@ -24,7 +24,7 @@ type Damage struct {
 
 // Error names file, position and index, and where to read on.
 func (d *Damage) Error() string {
-	return fmt.Sprintf("%v: %s (`ayder check` reports all of it)", ErrDamaged, d.Describe())
+	return fmt.Sprintf("%v: %s (run `ayder check` for a full report)", ErrDamaged, d.Describe())
 }
 
 // Describe is Error for a list of findings.

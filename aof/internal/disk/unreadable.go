@@ -10,7 +10,7 @@ import (
 // readError turns EIO into damage like any other, so that a node that can get its frames again quarantines the file.
 func readError(err error, file string, pos int64) error {
 	if errors.Is(err, syscall.EIO) {
-		return &Damage{File: file, Pos: pos, Reason: "it cannot be read: " + err.Error()}
+		return &Damage{File: file, Pos: pos, Reason: "cannot be read: " + err.Error()}
 	}
 	return err
 }

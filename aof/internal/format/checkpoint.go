@@ -140,7 +140,7 @@ func VerifyCheckpoint(fsys disk.FS, path string, index uint64) (c CheckpointInfo
 
 func verifyCheckpointName(named, at uint64) error {
 	if named != at {
-		return fmt.Errorf("%w: named %d, made at index %d", disk.ErrDamaged, named, at)
+		return fmt.Errorf("%w: name says index %d, contents say %d", disk.ErrDamaged, named, at)
 	}
 	return nil
 }

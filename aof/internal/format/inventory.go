@@ -110,7 +110,7 @@ func (v *Inventory) add(fsys disk.FS, dir, name string) error {
 		if s.Rewritten() && s.Extent.First != first {
 			return &disk.Damage{
 				File: path, Index: first,
-				Reason: fmt.Sprintf("its header says that it begins with index %d", s.Extent.First),
+				Reason: fmt.Sprintf("header says it starts at index %d", s.Extent.First),
 			}
 		}
 		s.First, s.Named = first, true
@@ -138,7 +138,7 @@ func (v *Inventory) addSpare(fsys disk.FS, path string) error {
 		return err
 	}
 	if s.Rewritten() {
-		return &disk.Damage{File: path, Reason: "the header of a rewritten segment in a spare"}
+		return &disk.Damage{File: path, Reason: "spare file has the header of a rewritten segment"}
 	}
 	f, err := fsys.Open(path, disk.ReadOnly)
 	if err != nil {

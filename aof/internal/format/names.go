@@ -102,7 +102,7 @@ func FileID(r io.ReaderAt) (string, error) {
 	case checkpointMagic:
 		return checkpointID(le.Uint32(b[12:])), nil
 	}
-	return "", fmt.Errorf("%w: no header of a segment or a checkpoint", disk.ErrDamaged)
+	return "", fmt.Errorf("%w: not a segment or checkpoint header", disk.ErrDamaged)
 }
 
 func checkpointID(crc uint32) string { return fmt.Sprintf("%08x", crc) }

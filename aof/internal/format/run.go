@@ -156,7 +156,7 @@ func IndexSections(f *record.Frame, add func(record.Section) bool) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		if sec.Type == record.SectionRecords && !add(sec) {
-			return fmt.Errorf("%w: offset %d of %v again", disk.ErrDamaged, sec.Base, sec.Stream)
+			return fmt.Errorf("%w: duplicate offset %d of %v", disk.ErrDamaged, sec.Base, sec.Stream)
 		}
 	}
 	return nil

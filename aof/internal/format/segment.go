@@ -123,7 +123,7 @@ func decodeSegmentHeader(b []byte) (SegmentHeader, error) {
 	consistent := x.First != 0 && x.First <= x.Last && disk.BlockUp(x.End) == h.Size &&
 		(x.End == disk.BlockBytes) == (x.Frames == 0)
 	if version == rewrittenVersion && !consistent {
-		return h, fmt.Errorf("a rewritten segment of indexes %d to %d with %d frames up to byte %d in the header",
+		return h, fmt.Errorf("invalid header: rewritten segment of indexes %d to %d with %d frames up to byte %d",
 			x.First, x.Last, x.Frames, x.End)
 	}
 	return h, nil

@@ -169,7 +169,7 @@ func decodeHead(b []byte) (h SidecarHeader, runs []Run, err error) {
 		r := &runs[i]
 		if r.Next < r.First || uint64(r.start)+uint64(r.Count) > uint64(h.entries) ||
 			(i > 0 && compareStreams(runs[i-1].Stream, r.Stream) >= 0) {
-			return h, nil, fmt.Errorf("%w: stream %d does not make sense", ErrSidecar, i)
+			return h, nil, fmt.Errorf("%w: invalid entry for stream %d", ErrSidecar, i)
 		}
 	}
 	return h, runs, nil
@@ -202,7 +202,7 @@ func decodeSidecar(b []byte) (*Sidecar, error) {
 // Matches tells whether the sidecar is the one of this segment.
 func (h *SidecarHeader) Matches(s *Segment) error {
 	if h.Seed != s.Seed || h.First != s.First || h.Log != s.Log {
-		return fmt.Errorf("%w: of another segment", ErrSidecar)
+		return fmt.Errorf("%w: belongs to another segment", ErrSidecar)
 	}
 	if h.Last < h.First || (h.marks == 0 && !s.Rewritten()) || h.End < disk.BlockBytes || h.End > s.Size {
 		return fmt.Errorf("%w: does not fit its segment", ErrSidecar)

@@ -120,7 +120,7 @@ func (w *Walker) step(first, last uint64, verify bool) (f Frame, ok bool, err er
 		case first == last:
 			bad = fmt.Errorf("index %d where %d was expected", f.Index, first)
 		default:
-			bad = fmt.Errorf("index %d behind %d", f.Index, first-1)
+			bad = fmt.Errorf("index %d after %d", f.Index, first-1)
 		}
 		if w.Reason == nil || errors.Is(w.Reason, record.ErrEmpty) { // zeros explain least
 			w.Reason = bad

@@ -57,16 +57,16 @@ func Create(dir string, valid time.Duration, replace bool) (*Authority, error) {
 func Open(dir string) (*Authority, error) {
 	pair, err := tls.LoadX509KeyPair(CertFile(dir, name), KeyFile(dir, name))
 	if err != nil {
-		return nil, fmt.Errorf("authority of %s: %w", dir, err)
+		return nil, fmt.Errorf("CA in %s: %w", dir, err)
 	}
 	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
 	switch {
 	case !ok:
-		return nil, fmt.Errorf("authority of %s: its key is not ECDSA", dir)
+		return nil, fmt.Errorf("CA in %s: its key is not ECDSA", dir)
 	case !pair.Leaf.IsCA:
-		return nil, fmt.Errorf("authority of %s: %s is not the certificate of an authority", dir, CertFile(dir, name))
+		return nil, fmt.Errorf("CA in %s: %s is not a CA certificate", dir, CertFile(dir, name))
 	case time.Now().After(pair.Leaf.NotAfter):
-		return nil, fmt.Errorf("authority of %s: expired on %s", dir, pair.Leaf.NotAfter.Format(time.DateOnly))
+		return nil, fmt.Errorf("CA in %s: expired on %s", dir, pair.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return &Authority{dir: dir, cert: pair.Leaf, key: key}, nil
 }

@@ -235,7 +235,7 @@ func TestOpenTellsWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string]string{
-		expired: "expired on", node.dir: "is not the certificate of an authority",
+		expired: "expired on", node.dir: "is not a CA certificate",
 		mixed.dir: "private key does not match", keyless.dir: "no such file",
 	} {
 		if _, _, err := OpenOrCreate(dir, year); err == nil || !strings.Contains(err.Error(), want) {

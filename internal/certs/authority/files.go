@@ -19,7 +19,7 @@ const name = "ca"
 // complete as soon as it is there.
 func writePair(dir, id string, cert *x509.Certificate, key *ecdsa.PrivateKey, replace bool) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory: %w", err)
+		return fmt.Errorf("create the directory: %w", err)
 	}
 	keyFile, certFile := KeyFile(dir, id), CertFile(dir, id)
 	for _, path := range []string{keyFile, certFile} {

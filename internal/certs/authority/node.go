@@ -110,10 +110,10 @@ func addHost(t *x509.Certificate, host string) error {
 func checkID(id string) error {
 	switch {
 	case len(id) > idBytesMax || !isName(id):
-		return fmt.Errorf("node id %q: want 1 to %d letters, digits, '-', '_' or '.', a letter or digit first",
+		return fmt.Errorf("node id %q: want 1 to %d letters, digits, '-', '_' or '.', starting with a letter or digit",
 			id, idBytesMax)
 	case strings.EqualFold(id, name):
-		return fmt.Errorf("node id %q: the files of the authority are called so", id)
+		return fmt.Errorf("node id %q is reserved for the CA's files", id)
 	}
 	return nil
 }

@@ -16,10 +16,10 @@ import "errors"
 // What can go wrong besides what the file system says.
 var (
 	ErrGone     = errors.New("the file is no longer part of the log") // from a Source: ask for the list again
-	ErrForeign  = errors.New("a backup of another log")
+	ErrForeign  = errors.New("backup of a different log")
 	ErrNoBackup = errors.New("not a backup")
 
 	errDamaged = errors.New("damaged backup")
 	errNoPoint = errors.New("no such point in the backup")
-	errNoRoom  = errors.New("no space left; what was copied stays, and the next run goes on with it")
+	errNoRoom  = errors.New("no space left; the next run resumes from what was already copied")
 )

@@ -12,7 +12,8 @@ import (
 	"ayder/internal/record"
 )
 
-var errDiverged = fmt.Errorf("%w: it has the same id, but was set back since: choose an empty directory", ErrForeign)
+var errDiverged = fmt.Errorf(
+	"%w: it has the same id, but has since been rolled back: choose an empty directory", ErrForeign)
 
 // A disk that was set back to a snapshot has the same log id, names and seeds as before, and other frames. Two checks
 // keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in the same

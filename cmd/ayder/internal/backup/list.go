@@ -89,14 +89,14 @@ func Load(dir string) (*List, error) {
 func decodeList(b []byte) (*List, error) {
 	sum, text, ok := bytes.Cut(b, []byte("\n"))
 	if !ok || hex.EncodeToString(sumOf(text)) != string(sum) {
-		return nil, errors.New("its checksum is wrong")
+		return nil, errors.New("checksum mismatch")
 	}
 	l := &List{}
 	if err := json.Unmarshal(text, l); err != nil {
 		return nil, err
 	}
 	if l.Format != 1 {
-		return nil, fmt.Errorf("%w: format %d, this program knows 1", aof.ErrVersion, l.Format)
+		return nil, fmt.Errorf("%w: format %d, this program reads only format 1", aof.ErrVersion, l.Format)
 	}
 	for i := range l.Files {
 		if err := checkPiece(&l.Files[i].Piece); err != nil {
@@ -126,7 +126,7 @@ func checkPiece(p *aof.Piece) error {
 		ok = ok && strings.HasSuffix(p.Name, ".aof") && p.First > 0 && p.Last >= p.First
 	}
 	if !ok {
-		return fmt.Errorf("%q is no piece of a log", p.Name+"@"+p.ID)
+		return fmt.Errorf("%q is not part of a log", p.Name+"@"+p.ID)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (f *File) verify(dir string) error {
 	case err != nil:
 		return err
 	case sum != f.SHA256:
-		return fmt.Errorf("%w: %s is not what %s says: its SHA-256 is %s", errDamaged, path, listName, sum)
+		return fmt.Errorf("%w: %s does not match %s: its SHA-256 is %s", errDamaged, path, listName, sum)
 	case f.Damaged:
 		return fmt.Errorf("%w: %s was damaged when it was copied", errDamaged, path)
 	}

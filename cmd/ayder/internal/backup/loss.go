@@ -63,7 +63,7 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	stateMs := t.state.Shard(0).KVTime()
 	err = s.Frames(func(f record.Frame) error {
 		if f.Index == s.Reach && f.TimeMs < stateMs && s.MixesSources(f.Index) {
-			return fmt.Errorf("%w: its index %d is older than the directory's checkpoint says", ErrForeign, f.Index)
+			return fmt.Errorf("%w: its index %d is older than the directory's checkpoint", ErrForeign, f.Index)
 		}
 		return t.frame(f)
 	})
@@ -105,7 +105,8 @@ func (t *lossReport) frame(f record.Frame) error {
 		case h.ranges[n-1].Next == sec.Base:
 			h.ranges[n-1].Next = next
 		default:
-			return fmt.Errorf("the files are of two histories: index %d has offset %d again", f.Index, sec.Base)
+			return fmt.Errorf(
+				"the files come from two different histories: index %d repeats offset %d", f.Index, sec.Base)
 		}
 		h.index = f.Index
 	}
@@ -142,7 +143,7 @@ func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) er
 		t.lose("a command at log index %d, which depends on a lost one", index)
 	}
 	for _, id := range t.state.Blank {
-		t.lose("schema %d; its id stands for a record without fields", id)
+		t.lose("schema %d; its id now refers to a record without fields", id)
 	}
 	for _, id := range t.state.Unnamed {
 		if topic := t.state.TopicByID(id); topic != nil {

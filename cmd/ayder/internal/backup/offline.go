@@ -46,7 +46,7 @@ func OpenOffline(dir string) (*Offline, error) {
 		return nil, err
 	}
 	if Unfinished(dir) {
-		return nil, fmt.Errorf("%s: a restore into it has not come to its end", dir)
+		return nil, fmt.Errorf("%s: a restore into it did not finish", dir)
 	}
 	o := &Offline{dir: dir}
 	err := o.open()

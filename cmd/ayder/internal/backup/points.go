@@ -149,7 +149,7 @@ func (l *List) planFrom(p *Point, index uint64) *plan {
 func (l *List) describe() string {
 	all := l.Ranges()
 	if len(all) == 0 {
-		return "the backup holds nothing that can be"
+		return "the backup has nothing to restore"
 	}
 	var parts []string
 	for _, r := range all[max(0, len(all)-rangesShown):] {
@@ -231,7 +231,7 @@ func (l *List) timeOf(dir string, index uint64) string {
 		})
 	}
 	if found == 0 {
-		return "a time that is not known"
+		return "an unknown time"
 	}
 	return ShowTime(found)
 }

@@ -176,7 +176,7 @@ func (w *repairRun) audit() (*repair.Report, error) {
 		return report, nil
 	}
 	if err = cmp.Or(replay, t.finish(nil, report.Last, false)); len(t.lost) > 0 {
-		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: no segment has some of the messages"}}
+		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: some messages are in no segment"}}
 	}
 	report.Damage = append(report.Damage, report.PassedOver...)
 	return report, err
@@ -197,7 +197,7 @@ func (w *repairRun) salvage() (s *repair.Salvage, t *lossReport, err error) {
 
 func (w *repairRun) print(s *repair.Salvage, t *lossReport) (err error) {
 	if s.Diverged {
-		err = w.printf("note: the directory was set back since the backup; only the history that they share is used")
+		err = w.printf("note: the directory was rolled back after the backup; only their common history is used")
 	}
 	for _, m := range s.FromBackup() {
 		err = cmp.Or(err, w.printf("from the backup: indexes %d to %d of %s", m.First, m.Last, m.File))
@@ -213,17 +213,18 @@ func (w *repairRun) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 	done := "repaired: nothing is lost"
 	switch healed := !loses && s.Exact(); {
 	case w.member && !healed && w.Cut:
-		return false, fmt.Errorf("%s belongs to a node of a cluster, which must not give up by itself "+
-			"what it confirmed: it gets that from the others when it starts", w.dir)
+		return false, fmt.Errorf("%s belongs to a cluster node, which must not discard entries it acknowledged: "+
+			"it fetches them from the other nodes when it starts", w.dir)
 	case w.member && !healed:
-		return false, w.printf("nothing was changed: start the node, and it gets what is damaged from the others")
+		return false, w.printf(
+			"nothing was changed: start the node and it will fetch the damaged entries from the other nodes")
 	case loses && !w.Cut:
 		if err := s.Patch(); err != nil {
 			return false, err
 		}
-		return false, w.printf("the log is still damaged: add --cut to give up what is lost")
+		return false, w.printf("the log is still damaged: add --cut to discard what is lost")
 	case loses:
-		done = "cut: this is another log now; back it up into an empty directory"
+		done = "cut: the log has a new id; back it up into an empty directory"
 	}
 	if err := t.rebuild(s, repair.RebuildOptions{NewLogID: loses, Damaged: report.Damage}); err != nil {
 		return false, err

@@ -51,7 +51,8 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 		return nil, err
 	}
 	marker := filepath.Join(dir, Marker)
-	const text = "A log is being restored into this directory. If that was interrupted, empty it and begin again.\n"
+	const text = "A log is being restored into this directory. If the restore was interrupted, " +
+		"empty it and start again.\n"
 	if err := aof.WriteSynced(marker, []byte(text)); err != nil {
 		return nil, err
 	}
@@ -96,7 +97,7 @@ func (r *Restored) plan(from string, t Target) (w *plan, copies []repair.BackupF
 	return w, l.backupFiles(from, w.files()), nil
 }
 
-const incompletePoint = "the newest point is of a damaged log"
+const incompletePoint = "the newest point was taken from a damaged log"
 
 // Verify reads all files of the backup in dir, and names what a restore of its newest point would lack. ErrNoBackup:
 // dir is no backup.
@@ -190,7 +191,7 @@ func mustBeEmpty(dir string) error {
 	}
 	for _, e := range entries {
 		if e.Name() != "lost+found" {
-			return fmt.Errorf("%s is not empty: there is %s", dir, e.Name())
+			return fmt.Errorf("%s is not empty: it contains %s", dir, e.Name())
 		}
 	}
 	return err

@@ -86,7 +86,7 @@ func mustBeOurs(dir string) error {
 		piece, _, ok := strings.Cut(e.Name(), "@")
 		ours := ok && aof.Owns(piece)
 		if !ours && !slices.Contains([]string{"LOCK", "lost+found", listName + tmpSuffix}, e.Name()) {
-			return fmt.Errorf("%w, and not empty: there is %s", ErrNoBackup, e.Name())
+			return fmt.Errorf("%w, and not empty: it contains %s", ErrNoBackup, e.Name())
 		}
 	}
 	return nil
@@ -136,8 +136,8 @@ func (r *run) accept(c *aof.Contents) error {
 		return fmt.Errorf("%w (%s, the server's is %s): choose an empty directory", ErrForeign, r.list.Log, c.Log)
 	}
 	if p := r.list.newest(); p != nil && c.Index < p.Index {
-		return fmt.Errorf("the log ends at index %d, the backup goes to %d already: "+
-			"if the log was set back, choose an empty directory", c.Index, p.Index)
+		return fmt.Errorf("the log ends at index %d, but the backup already reaches %d: if the log was rolled back, "+
+			"choose an empty directory", c.Index, p.Index)
 	}
 	for i := range c.Pieces {
 		if err := checkPiece(&c.Pieces[i]); err != nil {
@@ -198,7 +198,7 @@ func (r *run) piece(c *aof.Contents, p *aof.Piece) error {
 		return err
 	}
 	if !isCopy(c, p, at) {
-		return errors.Join(fmt.Errorf("%w: another file came", aof.ErrDamaged), os.Remove(at))
+		return errors.Join(fmt.Errorf("%w: received a different file", aof.ErrDamaged), os.Remove(at))
 	}
 	f, _, err := r.examine(p, at)
 	if err != nil {
@@ -321,7 +321,8 @@ func (r *run) assess(c *aof.Contents) (err error) {
 	for i := range c.Pieces {
 		f := r.have(&c.Pieces[i])
 		if files = append(files, f); f.Damaged {
-			r.result.Damage = append(r.result.Damage, f.Name+" is damaged at the source; its good parts were copied")
+			r.result.Damage = append(r.result.Damage, f.Name+" is damaged at the source; "+
+				"its readable parts were copied")
 		}
 	}
 	if c.Incomplete || !r.result.OK() {

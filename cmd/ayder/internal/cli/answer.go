@@ -88,7 +88,7 @@ func (c *client) fetch(ctx context.Context, q call, v any) error {
 
 func decode(body []byte, v any) error {
 	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("the answer does not decode: %w", err)
+		return fmt.Errorf("cannot decode the response: %w", err)
 	}
 	return nil
 }

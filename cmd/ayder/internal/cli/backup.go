@@ -18,16 +18,16 @@ import (
 var backupCommands = []command{
 	{
 		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun,
-		help: "Copy a server's log into a directory, or only what is new: " +
-			"run it again and again (messages of rocket topics are in no log)",
+		help: "Back up a server's log into a directory; " +
+			"later runs copy only what is new (rocket topics are not included)",
 	},
 }
 
-var errIncomplete = errors.New("the log is damaged; the backup has all that can be read of it")
+var errIncomplete = errors.New("the log is damaged; the backup contains everything that could be read")
 
 func backupRun(f *pflag.FlagSet) func(*session, []string) error {
-	dir := f.String("data-dir", "", "copy this directory of a stopped server, instead of asking one that runs")
-	keep := f.Int("keep", 0, "how many points to keep that can be gone back to: the newest; 0: all")
+	dir := f.String("data-dir", "", "copy this data directory of a stopped server instead of contacting a running one")
+	keep := f.Int("keep", 0, "number of most recent restore points to keep; 0: all")
 	return func(s *session, args []string) error {
 		if *keep < 0 {
 			return usagef("--keep: %d points", *keep)
@@ -53,8 +53,8 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 				"fetched": r.Fetched, "fetched_bytes": r.FetchedBytes, "kept": r.Kept, "kept_bytes": r.KeptBytes,
 			})
 		} else {
-			_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, "+
-				"%d bytes of what was there; removed %d files\n", r.Point.Index, backup.ShowTime(r.Point.TimeMs),
+			_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, %d bytes; "+
+				"removed %d files\n", r.Point.Index, backup.ShowTime(r.Point.TimeMs),
 				r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
 		}
 		if !r.OK() {
@@ -78,7 +78,7 @@ func (r remote) Contents(ctx context.Context) (*aof.Contents, error) {
 	}
 	c := &aof.Contents{}
 	if err := json.Unmarshal(body, c); err != nil {
-		return nil, fmt.Errorf("the answer does not decode: %w", err)
+		return nil, fmt.Errorf("cannot decode the response: %w", err)
 	}
 	return c, nil
 }
@@ -94,7 +94,7 @@ func (r remote) Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (in
 		err = fmt.Errorf("%w: %w", backup.ErrGone, err)
 	}
 	if len(body) > len(b) {
-		return 0, fmt.Errorf("%d bytes came where %d were asked for", len(body), len(b))
+		return 0, fmt.Errorf("received %d bytes, expected %d", len(body), len(b))
 	}
 	return copy(b, body), err
 }

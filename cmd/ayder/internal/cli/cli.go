@@ -212,15 +212,16 @@ func (s *session) usage(flags *pflag.FlagSet) {
 // common adds the flags that every command has.
 func (s *session) common(f *pflag.FlagSet) {
 	f.StringVar(&s.server, "server", s.env("AYDER_SERVER", serverDefault),
-		"URL of a server; several, separated by commas, are tried in turn [AYDER_SERVER]")
+		"server URL, or a comma-separated list to try in turn [AYDER_SERVER]")
 	f.StringVar(&s.token, "token", s.env("AYDER_TOKEN", tokenDefault), "bearer token [AYDER_TOKEN]")
 	f.Lookup("token").DefValue = tokenDefault // help does not show a secret
 	f.StringVar(&s.caFile, "ca", s.env("AYDER_CA", ""), "file of certificates to trust for https [AYDER_CA]")
 	f.DurationVar(&s.retry, "retry", retryDefault,
-		"how long to go on trying while no server can answer; reads wait for one to start only if this is given")
-	f.StringVarP(&s.output, "output", "o", "", "print `json|table`, whether to a terminal or a pipe")
-	f.BoolVar(&s.json, "json-answer", false, "print the server's answers as they are")
-	f.BoolVarP(&s.quiet, "quiet", "q", false, "no progress or notices, and on a terminal no confirmations")
+		"how long to retry while no server responds; reads wait for a server to start only if this is set")
+	f.StringVarP(&s.output, "output", "o", "", "output format, `json|table`; "+
+		"the default depends on whether output is a terminal")
+	f.BoolVar(&s.json, "json-answer", false, "print the server's responses unchanged")
+	f.BoolVarP(&s.quiet, "quiet", "q", false, "suppress progress, notices and, on a terminal, confirmations")
 }
 
 func (s *session) env(name, initial string) string {

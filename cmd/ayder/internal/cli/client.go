@@ -145,7 +145,7 @@ func (c *client) follow(ctx context.Context, q call, server string, timeout time
 		}
 		resp.Body.Close()
 		if location.Scheme == "http" && strings.HasPrefix(at, "https:") {
-			return nil, fmt.Errorf("the server redirects from https to %s: the token is not sent there", location)
+			return nil, fmt.Errorf("the server redirects from https to %s: refusing to send the token there", location)
 		}
 		at = location.String()
 	}
@@ -172,7 +172,8 @@ func (c *client) send(ctx context.Context, q call, at string, timeout time.Durat
 	case err != nil && connected.Load():
 		return nil, unanswered{err}
 	case isDown(err):
-		return nil, retryable{error: fmt.Errorf("%w; is the server running? --server or AYDER_SERVER says where it is",
+		return nil, retryable{error: fmt.Errorf(
+			"%w; is the server running? Set its address with --server or AYDER_SERVER",
 			errors.Unwrap(err))}
 	case errors.As(err, new(*net.OpError)) || errors.Is(err, errSilent):
 		return nil, retryable{error: err}

@@ -12,13 +12,13 @@ import (
 var clusterCommands = []command{
 	{
 		name: "cluster status", count: [2]int{0, 0}, build: clusterStatus,
-		help: "Show the nodes of a cluster, what is wrong and what to do about it: exit code 0 or 1",
+		help: "Show a cluster's nodes, any problems and how to fix them; exit code 0 or 1",
 	},
 	{
 		name: "cluster add", args: "ID RAFT_ADDR", count: [2]int{2, 2}, build: clusterAdd,
 		help: "Add a node that receives the log but does not vote yet",
 	},
-	{name: "cluster promote", args: "ID", count: [2]int{1, 1}, help: "Give a node a vote", build: clusterPromote},
+	{name: "cluster promote", args: "ID", count: [2]int{1, 1}, help: "Promote a node to voter", build: clusterPromote},
 	{name: "cluster remove", args: "ID", count: [2]int{1, 1}, help: "Remove a node", build: clusterRemove},
 	{
 		name: "cluster transfer", args: "[ID]", count: [2]int{0, 1}, build: clusterTransfer,
@@ -26,14 +26,14 @@ var clusterCommands = []command{
 	},
 	{
 		name: "cluster wait-ready", count: [2]int{0, 0}, build: clusterWaitReady,
-		help: "Wait until a server is ready, as after a restart, or say why it is not: exit code 0 or 1",
+		help: "Wait until a server is ready, for example after a restart, or report why it is not; exit code 0 or 1",
 	},
 }
 
 func clusterAdd(f *pflag.FlagSet) func(*session, []string) error {
-	httpAddr := f.String("http-addr", "", "host:port where clients reach it, until it says so itself")
-	httpsAddr := f.String("https-addr", "", "the same for TLS")
-	priority := f.Int("priority", 0, "how much it is preferred as leader, until it says so itself")
+	httpAddr := f.String("http-addr", "", "host:port for clients, used until the node reports its own")
+	httpsAddr := f.String("https-addr", "", "host:port for TLS clients, used until the node reports its own")
+	priority := f.Int("priority", 0, "leadership priority, used until the node reports its own")
 	return func(s *session, args []string) error {
 		member := map[string]any{"node_id": args[0], "advertise_addr": args[1], "priority": *priority}
 		if *httpAddr != "" {
@@ -48,7 +48,7 @@ func clusterAdd(f *pflag.FlagSet) func(*session, []string) error {
 
 func clusterPromote(f *pflag.FlagSet) func(*session, []string) error {
 	wait := f.Bool("wait", false, "wait until it has caught up enough to vote")
-	timeout := f.Duration("timeout", catchUpWait, "how long to wait for that")
+	timeout := f.Duration("timeout", catchUpWait, "how long to wait for it to catch up")
 	return func(s *session, args []string) error {
 		promote := func(ctx context.Context) error {
 			limited := *s

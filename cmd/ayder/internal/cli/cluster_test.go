@@ -115,11 +115,11 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		"all is well": {change: func([]*staged) {}},
 		"silent": {
 			func(a []*staged) { a[2].Close() },
-			[]string{"n3: it does not answer at 127", "refused", "ayder cluster remove n3"},
+			[]string{"n3: it does not respond at 127", "refused", "ayder cluster remove n3"},
 			0,
 		},
 		"the leader is silent": {
-			func(a []*staged) { a[0].Close() }, []string{"\n\nn1: it does not answer at 127"}, 1,
+			func(a []*staged) { a[0].Close() }, []string{"\n\nn1: it does not respond at 127"}, 1,
 		},
 		"catching up": {
 			func(a []*staged) { a[1].unready = "catching up: 7 entries behind" },
@@ -157,7 +157,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		}},
 		"moved": {
 			func(a []*staged) { a[1].says["advertise_addr"], a[1].unready = "new:7000", "no leader is known" },
-			[]string{"n2: no leader is known\n", "settings say that it is at new:7000, the cluster has it at n2:7000"},
+			[]string{"n2: no leader is known\n", "configured at new:7000, but the cluster has it at n2:7000"},
 			0,
 		},
 		"behind a proxy": {change: func(a []*staged) { a[1].says["advertise_addr"] = "inside:7000" }},
@@ -165,24 +165,24 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			func(a []*staged) { a[2].says["node_id"] = "n2" }, []string{"n3: at 127", "n2 answers"}, 0,
 		},
 		"no address": {
-			func(a []*staged) { a[2].self["http_addr"] = "" }, []string{"n3: it has not been heard from yet"}, 0,
+			func(a []*staged) { a[2].self["http_addr"] = "" }, []string{"n3: it has never responded"}, 0,
 		},
 		"another token": {
 			func(a []*staged) { a[2].refuses = true },
 			[]string{"n3: it does not take the token", "RF_BEARER_TOKENS"},
 			0,
 		},
-		"an election": {deposed, []string{"no leader is known, although answers came from 3 of 3"}, 0},
-		"no majority": {
+		"an election": {deposed, []string{"no leader is known, although 3 of 3 voters responded"}, 0},
+		"not a majority": {
 			func(a []*staged) { deposed(a); a[0].Close(); a[1].Close() },
 			[]string{
-				"1 of 3 nodes with a vote, which is no majority", "until 2 run", "n1: it does not", "n2: it does not",
+				"1 of 3 voters responded, which is not a majority", "until 2 run", "n1: it does not", "n2: it does not",
 			},
 			2,
 		},
 		"no majority leader": {
-			func(a []*staged) { a[0].unready = "no majority was heard from lately" },
-			[]string{"n1: no majority was heard from lately\n"},
+			func(a []*staged) { a[0].unready = "no recent contact with a majority" },
+			[]string{"n1: no recent contact with a majority\n"},
 			0,
 		},
 		"removed": {func(a []*staged) {
@@ -190,7 +190,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			a[0].says["peers"], a[1].says["peers"], a[2].says["peers"] = rest, rest, rest
 			a[2].says["leader"], a[2].unready = nil, "this node was removed from the cluster"
 		}, []string{"n3: this node was removed from the cluster\n", "ayder cluster add n3 n3:7000"}, 2},
-		"in no cluster": {func(a []*staged) {
+		"not in a cluster": {func(a []*staged) {
 			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
 		}, []string{"n3: no leader is known\n", "in no cluster yet: ayder cluster add n3 n3:7000"}, 2},
 		"an address that only the leader knows": {change: func(a []*staged) {
@@ -213,7 +213,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		}, ask: 1},
 		"one node at two addresses": {
 			func(a []*staged) { deposed(a); a[0].Close(); a[2].says["node_id"] = "n2" },
-			[]string{"1 of 3 nodes with a vote, which is no majority"},
+			[]string{"1 of 3 voters responded, which is not a majority"},
 			1,
 		},
 		"an old list": {
@@ -260,7 +260,7 @@ func TestClusterStatusShowsASilentNode(t *testing.T) {
 	all[2].before = func() { <-end }
 	for timeout := time.Second; ; timeout *= 2 { // the others take what this machine needs
 		out, code := run(t, all[0].URL, "cluster", "status", "--timeout", timeout.String())
-		if strings.Count(out, "nothing came within") == 1 &&
+		if strings.Count(out, "no response within") == 1 &&
 			strings.Contains(out, "n3: it does not answer") && code == 1 {
 			return
 		}

@@ -19,7 +19,7 @@ import (
 var consumeCommands = []command{
 	{
 		name: "consume", args: "TOPIC", count: [2]int{1, 1}, build: consume,
-		help: "Print messages, of one partition or of all",
+		help: "Print the messages of a topic or of one partition",
 	},
 }
 
@@ -56,15 +56,15 @@ var errLongPage = errors.New("the page exceeds the limit")
 var errEnough = errors.New("limit reached")
 
 func consume(f *pflag.FlagSet) func(*session, []string) error {
-	partition := f.Uint32("partition", 0, "of this partition only")
-	group := f.String("group", "", "begin at the committed offsets of the group with this `name`")
-	from := f.String("offset", "", "earliest, latest, an offset, or -N for the last N of each partition "+
-		"(default earliest, with --group where the group is)")
+	partition := f.Uint32("partition", 0, "only this partition")
+	group := f.String("group", "", "start at the committed offsets of the group with this `name`")
+	from := f.String("offset", "", "earliest, latest, an offset, "+
+		"or -N for the last N of each partition (default earliest, or the committed offsets with --group)")
 	since := f.String("since", "", "begin at "+timeForms)
-	limit := f.Int64("limit", 0, "print so many messages at most")
-	follow := f.BoolP("follow", "f", false, "wait for more at the end, and for a topic that does not exist yet")
-	commit := f.Bool("commit", false, "move the group's offsets on behind what was printed")
-	format := f.String("format", "value", "value: a line each; raw: nothing between them; json: an object a line")
+	limit := f.Int64("limit", 0, "print at most this many messages")
+	follow := f.BoolP("follow", "f", false, "keep waiting for new messages, and for the topic if it does not exist yet")
+	commit := f.Bool("commit", false, "commit the group's offsets after printing")
+	format := f.String("format", "value", "value: one per line; raw: no separator; json: one object per line")
 	return func(s *session, args []string) error {
 		c := consumer{
 			s: s, p: s.progress("read", false), topic: args[0], group: *group, query: url.Values{}, follow: *follow,
@@ -98,11 +98,11 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 func (c *consumer) prepare(from, since string) error {
 	switch {
 	case c.format != "value" && c.format != "raw" && c.format != "json":
-		return usagef("--format is value, raw or json")
+		return usagef("--format must be value, raw or json")
 	case c.commit && c.group == "":
 		return usagef("--commit needs --group")
 	case from != "" && since != "":
-		return usagef("--offset and --since exclude each other")
+		return usagef("--offset and --since are mutually exclusive")
 	case since != "":
 		ms, ok := parseTime(since, time.Now())
 		if !ok {

@@ -19,7 +19,7 @@ func (p *producer) sendEnvelopes(lines [][]byte, n int) (done int, err error) {
 		return 0, err
 	}
 	if p.partitions == 0 {
-		return 0, errors.New("the server does not say how many partitions the topic has; give --partition")
+		return 0, errors.New("the server did not report the topic's partition count; give --partition")
 	}
 	var order []uint64
 	var badLine error
@@ -79,13 +79,13 @@ func (p *producer) partitionOf(line []byte, n int) (uint64, error) {
 	key := e.KeyB64
 	switch {
 	case line[0] == '[':
-		return 0, errors.New("it is a JSON array; --envelope takes one object a line, as jq -c '.[]' prints them")
+		return 0, errors.New("it is a JSON array; --envelope takes one object per line, as jq -c '.[]' prints them")
 	case wrongType != nil && wrongType.Field != "":
 		return 0, fmt.Errorf("its %s cannot be a JSON %s", wrongType.Field, wrongType.Value)
 	case wrongType != nil:
-		return 0, fmt.Errorf("it is a JSON %s; --envelope takes one object a line", wrongType.Value)
+		return 0, fmt.Errorf("it is a JSON %s; --envelope takes one object per line", wrongType.Value)
 	case err != nil:
-		return 0, fmt.Errorf("it is not a message in JSON: %w", err)
+		return 0, fmt.Errorf("it is not a JSON message: %w", err)
 	case key != nil:
 	case e.Key != nil:
 		key = []byte(*e.Key)

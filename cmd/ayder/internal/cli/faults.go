@@ -29,8 +29,8 @@ func (v *survey) faults() (all []fault) {
 			continue
 		}
 		if !n.answered() {
-			add(fmt.Sprintf("at %s, its address, %s answers", n.at.Host, n.says.NodeID),
-				"correct that address in RF_HA_NODES and restart the node")
+			add(fmt.Sprintf("its address %s is answered by %s", n.at.Host, n.says.NodeID),
+				"correct that address in AYDER_HA_NODES and restart the node")
 			continue
 		}
 		if next := v.next(n); n.unready != "" && next != "" {
@@ -41,7 +41,7 @@ func (v *survey) faults() (all []fault) {
 		}
 		if ahead, _ := v.clock(n); ahead.Abs() >= clockTolerance {
 			add("its clock is "+describeSkew(ahead),
-				"set it, and see that it stays so (NTP): what expires does so by the leader's clock")
+				"correct the clock and keep it in sync (NTP): expiry follows the leader's clock")
 		}
 	}
 	return all
@@ -68,13 +68,13 @@ func (v *survey) leaderless() []fault {
 	case v.led() || voters == 0:
 		return nil
 	case answer > voters/2:
-		wrong = fmt.Sprintf("no leader is known, although answers came from %d of %d nodes with a vote", answer, voters)
-		next = "they elect one within seconds; if not, see whether they reach each other's raft ports, " +
-			"and what their logs say"
+		wrong = fmt.Sprintf("no leader is known, although %d of %d voters responded", answer, voters)
+		next = "an election should finish within seconds; if not, " +
+			"check the nodes' logs and that they can reach each other's raft ports"
 	default:
-		wrong = fmt.Sprintf("no leader is known: answers came from %d of %d nodes with a vote, which is no majority, "+
-			"and nothing can be written", answer, voters)
-		next = fmt.Sprintf("start others again, each on its own disk, until %d run", voters/2+1)
+		wrong = fmt.Sprintf("no leader is known: only %d of %d voters responded, which is not a majority, "+
+			"so nothing can be written", answer, voters)
+		next = fmt.Sprintf("restart other nodes, each with its own data, until %d are running", voters/2+1)
 	}
 	return []fault{{"", wrong, next}}
 }
@@ -85,49 +85,49 @@ func (v *survey) silent(n *node) (wrong, next string) {
 	var where *url.Error
 	switch {
 	case errors.Is(n.failure, errNoAddress) && v.first.at.Scheme == "https":
-		return "its address for TLS is not known", "give it an https_port in RF_HA_NODES"
+		return "its TLS address is unknown", "give it an https_port in AYDER_HA_NODES"
 	case errors.Is(n.failure, errNoAddress):
-		return "it has not been heard from yet", "start it, with its own address in RF_HA_NODES"
+		return "it has never responded", "start it, with its own address in AYDER_HA_NODES"
 	case errors.As(n.failure, &answer) &&
 		(answer.Status == http.StatusUnauthorized || answer.Status == http.StatusForbidden):
-		return fmt.Sprintf("it does not take the token: %v", answer),
-			"give all nodes the same tokens (RF_BEARER_TOKENS)"
+		return fmt.Sprintf("it rejects the token: %v", answer),
+			"give all nodes the same tokens (AYDER_BEARER_TOKENS)"
 	}
 	cause := n.failure
 	if errors.As(cause, &where) {
 		cause = where.Err
 	}
-	next = "start it again; if it ended by itself, its log says why"
+	next = "restart it; if it exited on its own, its log says why"
 	if v.led() {
 		next += "; if it will not come back: ayder cluster remove " + n.NodeID
 	}
-	return fmt.Sprintf("it does not answer at %s: %v", n.at.Host, cause), next
+	return fmt.Sprintf("it does not respond at %s: %v", n.at.Host, cause), next
 }
 
-const makeSpace = "make space, or have topics keep less (ayder topic retention); it goes on by itself then"
+const makeSpace = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"
 
 // next is what to do about a node that is not ready; empty: what is done about the cluster is enough.
 func (v *survey) next(n *node) string {
 	address := cmp.Or(n.says.AdvertiseAddr, n.RaftAddr) // an older version does not say
-	add := fmt.Sprintf("ayder cluster add %s %s, with --server of a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))
+	add := fmt.Sprintf("ayder cluster add %s %s, with --server set to a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))
 	switch {
 	case n.says.DiskFull:
 		return makeSpace
 	case n.says.LostIndex > 0:
-		return "wait: it gets them by itself while a majority runs"
+		return "wait: it fetches them automatically while a majority is running"
 	case len(n.says.Peers) == 0:
-		return "it is in no cluster yet: " + add
+		return "it is not in a cluster yet: " + add
 	case n == &v.first && n.says.Leader == nil:
-		return "stop it, or bring it in again: " + add
+		return "stop it, or add it again: " + add
 	case address != n.RaftAddr: // no fault by itself: a node may be reached by way of another address
-		return fmt.Sprintf("its settings say that it is at %s, the cluster has it at %s: a leader corrects that; "+
-			"if it stays so, see whether RF_HA_NODES is right on all nodes",
+		return fmt.Sprintf("it is configured at %s, but the cluster has it at %s: the leader should correct this; "+
+			"if it persists, check AYDER_HA_NODES on all nodes",
 			n.says.AdvertiseAddr, n.RaftAddr)
 	case !v.led():
 		return ""
 	case v.leader != nil && v.leader != n && !n.Connected:
-		return fmt.Sprintf("%s, which leads, has no connection to it: see whether %s can be reached from there, "+
-			"and what both logs say", v.leader.NodeID, n.RaftAddr)
+		return fmt.Sprintf("the leader, %s, has no connection to it: check that %s is reachable from there, "+
+			"and both nodes' logs", v.leader.NodeID, n.RaftAddr)
 	}
 	return "wait for it: ayder cluster wait-ready --server " + n.at.String()
 }

@@ -21,7 +21,7 @@ var groupCommands = []command{
 	},
 	{
 		name: "group reset", args: "GROUP TOPIC", count: [2]int{2, 2}, build: groupReset,
-		help: "Move a group's committed offsets anywhere",
+		help: "Reset a group's committed offsets, forward or backward",
 	},
 	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Delete a group", build: groupDelete},
 }
@@ -64,7 +64,7 @@ func groupCommit(*pflag.FlagSet) func(*session, []string) error {
 }
 
 func groupReset(f *pflag.FlagSet) func(*session, []string) error {
-	partition := f.Uint32("partition", 0, "of this partition only")
+	partition := f.Uint32("partition", 0, "only this partition")
 	to := f.String("to", "", "earliest, latest, an offset, "+timeForms+" (required)")
 	return func(s *session, args []string) error {
 		target, err := resetTarget(*to)

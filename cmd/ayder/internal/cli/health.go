@@ -9,7 +9,7 @@ import (
 var healthCommands = []command{
 	{
 		name: "health", count: [2]int{0, 0}, build: health,
-		help: "Check that a server is up, or with --ready that it accepts writes: exit code 0 or 1",
+		help: "Check that a server is up, or with --ready that it accepts writes; exit code 0 or 1",
 	},
 }
 
@@ -17,7 +17,7 @@ var healthCommands = []command{
 // and units.
 func health(f *pflag.FlagSet) func(*session, []string) error {
 	ready := f.Bool("ready", false,
-		"ask whether it can take writes: not while it recovers, has no leader or a failed disk")
+		"check that it accepts writes: not recovering, has a leader, disk healthy")
 	wait := f.Duration("wait", 0, "how long to wait for it")
 	return func(s *session, _ []string) error {
 		s.client.retry = *wait

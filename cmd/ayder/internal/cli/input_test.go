@@ -78,7 +78,7 @@ func TestOddLines(t *testing.T) {
 		{produceAtOnce + "--json", "1\n \t\n2\n", "1\n\n2\n", ""},
 		{produceAtOnce + "--json", "[1,\r2]\n", "[1,\r2]\n", ""},
 		{produceAtOnce + "--json", "1\r2\r", "", "carriage return alone"},
-		{produceAtOnce, "a\r\n", `{"value":"a\r"}`, "--text would convert"},
+		{produceAtOnce, "a\r\n", `{"value":"a\r"}`, "--text converts it"},
 		{"schema add --type proto -", inUTF16(binary.LittleEndian, "message M {}"), `"message M {}"`, ""},
 		{"schema add --type proto -", "// M\rmessage M {}\r", `"// M\nmessage M {}\n"`, ""},
 	} {
@@ -145,7 +145,7 @@ func TestMistakesNameTheFlag(t *testing.T) {
 		"consume t --retry 5":                 `--retry "5": want a duration`,
 		"group list -o yaml":                  `--output "yaml" is not`,
 		"topic grow t many":                   `PARTITIONS "many" is not`,
-		"produce t --whole --envelope":        "--whole excludes",
+		"produce t --whole --envelope":        "--whole cannot be combined",
 	} {
 		if out, code := sent(t, command, ""); code != exitUsage || !strings.Contains(out, want) {
 			t.Errorf("%s: status %d: %s", command, code, out)

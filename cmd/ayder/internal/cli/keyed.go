@@ -38,7 +38,7 @@ func (p *producer) keyed(source *lineSource) error {
 	}
 	workers.Wait()
 	if failure := errors.Join(failures...); failure != nil {
-		return fmt.Errorf("%w\nany other line up to line %d was appended, and none after it", failure, dealt)
+		return fmt.Errorf("%w\nall other lines up to line %d were appended, and none after it", failure, dealt)
 	}
 	return stoppedAfter(dealt, err)
 }

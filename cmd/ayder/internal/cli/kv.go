@@ -21,7 +21,7 @@ var kvCommands = []command{
 	},
 	{
 		name: "kv meta", args: "NS KEY", count: [2]int{2, 2}, build: kvMeta,
-		help: "Print a key's version and remaining time",
+		help: "Print a key's version and remaining TTL",
 	},
 	{
 		name: "kv put", args: "NS KEY [VALUE]", count: [2]int{2, 3}, build: kvPut,
@@ -34,7 +34,7 @@ var kvCommands = []command{
 	},
 	{
 		name: "kv watch", args: "NS", count: [2]int{1, 1}, build: kvWatch,
-		help: "Print every change of a namespace as it happens",
+		help: "Print changes to a namespace as they happen",
 	},
 }
 
@@ -72,8 +72,8 @@ func kvMeta(*pflag.FlagSet) func(*session, []string) error {
 
 func kvPut(f *pflag.FlagSet) func(*session, []string) error {
 	cas := f.Uint64("cas", 0, "only if the key has this version; 0: only if it does not exist")
-	ttl := ageFlag(f, "ttl", "delete it after this time")
-	file := f.String("file", "", "take the value from this file")
+	ttl := ageFlag(f, "ttl", "expire the key after this long")
+	file := f.String("file", "", "read the value from this file")
 	return func(s *session, args []string) error {
 		value, err := s.value(args[2:], *file)
 		if err != nil {
@@ -94,7 +94,7 @@ func kvPut(f *pflag.FlagSet) func(*session, []string) error {
 func (s *session) value(args []string, file string) ([]byte, error) {
 	switch {
 	case len(args) > 0 && file != "":
-		return nil, usagef("a value and --file exclude each other")
+		return nil, usagef("VALUE and --file are mutually exclusive")
 	case len(args) > 0:
 		return []byte(args[0]), nil
 	case file != "":
@@ -128,7 +128,7 @@ type kvPage struct {
 }
 
 func kvList(f *pflag.FlagSet) func(*session, []string) error {
-	prefix := f.String("prefix", "", "keys that begin so")
+	prefix := f.String("prefix", "", "only keys with this prefix")
 	return func(s *session, args []string) error {
 		query := url.Values{"limit": {strconv.Itoa(listLimit)}}
 		if *prefix != "" {
@@ -202,7 +202,7 @@ func (s *session) watchOnce(q call, last *string) error {
 
 // kvWatch prints changes of keys. A watch that breaks goes on behind the last change that it has seen.
 func kvWatch(f *pflag.FlagSet) func(*session, []string) error {
-	prefix := f.String("prefix", "", "of keys that begin so")
+	prefix := f.String("prefix", "", "only keys with this prefix")
 	return func(s *session, args []string) error {
 		q := getCall("/kv/"+segment(args[0]), url.Values{"limit": {"1"}})
 		if *prefix != "" {

@@ -28,7 +28,7 @@ import (
 var produceCommands = []command{
 	{
 		name: "produce", args: "TOPIC [FILE…]", count: [2]int{1, -1}, build: produce,
-		help: "Append messages: the lines of the files, or of standard input",
+		help: "Append each line of the files, or of standard input, as a message",
 	},
 }
 
@@ -71,16 +71,17 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 	key := f.String("key", "", "the key of every message")
 	headers := f.StringArray("header", nil, "NAME=VALUE, a header of every message; may be repeated")
 	concern := f.String("concern", "", "async, sync-majority or sync-all")
-	f.Duration("delay", 0, "queue groups hand the messages out only after this time")
+	f.Duration("delay", 0, "delay delivery to queue groups by this long")
 	whole := f.Bool("whole", false, "each file, or all of standard input, is one message")
 	f.BoolVar(&p.json, "json", false, "every line must be JSON")
 	f.BoolVar(&p.envelope, "envelope", false,
-		"every line is a message with key, headers and time, as consume -o json and kcat -J print them")
-	f.BoolVar(&p.text, "text", false, "the input is text: convert UTF-16, drop byte order marks and carriage returns")
-	f.StringVar(&p.separator, "key-separator", "", `a line's key ends at this text; \t is a tab, \x1f a byte`)
-	f.IntVar(&p.batch, "batch", batchLines, "lines of one request at most")
-	f.StringVar(&p.prefix, "idempotency-prefix", "", "repeating a run with the same prefix, "+
-		"input and settings appends nothing twice, as long as the server remembers the keys (an hour)")
+		"every line is a JSON message with key, headers and time, as printed by consume -o json and kcat -J")
+	f.BoolVar(&p.text, "text", false, "treat the input as text: convert UTF-16, "+
+		"drop byte order marks and carriage returns")
+	f.StringVar(&p.separator, "key-separator", "", `separator between a line's key and value; \t is a tab, \x1f a byte`)
+	f.IntVar(&p.batch, "batch", batchLines, "maximum lines per request")
+	f.StringVar(&p.prefix, "idempotency-prefix", "", "rerunning with the same prefix, "+
+		"input and settings appends no duplicates while the server remembers the keys (an hour)")
 	return func(s *session, args []string) error {
 		p.s, p.p, p.topic, p.query = s, s.progress("appended", true), args[0], queueQuery(f, "delay")
 		if f.Changed("partition") {
@@ -93,7 +94,7 @@ func produce(f *pflag.FlagSet) func(*session, []string) error {
 			p.query.Set("concern", *concern)
 		}
 		if *whole && (p.envelope || p.text) {
-			return usagef("--whole excludes --envelope and --text")
+			return usagef("--whole cannot be combined with --envelope or --text")
 		}
 		if err := p.prepare(*headers); err != nil {
 			return err
@@ -122,7 +123,7 @@ func (p *producer) prepare(headers []string) error {
 	}
 	p.json, p.separator = p.json || p.envelope, unescape(p.separator)
 	if len(p.separator) > 0 && (p.json || p.query.Has("key")) {
-		return usagef("--key-separator excludes --json, --envelope and --key")
+		return usagef("--key-separator cannot be combined with --json, --envelope or --key")
 	}
 	if p.full = p.prefix != ""; !p.full {
 		random := make([]byte, 12)
@@ -183,7 +184,7 @@ func (p *producer) lines(files []string) error {
 	defer func() {
 		if source.stop(); source.windows.Load() {
 			p.s.notice("the input looks like UTF-16, or has a byte order mark or carriage returns; " +
-				"its bytes were sent as they are, and --text would convert them")
+				"it was sent unchanged (--text converts it)")
 		}
 	}()
 	go source.read(func(use func(string, io.Reader) error) error { return p.inputs(files, use) })

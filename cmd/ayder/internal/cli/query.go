@@ -30,7 +30,7 @@ var queryCommands = []command{
 	},
 	{
 		name: "schema add", args: "FILE|-", count: [2]int{1, 1}, build: schemaAdd,
-		help: "Register an Avro schema, a .proto file or a compiled set of descriptors",
+		help: "Register an Avro schema, a .proto file or a compiled descriptor set",
 	},
 	{name: "schema get", args: "ID", count: [2]int{1, 1}, help: "Show a schema's text", build: schemaGet},
 	{name: "schema list", count: [2]int{0, 0}, help: "List the schemas", build: schemaList},
@@ -45,7 +45,7 @@ var queryCommands = []command{
 	},
 	{
 		name: "pipeline delete", args: "PIPELINE", count: [2]int{1, 1}, build: pipelineDelete,
-		help: "Delete a pipeline; the rows it has written stay",
+		help: "Delete a pipeline, keeping the rows it has written",
 	},
 }
 
@@ -72,7 +72,7 @@ func (s *session) readJSON(name string) ([]byte, error) {
 
 func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 	return func(f *pflag.FlagSet) func(*session, []string) error {
-		timeout := f.Duration("timeout", 0, "how long the server may take, up to 10m (default 30s)")
+		timeout := f.Duration("timeout", 0, "server-side time limit, up to 10m (default 30s)")
 		return func(s *session, args []string) error {
 			body, err := s.readJSON(args[0])
 			if err != nil {
@@ -110,14 +110,14 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 	case err != nil:
 		return err
 	case len(body) == 0:
-		return errors.New("the server ended the query without an answer")
+		return errors.New("the server ended the query without a result")
 	}
 	_ = json.Unmarshal(body, &answer) // rows may nest too deep for it, and are printed all the same
 	switch {
 	case answer.Code != "":
 		return fmt.Errorf("%s (%s)", answer.Message, answer.Code)
 	case answer.TruncatedBy == "time":
-		s.notice("time ran out before all messages were read; --timeout allows more")
+		s.notice("timed out before all messages were read; raise --timeout")
 	}
 	return s.printJSON(body)
 }
@@ -152,8 +152,8 @@ func skipHeartbeats(r *bufio.Reader) {
 
 func schemaAdd(f *pflag.FlagSet) func(*session, []string) error {
 	kind := f.String("type", "",
-		"avro, proto, or descriptors (default by the file's name: .avsc, .proto, anything else)")
-	message := f.String("message", "", "the Protobuf message that is meant, where there are several")
+		"avro, proto, or descriptors (default by file extension: .avsc, .proto, anything else)")
+	message := f.String("message", "", "the Protobuf message to use, if the schema has several")
 	return func(s *session, args []string) error {
 		text, err := s.readFile(args[0])
 		if err != nil {

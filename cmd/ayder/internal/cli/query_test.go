@@ -18,7 +18,7 @@ func TestQueryShowsProgress(t *testing.T) {
 		{`{"ok":true}` + "\n", "scanned 5 of 9 messages", true},
 		{`{"ok":true,"truncated_by":"time"}` + "\n", "--timeout", true},
 		{`{"ok":false,"error":"unknown_topic","message":"it was deleted"}` + "\n", "it was deleted", false},
-		{"", "without an answer", false},
+		{"", "without a result", false},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Accept") == "application/x-ndjson" {

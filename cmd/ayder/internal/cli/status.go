@@ -76,7 +76,7 @@ type survey struct {
 }
 
 func clusterStatus(f *pflag.FlagSet) func(*session, []string) error {
-	timeout := f.Duration("timeout", nodeTimeout, "how long a node may take to answer")
+	timeout := f.Duration("timeout", nodeTimeout, "how long to wait for each node")
 	return func(s *session, _ []string) error {
 		v := &survey{client: s.client, timeout: *timeout}
 		if err := v.begin(s.ctx); err != nil {
@@ -188,7 +188,7 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 	case errors.As(err, &answer) && answer.Reason != "":
 		n.unready = answer.Reason
 	case errors.Is(err, context.DeadlineExceeded):
-		n.failure = fmt.Errorf("nothing came within %v", timeout)
+		n.failure = fmt.Errorf("no response within %v", timeout)
 		return
 	case err != nil:
 		n.failure = err
@@ -197,7 +197,7 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 	n.says = says
 }
 
-var errNoAddress = errors.New("its address is not known")
+var errNoAddress = errors.New("its address is unknown")
 
 // clock is by how much, at least, a node's clock is ahead of the leader's, corrected as the leader does it, or, where
 // none leads, of this machine's.

@@ -59,7 +59,7 @@ func (s *session) showAnswer(body []byte, views ...view) error {
 		}
 	}
 	if string(answer["truncated"]) == "true" {
-		s.notice("there are more than the server lists in one answer")
+		s.notice("the list is truncated: the server has more than fit in one response")
 	}
 	return nil
 }

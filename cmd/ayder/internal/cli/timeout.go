@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-var errSilent = errors.New("the server was silent")
+var errSilent = errors.New("no response from the server")
 
 // roundTrip makes a request that fails when the server is silent for longer than limit, before the
 // answer or in the middle of it. An answer that keeps coming may take any time.

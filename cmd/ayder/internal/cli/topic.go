@@ -65,10 +65,10 @@ func topicList(*pflag.FlagSet) func(*session, []string) error {
 }
 
 func topicCreate(f *pflag.FlagSet) func(*session, []string) error {
-	partitions := f.Uint32("partitions", 0, "how many (default the server's)")
-	mode := f.String("mode", "", "sealed, on disk before it is acknowledged, or rocket, in memory only")
-	ttl := ageFlag(f, "ttl", "age at which messages may go")
-	size := sizeFlag(f, "max-bytes", "size of a partition beyond which the oldest messages may go")
+	partitions := f.Uint32("partitions", 0, "number of partitions (default: the server's setting)")
+	mode := f.String("mode", "", "sealed (on disk before it is acknowledged) or rocket (in memory only)")
+	ttl := ageFlag(f, "ttl", "delete messages older than this")
+	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
 	return func(s *session, args []string) error {
 		command := map[string]any{"name": args[0]}
 		if *partitions > 0 {
@@ -135,9 +135,9 @@ func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 }
 
 func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
-	partition := f.Uint32("partition", 0, "of this partition only")
-	ttl := ageFlag(f, "ttl", "age at which messages go")
-	size := sizeFlag(f, "max-bytes", "size of a partition beyond which the oldest messages go")
+	partition := f.Uint32("partition", 0, "only this partition")
+	ttl := ageFlag(f, "ttl", "delete messages older than this")
+	size := sizeFlag(f, "max-bytes", "delete the oldest messages when a partition exceeds this size")
 	return func(s *session, args []string) error {
 		command := map[string]any{"topic": args[0]}
 		if f.Changed("partition") {

@@ -201,7 +201,7 @@ func TestFaultsNameTheSetting(t *testing.T) {
 		},
 		{nil, []string{"AYDER_COMMIT_TIMEOUT_MS=1 s"}, `AYDER_COMMIT_TIMEOUT_MS="1 s": want a time`},
 		{nil, []string{"RF_COMMIT_IS=first"}, `RF_COMMIT_IS="first": want one of next, last`},
-		{nil, []string{"RF_TLS_CERT=a", "AYDER_TLS_CERT=b"}, "RF_TLS_CERT and AYDER_TLS_CERT are both set and differ"},
+		{nil, []string{"RF_TLS_CERT=a", "AYDER_TLS_CERT=b"}, "AYDER_TLS_CERT and RF_TLS_CERT are both set"},
 		{[]string{"--lisen=:1"}, nil, "unknown flag --lisen; did you mean --listen?"},
 		{[]string{"--datadir", "x"}, nil, "unknown flag --datadir; did you mean --data-dir?"},
 		{[]string{"--no-such-thing-at-all"}, nil, "unknown flag --no-such-thing-at-all; serve --help lists all flags"},

@@ -75,21 +75,21 @@ func (c *Config) resolveNodes(h *HA) error {
 	var faults []error
 	if c.HANodeID == "" {
 		faults = append(faults,
-			errors.New("RF_HA_NODE_ID is not set: RF_HA_ENABLED wants to know which of RF_HA_NODES this node is"))
+			errors.New("AYDER_HA_NODE_ID is not set: with AYDER_HA_ENABLED it must name one of AYDER_HA_NODES"))
 	}
 	if c.HANodes == "" {
 		faults = append(faults, errors.New(
-			"RF_HA_NODES is not set: RF_HA_ENABLED wants id:host:raft_port:priority[:http_port[:https_port]],…"))
+			"AYDER_HA_NODES is not set: AYDER_HA_ENABLED needs id:host:raft_port:priority[:http_port[:https_port]],…"))
 		return errors.Join(faults...)
 	}
 	nodes, err := parseNodes(c.HANodes)
 	if err != nil {
-		return errors.Join(append(faults, named("RF_HA_NODES", err))...)
+		return errors.Join(append(faults, named("AYDER_HA_NODES", err))...)
 	}
 	h.Nodes = nodes
 	if c.HANodeID != "" && h.Self() == nil {
 		faults = append(faults,
-			fmt.Errorf("RF_HA_NODE_ID=%q: not in RF_HA_NODES, which has %s", c.HANodeID, idsOf(nodes)))
+			fmt.Errorf("AYDER_HA_NODE_ID=%q: not in AYDER_HA_NODES, which has %s", c.HANodeID, idsOf(nodes)))
 	}
 	h.WriteConcern, err = c.writeConcern(h)
 	return errors.Join(append(faults, err)...)
@@ -110,7 +110,7 @@ func (c *Config) writeConcern(h *HA) (n int, err error) {
 	}
 	if err := number(&n, 1, len(h.Nodes)).set(c.HAWriteConcern); err != nil {
 		return 0, fmt.Errorf(
-			"RF_HA_WRITE_CONCERN=%q: %w: 1 is the leader only, %d the majority, %d all nodes of RF_HA_NODES",
+			"AYDER_HA_WRITE_CONCERN=%q: %w: 1 is the leader only, %d the majority, %d all nodes of AYDER_HA_NODES",
 			c.HAWriteConcern, err, h.majority(), len(h.Nodes))
 	}
 	return n, nil
@@ -124,16 +124,17 @@ func (c *Config) resolveHATLS(h *HA) error {
 	}
 	h.TLS = &HATLS{CA: c.HATLSCA, Cert: c.HATLSCert, Key: c.HATLSKey}
 	return errors.Join(
-		checkFile("RF_HA_TLS_CA", c.HATLSCA),
-		checkFile("RF_HA_TLS_CERT", c.HATLSCert),
-		checkFile("RF_HA_TLS_KEY", c.HATLSKey),
+		checkFile("AYDER_HA_TLS_CA", c.HATLSCA),
+		checkFile("AYDER_HA_TLS_CERT", c.HATLSCert),
+		checkFile("AYDER_HA_TLS_KEY", c.HATLSKey),
 	)
 }
 
 // checkFile reads one byte of a file.
 func checkFile(variable, path string) error {
 	if path == "" {
-		return fmt.Errorf("%s is not set: RF_HA_TLS needs RF_HA_TLS_CA, RF_HA_TLS_CERT and RF_HA_TLS_KEY", variable)
+		return fmt.Errorf(
+			"%s is not set: AYDER_HA_TLS needs AYDER_HA_TLS_CA, AYDER_HA_TLS_CERT and AYDER_HA_TLS_KEY", variable)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -170,8 +171,8 @@ func (c *Config) resolveHAListen(self *HANode) error {
 	if c.Listen == "" && c.Port == 0 {
 		if c.DevMode() && !c.Dev && !isLoopback(self.Host) {
 			return fmt.Errorf(
-				"RF_HA_NODES: clients are to reach %s at %s, but without tokens the server listens on loopback only; "+
-					"set RF_BEARER_TOKENS, or give --dev to open it to everybody with the token dev",
+				"AYDER_HA_NODES: clients must reach %s at %s, but without tokens the server listens on loopback "+
+					"only; set AYDER_BEARER_TOKENS, or pass --dev to open it to anyone with the token dev",
 				self.ID, self.HTTPAddr())
 		}
 		c.Listen = listenAt(self.Host, self.HTTPPort)
@@ -185,8 +186,8 @@ func (c *Config) resolveHAListen(self *HANode) error {
 		port = strconv.Itoa(c.Port)
 	}
 	if port != strconv.Itoa(self.HTTPPort) {
-		return fmt.Errorf("RF_HA_NODES: %s has the http_port %d, where the other nodes send clients, "+
-			"but HTTP is to listen on port %s; make them equal, or leave listen and port out", self.ID,
+		return fmt.Errorf("AYDER_HA_NODES: other nodes send clients of %s to http_port %d, "+
+			"but HTTP is set to listen on port %s; make them equal, or omit listen and port", self.ID,
 			self.HTTPPort, port)
 	}
 	if self.HTTPSPort != 0 { // no HTTP for others is a choice then
@@ -206,8 +207,8 @@ func (c *Config) resolveHATLSListen(self *HANode) error {
 	case self.HTTPSPort == 0:
 		return nil
 	case c.TLSCert == "" || c.TLSKey == "":
-		return fmt.Errorf("RF_HA_NODES: %s has the https_port %d, where the other nodes send clients, "+
-			"but this server has no certificate; set RF_TLS_CERT and RF_TLS_KEY, or leave the https_port out",
+		return fmt.Errorf("AYDER_HA_NODES: other nodes send clients of %s to https_port %d, "+
+			"but this server has no certificate; set AYDER_TLS_CERT and AYDER_TLS_KEY, or omit the https_port",
 			self.ID, self.HTTPSPort)
 	case c.TLSListen == "":
 		c.TLSListen = listenAt(self.Host, self.HTTPSPort)
@@ -218,8 +219,8 @@ func (c *Config) resolveHATLSListen(self *HANode) error {
 		return nil // resolveTLS reports it
 	}
 	if port != strconv.Itoa(self.HTTPSPort) {
-		return fmt.Errorf("RF_HA_NODES: %s has the https_port %d, where the other nodes send clients, "+
-			"but HTTPS is to listen on port %s; make them equal, or leave tls-listen out", self.ID,
+		return fmt.Errorf("AYDER_HA_NODES: other nodes send clients of %s to https_port %d, "+
+			"but HTTPS is set to listen on port %s; make them equal, or omit tls-listen", self.ID,
 			self.HTTPSPort, port)
 	}
 	c.checkReached("AYDER_TLS_LISTEN", host, self, self.HTTPSPort)

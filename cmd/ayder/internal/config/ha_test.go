@@ -218,81 +218,81 @@ func TestHAFaults(t *testing.T) {
 		env  []string
 		want []string
 	}{
-		{"", []string{"RF_HA_ENABLED=1"}, []string{"RF_HA_NODE_ID is not set: ", "RF_HA_NODES is not set: "}},
-		{"", clusterOf("", threeNodes), []string{"RF_HA_NODE_ID is not set: "}},
-		{"", clusterOf("node1", ""), []string{"RF_HA_NODES is not set: "}},
+		{"", []string{"RF_HA_ENABLED=1"}, []string{"AYDER_HA_NODE_ID is not set: ", "AYDER_HA_NODES is not set: "}},
+		{"", clusterOf("", threeNodes), []string{"AYDER_HA_NODE_ID is not set: "}},
+		{"", clusterOf("node1", ""), []string{"AYDER_HA_NODES is not set: "}},
 		{
 			"", clusterOf("node4", threeNodes),
-			[]string{`RF_HA_NODE_ID="node4": not in RF_HA_NODES, which has node1, node2, node3`},
+			[]string{`AYDER_HA_NODE_ID="node4": not in AYDER_HA_NODES, which has node1, node2, node3`},
 		},
-		{"", clusterOf("Node1", threeNodes), []string{`RF_HA_NODE_ID="Node1": not in RF_HA_NODES`}},
-		{"", []string{"RF_HA_ENABLED=maybe"}, []string{`RF_HA_ENABLED="maybe": want true or false`}},
+		{"", clusterOf("Node1", threeNodes), []string{`AYDER_HA_NODE_ID="Node1": not in AYDER_HA_NODES`}},
+		{"", []string{"RF_HA_ENABLED=maybe"}, []string{`AYDER_HA_ENABLED="maybe": want true or false`}},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_BOOTSTRAP_LEADER=node1"),
-			[]string{`RF_HA_BOOTSTRAP_LEADER="node1": want true or false`},
+			[]string{`AYDER_HA_BOOTSTRAP_LEADER="node1": want true or false`},
 		},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_WRITE_CONCERN=0"),
-			[]string{`RF_HA_WRITE_CONCERN="0": want a number from 1 to 3: 1 is the leader only, 2 the majority, 3 all`},
+			[]string{`WRITE_CONCERN="0": want a number from 1 to 3: 1 is the leader only, 2 the majority, 3 all`},
 		},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_WRITE_CONCERN=4"),
-			[]string{`RF_HA_WRITE_CONCERN="4": want a number from 1 to 3`},
+			[]string{`AYDER_HA_WRITE_CONCERN="4": want a number from 1 to 3`},
 		},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_WRITE_CONCERN=majority"),
-			[]string{`RF_HA_WRITE_CONCERN="majority": want a number from 1 to 3`},
+			[]string{`AYDER_HA_WRITE_CONCERN="majority": want a number from 1 to 3`},
 		},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_TLS=1"),
-			[]string{"RF_HA_TLS_CA is not set: ", "RF_HA_TLS_CERT is not set: ", "RF_HA_TLS_KEY is not set: "},
+			[]string{"AYDER_HA_TLS_CA is not set", "AYDER_HA_TLS_CERT is not set", "AYDER_HA_TLS_KEY is not set"},
 		},
 		{
 			"", clusterOf("node1", threeNodes, append(tls[:3:3], "RF_HA_TLS_KEY="+dir+"/none")...),
-			[]string{"RF_HA_TLS_KEY: open " + dir + "/none: no such file"},
+			[]string{"AYDER_HA_TLS_KEY: open " + dir + "/none: no such file"},
 		},
 		{
 			"", clusterOf("node1", threeNodes, append(tls[:3:3], "RF_HA_TLS_KEY="+dir)...),
-			[]string{"RF_HA_TLS_KEY: cannot read " + dir + ": "},
+			[]string{"AYDER_HA_TLS_KEY: cannot read " + dir + ": "},
 		},
 		{
 			"--listen=127.0.0.1:1109", clusterOf("node1", threeNodes),
 			[]string{
-				"RF_HA_NODES: node1 has the http_port 7001, where the other nodes send clients, " +
-					"but HTTP is to listen on port 1109; ",
+				"AYDER_HA_NODES: other nodes send clients of node1 to http_port 7001, " +
+					"but HTTP is set to listen on port 1109; ",
 			},
 		},
-		{"--port=1109", clusterOf("node1", threeNodes), []string{"RF_HA_NODES: node1 has the http_port 7001, "}},
+		{"--port=1109", clusterOf("node1", threeNodes), []string{"clients of node1 to http_port 7001, "}},
 		{
 			"--listen=127.0.0.1:0", clusterOf("node1", threeNodes),
-			[]string{"RF_HA_NODES: node1 has the http_port 7001, "},
+			[]string{"AYDER_HA_NODES: other nodes send clients of node1 to http_port 7001, "},
 		},
 		{"--listen=7001", clusterOf("node1", threeNodes), []string{`listen="7001": want host:port`}},
 		{"--listen=:7001", clusterOf("node1", threeNodes), []string{"listen: without tokens"}},
 		{
 			"", clusterOf("a", "a:10.0.0.1:7000:1"),
 			[]string{
-				"RF_HA_NODES: clients are to reach a at 10.0.0.1:7001, " +
+				"AYDER_HA_NODES: clients must reach a at 10.0.0.1:7001, " +
 					"but without tokens the server listens on loopback only; ",
 			},
 		},
 		{
 			"", clusterOf("node1", secure),
 			[]string{
-				"RF_HA_NODES: node1 has the https_port 7443, where the other nodes send clients, " +
+				"AYDER_HA_NODES: other nodes send clients of node1 to https_port 7443, " +
 					"but this server has no certificate; ",
 			},
 		},
 		{
 			"--tls-cert=c --tls-key=k --tls-listen=127.0.0.1:443", clusterOf("node1", secure),
 			[]string{
-				"RF_HA_NODES: node1 has the https_port 7443, where the other nodes send clients, " +
-					"but HTTPS is to listen on port 443; ",
+				"AYDER_HA_NODES: other nodes send clients of node1 to https_port 7443, " +
+					"but HTTPS is set to listen on port 443; ",
 			},
 		},
 		{
 			"--tls-cert=c --tls-key=k --tls-listen=443 --listen=127.0.0.1:1", clusterOf("node1", secure),
-			[]string{"RF_HA_NODES: node1 has the http_port 7001, ", `tls-listen="443": want host:port`},
+			[]string{"clients of node1 to http_port 7001, ", `tls-listen="443": want host:port`},
 		},
 		{
 			"--raft-election-ms=299", clusterOf("node1", threeNodes),
@@ -305,8 +305,8 @@ func TestHAFaults(t *testing.T) {
 		{"--raft-heartbeat-ms=4", nil, []string{`--raft-heartbeat-ms="4": want a time from 5ms`}},
 		{"--raft-leader-sync=both", nil, []string{`--raft-leader-sync="both": want one of parallel, serial`}},
 		{"", clusterOf("x", "node1:127.0.0.1:7000:1,node2", "RF_HA_TLS=1"), []string{
-			`RF_HA_NODES: entry 2 ("node2"): want id:host:raft_port`, "RF_HA_TLS_CA is not set", "RF_HA_TLS_CERT is",
-			"RF_HA_TLS_KEY is",
+			`AYDER_HA_NODES: entry 2 ("node2"): want id:host:raft_port`, "AYDER_HA_TLS_CA is not set",
+			"AYDER_HA_TLS_CERT is", "AYDER_HA_TLS_KEY is",
 		}},
 	}
 	for _, tt := range tests {
@@ -342,7 +342,7 @@ func TestUnreadableFilesAreFaults(t *testing.T) {
 	}
 	_, err := resolve(nil, clusterOf("node1", threeNodes, "RF_HA_TLS=1", "RF_HA_TLS_CA="+paths[0],
 		"RF_HA_TLS_CERT="+paths[1], "RF_HA_TLS_KEY="+paths[2])...)
-	if err == nil || !strings.HasPrefix(err.Error(), "RF_HA_TLS_KEY: open "+paths[2]) {
+	if err == nil || !strings.HasPrefix(err.Error(), "AYDER_HA_TLS_KEY: open "+paths[2]) {
 		t.Error(err)
 	}
 }
@@ -360,7 +360,7 @@ func TestWarnings(t *testing.T) {
 			"",
 			[]string{"RF_HA_NODE_ID=node1", "AYDER_HA_TLS=1"},
 			[]string{
-				"RF_HA_ENABLED is off, so this is a single node: these settings have no effect: " +
+				"AYDER_HA_ENABLED is off, so this is a single node: these settings have no effect: " +
 					"RF_HA_NODE_ID, AYDER_HA_TLS",
 			},
 		},
@@ -368,30 +368,33 @@ func TestWarnings(t *testing.T) {
 			"--ha-enabled=false --raft-lease-ms=100",
 			[]string{"RF_HA_NODES=nonsense"},
 			[]string{
-				"RF_HA_ENABLED is off, so this is a single node: these settings have no effect: " +
+				"AYDER_HA_ENABLED is off, so this is a single node: these settings have no effect: " +
 					"RF_HA_NODES, --raft-lease-ms",
 			},
 		},
 		{"", clusterOf("a", "a:127.0.0.1:1:0"), nil},
 		{
 			"", clusterOf("node1", four),
-			[]string{"RF_HA_NODES has 4 nodes: an even number survives no more failures than 3 would"},
+			[]string{"AYDER_HA_NODES has 4 nodes: an even number tolerates no more failures than 3 would"},
 		},
 		{
 			"", clusterOf("node1", five, "RF_HA_WRITE_CONCERN=2"),
-			[]string{"RF_HA_WRITE_CONCERN=2 is less than a majority and more than the leader: 3 is used"},
+			[]string{"AYDER_HA_WRITE_CONCERN=2 is more than 1 but less than a majority: using 3"},
 		},
 		{"", clusterOf("node1", five, "RF_HA_WRITE_CONCERN=1"), nil},
-		{"--tls-cert=c --tls-key=k", clusterOf("node1", secure), []string{"RF_HA_NODES has no https_port for node3: "}},
+		{
+			"--tls-cert=c --tls-key=k", clusterOf("node1", secure),
+			[]string{"AYDER_HA_NODES has no https_port for node3: "},
+		},
 		{
 			"--tls-cert=c --tls-key=k", clusterOf("node1", threeNodes),
-			[]string{"RF_HA_NODES has no https_port for node1, node2, node3: "},
+			[]string{"AYDER_HA_NODES has no https_port for node1, node2, node3: "},
 		},
 		{"", clusterOf("node3", secure), nil}, // nobody comes over TLS here
-		{"", clusterOf("node1", threeNodes, "RF_HA_TLS_CA=x"), []string{"RF_HA_TLS is off: the files of"}},
+		{"", clusterOf("node1", threeNodes, "RF_HA_TLS_CA=x"), []string{"AYDER_HA_TLS is off: AYDER_HA_TLS_CA,"}},
 		{
 			"", clusterOf("a", "a:10.0.0.1:7000:1", "RF_BEARER_TOKENS=t"),
-			[]string{"RF_HA_TLS is off: whoever reaches port 7000"},
+			[]string{"AYDER_HA_TLS is off: anyone who can reach port 7000"},
 		},
 	}
 	for _, tt := range tests {

@@ -20,8 +20,8 @@ func Help(w io.Writer) error {
 		out.WriteByte('\n')
 	}
 	out.WriteString(
-		"Sizes take KiB, MiB or GiB; times are milliseconds or take ms, s, m or h. A flag wins over its variable;\n" +
-			"every variable may start with RF_ or AYDER_.\n")
+		"Sizes take KiB, MiB or GiB; times are milliseconds or take ms, s, m or h. " +
+			"A flag overrides its variable;\nevery variable is also accepted with the prefix RF_ instead of AYDER_.\n")
 	_, err := w.Write(out.Bytes())
 	return err
 }

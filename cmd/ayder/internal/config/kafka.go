@@ -33,7 +33,7 @@ func (c *Config) resolveAdvertised(prefix, listen string, advertise *string) err
 		return err
 	}
 	if isPortZero(port) {
-		return fmt.Errorf("%s-listen=%q: clients are told the port, so it cannot be 0", prefix, listen)
+		return fmt.Errorf("%s-listen=%q: the port is advertised to clients, so it cannot be 0", prefix, listen)
 	}
 	if err := c.checkExposure(prefix+"-listen", host); err != nil {
 		return err

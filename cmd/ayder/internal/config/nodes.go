@@ -119,7 +119,7 @@ func parseNode(text string) (n HANode, err error) {
 	case len(numbers) >= 3:
 		read(&n.HTTPPort, "http_port", numbers[2], 1, portMax)
 	case n.RaftPort == portMax:
-		faults = append(faults, errors.New("raft_port 65535 leaves no http_port after it: give one"))
+		faults = append(faults, errors.New("raft_port is 65535, so http_port must be given"))
 	default:
 		n.HTTPPort = n.RaftPort + 1
 	}

@@ -81,7 +81,7 @@ func TestNodeFaults(t *testing.T) {
 		{"a:h:1:high", one("a:h:1:high", `priority "high": want`)},
 		{"a:h:1:", one("a:h:1:", `priority "": want`)},
 		{"a:h:1:1:0", one("a:h:1:1:0", `http_port "0": want a number from 1 to 65535`)},
-		{"a:h:65535:1", one("a:h:65535:1", "raft_port 65535 leaves no http_port after it: give one")},
+		{"a:h:65535:1", one("a:h:65535:1", "raft_port is 65535, so http_port must be given")},
 		{"a:h:80:1:80", one("a:h:80:1:80", "raft_port and http_port are both 80")},
 		{"a:h:1:1:2:0", one("a:h:1:1:2:0", `https_port "0": want a number from 1 to 65535`)},
 		{"a:h:1:1:2:", one("a:h:1:1:2:", `https_port "": want`)},

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrHelp is returned by Parse when --help or -h was given.
-var ErrHelp = errors.New("help was asked for")
+var ErrHelp = errors.New("help requested")
 
 // Parse reads the settings from args (without the program's name), then env (os.Getenv), then the
 // defaults. It checks every value by itself; Resolve checks how they fit together. All faults come
@@ -93,7 +93,7 @@ func (s *setting) fromEnv(env func(string) string) (text, name string, err error
 	case text == "":
 		return other, alias, nil
 	case other != "" && other != text:
-		return "", "", fmt.Errorf("%s and %s are both set and differ", s.env, alias)
+		return "", "", fmt.Errorf("%s and %s are both set, to different values", s.env, alias)
 	}
 	return text, s.env, nil
 }
@@ -101,7 +101,7 @@ func (s *setting) fromEnv(env func(string) string) (text, name string, err error
 // isBlank recognizes what is left of "NAME=" in a file with Windows line ends. It counts as unset, with the exceptions
 // that Clean and clean explain.
 func (s *setting) isBlank(text string) bool {
-	return text == "\r" && !strings.HasPrefix(s.env, "RF_BEARER_TOKENS") && !s.namesFile(text)
+	return text == "\r" && !strings.HasPrefix(s.env, "AYDER_BEARER_TOKENS") && !s.namesFile(text)
 }
 
 // namesFile tells whether the setting is a path, and text one that exists.

@@ -19,7 +19,7 @@ func (c *Config) checkReached(variable, host string, self *HANode, port int) {
 		return
 	}
 	p := strconv.Itoa(port)
-	c.note("RF_HA_NODES: clients of %s are sent to %s, but %s is %s: unless a proxy takes them there, leave %[3]s out",
+	c.note("AYDER_HA_NODES: clients of %s are sent to %s, but %s is %s: omit %[3]s unless a proxy forwards them",
 		self.ID, net.JoinHostPort(self.Host, p), variable, net.JoinHostPort(host, p))
 }
 

@@ -37,7 +37,7 @@ func (c *Config) Resolve() error {
 		c.Loops = min(max(1, runtime.GOMAXPROCS(0)-1), loopsMax)
 	}
 	if c.Loops > loopsMax {
-		c.note("loops is %d: a server has at most %d", c.Loops, loopsMax)
+		c.note("loops is %d: the maximum is %d", c.Loops, loopsMax)
 		c.Loops = loopsMax
 	}
 	c.SegmentBytes -= c.SegmentBytes % aof.BlockBytes
@@ -84,7 +84,7 @@ func (c *Config) resolveTLS() error {
 	case c.TLSCert == "" && c.TLSKey == "" && c.TLSListen == "":
 		return nil
 	case c.TLSCert == "" || c.TLSKey == "":
-		return errors.New("tls-listen, tls-cert and tls-key go together: both the certificate and the key are needed")
+		return errors.New("TLS needs both tls-cert and tls-key")
 	case c.TLSListen == "":
 		c.TLSListen = c.addressOf(tlsPortDefault)
 	}
@@ -133,13 +133,13 @@ func (c *Config) checkExposure(name, host string) error {
 	if !c.DevMode() || c.Dev || isLoopback(host) {
 		return nil
 	}
-	return fmt.Errorf("%s: without tokens the server listens on loopback only; set RF_BEARER_TOKENS, or give --dev to "+
-		"open it to everybody with the token dev", name)
+	return fmt.Errorf("%s: without tokens the server listens on loopback only; set AYDER_BEARER_TOKENS, "+
+		"or pass --dev to open it to anyone with the token dev", name)
 }
 
 func (c *Config) checkTokens() error {
 	if c.BearerTokens != "" && c.BearerTokensFile != "" {
-		return errors.New("RF_BEARER_TOKENS and bearer-tokens-file are both set: give one of them")
+		return errors.New("AYDER_BEARER_TOKENS and bearer-tokens-file are both set: use only one")
 	}
 	return nil
 }

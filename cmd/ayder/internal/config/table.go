@@ -58,25 +58,25 @@ func listening(c *Config) []setting {
 		},
 		{
 			"port", "AYDER_PORT", "0", number(&c.Port, 0, portMax),
-			"(or -p) port of HTTP, in place of the one in --listen; without both, RF_HTTP_PORT or PORT",
+			"(or -p) HTTP port, overriding the one in --listen; without either, AYDER_HTTP_PORT or PORT",
 		},
 		{
 			"tls-listen", "AYDER_TLS_LISTEN", "", text(&c.TLSListen),
 			"HTTPS address, host:port; default :1443 if there is a certificate",
 		},
-		{"tls-cert", "RF_TLS_CERT", "", path(&c.TLSCert), "file with the PEM certificate chain"},
-		{"tls-key", "RF_TLS_KEY", "", path(&c.TLSKey), "file with the PEM private key"},
+		{"tls-cert", "AYDER_TLS_CERT", "", path(&c.TLSCert), "file with the PEM certificate chain"},
+		{"tls-key", "AYDER_TLS_KEY", "", path(&c.TLSKey), "file with the PEM private key"},
 		{
 			"kafka-listen", "AYDER_KAFKA_LISTEN", "", text(&c.KafkaListen),
 			"address for Kafka clients, host:port; off by default",
 		},
 		{
 			"kafka-advertise", "AYDER_KAFKA_ADVERTISE", "", text(&c.KafkaAdvertise),
-			"host:port that Kafka's clients are told to connect to, if not that of --kafka-listen",
+			"host:port advertised to Kafka clients; default --kafka-listen",
 		},
 		{
 			"kafka-tls-listen", "AYDER_KAFKA_TLS_LISTEN", "", text(&c.KafkaTLSListen),
-			"host:port of Kafka's protocol over TLS, with the certificate of HTTPS",
+			"address for Kafka clients over TLS, host:port; uses the HTTPS certificate",
 		},
 		{
 			"kafka-tls-advertise", "AYDER_KAFKA_TLS_ADVERTISE", "", text(&c.KafkaTLSAdvertise),
@@ -85,7 +85,7 @@ func listening(c *Config) []setting {
 		{
 			"backend", "AYDER_BACKEND", netpoll.BackendAuto,
 			choice(&c.Backend, netpoll.BackendAuto, netpoll.BackendUring, netpoll.BackendEvio),
-			"how sockets are served; auto: io_uring where the kernel allows it",
+			"network backend; auto: io_uring if the kernel allows it",
 		},
 		{
 			"loops", "AYDER_LOOPS", "0", number(&c.Loops, 0, 1024),
@@ -106,34 +106,34 @@ func access(c *Config) []setting {
 			"without tokens, allow addresses other than loopback (token: dev)",
 		},
 		{
-			"", "RF_BEARER_TOKENS", "", secret(&c.BearerTokens),
+			"", "AYDER_BEARER_TOKENS", "", secret(&c.BearerTokens),
 			"tokens, t1@role[+role…][/prefix]:t2:…; roles read, write, admin",
 		},
 		{
-			"bearer-tokens-file", "RF_BEARER_TOKENS_FILE", "", path(&c.BearerTokensFile),
-			"file with one token per line, read again on SIGHUP",
+			"bearer-tokens-file", "AYDER_BEARER_TOKENS_FILE", "", path(&c.BearerTokensFile),
+			"file with one token per line, reloaded on SIGHUP",
 		},
 	}
 }
 
 func storage(c *Config) []setting {
 	return []setting{
-		{"data-dir", "AYDER_DATA_DIR", "./data", path(&c.DataDir), "directory of the log, made if it is missing"},
+		{"data-dir", "AYDER_DATA_DIR", "./data", path(&c.DataDir), "directory of the log, created if missing"},
 		{
 			"segment-bytes", "AYDER_SEGMENT_BYTES", units.FormatSize(aof.SegmentBytesDefault),
 			size(&c.SegmentBytes, 4*mib, aof.SegmentBytesMax), "size of one log segment, zero-filled ahead of use",
 		},
 		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),
-			"newest part of the log that is kept in memory",
+			"how much of the newest log data to keep in memory",
 		},
 		{
 			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64),
 			"maximum concurrent commits; in a cluster, per loop",
 		},
 		{
-			"commit-timeout", "RF_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour),
-			"longest wait for a commit before 504, and for room in one before 503",
+			"commit-timeout", "AYDER_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour),
+			"how long to wait for a commit (then 504), or for room in one (then 503)",
 		},
 	}
 }
@@ -143,19 +143,20 @@ func topics(c *Config) []setting {
 	return []setting{
 		{
 			"auto-create", "AYDER_AUTO_CREATE", "true", boolean(&c.AutoCreate),
-			"producing to an unknown topic creates it",
+			"create a topic on the first produce to it",
 		},
 		{
 			"partitions", "AYDER_PARTITIONS", "8", number(&c.PartitionsDefault, 1, engine.TopicPartitionsMax),
-			"partitions of a topic created without a number",
+			"default number of partitions for new topics",
 		},
 		{
-			"rocket", "RF_ROCKET", "false", boolean(&c.Rocket),
-			"topics created without a mode keep their messages in memory only",
+			"rocket", "AYDER_ROCKET", "false", boolean(&c.Rocket),
+			"new topics default to rocket mode (in memory only)",
 		},
 		{
 			"rocket-bytes", "AYDER_ROCKET_BYTES", units.FormatSize(d.RocketBytesMax),
-			size(&c.RocketBytes, mib, 1024*gib), "memory of all such topics together; the oldest messages go first",
+			size(&c.RocketBytes, mib, 1024*gib), "total memory for rocket topics; " +
+				"the oldest messages are dropped first",
 		},
 		{
 			"idempotency-window", "AYDER_IDEMPOTENCY_WINDOW_MS",
@@ -168,15 +169,15 @@ func topics(c *Config) []setting {
 		},
 		{
 			"group-retention", "AYDER_GROUP_RETENTION_MS", "840h", duration(&c.GroupRetention, 0, 3650*24*hour),
-			"how long a group that nobody uses keeps its offsets; 0: forever",
+			"how long an unused group keeps its offsets; 0: forever",
 		},
 		{
-			"commit-is", "RF_COMMIT_IS", "next", choice(&c.CommitIs, "next", "last"),
-			"a commit's offset is the next to read, or the last that was processed",
+			"commit-is", "AYDER_COMMIT_IS", "next", choice(&c.CommitIs, "next", "last"),
+			"whether a committed offset is the next to read or the last processed",
 		},
 		{
-			"compat", "RF_COMPAT", "off", choice(&c.Compat, "off", "c"),
-			"c: answer as the C program does; metrics need no token, and --commit-is defaults to last",
+			"compat", "AYDER_COMPAT", "off", choice(&c.Compat, "off", "c"),
+			"c: respond like the C implementation; metrics need no token, and --commit-is defaults to last",
 		},
 	}
 }
@@ -184,35 +185,35 @@ func topics(c *Config) []setting {
 func cluster(c *Config) []setting {
 	d := raftlog.DefaultOptions()
 	return []setting{
-		{haSwitch, "RF_HA_ENABLED", "false", boolean(&c.HAEnabled), "this node is part of a cluster"},
-		{"ha-node-id", "RF_HA_NODE_ID", "", text(&c.HANodeID), "which of the nodes this one is"},
+		{haSwitch, "AYDER_HA_ENABLED", "false", boolean(&c.HAEnabled), "this node is part of a cluster"},
+		{"ha-node-id", "AYDER_HA_NODE_ID", "", text(&c.HANodeID), "this node's id in --ha-nodes"},
 		{
-			"ha-nodes", "RF_HA_NODES", "", text(&c.HANodes),
+			"ha-nodes", "AYDER_HA_NODES", "", text(&c.HANodes),
 			"id:host:raft_port:priority[:http_port[:https_port]],…; http_port: raft_port+1; [IPv6]",
 		},
 		{
-			"ha-bootstrap-leader", "RF_HA_BOOTSTRAP_LEADER", "false", boolean(&c.HABootstrapLeader),
+			"ha-bootstrap-leader", "AYDER_HA_BOOTSTRAP_LEADER", "false", boolean(&c.HABootstrapLeader),
 			"create the cluster at the first start; set it on one node only",
 		},
 		{
-			"ha-forward", "RF_HA_FORWARD", "true", boolean(&c.HAForward),
-			"a follower forwards writes to the leader; false: it redirects (307)",
+			"ha-forward", "AYDER_HA_FORWARD", "true", boolean(&c.HAForward),
+			"followers forward writes to the leader; false: they redirect (307)",
 		},
 		{
-			"ha-write-concern", "RF_HA_WRITE_CONCERN", "", text(&c.HAWriteConcern),
+			"ha-write-concern", "AYDER_HA_WRITE_CONCERN", "", text(&c.HAWriteConcern),
 			"nodes that must store a write: 1 the leader, N all; default a majority",
 		},
 		{
-			"ha-dedicated-worker", "RF_HA_DEDICATED_WORKER", "false", boolean(&c.HADedicatedWorker),
+			"ha-dedicated-worker", "AYDER_HA_DEDICATED_WORKER", "false", boolean(&c.HADedicatedWorker),
 			"accepted and ignored: replication never runs on the event loops",
 		},
-		{"ha-tls", "RF_HA_TLS", "false", boolean(&c.HATLS), "mutual TLS between the nodes"},
-		{"ha-tls-ca", "RF_HA_TLS_CA", "", path(&c.HATLSCA), "file with the PEM certificate of the cluster's authority"},
-		{"ha-tls-cert", "RF_HA_TLS_CERT", "", path(&c.HATLSCert), "file with the PEM certificate chain of this node"},
-		{"ha-tls-key", "RF_HA_TLS_KEY", "", path(&c.HATLSKey), "file with the PEM private key of this node"},
+		{"ha-tls", "AYDER_HA_TLS", "false", boolean(&c.HATLS), "mutual TLS between the nodes"},
+		{"ha-tls-ca", "AYDER_HA_TLS_CA", "", path(&c.HATLSCA), "file with the cluster's PEM CA certificate"},
+		{"ha-tls-cert", "AYDER_HA_TLS_CERT", "", path(&c.HATLSCert), "file with this node's PEM certificate chain"},
+		{"ha-tls-key", "AYDER_HA_TLS_KEY", "", path(&c.HATLSKey), "file with this node's PEM private key"},
 		{
 			"raft-leader-sync", "AYDER_RAFT_LEADER_SYNC", "parallel", choice(&c.RaftLeaderSync, "parallel", "serial"),
-			"the leader syncs while it replicates, or before",
+			"whether the leader syncs while replicating or before",
 		},
 		{
 			"raft-heartbeat-ms", "AYDER_RAFT_HEARTBEAT_MS", formatDuration(d.Heartbeat),
@@ -220,20 +221,20 @@ func cluster(c *Config) []setting {
 		},
 		{
 			"raft-election-ms", "AYDER_RAFT_ELECTION_MS", formatDuration(d.Election),
-			duration(&c.RaftElection, raftTimeoutMin, hour), "longest time of one election",
+			duration(&c.RaftElection, raftTimeoutMin, hour), "election timeout",
 		},
 		{
 			"raft-lease-ms", "AYDER_RAFT_LEASE_MS", formatDuration(d.Lease),
-			duration(&c.RaftLease, raftTimeoutMin, hour), "a leader without a majority for this long steps down",
+			duration(&c.RaftLease, raftTimeoutMin, hour), "a leader steps down after this long without a majority",
 		},
 		{
 			"raft-commit-timeout-ms", "AYDER_RAFT_COMMIT_TIMEOUT_MS", formatDuration(d.CommitTimeout),
-			duration(&c.RaftCommitTimeout, millisecond, hour), "longest time until idle followers learn of a commit",
+			duration(&c.RaftCommitTimeout, millisecond, hour), "maximum delay before idle followers learn of a commit",
 		},
 		{
 			"raft-priority-hold-ms", "AYDER_RAFT_PRIORITY_HOLD_MS", formatDuration(d.PriorityHold),
 			duration(&c.RaftPriorityHold, 0, 24*hour),
-			"a node of higher priority takes over once healthy for this long; 0: the default",
+			"a higher-priority node takes over after being healthy this long; 0: the default",
 		},
 	}
 }
@@ -243,19 +244,19 @@ func limits(c *Config) []setting {
 	return []setting{
 		{
 			"request-line-bytes", "AYDER_REQUEST_LINE_BYTES", units.FormatSize(int64(d.RequestLineMax)),
-			size(&c.RequestLineBytesMax, 512, mib), "longest request line (414)",
+			size(&c.RequestLineBytesMax, 512, mib), "maximum request line size (414)",
 		},
 		{
 			"head-bytes", "AYDER_HEAD_BYTES", units.FormatSize(int64(d.HeadMax)),
-			size(&c.HeadBytesMax, headBytesMin, mib), "longest request head (431)",
+			size(&c.HeadBytesMax, headBytesMin, mib), "maximum request head size (431)",
 		},
 		{
 			"head-fields", "AYDER_HEAD_FIELDS", strconv.Itoa(d.FieldsMax), number(&c.HeadFieldsMax, 8, 1000),
-			"most header fields of a request (431)",
+			"maximum header fields per request (431)",
 		},
 		{
 			"body-bytes", "AYDER_BODY_BYTES", units.FormatSize(d.BodyMax),
-			size(&c.BodyBytesMax, 64*kib, bodyBytesMax()), "longest request body (413)",
+			size(&c.BodyBytesMax, 64*kib, bodyBytesMax()), "maximum request body size (413)",
 		},
 		{
 			"upload-bytes", "AYDER_UPLOAD_BYTES", units.FormatSize(256 * mib), size(&c.UploadBytes, mib, 1024*gib),
@@ -263,7 +264,7 @@ func limits(c *Config) []setting {
 		},
 		{
 			"head-timeout", "AYDER_HEAD_TIMEOUT_MS", "10s", duration(&c.HeadTimeout, second, hour),
-			"longest time for a request's head to arrive (408)",
+			"time limit for receiving a request head (408)",
 		},
 		{
 			"idle-timeout", "AYDER_IDLE_TIMEOUT_MS", "120s", duration(&c.IdleTimeout, second, 24*hour),
@@ -274,7 +275,7 @@ func limits(c *Config) []setting {
 			duration(&c.StreamPollTimeout, time.Millisecond, 300*second),
 			"how long a long poll of a durable stream waits for data",
 		},
-		{"conns", "AYDER_CONNS", "65536", number(&c.ConnsMax, 1, 10_000_000), "connections at the same time"},
+		{"conns", "AYDER_CONNS", "65536", number(&c.ConnsMax, 1, 10_000_000), "maximum concurrent connections"},
 		{
 			"output-bytes", "AYDER_OUTPUT_BYTES", units.FormatSize(netpoll.OutputMaxDefault),
 			size(&c.OutputBytesMax, 64*kib, gib), "stop reading a connection that has this much unsent output",
@@ -286,7 +287,7 @@ func operation(c *Config) []setting {
 	return []setting{
 		{
 			"server-timing", "AYDER_SERVER_TIMING", "true", boolean(&c.ServerTiming),
-			"every answer carries a Server-Timing field",
+			"add a Server-Timing header to every response",
 		},
 		{
 			"log-level", "AYDER_LOG_LEVEL", "info", choice(&c.LogLevel, "debug", "info", "warn", "error"),
@@ -295,7 +296,7 @@ func operation(c *Config) []setting {
 		{"log-format", "AYDER_LOG_FORMAT", "text", choice(&c.LogFormat, "text", "json"), "format of the log lines"},
 		{
 			"shutdown-timeout", "AYDER_SHUTDOWN_TIMEOUT_MS", "10s", duration(&c.ShutdownTimeout, 0, hour),
-			"longest wait for open requests at shutdown",
+			"how long to wait for open requests at shutdown",
 		},
 		{
 			"gc-percent", "AYDER_GC_PERCENT", "400", number(&c.GCPercent, 10, 10_000),

@@ -13,7 +13,7 @@ func (c *Config) Warnings() []string {
 	}
 	zero := func(flag string, is bool) {
 		if is {
-			warnings = append(warnings, flag+" is 0, which means its default: it does not switch anything off")
+			warnings = append(warnings, flag+" is 0, which selects the default and does not disable it")
 		}
 	}
 	zero("idempotency-window", c.IdempotencyWindow.Milliseconds() == 0)
@@ -32,22 +32,23 @@ func (c *Config) clusterWarnings() []string {
 	var warnings []string
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if n := len(c.HA.Nodes); n%2 == 0 {
-		warn("RF_HA_NODES has %d nodes: an even number survives no more failures than %d would", n, n-1)
+		warn("AYDER_HA_NODES has %d nodes: an even number tolerates no more failures than %d would", n, n-1)
 	}
 	if n := c.HA.WriteConcern; n > 1 && n < c.HA.majority() {
-		warn("RF_HA_WRITE_CONCERN=%d is less than a majority and more than the leader: %d is used", n, c.HA.majority())
+		warn("AYDER_HA_WRITE_CONCERN=%d is more than 1 but less than a majority: using %d", n, c.HA.majority())
 	}
 	if !c.HATLS && (c.HATLSCA != "" || c.HATLSCert != "" || c.HATLSKey != "") {
-		warn("RF_HA_TLS is off: the files of RF_HA_TLS_CA, RF_HA_TLS_CERT and RF_HA_TLS_KEY are not used")
+		warn("AYDER_HA_TLS is off: AYDER_HA_TLS_CA, AYDER_HA_TLS_CERT and AYDER_HA_TLS_KEY are not used")
 	}
 	if !c.HATLS && !isLoopback(c.HA.Self().Host) {
-		warn("RF_HA_TLS is off: whoever reaches port %d can read and change everything", c.HA.Self().RaftPort)
+		warn("AYDER_HA_TLS is off: anyone who can reach port %d can read and change everything", c.HA.Self().RaftPort)
 	}
 	if ids := c.withoutHTTPS(); ids != "" {
-		warn("RF_HA_NODES has no https_port for %s: clients that come over TLS cannot be sent there when it leads", ids)
+		warn("AYDER_HA_NODES has no https_port for %s: TLS clients cannot be redirected there when it is the leader",
+			ids)
 	}
 	if c.HADedicatedWorker {
-		warn("RF_HA_DEDICATED_WORKER is accepted and ignored: replication never runs on the event loops")
+		warn("AYDER_HA_DEDICATED_WORKER is accepted and ignored: replication never runs on the event loops")
 	}
 	return warnings
 }
@@ -72,7 +73,7 @@ func (c *Config) idleWarnings() []string {
 		return nil
 	}
 	return []string{
-		fmt.Sprintf("RF_HA_ENABLED is off, so this is a single node: these settings have no effect: %s",
+		fmt.Sprintf("AYDER_HA_ENABLED is off, so this is a single node: these settings have no effect: %s",
 			c.clusterGiven),
 	}
 }

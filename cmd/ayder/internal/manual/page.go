@@ -25,7 +25,7 @@ func (p *Program) Page() []byte {
 	for i := range p.Commands {
 		p.Commands[i].page(&b, p.Name)
 	}
-	b.WriteString(".SH SETTINGS\nA flag wins over its environment variable.\n")
+	b.WriteString(".SH SETTINGS\nA flag overrides its environment variable.\n")
 	for _, g := range p.Groups {
 		fmt.Fprintf(&b, ".SS %s\n", roff(g.Title))
 		pageFlags(&b, g.Flags)
