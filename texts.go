@@ -1,5 +1,5 @@
-// Package ayder holds the texts at the top of the repository that the server shows at /docs: a package can embed only
-// what lies below it. Package docs renders them.
+// Package ayder holds the texts at the top of the repository that the server shows at /docs, because a package can
+// embed only files at or below its directory. Package docs renders them.
 package ayder
 
 import "embed"

@@ -2,12 +2,12 @@ package aof
 
 import "ayder/aof/internal/disk"
 
-// Admit tells whether a batch may be opened: nil, or ErrNoSpace, ErrBusy (wake is called when it is worth asking
-// again), or the log's failure.
+// Admit reports whether a batch may be opened. It returns nil, ErrNoSpace, ErrBusy (wake is called when it is worth
+// trying again), or the log's failure.
 //
-// A batch must never meet a full disk, so its room is set aside before it is filled. Admit keeps room for two of the
-// largest frames, however many writers there are. Several writers share that room: each claims what its open batch
-// needs. A claim ends when the batch gets its place.
+// A batch must never run into a full disk, so its space is reserved before it is filled. Admit keeps room for two
+// maximum-size frames, however many writers there are. Writers share that room: each claims what its open batch needs,
+// until the batch is placed.
 func (w *Writer) Admit() error {
 	l := w.log
 	if err := l.Err(); err != nil {

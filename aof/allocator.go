@@ -11,8 +11,8 @@ import (
 	"ayder/internal/uring"
 )
 
-// allocator is the log's goroutine for files: it renames segments that were taken into use, keeps the memory of images
-// within its limit, and makes spares ahead of need. It hands them over in Log.ready.
+// allocator is the log's file goroutine. It renames segments that came into use, keeps image memory within its limit,
+// and prepares spares in advance, handing them over in Log.ready.
 type allocator struct {
 	worker
 	l *Log
@@ -260,8 +260,8 @@ func (a *allocator) openSpare(path string, h format.SegmentHeader, img *image) (
 
 // writeSpare writes the header block and zeros, and syncs.
 //
-// A synced write into blocks that were written before costs half as much as one into new blocks: it needs no allocation
-// and no metadata.
+// A synced write into previously written blocks costs half as much as one into new blocks: it needs no allocation and
+// no metadata.
 func (a *allocator) writeSpare(path string, h *format.SegmentHeader) (err error) {
 	f, err := a.l.fs.Open(path, CreateBlocks)
 	if err != nil {

@@ -12,11 +12,11 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Contents lists the pieces of a running log that make a consistent backup: the checkpoints, every segment after the
-// oldest of them up to Index, and the earlier segments with all that was alive when the list was made.
+// Contents lists the pieces of a running log that form a consistent backup: the checkpoints, every segment from the
+// oldest checkpoint up to Index, and the earlier segments with everything that was live when the list was made.
 //
-// Nothing is pinned for the copier. If a piece has been rewritten or dropped since, ReadPiece says so, and the copier
-// asks for a new list, most of which it has already.
+// Nothing is pinned for the copier. If a piece has since been rewritten or dropped, ReadPiece reports it, and the
+// copier asks for a new list, most of which it already has.
 type Contents struct {
 	Log       string  `json:"log"`        // the log's id; its copies have others
 	Index     uint64  `json:"index"`      // of the last frame
@@ -27,8 +27,8 @@ type Contents struct {
 	Incomplete bool `json:"incomplete,omitempty"` // set by the owner: messages may be missing that are alive
 }
 
-// Piece is a checkpoint, or a segment up to the end of the last frame that counts. Those bytes never change, even in
-// the active segment.
+// Piece is a checkpoint, or a segment up to the end of its last included frame. Those bytes never change, even in the
+// active segment.
 type Piece struct {
 	Name      string `json:"name"` // of the file in a log's directory
 	ID        string `json:"id"`   // what no other file of that name has
@@ -172,9 +172,9 @@ func (l *Log) finishContents(c *Contents, at *segment) error {
 	return nil
 }
 
-// ReadPiece reads bytes of a piece of a list into p, as many as there are up to the last frame at or before limit,
-// another list's Index. ErrNotFound: the file has left the log; io.EOF: nothing is there. It may wait for the
-// disk; any goroutine.
+// ReadPiece reads bytes of a listed piece into p, stopping after the last frame at or before limit, the Index of
+// another list. It returns ErrNotFound if the file has left the log, and io.EOF if there is nothing to read. It may
+// block on the disk, and may be called from any goroutine.
 //
 // It verifies nothing: the copier has to check the checksums anyway.
 func (l *Log) ReadPiece(name, id string, p []byte, off int64, limit uint64) (int, error) {

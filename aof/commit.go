@@ -9,7 +9,7 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// commit is one durable write: frames that lie one after the other in a segment.
+// commit is one durable write of consecutive frames in a segment.
 type commit struct {
 	number   uint64 // counts the commits since the log was opened
 	seg      *segment
@@ -25,11 +25,12 @@ func (c *commit) blocks() []byte { return c.seg.img.Load().mem[c.from:c.to:c.to]
 
 // commitQueue holds the commits after the durable prefix. Guarded by Log.mu.
 //
-// This is group commit. Frames that are placed while the disk is busy gather in the last commit of a queue, whoever
-// appends them, and become one write. Writers and the Thread share this queue; they differ only in who makes the write.
+// This implements group commit. Frames placed while the disk is busy collect in the last commit of the queue, whichever
+// writer appends them, and become one write. Writers and the Thread share the queue and differ only in who issues the
+// write.
 //
-// A commit begins when none of its frames is being copied, and takes no frame after that. So the memory of a write
-// never changes under it, and nobody waits for another's copying.
+// A commit starts once none of its frames is being copied, and accepts no more frames after that. So a write's memory
+// never changes while it is in flight, and no writer waits for another's copy.
 type commitQueue struct {
 	commits []commit // in log order
 	first   uint64   // number of commits[0]

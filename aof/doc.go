@@ -1,29 +1,29 @@
-// Package aof is the log: a directory of segments that batches are appended to in groups, made durable by one
-// write each, recovered after a crash, and read back. It knows streams and offsets, not topics.
+// Package aof is the log: a directory of segments. Batches are appended in groups, made durable with one write per
+// group, recovered after a crash, and read back. The package knows streams and offsets, not topics.
 //
 //	writer.go      a loop's access: Admit, Append, completion, Deliver
-//	thread.go      the same for a replicated log: one goroutine appends, what waits shares a write
+//	thread.go      the same for a replicated log: one goroutine appends, waiting frames share a write
 //	place.go       where each frame goes, and the durable prefix
-//	truncate.go    cutting the end, as Raft's followers must; drop.go: removing old segments
-//	segment.go     a file in use; image.go: its copy in memory; allocator.go: spares made ahead of need
+//	truncate.go    truncating the log, for Raft followers; drop.go: removing old segments
+//	segment.go     a file in use; image.go: its copy in memory; allocator.go: preallocated spares
 //	index.go       stream → segment → section; indexer.go: sidecars, the same on disk for sealed segments
 //	reader.go      reading by offset, from memory or files; frames.go: by index; backup.go: as files
 //	open.go        recovery, with recover.go
 //	checkpoint.go  the owner's state, so that recovery replays only the tail
-//	reclaim.go     giving space back, with rewrite.go
-//	submit*.go     who makes the durable writes
+//	reclaim.go     reclaiming disk space, with rewrite.go
+//	submit*.go     submitting the durable writes
 //
-// Package repair checks, dumps, repairs and restores logs that are not running. Both stand on internal/format (what is
-// in the files) and internal/disk (the file system).
+// Package repair checks, dumps, repairs and restores logs that are not running. Both packages build on internal/format
+// (the file formats) and internal/disk (the file system).
 //
-// docs/FORMAT.md draws every byte and numbers the steps of recovery.
+// docs/FORMAT.md specifies every byte and numbers the steps of recovery.
 //
-// Ownership: a Writer and its batches belong to one loop, a Thread's Append to one goroutine at a time. Placement and
-// the durable prefix are under Log.mu, held for a few dozen instructions. Files are made, named and retired by two
-// goroutines of the log, the allocator and the indexer. Like the reserve, the checkpoints and the reclaimer, each is a
-// type of its own that shares the list of segments with the Log. Readers are anybody's.
+// Ownership: a Writer and its batches belong to one loop, and a Thread's Append to one goroutine at a time. Log.mu
+// guards placement and the durable prefix, and is held for a few dozen instructions. Two background goroutines, the
+// allocator and the indexer, create, rename and retire files. Like the reserve, the checkpoints and the reclaimer, each
+// is a separate type that shares the segment list with the Log. Any goroutine may create a Reader.
 //
-// What is never done: no sync is tried twice, no acknowledged byte is written over except by the same byte
-// (Truncate is asked for what nobody was told is committed), no frame is acknowledged before every frame with a lower
-// index is durable.
+// Invariants: a failed sync is never retried. An acknowledged byte is never overwritten, except with the same value
+// (Truncate removes only frames that were never reported as committed). A frame is never acknowledged before every
+// frame with a lower index is durable.
 package aof

@@ -6,14 +6,14 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// DropBefore removes every segment whose frames all have lower indexes than index, but never one that a restart could
-// need: a segment stays if it is active or has no sidecar yet, or if it holds the frame that the older checkpoint was
-// made at or a later one. (That frame itself, because Raft asks for its term.) Where there is one checkpoint, it is the
-// caller who relies on it; Reclaim does not. FirstIndex and Stream say what is left. It blocks; any goroutine.
+// DropBefore removes every segment whose frames are all below index, except those that a restart could need. A segment
+// stays if it is active, has no sidecar yet, or holds the older checkpoint's frame or a later one. (That frame itself
+// is kept because Raft asks for its term.) If there is only one checkpoint, DropBefore trusts the caller to rely on it;
+// Reclaim does not. FirstIndex and Stream report what is left. It blocks, and may be called from any goroutine.
 //
-// Files are removed oldest first, each after its sidecar, so a crash leaves a log that begins a little earlier. A
-// reader in one of them looks again. The bytes it holds stay valid, because images are reference-counted and an open
-// file outlives its name.
+// Files are removed oldest first, each after its sidecar, so a crash just leaves a log that starts a little earlier. A
+// reader in a removed segment retries its lookup. The bytes it holds stay valid, because images are reference-counted
+// and an open file survives being unlinked.
 func (l *Log) DropBefore(index uint64) error {
 	limit, err := l.checkpoints.covered(1)
 	if err != nil {

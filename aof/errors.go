@@ -29,7 +29,7 @@ var (
 	ErrRepairing = format.ErrRepairing // repair.Finish must run first
 )
 
-// Damage says what is unreadable and where. It wraps ErrDamaged.
+// Damage describes what is unreadable and where. It wraps ErrDamaged.
 type Damage = disk.Damage
 
 // NoSpace tells whether an error of the file system means that the disk, or our quota, is full.

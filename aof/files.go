@@ -16,11 +16,11 @@ type FileInfo struct {
 	ID   string // see FileID; differs between nodes, and after a rewrite
 }
 
-// Files lists the segments up to index, oldest first, and the checkpoint at index. ErrNotFound: index is not the last
-// one of a sealed segment, or no checkpoint was made there.
+// Files lists the segments up to index, oldest first, and the checkpoint at index. It returns ErrNotFound if no sealed
+// segment ends at index, or no checkpoint was made there.
 //
-// These files do not change any more, and together they are a whole log, from which another node can start. A rewritten
-// segment is another file of the same name, with another ID.
+// These files are immutable, and together form a complete log from which another node can start. A rewritten segment
+// keeps its name but gets a new ID.
 func (l *Log) Files(index uint64) ([]FileInfo, error) {
 	files, last := l.sealedUpTo(index)
 	if last != index {

@@ -8,8 +8,8 @@ import (
 	"ayder/internal/record"
 )
 
-// hint is where the frame after one that was just read begins (or the block boundary after that). Raft reads entries in
-// sequence, so the log keeps a few hints, for readers at different positions.
+// hint is the position of the frame that follows one just read (or the block boundary after it). Raft reads entries in
+// sequence, so the log keeps a few hints for readers at different positions.
 type hint struct {
 	seg *segment
 	format.Mark
@@ -22,17 +22,17 @@ type frameReader struct {
 	r  *Reader
 }
 
-// Entry returns header and payload of the frame with this index, durable or not: any that a Thread's Append returned
-// for, or that is durable. The payload is in buf, or in new memory where that is too small. ErrNotFound outside of what
-// the log has. It may read a file, for an old one; what is in memory is taken as it is, as a Reader does. Any
-// goroutine.
+// Entry returns the header and payload of the frame with this index. The frame must be durable, or have been appended
+// by a Thread's Append that has returned. The payload is in buf, or in new memory if buf is too small. It returns
+// ErrNotFound for an index outside the log. Old frames are read from a file; frames in memory are not verified, as with
+// a Reader. It may be called from any goroutine.
 func (l *Log) Entry(index uint64, buf []byte) (record.Header, []byte, error) {
 	f, err := l.frame(index, buf, true)
 	return f.Header, f.Payload, err
 }
 
-// frame finds a frame and copies its payload to buf. entry: it need not be durable, nor
-// verified if it is in memory.
+// frame finds a frame and copies its payload to buf. With entry set, the frame need not be durable, and is not verified
+// if it is in memory.
 //
 // A segment has about one mark (index → position) per 64 KiB, on the heap while it is new and in its sidecar later. The
 // headers are walked from there.

@@ -8,7 +8,7 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// The log reaches files only through these. Besides OS there is aoftest.MemFS, which loses what was not synced.
+// The log accesses files only through these interfaces. Besides OS there is aoftest.MemFS, which loses unsynced data.
 type (
 	// FS is a file system as the log needs it.
 	FS = disk.FS

@@ -9,14 +9,14 @@ import (
 	"ayder/internal/uring"
 )
 
-// An image is a segment in memory, byte for byte where the file has it, outside the Go heap and page-aligned.
-// Frames are copied into it once; the durable write and every read of recent messages are done from there.
+// An image is a byte-for-byte copy of a segment in page-aligned memory outside the Go heap. Frames are copied into it
+// once; it serves both the durable write and all reads of recent messages.
 //
-// Readers on other threads may hold an image when the log gives it up, so it is counted: the log has one
-// reference, each reader one while it reads. The last one hands the memory to the pool, which the allocator empties
-// (unmapping 64 MiB takes milliseconds: never on a loop). Memory is used again as it is: Append clears the
-// rest of the last block after each frame, so that no byte of an earlier life is ever written or read. The
-// image object itself is new each time, so that a reader that comes late finds a count of zero, not a stranger.
+// Readers on other threads may still hold an image when the log drops it, so images are reference-counted: one for the
+// log and one per active reader. The last release returns the memory to the pool, which the allocator empties
+// (unmapping 64 MiB takes milliseconds, too long for a loop). Memory is reused without clearing: Append zeroes the rest
+// of the last block after each frame, so stale bytes are never written or read. The image object itself is never
+// reused, so a late reader finds a count of zero rather than another segment's data.
 
 type image struct {
 	mem  []byte

@@ -9,7 +9,7 @@ import (
 	"ayder/internal/record"
 )
 
-// span is a run and where it is.
+// span is a run and its location.
 type span struct {
 	seg *segment
 	run *format.Run
@@ -96,18 +96,18 @@ func (st *stream) replace(olds []*format.Run, now span) {
 
 // index is the map of streams.
 //
-// The index answers: where are the records of this stream from this offset on? Two steps, both sorted by offset:
+// The index locates a stream's records from a given offset on, in two steps, both sorted by offset:
 //
 //	stream ──► runs, one per segment that has records of it ──► entries, one per section
 //	           (first, next, messages, bytes)                   (base offset, frame position, section position)
 //
-// Runs of every segment stay on the heap: a few dozen bytes each, read from the sidecars' stream tables at Open.
-// Entries are on the heap as long as the segment has its image, so that a loop finds hot records without touching a
-// file or a mapping; older ones are in the sidecar.
+// The runs of all segments stay on the heap. Each takes a few dozen bytes, and Open reads them from the sidecars'
+// stream tables. Entries stay on the heap while the segment has its image, so a loop finds hot records without touching
+// a file or a mapping; older entries are in the sidecar.
 //
-// Entries come in Append, before the batch is durable. That is sound because readers never ask beyond what the caller
-// knows to be visible. One stream is appended to by one loop at a time, so its offsets grow; the stream's lock is
-// for the readers.
+// Append adds entries before the batch is durable. That is safe because readers never ask for more than the caller
+// knows to be visible. Only one loop at a time appends to a stream, so its offsets increase; the stream's lock is for
+// readers.
 type index struct {
 	mu      sync.RWMutex
 	streams map[record.Stream]*stream

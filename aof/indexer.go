@@ -8,8 +8,8 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// indexer finishes full segments. When the last frame of one is durable, it writes the sidecar, closes the file and
-// calls OnSealed. It has a goroutine of its own because OnSealed may take long, and spares must not wait for it.
+// indexer finishes full segments. When a segment's last frame is durable, it writes the sidecar, closes the file and
+// calls OnSealed. It has its own goroutine because OnSealed may be slow, and spares must not wait for it.
 type indexer struct {
 	worker
 	l      *Log

@@ -9,10 +9,10 @@ import (
 // Range is the offsets of a stream from First up to but not including Next.
 type Range struct{ First, Next uint64 }
 
-// Liveness tells which messages are still wanted, which only the log's owner knows. Reclaim asks it on the caller's
-// goroutine with no lock held, so it may block. Answers may be stale in one direction only: what was called dead must
-// stay dead, and no state that a restart can reach (the newest checkpoint and the log after it) may need it. Commands
-// need no answer: a checkpoint includes their effect.
+// Liveness reports which messages are still needed, which only the log's owner knows. Reclaim calls it on the caller's
+// goroutine with no lock held, so it may block. Answers may be stale in one direction only: anything reported dead must
+// stay dead, and must not be needed by any state that a restart can reach (the newest checkpoint and the log after it).
+// It is not asked about commands, because a checkpoint includes their effect.
 type Liveness interface {
 	// Count is how many offsets in [first, next) of s are alive. It is asked of every stream of every segment each
 	// time, so it has to be cheap.
@@ -22,8 +22,8 @@ type Liveness interface {
 	Alive(dst []Range, s record.Stream, first, next uint64) []Range
 }
 
-// Floors is the Liveness of streams that are cut at the front: it gives the first offset of a stream that is kept, and
-// AllDead if nothing is.
+// Floors is the Liveness of streams that are trimmed from the front. It returns a stream's first retained offset, or
+// AllDead if nothing is retained.
 type Floors func(s record.Stream) uint64
 
 // AllDead is the floor of a stream of which nothing is wanted.

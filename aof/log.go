@@ -16,8 +16,8 @@ import (
 
 // Log is one directory of segments. Writers (one per loop) or a Thread append; any goroutine reads.
 //
-// One mutex guards placement, the commit queue and the spares. What readers and Admit need at every call is atomic
-// beside it.
+// One mutex guards placement, the commit queue and the spares. The fields that readers and Admit need on every call are
+// atomic instead.
 type Log struct {
 	o     Options
 	fs    FS

@@ -11,9 +11,10 @@ import (
 	"ayder/internal/record"
 )
 
-// Open recovers the log in o.Dir, or begins one, and calls apply for every frame after o.ReplayAfter, in order. The
-// frame is valid during the call; apply's error ends Open. See docs/FORMAT.md for the numbered steps of recovery, which
-// recover.go follows. An error that wraps ErrDamaged means that acknowledged data is unreadable: nothing was changed.
+// Open recovers or creates the log in o.Dir, and calls apply for every frame after o.ReplayAfter, in order. The frame
+// is valid only during the call, and an error from apply aborts Open. recover.go follows the numbered recovery steps in
+// docs/FORMAT.md. An error that wraps ErrDamaged means that acknowledged data is unreadable; in that case nothing was
+// changed.
 func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {

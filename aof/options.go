@@ -9,8 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Options of a log. The zero value of a field means its default. Sizes may differ from one start to the next: every
-// segment records its own.
+// Options configure a log. A zero field means its default. Sizes may change between starts, because every segment
+// records its own.
 type Options struct {
 	Dir           string
 	SegmentBytes  int64        // size of new segments, a multiple of BlockBytes

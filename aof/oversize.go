@@ -6,11 +6,11 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// oversized is the size of the segment that the Thread waits for, 0 if a usual spare will do or it is there.
-// Under Log.mu.
+// oversized returns the size of the segment that the Thread is waiting for, or 0 if a normal spare is enough or the
+// segment is ready. The caller holds Log.mu.
 //
-// A follower may be sent a frame that is larger than its segments, by a leader with other settings. The allocator then
-// makes one segment that is large enough.
+// A leader with different settings may send a follower a frame that is larger than the follower's segments. The
+// allocator then creates one segment that is large enough.
 func (a *allocator) oversized() int64 {
 	l := a.l
 	size := BlockBytes + disk.BlockUp(l.awaited)

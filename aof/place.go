@@ -26,18 +26,18 @@ func (l *Log) nextPos(n int64) int64 {
 	return disk.BlockUp(l.pos)
 }
 
-// place gives a frame of n bytes (a multiple of 8) the next index, its place and its commit. Under mu.
+// place assigns a frame of n bytes (a multiple of 8) the next index, a position and a commit. The caller holds mu.
 //
-// Placement decides, under one short lock, where each frame goes; everything costly (checksum, copy, index, the
-// write itself) happens outside it. The rules, whose proof is in docs/FORMAT.md:
+// Placement decides, under one short lock, where each frame goes; everything costly (checksum, copy, index, the write
+// itself) happens outside it. docs/FORMAT.md proves these rules:
 //
 //  1. A frame starts directly after the last one if it joins that one's commit, or if that commit is done: the tail
 //     block is then written again with its old bytes unchanged.
 //  2. Otherwise the tail block belongs to another write and must not be touched. The frame starts at the next block
-//     boundary, and the rest of the tail block stays zero for ever. No pad is written; the scanner knows both places to
-//     look at.
-//  3. A frame that does not fit the rest of the segment starts the next one: a spare that is ready, so that rolling is
-//     an assignment. The spare's name is changed later, in the background; recovery goes by content.
+//     boundary, and the rest of the tail block stays zero permanently. No padding is written; the scanner checks both
+//     positions.
+//  3. A frame that does not fit the rest of the segment starts the next one: a prepared spare, so rolling over is just
+//     an assignment. The spare is renamed later, in the background; recovery goes by content, not by name.
 func (l *Log) place(n int64, timeMs uint64) place {
 	pos := l.nextPos(n)
 	skipped := pos - l.pos

@@ -10,14 +10,15 @@ import (
 	"ayder/internal/record"
 )
 
-// Reader reads one stream at a time, by offset. It belongs to one goroutine. What is in memory (the newest segments'
-// images, and their index on the heap) is visited in place, without a copy, a lock across the visit, or an allocation;
-// a loop asks for that with block=false. Older segments are read through a window of the Reader's own, which reads
-// ahead and grows while the reading goes on in sequence, so that page after page of a partition costs one system call
-// per megabyte. Bytes from a file are used only after their frame's checksum was verified; images are memory that this
-// process filled.
+// Reader reads one stream at a time, by offset. It belongs to one goroutine.
 //
-// Rejected: mapping whole segments (a page fault stops a loop, and an unreadable sector is a SIGBUS instead of an
+// Data in memory (the newest segments' images and their index) is visited in place, with no copy, no allocation and no
+// lock held during the visit; a loop restricts itself to that with block=false. Older segments are read through the
+// Reader's own read-ahead window, which grows during sequential reads, so paging through a partition costs one system
+// call per megabyte. Bytes from a file are used only after their frame's checksum is verified. Images are not verified,
+// because this process filled them.
+//
+// Rejected: mapping whole segments (a page fault stalls a loop, and an unreadable sector is a SIGBUS instead of an
 // error).
 type Reader struct {
 	log     *Log
@@ -71,13 +72,14 @@ func (l *Log) closeReaders() {
 	}
 }
 
-// Read visits, in offset order, the sections of s that hold offsets in [offset, end), where end must not be beyond what
-// is durable. A section may begin below offset and reach beyond end: the caller skips. It is valid during the call of
-// fn, which returns false to stop and must not use this Reader. next is where to go on: after the last section visited,
-// or offset if there was none. Offsets may be missing, where they were dead and their segment rewritten. With
-// block=false nothing but memory is touched, and ErrCold says that the section at next, or the one after it, must be
-// read from a file. A nil error without a stop means that the log has nothing more below end: the place to go on is
-// end, even if next is less.
+// Read calls fn, in offset order, for each section of s that holds offsets in [offset, end). end must not be past the
+// durable end. A section may start below offset or extend past end; the caller skips the excess. It is valid only
+// during the call of fn, which returns false to stop and must not use this Reader. Offsets may be missing where dead
+// records were removed by a rewrite.
+//
+// next is the offset after the last section visited, or offset if there was none. With block=false only memory is read,
+// and ErrCold means that the section at next, or the one after it, is in a file. A nil error without a stop means that
+// the log has nothing more below end: continue from end, even if next is lower.
 func (r *Reader) Read(
 	s record.Stream, offset, end uint64, block bool, fn func(record.Section) bool,
 ) (next uint64, err error) {

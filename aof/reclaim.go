@@ -10,7 +10,7 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// ReclaimOptions of one Reclaim.
+// ReclaimOptions configure one call of Reclaim.
 type ReclaimOptions struct {
 	// Before, if not 0, and all indexes after it stay as they are.
 	Before uint64
@@ -49,25 +49,26 @@ type candidate struct {
 // gain is what rewriting frees, in bytes.
 func (c *candidate) gain() int64 { return c.s.Size - disk.BlockUp(BlockBytes+c.live) }
 
-// Reclaim gives space back, as far as live lets it, and returns when nothing more is to be gained now. It is slow on
-// purpose: mostly it rests. One at a time; any goroutine. A log that has failed, or is being closed, ends it with an
-// error; damage that is met in a segment is logged, and that segment left as it is.
+// Reclaim frees the disk space of data that live reports as dead, and returns when there is nothing more to gain for
+// now. It is deliberately slow and mostly sleeps. Any goroutine may call it, one at a time. It returns an error if the
+// log has failed or is closing. A damaged segment is logged and left alone.
 //
-// Floors move and topics go at once, as far as anybody can see; the bytes follow here, a segment at a time:
+// Raising a floor or deleting a topic takes effect immediately for clients. The space is freed here, a segment at a
+// time:
 //
-//	oldest segments in which nothing is alive    removed (drop.go)
-//	segments of which a good part is dead        rewritten without it (rewrite.go), neighbours into one file
+//	oldest segments with no live data            removed (drop.go)
+//	segments with enough dead data               rewritten without it (rewrite.go), neighbours into one file
 //	neighbours that became small                 merged, to keep the number of files in proportion
 //
-// A segment is left alone while a restart may need its frames: those at or after the index of the older of two
-// checkpoints, so that either may be damaged. So space comes back only as checkpoints advance; Reclaimed.Waiting says
-// how much a newer one would free. A replicated log leaves its newest segments alone besides (KeepBytes), because a
-// rewritten frame is no entry that a peer could be sent.
+// A segment is left alone while a restart may need its frames: those at or after the older of the two checkpoints,
+// since either may be damaged. So space is freed only as checkpoints advance; Reclaimed.Waiting reports how much a
+// newer one would free. A replicated log also leaves its newest segments alone (KeepBytes), because a rewritten frame
+// cannot be sent to a peer as an entry.
 //
-// When is a segment rewritten? Writing live bytes again costs what it costs, so a file waits until a quarter of it is
-// dead. Were all files just below that, the disk would hold 4/3 of what is alive. (With half, which costs a third of
-// the writing when messages die at random, it would be twice as much.) Messages mostly die from the front, and then
-// only one segment of each topic is ever in between.
+// Rewriting live bytes is expensive, so a file is rewritten only once a quarter of it is dead. In the worst case, with
+// every file just below that threshold, the disk holds 4/3 of the live data. (A threshold of half would need a third of
+// the writes when messages die at random, but twice the live data in space.) Messages mostly die from the front, and
+// then only one segment per topic is partly dead.
 func (l *Log) Reclaim(live Liveness, o ReclaimOptions) (done Reclaimed, err error) {
 	return l.reclaimer.run(live, o)
 }
@@ -261,9 +262,9 @@ func (l *Log) rollEarly(need int64) bool {
 	return true
 }
 
-// pacer makes background work rest several times as long as it works, so that disk and cores are left to others: half
-// of 1 GiB written anew, at 50 MiB a second, raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left
-// the median where it was; resting just as long it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
+// pacer makes background work sleep several times as long as it works, leaving the disk and cores to others. Rewriting
+// half of 1 GiB at 50 MiB a second raised the p99 of a producer's synced commits from 0.5 to 0.9 ms and left the median
+// unchanged; with equal work and sleep it was 1.2 ms at twice the speed (BenchmarkCommitBesideReclaim).
 type pacer struct {
 	l     *Log
 	began time.Time

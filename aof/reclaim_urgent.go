@@ -18,10 +18,10 @@ func (c *candidate) worthUrgentRewrite() bool {
 	return !c.s.damaged && c.gain() > 0 && (dead >= c.s.Size/urgentDeadShare || c.gain() >= c.s.Size/deadShare)
 }
 
-// rewriteUrgently rewrites segments one by one, the emptiest first: it needs the least space, and makes some for the
+// rewriteUrgently rewrites segments one by one, the emptiest first: it needs the least space, and frees some for the
 // next.
 //
-// On a full disk Reclaim has other priorities: until writes can go on it does not rest, and takes smaller gains.
+// On a full disk Reclaim does not sleep, and accepts smaller gains, until writes can resume.
 func (r *reclaimer) rewriteUrgently(cs []candidate, live Liveness, done *Reclaimed) error {
 	cs = slices.DeleteFunc(cs, func(c candidate) bool { return !c.worthUrgentRewrite() })
 	slices.SortStableFunc(cs, func(a, b candidate) int { return cmp.Compare(a.live, b.live) })

@@ -10,11 +10,11 @@ import (
 	"ayder/internal/uring"
 )
 
-// recovery is the state of one Open. The walk follows the chain of indexes from segment to segment; where it ends,
-// everything after is searched for a witness that acknowledged data is missing, and only when there is none anything is
-// changed: first the files after the end go, then the stale bytes in the last segment are zeroed, both synced, before
-// the first append. So a frame that was never acknowledged cannot come back when its index is given out again. A crash
-// in between finds the same end, because nothing was appended.
+// recovery is the state of one Open. It follows the chain of indexes from segment to segment. Where the chain ends, it
+// searches the remaining data for a witness: evidence that acknowledged data is missing. Only if there is none does it
+// change anything. It removes the files after the end, then zeroes the stale bytes in the last segment, and syncs both
+// before the first append. So an unacknowledged frame cannot reappear when its index is reused. After a crash in
+// between, recovery finds the same end, because nothing was appended.
 type recovery struct {
 	l     *Log
 	files *format.Inventory

@@ -10,11 +10,11 @@ import (
 	"ayder/internal/uring"
 )
 
-// reserve keeps the space that leads out of a full disk.
+// reserve holds the space needed to recover from a full disk.
 //
-// Giving space back takes space: two checkpoints, and a copy of what is alive in a segment. The reserve is a file that
-// holds that space, against other programs and against the log's own spares, none of which is made while the reserve is
-// incomplete. Its content means nothing, so it need not be synced: after a crash the allocator makes it again.
+// Freeing space takes space: two checkpoints, and a copy of a segment's live data. The reserve is a file that protects
+// that space from other programs and from the log's own spares, which are not created while the reserve is incomplete.
+// Its content is irrelevant, so it is not synced: after a crash the allocator recreates it.
 type reserve struct {
 	l *Log
 	// mu is held by whoever changes the reserve, uses its space, or makes a spare beside it. Taken after

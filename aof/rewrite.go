@@ -13,24 +13,22 @@ import (
 	"ayder/internal/uring"
 )
 
-// rewriter replaces neighbouring sealed segments by one file with what is alive in them.
+// rewriter replaces neighbouring sealed segments with one file that holds their live data.
 //
 //	segments a … z ──► verify, keep live sections ──► a.aof.tmp ──► synced ──► renamed to a.aof ──► b … z removed
 //	                   index them                      ──► a.aof.idx.tmp ──► synced ──► renamed to a.idx
 //
-// A frame keeps index, term, time, marks and kind, and loses the sections that are dead, commands (a checkpoint has
-// what they did), and, where only a part of a section is alive, the rest of that section. One of which nothing is left
-// is left out. Frames stand one after the other, and the file ends after the last. Its header says which indexes the
-// file stands for, so that the log has no gap where frames are missing, even if nothing at all is alive.
+// A frame keeps its index, term, time, marks and kind. It loses its dead sections, its commands (a checkpoint holds
+// their effect) and the dead part of any partly live section. Frames left empty are dropped. The rest are packed back
+// to back, and the file ends after the last one. The header records the range of indexes that the file covers, so
+// dropped frames leave no gap in the log, even if nothing is live.
 //
-// The one moment that counts is the first renaming: before it the old files are the log, after it the new one is, and b
-// … z are left over from before (inventory.go finds them by the header of a). In memory the same moment replaces the
-// segments by another one. Readers that are in one of the old ones go on from the file or image that they have, or find
-// it gone and look again.
+// The first rename is the commit point. Before it the old files are the log; after it the new file is, and b … z are
+// leftovers (inventory.go recognizes them from a's header). The segments are swapped in memory at the same moment. A
+// reader in an old segment either continues with the file or image it holds, or finds it gone and retries its lookup.
 //
-// Rejected: rewriting in place (holes punched into a file give blocks back, but not what lies between, and every
-// reader's position becomes a question), and sorting by stream (a partition that is read alone would gain; all others,
-// and the order of the log, would lose).
+// Rejected: rewriting in place (punching holes frees only whole blocks, and complicates every reader's position), and
+// sorting by stream (it helps a partition that is read alone, but hurts all other reads and loses the log's order).
 type rewriter struct {
 	l      *Log
 	in     []*segment

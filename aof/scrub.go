@@ -10,11 +10,12 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// Verify reads the oldest sealed segment that begins at or after index from, and returns where the one after it begins,
-// 0 if there is none. The error wraps ErrDamaged if what was acknowledged is unreadable. It blocks; any goroutine.
+// Verify checks the oldest sealed segment that starts at or after index from, and returns the first index of the next
+// one, or 0 if there is none. The error wraps ErrDamaged if acknowledged data is unreadable. It blocks, and may be
+// called from any goroutine.
 //
 // Open trusts the sidecars of segments that a checkpoint covers, and an old segment may go unread for months. A replica
-// wants to find damage early, before a second copy is damaged too.
+// should find damage early, before a second copy is damaged too.
 func (l *Log) Verify(from uint64) (next uint64, err error) {
 	s, next, cuts := l.sealedFrom(from)
 	if s == nil {

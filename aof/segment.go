@@ -10,7 +10,7 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// segment is a segment file that the log has in use, or a spare that it will use.
+// segment is a segment file in use, or a spare.
 type segment struct {
 	// First is constant once the segment is in use. What else changes is guarded by Log.mu.
 	*format.Segment

@@ -1,11 +1,11 @@
 package aof
 
-// Shortage says what must be refused for lack of space. Each level includes those before it. The numbers travel between
-// nodes.
+// Shortage says which writes must be refused for lack of space. Each level includes the ones before it. The numeric
+// values are sent between nodes.
 //
-// The disk counts as full when the allocator cannot make a spare. That is noticed just after a roll, so the active
-// segment is nearly empty. Its room is kept for the small commands that lead out of the situation, and shared out so
-// that the less urgent ones cannot use up what the more urgent ones need.
+// The disk counts as full when the allocator cannot create a spare. That happens just after a roll, so the active
+// segment is nearly empty. Its room is kept for the small commands that free space, and is rationed so that less urgent
+// commands cannot use up what more urgent ones need.
 type Shortage uint8
 
 // The levels.

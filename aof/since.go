@@ -6,19 +6,19 @@ import (
 	"ayder/internal/record"
 )
 
-// ReadSince is Read with block, but for sections all of whose records are certainly older than sinceMs, which it may
-// pass over. next is where to go on, as Read has it; sections passed over count as visited.
+// ReadSince is a blocking Read that may skip sections whose records are all known to be older than sinceMs. next has
+// the same meaning as in Read; skipped sections count as visited.
 //
-// Records carry a time of their own, which clients may set: in any order, years ago, ahead of our clock.
-// So "the first record that is no older than T" must be looked for record by record, and most of that can be left out:
+// Clients may set a record's time to anything: out of order, years ago, or in the future. So finding the first record
+// at or after T means checking record by record, but two facts rule out most of them:
 //
 //   - A frame's time never decreases along the log, and sidecars have every segment's first and last.
-//   - A record is no younger than its frame, unless its section is flagged (record.FlagSectionAhead), and the index has
-//     that flag of every section.
+//   - A record is never newer than its frame, unless its section is flagged (record.FlagSectionAhead), and the index
+//     has that flag for every section.
 //
-// So of a segment whose last time is before T only flagged sections are looked at; in the one that T falls into, a
-// binary search over the sections finds the first frame that is not older; after that every section is. Where clients
-// set no times, the very first section that is shown holds what was looked for, however long the log is.
+// In a segment whose last time is before T, only flagged sections are visited. In the segment that contains T, a binary
+// search finds the first frame at or after T, and every section from there on is visited. If clients set no times, the
+// first section visited holds the record, however long the log is.
 func (r *Reader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, fn func(record.Section) bool,
 ) (next uint64, err error) {

@@ -2,11 +2,11 @@ package aof
 
 import "ayder/aof/internal/format"
 
-// shrinkSpares gives up spares if nothing was appended since it was called last.
+// shrinkSpares releases spares if nothing was appended since the last call.
 //
-// With segments of 64 MiB, spares would be a fifth of what a small idle log occupies. They go if the active segment has
-// the room that Admit promises; otherwise one that is just large enough replaces them. So whatever was admitted still
-// fits. The next frame brings the usual spares back.
+// With 64 MiB segments, spares would be a fifth of a small idle log's size. They are removed if the active segment has
+// the room that Admit promises; otherwise they are replaced by one that is just large enough. Either way, whatever was
+// admitted still fits. The next frame brings the usual spares back.
 func (a *allocator) shrinkSpares() error {
 	size, wanted := a.shrinkWanted()
 	if !wanted {

@@ -2,7 +2,8 @@ package aof
 
 import "sync/atomic"
 
-// Stats are the log's counters. They are read while the log runs; each is exact, together they are not one moment.
+// Stats are the log's counters. They are read while the log runs: each is exact, but they are not a consistent
+// snapshot.
 type Stats struct {
 	Commits       atomic.Uint64 // writes completed well
 	AppendedBytes atomic.Uint64 // frames, padding to 8 bytes included

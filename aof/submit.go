@@ -2,9 +2,9 @@ package aof
 
 import "sync"
 
-// PoolSubmitter does the durable writes of one writer with blocking calls on a few goroutines, for loops without
-// io_uring: each commit costs two hand-offs between threads, 50 to 100 µs. The loop must not block, and a writer
-// belongs to its loop, so each outcome is posted back there.
+// PoolSubmitter performs one writer's durable writes with blocking calls on a few goroutines, for loops without
+// io_uring. Each commit costs two hand-offs between threads, 50 to 100 µs. A writer belongs to its loop, which must not
+// block, so each result is posted back to the loop.
 type PoolSubmitter struct {
 	post     func(func())
 	complete func(token uint64, n int, err error)

@@ -10,9 +10,9 @@ import (
 	"ayder/internal/uring"
 )
 
-// RingSubmitter puts the durable writes of one writer on its loop's own ring: one entry per commit, O_DIRECT with
-// RWF_DSYNC, no thread in between. Where the kernel cannot do such a write without waiting it hands it to
-// a worker thread of its own; the completion is the same.
+// RingSubmitter submits one writer's durable writes to its loop's ring: one entry per commit, O_DIRECT with RWF_DSYNC,
+// and no thread in between. If the write would block, the kernel hands it to one of its own worker threads; the
+// completion is the same.
 type RingSubmitter struct {
 	ring     *uring.Ring
 	kind     uring.Kind

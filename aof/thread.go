@@ -10,7 +10,7 @@ import (
 	"ayder/internal/record"
 )
 
-// ThreadOptions of a Thread. Each function may be nil.
+// ThreadOptions configure a Thread. Any of the functions may be nil.
 type ThreadOptions struct {
 	// OnDurable is called by whoever made the write (the thread, or the caller of AppendInline), between two writes,
 	// every time the durable prefix grew: it must be short, and must not wait for what waits for the thread (Close,
@@ -23,16 +23,17 @@ type ThreadOptions struct {
 	OpenMax int
 }
 
-// A Thread appends for a replicated log: one goroutine (Raft's) gives it frames, one of its own makes them durable.
+// A Thread appends to a replicated log. One goroutine (Raft's) passes it frames, and its own goroutine makes them
+// durable.
 //
 //	Append: place all under one lock ─► seal, copy, index ─► publish: Entry sees them
 //	                                                             │
 //	WaitDurable, OnDurable ◄── durable ◄── one write per commit ◄─┘
 //
-// One write is under way at a time; what is appended meanwhile becomes the next (commit.go).
+// One write is in flight at a time; frames appended in the meantime form the next one (commit.go).
 //
-// A caller that has nothing better to do than to wait may lend its own goroutine to a write that would start at once
-// (AppendInline): handing it over costs two wake-ups, a fifth of the whole when the log is quiet.
+// A caller that would only wait can perform the write on its own goroutine if it can start immediately (AppendInline).
+// That saves two wake-ups, a fifth of the total time on a quiet log.
 type Thread struct {
 	log  *Log
 	o    ThreadOptions
@@ -71,11 +72,10 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 	return t
 }
 
-// Append places, seals, copies and indexes the batches' frames, in order, and queues them; it sets every batch's Index.
-// When it returns, LastIndex and Entry see them and the batches may be used again; durable they are later
-// (WaitDurable), and Done is not called. It is for one goroutine at a time. Where there is no room it says so in the
-// log and waits until there is. The error wraps ErrClosed or ErrFailed; some of the batches may have been appended
-// then.
+// Append places, seals, copies, indexes and queues the batches' frames in order, and sets each batch's Index. When it
+// returns, LastIndex and Entry see the frames and the batches may be reused. The frames become durable later
+// (WaitDurable), and Done is not called. Only one goroutine may call it at a time. If there is no room, it logs that
+// and waits. The error wraps ErrClosed or ErrFailed; some of the batches may then have been appended.
 func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 
 // AppendInline is Append, but a write that can start at once is made on the caller's goroutine: what it appended is

@@ -9,25 +9,25 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// truncation takes frames off the end, durably. A follower does that with what a deposed leader gave it and no
-// majority ever had. Their indexes are given out again, so nothing of them may be found by a later recovery; and since
-// they were durable here, later ones among them say so of earlier ones (the durable mark), which recovery would call
-// damage if it found the later without the earlier. So everything goes from the back, and every moment's disk is a log
-// that ends somewhere between the new end and the old one:
+// truncation durably removes frames from the end of the log. A follower does this with frames from a deposed leader
+// that never reached a majority. Their indexes are reused, so a later recovery must not find any of them. They were
+// also durable here, so later frames vouch for earlier ones (the durable mark), and recovery would report damage if it
+// found a later frame without an earlier one. Removal therefore runs back to front, and at every moment the disk holds
+// a log that ends between the new end and the old one:
 //
-//  1. Segments after the one that the cut is in are removed, last first, each after its sidecar; and the sidecar of the
-//     segment with the cut. Names reach the disk in that order; one sync of the directory ends this step.
+//  1. The segments after the cut are removed, last first, each after its sidecar; then the sidecar of the segment with
+//     the cut. Directory changes reach the disk in that order, and one directory sync ends this step.
 //  2. In the segment with the cut, frames are zeroed in groups, last group first, one durable write each. A group goes
-//     as far back as its last frame's durable mark allows: none of its frames says anything about another of the group,
-//     because marks grow with the index.
+//     as far back as its last frame's durable mark allows: no frame in the group vouches for another, because marks
+//     grow with the index.
 //
-// What was one write is zeroed by one write, so that a cut takes no longer than the writing did.
+// Frames that were written together are zeroed together, so truncating takes no longer than writing did.
 //
-// In memory the segment with the cut becomes a new segment object, which shares file and image with the old one;
-// whoever still has the old one in hand finds it gone and looks again.
+// In memory, the segment with the cut is replaced by a new segment object that shares the old one's file and image. A
+// reader that still holds the old one finds it gone and retries its lookup.
 //
 // Rejected: a file that says where the log ends (a new kind of file for recovery to trust), and frames that supersede
-// others (a scanner that must look at everything before it knows what counts).
+// others (the scanner would have to read everything before it knew which frames count).
 type truncation struct {
 	l         *Log
 	last      uint64     // index of the last frame kept
@@ -43,10 +43,10 @@ type cutFrame struct {
 	durable  uint64
 }
 
-// Truncate removes every frame with a higher index than last, in memory and on disk; the next frame appended has index
-// last+1. It waits until everything appended is durable. After a crash in the middle the log ends at last or later, at
-// most where it did. Nothing that a checkpoint covers is cut, nor the first frame of a log that does not begin with
-// index 1. It blocks, and is not for use at the same time as Append.
+// Truncate removes every frame with an index above last, in memory and on disk; the next frame appended has index
+// last+1. It first waits until everything appended is durable. If it is interrupted by a crash, the log ends between
+// last and its old end. It never removes frames that a checkpoint covers, nor the first frame of a log that does not
+// start at index 1. It blocks, and must not run concurrently with Append.
 func (l *Log) Truncate(last uint64) error {
 	if err := l.quiesce(); err != nil {
 		return fmt.Errorf("aof: truncate: %w", err)

@@ -11,7 +11,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Submitter starts the durable writes of one writer. Two kinds exist: RingSubmitter and PoolSubmitter (and the tests').
+// Submitter starts one writer's durable writes. RingSubmitter and PoolSubmitter implement it.
 type Submitter interface {
 	// Start is called once, by NewWriter: complete must be called on the writer's loop, once per Write, never from
 	// inside Write.
@@ -31,10 +31,10 @@ const soloTerm = 1
 //	                                                   ▼
 //	              Done, in log order  ◄── Deliver ◄── the durable prefix grows
 //
-// No thread stands between a loop and the disk: whichever loop finds a commit ready writes it through its own
-// submitter. The completion wakes the other loops with frames in it. They deliver, and append what they have gathered
-// meanwhile; the last of them begins the next write. Each writer keeps its batches in a ring in log order, so
-// delivering needs no lock.
+// There is no thread between a loop and the disk: whichever loop finds a commit ready writes it through its own
+// submitter. The completion wakes the other loops that have frames in it. They deliver, and append what they have
+// gathered in the meantime; the last of them starts the next write. Each writer keeps its batches in a ring in log
+// order, so delivery needs no lock.
 type Writer struct {
 	log  *Log
 	bit  uint64 // in sets of writers

@@ -6,8 +6,8 @@ import (
 	"ayder/internal/record"
 )
 
-// ack is the answer to a write, made when the request is long gone. Its fields hold all that it needs.
-// Acks are reused, so that parking one allocates nothing.
+// ack is the pending response to a write. It is rendered after the request's bytes are gone, so its fields hold
+// everything that it needs. Acks are reused, so parking one allocates nothing.
 type ack struct {
 	meta
 	loop      *loop

@@ -1,10 +1,10 @@
 package api
 
-// affinity is where the latest requests of a connection went.
+// affinity tracks which loop a connection's recent requests went to.
 //
-// Forwarding a write costs a copy and two wake-ups, and the connection runs nothing until the answer is back. Most
-// clients write to one partition, so a connection moves to the loop that its writes go to. One that pipelines moves at
-// once, because there its requests share commits.
+// Forwarding a write costs a copy and two wake-ups, and the connection is blocked until the response is back. Most
+// clients write to one partition, so a connection moves to the loop that its writes go to. A pipelining connection
+// moves immediately, because on that loop its requests can share commits.
 type affinity struct {
 	loop    *loop
 	writes  int  // in a row that were forwarded there

@@ -1,7 +1,7 @@
 package api
 
-// burst is the input that a connection brought at once. Its messages without a key take one turn, and so go to one
-// partition, even if that is another loop's and the connection moves there.
+// burst is the input that a connection delivered in one go. Its keyless messages all go to one partition, even if
+// another loop owns it and the connection moves there.
 type burst struct {
 	left    int // bytes that have not been used yet
 	turn    uint32

@@ -9,7 +9,7 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// cloudCall is what a request with events remembers.
+// cloudCall is the state of a request that produces CloudEvents.
 type cloudCall struct {
 	batch  bool
 	events []cloudevent.Event

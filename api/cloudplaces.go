@@ -15,7 +15,7 @@ import (
 	"ayder/internal/record"
 )
 
-// places are where the events of a request are, and where those that are left will go.
+// places records where a request's events are stored, and where the remaining ones will go.
 type places struct {
 	topic      uint32         // its number: another one of that name is not meant
 	partitions []uint32       // of each event
@@ -113,9 +113,9 @@ func (a *args) dedupes() bool { return !a.has(pIdem) && (!a.has(pDedupe) || a.de
 
 // placeEvents decides where each event goes.
 //
-// With partition= or key= all go there. Else each goes by its partitionkey, or by its source and id. Those two are also
-// its idempotency key, which only that partition knows: so an event is stored once, however its sender cuts the batches
-// of a retry. With dedupe=0 or an idempotency_key, events without a key stay together.
+// With partition= or key=, all events go to that partition. Otherwise each is routed by its partitionkey, or by its
+// source and id. Source and id are also its idempotency key, which only that partition knows, so an event is stored
+// once however the sender rebatches a retry. With dedupe=0 or an idempotency_key, events without a key stay together.
 func (l *loop) placeEvents(x *exchange, t *engine.Topic, events []cloudevent.Event) (*places, error) {
 	a, n := &x.args, t.Partitions()
 	led := !a.has(pPartition | pKey)

@@ -9,7 +9,7 @@ import (
 	"ayder/broker/problem"
 )
 
-// cRoute is a route as RF_COMPAT=c has it.
+// cRoute is a route as it behaves with --compat=c.
 type cRoute struct {
 	route
 	softErrors map[string]string // our codes that are answered with 200, and the C program's names for them

@@ -11,12 +11,12 @@ import (
 	"ayder/netpoll"
 )
 
-// conn is the HTTP side of a connection: how far the next request has come in, and which answers
-// are owed for the ones before it. It belongs to one loop.
+// conn is the HTTP state of a connection: how much of the next request has arrived, and which responses are pending for
+// earlier ones. It belongs to one loop.
 //
-// Answers go out in request order. Hot writes may be pipelined: the broker tells their waiters in order. Every other
-// request runs only when nothing is owed before it. An answer that is ready while earlier ones are owed (a duplicate, a
-// refusal) is held until they are out, and nothing more runs until then.
+// Responses are sent in request order. Hot writes may be pipelined, because the broker completes their waiters in
+// order. Every other request runs only when no earlier response is pending. A response that is ready early (a
+// duplicate, a refusal) is held until the earlier ones are sent, and nothing else runs until then.
 type conn struct {
 	net      *netpoll.Conn
 	loop     *loop
@@ -51,8 +51,8 @@ type conn struct {
 	preflight     string       // header lines of the OPTIONS answer being made
 }
 
-// chunkedBody is a request whose body comes in chunks. Its head is kept, because the
-// connection's buffer holds only what is not decoded yet.
+// chunkedBody is a request with a chunked body. It keeps a copy of the head, because the connection's buffer holds only
+// the bytes that are not decoded yet.
 type chunkedBody struct {
 	decoder   httpparse.Chunked
 	isHead    bool // a HEAD with a body: strange, but allowed

@@ -11,7 +11,7 @@ import (
 	"ayder/broker/problem"
 )
 
-// consume answers with a page of a partition's messages, for a group, or begins a stream of them.
+// consume responds with a page of a partition's messages for a group, or starts streaming them.
 func consume(l *loop, x *exchange) (reply, error) {
 	style := page.Style{Base64: x.args.b64}
 	switch wire.Preferred(x.req.Accept) {

@@ -11,8 +11,8 @@ import (
 // corsOriginsMax is how many origins a request can tell apart.
 const corsOriginsMax = 255
 
-// corsLines are the CORS header lines of answers (Fetch standard, section 3.3), made once: those of origin n at n, of
-// any other at 0. Credentials are not allowed, because a page's own code sends the token.
+// corsLines are the precomputed CORS response headers (Fetch standard, section 3.3): origin n's at index n, and those
+// for any other origin at 0. Credentials are not allowed, because a page's own code sends the token.
 type corsLines struct {
 	origins []string // configured; compared as they are
 	lines   []string

@@ -11,7 +11,7 @@ import (
 	"ayder/httpparse"
 )
 
-// durableWait is where a reader of a durable stream stands.
+// durableWait is the position of a reader of a durable stream.
 type durableWait struct {
 	streams *broker.Streams
 	path    []byte

@@ -10,7 +10,7 @@ import (
 	"ayder/internal/record"
 )
 
-// durableProgress is what a request of the Durable Streams protocol remembers from one run to the next.
+// durableProgress is the state that a Durable Streams request keeps across reruns.
 type durableProgress struct {
 	validJSON bool   // its body was checked off the loop
 	cutOf     uint64 // ID of the source in which the sub-offset of its fork was found

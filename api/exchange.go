@@ -10,8 +10,8 @@ import (
 	"ayder/internal/record"
 )
 
-// exchange is one request on its way to an answer. Each loop has one for the request that it is running, whose slices
-// alias the connection's input. A request that has to wait, or belongs on another loop, is kept.
+// exchange is one request being served. Each loop has one for its current request, whose slices alias the connection's
+// input. A request that has to wait or move to another loop is copied into a kept.
 type exchange struct {
 	meta
 	broker.Request

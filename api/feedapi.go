@@ -22,12 +22,11 @@ const (
 	streamEndless = -1 // of args.streamMs
 )
 
-// feedAPI serves a topic to FeedAPI clients (vippsas/feedapi-spec), which keep their own place and need no group.
+// feedAPI serves a topic to FeedAPI clients (vippsas/feedapi-spec), which track their own position and need no group.
 // Without parameters it describes the feed. The specification has this one path; its Go client adds /events.
 //
-// Tokens and cursors are numbers of the log, so they are the same on every node and after every restart. A token
-// changes when the topic grows or is made anew. A page has one cursor, at its end: one per event would be a third more
-// bytes.
+// Tokens and cursors derive from the log, so they are the same on every node and across restarts. A token changes when
+// the topic grows or is recreated. A page has one cursor, at its end: one per event would add a third to its size.
 func feedAPI(l *loop, x *exchange) (reply, error) {
 	a := &x.args
 	if a.set&(feedParams&^pConsistency) == 0 {

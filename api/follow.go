@@ -10,8 +10,8 @@ import (
 	"ayder/internal/record"
 )
 
-// follower streams one partition to one client. When there are new messages, or its connection has room again, it
-// takes the next piece: from a tail that it shares with others, or rendered for it alone if it is behind them.
+// follower streams one partition to one client. When there are new messages, or its connection has room again, it takes
+// the next piece: from a tail that it shares with others, or rendered separately if it is behind them.
 type follower struct {
 	page.Source
 	stream       *stream
@@ -202,8 +202,8 @@ func (f *follower) sendShared(l *loop, end uint64) bool {
 	return true
 }
 
-// tails are the newest messages of partitions, rendered once for all followers on a loop that want the same style.
-// With a thousand followers a message costs one rendering and a thousand copies, and a slow one holds up no other.
+// tails are the newest messages of partitions, rendered once for all followers on a loop that want the same style. With
+// a thousand followers a message costs one rendering and a thousand copies, and a slow follower delays no other.
 type tails struct {
 	active map[tailKey]*page.Page
 	idle   []*page.Page // for their memory

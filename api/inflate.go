@@ -13,11 +13,10 @@ import (
 	"ayder/httpparse"
 )
 
-// inflater inflates one gzip body at a time. The zero value is ready.
+// inflater decompresses one gzip body at a time. The zero value is ready to use.
 //
-// A few bytes can stand for gigabytes, so memory grows with what has come out and a body is given up as soon as it is
-// too large. The library is two to three times as fast as the standard one on small bodies, and allocates nothing on
-// reuse.
+// A few bytes can expand to gigabytes, so memory grows with the output, and a body is rejected as soon as it is too
+// large. The library is two to three times as fast as the standard one on small bodies, and allocates nothing on reuse.
 type inflater struct {
 	gzip   gzip.Reader
 	source bytes.Reader

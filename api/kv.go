@@ -154,7 +154,7 @@ func (l *loop) kvGetCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, 
 	})
 }
 
-// kvValue is the answer with one value while it is being made.
+// kvValue is a single-value response under construction.
 type kvValue struct {
 	stream record.Stream
 	full   []byte

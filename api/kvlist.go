@@ -32,7 +32,7 @@ func kvList(l *loop, x *exchange) (reply, error) {
 	return reply{status: 200, body: l.body}, nil
 }
 
-// kvPage is a page of keys while it is being made.
+// kvPage is a page of keys under construction.
 type kvPage struct {
 	loop  *loop
 	x     *exchange

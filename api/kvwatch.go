@@ -18,10 +18,10 @@ import (
 // kvWatcher streams the changes of a namespace as events: put, delete, expire. An event's id is the change's offset in
 // its bucket's stream. A list's last_event_id is one too, so a watch can follow a list without a gap.
 //
-// Overwritten values are reclaimed in time. A watch that would have to show one sends the present state instead: an
-// event reset, a put without an id for every key, and an event synced with the id to go on from. A client that is cut
-// off in between gets it all again. Offsets count the changes of all namespaces in the bucket, so a reset may be
-// needless, but none is ever missed.
+// Overwritten values are eventually reclaimed. A watch that needs one sends the current state instead: a reset event, a
+// put without an id for every key, and a synced event with the id to resume from. A client that disconnects in between
+// gets it all again. Offsets count the changes of all namespaces in the bucket, so a reset may be unnecessary, but is
+// never missed.
 type kvWatcher struct {
 	stream       *stream
 	subscription broker.Subscription

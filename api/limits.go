@@ -55,10 +55,9 @@ const (
 	tailsKept        = 8                      // buffers of shared pieces that a loop keeps for reuse
 )
 
-// FrameBytesMax is the largest frame that a request within these limits may become. The one that
-// opens a batch may be as large as this, the others only fill up to broker.BatchBytes. Every line of an
-// NDJSON body costs a record header besides: a body near the limit whose lines are shorter than
-// such a header is refused and must be split.
+// FrameBytesMax returns the size of the largest frame that a request within these limits can produce. The first request
+// in a batch may be this large; later ones only fill it up to broker.BatchBytes. Every line of an NDJSON body also
+// costs a record header, so a body near the limit whose lines are shorter than a header is refused and must be split.
 func FrameBytesMax(bodyMax int64, headMax int) int {
 	return 2*int(bodyMax) + headMax + broker.BatchBytes
 }

@@ -10,14 +10,14 @@ import (
 	"ayder/internal/record"
 )
 
-// cursor is where a reader stands. It names the topic by its number: while the reader waits another topic may get the
-// name, and there the offset means something else.
+// cursor is a reader's position. It identifies the topic by id, because another topic may take over the name while the
+// reader waits, and the offset would mean something else there.
 type cursor struct {
 	stream record.Stream
 	offset uint64
 }
 
-// longPoll is a request that waits for messages, in a few hundred bytes. It belongs to the loop that it waits on,
+// longPoll is a request that waits for messages; it takes a few hundred bytes. It belongs to the loop that it waits on,
 // which may not be its connection's.
 //
 // On wake-up the request is run again from the start at its saved offset, so lost leadership and deleted topics are

@@ -11,8 +11,8 @@ import (
 	"ayder/engine"
 )
 
-// merge is what a request for several partitions of a topic remembers from one run to the next. It runs on its
-// connection's loop.
+// merge is the state that a request for several partitions of a topic keeps across reruns. It runs on its connection's
+// loop.
 type merge struct {
 	topic      uint32
 	partitions uint32 // of the topic, at the last run

@@ -14,8 +14,8 @@ import (
 
 // param is a set of query parameters. Each has a bit here, a name in paramOf, and a case in args.put.
 //
-// A route says which it takes. Any other, or one given twice, is refused by name: a misspelt idempotency_key that is
-// ignored would lose the very promise that it asks for.
+// Each route lists the parameters that it accepts. An unknown or repeated one is refused by name, because ignoring a
+// misspelt idempotency_key would silently drop the guarantee that it asks for.
 type param uint64
 
 const (

@@ -13,7 +13,7 @@ import (
 	"ayder/internal/record"
 )
 
-// memberPoll is what a member's poll remembers from one run to the next.
+// memberPoll is the state that a member's poll keeps across reruns.
 type memberPoll struct {
 	known     uint64             // the generation that it acknowledges
 	woken     bool               // it has waited for messages
@@ -34,11 +34,11 @@ type position struct {
 	next      uint64
 }
 
-// poll is a heartbeat that brings messages of the member's partitions. What is polled and not committed comes again:
-// the server remembers no position but the committed one.
+// poll is a heartbeat that also returns messages from the member's partitions. Uncommitted messages are delivered
+// again, because the server tracks only the committed position.
 //
-// A member that knows its partitions and finds nothing may wait, until there are messages or the group changes. It
-// waits for a third of its session at most, because it is not heard of meanwhile.
+// A member that knows its partitions and finds nothing may wait until messages arrive or the group changes. It waits
+// for at most a third of its session, because it sends no heartbeat in the meantime.
 func poll(l *loop, x *exchange) (reply, error) {
 	a := &x.args
 	if !a.has(pMember) {

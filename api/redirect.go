@@ -9,8 +9,8 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// leaderOf is where x is to be served. A request that came over TLS stays with TLS, or is refused: its token and its
-// messages must not travel in the open.
+// leaderOf returns the leader's address for x. A request that came over TLS stays on TLS or is refused, so that its
+// token and messages never travel in the clear.
 func (s *Server) leaderOf(x *exchange) (proxy.Target, error) {
 	leader, err := s.broker.Leader(x.Stream)
 	to := proxy.Target{Addr: leader.HTTPAddr, TLS: x.conn.net.Secure()}

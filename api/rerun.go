@@ -10,8 +10,8 @@ import (
 	"ayder/httpparse"
 )
 
-// kept is a request that owns its bytes, and is decoded again where it is run. Whatever takes a request past the end of
-// its handler asks for this type.
+// kept is a request that owns its bytes, and is decoded again wherever it runs. Any code that holds a request after its
+// handler returns takes this type.
 type kept struct{ *exchange }
 
 // keep returns a request that outlives its handler. Its connection runs nothing else until it is answered.

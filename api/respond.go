@@ -10,7 +10,7 @@ import (
 	"ayder/internal/timing"
 )
 
-// reply is what a handler returns besides an error: an answer, or the promise of a later one.
+// reply is a handler's result: a response, or the promise of a later one.
 type reply struct {
 	status      int
 	contentType string // empty: application/json

@@ -14,8 +14,9 @@ import (
 
 // resume begins a stream after the request's Last-Event-ID.
 //
-// An EventSource never connects again after a status other than 200. So if its place is not in the log, it is told so
-// by an event and goes on at the floor. After a restore that repeats messages, but nobody knows which of them are new.
+// An EventSource never reconnects after a status other than 200. So if its position is not in the log, it is told by an
+// event and continues at the floor. After a restore this repeats messages, but there is no way to tell which of them
+// are new.
 func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, error) {
 	id := x.req.LastEventID
 	at, ok := parseCursor(id)

@@ -34,8 +34,9 @@ func init() {
 	cRoutes = compileLikeC(routes)
 }
 
-// node is one path segment of the compiled table; finding a route allocates nothing. A literal segment wins over a
-// {variable}, and that over a {variable...}, which is the rest of the path but for a literal last segment.
+// node is one path segment of the compiled route table; finding a route allocates nothing. A literal segment wins over
+// a {variable}, which wins over a {variable...}. The last matches the rest of the path, except for a literal final
+// segment.
 type node struct {
 	literal  map[string]*node
 	variable *node
@@ -99,10 +100,10 @@ func (n *node) add(m httpparse.Method, r *route) {
 	}
 }
 
-// find walks the path. vars are the segments that stood for a {variable}, undecoded.
+// find walks the path. vars are the undecoded segments that matched a {variable}.
 //
-// It skips a slash too many, but not where a variable belongs: a script whose variable is empty must get an error and
-// not another call. Only at the end of a path that is a call by itself are the two the same: /broker/topics/ lists.
+// It skips an extra slash, but not where a variable belongs: a script with an empty variable must get an error, not a
+// different call. The exception is a trailing slash after a complete route: /broker/topics/ lists the topics.
 func find(path []byte, vars *[pathVarsMax][]byte) (n *node, nvars int) {
 	if len(path) == 0 || path[0] != '/' {
 		return nil, 0

@@ -9,7 +9,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Options are the settings of the HTTP face.
+// Options are the settings of the HTTP front end.
 type Options struct {
 	plain.Options
 	Proxy        *proxy.Proxy // nil: a follower redirects to the leader

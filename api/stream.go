@@ -9,7 +9,8 @@ import (
 	"ayder/internal/record"
 )
 
-// streamSource is what is streamed; follower is the model. Its methods run on the connection's loop and must not block.
+// streamSource supplies a stream's data; see follower for an example. Its methods run on the connection's loop and must
+// not block.
 type streamSource interface {
 	// more is called at the start and whenever the connection has room again. It writes whole events or lines, about
 	// streamPieceBytes at a time, until s.full() or there are none. If it finds no room to make them, it calls
@@ -25,8 +26,8 @@ type lineSource interface {
 	heartbeat(l *loop)
 }
 
-// stream is an answer without an end, and the last on its connection. It has no goroutine, and no buffer while nothing
-// is queued. What the client sends meanwhile is thrown away; if it closes its sending side it is taken to have gone.
+// stream is an open-ended response, the last on its connection. It has no goroutine, and no buffer while nothing is
+// queued. Further input from the client is discarded, and a half-close counts as a disconnect.
 type stream struct {
 	timer      broker.Timer // for heartbeats, and to see whether the client reads
 	conn       *conn

@@ -13,7 +13,7 @@ const (
 	unreadStallMax  = 30 * time.Second // after which a client that takes nothing may be cut off
 )
 
-// unread is a connection with a large answer that its client may not have read.
+// unread is a connection with a large response that its client may not have read.
 type unread struct {
 	queued int   // bytes that were left when this was last looked at,
 	since  int64 // and since when there are so many
@@ -26,11 +26,11 @@ func (l *loop) noteUnread(c *conn, size int) {
 	}
 }
 
-// mayMake tells whether there is room for another large answer.
+// mayMake reports whether there is room for another large response.
 //
-// Reading slowly costs a client nothing, so what a loop keeps for all of them is bounded. Without room, pages become
-// small and only a message that is large by itself is refused. Connections that have taken nothing for a while are cut
-// off then.
+// Reading slowly costs a client nothing, so a loop bounds the total that it buffers for all clients. When that is used
+// up, pages shrink, only messages that are large on their own are refused, and connections that have read nothing for a
+// while are closed.
 func (l *loop) mayMake() bool {
 	total, at := l.making, l.net.Now()
 	for c, u := range l.unread {

@@ -16,7 +16,8 @@ const (
 
 var errUploads = problem.Overloaded.With("too many large request bodies are in transit; see --upload-bytes")
 
-// uploads is the budget that large requests share, from their head until their body is stored. All loops use it.
+// uploads is the memory budget of large requests, charged from the arrival of the head until the body is stored. All
+// loops share it.
 type uploads struct {
 	limit int64 // 0: none
 

@@ -27,16 +27,16 @@ func (l *Loop) Turn() uint32 {
 	return l.turns - 1 + uint32(l.index)
 }
 
-// Appender is room for one request's messages. It is valid until the loop's next operation.
+// Appender is reserved space for one request's messages. It is valid until the loop's next operation.
 type Appender struct {
 	loop   *Loop
 	commit *commit // nil: the topic is a rocket topic
 }
 
-// Reserve makes room for count messages of size bytes in all, in some partitions of one topic that this loop owns.
+// Reserve reserves space for count messages totalling size bytes, in partitions of one topic that this loop owns.
 //
-// A rocket topic keeps its messages in memory and needs no batch. Only the first message of a partition, after a start
-// or a change of leaders, waits for a commit: the shard takes a range of offsets through the log.
+// A rocket topic keeps its messages in memory and needs no batch. Only a partition's first message after a start or a
+// change of leader waits for a commit, while the shard claims a range of offsets through the log.
 func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Appender, error) {
 	if !partitions[0].Rocket() {
 		c, err := l.room(aof.NoData, size)

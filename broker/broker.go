@@ -13,7 +13,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Broker is what all loops share. Any goroutine may use it.
+// Broker is the state shared by all loops. Any goroutine may use it.
 type Broker struct {
 	options Options
 	loops   []*Loop // each loop sets its own; nobody goes on before all have

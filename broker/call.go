@@ -14,8 +14,8 @@ import (
 
 // Call is one request that is served by ordinary code on a goroutine. Its methods block; only one may run at a time.
 //
-// A write returns when it is committed. What a lost leadership, a full queue or an uncertain refusal mean is decided
-// below, for all of them.
+// A write returns once it is committed. Lost leadership, full queues and uncertain refusals are handled here, the same
+// way for every method.
 type Call struct {
 	Request
 	CommitNs int64 // how long it has waited for commits

@@ -12,10 +12,10 @@ import (
 // clockBackMsMax is how far the clock may be set back without the times of messages falling.
 const clockBackMsMax = 60e3
 
-// logClock is the time by which things expire: keys, messages, idempotency keys. It is the wall clock, unless the log
-// has seen a later time, because the clock of this machine, or of a former leader, was ahead once. The log's time never
-// falls, so it would stand still until the wall clock has caught up, and nothing would expire; instead it goes on from
-// there by the monotonic clock. Messages that bring no time of their own have the wall clock's all the same.
+// logClock is the clock that expires keys, messages and idempotency keys. It follows the wall clock unless the log
+// holds a later time, because this machine's clock or a former leader's was once ahead. The log's time never decreases,
+// so waiting for the wall clock to catch up would stop all expiry; instead it advances from the log's time by the
+// monotonic clock. Messages without a time of their own still get the wall clock's.
 type logClock struct {
 	ahead      atomic.Int64         // of the monotonic clock, in milliseconds, at least
 	correction func() time.Duration // of this machine's clock, if most nodes show another time; may be nil

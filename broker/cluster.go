@@ -17,7 +17,7 @@ const (
 	successorPoll = 5 * time.Millisecond
 )
 
-// AddNode brings in a node that receives the log and has no vote yet.
+// AddNode adds a node that receives the log but does not vote yet.
 func (c *Call) AddNode(p raftlog.Peer) error {
 	for _, m := range c.broker.Status().Members {
 		if m.ID != p.ID && strings.EqualFold(m.ID, p.ID) { // RF_HA_NODES could not list both

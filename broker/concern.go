@@ -6,7 +6,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Concern says how much must be true before a write is answered. On a single node all three are the same.
+// Concern is how durable a write must be before it is acknowledged. On a single node all three levels are the same.
 type Concern uint8
 
 // The write concerns.

@@ -1,8 +1,9 @@
-// Package broker is what Ayder does, whichever protocol asks: it turns requests into batches, has the log commit them,
-// and tells those who wait. A face, such as package api, parses requests and renders answers. It has two ways in.
+// Package broker is Ayder's protocol-independent core: it turns requests into batches, commits them through the log,
+// and notifies the waiters. A front end, such as package api, parses requests and renders responses. It can enter the
+// broker in two ways.
 //
 // A [Call] is for ordinary code on a goroutine. Its methods block until they have a result: create a topic, join a
-// group, run a query. Use it unless the speed of the request is measured.
+// group, run a query. Use it for everything that is not on the hot path.
 //
 // A [Loop] is for the hot requests. Its methods run on that loop's thread and never block:
 //
@@ -15,12 +16,12 @@
 //	keys              Key, PutKey, DeleteKey, GetKey
 //	durable streams   Streams
 //
-// An operation that cannot be done here and now says so by its error, and the face runs the request again:
+// An operation that cannot complete here and now returns one of these errors, and the front end reruns the request:
 //
 //	Elsewhere   on that loop
 //	ErrStall    when Retry calls back
 //	*Wait       when Await calls back
 //
-// A request begins with Enter, and a refusal passes through Verify before the client sees it. A Call does all of this
-// by itself.
+// A request starts with Enter, and a refusal must pass through Verify before the client sees it. A Call does all of
+// this automatically.
 package broker

@@ -17,7 +17,7 @@ import (
 const groupTicks = 32
 
 // groupAges counts the sweeps since each group with offsets was last used on this node. Reads are not logged, so every
-// node counts for itself, from its start, and a group expires only when all of them find it unused.
+// node keeps its own count, from its start, and a group expires only when all of them find it unused.
 type groupAges struct {
 	byName  atomic.Pointer[map[string]*atomic.Uint32] // replaced by each sweep, never changed
 	members []raftlog.MemberStatus                    // of the cluster, at the last sweep

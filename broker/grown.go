@@ -2,8 +2,8 @@ package broker
 
 import "ayder/engine"
 
-// PartitionOfWrite is the partition that key leads to, unless the write is a repeat whose first try went elsewhere
-// before the topic grew.
+// PartitionOfWrite returns the partition that key maps to, unless the write is a retry whose first attempt went to
+// another partition before the topic grew.
 func (b *Broker) PartitionOfWrite(t *engine.Topic, key, idem []byte) uint32 {
 	current := PartitionOfKey(key, t.Partitions())
 	if !t.Grown() {

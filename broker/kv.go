@@ -29,8 +29,8 @@ func (l *Loop) Key(r *Request, buf, namespace, key []byte) (Key, error) {
 	return k, l.Route(r, engine.KVStream(k.Bucket))
 }
 
-// Condition may refuse a change of a key whose version is cas, writes in flight included; 0: there is no such key.
-// It may be nil.
+// Condition may refuse a change to a key whose version, counting writes in flight, is cas (0 if the key does not
+// exist). It may be nil.
 type Condition func(cas uint64) error
 
 // Write is the result of a change of a key or of a group's offset.

@@ -6,7 +6,7 @@ import (
 	"ayder/engine"
 )
 
-// Limits that faces need to know.
+// Limits that front ends need to know.
 const (
 	BatchBytes   = 1 << 20          // an open batch takes no further request beyond this, unless it is empty
 	QueryTimeout = 30 * time.Second // unless the client asks for another

@@ -10,8 +10,8 @@ import (
 	"ayder/netpoll"
 )
 
-// Loop is one event loop's part of the broker: a shard of the engine, its batches, and whoever waits for them.
-// Only that loop's thread may use it.
+// Loop is one event loop's part of the broker: a shard of the engine, its batches, and their waiters. Only that loop's
+// thread may use it.
 type Loop struct {
 	broker   *Broker
 	engine   *engine.Engine

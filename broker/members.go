@@ -16,7 +16,7 @@ import (
 // heartbeatMovingMs is how soon a member is to ask again while partitions move.
 const heartbeatMovingMs = 100
 
-// Assignment is a member's place in one generation of its group. It never changes.
+// Assignment is a member's assignment in one generation of its group. It is immutable.
 type Assignment struct {
 	Group  *engine.Membership
 	Index  int            // among the group's members
@@ -124,11 +124,12 @@ func (l *Loop) Polled(a Assignment, implicit bool) uint32 {
 	return s.polls - 1
 }
 
-// Fence tells whether a member may commit an offset of s in a generation. What it lets through is committed even if the
-// member loses the partition on the way, as if it had come a moment earlier. It renews the session too.
+// Fence checks whether a member may commit an offset of s in a generation, and renews its session. A commit that passes
+// goes through even if the member then loses the partition, as if it had come a moment earlier.
 //
-// A member that polls without a generation acknowledges the one that it commits with, unless it is just finishing a
-// partition that it loses. Others may commit all their partitions, in any order, before they give some up.
+// A member that polls without a generation acknowledges the generation that it commits with, unless it is just
+// finishing a partition that it is losing. Other members may commit all their partitions, in any order, before
+// releasing some.
 func (l *Loop) Fence(r *Request, group, member []byte, generation uint64, s record.Stream) error {
 	if err := l.Route(r, Catalogue); err != nil {
 		return err

@@ -48,7 +48,7 @@ func offsetError(err error, p *engine.Partition) error {
 	return err
 }
 
-// Position is where a group stands in one partition.
+// Position is a group's position in one partition.
 type Position struct {
 	Group, Topic string
 	Partition    *engine.Partition
@@ -62,8 +62,8 @@ func (p *Position) Lag() uint64 {
 	return s.Next - min(s.Next, max(p.Committed, s.Floor))
 }
 
-// Positions visits each partition, of the topics that the token reaches, where a group has committed or that one of
-// its members handles. An empty group means all. It returns the memberships that it went by.
+// Positions visits each partition in which a group has committed or has a member assigned, in the topics that the token
+// may access. An empty group means all groups. It returns the memberships that it used.
 //
 // The loops only copy positions. visit runs on the caller's goroutine, so it may take its time.
 func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membership, error) {

@@ -13,7 +13,7 @@ import (
 	"ayder/raftlog"
 )
 
-// Options are what a broker is made of. All fields are needed unless stated.
+// Options are a broker's dependencies and settings. All fields are required unless stated otherwise.
 type Options struct {
 	Engine *engine.Engine // with one shard per loop
 	Logger *slog.Logger
@@ -64,8 +64,8 @@ func (o *Options) require(f raftlog.Feature) error {
 // QueryWorkersFor is the Options.QueryWorkers that suits a process with so many cores.
 func QueryWorkersFor(cores int) int { return max(1, cores/2) }
 
-// Log is one loop's way into the log. All methods are called on that loop's thread and none blocks. One that goes to
-// several nodes implements Replicated, too.
+// Log is one loop's access to the log. All methods are called on that loop's thread, and none blocks. A replicated log
+// also implements Replicated.
 type Log interface {
 	// Admit tells whether a batch may be opened now: nil, aof.ErrNoSpace, aof.ErrBusy (wake follows), ErrNotLeader, or
 	// why the log has stopped.

@@ -194,7 +194,7 @@ func (r *Request) checkPipeline(p *engine.Pipeline) error {
 	return nil
 }
 
-// PipelineStatus is how a pipeline is doing. Every node knows how far it has come; only the leader knows its state.
+// PipelineStatus is a pipeline's status. Every node knows its progress; only the leader knows its state.
 type PipelineStatus struct {
 	*engine.Pipeline
 	State    string // waiting, running or failed

@@ -12,7 +12,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Evaluate runs a query or join over the messages that are visible now, and returns its answer.
+// Evaluate runs a query or join over the messages that are visible now, and returns its result.
 func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	if t.Inputs, err = c.inputs(t.Sources()); err != nil {
 		return nil, err

@@ -5,12 +5,12 @@ import (
 	"ayder/raftlog"
 )
 
-// ApplyCommitted hands frames, in log order, to the loops: one of this node's to the loop that proposed it, any other
-// to each loop that owns a section of it. The loops' queues keep the order, so whatever is posted after the call finds
-// the frames applied.
+// ApplyCommitted hands frames to the loops in log order. A frame of this node goes to the loop that proposed it, and
+// any other frame to each loop that owns one of its sections. The loops' queues preserve order, so anything posted
+// after the call sees the frames applied.
 //
-// It waits for the loops to begin, for each change of the catalogue (other loops may need the topic next), and now and
-// then for the loops to keep up. Calls must not overlap each other, BeginTerm or EndTerm. The slice is not kept.
+// It waits for the loops to start, for each catalogue change (other loops may need the topic next), and periodically
+// for the loops to catch up. Calls must not overlap each other, BeginTerm or EndTerm. The slice is not retained.
 func (b *Broker) ApplyCommitted(frames []raftlog.Committed) {
 	if !b.awaitStart() {
 		return

@@ -12,7 +12,7 @@ import (
 	"ayder/raftlog"
 )
 
-// Request is what the broker knows of a client's request. A face keeps it for as long as it may run the request again.
+// Request is the broker's view of a client's request. A front end keeps it for as long as it may rerun the request.
 type Request struct {
 	Scope      *auth.Scope // what its token may do; nil where none is needed
 	Access     Access
@@ -139,16 +139,16 @@ func (l *Loop) confirm(r *Request) error {
 	return &Wait{}
 }
 
-// Verify decides whether r may be refused with err. It returns the error to go on with, which may be a *Wait. If it
-// returns a batch too, the refusal holds only once that is committed, and is lost with it.
+// Verify decides whether r may be refused with err. It returns the error to use, which may be a *Wait. If it also
+// returns a batch, the refusal is valid only once that batch is committed, and is lost with it.
 //
-// A refusal that speaks of the state ("the next offset is 7") must be true at some moment between request and answer,
-// like any read. In a cluster what a leader knows may be wrong in three ways:
+// Like any read, a refusal that reveals state ("the next offset is 7") must be true at some moment between request and
+// response. In a cluster, a leader's state can be wrong in three ways:
 //
-//   - Not applied yet. The client may have seen on another node what this one has yet to apply, and to deny it would be
-//     to say that it was lost. The request runs again after all that could bring it.
-//   - Too new. The refusal counts on batches that may never be committed, so it waits for the last of them.
-//   - Too old. Another node may lead by now. The lease rules that out, or the request runs again after a barrier.
+//   - Not applied yet. The client may have seen a write on another node that this one has yet to apply, and denying it
+//     would suggest that it was lost. The request is rerun once everything that could contain it is applied.
+//   - Too new. The refusal depends on batches that may never be committed, so it waits for the last of them.
+//   - Too old. Another node may lead by now. The lease rules that out, or the request is rerun after a barrier.
 func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
 	if _, elsewhere := err.(Elsewhere); elsewhere || l.broker.options.Cluster == nil {
 		return nil, err

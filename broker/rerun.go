@@ -103,8 +103,8 @@ func (q *waits) scanRetries(at int64) {
 // barrierTimeout bounds one round of asking the majority.
 const barrierTimeout = 5 * time.Second
 
-// barrier holds the requests that wait for the majority to confirm that this node leads. A round counts only for those
-// that came before it began, so later ones gather for the next.
+// barrier holds the requests that wait for a majority to confirm this node's leadership. A round counts only for
+// requests that arrived before it started, so later ones wait for the next round.
 type barrier struct {
 	current, next []unconfirmed
 	busy          bool

@@ -21,8 +21,8 @@ const (
 
 func (o *Options) retentionEvery() int64 { return cmp.Or(o.RetentionNs, int64(retentionEvery)) }
 
-// retain applies the retention policies to this loop's partitions, on the leader. The next leader looks for itself, so
-// a floor that is lost with its batch is decided again.
+// retain applies the retention policies to this loop's partitions, on the leader. The next leader does the same, so a
+// floor that is lost with its batch is decided again.
 func (l *Loop) retain(now int64) {
 	l.checkMembership() // this is the one timer that every loop always has
 	pause := l.broker.options.retentionEvery()

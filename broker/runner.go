@@ -19,11 +19,12 @@ const (
 	pipelineLeadEvery = 20 * time.Millisecond // the same, on a node that is about to lead
 )
 
-// runner runs the pipelines that write into a partition of its loop, while this node leads. A worker makes a step, the
-// loop puts it into a batch, and the next one is made meanwhile.
+// runner runs the pipelines that write to its loop's partitions, while this node is the leader. A worker computes a
+// step, and the loop adds it to a batch while the next one is computed.
 //
-// Nobody waits for a step's commit. The shard knows where the pipeline is and refuses a step that does not follow; then
-// the run is thrown away and another begins where the shard says. The same happens when leadership is lost.
+// Nothing waits for a step to commit. The shard tracks the pipeline's position and rejects a step that does not
+// continue from it; the run is then discarded and a new one starts at that position. The same happens when leadership
+// is lost.
 type runner struct {
 	loop    *Loop
 	running map[uint32]*pipeline // by id

@@ -5,7 +5,8 @@ import (
 	"ayder/engine"
 )
 
-// OffsetsAt finds in each partition the first message that is not older than timeMs, else the end.
+// OffsetsAt returns, for each partition, the offset of the first message at or after timeMs, or the end if there is
+// none.
 func (c *Call) OffsetsAt(partitions []*engine.Partition, timeMs uint64) (map[*engine.Partition]uint64, error) {
 	offsets := map[*engine.Partition]uint64{}
 	return offsets, c.Offload(func(r Reader) (err error) {

@@ -13,18 +13,19 @@ const (
 	sessionsLate  = time.Second            // a look so late means that this node stood still
 )
 
-// sessions know when each member of a group was last heard of, in the memory of the leader's catalogue loop.
+// sessions tracks when each group member was last heard from. It lives in memory, on the leader's catalogue loop.
 //
-// A heartbeat is not logged; the end of a session is. So an idle group costs no disk, and still all nodes agree on who
-// is a member. This is safe because:
+// A heartbeat is not logged; the end of a session is. So an idle group costs no disk, yet all nodes agree on who is a
+// member. This is safe because:
 //
 //   - A member may handle its partitions for session_ms from the moment it sent its last answered request. The leader
 //     counts from when it received that, so it always waits longer.
-//   - Only a node that is certain to lead answers (Coordinated), so the request came before any other node's term.
-//   - A new leader knows no sessions, so all begin anew. No live member expires because of a fail-over.
-//   - While a command about the group is in flight its members' requests wait: nobody is told to go on while its expiry
-//     is on its way.
-//   - After the loop stood still (a paused machine) all sessions begin anew.
+//   - Only a node that is sure of its leadership responds (Coordinated), so the request came before any other node's
+//     term.
+//   - A new leader knows no sessions, so they all restart. No live member expires because of a fail-over.
+//   - While a command about the group is in flight its members' requests wait: a member is never told to continue while
+//     its expiry is in flight.
+//   - After the loop has stalled (a paused machine), all sessions restart.
 type sessions struct {
 	loop   *Loop
 	groups map[string]map[string]*session // by group and member

@@ -9,9 +9,9 @@ import (
 	"ayder/internal/record"
 )
 
-// SetOffsets commits a group's offsets for a client that may also go back, which CommitOffset ignores. An offset that
-// goes back below the floor becomes the floor. It returns the partitions whose offsets were refused. After an error
-// some may be set.
+// SetOffsets commits a group's offsets and, unlike CommitOffset, also moves them backward. An offset that would move
+// back below the floor becomes the floor. It returns the partitions whose offsets were refused. After an error, some
+// offsets may have been set.
 func (c *Call) SetOffsets(group []byte, offsets map[*engine.Partition]uint64) (map[*engine.Partition]error, error) {
 	refused := map[*engine.Partition]error{}
 	return refused, c.writeEach(maps.Keys(offsets), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {

@@ -86,7 +86,7 @@ func (s *Streams) Source(path []byte) (*engine.DurableStream, error) {
 	return source, nil
 }
 
-// StreamPage is some appends of a durable stream. Any one goroutine may read it.
+// StreamPage is a run of appends of a durable stream. Any goroutine may read it, one at a time.
 type StreamPage struct {
 	Stream engine.DurableStream // as it was when the page began
 	First  uint64               // position

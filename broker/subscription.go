@@ -13,8 +13,8 @@ const (
 	watchTopicsEvery = time.Second
 )
 
-// Subscription is a wish to be notified of a stream's new messages. It is embedded in what waits, belongs to one loop,
-// and must not be copied while it is active.
+// Subscription is a request to be notified of a stream's new messages. It is embedded in the waiter, belongs to one
+// loop, and must not be copied while it is active.
 type Subscription struct {
 	Group string // if set before Subscribe, this group does not expire until Unsubscribe
 
@@ -23,8 +23,8 @@ type Subscription struct {
 	notify func()
 }
 
-// feed is what one loop knows of the subscribers of one stream. It exists only while there are some, so a produce that
-// nobody waits for pays one look at an empty map.
+// feed holds one loop's subscribers to one stream. It exists only while there are subscribers, so a produce that nobody
+// waits for costs one lookup in an empty map.
 type feed struct {
 	stream        record.Stream
 	subscriptions []*Subscription

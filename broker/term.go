@@ -7,12 +7,12 @@ import (
 	"ayder/raftlog"
 )
 
-// term is a loop's part in the leadership of this node. On a single node the first term never ends.
+// term is a loop's view of this node's leadership. On a single node the first term never ends.
 //
-// While this node leads, the offsets in each batch build on the batches before it. When leadership is lost, nobody here
-// knows which of those in flight will be committed, and what follows them must never be. So the first lost batch ends
-// the term: all waiters fail in order, the open batch is thrown away, and the shard forgets what is in flight.
-// A batch of a past term that is committed after all is applied like a frame of another node.
+// While this node is the leader, each batch's offsets build on the batches before it. When leadership is lost, the
+// outcome of the batches in flight is unknown, and nothing that builds on them may commit. So the first lost batch ends
+// the term: all waiters fail in order, the open batch is discarded, and the shard rolls back. A batch from a past term
+// that ends up committed is applied like a frame from another node.
 type term struct {
 	over   bool   // no batch may be opened before the next one begins
 	number uint32 // a batch belongs to the term that it was opened in

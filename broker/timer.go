@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Timer calls a function on a loop at some moment. It is embedded in what waits, because ten thousand consumers have
-// one each. The zero value is not set.
+// Timer calls a function on a loop at a given time. It is embedded in the waiter, because ten thousand consumers each
+// have one. The zero value is unset.
 type Timer struct {
 	at   int64
 	slot int // its place in the heap, from 1; 0: not set

@@ -37,8 +37,8 @@ type Outcome struct {
 	Acked   int    // voters that have it; 0: not asked for
 }
 
-// Order has the waiters that share it told in the order of their batches, whatever their concerns and deadlines: a
-// connection's answers must leave in the order of its requests. It belongs to one loop. The zero value is ready.
+// Order makes the waiters that share it complete in batch order, whatever their concerns and deadlines, because a
+// connection's responses must be sent in request order. It belongs to one loop. The zero value is ready to use.
 type Order struct {
 	scan     uint64 // the last scan that saw one of its waiters and kept it
 	trailing int    // its waiters in waits.trailing
@@ -47,7 +47,7 @@ type Order struct {
 // waits is everything on a loop that waits for the log or the cluster.
 //
 // Deadlines are found by a scan that runs only when the earliest has passed, by default once in five seconds. A heap
-// would cost every request something to spare that scan.
+// would avoid the scan, but slow every request.
 type waits struct {
 	loop     *Loop
 	deadline int64 // of the next scan; 0: none

@@ -25,12 +25,12 @@ func (s *Shard) Apply(f record.Frame) error {
 	return nil
 }
 
-// ApplyCommitted applies those sections of a committed frame that are this shard's, whichever node made the frame and
-// with however many loops. Every shard that ShardsOf names must be given it, in the order of the log. What a restored
-// checkpoint holds already is left out. Errors wrap ErrDiverged or record.ErrMalformed and name index and stream;
-// the engine must not be used after one.
+// ApplyCommitted applies this shard's sections of a committed frame, regardless of which node made the frame or how
+// many loops that node has. Every shard that ShardsOf names must be given the frame, in log order. Anything that a
+// restored checkpoint already holds is skipped. Errors wrap ErrDiverged or record.ErrMalformed and name the index and
+// stream; the engine must not be used after an error.
 //
-// Offsets that were given here and are still in flight have lost their meaning, so they are not compared.
+// Offsets that this node assigned and that are still in flight are obsolete, so they are not compared.
 func (s *Shard) ApplyCommitted(f record.Frame) error {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
@@ -81,13 +81,13 @@ func (s *Shard) finish(f *record.Frame) {
 	s.sweep()
 }
 
-// apply is the only place where state changes, live and in recovery. A frame is applied section by section. A section
-// of records only moves its partition's end, whatever the number of records; they are looked at only where a flag says
-// that an idempotency key is inside. Time is the frame's. Whatever the result depends on is in the frames, so the same
-// log gives the same state.
+// apply is the only place where state changes, both live and in recovery. It applies a frame section by section. A
+// section of records just advances its partition's end; the records are read only if a flag says that they include an
+// idempotency key. The only clock is the frame's time. The result depends on nothing but the frames, so the same log
+// gives the same state.
 //
-// Live, a section that does not follow from the state is a bug of ours, and the loop stops with a panic before
-// it serves from wrong numbers. In recovery it may be a damaged or foreign file, and is an error.
+// At run time, a section that is inconsistent with the state is a bug, and the loop panics rather than serve wrong
+// offsets. In recovery it may come from a damaged or foreign file, and is an error.
 func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 	if isCatalogue(sec.Type) {
 		return e.applyCatalogue(f, sec, live)

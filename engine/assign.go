@@ -4,15 +4,14 @@ import "slices"
 
 // assignment decides which member of a group should handle which partition.
 //
-// The result is sticky, balanced, and the same on every node. Every partition keeps its target if that is still there;
-// one without gets back its owner, else the least loaded member that handles its topic. Then partitions move, one at a
-// time, from a member to one that has at least two fewer and handles the topic. That ends, because the sum of squares
-// falls, and then members of the same topics differ by one at most. A partition that its member does not have yet moves
-// before one that it would have to give up, and best of all back to whoever has it: nothing is taken away that did not
-// have to be.
+// The result is sticky, balanced, and the same on every node. A partition keeps its target if that member still exists.
+// Otherwise it goes back to its owner, or to the least loaded member that handles its topic. Partitions then move one
+// at a time to a member that handles the topic and has at least two fewer. This terminates because the sum of squares
+// falls, and leaves members with the same topics at most one apart. To avoid needless revocations, a partition that its
+// target has not received yet moves first, preferably back to its current owner.
 //
-// Where members handle different topics a chain of moves might balance better than single ones do; it would take away
-// more, too. Order is that of sorted names and numbers, never of a map.
+// If members handle different topics, a chain of moves might balance better than single moves, but would also revoke
+// more. Iteration follows sorted names and numbers, never map order.
 type assignment struct {
 	m       *Membership
 	handles [][]int32 // members by topic

@@ -12,12 +12,13 @@ const captureSteps = 8
 
 // Capture is a shard's state at one moment. Once complete, it may be encoded on any goroutine.
 //
-// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition says up to
-// which frame it was captured, and replay skips that much. The number of shards does not show in what is restored.
+// Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition records
+// the frame at which it was captured, and replay skips up to there. The restored state does not depend on the number of
+// shards.
 //
-// Numbers are copied, and keys are only referred to, since entries in a window's chunks never change. Even so a million
+// Numbers are copied, but keys are only referenced, since entries in a window's chunks never change. Even so, a million
 // partitions are too many for one turn of a loop, so they are collected a few at a time. A partition that is about to
-// change before it is reached is copied first, which keeps the capture that of its first moment.
+// change before it is reached is copied first, so the capture still reflects the moment it began.
 type Capture struct {
 	engine     *Engine
 	owner      *Shard // nil: all shards

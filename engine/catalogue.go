@@ -9,7 +9,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Mode says what a topic promises about its messages.
+// Mode is a topic's durability guarantee.
 type Mode uint8
 
 // The modes, by their numbers in the log.
@@ -80,8 +80,8 @@ var nameByte = func() (t [256]bool) {
 	return t
 }()
 
-// Topic is a named set of partitions. It is immutable and may be used from any goroutine: more partitions or other
-// settings make it another Topic, which has the same *Partition.
+// Topic is a named set of partitions. It is immutable and may be used from any goroutine. Adding partitions or changing
+// settings creates a new Topic that shares the same *Partition values.
 type Topic struct {
 	id         uint32
 	spec       TopicSpec
@@ -127,10 +127,10 @@ type catalogue struct {
 	retaining  atomic.Int64 // topics that have a policy of their own; read by all shards
 }
 
-// topicList has the topic of every id.
+// topicList maps ids to topics.
 //
-// Ids are dense, given in log order and never reused. A change copies only the 2 KiB around one id and the pointers to
-// such pieces. A deleted topic's id stays, without a topic, so that what the log still says about it is recognized and
+// Ids are dense, assigned in log order and never reused. A change copies only the 2 KiB block that holds the id, and
+// the list of blocks. A deleted topic's id stays, without a topic, so that later mentions in the log are recognized and
 // skipped; 256 deleted neighbours shrink to one nil.
 type topicList struct {
 	chunks []*[topicsPerChunk]*Topic // id 1 in the first; nil: none of these exists any more

@@ -9,7 +9,7 @@ import (
 	"ayder/internal/record"
 )
 
-// TopicChange is what became of a request to change something.
+// TopicChange is the outcome of a request to change a topic.
 type TopicChange struct {
 	Batch *record.Batch // the command is in it: answer when that is done; nil: there is nothing to change
 	Again bool          // it is not: something else in the way is in Batch; ask again when that is done
@@ -22,17 +22,16 @@ type growth struct {
 
 // DeleteTopic adds a command to b that deletes a topic. It must be called on the catalogue's shard. Error: ErrNoTopic.
 //
-// A topic is gone from the frame on that deletes it, for every node alike. Other shards have batches in flight then,
-// and whatever these say about it is left out by Apply, because the catalogue knows that the id was given. So nothing
-// has to be agreed between shards: whether one of them applied a section just before the deletion or left it out just
-// after, the state is the same, for of a deleted topic nothing is in it. Only the answer to the client differs, by
-// Partition.GoneAt:
+// On every node, a topic is gone from the frame that deletes it. Other shards may still have batches for it in flight;
+// Apply skips those sections, because the catalogue knows that the id was once assigned. So shards need not coordinate:
+// whether one applies a section just before the deletion or skips it just after, the resulting state holds nothing of
+// the topic. Only the client's response differs, depending on Partition.GoneAt:
 //
 //	frame before the deletion    written, and then deleted
-//	frame after it               written to nowhere: the topic does not exist
+//	frame after it               discarded: the topic does not exist
 //
-// What a shard keeps of a deleted topic (keys, windows, groups with a commit in flight, pipelines that wrote into it)
-// it gives up itself, in dropDeleted.
+// Each shard releases its own state for a deleted topic (keys, windows, groups with a commit in flight, pipelines that
+// wrote to it) in dropDeleted.
 func (s *Shard) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
 	s.mustBeCatalogue()
 	t := s.engine.Topic(name)

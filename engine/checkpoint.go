@@ -25,8 +25,7 @@ func (e *Engine) AppendState(dst []byte) []byte {
 	return c.appendTo(dst)
 }
 
-// EncodeCaptures makes a checkpoint of captures, one of every shard, in one piece of memory: ten million keys are 200
-// MB.
+// EncodeCaptures encodes one capture per shard as a checkpoint, in a single buffer: ten million keys take 200 MB.
 //
 //	checkpoint   magic u32 | version u32 | parts u32 | parts × ( size u64 | part )
 //	part         time_ms u64 | topics u32 | partitions u32 | topics × topic | partitions × partition |
@@ -36,14 +35,14 @@ func (e *Engine) AppendState(dst []byte) []byte {
 //	partition    topic u32 | partition u32 | as_of u64 | floor u64 | next u64 | bytes u64
 //	             groups u32 | keys u32 | groups × group | keys × key
 //	group        offset u64 | size u16 | name; sorted by name
-//	key          hash 16 | varint first, less the key's before | varint count | varint time_ms, less the key's before
-//	extension    tag u32 | size u64 | what extension.go says of the tag
+//	key          hash 16 | varint first | varint count | varint time_ms; first and time_ms are deltas to the last key
+//	extension    tag u32 | size u64 | body, see extension.go
 //
 // Version 1 had parts of size u32 and no extensions.
 //
-// Topics are in the order of their ids, which start at 1; each part lists all that were there when it was made. A topic
-// that one part knows to be deleted is, and of its partitions the highest number counts. Partitions that nothing has
-// happened to are left out. What the file around it looks like, its checksum above all, is up to the log.
+// Topics are in id order, starting at 1; each part lists the topics that existed when it was captured. A topic is
+// deleted if any part says so, and its partition count is the highest in any part. Untouched partitions are omitted.
+// The log provides the enclosing file and its checksum.
 func EncodeCaptures(captures []*Capture) []byte {
 	captures = append(captures[CatalogueShard].formerParts(), captures...)
 	le := binary.LittleEndian

@@ -8,7 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Memory gives blocks of memory and takes them back. Any goroutine may call it; it must not block for long.
+// Memory allocates and frees blocks of memory. Any goroutine may call it; it must not block for long.
 type Memory interface {
 	// Get returns size bytes, whatever they contain.
 	Get(size int) []byte
@@ -77,13 +77,12 @@ func (c *chunk) deleteBefore(offset uint64) uint64 {
 //	└──────────────┘ └──────────────┘ └───────┴──────┘
 //	 base           ↑ base           ↑ base    ↑ used
 //
-// The owner appends; any goroutine reads. A chunk's bytes below what it has published never change, so readers need no
-// lock while they read, only to find the chunk and to keep its memory from being used again: it is counted, like the
-// log's images. The lock is held for a binary search, and by the owner once per chunk.
+// The owner appends; any goroutine reads. A chunk's published bytes never change, so readers need the lock only to find
+// a chunk and take a reference, which keeps its memory from being reused (as with the log's images). Readers hold the
+// lock for a binary search, and the owner takes it once per chunk.
 //
-// Blocks come from outside the Go heap (Config.Memory): a heap of gigabytes that are alive would put the collector off
-// until as much garbage again had piled up. A partition begins with small chunks and doubles them, because most topics
-// are small.
+// Blocks come from outside the Go heap (Config.Memory): gigabytes of live heap would delay the collector until as much
+// garbage again had piled up. A partition begins with small chunks and doubles them, because most topics are small.
 type chunks struct {
 	pool *memory
 	mu   sync.Mutex // of list; held for no longer than a search

@@ -7,7 +7,7 @@ import (
 	"ayder/internal/record"
 )
 
-// CreationState says how a request to create a topic ended.
+// CreationState is the outcome of a request to create a topic.
 type CreationState uint8
 
 // The ends of CreateTopic that are not errors.
@@ -39,12 +39,12 @@ type creation struct {
 	batch *record.Batch
 }
 
-// CreateTopic adds a command to b that brings a topic into being. It must be called on the
-// catalogue's shard. Errors: ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
+// CreateTopic adds a command to b that creates a topic. It must be called on the catalogue's shard. Errors:
+// ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
 //
-// With one shard deciding, names and ids need no agreement between loops: what was applied and what that shard has in
-// flight is everything there is. A second request for a topic in flight is told in which batch, so that its answer can
-// wait for the same commit.
+// Because one shard decides, loops need not agree on names and ids: the applied state plus that shard's batches in
+// flight is the whole picture. A second request for a topic in flight is given the batch, so that it can wait for the
+// same commit.
 func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {

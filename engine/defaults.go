@@ -1,6 +1,6 @@
 package engine
 
-// DefaultConfig is what the zero Config stands for.
+// DefaultConfig returns the values that a zero Config stands for.
 func DefaultConfig() (c Config) {
 	c.setDefaults()
 	return c

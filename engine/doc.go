@@ -1,20 +1,20 @@
-// Package engine is the broker's state machine: which topics and partitions exist, which offset comes
-// next, what groups have committed and which idempotency keys were seen. It does no input or output, reads no
-// clock and starts no goroutine; the same log gives the same state, byte for byte, on every node.
+// Package engine is the broker's state machine: the topics and partitions, their next offsets, the groups' committed
+// offsets and the recent idempotency keys. It does no I/O, reads no clock and starts no goroutine, so the same log
+// gives the same state, byte for byte, on every node.
 //
-// The state is split into shards, and each belongs to one loop. A request goes through two steps there:
+// The state is split into shards, each owned by one loop. A request goes through two steps there:
 //
-//	Produce, CommitOffset, CreateTopic …  decide, give the offset, encode a section into the open batch
+//	Produce, CommitOffset, CreateTopic …  decide, assign the offset, encode a section into the open batch
 //	Apply                                 once that batch's frame is durable: make it visible
 //
-// What is between the two is in flight: it counts where offsets are given and duplicates are looked for, and
-// nobody can read it. On a single node a batch that fails has stopped the log for good, so nothing is ever taken back.
+// Between the two steps a change is in flight: it counts for assigning offsets and detecting duplicates, but readers
+// cannot see it. On a single node a failed batch stops the log permanently, so nothing is ever rolled back.
 //
-// In a cluster leadership can be lost with batches in flight. Rollback takes back all of them at once; whichever of
-// them was committed after all comes back through ApplyCommitted, the way of every frame that another node made:
+// In a cluster, a node can lose leadership with batches in flight. Rollback undoes all of them at once. Any that were
+// committed anyway come back through ApplyCommitted, like frames from any other node:
 //
-//	ApplyCommitted    of a frame from anywhere, apply the sections that are this shard's
-//	Rollback            leadership was lost or gained: nothing is in flight
+//	ApplyCommitted    apply this shard's sections of a frame from any node
+//	Rollback          leadership was lost or gained: nothing is in flight
 //
 // Recovery is Restore of a checkpoint, then ApplyReplay of the frames after it, on one goroutine.
 //
@@ -31,7 +31,7 @@
 //
 //	SectionBoot          stream: a partition of a rocket topic;
 //	                     base: the number of the range of offsets that is taken, from 0
-//	   (empty)           rocket.go says what for
+//	   (empty)           see rocket.go
 //
 //	SectionGroupReset    stream: the partition; base: the committed offset from now on
 //	SectionGroupDelete   stream: the partition; base 0
@@ -66,7 +66,7 @@
 //	   0 partitions u32, in all
 //
 //	SectionFloor         stream: the partition; base: the first offset that is kept
-//	   0 bytes u64, of all messages below it that there ever were
+//	   0 bytes u64, total size of all messages ever stored below it
 //
 //	SectionRetention     stream: the topic's id or 0, and the partition or 0; base 0
 //	   0 version u8, 1 | 1 scope u8: 0 all, 1 a topic, 2 a partition | 2 set u8: 1 ttl_ms, 2 max_bytes, 3 both |
@@ -74,12 +74,12 @@
 //
 //	SectionRecords       the idempotency key of a record, where it has one:
 //	   0 count u32 | 4 the client's key
-//	   It stands for the count records from this one on, which are in the same section: what one produce appended.
+//	   It covers the count records of one produce, which start at this one and are all in the same section.
 //
 //	SectionRecords       stream: topic 0, a bucket of the key-value store
-//	   each record is a change of one key; kv.go draws it
+//	   each record is a change of one key; see kv.go
 //
-// Topic ids are dense, start at 1, are given in the order of the log and never again. A topic is created in an earlier
-// frame than everything else about it, and what later frames than the one that deletes it say of it is left out. Floors
-// and commits that would go backward, and kinds of frames other than batches, have no effect.
+// Topic ids are dense, start at 1, are assigned in log order and are never reused. A topic is created in an earlier
+// frame than any other mention of it, and mentions after the frame that deletes it are ignored. So are floors and
+// commits that would move backward, and frames that are not batches.
 package engine

@@ -10,10 +10,10 @@ import (
 // CatalogueShard is the shard that accepts commands about topics.
 const CatalogueShard = 0
 
-// Config is what an engine is made with; a zero field means its default.
+// Config configures an engine; a zero field means its default.
 //
-// IdemWindowMs and IdemKeysMax decide which keys are remembered, so replicas that are to hold
-// the same state must agree on them. The other fields only bound what is accepted.
+// IdemWindowMs and IdemKeysMax decide which keys are remembered, so replicas must agree on them. The other fields only
+// bound what is accepted.
 type Config struct {
 	Shards        int    // parts that one loop each owns, 1 if zero, at most ShardsMax
 	IdemWindowMs  uint64 // how long an idempotency key is remembered
@@ -41,7 +41,7 @@ func (c *Config) setDefaults() {
 // Engine is the whole state of a node. Its catalogue may be read from any goroutine; everything
 // else is reached through a Shard and belongs to that shard's loop.
 //
-// Its counters only tell callers that something has happened; no state depends on them.
+// Its counters only notify callers of changes; no state depends on them.
 type Engine struct {
 	config      Config
 	catalogue   catalogue

@@ -2,7 +2,7 @@ package engine
 
 import "errors"
 
-// What a client's request can meet. Package api gives each its status and text.
+// Errors that a client's request can cause. Package api gives each its status and text.
 var (
 	ErrTopicName   = errors.New("topic name must be 1 to 249 characters of A-Z a-z 0-9 . _ - and not one or two dots")
 	ErrPartitions  = errors.New("a topic must have 1 to 1024 partitions")

@@ -7,9 +7,9 @@ import (
 
 // extension is a kind of state that a checkpoint holds besides topics and partitions.
 //
-// Each kind of state has one line in the table. Its capture is taken on the shard's loop, like everything of a Capture,
-// so it takes microseconds and refers to what will not change; the function that it returns encodes on any goroutine.
-// What is encoded must not depend on how many shards there are, except that each encodes its own.
+// Each kind has one line in the table. Its capture runs on the shard's loop, like the rest of a Capture, so it must
+// take microseconds and refer only to immutable data; the function that it returns encodes on any goroutine. The
+// encoding must not depend on the number of shards, except that each shard encodes its own part.
 type extension struct {
 	tag uint32 // on disk, never used again for anything else
 	// of one shard, of all where owner is nil; nil: there is none

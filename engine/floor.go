@@ -7,7 +7,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Mark is a place in a partition: an offset, and the bytes of all messages below it that there ever were.
+// Mark is a position in a partition: an offset, and the total size of all messages ever stored below it.
 type Mark struct{ Offset, Bytes uint64 }
 
 // pendingFloor is a floor in flight.
@@ -33,13 +33,13 @@ func (p *Partition) MarkBelow(offset uint64) Mark {
 	return Mark{m.offset, m.bytes}
 }
 
-// CutBefore makes at the partition's floor with a command in b; a floor at or above that, applied or in flight, stays.
-// Error: ErrOffsetAbove when at is above Next.
+// CutBefore adds a command to b that raises the partition's floor to at. It does nothing if the floor, applied or in
+// flight, is already that high. It returns ErrOffsetAbove if at is above Next.
 //
 // The floor is the first offset that a partition keeps. The command carries the offset and the bytes below it, so no
-// node judges age or size for itself, and all agree on what was freed.
+// node evaluates age or size on its own, and all agree on what was freed.
 //
-// A floor moves up or not at all. Offsets, committed offsets and idempotency keys below it stay as they are.
+// A floor only moves up. Offsets, committed offsets and idempotency keys below it are unchanged.
 func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
 	s.mustOwnSealed(p)
 	have := Mark{Offset: p.Floor()}

@@ -13,9 +13,9 @@ import (
 
 const gapsTag = 7
 
-// Gap is the offsets from First to before Next, whose messages a repair has given up. Readers pass over them; any other
-// missing message is damage. Only a Salvager makes gaps, so they never change while a server runs, and a log that was
-// never cut has none.
+// Gap is the range of offsets from First up to but not including Next whose messages a repair has discarded. Readers
+// skip them; any other missing message is damage. Only a Salvager creates gaps, so they never change while a server
+// runs, and a log that was never cut has none.
 type Gap struct{ First, Next uint64 }
 
 // Gaps returns the gaps of a stream that end above offset, in order. Any goroutine may ask.

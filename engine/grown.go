@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// formerSize is how many partitions a topic had until some time, at the latest.
+// formerSize is an earlier partition count of a topic, and the latest time at which it applied.
 type formerSize struct {
 	partitions uint32
 	untilMs    uint64

@@ -24,18 +24,18 @@ const kvTopic = 0
 //
 // # cas
 //
-// Every change of a key, its end included, has the next higher number. What a deleted key leaves in the tree is that
-// number, for the kvDeadMax last deleted ones of a bucket; the highest of those that were dropped is the bucket's base,
-// and a key that the tree knows nothing of begins above it. So no number ever comes back for a key. A put that names
-// the number it expects is judged by what was applied and what is in flight, as idempotency keys are.
+// Every change to a key, including its removal, takes the next number. The tree keeps that number for the kvDeadMax
+// most recently deleted keys of a bucket. The highest number dropped from the tree is the bucket's base, and an unknown
+// key starts above it, so a key never repeats a number. A conditional put is checked against both applied and in-flight
+// changes, as idempotency keys are.
 //
 // # Expiry
 //
-// A key that has expired is gone because a record says so, never because somebody's clock does. Whoever finds on the
-// leader, by its clock, that a key is due has the record written first: a put or delete of that key in the same batch,
-// a read by waiting for it, the loop for keys that nobody asks for. Hence nobody who has seen a key gone sees it again,
-// whatever the clock of the next leader says. Nodes that do not lead, and those that cannot write, do not show a key
-// once the newest frame they have applied is as late as its expiry; that only anticipates the record.
+// A key expires through a record in the log, never directly by a node's clock. When the leader's clock says that a key
+// is due, the record is written first: a put or delete adds it to the same batch, a read waits for it, and the loop
+// writes it for keys that nobody accesses. So a client that has seen a key expire never sees it again, whatever the
+// next leader's clock says. Followers, and nodes that cannot write, hide a key once the time of their newest applied
+// frame reaches its expiry, which only anticipates the record.
 type kvBucket struct {
 	owner    *Shard
 	stream   record.Stream

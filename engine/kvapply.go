@@ -7,7 +7,7 @@ import (
 	"ayder/internal/record"
 )
 
-// kvHead is what a record says besides key and value.
+// kvHead is a record's metadata, apart from its key and value.
 type kvHead struct {
 	op     kvOp
 	cas    uint64
@@ -32,8 +32,8 @@ func readKVHead(r *record.Record) (h kvHead, ok bool) {
 
 // applyKV applies a section of a bucket's stream.
 //
-// What does not follow from the state, a cas that is not the next one or the end of a key that is not there, is
-// refused, because it was decided from another state.
+// It rejects a change that is inconsistent with the state, such as a cas that is not the next one or the removal of a
+// missing key, because that change was decided from a different state.
 func (e *Engine) applyKV(f *record.Frame, sec *record.Section, live bool) error {
 	if sec.Type != record.SectionRecords || sec.Stream.Partition >= KVBuckets {
 		return fmt.Errorf("section type %d of the key-value store: %w", sec.Type, ErrDiverged)

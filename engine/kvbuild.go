@@ -1,7 +1,7 @@
 package engine
 
-// kvBuilder makes a tree of keys that come in order: leaves nearly full one after the other, then the levels
-// above them. It takes a quarter of the time that putting the keys one by one does.
+// kvBuilder builds a tree from sorted keys: first a row of nearly full leaves, then the levels above them. It takes a
+// quarter of the time of inserting the keys one by one.
 type kvBuilder struct {
 	leaf   kvLeafWriter
 	level  []kvChild // the leaves so far

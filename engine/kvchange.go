@@ -6,7 +6,7 @@ import (
 	"ayder/internal/record"
 )
 
-// kvState is what a change of a key has to follow from.
+// kvState is the state of a key that its next change builds on.
 type kvState struct {
 	cas    uint64
 	expiry uint64
@@ -14,18 +14,17 @@ type kvState struct {
 	batch  *record.Batch // where the change that made it so is in flight, nil: applied
 }
 
-// kvPendingChange is the last change of a key that is in flight.
+// kvPendingChange is a key's latest change in flight.
 //
-// What is in flight counts, so that puts which build on each other may follow each other without waiting. The last
-// change of a key that is in flight is remembered by the key's hash, 128 bits of SHA-256 as for idempotency keys: two
-// keys that collided would take each other's state for theirs.
+// Changes in flight count, so dependent puts need not wait for each other. They are looked up by the key's hash, 128
+// bits of SHA-256 as for idempotency keys, because two colliding keys would see each other's state.
 type kvPendingChange struct {
 	kvState
 	offset uint64
 }
 
-// kvPendingRef is one change in flight, in the order in which they were decided: a change that is applied need not be
-// hashed again.
+// kvPendingRef is one change in flight. They are kept in the order they were decided, so applying one needs no second
+// hash.
 type kvPendingRef struct {
 	hash   keyHash
 	offset uint64

@@ -19,8 +19,7 @@ type capturedKV struct {
 
 // captureKV is an extension's capture.
 //
-// A capture holds snapshots of the trees, which cost nothing; keys are encoded in their order, each as what it does not
-// share with the one before.
+// A capture holds snapshots of the trees, which cost nothing; keys are encoded in order, with prefix compression.
 func captureKV(e *Engine, owner *Shard) capturedExtension {
 	var all []capturedKV
 	for i := range e.kv {
@@ -43,7 +42,7 @@ func (k *kvBucket) capture() capturedKV {
 
 // appendKV encodes extension 3 of a checkpoint:
 //
-//	extension    buckets u32 | bucket …, by rising numbers; those that nothing has happened to are left out
+//	extension    buckets u32 | bucket …, in ascending order; untouched buckets are omitted
 //	bucket       number u32 | as_of u64 | next u64 | base u64 | keys u64 | key …
 //	key          varint shared << 1 | dead | varint rest_size | rest | varint next - offset | varint cas |
 //	             varint expiry_ms | varint size

@@ -7,7 +7,7 @@ import (
 	"ayder/internal/record"
 )
 
-// KVSnapshot is a bucket at one moment, for any goroutine. StreamLog counts as one more bucket, without keys.
+// KVSnapshot is a snapshot of a bucket, usable from any goroutine. StreamLog counts as one more bucket, without keys.
 type KVSnapshot struct {
 	bucket uint32
 	next   uint64
@@ -45,12 +45,12 @@ func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
 	s.tree.ascend(from, func(key []byte, it *kvItem) bool { return it.dead || fn(key, it.entry()) })
 }
 
-// KVAlive tells which records of the buckets' streams are wanted. It never changes.
+// KVAlive reports which records of the buckets' streams are still needed. It is immutable.
 //
-// Only a key's present value is wanted, and the appends of durable streams that exist. What deletions and expiries
-// leave behind is in the checkpoints. It is computed from snapshots, away from the loops, into one sorted list of
-// offsets per bucket: 8 bytes a record for as long as it is used. What is behind a snapshot counts as wanted. Nothing
-// comes to life again, so a list that is old errs on the safe side.
+// Only each key's current value and the appends of existing durable streams are needed; the checkpoints hold the effect
+// of deletions and expiries. It is computed from snapshots, off the loops, as one sorted list of offsets per bucket: 8
+// bytes per record while it is in use. Records newer than the snapshot count as needed. Dead records never come back,
+// so a stale list errs on the safe side.
 type KVAlive struct {
 	next    [KVBuckets + 1]uint64 // what it knows of each stream ends here
 	offsets [KVBuckets + 1][]uint64

@@ -7,25 +7,24 @@ import (
 	"strings"
 )
 
-// kvTree is what a bucket of the key-value store knows of its keys, in their order: a B+ tree whose leaves hold what
-// is known of a key beside what distinguishes it from its neighbours.
+// kvTree is the ordered index of a bucket's keys: a B+ tree whose leaves hold each key's metadata and its
+// prefix-compressed name.
 //
 //	            ┌ separators, children ┐          kvNode.children
 //	     ┌──────┴───┐              ┌───┴──────┐
 //	┌ items ┬ keys ┐        ┌ items ┬ keys ┐       items: 32 bytes each, without pointers
-//	└───────┴──────┘        └───────┴──────┘       keys:  the leaf's common prefix | the rest of each, on end
+//	└───────┴──────┘        └───────┴──────┘       keys:  the leaf's common prefix | the suffixes, concatenated
 //
-// One structure looks up, lists in order, and finds what is due. A hash table would look up in one step instead of
-// four or five, and would need a second copy of every key, or a sort of ten million, to list by prefix. Measured with
-// ten million keys of 16 bytes: BenchmarkKVTree in kvtree_test.go.
+// One structure serves lookups, ordered listing and expiry. A hash table would look up in one step instead of four or
+// five, but listing by prefix would need a second copy of every key, or sorting ten million of them. BenchmarkKVTree in
+// kvtree_test.go measures it with ten million keys of 16 bytes.
 //
-// Every child is listed with the minimum over its items of two numbers: when the next key expires, and where in
-// the stream the oldest deleted key was deleted. So the next key of either kind is found on the way down, without a
-// heap or a list beside the tree that would have to name keys again. A change updates the minimum of the nodes on its
-// way only.
+// A parent stores two minimums for each child: the earliest expiry, and the stream position of the oldest deletion.
+// Descending the tree therefore finds the next key of either kind, with no separate heap or list that would duplicate
+// the keys. A change updates the minimums along its path only.
 //
-// Snapshots cost nothing: snapshot hands out the root and begins an epoch, and a node that is older than the tree's
-// epoch is copied before it is changed. Nodes of a snapshot never change, so any goroutine may walk them.
+// Snapshots are copy-on-write: snapshot returns the root and starts a new epoch, and a node from an older epoch is
+// copied before it is changed. A snapshot's nodes never change, so any goroutine may walk them.
 type kvTree struct {
 	root  *kvNode // nil: empty
 	epoch uint64  // nodes with another one belong to a snapshot, too
@@ -73,8 +72,8 @@ type kvNode struct {
 	mins     kvMins
 }
 
-// kvChild is a child and what its parent knows of it. Keys in it are not below sep, which the first child's has no use
-// for.
+// kvChild is a child node and its parent's summary of it. Its keys are at least sep, which is unused for the first
+// child.
 type kvChild struct {
 	sep  string
 	head uint64 // of sep, behind what all separators of the parent begin with

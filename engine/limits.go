@@ -4,8 +4,8 @@ import "ayder/internal/record"
 
 // Limits of topics, partitions and what belongs to them.
 //
-// Limits on a request are checked before anything is logged. What was logged is applied by every later version, even if
-// a limit has been lowered since.
+// Limits on a request are checked before anything is logged. Every later version applies what was logged, even if a
+// limit has been lowered since.
 const (
 	NameBytesMax        = 249       // a topic's or a group's name
 	TopicPartitionsMax  = 1024      // partitions of one topic

@@ -9,11 +9,11 @@ import (
 	"ayder/internal/record"
 )
 
-// Change is the result of a command about a coordinated group. With neither field set it is as was asked.
+// Change is the result of a command on a coordinated group. If neither field is set, the group is already as requested.
 //
-// Commands about groups are idempotent: nothing is logged if the group is already as asked, and if one of its commands
-// is in flight the caller waits for that batch and asks again. Once nothing changes, the caller reads its answer off
-// the Membership, so an answer never shows anything uncommitted.
+// Group commands are idempotent. Nothing is logged if the group is already as requested, and if one of its commands is
+// in flight, the caller waits for that batch and tries again. Once nothing changes, the caller builds its response from
+// the Membership, so a response never shows uncommitted state.
 type Change struct {
 	Made    *record.Batch // the command is there: ask again when that is done
 	Pending *record.Batch // another command is in flight there: ask again when that is done
@@ -27,8 +27,8 @@ func (c Change) Batch() *record.Batch {
 	return c.Pending
 }
 
-// Opener returns the open batch with room for a command of size bytes, or why there is none. It is called only for a
-// command that is needed: a member that has nothing to say costs no batch.
+// Opener returns the open batch with room for a command of size bytes, or an error. It is called only when a command is
+// needed, so a member with nothing to change costs no batch.
 type Opener func(size int) (*record.Batch, error)
 
 // The kinds of commands about members, on disk.

@@ -9,9 +9,9 @@ import (
 
 // applyMembers applies a command about a group's members.
 //
-// A command carries everything that its effect depends on besides the group itself: who, which topics, how large those
-// are. It also names the generation that it was decided by, so one group's commands form a chain, and a frame that
-// does not continue it is refused before it changes anything.
+// A command carries everything that its effect depends on besides the group itself: the members, the topics and their
+// sizes. It also names the generation that it was based on, so a group's commands form a chain, and a frame that breaks
+// the chain is rejected before it changes anything.
 func (e *Engine) applyMembers(f *record.Frame, sec *record.Section, live bool) error {
 	g := &e.memberships
 	if !live && f.Index <= g.skipTo {

@@ -16,7 +16,7 @@ const (
 
 // captureMembers captures the coordinated groups, if there ever was one.
 //
-// A Membership never changes, so capturing them all is copying a list of pointers.
+// A Membership never changes, so capturing them all just copies a list of pointers.
 //
 //	extension 2  as_of u64 | groups u32 | groups × group, sorted by name
 //	group        generation u64 | size u8 | members u16 | topics u16 | name | members × member | topics × topic

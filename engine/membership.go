@@ -15,16 +15,16 @@ type Member struct {
 	Topics    []string // that it handles, sorted, each once
 }
 
-// Membership is a coordinated group at one moment. It never changes.
+// Membership is an immutable snapshot of a coordinated group.
 //
-// Each command makes the next one, whose generation is the index of the command's frame: it rises with every change,
-// and never repeats, not even when a group ends and another of its name begins. So an empty group needs no memory of
-// its own, and a member of long ago is told from one of today.
+// Each command produces the next snapshot, whose generation is the index of the command's frame. Generations increase
+// with every change and never repeat, even if a group ends and another takes its name. So an empty group needs no
+// memory, and a stale member can always be told from a current one.
 //
-// Nothing here reads the catalogue. How many partitions a topic has is carried in the commands, by the node that
-// decides, because checkpoints capture shards at different moments: a replayed command must not see a topic that was
-// created after it. For the same reason liveness is no state: the node that leads counts sessions in its own memory and
-// commits the end of one as a command.
+// Nothing here reads the catalogue. The deciding node puts each topic's partition count in the command, because
+// checkpoints capture shards at different moments and a replayed command must not see a topic created after it. For the
+// same reason liveness is not part of the state: the leader tracks sessions in its own memory and commits each expiry
+// as a command.
 type Membership struct {
 	name       string
 	generation uint64        // index of the frame that made it
@@ -39,17 +39,17 @@ type sharedTopic struct {
 	shares []share
 }
 
-// share is who handles one partition. Members are places in Membership.members.
+// share is the assignment of one partition. Members are indexes into Membership.members.
 //
 // A partition has an owner, who may handle it now, and a target, who should. They differ while it moves:
 //
 //	owner A, target A    A is told to handle it
-//	owner A, target B    nobody is told to: A's next answer lacks it, B's does not have it yet
+//	owner A, target B    in transit: A's next response omits it, and B's does not include it yet
 //	owner B, target B    after A has acknowledged, by naming the generation that took it away, has left or has expired
 //
-// So there is one owner at most, and it has stopped before the next one begins. moved is the generation in which owner
-// and target parted: an acknowledgement of an older one says nothing of it. since is when the owner got it: what a
-// member sends with an older generation comes from an earlier life and is fenced.
+// So a partition has at most one owner, which stops before the next one starts. moved is the generation in which owner
+// and target diverged; acknowledging an older generation does not release the partition. since is the generation in
+// which the owner got it; a request with an older generation is stale and is fenced.
 type share struct {
 	owner  int32  // who may handle it, nobody
 	target int32  // who should
@@ -61,8 +61,8 @@ const nobody int32 = -1
 
 // memberships are all coordinated groups. They belong to the loop of the catalogue's shard.
 //
-// A group has one command in flight at a time; whoever comes meanwhile waits for that batch and decides by what was
-// applied. Deciding ahead of the log would be faster and need all of this twice.
+// A group has one command in flight at a time. Later requests wait for that batch and then decide from the applied
+// state. Deciding ahead of the log would be faster, but would need a second copy of all this state.
 type memberships struct {
 	places     map[string]int // of a name in list
 	list       []*Membership  // in no particular order

@@ -12,8 +12,8 @@ var nameSeed = maphash.MakeSeed()
 
 // nameTable finds topics by name. One goroutine at a time writes, and all may read.
 //
-// Every loop looks names up on every request, so reading takes no lock: a bucket never changes, and a write replaces
-// it by a copy. There are so many buckets because a start makes such a copy for every topic.
+// Every loop looks names up on every request, so reading takes no lock: a bucket never changes, and a write replaces it
+// by a copy. There are many buckets to keep those copies small, since startup makes one for every topic.
 type nameTable [nameBuckets]atomic.Pointer[[]namedTopic]
 
 type namedTopic struct {

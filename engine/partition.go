@@ -6,17 +6,16 @@ import (
 	"ayder/internal/record"
 )
 
-// Partition is one sequence of messages: three numbers that say which offsets exist, the groups'
-// committed offsets and the idempotency keys seen lately. The messages themselves are in the log.
+// Partition is one sequence of messages: three numbers that say which offsets exist, the groups' committed offsets and
+// the idempotency keys seen recently. The messages themselves are in the log.
 //
 //	floor ≤ next ≤ assigned
 //	|-------|---------|
 //	 visible  in flight
 //
-// It belongs to its shard's loop, except where a method says otherwise. A thousand topics have eight
-// thousand of these, nearly all idle, so what most lack is behind a nil pointer. Partitions of a
-// topic lie side by side in memory and belong to different loops: the padding to two cache lines
-// keeps one loop's stores from slowing another's.
+// It belongs to its shard's loop, except where a method says otherwise. A thousand topics have eight thousand of these,
+// nearly all idle, so rarely used state is behind a nil pointer. A topic's partitions are adjacent in memory but belong
+// to different loops; padding to two cache lines prevents false sharing.
 type Partition struct {
 	owner    *Shard
 	stream   record.Stream

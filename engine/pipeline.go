@@ -12,7 +12,7 @@ import (
 	"ayder/internal/record"
 )
 
-// PipelineInput is one side of what a pipeline reads.
+// PipelineInput is one input of a pipeline.
 type PipelineInput struct {
 	Topic     uint32
 	Partition uint32 // where it is not All
@@ -35,11 +35,10 @@ func (in *PipelineInput) start(partition uint32) uint64 {
 // reads tells whether a partition is part of the input.
 func (in *PipelineInput) reads(partition uint32) bool { return in.All || in.Partition == partition }
 
-// PipelineSpec is what a pipeline is created with.
+// PipelineSpec defines a pipeline.
 //
-// Topics are bound by id when a pipeline is created: another topic of the same name is not what it reads or writes.
-// Where reading begins is fixed then, too, so that a pipeline that has not made a step yet begins at the same place on
-// every node.
+// Topics are bound by id at creation, so a later topic with the same name is not used. The start offsets are fixed then
+// too, so a pipeline that has not taken a step yet starts at the same place on every node.
 type PipelineSpec struct {
 	Name   string // ValidName
 	Text   []byte // what it does, for those who run it
@@ -84,13 +83,12 @@ func (p *PipelineSpec) validate() error {
 // Pipeline is a continuous query that writes its rows into one partition. It never changes and may be used from any
 // goroutine.
 //
-// The engine knows neither queries nor rows' meaning; it keeps what must be the same on every node: which pipelines
-// there are (here), and how far each has come (pipeline_steps.go). Somebody outside reads, evaluates and asks for
-// steps.
+// The engine does not understand queries or rows. It keeps only what must be the same on every node: the list of
+// pipelines (here) and their progress (pipeline_steps.go). The caller reads the input, evaluates it and submits steps.
 //
-// Creating and deleting are commands of the catalogue's shard, like those about topics, and ids are given like topics':
-// dense, from 1, in the order of the log, never again. So a pipeline that was deleted and made anew under its name is
-// another one, and what is in flight for the old one is told from it by the id alone.
+// As with topics, creation and deletion are commands of the catalogue's shard, and ids are dense, start at 1, follow
+// log order and are never reused. So a pipeline that is deleted and recreated under the same name is a different one,
+// and the id identifies anything still in flight for the old one.
 type Pipeline struct {
 	id      uint32
 	created uint64 // index of the frame that created it
@@ -106,7 +104,7 @@ func (p *Pipeline) Created() uint64 { return p.created }
 // Spec is what it was created with; the caller must not change what it refers to.
 func (p *Pipeline) Spec() *PipelineSpec { return &p.spec }
 
-// pipelineList is the pipelines at one moment. It never changes.
+// pipelineList is an immutable snapshot of all pipelines.
 //
 // A change copies the list, which has a thousand entries at most.
 type pipelineList struct {
@@ -184,10 +182,10 @@ func (e *Engine) Pipeline(name []byte) *Pipeline { return e.pipelines.now().name
 // PipelineByID returns the pipeline with that number, nil if there is none. Any goroutine may ask.
 func (e *Engine) PipelineByID(id uint32) *Pipeline { return e.pipelines.now().get(id) }
 
-// CreatePipeline brings a pipeline into being with a command in the batch that open returns. It must be called on the
-// catalogue's shard; spec is not kept. Change.Made: it will exist, if nothing else happens. Neither: it exists. Errors:
-// ErrPipelineName, ErrPipelineText, ErrPipelineInputs, ErrPipelineExists, ErrNoTopic, ErrNoPartition, errNotSealed,
-// ErrPipelineLimit, and those of open.
+// CreatePipeline creates a pipeline with a command in the batch that open returns. It must be called on the catalogue's
+// shard; spec is not kept. Change.Made means that it will exist once the batch is applied; an empty Change means that
+// it already exists. Errors: ErrPipelineName, ErrPipelineText, ErrPipelineInputs, ErrPipelineExists, ErrNoTopic,
+// ErrNoPartition, errNotSealed, ErrPipelineLimit, and those of open.
 func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) {
 	s.mustBeCatalogue()
 	if err := spec.validate(); err != nil {

@@ -74,14 +74,14 @@ func restorePipelines(e *Engine, d *decoder) error {
 	return nil
 }
 
-// capturedProgress is how far a pipeline had come at one moment.
+// capturedProgress is a snapshot of a pipeline's progress.
 type capturedProgress struct {
 	id   uint32
 	into record.Stream
 	PipelineProgress
 }
 
-// captureProgress captures how far the pipelines of owner have come.
+// captureProgress captures the progress of owner's pipelines.
 //
 //	extension 6  pipelines u32 | × progress, by rising ids
 //	progress     id u32 | topic u32 | partition u32: where it writes | steps u64 | rows u64 | lost u64
@@ -142,7 +142,7 @@ func (c *capturedProgress) appendTo(dst []byte) []byte {
 	return append(dst, c.State...)
 }
 
-// restoreProgress takes what captureProgress encoded.
+// restoreProgress decodes the output of captureProgress.
 //
 // The list of pipelines (from the catalogue's shard) and their progress (from the shard of each output) may have been
 // captured at different moments. Progress of a pipeline that is not known yet waits for replay to create it; that of a

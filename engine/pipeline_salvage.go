@@ -2,8 +2,8 @@ package engine
 
 import "ayder/internal/record"
 
-// ReserveForPipelines is ReserveForQueues for the offsets that pipelines have read, or have begun behind. Positions are
-// kept with the output and starts with the catalogue, so a checkpoint may have either ahead of the input.
+// ReserveForPipelines is like ReserveForQueues, for the offsets that pipelines have read or started after. Positions
+// are stored with the output and start offsets with the catalogue, so in a checkpoint either may be ahead of the input.
 func (v *Salvager) ReserveForPipelines(index uint64) error {
 	v.reservePipelineIDs(index)
 	for _, p := range v.Pipelines() {

@@ -10,7 +10,7 @@ import (
 	"ayder/internal/record"
 )
 
-// PipelinePage is a part of an input: the messages of one partition from an offset to another.
+// PipelinePage is a range of offsets in one input partition.
 type PipelinePage struct {
 	Source    uint8 // which input
 	Partition uint32
@@ -26,8 +26,8 @@ type PipelinePosition struct {
 
 // PipelineRead is what one step has read.
 //
-// In which order the messages of a step's pages are taken follows from the messages; how many schemas there were is
-// part of a step, because a message that names a schema which is registered later must be passed over again.
+// The messages themselves determine the order in which a step's pages are merged. The schema count is recorded because
+// a replay must again skip any message whose schema was registered later.
 type PipelineRead struct {
 	Schemas uint32         // how many were registered
 	Pages   []PipelinePage // by source and partition, each once; none in a step that only has rows and a state
@@ -35,14 +35,13 @@ type PipelineRead struct {
 
 // PipelineStep is one step of a pipeline.
 //
-// A step is some messages of the input, a page of each of some partitions from an offset to another, and what came of
-// them: rows, which are records of the partition that the pipeline writes to, and a command that says which pages these
-// were. Both are of that partition, so they are in one frame, and one shard applies them: either both happened or
-// neither, and no checkpoint can have the one without the other.
+// A step consumes one page from each of some input partitions. It produces rows, which are records of the output
+// partition, and a command that lists the pages. Both belong to the output partition, so they share a frame and one
+// shard applies them atomically; no checkpoint can have one without the other.
 //
-// Steps are numbered, and a page begins where the one before of the same input partition ended. A step that follows
-// from anything but what was applied and what is in flight is refused with errStale: a second runner, or one whose
-// leadership is over, cannot write twice.
+// Steps are numbered, and each page starts where the previous page of the same input partition ended. A step that does
+// not continue from the applied and in-flight state is rejected with errStale, so a second runner, or one that has lost
+// leadership, cannot write duplicates.
 type PipelineStep struct {
 	Pipeline uint32
 	Number   uint64 // how many were before it
@@ -52,18 +51,17 @@ type PipelineStep struct {
 	State    []byte // with HasState: what the query remembers after this step; may be empty
 }
 
-// PipelineProgress is how far a pipeline has come: what was applied. Its slices must not be changed.
+// PipelineProgress is a pipeline's applied progress. Its slices must not be modified.
 //
-// What the query remembers between messages (open windows, unmatched rows) is bytes to the engine. It would be too much
-// to log with every step, and need not be: the same messages in the same order give it again. So now and then a step
-// brings it along, and from there on the engine keeps the list of what steps have read, the journal. Whoever goes on,
-// after a restart or on another node, takes the state, has the query read the journal's pages once more without writing
-// anything, and is where the last step ended:
+// The query's state (open windows, unmatched rows) is opaque to the engine. It is too large to log with every step, and
+// need not be, since the same messages in the same order reproduce it. So only some steps include it, and the engine
+// keeps a journal of the pages read since then. To resume after a restart or on another node, the runner loads the
+// state and replays the journal's pages without writing anything:
 //
-//	state ── step ── step ── step ──> now            journal: what is between
+//	state ── step ── step ── step ──> now            journal: the steps in between
 //
-// The state is kept in memory and in checkpoints, so what the log says of steps may be dropped once two checkpoints
-// cover it, like any command.
+// The state is kept in memory and in checkpoints, so a step may be dropped from the log once two checkpoints cover it,
+// like any command.
 type PipelineProgress struct {
 	Steps     uint64
 	Rows      uint64 // written

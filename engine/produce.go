@@ -6,7 +6,7 @@ import (
 	"ayder/internal/record"
 )
 
-// ProduceOptions are what a produce may ask for besides.
+// ProduceOptions are the optional parameters of a produce.
 type ProduceOptions struct {
 	ExpectedOffset uint64 // must be the next offset, if HasExpected
 	HasExpected    bool
@@ -140,10 +140,10 @@ func (s *Shard) findDuplicate(p *Partition, h keyHash, nowMs uint64) (Append, bo
 	return Append{Offset: k.first, Count: k.count, Duplicate: true}, true
 }
 
-// encodeKey returns what a record carries for a key; it is valid until the next call.
+// encodeKey returns the encoding of a key in a record. It is valid until the next call.
 //
-// The first produce with a key puts it into the log beside its first record, with the number of records that it stands
-// for, so that the window can be rebuilt from the log alone:
+// The first produce with a key stores it in its first record, with the number of records that it covers, so the window
+// can be rebuilt from the log alone:
 //
 //	idempotency key of a record:  count u32 | the client's key
 func (s *Shard) encodeKey(count uint32, key []byte) []byte {

@@ -242,7 +242,7 @@ func (s *Shard) dropDeletedProducers() {
 	maps.DeleteFunc(all.pending, func(k producerKey, _ pendingProducer) bool { return k.partition.GoneAt() != 0 })
 }
 
-// captureProducers refers to the tables, which are copied when they next change.
+// captureProducers references the tables, which are copied on their next change.
 //
 //	extension 9  partitions u32 | × ( topic u32 | partition u32 | forgotten u64 | producers u32 |
 //	             × ( id u64 | time_ms u64 | epoch u16 | 5 × ( offset u64 | sequence u32 | count u32 ) ) )

@@ -9,8 +9,8 @@ import (
 // ResetOffset sets a group's committed offset, the next one to read, with a command in b. Errors: errGroupName,
 // ErrGroupLimit; ErrOffsetBelow and ErrOffsetAbove when offset is not between Floor and Next.
 //
-// Like DeleteGroup, it takes effect at its place in the log, whatever commits are in flight around it: a commit that
-// was ignored because it came before a reset was answered as if the two had come in that order.
+// Like DeleteGroup, it takes effect at its position in the log, whatever commits are in flight around it. A commit that
+// was ignored before a reset is answered as if the two had run in that order.
 func (s *Shard) ResetOffset(b *record.Batch, p *Partition, name []byte, offset uint64) error {
 	s.mustOwn(p)
 	switch {

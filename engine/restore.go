@@ -8,8 +8,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Restore fills an engine that is still empty from a checkpoint that EncodeCaptures made. Errors wrap errCheckpoint;
-// the engine must be thrown away after one.
+// Restore loads a checkpoint from EncodeCaptures into an empty engine. Errors wrap errCheckpoint; the engine must be
+// thrown away after one.
 //
 // The bytes have passed a checksum but are still not trusted: every count is compared with the bytes left before
 // anything is allocated for it, and the engine's invariants are checked.
@@ -197,7 +197,7 @@ func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
 
 var errShort = errors.New("cut short")
 
-// decoder takes values off the front of left. After the first that is not there, failed is set and all are zero.
+// decoder reads values from the front of left. Once input runs out, it sets failed and returns only zeros.
 type decoder struct {
 	left    []byte
 	failed  bool

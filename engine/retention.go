@@ -8,7 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Policy says what may go. A zero field says nothing.
+// Policy is a retention policy. A zero field is unset.
 type Policy struct {
 	TTLMs    uint64 // age from which on messages may go
 	MaxBytes uint64 // size of a partition beyond which its oldest messages may go
@@ -39,14 +39,13 @@ func (t *Topic) Policy() Policy { return Policy{t.spec.TTLMs, t.spec.MaxBytes} }
 // OwnPolicy is the one of a single partition.
 func (t *Topic) OwnPolicy(partition uint32) Policy { return t.own[partition] }
 
-// Retention is what holds for a partition of t. Any goroutine may ask.
+// Retention returns the effective policy for a partition of t. Any goroutine may call it.
 //
-// For each of the two numbers, the most specific policy that sets it counts:
+// For each of the two numbers, the most specific policy that sets it wins:
 //
 //	of the partition  >  of its topic (set at creation or later)  >  of all topics, also later ones
 //
-// 0 means that it is not set. So a topic is taken out of what holds for all by a number of its own that is never
-// reached.
+// 0 means unset. So to exempt a topic from the global policy, give it a limit that it will never reach.
 func (e *Engine) Retention(t *Topic, partition uint32) Policy {
 	return t.own[partition].or(t.Policy()).or(e.EveryPolicy())
 }
@@ -192,13 +191,13 @@ type partitionCursor struct {
 	topic uint32 // id of the last topic looked at
 }
 
-// Retain adds commands to b that move the floors of this shard's partitions to where their policies want them. It looks
-// at some topics and goes on behind them at the next call; done when it has come to the end, so that the next call
-// begins anew. At most commandsMax commands are added, and those of one more topic.
+// Retain adds commands to b that move the floors of this shard's partitions as their policies require. Each call
+// handles some topics and resumes where the last one stopped; done reports that it reached the end, and the next call
+// starts over. It adds at most commandsMax commands, plus those of one more topic.
 //
-// Policies are commands like any other and belong to the catalogue. What they mean for a partition at some moment is
-// decided by whoever accepts writes, every few seconds, and becomes a floor in the log (floor.go). Time is that of the
-// log: when a message's frame was made, whatever time its client gave it.
+// Policies are ordinary commands and belong to the catalogue. Every few seconds the node that accepts writes evaluates
+// them and logs the result as a floor (floor.go). A message's age is measured from its frame's time, not from the time
+// that the client set.
 func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := s.engine, s.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})

@@ -17,7 +17,7 @@ type capturedIndex struct {
 	*sparseIndex
 }
 
-// capturedRetention is what extension 1 has of a shard, or of all.
+// capturedRetention is the content of extension 1 for one shard, or for all.
 //
 //	extension 1  has u8, 1: policies follow | policies | indexes u32 | × index
 //	policies     last u32: the highest topic id | every ttl_ms u64, max_bytes u64 | topics u32 | × topic |
@@ -25,13 +25,13 @@ type capturedIndex struct {
 //	topic        id u32 | ttl_ms u64 | max_bytes u64; those that have a policy, by rising ids
 //	partition    id u32 | partition u32 | ttl_ms u64 | max_bytes u64; likewise
 //	index        topic u32 | partition u32 | floor's bytes u64, time_ms u64 | last_ms u64 | marks u32 | × mark
-//	mark         varint offset | varint bytes | varint time_ms, each less the one's before, the floor's at first
+//	mark         varint offset | varint bytes | varint time_ms, as deltas to the previous mark, or to the floor
 //
-// Policies are the catalogue's, and only its shard's part has them: what the other parts' topics say is as old as those
-// shards may have been behind. It says nothing of topics that were created after it, up to "last" it knows all.
+// Policies belong to the catalogue, and only its shard's part has them, because the topics in other parts are as stale
+// as those shards were. The part covers every topic up to "last", and none created later.
 //
-// Checkpoints without the extension are from before there was any. Their partitions get a sparse index without marks,
-// and everything in them counts as written when the checkpoint was made.
+// Checkpoints without the extension predate retention. Their partitions get a sparse index without marks, and all their
+// messages count as written when the checkpoint was made.
 type capturedRetention struct {
 	topics  *topicList // nil: no policies
 	every   Policy

@@ -6,26 +6,26 @@ import (
 	"ayder/internal/record"
 )
 
-// rocket is what a partition of a rocket topic has besides. It belongs to the partition's loop, but for the chunks.
+// rocket is the extra state of a rocket topic's partition. Except for the chunks, it belongs to the partition's loop.
 //
-// Its messages are in memory only; the topic and its groups' commits are in the log. What must outlive a restart is
-// that no offset is ever given twice. So offsets come in ranges of 2^32, each taken through the log before the first
-// message of it: section 14 says "range n of this partition is taken", and the log gives every number once. Whoever put
-// that section there, and learned by Apply that it was committed, gives the offsets of the range, for as long as it
-// runs or leads. A restart, or another leader, takes the next range with its first message.
+// Its messages are in memory only; the topic and its groups' commits are in the log. The one guarantee across restarts
+// is that no offset is assigned twice. So offsets come in ranges of 2^32, each claimed through the log before its first
+// message: section 14 says "range n of this partition is taken", and the log grants each number once. The node that
+// wrote the section, once Apply shows it committed, assigns the range's offsets for as long as it runs or leads. After
+// a restart or a change of leader, the first message claims the next range.
 //
 //	offset   n<<32 ──────────── floor ───────────── next ─── limit = (n+1)<<32
 //	                 dropped          in memory      free
 //
-// As far as the log knows, a partition is empty and goes on where the next range will begin: floor = next = ranges<<32.
-// This is what replay, checkpoints and other nodes have, and what a leader that was deposed goes back to. A consumer
-// that comes with an offset of an earlier life finds it below the floor, and so does a group's committed offset.
+// As far as the log knows, a partition is empty and continues at the start of the next range: floor = next =
+// ranges<<32. That is the state in replay, in checkpoints and on other nodes, and a deposed leader returns to it. An
+// offset from an earlier range, whether a consumer's or a group's committed one, is below the floor.
 //
 // Ranges are counted per partition, not per node, so that no shard has to ask another before it writes. That costs 32
-// bytes of log per partition and life.
+// bytes of log per partition and range.
 //
-// What a partition holds is bounded by the policy for it (retention.go), and all of them together by
-// Config.RocketBytesMax: the oldest go first, whenever something is added.
+// Each partition is bounded by its retention policy (retention.go), and all of them together by Config.RocketBytesMax.
+// The oldest messages are dropped as new ones are added.
 type rocket struct {
 	ranges   uint64        // taken so far, by anybody
 	batch    *record.Batch // where the next one is in flight

@@ -1,16 +1,16 @@
 package engine
 
-// Rollback takes back everything in flight: offsets given, idempotency keys, groups' commits, floors, changes of
-// topics, schemas, queue groups, pipelines and their steps, and ranges of rocket topics, whose messages are lost.
-// Batches that hold any of it must not be appended afterwards; those that were, and are committed after all, must
-// come back through ApplyCommitted.
+// Rollback undoes everything in flight: assigned offsets, idempotency keys, group commits, floors, topic changes,
+// schemas, queue groups, pipelines and their steps, and the ranges of rocket topics, whose messages are lost. Batches
+// that hold any of it must not be appended afterwards. Those already appended that end up committed must come back
+// through ApplyCommitted.
 //
-// In a cluster a batch may be proposed and leadership lost before anybody knows whether it was committed. From then on
-// other nodes give offsets, so those given here mean nothing: the shard goes back to what was applied. A batch that was
-// committed all the same is applied like any other node's, by ApplyCommitted.
+// In a cluster, a node may propose a batch and lose leadership before it knows the outcome. Other nodes then assign
+// offsets, so those assigned here are void and the shard returns to its applied state. If the batch was committed
+// anyway, ApplyCommitted applies it like any other node's.
 //
-// What was applied stays, idempotency keys above all: a retry finds the first try, here or on the next leader. Rollback
-// walks all partitions, about 10 ms for a million; a list of those in flight would cost every produce something.
+// Applied state stays, in particular idempotency keys, so a retry finds the first attempt here or on the next leader.
+// Rollback walks all partitions, about 10 ms for a million; tracking those in flight would slow every produce.
 func (s *Shard) Rollback() {
 	s.RollbackCommands()
 	s.keysMu.Lock()

@@ -10,10 +10,10 @@ func (s *ShardSet) add(shard int) { s[shard>>6] |= 1 << (shard & 63) }
 // Has tells whether a shard is in the set.
 func (s *ShardSet) Has(shard int) bool { return s[shard>>6]>>(shard&63)&1 == 1 }
 
-// ShardsOf returns the shards that own a section of f, the catalogue's for a frame that has none: somebody
-// must note that it was applied. Any goroutine may ask.
+// ShardsOf returns the shards that own a section of f. A frame without sections goes to the catalogue's shard, because
+// some shard must record that it was applied. Any goroutine may call it.
 //
-// It goes by the frame alone, which may come from another node and name a topic that shard 0 has not created yet.
+// It looks only at the frame, which may come from another node and name a topic that shard 0 has not created yet.
 func (e *Engine) ShardsOf(f record.Frame) (set ShardSet) {
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {

@@ -9,9 +9,9 @@ import (
 
 // Salvager replays a log with missing frames into an engine on which no loop runs.
 //
-// A later section often shows what the missing ones did: records at offset 90 prove that there were 90 before, a
-// topic's id that it was created. So the state is first brought to where the section follows from it, and then the
-// section is applied as always. A command that still does not fit is dropped.
+// A later section often implies what the missing ones did: records at offset 90 prove that 90 came before, and a
+// topic's id proves that it was created. So the state is first advanced until the section is consistent with it, and
+// the section is then applied as usual. A command that still does not fit is dropped.
 type Salvager struct {
 	*Engine
 	Unnamed []uint32 // ids of topics whose creation is missing; they are called recovered-ID

@@ -18,12 +18,11 @@ const (
 // schemaTypes are the types by their numbers in the log, less one.
 var schemaTypes = [...]string{schemaAvro, schemaProto}
 
-// Schema is a registered schema. It never changes and may be used from any goroutine; its slice must not be written to.
+// Schema is a registered schema. It is immutable, including its slice, and may be used from any goroutine.
 //
-// Ids are dense, start at 1 and are given in the order of the log. A schema is what it says: who registers the same
-// again is told the id that it has, also where the first registration is still in flight. There is no deletion, because
-// messages carry ids for as long as anybody keeps them. Whether a text makes sense is judged before it comes here; the
-// engine holds bytes.
+// Ids are dense, start at 1 and are assigned in log order. Registering the same content again returns the existing id,
+// even if the first registration is still in flight. Schemas cannot be deleted, because stored messages refer to their
+// ids. The caller validates the text; the engine only stores bytes.
 type Schema struct {
 	ID            uint32
 	Type          string // schemaAvro or schemaProto
@@ -35,11 +34,10 @@ type Schema struct {
 // schemaKey tells schemas apart by what they say.
 type schemaKey [sha256.Size]byte
 
-// schemas is the registry. All but list belongs to the catalogue's loop, or to recovery.
+// schemas is the registry. Everything except list belongs to the catalogue's loop, or to recovery.
 //
-// The list only grows, and readers see it through an atomic pointer to a slice that ends where it did when it was
-// stored: what lies behind that end, in the same memory, is not theirs to look at. So adding one of 10,000 copies
-// nothing but now and then.
+// The list only grows. Readers load a slice through an atomic pointer and never look past its length, so appending to
+// the same array is safe, and adding one of 10,000 schemas rarely copies anything.
 type schemas struct {
 	list    atomic.Pointer[[]*Schema] // id 1 first; safe: it never changes within its length
 	ids     map[schemaKey]uint32

@@ -7,11 +7,10 @@ import (
 	"ayder/internal/record"
 )
 
-// Shard is the part of the engine that one loop owns: the partitions that ShardOf gives it, and
-// what is in flight for them. It is not safe for concurrent use.
+// Shard is the part of the engine that one loop owns: the partitions that ShardOf assigns to it, and their changes in
+// flight. It is not safe for concurrent use.
 //
-// In flight means: encoded into a batch that was not applied yet. It is resolved by Apply, batch by batch, or
-// taken back as a whole, by Rollback.
+// A change is in flight once it is encoded into a batch, until Apply applies that batch or Rollback undoes all batches.
 type Shard struct {
 	engine  *Engine
 	number  int

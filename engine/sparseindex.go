@@ -5,29 +5,29 @@ import (
 	"sort"
 )
 
-// mark is a place in a partition between two sections.
+// mark is a position between two sections of a partition.
 type mark struct {
 	offset uint64 // of the first message behind it
 	bytes  uint64 // of all messages below it that there ever were
 	timeMs uint64 // of the frame of the newest message below it
 }
 
-// sparseIndex is the marks of one partition. Those of a slice never change, so that a capture may refer to them.
+// sparseIndex holds the marks of one partition. A slice's marks never change, so a capture can refer to them.
 //
-// Marks say how many bytes lie below an offset and how old they are. So retention finds its floor without reading the
-// log, and alike on every node, because marks follow from what was applied.
+// A mark records how many bytes lie below an offset and how old they are. Retention can therefore find its floor
+// without reading the log, and gets the same result on every node, because marks derive from the applied state.
 //
 //	offset     floor ······· mark ······· mark ········· mark ······ next
 //	bytes      below it, counted from the partition's first message          total
 //	time       of the newest message below it                                lastMs
 //
-// A mark is laid in front of a section of records when so much was written since the last one, or so much time has
-// passed: a 64th of what is kept, but no less than 4 KiB and a second. As a partition grows, its marks get further
-// apart; when there are 512, the old ones are thinned out by the same measure. So a partition's sparse index is 12 KiB
-// at most, and what it says is right to about one and a half percent of what is kept.
+// A mark is added before a section of records once enough bytes or time have accumulated since the last one: a 64th of
+// what is retained, but at least 4 KiB or a second. Marks get further apart as a partition grows, and when there are
+// 512 the old ones are thinned by the same rule. So a sparse index takes at most 12 KiB, and is accurate to about one
+// and a half percent of what is retained.
 //
-// Rejected: the log's own index of segments and sections. It knows sizes but not what of them is records, what it knows
-// changes when segments are rewritten, and each node would have to ask its disk.
+// Rejected: the log's own index of segments and sections. Its sizes include more than records, it changes when segments
+// are rewritten, and each node would have to read its disk.
 type sparseIndex struct {
 	floor  mark   // at the partition's floor
 	marks  []mark // above the floor, growing

@@ -39,7 +39,7 @@ var (
 )
 
 // DurableStream is a named sequence of appends. Its data stays in the log; this is the index. A pointer that a shard
-// returns is valid until its next change, and a copy is good for the exported fields.
+// returns is valid until its next change, and a copy is valid only for the exported fields.
 type DurableStream struct {
 	ID       uint64 // one above the offset of the record that created it
 	Length   uint64 // appends, inherited ones included
@@ -68,9 +68,9 @@ type streamFork struct {
 	id       uint64 // of the offset at position
 }
 
-// StreamOffset is a place between two appends. ID is that of the stream, or where a fork inherits the place, that of
-// its source. So an offset never means something else in a later stream of the same path. The zero value is the start
-// of any stream.
+// StreamOffset is a position between two appends. ID is the stream's id or, if a fork inherits the position, its
+// source's. So an offset cannot be misread in a later stream at the same path. The zero value is the start of any
+// stream.
 type StreamOffset struct{ ID, Position uint64 }
 
 // StreamPart says where one append is.

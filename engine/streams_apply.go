@@ -8,7 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// streamWriters is what a stream remembers of those who write to it.
+// streamWriters is a stream's record of its writers.
 type streamWriters struct {
 	seq       string          // the last writer's sequence
 	producers []producerEntry // the one that wrote last is last
@@ -42,8 +42,8 @@ func (w *streamWriters) note(p *StreamProducer) {
 	w.producers = append(w.producers, producerEntry{id, p.Epoch, p.Seq})
 }
 
-// streamSet is what a change works on: the streams in flight when it is decided, the applied ones when it is durable.
-// So both go by the same rules. The methods are those of streamTable.
+// streamSet is the state that a change operates on: the in-flight streams when it is decided, and the applied ones once
+// it is durable. Both steps therefore follow the same rules. Its methods match those of streamTable.
 type streamSet interface {
 	get(path []byte) *DurableStream
 	edit(path []byte) *DurableStream

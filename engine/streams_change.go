@@ -10,7 +10,7 @@ const JSONType = "application/json"
 // StreamRecordBytes is what a change of a durable stream takes at most, without its data.
 const StreamRecordBytes = 4 << 10
 
-// StreamWrite is a request to change a durable stream. Its texts are within their limits, and nothing of it is kept.
+// StreamWrite is a request to change a durable stream. Its strings must be within their limits, and are not retained.
 type StreamWrite struct {
 	Path, Data []byte
 	Close      bool

@@ -17,7 +17,7 @@ const (
 	flagDeleted uint8 = 1 << 7
 )
 
-// captureStreams is an extension's capture. Numbers after the head are uvarints, and texts have their size in front.
+// captureStreams is an extension's capture. Numbers after the head are uvarints, and strings are length-prefixed.
 //
 //	extension 8  as_of u64 | next u64 | streams u64 | stream …, by path
 //	stream       shared | rest | flags u8 | id | what the flags add | appends | × delta

@@ -26,7 +26,7 @@ const (
 	flagClosed
 )
 
-// StreamSpec is what a durable stream is created with.
+// StreamSpec defines a new durable stream.
 type StreamSpec struct {
 	ContentType string
 	Sliding     bool
@@ -56,8 +56,8 @@ type StreamProducer struct {
 //	          producer    id | epoch | seq
 //	          seq         the writer's sequence
 //
-// Numbers are uvarints, and texts have their size in front. Id and position are the stream's id and its length
-// before the change. Of a creation they are the source's id and how many whole appends are inherited, or 0.
+// Numbers are uvarints, and strings are length-prefixed. Id and position are the stream's id and its length before the
+// change. For a creation they are the source's id and the number of whole appends inherited, or 0.
 type streamChange struct {
 	op           streamOp
 	path, data   []byte

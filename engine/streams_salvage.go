@@ -7,7 +7,7 @@ import (
 	"ayder/internal/record"
 )
 
-// StreamLoss is what a repair has given up of one durable stream.
+// StreamLoss is the part of one durable stream that a repair has discarded.
 type StreamLoss struct {
 	Path     string
 	Appends  int

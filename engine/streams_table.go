@@ -14,10 +14,10 @@ const (
 const LostAppend = math.MaxUint64
 
 // streamTable holds the applied durable streams. A tree of paths keeps them in order and knows which expires next; its
-// items have no pointers, so they name a slot.
+// items have no pointers, so they refer to a slot.
 //
-// Like the tree it is copied on write: a snapshot begins an epoch, and a chunk or a stream of an earlier one is cloned
-// before it changes.
+// Like the tree, it is copy-on-write: a snapshot starts a new epoch, and a chunk or stream from an earlier epoch is
+// cloned before it changes.
 type streamTable struct {
 	paths  kvTree // an item's offset is the slot
 	chunks []*streamChunk

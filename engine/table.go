@@ -1,15 +1,15 @@
 package engine
 
-// table finds a key's place in a window's queue: open addressing with linear probing.
+// table is a hash table with linear probing that finds a key's position in a window's queue.
 //
 //	slot, 64 bits:  tag 31 (of the hash) | 1 | low 32 bits of the sequence number        0: empty
 //
-// The tag is both the home of a slot (its low bits) and what is compared before the entry itself is
-// fetched, so a lookup touches one line of the table and one entry, and moving slots to a table of another
-// size needs no entries at all. Removing shifts the slots behind back, so no tombstones pile up.
+// The tag's low bits give a slot's home position, and the tag is compared before the entry is fetched. So a lookup
+// touches one cache line of the table and one entry, and resizing touches no entries at all. Removal shifts later slots
+// back, so there are no tombstones.
 //
-// Resizing is spread: the old table stays readable, every operation moves a few of its slots over, and each slot
-// is in one of the two only. The old one is not added to any more, so there a tombstone does no harm.
+// Resizing is incremental: the old table stays readable, every operation moves a few of its slots, and each slot is in
+// exactly one of the two. Nothing is added to the old table, so tombstones there do no harm.
 //
 //	Invariant: every slot names an entry between the queue's head and tail
 type table struct {

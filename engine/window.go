@@ -7,10 +7,10 @@ import (
 
 // keyHash is the first 128 bits of a key's SHA-256.
 //
-// Whoever finds two keys with the same bits makes the
-// engine answer "duplicate" to a message that it never stored, so a fast hash that collides on purpose or
-// by the million will not do; with this one, a million keys collide by chance once in 10^26 windows and
-// nobody can construct a pair. The keys themselves would cost more memory, and more time to compare.
+// A collision would make the engine answer "duplicate" to a message that it never stored, so a fast hash that can be
+// attacked, or that collides at this scale, will not do. With this one, a million keys collide by chance once in 10^26
+// windows, and nobody can construct a collision. Storing the keys themselves would cost more memory and comparison
+// time.
 type keyHash [2]uint64
 
 func hashKey(key []byte) keyHash {
@@ -29,10 +29,10 @@ type entry struct {
 // expired tells whether an entry of the given time is out of the window at now.
 func expired(timeMs, now, windowMs uint64) bool { return now > timeMs && now-timeMs >= windowMs }
 
-// window remembers the keys of one partition.
+// window holds the recent idempotency keys of one partition.
 //
-// A million keys are 57 MB: 51 to 62 bytes each, 72 while the table is moving. They are in two parts without
-// pointers, which the collector never walks:
+// A million keys take 57 MB: 51 to 62 bytes each, or 72 during a resize. They are stored in two pointer-free
+// structures, which the collector never scans:
 //
 //	chunks of entries, 40 bytes each, in the order of their application: a queue
 //	┌───────────────┐ ┌───────────────┐ ┌───────┐
@@ -41,12 +41,12 @@ func expired(timeMs, now, windowMs uint64) bool { return now > timeMs && now-tim
 //	 ↑ head                                     ↑ tail
 //	table of slots, 8 bytes each, open addressing: where in the queue a hash is (table.go)
 //
-// Neither grows in one go, so no produce ever waits for a copy of megabytes: the queue grows by a chunk,
-// the table moves its slots to a larger one step by step.
+// Both grow incrementally, so no produce waits for megabytes to be copied: the queue grows by a chunk, and the table
+// migrates its slots a few at a time.
 //
-// A key is forgotten when it is older than the window by the time of the frame at hand, or when it is not among
-// the newest IdemKeysMax. Taking expired entries out is spread over later frames and lags behind; since
-// every reader compares times, that shows nowhere, and the state as AppendState defines it depends on the log alone.
+// A key is forgotten when it is older than the window, by the current frame's time, or is no longer among the newest
+// IdemKeysMax. Expired entries are removed lazily over later frames. Every reader compares times, so the lag is
+// invisible, and the state as AppendState defines it depends only on the log.
 type window struct {
 	queue queue
 	table table

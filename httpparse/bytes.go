@@ -54,10 +54,10 @@ func makeClasses() (t [256]uint8) {
 	return t
 }
 
-// scanToken returns the index of the first byte of b[i:] that is not a tchar, or len(b). It
-// takes four bytes at a time for one branch instead of four.
+// scanToken returns the index of the first byte of b[i:] that is not a tchar, or len(b). It checks four bytes per
+// branch.
 //
-// Names are short and their class is ragged, so a table answers byte by byte.
+// Names are short and their character class is irregular, so each byte is looked up in a table.
 func scanToken(b []byte, i int) int {
 	for i+4 <= len(b) {
 		w := b[i : i+4 : i+4]
@@ -72,21 +72,19 @@ func scanToken(b []byte, i int) int {
 	return i
 }
 
-// scanTarget returns the index of the first byte of b[i:] that cannot stand in a request
-// target, or len(b).
+// scanTarget returns the index of the first byte of b[i:] that is not allowed in a request target, or len(b).
 //
-// Targets and values are long and their class is nearly a range, so eight bytes are judged at once by arithmetic on a
-// word (Hacker's Delight, section 6-1). In each byte of a word
+// Targets and values are long and their character class is almost a range, so word arithmetic checks eight bytes at
+// once (Hacker's Delight, section 6-1). In each byte of a word:
 //
 //	x - n     borrows into the top bit where x < n         (for n <= x < 0x80 it stays clear)
 //	x + 1     carries into the top bit where x = 0x7f      (DEL)
-//	&^ x      clears it where x is not ASCII: that may stand anywhere but in a name
+//	&^ x      clears it where x is not ASCII: such bytes are allowed everywhere except in a name
 //
-// A borrow or carry that leaves a byte can mark the byte above it falsely, never unmark one.
-// So every mark is looked up in the table before it is believed.
+// A borrow or carry can falsely mark the next byte, but never unmarks one. So every mark is confirmed in the table.
 //
-// No load goes beyond the slice: the last seven bytes are looked at one by one. A test puts
-// the input right before an unreadable page.
+// No load goes past the slice: the last seven bytes are checked one by one. A test places the input right before an
+// unreadable page.
 func scanTarget(b []byte, i int) int {
 	for ; i+8 <= len(b); i += 8 {
 		x := binary.LittleEndian.Uint64(b[i:])

@@ -12,12 +12,10 @@ import "math"
 //	Name: value CRLF          trailer fields, checked and dropped
 //	CRLF
 //
-// The decoder is a state machine that takes the framing byte by byte and the content run by
-// run, so it can stop and go on between any two bytes. Rejected: a decoder that waits for
-// whole lines (it would need a buffer, or its caller would).
+// The decoder is a state machine that reads framing byte by byte and content in runs, so it can stop and resume between
+// any two bytes. Rejected: waiting for whole lines, which would need a buffer here or in the caller.
 //
-// Output is never longer than the input it came from, which is why dst may end where src
-// begins: a body can be decoded in place.
+// The output is never longer than its input, so dst may end where src begins and a body can be decoded in place.
 type Chunked struct {
 	left   uint64 // of the current chunk: the size read so far, then the bytes still to come
 	total  int64  // content bytes of the chunks begun so far
@@ -58,14 +56,13 @@ const (
 // Reset prepares d for the next body.
 func (d *Chunked) Reset() { *d = Chunked{} }
 
-// Decode takes the next bytes of a chunked body, appends the content in them to dst, and
-// returns the longer dst and how much of src is used up. done tells that the body is
-// complete; what follows in src then belongs to the next request. Until then all of src is
-// used, and the next call continues with the bytes after it. A body of more than bodyMax
-// bytes is ErrBodyTooLarge as soon as a chunk's size says so.
+// Decode decodes the next bytes of a chunked body and appends their content to dst. It returns the extended dst and the
+// number of bytes of src consumed. done reports that the body is complete; the rest of src then belongs to the next
+// request. Until then all of src is consumed, and the next call continues with the bytes after it. It returns
+// ErrBodyTooLarge as soon as a chunk size takes the body past bodyMax.
 //
-// dst may be a slice of the same array whose end does not lie beyond the start of src, and
-// whose capacity reaches over src: the body is then decoded in place.
+// To decode in place, pass a dst in the same array that ends at or before the start of src and whose capacity covers
+// src.
 func (d *Chunked) Decode(dst, src []byte, bodyMax int64) (out []byte, used int, done bool, err error) {
 	if d.err != nil {
 		return dst, 0, false, d.err

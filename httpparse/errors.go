@@ -1,7 +1,7 @@
 package httpparse
 
-// Error is a rule that a client broke. The values below are all there are, so they can be
-// compared by identity, and returning one allocates nothing.
+// Error is a protocol violation by a client. The values below are the only instances, so they can be compared by
+// identity and returning one allocates nothing.
 type Error struct {
 	Status  int    // the status to answer
 	Code    string // a stable word for the answer's "error" member

@@ -1,6 +1,6 @@
 package httpparse
 
-// seen is what the field lines said that only the end of the head can judge.
+// seen records facts from the field lines that can be checked only at the end of the head.
 type seen struct {
 	expectation bool // one that is not 100-continue
 	close       bool // Connection: close

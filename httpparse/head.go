@@ -1,16 +1,15 @@
 package httpparse
 
-// Parser reads request heads. One per loop is meant: between two calls it holds nothing but
-// the last Request, whose backing array for fields (48 bytes × fields) it uses again.
-// The zero value is ready. It must not be used by two goroutines at once.
+// Parser parses request heads. Use one per loop: between calls it keeps only the last Request, and reuses its field
+// array (48 bytes × fields). The zero value is ready to use. It is not safe for concurrent use.
 type Parser struct {
 	Request Request
 
 	stop Progress // where the last Head ran out of bytes
 }
 
-// Progress is how far an incomplete head has been looked at: 12 bytes to keep with the
-// connection while its head is incomplete. The zero value means "from the start".
+// Progress records how much of an incomplete head has been scanned. It takes 12 bytes and is kept with the connection
+// until the head is complete. The zero value means "from the start".
 type Progress struct {
 	next int32 // the first byte not looked at
 	end  int32 // with this many bytes in the buffer a limit must be checked
@@ -27,13 +26,12 @@ const (
 	partValue
 )
 
-// Head reads one request head from the start of buf and describes it in p.Request. It
-// returns its size; or 0 if buf ends before the head does and nothing is wrong so far; or a
-// *Error. lim may be nil for DefaultLimits. It never blocks, allocates or keeps state: show
-// the whole buf again when more has come (or use Resume).
+// Head parses one request head from the start of buf into p.Request. It returns the head's size, or 0 if buf holds a
+// valid but incomplete head, or a *Error. A nil lim means DefaultLimits. It never blocks, allocates or keeps state:
+// pass the whole buf again when more has arrived, or use Resume.
 //
-// After an error p.Request holds what came before the offending byte. Of use is Method: the
-// answer to a HEAD has no body, even if it is a refusal.
+// After an error, p.Request holds what preceded the offending byte. Method is the useful part: a response to HEAD has
+// no body, even if it is an error.
 func (p *Parser) Head(buf []byte, lim *Limits) (n int, err error) {
 	if lim == nil {
 		lim = &defaultLimits
@@ -51,17 +49,16 @@ func (p *Parser) Head(buf []byte, lim *Limits) (n int, err error) {
 
 var defaultLimits = DefaultLimits()
 
-// Resume is Head for a connection whose head may come in many pieces: at belongs to the
-// connection and must be zero before a head's first byte is shown; Resume leaves it zero
-// when the head is complete. buf must hold the same bytes as last time, and more.
+// Resume is like Head, for a head that may arrive in many pieces. at belongs to the connection and must be zero before
+// a head's first byte; Resume resets it when the head is complete. buf must hold the same bytes as last time, plus any
+// new ones.
 //
-// Head starts anew each time, which is right for heads that come in one or two segments (nearly all) and quadratic for
-// one that comes byte by byte. Resume therefore remembers, in 12 bytes of the connection's, in which part of which line
-// the bytes ended. While what has come since stays harmless within that part, it only looks at the new bytes; at the
-// first byte that might mean something it leaves the judgement to Head. A line has five such bytes at most, so the cost
-// of a head is bounded by its number of lines times its size, 100 × 32 KiB, instead of by the square of its size. The
-// rejected alternative, a parser whose whole state survives between calls, would have to keep offsets for every field
-// in every connection and was slower for heads that come whole.
+// Head starts over on every call. That suits heads that arrive in one or two segments (nearly all), but is quadratic
+// for one that arrives byte by byte. Resume remembers, in 12 bytes per connection, the part of the line where the input
+// ended. It scans only the new bytes while they stay within that part, and falls back to Head at the first byte that
+// could be significant. A line has at most five such bytes, so a head costs at most its line count times its size, 100
+// × 32 KiB, rather than the square of its size. Rejected: keeping the whole parser state between calls, which needs
+// offsets for every field in every connection and was slower for heads that arrive whole.
 func (p *Parser) Resume(buf []byte, at *Progress, lim *Limits) (n int, err error) {
 	if at.harmless(buf) {
 		return 0, nil
@@ -110,12 +107,11 @@ func (p *Parser) limit(err *Error, size, end int, tooLarge *Error) *Error {
 	return errMore
 }
 
-// head makes one pass from left to right. The leaves (requestLine, fieldLine) take the bytes and an index, and return
-// the index after what they read, an error, or errMore.
+// head makes one pass from left to right. The line parsers (requestLine, fieldLine) take the bytes and an index, and
+// return the index after what they read, an error, or errMore.
 //
-// A limit is not counted, it is cut: the leaves see the bytes only up to the limit, and if
-// they then ask for more, the head is too large. So an error in front of the limit is found
-// first, whatever the reads were.
+// Limits are enforced by truncating the input: the line parsers see only the bytes up to the limit, and if they ask for
+// more, the head is too large. An error before the limit is therefore always found first, however the input was split.
 func (p *Parser) head(buf []byte, lim *Limits) (int, *Error) {
 	r := &p.Request
 	*r = Request{ContentLength: -1, Fields: r.Fields[:0]}

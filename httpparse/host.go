@@ -2,8 +2,8 @@ package httpparse
 
 import "bytes"
 
-// validHost tells whether b is uri-host [ ":" port ] (RFC 9110 section 7.2). An empty host
-// is valid: a client whose target has no authority must send "Host:" (RFC 9112 section 3.2).
+// validHost reports whether b is uri-host [ ":" port ] (RFC 9110 section 7.2). An empty host is valid: a client whose
+// target has no authority must send "Host:" (RFC 9112 section 3.2).
 func validHost(b []byte) bool {
 	rest := b[hostSize(b):]
 	return len(rest) == 0 || rest[0] == ':' && allDigits(rest[1:])

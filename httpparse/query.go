@@ -54,7 +54,7 @@ func QueryNeedsUnescape(b []byte) bool {
 	return false
 }
 
-// QueryIter walks over the pairs of a query string.
+// QueryIter iterates over the pairs of a query string.
 type QueryIter struct {
 	rest []byte
 }

@@ -58,17 +58,16 @@ func methodOf(text []byte) Method {
 	return Other
 }
 
-// Field is one header line. Both slices point into the bytes shown to the parser; Value has
-// no white space around it and is empty, not nil, where the line has none.
+// Field is one header line. Both slices point into the parser's input. Value is trimmed of white space, and is empty
+// rather than nil if the line has no value.
 type Field struct {
 	Name, Value []byte
 }
 
-// Request is the head of one request. Every slice points into the bytes shown to the parser,
-// except a Path that the target does not spell out ("http://host" has the path "/").
+// Request is the head of one request. Every slice points into the parser's input, except an implied Path ("http://host"
+// has the path "/").
 //
-// The fields that the server acts on are picked out while the lines are walked; nothing is looked up by name afterwards
-// except message headers.
+// The fields that the server acts on are extracted during parsing; only message headers are looked up by name later.
 type Request struct {
 	Method     Method
 	MethodText []byte

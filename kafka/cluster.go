@@ -17,7 +17,7 @@ import (
 	"ayder/internal/auth"
 )
 
-// cluster is what a client is told of the nodes.
+// cluster is the view of the nodes that clients are given.
 type cluster struct {
 	id       string
 	nodes    []node // those that it can reach, by the kind of listener that it came to

@@ -61,7 +61,7 @@ func parseLimit(name string, value *string) (uint64, error) {
 	}
 }
 
-// setting is one line of a description.
+// setting is one entry of a config description.
 type setting struct {
 	name, value string
 	kind        kmsg.ConfigType

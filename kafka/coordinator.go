@@ -20,7 +20,8 @@ var (
 	errGroupsFull    = refuse(groupMaxSizeReached, "there are too many groups or members")
 )
 
-// coordinator has the groups with members, on the leader. Any goroutine may use it; it never waits under its lock.
+// coordinator holds the groups that have members, on the leader. Any goroutine may use it; it never waits under its
+// lock.
 type coordinator struct {
 	mu       sync.Mutex
 	groups   map[string]*group
@@ -177,10 +178,10 @@ func (co *coordinator) heartbeat(name string, who identity, generation int32) er
 	return err
 }
 
-// checkCommit tells whether who may commit offsets. Somebody who is no member may while the group has none.
+// checkCommit checks whether who may commit offsets. A non-member may, while the group has no members.
 //
-// So may the members that the last leader knew, until the group has formed anew: nobody else has their partitions, and
-// they would otherwise read again all that they did since the fail-over.
+// So may the previous leader's members, until the group has re-formed. Nobody else has their partitions, and they would
+// otherwise reprocess everything since the failover.
 func (co *coordinator) checkCommit(name string, who identity, generation int32) error {
 	co.mu.Lock()
 	defer co.mu.Unlock()

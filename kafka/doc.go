@@ -1,9 +1,9 @@
-// Package kafka is the face for Kafka's clients: it speaks Kafka's protocol on the broker's loops, beside HTTP.
+// Package kafka is the front end for Kafka clients. It serves the Kafka protocol on the broker's loops, alongside HTTP.
 //
 // Produce and Fetch are served on the loops. Every other request gets a goroutine and a [broker.Call]; apis.go lists
-// them all. A connection runs one request at a time, as it does with Kafka. Only a Produce lets the next Produce begin,
-// once its records have their offsets, so that one sync serves several requests of a client.
+// them all. A connection runs one request at a time, as it does with Kafka. The exception is Produce: the next Produce
+// may start once its records have their offsets, so one sync can cover several of a client's requests.
 //
-// Besides connections the face keeps one thing: who is in which consumer group (coordinator.go), in the leader's
-// memory. After a fail-over the members join again. What they have committed is in the log.
+// Apart from connections, the only state here is consumer group membership (coordinator.go), held in the leader's
+// memory. After a failover the members rejoin. Their committed offsets are in the log.
 package kafka

@@ -62,7 +62,7 @@ const (
 	unsupportedEndpointType            = 115
 )
 
-// refusal is an error that has its code already.
+// refusal is an error that already has its Kafka error code.
 type refusal struct {
 	code    int16
 	message string

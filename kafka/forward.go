@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// forwarder is the client id of a request that a node has passed on. It is not passed on again.
+// forwarder is the client id of a request that a node has forwarded. Such a request is not forwarded again.
 const forwarder = "ayder-forward"
 
 var errLeaderAnswer = errors.New("the leader's response is malformed")

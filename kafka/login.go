@@ -14,7 +14,7 @@ import (
 
 const mechanism = "PLAIN"
 
-// login is who a connection's client is.
+// login is the identity of a connection's client.
 type login struct {
 	step     loginStep
 	trusted  bool         // it needs no token

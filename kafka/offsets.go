@@ -15,7 +15,7 @@ import (
 	"ayder/internal/record"
 )
 
-// The times that stand for the ends of a partition, and what stands for no offset or time.
+// The special timestamps for a partition's start and end, and the value for no offset or time.
 const (
 	latest   = -1
 	earliest = -2

@@ -26,9 +26,9 @@ const (
 	acksAll    = -1
 )
 
-// produce is a Produce request. It goes through three stages: it is checked, off the loop if it is large; each write is
-// placed, which gives it its offsets on its partition's loop; and each is committed. The connection's next request may
-// begin when all are placed.
+// produce is a Produce request. It has three stages: it is validated (off the loop if it is large), each write is
+// placed (given its offsets on its partition's loop), and each write is committed. The connection's next request may
+// start once all writes are placed.
 type produce struct {
 	conn   *conn
 	header header

@@ -21,8 +21,8 @@ const (
 	stateStable     = "Stable"
 )
 
-// group is a group of Kafka's classic protocol. One of its members, the leader, decides who reads what; the
-// coordinator only collects what all have said and hands out the result. It is used under the coordinator's lock.
+// group is a group of Kafka's classic protocol. One of its members, the leader, decides who reads what; the coordinator
+// only collects the subscriptions and distributes the result. It is used under the coordinator's lock.
 type group struct {
 	name                   string
 	state                  string

@@ -16,7 +16,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Options are the settings of the Kafka face.
+// Options are the settings of the Kafka front end.
 type Options struct {
 	// Advertise and AdvertiseTLS are host:port, where clients find this node; empty: nowhere.
 	Advertise, AdvertiseTLS string

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests and answers are a size and that many bytes: a header, which kmsg leaves to its users, and a body.
+// Each request and response is a size followed by that many bytes: a header, which kmsg leaves to its users, and a
+// body.
 //
 //	request  key i16 | version i16 | correlation id i32 | client id, a string or null | tags, if flexible | body
 //	answer   correlation id i32 | tags, if flexible | body

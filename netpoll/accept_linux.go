@@ -15,12 +15,13 @@ import (
 
 // acceptor is a listening socket of loop 0.
 //
-// One multishot request on loop 0 accepts, and connections are spread over the loops in turn. (A listener per loop with
-// SO_REUSEPORT would save the hop, but then a second server could share the port unnoticed, and the kernel spreads by
-// hash, which on few connections leaves loops empty.) At the end, what waits in the backlog is accepted one by one.
+// A single multishot request on loop 0 accepts connections, which are assigned to the loops round-robin. (A listener
+// per loop with SO_REUSEPORT would save the hop, but a second server could then share the port unnoticed, and the
+// kernel's hashing leaves loops idle when there are few connections.) On shutdown, the backlog is accepted one
+// connection at a time.
 //
-// When descriptors or memory run out, accept fails at once and would fail again at once: it rests for AcceptPauseMs.
-// Connections that wait meanwhile stay in the kernel's backlog.
+// When descriptors or memory run out, an immediate retry would fail too, so accept pauses for AcceptPauseMs. New
+// connections wait in the kernel's backlog.
 type acceptor struct {
 	index    uint64 // in uringLoop.acceptors; any but the first is Options.AltAddr
 	listener *socket

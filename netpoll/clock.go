@@ -2,7 +2,7 @@ package netpoll
 
 import "time"
 
-// epoch is an arbitrary fixed point; only differences to it are ever used.
+// epoch is an arbitrary fixed point; only durations since it are used.
 var epoch = time.Now()
 
 // Now is the monotonic clock of SetDeadline, WakeAt and Loop.Now, in nanoseconds since the program's start. It is

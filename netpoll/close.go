@@ -48,11 +48,11 @@ func (l *Loop) failed(c *Conn, err error) {
 	l.kill(c, err)
 }
 
-// kill ends c; err is for Close. Later calls change nothing.
+// kill ends c; err is passed to Close. Later calls have no effect.
 //
-// A connection ends in steps, so that Close is never called inside another callback and no memory is reused while the
-// kernel reads it: kill marks and lists it; reap, between callbacks, calls Close and has the backend drop the socket;
-// freeSlot follows the last completion.
+// A connection ends in three steps, so that Close never runs inside another callback and no memory is reused while the
+// kernel reads it. kill marks and lists the connection. reap, between callbacks, calls Close and tells the backend to
+// drop the socket. freeSlot runs after the last completion.
 func (l *Loop) kill(c *Conn, err error) {
 	if c.ended {
 		return

@@ -1,12 +1,12 @@
 package netpoll
 
-// Conn is one connection. It belongs to its loop: every method is for that goroutine only.
+// Conn is one connection. Its methods may be called only on its loop's goroutine.
 //
 // Invariants:
 //
 //	ended ⇒ on Loop.toClose, or Close was called already
-//	sendBuf != nil ⇔ a send is under way
-//	full ⇒ Queued() has been over outMax and not below half of it since
+//	sendBuf != nil ⇔ a send is in flight
+//	full ⇒ Queued() exceeded outMax and has not yet fallen below half of it
 //	shut ⇒ closing and nothing queued
 type Conn struct {
 	// Context is the handler's own.

@@ -1,6 +1,6 @@
 package netpoll
 
-// setDeadline sets or clears c's deadline and sees that there will be a sweep.
+// setDeadline sets or clears c's deadline and makes sure that a sweep is scheduled.
 func (l *Loop) setDeadline(c *Conn, at int64) {
 	l.slots.setDeadline(c, at)
 	if l.sweepAt == 0 && at != 0 {

@@ -1,21 +1,21 @@
-// Package netpoll moves bytes between sockets and a Handler. It knows no HTTP.
+// Package netpoll moves bytes between sockets and a Handler. It knows nothing about HTTP.
 //
-// A Server has one or more Loops; a loop is one thread that owns its connections, and every callback of the Handler
-// runs on it. Other goroutines reach a loop only by Post. One turn of a loop, the same on both backends:
+// A Server has one or more Loops. A loop is a thread that owns its connections and runs every Handler callback for
+// them. Other goroutines reach a loop only through Post. A turn of the loop is the same on both backends:
 //
 //	completions ──▶ Handler.Data … ──▶ posted functions ──▶ resumed connections ──▶ deadlines
 //	     ▲                                                                             │
 //	     │                                                                             ▼
 //	   wait ◀── one send per connection that has output ◀── Handler.BeforeWait ◀── Handler.Close of the dead
 //
-// So everything that arrived in a turn can be committed as one group in BeforeWait, and everything that was written
-// in a turn, in whatever phase, leaves in one send per connection, submitted by the same system call that waits.
+// Everything that arrives in a turn can therefore be committed as one group in BeforeWait. Everything written during a
+// turn goes out in one send per connection, submitted by the same system call that waits.
 //
-// Backends. uring (Linux ≥ 6.1): multishot accept and receive into buffers that the kernel picks from a ring shared
-// by all connections, so an idle connection holds none; sends are queued as entries and submitted by the wait. evio:
-// github.com/tidwall/evio, for every other system and for kernels where io_uring is refused. Listen chooses, and
-// says why. The part of the package above both (Loop, Conn and the files without suffix) is the same; what it asks
-// of the part below is the interface system.
+// There are two backends; Listen picks one and reports why. uring (Linux ≥ 6.1) uses multishot accept and receive. The
+// kernel picks receive buffers from a ring shared by all connections, so an idle connection holds none. Sends are
+// queued and submitted by the wait. evio (github.com/tidwall/evio) serves other systems, and kernels that refuse
+// io_uring. Loop, Conn and the files without a suffix are common to both, and reach the backend through the system
+// interface.
 //
 // Life of a connection:
 //
@@ -23,9 +23,9 @@
 //	               ├─ the peer's end of stream: answers still owed are sent ──────────────┼─▶ Close
 //	               └─ Abort, a reset, an error ───────────────────────────────────────────┘
 //
-// A Conn is never reused for another connection, so a late reply to a dead one is a no-op and cannot reach a
-// stranger. Below, requests to the kernel carry slot and generation (slots.go), so a late completion cannot either.
+// A Conn is never reused, so a late reply to a closed connection is a no-op and cannot reach another client. Kernel
+// requests carry a slot and a generation (slots.go), which gives late completions the same protection.
 //
 // Rejected: a goroutine per connection (5-7 times the CPU); SO_REUSEPORT (a second server on the same port would go
-// unnoticed); reference counts on shared buffers (the copy of what is left over after Data is short and rare).
+// unnoticed); reference counts on shared buffers (copying the bytes that Data leaves is cheap and rare).
 package netpoll

@@ -18,24 +18,24 @@ const tokenBytes = 16
 
 type token [tokenBytes]byte
 
-// evioEngine is the one loop of this backend and everything around it. Callbacks of evio are its methods.
+// evioEngine is this backend's single loop and its supporting state. Its methods are evio's callbacks.
 //
-// It is the portable backend, built on github.com/tidwall/evio v1.0.8 (epoll, kqueue). evio accepts, waits for
-// readiness, reads and closes; we write. That division is forced by what evio does not do:
+// It is the portable backend, built on github.com/tidwall/evio v1.0.8 (epoll, kqueue). evio accepts, polls, reads and
+// closes; we do the writing. evio's limitations force that split:
 //
-//   - it writes what Data returns, but a Wake while output is pending throws the pending bytes away. So Data never
-//     returns output. Our writes go to the descriptor itself, at once after Data, or at the end of the turn.
-//   - it has no way to wait for a full socket to become writable. A poll of our own does that (evio_writable.go).
-//   - it cannot stop reading a connection, and closes one as soon as its peer has sent the end of stream, although
-//     answers are owed. So a connection is taken off the poll (evio_poll_*.go) while it is paused or something is
-//     owed, before the callback returns that learned of it: evio then cannot see the end of stream. Loop.closesOnEOF.
-//   - it has no end of a turn, no clock and no messages. A connection of the loop to itself, the waker, stands in
-//     for all three: a byte written to its far end makes evio call us. (Its own Wake can sleep 100 ms on Linux: the
-//     eventfd is read, and so reset, after the notes were taken, together with what was noted in between.)
-//   - its loop ends when accept fails for want of descriptors, so ConnsMax is fitted to the process's limit.
+//   - It writes what Data returns, but a Wake discards pending output. So Data never returns output, and we write to
+//     the descriptor directly, either right after Data or at the end of the turn.
+//   - It cannot wait for a full socket to become writable. We use our own poll for that (evio_writable.go).
+//   - It cannot pause reading, and it closes a connection as soon as the peer sends EOF, even if responses are pending.
+//     So while a connection is paused or owes a response we take it off the poll (evio_poll_*.go), before the current
+//     callback returns, and evio does not see the EOF. See Loop.closesOnEOF.
+//   - It has no end-of-turn hook, timer or message queue. The waker, a connection from the loop to itself, provides all
+//     three: writing a byte to its far end makes evio call us. (evio's own Wake can stall for 100 ms on Linux, because
+//     it resets the eventfd after taking its notes and so loses any wake-up in between.)
+//   - Its loop exits when accept runs out of descriptors, so ConnsMax is capped by the process's limit.
 //
-// A second, private listener on a Unix socket that only this user may use takes the waker and bridged TLS
-// connections; each names itself by a random token of 16 bytes that was noted before it was dialled.
+// The waker and bridged TLS connections arrive on a second, private Unix socket that only this user can use. Each
+// identifies itself with a random 16-byte token, registered before it dials.
 type evioEngine struct {
 	srv *Server
 	l   *Loop

@@ -6,8 +6,8 @@ import (
 	"github.com/tidwall/evio"
 )
 
-// descriptors reads two private fields of evio's connection, whose type is fixed by the version in go.mod; the
-// conformance suite fails at its first connection if they are ever called otherwise:
+// descriptors reads two private fields of evio's connection. go.mod pins the layout, and the conformance suite fails on
+// its first connection if the fields are ever renamed:
 //
 //	type conn struct { fd int; loop *loop; … }
 //	type loop struct { poll *internal.Poll; … }

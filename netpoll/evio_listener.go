@@ -20,17 +20,17 @@ func listenerFds(addr net.Addr) (fds []int) {
 	return fds
 }
 
-// closeListener ends listening once nothing waits in the backlog, or new ones come all the time; false: evio accepts
-// first.
+// closeListener stops listening once the backlog is empty, or if new connections keep arriving. It returns false if
+// evio must accept first.
 //
-// evio has no call for this. It holds two descriptors of the socket, and closes them by number at its end; so their
-// numbers must stay taken, and what they stand for must be something on which its accept finds nothing and does not
-// fail, because its loop would end. They are found by what they are, a listening socket with our address, when it has
-// just been bound, and replaced by a listener in the private directory that nobody knows of. The kernel takes the old
-// socket off evio's poll when its last descriptor is gone.
+// evio has no call for this. It holds two descriptors for the socket and closes them by number when it exits, so those
+// numbers must stay in use. They must also refer to something on which accept finds nothing and does not fail, or
+// evio's loop would exit. We find them right after binding, by looking for a listening socket with our address, and
+// here replace them with an unpublished listener in the private directory. The kernel removes the old socket from
+// evio's poll when its last descriptor closes.
 //
-// Rejected: shutdown(2) of the listener, which resets what waits in the backlog, leaves evio polling a socket that is
-// always readable, and does nothing outside Linux.
+// Rejected: shutdown(2) of the listener, which resets the connections in the backlog, leaves evio polling a socket that
+// is always readable, and does nothing outside Linux.
 func (e *evioEngine) closeListener() bool {
 	if len(e.listeners) == 0 {
 		return true

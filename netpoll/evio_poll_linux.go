@@ -2,7 +2,7 @@ package netpoll
 
 import "golang.org/x/sys/unix"
 
-// setReading switches the read interest of fd in evio's epoll. Errors and resets are reported all the same.
+// setReading switches the read interest of fd in evio's epoll. Errors and resets are reported regardless.
 func setReading(poll, fd int, on bool) error {
 	event := unix.EpollEvent{Fd: int32(fd)}
 	if on {

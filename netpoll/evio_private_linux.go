@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// privateDir is what the names of the private sockets begin with. They are abstract (unix(7)), so they need no writable
-// file system, and a killed server leaves nothing behind.
+// privateDir returns the prefix of the private sockets' names. The sockets are abstract (unix(7)), so they need no
+// writable file system and a killed server leaves nothing behind.
 func privateDir() (string, error) { return "@ayder-" + rand.Text(), nil }
 
 func removePrivateDir(string) {}

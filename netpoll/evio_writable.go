@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writePoll waits, on one goroutine, for room in any number of full sockets. A socket leaves it when it is closed.
+// writePoll uses one goroutine to wait for any number of full sockets to become writable. Closing a socket removes it.
 type writePoll struct {
 	fd   int      // epoll or kqueue
 	stop *os.File // the writing end of a pipe: closing it ends the goroutine

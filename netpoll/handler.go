@@ -1,7 +1,7 @@
 package netpoll
 
-// Handler is what a Server does with its connections. All methods are called on the loop of the connection, one at a
-// time per loop; different loops call concurrently. None may block.
+// Handler receives a Server's connection events. Every method is called on the connection's loop, one call at a time
+// per loop; different loops call concurrently. No method may block.
 type Handler interface {
 	// Start is called once per loop, before any connection: the place to fill Loop.Context.
 	Start(l *Loop)

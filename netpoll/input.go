@@ -2,11 +2,11 @@ package netpoll
 
 import "ayder/internal/invariant"
 
-// received takes bytes that have just come. p is valid during the call only.
+// received handles newly arrived bytes. p is valid only during the call.
 //
-// The usual case copies nothing: a whole request arrives in one of the kernel's buffers, Data is shown that very buffer
-// and uses all of it. What Data leaves is copied to the connection's own buffer, further bytes are appended there, and
-// Data sees the whole; as soon as it is used up the buffer goes back to the pool.
+// The usual case copies nothing: a whole request arrives in one kernel buffer, and Data consumes it in place. Anything
+// Data leaves is copied to the connection's own buffer, later bytes are appended there, and Data sees all of it. That
+// buffer returns to the pool as soon as it is empty.
 func (l *Loop) received(c *Conn, p []byte) {
 	l.stats.BytesIn += int64(len(p))
 	switch {
@@ -95,9 +95,8 @@ func (l *Loop) shouldReceive(c *Conn) bool {
 
 // updateReceiving tells the backend when shouldReceive has changed.
 //
-// Receiving is controlled by level, not by event: shouldReceive says from the connection's state whether it should
-// receive now, updateReceiving tells the backend when that has changed. So a pause that is over before much has
-// come costs nothing, and there is no order of Pause, Resume, Full and end of stream to get wrong.
+// Receiving is level-triggered: shouldReceive derives the answer from the connection's current state. A short pause
+// therefore costs nothing, and the order of Pause, Resume, Full and EOF does not matter.
 func (l *Loop) updateReceiving(c *Conn) {
 	if c.ended || c.eof {
 		return

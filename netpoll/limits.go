@@ -75,5 +75,5 @@ const (
 	connSlotsMax = 1 << slotBits
 )
 
-// ms makes nanoseconds of one of the limits above.
+// ms converts one of the limits above to nanoseconds.
 func ms(n int64) int64 { return n * int64(time.Millisecond) }

@@ -18,15 +18,15 @@ func Listen(o Options, h Handler) (*Server, error) {
 	return p.Listen(h)
 }
 
-// Prepared is a server that has its loops and no address yet. Call either Listen or Close, once.
+// Prepared is a server whose loops exist but which is not bound to an address yet. Call either Listen or Close, once.
 type Prepared struct{ s *Server }
 
-// Prepare is the first half of Listen. There are fewer loops than o asks for if the backend or the process's limits
-// allow no more.
+// Prepare is the first half of Listen. It creates fewer loops than o asks for if the backend or the process's limits
+// require that.
 //
-// Prepare chooses the backend and sets up its loops, Listen binds the addresses. In between, a
-// program can divide its state by the number of loops that it really has. A trial could not tell that number: rings
-// count against a limit that all processes of a user share, and the kernel frees them some time after they were closed.
+// Prepare chooses the backend and sets up its loops; Listen binds the addresses. In between, a program can shard its
+// state by the actual number of loops. A dry run could not predict that number: rings count against a per-user limit,
+// and the kernel frees them only some time after they are closed.
 func Prepare(o Options) (*Prepared, error) {
 	if err := o.complete(); err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 	"ayder/internal/uring"
 )
 
-// Loop is one thread with its connections. Methods are for that thread unless they say otherwise.
+// Loop is one thread and its connections. Its methods may be called only on that thread unless documented otherwise.
 type Loop struct {
 	// Context is the handler's own, to be set in Start.
 	Context any
@@ -98,16 +98,15 @@ func (l *Loop) TryPost(fn func()) bool {
 	return true
 }
 
-// endTurn is everything between "what has happened was handed out" and the wait.
+// endTurn runs everything between dispatching events and the next wait.
 //
-// The beginning of a turn (wait, and hand out what has happened) is the backend's, because evio insists on calling us.
+// The backend starts the turn (it waits and dispatches events), because evio drives its own loop.
 //
-// The phases are ordered so that each finds what the earlier ones left: posted functions may resume connections,
-// resumed connections may set deadlines and end, the ended are closed before BeforeWait, so that it commits in one
-// group what the whole turn brought, and output goes last. What happens later than its phase (a connection that ends
-// by its last byte sent, a Resume in BeforeWait) makes the loop take another turn without sleeping, so no phase needs
-// to run twice. Rejected: phases repeated until nothing is left; a handler that always has something would starve the
-// kernel's side.
+// Each phase handles what the earlier ones produced. Posted functions may resume connections, and resumed connections
+// may set deadlines or end. Ended connections are closed before BeforeWait, so that it commits the whole turn as one
+// group. Output goes last. Work that arises after its phase (a connection that ends with its last send, a Resume in
+// BeforeWait) makes the loop take another turn without sleeping, so no phase runs twice. Rejected: repeating the phases
+// until nothing is left, because a handler that always has work would starve I/O.
 func (l *Loop) endTurn() {
 	l.again = false
 	l.posts.Drain(call)

@@ -1,9 +1,9 @@
 package netpoll
 
-// Move hands the socket of c over to another loop of the same server. Data is not called for c any more, and soon Close
-// is, with ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends what was queued, and
-// shows the input that was not used. Nothing happens if an answer is owed, a send is under way, or c is closed
-// meanwhile.
+// Move transfers c's socket to another loop of the same server. Data is no longer called for c, and Close follows with
+// ErrMoved. The other loop then calls Open for a new Conn with the same Context, sends the queued output and delivers
+// the unconsumed input. Move does nothing if a response is pending, a send is in flight, or c is closed in the
+// meantime.
 func (c *Conn) Move(to *Loop) {
 	if c.ended || c.closing || c.holds > 0 || c.sendBuf != nil || to == c.loop {
 		return
@@ -15,7 +15,7 @@ func (c *Conn) Move(to *Loop) {
 // moving reports that c waits for its receive to end, to be handed over then.
 func (c *Conn) moving() bool { return c.movesTo != nil && !c.closing }
 
-// handover is what a connection takes to another loop.
+// handover is the state that a connection takes to another loop.
 type handover struct {
 	context any
 	in, out []byte

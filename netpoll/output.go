@@ -8,11 +8,11 @@ func (l *Loop) markDirty(c *Conn) {
 	}
 }
 
-// flush looks at every dirty connection, also those that become dirty meanwhile.
+// flush sends the output of every dirty connection, including those that become dirty while it runs.
 //
-// Handlers append to Conn.out in any phase of a turn; here it becomes sendBuf and is sent. Output that gathers
-// meanwhile follows when that send completes. So the kernel has at most one send per connection, in order, and nobody
-// touches sendBuf before its completion, even if the connection has ended.
+// Handlers may append to Conn.out in any phase of a turn. Here it becomes sendBuf and is sent; later output follows
+// when that send completes. So each connection has at most one send in flight, in order, and sendBuf is untouched until
+// its completion, even if the connection has ended.
 func (l *Loop) flush() {
 	for i := 0; i < len(l.dirty); i++ {
 		l.flushConn(l.dirty[i])

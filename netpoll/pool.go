@@ -11,15 +11,15 @@ const (
 	poolBitsMax = 20 // 1 MiB: larger ones are rare and left to the collector
 )
 
-// bufPool holds one loop's buffers for output, and for input that came in pieces.
+// bufPool holds one loop's buffers for output and for partial input.
 //
-// Free ones wait in stacks by power of two, so the next connection gets the memory that was touched last. Connections
-// hold a buffer only while there is something in it; that keeps an idle one under 1 KiB, and a loop that answers N
-// connections per turn lives on about 2 N small buffers for ever.
+// Free buffers are kept in one stack per power of two, so the next connection gets the most recently used memory. A
+// connection holds a buffer only while it has data in it. That keeps an idle connection under 1 KiB, and a loop that
+// answers N connections per turn needs only about 2 N small buffers.
 //
-// They are ordinary Go slices. The kernel reads from them while a send is in flight, which is sound because the
-// collector does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Off-heap memory was
-// rejected: handlers append to these slices, and an append that outgrows one must give a slice of the same nature.
+// Buffers are ordinary Go slices. The kernel reads them while a send is in flight, which is safe because the collector
+// does not move heap objects and Conn.sendBuf keeps them reachable until the completion. Rejected: off-heap memory,
+// because handlers append to these slices, and an append that outgrows one must yield the same kind of slice.
 type bufPool struct {
 	free [poolBitsMax + 1 - poolBitsMin][][]byte
 	// held is the sum of the capacities in free. Invariant: held <= poolBytesMax.

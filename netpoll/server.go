@@ -22,9 +22,9 @@ const (
 //
 //	serving ──Drain──▶ draining ──Shutdown──▶ ending ──its context done──▶ aborting
 //
-// Loops look at the phase once per turn and, from ending on, end by themselves when no connection is left anywhere;
-// nobody stops them from outside. So a reply that is being waited for is not lost to a shutdown that has time, and
-// Handler.Stop finds a loop at rest.
+// Loops check the phase once per turn. From ending on, they exit on their own when no loop has a connection left;
+// nothing stops them from outside. A graceful shutdown therefore loses no pending reply, and Handler.Stop finds the
+// loop idle.
 type Server struct {
 	opts    Options
 	log     *slog.Logger
@@ -62,13 +62,12 @@ func (s *Server) Serve() error {
 	return s.err
 }
 
-// Drain stops accepting and waits until all connections have ended, which is up to the handler, or ctx is done. The
-// loops run on: what they are asked for by other goroutines still takes place. Shutdown must follow.
+// Drain stops accepting and waits until the handler has ended all connections or ctx is done. The loops keep running
+// and still serve other goroutines. Shutdown must follow.
 //
-// Whoever has connected must not meet a reset because the server goes: a kernel that closes a listening socket resets
-// what waits in its backlog, with the requests that may be in there. So every listener accepts what has come before it
-// closes, and those connections are admitted while draining. (What arrives in between, a few microseconds, is lost all
-// the same.)
+// Closing a listening socket resets the connections in its backlog, along with any requests they have sent. To avoid
+// that, each listener accepts its backlog before it closes, and those connections are admitted while draining. (A
+// connection that arrives in the few microseconds between is still lost.)
 func (s *Server) Drain(ctx context.Context) error {
 	s.beginDrain()
 	select {

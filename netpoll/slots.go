@@ -7,17 +7,17 @@ const (
 
 // slotTable numbers the connections of one loop.
 //
-// A request to the kernel cannot carry a Go pointer, so it carries an id of 56 bits (the payload of internal/uring):
+// A kernel request cannot carry a Go pointer, so it carries an id of 56 bits (the payload of internal/uring):
 //
 //	 55                    24 23          0
 //	+------------------------+-------------+
 //	| generation             | slot        |
 //	+------------------------+-------------+
 //
-// A slot is given out again only when its connection is freed, which is after the completion of its last request;
-// the generation, which grows with every use of the slot, is a second safeguard: a completion that
-// comes later all the same finds nobody. Deadlines lie beside the connections in a plain array, so that the sweep
-// over ten thousand of them reads 80 KB and no connection.
+// A slot is reused only after its connection is freed, which follows the completion of its last request. The
+// generation, incremented on every use of the slot, is a second safeguard: a stray late completion matches no
+// connection. Deadlines are kept in a separate array, so sweeping ten thousand of them reads 80 KB and touches no
+// connection.
 type slotTable struct {
 	conns       []*Conn
 	generations []uint32

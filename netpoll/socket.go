@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peerName is the address of the other end of the socket fd, "" if it has none.
+// peerName returns the peer address of socket fd, or "" if it has none.
 func peerName(fd int) string {
 	sa, err := unix.Getpeername(fd)
 	if err != nil {

@@ -2,7 +2,7 @@ package netpoll
 
 import "golang.org/x/sys/unix"
 
-// socketQueued is how many bytes the socket fd holds that its peer has not acknowledged, 0 if it cannot tell.
+// socketQueued returns the number of unacknowledged bytes in socket fd, or 0 if it cannot tell.
 func socketQueued(fd int) int {
 	n, _ := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
 	return n

@@ -1,7 +1,7 @@
 package netpoll
 
 // Split returns a Handler that gives the connections for which Conn.Alt is true to alt, and all others to main.
-// Loop.Context and Loop.Busy are main's. It starts first, and is the last to end a turn and to stop.
+// Loop.Context and Loop.Busy are main's. main starts first, and is the last to end a turn and to stop.
 func Split(main, alt Handler) Handler { return &split{main, alt} }
 
 type split struct{ main, alt Handler }

@@ -2,7 +2,7 @@ package netpoll
 
 import "sync"
 
-// LoopStats are one loop's numbers since its start; Conns is the present number.
+// LoopStats are one loop's counters since it started; Conns is the current count.
 type LoopStats struct {
 	Conns        int64 // open now
 	Accepted     int64 // connections opened
@@ -16,8 +16,8 @@ type LoopStats struct {
 	Turns        int64
 }
 
-// sharedStats is where a loop leaves its numbers once per turn, for everybody to read: a lock per turn is cheaper than
-// an atomic per event.
+// sharedStats is where a loop publishes its counters once per turn. A lock per turn is cheaper than an atomic per
+// event.
 type sharedStats struct {
 	mu  sync.Mutex
 	now LoopStats // under mu

@@ -2,9 +2,9 @@ package netpoll
 
 import "net"
 
-// system is what a loop asks of the backend it. All methods but wake belong to the loop's goroutine and never
-// block. The system calls back Loop.received, ended, failed, sent and forget, on the same goroutine, from its own
-// stack or from inside the call.
+// system is the interface between a loop and its backend. All methods except wake run on the loop's goroutine and never
+// block. The backend calls Loop.received, ended, failed, sent and forget on the same goroutine, either from its own
+// stack or from inside one of these calls.
 type system interface {
 	// send begins sending c.sendBuf[c.sentBytes:]; Loop.sent tells what became of it. Never called while one is under
 	// way.

@@ -18,18 +18,18 @@ import (
 
 // tlsFront is a TLS listener with its connections.
 //
-// Package crypto/tls wants a net.Conn and a goroutine; loops have neither. So a TLS connection lives on two goroutines
-// of its own, one per direction, and the plain bytes go through a local socket to a loop, which cannot tell them from
-// those of any other connection:
+// Package crypto/tls needs a net.Conn and a goroutine, and loops have neither. So each TLS connection gets two
+// goroutines, one per direction, which pass the plaintext to a loop through a local socket. The loop treats it like any
+// other connection:
 //
 //	peer ══TLS══ goroutines ──local socket── loop
 //
-// It costs two copies and the goroutines' wake-ups, which is fine beside the cipher; the plain listener stays free of
-// it. Ends of stream go through in both directions and separately: close_notify becomes SHUT_WR on the local socket
-// and the other way round. Anything but an orderly end closes both sides.
+// This costs two copies and the goroutines' wake-ups, which is small next to the cipher and does not affect the plain
+// listener. EOF propagates separately in each direction: close_notify becomes SHUT_WR on the local socket, and vice
+// versa. Any unclean end closes both sides.
 //
-// Rejected: kernel TLS (needs the handshake in user space all the same, and OpenSSL-like care for rekeying);
-// crypto/tls over memory buffers on the loop (a handshake's public-key work would stall every connection).
+// Rejected: kernel TLS (still needs the handshake in user space, and OpenSSL-like care for rekeying); crypto/tls over
+// memory buffers on the loop (a handshake's public-key work would stall every connection).
 type tlsFront struct {
 	srv      *Server
 	listener *net.TCPListener
@@ -174,8 +174,8 @@ func forward(dst, src halfCloser) error {
 	}
 }
 
-// stallLimit bounds the waits for a peer after the loop has closed its side, which a goroutine in Read or Write would
-// not notice. Until then it is for the loop to say how long a peer may pause, as on a plain connection.
+// stallLimit bounds how long to wait for a peer after the loop has closed its side, which a goroutine blocked in Read
+// or Write would not notice. Until then the loop enforces its own timeouts, as on a plain connection.
 type stallLimit struct {
 	*tls.Conn
 	inner     syscall.Conn

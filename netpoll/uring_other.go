@@ -4,7 +4,7 @@ package netpoll
 
 import "golang.org/x/sys/unix"
 
-// There is no io_uring here; uring.Probe says so before anybody asks for an engine.
+// This platform has no io_uring; uring.Probe reports that before an engine is requested.
 func newUringEngine(*Server) (engine, error) { return nil, ErrUnsupported }
 
 // Inject closes fd: only the io_uring backend can take over a socket.

@@ -12,7 +12,8 @@ import (
 	"ayder/aof"
 )
 
-// bootstrapper decides whether a starting node founds a cluster, and founds it. There is no raft and no transport yet.
+// bootstrapper decides whether a starting node creates a new cluster, and creates it. It runs before raft and the
+// transport exist.
 type bootstrapper struct {
 	o      *Options
 	stable *stable

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A deliberate bug that tools/histcheck must find: leases go by this node's settings, whatever the others said.
+// A deliberate bug that tools/histcheck must find: leases use this node's settings and ignore what the others report.
 func init() {
 	defaultRewire = func(n *Node, w *wiring) {
 		w.transport.Lease = func(raft.ServerID) time.Duration { return n.o.Lease }

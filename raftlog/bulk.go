@@ -11,13 +11,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Streams: bytes too many for one message. A stream is chunks, each with its crc like any message, and an empty chunk
-// at the end, so that a stream that was cut is never taken for a whole one. A sender that fails in the middle says why.
-// There is no window: TCP's is enough, because a stream has its connection for itself.
+// Streams carry data that is too large for one message. A stream is a series of chunks, each with a crc like any
+// message, ending in an empty chunk so that truncation is always detected. A sender that fails midway sends the reason.
+// There is no flow control beyond TCP's, because a stream has its own connection.
 //
-// Two things are streams: raft's InstallSnapshot, and bulk pulls, by which a node fetches files of another (a
-// checkpoint, segments) by name, from any offset, so that a broken pull goes on where it stopped. A pull is a
-// conversation of its own:
+// Streams are used for raft's InstallSnapshot and for bulk pulls. With a pull, a node fetches another node's file (a
+// checkpoint or segment) by name, from any offset, so an interrupted pull can resume. A pull is a separate exchange:
 //
 //	pull:    | offset 8 | name text                     answer: | error text | size of the whole 8 |, then the stream
 

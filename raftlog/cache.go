@@ -7,7 +7,7 @@ import (
 )
 
 // entryCache keeps the newest entries as raft uses them, so that replication and the state machine read neither the
-// disk nor a segment's image. Bounded by number and bytes; what falls out is read from the log.
+// disk nor a segment's image. It is bounded by count and bytes; evicted entries are read from the log.
 type entryCache struct {
 	mu    sync.RWMutex
 	ring  []raft.Log // by index modulo length; Index 0 where empty

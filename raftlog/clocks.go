@@ -10,9 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// clocks tracks the other nodes' clocks, which they report in hellos and in answers to heartbeats. Things expire by the
-// leader's clock, so a leader that is an hour ahead would delete too early. One whose clock is far from the voters'
-// median goes by the median, and logs that. Of two clocks the earlier counts: deleting late loses nothing.
+// clocks tracks the other nodes' clocks, which they report in hellos and heartbeat responses. Expiry follows the
+// leader's clock, so a leader that is an hour ahead would delete data too early. A leader whose clock is far from the
+// voters' median uses the median instead, and logs that. Between two clocks the earlier one wins, since deleting late
+// loses nothing.
 type clocks struct {
 	self   raft.ServerID
 	voters func() []raft.ServerID

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// A follower whose disk alone is full falls behind, and cannot store the entries that lie between it and the deletion
-// that would free its disk. Once the leader's log is small enough to fit in the place of its own, it discards its own
-// and fetches the leader's files.
+// A follower that is the only node with a full disk falls behind, and cannot store the entries leading up to the
+// deletion that would free its disk. Once the leader's log is small enough to fit in place of its own, it discards its
+// own log and fetches the leader's files.
 //
-// It does so only when an entry beyond its last is committed: a majority without this node then holds every committed
-// entry that it has. Until it has caught up it votes as if it still had its log, like a node whose log was damaged
+// It does so only once an entry past its last one is committed: a majority without this node then holds every committed
+// entry that it has. Until it has caught up, it votes as if it still had its log, like a node whose log was damaged
 // (heal.go).
 //
-// Discarding is an install of no files (install.go), so whichever version starts next carries it out.
+// Discarding is an install with no files (install.go), so any version of the server completes it at the next start.
 
 const discardAfter = 3 * time.Second // without progress: the node may be about to free space by itself
 

@@ -9,7 +9,7 @@ import (
 	"ayder/aof"
 )
 
-// Errors of the cluster. For storage the package returns those of aof: ErrBusy, ErrNoSpace, ErrFailed and so on.
+// Cluster errors. For storage failures the package returns aof's errors: ErrBusy, ErrNoSpace, ErrFailed and so on.
 var (
 	// ErrNotLeader: this node does not lead, or not yet; nothing was proposed.
 	ErrNotLeader = raft.ErrNotLeader

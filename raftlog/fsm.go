@@ -12,8 +12,8 @@ import (
 )
 
 // fsm implements raft.BatchingFSM, and gate R3: an entry is delivered only when a majority of disks is known to hold it
-// (on a follower: its own), because raft counts the leader's copy before it is synced. Commands go to Options.Apply and
-// configurations to raft.state. No-ops and barriers do not come here.
+// (on a follower, its own disk), because raft counts the leader's copy before it is synced. Commands go to
+// Options.Apply and configurations to raft.state. No-ops and barriers do not come here.
 type fsm struct{ node *Node }
 
 // Committed is one committed frame on its way to the engine. Its memory stays valid.

@@ -14,40 +14,39 @@ import (
 	"ayder/aof/repair"
 )
 
-// A node whose log was damaged: acknowledged entries are unreadable in the middle of it. The others have them, so it
-// need not stay away; but it confirmed what it does not have any more, and majorities were counted on its word.
+// Healing recovers a node whose log is damaged, so that acknowledged entries in the middle of it are unreadable. The
+// other nodes have those entries, so the node can rejoin. But it acknowledged entries that it no longer has, and
+// majorities were counted on that basis.
 //
-// Quarantine, before the log is opened, writes down in raft.state what the log had at least (the bound: term and index
-// of its last entry), and only then moves the damaged segment and all after it aside (repair.Quarantine). What is left
-// is a log that ends earlier. The node starts with it, and as long as its log does not reach the bound,
+// Before the log is opened, Quarantine records in raft.state how far the log reached (the bound: the term and index of
+// its last entry). Only then does it move the damaged segment and all later ones aside (repair.Quarantine). The node
+// starts with the shorter log that remains, and until that log reaches the bound:
 //
-//	it votes as if it still had the log that it lost: only for a candidate whose log is at least as good as the bound;
-//	it is no candidate, because it lacks what it may have been the last to have;
-//	it confirms what it has, and nothing else, as ever (gate R1), and is not ready.
+//	it votes as if it still had the lost log: only for a candidate at least as up to date as the bound;
+//	it does not stand for election, because it lacks entries that it may have been the last to hold;
+//	it acknowledges only what it has, as always (gate R1), and reports that it is not ready.
 //
-// Why that is safe. Of a voter Raft asks three things: that it votes once in a term (raft.state, which is whole), that
-// a confirmed entry is on its disk (of what it confirms from now on that is true), and that it elects nobody who lacks
-// an entry that it confirmed. The last is decided by comparing the candidate's last entry with the voter's, and there
-// the bound stands for the log that was lost. So an entry that a majority has confirmed, this node among them, is in
-// the log of everyone who can be elected, as if nothing had been lost. And as it is no candidate, it cannot itself be
-// elected without it.
+// This is safe because Raft needs three things from a voter. It must vote once per term (raft.state is intact). Entries
+// that it acknowledges must be on its disk (true from now on). And it must not elect a node that lacks an entry it
+// acknowledged. The last is decided by comparing the candidate's last entry with the voter's, and there the bound
+// stands in for the lost log. So every electable node has each entry that a majority, including this node,
+// acknowledged, as if nothing had been lost. This node cannot be elected without those entries, because it does not
+// stand.
 //
-// When the last entry on its disk is not less than the bound, in Raft's order, nothing more is needed: that entry came
-// from a leader, whose log up to there is this one's (log matching). If its term is the bound's, the log is the one
-// that was lost, at least up to where it ended. If it is a later one, its leader had everything that had been committed
-// before.
+// Healing is complete once the last entry on disk is at or past the bound, in Raft's order. That entry came from a
+// leader whose log matches this one up to there (log matching). If its term is the bound's, this is the lost log, at
+// least up to where it ended. If its term is later, that leader had everything that was committed before.
 //
-// Where the last entry's term cannot be read the bound is the node's term, which is not less; where it cannot even be
-// told how far the log went, the bound ends with that term: only a later one is enough. All this makes the bound too
-// high, which costs time and harms nothing. A cluster in which no log reaches the bounds that its voters hold elects
-// nobody and says so.
+// If the last entry's term is unreadable, the bound uses the node's current term, which is at least as high. If even
+// the log's length is unknown, the bound is the end of that term, and only a later term reaches it. Both can only
+// overestimate the bound, which costs time but is safe. If no log in the cluster reaches its voters' bounds, the
+// cluster elects nobody and reports that.
 //
-// The entries come as to any follower that lags: one by one, or, where the others have dropped them, as files
+// The entries arrive as they do for any lagging follower: one by one, or as files if the other nodes have dropped them
 // (install.go).
 //
-// Rejected: filling the gap in the place where it is, from entries that others know to be committed. It moves fewer
-// bytes, but needs a second way for entries to travel, and a rule for damage in what is not known to be committed; this
-// needs none.
+// Rejected: filling the gap in place from entries that others know to be committed. It moves fewer bytes, but needs a
+// second way to transfer entries, and a rule for damage in entries that are not known to be committed.
 
 // logEnd is the place of a log's last entry, in Raft's order: by term, then by index.
 type logEnd struct {

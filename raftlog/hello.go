@@ -12,11 +12,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hello is what a node says of itself.
+// hello is a node's description of itself.
 //
-// The hello is the first message each way on every connection. Who opened the connection speaks first; the other
-// answers with its own, or with a refusal that says why and ends the conversation. The opener may still find that the
-// other is not whom it expected.
+// The hello is the first message in each direction on every connection. The dialer sends first. The other node replies
+// with its own hello, or with a refusal that gives the reason and ends the connection. The dialer may still find that
+// it reached the wrong node.
 //
 //	| "ayder-ha" 8 | version 4 | cluster 16 | incarnation 16 | flags 1 | priority 4 |
 //	| id text | raft address text | HTTP address text |
@@ -24,12 +24,11 @@ import (
 //	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) (1.3) |
 //	| Kafka address text | Kafka TLS address text (1.6) | …
 //
-// The upper half of version is the major version: both must have the same. The lower half is the minor one: a newer
-// node may say more at the end, and an older one does not read it. What a node says, and what is read of another's
-// hello, follows from the minor version in it; so nodes are restarted with a new version one by one (version.go).
-// Heartbeat timeout and lease are milliseconds (lease.go), the clock is Unix milliseconds (clocks.go). The
-// configuration is the index of the newest one that the node knows to be committed, and after it stand the members'
-// incarnations as it knows them (identity.go).
+// The upper half of version is the major version, which must match. The lower half is the minor version, which
+// determines the fields present: a newer node may append fields, and an older one ignores them. That allows rolling
+// upgrades (version.go). Patience (the heartbeat timeout) and lease are in milliseconds (lease.go), and the clock is in
+// Unix milliseconds (clocks.go). The configuration is the index of the newest one that the node knows to be committed,
+// followed by the members' incarnations as the node knows them (identity.go).
 //
 // Under TLS (tls.go) the certificate must name the node that the hello claims to come from, so a node with a valid
 // certificate cannot pose as another.

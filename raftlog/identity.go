@@ -10,14 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// identity guards against a node that is not what it was. A cluster gets an id when it is founded, and so does a data
-// directory: its incarnation. Both are in every hello.
+// identity guards against a node that has been replaced or wiped. A cluster gets an id when it is created, and so does
+// a data directory: its incarnation. Both are in every hello.
 //
 //   - A node of another cluster is refused, and so is a second node under the same id.
-//   - An emptied directory has forgotten votes and entries that its node confirmed, and could make a majority without
-//     them. Nodes that know the old incarnation refuse the new one until the node is removed and added again. They tell
-//     each other what they know, so a leader need not have met it; one that was away believes a node with a later
-//     configuration.
+//   - An emptied directory has lost the votes and entries that its node acknowledged, and could form a majority without
+//     them. Nodes that know the old incarnation refuse the new one until the node is removed and added again. Nodes
+//     share the incarnations they know, so a leader need not have met the old one; a node that was away trusts one with
+//     a later configuration.
 //   - A node without a cluster votes only for the founder, and joins the cluster whose leader sends its first entries.
 //     So an emptied node cannot vote before a leader has checked it.
 type identity struct {

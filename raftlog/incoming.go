@@ -15,8 +15,8 @@ import (
 	"ayder/aof"
 )
 
-// incoming is the follower's side of an install (install.go). It owns installDir, which raft's goroutine fetches into
-// and a discard empties.
+// incoming is the follower's side of an install (install.go). It owns installDir, which raft's goroutine fetches into,
+// and which a discard empties.
 type incoming struct {
 	o    *Options
 	stop <-chan struct{}

@@ -17,18 +17,18 @@ import (
 	"ayder/aof"
 )
 
-// Catching up from too far behind: the leader no longer has the entries that a follower needs, so the follower takes
-// the leader's checkpoint and sealed segments as files and goes on from there.
+// An install catches up a follower that is too far behind. The leader no longer has the entries that it needs, so the
+// follower fetches the leader's checkpoint and sealed segments as files and continues from there.
 //
-// Raft's snapshot is only the offer: a list of files with their sizes. The follower pulls each over the transport's
-// bulk stream into a directory beside its log, going on where a broken connection stopped, syncs them, and writes the
-// list there last: from that moment on the directory is complete. Then the program starts over (Options.Restart),
-// because everything it has in memory is of the log that goes away, and FinishInstall puts the files in place before
-// the log is opened. A crash at any point leaves either the old log or a complete list to finish by. What the files
-// hold is verified by whoever opens them: every frame has its checksum.
+// Raft's snapshot is just the offer: a list of files and their sizes. The follower pulls each file over a bulk stream
+// into a directory next to its log, resuming after broken connections. It syncs the files and writes the list last,
+// which marks the directory as complete. The program then restarts (Options.Restart), because its whole in-memory state
+// belongs to the old log, and FinishInstall moves the files into place before the log is opened. A crash at any point
+// leaves either the old log or a complete list from which to finish. The contents are verified when the files are
+// opened, since every frame has a checksum.
 //
-// A checkpoint at the end of a sealed segment is made whenever one is full. A leader that has no such pair when
-// somebody needs it, because it started lately, seals the segment that it writes to and makes one (prepareOffer).
+// A checkpoint is made at the end of every full segment. If a recently started leader has no such checkpoint when a
+// follower needs one, it seals its active segment and makes one (prepareOffer).
 
 const (
 	installDir    = "incoming"

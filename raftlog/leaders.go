@@ -11,7 +11,7 @@ import (
 // leaderChangesMax is how many changes of leader a node remembers.
 const leaderChangesMax = 16
 
-// LeaderChange is a new leader, as this node saw it.
+// LeaderChange is a change of leader, as this node saw it.
 type LeaderChange struct {
 	At       time.Time
 	Term     uint64

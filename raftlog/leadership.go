@@ -158,9 +158,9 @@ func (n *Node) Leader() (Peer, bool) {
 	return n.peer(string(id)), id != ""
 }
 
-// peerGone is called when the connection that a leader used broke. If its machine closed it and refuses a new one, its
-// process is dead, and this node stands for election: the better its rank the sooner. A connection that was reset, and
-// a dial that is refused, may be a firewall's work: then the leader lives and has its lease, and this node waits like
+// peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
+// process is dead, and this node starts an election; higher-ranked nodes start sooner. A reset followed by a refused
+// dial could come from a firewall, with the leader alive and holding its lease, so in that case this node waits like
 // any follower.
 func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if !n.running() || !closed {

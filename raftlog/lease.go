@@ -8,19 +8,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that has heard from a leader votes for nobody else within its heartbeat timeout. A leader's lease counts on
-// that: within the lease after it asked, a majority cannot elect another leader, so a read needs no round to the
-// others. The configuration of one node holds lease and heartbeat timeout in order; but the lease is the leader's
-// setting and the heartbeat timeout each follower's own, and an operator may give them different ones. A lease that
-// outlasts the others' heartbeat timeout lets a leader that is cut off serve what is no longer true.
+// A node that has heard from a leader votes for no other node within its heartbeat timeout. The leader's lease relies
+// on that: for the length of the lease after a request was sent, a majority cannot elect another leader, so a read
+// needs no round trip. Each node's own configuration keeps its lease within its heartbeat timeout. But the lease is the
+// leader's setting and the heartbeat timeout is each follower's, and an operator may set them differently. A lease
+// longer than the followers' heartbeat timeouts would let a partitioned leader serve stale reads.
 //
-// So every node reports its timeout in its hello, and a leader counts on a node with a shorter one for the
-// same share of that node's heartbeat timeout as its lease is of its own. On a node that has not said it (an older
-// version) it does not count at all: where such nodes are needed for a majority there is no lease, and reads ask the
-// others. A difference is logged, once for each pair of values.
+// So every node reports its timeout in its hello. For a node with a shorter timeout, the leader scales its lease down
+// in proportion. It does not rely at all on a node that reports none (an older version); if such nodes are needed for a
+// majority there is no lease, and reads ask the other nodes. A mismatch is logged once per pair of values.
 //
-// A heartbeat timeout is a promise, and a restart with a shorter one must not break it: the last one is kept in
-// raft.state, and a node waits for as long, if that is longer than its new one, before it listens and can vote.
+// A heartbeat timeout is a promise, and restarting with a shorter one must not break it. The last value is stored in
+// raft.state; if it is longer than the new one, the node waits that long before it listens and can vote.
 
 // times are what a node says of its heartbeat timeout, and of its lease for the others' logs. Zero: it did not say.
 type times struct{ heartbeatTimeout, lease time.Duration }

@@ -9,22 +9,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What this node knows, as a leader, of the others' disks: per peer the highest index that it acknowledged (gate R1
-// makes that a promise of its disk) and when the request was sent that it answered last. All of it belongs to one term:
-// an acknowledgement of an older one may speak of entries that were replaced since, so a newer term, wherever it is
-// seen, empties the table.
+// This file tracks the leader's knowledge of the other nodes' disks. For each peer it holds the highest acknowledged
+// index (which gate R1 guarantees is on that disk), and the send time of the last request that the peer answered. The
+// table belongs to one term: an older acknowledgement may refer to entries that have since been replaced, so seeing a
+// newer term anywhere clears it.
 //
-// Three things are read off the table. Safe is the larger of the local durable index and the index that a majority of
-// the voters' disks hold: an entry that raft has committed (which needs a majority, this node's unsynced copy counted)
-// and that is not beyond Safe is on a majority of disks. Everywhere is what every voter's disk holds. And the lease
-// begins at the instant at or after which a majority was asked, and agreed, that this node leads: by the time of
-// asking, because the follower's promise begins when the request arrives, which is not earlier. Its end is found in the
-// same way, from the ends of the promises, because not all need be of the same length (lease.go).
+// The table yields three values. Safe is the larger of the local durable index and the index that a majority of the
+// voters' disks hold. Raft commits an entry on a majority that may include this node's unsynced copy; if the entry is
+// also at or below Safe, it is on a majority of disks. Everywhere is the index that every voter's disk holds. The lease
+// starts at the latest time such that a majority accepted requests sent at or after it. It uses send times because a
+// follower's promise starts when the request arrives, which is never earlier. The end of the lease is computed the same
+// way from the ends of the promises, which may differ in length (lease.go).
 //
-// Within a term Safe never goes back, even if a change of the membership lowers the median: the old and the new
-// majority overlap, so what was safe stays safe.
+// Within a term Safe never decreases, even if a membership change lowers the median: the old and the new majority
+// overlap, so what was safe stays safe.
 //
-// Waiters wait for a channel that is closed at the next progress, not for a sync.Cond: they must end with the node.
+// Waiters block on a channel that is closed at the next progress, rather than on a sync.Cond, so that they can exit
+// when the node stops.
 
 type matches struct {
 	self     raft.ServerID

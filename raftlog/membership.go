@@ -11,8 +11,8 @@ import (
 	"ayder/internal/record"
 )
 
-// changeMembers runs one change of the members at a time, so that what it has checked still holds when it is made. A
-// change keeps its turn when ctx ends, because raft goes on with it.
+// changeMembers runs one membership change at a time, so that its checks still hold when it is applied. A change keeps
+// its turn even if ctx ends, because raft continues with it.
 func (n *Node) changeMembers(ctx context.Context, change func() error) error {
 	select {
 	case n.changing <- struct{}{}:

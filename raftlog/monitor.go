@@ -60,8 +60,8 @@ func (n *Node) wakeRefused() {
 	}
 }
 
-// diskWatch notices a disk that neither writes nor fails. The leader's own sync is not waited for where others make a
-// majority, so nothing else would.
+// diskWatch detects a disk that hangs without failing. Nothing else would, because the leader does not wait for its own
+// sync when the other nodes form a majority.
 type diskWatch struct {
 	durable uint64
 	since   time.Time

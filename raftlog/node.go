@@ -16,22 +16,21 @@ import (
 
 // Node is a member of a cluster: hashicorp/raft over our log and our transport.
 //
-// The leader's sync runs beside the followers', not before (Raft's dissertation, 10.2.1): StoreLogs returns when
-// entries are placed, and raft counts this node's copy at once. What raft believes is therefore too much, and four
-// gates keep it harmless:
+// The leader replicates an entry before its own sync completes (Raft dissertation, 10.2.1): StoreLogs returns once the
+// entries are placed, so raft may count a copy that is not durable yet. Four gates correct this:
 //
 //	R1  a node answers an AppendEntries with success only when its own disk holds the last entry (transport_serve.go)
-//	R2  a leader tells others at most Safe() as commit index (transport.go)
+//	R2  the commit index that a leader sends is at most Safe() (transport.go)
 //	R3  nothing is applied, acknowledged or shown beyond Safe() (fsm.go)
 //	R4  no-op, barrier and configuration entries are synced before StoreLogs returns (store.go)
 //
 // Safe() is the larger of this disk's durable index and the median of what the voters' disks are known to hold in this
 // term: an entry that raft has committed and that is not beyond Safe is on a majority of disks.
 //
-// Known defects of hashicorp/raft 1.8.0 and how they are avoided: its pipeline can lock up after a refused
-// AppendEntries (#612: our transport has its own); a failed StoreLogs leads to elections without end (#614: ours ends
-// the process); a transfer to a peer that does not answer can block for ever (#696: only to one that answered just
-// now).
+// Known defects of hashicorp/raft 1.8.0, and our workarounds: its pipeline can deadlock after a rejected AppendEntries
+// (#612; our transport has its own pipeline); a failed StoreLogs causes endless elections (#614; ours exits the
+// process); a transfer to an unresponsive peer can block forever (#696; we transfer only to a peer that has just
+// responded).
 type Node struct {
 	o         Options
 	raft      *raft.Raft

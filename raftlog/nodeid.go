@@ -5,7 +5,7 @@ import (
 	"regexp"
 )
 
-// labelBytesMax keeps an id a label of a host name (RFC 1035 section 2.3.4): certificates carry it as one.
+// labelBytesMax keeps an id usable as a host name label (RFC 1035 section 2.3.4), because certificates carry it as one.
 const labelBytesMax = 63
 
 var hostText = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)

@@ -14,7 +14,7 @@ const (
 	replicate                      // in the log, not committed
 )
 
-// A proposal belongs to the term in which its offsets were assigned. If raft gets to it in a later one, it is refused.
+// A proposal belongs to the term in which its offsets were assigned. If raft reaches it in a later term, it is refused.
 type proposal struct {
 	id    uint64
 	term  uint64
@@ -25,9 +25,9 @@ type proposal struct {
 	lost  error // found while storing
 }
 
-// proposals are those under way on this node, from a loop's Append to the outcome. The outcome is decided once, under
-// the lock, by whichever comes first: the state machine (committed) or the loss of leadership (unknown). While
-// StoreLogs reads a batch, a loss is only noted, because the loop would reuse the batch.
+// proposals are this node's proposals in flight, from a loop's Append until their outcome. The outcome is decided once,
+// under the lock, by whichever comes first: the state machine (committed) or the loss of leadership (unknown). While
+// StoreLogs is reading a batch, a loss is only recorded, because reporting it would let the loop reuse the batch.
 type proposals struct {
 	mu      sync.Mutex
 	next    uint64

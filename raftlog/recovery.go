@@ -9,11 +9,11 @@ import (
 	"ayder/internal/record"
 )
 
-// Recovery takes the frames that aof.Open shows and passes on those that are known to be committed. A frame says how
-// far the commit had come when it was written, so the last few frames of a log are held back: they may be the end of
-// a deposed leader's log and be cut later. Raft brings them again when they are committed.
+// Recovery takes the frames from aof.Open and passes on those that are known to be committed. Each frame records the
+// commit index at the time it was written, so a log's last few frames are held back: they may be the tail of a deposed
+// leader's log and be truncated later. Raft delivers them again once they are committed.
 //
-// Frames that a single node wrote say the same of its durable prefix, so its directory is read like any other.
+// Frames written by a single node record its durable prefix in the same field, so its directory is read the same way.
 type Recovery struct {
 	apply      func(record.Frame) error
 	held       []record.Frame // not known to be committed; their payloads are copies

@@ -11,11 +11,11 @@ import (
 	"ayder/aof"
 )
 
-// space is what this node has heard of the others' disks.
+// space tracks the free space that the other nodes report.
 //
-// A deletion must be stored by a majority before it frees anything, so the leader has to stop taking data while a
-// majority still has room for commands. Followers report their shortage in their answers to heartbeats. A minority that
-// is full holds nobody up: it falls behind, and has its own way out (discard.go).
+// A deletion must be stored by a majority before it frees anything, so the leader has to stop accepting data while a
+// majority still has room for commands. Followers report their shortage in heartbeat responses. A full minority blocks
+// nothing: it falls behind, and recovers separately (discard.go).
 type space struct {
 	majority     atomic.Uint32 // the least aof.Shortage that a majority is within, while this node leads
 	leaderBytes  atomic.Int64  // offerBytes of the leader
@@ -80,8 +80,8 @@ func (n *Node) majorityShortage() aof.Shortage {
 	return aof.NoShortage
 }
 
-// fullDisk is the leader's look at the disks. It gives leadership away when its own is all that keeps writes from going
-// on.
+// fullDisk is the leader's check of the disks. It transfers leadership if its own disk is the only thing blocking
+// writes.
 type fullDisk struct{ since, tried time.Time }
 
 // fullDiskGrace is the time for space to come back here, and for disks of the same size to report that they are full as

@@ -46,9 +46,9 @@ type server struct {
 
 // stable is raft.StableStore and the rest of the state.
 //
-// An election waits for the file on every node, so it is written once: with the vote, its term and the node's term. A
-// term in which a node neither votes nor stores anything may be forgotten; it is written before the first entry of that
-// term (syncTerm).
+// An election waits for this file on every node, so the vote, its term and the node's term are written together, once.
+// A term in which a node neither votes nor stores anything may be forgotten; it is persisted before the first entry of
+// that term (syncTerm).
 type stable struct {
 	file stateFile
 

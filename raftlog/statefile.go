@@ -26,9 +26,9 @@ var (
 	errChecksum = errors.New("checksum mismatch")
 )
 
-// stateFile is the two copies. One goroutine writes at a time.
+// stateFile is the state's two copies on disk. One goroutine writes at a time.
 //
-// The state on disk is text: a checksum in hexadecimal, a newline, JSON, blanks up to a fixed size.
+// The state on disk is text: a checksum in hexadecimal, a newline, JSON, and spaces as padding to a fixed size.
 //
 // A full disk must not keep a node from voting: without a leader nobody could delete anything. So the state is stored
 // twice, and the two files are overwritten in place, one after the other. That needs no space, and a crash tears one of

@@ -13,18 +13,18 @@ import (
 	"ayder/internal/record"
 )
 
-// The log store: raft.LogStore over the AOF, without a second copy on disk. An entry is a frame:
+// The log store implements raft.LogStore on top of the AOF, without a second copy on disk. An entry is a frame:
 //
-//	command      the frame that a loop's batch became; raft.Log.Data is all of it, header included
+//	command        the frame that a loop's batch became; raft.Log.Data is all of it, header included
 //	anything else  a frame of kind raft without sections, whose payload is raft's type and data
 //
-// StoreLogs places entries and returns; the log's thread writes them. That is safe because of the gates in node.go,
-// and it is what lets the leader's sync overlap the followers'. Entries that raft itself depends on (no-op, barrier,
-// configuration) are waited for: gate R4. A proposal comes as an empty command with a number, and is filled in here,
-// where index and term are known: so a batch's bytes are sealed once and in place.
+// StoreLogs places the entries and returns; the log's thread writes them. That lets the leader's sync overlap the
+// followers', and the gates in node.go make it safe. StoreLogs does wait for entries that raft itself depends on
+// (no-op, barrier, configuration): gate R4. A proposal arrives as an empty command with a number, and is filled in
+// here, where its index and term are known, so a batch is sealed once and in place.
 //
-// Nothing here fails: a log that cannot go on ends the process, because raft's answer to a failed StoreLogs is to step
-// down and be elected again (hashicorp/raft issue 614).
+// The store never returns a failure: if the log cannot continue, the process exits, because raft reacts to a failed
+// StoreLogs by stepping down and being elected again (hashicorp/raft issue 614).
 
 type store struct {
 	log         *aof.Log

@@ -10,13 +10,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// timeouts adapts raft's timeouts to the machine. The settings are the least that a node waits, and it adds what it
+// timeouts adapts raft's timeouts to the machine. The settings are minimums, and a node adds the delays that it
 // measures:
 //
 //	a slow disk        a vote is synced by the candidate and then by each voter; an election must cover both
 //	a stalled process  on an overloaded machine nobody runs for a while, and silence does not mean that a node is gone
 //
-// Waiting longer is always safe. The lease for reads (lease.go) counts on the settings alone.
+// Waiting longer is always safe. The lease for reads (lease.go) relies only on the settings.
 type timeouts struct {
 	o      *Options
 	stable *stable

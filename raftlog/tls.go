@@ -13,17 +13,17 @@ import (
 )
 
 // TLS is a node's certificate and the CA that it trusts, read from files. A Reload takes effect with the next
-// connection; those that exist go on.
+// connection; existing connections are unaffected.
 //
-// TLS between nodes: version 1.3 alone, both sides show a certificate, and the cluster's own CA is the only one that
-// counts; what the operating system trusts does not. The certificate must name the node's id, as a DNS name or as its
-// common name. Host names are not looked at: which node is meant is known when it has said its hello, and only then is
-// the certificate compared with it (checkIdentity). So a certificate stays good when a node moves to another machine.
+// Nodes use TLS 1.3 only. Both sides present a certificate, and only the cluster's own CA is trusted, not the operating
+// system's. The certificate must contain the node's id, as a DNS name or as its common name. Host names are not
+// checked: the peer's id is known only after its hello, and the certificate is compared with it then (checkIdentity).
+// So a certificate stays valid when a node moves to another machine.
 //
-// Sessions are not resumed: a resumed one would not look at the certificate's dates again, and connections are few.
+// Sessions are not resumed: a resumed one would not recheck the certificate's dates, and connections are few.
 //
-// A refusal is one line in the log of the node that refuses (refusalText): foreign CA, expired, none, another's name,
-// no TLS at all. A repeated refusal is repeated in the log every ten seconds.
+// The refusing node logs one line with the reason (refusalText): foreign CA, expired or missing certificate, wrong
+// name, or no TLS at all. A repeated refusal is logged every ten seconds.
 type TLS struct {
 	caFile, certFile, keyFile, nodeID string
 

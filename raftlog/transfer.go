@@ -11,11 +11,11 @@ import (
 	"ayder/aof"
 )
 
-// Transfer hands leadership to the node id, or to the best one if id is empty. Errors: ErrNotLeader, or why it failed;
-// then this node leads on.
+// Transfer hands leadership to the node id, or to the best candidate if id is empty. It returns ErrNotLeader, or the
+// reason that the transfer failed, in which case this node remains the leader.
 //
-// Proposals are stopped first, so that raft refuses none for being late. Raft's own LeadershipTransfer is not used: if
-// the term ends while it waits for a slow follower it never returns, and raft then refuses every entry until the
+// Proposals are stopped first, so that raft does not reject any as too late. Raft's own LeadershipTransfer is not used:
+// if the term ends while it waits for a slow follower it never returns, and raft then refuses every entry until the
 // process ends, in later terms too.
 func (n *Node) Transfer(ctx context.Context, id string) error {
 	if !n.leading.Load() {
@@ -149,8 +149,8 @@ func (n *Node) handOver(id string) error {
 	return err
 }
 
-// priorityWatch hands leadership to a node of higher priority that has been fit for a while. One that gave it away
-// itself, because its disk is full or an operator said so, is left in peace for some time.
+// priorityWatch hands leadership to a higher-priority node that has been healthy for a while. A node that gave up
+// leadership itself, because its disk is full or an operator asked, is skipped for some time.
 type priorityWatch struct {
 	id           string
 	since        time.Time

@@ -17,29 +17,27 @@ import (
 	"ayder/aof"
 )
 
-// The transport: how raft speaks to other nodes, and where three of the cluster's promises are kept.
+// The transport carries raft's messages between nodes, and enforces three of the cluster's guarantees:
 //
 //	R1  the server answers an AppendEntries with success only when this node's disk holds its last entry. Raft has
 //	    placed the entries by then; its answer waits here, and the answers after it too, in order (transport_serve.go)
 //	R2  the client side lowers the commit index that it sends to what is safe (match.go)
 //	lease  begins when a request was sent that a majority agreed to (match.go)
 //
-// A call takes a connection from a small pool, or dials, and has it for itself: one request, one answer. Replication
-// uses a pipeline (pipeline.go): a connection with several requests under way. On the other side every connection has
-// two goroutines: one reads requests and hands them to raft, one waits for raft's answers, and for the disk, and sends
-// them. So a follower receives the next entries while the last ones are being synced.
+// A call takes a connection from a small pool, or dials one, and uses it exclusively for one request and one response.
+// Replication uses a pipeline (pipeline.go): a connection with several requests in flight. On the receiving side every
+// connection has two goroutines. One reads requests and hands them to raft; the other waits for raft's responses and
+// for the disk, and sends them. So a follower receives the next entries while the previous ones are being synced.
 //
-// Heartbeats do not wait for the disk, nor for raft's goroutine: they travel on connections of their own, and go
-// straight to the handler that raft gave for them. Their deadline is short. A heartbeat that misses it closes the
-// pipelines to that peer by which nothing has arrived meanwhile: TCP, which waits longer after each loss, would keep a
-// connection still long after the network is back.
+// Heartbeats wait neither for the disk nor for raft's goroutine: they use their own connections and go straight to
+// raft's heartbeat handler. Their deadline is short. A missed deadline closes those pipelines to the peer that have
+// received nothing in the meantime, because TCP's backoff would keep them stalled long after the network is back.
 //
-// For a large message the deadline is one for progress, not for the whole: as long as bytes reach the peer's machine,
-// the link is slow and the peer is there. A message that is given up is sent again from its first byte, on the same
-// link.
+// For a large message the deadline applies to progress, not to the whole transfer: as long as bytes reach the peer's
+// machine, the link is merely slow. An abandoned message would only be resent from its first byte, over the same link.
 //
-// hashicorp's NetworkTransport was not extended but replaced: its pipeline can lock up (pipeline.go), it answers before
-// the disk, and it allocates for every field.
+// This replaces hashicorp's NetworkTransport, whose pipeline can deadlock (pipeline.go), which responds before the disk
+// has synced, and which allocates for every field.
 
 // transportOptions of a transport. All functions are called on goroutines of the transport or of raft.
 type transportOptions struct {
@@ -417,10 +415,11 @@ func (t *transport) InstallSnapshot(
 	return nil
 }
 
-// entriesSuffice tells whether a peer that raft offers a snapshot needs none. It has started over with the files of the
-// last one, and raft does not know: it would offer it the newest again and again while others write. If the peer has
-// the snapshot's last entry, or takes it, or if its log ends in this one's, entries are enough. Raft then asks for the
-// one after the snapshot, is told where the log ends, and goes on from there.
+// entriesSuffice reports whether a peer that raft wants to send a snapshot can do without it. The peer has restarted
+// with the files of the previous snapshot, but raft does not know that, and would keep offering the newest one while
+// writes continue. Entries are enough if the peer has or accepts the snapshot's last entry, or if its log ends within
+// this node's. Raft then tries the entry after the snapshot, learns where the peer's log ends, and continues from
+// there.
 func (t *transport) entriesSuffice(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest) bool {
 	var last, before, end raft.Log
 	if t.o.Entry == nil || args.LastLogIndex < 2 || t.o.Entry(args.LastLogIndex, &last) != nil ||

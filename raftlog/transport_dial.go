@@ -155,11 +155,11 @@ type exchange struct {
 	decode  func(*fields) // nil: the answer says nothing more
 }
 
-// call makes an exchange with the node id at addr. The error of the peer's raft is a remoteError.
+// call sends one request to the node id at addr and reads the response. An error from the peer's raft is a remoteError.
 //
 // An idle connection may be dead because the peer restarted. So a call that fails on one, other than by a timeout, is
-// repeated once on a new connection; otherwise the first vote asked of a restarted node would be lost. Raft's requests
-// may safely arrive twice. After any failure all idle connections to that address are closed.
+// repeated once on a new connection; otherwise the first vote request to a restarted node would be lost. Raft's
+// requests may safely arrive twice. After any failure all idle connections to that address are closed.
 func (t *transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration, x exchange) error {
 	deadline := time.Now().Add(timeout)
 	c := t.takeIdle(id, addr)

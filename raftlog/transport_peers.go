@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peerStatus is a peer as this node knows it.
+// peerStatus is this node's view of a peer.
 type peerStatus struct {
 	ID          raft.ServerID
 	Match       uint64    // index that it acknowledged in the current term; means something on a leader
@@ -27,7 +27,7 @@ type peerStatus struct {
 	DialedAddr  string    // where this node has dialed it last, host:port; empty: never
 }
 
-// peerTable is what the transport knows of its peers. Its size is limited, because anybody can say hello under a new
+// peerTable holds the transport's records of its peers. Its size is limited, because anybody can say hello under a new
 // name. Each connection holds its peer's record and touches it without a lock.
 type peerTable struct {
 	epoch time.Time
@@ -122,8 +122,8 @@ func (t *transport) peers() []peerStatus {
 	return list
 }
 
-// refusalLog logs why a connection came to nothing, each reason per host once in a while: a node that is refused tries
-// again many times a second.
+// refusalLog logs why connections were refused, rate-limited per reason and host, because a refused node retries many
+// times a second.
 type refusalLog struct {
 	mu   sync.Mutex
 	last map[refusalKey]time.Time

@@ -19,11 +19,10 @@ import (
 //	read     receives requests and hands them to raft           ─┐ pending, in order, at most answersMax
 //	respond  waits for raft's answer, then for the disk, sends  ◄┘
 //
-// The gate R1 is in respond: an AppendEntries that raft agreed to is answered when the disk holds its last entry. If it
-// never will, the connection ends without an answer, and the leader goes on without this node.
+// Gate R1 is in respond: an AppendEntries that raft accepted is acknowledged once its last entry is on disk. If that
+// can never happen, the connection closes without a response, and the leader continues without this node.
 //
-// A request that does not decode ends its connection and no other: what follows it cannot be trusted. It is logged
-// once.
+// A malformed request closes its own connection only, since the bytes after it cannot be trusted. It is logged once.
 type inbound struct {
 	t      *transport
 	wire   *wire

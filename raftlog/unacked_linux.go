@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unackedBytes tells how many bytes that were written to conn the peer's machine has not confirmed; nothing of what is
-// no socket.
+// unackedBytes returns the number of bytes written to conn that the peer's machine has not acknowledged, or 0 if conn
+// is not a socket.
 func unackedBytes(conn net.Conn) func() int64 {
 	c, ok := conn.(syscall.Conn)
 	if !ok {

@@ -4,5 +4,5 @@ package raftlog
 
 import "net"
 
-// unackedBytes is nothing where the system is not asked: what the socket took counts as arrived.
+// unackedBytes returns 0 on this platform: whatever the socket accepted counts as delivered.
 func unackedBytes(net.Conn) func() int64 { return func() int64 { return 0 } }

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The version of the messages between nodes. Nodes of the same major version make a cluster; a minor version adds what
-// the others need not understand. So a cluster goes from one release to the next by restarting its nodes one after the
-// other. TestUpgradeNodeByNode in cmd/ayder does that with the last release, and goes back to it.
+// The version of the protocol between nodes. Nodes with the same major version can form a cluster; a minor version only
+// adds things that older nodes can ignore. So a cluster is upgraded by restarting its nodes one at a time.
+// TestUpgradeNodeByNode in cmd/ayder upgrades from the last release and downgrades again.
 
 // The minor versions, by what each has added.
 const (

@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// The wire: what nodes say to each other. A connection carries messages both ways, little endian:
+// The wire format between nodes. A connection carries little-endian messages in both directions:
 //
 //	0        4        8      9
 //	| length | crc32c | kind | body …
 //
-// length counts the kind and the body, crc32c (Castagnoli) covers the same bytes. Inside a body a text is its length in
-// two bytes and itself, bytes have a length of four. Who opened the connection sends requests, the other answers them
-// in the order in which they came; the first message each way is a hello (hello.go).
+// length counts the kind and the body, and crc32c (Castagnoli) covers the same bytes. Inside a body, a text has a
+// two-byte length prefix and a byte string has a four-byte one. The dialer sends requests and the other node answers
+// them in order; the first message in each direction is a hello (hello.go).
 //
-// Two nodes of one major version understand each other: a body may grow at its end, and whoever reads it ignores what
-// follows the fields that it knows. A new kind is sent only to a peer whose hello says that it knows it.
+// Nodes with the same major version are compatible: a body may grow at its end, and a reader ignores anything after the
+// fields that it knows. A new kind is sent only to a peer whose hello shows that it supports it.
 //
-// Every length is checked against a limit of its kind before memory is taken for it. Gob and msgpack were measured and
+// Every length is checked against the limit for its kind before memory is allocated. Gob and msgpack were measured and
 // dropped: they allocate per field, and their cost was a third of a follower's time.
 
 // kind says what a message is. Values are part of the protocol.

@@ -14,17 +14,16 @@ import (
 //	entry:  | index 8 | term 8 | appended at 8 | type 1 | data 4 | extensions 4 | data … | extensions …
 //	header: | protocol version 4 | id text | address text
 //
-// A heartbeat, which raft makes without a commit index, has the leader's at its end, 8 bytes: a node that was away
-// learns from it how much it has missed. Its answer ends with the follower's clock, 8 bytes of Unix milliseconds. After
-// these come the size of the leader's log and the follower's shortage of space, 8 bytes each. Older versions end
-// earlier, and ignore what they do not know.
+// Raft builds heartbeats without a commit index, so we append the leader's, 8 bytes, from which a returning node learns
+// how far behind it is. The response ends with the follower's clock, 8 bytes of Unix milliseconds. After these come the
+// size of the leader's log and the follower's shortage of space, 8 bytes each. Older versions omit these fields, and
+// ignore them.
 //
-// The fields of raft's messages that the header's address replaced (Leader, Candidate) do not travel: raft reads them
-// only where that is empty. appended at is nanoseconds since 1970, 0 for none.
+// The fields of raft's messages that the header's address replaced (Leader, Candidate) are not sent: raft reads them
+// only if that address is empty. appended at is nanoseconds since 1970, 0 for none.
 //
-// A message with entries is decoded in place: three allocations, the two slices that raft wants and the request, no
-// matter how many entries. The data of the entries are parts of the message's own memory, which is used for nothing
-// else.
+// A message with entries is decoded in place, with three allocations regardless of the number of entries: the request
+// and the two slices that raft needs. The entries' data aliases the message's buffer, which is not reused.
 
 // optional reads a number at the end of a message, 0 if the sender's version has none there.
 func (f *fields) optional() uint64 {

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Votes, TimeoutNow and InstallSnapshot on the wire, and what all answers have in common. These messages are rare: what
-// is decoded from them is copied.
+// Votes, TimeoutNow and InstallSnapshot on the wire, and the part common to all responses. These messages are rare, so
+// decoding copies their fields.
 //
 //	vote:        | term 8 | last index 8 | last term 8 | header | flags 1
 //	pre-vote:    the same without flags
@@ -20,7 +20,7 @@ import (
 //	vote's:      | protocol version 4 | term 8 | granted 1
 //	install's:   | protocol version 4 | term 8 | success 1
 //
-// Who answers is known from the connection, so an answer carries no id or address. InstallSnapshot's Peers are not
+// The connection identifies the responder, so a response carries no id or address. InstallSnapshot's Peers are not
 // sent: raft reads them only in snapshots of a version before ours.
 
 func encodeVote(b []byte, r *raft.RequestVoteRequest) []byte {

@@ -2,8 +2,8 @@ package raftlog
 
 import "github.com/hashicorp/raft"
 
-// wiring is what raft is started on. It is the seam where tests take a safeguard away, to prove that they would notice:
-// the simulation through Options.rewire, tools/histcheck through the build tags of bug_*.go.
+// wiring holds the components that raft is started with. Tests use it to remove a safeguard and prove that they would
+// notice: the simulation through Options.rewire, and tools/histcheck through the build tags of bug_*.go.
 type wiring struct {
 	transport transportOptions
 	logs      raft.LogStore

@@ -1,6 +1,6 @@
-// Package aoftest holds what tests of aof, and of the packages above it, use in place of a disk.
+// Package aoftest provides fake disks for the tests of aof and of the packages above it.
 //
-// MemFS is a file system in memory that forgets what was not synced when it "crashes", tears writes at sectors, keeps
-// any subset of what was in flight, and fails on demand. Submitter holds durable writes until the test lets them
-// complete, in any order. With one seed and one order of calls everything happens the same way again.
+// MemFS is an in-memory file system. When it "crashes" it loses unsynced data, tears writes at sector boundaries and
+// keeps any subset of the writes in flight; it also fails on demand. Submitter holds durable writes until the test
+// completes them, in any order. The same seed and order of calls give the same behaviour.
 package aoftest

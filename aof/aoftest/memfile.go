@@ -18,9 +18,9 @@ var ErrCrashed = errors.New("file of a life before the crash")
 
 // memFile is an open file of a MemFS.
 //
-// A file has its content twice: as programs see it, and as the disk has it. Buffered writes change the first and mark
-// sectors dirty; Sync copies those to the second. A durable write has a beginning and an end, so that several can be in
-// flight: only its end changes anything, and a crash before that keeps any of its sectors.
+// A file has two copies of its content: as programs see it, and as the disk has it. Buffered writes change the first
+// and mark sectors dirty; Sync copies those to the second. A durable write has a beginning and an end, so that several
+// can be in flight: only its end changes anything, and a crash before that keeps any of its sectors.
 type memFile struct {
 	m    *MemFS
 	n    *inode

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// MemFS implements aof.FS. What it promises is what docs/FORMAT.md assumes of disks, and no more:
+// MemFS implements aof.FS. It guarantees what docs/FORMAT.md assumes of disks, and no more:
 //
 //   - a sector of 512 bytes is written whole or not at all;
 //   - a write-through write that completed, and data before a Sync that returned nil, survive a crash;

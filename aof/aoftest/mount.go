@@ -34,12 +34,12 @@ func (m *MemFS) Mount() aof.FS {
 // everyLife is the life of a mount that survives crashes.
 const everyLife = -1
 
-// mount is a MemFS during one life. It implements aof.FS, and Settle.
+// mount is a MemFS between two crashes. It implements aof.FS, and Settle.
 //
-// Tests that cut the power of one machine of several, while its goroutines run on, need two things of its disk: that it
-// takes time, so that the power can fail in the middle of a write, and that those goroutines do no harm to the next
-// life. Files know the life they were opened in; a mount gives that knowledge to names, too. A MemFS used as an aof.FS
-// itself is a mount of whatever life it is in.
+// Some tests cut the power to one of several machines while its goroutines keep running. Its disk must then take time,
+// so that power can fail in the middle of a write, and those goroutines must not affect the next boot. Files know the
+// boot in which they were opened; a mount extends that to operations on names. A MemFS used directly as an aof.FS is a
+// mount of its current boot.
 type mount struct {
 	m    *MemFS
 	life int

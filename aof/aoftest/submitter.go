@@ -2,8 +2,8 @@ package aoftest
 
 import "ayder/aof"
 
-// Submitter implements aof.Submitter: it holds every write until the test completes it. Not for use by several
-// goroutines.
+// Submitter implements aof.Submitter: it holds every write until the test completes it. It is not safe for concurrent
+// use.
 type Submitter struct {
 	complete func(token uint64, n int, err error)
 	held     []heldWrite

@@ -67,12 +67,12 @@ func (r *Report) Print(w io.Writer) error {
 	return err
 }
 
-// Check reads everything: every frame of every segment, every sidecar and checkpoint. It repairs nothing and trusts
-// nothing but checksums, so it also finds what is after damage. A gap in the indexes is damage if any later frame's
-// mark, a sidecar or a checkpoint says that what is missing had been durable; otherwise it is the hole that a crash
-// leaves among commits in flight, and Open will cut there.
+// Check verifies every frame of every segment, and every sidecar and checkpoint. It repairs nothing and trusts only
+// checksums, so it also finds the data after a damaged spot. A gap in the indexes is damage if a later frame's mark, a
+// sidecar or a checkpoint proves that the missing frames were durable. Otherwise it is a hole left by a crash with
+// commits in flight, and Open will truncate there.
 //
-// The caller has locked dir. The error says that the log could not be read; what is wrong with it is in the report. If
+// The caller must have locked dir. An error means that the log could not be read; damage is described in the report. If
 // there is no damage, visit (which may be nil) has seen the frames that Open would keep, in order.
 func Check(fsys aof.FS, dir string, visit func(record.Frame)) (*Report, error) {
 	tolerant := &disk.TolerantFS{FS: fsys}

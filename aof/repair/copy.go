@@ -16,7 +16,7 @@ import (
 // original, and their files must never be confused. So every frame is verified and sealed again at the same position,
 // with the same index and time.
 //
-// Each copied frame says that all before it are durable and committed, which makes any later damage provable.
+// Each copied frame marks all earlier ones as durable and committed, which makes any later damage provable.
 type Copier struct {
 	fs     aof.FS
 	dir    string

@@ -13,7 +13,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Dump prints the log in dir, also what lies after damage: one line for each segment, frame, section and record, with
+// Dump prints the log in dir, including data after damage: one line for each segment, frame, section and record, with
 // every field named so that scripts can grep. It changes nothing and takes no lock, so on a log in use the newest
 // frames may be missing.
 func Dump(w io.Writer, fsys aof.FS, dir string) (err error) {

@@ -10,9 +10,9 @@ import (
 	"ayder/aof/internal/format"
 )
 
-// A directory that was set back to a snapshot goes on with the same log id, file names and seeds, so checksums cannot
-// tell its frames from those of the history that was left. Only comparing can. Two histories that have parted never
-// meet again: if they have the same frame at one index, they agree on everything before it.
+// A directory that was rolled back to a snapshot keeps its log id, file names and seeds, so checksums cannot
+// distinguish its frames from those of the abandoned history; only comparing them can. Two histories that have diverged
+// never converge: if they have the same frame at one index, they agree on everything before it.
 
 // fingerprint identifies a frame. Rewriting changes the payload, so there the time must do.
 type fingerprint struct {

@@ -16,11 +16,11 @@ import (
 
 const stagedSuffix = ".new"
 
-// journal lists the steps of a repair. All names are of files in dir.
+// journal lists the steps of a repair. All names refer to files in dir.
 //
-// A repair changes many files, and a log with half of the changes is worse than the damaged one. So the new files are
-// written under other names first, then a list of all steps. Until the list is durable nothing has changed. From then
-// on the log does not open before Finish has taken the steps, each of which can be repeated.
+// A repair changes many files, and a half-repaired log is worse than a damaged one. So the new files are first written
+// under other names, followed by a list of all steps. Nothing changes until that list is durable. From then on the log
+// refuses to open until Finish has run the steps, each of which is idempotent.
 type journal struct {
 	fs  aof.FS
 	dir string

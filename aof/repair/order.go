@@ -8,11 +8,11 @@ type foundFrame struct {
 	pos, end int64
 }
 
-// inOrder picks as many frames as possible whose indexes grow (the longest increasing subsequence), and returns their
-// places in found.
+// inOrder picks as many frames as possible with increasing indexes (the longest increasing subsequence), and returns
+// their positions in found.
 //
 // A checksum does not cover a frame's position, so a block that the disk wrote to the wrong place holds good frames.
-// Taking them as they come would give up every intact frame between that place and the right one.
+// Taking them in file order would discard every intact frame between that place and the right one.
 func inOrder(found []foundFrame) []int {
 	var ends []int                    // ends[n] is the lowest frame that ends a sequence of n+1
 	before := make([]int, len(found)) // each frame's predecessor in its sequence

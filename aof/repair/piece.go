@@ -29,7 +29,7 @@ func SweepPiece(fsys aof.FS, path string, size int64, visit func(f *record.Frame
 	})
 }
 
-// PieceInfo is what a copy of a segment holds.
+// PieceInfo describes the contents of a segment's copy.
 type PieceInfo struct {
 	Log, ID     string
 	Rewritten   bool

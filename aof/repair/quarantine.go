@@ -16,7 +16,7 @@ import (
 // quarantineName is the directory beside the log.
 const quarantineName = "quarantine"
 
-// Loss is what a damaged log will lack without the files that must go.
+// Loss describes what a damaged log loses when its bad files are removed.
 type Loss struct {
 	From       uint64 // first index that the log will not have
 	Index      uint64 // highest index that it is known to have had, by a frame, mark, sidecar or checkpoint
@@ -41,11 +41,11 @@ type diagnosis struct {
 	hidden []uint64 // first indexes of what unreadable blocks may have held, after the last frame of their file
 }
 
-// DiagnoseLoss reads the whole log in dir, which must not be in use, and says what has to go for the rest to be opened:
-// all of it if nothing else will do, or if everything is asked for. It changes nothing.
+// DiagnoseLoss reads the whole log in dir, which must not be in use, and reports which files must be removed so that
+// the rest can be opened. That is all of them if nothing less works, or if the caller asks for it. It changes nothing.
 //
-// What goes is the first segment that cannot be read to its end, and everything after it. Unlike Open it also reads the
-// segments that a checkpoint covers, so that all damage is found at once.
+// The loss starts at the first segment that cannot be read to its end, and includes everything after it. Unlike Open,
+// it also reads the segments that a checkpoint covers, so all damage is found at once.
 func DiagnoseLoss(fsys aof.FS, dir string, everything bool) (*Loss, error) {
 	lock, err := fsys.Lock(dir)
 	if err != nil {
@@ -347,9 +347,9 @@ type directoryMaker interface{ MakeDir(path string) error }
 // Quarantine moves the files of a Loss to the quarantine directory, where they keep their names. The log then opens and
 // ends before the damage. It is for an owner that can get the frames from elsewhere, and has recorded the Loss first.
 //
-// Files go from the back: checkpoints, spares that hold something, then segments, last first. So a crash leaves a
-// shorter log or one that DiagnoseLoss finds damaged again, but never a gap whose far side Open would take for a torn
-// tail and remove.
+// Files are moved back to front: checkpoints, non-empty spares, then segments, last first. So a crash leaves either a
+// shorter log or one that DiagnoseLoss still finds damaged, but never a gap whose far side Open would mistake for a
+// torn tail and remove.
 func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 	lock, err := fsys.Lock(dir)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"ayder/internal/record"
 )
 
-// FrameRange is consecutive frames of one file.
+// FrameRange is a run of consecutive frames in one file.
 type FrameRange struct {
 	File        string // its name
 	First, Last uint64 // indexes
@@ -114,9 +114,9 @@ func (s *Salvage) newRebuilder(r RebuildOptions) *rebuilder {
 	return m
 }
 
-// Rebuild makes the directory a sound log of all that was found. What it replaces goes to quarantine.
+// Rebuild turns the directory into a valid log of all the frames that were found. Replaced files go to quarantine.
 //
-// Sound files stay. A segment whose frames are all there, in its own file or a copy, is written as it was. Any other
+// Intact files stay. A segment whose frames were all found, in its own file or a copy, is restored exactly. Any other
 // becomes a rewritten segment, the only kind that may lack frames, and then needs a checkpoint after it. New files are
 // made beside the old ones and put in place together (journal.go).
 func (s *Salvage) Rebuild(r RebuildOptions) error {

@@ -30,9 +30,9 @@ type SalvageOptions struct {
 	End    uint64       // the last index, where that is known; what is after it is left out
 }
 
-// Salvage is all that can be read of a damaged log, in its directory and in a backup. For every index it picks one file
-// that has it; what no file has is a hole. The log's owner judges what the holes cost, and nothing is changed until it
-// calls Rebuild or Patch.
+// Salvage is everything readable of a damaged log, from its directory and from a backup. For each index it picks one
+// file that has it; an index that no file has is a hole. The log's owner assesses what the holes cost, and nothing
+// changes until it calls Rebuild or Patch.
 type Salvage struct {
 	Checkpoint uint64 // index of the newest checkpoint that can be read, 0: none
 	Reach      uint64 // nothing in it is of a later index

@@ -88,11 +88,11 @@ func (c *source) read(fsys aof.FS, fn func(walker *format.Walker, tolerant *disk
 	return nil
 }
 
-// findSeed looks for the seed of a file without a header: among those given, by computing it from the first frame, and
-// in what is left of the header.
+// findSeed recovers the seed of a file without a header. It tries the given seeds, then computes one from the first
+// frame, then looks in the remains of the header.
 //
-// What has overwritten a header may be known to a client, who can then seal a frame with it inside a message. So the
-// header comes last unless the first frame confirms it, and one that was wiped does not count.
+// A client may know the bytes that overwrote a header, and could use them as a seed to forge a frame inside a message.
+// So the header is tried last unless the first frame confirms it, and a wiped header is ignored.
 func (c *source) findSeed(fsys aof.FS, seeds []uint64) error {
 	return c.read(fsys, func(walker *format.Walker, _ *disk.TolerantFS) error {
 		b, err := walker.View(0, aof.BlockBytes+record.FrameHeaderBytes)

@@ -59,7 +59,7 @@ func Cut(data []byte, json bool, n uint64) (prefix []byte, ok bool) {
 	return data, false
 }
 
-// Body gathers appends into what a reader gets.
+// Body assembles appends into a response body.
 type Body struct {
 	Appends int
 	out     []byte

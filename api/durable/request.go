@@ -1,5 +1,5 @@
-// Package durable is the wire format of the Durable Streams protocol (version 1.0): what its requests say, and how its
-// answers look. Package api runs them on the broker.
+// Package durable is the wire format of the Durable Streams protocol (version 1.0): it parses requests and renders
+// responses. Package api runs them on the broker.
 package durable
 
 import (

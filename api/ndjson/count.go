@@ -5,7 +5,7 @@ import (
 	"ayder/broker/problem"
 )
 
-// Count is Read for lines that may hold any bytes.
+// Count is like Read, for lines that may hold any bytes.
 func Count(body []byte) (found Lines, err error) {
 	for line, rest := Next(body); len(line) > 0; line, rest = Next(rest) {
 		if found.Count++; found.Count > linesMax {

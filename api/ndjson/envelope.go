@@ -17,7 +17,7 @@ import (
 	"ayder/internal/record"
 )
 
-// envelope is one line of an NDJSON body with ?envelope=1. A consumed message is one, and so is a line of kcat -J.
+// envelope is one line of an NDJSON body with ?envelope=1. Consumed messages and the lines of kcat -J have this form.
 type envelope struct {
 	Value    json.RawMessage `json:"value"` // not a pointer: null is a value, too
 	ValueB64 *string         `json:"value_b64"`

@@ -1,5 +1,5 @@
 // Package ndjson reads a request body with one message per line. Every line is checked before any is appended, because
-// a batch cannot be taken back.
+// a batch cannot be undone.
 package ndjson
 
 import (

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// TopicCursor is where a reader of a whole topic stands.
+// TopicCursor is the position of a reader of a whole topic.
 type TopicCursor struct {
 	Topic   uint32
 	Offsets []uint64 // by partition

@@ -15,7 +15,7 @@ const (
 	skippedBytesMin = 64       // of which each counts as at least this
 )
 
-// Filter chooses events by their type. A nil Filter lets all pass.
+// Filter selects events by type. A nil Filter accepts everything.
 type Filter struct {
 	Types [][]byte
 	Skip  bool // these types are left out; else all others are

@@ -11,11 +11,11 @@ import (
 	"ayder/internal/record"
 )
 
-// Merge is a page of several partitions of a topic. Its next message is always the oldest of those that are next in
-// their partitions, so each partition keeps its order even where its times do not rise.
+// Merge is a page drawn from several partitions of a topic. It always takes the oldest of the partitions' next
+// messages, so each partition keeps its order even if its times are out of order.
 //
-// It reads twice: first times and sizes, to choose the messages, then the chosen ones. So it needs memory for a page,
-// not for a message of every partition.
+// It reads twice: first times and sizes, to choose the messages, then the chosen messages. So it needs memory for one
+// page, not for one message per partition.
 type Merge struct {
 	Page  Page // the style, the limits and the result; its offsets are not used
 	Parts []Part

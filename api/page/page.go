@@ -1,5 +1,5 @@
-// Package page renders stored messages for consumers: as one answer or as a piece of a stream, in Ayder's own JSON, as
-// CloudEvents or for FeedAPI. It appends bytes by hand, because encoding/json is five to ten times slower.
+// Package page renders stored messages for consumers: as one response or as a piece of a stream, in Ayder's own JSON,
+// as CloudEvents or for FeedAPI. It appends bytes by hand, because encoding/json is five to ten times slower.
 package page
 
 import (
@@ -49,8 +49,8 @@ type Source struct {
 	Filter  *Filter
 }
 
-// Page is some messages of a partition while they are rendered. It owns all that it needs, so any goroutine may read
-// them when they are not in memory.
+// Page is a run of a partition's messages being rendered. It owns everything that it needs, so any goroutine can read
+// the messages if they are not in memory.
 type Page struct {
 	Source
 	First, End uint64 // the offsets that may be shown
@@ -179,11 +179,12 @@ func (pg *Page) open(b []byte, offset uint64) []byte {
 	return b
 }
 
-// close appends what stands after a message.
+// close appends the text that follows a message.
 //
-// An event's id is its offset, which programs read as a number. A block without data follows: it is no event, but sets
-// the id that an EventSource resumes with (HTML standard, section 9.2.6). That one is a cursor, which also says which
-// topic of this name it was. It has no space, so that scripts which look for "id: " find only offsets.
+// An event's id is its offset, which programs parse as a number. A block without data follows. It is not an event, but
+// sets the id that an EventSource resumes from (HTML standard, section 9.2.6). That id is a cursor, which also
+// identifies the topic among those that have had its name. It is written without a space, so scripts that look for "id:
+// " find only offsets.
 func (pg *Page) close(b []byte, offset uint64) []byte {
 	switch pg.Form {
 	case Events:

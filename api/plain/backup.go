@@ -16,7 +16,7 @@ import (
 // pieceNameMax limits name@id of a file of the log.
 const pieceNameMax = 128
 
-// Backup is the log as files. Both methods may block, and are called on any goroutine.
+// Backup exposes the log as files. Both methods may block, and may be called from any goroutine.
 type Backup interface {
 	// Contents is the list of files, for encoding/json. After aof.ErrBusy it may be asked again.
 	Contents() (any, error)

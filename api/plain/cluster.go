@@ -15,7 +15,7 @@ import (
 // selfCallsMax bounds the requests that wait for the file system, each on a thread.
 const selfCallsMax = 64
 
-// Self is what a node says of itself, because no other node knows it.
+// Self holds the facts about a node that only the node itself knows.
 type Self struct {
 	Version       string `json:"version"`
 	AdvertiseAddr string `json:"advertise_addr"`  // where the other nodes are to reach it; empty on a single node

@@ -74,7 +74,7 @@ func ListGroups(r *Request) (any, error) {
 	return answer{Groups: page, pageEnd: end, role: r.role()}, err
 }
 
-// groupSet sums up the groups of a list.
+// groupSet summarizes the groups of a list.
 type groupSet struct {
 	list   *listing[*groupSummary]
 	topic  string // the only one that counts, if set

@@ -11,7 +11,7 @@ import (
 	"ayder/api/wire"
 )
 
-// listing picks the page of a list that the parameters search, sort, after, offset and limit ask for.
+// listing selects a page of a list according to the parameters search, sort, after, offset and limit.
 type listing[T any] struct {
 	first         smallest[T]
 	name          func(T) string

@@ -16,7 +16,7 @@ const (
 	nodeAddrBytesMax = 261 // host:port
 )
 
-// ListNodes names the members of the cluster.
+// ListNodes lists the members of the cluster.
 func ListNodes(r *Request) (any, error) {
 	type answer struct {
 		OK     ok     `json:"ok"`

@@ -69,7 +69,7 @@ type pipelineSummary struct {
 	RightFirstSkipped skip    `json:"right_first_skipped,omitzero"`
 }
 
-// skip is a query.Skip in answers.
+// skip is the JSON form of a query.Skip.
 type skip struct {
 	Partition uint32 `json:"partition"`
 	Offset    uint64 `json:"offset"`

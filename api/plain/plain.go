@@ -1,8 +1,8 @@
-// Package plain holds the HTTP calls whose speed is not measured: topics, groups, queries, the cluster, status.
+// Package plain holds the HTTP calls that are not on the hot path: topics, groups, queries, the cluster, status.
 //
-// A handler is ordinary sequential code on a goroutine of its own. It reads the Request, asks the broker, which may
-// block, and returns a struct for encoding/json or an error. Package api has checked the token, the path and the
-// query before, and keeps the connection waiting meanwhile. DescribeTopic is a short model.
+// A handler is ordinary sequential code on its own goroutine. It reads the Request, calls the broker, which may block,
+// and returns a struct for encoding/json or an error. Package api has already checked the token, path and query, and
+// holds the connection until the handler returns. DescribeTopic is a short example.
 package plain
 
 import (

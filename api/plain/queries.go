@@ -15,7 +15,7 @@ const (
 	headroomBytes  = 1 << 10
 )
 
-// parseText runs parse on a body with a query or a schema, which may take much memory.
+// parseText runs parse on a body with a query or a schema, which may need a lot of memory.
 func (r *Request) parseText(parse func() error) error {
 	if len(r.Body) > textBytesSmall {
 		return r.Offload(func(broker.Reader) error { return parse() })

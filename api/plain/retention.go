@@ -8,7 +8,7 @@ import (
 	"ayder/engine"
 )
 
-// policy is an engine.Policy in answers.
+// policy is the JSON form of an engine.Policy.
 type policy struct {
 	TTLMs    uint64 `json:"ttl_ms"`
 	MaxBytes uint64 `json:"max_bytes"`

@@ -9,7 +9,7 @@ import (
 	"ayder/engine"
 )
 
-// RegisterSchema gives a schema an id: 201 when that is durable, 200 if it has one already.
+// RegisterSchema assigns a schema an id. It responds 201 once that is durable, or 200 if the schema already has one.
 func RegisterSchema(r *Request) (any, error) {
 	var q struct {
 		Type          *string `json:"type"`

@@ -24,7 +24,7 @@ type streamSummary struct {
 	ForkedFrom  string  `json:"forked_from,omitempty"`
 }
 
-// summarize names the source of a fork only to a token that reaches it.
+// summarize names the source of a fork only if the token may access it.
 func (r *Request) summarize(path string, s *engine.DurableStream) streamSummary {
 	summary := streamSummary{Path: path, ContentType: s.ContentType(), Appends: s.Length, Closed: s.Closed}
 	if s.ExpiryMs != 0 {

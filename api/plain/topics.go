@@ -16,7 +16,7 @@ type topicAnswer struct {
 	Partitions uint32 `json:"partitions"`
 }
 
-// CreateTopic answers 201 when the topic is durable, or 200 if there was one already that has what is asked for.
+// CreateTopic responds 201 once the topic is durable, or 200 if it already exists with the requested settings.
 func CreateTopic(r *Request) (any, error) {
 	var q struct {
 		Name       string  `json:"name"`

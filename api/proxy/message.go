@@ -15,7 +15,7 @@ import (
 // Declined tells that the sender wants a redirect instead. Every forwarded request says so, and so makes one hop only.
 func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward")) == "0" }
 
-// Request is a client's request as the leader gets it.
+// Request is a client's request as it is sent to the leader.
 type Request struct {
 	Write      bool // it may change something
 	Waits      bool // it is a long poll, even if it is a write

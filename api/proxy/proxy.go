@@ -1,7 +1,7 @@
-// Package proxy carries a follower's requests to the leader's own HTTP port, so the leader may be of any version.
+// Package proxy forwards a follower's requests to the leader's own HTTP port, so the leader may be of any version.
 //
-// It does without http.Transport, which changes the case and order of header fields (they become a message's headers),
-// and repeats some requests by itself when a connection breaks.
+// It avoids http.Transport, which changes the case and order of header fields (they become a message's headers), and
+// silently retries some requests when a connection breaks.
 package proxy
 
 import (
@@ -64,8 +64,8 @@ type Proxy struct {
 // New returns a Proxy without connections.
 func New(o Options) *Proxy { return &Proxy{options: o} }
 
-// Do sends a request once and returns the answer. If that is a stream, Do calls stream with whole events or lines
-// until it ends, first with none; stream must not keep them.
+// Do sends a request once and returns the response. If the response is a stream, Do calls stream once with no data,
+// then with whole events or lines until it ends; stream must not retain them.
 //
 // After any error but ErrNotSent and ErrFull the leader may have executed the request. No error quotes the request,
 // whose query may hold a credential.

@@ -7,7 +7,7 @@ import (
 	"ayder/httpparse"
 )
 
-// The media types of answers.
+// The media types of responses.
 const (
 	JSONType   = "application/json"
 	EventsType = "text/event-stream"

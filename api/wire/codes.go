@@ -2,7 +2,7 @@ package wire
 
 import "ayder/broker/problem"
 
-// statuses gives each of the broker's problems its HTTP status.
+// statuses maps each of the broker's problems to its HTTP status.
 var statuses = map[int][]*problem.Error{
 	400: {
 		problem.BadJSON, problem.UnknownField, problem.MissingTopic, problem.BadTopic,

@@ -1,5 +1,5 @@
-// Package wire is what both lanes of the HTTP face share: errors as clients see them, and how bodies and header
-// fields are read.
+// Package wire holds what both lanes of the HTTP front end share: errors as clients see them, and the parsing of bodies
+// and header fields.
 package wire
 
 import (

@@ -1,5 +1,5 @@
-// Package brokertest has what tests of the broker and of its faces share. It does not import the broker, so that the
-// broker's own tests can use it.
+// Package brokertest holds helpers shared by the tests of the broker and its front ends. It does not import the broker,
+// so the broker's own tests can use it.
 package brokertest
 
 import (

@@ -1,6 +1,6 @@
-// Package eval runs queries, joins, searches and pipelines over stored messages, on workers. Package query says what
-// they mean; this one finds their messages, orders them, and keeps the work from slowing producers down. It never
-// touches a loop.
+// Package eval runs queries, joins, searches and pipelines over stored messages, on workers. Package query defines
+// their semantics; this package finds and orders their messages, and keeps the work from slowing producers down. It
+// never touches a loop.
 package eval
 
 import (
@@ -47,9 +47,9 @@ func (e *Env) schemaByID(id uint32) (schema.Schema, bool) {
 	}, true
 }
 
-// rest sleeps for ns if producers have brought anything since their count was produced.
+// rest sleeps for ns if anything has been produced since the counter was at produced.
 //
-// Rests are what protects producers. The workers' threads have the same weight as any other, or they would starve
+// These pauses are what protects producers. The workers run at normal priority, because otherwise they would starve
 // beside busy programs (docs/decisions/0015-queries-beside-producers.md).
 func (e *Env) rest(ns int64, produced uint64) {
 	if e.Produced() != produced {

@@ -8,8 +8,8 @@ import (
 
 type joinEvaluation struct{ request *query.JoinRequest }
 
-// ParseJoin reads a join. One that ends early says two things for each side: where it stopped looking (next_offsets),
-// and from where on a message may still lack a partner (resume_offsets).
+// ParseJoin parses a join. A join that ends early reports two positions for each side: where it stopped scanning
+// (next_offsets), and the earliest message that may still be unmatched (resume_offsets).
 func ParseJoin(body []byte) (Evaluation, error) {
 	q, err := query.ParseJoin(body)
 	return joinEvaluation{q}, queryError(err)

@@ -11,7 +11,7 @@ import (
 // noTime is the event time of a message that has none. It sorts first: such a message has nothing to wait for.
 const noTime = math.MinInt64
 
-// mergeCursor is a place in a partition, with some messages from there on.
+// mergeCursor is a position in a partition, with the next few messages.
 type mergeCursor struct {
 	*extent
 	page    scanPage
@@ -26,14 +26,14 @@ func (c *mergeCursor) rank() mergeRank { return mergeRank{c.placeMs, c.stream.Pa
 
 // pager reads for the cursors of one source.
 //
-// Joins and pipelines merge partitions by event time. Read in turns, or in the order of an import, one partition
-// would be days ahead of the others.
+// Joins and pipelines merge partitions by event time. If they were read round-robin, or in import order, one partition
+// could be days ahead of the others.
 //
-// Every partition has a page of its own, and the one whose next message is the earliest is shown next. A single message
-// may have a wrong time, which must not hold up its partition, so the times of the next few are known too.
+// Every partition has its own page, and the earliest next message is delivered first. One message with a wrong time
+// must not hold up its partition, so the times of the next few are tracked too.
 //
-// A thousand partitions may each have a message of 8 MiB next. So a page has its share of a few MiB only; of a larger
-// message it knows no more than the time, and the message is read once more when it is shown.
+// The next message in each of a thousand partitions could be 8 MiB. So the pages share a budget of a few MiB; for a
+// larger message a page keeps only the time, and the message is read again when it is delivered.
 type pager struct {
 	fill        func(p *scanPage, at *extent, most, bytes int) error
 	clock       query.Clock

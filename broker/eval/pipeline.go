@@ -14,13 +14,13 @@ import (
 	"ayder/netpoll"
 )
 
-// Run is a pipeline's query, what it remembers, and how far it has read. It works in bounded steps, and belongs to a
-// worker while one has it, else to the loop.
+// Run is a pipeline's query, state and read position. It works in bounded steps, and belongs to a worker during a step
+// and to the loop otherwise.
 //
 // After a restart it restores its state and replays the steps since then. A replay knows only their pages, and takes
-// the messages in a fixed order: by their times in the log, and of a join's sides the one that is behind first. That
-// order is part of the format. A new step may choose a better one (see pipeSource); if a replay would then come to
-// something else, the step logs its state and is never replayed.
+// the messages in a fixed order: by their time in the log, and for a join, the side that is behind first. That order is
+// part of the format. A new step may choose a better one (see pipeSource); if a replay would then give a different
+// result, the step logs its state and is never replayed.
 type Run struct {
 	env     *Env
 	pipe    *engine.Pipeline

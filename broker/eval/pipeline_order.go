@@ -8,12 +8,12 @@ import (
 
 // pipeSource is one input of a pipeline.
 //
-// The query's watermark follows the latest time that it was given, so it is the
-// order of reading that keeps messages from being late:
+// The query's watermark follows the latest time it has seen, so the read order is what keeps messages from being late:
 //
 //   - Partitions are merged by event time.
-//   - A message waits while older ones may still come: in a batch that is not visible yet, or in a partition that is
-//     behind and not idle. In effect the watermark is the least of the partitions' own. What waits stays in the log.
+//   - A message waits while older ones may still arrive: in a batch that is not visible yet, or in a partition that is
+//     behind and not idle. In effect the watermark is the minimum over the partitions. Waiting messages stay in the
+//     log.
 //   - A stray, a message whose time is probably wrong, is taken at once and does not move the watermark.
 type pipeSource struct {
 	pager

@@ -9,7 +9,7 @@ import (
 	"ayder/internal/schema"
 )
 
-// Definition is what a pipeline does, as it is kept.
+// Definition is a pipeline's stored definition.
 type Definition struct {
 	Into          string          `json:"into"`
 	IntoPartition uint32          `json:"into_partition"`

@@ -9,7 +9,7 @@ import (
 
 type queryEvaluation struct{ request *query.QueryRequest }
 
-// ParseQuery reads a query. Its answer says where to go on, which is never past a message that was not looked at.
+// ParseQuery parses a query. Its result says where to continue, which is never past an unscanned message.
 func ParseQuery(body []byte) (Evaluation, error) {
 	q, err := query.ParseQuery(body)
 	return queryEvaluation{q}, queryError(err)

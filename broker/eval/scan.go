@@ -22,8 +22,8 @@ type extent struct {
 }
 
 // scan yields an input's messages. It copies them a page at a time, so that no piece of the log is held while they are
-// evaluated. Partitions are read in turns whose lengths depend only on the request and the messages, so every node sees
-// the same order.
+// evaluated. Partitions are read round-robin, in turns whose lengths depend only on the request and the messages, so
+// every node sees the same order.
 type scan struct {
 	*Input
 	engine *engine.Engine

@@ -48,8 +48,8 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 
 // search merges the matches of partitions by time, forward or backward.
 //
-// The log is only read forward, so each partition is searched in chunks, and of a match only the offset and the time
-// are kept. The partition whose turn it is gives its next match or, if it has none at hand, searches another chunk.
+// The log can only be read forward, so each partition is searched in chunks, keeping only the offset and time of each
+// match. The partition that is next yields a match or, if it has none buffered, searches another chunk.
 type search struct {
 	*scan
 	request  *query.SearchRequest

@@ -12,7 +12,7 @@ import (
 	"ayder/internal/schema"
 )
 
-// render reads a match again and adds it to the answer, in the form that consumers get. It may have been deleted since.
+// render rereads a match and adds it to the response, in the format that consumers get. It may have been deleted since.
 func (s *search) render(c *searchCursor, offset uint64) error {
 	p, m := s.page, &s.message
 	p.reset()

@@ -14,7 +14,7 @@ import (
 	"ayder/netpoll"
 )
 
-// Evaluation is a query, a join or a search that was parsed.
+// Evaluation is a parsed query, join or search.
 type Evaluation interface {
 	Sources() []*query.Source
 	// answer evaluates, and renders all of the answer but its last members.

@@ -6,7 +6,7 @@ func fromState(code, message string) *Error {
 	return &Error{Code: code, Message: message, FromState: true}
 }
 
-// Refusals that need no proof that this node still leads.
+// Refusals that need no proof of this node's leadership.
 var (
 	BadJSON        = define("bad_json", "Invalid JSON body for this call")
 	UnknownField   = define("unknown_field", "The request body has an unknown field")

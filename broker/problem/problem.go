@@ -1,5 +1,5 @@
-// Package problem lists the reasons for which the broker refuses or fails a request. Each has a stable code; a face
-// translates the code into its own protocol.
+// Package problem lists the reasons for which the broker refuses or fails a request. Each has a stable code; a front
+// end translates the code into its own protocol.
 package problem
 
 import (

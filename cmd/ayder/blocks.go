@@ -6,10 +6,9 @@ import (
 	"ayder/internal/uring"
 )
 
-// Memory of rocket topics: blocks outside the Go heap, so that gigabytes of messages do not make the collector think
-// that it may let as much garbage pile up. A few that are not in use are kept for the next ones. The others are
-// unmapped by a goroutine: a loop that drops a topic drops a thousand of them, and unmapping takes tens of microseconds
-// each.
+// Rocket topics are stored in blocks outside the Go heap, so that gigabytes of messages do not make the collector allow
+// as much garbage. A few free blocks are kept for reuse. The rest are unmapped by a goroutine, because a loop that
+// drops a topic may free a thousand of them, and unmapping takes tens of microseconds each.
 
 const (
 	blockBytesMin   = 64 << 10 // a smaller block is ordinary memory

@@ -18,9 +18,9 @@ import (
 	"ayder/raftlog"
 )
 
-// A node of a cluster: the same engine and log, with Raft between the loops and the log. The order of a start is log,
-// raft, loops; committed frames wait for the loops. The order of a stop is leadership away, clients away, raft, the
-// last checkpoint (the loops must still be there to be asked), loops, log.
+// A cluster node has the same engine and log, with Raft between the loops and the log. It starts the log, then raft,
+// then the loops; committed frames wait for the loops. To stop, it transfers leadership, closes the clients, stops
+// raft, writes a last checkpoint (which needs the loops), and then stops the loops and the log.
 
 // cluster is this node's part in its cluster. It implements broker.Cluster.
 type cluster struct {

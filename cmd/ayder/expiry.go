@@ -7,7 +7,7 @@ import (
 	"ayder/internal/metrics"
 )
 
-// expiryNotice is how long before its end a certificate is warned of. The alert has the same.
+// expiryNotice is how long before a certificate expires the warnings start. The alert uses the same value.
 const expiryNotice = 30 * 24 * time.Hour
 
 // certificates lists those that are in force.

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The garbage that may pile up is bounded in bytes, not in percent of what lives. A broker's heap is small, and with
-// 400 percent the collector hardly ever runs; ten million keys are half a gigabyte, nearly without pointers, and four
-// times that in garbage would be the greater part of the process. So the percentage falls as the live heap grows.
+// Garbage is bounded in bytes, not as a percentage of the live heap. A broker's heap is usually small, and at 400
+// percent the collector rarely runs. But ten million keys take half a gigabyte, almost free of pointers, and four times
+// that in garbage would be most of the process. So the percentage falls as the live heap grows.
 
 const (
 	heapSpareBytes = 256 << 20 // garbage at most

@@ -7,7 +7,7 @@ import (
 	"ayder/netpoll"
 )
 
-// withKafka adds the Kafka face to the loops of the HTTP face, if there is a listener for it.
+// withKafka adds the Kafka front end to the HTTP front end's loops, if a Kafka listener is configured.
 func withKafka(http netpoll.Handler, c *config.Config, b *broker.Broker, held *secrets) netpoll.Handler {
 	if c.KafkaListen == "" && c.KafkaTLSListen == "" {
 		return http

@@ -10,9 +10,9 @@ import (
 	"ayder/cmd/ayder/internal/config"
 )
 
-// The server's log goes through a queue, because a write to stderr blocks for as long as nobody reads it, and neither a
-// loop nor Raft may wait for that. Lines that find no room are dropped, and a later line says how many. Whoever ends
-// the process flushes the queue first.
+// The server's log lines go through a queue, because a write to stderr blocks while nobody reads it, and neither a loop
+// nor Raft may wait for that. Lines are dropped if the queue is full, and a later line reports how many. Code that
+// exits the process flushes the queue first.
 
 const (
 	logLinesMax  = 4096            // that wait to be written

@@ -1,7 +1,7 @@
 // Command ayder is the server, its client and the tools for its data, in one binary. ayder --help lists the commands.
 //
-// This is the only place that reads flags and the environment. Exit status: 0 done, 1 failed,
-// 2 wrong usage, 3 damage found, 78 (serve) wrong settings; more of the client's in package cli.
+// This is the only place that reads flags and the environment. Exit status: 0 done, 1 failed, 2 wrong usage, 3 damage
+// found, 78 (serve) wrong settings; package cli lists the client's other codes.
 package main
 
 import (

@@ -9,18 +9,18 @@ import (
 	"ayder/internal/record"
 )
 
-// Giving disk space back: the engine knows what is dead, the log where it lies. A goroutine has the log look every few
-// seconds, and at once when floors moved or a topic went. The log touches only what both checkpoints cover; where that
-// holds much back, a single node makes one (its loops write their part of the state, which is work: not often). A node
-// of a cluster makes them at the ends of segments only, for they are what it gives to a node that is too far behind,
-// and it keeps its newest segments as they are for nodes that lag a little.
+// Reclaiming disk space: the engine knows what is dead, and the log knows where it is. A goroutine runs a pass every
+// few seconds, and immediately when floors move or a topic is deleted. The log touches only what both checkpoints
+// cover. If that holds back much space, a single node makes a checkpoint, but not often, because it is work for the
+// loops. A cluster node makes checkpoints only at segment ends, since it sends them to nodes that are too far behind,
+// and it leaves its newest segments alone for nodes that lag a little.
 //
-// Of keys and values, what is alive is their present values: a list that is made of snapshots of the loops' trees,
-// which takes a second for ten million keys, so it is not made at every pass. A node of a cluster uses such a list only
-// when a checkpoint is after it: a restarted follower begins with what the checkpoint says, and for a moment, until it
-// has heard what is committed, that is what its readers see.
+// In the key-value store only current values are live. Their list is built from snapshots of the loops' trees, which
+// takes a second for ten million keys, so it is not rebuilt on every pass. A cluster node uses a list only once there
+// is a later checkpoint, because a restarted follower briefly serves the checkpoint's state, until it learns what is
+// committed.
 //
-// A pass is slow on purpose, see aof.Reclaim, and what it could not do is done by one of the next.
+// A pass is deliberately slow (see aof.Reclaim), and later passes pick up what it left.
 
 const (
 	reclaimLook       = time.Second      // between looks at what the engine has freed

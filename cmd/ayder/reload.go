@@ -13,9 +13,9 @@ import (
 	"ayder/raftlog"
 )
 
-// What SIGHUP has the server read again: tokens, its certificate for clients, its certificate and authority among the
-// nodes. Each by itself: a file that is no good leaves what was read before in force, is logged, and keeps nothing else
-// from being taken over. New tokens end what they do not allow; a certificate is looked at when a connection begins.
+// SIGHUP reloads the tokens, the certificate for clients, and the certificate and CA used between nodes. Each is
+// reloaded independently: a bad file is logged, leaves the previous version in use, and does not affect the others. New
+// tokens end any activity that they no longer allow; certificates apply to new connections.
 
 // secrets is all of that.
 type secrets struct {

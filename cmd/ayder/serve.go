@@ -27,9 +27,9 @@ import (
 	"ayder/raftlog"
 )
 
-// Serving: settings in, server up, signals, server down. Opened in the order store, HTTP face, listener and closed
-// in the opposite one, so that a request never meets a part that is not there. SIGTERM and SIGINT drain,
-// SIGHUP reads tokens and certificates again (reload.go).
+// The serve command reads the settings, starts the server and handles signals. It opens the store, the HTTP front end
+// and the listener in that order, and closes them in reverse, so a request never reaches a missing part. SIGTERM and
+// SIGINT drain; SIGHUP reloads tokens and certificates (reload.go).
 
 // hangups keeps a SIGHUP that comes during the start until there is something to read again.
 var hangups = make(chan os.Signal, 1)
@@ -238,10 +238,10 @@ func shutdown(c *config.Config, logger *slog.Logger, s *netpoll.Server) {
 	}
 }
 
-// tuneRuntime gives every loop a processor of its own beside those for background work: a loop
-// that comes back from the kernel must find one free. A node of a cluster has one more that is in the kernel most of
-// the time, for the log's writes. One more is for the threads of queries and pipelines, which keep theirs while the
-// kernel runs others. The collector has next to nothing to do.
+// tuneRuntime gives every loop its own processor, in addition to those for background work, so a loop that returns from
+// the kernel always finds one free. A cluster node gets one more for the log's writes, which spends most of its time in
+// the kernel. Another is for the threads of queries and pipelines, which hold on to theirs while the kernel runs other
+// threads. The collector has almost nothing to do.
 func tuneRuntime(c *config.Config, cores int) {
 	inKernel := c.Loops
 	if c.HA != nil {

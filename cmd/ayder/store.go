@@ -22,9 +22,9 @@ import (
 	"ayder/raftlog"
 )
 
-// The store: engine and log, and the checkpoints that join them. Opening is newest checkpoint + tail of the log;
-// a checkpoint is made when a segment is complete and at a clean stop. A failed checkpoint costs time
-// at the next start and nothing else, so it is logged and not an error.
+// The store is the engine, the log, and the checkpoints that connect them. Opening it loads the newest checkpoint and
+// replays the log's tail. A checkpoint is made when a segment is full and on a clean stop. A failed checkpoint only
+// slows the next start, so it is logged rather than returned.
 
 // store is the engine and its log: opened together, because the log's tail completes the state
 // that the checkpoint holds.

@@ -10,10 +10,10 @@ import (
 // tokens. The scope belongs to the set and never changes; authorizationHeader is not kept. It does
 // not block or allocate and may be called by any goroutine.
 //
-// It runs for every request whose Authorization field differs from the one before it on the
-// connection, so it allocates nothing: the token is hashed where it lies, Basic is decoded into a
-// buffer on the stack. Bearer is RFC 6750 (the token's alphabet is not enforced: what is not known
-// is not known), Basic is RFC 7617, there for log shippers that can do nothing else.
+// It runs for every request whose Authorization field differs from the previous one on the connection, so it avoids
+// allocation: the token is hashed in place, and Basic is decoded into a stack buffer. Bearer is RFC 6750 (the token's
+// alphabet is not enforced, since an invalid token is simply unknown). Basic is RFC 7617, for log shippers that support
+// nothing else.
 func (t *Tokens) Check(authorizationHeader []byte) (*Scope, error) {
 	value := bytes.Trim(authorizationHeader, " \t")
 	if len(value) == 0 {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// cToken is secret[@rate:burst:daily]. The C program also takes fewer numbers, but then the password Summer@2024 would
-// become the token Summer.
+// cToken is secret[@rate:burst:daily]. The C program also accepts fewer numbers, but then the password Summer@2024
+// would become the token Summer.
 var cToken = regexp.MustCompile(`^\s*([^@:\s]+)(?:@(\d+):(\d+):(\d+))?\s*$`)
 
 // fromCList rewrites the C program's comma-separated tokens in our notation. Any other text is returned as it is, and

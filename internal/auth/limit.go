@@ -23,14 +23,15 @@ type rate struct {
 	burstNs   int64 // how long an empty bucket takes to fill
 }
 
-// buckets are when each bucket will be full, in nanoseconds of a monotonic clock. They outlive a reload of the tokens.
+// buckets holds the time at which each bucket will be full, in nanoseconds of a monotonic clock. It survives a reload
+// of the tokens.
 //
-// Each is a bucket that fills steadily and holds one burst. It is kept as one number, the moment at which it will be
-// full again (the "theoretical arrival time" of ITU-T I.371's generic cell rate algorithm): whoever takes something
-// puts that moment off. So a bucket is one atomic word that all loops share, taking is a load and a compare-and-swap,
-// there is no timer, and a bucket that nobody uses costs nothing. A body is let in as long as its bucket is not empty,
-// and may then leave it in debt: one that is larger than a burst must pass sooner or later. Rejected: a bucket per
-// loop, because a token's connections are not spread evenly.
+// Each bucket refills steadily and holds one burst. It is stored as one number, the time at which it will be full again
+// (the "theoretical arrival time" of ITU-T I.371's generic cell rate algorithm), and taking from it moves that time
+// forward. So a bucket is one atomic word shared by all loops, taking is a load and a compare-and-swap, there is no
+// timer, and an unused bucket costs nothing. A body is admitted as long as its bucket is not empty, and may leave it in
+// debt, so that a body larger than a burst can still pass. Rejected: a bucket per loop, because a token's connections
+// are not spread evenly.
 type buckets struct{ requests, bytes, daily atomic.Int64 }
 
 // Take takes one request with a body of size bytes at the moment now, nanoseconds of a monotonic clock that never

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// Role is a set of the things a token may do, one bit each.
+// Role is a set of permissions, one bit each.
 //
-// Roles are bits, so that a route can ask for several at once, and independent of each other: an order (admin above
-// write above read) would give a token made for one task the rights of others.
+// Roles are bits so that a route can require several at once. They are independent, because a hierarchy (admin above
+// write above read) would give a single-purpose token rights that it does not need.
 type Role uint8
 
 // The roles. Each stands alone: an admin token that shall also read says admin+read.

@@ -18,8 +18,8 @@ const (
 
 var errBadTicket = errors.New("the ticket does not match this method and URL, or its token was removed")
 
-// ticketKey signs a token's tickets. It follows from the secret alone, so every node that knows the token accepts
-// them, also after a restart, and none does once the token is gone.
+// ticketKey signs a token's tickets. It is derived from the secret alone, so every node that knows the token accepts
+// them, even after a restart, and none does once the token is removed.
 type ticketKey []byte
 
 func newTicketKey(secret []byte) ticketKey { return ticketKey(secret).sum([]byte("ayder ticket key")) }

@@ -20,11 +20,10 @@ import (
 // saltBytes leaves room for a 39-byte token in one SHA-256 block (64 bytes, nine of them padding).
 const saltBytes = 16
 
-// Tokens is a set of known tokens. It never changes and may be used by any number of goroutines.
-// The zero value and nil know no token.
+// Tokens is a set of known tokens. It is immutable and safe for concurrent use. The zero value and nil hold no tokens.
 //
 // Digests are kept in a map by their first eight bytes: a server with a token per device has thousands, and the lookup
-// costs 10 ns beside a hash of 60.
+// costs 10 ns, against 60 for the hash.
 type Tokens struct {
 	salt       [saltBytes]byte
 	entries    map[uint64]*entry // by the first eight bytes of the digest
@@ -33,8 +32,7 @@ type Tokens struct {
 	listLike int // see ListLike
 }
 
-// entry is one token. Two digests that begin alike hang in one chain, so that the map's key decides
-// nothing.
+// entry is one token. Digests with the same prefix are chained, so a match never depends on the map key alone.
 type entry struct {
 	digest   [sha256.Size]byte
 	scope    Scope
@@ -224,8 +222,7 @@ func checkSecret(secret []byte) error {
 	return nil
 }
 
-// Holder is where a running server keeps its tokens. All methods may be called by any goroutine,
-// none blocks.
+// Holder holds a running server's tokens. Its methods are safe for concurrent use and never block.
 type Holder struct {
 	// current is replaced as a whole and what it points to never changes, so a reader sees one set
 	// or the other.

@@ -1,15 +1,14 @@
-// Package certs is the command that makes the certificates with which the nodes of a cluster know each other.
+// Package certs is the command that creates the certificates with which a cluster's nodes authenticate each other.
 //
 //	ayder certs --dir DIR node1=10.0.0.1 node2=10.0.0.2,db2.example.org node3=[fd00::3] …
 //
-// Each argument is a node's id, as in RF_HA_NODES, and the names and addresses under which it is reached. DIR gets
+// Each argument is a node's id, as in AYDER_HA_NODES, and the names and addresses under which it is reached. DIR gets
 // ca.crt, ca.key, and ID.crt and ID.key for each node. A node needs ca.crt and its own two files:
 //
-//	RF_HA_TLS=1 RF_HA_TLS_CA=DIR/ca.crt RF_HA_TLS_CERT=DIR/node1.crt RF_HA_TLS_KEY=DIR/node1.key
+//	ayder serve --ha-tls --ha-tls-ca DIR/ca.crt --ha-tls-cert DIR/node1.crt --ha-tls-key DIR/node1.key …
 //
-// The authority in DIR is used if there is one, so that nodes can be added later; it is never replaced unless --new-ca
-// says so.
-// Certificates of nodes are replaced only with --renew, or with --keep if they will not last another 30 days.
+// An existing CA in DIR is reused, so nodes can be added later; only --new-ca replaces it. Node certificates are
+// replaced only with --renew, or with --keep if they expire within 30 days.
 package certs
 
 import (

@@ -12,15 +12,15 @@ const httpPrefix = "ce-"
 // Attributes are the HTTP headers named ce-, the body is the data, and Content-Type is its type:
 //
 //	r.Begin()
-//	r.Header(name, value)        for every header of the request; others than ce-… are passed over
+//	r.Header(name, value)        for every header of the request; those not named ce-… are ignored
 //	e, err := r.Body(contentType, body)
 func (r *Reader) Begin() { r.begin() }
 
-// Header takes a header if it is an attribute.
+// Header records a header if it is an attribute.
 //
 // A value is unquoted if it is in double quotes (earlier versions of the binding did that), and percent-decoded once.
-// Several SDKs encode nothing, so what cannot be an encoding stays as it is: a stray quote or percent sign, and a URI
-// that would be none without its escapes.
+// Several SDKs encode nothing, so text that cannot be an encoding is left unchanged: a stray quote or percent sign, or
+// a URI that would be invalid without its escapes.
 func (r *Reader) Header(name, value []byte) *Error {
 	if len(name) < len(httpPrefix) || !bytes.EqualFold(name[:len(httpPrefix)], []byte(httpPrefix)) {
 		return nil

@@ -8,8 +8,8 @@ import (
 
 // check tells whether an attribute may have that name and value.
 //
-// Values are looked at as the canonical strings that they are stored as, so that all ways in are held to the same.
-// Rejected: net/url and mime, which take much that is neither a URI-reference nor a media type.
+// Values are checked as the canonical strings that are stored, so every input mode follows the same rules. Rejected:
+// net/url and mime, which accept many invalid URI-references and media types.
 func check(name, value []byte) *Error {
 	if !validName(name) {
 		return invalid(name, "a name must be 1 to %d characters of a-z 0-9, and not data", nameBytesMax)

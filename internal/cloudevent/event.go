@@ -8,7 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Event is an event that was read, as a message. Its slices alias what it was read from, or the Reader's memory.
+// Event is a parsed event, in the form of a message. Its slices alias the input or the Reader's memory.
 type Event struct {
 	Value   []byte // data
 	Headers []byte // as a record has them
@@ -55,7 +55,7 @@ func invalid(attribute []byte, format string, args ...any) *Error {
 	return &Error{Attribute: string(attribute), Index: -1, Message: fmt.Sprintf(format, args...)}
 }
 
-// Reader reads events. What it returned is valid until Reset. It belongs to one goroutine; the zero value is ready.
+// Reader reads events. Its results are valid until Reset. It belongs to one goroutine; the zero value is ready.
 //
 // Attributes are checked as they come, and the required ones at the end. Headers are encoded once, into the Reader's
 // memory.

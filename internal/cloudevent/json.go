@@ -77,11 +77,11 @@ func syntaxError(b []byte) *Error {
 		1+bytes.Count(b[:e.Offset], []byte("\n")), e)
 }
 
-// object reads the event at i of a text that was checked.
+// object parses the event at index i of a validated text.
 //
-// A text is checked as a whole first (JSON, UTF-8, whole surrogate pairs), then walked member by member. What stands in
-// it stays where it is; only strings with escapes, base64 and headers take memory. Rejected: encoding/json into a map,
-// which would lose repeated members and the data as it was written, and take ten times the memory of the text.
+// A text is validated as a whole first (JSON, UTF-8, complete surrogate pairs), then walked member by member. Values
+// stay in place; only escaped strings, base64 and headers need memory. Rejected: decoding into a map with
+// encoding/json, which would lose repeated members and the data's original form, and use ten times the text's size.
 func (r *Reader) object(b []byte, i int) (Event, *Error) {
 	if b[i] != '{' {
 		return Event{}, invalid(nil, "an event must be a JSON object")

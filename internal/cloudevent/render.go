@@ -14,7 +14,7 @@ import (
 // messageType is the type of an event that was produced as a plain message.
 const messageType = "ayder.message"
 
-// Place is where a message is.
+// Place is a message's location.
 type Place struct {
 	Topic     string
 	TopicID   uint32 // tells it from deleted topics of that name
@@ -22,13 +22,13 @@ type Place struct {
 	Offset    uint64
 }
 
-// Append appends the message m, which is at a place, as an event.
+// Append appends the message m, stored at the given place, as an event.
 //
-// A message with valid headers ce_specversion, ce_id, ce_source and ce_type is the event that they describe. Any other
-// message was never an event, and becomes one whose id is its place, whose source is its topic and whose type is
-// messageType. Data is a JSON value where the media type declares JSON and the bytes are that, a string where it
-// declares text and the bytes are UTF-8, and else base64. A header that cannot be an attribute, by its name or its
-// value, is left out: the SDKs refuse a whole page for one event that is none.
+// A message with valid ce_specversion, ce_id, ce_source and ce_type headers is the event that they describe. Any other
+// message becomes an event whose id is its place, whose source is its topic and whose type is messageType. Data is a
+// JSON value if the media type declares JSON and the bytes are valid JSON, a string if it declares text and the bytes
+// are UTF-8, and base64 otherwise. A header whose name or value is not valid for an attribute is omitted, because the
+// SDKs reject a whole page over one invalid event.
 func Append(b []byte, m *record.Record, at Place, s *jsonscan.Scanner) []byte {
 	media := find(m.Headers, contentType)
 	b = append(b, `{"specversion":"1.0"`...)

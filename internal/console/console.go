@@ -1,13 +1,13 @@
 // Package console holds the web console: the pages, styles and scripts that a browser gets at /console.
 //
-// The files below assets are served as they are written: no framework, no build step, nothing from elsewhere. The page
-// is an empty frame; what it shows comes over the public HTTP API, with a token that its user types once and that stays
-// in the session storage of the tab. So the files are for everybody, and reading them tells nothing about the server.
+// The files under assets are served as written: no framework, no build step, no external resources. The page is an
+// empty frame that gets its data from the public HTTP API, with a token that the user enters once and that stays in the
+// tab's session storage. So the files are public, and reveal nothing about the server.
 //
-// The browser is told to hold the page to that (Policy). Only this server may be asked for anything, so the token
-// cannot leave for another origin, not even for the cluster's leader: from a follower the console links to the leader's
-// console. Trusted types are demanded and no policy may be made, so a script that gave a string to innerHTML would
-// fail: all text of the server goes into the page as text.
+// A content security policy (Policy) enforces that. The page may contact only this server, so the token cannot leak to
+// another origin, not even to the cluster's leader: on a follower the console links to the leader's console. Trusted
+// types are required and no policy may be created, so assigning a string to innerHTML fails, and all server data enters
+// the page as text.
 package console
 
 import (

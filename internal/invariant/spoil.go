@@ -2,8 +2,8 @@ package invariant
 
 import "bytes"
 
-// Spoil overwrites memory whose turn is over, its spare capacity included. Whoever still reads it is then wrong at once
-// and every time, not only when the memory happens to be used again. Without the tag it does nothing.
+// Spoil overwrites memory that must no longer be used, including its spare capacity. A stale reader then fails
+// immediately and every time, not only when the memory happens to be reused. Without the tag it does nothing.
 func Spoil(b []byte) {
 	if !Enabled {
 		return

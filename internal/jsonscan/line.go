@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// AppendOnOneLine appends a JSON text without the line breaks between its tokens. There are none within.
+// AppendOnOneLine appends a JSON text without the line breaks between its tokens. Tokens cannot contain any.
 func AppendOnOneLine(b, v []byte) []byte {
 	for {
 		i := bytes.IndexAny(v, "\n\r")

@@ -1,4 +1,4 @@
-// Package jsonscan reads JSON in place: it validates, and finds its way.
+// Package jsonscan validates and navigates JSON in place.
 package jsonscan
 
 import (
@@ -9,21 +9,21 @@ import (
 // depthMax is how many levels of nesting are taken, as in encoding/json.
 const depthMax = 10_000
 
-// Scanner is the memory of the validator. It may be used again and again, by one goroutine.
+// Scanner holds the validator's state. It is reusable, by one goroutine at a time.
 //
 // Every line of every NDJSON batch goes through it on the loop, so it is as hot as the copy of the body. It accepts
 // exactly what encoding/json.Valid accepts, nesting limit included (a fuzz test compares the two), at about five times
 // the speed:
 //
-//   - no state function per byte: the text is walked by index, one leaf per kind of token;
-//   - strings, which are most of any body, are looked at eight bytes at a time (SWAR: "a byte below
-//     0x20, a quote or a backslash" is three subtractions and some masks on one word);
-//   - nesting is one bit per level, object or array, in a fixed array: no recursion, so that
-//     no depth of brackets costs more than its bytes.
+//   - no state function per byte: the text is walked by index, one function per kind of token;
+//   - strings, which are most of any body, are scanned eight bytes at a time (SWAR: "a byte below 0x20, a quote or a
+//     backslash" is three subtractions and some masks on one word);
+//   - nesting is one bit per level, object or array, in a fixed array: no recursion, so deep nesting costs no more than
+//     its bytes.
 //
-// Rejected: simdjson and its Go ports (assembly, and they build an index we do not need), validators
-// that recurse, and those that are lenient about numbers and escapes. Like json.Valid it does not ask
-// for UTF-8: a message's bytes are kept as they are.
+// Rejected: simdjson and its Go ports (assembly, and they build an index we do not need), validators that recurse, and
+// those that are lenient about numbers and escapes. Like json.Valid it does not require UTF-8: a message's bytes are
+// kept as they are.
 type Scanner struct {
 	depth int
 	kinds [depthMax/64 + 1]uint64 // bit n: level n+1 is an object

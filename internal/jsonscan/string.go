@@ -2,7 +2,7 @@ package jsonscan
 
 const hexDigits = "0123456789abcdef"
 
-// AppendString appends s as a JSON string. s must be valid UTF-8 where the answer has to be.
+// AppendString appends s as a JSON string. s must be valid UTF-8 if the output has to be.
 func AppendString(b, s []byte) []byte {
 	b = append(b, '"')
 	from := 0

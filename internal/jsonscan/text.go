@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// String reads the string whose quote is at i, and returns the index behind its closing quote: -1 if it is malformed,
-// or none is there. It is plain if it has no escapes.
+// String scans the string whose opening quote is at i. It returns the index after the closing quote, or -1 if the
+// string is malformed or missing. A string is plain if it has no escapes.
 //
 // Most strings are plain, and their text can be used without a copy.
 func String(b []byte, i int) (end int, plain bool) {

@@ -1,12 +1,12 @@
 // Package mailbox is a bounded queue from many goroutines to one loop.
 //
-// Two slices under one mutex: producers append to the first; the consumer swaps it for the other, empty one and walks
-// what it got without the lock. So the lock is held for an append or a swap, never while messages are handled, and a
-// turn of the loop costs one lock however many messages came. Nobody is woken here: the producer follows a Push with
-// uring.Waker.Wake or its like, which itself coalesces.
+// It is two slices under one mutex. Producers append to one; the consumer swaps it for the other, empty one and
+// processes it without the lock. So the lock is held only for an append or a swap, and a turn of the loop takes it
+// once, however many messages arrived. The mailbox wakes nobody: the producer follows a Push with uring.Waker.Wake or
+// an equivalent, which coalesces wake-ups.
 //
-// Both slices grow to what the traffic needs, at most the capacity each, and stay: in the steady state nothing is
-// allocated. Messages are zeroed once handled, so the queue keeps nothing alive.
+// Both slices grow to what the traffic needs, at most the capacity each, and never shrink, so in the steady state
+// nothing is allocated. Messages are zeroed once handled, so the queue keeps nothing alive.
 //
 // Rejected: a Go channel (its wake-up goes through the scheduler, 25-75 µs against 2-3 µs for an eventfd, and
 // draining takes its lock once per message); lock-free rings (a slot per message with a sequence number costs an

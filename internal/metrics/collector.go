@@ -11,7 +11,7 @@ import (
 
 // family is one metric family: its description, and how its series are read from a sample.
 //
-// To add a metric, add a row to the table: tests render every row and have promlint judge its name.
+// To add a metric, add a row to the table: tests render every row and check its name with promlint.
 type family struct {
 	desc    *prometheus.Desc
 	collect func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric)

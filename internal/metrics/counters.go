@@ -7,8 +7,8 @@ import (
 
 // Counters are the totals of one loop.
 //
-// Every field is written by that loop's thread alone and read by whoever scrapes; an atomic addition to a cache line
-// nobody else writes costs a few nanoseconds, and a scrape needs no word from the loop.
+// Only that loop's thread writes the fields, and any scraper reads them. An uncontended atomic addition costs a few
+// nanoseconds, and a scrape does not have to wait for the loop.
 type Counters struct {
 	_ [cacheLineBytes]byte
 

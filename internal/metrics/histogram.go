@@ -5,10 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// Histogram counts values into fixed buckets without a lock. It is for events per commit, not per
-// request: finding the bucket is a walk over at most two dozen bounds. One goroutine observes at a
-// time, any number may read; a reader during an Observe may see the bucket already and the sum not
-// yet, which a scrape can bear.
+// Histogram counts values into fixed buckets without a lock. It is meant for per-commit events, not per-request ones,
+// because finding the bucket scans up to two dozen bounds. One goroutine observes at a time, and any number may read. A
+// reader during an Observe may see the bucket updated but not yet the sum, which is acceptable for a scrape.
 type Histogram struct {
 	bounds []uint64 // ascending, inclusive upper bounds; never changes
 	// counts[i]: values in (bounds[i-1], bounds[i]]; the one after the last bound: above it

@@ -6,19 +6,18 @@ import (
 	"ayder/internal/timing"
 )
 
-// Build tells which program is running. It never changes.
+// Build identifies the running program. It never changes.
 type Build struct {
 	Version  string // release, "devel" without one
 	Revision string // commit
 	Ring     string // uring.Implementation()
 }
 
-// Sample is the state of the server at the moment of a scrape, as plain data. Whoever fills it must
-// not change it before Render has returned. What is left out is reported as zero, or not at all
-// where it has labels.
+// Sample is the server's state at the time of a scrape, as plain data. It must not be modified until Render returns.
+// Omitted values are reported as zero, or not at all if they have labels.
 //
-// It is a struct and not a list of series, so that what a value means stands beside it and names of metrics stand in
-// one place.
+// It is a struct rather than a list of series, so that each value is documented here and all metric names are in one
+// place.
 type Sample struct {
 	Routes []string // names by route number; those of Counters and Timing
 

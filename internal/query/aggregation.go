@@ -29,17 +29,16 @@ type cellName struct {
 	start int64
 }
 
-// aggregation is the groups of a run.
+// aggregation holds the groups of a run.
 //
-// A group is the canonical encoding of its values (key.go), looked up in a map by a buffer that is used again for each
-// message, so that a message of a known group allocates nothing. A *cell* is one group in one window; its accumulators,
-// one per measure, lie side by side in one slice. Cells refer to groups by number, so that hopping windows do not
-// repeat long keys.
+// A group is the canonical encoding of its values (key.go), built in a reused buffer and looked up in a map, so that a
+// message of a known group allocates nothing. A *cell* is one group in one window; its accumulators, one per measure,
+// are adjacent in one slice. Cells refer to groups by number, so that hopping windows do not repeat long keys.
 //
-// A batch run keeps every cell to its end. A pipeline closes cells as time passes: the heap in closeheap.go knows which
-// ends next.
+// A batch run keeps every cell until it ends. A pipeline closes cells as time passes, using the heap in closeheap.go to
+// find the next one.
 //
-// Nothing depends on the order of the map: what is shown is sorted first.
+// Nothing depends on map order: the output is sorted first.
 type aggregation struct {
 	q       *Query
 	horizon int64 // windows that end here or before are closed: the watermark. math.MinInt64: none

@@ -14,10 +14,11 @@ const canonicalDepthMax = 32
 // canonicalZerosMax bounds how much longer than its message a key gets: more zeros are written as an exponent.
 const canonicalZerosMax = 20
 
-// canonicalizer gives arrays and objects one text per value, for keys of groups. It reuses its buffers, so that a
+// canonicalizer gives arrays and objects a canonical text, for use as group keys. It reuses its buffers, so that a
 // message of a known group allocates nothing.
 //
-// The text has no spaces, members by name (the last of a name counts), and one spelling for each number and string.
+// The text has no spaces, members sorted by name (the last duplicate wins), and one spelling for each number and
+// string.
 type canonicalizer struct {
 	scan    jsonscan.Scanner
 	out     []byte

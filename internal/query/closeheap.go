@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// closeHeap is a heap of cells by the end of their windows. A session's end moves on after it was put here: such an
-// entry is put back with its new end when its turn comes, so that a message costs nothing.
+// closeHeap is a heap of cells ordered by window end. A session's end may advance after it was pushed; the entry is
+// then pushed again when it reaches the top, so that a message costs no heap update.
 type closeHeap struct{ entries []closeEntry }
 
 type closeEntry struct {

@@ -17,12 +17,12 @@ const (
 	tagMark = 0xFF
 )
 
-// appendValue encodes v as it is.
+// appendValue encodes v without normalizing it.
 //
 //	kind u8 | Bool u8 / Int, Uint, Float, Time u64 little endian / String, Bytes, JSON uvarint length, bytes
 //
-// A Time is in nanoseconds. Every node of a cluster has to be able to read this, whatever its version, so the values
-// that have no place above are *tagged* Strings: their text, then 0xFF and a tag, neither of which occurs in UTF-8.
+// A Time is in nanoseconds. Every node of a cluster has to be able to read this, whatever its version, so values with
+// no encoding above are *tagged* Strings: their text, then 0xFF and a tag, neither of which occurs in UTF-8.
 func appendValue(b []byte, v Value) []byte {
 	switch v.kind {
 	case Missing, Null:
@@ -103,8 +103,7 @@ func appendBool(b []byte, v bool) []byte {
 	return append(b, 0)
 }
 
-// stateReader takes apart what was saved. Reading past the end, or what nobody wrote, makes it fail; it then gives
-// zeros.
+// stateReader decodes saved state. It fails on truncated or invalid input, and then returns zeros.
 type stateReader struct {
 	left   []byte
 	failed bool

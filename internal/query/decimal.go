@@ -182,8 +182,8 @@ func (v Value) simplest() Value {
 // compareDecimals orders two numbers of which one or both are Decimals.
 //
 // A Decimal keeps its text and the nearest float64. Rounding keeps order, so the floats decide nearly every comparison,
-// and the digits are looked at only when the floats are equal. A Float that meets a Decimal counts as the shortest
-// digits that read back as it: the double 0.1 equals the decimal 0.1.
+// and the digits are compared only when the floats are equal. A Float compared with a Decimal counts as its shortest
+// round-trip digits: the double 0.1 equals the decimal 0.1.
 func compareDecimals(v, w Value) int {
 	if order := cmp.Compare(v.Float(), w.Float()); order != 0 || bytes.Equal(v.text, w.text) {
 		return order

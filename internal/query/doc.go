@@ -1,14 +1,14 @@
 // Package query evaluates filters, projections, aggregates, windows and joins over stored messages.
 //
-// It is pure: messages in, rows out, no disk, clock or goroutine, so that the same messages give the same rows, byte
-// for byte. The caller reads the log, runs the evaluation where it holds up nobody, and says when it has to stop.
+// It is pure: messages in, rows out, with no disk, clock or goroutine, so the same messages give the same rows, byte
+// for byte. The caller reads the log, runs the evaluation where it blocks nobody, and decides when it must stop.
 //
-//	bytes of a message --Decoder--> values of the fields that are asked for --> filter --> rows, groups, pairs
+//	bytes of a message --Decoder--> values of the requested fields --> filter --> rows, groups, pairs
 //
-// A query is read by ParseQuery, made for a format by Compile, and then answers for the messages that there are (Run,
-// within Limits) or goes on for good (Operator, whose state can be saved). Joins have the same three steps, from
-// ParseJoin on. What is wrong with a request, or makes an answer impossible, is a RequestError.
+// ParseQuery parses a query and Compile binds it to a format. It then runs either once over the existing messages (Run,
+// within Limits) or continuously (Operator, whose state can be saved). Joins have the same three steps, starting with
+// ParseJoin. A request that is invalid, or cannot be answered, gives a RequestError.
 //
-// A message's format is behind Format and Decoder. JSON is here, because it is what most topics hold; package schema
-// has those that need a schema.
+// Format and Decoder abstract the message format. JSON is in this package because most topics use it; package schema
+// has the formats that need a schema.
 package query

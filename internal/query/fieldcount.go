@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// FieldCounts says how many messages had each field that a request names, so that a misspelt one shows.
+// FieldCounts counts the messages that had each field that a request names, which exposes a misspelt field.
 type FieldCounts []fieldCount
 
 type fieldCount struct {

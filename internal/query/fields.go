@@ -8,9 +8,9 @@ import (
 
 // fieldSet collects the fields of one source.
 //
-// Every field that a request names gets a place in the slice of values; asking twice gives the same place. A field with
-// aliases has further places, one per other name, and is what the first of them holds that is not missing. That is
-// settled once per message, behind the decoder, so that everything after it just takes the value at a place.
+// Every field that a request names gets one slot in the slice of values, however often it is named. A field with
+// aliases gets another slot per alias, and takes the first value that is not missing. That is resolved once per
+// message, right after decoding, so later stages just read a slot.
 type fieldSet struct {
 	paths     []Path
 	places    map[string]int // of a path, by pathKey

@@ -5,17 +5,18 @@ import "time"
 // fileOvertime is how long a run goes on with a file after its time is up.
 const fileOvertime = 5 * time.Second
 
-// FileDecoder is the Decoder of a format whose messages hold any number of records. Its Decode takes those with one.
+// FileDecoder is the Decoder of a format whose messages hold any number of records. Its Decode accepts messages with a
+// single record.
 type FileDecoder interface {
 	Decoder
 	// Split returns a message's records and their decoder, valid until the next call. The error wraps ErrUndecodable.
 	Split(b []byte) (records [][]byte, d Decoder, err error)
 }
 
-// takeFile looks at all records of a message.
+// takeFile processes all records of a message.
 //
-// An offset cannot point into a file, so a file is taken whole or not at all: a run may pass its limits to finish one,
-// and fails if it would pass them by far.
+// An offset cannot point into a file, so a file is taken whole or not at all: a run may exceed its limits to finish
+// one, and fails if it would far exceed them.
 func (r *run) takeFile(m *Message) error {
 	r.count(m)
 	records, decoder, err := r.files.Split(m.Value)

@@ -31,12 +31,12 @@ var opNames = map[string]op{
 	"exists": opExists,
 }
 
-// condition is compiled. Any and all have inner conditions, not has one.
+// condition is a compiled condition. Any and all have several inner conditions; not has one.
 //
-// A field that is missing matches nothing but exists:false; what `not` is given decides first, so {"not":{…}} of a
-// missing field matches. Values of two natures are not equal and have no order. Text stands for a time, a duration or
-// bytes (in base64) where the field holds those, and two strings that are both times compare as times. A number stands
-// for a time only where the field is known to be one: the ts_field, one of time_fields, or by its format.
+// A missing field matches only exists:false. `not` negates its inner result, so {"not":{…}} on a missing field matches.
+// Values of different types are unequal and unordered. A string is read as a time, a duration or bytes (in base64) if
+// the field holds that type, and two strings that are both times compare as times. A number is read as a time only if
+// the field is known to be one: the ts_field, one of time_fields, or by its format.
 type condition struct {
 	op     op
 	part   part

@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// instant is a point in time that windows can be cut around.
+// instant is a point in time that can be assigned to windows.
 //
-// Windows are cut by milliseconds, but two times of one millisecond are not equal; so an instant has both parts.
+// Windows have millisecond resolution, but times within one millisecond still differ, so an instant has both parts.
 type instant struct {
 	ms int64 // since 1970, rounded down
 	ns int32 // from there, below a million

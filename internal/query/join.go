@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// Join is what Compile makes of a request. It does not change, so that any number of runs may share it.
+// Join is a compiled join request. It is immutable, so any number of runs may share it.
 //
 // Its rows are all pairs of messages with equal keys and times no further apart than the window, and in an outer join
 // the messages without a partner.
@@ -23,15 +23,14 @@ type Join struct {
 	driverFirst  bool // the driver is read up to its limit first, so that the other side need not be remembered
 }
 
-// JoinResult is what a run found.
+// JoinResult is the result of a run.
 //
-// An answer that stops early is the join of those messages that were looked at, which is not the same as the first rows
-// of the whole join: a message near the end may have its partner behind it. So there are two places to go on from. Next
-// is behind the last message that was looked at. Resume is the first message that may still lack a row, and so is never
-// behind Next: a join that goes on from there misses no pair of messages that come within the allowed lateness, but
-// gives some rows again. Where one side's limit is what ended it, the other is read on as far as messages can reach, so
-// that every message of the limited side has all its partners (join_page.go). The message during which there was no
-// more room for rows counts as not looked at.
+// A result that stops early is the join of the messages scanned so far. That differs from the first rows of the whole
+// join, because a message near the end may have its partner further on. So there are two positions to continue from.
+// Next is just after the last message scanned. Resume is the first message that may still lack a row, and is never past
+// Next; a join that continues from there misses no pair within the allowed lateness, but repeats some rows. If one
+// side's limit ended the run, the other side is read far enough to find all partners of the limited side's messages
+// (join_page.go). The message during which the room for rows ran out counts as not scanned.
 type JoinResult struct {
 	Truncated   bool   // there was a message that was not looked at, or a row that had no room
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
@@ -86,10 +85,10 @@ func (r *joinRun) run(sides ...iter.Seq[*Message]) (*JoinResult, error) {
 // dropped tells whether a message was late.
 func (r *joinRun) dropped() bool { return r.tallies[leftSide].late+r.tallies[rightSide].late > 0 }
 
-// joinRun is a join under way.
+// joinRun is a join in progress.
 //
-// The side that lags in event time is read next. So both advance together, the horizon follows, and what is remembered
-// is bounded by the window and not by the input. Nothing is looked at ahead: a message that was read was joined.
+// The side that lags in event time is read next. So both advance together, the horizon follows, and memory is bounded
+// by the window rather than by the input. There is no read-ahead: every message read has been joined.
 type joinRun struct {
 	*joiner
 	limits         Limits
@@ -209,9 +208,9 @@ func (r *joinRun) lagging() uint8 {
 	return rightSide
 }
 
-// joinProgress is how far a side is: the earliest time of its last few messages. One message of a far future does not
-// make its side wait until the other one is there, by which time all that it has would be late; one of the far past has
-// a few more read.
+// joinProgress is a side's position in event time: the earliest time among its last few messages. So one message from
+// the far future does not stall its side until the other catches up, which would make all its messages late. One from
+// the far past just causes a few extra reads.
 type joinProgress struct {
 	ms    int64
 	last  [joinProgressMessages]int64

@@ -6,10 +6,10 @@ const arenaChunkBytes = 64 << 10
 // arenaSparesMax is how many empty chunks are kept.
 const arenaSparesMax = 16
 
-// arena holds the bytes of messages that wait for a partner. Chunks of 64 KiB are filled one after the other. Messages
-// come and go in about the same order, so a chunk whose last message has gone is filled again, and a join that has seen
-// its window once allocates nothing any more. A single message that outlives the others keeps its chunk; where that is
-// most of the arena, joinBuffer.compact moves what lives to another one.
+// arena holds the bytes of messages that wait for a partner, in chunks of 64 KiB that are filled in order. Messages
+// leave in roughly the order they arrive, and an empty chunk is reused, so a join stops allocating once it has filled
+// one window. A long-lived message pins its chunk; if such chunks make up most of the arena, joinBuffer.compact moves
+// the live messages to a new one.
 type arena struct {
 	chunks []arenaChunk
 	spares []int32 // empty, with memory

@@ -8,7 +8,7 @@ import (
 
 const none int32 = -1
 
-// joinEntry is a message that waits.
+// joinEntry is a message that waits for a partner.
 type joinEntry struct {
 	timeMs    int64
 	offset    uint64
@@ -42,12 +42,12 @@ type joinDue struct {
 //	                     right messages, a tree by time    (join_tree.go)
 //	due: a heap of all of them, the one that is settled first on top
 //
-// Everything lies in slices and refers to each other by index ("slot"), free slots are chained: no pointers for the
-// collector to follow, and nothing is allocated for a message once the slices have the size of the window. A group has
-// no memory of its own for its key; every message holds it, in front of what is rendered of it.
+// Everything is stored in slices and linked by index ("slot"), with a free list. So the collector has no pointers to
+// follow, and nothing is allocated per message once the slices have grown to the window's size. A group does not store
+// its key; every message holds it, ahead of its rendered fields.
 //
 // Rejected: a map from key to slices (an allocation per key, and its memory never shrinks), one list by time that is
-// searched for equal keys (a window of 100,000 messages is looked through for each).
+// searched for equal keys (a window of 100,000 messages is scanned for each).
 type joinBuffer struct {
 	arena       arena
 	entries     []joinEntry

@@ -32,16 +32,16 @@ type sideStats struct {
 	firstSkipped                  Skip
 }
 
-// joiner takes messages of both sides, in any order, and makes rows of them.
+// joiner takes messages from both sides, in any order, and produces rows.
 //
-//	watermark = min(latest left, latest right) - allowed lateness      what comes is expected not to be older
+//	watermark = min(latest left, latest right) - allowed lateness      new messages are expected not to be older
 //	horizon   = watermark - size                                       anything older is late: dropped, counted
 //
-// So everything that is not late is at or behind the horizon, and a message can still find a partner as long as horizon
-// <= time + size. Then it is settled: it leaves the buffer, and where its side is an outer one and nobody joined it, it
-// is a row of its own. Nothing is given up sooner. Therefore the rows are exactly the join of all messages that were
-// not late, whatever order they came in, and the buffer holds no more than that takes: the messages of three sizes and
-// the lateness, around the side that lags.
+// So every message that is not late is at or after the horizon, and a message can still find a partner as long as
+// horizon <= time + size. After that it is settled: it leaves the buffer and, if it is unmatched and on an outer side,
+// becomes a row of its own. Nothing is dropped sooner. The rows are therefore exactly the join of all messages that
+// were not late, in whatever order they arrived, and the buffer holds only what that requires: three window sizes plus
+// the lateness, around the lagging side.
 type joiner struct {
 	*Join
 	readers [2]*sideReader
@@ -219,15 +219,15 @@ func (j *joiner) settle() bool {
 	return true
 }
 
-// decide finds the partner of a message that joins once, or that it has none: then it is in no tree any more. Where
-// that is not certain yet it returns when to ask again, else the least number. False: emit had no room.
+// decide finds the partner of a message that joins at most once, or establishes that it has none; either way the
+// message leaves its tree. If the outcome is not certain yet it returns when to ask again, and otherwise the minimum
+// value. False means that emit had no room.
 //
-// With dedupe once a message is in one row at most. Of all pairs that could be, the one whose messages are nearest in
-// time is taken, then the nearest of those left, and so on; among equally near ones the one whose left message, then
-// whose right message, has the lower partition and offset. A pair is taken as soon as that is certain: each is the
-// other's nearest, and a message that is still to come, which is not older than the horizon, cannot be nearer to
-// either. To settle a message, its nearest is asked for its own nearest, and so on, which are nearer and nearer pairs,
-// until two agree.
+// With dedupe once, a message appears in at most one row. Of all candidate pairs, the one closest in time is taken
+// first, then the closest of the rest, and so on. Ties go to the lower partition and offset of the left message, then
+// of the right. A pair is taken as soon as it is certain: each is the other's nearest, and no future message (which
+// cannot be older than the horizon) could be nearer to either. To settle a message, follow the chain of nearest
+// neighbours, whose pairs get ever closer, until two agree.
 func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 	j.chain = append(j.chain[:0], slot)
 	for len(j.chain) > 0 {

@@ -21,8 +21,8 @@ const (
 
 var errJoinState = errors.New("the join's state is damaged or belongs to another join")
 
-// joinOperator is a continuous join. The request's limits of messages and rows do not apply. Its state is little
-// endian, with the waiting messages in the order in which they will be settled:
+// joinOperator is a continuous join. The request's message and row limits do not apply. Its state is little endian,
+// with the waiting messages in the order in which they will be settled:
 //
 //	version u8 | fingerprint of the join u64 |
 //	  twice, left and right: a message was seen u8 | its latest time u64 |

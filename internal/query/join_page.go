@@ -20,8 +20,8 @@ const (
 // Run evaluates the join. It may range over each side several times, and must get the same messages each time. An
 // error is a *RequestError: the join cannot be answered for these messages.
 //
-// A pass forgets what is behind the watermark. If it then meets a message that needed some of that, the join starts
-// over with more lateness: disorder costs memory, not rows.
+// A pass forgets messages older than the watermark. If it then meets a message that needed one of them, the join starts
+// over with more lateness, so out-of-order input costs memory, not rows.
 func (j *Join) Run(l Limits, left, right iter.Seq[*Message]) (*JoinResult, error) {
 	r, err := j.pass(l, left, right)
 	if err != nil {
@@ -64,10 +64,10 @@ func (j *Join) pass(l Limits, left, right iter.Seq[*Message]) (*joinRun, error) 
 	}
 }
 
-// page returns a pass that can be resumed exactly, or r where there is no need or no way.
+// page returns a pass that can be resumed exactly, or r if that is unnecessary or impossible.
 //
-// A pass that runs out of room stops with a window full of messages that may lack rows, so resuming before them gets
-// nowhere. The answer is then made again as a page: fewer messages of one side, the driver, each with all its rows.
+// A pass that runs out of room stops with a window full of messages that may lack rows, so resuming before them makes
+// no progress. The result is then recomputed as a page: fewer messages of one side, the driver, each with all its rows.
 func (r *joinRun) page(left, right iter.Seq[*Message]) (*joinRun, error) {
 	j, side := *r.Join, r.driver()
 	limit := &j.sides[side].limit

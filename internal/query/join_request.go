@@ -4,8 +4,8 @@ import "slices"
 
 // JoinRequest is the body of POST /broker/join.
 //
-// What several members can say (the key of one field, dedupe) may be said by one of them; two that contradict each
-// other are refused.
+// Some options (a single-field key, dedupe) can be given through more than one member. Any one of them is enough, and
+// contradictory ones are refused.
 type JoinRequest struct {
 	Left       Source      `json:"left"`
 	Right      Source      `json:"right"`

@@ -2,7 +2,7 @@ package query
 
 import "fmt"
 
-// joinSide is what is compiled of a side. It does not change.
+// joinSide is one compiled side of a join. It is immutable.
 type joinSide struct {
 	format  Format
 	fields  *fieldSet
@@ -59,8 +59,9 @@ func (s *sideRequest) keyPath(i int) string {
 
 // sideReader reads messages of a side. It belongs to one goroutine.
 //
-// The key is bytes that are equal where all its values are (appendKey: 1 and 1.0 are). What is shown is rendered at
-// once, because that is all a message has to be remembered for; of a message that nobody could join, it is not.
+// Keys are equal as bytes exactly when all their values are equal (appendKey: 1 equals 1.0). The output fields are
+// rendered immediately, because they are all that a buffered message is needed for. Rendering is skipped for a message
+// that cannot be joined.
 type sideReader struct {
 	*joinSide
 	decoder Decoder

@@ -15,13 +15,13 @@ func (b *joinBuffer) rank(slot int32) uint32 {
 
 // link puts a message into its group's tree.
 //
-// A tree holds the messages of one key and side by time, partition and offset, the order in which pairs are made. They
-// come about in that order, but nothing makes them, and a key may have the whole window's messages; so it is a balanced
-// tree, a treap. A node's rank is a hash of its slot, so none is stored; the seed keeps clients from choosing times
-// that make a list of the tree.
+// A tree holds the messages of one key and side, ordered by time, partition and offset, which is the order in which
+// pairs are made. They usually arrive in about that order, but need not, and one key may have all the window's
+// messages. So the tree is balanced: a treap. A node's priority is a hash of its slot, so it is not stored; the seed
+// keeps clients from choosing times that degrade the tree to a list.
 //
-// Rejected: a list that is searched from its end, and sorted slices. Both are quick as long as messages come in order,
-// and walk past, or move, the whole window for each message where they do not.
+// Rejected: a list that is searched from its end, and sorted slices. Both are fast for ordered input, but otherwise
+// scan or move the whole window for each message.
 func (b *joinBuffer) link(slot int32) {
 	e := &b.entries[slot]
 	place := &b.groups[e.group].root[e.side]

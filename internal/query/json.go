@@ -18,22 +18,21 @@ func (jsonFormat) NewDecoder(paths []Path) Decoder {
 }
 
 // jsonDecoder is the hottest code of a query: one pass validates the whole message, accepting what encoding/json
-// accepts, and picks up what the paths lead to.
+// accepts, and extracts the values at the requested paths.
 //
-// The paths are a tree of names. Where a member's name is in the tree, the walk goes inside with that node; any other
-// value is skipped, which is to say checked. Nothing is built and, once the buffers have grown, nothing is allocated:
-// strings without escapes are slices of the message, others are decoded into one buffer, numbers are read where they
-// stand.
+// The paths are a tree of names. Where a member's name is in the tree, the walk descends with that node; any other
+// value is only validated. Nothing is built and, once the buffers have grown, nothing is allocated: strings without
+// escapes are slices of the message, others are decoded into one buffer, numbers are parsed in place.
 //
 //	paths a.b, a.c, tags.0      (root) ── a ─┬─ b → 0
 //	                                   │     └─ c → 1
 //	                                   └─ tags ─ 0 → 2
 //
-// Of a member that is there twice the last one counts, as for encoding/json (see Finds). Bytes that are not UTF-8
-// compare as they are stored, and are shown as U+FFFD.
+// If a member occurs twice, the last one wins, as in encoding/json (see Finds). Invalid UTF-8 is compared as stored,
+// and rendered as U+FFFD.
 //
 // Rejected, by measurement (docs/decisions/0013-json-on-the-query-path.md): libraries that look for one path at a time,
-// that build a tree first, or that do not check what they pass over.
+// that build a tree first, or that do not validate what they skip.
 type jsonDecoder struct {
 	root    *PathTree
 	scan    jsonscan.Scanner

@@ -18,12 +18,12 @@ func appendGroupKey(b []byte, v Value) []byte {
 	return appendValue(b, v)
 }
 
-// appendKey encodes v for a join, whose sides may have different formats: a local time meets the same time in UTC, and
-// a duration meets its text.
+// appendKey encodes v for a join, whose sides may have different formats: a local time matches the same time in UTC,
+// and a duration matches its text.
 //
-// In keys, equal values are equal bytes. What is missing is null. A number is the first of these that says it exactly:
-// an integer of 64 bits, a float64 (but not a large one, see appendFormerKey), its digits. So a group of 1 and 1.0 is
-// shown as 1.
+// In keys, equal values are equal bytes. A missing value is null. A number takes the first form that represents it
+// exactly: a 64-bit integer, a float64 (but not a large one, see appendFormerKey), its digits. So a group of 1 and 1.0
+// is shown as 1.
 func appendKey(b []byte, v Value) []byte {
 	if v.kind == Time || v.kind == Duration {
 		return appendFormerKey(b, v)

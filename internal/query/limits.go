@@ -1,6 +1,6 @@
 package query
 
-// Limits that no setting changes.
+// Fixed limits.
 const (
 	pathNamesMax   = 32   // names in a path
 	dottedNamesMax = 6    // names in a path of which any may be joined by dots

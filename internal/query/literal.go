@@ -10,7 +10,7 @@ import (
 	"ayder/internal/strictjson"
 )
 
-// literal is a value in a request: a scalar or, for "in", an array of them. What it means is the op's business.
+// literal is a value in a request: a scalar or, for "in", an array of them. The op determines its meaning.
 type literal struct {
 	given bool
 	list  bool
@@ -20,8 +20,8 @@ type literal struct {
 
 // constant is a scalar that values of messages are compared with.
 //
-// Numbers are read as those of messages are: exactly. What a literal may stand for besides (a time, a duration,
-// bytes) is worked out once, not for each message.
+// Numbers are parsed exactly, like those in messages. A literal's other readings (a time, a duration, bytes) are
+// computed once, not per message.
 type constant struct {
 	value    Value
 	instant  instant // what it is as a time

@@ -28,7 +28,7 @@ type measure struct {
 
 // accumulator is one measure of one group. The zero value has seen nothing.
 //
-// As in SQL, a measure leaves out what it cannot use, and is null if that was everything; only a count is 0 then.
+// As in SQL, a measure ignores values that it cannot use, and is null if none are left; only a count is 0 then.
 type accumulator struct {
 	count uint64 // values that count
 	total

@@ -13,8 +13,7 @@ import (
 //	sum, avg  count uvarint | high zigzag | low u64 | fractions u8; 1: sum f64, rest f64
 //	min, max  best value
 //
-// The rest of the bits of rounding matter: a sum that is saved and restored gives the same last digit as one
-// that was not.
+// The rounding remainder is saved too, so a restored sum gives the same last digit as one that was never saved.
 func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 	switch op {
 	case measureCount:
@@ -40,10 +39,10 @@ func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 // secondsBit is above every fraction.
 const secondsBit = 1 << 60
 
-// packFraction stores an exact fraction so that a version that knows only floats reads it as one: sum is the fraction
-// rounded, and the bits of rest are its digits, which as a float is next to nothing: under 10^-150. Its sign is set,
-// so that it is never a plain 0. Whole sums beyond 64 bits are stored with a fraction too, or such a version would
-// fail.
+// packFraction stores an exact fraction in a form that older, float-only versions can read. sum is the rounded
+// fraction, and the bits of rest are its digits, which are negligible as a float: under 10^-150. The sign bit of rest
+// is set, so it is never a plain 0. Integer sums beyond 64 bits are also stored with a fraction, because those versions
+// would otherwise fail.
 func packFraction(fraction int64, seconds bool) (sum, rest float64) {
 	bits := uint64(max(fraction, -fraction))
 	if seconds {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Message is a stored message. Its slices are valid during the call that it is given to.
+// Message is a stored message. Its slices are valid only during the call that receives it.
 type Message struct {
 	Partition uint32
 	Offset    uint64

@@ -1,7 +1,7 @@
 package query
 
-// Operator is a continuous query or join, over messages as they come. It is deterministic: of the same messages
-// in the same order come the same rows, also where it was saved and restored in between.
+// Operator is a continuous query or join over arriving messages. It is deterministic: the same messages in the same
+// order give the same rows, even across a save and restore.
 type Operator interface {
 	// Push takes the next message of a source: 0, or of a join 0 for left and 1 for right. Rows that are final now are
 	// given to emit, which must copy what it keeps. An error is final: the operator cannot go on.

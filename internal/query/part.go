@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// part is what a condition looks at: a field of the decoded value, or bytes of the message itself.
+// part is what a condition tests: a field of the decoded value, or bytes of the message itself.
 type part uint8
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// PathTree is a node of the tree, a name; the root has none. It belongs to one decoder.
+// PathTree is a node in the tree of requested paths. Each node has a name, except the root. It belongs to one decoder.
 //
 // A format walks the message and the tree together, so a field is looked up once, however many paths lead through it.
 // Many siblings are kept in a map, because a message may have millions of members.
@@ -94,9 +94,9 @@ func (n *PathTree) Element(index int) *PathTree {
 	return nil
 }
 
-// Finds are the values of a message that paths lead to. Of what is there twice the last one counts, with all that is
-// inside, so what was found in the first is forgotten. That costs no more than it did to find it, however many paths
-// lead there: a message has millions of members.
+// Finds are a message's values at the requested paths. If a member occurs twice, the last one wins entirely, so the
+// values found in the first are cleared. Clearing costs no more than finding them did, however many paths lead there,
+// because a message may have millions of members.
 type Finds struct {
 	values  []Value
 	message uint64  // its number

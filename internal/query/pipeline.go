@@ -20,14 +20,14 @@ var errState = errors.New("the state is damaged or belongs to another query")
 
 // queryOperator is a continuous query.
 //
-// Without measures every match is a row at once. With measures a window's row comes when the window closes: when the
-// watermark, which is the latest event time seen so far less allowed_lateness_ms, reaches its end. Every message that
-// decodes moves the watermark, also one that the filter does not want, so that a rare match does not wait for the next.
-// A message of which all windows are closed is late: it is dropped and counted. A session that is open takes what
-// belongs to it, however old.
+// Without measures, every match yields a row immediately. With measures, a window's row is emitted when the watermark
+// (the latest event time seen, minus allowed_lateness_ms) reaches the window's end. Every message that decodes advances
+// the watermark, even if the filter rejects it, so a rare match does not wait for the next one. A message whose windows
+// are all closed is late, and is dropped and counted. An open session accepts any message that belongs to it, however
+// old.
 //
-// Rows that close at once come by the end of their window, its start, the group. So the rows of tumbling and hopping
-// windows come in the order of a batch run.
+// Rows that close together are ordered by window end, window start and group. So tumbling and hopping windows yield
+// their rows in the same order as a batch run.
 type queryOperator struct {
 	*evaluator
 	groups  *aggregation // nil: nothing is measured

@@ -9,9 +9,9 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// Query is what Compile makes of a request.
+// Query is a compiled request.
 //
-// Every field has its place in the slice that a decoder fills, so nothing is looked up by name per message. A run's own
+// Every field has a slot in the slice that a decoder fills, so nothing is looked up by name per message. A run's own
 // state is in evaluator and aggregation.
 type Query struct {
 	format Format

@@ -9,7 +9,7 @@ import (
 	"ayder/internal/strictjson"
 )
 
-// RequestError is what is wrong with a request. Codes: "bad_json", "unknown_field", "bad_query"; of a run
+// RequestError describes an invalid request. Its codes are "bad_json", "unknown_field" and "bad_query", and from a run,
 // "output_too_large".
 type RequestError struct{ Code, Message string }
 

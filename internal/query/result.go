@@ -9,9 +9,9 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// Result is what a run found.
+// Result is the outcome of a run.
 //
-// Rows and aggregates are rendered while the run knows their values, so that a result holds nothing of the messages.
+// Rows and aggregates are rendered during the run, so a result holds no references to the messages.
 type Result struct {
 	Scanned int // messages that were looked at
 	Matched int // of them, those that are what was asked for

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// Limits are where a run stops. 0 is no limit besides the request's own.
+// Limits say where a run stops. 0 means that only the request's own limit applies.
 type Limits struct {
 	Rows        int         // rows of the answer
 	Scanned     int         // messages
@@ -157,11 +157,11 @@ func least(a, b int) int {
 	return a
 }
 
-// take looks at a message, unless the run has to stop before it.
+// take processes a message, unless the run has to stop before it.
 //
-// Whether to stop is asked before a message is looked at, never after, so that two things are always true: an answer is
-// truncated exactly when there was a message that nobody looked at, and the next offset is that of the first such
-// message. The price is that a limit may be passed by what one message adds.
+// Limits are checked before a message is processed, never after. So a result is truncated exactly when some message was
+// not processed, and the next offset is that of the first such message. In return, one message may take the run past a
+// limit.
 func (r *run) take(m *Message) (more bool, err error) {
 	if r.result.TruncatedBy = r.full(m); r.result.TruncatedBy != "" {
 		return false, nil

@@ -2,7 +2,7 @@ package query
 
 import "slices"
 
-// SearchRequest is the body of POST /broker/search. Where a query computes rows, a search finds whole messages.
+// SearchRequest is the body of POST /broker/search. Unlike a query, which computes rows, a search finds whole messages.
 type SearchRequest struct {
 	Topic       string            `json:"topic"`
 	Partition   *uint32           `json:"partition"`    // nil: all

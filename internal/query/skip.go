@@ -16,7 +16,7 @@ var (
 	errNotATime    = errors.New("the message's time is not a timestamp, or is out of range")
 )
 
-// Skip says which message was the first to be skipped, and why. In the zero value none was.
+// Skip identifies the first skipped message and the reason. The zero value means that none was skipped.
 type Skip struct {
 	Partition uint32
 	Offset    uint64

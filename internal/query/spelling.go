@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// indexed is p with every name[0][1] taken apart.
+// indexed returns p with every name[0][1] split into its parts.
 //
-// A field has other spellings: `log.level` is also the member "log.level", and `items[0]` is also items.0. They are
-// looked for like aliases, so every format has them, and a message that has the plain path means that one.
+// A field has other spellings: `log.level` is also the member "log.level", and `items[0]` is also items.0. These are
+// looked up like aliases, so they work in every format, and the plain path wins if a message has it.
 func (p Path) indexed() Path {
 	var all Path
 	for _, name := range p {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TimeAt is the instant so many seconds and nanoseconds after 1970. Either may be negative, and nanos over a second.
+// TimeAt returns the instant at the given seconds and nanoseconds since 1970. Either may be negative, and nanos may
+// exceed a second.
 func TimeAt(seconds, nanos int64) Value { return secondsValue(Time, seconds, nanos) }
 
 // timeValue is an instant, in nanoseconds since 1970.

@@ -14,7 +14,7 @@ func mayBeTime(text []byte) bool {
 
 // parseTime reads a time. Without a zone it is UTC.
 //
-// It takes RFC 3339 and the forms that SQL, Java and Python write:
+// It accepts RFC 3339 and the forms that SQL, Java and Python write:
 //
 //	2024-03-10   2024-03-10 08:00   2024-03-10t08:00:00.5z   2024-03-10 08:00:00,123 +0100
 //	2024-03-10 08:00:00+01   2024-03-10 08:00:00 UTC   2024-03-10T08:00+01:00[Europe/Paris]
@@ -55,7 +55,7 @@ func parseDuration(text []byte) (Value, bool) {
 	return DurationValue(sign*seconds, sign*nanos), r.take("s") && r.done()
 }
 
-// timeReader takes text apart from the front.
+// timeReader consumes text from the front.
 type timeReader struct {
 	left   []byte
 	failed bool

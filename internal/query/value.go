@@ -11,7 +11,7 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// Kind is what a Value is.
+// Kind is the type of a Value.
 type Kind uint8
 
 // The kinds of values. The numbers of those up to JSON are stored in the state of pipelines.
@@ -44,8 +44,8 @@ const (
 
 // Value is one field of a message. The zero value is Missing.
 //
-// Whole numbers are kept as such, with 64 bits and a sign, and are compared with fractions exactly: 2⁵³+1 is not 2⁵³.
-// Arrays and objects stay JSON text, because nothing but rendering is asked of most of them.
+// Integers are kept as 64 bits and a sign, and are compared with fractions exactly: 2⁵³+1 is not 2⁵³. Arrays and
+// objects stay as JSON text, because most of them are only rendered.
 type Value struct {
 	kind    Kind
 	variant uint8

@@ -1,10 +1,10 @@
 package query
 
-// window is compiled. advance 0: sessions; size 0: no windows at all.
+// window is a compiled window. An advance of 0 means sessions; a size of 0 means no windows.
 //
 // A window is [start, end) in milliseconds of event time. Tumbling and hopping windows are aligned to 1970: a start is
 // a multiple of the advance, for times before 1970 as well. A tumbling window is a hopping one that advances by its
-// size. A session is a group's own: from its first message to gap_ms after its last; two messages less than gap_ms
+// size. Sessions are per group, and run from its first message to gap_ms after its last; two messages less than gap_ms
 // apart are in one session.
 type window struct {
 	size     int64 // or the gap of sessions

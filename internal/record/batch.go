@@ -6,12 +6,12 @@ import (
 	"ayder/internal/invariant"
 )
 
-// Batch is one group commit while it is being filled. It belongs to one goroutine until it is
-// given to a log, then to the log until Done was called; after that it may be Reset and used again.
+// Batch is one group commit being filled. It belongs to one goroutine until it is given to a log, then to the log until
+// Done is called; after that it may be Reset and reused.
 //
-// The bytes are kept in ordinary memory that grows as needed and is reused: the log copies a
-// sealed frame once, to its place in the segment's image. (Filling the image directly would save
-// that copy, about 0.3 µs for 8 KiB, and cost the freedom to fill several batches side by side.)
+// The bytes are kept in ordinary memory that grows as needed and is reused: the log copies a sealed frame once, to its
+// place in the segment's image. (Filling the image directly would save that copy, about 0.3 µs for 8 KiB, but several
+// batches could no longer be filled concurrently.)
 type Batch struct {
 	// Index, set by the log in Append, is the frame's place in the log: the batch_id that clients see.
 	Index uint64

@@ -1,7 +1,6 @@
-// Package record is the encoding of everything that Ayder keeps: the frame that one
-// group commit becomes, the sections inside it, and the records inside those. The same
-// bytes are written to the log, shipped to other nodes, replayed after a crash and read
-// by consumers; nothing is encoded twice.
+// Package record is the encoding of everything that Ayder stores: the frame that one group commit becomes, the sections
+// inside it, and the records inside those. The same bytes are written to the log, shipped to other nodes, replayed
+// after a crash and read by consumers; nothing is encoded twice.
 //
 // All integers are little-endian. A frame starts on an 8-byte boundary of its segment and
 // occupies its size rounded up to 8; the padding is zero.
@@ -11,7 +10,7 @@
 //	32 time_ms u64 | 40 staged u64 | 48 durable u64 | 56 kind u8 | 57 flags u8 | 58 group u16 | 60 zero u32
 //
 //	crc      CRC-32C of bytes 8 … size, seeded with the segment's random seed, so that bytes
-//	         left behind by another life of the file never pass
+//	         left over from an earlier use of the file never pass
 //	size     header and payload, without padding
 //	time_ms  the leader's clock, monotone along the log
 //	staged   highest index known to be committed by a majority when the frame was made

@@ -2,7 +2,7 @@ package record
 
 import "errors"
 
-// What decoding can find wrong. Callers wrap them with file and position.
+// Decoding errors. Callers wrap them with the file and position.
 var (
 	ErrEmpty     = errors.New("no frame: zero bytes")               // the unwritten part of a segment
 	errMagic     = errors.New("no frame: wrong magic")              // something that never was a frame

@@ -36,8 +36,8 @@ type Header struct {
 
 // Frame is a decoded view; it aliases the bytes that it was read from.
 //
-// ReadFrame is the only way from bytes to a Frame and verifies all of it; Validate walks the payload too, for whoever
-// reads bytes that another program or version may have written.
+// ReadFrame is the only way from bytes to a Frame and verifies all of it; Validate walks the payload too, for callers
+// that read bytes that another program or version may have written.
 type Frame struct {
 	Header
 	Payload []byte

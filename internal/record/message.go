@@ -10,7 +10,7 @@ const (
 	FlagDelay uint8 = 1 << 3 // has a time of delivery, in front of the value
 )
 
-// Record is one message. Decoded, its slices alias the frame; to be encoded, they may alias anything.
+// Record is one message. After decoding, its slices alias the frame; for encoding, they may alias anything.
 type Record struct {
 	TimeMs  uint64 // event time, Unix milliseconds
 	HasKey  bool

@@ -60,7 +60,7 @@ type Section struct {
 // SectionIter walks a frame's sections. The zero value is empty.
 //
 // Iterators return values instead of calling back, so that a caller's loop stays a loop and nothing escapes; an error
-// ends the walk and is asked for afterwards.
+// ends the walk and is checked afterwards.
 type SectionIter struct {
 	payload []byte
 	pos     int

@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// SeedOf returns a segment seed under which the checksum of frame, which is one whole frame, is right. There is one for
-// any bytes, so it means something only if it fits a second frame too.
+// SeedOf returns the segment seed that makes the checksum of frame, one whole frame, valid. Such a seed exists for any
+// bytes, so it is meaningful only if it also fits a second frame.
 func SeedOf(frame []byte) uint64 {
 	crc := ^binary.LittleEndian.Uint32(frame[4:])
 	for i := len(frame) - 1; i >= 8; i-- { // the checksum, run backward

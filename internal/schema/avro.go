@@ -12,7 +12,7 @@ import (
 	"ayder/internal/textfile"
 )
 
-// avroKind is a type of the specification; strings and bytes are read alike, and so on.
+// avroKind is an Avro type, with those that are read alike (such as string and bytes) merged.
 type avroKind uint8
 
 const (
@@ -75,8 +75,8 @@ var avroMeanings = map[[2]string]struct {
 
 // avroType is a type of a schema.
 //
-// Names are resolved to the types that they name, so a recursive schema has cycles. Logical types that are not known,
-// or not allowed where they stand, are what the specification makes of them: the type itself.
+// Names are resolved to the types that they name, so a recursive schema has cycles. Logical types that are unknown or
+// misplaced fall back to the underlying type, as the specification requires.
 type avroType struct {
 	kind     avroKind
 	logical  avroLogical

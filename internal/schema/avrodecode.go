@@ -55,7 +55,7 @@ func compileAvro(d *query.Decode, s schemas, lookup Lookup) (query.Format, error
 	return f, err
 }
 
-// avroProgram is what is done with the messages of one writer.
+// avroProgram is the decoding plan for the messages of one writer schema.
 type avroProgram struct {
 	writer *avroSchema
 	reader *avroSchema // what the walk reads
@@ -98,9 +98,9 @@ type avroWriter struct {
 	err     error
 }
 
-// avroDecoder decodes Avro messages. With two schemas a message is rewritten by the reader's (avroresolve.go). A text
-// in Avro's JSON encoding is turned into binary by the library, which costs memory for every value, so those are
-// counted before.
+// avroDecoder decodes Avro messages. Given two schemas, it first rewrites a message in the reader's (avroresolve.go).
+// The library converts Avro's JSON encoding to binary, which costs memory for every value, so the values are counted
+// first.
 type avroDecoder struct {
 	*avroFormat
 	paths       *query.PathTree

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/avro"
 )
 
-// weight is how much something stands for.
+// weight is the expanded size of a value.
 type weight struct {
 	values int // that a library makes of it
 	bytes  int // of text
@@ -45,12 +45,12 @@ func parseBare(text string, always bool) (lib *avro.Schema, err error) {
 	return lib, nil
 }
 
-// checkDefaults refuses schemas whose defaults stand for too much. The bare schema finds the types that names mean.
-// Only a default with an object in it can stand for more than it says.
+// checkDefaults rejects schemas whose defaults expand too much. The bare schema resolves type names. Only a default
+// that contains an object can expand beyond its own text.
 //
-// The default {} of a record stands for those of all its fields, and so on: a few levels with two such fields each are
-// gigabytes. The library writes all defaults out when it reads a schema, and again for every record that lacks them. So
-// they are added up before, each once.
+// A record's default {} expands to the defaults of all its fields, recursively, so a few levels with two such fields
+// each make gigabytes. The library expands all defaults when it parses a schema, and again for every record that lacks
+// them. So their sizes are added up first, each once.
 func checkDefaults(text string) error {
 	lib, err := parseBare(text, false)
 	if lib == nil {

@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// lenient returns the schema for the library. A text that is not JSON is left for the library to complain about.
+// lenient adapts a schema for the library. Text that is not JSON is passed through for the library to report.
 //
-// What the Avro specification allows and the library refuses is taken out of a schema before the library sees it: an
-// impossible decimal, which is to be ignored, and an alias that is already a name or alias in its record.
-// The registry keeps the text as it was given.
+// It removes what the Avro specification allows but the library rejects: an invalid decimal, which must be ignored, and
+// an alias that duplicates a name or alias in its record. The registry keeps the original text.
 func lenient(text string) string {
 	tree, err := jsonTree(text)
 	if err != nil || !relax(tree) {

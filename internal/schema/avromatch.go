@@ -8,7 +8,7 @@ import (
 
 var errIntricate = errors.New("the reader's and writer's schemas are too large to resolve")
 
-// avroMatch is how one type of the writer is read as one of the reader.
+// avroMatch says how to read one of the writer's types as one of the reader's.
 type avroMatch struct {
 	branch int   // of the reader's union
 	index  []int // of records the writer's field for each of the reader's, of enums the reverse for symbols; -1: none
@@ -18,7 +18,7 @@ type avroMatch struct {
 // avroMatches are the matches that a decoder has needed.
 //
 // Types are matched when a value needs them, and the match is remembered. So a branch of a union or a symbol that the
-// reader lacks costs only the messages that have it, as the specification says.
+// reader lacks fails only the messages that have it, as the specification says.
 type avroMatches struct {
 	known map[[2]*avroType]*avroMatch
 	steps int // names and types that were compared for them

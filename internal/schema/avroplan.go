@@ -2,9 +2,9 @@ package schema
 
 import "ayder/internal/query"
 
-// avroPlan says what is wanted of a value.
+// avroPlan says which parts of a value to extract.
 //
-// Names were looked up when the plan was made; a message is walked by the schema's own order.
+// Names are resolved when the plan is made; a message is walked in schema order.
 type avroPlan struct {
 	paths *query.PathTree
 	// by field of a record or branch of a union, or of an array or map by child of paths; nil: nothing is wanted
@@ -16,9 +16,9 @@ type avroPlanKey struct {
 	paths *query.PathTree
 }
 
-// avroPlans are the plans of a decoder. A request and a schema that are made for it have billions of them.
+// avroPlans are the plans of a decoder. A crafted request and schema could imply billions of them.
 //
-// Plans are remembered by type and path node, so that a schema whose unions lead on and on has no more plans than that.
+// Plans are memoized by type and path node, which bounds their number even for deeply chained unions.
 type avroPlans struct {
 	known map[avroPlanKey]*avroPlan
 	size  int // plans, and places in them

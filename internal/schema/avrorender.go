@@ -11,10 +11,10 @@ import (
 // avroRenderer renders Avro messages as JSON: fields in the schema's order, keys of maps sorted, values as a query sees
 // them (a union's branch is not named).
 //
-// The walk has read the message before, so nothing here can go wrong, but it may get long: values without bytes are
-// shown with their names. So it ends where the text has more than it may, and what is there then is of no use. A map is
-// rendered in the order that it has, then its pairs are put in order if they are not; deep inside maps inside maps they
-// stay as they are, because each level may copy all that is in it.
+// The walk has already validated the message, so rendering cannot fail. But the output can be long, because values that
+// take no bytes are still shown with their names. Rendering stops once the text exceeds its limit, and the partial text
+// is then useless. A map is rendered in stored order, and its pairs are sorted afterwards if needed. Deeply nested maps
+// stay unsorted, because each level may copy everything inside it.
 type avroRenderer struct {
 	from, most int // the text begins at from, and has at most so many bytes
 

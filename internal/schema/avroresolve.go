@@ -17,8 +17,8 @@ var (
 // avroResolver rewrites one message at a time.
 //
 // The result is the message as the reader's schema would have written it. The message is checked against the writer's
-// schema first, so reading it here cannot fail. What can fail is a value that the reader has no place for, and a
-// message whose defaults make it too large.
+// schema first, so reading it here cannot fail. What can fail is a value that the reader's schema cannot represent, and
+// a message whose defaults make it too large.
 type avroResolver struct {
 	in      avroWalk
 	out     []byte

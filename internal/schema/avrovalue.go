@@ -18,10 +18,10 @@ const (
 	secondsPerDay     = 24 * 60 * 60
 )
 
-// logicalValue is what a number of type t means.
+// logicalValue interprets a number of logical type t.
 //
-// Timestamps are times. Dates, times of day, durations and UUIDs are text that sorts as they do, or that everybody
-// knows. Decimals are exact numbers. A time of day of more than a day stays the number that it is.
+// Timestamps are times. Dates, times of day, durations and UUIDs become text that sorts the same way, or that has a
+// standard form. Decimals are exact numbers. A time of day longer than a day stays a number.
 func (w *avroWalk) logicalValue(t *avroType, i int64) query.Value {
 	switch t.logical {
 	case timestamp:

@@ -11,9 +11,9 @@ import (
 
 // avroWalk reads one message.
 //
-// All of the message is read, by the schema, and every length is held against the bytes that are left. What takes no
-// bytes (an array of nulls may claim 2⁶⁰ of them) is bounded by a number of visits that grows with the message, which
-// also bounds the time. Nothing is reserved by a number that the message claims.
+// The whole message is read according to the schema, and every length is checked against the remaining bytes. Values
+// that take no bytes (an array of nulls may claim 2⁶⁰ of them) are bounded by a visit budget that grows with the
+// message, which also bounds the time. No memory is reserved based on a count that the message claims.
 type avroWalk struct {
 	b        []byte
 	pos      int

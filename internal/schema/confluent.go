@@ -19,8 +19,8 @@ func undecodable(format string, args ...any) error {
 //	| zero | schema id (BE) | Avro binary, or JSON
 //	| zero | schema id (BE) | message indexes | Protobuf binary
 //
-// The message indexes lead to a message type in the schema's file: how many they are, then the index of a message in
-// the file, of one nested in that, and so on, all as zigzag varints. A single zero stands for the first message of the
+// The message indexes select a message type in the schema's file: first their count, then the index of a message in the
+// file, of one nested in that, and so on, all as zigzag varints. A single zero stands for the first message of the
 // file.
 func confluentID(b []byte) (id uint32, rest []byte, err error) {
 	if len(b) < confluentHeadBytes || b[0] != 0 {
@@ -42,7 +42,7 @@ func errUnknownID(kind string, id uint32) error {
 		"give the writer's schema in the request, without schema_id", kind, id)
 }
 
-// confluentJSON is the format of JSON behind the header. The id, that of a JSON Schema, is not needed to read it.
+// confluentJSON is the format of JSON after the header. The id, that of a JSON Schema, is not needed to read it.
 type confluentJSON struct{}
 
 func (confluentJSON) NewDecoder(paths []query.Path) query.Decoder {

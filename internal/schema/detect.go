@@ -2,8 +2,8 @@ package schema
 
 import "ayder/internal/query"
 
-// Detect is the format of messages that say themselves what they are. One that begins with Confluent's header is
-// decoded by the schema that is registered under its id; any other is JSON.
+// Detect is the format for self-describing messages. A message that starts with Confluent's header is decoded with the
+// schema registered under its id; any other is JSON.
 func Detect(lookup Lookup) query.Format { return detectFormat{lookup} }
 
 // HasHeader tells whether a message may begin with Confluent's header.

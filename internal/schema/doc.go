@@ -1,10 +1,9 @@
 // Package schema decodes messages that have a schema, Avro and Protobuf, for package query.
 //
-// Two libraries read the schemas, check them and know their finer points: github.com/twmb/avro, and
-// google.golang.org/protobuf with github.com/bufbuild/protocompile. The messages themselves are walked by code of our
-// own, over the tree that a schema amounts to, because the libraries build a value for everything that a message has,
-// and a query asks for three fields of it: the walk allocates nothing, checks all of the message, and cannot be made to
-// reserve memory by a length that a message claims.
+// Libraries parse and validate the schemas: github.com/twmb/avro, and google.golang.org/protobuf with
+// github.com/bufbuild/protocompile. Our own code walks the messages along the schema's type tree, because the libraries
+// build a value for every field while a query needs only a few. The walk allocates nothing, validates the whole
+// message, and never reserves memory based on a length that the message claims.
 //
 //	binary, written with the schema that it is read with  ──────────────────────────► walk ──► values
 //	JSON text; another writer's schema; unusual binary ─rewritten─► usual binary ──┘

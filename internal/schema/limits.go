@@ -1,6 +1,6 @@
 package schema
 
-// Limits that no setting changes.
+// Fixed limits.
 const (
 	textBytesMax = 256 << 10 // a schema's text, or descriptor set
 	depthMax     = 1000      // levels of records, arrays and maps in a message, or in a schema

@@ -9,11 +9,11 @@ import (
 	"ayder/internal/query"
 )
 
-// protoAlias is a field and one other name of it.
+// protoAlias is a field and one of its aliases.
 //
-// Package query tries a field's other names where the field is missing, which is not enough here: a name that the
-// schema lacks is dropped when JSON is parsed, and a field that is not set has its default. So JSON is renamed before
-// it is parsed, and a default gives way to another name that is set.
+// Package query tries a field's aliases when the field is missing, which is not enough here: parsing JSON drops names
+// that the schema lacks, and an unset field has its default. So JSON members are renamed before parsing, and an alias
+// that is set wins over a default.
 type protoAlias struct{ name, other query.Path }
 
 // protoAliases lists aliases in the order in which they are tried. Package query refuses those that are no paths.

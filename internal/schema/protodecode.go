@@ -56,7 +56,7 @@ func compileProto(d *query.Decode, s schemas, lookup Lookup) (_ query.Format, er
 	return f, nil
 }
 
-// protoType is a message type with all that it has inside. It does not change.
+// protoType is a message type with all its nested types. It is immutable.
 type protoType struct {
 	table  *protoMessage
 	tables protoTables
@@ -98,8 +98,8 @@ type protoProgram struct {
 	fallbacks []protoFallback
 }
 
-// protoDecoder reads messages by the schema that a request gives, fields being known by their numbers; Confluent's
-// header says which message of which schema was written, so that others are not taken for it.
+// protoDecoder reads messages with the request's schema, matching fields by number. Confluent's header identifies the
+// schema and message type that was written, so other types are not mistaken for it.
 type protoDecoder struct {
 	*protoFormat
 	asked    []query.Path

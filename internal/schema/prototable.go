@@ -9,7 +9,7 @@ import (
 	"ayder/internal/query"
 )
 
-// protoWellKnown is a message that means something else than its fields.
+// protoWellKnown is a well-known type, whose meaning differs from its fields.
 type protoWellKnown uint8
 
 const (
@@ -95,8 +95,8 @@ const (
 
 // protoTables are the tables of one schema.
 //
-// Tables of messages that have each other, or themselves, refer to each other. They are made once per format, with all
-// that the message has inside, and do not change, so that any number of decoders share them.
+// The tables of recursive messages refer to each other. They are built once per format, including all nested types, and
+// are immutable, so any number of decoders can share them.
 type protoTables map[protoreflect.MessageDescriptor]*protoMessage
 
 func (t protoTables) of(desc protoreflect.MessageDescriptor) *protoMessage {

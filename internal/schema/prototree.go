@@ -186,8 +186,7 @@ func (t *protoTree) valueOf(m protoreflect.Message) query.Value {
 // render appends a message.
 //
 // JSON has the fields in the schema's order under the names that the .proto file gives them, keys of maps sorted; enums
-// by name, bytes in base64, 64-bit numbers as numbers. The well-known types that mean something else are what they
-// mean.
+// by name, bytes in base64, 64-bit numbers as numbers. Well-known types are rendered as the values that they represent.
 func (t *protoTree) render(b []byte, m protoreflect.Message) []byte {
 	switch t.tableOf(m.Descriptor()).known {
 	case protoTimestamp, protoDuration, protoWrapper, protoFieldMask:

@@ -10,7 +10,7 @@ import (
 	"ayder/internal/query"
 )
 
-// protoPlan is what is wanted of a message.
+// protoPlan says which parts of a message to extract.
 type protoPlan struct {
 	fields []*protoFieldPlan // by index; nil: nothing
 	wanted []*protoFieldPlan // those that are there
@@ -68,12 +68,11 @@ func (p *protoPlan) field(f *protoField) *protoFieldPlan {
 
 // protoWalk reads one message.
 //
-// It checks all of a message as the library would, counts its values, and picks up what is wanted, where that are
-// scalars, timestamps and durations in messages inside messages.
+// It validates the whole message as the library would, counts its values, and extracts the requested scalars,
+// timestamps and durations, at any depth of nested messages.
 //
-// A message may be unusual: one message in it is there in two pieces, which have to be put together, or it has two
-// fields of a oneof, of which the last counts. Then, and where more is wanted (elements, maps, whole messages), the
-// library makes a tree of it.
+// In unusual cases the library builds a tree instead: when a nested message comes in two pieces that must be merged,
+// when two fields of a oneof are set (the last wins), or when elements, maps or whole messages are requested.
 type protoWalk struct {
 	dst      []query.Value
 	defaults protoDefaults

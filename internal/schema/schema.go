@@ -44,7 +44,7 @@ func Check(s Schema) error {
 	return fmt.Errorf("type %q: want avro or proto", s.Type)
 }
 
-// Compile makes the format that d asks for; nil is JSON. Errors are for whoever wrote d.
+// Compile builds the format that d specifies; nil means JSON. Errors are addressed to the author of d.
 //
 // A request gives the schema as text, as a descriptor set or by its id, or leaves it to the messages. A schema in the
 // request is the writer's, unless the writer's is known otherwise: from schema_id, or from an Avro file. Then it is the

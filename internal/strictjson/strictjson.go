@@ -1,8 +1,8 @@
 // Package strictjson decodes request bodies into tagged structs.
 //
-// encoding/json takes "Field" for "field" and the last of two members, and reports only roughly where an error is.
-// Somebody who misspells a field must not get the answer to another question. So here every member has to be a field of
-// the struct, spelled exactly and given once, and errors name a path like filter[1].any[0].op.
+// encoding/json matches names case-insensitively, keeps the last of two duplicate members, and reports error positions
+// only roughly. A client that misspells a field must not get the answer to a different question. So here every member
+// must be a field of the struct, spelled exactly and given once, and errors name a path like filter[1].any[0].op.
 //
 // Fields may be strings, bools, integers, structs, and pointers to, slices of and maps from strings to these. null
 // means that a member is absent. A json.Unmarshaler, such as json.RawMessage, reads its own value, null included; its

@@ -12,7 +12,8 @@ import (
 
 var errBadUTF16 = errors.New("it starts like UTF-16, but is UTF-32, binary or damaged; save it as UTF-8")
 
-// utf16Order recognises UTF-16 by its mark, or by the zero byte of a first character that is ASCII. nil: it is not.
+// utf16Order recognises UTF-16 by its byte order mark, or by the zero byte of an ASCII first character. It returns nil
+// for anything else.
 func utf16Order(start []byte) binary.ByteOrder {
 	if len(start) < 2 {
 		return nil

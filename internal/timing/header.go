@@ -35,8 +35,8 @@ func AppendServerTiming(dst []byte, recvParseNs, queueNs, commitNs, serverNs int
 // appendMillis appends ns as milliseconds with exactly three decimals, rounded to the nearest
 // microsecond.
 //
-// Every answer needs this, so it avoids floating point: the time is whole microseconds with a point in it, and the last
-// three digits come from a table.
+// Every response needs this, so it avoids floating point: the time is whole microseconds with a point in it, and the
+// last three digits come from a table.
 func appendMillis(dst []byte, ns int64) []byte {
 	us := (uint64(max(ns, 0)) + 500) / 1000
 	ms, frac := us/1000, us%1000*3

@@ -4,8 +4,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// cell holds what is known about one stage of one route. The histogram is nil until the first
-// value; sum and longest are exact where the histogram rounds.
+// cell holds the data for one stage of one route. The histogram is nil until the first value; sum and longest are exact
+// where the histogram rounds.
 type cell struct {
 	histogram *hdrhistogram.Histogram
 	sumNs     int64
@@ -15,8 +15,8 @@ type cell struct {
 // Recorder collects the latencies of one loop. It belongs to that loop: no method may be called
 // from any other goroutine.
 //
-// Reset is for those who look at percentiles; what counts since the start, as Prometheus does, adds what was before.
-// Nothing here is shared: whoever else wants to know is given copies, which package api makes on the loop.
+// Reset is for readers of percentiles; cumulative counts, as Prometheus needs them, still include what came before.
+// Nothing here is shared: other goroutines get copies, which package api makes on the loop.
 type Recorder struct {
 	cells []cell    // route-major: route*StageCount + stage
 	past  *Snapshot // what was forgotten by Reset, nil: nothing

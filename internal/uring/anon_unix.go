@@ -9,7 +9,7 @@ import (
 )
 
 // Anon returns size bytes of zeroed, page-aligned memory outside the Go heap. Pages cost nothing until touched. The
-// collector does not see it: give it back with FreeAnon, and keep no Go pointers in it.
+// collector does not see it: release it with FreeAnon, and keep no Go pointers in it.
 func Anon(size int) ([]byte, error) {
 	b, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {

@@ -15,10 +15,10 @@ type bufEntry struct {
 	Tail uint16 // meaningful in entry 0 only
 }
 
-// BufRing is a group of equal buffers that receives pick from. It belongs to the ring's thread.
+// BufRing is a group of equal-sized buffers that receives pick from. It belongs to the ring's thread.
 //
 // The kernel takes one only when bytes have arrived, so thousands of idle connections share a few megabytes. We own the
-// tail, the kernel its head, which it keeps to itself:
+// tail, and the kernel keeps the head privately:
 //
 //	entry 0   | addr 8 | len 4 | id 2 | TAIL 2 |      the tail lies in the spare field of entry 0
 //	entry 1   | addr 8 | len 4 | id 2 |  spare |
@@ -83,8 +83,8 @@ func (b *BufRing) Put(id uint16) {
 
 // Publish gives the kernel every buffer put so far.
 //
-// The tail must become visible after the entries before it. Go has no 16-bit atomic, so Publish stores the 32-bit
-// word of entry 0 that holds id and tail; the kernel writes neither, and reads the id only behind the tail.
+// The tail must become visible after the entries before it. Go has no 16-bit atomic, so Publish stores the 32-bit word
+// of entry 0 that holds id and tail; the kernel writes neither, and reads the id only after reading the tail.
 func (b *BufRing) Publish() {
 	first := &b.entries[0]
 	// Little-endian: the id is the low half of the word, the tail the high half.

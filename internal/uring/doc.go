@@ -9,13 +9,13 @@
 //	|   kind   |  payload, meaning known to the kind  |
 //	+----------+--------------------------------------+
 //
-// So sockets, log writes and wake-ups share one ring, one wait and one table look-up, and know nothing of each other.
+// So sockets, log writes and wake-ups share one ring, one wait and one table lookup, and know nothing of each other.
 // The only method for other threads is Waker.Wake.
 //
-// Two implementations of the small inner part (set up, next entry, submit, wait, completions; see core in
-// ring_linux.go) exist: ring_sys_linux.go, plain system calls, the default; and ring_giouring_linux.go on
-// github.com/pawelgaczynski/giouring, behind the build tag giouring, because at its newest version that library
-// links with Go 1.23 and later only under -ldflags=-checklinkname=0. One test-suite runs over whichever is built in.
+// The small inner part (set up, next entry, submit, wait, completions; see core in ring_linux.go) has two
+// implementations. The default, ring_sys_linux.go, uses plain system calls. ring_giouring_linux.go uses
+// github.com/pawelgaczynski/giouring, and is behind the build tag giouring because that library's newest version links
+// with Go 1.23 and later only under -ldflags=-checklinkname=0. The same tests run against either.
 //
 // Memory the kernel sees (rings, provided buffers, the timeout of a wait) is mapped outside the Go heap by Anon: the
 // collector neither moves, scans nor frees it. Buffers given to the Prep methods must come from there too.

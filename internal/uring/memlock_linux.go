@@ -16,7 +16,7 @@ const (
 	entryBytes = uint64(unsafe.Sizeof(SQE{}) + 4 + CQEntriesPerEntry*unsafe.Sizeof(CQE{}))
 )
 
-// FairEntries is the size at which so many rings stay within this process's share of locked memory.
+// FairEntries returns the ring size at which the given number of rings fit in this process's share of locked memory.
 //
 // Some kernels (6.18 is one) count rings against RLIMIT_MEMLOCK, summed over all processes of a user. The usual 8 MiB
 // hold 14 rings of the default size. A smaller ring loses nothing: a full queue is submitted, and the kernel keeps

@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Each Prep method fills a zeroed entry for one operation; the caller then sets UserData (Kind.UserData). Buffers
-// must stay valid, unmoved and untouched until the completion: the kernel holds only their address, so they come
-// from Anon, never from a stack or a Go slice that nobody else keeps.
+// Each Prep method fills a zeroed entry for one operation; the caller then sets UserData (Kind.UserData). Buffers must
+// stay valid, unmoved and untouched until the completion: the kernel holds only their address, so they come from Anon,
+// never from a stack or an otherwise unreferenced Go slice.
 
 // PrepAcceptMultishot accepts connections on the listening socket fd until a completion lacks cqeMore. Every
 // completion is a new descriptor (close-on-exec) or an error.

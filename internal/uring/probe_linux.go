@@ -35,8 +35,8 @@ var operations = [...]struct {
 	{opPollAdd, "POLL_ADD"},
 }
 
-// Probe returns nil when io_uring works here, else an error (ErrUnsupported inside) that says what is missing and
-// how to get it. It takes well under a millisecond and leaves nothing behind.
+// Probe returns nil if io_uring works here. Otherwise its error wraps ErrUnsupported and says what is missing and how
+// to enable it. It takes well under a millisecond and leaves nothing behind.
 //
 // It sets up a ring, asks for the operations, and receives one byte by a multishot receive into a provided buffer
 // (Linux 6.0, the newest feature needed).

@@ -12,17 +12,17 @@ import (
 	"github.com/pawelgaczynski/giouring"
 )
 
-// The inner seam on giouring. It gives us set-up and mapping, the submission queue, submit, wait, and the completion
-// queue; entries are filled by our own Prep methods. What is known to be wrong in it (version 69588b89acb9, the last)
-// and what keeps us clear of it:
+// This file implements core with giouring, which provides set-up and mapping, the submission queue, submit, wait, and
+// the completion queue; our own Prep methods fill the entries. Its known bugs (version 69588b89acb9, the latest) and
+// our workarounds:
 //
 //   - A reused entry keeps the operation flags of its last use, so that a close after a send fails and leaks the
 //     descriptor. next clears every entry.
 //   - Many Prepare methods pass the address of a slice header, or of a variable already dead: none is called.
 //   - Params has no exported field (no completion queue size): it is written through our own params.
 //   - Waiting with a timeout turns the time's address into a number before the stack may move: it lives off the heap.
-//   - UnregisterRingFd refuses exactly the registered rings, so QueueExit leaks one of the thread's 16 places:
-//     close gives it back itself.
+//   - UnregisterRingFd refuses exactly the registered rings, so QueueExit leaks one of the thread's 16 slots: close
+//     releases it explicitly.
 //   - PeekBatchCQE fills the whole slice it is given, past the ready ones: it is given no more than those.
 //   - The provided-buffer tail is a plain store in BufRingCQAdvance, FreeBufRing leaks, RegisterFiles takes the wrong
 //     integers, errors of Setup are never nil: not used, see bufring_linux.go and register in ring_linux.go.

@@ -27,8 +27,8 @@ type Kind uint8
 
 // Ring is one io_uring with its handlers. All methods belong to the thread that called New.
 //
-// Under it lies core, one of two types of that name chosen by build tag (no interface: the calls are inlined), with the
-// methods
+// It is built on core, one of two types with that name chosen by build tag (not an interface, so the calls are
+// inlined), which has these methods:
 //
 //	openCore(entries, *params)   set up, pointers into the shared memory
 //	descriptor, registerFd       the ring's descriptor; its short cut for the calling thread
@@ -121,9 +121,9 @@ const payloadMask = 1<<payloadBits - 1
 
 // SQE returns the next entry, zeroed, to be filled before the next call of any method of r. It is never nil.
 //
-// Entries are never refused: when the queue is full it is submitted, and when the kernel takes nothing (completion
-// queue overflowed, no memory) further entries go to a list of our own, in order, and follow as soon as they can.
-// The list is bounded by what the callers keep in flight; on a healthy system it is never used.
+// Entries are never refused: when the queue is full it is submitted, and when the kernel accepts none (completion queue
+// overflowed, no memory) further entries go to a list of our own, in order, and follow as soon as they can. The list is
+// bounded by what the callers keep in flight; on a healthy system it is never used.
 func (r *Ring) SQE() *SQE {
 	if len(r.spill) == 0 {
 		if s := r.core.next(); s != nil {

@@ -32,9 +32,9 @@ type getEventsArg struct {
 }
 
 // core drives a ring with plain system calls. The kernel shares two maps with us: the ring heads, tails and completions
-// (one map since Linux 5.4), and the submission entries. Only the tail of the submissions and the head of the
-// completions are ours to store; the other two are the kernel's, and every crossing is one atomic load or store. The
-// submission index array is written once as the identity, so slot i always holds entry i.
+// (one map since Linux 5.4), and the submission entries. We write only the submission tail and the completion head; the
+// kernel writes the other two, and every shared access is one atomic load or store. The submission index array is
+// written once as the identity, so slot i always holds entry i.
 type core struct {
 	fd         int
 	enterFd    uintptr // fd, or its index among the thread's registered rings

@@ -4,7 +4,7 @@ package uring
 
 import "fmt"
 
-// Ring exists so that code which only passes one along builds everywhere; there is no way to make one here.
+// Ring exists so that code that only passes one along builds everywhere; it cannot be created on this platform.
 type Ring struct{}
 
 // Probe says that there is no io_uring on this system.

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Waker wakes one ring. Wake is for any goroutine, everything else for the ring.
+// Waker wakes one ring. Any goroutine may call Wake; everything else belongs to the ring's thread.
 //
 // It is an eventfd that the ring polls with a multishot request. Its counter is never read: every write wakes the poll
-// again, and 64 bits do not run full.
+// again, and 64 bits do not overflow.
 //
 // Wake-ups coalesce. The first Wake after the function last started writes to the eventfd, the others only see the
 // flag. The loop clears the flag before it calls the function, so what was queued before a Wake that saw the flag

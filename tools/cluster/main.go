@@ -43,7 +43,7 @@ func run(args []string, signals <-chan os.Signal, stdout, stderr io.Writer) int 
 	return 0
 }
 
-// options are what the command line says.
+// options are the command-line settings.
 type options struct {
 	bin          string
 	dir          string

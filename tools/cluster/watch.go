@@ -15,7 +15,7 @@ const (
 	askTimeout = 2 * time.Second // for one node's answer
 )
 
-// watcher prints changes: a node that has ended, another leader. The cluster is up with its first leader.
+// watcher prints changes: a node that has exited, or a new leader. The cluster is up once it has its first leader.
 type watcher struct {
 	o       *options
 	members []*member

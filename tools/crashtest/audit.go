@@ -9,8 +9,8 @@ import (
 )
 
 // auditor compares a server's messages with a ledger. Beyond the rules of package audit, offsets have no gaps, messages
-// have the bytes that were sent, and the requests of one connection keep their order. It uses only the consume call:
-// what a client cannot see is not kept.
+// have the bytes that were sent, and the requests of one connection keep their order. It uses only the consume call: a
+// message that a client cannot see counts as lost.
 //
 // Reading everything in every round would soon take most of the time, so an audit may begin where the last one ended
 // and build on what that one found: a message of an earlier round that turns up again is still a duplicate.

@@ -22,8 +22,8 @@ func newCrash(o *options, work string) (crash, error) {
 	return killing{dir: filepath.Join(work, "data")}, nil
 }
 
-// killing is kill -9. The kernel keeps what was written, synced or not: this tests the order of
-// things, not the disk.
+// killing is kill -9. The kernel keeps what was written, synced or not: this tests the order of operations, not the
+// disk.
 type killing struct{ dir string }
 
 func (killing) name() string                            { return "killed" }

@@ -14,7 +14,7 @@ type page struct {
 	requests    []request
 }
 
-// ledger is what the clients know: every request that was sent, and for those that were answered the offset that the
+// ledger is what the clients know: every request that was sent, and for each acknowledged one the offset that the
 // server promised. Each connection writes its own page, so nothing is shared while the load runs; the audit reads when
 // all connections have ended.
 type ledger struct {

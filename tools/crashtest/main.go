@@ -1,4 +1,4 @@
-// Command crashtest kills a server under load, again and again, and proves that it kept its word.
+// Command crashtest repeatedly kills a server under load, and checks that no acknowledged write is lost.
 //
 //	crashtest -rounds 20 -conns 16 -mode kill9|idempotent|fs [-backend uring|evio] [-seed N]
 //
@@ -11,10 +11,10 @@
 //	fs          the file system is shut down under the server (root, ext4 on a loop device), then
 //	            mounted again: what a power loss leaves behind
 //
-// After the restart the whole log is read through the consume call and compared with what was sent
-// and what was answered (audit.go). One acknowledged message that is missing, moved or altered, one
-// gap, one duplicate, one batch in pieces: exit status 1. The seed is printed first; the same seed
-// sends the same requests, though where the server crashes among them is up to the machine.
+// After the restart the whole log is read through the consume call and compared with what was sent and what was
+// answered (audit.go). The exit status is 1 if an acknowledged message is missing, moved or altered, or if there is a
+// gap, a duplicate or a partial batch. The seed is printed first; the same seed sends the same requests, though where
+// the server crashes among them is up to the machine.
 package main
 
 import (

@@ -62,10 +62,10 @@ func parseName(seed uint64, message []byte) (n name, err error) {
 	}, nil
 }
 
-// appendPayload appends the message called n: JSON for a line of an NDJSON request, any bytes else.
+// appendPayload appends the message called n: JSON for a line of an NDJSON request, arbitrary bytes otherwise.
 //
-// Every message says who it is, and everything else in it follows from that: so millions of them can be compared byte
-// by byte without being kept.
+// Every message contains its own name, from which the rest of it is derived, so millions of them can be compared byte
+// by byte without being stored.
 //
 //	single   NNNNRRRRCCCCQQQQQQQQLLLL followed by random bytes
 //	NDJSON  "NNNNRRRRCCCCQQQQQQQQLLLL followed by letters"      (a JSON string)

@@ -10,9 +10,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// powerLoss shuts the file system down under the server. The process is still there and must behave:
-// writes are refused with storage_failed for good, /ready says so, messages in memory can still be
-// read. Then it is killed, or stopped with SIGTERM in every other round, and the disk is mounted again.
+// powerLoss shuts the file system down under the server. The process is still there and must behave: writes are refused
+// with storage_failed permanently, /ready says so, messages in memory can still be read. Then it is killed, or stopped
+// with SIGTERM in every other round, and the disk is mounted again.
 type powerLoss struct{ disk *proc.Disk }
 
 func newPowerLoss(work string) (crash, error) {

@@ -15,7 +15,7 @@ import (
 const group = "audit"
 
 // trial is a sequence of rounds over one data directory: load, crash, restart, settle, audit. Everything produced since
-// the first round is audited again and again, so what an early recovery spoiled cannot hide behind a later one.
+// the first round is audited again and again, so a later recovery cannot hide damage from an earlier one.
 type trial struct {
 	options
 	crash  crash

@@ -10,9 +10,9 @@ import (
 	"syscall"
 )
 
-// badBlock is what an unreadable block holds. It is known by its content, so it follows its file
-// through renaming and is healed by a write, as on a real disk. The tools get EIO for it (see
-// withBadBlocks); servers, and whatever does not use pread, get these bytes.
+// badBlock is what an unreadable block holds. It is recognized by its content, so it follows its file through renaming
+// and is healed by a write, as on a real disk. The tools get EIO for it (see withBadBlocks); servers, and whatever does
+// not use pread, get these bytes.
 var badBlock = bytes.Repeat([]byte("BAD BLOCK ------"), blockBytes/16)
 
 // tryBadBlocks says why blocks cannot be made unreadable here. That the kernel takes the filter is

@@ -11,9 +11,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// live is what happens to a log between two accidents. Requests go out one at a time, so the ledger is exact at every
-// crash; crashes under load are crashtest's job. Small messages and keys stay, and large ones fill segments and are
-// deleted, which leaves the server segments to drop and to rewrite.
+// live runs a log's workload between two accidents. Requests are sent one at a time, so the ledger is exact at every
+// crash; crashtest covers crashes under load. Small messages and keys stay, while large ones fill segments and are
+// deleted, which gives the server segments to drop and rewrite.
 func (r *round) live() {
 	steps := []func(){r.write, r.write, r.trim, r.reclaim, r.restart, r.backUp, r.backUp, r.snapshot, r.rollBack}
 	r.write()

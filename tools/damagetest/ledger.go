@@ -40,7 +40,7 @@ type write struct {
 }
 
 // ledger is what the server has acknowledged. Every value is random, so its hash identifies it wherever it turns up: in
-// an answer, a segment or a backup. A key of the key-value store counts as a place like an offset, except that it is
+// a response, a segment or a backup. A key of the key-value store counts as a place like an offset, except that it is
 // written more than once.
 type ledger struct {
 	live    map[place]write   // what a reader must get

@@ -2,7 +2,7 @@ package main
 
 import "time"
 
-// serverArgs give the smallest segments that there are.
+// serverArgs select the smallest possible segments.
 const serverArgs = "--segment-bytes 4MiB --body-bytes 1MiB --tail-bytes 1MiB --partitions 2"
 
 const (

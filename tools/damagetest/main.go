@@ -1,5 +1,5 @@
-// Command damagetest damages logs at random, and holds check, repair, backup and restore to their
-// promise: what was readable before is there afterwards, and what is gone was named.
+// Command damagetest damages logs at random and tests the guarantee of check, repair, backup and restore: whatever was
+// readable before is still there afterwards, and whatever is lost was reported.
 //
 //	damagetest [-bin PROGRAM] [-duration 1m] [-seed N] [-keep-going]
 //
@@ -8,8 +8,8 @@
 // copies (damage.go); then the tools (rescue.go); then the same again with what they left. The
 // oracle knows what was acknowledged (ledger.go) and what the damage has spared (survey.go).
 //
-// Round n has the seed N+n, so `-seed S -duration 0` repeats the round of a finding. When the server
-// makes checkpoints and rewrites segments is up to the machine. Any finding: exit status 1.
+// Round n has the seed N+n, so `-seed S -duration 0` repeats the round of a finding. When the server makes checkpoints
+// and rewrites segments is up to the machine. The exit status is 1 if there is any finding.
 package main
 
 import (

@@ -9,9 +9,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// accident plays what an operator does on the day of the damage: check, copy what is left, repair from the backup, cut
-// if that was not enough, and start the server. Each tool is judged by the files as it found them, so that one's fault
-// is not blamed on the next.
+// accident acts out an operator's response to damage: check, copy what is left, repair from the backup, cut if that was
+// not enough, and start the server. Each tool is judged against the files as it found them, so one tool's fault is not
+// blamed on the next.
 func (r *round) accident() {
 	r.stop()
 	if r.backedUp != nil && r.oneIn(4) {

@@ -7,7 +7,7 @@ import (
 	"ayder/internal/testkit/audit"
 )
 
-// message is one message as a node shows it.
+// message is one message as a node returns it.
 type message struct {
 	offset uint64
 	time   uint64 // ts_ms, which is part of the log and the same everywhere

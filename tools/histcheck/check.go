@@ -12,7 +12,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// verdict is what the search says about one object of one partition.
+// verdict is the search's result for one object of one partition.
 type verdict struct {
 	partition int
 	object    string // "log" or "committed"
@@ -45,10 +45,10 @@ func objects() []object {
 	}
 }
 
-// search asks porcupine: is there an order of a partition's operations, in keeping with their times, in which its model
-// gives the answers that were given? Partitions share nothing, so each is searched by itself, as many at a time as
-// there are processors. A history that has no such order is searched once more with the longest partial orders kept,
-// which makes the picture.
+// search asks porcupine: is there an order of a partition's operations, consistent with their times, in which its model
+// gives the observed responses? Partitions share nothing, so each is searched by itself, as many at a time as there are
+// processors. A history that has no such order is searched once more with the longest partial orders kept, for the
+// visualization.
 //
 // It takes a resolved history, and returns what is not linearizable and how many searches there were. Pictures go to
 // dir.

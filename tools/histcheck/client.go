@@ -10,10 +10,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// caller is one client's way to the cluster, for one goroutine: a connection per node, redirects followed by itself,
-// and a judgement of every answer: did it take effect, did it certainly not, or can nobody say. The judgement leans to
-// "unknown": only answers that promise to be without effect count as refused, because the audit holds the server to
-// that.
+// caller is one client's access to the cluster, for one goroutine. It keeps a connection per node, follows redirects,
+// and classifies every response as applied, certainly not applied, or unknown. It errs towards "unknown": only
+// responses that guarantee no effect count as refused, because the audit holds the server to that.
 //
 //	no connection, 429, 507, 503 but leadership_lost    refused
 //	200, 201                                            ok

@@ -18,7 +18,7 @@ import (
 	"ayder/internal/testkit/throttle"
 )
 
-// cluster is the nodes under test. A process that ends although nobody ended it is a fault.
+// cluster is the nodes under test. A process that exits on its own is a fault.
 type cluster struct {
 	net    network
 	layout proc.Cluster

@@ -8,7 +8,7 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// settle waits until the cluster is whole and takes writes.
+// settle waits until all nodes are up and the cluster accepts writes.
 func (r *trial) settle() error {
 	if err := r.cluster.waitReady(); err != nil {
 		return err

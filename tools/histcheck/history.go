@@ -87,7 +87,8 @@ type place struct {
 	offset    uint64
 }
 
-// resolve settles the writes of unknown outcome by the final log, and leaves out what had no effect and told nothing.
+// resolve uses the final log to settle the writes whose outcome is unknown, and drops operations that had no effect and
+// returned nothing.
 //
 // An operation whose outcome is unknown (a broken connection, a timeout, 504, leadership_lost) may have taken effect at
 // any time after its call, or never. Most such operations leave a trace: a message has unique bytes, so the log at the

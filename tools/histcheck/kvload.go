@@ -10,9 +10,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// kvWorld is what the clients of the key-value store share. A few keys are worked on at a time, and a key that has had
-// its share makes room for the next, as partitions do. Some values live for a second or so only, and nobody takes them
-// away.
+// kvWorld is the state shared by the key-value clients. They work on a few keys at a time, and a key is retired after
+// its quota of operations, as partitions are. Some values expire after about a second, without being deleted.
 type kvWorld struct {
 	*world
 	keys   [kvActive]atomic.Int64 // the key in each place

@@ -13,9 +13,9 @@ import (
 
 // kvRegister is a key's state: a register with a version, which grows by one with every change.
 //
-// A value with a time to live may end by itself, which is a change like any other that nobody asked for. So after such
-// a put there are two states as long as nobody has looked; a look decides. It may not have ended before its time,
-// counted from when the put was called, and must have ended once its time has passed since the put was answered.
+// A value with a time to live may expire, which is a change that nobody requested. So after such a put there are two
+// possible states, until a read decides between them. It must not expire before its time, counted from when the put was
+// called, and must have expired once that time has passed since the put was acknowledged.
 type kvRegister struct {
 	cas   uint64
 	live  bool

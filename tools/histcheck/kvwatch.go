@@ -18,7 +18,7 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// kvEvent is one change as a watcher was told of it.
+// kvEvent is one change as a watcher received it.
 type kvEvent struct {
 	id    int64
 	name  string
@@ -29,9 +29,9 @@ type kvEvent struct {
 
 var errReset = errors.New("the history was compacted")
 
-// kvWatcher reads the namespace's changes as events, from one node until that fails or is stopped, then from another
-// one behind the last event it had. In the end what each has seen must be what every node's log has: every change,
-// once, in order.
+// kvWatcher reads the namespace's changes as events from one node until that node fails or is stopped, and then resumes
+// on another after its last event. At the end, what each watcher saw must match every node's log: every change, once,
+// in order.
 type kvWatcher struct {
 	*world
 	dial   func(string) (*proc.Client, error)

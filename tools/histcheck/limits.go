@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Of the load.
+// Limits of the load.
 const (
 	topic         = "hist"
 	group         = "hist"

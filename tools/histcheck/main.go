@@ -1,25 +1,24 @@
-// Command histcheck runs a cluster of real nodes under load while faults befall it, records what every client asked
-// and was told, and proves from this history, with a search (porcupine), that the cluster behaved like a single
-// log that never forgets:
+// Command histcheck runs a cluster of real nodes under load while injecting faults, and records every client's requests
+// and responses. It then searches this history (with porcupine) to prove that the cluster behaved like a single log
+// that loses nothing:
 //
 //	histcheck -nodes 3 -duration 60s [-seed N] [-faults all] [-backend uring|evio]
 //
-// Every node is a process in a network namespace of its own (root, Linux; -netns=false does without, and without
-// network faults). The faults are SIGKILL, SIGSTOP, SIGTERM and slow disks, partitions in both directions and in
-// one; plan.go lists them. Clients append messages, with idempotency keys, with expected_offset (compare and set) and
-// without, read the leader and the followers, and commit a group's offsets, through all nodes, following
-// redirects by themselves. Others put, compare and set, delete and read keys, some of which expire, and watchers follow
-// the keys' changes from node to node.
+// Every node is a process in a network namespace of its own (root, Linux; -netns=false disables namespaces and network
+// faults). The faults are SIGKILL, SIGSTOP, SIGTERM and slow disks, partitions in both directions and in one; plan.go
+// lists them. Clients append messages, with idempotency keys, with expected_offset (compare and set) and without, read
+// the leader and the followers, and commit a group's offsets, through all nodes, following redirects by themselves.
+// Others put, compare and set, delete and read keys, some of which expire, and watchers follow the keys' changes from
+// node to node.
 //
 // It fails if a history is not linearizable, and then leaves a picture of it; if an acknowledged message is not on
-// every node, at its offset, with its bytes; if one occurs twice; if a follower ever showed what is not in the log;
-// if a node ended by itself or would not end; if ayder check finds fault with a directory. The seed is printed
-// first: the same seed makes the same plan of faults and the same load, though what meets what is up to the
-// machine.
+// every node, at its offset, with its bytes; if one occurs twice; if a follower ever showed what is not in the log; if
+// a node exited on its own or would not stop; if ayder check finds fault with a directory. The seed is printed first:
+// the same seed makes the same plan of faults and the same load, though their interleaving is up to the machine.
 //
-// Two runs must fail, or the tool is worth nothing: a server built with -tags ackearly, which acknowledges before the
-// commit, and one built with -tags leaseblind, a node of which is told to count on a leader's lease for longer than the
-// others keep it, which serves stale reads and loses nothing:
+// Two runs must fail, to show that the tool works. One uses a server built with -tags ackearly, which acknowledges
+// before the commit. The other uses -tags leaseblind, with one node's lease set longer than the others honour it, which
+// serves stale reads but loses nothing:
 //
 //	histcheck -faults split -build-flags "-tags ackearly"
 //	histcheck -faults split -build-flags "-tags leaseblind" \

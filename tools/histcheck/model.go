@@ -9,7 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// What a partition must behave like, for porcupine: two objects that know nothing of each other.
+// A partition's model for porcupine consists of two independent objects:
 //
 //	log        an append-only list. An append answers the list's length before it; a compare-and-set appends
 //	           if the length is the expected one, else it tells the length; a read tells a slice of the list, and

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// nemesis carries out a plan: it finds the node that a step is about, makes the fault, holds it, and takes it back.
-// What it did is printed as it happens, because which node it was does not follow from the seed. At the end everything
-// is mended, whether it was broken or not.
+// nemesis carries out a plan: for each step it finds the target node, injects the fault, holds it, and undoes it. It
+// prints each action as it happens, because the seed does not determine which node is hit. At the end it heals
+// everything, whether broken or not.
 type nemesis struct {
 	cluster *cluster
 	began   time.Time

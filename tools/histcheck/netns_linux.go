@@ -13,8 +13,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// namespaces is a network that can be cut. Every node has a network namespace of its own, and all are joined by one
-// more, where a router forwards between them and where the clients are:
+// namespaces is a network that can be cut. Every node has its own network namespace, and all are joined by one more,
+// where a router forwards between them and where the clients are:
 //
 //	           router: 10.77.1.1  10.77.2.1  10.77.3.1      clients dial from here
 //	                       |          |          |
@@ -25,8 +25,8 @@ import (
 // Nothing but iproute2 and nsenter is needed for it; nft, iptables and tc are not.
 //
 // The namespaces have no names. Open files of this process hold them, so the kernel removes them, with their
-// interfaces, when it ends, in whatever way. Go moves goroutines between threads and a namespace belongs to a thread;
-// so whatever enters one does so on a thread that is given up afterwards.
+// interfaces, when it ends, however it ends. Go moves goroutines between threads and a namespace belongs to a thread;
+// so whatever enters one does so on a thread that is discarded afterwards.
 type namespaces struct {
 	router *os.File
 	nodes  []*os.File

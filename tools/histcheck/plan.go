@@ -53,11 +53,12 @@ type step struct {
 	pick   uint64 // decides what is open when the time comes: which follower, which others
 }
 
-// newTrack plans one track until the end. stream tells the tracks of one seed apart. No kinds, no faults.
+// newTrack plans one track until the end. stream distinguishes the tracks of one seed. Without kinds there are no
+// faults.
 //
-// The plan follows from the seed alone; which node is the leader at that moment is found out when the time comes. Two
-// tracks run beside each other, one for processes and disks, one for the network, each one fault at a time, so a node
-// may be killed while another is cut off. A fault is made, held, and taken back; then it is quiet for a while.
+// The seed alone determines the plan; the leader is looked up when a step runs. Two tracks run concurrently, one for
+// processes and disks and one for the network, each with one fault at a time, so a node may be killed while another is
+// cut off. A fault is injected, held and undone, followed by a quiet period.
 func newTrack(seed, stream uint64, kinds []faultKind, length time.Duration) (steps []step) {
 	random := rand.New(rand.NewPCG(seed, stream))
 	if len(kinds) == 0 {

@@ -19,7 +19,7 @@ import (
 //
 //	start the nodes, create the topic
 //	load and faults for a while, recorded
-//	mend everything, wait for the cluster to be whole, write once more to every partition
+//	heal everything, wait for all nodes to be up, write once more to every partition
 //	read the leader and every node, stop the nodes, check their directories
 //	audit what is there; settle what nobody was told; search every partition's history
 type trial struct {

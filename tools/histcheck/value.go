@@ -13,8 +13,8 @@ const nameBytes = 17
 
 // appendValue appends the message of an operation.
 //
-// A message names the operation that wrote it and fills up with bytes that follow from that name and the run's seed, so
-// that whoever reads it can tell a message of this run from any other, and an altered one from what was sent:
+// A message names the operation that wrote it, and is padded with bytes derived from that name and the run's seed. So a
+// reader can tell this run's messages from any others, and detect one that was altered:
 //
 //	000000000000002a 9f3c…        the id in hexadecimal, a blank, then letters up to the length
 func appendValue(b []byte, seed, id uint64) []byte {

@@ -10,8 +10,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// world is what the clients share. A partition that has had its share of operations makes room for a fresh one, so that
-// each history stays short while clients still meet on the same partition all the time.
+// world is the state shared by the clients. A partition is replaced by a fresh one after its quota of operations, so
+// each history stays short while clients still contend on the same partition.
 type world struct {
 	seed      uint64
 	began     time.Time

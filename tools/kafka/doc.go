@@ -1,4 +1,4 @@
-// Package kafka tests the Kafka face with Kafka's own clients and tools, and against Kafka itself.
+// Package kafka tests the Kafka front end with Kafka's own clients and tools, and against Kafka itself.
 //
 //	tools/kafka/install.sh    # once: what pip, npm and Maven have goes to bin/kafka
 //	go test -C tools/kafka -parallel 16 .

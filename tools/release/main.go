@@ -3,10 +3,10 @@
 //
 //	go run ./tools/release -version v1.2.3 [-out dist] [-targets linux/amd64,linux/arm64,darwin/arm64]
 //
-// The same commit gives the same bytes, wherever and whenever it is built with the same Go: paths are trimmed, nothing
-// carries the time but that of the commit (SOURCE_DATE_EPOCH, or git's), and files are ordered and owned by nobody in
-// particular. It runs in the root of the tree. Packages are made by dpkg-deb; -deb=false does without. Exit status: 0
-// done, 1 failed, 2 wrong usage.
+// The same commit gives the same bytes, wherever and whenever it is built with the same Go: paths are trimmed, the only
+// timestamp is the commit's (SOURCE_DATE_EPOCH, or git's), and files are ordered and owned by nobody in particular. It
+// runs in the root of the tree. Packages are made by dpkg-deb; -deb=false skips them. Exit status: 0 done, 1 failed, 2
+// wrong usage.
 package main
 
 import (

@@ -58,10 +58,10 @@ type spdxRelationship struct {
 
 const spdxNone = "NOASSERTION"
 
-// sbom lists what a binary was made of, in SPDX 2.3 as JSON (https://spdx.github.io/spdx-spec/v2.3/), from what Go
-// writes into every binary about the modules that it was built of, with their checksums (go.sum's, base64, so they
-// stand in a comment: SPDX knows no h1). The namespace ends in the binary's hash and not in something random, so that
-// the same binary has the same list.
+// sbom lists a binary's components as SPDX 2.3 JSON (https://spdx.github.io/spdx-spec/v2.3/), from the module
+// information that Go embeds in every binary. The modules' checksums (go.sum's, in base64) go in a comment, because
+// SPDX has no h1 algorithm. The namespace ends in the binary's hash rather than something random, so the same binary
+// always gets the same list.
 func (r *release) sbom(t target, binary []byte) ([]byte, error) {
 	info, err := buildinfo.Read(bytes.NewReader(binary))
 	if err != nil {

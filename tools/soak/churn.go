@@ -5,8 +5,8 @@ import (
 	"net/url"
 )
 
-// churner produces into topics that others delete, make anew and let grow. What it reads there was written there, at
-// least.
+// churner produces to topics that others delete, recreate and grow. It can check only that whatever it reads was
+// written there.
 type churner struct {
 	*client
 	n int

@@ -13,9 +13,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// client is one user of the server, with a connection that it opens again when it has hung up. Every answer is
-// waited for, however long it takes; one that does not come, or has a status that nobody expects, is a fault.
-// Now and then, whatever it is about to ask, it first begins to ask it and hangs up.
+// client is one user of the server, which reconnects after hanging up. It waits for every response, however long that
+// takes; a missing response or an unexpected status is a fault. Occasionally it sends part of a request and hangs up
+// before sending it properly.
 type client struct {
 	*trial
 	name     string

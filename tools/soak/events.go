@@ -8,9 +8,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// eventClient sends CloudEvents into topics that its first event creates. Some are sent again, alone or with others:
-// they are stored once. In the end each is read where the answer said that it is, with its attributes and its data,
-// which both say which event it is.
+// eventClient sends CloudEvents to topics that its first event creates. It resends some, alone or with others, and they
+// must be stored once. At the end it reads each event at the position that the response gave, and checks its attributes
+// and data, both of which identify it.
 type eventClient struct {
 	*client
 	topics int

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// expirer has messages that the server deletes after some time: none goes before it, and all go.
+// expirer writes messages that the server must delete after some time: none too early, and all eventually.
 type expirer struct {
 	*client
 	life int

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// queryClient asks how many messages of a topic of its own concern certain people. It has written them, so it knows.
-// Values are JSON, Avro or Protobuf, the latter two read with a registered schema. Beside the queries it goes on
-// producing. What a filter asks for are strings, and a query may have to wait for a thread.
+// queryClient counts the messages in its own topic that concern certain people. It wrote them, so it knows the answer.
+// Values are JSON, or Avro or Protobuf read with a registered schema. It keeps producing while it queries. Its filters
+// match strings, and a query may have to wait for a thread.
 type queryClient struct {
 	*client
 	topic  string

@@ -8,9 +8,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// follower reads streams of a topic of its own, and produces its next message when it has read the one before. A stream
-// is given up after some messages, and the next one, perhaps of another sort, goes on behind them: nothing is missing
-// and nothing comes twice.
+// follower streams its own topic, and produces each message after reading the previous one. It drops a stream after
+// some messages and continues with another, perhaps of a different kind; nothing may be missing or duplicated.
 type follower struct {
 	*client
 	owned

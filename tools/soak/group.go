@@ -8,8 +8,8 @@ import (
 )
 
 // groupClient plays all members of a coordinated group, one after the other, and produces what they read. No partition
-// may belong to two of them at once, and each poll goes on where the group has committed. Members leave, or fall silent
-// for so long that they are out.
+// may belong to two of them at once, and each poll continues from the group's committed offset. Members leave, or stay
+// silent until their session expires.
 type groupClient struct {
 	*client
 	owned

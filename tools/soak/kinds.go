@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// kind is a sort of client. Of each there are as many as of any other.
+// kind is a type of client. There are equally many of each kind.
 type kind struct {
 	name string
 	open func(c *client) workload

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// kvClient has keys of its own in namespaces that all share. It knows their values, and the cas that a change will give
-// them. Now and then it asks for a stream of what has changed since it asked last, which has to bring its own changes,
-// each once and in order.
+// kvClient has its own keys in shared namespaces. It knows their values, and the cas that each change will produce.
+// Occasionally it streams the changes since it last asked, which must include each of its own changes once, in order.
 type kvClient struct {
 	*client
 	space   string

@@ -9,9 +9,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// logClient produces into a topic of its own in every way that there is, several requests in one piece, and reads it in
-// every way. Now and then it deletes what is old, adds partitions, or makes the topic anew, which may be a rocket topic
-// then.
+// logClient produces to its own topic in every supported way, with pipelined requests, and reads it back in every way.
+// Occasionally it deletes old messages, adds partitions, or recreates the topic, possibly as a rocket topic.
 type logClient struct {
 	*client
 	owned

@@ -1,15 +1,16 @@
-// Command soak uses a server in every way at once, and knows every right answer.
+// Command soak exercises all of a server's features at once, and checks every response.
 //
 //	soak -duration 60s [-seed N] [-loops 4] [-backend uring|evio] [-clients N] [-only filter,events] [-bin PATH]
 //
-// Every client owns something that nobody else writes to (topics, keys, groups), so each answer can be judged
-// when it comes, while all of them share loops, buffers, commits and workers, and some delete and make anew
-// what others are using. Messages describe themselves (payload.go), so what is mixed up shows wherever it is read.
-// Clients hang up in the middle of requests and answers, all the time.
+// Every client owns something that nobody else writes to (topics, keys, groups), so each response can be checked as it
+// arrives. All clients share loops, buffers, commits and workers, and some delete and recreate what others are using.
+// Messages describe themselves (payload.go), so any mix-up shows wherever it is read. Clients constantly hang up in the
+// middle of requests and responses.
 //
-// In the end all is read back, the server has to come to rest, is stopped, started and read again, and its data
-// directory is checked. A wrong answer, one that never comes, a server that ends, or an error, panic or race in what it
-// says: exit status 1. The seed is printed first; it decides what clients do, not how their requests meet.
+// At the end everything is read back, and the server must become idle. It is then restarted and read again, and its
+// data directory is checked. The exit status is 1 for a wrong or missing response, a server that exits, or an error,
+// panic or race in its log. The seed is printed first; it determines what clients do, but not how their requests
+// interleave.
 //
 //	main.go     flags          client.go   a connection, and how it is used
 //	trial.go    one run        payload.go  what a message says of itself

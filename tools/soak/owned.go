@@ -6,9 +6,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// owned is a topic that a single client writes to: it knows every message, and every offset before it is given.
-// Messages that were answered before they were durable are there or will be; those below them, and all that a durable
-// answer was given for, are there.
+// owned is a topic with a single writer, which knows every message and can predict every offset. Messages acknowledged
+// before they were durable are visible or will be; earlier ones, and all that were acknowledged as durable, are
+// visible.
 type owned struct {
 	topic  string
 	rocket bool // it is empty after a restart

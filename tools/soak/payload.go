@@ -9,8 +9,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// note is a message. Everything in it follows from these fields, and they are in it: so it can be held
-// against itself wherever it turns up, and against the few bytes that its writer remembers.
+// note is a message. Its content is derived from these fields and includes them, so it can be checked on its own
+// wherever it turns up, and against the few bytes that its writer remembers.
 type note struct {
 	Topic  string `json:"topic"`
 	Writer string `json:"writer"`

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// pipelineClient has a pipeline that takes somebody's messages out of one topic and writes them into another. Both are
-// its own, so it knows each row: every message that concerns him gives one, once. It also joins the first topic with
-// itself, where each message has one partner.
+// pipelineClient runs a pipeline that copies one person's messages from one topic to another. It owns both, so it can
+// predict the rows: exactly one per matching message. It also joins the first topic with itself, where each message has
+// one partner.
 type pipelineClient struct {
 	*client
 	life int   // of the topics, which are made anew

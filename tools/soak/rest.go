@@ -10,8 +10,8 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// restful is the most that metrics are when nobody uses the server but the connection that asks for them. Heap and
-// goroutines are bounds for what grows for ever: a server that was busy keeps memory that is free.
+// restful holds the upper bounds of metrics on an idle server, whose only connection is the scrape. The bounds for heap
+// and goroutines only catch unbounded growth, because a server that was busy holds on to free memory.
 var restful = map[string]float64{
 	"ayder_http_connections":       1,
 	"ayder_long_polls_waiting":     0,

@@ -2,7 +2,7 @@ package main
 
 import "encoding/json"
 
-// statusClient asks for everything that describes the server and what others have in it.
+// statusClient requests everything that describes the server and the other clients' data.
 type statusClient struct{ *client }
 
 func newStatusClient(c *client) workload { return statusClient{c} }

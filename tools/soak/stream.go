@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// stream asks for an answer without an end, over a connection of its own, and shows every line to a function until that
-// is done.
+// stream requests a streaming response on a separate connection, and passes every line to a function until that
+// function is done.
 func (c *client) stream(q request, each func(line string) (done bool, err error)) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

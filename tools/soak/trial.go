@@ -15,9 +15,9 @@ import (
 	"ayder/internal/testkit/proc"
 )
 
-// trial is one run: clients at work, rest, audit, restart, audit, check. A client that has found a fault has ended, for
-// what it knows is no longer so; the others go on, as long as the server does. What the server says is looked through
-// for faults that no client can see.
+// trial is one run: clients at work, rest, audit, restart, audit, check. A client stops at its first fault, because its
+// model is no longer valid; the others continue as long as the server does. The server's log is searched for faults
+// that no client can see.
 type trial struct {
 	options
 	out       io.Writer

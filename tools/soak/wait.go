@@ -2,8 +2,8 @@ package main
 
 import "fmt"
 
-// waiter waits for messages in topics that have few, and that are deleted and made anew meanwhile. Often it hangs up
-// before anything has come.
+// waiter waits for messages in quiet topics, which are deleted and recreated in the meantime. It often hangs up before
+// anything arrives.
 type waiter struct {
 	*client
 	n int

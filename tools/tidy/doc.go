@@ -4,13 +4,13 @@
 //
 // It reads every file, whatever its build tags, and reports all violations at once, each as path:line. The rules:
 //
-//   - imports: which package may import which (imports.go). A new arrow is a decision about the architecture; it is
-//     made in the table, in the same commit. Test files may import any package of ours.
+//   - imports: which package may import which (imports.go). A new dependency is an architectural decision, and is
+//     recorded in the table, in the same commit. Test files may import any package of ours.
 //   - sizes: at most 70 lines in a function, 800 in a file, 120 columns in a line, and 100 methods on a type.
 //   - comments: every package has one, and so has every exported identifier of a public package.
 //   - texts: no notes to do something later, no paths of one developer's machine, no catch-all package names, gofmt's
 //     formatting.
 //
-// What needs type information is left to staticcheck (make lint). The checks are themselves tested on small trees,
-// because a check that finds nothing looks the same as a clean tree.
+// Checks that need type information are left to staticcheck (make lint). The checks are themselves tested on small
+// trees, because a check that finds nothing looks the same as a clean tree.
 package tidy

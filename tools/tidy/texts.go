@@ -8,8 +8,7 @@ import (
 	"slices"
 )
 
-// catchAlls are names that say nothing about what belongs into a package, so that everything ends
-// up in it.
+// catchAlls are package names so vague that everything ends up in them.
 var catchAlls = []string{"util", "utils", "common", "types", "helpers", "misc", "shared", "base", "lib"}
 
 // banned are texts that no file may contain. The patterns are put together from pieces, because

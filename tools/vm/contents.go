@@ -16,8 +16,8 @@ import (
 // giouring are the flags of a release, with which io_uring goes through the library.
 var giouring = []string{"-tags", "giouring", "-ldflags", "-checklinkname=0"}
 
-// contents is what a guest's first file system holds besides modules: places to mount on, the console, the first
-// process, the server as it is released, and the tests, each package twice, with its testdata beside it:
+// contents is what a guest's first file system holds besides modules: mount points, the console, the first process, the
+// server as it is released, and the tests, each package twice, with its testdata beside it:
 //
 //	init  ayder  dev/console  suite/netpoll/sys.test  suite/netpoll/giouring.test  suite/netpoll/testdata/…
 func (o *options) contents(dir string) ([]file, error) {

@@ -30,8 +30,8 @@ type file struct {
 //	"070701" ino mode uid gid nlink mtime filesize devmajor devminor rdevmajor rdevminor namesize check
 //	         13 fields of 8 hex digits
 //
-// It ends with a file TRAILER!!!. It is written here so that making one needs no other program and no root, which mknod
-// would need for /dev/console: without that the first process has nobody to talk to.
+// It ends with a file TRAILER!!!. It is written here to avoid needing another program, or root, which mknod would need
+// for /dev/console; without that device the first process has no output.
 func writeCPIO(out io.Writer, files []file) error {
 	w := &cpio{out: bufio.NewWriterSize(out, cpioBufferBytes), dirs: map[string]bool{".": true, "/": true}}
 	for _, f := range files {

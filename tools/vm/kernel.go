@@ -17,10 +17,10 @@ import (
 // name and not as a symbol, so that one is named too. What is not there is built in, or the mount will tell.
 var wanted = []string{"virtio_mmio", "virtio_blk", "crc32c_generic", "ext4"}
 
-// kernel is one of Debian's, taken out of its package and never installed: apt is told to live in a directory of ours,
-// for arm64 alone, so that this machine's packages and lists stay as they are; its keyring is the machine's, so what
-// comes is signed by Debian. What the disk needs is in modules there, and which modules those need in turn is in the
-// modules themselves (section .modinfo, "depends="), so depmod is not needed either.
+// kernel is a Debian kernel, extracted from its package and never installed. apt runs in our own directory, for arm64
+// only, so this machine's packages and lists are untouched; it uses the machine's keyring, so downloads are verified as
+// Debian's. The disk needs kernel modules, and their dependencies are read from the modules themselves (section
+// .modinfo, "depends="), so depmod is not needed.
 type kernel struct {
 	image   string // path
 	release string // as uname -r says

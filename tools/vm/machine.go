@@ -38,9 +38,9 @@ func (m *machine) arguments(phase string) []string {
 
 // boot runs the guest once, in a qemu process whose standard output is the guest's serial console. Two processors run
 // in two threads, so that the guest's threads are as concurrent as on a machine. The disk is a plain file behind the
-// host's page cache: to kill qemu is, for the guest, the loss of everything it had not written to its disk, its own
-// page cache first of all. What the disk had accepted stays (a disk with a volatile cache is crashtest's subject, not
-// this one's).
+// host's page cache: killing qemu makes the guest lose everything that it had not written to its disk, including its
+// own page cache. What the disk had accepted stays (a disk with a volatile cache is crashtest's subject, not this
+// one's).
 //
 // What the guest acknowledges and holds goes to the ledger. If enough is not nil and becomes true, the machine is
 // killed, which is then how the phase has to end.

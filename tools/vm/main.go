@@ -1,12 +1,11 @@
-// Command vm boots a whole machine of another kind, ARM64, and lets the server show there what it shows here: io_uring
-// on a real kernel of that kind, durable writes on a disk, recovery after the process is killed and after the machine
-// is.
+// Command vm boots an ARM64 virtual machine and tests the server there: io_uring on a real ARM64 kernel, durable writes
+// to a disk, and recovery after the process or the whole machine is killed.
 //
 //	go run ./tools/vm [-suite bookworm] [-package linux-image-arm64] [-deb FILE]
 //	                  [-tests ./internal/uring,./netpoll] [-log FILE]
 //
-// It fetches a kernel of Debian's (kernel.go), builds the server, the guest's first process (guest) and test binaries,
-// packs them into a first file system (initramfs.go), makes an ext4 disk, and boots qemu-system-aarch64 (machine.go):
+// It fetches a Debian kernel (kernel.go), builds the server, the guest's first process (guest) and test binaries, packs
+// them into an initramfs (initramfs.go), makes an ext4 disk, and boots qemu-system-aarch64 (machine.go):
 //
 //	kill     the server starts; producers write until it gets SIGKILL under load; it starts again and must have every
 //	         acknowledged message with its bytes; it stops as an operator would stop it
@@ -16,7 +15,7 @@
 //	suite    the tests that -tests names, with io_uring through both implementations
 //
 // It prints a transcript; everything that the consoles said goes to -log. It needs qemu-system-arm, e2fsprogs, apt,
-// dpkg and xz, no root. Exit status: 0 all held, 1 not, 2 wrong usage.
+// dpkg and xz, no root. Exit status: 0 passed, 1 failed, 2 wrong usage.
 package main
 
 import (

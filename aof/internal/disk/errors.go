@@ -13,7 +13,7 @@ var (
 	ErrShortWrite = errors.New("short write")
 )
 
-// Damage says what is unreadable and where. It wraps ErrDamaged.
+// Damage describes what is unreadable and where. It wraps ErrDamaged.
 type Damage struct {
 	File   string // path
 	Pos    int64  // bytes from the start of the file

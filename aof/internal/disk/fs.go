@@ -1,5 +1,5 @@
-// Package disk is how the log reaches files: the FS interface, its implementation for the operating system, and durable
-// writes on top of it. It knows nothing of what is in the files.
+// Package disk is the log's access to files: the FS interface, its implementation for the operating system, and durable
+// writes on top of it. It knows nothing about the files' contents.
 package disk
 
 import (
@@ -66,8 +66,7 @@ type Mapper interface {
 // cacheDropper is a File whose pages in the system's cache can be given up.
 type cacheDropper interface{ DropCache() }
 
-// settler is an FS under which writes of a process that was killed may still be on their way to a file. Settle waits
-// for them.
+// settler is an FS on which a killed process's writes may still be in flight. Settle waits for them.
 type settler interface{ Settle(path string) error }
 
 // Settle makes sure that what is read from the file now stays true. An io_uring write that was in flight when its
@@ -107,8 +106,8 @@ func DropCache(f File) {
 	}
 }
 
-// preallocator is a File that can take the space for its size in one go, so that a disk without room says so before
-// megabytes were written in vain.
+// preallocator is a File that can allocate its full size up front, so a full disk is detected before megabytes are
+// written.
 type preallocator interface{ Reserve(off, size int64) error }
 
 // Preallocate takes the space for f, where that can be done ahead.

@@ -91,7 +91,7 @@ func (osFS) Open(path string, mode Mode) (File, error) {
 	return openFile(path, os.O_RDONLY)
 }
 
-// osFile is an *os.File with what the log needs beyond it.
+// osFile is an *os.File with the extra operations that the log needs.
 type osFile struct {
 	*os.File
 	syncEach bool // every write must be followed by a sync: the descriptor does not do it

@@ -7,12 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openBlocks opens for whole-block writes, durable ones if dsync is set, direct ones where the file system allows it.
+// openBlocks opens a file for whole-block writes. They are durable if dsync is set, and direct if the file system
+// allows it.
 //
-// On Linux segments are written past the page cache (O_DIRECT) with the sync in the same call (O_DSYNC):
-// one system call, or one io_uring entry, per commit. File systems that refuse O_DIRECT (tmpfs, some
-// network and FUSE ones) get the same writes through the cache; O_DSYNC alone makes them durable. The
-// open flag is used instead of pwritev2's RWF_DSYNC because every kernel has it and plain pwrite then does.
+// On Linux segments bypass the page cache (O_DIRECT) with the sync in the same call (O_DSYNC): one system call, or one
+// io_uring entry, per commit. File systems that refuse O_DIRECT (tmpfs, some network and FUSE ones) get the same writes
+// through the cache; O_DSYNC alone makes them durable. The open flag is used instead of pwritev2's RWF_DSYNC because
+// every kernel supports it and it works with plain pwrite.
 func openBlocks(path string, flags int, dsync bool) (File, error) {
 	if dsync {
 		flags |= unix.O_DSYNC

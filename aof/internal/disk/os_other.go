@@ -2,9 +2,10 @@
 
 package disk
 
-// openBlocks opens for whole-block writes, durable ones if dsync is set.
+// openBlocks opens a file for whole-block writes, which are durable if dsync is set.
 //
-// Elsewhere a durable write is a write and a sync (on Darwin os.File.Sync is F_FULLFSYNC, which reaches the disk).
+// Outside Linux a durable write is a write followed by a sync (on Darwin os.File.Sync is F_FULLFSYNC, which reaches the
+// disk).
 func openBlocks(path string, flags int, dsync bool) (File, error) {
 	f, err := openFile(path, flags)
 	if err != nil {

@@ -15,8 +15,8 @@ func readError(err error, file string, pos int64) error {
 	return err
 }
 
-// TolerantFS is an FS whose files read as zeros where the disk cannot read them. It remembers those blocks, because
-// they may have held the newest frames.
+// TolerantFS is an FS that returns zeros for unreadable blocks. It records those blocks, because they may have held the
+// newest frames.
 type TolerantFS struct {
 	FS
 	BadBlocks []*Damage // those that were met

@@ -12,15 +12,15 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// A checkpoint is the owner's state after some index, opaque to the log: one file, written under a temporary name,
-// synced, renamed, the directory synced. The two newest that can be read are kept; a damaged newest one falls back to
-// the one before, at the price of a longer replay.
+// A checkpoint is the owner's state as of some index, opaque to the log. It is one file, written under a temporary
+// name, synced and renamed, followed by a directory sync. The two newest readable ones are kept, so recovery can fall
+// back to the older one at the cost of a longer replay.
 //
 //	 0 magic "AYDERCKP" | 8 version u32 | 12 crc32c of bytes 16 … 63 | 16 index u64 | 24 payload size u64
 //	32 crc32c of the payload u32 | 36 zero u32 | 40 log id [16] | 56 reach u64 | 64 payload
 //
-// The owner may have gone on while it encoded its state, so parts of it may be as of later indexes; reach is one after
-// which nothing of it is. Who replays all of the log need not know; a backup that is cut must.
+// The owner keeps running while it encodes its state, so parts of it may reflect later indexes; reach is an upper bound
+// on those. A full replay can ignore it, but a backup restored to an earlier point cannot.
 
 const (
 	checkpointMagic       = "AYDERCKP"

@@ -12,10 +12,10 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// Inventory is what a directory holds, by names, header blocks and first frames. Recovery, Check and Dump start from
-// it; making one changes nothing. A spare whose first frame is valid counts as a segment: it was in use and not yet
-// renamed. One whose first frame is missing stays a spare, whatever else it holds: nothing in it can have been
-// acknowledged, unless a witness says so (scan.go).
+// Inventory lists a directory's contents, based on file names, header blocks and first frames. Recovery, Check and Dump
+// start from it, and building it changes nothing. A spare with a valid first frame counts as a segment: it was in use
+// but not yet renamed. A spare without a first frame stays a spare, whatever else it holds: nothing in it can have been
+// acknowledged, unless a witness proves otherwise (scan.go).
 type Inventory struct {
 	Segments    []*Segment      // hold frames, or have a segment's name; by first index
 	Spares      []*Segment      // ready spares without a first frame

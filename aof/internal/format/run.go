@@ -62,8 +62,8 @@ func SectionBytes(sec *record.Section) uint64 {
 	return uint64(record.AlignedSize(record.SectionHeaderBytes + len(sec.Body)))
 }
 
-// entryList is a list that grows without moving what it has: a run of a busy partition has hundreds of thousands
-// of entries, and copying them would stop the loop for milliseconds.
+// entryList is a list that grows without moving its elements. A busy partition's run has hundreds of thousands of
+// entries, and copying them would stall the loop for milliseconds.
 type entryList struct {
 	chunks [][]Entry
 	n      int

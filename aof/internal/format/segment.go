@@ -16,10 +16,10 @@ import (
 	"ayder/aof/internal/disk"
 )
 
-// A segment is one file of the log: a header block, then frames. It lives through these stages; the name
-// changes behind the commit path's back, what is in the file decides:
+// A segment is one file of the log: a header block followed by frames. It goes through the stages below. Renaming
+// happens off the commit path, so the content, not the name, is authoritative:
 //
-//	spare-<seq>.tmp    being filled with zeros; worthless after a crash
+//	spare-<seq>.tmp    being filled with zeros; discarded after a crash
 //	spare-<seq>.ready  header and zeros are durable; may hold frames already if the crash was early
 //	<first index>.aof  taken into use, renamed by the allocator
 //
@@ -28,13 +28,13 @@ import (
 //	 0 magic "AYDERSEG" | 8 version u32 | 12 header size u32 | 16 segment size u64 | 24 seed u64
 //	32 sequence u64 | 40 created ms u64 | 48 log id [16] | 64 zero … | 4092 crc32c of bytes 0 … 4091
 //
-// A segment that was rewritten (aof/rewrite.go) has version 2 and says besides what it stands for:
+// A rewritten segment (aof/rewrite.go) has version 2, and also records the range that it covers:
 //
 //	64 first index u64 | 72 last index u64 | 80 end u64 | 88 frames u64
 //
-// The first index is not in the header: it is not known when the spare is made, and the first frame carries it. The
-// seed is what each frame's checksum starts from; it is random, so that no bytes of another life of the disk's
-// blocks, and nothing that a client can send, pass as a frame of this segment.
+// Otherwise the first index is not in the header: it is unknown when the spare is created, and the first frame carries
+// it. The seed initializes each frame's checksum. It is random, so neither stale data in the disk's blocks nor anything
+// a client sends can pass as a frame of this segment.
 
 const (
 	segmentMagic = "AYDERSEG"

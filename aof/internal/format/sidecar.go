@@ -13,9 +13,9 @@ import (
 	"ayder/internal/record"
 )
 
-// A sidecar, <first index>.idx, is the index of one sealed segment. It is derived: missing or damaged, it is made
-// again from the segment. Two checksums, because Open wants only the head (1,600 segments in well under a second) and
-// the body is looked at when somebody reads there.
+// A sidecar, <first index>.idx, is the index of one sealed segment. It is derived data, rebuilt from the segment if it
+// is missing or damaged. It has two checksums because Open reads only the head (1,600 segments in well under a second);
+// the body is checked when the segment is read.
 //
 //	head   0 magic "AYDERIDX" | 8 version u32 | 12 crc32c of the head from 16 on, stream table included
 //	      16 seed u64 | 24 first index u64 | 32 last index u64 | 40 end u64 | 48 min time u64 | 56 max time u64

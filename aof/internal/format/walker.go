@@ -21,11 +21,11 @@ func (f *Frame) End() int64 { return f.Pos + int64(record.AlignedSize(int(f.Size
 // Precedes tells whether the next frame may start at pos.
 func (f *Frame) Precedes(pos int64) bool { return pos == f.End() || pos == disk.BlockUp(f.End()) }
 
-// Walker goes through the frames of a segment in log order. A frame starts where the one before it ends or, if the
+// Walker iterates over the frames of a segment in log order. A frame starts where the one before it ends or, if the
 // writer found that block in flight, at the next block boundary.
 //
-// Its methods return ok false where they find no frame, and an error only if they cannot read. A frame is valid until
-// the next call.
+// Its methods return ok false if there is no frame, and an error only if a read fails. A frame is valid until the next
+// call.
 type Walker struct {
 	Window
 	Seed uint64

@@ -11,8 +11,8 @@ import (
 	"ayder/internal/record"
 )
 
-// Window is a view of a file, or of a segment's image, that moves forward: View returns any range as one slice,
-// reading ahead so that frame after frame costs a system call per megabyte, not per frame.
+// Window is a forward-moving view of a file or of a segment's image. View returns any range as one slice, and reads
+// ahead so that sequential frames cost one system call per megabyte rather than per frame.
 type Window struct {
 	File   disk.File // nil: mem is the whole segment
 	Mem    []byte

@@ -17,8 +17,8 @@ import (
 // Authority signs certificates for the nodes of one cluster. It may be used by any goroutine.
 //
 // It signs nodes directly (path length 0), so that nothing that it signed can sign others. Its key is the only thing in
-// the directory that must be kept from the nodes; so it is opened apart from the certificate, and only when a node is
-// to be signed.
+// the directory that must be kept from the nodes; so it is loaded separately from the certificate, and only to sign a
+// node.
 type Authority struct {
 	dir  string
 	cert *x509.Certificate

@@ -1,18 +1,18 @@
-// Package authority is a certificate authority for one cluster: it signs, for every node, a certificate with which the
-// node is both server and client to the others.
+// Package authority is a certificate authority for one cluster. It signs one certificate per node, which the node uses
+// as both server and client.
 //
-//	authority.go  the authority: made, kept in a directory, found again there
-//	node.go       what a node's certificate says
+//	authority.go  creating, storing and loading the authority
+//	node.go       node certificates
 //	files.go      the files of the directory
 //
 // A directory holds
 //
-//	ca.crt    the authority's certificate; every node needs it, it is no secret
-//	ca.key    its key; only whoever adds nodes needs it. Whoever has it can join the cluster
+//	ca.crt    the authority's certificate; every node needs it, and it is not secret
+//	ca.key    its key; needed only to add nodes. Anyone who has it can join the cluster
 //	ID.crt    the certificate of node ID
 //	ID.key    its key, for that node alone
 //
-// Keys are ECDSA over P-256: every TLS library has it, and a handshake costs little. Nothing is revoked: a cluster that
-// must forget a node's key gets a new authority. It is what make cluster and the tests use, and enough for a cluster
-// whose operator has no authority yet; any other that makes such certificates does as well.
+// Keys are ECDSA over P-256, which every TLS library supports and which makes handshakes cheap. There is no revocation:
+// to withdraw a node's key, create a new authority. The tests and "make cluster" use this package, and it is enough for
+// an operator without a CA; any other CA that issues such certificates works too.
 package authority

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 )
 
-// name is that of the authority's own files.
+// name is the base name of the authority's own files.
 const name = "ca"
 
 // writePair writes the certificate and the key of id. The key comes first and nobody else may read it; a file is

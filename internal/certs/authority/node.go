@@ -21,12 +21,12 @@ type Node struct {
 	Replace bool          // an older certificate of that node may be overwritten
 }
 
-// Issue makes a key and a certificate for a node, and their files, and returns when the certificate expires. A node
-// that has either already is an error that is fs.ErrExist, unless n.Replace is set.
+// Issue creates a node's key and certificate, writes their files, and returns the certificate's expiry time. If either
+// file exists, the error is fs.ErrExist, unless n.Replace is set.
 //
-// The certificate names the node twice: as the subject's common name and as a DNS name, because it is the id that the
-// others check, not the address (a node that moves keeps its certificate). The hosts are for clients that check
-// addresses, as curl does. It is good for both roles, since every node is server and client of every other.
+// The certificate names the node twice: as the subject's common name and as a DNS name, because the other nodes check
+// the id, not the address (a node that moves keeps its certificate). The hosts are for clients that check addresses, as
+// curl does. It is valid for both roles, since every node is server and client of every other.
 func (a *Authority) Issue(n Node) (expires time.Time, err error) {
 	template, err := n.template()
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package differential holds tests that ask SQLite the same questions as package query, about the same random messages.
+// Package differential holds tests that run the same queries through package query and SQLite, over random messages.
 //
-// It is a package of its own because SQLite takes minutes to compile; package query's own tests do not wait for that.
+// It is a separate package because SQLite takes minutes to compile; package query's own tests do not wait for that.
 package differential

@@ -8,7 +8,7 @@ import (
 
 const detailsMax = 20
 
-// Faults counts what is wrong and keeps the details of the first few. It is safe for concurrent use.
+// Faults counts faults and keeps the details of the first few. It is safe for concurrent use.
 type Faults struct {
 	mu      sync.Mutex
 	details []error

@@ -1,6 +1,6 @@
-// Package audit compares what a server has answered with what its log holds afterwards.
+// Package audit compares a server's responses with what its log holds afterwards.
 //
-// An acknowledged write is in the log once, whole, at the offset that the answer named. A refused write is not there.
+// An acknowledged write is in the log once, whole, at the offset that the response gave. A refused write is not there.
 // An unanswered write is there once and whole, or not at all.
 package audit
 

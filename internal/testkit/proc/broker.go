@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// Append is the answer to a produce, of one message or of many.
+// Append is the response to a produce of one or more messages.
 type Append struct {
 	OK        bool   `json:"ok"`
 	Offset    uint64 `json:"offset"`

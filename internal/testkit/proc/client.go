@@ -16,8 +16,8 @@ import (
 // Client is one keep-alive connection. It is for one goroutine; sending and receiving may be done by two.
 //
 // Requests go out exactly as they are given, in one write; answers are read one by one, in order, so pipelining is
-// "send, send, receive, receive". Nothing is sent again when a connection breaks: whether a request took effect is what
-// the tests are about.
+// "send, send, receive, receive". Nothing is resent when a connection breaks: whether a request took effect is what the
+// tests are about.
 type Client struct {
 	Header  string        // lines that Do sends with every request, each with CRLF
 	Timeout time.Duration // of one write and of reading one answer

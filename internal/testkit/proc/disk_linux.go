@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// Disk is a mounted file system of the test's own, in a file on a loop device.
+// Disk is a file system private to the test, mounted from a file on a loop device.
 //
 // Its owner can take it away from a running server with FS_IOC_SHUTDOWN (through xfs_io, which works on ext4 too): from
-// that moment on every write and sync fails with EIO, and what was not written yet stays unwritten for ever, as when a
-// machine loses power. Unmounting and mounting replays the journal.
+// that moment on every write and sync fails with EIO, and what was not written yet is lost, as when a machine loses
+// power. Unmounting and mounting replays the journal.
 //
-// What it does not show is a device that lies about its cache: the loop device's file is in this machine's page cache
-// and survives. Losing that too is the in-memory file system's part.
+// It cannot simulate a device that lies about its cache: the loop device's file is in this machine's page cache and
+// survives. The in-memory file system covers that case.
 type Disk struct {
 	Mount string // where it is mounted
 	image string // the file; empty for one in memory

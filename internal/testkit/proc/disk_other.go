@@ -4,5 +4,5 @@ package proc
 
 import "errors"
 
-// DiskTools tells why disks cannot be made here: loop devices are Linux's.
+// DiskTools reports why disks cannot be made here: loop devices need Linux.
 func DiskTools(...string) error { return errors.New("loop-mounted disks need Linux") }

@@ -1,8 +1,8 @@
-// Package proc starts servers for tests, tools and benchmarks. A Process is any server, a Server is one of ayder, a
+// Package proc starts servers for tests, tools and benchmarks. A Process is any server, a Server is an ayder server, a
 // Cluster gives several their addresses and settings, and a Client speaks HTTP/1.1 to them.
 //
-// net/http is not used on purpose: a test of a server's HTTP must decide itself which bytes go out in which segment,
-// and must see an answer as it came.
+// It deliberately avoids net/http: a test of a server's HTTP must control which bytes go out in which segment, and must
+// see responses exactly as they arrive.
 //
 // These variables change what is tested:
 //

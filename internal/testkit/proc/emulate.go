@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-// emulator is the command that programs of this test run need in front of them, empty on a machine of their own kind.
+// emulator is the command that this test run's programs must be run under, or empty if they run natively.
 //
-// `GOARCH=arm64 go test -exec qemu-aarch64-static` runs a test binary under the emulator, but what that starts goes to
-// this machine's kernel, which refuses it unless somebody has registered the emulator with binfmt_misc: a setting of
-// the whole machine, so not one for tests. Instead AYDER_TEST_EXEC names the emulator, and what tests start is a script
-// of two lines that puts it in front. exec keeps the process id, so signals, death signals and exit statuses are the
-// program's.
+// `GOARCH=arm64 go test -exec qemu-aarch64-static` runs a test binary under the emulator, but the programs that it
+// starts go to this machine's kernel, which refuses them unless the emulator is registered with binfmt_misc. That is a
+// machine-wide setting, which tests should not touch. Instead AYDER_TEST_EXEC names the emulator, and tests start a
+// two-line script that runs the program under it. exec keeps the process id, so signals, death signals and exit
+// statuses are the program's.
 func emulator() string { return os.Getenv("AYDER_TEST_EXEC") }
 
 // NotEmulated skips a test that cannot work under an emulator of single processes, and says why.

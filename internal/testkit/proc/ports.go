@@ -12,9 +12,8 @@ import (
 	"syscall"
 )
 
-// Ports come in blocks, each of which one process has until it ends: a port that was handed out, and on which nobody
-// listens yet or between two runs of a server, is not taken by the tests of another package. A block's owner holds a
-// lock on a file.
+// Ports are allocated in blocks, each owned by one process until it exits, through a file lock. So another package's
+// tests cannot take a port that has been handed out but is not bound yet, or is between two runs of a server.
 var ports struct {
 	mu        sync.Mutex
 	next, end int

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// notSource are directories in which there is nothing that a build needs, most of it made by those who use the tree.
+// notSource are directories that a build does not need, mostly generated ones.
 var notSource = []string{"bin", "data", "dist", "node_modules", "site-packages", "out", "run", "testdata"}
 
 // CopySource copies what a build of the module needs to a directory: the named files and directories of the module's

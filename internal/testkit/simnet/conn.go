@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// conn is one end of a connection: net.Conn over two pipes. Every call looks at the state, acts or waits for the state
-// to change, and looks again; a paused process's calls wait until it goes on. The checks are in the order in which a
+// conn is one end of a connection: net.Conn over two pipes. Every call checks the state, and either acts or waits for
+// it to change and checks again; a paused process's calls wait until it resumes. The checks are in the order in which a
 // kernel would make them: closed, deadline, data, end. All fields are guarded by the network's lock.
 type conn struct {
 	host    *Host

@@ -1,10 +1,10 @@
 // Package simnet is a network in memory, for tests that run several nodes in one process on virtual time
 // (testing/synctest).
 //
-// It offers what a node sees of TCP: listeners and connections with deadlines, bytes that arrive in order after a
-// delay, writers that block behind a slow reader, dials that are refused by a live machine and go unanswered to a dead
-// one. And what operators see of networks: partitions in one or both directions, processes that are killed or stopped,
-// machines without power. Delays follow from the seed; the order in which goroutines run does not.
+// It models TCP as a node sees it: listeners and connections with deadlines, bytes that arrive in order after a delay,
+// writers that block behind a slow reader, and dials that a live machine refuses and a dead one ignores. It also models
+// failures: partitions in one or both directions, killed or stopped processes, and power loss. The seed determines the
+// delays, but not the order in which goroutines run.
 //
 //	network.go  the machines, and who can reach whom
 //	host.go     one life of one process: listen, dial, die

@@ -12,8 +12,8 @@ import (
 )
 
 // Host is one process on one machine, from Boot to Kill or PowerOff. Its listeners and connections end with it, and
-// whatever its goroutines try afterwards fails with net.ErrClosed, so that a test may leave them running. How a life
-// ends decides what the others see: a live machine resets and refuses, a dark one is silent.
+// whatever its goroutines try afterwards fails with net.ErrClosed, so that a test may leave them running. The others
+// see how it ended: after Kill the machine resets and refuses connections, and after PowerOff it is silent.
 type Host struct {
 	net       *Network
 	name      string

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// pipe is what is on its way from one end of a connection to the other. All fields are guarded by the network's lock.
+// pipe holds the bytes in transit in one direction of a connection. All fields are guarded by the network's lock.
 //
 // A write becomes a chunk with the time at which it arrives; the reader takes what has arrived, and whoever waits at
 // the pipe is woken when there may be more. A direction that is blocked or was blocked a moment ago delivers nothing,

@@ -12,10 +12,10 @@ import (
 
 // Disks slows the nodes' disks.
 //
-// A slow disk is a real one: every node is in a control group of its own, and the kernel lets a group do only so many
-// writes a second to the device that holds the data. The servers write past the page cache, so that is what their
-// commits wait for; nothing in the program under test takes part. Version 1 of the control groups (blkio.throttle) and
-// version 2 (io.max) are known; see cgroup-v1/blkio-controller and cgroup-v2 in the kernel's documentation.
+// It throttles a real disk: every node is in its own control group, and the kernel limits the group's writes per second
+// to the device that holds the data. The servers bypass the page cache, so their commits wait for that limit, with no
+// help from the program under test. Both cgroup version 1 (blkio.throttle) and version 2 (io.max) are supported; see
+// cgroup-v1/blkio-controller and cgroup-v2 in the kernel's documentation.
 type Disks struct {
 	groups []string // directory of each node's group
 	device string   // major:minor

@@ -1,5 +1,5 @@
-// Package console is what a guest and its host say to each other: lines on the guest's serial console, which also
-// carries the kernel's messages, so ours begin with "@".
+// Package console is the protocol between a guest and its host: lines on the guest's serial console. The console also
+// carries the kernel's messages, so ours start with "@".
 //
 //	@ TEXT          for the transcript
 //	@acked P N      messages 0 to N-1 of partition P were answered as durable
@@ -7,7 +7,7 @@
 //	@failed TEXT    the phase has failed
 //	@done           the phase has ended well
 //
-// A line that is not whole, because the machine was killed in its middle, is nothing: what it tells must not count.
+// A line that was cut short because the machine was killed is ignored.
 package console
 
 import (

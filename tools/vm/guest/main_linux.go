@@ -1,5 +1,5 @@
 // Command guest is the first process of a machine that tools/vm boots: it loads modules, mounts the disk, runs the
-// phase that the kernel's command line names, and switches the machine off. It speaks with its host in lines of package
+// phase that the kernel's command line names, and switches the machine off. It talks to its host through package
 // console.
 //
 // There is no other program in the machine but the server and tests, so everything that an init does is a system call

@@ -21,7 +21,7 @@ const (
 	groupAt    = 7   // offset that a group commits
 )
 
-// guest is the server of this machine and what is said about it.
+// guest is this machine's server and the reports about it.
 type guest struct {
 	w       *console.Writer
 	options proc.Options

@@ -16,8 +16,8 @@ import (
 
 const tailLines = 40 // of the output of one failed test
 
-// suite runs every test binary below root, in its own directory, where its testdata is. All are run, also after one
-// that fails.
+// suite runs every test binary below root, in its own directory, where its testdata is. A failure does not stop the
+// others.
 func suite(w *console.Writer, root string) error {
 	var errs []error
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {

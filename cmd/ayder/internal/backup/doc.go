@@ -1,14 +1,14 @@
-// Package backup copies a log into a directory, more of it each time, and makes a log of such a directory again, as it
-// was at one index or time.
+// Package backup copies a log into a directory incrementally, and restores a log from such a directory as of a given
+// index or time.
 //
-// A backup is a directory of pieces (aof.Piece): checkpoints and segments, each under the name and the id that it has
-// in the log, and a list of them, backup.json, with their checksums. The list is replaced last and as a whole; what it
-// does not name is not part of the backup, but the beginning of the next one. A piece never changes, but for one: the
-// copy of the segment that the log is appended to grows at its end, so that what an older list says of it stays true.
+// A backup is a directory of pieces (aof.Piece), which are checkpoints and segments stored under their name and id in
+// the log, plus backup.json, which lists them with their checksums. The list is replaced last, atomically; a file that
+// it does not name is not part of the backup, but the start of the next one. Pieces are immutable, except that the copy
+// of the active segment grows at its end, which keeps older lists valid.
 //
-// Every run adds a point: the index up to which the log was copied, and which pieces belong to it. Pieces of older
-// points stay, because the log itself gives up what is dead: a segment that was rewritten or dropped since is still
-// here as it was. See points.go for what can be restored.
+// Every run adds a point: the index up to which the log was copied, and the pieces that belong to it. The pieces of
+// older points are kept, so the backup still has segments that the log has since rewritten or dropped. See points.go
+// for what can be restored.
 package backup
 
 import "errors"

@@ -15,9 +15,10 @@ import (
 var errDiverged = fmt.Errorf(
 	"%w: it has the same id, but has since been rolled back: choose an empty directory", ErrForeign)
 
-// A disk that was set back to a snapshot has the same log id, names and seeds as before, and other frames. Two checks
-// keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in the same
-// file is compared. Since that file may have been rewritten, every frame that comes must also fit the newest point.
+// A disk that was rolled back to a snapshot has the same log id, names and seeds as before, but different frames. Two
+// checks keep such a history out of the backup. Before anything is fetched, the newest frame that both sides have in
+// the same file is compared. Because that file may have been rewritten, every fetched frame must also be consistent
+// with the newest point.
 func (r *run) sameHistory(c *aof.Contents) error {
 	for _, p := range slices.Backward(c.Pieces) {
 		if p.IsCheckpoint() || p.Rewritten {

@@ -14,11 +14,12 @@ import (
 	"ayder/internal/record"
 )
 
-// lossReport is told a log's frames and says what is lost.
+// lossReport takes a log's frames and reports what is lost.
 //
-// What is lost is the difference between two things: what the state says a log has, and what its frames hold. The state
-// is the newest checkpoint and a replay of the frames after it. So damage that a checkpoint covers is known to the
-// offset, and costs nothing if its messages were deleted. Of a hole after it only later frames and sidecars can tell.
+// The loss is the difference between what the state says the log has and what its frames hold. The state is the newest
+// checkpoint plus a replay of the later frames. So damage that a checkpoint covers is known down to the offset, and
+// costs nothing if those messages were deleted. A hole after the checkpoint can be assessed only from later frames and
+// sidecars.
 type lossReport struct {
 	state *engine.Salvager
 	after uint64 // index of the checkpoint

@@ -14,9 +14,9 @@ import (
 	"ayder/raftlog"
 )
 
-// Offline is the log of a server that does not run, as a Source. It is opened as a start opens it, so what a crash left
-// at its end is cut. Of a node of a cluster what is known to be committed counts. Of a log that is too damaged to open,
-// all that can be read does.
+// Offline is a stopped server's log, as a Source. It is opened the same way as at startup, so a tail left by a crash is
+// truncated. For a cluster node, only what is known to be committed is included. For a log that is too damaged to open,
+// everything readable is included.
 type Offline struct {
 	log       *aof.Log
 	committed func() uint64

@@ -9,8 +9,9 @@ import (
 	"ayder/aof"
 )
 
-// restoreOwner gives what root has made in a data directory to the directory's owner, as whom the server runs. That
-// user can put links there, so none is followed, and a file with a second name is left alone.
+// restoreOwner gives the files that root created in a data directory to the directory's owner, which is the user the
+// server runs as. That user can plant links there, so symbolic links are not followed, and a file with more than one
+// name is left alone.
 func restoreOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if os.Geteuid() != 0 || errors.Is(err, fs.ErrNotExist) {

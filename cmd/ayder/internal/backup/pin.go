@@ -8,9 +8,9 @@ import (
 
 // pin keeps the files of the backup in dir until release is called.
 //
-// A restore may take hours. Backups go on meanwhile, but must not remove its files. So readers share a lock on the
-// directory itself, which needs no right to write, and a run removes files only if it can have that lock alone. Where
-// the file system has no such locks, both go ahead.
+// A restore may take hours. Backups continue in the meantime, but must not remove its files. So readers share a lock on
+// the directory itself, which needs no write permission, and a run removes files only if it can take that lock
+// exclusively. If the file system has no such locks, both proceed.
 func pin(dir string) (release func()) {
 	release, _ = lockDir(dir, syscall.LOCK_SH)
 	return release

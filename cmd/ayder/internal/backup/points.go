@@ -13,17 +13,16 @@ import (
 	"ayder/internal/record"
 )
 
-// What can be restored. A state is the log up to an index: a checkpoint at or before it, all frames after that up to
-// the index, and of what is in front the messages that were alive then. The first two are looked up. For the third a
-// point of the backup answers: it lists segments of which nothing was missing that was alive at its index, or at any
-// since its WholeFrom; and what came after its index is in the frames that have to be there anyway. So from one point
-// on can be restored
+// Restoring the log as of an index needs three things: a checkpoint at or before the index, all frames from there up to
+// the index, and the earlier messages that were live at that time. The first two are looked up directly. The third
+// comes from a point of the backup, whose segments hold everything that was live at any index from its WholeFrom to its
+// Index; anything newer is in the frames that are needed anyway. So one point can restore:
 //
-//	WholeFrom … Index          with the point's own files, from the first checkpoint that is usable on
+//	WholeFrom … Index          with the point's own files, starting at the first usable checkpoint
 //	Index … as far as frames   with segments that later points brought, if they had not been rewritten by then
 //
-// A checkpoint is usable for an index if nothing in it is of a later one (its Reach), and nothing is missing after it:
-// no segment that was rewritten, none that was dropped.
+// A checkpoint is usable for an index if it reflects no later index (its Reach), and no segment after it was rewritten
+// or dropped.
 
 // Range is indexes that can be restored, both included.
 type Range struct{ First, Last uint64 }

@@ -17,7 +17,7 @@ import (
 	"ayder/raftlog"
 )
 
-// Findings are what is wrong with a log or a backup.
+// Findings are the problems found in a log or a backup.
 type Findings struct {
 	Damage []string
 	Lost   []string // what the damage costs
@@ -50,8 +50,8 @@ func (f *Findings) Print(w io.Writer) error {
 
 // Repair checks and repairs the directory of a stopped server. The zero value only checks.
 //
-// A repair keeps every frame that can be read there or in a backup. If nothing is lost, the result is the same log.
-// Otherwise it stays damaged until the operator gives the rest up with a cut, which makes it another log.
+// A repair keeps every frame that is readable there or in a backup. If nothing is lost, the result is the same log.
+// Otherwise it stays damaged until the operator discards the rest with a cut, which gives the log a new id.
 type Repair struct {
 	From  string // a backup; empty: none
 	Cut   bool   // give up what cannot be read

@@ -17,7 +17,7 @@ import (
 // Marker is the name of the file that a directory has while something is being restored into it.
 const Marker = "RESTORING"
 
-// Target says what is to be restored; nothing: the newest point.
+// Target is the point to restore; the zero value means the newest.
 type Target struct {
 	Index *uint64
 	Time  *time.Time // the last frame that is not later
@@ -33,13 +33,13 @@ type Restored struct {
 	Keys     int64
 }
 
-// Restore makes a data directory of the backup in from.
+// Restore creates a data directory from the backup in from.
 //
 // It verifies the files, writes the log, and replays it as the next start will. Until that has succeeded, Marker keeps
-// a server from starting there. Of a damaged backup it restores what can be read and names the rest.
+// a server from starting there. From a damaged backup it restores what is readable and reports the rest.
 //
-// The result is always a single node's log: terms are 1 and membership entries are erased. Identities and votes are in
-// no segment or checkpoint.
+// The result is always a single node's log: terms are 1 and membership entries are erased. Segments and checkpoints
+// hold no identities or votes.
 func Restore(from, dir string, t Target) (*Restored, error) {
 	defer pin(from)()
 	r := &Restored{}

@@ -17,7 +17,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Source is a log that is to be copied.
+// Source is a log to be copied.
 type Source interface {
 	// Contents lists what belongs together now.
 	Contents(ctx context.Context) (*aof.Contents, error)
@@ -41,11 +41,11 @@ type Options struct {
 	Progress func(name string, n int64) // told of every read; may be nil
 }
 
-// Run adds a point to the backup in dir, which is made if it is missing.
+// Run adds a point to the backup in dir, which is created if missing.
 //
-// A piece that is listed with its checksum is not looked at again. Any other continues where its good frames end, so a
-// killed run costs only what it had not synced. If a piece has gone at the source, the source's new list counts. A
-// piece that is damaged at the source is kept for its good frames, and every run asks for the others again.
+// A piece that is already listed with its checksum is skipped. Any other resumes where its good frames end, so a killed
+// run loses only what it had not synced. If a piece no longer exists at the source, the source's new list is used. A
+// piece that is damaged at the source is kept for its good frames, and every run retries the rest.
 func Run(ctx context.Context, src Source, dir string, o Options) (*Result, error) {
 	lock, err := aof.OS().Lock(dir)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"strconv"
 )
 
-// get asks for path and decodes the answer into v, unless it is to be printed as it is.
+// get requests path and decodes the response into v, unless it is to be printed unchanged.
 func (s *session) get(path string, query url.Values, v any) (done bool, err error) {
 	return s.ask(getCall(path, query), v)
 }

@@ -66,8 +66,8 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 
 // remote is a running server's log as a backup.Source.
 //
-// A server that restarts meanwhile is waited for like everywhere; its files are the same afterwards. Of several servers
-// the one that answers first is copied: each has files of its own.
+// As in other commands, a restarting server is waited for; its files are the same afterwards. Given several servers,
+// the first to respond is copied, because each has its own files.
 type remote struct{ client *client }
 
 // Contents implements backup.Source.

@@ -24,8 +24,8 @@ type Streams struct {
 
 // command is one line of the table.
 //
-// A command declares its flags in build and gets to run what build returned, so that a flag's variable, its help and
-// its use stand together.
+// A command declares its flags in build, which returns the function to run. That keeps a flag's variable, help and use
+// together.
 type command struct {
 	name  string // "topic create"
 	args  string // as help shows them

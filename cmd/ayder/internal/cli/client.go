@@ -122,7 +122,7 @@ func (c *client) of(server *url.URL) *client {
 	}
 }
 
-// follow sends a call once, to wherever redirects lead.
+// follow sends a call once, following redirects.
 //
 // Redirects are not left to net/http, which drops the token when the host changes, as it does between nodes. A redirect
 // from https to http is not followed, because that would expose the token.

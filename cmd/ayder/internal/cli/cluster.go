@@ -101,8 +101,8 @@ func clusterWaitReady(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// until calls try until it succeeds, fails in a way that waiting does not mend, or the time is over. An attempt that
-// was cut off by that says less than the one before it.
+// until calls try until it succeeds, fails permanently, or times out. An attempt cut short by the timeout is less
+// informative than the one before it.
 func until(ctx context.Context, timeout time.Duration, try func(context.Context) error, passes func(error) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

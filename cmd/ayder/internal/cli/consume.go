@@ -25,10 +25,10 @@ var consumeCommands = []command{
 
 // consumer is one run of consume.
 //
-// Every partition has a reader that asks for page after page, a long poll each once it is at the end and the user wants
-// more; one printer writes what they bring. A group's offset is moved on when messages were printed. Pages instead of a
-// stream: a page that failed is asked for again, at any node, and nothing has to be resumed. However the run ends,
-// every reader first commits what it has printed.
+// Each partition has a reader that requests page after page, and switches to long polls at the end if the user wants
+// more. One printer writes their messages, and a group's offset is committed after printing. It uses pages rather than
+// a stream because a failed page can simply be requested again, from any node. However the run ends, every reader first
+// commits what it has printed.
 type consumer struct {
 	s      *session
 	p      *progress

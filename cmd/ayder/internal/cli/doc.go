@@ -1,23 +1,22 @@
 // Package cli is the command line client: ayder topic, produce, consume, group, kv, health and cluster.
 //
 // It speaks plain HTTP to any server of a cluster, as curl would, and adds what is tedious by hand: it follows
-// redirects to the leader with the token and the body, tries again where that is safe, batches lines, reads all
-// partitions, and turns answers into exit codes. The commands are one table (commands), from which help is printed.
+// redirects to the leader with the token and the body, retries where that is safe, batches lines, reads all partitions,
+// and turns responses into exit codes. The commands are one table (commands), from which help is printed.
 //
 // The package reads neither the environment nor the process's arguments; both are given to Run by the program.
 //
-// # Trying again
+// # Retries
 //
-// What has certainly not happened is tried again: a connection that was refused, an answer that says so (429, 503).
-// What may have happened is tried again only where a second time changes nothing: reads, writes with an
-// idempotency key (produce makes one for every batch), commits, and the settings of topics. Any other write then
-// fails, and says that it may have taken effect. A command that only reads does not wait for servers that were down
-// when it began, unless --retry is given.
+// A request that certainly had no effect is retried: the connection was refused, or the response says so (429, 503). A
+// request that may have taken effect is retried only if it is idempotent: reads, writes with an idempotency key
+// (produce makes one for every batch), commits, and topic settings. Any other write fails, and reports that it may have
+// taken effect. A read-only command does not wait for servers that were down when it started, unless --retry is given.
 //
 // # Exit codes
 //
 //	0 done | 1 failed | 2 wrong usage | 3 the log is damaged (backup)
-//	4 there is no such thing (404, 410) | 5 conflict (409, 412) | 6 not allowed (401, 403)
+//	4 not found (404, 410) | 5 conflict (409, 412) | 6 not allowed (401, 403)
 //
-// 3 is left to ayder check.
+// Exit code 3 has the same meaning as in ayder check.
 package cli

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// fault is one thing that is wrong.
+// fault is one problem with the cluster.
 type fault struct {
 	NodeID string `json:"node_id,omitempty"` // empty: the cluster as a whole
 	Wrong  string `json:"wrong"`

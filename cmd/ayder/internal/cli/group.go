@@ -79,7 +79,7 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// resetTarget is "to" as the server takes it.
+// resetTarget is the "to" field in the form that the server expects.
 func resetTarget(to string) (any, error) {
 	if to == "earliest" || to == "latest" {
 		return to, nil

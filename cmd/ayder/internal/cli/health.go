@@ -13,8 +13,8 @@ var healthCommands = []command{
 	},
 }
 
-// health asks whether the server answers, or takes writes. The exit code is the answer, for container engines, scripts
-// and units.
+// health checks whether the server responds, or accepts writes. The exit code is the result, for container engines,
+// scripts and service units.
 func health(f *pflag.FlagSet) func(*session, []string) error {
 	ready := f.Bool("ready", false,
 		"check that it accepts writes: not recovering, has a leader, disk healthy")

@@ -9,8 +9,8 @@ import (
 
 var errInterrupted = errors.New("interrupted")
 
-// interruptible is input that fails with errInterrupted once ctx has ended. A read from a terminal
-// or a pipe cannot be cancelled, so it runs in a goroutine, with a buffer that can be left to it.
+// interruptible is input that fails with errInterrupted once ctx has ended. A read from a terminal or a pipe cannot be
+// cancelled, so it runs in a goroutine, with its own buffer that can be abandoned.
 type interruptible struct {
 	ctx context.Context
 	r   io.Reader

@@ -14,8 +14,8 @@ type keyedLine struct {
 	key, value []byte
 }
 
-// keyed sends lines with keys. Several are under way, but those with the same key share a lane. A
-// lane takes nothing after a failure, so no key has a gap.
+// keyed sends lines with keys. Several are in flight at once, but those with the same key share a lane. A lane stops
+// after a failure, so no key has a gap.
 func (p *producer) keyed(source *lineSource) error {
 	var workers sync.WaitGroup
 	lanes := make([]chan keyedLine, keyWorkers)

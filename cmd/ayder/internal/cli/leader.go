@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// preferLeader turns to the leader if it is among the servers, which saves writes the way through a follower. It looks
-// now and then, and holds up no request.
+// preferLeader switches to the leader if it is among the servers, which saves writes a hop through a follower. It
+// checks periodically, and never delays a request.
 //
-// Asking for a redirect would find any leader, but from behind a load balancer its address may lead nowhere.
+// Asking for a redirect would find any leader, but from behind a load balancer its address may be unreachable.
 func (c *client) preferLeader(from int32) {
 	if len(c.servers) == 1 {
 		return

@@ -14,11 +14,11 @@ import (
 	"ayder/internal/textfile"
 )
 
-// lineSource reads lines and hands them out. It has one reader and one taker.
+// lineSource reads lines and hands them out. It has one producer and one consumer.
 //
-// A batch is what there is, so that a slow input (somebody who types) is sent line by line and a fast one in full
-// batches; reading and sending overlap. A last line without a newline counts; an empty line is an empty message; a
-// carriage return is part of its line, unless the input is text.
+// A batch is whatever is available, so slow input (someone typing) is sent line by line and a fast one in full batches;
+// reading and sending overlap. A last line without a newline counts; an empty line is an empty message; a carriage
+// return is part of its line, unless the input is text.
 type lineSource struct {
 	ctx    context.Context // ends by stop; an interrupt ends the input, and what was read is still handed out
 	stop   context.CancelFunc

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// message is one as the server gives it with encoding=b64.
+// message is a message as the server returns it with encoding=b64.
 type message struct {
 	Offset    uint64            `json:"offset"`
 	Partition uint32            `json:"partition"`

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// choosePartition chooses the partition of the n-th batch, unless the user has. A partition remembers only its
-// own idempotency keys, so every try must reach the same one. Left to the server, it would not after
-// the topic has grown, nor ever with the first release.
+// choosePartition picks the partition of the n-th batch, unless the user gave one. A partition remembers only its own
+// idempotency keys, so every attempt must reach the same one. The server would not guarantee that after the topic has
+// grown, and the first release never did.
 func (p *producer) choosePartition(n int) (url.Values, error) {
 	where := url.Values{}
 	if p.query.Has("partition") || p.query.Has("key") {

@@ -41,10 +41,10 @@ var produceCommands = []command{
 //	--envelope     each line a message in JSON, with key, headers and time; a batch is one request per partition
 //	--whole        each file is one message
 //
-// Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so trying
-// again never appends twice. (A rocket topic takes no such key; there, what may have happened is not tried again.) With
-// a prefix of the user's own a whole run can be repeated: then batches are always filled, because the same lines must
-// get into the same batch.
+// Every request has an idempotency key, made of a prefix that is random for each run and the batch's number, so a retry
+// never appends twice. (A rocket topic accepts no such key, so a request to it that may have taken effect is not
+// retried.) With a user-supplied prefix a whole run can be repeated; batches are then always filled, so that the same
+// lines land in the same batch.
 type producer struct {
 	s         *session
 	p         *progress

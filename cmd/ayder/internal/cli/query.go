@@ -87,7 +87,7 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// evaluate prints the answer to a query or join, for which the server may take this long. A terminal shows progress.
+// evaluate prints the result of a query or join, allowing the server the given time. A terminal shows progress.
 //
 // The request goes to the server unchanged, so what works with curl works here. A query changes nothing, so it is
 // retried when the server has no room for it.

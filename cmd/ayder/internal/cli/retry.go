@@ -13,7 +13,7 @@ import (
 // errUncertain is added to the error of a write that may have been carried out.
 var errUncertain = errors.New("the request may or may not have taken effect")
 
-// retryable is the error of a request that had no effect, with the time to leave the server alone.
+// retryable is the error of a request that had no effect, with the time to wait before retrying.
 type retryable struct {
 	error
 	after time.Duration
@@ -51,15 +51,15 @@ func (c *client) open(ctx context.Context, q call) (resp *http.Response, err err
 	return resp, err
 }
 
-// exchange sends a call until take, which owns the body, has accepted a good answer.
+// exchange sends a call until take, which owns the body, has accepted a successful response.
 //
-// A try fails in one of three ways: the server certainly did nothing (retryable), it may have done the work
-// (mayBeDone), or it refused. The first is always tried again, at the next server; the second only if the call can be
-// repeated without harm. --retry counts from the first failure, so that a long wait for one server does not use up the
-// time for the others.
+// An attempt fails in one of three ways: the server certainly did nothing (retryable), it may have done the work
+// (mayBeDone), or it refused. The first is always retried, on the next server; the second only if the call is
+// idempotent. --retry counts from the first failure, so that a long wait for one server does not use up the time for
+// the others.
 //
-// A silent server may just be slow, or behind a slow link. So the limit of silence grows with every
-// round and with the time that the last answer took, and a try that none can follow is not cut short.
+// A silent server may just be slow, or behind a slow link. So the idle timeout grows with every round and with the time
+// that the last response took, and the final attempt is never cut short.
 func (c *client) exchange(ctx context.Context, q call, take func(*http.Response) error) error {
 	var until time.Time
 	silences, down, uncertain := 0, 0, false

@@ -64,9 +64,9 @@ func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.Node
 
 // survey is a cluster as its nodes describe it.
 //
-// One server is asked for the members, then each member for its own state, all at once so that a silent one holds up
-// nobody. The leader's list counts if there is one: others may have an old one, and only the leader knows how far each
-// node is.
+// One server is asked for the members, and then all members are asked for their state concurrently, so a silent one
+// delays nobody. The leader's list wins if there is one: the others may be stale, and only the leader knows each node's
+// progress.
 type survey struct {
 	client  *client
 	timeout time.Duration

@@ -18,7 +18,7 @@ func (s *session) table(head string, rows []string) error {
 	return w.Flush()
 }
 
-// view is one table of an answer.
+// view is one table in a response's output.
 type view struct {
 	list    string // the member that holds the rows, or the only one; empty: the answer is the only row
 	columns string // members of a row, separated by spaces

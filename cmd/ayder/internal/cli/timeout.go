@@ -30,7 +30,7 @@ func (c *client) roundTrip(req *http.Request, limit time.Duration) (*http.Respon
 	return resp, nil
 }
 
-// timedBody runs the timer only during Read: time spent on printing is not the server's.
+// timedBody runs the timer only during Read: time spent printing does not count against the server.
 type timedBody struct {
 	body   io.ReadCloser
 	timer  *time.Timer

@@ -32,7 +32,7 @@ var topicCommands = []command{
 	},
 }
 
-// topic is what the server says of one.
+// topic is the server's description of a topic.
 type topic struct {
 	Name       string `json:"topic"`
 	Partitions uint32 `json:"partitions"`

@@ -2,9 +2,9 @@ package config
 
 import "time"
 
-// Config is every setting of the server, parsed and checked. It is plain data: nothing in it is open or running,
-// and whoever needs a part of it is given that part by cmd/ayder. Each field has one row in the table, but for HA,
-// which is made from others.
+// Config holds every server setting, parsed and checked. It is plain data, with nothing open or running; cmd/ayder
+// passes each package the part that it needs. Each field has one row in the table, except HA, which is derived from the
+// others.
 type Config struct {
 	// Listening.
 

@@ -22,7 +22,7 @@ var (
 	portVariables = []string{"RF_HTTP_PORT", "AYDER_HTTP_PORT", "PORT"}
 )
 
-// lookup also finds the first variable of an environment file whose byte order mark has stuck to its name.
+// lookup also finds the first variable of an environment file when a byte order mark is stuck to its name.
 func lookup(env func(string) string, name string) string {
 	return cmp.Or(env(name), env(textfile.BOM+name))
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// HA is a cluster as one of its nodes is told of it. It is plain data, made by Resolve.
+// HA is one node's cluster configuration. It is plain data, built by Resolve.
 type HA struct {
 	NodeID          string   // one of Nodes
 	Nodes           []HANode // in the order given; distinct ids and addresses
@@ -162,11 +162,11 @@ func (c *Config) checkRaftTimes() error {
 	return errors.Join(faults...)
 }
 
-// resolveHAListen makes HTTP listen at the port that RF_HA_NODES has for this node.
+// resolveHAListen makes HTTP listen on the port that AYDER_HA_NODES gives for this node.
 //
-// That is where the other nodes send clients: an explicit
-// address must be the one that it has for this node, and without one the server listens there. The same holds for HTTPS
-// and https_port, which may be left out: then clients that speak TLS are told that this node cannot be reached so.
+// The other nodes send clients to that port, so an explicit address must match it, and it is the default otherwise. The
+// same applies to HTTPS and https_port. That port may be omitted, and TLS clients are then told that they cannot reach
+// this node.
 func (c *Config) resolveHAListen(self *HANode) error {
 	if c.Listen == "" && c.Port == 0 {
 		if c.DevMode() && !c.Dev && !isLoopback(self.Host) {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 )
 
-// resolveKafka checks the listeners for Kafka's clients, and settles what they advertise.
+// resolveKafka checks the Kafka listeners and determines the addresses that they advertise.
 func (c *Config) resolveKafka() error {
 	if c.KafkaTLSListen != "" && c.TLSCert == "" {
 		return errors.New("kafka-tls-listen needs tls-cert and tls-key")

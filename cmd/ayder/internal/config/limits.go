@@ -57,7 +57,7 @@ const (
 	suggestionDistanceMax = 3
 )
 
-// bodyBytesMax is the longest body that fits a frame of the log, beside the shortest head.
+// bodyBytesMax is the largest body that fits in a log frame together with the shortest head.
 func bodyBytesMax() int64 {
 	tooLong := func(n int) bool { return api.FrameBytesMax(int64(n), headBytesMin) > record.FrameBytesMax }
 	return int64(sort.Search(record.FrameBytesMax, tooLong) - 1)

@@ -11,14 +11,14 @@ import (
 	"ayder/raftlog"
 )
 
-// RF_HA_NODES, the list of the cluster's nodes:
+// AYDER_HA_NODES lists the cluster's nodes:
 //
 //	id:host:raft_port:priority[:http_port[:https_port]],id:host:…
 //	node1:10.0.0.1:7000:100,node2:[fd00::2]:7000:90,node3:db3.example.org:7000:80:8080:8443
 //
-// An IPv6 host stands in brackets, because its colons are not separators. Blanks around an entry are ignored, so that
-// the list may be written over several lines. Every fault is reported, each with the entry it is in; nothing is
-// guessed: an entry that could be read in two ways is refused.
+// An IPv6 host goes in brackets, because its colons are not separators. White space around an entry is ignored, so the
+// list may span several lines. Every error is reported with its entry, and an ambiguous entry is refused rather than
+// guessed at.
 
 // HANode is one node of a cluster, as RF_HA_NODES names it.
 type HANode struct {

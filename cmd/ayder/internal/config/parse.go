@@ -17,9 +17,8 @@ import (
 // ErrHelp is returned by Parse when --help or -h was given.
 var ErrHelp = errors.New("help requested")
 
-// Parse reads the settings from args (without the program's name), then env (os.Getenv), then the
-// defaults. It checks every value by itself; Resolve checks how they fit together. All faults come
-// in one joined error.
+// Parse reads the settings from args (without the program's name), then env (os.Getenv), then the defaults. It checks
+// each value individually; Resolve checks them against each other. All errors are joined into one.
 //
 // Flags, environment and defaults all arrive as text and are parsed the same way, so that an error can always name
 // where the value came from.

@@ -8,12 +8,12 @@ import (
 	"strconv"
 )
 
-// checkReached notes that this node listens on host where clients are sent to another one; variable is the setting that
-// says so.
+// checkReached warns if this node listens on host while clients are sent to a different one; variable names the setting
+// responsible.
 //
-// It is a warning, because a proxy may take them there. It is asked only where RF_HA_NODES and the listening address
-// name different hosts. What this machine cannot know is not held against the settings: a name that it does not
-// resolve, or an address that is not its own and may be translated on the way.
+// It is only a warning, because a proxy may forward them. It is called only if AYDER_HA_NODES and the listening address
+// name different hosts. It stays silent if this machine cannot tell: the name does not resolve here, or the address is
+// not local and may be translated on the way.
 func (c *Config) checkReached(variable, host string, self *HANode, port int) {
 	if host == "" || host == self.Host || !unreachable(host, self.Host) {
 		return

@@ -27,11 +27,11 @@ func (c *Config) OpenStreams() bool {
 	return c.DevMode()
 }
 
-// Resolve fills in Listen, TLSListen, Loops and HA where they were left open, has segments of whole blocks, and checks
-// that the settings fit together. All faults come in one joined error. It reads no file, but looks whether those of the
-// cluster's TLS can be read.
+// Resolve fills in Listen, TLSListen, Loops and HA where they are unset, rounds the segment size to whole blocks, and
+// checks that the settings are consistent. All errors are joined into one. It loads no file, but checks that the
+// cluster's TLS files are readable.
 //
-// It refuses to open a server to the network with the token that everybody knows.
+// It refuses to open a server to the network with the well-known dev token.
 func (c *Config) Resolve() error {
 	if c.Loops == 0 {
 		c.Loops = min(max(1, runtime.GOMAXPROCS(0)-1), loopsMax)

@@ -1,6 +1,6 @@
 package config
 
-// nearest returns the known name that name was most probably meant to be, "" if none is close.
+// nearest returns the known name that name is most likely a typo of, or "" if none is close.
 func nearest(name string, known []string) string {
 	best, bestDistance := "", suggestionDistanceMax+1
 	for _, k := range known {

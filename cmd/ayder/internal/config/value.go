@@ -12,7 +12,7 @@ import (
 	"ayder/internal/units"
 )
 
-// value is one typed place for a setting.
+// value is the typed destination of a setting.
 //
 // Bounds are checked while reading, so that an error can name the flag or variable.
 type value interface {

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Warnings returns what is allowed but hardly meant, a sentence each, for the caller to log. Call it after Resolve.
+// Warnings returns one sentence for each setting that is allowed but probably unintended, for the caller to log. Call
+// it after Resolve.
 func (c *Config) Warnings() []string {
 	warnings := c.clusterWarnings()
 	for note := range strings.Lines(c.notes) {

@@ -13,9 +13,9 @@ var Shells = []string{"bash", "zsh", "fish"}
 // NamesCommand is the hidden command that the scripts run with the line up to the cursor. It prints the names that fit.
 const NamesCommand = "__complete"
 
-// Completion is a script for one of Shells, nil for another.
+// Completion returns the script for one of Shells, or nil for any other.
 //
-// Each shell gets a list of what may stand where; the scripts that look it up are as short as that allows.
+// Each shell gets a list of the words allowed at each position, and a minimal script that looks them up.
 //
 //	(nothing)       first words, and the server's flags
 //	topic           second words

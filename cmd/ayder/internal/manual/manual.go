@@ -1,5 +1,5 @@
-// Package manual renders what a program's own tables say of it: a manual page, and completions for shells. So what
-// people read and what the program takes cannot differ.
+// Package manual renders a manual page and shell completions from a program's own tables, so the documentation cannot
+// differ from what the program accepts.
 package manual
 
 // Program is a command with subcommands.
