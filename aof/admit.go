@@ -29,8 +29,8 @@ func (w *Writer) Admit() error {
 	return ErrBusy
 }
 
-// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false the
-// earlier claim stands, and wake is called when it is worth asking again. A log's only writer need not ask.
+// Claim reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns false,
+// the earlier claim stands, and wake is called when it is worth trying again. A log's only writer need not call it.
 func (w *Writer) Claim(bytes int) bool {
 	l := w.log
 	want := disk.BlockUp(int64(min(bytes, l.o.FrameBytesMax)))
@@ -63,7 +63,7 @@ func (w *Writer) Release() {
 	l.wakeWriters(refused)
 }
 
-// release ends w's claim, and returns the writers that may have waited for that. Under mu.
+// release ends w's claim, and returns the writers that may have been waiting for it. The caller holds mu.
 func (w *Writer) release() (refused uint64) {
 	l := w.log
 	if w.claim > 0 {

@@ -69,8 +69,8 @@ func (a *allocator) succeeded() {
 	}
 }
 
-// failed stops the log if the disk has failed: one that cannot write zeros will not keep data. If space,
-// descriptors or memory are short it returns the time until the next attempt. On a full disk Admit refuses before the
+// failed stops the log if the disk has failed, since a disk that cannot write zeros will not keep data. If space,
+// descriptors or memory are short, it returns the delay until the next attempt. On a full disk Admit refuses before the
 // room runs out (shortage.go).
 func (a *allocator) failed(op string, err error) time.Duration {
 	l := a.l
@@ -204,9 +204,9 @@ func (a *allocator) addReady(s *segment) {
 	l.wakeThread()
 }
 
-// makeSpare makes one spare under a temporary name and renames it when it is durable, so a "ready" spare is complete.
-// It takes the memory first, so that nothing is written in vain when that is short. What a failed attempt leaves may be
-// what fills the disk, so it is removed.
+// makeSpare creates one spare under a temporary name and renames it once it is durable, so a "ready" spare is complete.
+// It allocates the memory first, so nothing is written if that fails. It removes the remains of a failed attempt, which
+// may be what is filling the disk.
 func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	l := a.l
 	img, err := a.newImage(size)
@@ -240,7 +240,7 @@ func (a *allocator) makeSpare(size int64) (s *segment, err error) {
 	return s, nil
 }
 
-// newImage returns the memory of a segment that is to be written to, within the bound if that can be.
+// newImage allocates the image of a segment that will be written to, within the memory limit if possible.
 func (a *allocator) newImage(size int64) (*image, error) {
 	a.evictImages()
 	return a.l.pool.get(size)

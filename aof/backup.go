@@ -45,8 +45,9 @@ func (p *Piece) IsCheckpoint() bool { return p.Reach != 0 }
 // contentsTries is how often a list is made again because files changed meanwhile.
 const contentsTries = 20
 
-// Contents lists what belongs together up to what is durable and, by committed, nil for a single node, more than that.
-// ErrBusy: files changed all the time. It reads headers; any goroutine that may wait for the disk.
+// Contents lists a consistent set of pieces, up to what is both durable and committed. committed is nil for a single
+// node. It returns ErrBusy if the files keep changing. It reads headers, so call it from a goroutine that may wait for
+// the disk.
 func (l *Log) Contents(committed func() uint64) (*Contents, error) {
 	if committed == nil {
 		committed = func() uint64 { return math.MaxUint64 }
@@ -133,7 +134,7 @@ func (l *Log) segmentPieces(committed func() uint64) (c *Contents, at *segment) 
 	return c, at
 }
 
-// follows tells whether the segments and these checkpoints belong together, and not to two moments.
+// follows reports whether the segments and these checkpoints are consistent, rather than from different moments.
 func (c *Contents) follows(checkpoints []Piece) bool {
 	newest := uint64(0)
 	for i := range checkpoints {

@@ -22,8 +22,9 @@ type checkpoints struct {
 	valid map[uint64]bool // whether a checkpoint can be read, as far as that is known
 }
 
-// WriteCheckpoint makes payload the state after index, durably, and removes all but the newest checkpoints. How large
-// it may be is its owner's to say: it is in memory already. It blocks: never on a loop. index must be durable.
+// WriteCheckpoint durably stores payload as the state after index, and removes all but the newest checkpoints. index
+// must be durable. It sets no size limit, since the payload is already in memory. It blocks, so never call it on a
+// loop.
 func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 	if index > l.Durable() {
 		return fmt.Errorf("aof: checkpoint at index %d: only %d is durable", index, l.Durable())
@@ -70,8 +71,8 @@ func (c *checkpoints) dropOld() error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// newestValid returns the indexes of the newest checkpoints that can be read, growing, at most as many as are
-// kept. One that this process has neither written nor loaded is read once. Under c.mu.
+// newestValid returns the indexes of the newest checkpoints that are readable, in ascending order, up to the number
+// that is kept. One that this process has neither written nor loaded is read once. Under c.mu.
 func (c *checkpoints) newestValid() (newest []uint64, err error) {
 	l := c.l
 	all, err := listCheckpoints(l.fs, l.dir)
@@ -115,7 +116,7 @@ func (c *checkpoints) covered(least int) (uint64, error) {
 	return newest[0], nil
 }
 
-// listCheckpoints returns the indexes of dir's checkpoints, growing.
+// listCheckpoints returns the indexes of dir's checkpoints in ascending order.
 func listCheckpoints(fsys FS, dir string) ([]uint64, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -131,9 +132,9 @@ func listCheckpoints(fsys FS, dir string) ([]uint64, error) {
 	return all, nil
 }
 
-// LoadCheckpoint returns the newest valid checkpoint in dir, or index 0 and no payload if there is none; what
-// is damaged is logged and passed over. Open then decides whether the log still has all that must be replayed.
-// fsys and logger may be nil. Only an error to read, or a newer version, is returned.
+// LoadCheckpoint returns the newest valid checkpoint in dir, or index 0 and no payload if there is none. Damaged ones
+// are logged and skipped; Open then decides whether the log still has everything that must be replayed. fsys and logger
+// may be nil. It fails only on a read error or a newer format version.
 func LoadCheckpoint(fsys FS, dir string, logger *slog.Logger) (index uint64, payload []byte, err error) {
 	o := Options{FS: fsys, Logger: logger}.withDefaults()
 	all, err := listCheckpoints(o.FS, dir)

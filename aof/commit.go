@@ -52,7 +52,7 @@ func (l *Log) gathering(s *segment, end int64) *commit {
 	return c
 }
 
-// tailWritten tells that no write that is in flight, or to come, covers the last block in use.
+// tailWritten reports that no write in flight or queued covers the last block in use.
 func (q *commitQueue) tailWritten() bool {
 	return len(q.commits) == 0 || q.commits[len(q.commits)-1].done
 }
@@ -76,7 +76,8 @@ func (q *commitQueue) begin(inFlightMax int) (c commit, ok bool) {
 	if q.begun == len(q.commits) || q.begun >= inFlightMax || q.commits[q.begun].copying > 0 {
 		return c, false
 	}
-	// Beside a write for many loops, one for a few would spend the disk on a handful of messages: it goes on gathering.
+	// While a write for many loops is in flight, one for just a few would waste the disk on a handful of messages, so
+	// it keeps gathering.
 	if q.begun > 0 && bits.OnesCount64(q.commits[q.begun].writers) < bits.OnesCount64(q.commits[q.begun-1].writers) {
 		return c, false
 	}

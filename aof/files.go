@@ -43,7 +43,7 @@ func (l *Log) Files(index uint64) ([]FileInfo, error) {
 	return append(files, FileInfo{filepath.Base(path), size, id}), nil
 }
 
-// Sealed is the last index of the newest sealed segment that is durable and has its name; 0: there is none.
+// Sealed is the last index of the newest sealed segment that is durable and renamed, or 0 if there is none.
 func (l *Log) Sealed() uint64 {
 	_, last := l.sealedUpTo(math.MaxUint64)
 	return last
@@ -62,7 +62,7 @@ func (l *Log) sealedUpTo(index uint64) (files []FileInfo, last uint64) {
 	return files, last
 }
 
-// FileID tells a segment or checkpoint from every other file of the same name.
+// FileID distinguishes a segment or checkpoint from every other file with the same name.
 func FileID(r io.ReaderAt) (string, error) { return format.FileID(r) }
 
 // Owns tells whether a name is that of a segment, spare, sidecar or checkpoint.

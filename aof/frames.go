@@ -90,8 +90,8 @@ func (l *Log) storeHint(s *segment, m format.Mark) {
 	l.mu.Unlock()
 }
 
-// find reads the frame from the segment's file, from a mark or else by the sidecar: only segments that have one lose
-// their image.
+// find reads the frame from the segment's file, starting at a mark or using the sidecar. Only segments that have a
+// sidecar lose their image.
 func (x *frameReader) find(s *segment, from format.Mark, index uint64, buf []byte) (f format.Frame, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -59,7 +59,7 @@ func Overwrite(fsys FS, path string, b []byte) error {
 	return disk.WriteBlocks(f, blocks, 0)
 }
 
-// createWith makes the name durable first: a file that has its full size needs no sync of the directory, whenever a
+// createWith makes the name durable first, so a file that has its full size never needs a directory sync, wherever a
 // process was killed.
 func createWith(fsys FS, path string, blocks []byte) error {
 	f, err := fsys.Open(path, CreateBlocks)

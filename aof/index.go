@@ -75,8 +75,8 @@ func (st *stream) attach(seg *segment, r *format.Run) bool {
 	return true
 }
 
-// replace puts a stream's share of a new segment, none if its run is nil, in the place of its shares of neighbouring
-// ones.
+// replace replaces a stream's runs in neighbouring segments with its run in a new segment, or with nothing if that run
+// is nil.
 func (st *stream) replace(olds []*format.Run, now span) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -161,7 +161,7 @@ func (x *index) drop(seg *segment) {
 	}
 }
 
-// replace puts what a new segment has in the place of what neighbouring ones had.
+// replace replaces the index data of neighbouring segments with that of a new segment.
 func (x *index) replace(olds []*segment, now *segment) {
 	had := make(map[record.Stream][]*format.Run)
 	for _, s := range olds {

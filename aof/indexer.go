@@ -65,8 +65,8 @@ func (x *indexer) indexNext() *segment {
 	return s
 }
 
-// nextSealed returns the oldest full segment if it is durable and named, else nil. Named, because with its sidecar it
-// may lose its image, and then readers open it by a name that must not change under them.
+// nextSealed returns the oldest full segment if it is durable and renamed, or else nil. It must be renamed because with
+// a sidecar it may lose its image, and readers then open it by name.
 func (x *indexer) nextSealed() *segment {
 	l := x.l
 	l.mu.Lock()

@@ -14,10 +14,10 @@ type Range struct{ First, Next uint64 }
 // stay dead, and must not be needed by any state that a restart can reach (the newest checkpoint and the log after it).
 // It is not asked about commands, because a checkpoint includes their effect.
 type Liveness interface {
-	// Count is how many offsets in [first, next) of s are alive. It is asked of every stream of every segment each
-	// time, so it has to be cheap.
+	// Count returns how many offsets in [first, next) of s are live. It is called for every stream of every segment on
+	// each pass, so it must be cheap.
 	Count(s record.Stream, first, next uint64) uint64
-	// Alive appends those offsets to dst, as ranges that grow and do not touch. It is asked of segments that are about
+	// Alive appends those offsets to dst, as ascending, non-adjacent ranges. It is called for segments that are about
 	// to be rewritten.
 	Alive(dst []Range, s record.Stream, first, next uint64) []Range
 }

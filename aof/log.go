@@ -31,7 +31,7 @@ type Log struct {
 	// durable is the end of the contiguous prefix of completed commits. Written under mu, read anywhere: it only grows,
 	// but for Truncate.
 	durable atomic.Uint64
-	// failure is set once, under mu; from then on durable stands still.
+	// failure is set once, under mu; from then on durable does not advance.
 	failure atomic.Pointer[error]
 	// kernelWrites counts writes handed to submitters and not completed: while there are any, images stay mapped.
 	kernelWrites atomic.Int64
@@ -67,13 +67,13 @@ type Log struct {
 	hints       [hintSlots]hint // of readers by index, by index modulo
 	wholeFrom   uint64          // see Contents.WholeFrom; 0: nothing was ever removed
 
-	// maintenance is held by whoever does something to a segment besides appending and reading: naming, sidecar, giving
-	// its image up, cutting. Taken before mu, and before cuts.
+	// maintenance is held for any operation on a segment other than appending and reading: renaming, writing its
+	// sidecar, dropping its image, truncating. It is taken before mu and before cuts.
 	maintenance sync.Mutex
-	// cuts is held by readers by index while they look, and by what takes frames away from under them.
+	// cuts is held by readers during a lookup by index, and by operations that remove frames.
 	cuts sync.RWMutex
-	// swaps is held by whoever opens a file of a segment by its name, and by the moment in which another file gets that
-	// name. Taken before a segment's loading, after cuts.
+	// swaps is held while a segment's file is opened by name, and while another file takes over that name. It is taken
+	// before a segment's loading, and after cuts.
 	swaps sync.RWMutex
 
 	openReaders sync.Mutex
@@ -97,8 +97,8 @@ func (l *Log) LastIndex() uint64 {
 	return l.last
 }
 
-// FirstIndex is the index from which on the log has every frame, 0 in an empty log. Messages may be in front of it: in
-// segments that were rewritten, whose frames are not what they were.
+// FirstIndex is the index from which the log has every frame, or 0 if it is empty. There may be earlier messages, in
+// rewritten segments whose frames have been altered.
 func (l *Log) FirstIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +152,7 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// fail stops the log for good. The first failure is kept; every writer is woken to answer its batches.
+// fail stops the log permanently. The first failure is kept, and every writer is woken to fail its batches.
 func (l *Log) fail(op string, err error) {
 	l.mu.Lock()
 	first := l.failure.Load() == nil
@@ -179,7 +179,8 @@ func (l *Log) wakeThread() {
 	}
 }
 
-// Stream tells what the log has of s: first and next offset, messages and bytes. ok is false if it has nothing.
+// Stream returns the log's usage for s: first and next offset, messages and bytes. ok is false if the log has nothing
+// of it.
 func (l *Log) Stream(s record.Stream) (u Usage, ok bool) {
 	st := l.index.get(s)
 	if st == nil {
@@ -212,9 +213,9 @@ func (l *Log) segmentOf(index uint64) *segment {
 	return l.segs[i-1]
 }
 
-// Close stops the log's goroutines and gives up files, memory and the directory. The writers' loops must have
-// delivered everything, a Thread is closed, and readers must be gone; writes still in flight are waited for a little,
-// then their memory is left mapped and the error says so.
+// Close stops the log's goroutines and releases its files, memory and directory. The writers' loops must have delivered
+// everything, and readers must be gone; a Thread is closed. It waits briefly for writes that are still in flight; if
+// they do not finish, their memory stays mapped and the error says so.
 func (l *Log) Close() error {
 	l.closeThread()
 	l.EndReclaim()

@@ -79,8 +79,8 @@ func (l *Log) takeIdentity(v *format.Inventory) {
 	}
 }
 
-// OpenQuiet is Open for a tool that only looks: without goroutines that prepare for writing. Segments of o's size need
-// not be wanted: it takes that of the newest one in the directory.
+// OpenQuiet is Open for a read-only tool: it starts no goroutines to prepare for writing. It ignores o's segment size
+// and uses that of the newest segment in the directory.
 func OpenQuiet(o Options, apply func(record.Frame) error) (*Log, error) {
 	o = o.withDefaults()
 	names, err := o.FS.List(o.Dir)

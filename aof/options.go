@@ -22,9 +22,9 @@ type Options struct {
 	InFlightMax   int // writes at the disk at a time; also one writer's undelivered batches
 	FrameBytesMax int // the largest frame that will be appended, header included
 
-	// Committed is the highest index known to be committed by a majority: every frame carries it as it was when the
-	// frame was placed (Header.Staged). Any goroutine; must not block. Nil: there is no majority, what is durable is
-	// committed.
+	// Committed returns the highest index known to be committed by a majority. Every frame records it when it is placed
+	// (Header.Staged). It may be called from any goroutine and must not block. If it is nil, whatever is durable counts
+	// as committed.
 	Committed func() uint64
 
 	// CheckpointBytes is about how large the next checkpoint will be, for the size of the reserve (reserve.go). Any
@@ -34,7 +34,7 @@ type Options struct {
 	// OnSealed is called from a goroutine of the log when a full segment is durable and has its
 	// sidecar: the moment for a checkpoint. lastIndex is the segment's last. It may block.
 	OnSealed func(lastIndex uint64)
-	// OnCommit is called on the writer's loop, or the Thread's goroutine, when one of its writes completed well.
+	// OnCommit is called on the writer's loop, or the Thread's goroutine, when one of its writes succeeds.
 	OnCommit func(ns int64, bytes int)
 
 	// OnDamage is called when a reader, or the log itself, meets a frame that was acknowledged and cannot be read. The

@@ -265,7 +265,7 @@ func (l *Log) openSegment(s *segment) (File, error) {
 	return l.fs.Open(s.Path(), ReadOnly)
 }
 
-// growReadAhead counts a read and makes the next one longer: whoever reads on wants more.
+// growReadAhead counts a read and lengthens the next one, since sequential readers tend to continue.
 func (r *Reader) growReadAhead(n int) {
 	r.log.stats.ColdBytes.Add(uint64(n))
 	r.w.Ahead = min(2*r.w.Ahead, readAheadMax)

@@ -16,11 +16,12 @@ type ReclaimOptions struct {
 	Before uint64
 	// KeepBytes of the newest sealed segments stay as they are.
 	KeepBytes int64
-	// ShrinkSpares gives up spares of a log that nothing was appended to since the last Reclaim, as far as there is
-	// room without them: a log of single nodes' Writers, of which others decide how much it should occupy. The next
-	// frame brings them back.
+	// ShrinkSpares releases the spares of a log that has had no appends since the last Reclaim, as far as there is room
+	// without them. It is meant for a single node's log, whose size is managed by others. The next frame brings them
+	// back.
 	ShrinkSpares bool
-	// Hold is asked before every step; true ends the pass: somebody needs the files as they are. Nil: never.
+	// Hold is called before every step. Returning true ends the pass, because the files must stay as they are. It may
+	// be nil.
 	Hold func() bool
 }
 
@@ -112,7 +113,7 @@ func (r *reclaimer) run(live Liveness, o ReclaimOptions) (done Reclaimed, err er
 	return done, nil
 }
 
-// EndReclaim ends a Reclaim that is at work, also in the middle of a segment, and every later one: the log is about to
+// EndReclaim aborts a running Reclaim, even in the middle of a segment, and all later ones, because the log is about to
 // be closed. It does not wait.
 func (l *Log) EndReclaim() { l.reclaimer.stopping.Store(true) }
 
@@ -127,8 +128,8 @@ func (r *reclaimer) ended() error {
 	return nil
 }
 
-// candidates weighs the segments that may be touched, oldest first; waiting is what could be freed of sealed segments
-// that may not, for want of a checkpoint.
+// candidates assesses the segments that may be touched, oldest first. waiting is how much could be freed from sealed
+// segments that first need a checkpoint.
 func (r *reclaimer) candidates(live Liveness, o *ReclaimOptions, full bool) (cs []candidate, waiting int64, err error) {
 	if err := r.ended(); err != nil {
 		return nil, 0, err
@@ -178,8 +179,8 @@ func (r *reclaimer) sealedSegments(limit uint64, keep int64) (segs []*segment, c
 	return segs, covered
 }
 
-// liveBytes is about what the frames of s would occupy without what is dead. What is not in sections (headers of
-// frames, commands) is shared out among them.
+// liveBytes estimates the size of the frames of s without their dead data. Bytes outside sections (frame headers,
+// commands) are divided among the sections.
 func liveBytes(s *segment, live Liveness) int64 {
 	all, alive := uint64(0), 0.0
 	for _, r := range s.Runs() {
@@ -231,9 +232,9 @@ func rewriteGroups(cs []candidate, segmentBytes int64) (groups [][]candidate) {
 	return groups
 }
 
-// Roll seals the active segment although it is not full: its owner wants a checkpoint at the end of a sealed one. What
-// is left of it stays zero until it is rewritten. False: there is nothing in it, or not enough room after it. Any
-// goroutine.
+// Roll seals the active segment early, because its owner wants a checkpoint at the end of a sealed segment. The unused
+// part stays zero until it is rewritten. It returns false if the segment is empty or there is not enough room after it.
+// Any goroutine may call it.
 func (l *Log) Roll() bool {
 	if l.Full() { // the usual room will not come, and a new node with a larger disk may be waiting for the files
 		return l.rollEarly(l.need.Load() / 2)
@@ -270,7 +271,7 @@ type pacer struct {
 	began time.Time
 }
 
-// pause is called between two pieces of work. The error is the end of the log.
+// pause is called between two pieces of work. It returns an error if the log has stopped.
 func (p *pacer) pause() error {
 	if err := p.l.reclaimer.ended(); err != nil {
 		return err

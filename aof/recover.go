@@ -319,7 +319,7 @@ func (r *recovery) loadActive(s *segment) (err error) {
 	return nil
 }
 
-// zeroRest writes the tail block as the image has it, and zeros as far as there is anything else.
+// zeroRest writes the tail block from the image, and zeroes any stale bytes after it.
 func (r *recovery) zeroRest(s *segment, mem []byte) error {
 	pos, to := r.end.Pos, disk.BlockUp(r.residue.To)
 	if from := disk.BlockDown(pos); from != pos {
@@ -374,7 +374,7 @@ func (r *recovery) index() error {
 	return nil
 }
 
-// resume sets the log's state so that it goes on after the end, with a spare at hand if nothing else has room.
+// resume sets up the log to continue after its end, with a spare ready if nothing else has room.
 func (r *recovery) resume() error {
 	l := r.l
 	l.last, l.timeMs = r.end.Expect-1, r.timeMs

@@ -66,8 +66,8 @@ func (r *reserve) size() int64 {
 	return size
 }
 
-// resize gives the reserve a size, or as much of it as fits. It grows in place: space that it let go of, even for a
-// moment, could be taken by whatever else fills the disk.
+// resize sets the reserve's size, or as much of it as fits. It grows in place, because space released even for a moment
+// could be taken by whatever else is filling the disk.
 func (r *reserve) resize(size int64) error {
 	had, mode := disk.BlockDown(r.size()), WriteThrough
 	if had == size {
@@ -87,8 +87,8 @@ func (r *reserve) resize(size int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// occupy extends a file from end to size, by writing where the file system cannot allocate ahead, and returns how far
-// it came.
+// occupy extends a file from end to size, by writing if the file system cannot preallocate, and returns the size
+// reached.
 func occupy(f File, end, size int64) (int64, error) {
 	zeros, err := uring.Anon(zeroChunkBytes)
 	if err != nil {
@@ -111,8 +111,8 @@ func occupy(f File, end, size int64) (int64, error) {
 	return size, nil
 }
 
-// WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for what
-// leads to space being given back. It blocks; any goroutine.
+// WithReserve runs write and, if that finds the disk full, runs it again with the space of the reserve. It is for
+// writes that help to free space. It blocks, and may be called from any goroutine.
 func (l *Log) WithReserve(write func() error) error {
 	return l.reserve.lend(write)
 }

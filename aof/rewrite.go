@@ -153,8 +153,8 @@ func (w *rewriter) writeSegment(live Liveness) (err error) {
 	return nil
 }
 
-// full tells whether the file is to end before s. How much is alive was guessed by the number of messages, which says
-// little where they differ in size.
+// full reports whether the file should end before s. The live size was estimated from the message count, which is
+// unreliable if messages differ in size.
 func (w *rewriter) full(s *segment) bool {
 	end := w.out.Extent.End
 	return end >= w.l.o.SegmentBytes || end+s.End-BlockBytes > SegmentBytesMax
@@ -315,7 +315,7 @@ func (w *rewriter) removeRest() error {
 	return w.l.fs.SyncDir(w.l.dir)
 }
 
-// exchange is the moment in which the new file becomes the log's, on disk and in memory.
+// exchange makes the new file part of the log, on disk and in memory.
 func (w *rewriter) exchange(side *format.Sidecar) error {
 	l, first := w.l, w.in[0].First
 	l.cuts.Lock()
@@ -362,7 +362,7 @@ func (l *Log) replace(olds []*segment, now *segment) {
 	l.wholeFrom = l.durable.Load()
 }
 
-// discard removes what was made in vain, best effort: the next start does it too.
+// discard removes the files of a failed rewrite. It is best effort, since the next start does it too.
 func (w *rewriter) discard(side *format.Sidecar) {
 	if side != nil {
 		side.Close()

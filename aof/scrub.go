@@ -43,7 +43,7 @@ func (l *Log) Verify(from uint64) (next uint64, err error) {
 	return next, nil
 }
 
-// sealedFrom finds the segment, where the next one begins, and how often the end was cut until now.
+// sealedFrom returns the segment, the first index of the next one, and the number of truncations so far.
 func (l *Log) sealedFrom(from uint64) (s *segment, next, cuts uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,7 +55,7 @@ func (l *Log) sealedFrom(from uint64) (s *segment, next, cuts uint64) {
 	return nil, 0, 0
 }
 
-// changed tells whether s is not what it was when the end had been cut so many times.
+// changed reports whether s has changed since the truncation count was cuts.
 func (l *Log) changed(s *segment, cuts uint64) bool {
 	l.maintenance.Lock() // a cut that is going on has counted itself afterwards
 	defer l.maintenance.Unlock()
@@ -65,7 +65,7 @@ func (l *Log) changed(s *segment, cuts uint64) bool {
 }
 
 // RemoveSidecar removes the sidecar of the segment that holds index, so that the next Open reads that segment, and
-// finds what is wrong with it. The log goes on as it is.
+// finds its damage. The running log is unaffected.
 func (l *Log) RemoveSidecar(index uint64) error {
 	l.mu.Lock()
 	s := l.segmentOf(index)

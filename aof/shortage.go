@@ -24,8 +24,8 @@ const (
 	levelShare = 16 // one level keeps this fraction of a segment for the next
 )
 
-// Shortage is the present level. Where Admit answers ErrNoSpace, a writer that has no batch open may still open one for
-// what the level allows. Any goroutine; cheap.
+// Shortage returns the current level. When Admit returns ErrNoSpace, a writer with no open batch may still open one for
+// what the level allows. It is cheap, and any goroutine may call it.
 func (l *Log) Shortage() Shortage { return Shortage(l.shortage.Load()) }
 
 // hasRoom tells whether batches of any kind may be opened.

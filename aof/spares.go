@@ -24,7 +24,8 @@ func (a *allocator) shrinkSpares() error {
 	return a.removeSpares(a.exchangeSpares(small))
 }
 
-// shrinkWanted tells whether there are spares to give up, and what size the one that stays must have: 0, none has to.
+// shrinkWanted reports whether there are spares to release, and the size of the one that must remain, or 0 if none
+// must.
 func (a *allocator) shrinkWanted() (size int64, wanted bool) {
 	l := a.l
 	l.mu.Lock()
@@ -41,8 +42,8 @@ func (a *allocator) shrinkWanted() (size int64, wanted bool) {
 	return size, size >= format.SegmentBytesMin && size <= l.o.SegmentBytes*3/4
 }
 
-// exchangeSpares puts a spare, or none, in the place of all others, and returns those, unless something was appended
-// meanwhile.
+// exchangeSpares replaces all spares with one or none, and returns the old ones, unless something was appended in the
+// meantime.
 func (a *allocator) exchangeSpares(small *segment) (gone []*segment) {
 	l := a.l
 	l.mu.Lock()
@@ -58,8 +59,8 @@ func (a *allocator) exchangeSpares(small *segment) (gone []*segment) {
 	return gone
 }
 
-// DropSpares gives up the spares of a Thread's log until the next Append, because files that are to replace the log
-// found no space. The disk counts as full meanwhile. Not at the same time as Append.
+// DropSpares releases the spares of a Thread's log until the next Append, to make space for files that will replace the
+// log. The disk counts as full in the meantime. It must not run concurrently with Append.
 func (l *Log) DropSpares() error {
 	return l.allocator.dropSpares()
 }

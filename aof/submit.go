@@ -15,7 +15,7 @@ type PoolSubmitter struct {
 	free []*poolWrite
 }
 
-// poolWrite is one write; objects are used again, so that a commit allocates nothing.
+// poolWrite is one write; objects are reused, so that a commit allocates nothing.
 type poolWrite struct {
 	token uint64
 	file  File

@@ -12,14 +12,14 @@ import (
 
 // ThreadOptions configure a Thread. Any of the functions may be nil.
 type ThreadOptions struct {
-	// OnDurable is called by whoever made the write (the thread, or the caller of AppendInline), between two writes,
-	// every time the durable prefix grew: it must be short, and must not wait for what waits for the thread (Close,
-	// Truncate).
+	// OnDurable is called between two writes, each time the durable prefix grows, by whichever goroutine made the write
+	// (the thread, or the caller of AppendInline). It must be short, and must not wait for anything that waits for the
+	// thread (Close, Truncate).
 	OnDurable func(index uint64)
-	// OnFail is called once, on the thread's goroutine and as the last thing there, when the log has stopped: it may
-	// call Close.
+	// OnFail is called once when the log has stopped, as the last action of the thread's goroutine, so it may call
+	// Close.
 	OnFail func(err error)
-	// OpenMax is how many of the largest frames may be on their way to Append on the strength of one Room; 0: 8.
+	// OpenMax is how many maximum-size frames may be on their way to Append after one successful Room; 0 means 8.
 	OpenMax int
 }
 
@@ -78,8 +78,8 @@ func (l *Log) NewThread(o ThreadOptions) *Thread {
 // and waits. The error wraps ErrClosed or ErrFailed; some of the batches may then have been appended.
 func (t *Thread) Append(bs []*record.Batch) error { return t.append(bs, false) }
 
-// AppendInline is Append, but a write that can start at once is made on the caller's goroutine: what it appended is
-// durable on return then, unless something else was being written. For callers whom nobody waits for meanwhile.
+// AppendInline is like Append, but a write that can start immediately is made on the caller's goroutine. The frames are
+// then durable on return, unless another write was in flight. It is for callers that nothing else is waiting on.
 func (t *Thread) AppendInline(bs []*record.Batch) error { return t.append(bs, true) }
 
 func (t *Thread) append(bs []*record.Batch, wantInline bool) error {
@@ -162,8 +162,8 @@ func (t *Thread) awaitRoom(n int64) error {
 	}
 }
 
-// publish shows what was copied and has it written if nothing is: by the goroutine, or, if wantInline is set, by the
-// caller, who is given the commit then.
+// publish makes the copied frames visible, and starts their write if none is in flight: on the thread's goroutine or,
+// if wantInline is set, on the caller's, which is then given the commit.
 func (t *Thread) publish(wantInline bool) (c commit, inline bool) {
 	l := t.log
 	l.mu.Lock()
@@ -177,7 +177,7 @@ func (t *Thread) publish(wantInline bool) (c commit, inline bool) {
 	return t.current, inline
 }
 
-// begin makes the next commit the one that is being written, if one is ready and none is.
+// begin starts the next commit, if one is ready and none is being written.
 func (t *Thread) begin(inline bool) bool {
 	c, ok := t.log.queue.begin(1)
 	if !ok {
@@ -268,7 +268,7 @@ func (t *Thread) end() {
 	}
 }
 
-// wake has the goroutine and everybody who waits look again. Under Log.mu.
+// wake wakes the goroutine and all waiters. The caller holds Log.mu.
 func (t *Thread) wake() {
 	t.work.Broadcast()
 	t.grown.Broadcast()
@@ -294,8 +294,8 @@ func (t *Thread) WaitDurable(index uint64) bool {
 	return true
 }
 
-// Close has everything written that was appended and ends the goroutine. An Append that waits for room, and every later
-// one, returns ErrClosed.
+// Close writes everything that was appended and stops the goroutine. An Append that is waiting for room, and every
+// later one, returns ErrClosed.
 func (t *Thread) Close() {
 	l := t.log
 	l.mu.Lock()

@@ -91,7 +91,7 @@ func (l *Log) quiesce() error {
 	return l.Err()
 }
 
-// planTruncation finds out what has to be done; nil: nothing. It changes nothing but names.
+// planTruncation works out what has to be done, or returns nil if there is nothing. It changes nothing but file names.
 func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	if last >= l.LastIndex() {
 		return nil, nil
@@ -119,7 +119,8 @@ func (l *Log) planTruncation(last uint64) (*truncation, error) {
 	return c, c.shorten()
 }
 
-// shorten makes the object of the segment with the cut: the frames that stay, indexed, and the list of those that go.
+// shorten builds the new object for the segment with the cut: the remaining frames, indexed, and the list of removed
+// ones.
 func (c *truncation) shorten() error {
 	old := c.old
 	kept := format.NewIndexBuilder(old.Segment)
@@ -168,7 +169,8 @@ func (l *Log) imageOf(s *segment) (*image, error) {
 	return img, nil
 }
 
-// unindex takes what is cut out of the index, and tells whoever still has one of the segments in hand that it is gone.
+// unindex removes the truncated frames from the index, and marks the old segments as gone for readers that still hold
+// them.
 func (c *truncation) unindex() {
 	c.l.frames.close()
 	for _, s := range c.removed {

@@ -20,7 +20,7 @@ func (w *worker) kick() {
 	}
 }
 
-// start runs the goroutine. step returns when to run again: 0 for not before the next kick.
+// start runs the goroutine. step returns the delay until it runs again, or 0 to wait for the next kick.
 func (w *worker) start(step func() time.Duration) {
 	w.stop, w.done = make(chan struct{}), make(chan struct{})
 	go w.loop(step)

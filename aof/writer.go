@@ -132,8 +132,8 @@ func (w *Writer) place(b *record.Batch) (p place, refused uint64) {
 	return p, w.release()
 }
 
-// Flush says that the loop has appended what it has. It must be called before the loop sleeps: the frames of other
-// writers may wait for it.
+// Flush signals that the loop has appended everything it has. It must be called before the loop sleeps, because other
+// writers' frames may be waiting for it.
 func (w *Writer) Flush() {
 	if l := w.log; l.expected.Load()&w.bit != 0 {
 		l.mu.Lock()
@@ -181,7 +181,7 @@ func (w *Writer) submit(x *write) {
 	w.sub.Write(x.number, x.seg.file, x.blocks()[x.written:], x.from+int64(x.written))
 }
 
-// complete takes a completion. A write that moved forward by whole blocks is continued: nothing was acknowledged for it
+// complete handles a completion. A short write of whole blocks is continued, since nothing has been acknowledged for it
 // yet. Any other shortfall stops the log.
 func (w *Writer) complete(token uint64, n int, err error) {
 	l := w.log
@@ -205,7 +205,7 @@ func (w *Writer) complete(token uint64, n int, err error) {
 	w.acknowledge(token)
 }
 
-// acknowledge extends the durable prefix and has everybody deliver.
+// acknowledge extends the durable prefix and wakes the writers to deliver.
 func (w *Writer) acknowledge(number uint64) {
 	l := w.log
 	l.mu.Lock()
@@ -250,7 +250,7 @@ func (l *Log) outcome(index uint64) (err error, known bool) {
 	if err = l.Err(); err == nil {
 		return nil, false
 	}
-	// durable may have moved between the two looks; after a failure it stands still.
+	// durable may have advanced between the two loads; after a failure it no longer does.
 	if index != 0 && index <= l.durable.Load() {
 		return nil, true
 	}

@@ -135,7 +135,7 @@ func (a *ack) reply(o broker.Outcome, at int64) reply {
 	return reply{status: 200, body: a.loop.body}
 }
 
-// durability is the part of an answer that says what was achieved.
+// durability is the part of a response that reports how durable the write is.
 func durability(duplicate bool, o broker.Outcome) string {
 	switch {
 	case o.Rocket:
@@ -154,7 +154,7 @@ func durability(duplicate bool, o broker.Outcome) string {
 	return `,"sealed":true,"durable":false,"mode":"sealed","synced":false`
 }
 
-// appendTiming renders the members that timing=1 asks for, in microseconds. at is the time of durability.
+// appendTiming renders the fields that timing=1 asks for, in microseconds. at is when the write became durable.
 func (m *meta) appendTiming(b []byte, at int64) []byte {
 	b = jsonscan.AppendUintMember(b, "recv_parse_us", us(m.complete-m.first))
 	b = jsonscan.AppendUintMember(b, "queue_us", us(m.started-m.complete))

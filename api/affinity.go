@@ -28,7 +28,7 @@ func (a *affinity) forwarded(to *loop) {
 	a.current = true
 }
 
-// followWrites is called when all answers are out. pipelined tells that further requests were waiting for that.
+// followWrites is called once all responses are sent. pipelined means that more requests were waiting for that.
 func (c *conn) followWrites(pipelined bool) {
 	a := &c.affinity
 	if !a.current || c.loop.draining {

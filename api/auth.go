@@ -53,14 +53,14 @@ func (l *loop) authenticate(x *exchange) (*auth.Scope, error) {
 	return scope, err
 }
 
-// fromBrowser needs several signs: Origin is missing within one site, Sec-Fetch-Site on plain HTTP, and PowerShell
-// calls itself Mozilla too.
+// fromBrowser checks several signs, because Origin is absent on same-site requests, Sec-Fetch-Site is absent on plain
+// HTTP, and PowerShell also calls itself Mozilla.
 func fromBrowser(req *httpparse.Request) bool {
 	return req.Origin != nil || req.Lookup("sec-fetch-site") != nil ||
 		bytes.HasPrefix(req.Lookup("user-agent"), []byte("Mozilla/")) && req.Lookup("accept-language") != nil
 }
 
-// limitRate takes the request, which is executed for the first time, off its token's limits.
+// limitRate charges a request to its token's limits, on its first run only.
 func (l *loop) limitRate(x *exchange) error {
 	if x.Scope == nil || x.Scope.Limit() == nil {
 		return nil
@@ -75,8 +75,8 @@ func (l *loop) limitRate(x *exchange) error {
 	return &e
 }
 
-// checkTokens ends what new tokens no longer allow. Long polls are rerun, and go on waiting if they may. Whoever waits
-// has a subscription, and while there are any the loop turns once a second.
+// checkTokens ends whatever the reloaded tokens no longer allow. Long polls are rerun, and keep waiting if still
+// allowed. Every waiter has a subscription, and while there are any the loop turns once a second.
 func (l *loop) checkTokens() {
 	if tokens := l.server.options.Tokens.Load(); tokens != l.tokens {
 		l.tokens = tokens
@@ -85,7 +85,7 @@ func (l *loop) checkTokens() {
 	}
 }
 
-// revoked tells whether the present tokens would refuse the stream's request.
+// revoked tells whether the current tokens would refuse the stream's request.
 func (s *stream) revoked() bool {
 	l, x := s.conn.loop, &exchange{conn: s.conn, head: s.head, owned: true}
 	l.decode(x)

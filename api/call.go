@@ -81,8 +81,8 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	}
 }
 
-// showProgress opens a stream with the first line. Until then the request is an ordinary one, so a quick answer keeps
-// its connection and an early error its status. A client that reads too slowly misses lines.
+// showProgress opens a stream with the first line. Until then the request is an ordinary one, so a quick response keeps
+// its connection open and an early error gets its proper status. A client that reads too slowly misses lines.
 func (c *call) showProgress(l *loop, line []byte) {
 	conn := c.x.conn
 	if !c.streaming && c.lines && !conn.gone() && !l.draining {

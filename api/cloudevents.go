@@ -37,7 +37,7 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 		}
 		l.events.Reset()
 		var err error
-		// into the loop's memory: x must not keep it, for it may go elsewhere
+		// this reads into the loop's memory, which x must not keep, because x may move to another loop
 		if call, err = readEvents(l.events, x); err != nil {
 			return reply{}, err
 		}
@@ -49,7 +49,7 @@ func produceCloudEvents(l *loop, x *exchange) (reply, error) {
 	return l.storeEvents(x, call)
 }
 
-// cloudMode is how a body of this media type is read: 0 as data, 1 as an event, 2 as a batch, -1 not at all.
+// cloudMode says how to read a body of this media type: 0 as data, 1 as an event, 2 as a batch, -1 not at all.
 func cloudMode(media []byte) int {
 	media, _, _ = bytes.Cut(media, []byte(";"))
 	media = bytes.ToLower(bytes.TrimSpace(media))

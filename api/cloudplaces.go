@@ -28,8 +28,8 @@ type places struct {
 // unplaced is the offset of an event that is not appended yet.
 const unplaced = 1<<64 - 1
 
-// storeEvents appends those events that are left for this loop, in one batch. When that is durable the request goes on
-// to the next loop. If it fails in between, some are stored, and sending it again stores the rest.
+// storeEvents appends this loop's remaining events in one batch. Once that is durable, the request moves to the next
+// loop. If it fails in between, some events are stored, and resending it stores the rest.
 func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	t, at := l.engine.Topic(x.args.topic), x.places
 	switch {
@@ -71,8 +71,8 @@ func (l *loop) storeEvents(x *exchange, call *cloudCall) (_ reply, err error) {
 	return l.appended(x, partitions[0], to, got, &a), nil
 }
 
-// reserveEvents asks for as much room as all events need, those of other loops too: what cannot be stored is refused
-// before anything is.
+// reserveEvents asks for enough room for all events, including those of other loops, so a request that cannot fit is
+// refused before anything is stored.
 func (l *loop) reserveEvents(
 	x *exchange, call *cloudCall, t *engine.Topic, partitions []*engine.Partition,
 ) (to broker.Appender, err error) {
@@ -89,7 +89,7 @@ func (at *places) nextStream() record.Stream {
 	return record.Stream{Topic: at.topic, Partition: at.partitions[slices.Index(at.offsets, unplaced)]}
 }
 
-// share is what is left for one loop: partitions, in order, and the indexes of the events of each.
+// share returns one loop's remaining work: its partitions, in order, and the event indexes for each.
 func (at *places) share(t *engine.Topic, loop int) (partitions []*engine.Partition, events [][]int) {
 	var left []int
 	for i, offset := range at.offsets {
@@ -108,7 +108,7 @@ func (at *places) share(t *engine.Topic, loop int) (partitions []*engine.Partiti
 	return partitions, events
 }
 
-// dedupes tells whether events that were there before are not to be stored again.
+// dedupes reports whether events that are already stored are to be skipped.
 func (a *args) dedupes() bool { return !a.has(pIdem) && (!a.has(pDedupe) || a.dedupe) }
 
 // placeEvents decides where each event goes.
@@ -176,7 +176,7 @@ func (at *places) apart() bool {
 	return slices.ContainsFunc(at.partitions, func(n uint32) bool { return n != at.partitions[0] })
 }
 
-// eventBytes is what the events take in a batch of the log, at most, if their topic has so many partitions.
+// eventBytes is the most space that the events take in a batch, if their topic has the given number of partitions.
 func (x *exchange) eventBytes(events []cloudevent.Event, partitions uint32) int {
 	a := &x.args
 	size := min(len(events), int(partitions)) * (2*record.SectionHeaderBytes + len(a.idem))
@@ -190,11 +190,11 @@ func (x *exchange) eventBytes(events []cloudevent.Event, partitions uint32) int 
 	return max(size, len(x.body)) + len(x.head)
 }
 
-// eventKeyMore is what the idempotency key of an event has besides its source and id, as the log has it: with a count
+// eventKeyMore is the size of an event's idempotency key in the log, apart from its source and id. It includes a count
 // (engine/produce.go).
 const eventKeyMore = len("ce\x00\x00") + 4
 
-// appendEventKey appends the idempotency key that an event has by its source and id.
+// appendEventKey appends the idempotency key derived from an event's source and id.
 func appendEventKey(b []byte, e *cloudevent.Event) []byte {
 	from := len(b)
 	b = append(append(b, "ce\x00"...), e.Source...)
@@ -265,8 +265,8 @@ func (at *places) put(event int, offset uint64, known bool) {
 	}
 }
 
-// allPlaced adds the outcome of one loop's events. True: none are left, and a and o stand for all. Else the request
-// goes on at the next loop.
+// allPlaced adds the outcome of one loop's events. If none are left it returns true, and a and o cover them all;
+// otherwise the request continues on the next loop.
 func (a *ack) allPlaced(o *broker.Outcome) bool {
 	at, all := a.places, &a.places.outcome
 	all.Index, all.Rocket = max(all.Index, o.Index), o.Rocket

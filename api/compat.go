@@ -18,7 +18,7 @@ type cRoute struct {
 // cRoutes are indexed like routes.
 var cRoutes []cRoute
 
-// compileLikeC lists everything that RF_COMPAT=c changes about requests.
+// compileLikeC lists everything that --compat=c changes about requests.
 func compileLikeC(routes []route) []cRoute {
 	all := make([]cRoute, len(routes))
 	for i := range all {
@@ -62,7 +62,7 @@ func errorLikeC(e *wire.Error, m *meta) *wire.Error {
 	return &wire.Error{Status: 200, Code: code, Message: e.Message, Fields: e.Fields}
 }
 
-// kvLikeC keeps the status of errors where nothing else tells them from a value.
+// kvLikeC keeps an error's status code where nothing else would distinguish the error from a value.
 func kvLikeC(h handler) handler {
 	return func(l *loop, x *exchange) (reply, error) {
 		if x.args.raw || x.flags&isHead != 0 {
@@ -87,7 +87,7 @@ func produceLinesLikeC(l *loop, x *exchange) (_ reply, err error) {
 	return produceNDJSON(l, x)
 }
 
-// withoutQuotes is what the C program stores of a line: of one that is a string, the inside, with its escapes.
+// withoutQuotes returns what the C program stores for a line: for a JSON string, its contents with the escapes intact.
 func withoutQuotes(line []byte) []byte {
 	if line[0] != '"' {
 		return line
@@ -104,8 +104,8 @@ func withoutQuotes(line []byte) []byte {
 	return line[1:end]
 }
 
-// consumeLikeC goes on at the floor, and shows what is not there yet as an empty page. Streams and long polls, which
-// the C program does not have, keep their errors: their clients would ask again without a pause.
+// consumeLikeC continues at the floor, and returns an empty page for offsets that do not exist yet. Streams and long
+// polls, which the C program lacks, keep their errors, or their clients would retry in a tight loop.
 func consumeLikeC(l *loop, x *exchange) (reply, error) {
 	r, err := consume(l, x)
 	accept := wire.Preferred(x.req.Accept)

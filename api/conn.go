@@ -63,7 +63,7 @@ type chunkedBody struct {
 
 func (c *conn) gone() bool { return c.net.Closed() }
 
-// idle tells that no request is coming in and none is owed an answer.
+// idle reports that no request is arriving and no response is pending.
 func (c *conn) idle() bool { return c.owed == 0 && c.firstAt == 0 && c.chunked == nil }
 
 // data is shown everything that came in and is not used yet.
@@ -124,8 +124,8 @@ func (c *conn) next(buf []byte) int {
 	return c.dispatch(req, buf[:n], buf[n:size], size, len(buf))
 }
 
-// blankLines is how many bytes of blank lines buf begins with. Old clients send one behind a body: it belongs to no
-// request, and begins none (RFC 9112 section 2.2).
+// blankLines returns the size of the blank lines at the start of buf. Old clients send one after a body; it is not part
+// of any request and does not start one (RFC 9112 section 2.2).
 func blankLines(buf []byte) (n int) {
 	for {
 		switch rest := buf[n:]; {
@@ -153,8 +153,8 @@ func (c *conn) await(req *httpparse.Request, head []byte, size, have int) int {
 	return 0
 }
 
-// early answers a request whose body has not come, if the head alone shows that it must be
-// refused, and sends the interim answer if the client waits for one. have is how many bytes came.
+// early handles a request whose body has not arrived. It refuses the request if the head alone is grounds for that, and
+// sends the interim response if the client expects one. have is the number of bytes received.
 func (c *conn) early(req *httpparse.Request, head []byte, have int) (refused bool) {
 	l := c.loop
 	x := c.exchange(req, head, nil)
@@ -200,7 +200,7 @@ func (c *conn) beginChunked(req *httpparse.Request, head []byte, have int) int {
 	return len(head)
 }
 
-// nextChunk decodes what came of a chunked body; when it is complete the request is executed.
+// nextChunk decodes the received part of a chunked body, and executes the request once the body is complete.
 func (c *conn) nextChunk(buf []byte) int {
 	l, ch := c.loop, c.chunked
 	out, used, done, err := ch.decoder.Decode(ch.body, buf, l.server.options.HTTP.BodyMax)
@@ -226,8 +226,8 @@ func (c *conn) nextChunk(buf []byte) int {
 	return used
 }
 
-// dispatch executes a complete request of size bytes, of have that came, unless it has to wait for the answers before
-// it. While draining, the last of those that came closes the connection; the others have not deserved to be dropped.
+// dispatch executes a complete request, which is size of the have bytes received, unless it must wait for earlier
+// responses. While draining, only the last request received closes the connection, so that none is dropped.
 func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have int) int {
 	l := c.loop
 	if c.owed > 0 && !mayPipeline(req) {
@@ -249,7 +249,7 @@ func (c *conn) dispatch(req *httpparse.Request, head, body []byte, size, have in
 	return size
 }
 
-// mayPipeline tells whether req may be executed while answers before it are owed.
+// mayPipeline reports whether req may be executed while earlier responses are pending.
 func mayPipeline(req *httpparse.Request) bool {
 	var vars [pathVarsMax][]byte
 	n, _ := find(req.Path, &vars)
@@ -281,8 +281,8 @@ func (c *conn) exchange(req *httpparse.Request, head, body []byte) *exchange {
 	return x
 }
 
-// refuse answers a request that breaks the rules of HTTP, after those before it, and closes: where
-// the next request would start is unknown.
+// refuse responds to a request that violates HTTP, after the earlier responses, and closes the connection, because the
+// start of the next request is unknown.
 func (c *conn) refuse(err error, head bool, have int) int {
 	at := now()
 	first := c.firstAt
@@ -308,7 +308,7 @@ func (c *conn) owe() {
 	}
 }
 
-// answered is called when the oldest owed answer was given to net.
+// answered is called when the oldest pending response has been passed to net.
 func (c *conn) answered(closes bool) {
 	c.owed--
 	if c.holding && c.owed == 1 {
@@ -342,7 +342,7 @@ func (c *conn) answered(closes bool) {
 	}
 }
 
-// hold keeps what is in held until the answers before it are out; nothing more is executed until then.
+// hold keeps the response in held until the earlier ones are sent; nothing else is executed until then.
 func (c *conn) hold(closes bool) {
 	c.holding = true
 	c.closing = c.closing || closes
@@ -365,8 +365,8 @@ func (c *conn) deliver(answer []byte, closes bool) {
 	c.answered(closes)
 }
 
-// beginIdleWait says that the answer may take long. From now on a client that ends its sending side is taken to have
-// gone: the two cannot be told apart, and nobody should wait for a client that has.
+// beginIdleWait notes that the response may take a long time. From now on a half-close counts as a disconnect: the two
+// cannot be told apart, and there is no point in waiting for a client that has left.
 func (c *conn) beginIdleWait() {
 	if !c.gone() && !c.idleWait {
 		c.idleWait = true
@@ -407,8 +407,7 @@ func (c *conn) setDeadline() {
 	}
 }
 
-// bodyGraceNs is how much longer than a head a request with a body may take, by the lowest rate
-// at which bodies are accepted.
+// bodyGraceNs is the extra time that a request gets for its body, at the minimum accepted transfer rate.
 func bodyGraceNs(c *conn) int64 {
 	size := c.needed
 	if c.chunked != nil {

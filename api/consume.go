@@ -23,7 +23,7 @@ func consume(l *loop, x *exchange) (reply, error) {
 	return l.consume(x, page.Source{Style: style})
 }
 
-// consumeCloudEvents is consume for CloudEvents. Every message is one, however it was produced.
+// consumeCloudEvents is consume for CloudEvents. Every message is rendered as an event, however it was produced.
 func consumeCloudEvents(l *loop, x *exchange) (reply, error) {
 	style := page.Style{Dialect: page.CloudEvents}
 	if wire.Preferred(x.req.Accept) == wire.EventsType {
@@ -75,8 +75,8 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	return l.answerPage(x, pg)
 }
 
-// repeated is the part of the query that holds for the next page too. It is made from the decoded values, so that no
-// credential gets into a link.
+// repeated returns the part of the query that also applies to the next page. It is built from the decoded values, so no
+// credential ends up in a link.
 func (a *args) repeated() (query []byte) {
 	if a.has(pLimit) {
 		query = fmt.Appendf(query, "&limit=%d", a.limit)
@@ -93,8 +93,8 @@ func (a *args) repeated() (query []byte) {
 	return query
 }
 
-// answerPage waits for messages if x may, and makes the page: on the loop if they are in memory, which is where
-// consumers that keep up read.
+// answerPage waits for messages if x may, and builds the page. That happens on the loop if the messages are in memory,
+// as they are for consumers that keep up.
 func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 	if l.mayWait(x) { // a gap is no reason to end a long poll
 		if first := l.engine.SkipGaps(pg.Stream, pg.First); first >= pg.End {
@@ -156,8 +156,8 @@ func (l *loop) checkPage(pg *page.Page, err error) error {
 	return nil
 }
 
-// pageReply is the page, or 304 if known names its tag. The tag is known only once the page is made, so a 304 saves
-// just the bytes on the wire.
+// pageReply returns the page, or 304 if known matches its tag. The tag is known only once the page is built, so a 304
+// saves only bandwidth.
 func (l *loop) pageReply(pg *page.Page, known []byte) reply {
 	r := reply{status: 200, body: pg.Finish()}
 	switch {

@@ -18,7 +18,7 @@ type corsLines struct {
 	lines   []string
 }
 
-// corsExposed lets a page read every field of an answer. The wildcard holds because credentials are not allowed.
+// corsExposed lets a page read every field of an answer. The wildcard works because credentials are not allowed.
 const corsExposed = "Access-Control-Expose-Headers: *\r\n"
 
 // newCORS reads a list of origins, joined by commas. An empty one means no CORS.
@@ -69,8 +69,8 @@ func (c *corsLines) header(origin uint8) string {
 	return c.lines[origin]
 }
 
-// preflight is what OPTIONS answers besides Allow and the lines of every answer. A page of an allowed origin may send
-// any field; they are named, because a wildcard would not cover Authorization.
+// preflight returns the headers that OPTIONS sends besides Allow and the common ones. A page of an allowed origin may
+// send any field; the fields are listed by name, because a wildcard would not cover Authorization.
 func (c *corsLines) preflight(n *node, req *httpparse.Request) string {
 	if len(c.lines) == 0 || len(c.lines) > 1 && c.of(req) == 0 {
 		return ""

@@ -9,8 +9,8 @@ import (
 	"ayder/engine"
 )
 
-// eventsLast is how long one answer with events goes on. The client then connects again, as the protocol wants, and so
-// its ticket is checked again.
+// eventsLast is how long one event stream lasts. The client then reconnects, as the protocol requires, so its ticket is
+// checked again.
 const eventsLast = time.Minute
 
 // streamFollower sends a durable stream to one client as server-sent events. The connection's loop asks for one piece
@@ -41,7 +41,7 @@ type streamPiece struct {
 	last           bool
 }
 
-// followStream begins the events for x, which stands where x.waited says. It runs on the owner.
+// followStream starts the events for x at the position in x.waited. It runs on the loop that owns the streams.
 func (l *loop) followStream(x *exchange, contentType string) reply {
 	f := &streamFollower{
 		home: x.conn.loop, owner: l, cursor: durable.NextCursor(x.args.read.Cursor), wait: *x.waited.durable,
@@ -160,7 +160,7 @@ func (f *streamFollower) send(piece streamPiece) {
 	})
 }
 
-// retry asks again in a while: there was no room to make or keep a piece.
+// retry tries again after a delay, when there was no room to build or buffer a piece.
 func (f *streamFollower) retry() {
 	if f.asked = false; !f.stream.over {
 		f.stream.retryLater()

@@ -20,7 +20,7 @@ type durableWait struct {
 	renewal broker.Timer
 }
 
-// ready tells whether there is something to say to the reader. It must run on the loop that owns the streams.
+// ready tells whether there is anything to send to the reader. It must run on the loop that owns the streams.
 func (w *durableWait) ready() bool {
 	s := w.streams.Peek(w.path)
 	return s == nil || s.ID != w.id || s.Deleted || s.Closed || s.Length > w.at.Position
@@ -42,7 +42,7 @@ func (w *durableWait) leave(l *broker.Loop) {
 	w.streams.Renew(w.path)
 }
 
-// parseDurableQuery takes the place of parseQuery for the calls of the protocol.
+// parseDurableQuery replaces parseQuery for the protocol's calls.
 func (l *loop) parseDurableQuery(x *exchange) (err error) {
 	if x.req.Method == httpparse.GET {
 		if x.args.read, err = durable.ParseQuery(x.req.Query); x.args.read.Live == durable.LongPoll {
@@ -89,7 +89,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 	return l.answerStreamPage(x, streams, p)
 }
 
-// answerStreamPage reads a page on the loop if it is in memory, which is where readers that keep up read.
+// answerStreamPage reads a page on the loop if it is in memory, as it is for readers that keep up.
 func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
 	limit := l.pageBytes(x.fitting(wire.PageBytes))
 	if limit < wire.PageBytes {

@@ -61,7 +61,7 @@ func (x *exchange) forkSource(streams *broker.Streams, path []byte) (*engine.Dur
 	return streams.Source(path)
 }
 
-// checkCut reads the append that a fork wants a part of, and reruns x if that is long enough.
+// checkCut reads the append that a fork cuts into, and reruns x if it is long enough.
 func (l *loop) checkCut(
 	x *exchange, streams *broker.Streams, source *engine.DurableStream, spec *engine.StreamSpec,
 ) (reply, error) {
@@ -153,8 +153,8 @@ func deleteStream(l *loop, x *exchange) (reply, error) {
 	return l.streamChanged(x, &got, reply{status: 204, header: durable.Safety})
 }
 
-// streamChanged answers with r, or the refusal, once what it counts on is committed. The protocol cannot say "not
-// durable yet", so every write counts as conditional.
+// streamChanged responds with r, or with the refusal, once the changes that it depends on are committed. The protocol
+// cannot say "not durable yet", so every write is treated as conditional.
 func (l *loop) streamChanged(x *exchange, got *broker.StreamChange, r reply) (reply, error) {
 	if got.Batch == nil {
 		return r, got.Refusal

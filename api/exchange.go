@@ -27,7 +27,7 @@ type exchange struct {
 	args  args
 }
 
-// progress is what a request remembers from one run to the next.
+// progress is the state that a request keeps across reruns.
 type progress struct {
 	cramped  bool          // its connection's loop had no room for a large answer when it forwarded it
 	inflated bool          // body is no longer compressed
@@ -41,7 +41,7 @@ type progress struct {
 	durable  durableProgress
 }
 
-// meta is what rendering an answer needs to know of its request.
+// meta is the request data needed to render a response.
 type meta struct {
 	first    int64 // stamps, monotonic nanoseconds: first byte read,
 	complete int64 // last byte read,
@@ -63,7 +63,7 @@ const (
 	likeC   // it is answered as by the C program (compat.go)
 )
 
-// execute runs a request for the first time; its answer is owed from here on.
+// execute runs a request for the first time; from here on its response is pending.
 func (l *loop) execute(x *exchange) {
 	x.conn.owe()
 	x.conn.affinity.next()
@@ -173,7 +173,7 @@ func (l *loop) decodeQuery(x *exchange) error {
 	return l.parseQuery(&x.args, query, x.route.params)
 }
 
-// decode reads the head of a kept request again; the result is valid until the loop's next request.
+// decode reparses the head of a kept request; the result is valid until the loop's next request.
 func (l *loop) decode(x *exchange) {
 	if n, err := l.parser.Head(x.head, &l.server.options.HTTP); err != nil || n == 0 {
 		panic("bug: a head that was parsed before does not parse again")
@@ -212,7 +212,7 @@ func (l *loop) resolve(x *exchange) (err error) {
 	return l.decodePath(x, vars[:count])
 }
 
-// noMethod answers a path that exists without this method: OPTIONS or 405.
+// noMethod handles a path that exists but lacks this method, with an OPTIONS response or 405.
 func (l *loop) noMethod(x *exchange, n *node) error {
 	if x.req.Method == httpparse.OPTIONS {
 		x.conn.preflight = "Allow: " + n.allow + "\r\n" + l.server.cors.preflight(n, x.req)

@@ -139,7 +139,7 @@ func feedPositions(x *exchange, t *engine.Topic) (list []position, err error) {
 	return list, nil
 }
 
-// checkFeed tells whether the parameters make a request, of either version.
+// checkFeed checks that the parameters form a valid request of either version.
 func (a *args) checkFeed() error {
 	switch v1 := a.has(pCount | pCursorOf); {
 	case a.has(pTypes) && a.has(pSkipTypes):
@@ -169,7 +169,7 @@ func (a *args) checkFeed() error {
 	return nil
 }
 
-// checkFeedOf tells whether the request is for the topic as it is now.
+// checkFeedOf checks that the request matches the topic's current state.
 func checkFeedOf(a *args, t *engine.Topic) error {
 	switch v1 := a.has(pCount); {
 	case v1 && a.count != t.Partitions():
@@ -201,7 +201,7 @@ func newFeedPage(a *args) *page.Page {
 	return pg
 }
 
-// feedOffset is the offset in p that a cursor, or a word in its place, stands for.
+// feedOffset returns the offset in p for a cursor, or for a keyword given instead of one.
 func feedOffset(text []byte, p *engine.Partition) (uint64, error) {
 	switch string(text) {
 	case firstCursor:
@@ -212,7 +212,7 @@ func feedOffset(text []byte, p *engine.Partition) (uint64, error) {
 	return readCursor(text, p.Stream())
 }
 
-// cursorGone says that a cursor's events are not there, and where the feed begins.
+// cursorGone reports that a cursor's events no longer exist, and where the feed now begins.
 func cursorGone(p *engine.Partition, why string) *wire.Error {
 	st := p.Stats()
 	e := wire.ErrCursorGone.With("%s; the feed now begins at earliest_cursor", why).WithOffsets(st.Floor, st.Next)

@@ -28,8 +28,8 @@ type follower struct {
 	timer      broker.Timer
 }
 
-// follow begins a stream where pg would begin, on the loop of the connection. If that is not where the client was,
-// reset says why.
+// follow starts a stream at pg's position, on the connection's loop. If that is not where the client left off, reset
+// gives the reason.
 func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 	f := &follower{
 		Source: pg.Source, next: pg.First, since: pg.Since, left: -1,
@@ -42,8 +42,8 @@ func (l *loop) follow(x *exchange, pg *page.Page, reset string) reply {
 	if reset != "" {
 		f.opening = appendReset(nil, reset)
 	}
-	// An id lets a client resume that is cut off before its first message. It would also end a search by time, which
-	// needs none if it begins at the same place again.
+	// An id lets a client resume if it is disconnected before its first message. But it would also end a search by
+	// time, which needs no id as long as it restarts at the same place.
 	if f.Form == page.Events && (f.since == 0 || x.args.start == startLatest) {
 		f.opening = f.AppendEventID(f.opening, f.next)
 	}
@@ -105,7 +105,8 @@ func (f *follower) heartbeat(l *loop) {
 	}
 }
 
-// fail tells the client why the stream ends. A feed's would take that for an event; its next request finds out.
+// fail tells the client why the stream is ending. A feed's client would mistake that for an event, so it finds out from
+// its next request instead.
 func (f *follower) fail(err error) {
 	if f.Dialect == page.Feed {
 		f.stream.end()
@@ -146,7 +147,7 @@ func (f *follower) sendOwn(l *loop, end uint64) bool {
 	return false
 }
 
-// send writes a piece whose reading ended with err. False: the stream has ended, or there was no room.
+// send writes a piece whose read ended with err. It returns false if the stream has ended or there was no room.
 func (f *follower) send(l *loop, pg *page.Page, err error) bool {
 	switch {
 	case err != nil:
@@ -175,7 +176,7 @@ func (f *follower) checkpoint(l *loop) {
 	}
 }
 
-// sendShared sends what the shared tail has for f, after adding what is new. False: that is nothing.
+// sendShared updates the shared tail and sends f its part. It returns false if there was nothing for f.
 func (f *follower) sendShared(l *loop, end uint64) bool {
 	if f.left >= 0 || f.since != 0 || f.Headers != nil || f.Filter != nil {
 		return false
@@ -214,7 +215,7 @@ type tailKey struct {
 	style  page.Style
 }
 
-// of returns the tail for f. It begins anew at f's offset if f is past it, or at the end of a long one.
+// of returns the tail for f. The tail restarts at f's offset if f is past it, or at the end of a long one.
 func (ts *tails) of(f *follower) *page.Page {
 	key := tailKey{f.Stream, f.Style}
 	old := ts.active[key]

@@ -23,8 +23,8 @@ type commitRequest struct {
 	Generation *uint64 `json:"generation"`
 }
 
-// commitOffset moves a group's committed offset forward. A commit that names no member is anybody's, also where the
-// group has members: an operator's tool, or a consumer from before it had any.
+// commitOffset moves a group's committed offset forward. A commit without a member is accepted even if the group has
+// members, since it may come from an operator's tool or a consumer that predates them.
 func commitOffset(l *loop, x *exchange) (reply, error) {
 	q, err := x.commitRequest()
 	if err != nil {
@@ -81,8 +81,8 @@ func (x *exchange) commitRequest() (q commitRequest, err error) {
 	return q, x.CheckTopic([]byte(*q.Topic))
 }
 
-// heartbeat says that a member is alive, and which generation it acts by. One that names none acknowledges nothing:
-// its sender may be in the middle of its work, or have missed the last answer.
+// heartbeat reports that a member is alive, and which generation it is acting on. A heartbeat without a generation
+// acknowledges nothing: its sender may be in the middle of its work, or have missed the last response.
 func heartbeat(l *loop, x *exchange) (reply, error) {
 	var q struct {
 		Member     string `json:"member"`
@@ -105,7 +105,7 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 	return reply{status: 200, body: l.body}, nil
 }
 
-// appendAssignment tells a member when to ask again, and what it is to handle.
+// appendAssignment tells a member when to call again, and which partitions to handle.
 func appendAssignment(b []byte, a broker.Assignment) []byte {
 	b = jsonscan.AppendUintMember(b, "heartbeat_ms", a.HeartbeatMs())
 	b = jsonscan.AppendUintMember(b, "generation", a.Group.Generation())
@@ -114,7 +114,7 @@ func appendAssignment(b []byte, a broker.Assignment) []byte {
 	return append(b, ']')
 }
 
-// appendShares renders the partitions of a member that it keeps, or that it does not.
+// appendShares renders either the partitions that a member keeps or those that it does not.
 func appendShares(b []byte, m *engine.Membership, member int, kept bool) []byte {
 	n := 0
 	m.Assigned(member, func(topic string, s record.Stream, k bool) {

@@ -25,8 +25,8 @@ type inflater struct {
 // errInflated says that more than was allowed would come out.
 var errInflated = errors.New("decompressed size exceeds the limit")
 
-// inflate appends what z stands for to dst: at most `most` bytes, else errInflated. Any other error means that z is not
-// gzip.
+// inflate decompresses z and appends it to dst. It returns errInflated if the result exceeds `most` bytes; any other
+// error means that z is not gzip.
 func (f *inflater) inflate(dst, z []byte, most int) ([]byte, error) {
 	f.source.Reset(z)
 	defer f.source.Reset(nil)
@@ -69,7 +69,7 @@ func (x *exchange) checkEncoding() error {
 	return e
 }
 
-// inflate makes x.body what the client meant. With reply.later that is done off the loop, and x is rerun.
+// inflate decompresses x.body. If it returns reply.later, that happens off the loop and x is rerun.
 func (l *loop) inflate(x *exchange) (_ reply, err error) {
 	if len(x.req.ContentEncoding) == 0 || x.inflated {
 		return reply{}, nil

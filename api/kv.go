@@ -178,7 +178,7 @@ func (v *kvValue) read(r broker.Reader, block bool) error {
 	return err
 }
 
-// find is read on a goroutine that may wait, where the value may just be on its way to another segment.
+// find is like read, on a goroutine that may wait, in case the value is just being moved to another segment.
 func (v *kvValue) find(r broker.Reader) (err error) {
 	for try := range kvFindTries {
 		if err = v.read(r, true); v.found || err != nil {
@@ -189,7 +189,7 @@ func (v *kvValue) find(r broker.Reader) (err error) {
 	return nil
 }
 
-// section renders the value where the section has it; there is nothing to be seen behind it.
+// section renders the value if this section holds it; later sections are irrelevant.
 func (v *kvValue) section(s record.Section) bool {
 	it := s.Records()
 	if s.Base > v.entry.Offset {

@@ -8,8 +8,8 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// kvList names the keys of a namespace in the order of their bytes, or watches them. A page also ends after looking at
-// kvScanMax keys, expired ones included, so that none holds up the loop.
+// kvList lists the keys of a namespace in byte order, or watches them. A page also ends after scanning kvScanMax keys,
+// including expired ones, so that it cannot stall the loop.
 func kvList(l *loop, x *exchange) (reply, error) {
 	if x.args.watch {
 		return l.kvWatch(x)

@@ -18,7 +18,8 @@ func hasPreconditions(req *httpparse.Request) bool {
 	return req.IfNoneMatch != nil || req.Lookup("if-match") != nil
 }
 
-// checkPreconditions judges If-Match and If-None-Match of a write to a key with this cas; 0: there is no such key.
+// checkPreconditions evaluates If-Match and If-None-Match for a write to a key with this cas (0 if the key does not
+// exist).
 func checkPreconditions(req *httpparse.Request, cas uint64) error {
 	wanted, err := namesVersion(req, "if-match", cas, false)
 	if err != nil {
@@ -34,8 +35,8 @@ func checkPreconditions(req *httpparse.Request, cas uint64) error {
 	return nil
 }
 
-// namesVersion tells whether any line of a header names the key's version; weak: W/ tags count, too. A malformed tag is
-// an error, because a write would otherwise go through without the protection that it asked for.
+// namesVersion reports whether any line of a header matches the key's version. With weak, W/ tags count too. A
+// malformed tag is an error, because the write would otherwise go through without the protection that it asked for.
 func namesVersion(req *httpparse.Request, header string, cas uint64, weak bool) (named bool, err error) {
 	for _, f := range req.Fields {
 		if !httpparse.EqualFold(f.Name, header) {
@@ -50,7 +51,7 @@ func namesVersion(req *httpparse.Request, header string, cas uint64, weak bool) 
 	return named && cas != 0, nil
 }
 
-// condition is what the header fields of a write ask of its key.
+// condition returns the condition that a write's headers place on its key.
 func condition(req *httpparse.Request) broker.Condition {
 	switch {
 	case req.Lookup("content-range") != nil: // RFC 9110 section 14.5: the part would replace the whole

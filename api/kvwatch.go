@@ -34,7 +34,7 @@ type kvWatcher struct {
 	state        *kvState
 }
 
-// kvState is the state that a watcher is sent, as far as it got.
+// kvState is the snapshot being sent to a watcher, and the position reached in it.
 type kvState struct {
 	snapshot engine.KVSnapshot
 	from     []byte // the key to go on with
@@ -68,7 +68,7 @@ func (l *loop) kvWatch(x *exchange) (reply, error) {
 	return l.stream(x, true, w), nil
 }
 
-// begin sends an id, with which a client can resume that is cut off before the first change.
+// begin sends an id, so that a client can resume if it is disconnected before the first change.
 func (w *kvWatcher) begin(l *loop, s *stream) {
 	w.stream = s
 	l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
@@ -99,7 +99,8 @@ func (w *kvWatcher) more(l *loop, s *stream) {
 // gone forgets the stream.
 func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
 
-// piece sends a piece if what it needs is in memory, or has it made elsewhere; false: there is no room for that.
+// piece sends a piece if its data is in memory, or has it built off the loop. It returns false if there is no room for
+// that.
 func (w *kvWatcher) piece(l *loop, end uint64) bool {
 	if w.state != nil {
 		return w.elsewhere(l, w.state.piece(w))
@@ -251,7 +252,8 @@ func appendKVEvent(b []byte, c *engine.KVChange) []byte {
 	return append(b, '}', '\n', '\n')
 }
 
-// piece returns the work of making the next piece of the state. It does not change the state, but makes the next one.
+// piece returns a job that builds the next piece of the state. The job leaves the state unchanged and produces its
+// successor.
 func (s *kvState) piece(w *kvWatcher) func(broker.Reader) (kvPiece, error) {
 	return func(r broker.Reader) (p kvPiece, err error) {
 		p = kvPiece{w: w, state: &kvState{snapshot: s.snapshot}, done: true, next: s.snapshot.Next()}
@@ -278,7 +280,7 @@ func (s *kvState) piece(w *kvWatcher) func(broker.Reader) (kvPiece, error) {
 	}
 }
 
-// present renders a key of the state. A value that is gone was overwritten since, which the changes behind will show.
+// present renders a key of the state. A missing value has since been overwritten, which the later changes will show.
 func (p *kvPiece) present(r broker.Reader, full []byte, e engine.KVEntry) error {
 	_, err := r.Read(engine.KVStream(p.w.bucket), e.Offset, e.Offset+1, true, func(s record.Section) bool {
 		it := s.Records()

@@ -6,7 +6,7 @@ import (
 	"ayder/broker"
 )
 
-// Limits of connections and loops that no setting changes. A full queue is an answer to the client, never growth.
+// Fixed limits of connections and loops. A full queue produces an error response; it never grows.
 const (
 	owedPerConnMax   = 256         // pipelined answers that one connection may be owed
 	moveAfterWrites  = 8           // in a row for one other loop, after which a connection moves there,

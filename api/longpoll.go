@@ -53,8 +53,8 @@ func (l *loop) mayWait(x *exchange) bool {
 	return x.waited.until != 0 && !x.waited.finished && !l.draining && x.waited.until > now()
 }
 
-// resumeAt is where a request goes on in p. If it waited at a topic that was deleted and made anew, it begins like a
-// new request, at first; or with all that p has, if it asked for the latest.
+// resumeAt returns the offset in p at which a request continues. If the topic was deleted and recreated while it
+// waited, it starts like a new request, at first; or with everything in p, if it asked for the latest.
 func (w *waited) resumeAt(p *engine.Partition, first uint64, latest bool) uint64 {
 	switch {
 	case w.at == cursor{}:
@@ -104,7 +104,7 @@ func (l *loop) beginLongPoll(x *exchange, at cursor) reply {
 	return reply{later: true}
 }
 
-// attach runs on the connection's loop, so that a client that goes, or ends its sending side, ends the wait.
+// attach runs on the connection's loop, so that a disconnect or half-close ends the wait.
 func (lp *longPoll) attach() {
 	if lp.conn.longPoll = lp; lp.conn.gone() {
 		lp.cancel()
@@ -136,7 +136,7 @@ func (lp *longPoll) ready() bool {
 	return p == nil || p.Next() > at.offset || p.Floor() > at.offset
 }
 
-// end takes lp out of all that could wake it. False: it had ended before.
+// end unregisters lp from everything that could wake it. It returns false if lp had already ended.
 func (lp *longPoll) end() bool {
 	l := lp.loop
 	if _, waiting := l.longPolls[lp]; !waiting {

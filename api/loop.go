@@ -44,7 +44,7 @@ type loop struct {
 	dateAt int64
 }
 
-// scratch is the memory of the request being run. The next request gets the same.
+// scratch is the working memory of the current request. The next request reuses it.
 type scratch struct {
 	parser    httpparse.Parser
 	x         exchange
@@ -60,7 +60,7 @@ type scratch struct {
 	body      []byte // its answer
 }
 
-// spoil overwrites the memory in builds with invariants, so that whoever reads it too late is wrong every time.
+// spoil overwrites the memory in builds with invariants, so that a late read fails every time.
 func (s *scratch) spoil() {
 	if !invariant.Enabled {
 		return
@@ -110,8 +110,8 @@ func (l *loop) Removed() {
 	l.wakeLongPolls(false)
 }
 
-// drain closes idle connections, but not at once: a request may be on its way. For a while each connection may send
-// one more, whose answer says that it is the last (RFC 9112 section 9.6).
+// drain closes idle connections, but not immediately, since a request may be in transit. For a while each connection
+// may send one more, whose response announces the close (RFC 9112 section 9.6).
 func (l *loop) drain() {
 	at := l.net.Now()
 	if !l.draining {

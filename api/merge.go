@@ -102,8 +102,8 @@ func cursorPositions(x *exchange, t *engine.Topic) (list []position, err error) 
 
 func (m *merge) isOf(t *engine.Topic) bool { return m != nil && m.topic == t.ID() }
 
-// refresh looks where messages are now. A position that the client has named and that is not in the log is moved to the
-// floor; lost is the partition of such a one.
+// refresh updates the partitions' bounds. A position given by the client that is no longer in the log is moved to the
+// floor, and lost is its partition.
 func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Partition, err error) {
 	for i := range m.positions {
 		p := &m.positions[i]
@@ -121,7 +121,7 @@ func (m *merge) refresh(l *loop, x *exchange, t *engine.Topic) (lost *engine.Par
 	return lost, nil
 }
 
-// cursorGone gives the client a cursor that keeps its place in the partitions where that is still there.
+// cursorGone gives the client a cursor that keeps its position in the partitions where that still exists.
 func (m *merge) cursorGone(lost *engine.Partition) error {
 	c := page.TopicCursor{Topic: m.topic}
 	for _, p := range m.positions {

@@ -268,7 +268,7 @@ func queueParamOf(name []byte) param {
 	return 0
 }
 
-// cursorOf is the partition that a parameter cursor0, cursor1 and so on speaks of.
+// cursorOf is the partition that a parameter cursor0, cursor1 and so on refers to.
 func cursorOf(name []byte) (partition uint32, ok bool) {
 	number, ok := bytes.CutPrefix(name, []byte("cursor"))
 	if !ok {
@@ -425,7 +425,8 @@ func (a *args) putQueueParam(p param, v []byte) (ok bool) {
 	return ok
 }
 
-// mayKeepHeaders refuses the token, which every reader of the topic would get, and what a follower does not pass on.
+// mayKeepHeaders rejects the token's header, which every reader of the topic would see, and headers that a follower
+// does not forward.
 func mayKeepHeaders(list []byte) bool {
 	for name := range bytes.SplitSeq(list, []byte(",")) {
 		if name = bytes.TrimSpace(name); httpparse.EqualFold(name, "authorization") || proxy.IsHopField(name) {

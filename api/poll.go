@@ -75,7 +75,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 	return reply{later: true}, nil
 }
 
-// locate finds the member's partitions, and what the group has committed in them. True: x is rerun for that.
+// locate finds the member's partitions and the group's committed offsets in them. It returns true if x will be rerun
+// for that.
 func (l *loop) locate(x *exchange, mine broker.Assignment) (later bool) {
 	var list []position
 	mine.Group.Assigned(mine.Index, func(topic string, s record.Stream, kept bool) {
@@ -87,7 +88,8 @@ func (l *loop) locate(x *exchange, mine broker.Assignment) (later bool) {
 	return l.askOwners(x, []byte(mine.Group.Name()), list)
 }
 
-// askOwners fills in what only a partition's own loop may read. True: x is rerun when the other loops have answered.
+// askOwners fills in what only a partition's own loop may read. It returns true if x will be rerun once the other loops
+// have replied.
 func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool) {
 	group = slices.Clone(group)
 	shares := map[*loop][]int{}
@@ -121,7 +123,7 @@ func (l *loop) askOwners(x *exchange, group []byte, list []position) (later bool
 	return true
 }
 
-// refresh looks where messages are now, and tells whether there are any. A partition that is gone has none.
+// refresh updates the partitions' bounds, and reports whether there are any messages. A deleted partition has none.
 func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
 	for i := range mp.positions {
 		p := &mp.positions[i]
@@ -147,7 +149,7 @@ func hasMessages(e *engine.Engine, list []position) bool {
 	})
 }
 
-// pollPage is the answer to a poll while it is being made, on the connection's loop or off it.
+// pollPage is the response to a poll under construction, on or off the connection's loop.
 type pollPage struct {
 	conn         *conn
 	meta         meta
@@ -196,7 +198,7 @@ func (pp *pollPage) read(buf []byte, r broker.Reader, block bool) error {
 	return nil
 }
 
-// answer sends the page, whose reading ended with err, and where the member stands in each partition.
+// answer sends the page, whose read ended with err, and the member's position in each partition.
 func (pp *pollPage) answer(err error) {
 	l, pg := pp.conn.loop, &pp.page
 	if err := l.checkPage(pg, err); err != nil {

@@ -77,7 +77,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	return l.appended(x, p, to, got, &ack{kind: ackNDJSON}), nil
 }
 
-// reserve finds the partition of a produce, and room for count messages of size bytes in all.
+// reserve finds the partition of a produce, and reserves room for count messages totalling size bytes.
 func (l *loop) reserve(x *exchange, count, size int) (p *engine.Partition, to broker.Appender, err error) {
 	if x.args.has(pDelay) && x.args.has(pDeliverAt) {
 		return nil, to, wire.ErrBadParameter.With("give delay_ms or deliver_at_ms, not both")
@@ -106,8 +106,8 @@ func (l *loop) routeWrite(x *exchange, p *engine.Partition) error {
 	return x.args.checkRocket()
 }
 
-// choosePartition decides once per request, unless the topic is made anew meanwhile. An idempotency key counts as a
-// key, because each partition knows only its own and a retry has to find the first try.
+// choosePartition decides once per request, unless the topic is recreated in the meantime. An idempotency key is used
+// like a key, because each partition knows only its own, and a retry has to find the first attempt.
 func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
 	switch a := &x.args; {
 	case x.pin.Topic == t.ID() && !(t.Grown() && a.has(pIdem)): // a repeat may have overtaken it
@@ -127,7 +127,7 @@ func (l *loop) choosePartition(x *exchange, t *engine.Topic) (n uint32) {
 	return n
 }
 
-// autoCreate has the topic of a produce created, unless the produce would be refused then.
+// autoCreate creates the topic of a produce, unless the produce would then be refused.
 func (l *loop) autoCreate(x *exchange, size int) error {
 	var refusal error
 	switch a, o := &x.args, l.server.broker.Options(); {
@@ -142,7 +142,7 @@ func (l *loop) autoCreate(x *exchange, size int) error {
 	return l.broker.AutoCreate(&x.Request, x.args.topic, size, refusal)
 }
 
-// checkRocket refuses parameters whose promise a rocket topic cannot keep.
+// checkRocket refuses parameters that ask for a guarantee that a rocket topic cannot give.
 func (a *args) checkRocket() error {
 	const why = "requires a sealed topic: a rocket topic keeps its messages in memory only"
 	switch {
@@ -212,7 +212,7 @@ func isFieldOf(name []byte, prefix string) bool {
 	return len(name) > len(prefix) && httpparse.HasPrefixFold(name, prefix)
 }
 
-// listHas tells whether names joined by commas include this one, in any case.
+// listHas reports whether a comma-separated list contains name, ignoring case.
 func listHas(list, name []byte) bool {
 	for one := range bytes.SplitSeq(list, []byte(",")) {
 		if bytes.EqualFold(bytes.TrimSpace(one), name) {
@@ -222,8 +222,8 @@ func listHas(list, name []byte) bool {
 	return false
 }
 
-// hasHeader tells whether the encoded headers have one of this name, in any case as HTTP has it: a consumer
-// gets them as the members of one JSON object.
+// hasHeader reports whether the encoded headers contain name, ignoring case as HTTP does. Names must be unique because
+// a consumer gets them as the members of one JSON object.
 func hasHeader(headers, name []byte) bool {
 	for {
 		have, _, rest, ok := record.NextHeader(headers)

@@ -50,8 +50,7 @@ func (s *Server) redirect(x *exchange) error {
 	return &e
 }
 
-// inASCII is a part of a request's target as a header field can have it: with letters that came as UTF-8
-// percent-encoded.
+// inASCII makes part of a request target safe for a header field, by percent-encoding raw UTF-8.
 func inASCII(part []byte) string {
 	var b []byte
 	for _, c := range part {

@@ -19,7 +19,7 @@ const (
 	relayDeclineMax = 3                      // after so many the client is told that there is no leader
 )
 
-// Clients know by these two codes whether a request is safe to send again.
+// These two codes tell clients whether a request is safe to resend.
 var (
 	errWriteUnanswered = problem.LeadershipLost.With("The write was forwarded to the leader, which did not respond: " +
 		"it may or may not have been committed; retry with the same idempotency_key")
@@ -39,10 +39,10 @@ type relay struct {
 	blocked bool          // it waits for that
 }
 
-// forwards tells whether x is forwarded if it needs the leader, and not redirected.
+// forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
 func (s *Server) forwards(x *exchange) bool { return s.options.Proxy != nil && !proxy.Declined(x.req) }
 
-// refusalOfHead tells why a write's body need not be sent to this node, or nil.
+// refusalOfHead returns the reason not to send a write's body to this node, or nil.
 func (l *loop) refusalOfHead(x *exchange) error {
 	err := l.broker.Enter(&x.Request)
 	if _, waits := err.(*broker.Wait); waits || err == broker.ErrNotLeader && l.server.forwards(x) {
@@ -89,8 +89,8 @@ func (r *relay) begin(l *loop) {
 	}()
 }
 
-// check gives up on a node that has ceased to lead and is silent. One that is alive has until the next check to say
-// what became of the request.
+// check gives up on a node that is no longer the leader and is silent. If it is alive, it has until the next check to
+// report the request's outcome.
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
 	replaced := r.replaced(l)
@@ -101,7 +101,7 @@ func (r *relay) check(at int64) {
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
 }
 
-// replaced tells that the node which the request was meant for does not lead any more.
+// replaced reports that the node that the request was sent to is no longer the leader.
 func (r *relay) replaced(l *loop) bool {
 	to, _ := l.server.leaderOf(r.x.exchange)
 	return to != r.to
@@ -149,7 +149,8 @@ func (r *relay) failure(l *loop, err error) error {
 	return errReadUnanswered
 }
 
-// answer sends what the leader said. The wait for it counts as a write's commit, and a long poll's not at all.
+// answer sends the leader's response. The wait is timed as the commit stage for a write, and not at all for a long
+// poll.
 func (r *relay) answer(l *loop, a *proxy.Answer) {
 	x, at := r.x, now()
 	if a.Status == 201 { // its Location must be where the client asked

@@ -26,8 +26,8 @@ func (l *loop) keep(x *exchange) kept {
 	}}
 }
 
-// exclude keeps c from executing anything else until it has its answer. Another loop's connection
-// is excluded already: that is how its request came here.
+// exclude keeps c from executing anything else until it has its response. Another loop's connection is already
+// excluded, or its request would not be here.
 func (l *loop) exclude(c *conn) {
 	if c.loop == l {
 		c.exclusive = true
@@ -52,7 +52,7 @@ func (l *loop) refuseKept(x kept, err error) {
 	l.refuse(x.exchange, err)
 }
 
-// forward reruns x on another loop. The answer comes back by itself.
+// forward reruns x on another loop. The response is routed back automatically.
 func (l *loop) forward(there *loop, x *exchange) {
 	if x.conn.loop == l && x.route.method == httpparse.GET {
 		x.cramped = !l.mayMake()
@@ -69,7 +69,7 @@ func (l *loop) forward(there *loop, x *exchange) {
 	l.counters.ForwardedOut.Add(1)
 }
 
-// await reruns x on its connection's loop when the wait is over. Only a write goes on if its client has gone.
+// await reruns x on its connection's loop when the wait is over. If the client has left, only a write continues.
 func (l *loop) await(w *broker.Wait, x *exchange) {
 	k, home := l.keep(x), x.conn.loop
 	then := func(err error) {
@@ -85,7 +85,7 @@ func (l *loop) await(w *broker.Wait, x *exchange) {
 	l.broker.Await(w, then)
 }
 
-// withReadTimeout has then called once: by the function that it returns, or when the time is up.
+// withReadTimeout calls then exactly once: either through the function that it returns, or when the time is up.
 func withReadTimeout(d time.Duration, then func(error)) func(error) {
 	timer := time.AfterFunc(d, func() {
 		then(problem.NoLeader.With("this node could not confirm within %v that it is up to date", d))
@@ -112,7 +112,7 @@ func (l *loop) retry(x *exchange) {
 	l.broker.Retry(deadline, try, func(err error) { l.finishError(k.conn, &k.meta, err) })
 }
 
-// prepare does work on a body that would hold up the loop, and reruns x afterwards. A body that was inflated needs a
+// prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated needs a
 // larger share of the budget for uploads.
 func (l *loop) prepare(x *exchange, work func(kept) error) (reply, error) {
 	k := l.keep(x)

@@ -21,7 +21,7 @@ type reply struct {
 	later       bool   // an ack, another goroutine or another loop will answer
 }
 
-// ending follows the body. JSON ends with a newline, so that a shell's prompt does not stick to it.
+// ending follows the body. JSON ends with a newline, so that the shell prompt starts on a new line.
 func (r *reply) ending() string {
 	json := r.contentType == "" || r.contentType == cloudBatchType
 	if n := len(r.body); json && !r.exact && n > 0 && r.body[n-1] != '\n' {
@@ -87,8 +87,8 @@ func (l *loop) finishError(c *conn, m *meta, err error) {
 	l.finish(c, m, 0, &r)
 }
 
-// finishInPlace is finish for a body at the end of buf, which nobody else uses any more. A large one is sent from
-// there, because copying megabytes would hold up the loop for as many milliseconds.
+// finishInPlace is finish for a body at the end of buf, which it takes over. A large body is sent straight from buf,
+// because copying would stall the loop for a millisecond per megabyte.
 func (l *loop) finishInPlace(c *conn, m *meta, r *reply, buf []byte) {
 	if len(r.body) < unreadPageBytes || c.gone() || c.owed > 1 || c.net.Queued() > 0 || m.flags&isHead != 0 {
 		l.finish(c, m, 0, r)
@@ -116,7 +116,7 @@ func (l *loop) render(dst []byte, m *meta, durable int64, r *reply) []byte {
 	return dst
 }
 
-// renderHead appends what stands before the body, and counts the answer.
+// renderHead appends the status line and headers, and counts the response.
 func (l *loop) renderHead(dst []byte, m *meta, durable int64, r *reply) []byte {
 	l.refreshDate()
 	at := now()
@@ -155,7 +155,7 @@ func appendContent(dst []byte, r *reply) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// appendEndless is appendContent for a stream. What stands between may neither keep it nor gather it.
+// appendEndless is appendContent for a stream. Proxies must neither cache nor buffer it.
 func appendEndless(dst []byte, m *meta, r *reply) []byte {
 	dst = append(dst, "Content-Type: "...)
 	dst = append(dst, r.contentType...)

@@ -55,16 +55,16 @@ func (l *loop) resume(x *exchange, p *engine.Partition, pg *page.Page) (reply, e
 	return l.follow(x, pg, reason), nil
 }
 
-// catchUp is what x has to wait for before a refusal is certain, or nil. The client may have seen on another node what
-// this one has yet to apply.
+// catchUp returns what x must wait for before a refusal is certain, or nil. The client may have seen a write on another
+// node that this one has yet to apply.
 func (l *loop) catchUp(x *exchange, refusal error) *broker.Wait {
 	_, err := l.broker.Verify(&x.Request, refusal)
 	wait, _ := err.(*broker.Wait)
 	return wait
 }
 
-// outlastElection answers an EventSource that comes back while nobody leads with an empty stream, after which it tries
-// again. False: x or err is of another kind.
+// outlastElection gives an empty stream to an EventSource that reconnects while there is no leader, so that it retries.
+// It returns false if that does not apply to x or err.
 func (l *loop) outlastElection(x *exchange, err error) bool {
 	if !errors.Is(err, problem.NoLeader) || x.req.Method != httpparse.GET || len(x.req.LastEventID) == 0 ||
 		wire.Preferred(x.req.Accept) != wire.EventsType {

@@ -15,7 +15,7 @@ import (
 // pathVarsMax is how many variables a path may have.
 const pathVarsMax = 3
 
-// What follows from the table, made once at start. (Initialised by init because handlers refer to it.)
+// Derived from the table at startup. (Initialised by init because handlers refer to it.)
 var (
 	routes     []route
 	root       *node    // the table as a tree of path segments
@@ -146,8 +146,8 @@ func (n *node) literalChild(seg []byte) *node {
 	return n.literal[string(decoded)]
 }
 
-// end is where the rest of a path leads, by its last segment, and what of it the variable stands for. The segment is
-// taken as it came: %2Fmeta at the end belongs to the variable.
+// end routes the rest of a path by its last segment, and returns the part that the variable matches. The segment is not
+// decoded, so a trailing %2Fmeta belongs to the variable.
 func (n *node) end(all []byte) (to *node, seg, path []byte) {
 	if i := bytes.LastIndexByte(all, '/'); i > 0 && n.literal != nil {
 		if to := n.literal[string(all[i+1:])]; to != nil {
@@ -206,7 +206,7 @@ func (x *exchange) putPath(name string, v []byte) error {
 	return nil
 }
 
-// checkNamespace tells whether name may be a namespace of keys, and whether the token reaches it.
+// checkNamespace checks that name is a valid key namespace, and that the token may access it.
 func checkNamespace(name []byte, scope *auth.Scope) error {
 	if !engine.ValidName(name) {
 		return wire.ErrBadNamespace

@@ -11,7 +11,7 @@ import (
 	"ayder/internal/auth"
 )
 
-// table is every call that the server has. HEAD works wherever GET does, OPTIONS everywhere.
+// table lists all of the server's calls. HEAD works wherever GET does, OPTIONS everywhere.
 func table() []route {
 	return slices.Concat(dataRoutes(), streamRoutes(), queueRoutes(), serverRoutes())
 }

@@ -83,7 +83,7 @@ func (s *Server) Timeout(n *netpoll.Conn) {
 	c.timeout()
 }
 
-// Close forgets a connection. Answers that are still owed to it find it gone.
+// Close forgets a connection. Its pending responses are dropped when they complete.
 func (s *Server) Close(n *netpoll.Conn, _ error) {
 	c := n.Context.(*conn)
 	delete(c.loop.conns, c)

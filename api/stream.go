@@ -20,7 +20,7 @@ type streamSource interface {
 	gone(l *loop)
 }
 
-// lineSource is a source of lines that may be quiet for longer than a proxy waits.
+// lineSource is a source of lines that may be quiet for longer than a proxy's timeout.
 type lineSource interface {
 	// heartbeat writes something that the client ignores.
 	heartbeat(l *loop)
@@ -47,8 +47,8 @@ type stream struct {
 	takenAt int64  // when that was last seen to grow
 }
 
-// stream begins an answer without an end to x: events if sse, else lines. It must be called on the connection's loop,
-// after all that could refuse the request, because the head is sent at once.
+// stream starts a streaming response to x: events if sse is set, otherwise lines. It must be called on the connection's
+// loop, after every check that could refuse the request, because the head is sent immediately.
 func (l *loop) stream(x *exchange, sse bool, source streamSource) reply {
 	if sse {
 		return l.streamWith(x, reply{contentType: wire.EventsType}, source)
@@ -112,7 +112,7 @@ var (
 	lastChunk  = []byte("0\r\n\r\n")
 )
 
-// full tells that no more should be written now. When that is over, more is called.
+// full reports that nothing more should be written now. Once there is room again, more is called.
 func (s *stream) full() bool { return s.over || s.conn.net.Full() }
 
 // write sends p, whole events or lines, as one chunk.
@@ -143,7 +143,7 @@ func (s *stream) pad() { s.write(padding) }
 // chunkBytesMax is what a chunk has besides its data.
 const chunkBytesMax = len("ffffffff\r\n\r\n")
 
-// retryLater has more called in a while: there was no room for what it needs.
+// retryLater schedules another call of more, which found no room for what it needed.
 func (s *stream) retryLater() {
 	s.starved = true
 	l := s.conn.loop
@@ -200,8 +200,7 @@ func (s *stream) close(l *loop) {
 	s.source.gone(l)
 }
 
-// tick is the heartbeat. A client that has taken nothing for as long as a connection may be idle, although there was
-// something to take, is cut off.
+// tick is the heartbeat. It closes a client that has left pending output unread for the idle timeout.
 func (s *stream) tick(at int64) {
 	l := s.conn.loop
 	if taken := s.given - min(s.given, uint64(s.conn.net.Queued())); taken != s.taken || taken == s.given {
@@ -235,7 +234,7 @@ func (s *stream) heartbeat(l *loop) {
 	}
 }
 
-// endStreams ends those of this loop's streams that ended is true of.
+// endStreams ends this loop's streams for which ended returns true.
 func (l *loop) endStreams(ended func(*stream) bool) {
 	for c := range l.conns {
 		if c.stream != nil && ended(c.stream) {
@@ -246,7 +245,7 @@ func (l *loop) endStreams(ended func(*stream) bool) {
 
 func everyStream(*stream) bool { return true }
 
-// lostLeader tells that the client reads only from the leader, and this node is no longer that.
+// lostLeader reports that the client reads only from the leader, and this node has lost leadership.
 func (s *stream) lostLeader() bool { return s.consistent && !s.conn.loop.broker.Leads(s.of) }
 
 // setHeartbeat sets the timer for the next heartbeat, or the next look at the client's progress.

@@ -19,12 +19,12 @@ import (
 // ticketMsDefault is how long a ticket lasts unless the client says otherwise.
 const ticketMsDefault = 600_000
 
-// takesTickets tells whether the URL alone says what a request can reach. A body could name any topic.
+// takesTickets reports whether the URL alone determines what a request can access. A body could name any topic.
 func (r *route) takesTickets() bool {
 	return r.role == auth.Read && r.method == httpparse.GET || r.role == auth.Write && r.is(pipelined)
 }
 
-// splitTicket takes the ticket off the query. It signs all before it, and anything after it makes it invalid.
+// splitTicket removes the ticket from the query. It signs everything before it, and anything after it makes it invalid.
 func (x *exchange) splitTicket() (query, ticket []byte) {
 	if !x.route.takesTickets() {
 		return x.req.Query, nil
@@ -50,7 +50,7 @@ func (x *exchange) signed(query []byte) string {
 	return fmt.Sprintf("%s %s?%s", x.route.method, x.req.Path, query)
 }
 
-// checkTicket looks at the time only when a request arrives: a stream or a long poll outlasts its ticket.
+// checkTicket checks the expiry only when a request arrives, so a stream or a long poll can outlast its ticket.
 func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte) (*auth.Scope, error) {
 	scope, expiresMs, err := tokens.CheckTicket(ticket, x.signed(query))
 	if expiresMs != 0 && !x.owned && uint64(time.Now().UnixMilli()) >= expiresMs {
@@ -59,7 +59,7 @@ func (x *exchange) checkTicket(tokens *auth.Tokens, query, ticket []byte) (*auth
 	return scope, err
 }
 
-// plainURL matches a path and query that clients send as they are, so that the signature still fits.
+// plainURL matches a path and query that clients will send unchanged, so that the signature stays valid.
 var plainURL = regexp.MustCompile(`^/[-\w.~%!$&()*+,;=:@/?]*$`)
 
 // issueTicket signs a URL for a client that cannot send a token: a browser's EventSource, or a webhook. It is served
@@ -104,7 +104,7 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	return reply{status: 200, body: l.body}, nil
 }
 
-// checkTicketURL refuses now what the ticket's holder would be refused later, where nobody sees the error.
+// checkTicketURL rejects up front a URL that would fail later for the ticket's holder, where nobody sees the error.
 func (l *loop) checkTicketURL(x *exchange) error {
 	switch err := l.resolve(x); {
 	case x.route == nil || !x.route.takesTickets():

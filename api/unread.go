@@ -55,10 +55,10 @@ func (l *loop) mayMake() bool {
 	return false
 }
 
-// mayKeep tells whether there is room for an answer, or a piece of one, of so many bytes.
+// mayKeep reports whether there is room to buffer size bytes of a response.
 func (l *loop) mayKeep(size int) bool { return size < unreadPageBytes || l.mayMake() }
 
-// pageBytes is how large a page may become for which a client wants to have most bytes.
+// pageBytes is the allowed size of a page for which the client asked for up to most bytes.
 func (l *loop) pageBytes(most int) int {
 	if l.mayKeep(most) {
 		return most
@@ -66,7 +66,7 @@ func (l *loop) pageBytes(most int) int {
 	return unreadPageBytes - 1
 }
 
-// fitting is the same for the loop that x was forwarded from, which will keep the page.
+// fitting is like pageBytes, for the loop that forwarded x and will buffer the page.
 func (x *exchange) fitting(most int) int {
 	if x.cramped {
 		return min(most, unreadPageBytes-1)

@@ -42,8 +42,8 @@ func (u *uploads) grow(from, to int64, anonymous bool) bool {
 	return true
 }
 
-// release gives a share back. The collector has to be asked after a burst: in a server that allocates nothing it runs
-// only every two minutes, and returns memory more slowly still.
+// release returns a share. After a burst the collector must be triggered explicitly: in a server that allocates nothing
+// it runs only every two minutes, and returns memory even more slowly.
 func (u *uploads) release(share int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"ayder/internal/record"
 )
 
-// PartitionOfKey is the partition, of n, that messages with this key go to: FNV-1a, mixed once more because it is
-// taken modulo small numbers.
+// PartitionOfKey returns which of n partitions gets the messages with this key. It uses FNV-1a, mixed once more because
+// the result is taken modulo small numbers.
 func PartitionOfKey(key []byte, n uint32) uint32 {
 	h := uint32(2166136261)
 	for _, c := range key {
@@ -18,8 +18,9 @@ func PartitionOfKey(key []byte, n uint32) uint32 {
 	return (h * 0x85ebca6b >> 8) % n
 }
 
-// Turn, modulo the partitions, is where messages without a key go. It changes with each batch: spreading within one
-// would only make its sections and every consumer's page smaller. Each loop starts at its own index.
+// Turn, modulo the partition count, selects the partition for keyless messages. It changes with each batch, because
+// spreading messages within a batch would only shrink its sections and every consumer's page. Each loop starts at its
+// own index.
 func (l *Loop) Turn() uint32 {
 	if l.open == nil || l.open.batch.Empty() {
 		l.turns++
@@ -56,7 +57,7 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 	return Appender{loop: l}, waitFor(last)
 }
 
-// Batch is what to Park on for the messages that were appended. Nil: they are in memory, and visible already.
+// Batch is the batch to Park on for the appended messages, or nil if they are in memory and already visible.
 func (a Appender) Batch() *record.Batch {
 	if a.commit == nil {
 		return nil

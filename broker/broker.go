@@ -58,16 +58,16 @@ func New(o Options) *Broker {
 	return b
 }
 
-// Options are those that the broker was made with. They must not be changed.
+// Options returns the broker's options. They must not be modified.
 func (b *Broker) Options() *Options { return &b.options }
 
-// Engine is for reading what any goroutine may read: topics, offsets, schemas, pipelines.
+// Engine gives access to what any goroutine may read: topics, offsets, schemas and pipelines.
 func (b *Broker) Engine() *engine.Engine { return b.options.Engine }
 
 // Loops is how many loops there are.
 func (b *Broker) Loops() int { return len(b.loops) }
 
-// NowMs is the time by which things expire, in Unix milliseconds.
+// NowMs is the time used for expiry, in Unix milliseconds.
 func (b *Broker) NowMs() uint64 { return b.clock.now() }
 
 // Start is called once on every loop. It waits for the others: from the first request on, any of them may be needed.
@@ -84,8 +84,8 @@ func (b *Broker) Start(n *netpoll.Loop, face Face, counters *metrics.Counters) *
 	return l
 }
 
-// Attach adds a face to a loop that another one has started, before the loop's first turn. The first face goes on
-// calling EndTurn and Stop.
+// Attach adds a front end to a loop that another one has started, before the loop's first turn. The first front end
+// remains responsible for calling EndTurn and Stop.
 func (b *Broker) Attach(n *netpoll.Loop, face Face) *Loop {
 	l := b.loops[n.Index()]
 	l.faces = append(l.faces, face)
@@ -104,8 +104,7 @@ func (b *Broker) Stop() {
 
 func (b *Broker) allRunning() bool { return int(b.running.Load()) == len(b.loops) }
 
-// produced is how many messages producers have brought; what pipelines write is not counted, or they would hold
-// themselves up.
+// produced counts the messages from producers. Pipeline output is excluded, or pipelines would throttle themselves.
 func (b *Broker) produced() (n uint64) {
 	for _, l := range b.loops {
 		n += l.counters.MessagesAppended.Load() - l.counters.MessagesPiped.Load()
@@ -138,7 +137,8 @@ func (b *Broker) postAll(f func(*Loop)) {
 	}
 }
 
-// collect calls done on a goroutine with what take returns on each loop; never, if the loops have not begun or stop.
+// collect runs take on each loop, and calls done with the results on a goroutine. It never calls done if the loops have
+// not started or are stopping.
 func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 	if !b.allRunning() {
 		return
@@ -172,7 +172,7 @@ func (b *Broker) Checkpoint(done func(payload []byte)) {
 	})
 }
 
-// KVSnapshots gives done the keys of all loops, in the manner of Checkpoint.
+// KVSnapshots passes the keys of all loops to done, the same way as Checkpoint.
 func (b *Broker) KVSnapshots(done func([]engine.KVSnapshot)) {
 	take := func(l *Loop) []engine.KVSnapshot { return l.shard.KVSnapshots() }
 	collect(b, take, func(all [][]engine.KVSnapshot) { done(slices.Concat(all...)) })

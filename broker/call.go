@@ -25,8 +25,8 @@ type Call struct {
 	ctx    context.Context
 }
 
-// NewCall takes over a request that has passed Enter. cancel must be called when the call is over, or earlier to say
-// that its client has gone; that ends reads and queries, but no write that has begun.
+// NewCall takes over a request that has passed Enter. cancel must be called when the call is over, or earlier if its
+// client has left. That aborts reads and queries, but not a write that has started.
 func (l *Loop) NewCall(r Request) (c *Call, cancel func()) {
 	ctx, cancel := context.WithCancel(l.broker.lifetime)
 	return &Call{Request: r, broker: l.broker, home: l, ctx: ctx}, cancel
@@ -58,8 +58,8 @@ func (c *Call) on(l *Loop, f func(*Loop)) error {
 	})
 }
 
-// post runs f on l, and waits until done is called. A call has one post at a time and faces bound their calls, so even
-// a loop that refuses forwarded requests takes it.
+// post runs f on l, and waits until done is called. A call has one post at a time and front ends limit their calls, so
+// even a loop that refuses forwarded requests accepts it.
 func (c *Call) post(l *Loop, f func(done func(error))) error {
 	result := make(chan error, 1)
 	l.net.Post(func() { f(func(err error) { result <- err }) })
@@ -71,7 +71,7 @@ func (c *Call) post(l *Loop, f func(done func(error))) error {
 	}
 }
 
-// Confirm tells whether this node may answer the call from what it has in memory.
+// Confirm checks that this node may answer the call from its in-memory state.
 func (c *Call) Confirm() error {
 	return c.run(c.home, func(*Loop) (command, error) { return command{}, nil })
 }
@@ -91,7 +91,7 @@ type command struct {
 	applied    func() // runs on the loop after the commit, to read the answer off the state; may be nil
 }
 
-// step decides on a loop, and may run several times. Its errors are those of any operation of a Loop.
+// step makes a decision on a loop, and may run several times. It returns the same errors as any operation of a Loop.
 type step func(*Loop) (command, error)
 
 // errRerun stays between attempt and run.
@@ -107,7 +107,8 @@ func (c *Call) write(stream record.Stream, s step) error {
 	})
 }
 
-// find calls lookup, which reads what any goroutine may. If that refuses, it is repeated until the refusal is certain.
+// find calls lookup, which reads only state that any goroutine may read. If lookup fails, it is repeated until the
+// refusal is certain.
 func find[T any](c *Call, lookup func() (T, error)) (found T, err error) {
 	if found, err = lookup(); err == nil {
 		return found, nil

@@ -9,7 +9,7 @@ import (
 	"ayder/netpoll"
 )
 
-// clockBackMsMax is how far the clock may be set back without the times of messages falling.
+// clockBackMsMax is how far the clock may be set back without message times decreasing.
 const clockBackMsMax = 60e3
 
 // logClock is the clock that expires keys, messages and idempotency keys. It follows the wall clock unless the log
@@ -41,8 +41,8 @@ func (c *logClock) reached(ms uint64) {
 	}
 }
 
-// stamp is the time for messages that bring none. When the wall clock is set back a little it waits, or they
-// would fall into closed windows. A clock that is set back far was wrong before, and is followed.
+// stamp returns the time for messages that have none. If the wall clock is set back a little, it holds still, or
+// messages would fall into closed windows. A large step back means that the clock was wrong before, and is followed.
 func (c *logClock) stamp() uint64 {
 	for {
 		last := c.stamped.Load()
@@ -59,8 +59,8 @@ func (c *logClock) stamp() uint64 {
 // resume has stamps go on from the log's time, after a restart.
 func (c *logClock) resume() { c.stamped.Store(c.now()) }
 
-// follow has stamps go on from those in another leader's frame. The frame's own time is only a bound: once a clock was
-// ahead it stays ahead, long after the stamps have gone back to the wall clock.
+// follow makes stamps continue from those in another leader's frame. The frame's own time is only an upper bound: once
+// a clock has been ahead it stays ahead, long after the stamps have returned to the wall clock.
 func (c *logClock) follow(f *record.Frame) {
 	last := min(f.TimeMs, c.wall())
 	it := f.Iter()

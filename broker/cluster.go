@@ -37,7 +37,7 @@ func (c *Call) RemoveNode(id string) error {
 	return c.changeCluster(func(ctx context.Context, cl Cluster) error { return cl.Remove(ctx, id) })
 }
 
-// Transfer hands leadership to a node, or to the best one if id is empty. It returns who leads then, if that is known.
+// Transfer hands leadership to a node, or to the best one if id is empty. It returns the new leader, if known.
 func (c *Call) Transfer(id string) (leader string, err error) {
 	err = c.changeCluster(func(ctx context.Context, cl Cluster) error {
 		before := cl.Status()
@@ -53,8 +53,8 @@ func (c *Call) Transfer(id string) (leader string, err error) {
 	return leader, err
 }
 
-// successor waits until this node knows who leads after it has handed leadership over: until the other has said so,
-// nobody does. Empty: it has not within the time for that.
+// successor waits until this node learns the new leader after a transfer; there is none until that node announces
+// itself. It returns "" on timeout.
 func successor(ctx context.Context, c Cluster, before *raftlog.Status) string {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
@@ -70,7 +70,7 @@ func successor(ctx context.Context, c Cluster, before *raftlog.Status) string {
 	}
 }
 
-// elected tells that this node has won its term, whether or not it serves yet.
+// elected reports that this node has won its term, even if it is not serving yet.
 func elected(c Cluster) bool { return c.Status().Role == raftlog.RoleLeader }
 
 // confirmLeader is ReadBarrier for a node that may still be about to serve.

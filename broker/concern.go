@@ -16,8 +16,8 @@ const (
 	ConcernAll                     // on the disks of all voters
 )
 
-// concernOf is the concern that waits for so many disks of so many voters: Async for one, All for more than a majority,
-// and Majority for fewer, or for 0.
+// concernOf maps a number of disks, out of the given voters, to a concern: Async for one, All for more than a majority,
+// and otherwise Majority, also for 0.
 func concernOf(disks, voters int) Concern {
 	switch {
 	case disks > voters/2+1:
@@ -39,8 +39,8 @@ func (c Concern) disks(voters int) int {
 	return voters/2 + 1
 }
 
-// WriteConcern is what a write waits for: what it asks for, if it does, else the default. A conditional write (an
-// idempotency key, a cas) always waits for its commit, because its promise is void if it can be taken back.
+// WriteConcern returns what a write waits for: the concern that it requested, or else the default. A conditional write
+// (an idempotency key, a cas) always waits for its commit, because its guarantee is void if it can be rolled back.
 func (l *Loop) WriteConcern(asked Concern, asks, conditional bool) Concern {
 	if !asks {
 		asked = l.concern
@@ -51,7 +51,7 @@ func (l *Loop) WriteConcern(asked Concern, asks, conditional bool) Concern {
 	return asked
 }
 
-// CommandConcern is what a write waits for that is neither a message nor a key.
+// CommandConcern is the concern for writes other than messages and keys.
 func (l *Loop) CommandConcern() Concern { return l.WriteConcern(0, false, true) }
 
 // trailing is a waiter whose batch is committed. It still waits for the other voters, or behind one that does.
@@ -78,7 +78,7 @@ func (q *waits) trail(w *Waiter, index uint64) bool {
 	return true
 }
 
-// want has the loop woken when index is everywhere, unless it waits for an earlier one.
+// want asks for the loop to be woken when every voter has index, unless it is waiting for an earlier index.
 func (q *waits) want(index uint64) {
 	if index > 0 && q.wanted == 0 {
 		q.wanted = index
@@ -103,7 +103,7 @@ func (q *waits) scanTrailing(at int64) {
 	})
 }
 
-// endTrailing tells all of them now: this node will not learn how far their writes come.
+// endTrailing completes all trailing waiters now, because this node will not learn how far their writes get.
 func (q *waits) endTrailing() {
 	for i := range q.trailing {
 		q.tellTrailing(&q.trailing[i], netpoll.Now(), q.loop.replicas.Everywhere())

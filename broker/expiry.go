@@ -13,7 +13,7 @@ import (
 )
 
 // groupTicks is how many sweeps make up Options.GroupRetention. Counting sweeps, not time, means that neither a clock
-// that jumps nor a machine that was paused makes a group look old.
+// jump nor a paused machine makes a group look old.
 const groupTicks = 32
 
 // groupAges counts the sweeps since each group with offsets was last used on this node. Reads are not logged, so every
@@ -36,7 +36,7 @@ func (g *groupAges) reset() {
 	}
 }
 
-// UseGroup puts off the expiry of all of a group's offsets. A face calls it for every read in a group's name.
+// UseGroup postpones the expiry of all of a group's offsets. A front end calls it for every read on behalf of a group.
 func (b *Broker) UseGroup(name []byte) {
 	if age := b.groups.all()[string(name)]; age != nil && age.Load() != 0 { // loops share it: write seldom
 		age.Store(0)

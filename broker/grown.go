@@ -18,8 +18,9 @@ func (b *Broker) PartitionOfWrite(t *engine.Topic, key, idem []byte) uint32 {
 	return current
 }
 
-// SizeAtFirstTry is how many partitions t had when messages with these keys were first sent under one idempotency key:
-// the size that best explains how many messages each partition remembers. For a first try it is the present size.
+// SizeAtFirstTry returns how many partitions t had when messages with these keys were first sent under one idempotency
+// key: the count that best explains how many messages each partition remembers. For a first attempt it is the current
+// count.
 func (b *Broker) SizeAtFirstTry(t *engine.Topic, keys [][]byte, idem []byte) uint32 {
 	now := b.NowMs()
 	explained := func(size uint32) (messages uint32) {

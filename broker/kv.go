@@ -60,7 +60,7 @@ func (l *Loop) PutKey(k Key, value []byte, o engine.KVOptions, condition Conditi
 	return Write{c.batch, true, got.CAS}, nil
 }
 
-// DeleteKey removes a key. That there was none speaks of the state, so it waits like a refusal (see Verify).
+// DeleteKey removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see Verify).
 func (l *Loop) DeleteKey(r *Request, k Key, o engine.KVOptions, condition Condition) (Write, error) {
 	c, err := l.roomForKey(aof.NoKeyDeletes, k, 0, condition)
 	if err != nil {
@@ -96,7 +96,7 @@ func kvError(err error, current uint64) error {
 	return err
 }
 
-// KeyTime is the time by which r sees keys expire. On a follower only the log's expiries count.
+// KeyTime is the time against which keys expire for r. On a follower only logged expiries count.
 func (l *Loop) KeyTime(r *Request) uint64 {
 	if r.Follower {
 		return 0
@@ -104,8 +104,8 @@ func (l *Loop) KeyTime(r *Request) uint64 {
 	return l.broker.clock.now()
 }
 
-// GetKey tells where the committed value of a key is. If the key has expired by the clock, that is logged first, so
-// that no reader sees it again, whoever leads then.
+// GetKey locates a key's committed value. If the key has expired by the clock, the expiry is logged first, so that no
+// reader sees the key again under any leader.
 func (l *Loop) GetKey(r *Request, k Key) (engine.KVEntry, error) {
 	e, state := l.shard.KVGet(k.Full, k.Bucket, l.KeyTime(r))
 	switch {
@@ -124,7 +124,7 @@ func (l *Loop) GetKey(r *Request, k Key) (engine.KVEntry, error) {
 	return e, problem.UnknownKey
 }
 
-// checkKeysBy has the loop look for keys that are due at monotonic time at the latest.
+// checkKeysBy schedules a check for expired keys no later than the monotonic time at.
 func (l *Loop) checkKeysBy(at int64) {
 	if l.keysAt == 0 || at < l.keysAt {
 		l.keysAt = at

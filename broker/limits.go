@@ -12,7 +12,7 @@ const (
 	QueryTimeout = 30 * time.Second // unless the client asks for another
 )
 
-// Limits of a loop. A full queue is an answer to the client, never growth.
+// Limits of a loop. A full queue produces an error response; it never grows.
 const (
 	batchBytesKept    = 4 << 20                  // memory that a batch keeps between uses
 	batchOverheadMax  = 64 << 10                 // what a frame holds besides one request's body

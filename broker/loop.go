@@ -97,10 +97,10 @@ func (l *Loop) Index() int { return l.index }
 // Counters are the loop's, for all faces.
 func (l *Loop) Counters() *metrics.Counters { return l.counters }
 
-// Shard is for reading what only this loop may read. Changes go through the loop's operations.
+// Shard gives access to what only this loop may read. Changes go through the loop's operations.
 func (l *Loop) Shard() *engine.Shard { return l.shard }
 
-// EndTurn commits what the turn brought and tells those who wait. It must be called before the loop waits.
+// EndTurn commits the turn's writes and notifies the waiters. It must be called before the loop waits.
 func (l *Loop) EndTurn() {
 	l.log.Deliver()
 	l.pipelines.writeSteps() // before the batch goes, or a busy loop would never have one for them
@@ -120,10 +120,10 @@ func (l *Loop) EndTurn() {
 	}
 }
 
-// Busy tells that the loop must not end yet: writes are under way.
+// Busy reports that the loop must not exit yet, because writes are in flight.
 func (l *Loop) Busy() bool {
 	return len(l.inFlight) > 0 || l.open != nil || len(l.waits.retries) > 0 || l.shared != nil && l.shared.Writing()
 }
 
-// mayMaintain tells whether the loop may write on its own account: floors, ends of sessions, rows of pipelines.
+// mayMaintain reports whether the loop may make background writes: floors, session expiries and pipeline rows.
 func (l *Loop) mayMaintain() bool { return l.leading() && l.failed == nil && !l.net.Draining() }

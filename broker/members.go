@@ -38,8 +38,8 @@ func (l *Loop) assignment(group, member []byte) (a Assignment) {
 	return a
 }
 
-// checkMember tells whether the token reaches all topics of a member. If not, nothing may come of a request in the
-// member's name, and its topics are not named either.
+// checkMember checks that the token may access all of a member's topics. If not, a request on the member's behalf must
+// have no effect, and must not reveal its topics.
 func (r *Request) checkMember(m *engine.Member) error {
 	if m != nil && slices.ContainsFunc(m.Topics, func(topic string) bool { return !r.Reaches(topic) }) {
 		return problem.Forbidden.With("the token has no access to some topics of member %q", m.ID)
@@ -72,7 +72,7 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	return a, err
 }
 
-// newMemberID is an ID that nobody has: it goes into the log, so every node learns of the same one.
+// newMemberID returns an unused ID. It is written to the log, so every node learns the same one.
 func newMemberID() string {
 	var b [12]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -90,8 +90,8 @@ func (c *Call) Leave(group, member string) error {
 	})
 }
 
-// Heartbeat acknowledges that a member acts by a generation: it has stopped handling what that one took from it.
-// alive renews its session; a poll that wakes up is no sign that its client still lives.
+// Heartbeat acknowledges that a member is acting on a generation, and so has stopped handling the partitions that this
+// generation revoked. alive renews its session; a poll that wakes up does not prove that its client is alive.
 func (l *Loop) Heartbeat(r *Request, group, member []byte, generation uint64, alive bool) (Assignment, error) {
 	if err := l.Route(r, Catalogue); err != nil {
 		return Assignment{}, err
@@ -107,8 +107,8 @@ func (l *Loop) Heartbeat(r *Request, group, member []byte, generation uint64, al
 	return a, cmp.Or(memberError(err), waitFor(change.Batch()))
 }
 
-// Told is the generation of the last answer to a member's join or poll, which a poll that names none acknowledges.
-// A new leader does not know it and returns 0. Only the loop of the Catalogue knows.
+// Told is the generation in the last response to a member's join or poll, which a poll without a generation
+// acknowledges. It is known only on the Catalogue's loop, and a new leader returns 0.
 func (l *Loop) Told(group, member []byte) uint64 {
 	if s := l.sessions.groups[string(group)][string(member)]; s != nil {
 		return s.told
@@ -116,7 +116,8 @@ func (l *Loop) Told(group, member []byte) uint64 {
 	return 0
 }
 
-// Polled notes that a poll is answered with a, and whether it named no generation. It returns how many came before.
+// Polled records that a poll is answered with a, and whether it omitted the generation. It returns the number of
+// earlier polls.
 func (l *Loop) Polled(a Assignment, implicit bool) uint32 {
 	s := l.sessions.of(a.Group.Name(), a.Member.ID)
 	s.told, s.implicit = a.Group.Generation(), implicit

@@ -10,7 +10,7 @@ import (
 	"ayder/internal/record"
 )
 
-// CommitOffset moves a group's committed offset in p forward. It does not ask who commits: see Fence.
+// CommitOffset moves a group's committed offset in p forward. It does not check who is committing: see Fence.
 func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offset uint64) (Write, error) {
 	if err := l.Route(r, p.Stream()); err != nil {
 		return Write{}, err
@@ -124,8 +124,8 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 	return dst
 }
 
-// checkNoMembers guards changes of a group's offsets, as Kafka does: a member would go on from where it thinks it is,
-// and its next commit would undo the change. Nobody is kept from joining afterwards.
+// checkNoMembers guards changes to a group's offsets, as Kafka does: a member would continue from its own position, and
+// its next commit would undo the change. It does not prevent members from joining afterwards.
 func (c *Call) checkNoMembers(group string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
 		if b := l.shard.MembershipPending([]byte(group)); b != nil {
@@ -139,7 +139,7 @@ func (c *Call) checkNoMembers(group string) error {
 	})
 }
 
-// DeleteGroup forgets all that a group has committed. If it fails halfway, calling it again does the rest.
+// DeleteGroup deletes all of a group's committed offsets. If it fails halfway, calling it again finishes the job.
 func (c *Call) DeleteGroup(group string) (found bool, err error) {
 	if err := c.checkNoMembers(group); err != nil {
 		return false, err
@@ -172,8 +172,8 @@ type Reset struct {
 	Exact        bool    // refuse an Offset outside the partition, instead of taking the nearest
 }
 
-// ResetGroup sets what a group has committed, and returns the new offsets by partition. If it fails halfway, calling it
-// again does the rest.
+// ResetGroup sets a group's committed offsets, and returns them by partition. If it fails halfway, calling it again
+// finishes the job.
 func (c *Call) ResetGroup(to Reset) (map[uint32]uint64, error) {
 	for {
 		partitions, err := find(c, func() ([]*engine.Partition, error) { return to.partitions(c.broker) })

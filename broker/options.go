@@ -22,14 +22,15 @@ type Options struct {
 	NewReader func() Reader
 	LogErr    func() error // why the log has stopped; may be nil
 	Prepared  func() bool  // whether the log has had room for writes since the start; nil: always
-	// Shortage tells what may still be written while Admit answers aof.ErrNoSpace. It must not block. Nil: nothing.
+	// Shortage says what may still be written while Admit returns aof.ErrNoSpace. It must not block. If it is nil,
+	// nothing may.
 	Shortage        func() aof.Shortage
 	ShortBatchBytes int // the size of batches during a shortage
 	FrameBytesMax   int // the largest frame that the log takes
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
-	// AllKnow tells whether every member can apply a feature. Nil: yes.
+	// AllKnow reports whether every member can apply a feature. Nil means yes.
 	AllKnow func(raftlog.Feature) bool
 	// ClockCorrection is added to this machine's clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
@@ -42,8 +43,8 @@ type Options struct {
 	RetentionNs     int64 // between looks for messages that are too old or too many; 0: two seconds
 
 	GroupRetention time.Duration // how long the offsets of an unused group are kept; 0: forever
-	// UnusedElsewhere cuts groups down to those that are among the UnusedGroups of every other member. Only a cluster
-	// in which groups expire needs it.
+	// UnusedElsewhere filters groups to those in the UnusedGroups of every other member. It is needed only in a cluster
+	// where groups expire.
 	UnusedElsewhere func(ctx context.Context, groups []string) ([]string, error)
 
 	AutoCreate        bool // a write to a topic that does not exist creates it
@@ -61,7 +62,7 @@ func (o *Options) require(f raftlog.Feature) error {
 	return nil
 }
 
-// QueryWorkersFor is the Options.QueryWorkers that suits a process with so many cores.
+// QueryWorkersFor returns a suitable Options.QueryWorkers for the given number of cores.
 func QueryWorkersFor(cores int) int { return max(1, cores/2) }
 
 // Log is one loop's access to the log. All methods are called on that loop's thread, and none blocks. A replicated log
@@ -70,9 +71,9 @@ type Log interface {
 	// Admit tells whether a batch may be opened now: nil, aof.ErrNoSpace, aof.ErrBusy (wake follows), ErrNotLeader, or
 	// why the log has stopped.
 	Admit() error
-	// Append takes the batch; its Done is called later on the same loop, once, in log order: with nil when the batch is
-	// durable (in a cluster: committed), with an error that wraps raftlog.ErrLeadershipLost, or with why the log has
-	// stopped. A batch must reach the log in the term of leadership in which it was admitted, or not at all.
+	// Append takes ownership of the batch. Its Done is called later on the same loop, once, in log order: with nil when
+	// the batch is durable (in a cluster, committed), with an error that wraps raftlog.ErrLeadershipLost, or with the
+	// error that stopped the log. A batch must reach the log in the term in which it was admitted, or not at all.
 	Append(b *record.Batch)
 	// Deliver calls the Done of batches that other loops' commits made durable.
 	Deliver()
@@ -80,23 +81,24 @@ type Log interface {
 
 // Shared is a Log whose room and writes the loops share directly, with no goroutine between them and the disk.
 type Shared interface {
-	// Claim sets aside room for the admitted batch to grow to so many bytes, until Append or Release. After false wake
-	// follows.
+	// Claim reserves room for the admitted batch to grow to the given size, until Append or Release. If it returns
+	// false, wake is called later.
 	Claim(bytes int) bool
 	Release()
 	// Flush ends a turn: the loop has appended what it has, and the next write need not wait for it.
 	Flush()
-	// Writing tells that this loop is making a write, perhaps for others, and must not end.
+	// Writing reports that this loop is performing a write, possibly for other loops, and must not exit.
 	Writing() bool
 }
 
-// Replicated is what a Log has besides when its batches go to several nodes. Called on the log's loop; none blocks.
+// Replicated is implemented by a Log whose batches go to several nodes. Its methods are called on the log's loop, and
+// never block.
 type Replicated interface {
 	// Everywhere is the highest index that is on the disks of all voters.
 	Everywhere() uint64
-	// Holders is how many voters have index on their disks; of 0, how many there are.
+	// Holders returns how many voters have index on their disks; for index 0, the number of voters.
 	Holders(index uint64) int
-	// WantEverywhere has this loop woken once everywhere has reached index. A later call replaces an earlier one.
+	// WantEverywhere asks for this loop to be woken once every voter has index. A later call replaces an earlier one.
 	WantEverywhere(index uint64)
 }
 
@@ -108,8 +110,8 @@ type Cluster interface {
 	Leading() bool
 	// Leased: besides, no other node can have become leader by now.
 	Leased() bool
-	// ReadBarrier returns nil when this node is known to have led after the call began, and ApplyCommitted has
-	// returned for everything that was committed by then.
+	// ReadBarrier returns nil when this node is known to have been the leader after the call began, and ApplyCommitted
+	// has returned for everything that was committed by then.
 	ReadBarrier(ctx context.Context) error
 
 	Add(ctx context.Context, p raftlog.Peer) error
@@ -118,7 +120,8 @@ type Cluster interface {
 	Transfer(ctx context.Context, id string) error
 }
 
-// Face is a protocol's side of one loop. It is told, on that loop, when its waiting readers must be looked at again.
+// Face is a protocol front end's side of one loop. It is notified, on that loop, when its waiting readers need to be
+// rechecked.
 type Face interface {
 	// TermEnded: this node no longer leads.
 	TermEnded()

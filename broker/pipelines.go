@@ -16,7 +16,7 @@ import (
 	"ayder/raftlog"
 )
 
-// CreatePipeline makes sure that a pipeline of this name and definition exists: a query or join that keeps running and
+// CreatePipeline ensures that a pipeline of this name and definition exists: a query or join that keeps running and
 // writes each of its rows into a topic once.
 func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, created bool, err error) {
 	spec, err := c.pipelineSpec(name, d)
@@ -104,7 +104,7 @@ func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Defini
 	return none, l.AutoCreate(&c.Request, []byte(d.Into), 0, nil)
 }
 
-// makeWayFor refuses a cycle, and deletes the failed pipeline that spec replaces.
+// makeWayFor rejects a cycle, and deletes the failed pipeline that spec replaces.
 func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
 	for c := range l.uncommitted {
 		if c.pipelines && c.term == l.term.number { // it may be the other half of a cycle
@@ -122,7 +122,7 @@ func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
 	return nil
 }
 
-// replaces tells whether have is what spec asks for, but has failed for good because one of its topics was deleted.
+// replaces reports whether have matches spec but has failed permanently, because one of its topics was deleted.
 func replaces(e *engine.Engine, spec *engine.PipelineSpec, have *engine.Pipeline) bool {
 	old := have.Spec()
 	gone := func(in engine.PipelineInput) bool { return e.TopicByID(in.Topic) == nil }

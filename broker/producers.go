@@ -31,9 +31,9 @@ const SequenceBytes = 4 * record.SectionHeaderBytes
 // producerEpochMs is where the time in producers' ids begins: 2025. Its 41 bits last until 2094.
 const producerEpochMs = 1_735_689_600_000
 
-// NewProducerID returns an id for an idempotent producer. Any node gives ids without asking the others, so an id is
-// made of the time (41 bits), the node's place among the members (6) and a counter (16). The counter starts anew at a
-// random number in each millisecond, in case a restart brings an earlier time.
+// NewProducerID returns an id for an idempotent producer. Any node can issue ids without coordination, so an id is made
+// of the time (41 bits), the node's place among the members (6) and a counter (16). The counter restarts at a random
+// number each millisecond, in case the clock is earlier after a restart.
 func (b *Broker) NewProducerID() uint64 {
 	const counterBits, nodeBits = 16, 6
 	st := b.Status()

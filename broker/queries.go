@@ -30,7 +30,7 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	return answer, err
 }
 
-// lostRocket tells whether an input's messages have gone with this node's leadership.
+// lostRocket reports whether an input's messages were lost with this node's leadership.
 func (b *Broker) lostRocket(in eval.Input) bool {
 	return in.Topic().Mode() == engine.Rocket && b.options.Cluster != nil && !b.options.Cluster.Leading()
 }

@@ -93,7 +93,7 @@ func (r topicReader) Read(
 	return r.readLog(s, offset, end, block, visit)
 }
 
-// ReadSince is Reader's. Of what goes while it looks, it looks at what is left.
+// ReadSince implements Reader. If messages are dropped while it searches, it continues with those that are left.
 func (r topicReader) ReadSince(
 	s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool,
 ) (uint64, error) {
@@ -112,8 +112,8 @@ func (r topicReader) ReadSince(
 	return offset, nil
 }
 
-// spoilSections has visit see sections that are good for the visit only, as Reader says, though most lie in memory that
-// lasts.
+// spoilSections invalidates each section after visit returns, as Reader's contract allows, even though most are in
+// long-lived memory.
 func spoilSections(visit func(record.Section) bool) func(record.Section) bool {
 	if !invariant.Enabled {
 		return visit
@@ -133,8 +133,8 @@ func (r topicReader) rocket(s record.Stream) *engine.Partition {
 	return nil
 }
 
-// readLog reads the log around the gaps that a repair has left (engine.Gap). It shows a gap as a section without
-// records whose Base is where the stream goes on.
+// readLog reads the log, skipping the gaps that a repair has left (engine.Gap). It presents a gap as an empty section
+// whose Base is where the stream continues.
 func (r topicReader) readLog(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {

@@ -39,13 +39,13 @@ const (
 	LeaderOnly                 // only the leader; the commit is its proof
 )
 
-// ErrNotLeader says that nothing was done because another node has to do it. It is never wrapped.
+// ErrNotLeader means that nothing was done because the request needs the leader. It is never wrapped.
 var ErrNotLeader = raftlog.ErrNotLeader
 
 // Catalogue is the stream of the commands about topics, members of groups, schemas and pipelines.
 var Catalogue = record.Stream{}
 
-// CheckTopic tells whether name may be a topic, and whether the token reaches it.
+// CheckTopic checks that name is a valid topic name, and that the token may access it.
 func (r *Request) CheckTopic(name []byte) error {
 	switch {
 	case len(name) == 0:
@@ -63,7 +63,7 @@ func (r *Request) Reaches(topic string) bool {
 	return r.Scope == nil || r.Scope.AllowsName([]byte(topic))
 }
 
-// onFollower notes that this node does not lead what r is about.
+// onFollower records that this node is not the leader for r.
 func (r *Request) onFollower() error {
 	if r.Access == LeaderOnly || r.Access == Coordinated || r.Consistent {
 		return ErrNotLeader
@@ -81,8 +81,8 @@ func (l *Loop) leading() bool {
 	return c == nil || !l.term.over && c.Leading()
 }
 
-// Enter tells whether this node can serve r at all. It comes before anything is looked up, each time that r is run,
-// because a follower's state may be old: a topic that it has not heard of may well exist.
+// Enter checks whether this node can serve r at all. It must precede any lookup, on every run of r, because a
+// follower's state may be stale: a topic that it has not heard of may well exist.
 func (l *Loop) Enter(r *Request) error {
 	if l.broker.options.Cluster == nil {
 		return nil
@@ -106,8 +106,8 @@ func (l *Loop) Enter(r *Request) error {
 	return l.confirm(r)
 }
 
-// notLeading has r wait if it needs the leader and this node has just been elected: the others already send clients
-// here, but it may not serve before it has applied all that earlier leaders committed.
+// notLeading makes r wait if it needs the leader and this node has just been elected. The other nodes already send
+// clients here, but it must first apply everything that earlier leaders committed.
 func (l *Loop) notLeading(r *Request) error {
 	err := r.onFollower()
 	if err == nil || r.Confirmed || !elected(l.broker.options.Cluster) {
@@ -117,7 +117,7 @@ func (l *Loop) notLeading(r *Request) error {
 	return &Wait{}
 }
 
-// Route tells whether r, which is about stream s, can go on here: nil, ErrNotLeader or Elsewhere.
+// Route checks whether r, which concerns stream s, can proceed here. It returns nil, ErrNotLeader or Elsewhere.
 func (l *Loop) Route(r *Request, s record.Stream) error {
 	if r.Stream = s; !l.Leads(s) {
 		if err := r.onFollower(); err != nil {
@@ -130,7 +130,7 @@ func (l *Loop) Route(r *Request, s record.Stream) error {
 	return nil
 }
 
-// confirm returns a *Wait unless it is certain that this node has led since r came.
+// confirm returns a *Wait unless this node is known to have been the leader since r arrived.
 func (l *Loop) confirm(r *Request) error {
 	if c := l.broker.options.Cluster; c == nil || r.Confirmed || c.Leased() {
 		return nil
@@ -167,7 +167,7 @@ func (l *Loop) Verify(r *Request, err error) (*record.Batch, error) {
 	return nil, cmp.Or(l.confirm(r), err)
 }
 
-// mayBring is the loop whose writes could bring what err says is not there; nil if err says nothing of the kind.
+// mayBring returns the loop whose writes could create what err reports as missing, or nil if err is not of that kind.
 func (l *Loop) mayBring(err error) *Loop {
 	switch absent, ok := errors.AsType[*problem.Absent](err); {
 	case ok:

@@ -38,8 +38,8 @@ func waitFor(b *record.Batch) error {
 	return &Wait{batch: b}
 }
 
-// Await calls back once: with nil when the request is to be run again, else with its answer. It must be called before
-// the turn in which w was returned goes on. The callback may come at once, and on another loop.
+// Await calls then once: with nil if the request should be rerun, and otherwise with its error. It must be called in
+// the same turn, right after w was returned. The callback may run immediately, and on another loop.
 func (l *Loop) Await(w *Wait, then func(error)) {
 	switch {
 	case w.batch != nil:
@@ -70,8 +70,8 @@ type retry struct {
 	giveUp   func(error)
 }
 
-// Retry queues a request that met ErrStall. It calls try at the end of turns until that does not stall, or else giveUp.
-// Unlike a write that waits for its commit, one that is given up here is not stored later.
+// Retry queues a request that got ErrStall. It calls try at the end of each turn until it no longer stalls, or giveUp
+// at the deadline. Unlike a write that times out waiting for its commit, a write abandoned here is never stored.
 func (l *Loop) Retry(deadline int64, try func() (stalled bool), giveUp func(error)) {
 	q := &l.waits
 	if len(q.retries) >= retriesMax {

@@ -32,7 +32,7 @@ func (l *Loop) retain(now int64) {
 	l.SetTimer(&l.retention, now+pause, l.retain)
 }
 
-// retainSome moves some floors; false: there are topics that it has not looked at.
+// retainSome moves some floors. It returns false if there are topics left to check.
 func (l *Loop) retainSome() (done bool) {
 	if !l.engine.Retains() || !l.mayMaintain() {
 		return true
@@ -46,7 +46,7 @@ func (l *Loop) retainSome() (done bool) {
 	return done
 }
 
-// SetRetention changes the policy of a partition, a topic or all topics, and returns what is set there now.
+// SetRetention changes the policy of a partition, a topic or all topics, and returns the resulting policy.
 func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		open, err := l.room(aof.NoRoom, commandBytes)
@@ -69,7 +69,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 	return now, err
 }
 
-// policyAfter is what is set where u has set something. p is a partition of its topic.
+// policyAfter returns the policy at the level that u changed. p is a partition of its topic.
 func policyAfter(e *engine.Engine, u *engine.RetentionUpdate, p *engine.Partition) engine.Policy {
 	if u.Scope == engine.EveryTopic {
 		return e.EveryPolicy()
@@ -87,7 +87,7 @@ func policyAfter(e *engine.Engine, u *engine.RetentionUpdate, p *engine.Partitio
 // errOvertaken says that the topic was deleted, or the floor moved, between two steps of DeleteBefore.
 var errOvertaken = errors.New("overtaken")
 
-// DeleteBefore moves a partition's floor up to offset, and tells what fell below it.
+// DeleteBefore raises a partition's floor to offset, and reports how much was deleted.
 func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (messages, bytes uint64, err error) {
 	for {
 		p, err := find(c, func() (*engine.Partition, error) { return c.broker.Partition([]byte(topic), partition) })
@@ -104,8 +104,8 @@ func (c *Call) DeleteBefore(topic string, partition uint32, offset uint64) (mess
 	}
 }
 
-// markAt finds how many bytes lie below offset. A floor carries that number, so that all nodes free the same. The
-// partition knows it for some offsets; from the nearest of those the messages are read and counted.
+// markAt finds how many bytes lie below offset. A floor carries that number, so that all nodes free the same amount.
+// The partition knows it for some offsets; the messages from the nearest of those are read and counted.
 func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 	from := engine.Mark{Offset: offset}
 	err := c.write(p.Stream(), func(l *Loop) (command, error) {

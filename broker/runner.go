@@ -58,7 +58,7 @@ func (r *runner) reconcileIn(d time.Duration) {
 	r.loop.SetTimer(&r.timer, r.loop.net.Now()+int64(d), func(int64) { r.reconcile() })
 }
 
-// reconcile starts what should run and does not, and stops what should not.
+// reconcile starts the pipelines that should be running, and stops those that should not.
 func (r *runner) reconcile() {
 	l := r.loop
 	all := l.engine.Pipelines()
@@ -142,7 +142,7 @@ func (r *runner) status(of *engine.Pipeline) PipelineStatus {
 	return s
 }
 
-// release gives up the run and all that could wake the pipeline.
+// release drops the run and everything that could wake the pipeline.
 func (p *pipeline) release() {
 	for _, sub := range p.inputs {
 		p.loop.Unsubscribe(sub)

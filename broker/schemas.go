@@ -22,7 +22,7 @@ func (c *Call) Schema(id uint32) (*engine.Schema, error) {
 	})
 }
 
-// RegisterSchema gives a schema an id, or finds the one that it has. Nothing ever leaves the registry.
+// RegisterSchema assigns a schema an id, or returns its existing one. Schemas are never removed.
 func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err error) {
 	if err := c.checkSchema(s); err != nil {
 		return 0, false, err

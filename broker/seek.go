@@ -19,7 +19,7 @@ func (c *Call) OffsetsAt(partitions []*engine.Partition, timeMs uint64) (map[*en
 	})
 }
 
-// wanted is the offset that a reset asks for in each partition. It may lie outside.
+// wanted returns the offset that a reset requests in each partition. It may be out of range.
 func (c *Call) wanted(to *Reset, partitions []*engine.Partition) (map[*engine.Partition]uint64, error) {
 	if to.TimeMs != nil {
 		return c.OffsetsAt(partitions, *to.TimeMs)

@@ -32,7 +32,7 @@ type sessions struct {
 	timer  Timer
 }
 
-// session is what is known of a member besides what the cluster has agreed on.
+// session is the leader's local state for a member, apart from the replicated state.
 type session struct {
 	heard int64  // when it was last heard of, monotonic nanoseconds
 	polls uint32 // so many of its polls were answered with messages
@@ -61,7 +61,7 @@ func (s *sessions) watch() {
 	}
 }
 
-// expire ends the sessions that are over, and tells groups what became of their topics.
+// expire ends the expired sessions, and updates groups whose topics have changed.
 func (s *sessions) expire(now int64) {
 	l, late := s.loop, time.Duration(now-s.timer.at)
 	s.watch()

@@ -25,8 +25,8 @@ type Status struct {
 	WriteDisks int // that a write waits for by default
 }
 
-// Status never blocks. A single node leads itself. A node that was elected and may not serve yet is still a candidate:
-// whoever waits for a leader to write to would be too early.
+// Status never blocks. A single node is its own leader. A node that was elected but cannot serve yet is reported as a
+// candidate, so that clients waiting for a leader do not write too early.
 func (b *Broker) Status() *Status {
 	c := b.options.Cluster
 	if c == nil {
@@ -59,7 +59,7 @@ func (b *Broker) soloStatus() *Status {
 	}}
 }
 
-// Leader is the other node that leads a stream: where to send a request after ErrNotLeader.
+// Leader returns the other node that leads a stream, which is where to send a request after ErrNotLeader.
 func (b *Broker) Leader(record.Stream) (raftlog.Peer, error) {
 	switch st := b.Status(); {
 	case st.removed():
@@ -105,7 +105,7 @@ func (b *Broker) Unready() string {
 	return b.spaceUnready(nil)
 }
 
-// unready says why a node of the cluster should not be sent clients, or nothing.
+// unready returns the reason that a cluster node should not get clients, or "".
 func (st *Status) unready() string {
 	switch {
 	case st.Lost > 0:
@@ -148,7 +148,7 @@ func (b *Broker) shortage() aof.Shortage {
 	return b.options.Shortage()
 }
 
-// spaceUnready says that writes are refused for lack of space, or nothing.
+// spaceUnready returns a message if writes are refused for lack of space, or "".
 func (b *Broker) spaceUnready(st *Status) string {
 	switch {
 	case b.shortage() == aof.NoShortage && b.options.Prepared != nil && !b.options.Prepared():

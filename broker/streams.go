@@ -19,7 +19,7 @@ const (
 	streamsExpireEvery = time.Second // a request does not wait for this: it ends an expired stream itself
 )
 
-// CheckStream tells whether path may name a durable stream, and whether the token reaches it.
+// CheckStream checks that path is a valid durable stream path, and that the token may access it.
 func (r *Request) CheckStream(path []byte) error {
 	if len(path) > engine.StreamPathBytesMax || !utf8.Valid(path) || bytes.ContainsFunc(path, unicode.IsControl) {
 		return problem.BadStream
@@ -45,7 +45,8 @@ type Streams struct {
 // Streams routes r to the loop that owns the durable streams.
 func (l *Loop) Streams(r *Request) (*Streams, error) { return &l.streams, l.Route(r, engine.StreamLog) }
 
-// StreamChange is the outcome of a write to a durable stream. All of it, a refusal too, may count on changes in flight.
+// StreamChange is the outcome of a write to a durable stream. Any of it, even a refusal, may depend on changes in
+// flight.
 type StreamChange struct {
 	engine.StreamResult
 	Batch   *record.Batch // Park on it before answering; nil: answer now
@@ -100,7 +101,7 @@ func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
 	return s.changed(r, c, w, engine.StreamResult{Changed: err == nil}, err)
 }
 
-// room gives w its time and a batch, and ends its stream there if that has expired.
+// room gives w a time and a batch, and first ends its stream in that batch if the stream has expired.
 func (s *Streams) room(refused aof.Shortage, w *engine.StreamWrite) (*commit, error) {
 	c, err := s.loop.room(refused, len(w.Data)+3*engine.StreamRecordBytes) // two expiries may come first
 	if err == nil {

@@ -14,12 +14,13 @@ const (
 	streamFindTries   = 10 // for an append that may be on its way to another segment
 )
 
-// Peek finds a committed stream as it is, deleted or expired too; nil if there is none. The result is valid until the
-// loop's next operation.
+// Peek returns a committed stream, even if it is deleted or expired, or nil if there is none. The result is valid until
+// the loop's next operation.
 func (s *Streams) Peek(path []byte) *engine.DurableStream { return s.loop.shard.Stream(path) }
 
-// Open finds a committed stream for reading, valid until the loop's next operation. If it has expired by the clock,
-// that is logged first, so that no reader sees it again, whoever leads then. A use puts off a sliding expiry.
+// Open finds a committed stream for reading; the result is valid until the loop's next operation. If the stream has
+// expired by the clock, the expiry is logged first, so that no reader sees it again under any leader. A use extends a
+// sliding expiry.
 func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	l, stream := s.loop, s.Peek(path)
 	switch {
@@ -46,20 +47,20 @@ func (s *Streams) Open(path []byte, use bool) (*engine.DurableStream, error) {
 	return nil, problem.UnknownStream // nothing can be written: the clock must do
 }
 
-// expired tells whether the time of a stream is up, whatever the log says so far.
+// expired reports whether a stream's time is up, even if the log does not say so yet.
 func (s *Streams) expired(path []byte, stream *engine.DurableStream, nowMs uint64) bool {
 	return stream.Due(nowMs) && !s.inUse(path, stream, nowMs)
 }
 
-// Renew is for a reader that waits, to call now and then. A loop that drains writes only for requests.
+// Renew should be called periodically by a waiting reader. A draining loop writes only for requests.
 func (s *Streams) Renew(path []byte) {
 	if !s.loop.net.Draining() {
 		s.renew(path)
 	}
 }
 
-// renew puts off a sliding expiry, and does not wait for that to be committed. It leaves the last room on a full disk
-// to deletions.
+// renew extends a sliding expiry without waiting for the commit. On a full disk it leaves the remaining room to
+// deletions.
 func (s *Streams) renew(path []byte) {
 	l := s.loop
 	now := l.broker.clock.now()
@@ -112,8 +113,8 @@ func (p *StreamPage) advance() {
 // AtTail tells that all appends have been read.
 func (p *StreamPage) AtTail() bool { return p.End.Position == p.Stream.Length }
 
-// Read shows appends, from End on, until visit returns false after taking one. Of an append with a cut, only so many
-// bytes or messages belong to the stream. Without block the error may be ErrCold, and a later call goes on.
+// Read visits appends from End on, until visit accepts one and returns false. If an append has a cut, only that many
+// bytes or messages of it belong to the stream. Without block it may return ErrCold, and a later call continues.
 func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut uint64) bool) error {
 	var m record.Record
 	more := true
@@ -178,8 +179,8 @@ type ListedStream struct {
 	engine.DurableStream
 }
 
-// ListStreams returns up to limit streams that the token reaches, begin with prefix and come after a path, in order.
-// If there may be more, next is the path to go on after.
+// ListStreams returns, in order, up to limit streams that the token may access, that start with prefix and that sort
+// after a path. If there may be more, next is the path to continue after.
 func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStream, next string, err error) {
 	if c.Scope != nil {
 		var reaches bool

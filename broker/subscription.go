@@ -48,9 +48,9 @@ type notifier struct {
 	watch  Timer
 }
 
-// Subscribe has notify called at the end of turns when a stream, of any loop, may have changed; and within a second if
-// its topic is deleted or grows. A notification only says "look again": it may be merged, late or needless. notify may
-// subscribe and unsubscribe, but must not leave and come back without having got further.
+// Subscribe calls notify at the end of any turn in which a stream, on any loop, may have changed, and within a second
+// if its topic is deleted or grows. A notification only means "look again": it may be coalesced, late or spurious.
+// notify may subscribe and unsubscribe, but must not resubscribe without making progress.
 func (l *Loop) Subscribe(sub *Subscription, s record.Stream, notify func()) {
 	n := &l.notifier
 	f := n.feedOf(s)
@@ -136,7 +136,7 @@ func (n *notifier) applied(f *record.Frame) {
 	}
 }
 
-// changed has the subscribers of s notified, in this turn and the next ones.
+// changed schedules notifications for the subscribers of s, in this turn and the following ones.
 func (n *notifier) changed(s record.Stream) {
 	f := n.feeds[s]
 	if f == nil {
@@ -148,8 +148,8 @@ func (n *notifier) changed(s record.Stream) {
 	f.queued, f.remoteDue, f.unnotified = true, true, len(f.subscriptions)
 }
 
-// flush notifies one turn's share. What is produced meanwhile reaches the others along with what they have not seen:
-// the more subscribers, the larger the pieces.
+// flush notifies one turn's share of the subscribers. The rest get anything produced in the meantime along with what
+// they have not seen yet, so more subscribers mean larger pieces.
 func (n *notifier) flush() {
 	if len(n.queue) == 0 {
 		return

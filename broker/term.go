@@ -21,9 +21,9 @@ type term struct {
 var errNotWritten = problem.NoLeader.With(
 	"This node lost leadership before proposing the write: it was not stored and is safe to retry")
 
-// BeginTerm must be called when this node has become leader and ApplyCommitted has returned for everything before its
-// term, and before Cluster.Leading or Log.Admit say so. It returns when every loop has applied all that. After a lost
-// batch none is opened until it is called again, even if this node kept leading.
+// BeginTerm must be called once this node has become leader and ApplyCommitted has returned for everything before its
+// term, and before Cluster.Leading or Log.Admit report leadership. It returns when every loop has applied all of that.
+// After a lost batch, no batch is opened until it is called again, even if this node stayed the leader.
 func (b *Broker) BeginTerm() {
 	if !b.awaitStart() {
 		return
@@ -38,7 +38,7 @@ func (b *Broker) BeginTerm() {
 	})
 }
 
-// EndTerm fails all waiters at once when this node has ceased to lead, instead of batch by batch. It does not wait.
+// EndTerm fails all waiters at once when this node loses leadership, instead of batch by batch. It does not wait.
 func (b *Broker) EndTerm() {
 	if b.awaitStart() {
 		b.postAll((*Loop).endTerm)

@@ -13,7 +13,8 @@ type Timer struct {
 	fire func(now int64)
 }
 
-// SetTimer has fire called at a time by netpoll.Now, whether t was set before or not. fire may set and stop any timer.
+// SetTimer schedules fire for the time at, by netpoll.Now, whether or not t was already set. fire may set and stop any
+// timer.
 func (l *Loop) SetTimer(t *Timer, at int64, fire func(now int64)) {
 	if t.at, t.fire = at, fire; t.slot == 0 {
 		heap.Push(&l.timers, t)

@@ -39,8 +39,8 @@ func (b *Broker) DefaultSpec(name string) engine.TopicSpec {
 	return engine.TopicSpec{Name: name, Partitions: b.options.DefaultPartitions, Mode: b.options.DefaultMode}
 }
 
-// AutoCreate creates the missing topic of a write of size bytes, and never returns nil: on success r has to Wait.
-// refusal is why the write would fail on a topic with the default settings; then no topic is made for it.
+// AutoCreate creates the missing topic for a write of size bytes. It never returns nil: on success r has to Wait.
+// refusal is the error that the write would get on a topic with default settings; if it is set, no topic is created.
 func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) error {
 	spec := l.broker.DefaultSpec(string(name))
 	if !l.broker.options.AutoCreate {
@@ -83,7 +83,7 @@ func (c *Call) Topics(yield func(*engine.Topic) bool) {
 	}
 }
 
-// CreateTopic makes sure that there is a topic with what spec asks for, and tells how many partitions that has.
+// CreateTopic ensures that a topic matching spec exists, and returns its partition count.
 func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bool, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		open, err := l.room(aof.NoData, commandBytes)

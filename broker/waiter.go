@@ -18,7 +18,7 @@ type Waiter struct {
 	Partial  bool // some of the request may be in an earlier batch, so "it was not stored" cannot be promised
 }
 
-// Receiver is told once, on the waiter's loop, what became of a write. at is the time by netpoll.Now.
+// Receiver is notified of a write's outcome once, on the waiter's loop. at is the time by netpoll.Now.
 type Receiver interface {
 	Done(o Outcome, at int64, err error)
 }
@@ -58,7 +58,7 @@ type waits struct {
 	barrier  barrier
 }
 
-// Park has w told about b, an uncommitted batch of this loop that an operation has just returned.
+// Park makes w wait for b, an uncommitted batch of this loop that an operation has just returned.
 func (l *Loop) Park(b *record.Batch, w Waiter) {
 	c := b.Tag.(*commit)
 	c.waiters = append(c.waiters, w)
@@ -135,7 +135,7 @@ func (q *waits) scanIfDue() {
 	}
 }
 
-// scan tells, oldest first, the writes that are as safe as they asked for and the requests whose time is up.
+// scan completes, oldest first, the writes whose concern is met and the requests that have timed out.
 func (q *waits) scan(at int64) {
 	q.scans++
 	q.deadline = 0

@@ -30,8 +30,8 @@ func (c *Call) allPartitions(yield func(*engine.Partition) bool) {
 	}
 }
 
-// inTurns hands partitions to turn, at most walkSteps at a time and all of one loop. turn tells how many of them it has
-// dealt with, and gets the rest again.
+// inTurns passes partitions to turn in groups of at most walkSteps, each from a single loop. turn returns how many it
+// handled, and gets the rest again.
 func (b *Broker) inTurns(all iter.Seq[*engine.Partition], turn func(*Loop, []*engine.Partition) (int, error)) error {
 	shares := make([][]*engine.Partition, len(b.loops))
 	flush := func(i int) error {
@@ -77,7 +77,7 @@ func visitSome[T any](c *Call, l *Loop, items []T, visit func(T) (steps int)) (i
 }
 
 // Visit calls visit for each partition on the loop that owns it, where all of its state may be read. The calls never
-// overlap, and must be short. A loop makes some per turn, so that a million partitions hold up nobody.
+// overlap, and must be short. A loop makes only a few per turn, so a million partitions stall nothing.
 func (c *Call) Visit(partitions []*engine.Partition, visit func(*engine.Partition)) error {
 	return c.walk(slices.Values(partitions), func(p *engine.Partition) int {
 		visit(p)

@@ -24,7 +24,8 @@ const (
 
 	noStore   = "Cache-Control: no-store\r\n"
 	cacheable = "Cache-Control: private, max-age=60, stale-while-revalidate=300\r\n"
-	// What reaches the tail of an open stream is soon out of date. A browser must ask again, which may get a 304.
+	// A response that reaches the tail of an open stream is soon stale. A browser must revalidate it, and may get a
+	// 304.
 	revalidate = "Cache-Control: private, no-cache\r\n"
 )
 
@@ -34,8 +35,8 @@ const (
 	cursorJitter   = 3600 / cursorInterval
 )
 
-// NextCursor is the cursor for a live reader that sent one, or 0. It is above that, so that no cache answers the
-// reader's next request with this answer.
+// NextCursor returns the cursor for a live reader that sent the given one (0 if none). It is always higher, so that no
+// cache serves this response for the reader's next request.
 func NextCursor(sent uint64) uint64 {
 	if now := uint64(max(time.Now().Unix()-cursorEpoch, 0)) / cursorInterval; now > sent {
 		return now
@@ -98,7 +99,7 @@ func Appended(got *engine.StreamResult, w *engine.StreamWrite) (status int, head
 	return 204, string(h)
 }
 
-// Refused adds to the refusal of a POST what the client needs to go on.
+// Refused adds to a POST's error the details that the client needs to continue.
 func Refused(got *broker.StreamChange, w *engine.StreamWrite) error {
 	var h []byte
 	switch err := got.Refusal; {
@@ -128,10 +129,10 @@ func Described(s *engine.DurableStream) string {
 	return string(h)
 }
 
-// Ended tells that a page that has been read is the last that its stream will ever have.
+// Ended reports that a page that has been read is the last that its stream will ever have.
 func Ended(p *broker.StreamPage) bool { return p.AtTail() && p.Stream.Closed }
 
-// Read is the status and the header of the answer with a page. known is the request's If-None-Match.
+// Read returns the status and headers of the response for a page. known is the request's If-None-Match.
 func Read(p *broker.StreamPage, q *Query, known []byte) (status int, header string) {
 	h := appendTail(append(make([]byte, 0, 512), Safety+sandbox...), p.End, Ended(p))
 	if p.AtTail() {
@@ -172,7 +173,7 @@ func EventsHeader(contentType string) string {
 	return always + "Stream-SSE-Data-Encoding: base64\r\n"
 }
 
-// AppendControlEvent tells a reader of events where it stands after a page.
+// AppendControlEvent tells an event reader its position after a page.
 func AppendControlEvent(dst []byte, p *broker.StreamPage, cursor uint64) []byte {
 	dst = AppendOffset(append(dst, "event: control\ndata:{\"streamNextOffset\":\""...), p.End)
 	if Ended(p) {

@@ -20,7 +20,7 @@ func isText(contentType string) bool {
 	return IsJSON(contentType) || len(contentType) > 5 && strings.EqualFold(contentType[:5], "text/")
 }
 
-// CheckJSON refuses a body that would spoil the array that readers get.
+// CheckJSON refuses a body that would corrupt the array that readers get.
 func CheckJSON(body []byte) error {
 	const enclosing = 8 // levels that answers put around a message
 	var s jsonscan.Scanner
@@ -31,7 +31,8 @@ func CheckJSON(body []byte) error {
 	return nil
 }
 
-// Messages is what is stored of valid JSON: its messages with commas between them. Of an array they are the elements.
+// Messages returns the stored form of valid JSON: its messages, separated by commas. An array's elements are its
+// messages.
 func Messages(body []byte) []byte {
 	if body = bytes.TrimSpace(body); body[0] == '[' {
 		return bytes.TrimSpace(body[1 : len(body)-1])
@@ -39,7 +40,7 @@ func Messages(body []byte) []byte {
 	return body
 }
 
-// Cut returns the first n bytes of an append, or messages if it is JSON, and whether it has so many. 0 means all.
+// Cut returns the first n bytes of an append, or n messages if it is JSON, and whether it has that many. 0 means all.
 func Cut(data []byte, json bool, n uint64) (prefix []byte, ok bool) {
 	switch {
 	case n == 0:
@@ -67,7 +68,7 @@ type Body struct {
 	json    bool
 }
 
-// NewBody begins one in buf, which ends with the append that takes it to limit bytes.
+// NewBody starts a body in buf. It ends with the append that takes it to limit bytes.
 func NewBody(buf []byte, contentType string, limit int) *Body {
 	b := &Body{out: buf[:0], limit: limit, json: IsJSON(contentType)}
 	if b.json {

@@ -47,7 +47,7 @@ type Query struct {
 	Cursor uint64
 }
 
-// ParseQuery ignores parameters that it does not know, as the protocol wants.
+// ParseQuery ignores unknown parameters, as the protocol requires.
 func ParseQuery(query []byte) (q Query, err error) {
 	var offset, live []byte
 	it := httpparse.Query(query)
@@ -83,7 +83,7 @@ func ParseQuery(query []byte) (q Query, err error) {
 	return q, err
 }
 
-// once decodes the value of a parameter that had the value before so far.
+// once decodes the value of a parameter that may occur only once; before is its earlier value, if any.
 func once(name, before, v []byte) ([]byte, error) {
 	if before != nil {
 		return nil, wire.ErrRepeatedParam.With("query parameter %q occurs twice", name)
@@ -134,7 +134,7 @@ func checkText(name string, v []byte) error {
 // Closes tells whether a write asks to close the stream.
 func Closes(r *httpparse.Request) bool { return httpparse.EqualFold(r.Lookup("stream-closed"), "true") }
 
-// ParseAppend fills in what the head of a POST says. w has its Data, and refers to the head afterwards.
+// ParseAppend fills in w from the head of a POST. w must already have its Data, and afterwards aliases the head.
 func ParseAppend(r *httpparse.Request, w *engine.StreamWrite) (err error) {
 	w.Close, w.Seq = Closes(r), r.Lookup("stream-seq")
 	switch {
@@ -223,7 +223,7 @@ func parseFork(r *httpparse.Request, spec *engine.StreamSpec) (err error) {
 	return err
 }
 
-// Inherit fills in what a request has left open: from the source of a fork, if there is one, else with defaults.
+// Inherit fills in what a request left unset, from the source of a fork if there is one, and otherwise with defaults.
 func Inherit(spec *engine.StreamSpec, source *engine.DurableStream) {
 	if source == nil {
 		spec.ContentType = cmp.Or(spec.ContentType, "application/octet-stream")

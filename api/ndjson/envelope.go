@@ -187,7 +187,7 @@ func (h headers) encode() (b []byte, err error) {
 	return b, nil
 }
 
-// stored undoes how consumers are shown a header that is not UTF-8: in base64, with _b64 after its name. A header that
+// stored reverses the way consumers are shown a non-UTF-8 header: in base64, with _b64 after its name. A header that
 // merely has such a name is left alone, so either way consumers see what was sent.
 func (h headers) stored(name string) (string, []byte) {
 	short, marked := strings.CutSuffix(name, "_b64")

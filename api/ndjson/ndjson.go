@@ -20,7 +20,7 @@ import (
 // linesMax limits the messages of one request.
 const linesMax = 1_000_000
 
-// Lines is what checking a body has found. Lines stay the bytes that they came as, unless they are envelopes.
+// Lines is the result of checking a body. Lines are stored byte for byte, unless they are envelopes.
 type Lines struct {
 	Count     int
 	Envelopes []record.Record // they own their bytes
@@ -47,7 +47,7 @@ func Next(body []byte) (value, rest []byte) {
 	return value, body
 }
 
-// Envelope returns the i-th message. What its line did not say is taken from defaults. A delay counts from nowMs.
+// Envelope returns the i-th message. Fields that its line omits come from defaults. A delay counts from nowMs.
 func (l *Lines) Envelope(i int, defaults *record.Record, nowMs uint64) *record.Record {
 	e := &l.Envelopes[i]
 	switch {
@@ -84,7 +84,7 @@ func nextLine(b []byte) (line, rest []byte) {
 	return line, rest
 }
 
-// numbered yields the lines that are not empty, each with its number from 1.
+// numbered yields the non-empty lines, with their line numbers from 1.
 func numbered(body []byte) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		for number, rest := 1, body; len(rest) > 0; number++ {

@@ -35,7 +35,7 @@ func (pg *Page) isObject(v []byte) bool {
 	return i < len(v) && v[i] == '{' && pg.scan().Valid(v) && utf8.Valid(v)
 }
 
-// appendFeedString appends a message that is no JSON object as a string.
+// appendFeedString appends a message that is not a JSON object, as a string.
 func appendFeedString(b, v []byte) []byte {
 	if utf8.Valid(v) {
 		return jsonscan.AppendString(b, v)

@@ -28,7 +28,7 @@ func (f *Filter) lists(m *record.Record) bool {
 	return slices.ContainsFunc(f.Types, func(t []byte) bool { return bytes.EqualFold(bytes.TrimSpace(t), its) })
 }
 
-// skip leaves a message out; false when the page has left out enough.
+// skip omits a message. It returns false once the page has skipped its limit.
 func (pg *Page) skip(m *record.Record) bool {
 	if pg.skipped >= skippedBytesMax {
 		return false

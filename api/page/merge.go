@@ -99,7 +99,7 @@ func newestFirst(a, b *Part) int {
 		cmp.Compare(b.Stream.Partition, a.Stream.Partition))
 }
 
-// scan adds entries to p: its share of the page at first, then as many again as it has.
+// scan adds entries to p: first its share of the page, and on later calls enough to double it.
 func (m *Merge) scan(p *Part, r broker.Reader, block bool) (err error) {
 	count, size := max(m.Page.Limit/len(m.Parts), len(p.entries)), m.Page.Bytes/len(m.Parts)
 	for _, e := range p.entries {
@@ -150,7 +150,7 @@ func (m *Merge) interleave(order []*Part, texts []byte) {
 	}
 }
 
-// visit shows f the messages of p from next on, until it returns false. It returns the offset after the last one.
+// visit calls f for the messages of p from next on, until it returns false. It returns the offset after the last one.
 func (m *Merge) visit(
 	p *Part, next uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
 ) (uint64, error) {
@@ -177,7 +177,7 @@ func (m *Merge) visit(
 	return next, err
 }
 
-// Finish ends the page with where it leaves each partition, and returns it.
+// Finish ends the page with each partition's next position, and returns it.
 func (m *Merge) Finish() []byte {
 	pg, b := &m.Page, m.Page.Out
 	if pg.Dialect == FeedV1 {

@@ -53,8 +53,8 @@ func AppendDelivery(b []byte, d *broker.Delivery, b64 bool) []byte {
 	return append(d.Receipt.AppendTo(append(b, `,"receipt":"`...)), '"', '}')
 }
 
-// keyPrefix is what stands between value and key, or instead of the key. In base64 the value's
-// closing quote is part of it.
+// keyPrefix is the text between the value and the key, or in place of the key. In base64 it includes the value's
+// closing quote.
 func (pg *Page) keyPrefix(hasKey bool) string {
 	switch {
 	case pg.Base64 && hasKey:
@@ -77,8 +77,7 @@ func (pg *Page) timeMember(timeMs uint64) []byte {
 	return pg.timeText
 }
 
-// appendHeaders renders record headers. A value that is not UTF-8 comes as base64 under the name
-// with _b64 behind it.
+// appendHeaders renders record headers. A value that is not UTF-8 is given in base64, with _b64 appended to its name.
 func appendHeaders(b, headers []byte) []byte {
 	b = append(b, `,"headers":{`...)
 	for i := 0; ; i++ {
@@ -143,7 +142,7 @@ func (pg *Page) finishNative() []byte {
 
 const followerMember = `,"role":"follower"`
 
-// AppendFollower warns that an answer shows what this node has, which may be less than its leader has.
+// AppendFollower warns that a response comes from a follower, which may be behind its leader.
 func AppendFollower(b []byte, follower bool) []byte {
 	if follower {
 		b = append(b, followerMember...)
@@ -155,7 +154,7 @@ func AppendFollower(b []byte, follower bool) []byte {
 const tagVersion = 'b'
 
 // Tag is the strong entity tag of a Native page that has messages. The messages at an offset never change, so the
-// page's bytes follow from the request and a few numbers. The tag of a page at the end changes when the partition
+// page's bytes are determined by the request and a few numbers. The tag of a page at the end changes when the partition
 // grows, which lets a client ask "anything new?" for the price of a head.
 func (pg *Page) Tag() string {
 	b := append(make([]byte, 0, 96), '"', tagVersion)

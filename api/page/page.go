@@ -145,7 +145,7 @@ func (pg *Page) section(s record.Section) bool {
 	return true
 }
 
-// append renders a message; false when it makes the page too large. The first one never does.
+// append renders a message. It returns false if that makes the page too large, which the first message never does.
 func (pg *Page) append(offset uint64, m *record.Record) bool {
 	if !pg.Filter.passes(m) {
 		return pg.skip(m)

@@ -143,8 +143,8 @@ func (s *Server) self() (*selfAndClock, error) {
 	return self, nil
 }
 
-// text is written here and not by Prometheus' library, because it is for people with grep too: every line that this
-// node knows is there, in a fixed order. Existing scripts look for the first three names.
+// text is written by hand rather than with Prometheus' library, because it is also meant for grep: every line that this
+// node knows is present, in a fixed order. Existing scripts look for the first three names.
 func (a *clusterAnswer) text() (b []byte) {
 	gauge := func(name, help string) {
 		b = fmt.Appendf(b, "# HELP ramforge_ha_%s %s\n# TYPE ramforge_ha_%[1]s gauge\n", name, help)

@@ -50,8 +50,8 @@ func article(r *Request, a *docs.Article) Response {
 	return static(r, tag, Response{ContentType: a.ContentType, Header: pagePolicy, Body: a.Body}, a.Gzip)
 }
 
-// Console answers with a file of the web console. Browsers must ask each time whether it has changed, so that a new
-// server has its new console at once.
+// Console serves a file of the web console. Browsers must revalidate it every time, so an upgraded server's console
+// shows up immediately.
 func Console(r *Request) (any, error) {
 	name, named := r.Path["file"]
 	f := console.Find(name)
@@ -70,7 +70,7 @@ func Console(r *Request) (any, error) {
 	return static(r, f.ETag, Response{ContentType: f.ContentType, Header: header, Body: f.Body}, f.Gzip), nil
 }
 
-// static answers with a file, compressed if the client takes that, or says that the client has it.
+// static serves a file, compressed if the client accepts that, or reports that the client's copy is current.
 func static(r *Request, tag string, file Response, gzipped []byte) Response {
 	file.Status, file.Header = 200, "ETag: "+tag+"\r\n"+file.Header
 	switch {
@@ -82,7 +82,7 @@ func static(r *Request, tag string, file Response, gzipped []byte) Response {
 	return file
 }
 
-// Home leads to the console, by a relative address that also holds under a proxy's prefix.
+// Home redirects to the console, with a relative URL that also works under a proxy's prefix.
 func Home(*Request) (any, error) {
 	return Response{Status: 307, ContentType: "text/plain", Header: "Location: console\r\n"}, nil
 }

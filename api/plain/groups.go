@@ -40,7 +40,7 @@ var groupFigures = map[string]func(*groupSummary) uint64{
 	"members": func(g *groupSummary) uint64 { return uint64(g.Members) },
 }
 
-// ListGroups names the groups that have committed in, or have members for, a topic that the token reaches.
+// ListGroups lists the groups that have offsets or members in a topic that the token may access.
 func ListGroups(r *Request) (any, error) {
 	type answer struct {
 		OK     ok              `json:"ok"`
@@ -84,7 +84,7 @@ type groupSet struct {
 
 // add notes that a group reads a topic. It returns the group's summary, or nil if that is not needed.
 func (s *groupSet) add(group, topic string) *groupSummary {
-	// A plain list by name only needs its first groups. One that is dropped never fits again, so no sum is partial.
+	// A plain list by name needs only its first groups. A dropped group never gets back in, so no sum is partial.
 	if most := s.list.first.most; !s.list.counted && len(s.groups) > 2*most {
 		s.last = slices.Sorted(maps.Keys(s.groups))[most]
 		maps.DeleteFunc(s.groups, func(name string, _ *groupSummary) bool { return name > s.last })
@@ -101,8 +101,8 @@ func (s *groupSet) add(group, topic string) *groupSummary {
 	return g
 }
 
-// positions is Positions. With whole_topics it also visits the partitions where a group has neither a commit nor a
-// member, if it reads others of that topic: a consumer that has died may never have got to them.
+// positions is like Positions. With whole_topics it also visits partitions where a group has neither a commit nor a
+// member, if it reads others of that topic: a consumer may have died before it reached them.
 func (r *Request) positions(group string, visit func(broker.Position)) ([]*engine.Membership, error) {
 	if !r.flag("whole_topics") {
 		return r.Positions(group, visit)
@@ -141,7 +141,7 @@ func memberTopics(r *Request, m *engine.Membership) (topics []string) {
 	return slices.DeleteFunc(topics, func(topic string) bool { return !r.Reaches(topic) })
 }
 
-// groupState says whether anybody is there, and whether partitions move.
+// groupState reports whether the group has members, and whether partitions are moving.
 func groupState(m *engine.Membership) string {
 	switch {
 	case m == nil:
@@ -180,7 +180,7 @@ type groupPartition struct {
 	Member    *string `json:"member"`
 }
 
-// DescribeGroup tells how far a group is in every partition, and who its members are.
+// DescribeGroup returns a group's position in every partition, and its members.
 func DescribeGroup(r *Request) (any, error) {
 	group := r.Path["group"]
 	first := smallest[broker.Position]{most: groupPartitionsMax, compare: byPlace}
@@ -243,7 +243,7 @@ func DeleteGroup(r *Request) (any, error) {
 	return answer{Deleted: found}, err
 }
 
-// ResetGroup sets what a group has committed in one partition of a topic, or in all. A dry run only tells.
+// ResetGroup sets a group's committed offset in one partition of a topic, or in all. A dry run only reports the result.
 func ResetGroup(r *Request) (any, error) {
 	type partition struct {
 		Partition uint32  `json:"partition"`

@@ -42,7 +42,7 @@ type joinRequest struct {
 	SessionMs *uint64  `json:"session_ms"`
 }
 
-// JoinGroup makes the caller a member. Repeating it does no harm.
+// JoinGroup makes the caller a member. It is idempotent.
 func JoinGroup(r *Request) (any, error) {
 	type answer struct {
 		OK          ok     `json:"ok"`
@@ -71,7 +71,7 @@ func JoinGroup(r *Request) (any, error) {
 	}, nil
 }
 
-// check reads a member off the request; its ID is empty if it is to be given one.
+// check parses a member from the request; its ID is empty if the server is to assign one.
 func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
 	m.SessionMs = sessionMsDefault
 	if q.SessionMs != nil {
@@ -101,7 +101,7 @@ func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
 	return m, nil
 }
 
-// LeaveGroup takes the caller out. One that is not in has left already.
+// LeaveGroup removes the caller from the group. It succeeds for a non-member too.
 func LeaveGroup(r *Request) (any, error) {
 	var q struct {
 		Member string `json:"member"`

@@ -108,7 +108,7 @@ func ListPipelines(r *Request) (any, error) {
 	return answer{Pipelines: list, Count: len(list), role: r.role()}, err
 }
 
-// DescribePipeline tells what a pipeline does and how far it has come.
+// DescribePipeline returns a pipeline's definition and progress.
 func DescribePipeline(r *Request) (any, error) {
 	type position struct {
 		Side string `json:"side"`

@@ -41,7 +41,7 @@ type Server struct {
 	selfCalls atomic.Int32 // calls of Self under way
 }
 
-// Request is one request, and its way into the broker. It owns its bytes.
+// Request is one request, with its access to the broker. It owns its bytes.
 type Request struct {
 	*broker.Call
 	Server *Server
@@ -55,8 +55,8 @@ type Request struct {
 
 	TrailingSlash bool // the path ends with one, which changes what relative addresses in a page mean
 
-	// Progress says that the answer takes long. A client that accepts JSON lines is sent the line, and later the
-	// answer as the last one. Any goroutine may call it.
+	// Progress reports that the response is taking a while. A client that accepts JSON lines is sent the line, and
+	// later the response as the last line. Any goroutine may call it.
 	Progress func(line []byte)
 }
 
@@ -68,7 +68,7 @@ func (r *Request) number(name string, otherwise int) int {
 	return otherwise
 }
 
-// role ends the answers to reads. It warns that a follower may have less than its leader.
+// role is the last part of a read's response. It warns that a follower may be behind its leader.
 type role struct {
 	Role string `json:"role,omitempty"`
 }

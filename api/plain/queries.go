@@ -56,7 +56,7 @@ func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, err
 	return Response{Status: 200, Body: append(answer, '\n'), Headroom: headroomBytes}, err
 }
 
-// asLine makes one line of an answer. Rows show messages as they were stored, with any line breaks between values.
+// asLine puts a response on one line. Rows show messages as they were stored, including any line breaks between values.
 func asLine(answer []byte) []byte {
 	for i, c := range answer {
 		if c == '\n' || c == '\r' {

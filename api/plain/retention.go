@@ -14,7 +14,7 @@ type policy struct {
 	MaxBytes uint64 `json:"max_bytes"`
 }
 
-// DeleteBefore moves a partition's floor, and tells what fell below it.
+// DeleteBefore raises a partition's floor, and reports how much was deleted.
 func DeleteBefore(r *Request) (any, error) {
 	var q struct {
 		Topic     string  `json:"topic"`

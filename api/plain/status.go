@@ -25,8 +25,8 @@ func Ready(r *Request) (any, error) {
 	return answer{Ready: true}, nil
 }
 
-// Leader answers 200 on the leader only, for load balancers. Unlike Ready it does so with a full disk too, because the
-// deletions that make room have to get here.
+// Leader responds 200 only on the leader, for load balancers. Unlike Ready it does so even with a full disk, because
+// the deletions that free space have to reach the leader.
 func Leader(r *Request) (any, error) {
 	type answer struct {
 		Leader bool `json:"leader"`
@@ -37,7 +37,8 @@ func Leader(r *Request) (any, error) {
 	return answer{Leader: true}, nil
 }
 
-// Metrics answers in Prometheus' text format. Of topics, groups and pipelines it shows those that the token reaches.
+// Metrics responds in Prometheus' text format. It includes only the topics, groups and pipelines that the token may
+// access.
 func Metrics(r *Request) (any, error) {
 	s := &metrics.Sample{Routes: r.Server.Routes}
 	if err := observeLoops(r, s); err != nil {
@@ -91,7 +92,7 @@ func observeGroups(r *Request, s *metrics.Sample) error {
 	return err
 }
 
-// byLag puts the largest first. Among equals the names decide: a series that came and went would fire no alert.
+// byLag sorts the largest lag first. Ties are broken by name, because a series that comes and goes would fire no alert.
 func byLag(a, b metrics.GroupLag) int {
 	return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Group, b.Group),
 		cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
@@ -119,7 +120,7 @@ func appendPartitions(dst []metrics.Partition, t *engine.Topic) []metrics.Partit
 	return dst
 }
 
-// Timing answers percentiles by route and stage. reset=1 starts them anew; the histograms of Metrics only grow.
+// Timing returns percentiles by route and stage. reset=1 clears them; the histograms of Metrics only grow.
 func Timing(r *Request) (any, error) {
 	reset := r.flag("reset")
 	if reset && !r.Scope.Allows(auth.Admin) {

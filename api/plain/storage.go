@@ -11,10 +11,10 @@ const compactWait = 10 * time.Second
 
 // Storage is this node's log. Any goroutine may call its methods, and none waits for the disk.
 type Storage interface {
-	// Synced is the batch up to which all are committed and on this node's disk.
+	// Synced is the highest batch up to which everything is committed and on this node's disk.
 	Synced() uint64
 	DiskBytes() int64
-	// Reclaim asks for a pass that gives back the space of deleted data. The channel is closed when it has ended.
+	// Reclaim requests a pass that frees the space of deleted data. The channel is closed when the pass ends.
 	Reclaim() <-chan struct{}
 }
 
@@ -38,8 +38,8 @@ func Compact(r *Request) (any, error) {
 	return answer{Result: "compaction_started", Async: true}, nil
 }
 
-// CompactAndWait gives back disk space and tells what is left. The C program cuts its log to the limits in the body.
-// Here that would lose messages and keys that nobody has deleted, so the answer says that they were not applied.
+// CompactAndWait frees disk space and reports what is left. The C program trims its log to the limits in the body. Here
+// that would lose messages and keys that nobody has deleted, so the response says that the limits were not applied.
 func CompactAndWait(r *Request) (any, error) {
 	var limits struct {
 		MaxAgeMs uint64 `json:"max_age_ms"`
@@ -63,7 +63,7 @@ func CompactAndWait(r *Request) (any, error) {
 	return answer, nil
 }
 
-// Release lets go of the syncs that the C program's tests hold back. Here none ever is.
+// Release releases the syncs that the C program's tests hold back. This server never holds any.
 func Release(*Request) (any, error) {
 	type answer struct {
 		OK       ok  `json:"ok"`

@@ -61,7 +61,7 @@ type streamAppend struct {
 	Base64   []byte          `json:"value_b64,omitempty"`
 }
 
-// DescribeStream answers with a durable stream and a page of its appends. It does not put off the stream's expiry.
+// DescribeStream answers with a durable stream and a page of its appends. It does not extend the stream's expiry.
 func DescribeStream(r *Request) (any, error) {
 	if r.Query["offset"] == "latest" {
 		return nil, wire.ErrBadParameter.With("offset must be the number of an append, counted from 0")

@@ -131,7 +131,7 @@ func ListTopics(r *Request) (any, error) {
 	return answer{Topics: topics, pageEnd: end, role: r.role()}, nil
 }
 
-// DescribeTopic tells a topic's settings and the extent of every partition, and any time's offset in it.
+// DescribeTopic returns a topic's settings, each partition's offset range and, given a time, its offset at that time.
 func DescribeTopic(r *Request) (any, error) {
 	type partition struct {
 		Partition uint32  `json:"partition"`

@@ -12,7 +12,8 @@ import (
 	"ayder/httpparse"
 )
 
-// Declined tells that the sender wants a redirect instead. Every forwarded request says so, and so makes one hop only.
+// Declined reports that the sender wants a redirect instead. Every forwarded request is marked this way, so it makes
+// only one hop.
 func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward")) == "0" }
 
 // Request is a client's request as it is sent to the leader.
@@ -48,7 +49,7 @@ func NewRequest(r *httpparse.Request, to Target, body []byte, inflated bool) *Re
 	return &Request{method: string(r.MethodText), head: append(head, "\r\n"...), body: body}
 }
 
-// Answer is what the leader said, without the fields that every node adds by itself.
+// Answer is the leader's response, without the header fields that every node adds itself.
 type Answer struct {
 	Status      int
 	ContentType string
@@ -112,7 +113,8 @@ func relay(body io.Reader, a *Answer, held *reservation, stream func(*Answer)) e
 	}
 }
 
-// whole is what can be passed on of buf, which has no end before searched. Spaces between lines are a heartbeat.
+// whole returns the part of buf that can be forwarded; buf has no terminator before searched. Spaces between lines are
+// a heartbeat.
 func whole(buf []byte, searched int, end []byte) []byte {
 	if i := bytes.LastIndex(buf[searched:], end); i >= 0 {
 		return withoutLoneData(buf[:searched+i+len(end)])
@@ -120,8 +122,8 @@ func whole(buf []byte, searched int, end []byte) []byte {
 	return buf[:len(buf)-len(bytes.TrimLeft(buf, " "))]
 }
 
-// withoutLoneData holds back a data event of a durable stream until its control event has come. A client whose answer
-// ends between the two takes the data, and then asks for it again.
+// withoutLoneData holds back a data event of a durable stream until its control event has come. If the response ended
+// between the two, the client would accept the data and then request it again.
 func withoutLoneData(events []byte) []byte {
 	last := 0
 	if i := bytes.LastIndex(events[:len(events)-1], []byte("\n\n")); i >= 0 {

@@ -23,8 +23,8 @@ type conn struct {
 
 func (c *conn) close() { _ = c.socket.Close() }
 
-// quiet tells that nothing has come since the last answer, in particular not the end of the connection. A write that
-// was sent into a closed one would have to be answered as unknown.
+// quiet reports that nothing has arrived since the last response, in particular not EOF. A write sent on a closed
+// connection would have to be reported as having an unknown outcome.
 func (c *conn) quiet() (quiet bool) {
 	raw, err := c.socket.SyscallConn()
 	return err == nil && raw.Control(func(fd uintptr) {
@@ -78,7 +78,7 @@ func (p *Proxy) take(to Target, write bool) (*conn, error) {
 	return nil, nil
 }
 
-// put keeps a connection for so short a time that the leader will not close it just as it is used again.
+// put pools a connection, briefly enough that the leader will not close it just as it is reused.
 func (p *Proxy) put(c *conn, reusable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -26,9 +26,9 @@ func weighted(field []byte) iter.Seq2[[]byte, int] {
 	}
 }
 
-// Preferred is the one of the three media types that an Accept field ranks highest, the first named among equals
-// (RFC 9110 section 12.5.1). A stream goes only to a client that names its type: one that sends "*/*" wants an answer
-// that ends. All others get JSON, because 406 helps nobody.
+// Preferred returns whichever of the three media types an Accept field ranks highest, the first listed on a tie (RFC
+// 9110 section 12.5.1). A stream goes only to a client that names its type: one that sends "*/*" expects a response
+// that ends. All others get JSON, because a 406 helps nobody.
 func Preferred(accept []byte) string {
 	best, quality := JSONType, 0
 	for name, q := range weighted(accept) {
@@ -69,7 +69,7 @@ func IsGzip(coding []byte) bool {
 	return httpparse.EqualFold(coding, "gzip") || httpparse.EqualFold(coding, "x-gzip")
 }
 
-// qualityOf reads the parameter q, in thousandths; 1000 without one that makes sense.
+// qualityOf parses the parameter q, in thousandths. It returns 1000 if q is missing or invalid.
 func qualityOf(parameters []byte) int {
 	for p := range bytes.SplitSeq(parameters, []byte(";")) {
 		name, value, _ := bytes.Cut(bytes.TrimSpace(p), []byte("="))

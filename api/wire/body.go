@@ -50,7 +50,8 @@ func (last CommitIsLast) In(offset uint64) uint64 {
 	return offset
 }
 
-// Null tells whether clients have no number for the broker's committed offset: before offset 0 there is no last one.
+// Null reports whether the broker's committed offset has no representation for clients: there is no last offset before
+// offset 0.
 func (last CommitIsLast) Null(offset uint64) bool { return bool(last) && offset == 0 }
 
 // Out translates the broker's committed offset into a client's.

@@ -13,7 +13,7 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// Error is an answer that is not a success. docs/openapi.yaml lists the same codes as Errors.
+// Error is an error response. docs/openapi.yaml lists the same codes as Errors.
 type Error struct {
 	Status     int
 	Code       string // the stable word in "error"

@@ -29,11 +29,11 @@ type Reader interface {
 	// false. Without block it returns aof.ErrCold at the first section that is not in memory. Sections are
 	// valid during the call. Any other error means damage.
 	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
-	// ReadSince is Read with block; it may pass over sections that certainly hold no record as young as sinceMs.
+	// ReadSince is a blocking Read that may skip sections whose records are all known to be older than sinceMs.
 	ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (next uint64, err error)
 }
 
-// IsGap tells whether a section stands for messages that a repair gave up. Its Base is where the stream goes on.
+// IsGap reports whether a section stands for messages that a repair discarded. Its Base is where the stream continues.
 func IsGap(sec *record.Section) bool { return sec.Count == 0 }
 
 // schemaByID finds a registered schema for whoever decodes with it.

@@ -76,7 +76,8 @@ func (g *pager) timeOf(c *mergeCursor, i int) (int64, error) {
 	return noTime, err
 }
 
-// get sets m to the i-th message of c's page, until the pager's next call. False: it was left out, and has gone since.
+// get sets m to the i-th message of c's page, valid until the pager's next call. It returns false if the message was
+// not buffered and has since been deleted.
 func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err error) {
 	m.Partition = c.stream.Partition
 	e := &c.page.messages[i]
@@ -142,7 +143,8 @@ func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
 	return nil
 }
 
-// placeEarliest puts the message at hand where the earliest of it and the next few belongs. False: there is none.
+// placeEarliest ranks the current message by the earliest time among it and the next few. It returns false if there is
+// none.
 func (g *pager) placeEarliest(c *mergeCursor) (there bool, err error) {
 	times, err := g.ahead(c)
 	for i, ms := range times {

@@ -98,8 +98,8 @@ func (r *Run) Work(w *Worker, done func(Result)) {
 	env.rest(pipeRest*(netpoll.Now()-began), produced)
 }
 
-// work does the next piece of work: a step of the journal again, or a new one. more tells that there is more to do at
-// once. Bugs cost the pipeline and not the process.
+// work does the next piece of work: replaying a step of the journal, or a new step. more reports that there is more to
+// do immediately. A bug fails the pipeline, not the process.
 func (r *Run) work(w *Worker) (step *Step, more bool, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -199,7 +199,7 @@ func (r *Run) replay(step *engine.PipelineRead) error {
 	return nil
 }
 
-// next makes a step of messages that were not read yet; nil: there are none to be taken now.
+// next builds a step from unread messages, or returns nil if none can be taken now.
 func (r *Run) next() (*Step, error) {
 	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	r.begin()
@@ -331,7 +331,8 @@ func (r *Run) offer(cursors []*pipeCursor) error {
 	return nil
 }
 
-// take gives the query the message of c, which is the first of its heap, and moves on. False: it has gone meanwhile.
+// take feeds the query the message of c, which is at the top of its heap, and advances. It returns false if the message
+// has since been deleted.
 func (r *Run) take(c *pipeCursor) (there bool, err error) {
 	s := &r.sources[c.source]
 	if there, err = s.get(&c.mergeCursor, c.i, &r.message); there {
@@ -368,7 +369,7 @@ func (r *Run) push(c *pipeCursor) (err error) {
 	return nil
 }
 
-// flush adds as many pending rows as fit a batch beside the state, which only shrinks by that.
+// flush adds as many pending rows as fit in a batch next to the state, which can only shrink as a result.
 func (r *Run) flush() error {
 	room := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
 	r.rowsMax = max(1, room-room/8) // the last row goes beyond it
@@ -394,7 +395,7 @@ func (r *Run) emit(row query.Row) {
 	r.rows = append(r.rows, at)
 }
 
-// fill adds the next messages of a partition to a page, none at its end. What is gone is passed over.
+// fill adds a partition's next messages to a page, if there are any. Deleted messages are skipped.
 func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
 	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
 		at.next = min(max(at.next, r.floor(at)), at.end)
@@ -402,7 +403,7 @@ func (r *Run) fill(p *scanPage, at *extent, most, bytes int) error {
 	return p.fill(r.reader, at, most, bytes, func() error { return r.pass(at) })
 }
 
-// pass goes on where messages are, if those that come next are not kept any more.
+// pass skips ahead to the first retained message if the next ones have been deleted.
 func (r *Run) pass(c *extent) error {
 	if r.env.Engine.TopicByID(c.stream.Topic) == nil {
 		return failPipe("an input topic was deleted")
@@ -446,7 +447,7 @@ func (r *Run) finish(cursors []*pipeCursor, taken int) (*Step, error) {
 	}
 	s.Lost = r.lost + span - uint64(taken)
 	r.lost = 0
-	// A step that lacks messages is not read again: they would be counted once more each time.
+	// A step that lost messages is not replayed, because they would be counted again each time.
 	if r.since++; r.mustSave || r.state <= pipeStateSmall || r.since > engine.PipelineJournalMax || s.Lost > 0 {
 		s.HasState, s.State = true, r.op.AppendState(nil)
 		if len(s.State) > engine.PipelineStateMax {
@@ -478,7 +479,7 @@ func (s *Step) take(r *Run) {
 	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + len(s.State) + len(s.Pages)*pipePageEncoded
 }
 
-// Shrink gives memory back that is not needed until there is something to read.
+// Shrink releases memory that is not needed until there is something to read.
 func (r *Run) Shrink() {
 	r.arena, r.rows = nil, nil
 	for i := range r.sources {
@@ -497,7 +498,8 @@ type Counts struct {
 	FirstSkipped [engine.PipelineInputsMax]query.Skip
 }
 
-// Counts are numbers of the messages that the query was given, those before a restart included; false: not known yet.
+// Counts returns the counts of the messages given to the query, including those before a restart, or false if they are
+// not known yet.
 func (r *Run) Counts() (Counts, bool) {
 	if c, ok := r.op.(query.Counted); ok {
 		return Counts{c.Counts(), c.FirstSkipped()}, true
@@ -505,7 +507,7 @@ func (r *Run) Counts() (Counts, bool) {
 	return Counts{}, false
 }
 
-// IsFinal tells whether an error is why a pipeline cannot go on, and not why it could not just now.
+// IsFinal reports whether an error stops a pipeline permanently rather than temporarily.
 func IsFinal(err error) bool {
 	var f *pipeFailure
 	return errors.As(err, &f)

@@ -80,7 +80,7 @@ func (r *Run) place(c *pipeCursor) (there bool, err error) {
 
 func (r *Run) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
 
-// believes tells whether a time in the future is what the source is about, as with timetables and simulations.
+// believes reports whether future times are normal for this source, as with timetables and simulations.
 func (r *Run) believes(s *pipeSource, ms int64) bool {
 	latest, ok := r.windows.Latest(s.index)
 	switch {
@@ -109,8 +109,8 @@ func (r *Run) outruns(ms int64, next []int64) bool {
 	return late >= mergeAheadMessages/2
 }
 
-// pick is the cursor whose message is next, nil if there is none to be taken now. Of a join's sides the one that is
-// behind is read first, and the other no further than a pair may reach, so that little waits for a partner.
+// pick returns the cursor whose message is next, or nil if none can be taken now. In a join, the side that is behind is
+// read first, and the other only as far as a pair can reach, so that few messages wait for a partner.
 func (r *Run) pick() *pipeCursor {
 	if r.paced == nil {
 		return r.first(0)
@@ -122,14 +122,14 @@ func (r *Run) pick() *pipeCursor {
 			return c
 		}
 	}
-	// A replay takes all that its step took, also if the messages that let the other side go on are lost.
+	// A replay takes everything that its step took, even if the messages that unblocked the other side are lost.
 	if c := r.first(behind); c != nil || !both && !r.replaying {
 		return c
 	}
 	return r.first(1 - behind)
 }
 
-// fellBack tells whether a side only seems far ahead, by a time that was wrong: its next message is not.
+// fellBack reports whether a side only seems far ahead because of one wrong time, which its next message disproves.
 func (r *Run) fellBack(side int) bool {
 	h := r.sources[side].heap
 	other, ok := r.windows.Latest(1 - side)

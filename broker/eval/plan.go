@@ -58,7 +58,7 @@ func (p *Plan) parse() (err error) {
 	return queryError(err)
 }
 
-// Sides are the names that requests have for the one source of a query, or the two of a join.
+// Sides returns the names that requests use for a query's one source or a join's two.
 func Sides(sources int) []string {
 	if sources == 1 {
 		return []string{"source"}
@@ -74,8 +74,8 @@ func (p *Plan) Sources() []*query.Source {
 	return []*query.Source{&p.join.Left, &p.join.Right}
 }
 
-// NewOption names an option of the plan that came with the same version as pieces, "" if it has none. An older leader
-// could not run such a pipeline.
+// NewOption names an option of the plan that was introduced in the same version as pieces, or returns "". An older
+// leader could not run such a pipeline.
 func (p *Plan) NewOption() string {
 	if p.query != nil && p.query.Filter.ReadsParts() {
 		return "a condition on a part or a header"

@@ -51,7 +51,7 @@ func (q queryEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 	return b, nil
 }
 
-// appendTruncated appends the two members that say whether there was more, and what ended the evaluation before it.
+// appendTruncated appends the two members that say whether the result is truncated, and by which limit.
 func appendTruncated(b []byte, truncated bool, by string) []byte {
 	if !truncated {
 		return append(b, `,"truncated":false`...)
@@ -100,7 +100,7 @@ func (in *Input) appendNext(b []byte, next map[uint32]uint64) []byte {
 	return append(b, '}')
 }
 
-// behind is where to go on: behind the last message that was looked at, or where the reading began.
+// behind is where to continue: after the last message scanned, or where the read began.
 func (e *extent) behind(next map[uint32]uint64) uint64 {
 	if n, ok := next[e.stream.Partition]; ok {
 		return n

@@ -69,7 +69,8 @@ func (s *scan) show(at *extent, m *query.Message, yield func(*query.Message) boo
 	return true
 }
 
-// fill adds to a page until it has so many messages or bytes; nothing is added at the end of the extent only.
+// fill adds to a page until it reaches the given number of messages or bytes. It adds nothing only at the end of the
+// extent.
 func (s *scan) fill(p *scanPage, at *extent, most, mostBytes int) error {
 	if s.pause != nil {
 		s.pause()
@@ -77,7 +78,7 @@ func (s *scan) fill(p *scanPage, at *extent, most, mostBytes int) error {
 	return p.fill(s.reader, at, most, mostBytes, func() error { return s.pass(at) })
 }
 
-// pass goes on where messages are, if those at next have gone since the request came.
+// pass skips ahead to the first retained message if those at next were deleted after the request arrived.
 func (s *scan) pass(at *extent) error {
 	if s.engine.TopicByID(at.stream.Topic) == nil {
 		return problem.UnknownTopic.With("topic %q was deleted", s.topic.Name())
@@ -116,8 +117,8 @@ func (p *scanPage) reset() {
 	p.bytes, p.messages = p.bytes[:0], p.messages[:0]
 }
 
-// fill adds messages from at.next on until it has so many of them or bytes; none are added at the end of the extent
-// only. pass moves at.next to where messages are, if those that come next have gone.
+// fill adds messages from at.next on until the page reaches the given number of messages or bytes. It adds none only at
+// the end of the extent. pass advances at.next past deleted messages.
 func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() error) error {
 	for had := len(p.messages); len(p.messages) == had && at.next < at.end; {
 		_, err := r.Read(at.stream, at.next, at.end, true, func(sec record.Section) bool {

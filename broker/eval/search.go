@@ -12,8 +12,8 @@ import (
 
 type searchEvaluation struct{ request *query.SearchRequest }
 
-// ParseSearch reads a search. Its answer names the offsets that it covers: it has every match between them, so that the
-// next request can go on at either end.
+// ParseSearch parses a search. Its result names the offsets that it covers and includes every match between them, so
+// the next request can continue at either end.
 func ParseSearch(body []byte) (Evaluation, error) {
 	r, err := query.ParseSearch(body)
 	return searchEvaluation{r}, queryError(err)
@@ -81,7 +81,7 @@ type hit struct {
 	timeMs int64
 }
 
-// begin narrows the partitions to the request's offsets. One that lies outside its partition stands for the nearest.
+// begin narrows the partitions to the request's offsets, clamping any that are out of range.
 func (s *search) begin() error {
 	for _, offsets := range []map[string]uint64{s.request.FromOffsets, s.request.ToOffsets} {
 		for name := range offsets {
@@ -110,7 +110,7 @@ func (s *search) begin() error {
 	return nil
 }
 
-// run renders matches until there are no more, or names the limit that it reached before.
+// run renders matches until there are no more, or returns the name of the limit that stopped it.
 func (s *search) run() (limit string, err error) {
 	var heap mergeHeap[*searchCursor]
 	for _, c := range s.cursors {
@@ -158,7 +158,7 @@ func (s *search) rank(c *searchCursor) mergeRank {
 	return r
 }
 
-// searchChunk looks at the next messages of a partition. If time is up before it is through, nothing has changed.
+// searchChunk scans a partition's next messages. If it times out first, nothing changes.
 func (s *search) searchChunk(c *searchCursor) error {
 	size := min(c.chunk, c.high-c.low)
 	at := extent{stream: c.progress.stream, next: c.low, headers: s.request.Filter.ReadsHeaders()}
@@ -216,7 +216,7 @@ func (s *search) judgeAll(at *extent) (seen chunkSeen, err error) {
 	return seen, nil
 }
 
-// covered is the part of the partition of which the answer has every match.
+// covered is the range of the partition for which the result has every match.
 func (s *search) covered(c *searchCursor) (from, to uint64) {
 	switch {
 	case s.backward && len(c.hits) > 0:

@@ -56,7 +56,7 @@ func (s *search) appendDecoded(b, value []byte) (_ []byte, whole bool) {
 	return jsonscan.AppendString(append(b, `,"decoded":`...), text), true
 }
 
-// cutText is the first most bytes, or a few less so that text stays text.
+// cutText returns the first most bytes, or slightly fewer to avoid splitting a character.
 func cutText(b []byte, most int) []byte {
 	if len(b) <= most {
 		return b

@@ -21,7 +21,7 @@ type Evaluation interface {
 	answer(t *Task, w *Worker) ([]byte, error)
 }
 
-// Task is one run of an evaluation. When its time is up it answers with what it has.
+// Task is one run of an evaluation. On timeout it returns what it has so far.
 type Task struct {
 	Evaluation
 	Began    int64 // netpoll.Now when the request came
@@ -40,7 +40,7 @@ type Task struct {
 	reportAt int64
 }
 
-// Run evaluates the task until ctx ends and returns the answer as JSON. A bug costs the request and not the process,
+// Run evaluates the task until ctx ends and returns the answer as JSON. A bug fails the request, not the process,
 // because a task changes nothing that others see.
 func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err error) {
 	defer func() {
@@ -98,7 +98,7 @@ func (t *Task) pause() {
 	}
 	before := t.env.Produced()
 	t.env.rest(queryRest*(at-t.resumed), t.produced)
-	// Producers who were busy during this rest get the next one in any case: if they bring nothing while we work, it
+	// Producers that were busy during this pause always get the next one too: if they produce nothing while we work, it
 	// may be because we have their processor.
 	if t.produced = t.env.Produced(); t.produced >= before+queryRest {
 		t.produced = before
@@ -116,7 +116,7 @@ func (t *Task) report() {
 	t.Progress(scanned, total)
 }
 
-// queryError is the answer to what went wrong with an evaluation.
+// queryError converts an evaluation's error to the one that the client gets.
 func queryError(err error) error {
 	var q *query.RequestError
 	if !errors.As(err, &q) {

@@ -12,7 +12,8 @@ type Error struct {
 	Code    string
 	Message string // a sentence for people
 
-	// FromState marks a refusal that depends on what is stored. In a cluster it is given only once it is certain.
+	// FromState marks a refusal that depends on what is stored. In a cluster it is returned only once it has been
+	// verified.
 	FromState bool
 
 	Offsets *Offsets // where the client may read or write instead
@@ -61,7 +62,7 @@ func From(err error) *Error {
 	return Internal.With("%v", err)
 }
 
-// Absent wraps a refusal which says that something is not there. A write in flight on Shard may still bring it.
+// Absent wraps a refusal that reports something as missing. A write in flight on Shard may still create it.
 type Absent struct {
 	Err   error
 	Shard int

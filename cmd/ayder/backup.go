@@ -18,7 +18,7 @@ func (st *store) Contents() (any, error) {
 	return c, err
 }
 
-// noteMissing says so if the log that was just opened lacks its oldest messages.
+// noteMissing logs a message if the log that was just opened lacks its oldest messages.
 func (st *store) noteMissing() {
 	what := backup.Missing(st.engine, st.log)
 	if st.incomplete = what != ""; !st.incomplete {
@@ -41,7 +41,7 @@ func (st *store) ReadPiece(name, id string, p []byte, off int64) (int, error) {
 	return st.log.ReadPiece(name, id, p, off, limit)
 }
 
-// committed tells how much of what is durable cannot be taken back; nil: all of it.
+// committed returns a function that gives the committed part of the durable log, or nil if all of it is committed.
 func (st *store) committed() func() uint64 {
 	if st.cluster == nil {
 		return nil
@@ -49,7 +49,7 @@ func (st *store) committed() func() uint64 {
 	return st.cluster.Applied
 }
 
-// restoreTool makes a data directory of a backup, or tells what can be restored.
+// restoreTool restores a data directory from a backup, or lists what can be restored.
 func restoreTool() *dirTool {
 	t := newTool("restore", "DEST [DATA_DIR]",
 		"Restore a data directory from a backup, up to its end, an index or a time; without DATA_DIR, "+

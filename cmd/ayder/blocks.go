@@ -24,7 +24,7 @@ type blocks struct {
 	sweeping bool
 }
 
-// Get is engine.Memory's. Where the system gives nothing the heap does, and its limit counts.
+// Get implements engine.Memory. If mapping fails it falls back to the heap, where the heap's limit applies.
 func (b *blocks) Get(size int) []byte {
 	if size < blockBytesMin {
 		return make([]byte, size)

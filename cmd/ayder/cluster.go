@@ -97,7 +97,7 @@ func (cl *cluster) apply(frames []raftlog.Committed) {
 	cl.broker.ApplyCommitted(frames)
 }
 
-// leading tells the loops that a term of this node's leadership begins or has ended.
+// leading tells the loops that this node has gained or lost leadership.
 func (cl *cluster) leading(won bool) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
@@ -108,7 +108,8 @@ func (cl *cluster) leading(won bool) {
 	}
 }
 
-// fatal ends the process: a node whose disk has failed must not go on as a member, and another one takes over at once.
+// fatal exits the process. A node whose disk has failed must not remain an active member, and another one takes over
+// immediately.
 func (cl *cluster) fatal(err error) {
 	cl.logger.Error("fatal cluster error, shutting down", "error", err)
 	cl.flushLog()

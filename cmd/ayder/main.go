@@ -75,7 +75,8 @@ func run(args []string) int {
 
 func isHelp(arg string) bool { return arg == "help" || arg == "--help" || arg == "-h" }
 
-// help explains the command that words name, or the program. Flags are dropped: one could take --help for its value.
+// help prints the help for the command that words name, or for the program. Flags are dropped, because one could take
+// --help as its value.
 func help(words []string) int {
 	words = slices.DeleteFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
 	if len(words) > 0 {
@@ -87,8 +88,8 @@ func help(words []string) int {
 
 func clientEnv(name string) string { return config.Clean(os.Getenv(name)) }
 
-// client runs a command of the client. SIGINT and SIGTERM end it once it has stored what it read and committed what it
-// printed. A second signal ends it at once, but not within a second of the first: timeout(1) sends two.
+// client runs a client command. On SIGINT or SIGTERM it stores what it has read, commits what it has printed, and
+// exits. A second signal exits immediately, unless it comes within a second of the first, because timeout(1) sends two.
 func client(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -70,7 +70,7 @@ func (st *store) Synced() uint64 { return min(st.log.Durable(), st.applied()) }
 // DiskBytes implements plain.Storage.
 func (st *store) DiskBytes() int64 { return st.log.DiskBytes() }
 
-// Reclaim implements plain.Storage. All who ask before a pass begins share it.
+// Reclaim implements plain.Storage. Requests made before a pass starts share that pass.
 func (st *store) Reclaim() <-chan struct{} {
 	for {
 		if done := st.passWanted.Load(); done != nil {
@@ -123,7 +123,7 @@ func (r *reclaimer) urgentPass() error {
 	e := r.st.engine
 	freed, err := r.reclaimAll(e.NeededFrom)
 	if err == nil && !freed && len(e.Pipelines()) > 0 && r.st.log.Full() {
-		// The last resort: a pipeline lets go of deleted messages with its next step, which needs space.
+		// As a last resort: a pipeline releases deleted messages only with its next step, which needs space.
 		freed, err = r.reclaimAll(e.FloorOf)
 	}
 	if err != nil || freed {
@@ -132,7 +132,7 @@ func (r *reclaimer) urgentPass() error {
 	return r.st.log.Renew(r.alive(e.FloorOf))
 }
 
-// reclaimAll gives back what is not alive, and makes the checkpoints that this takes.
+// reclaimAll frees everything that is not live, and makes the checkpoints that this requires.
 func (r *reclaimer) reclaimAll(first firstKept) (freed bool, err error) {
 	done, err := r.st.log.Reclaim(r.alive(first), aof.ReclaimOptions{})
 	if index := r.st.applied(); done.Waiting > 0 && index > 0 {
@@ -176,7 +176,7 @@ func (r *reclaimer) keysUsable() bool {
 	return r.keys != nil && (r.st.cluster == nil || r.st.marked.Load() >= r.keysAt)
 }
 
-// pass has the log give back what it can; waiting is what a newer checkpoint would add.
+// pass has the log free what it can; waiting is how much more a newer checkpoint would free.
 func (r *reclaimer) pass() (waiting int64, err error) {
 	o := aof.ReclaimOptions{Hold: r.held, ShrinkSpares: r.st.cluster == nil}
 	if r.st.cluster != nil {
@@ -194,7 +194,7 @@ func (r *reclaimer) alive(first firstKept) aliveNow {
 	return live
 }
 
-// held tells that files must stay as they are, because another node fetches them, or that it is the end.
+// held reports that the files must not change, because another node is fetching them or the server is stopping.
 func (r *reclaimer) held() bool {
 	select {
 	case <-r.st.closing:

@@ -82,7 +82,7 @@ type keyPair struct {
 	now               atomic.Pointer[tls.Certificate] // swapped by reload; read by every handshake
 }
 
-// loadKeyPair reads it for the first time. One that has expired is taken: the server may be wanted all the same.
+// loadKeyPair does the first load. It accepts an expired certificate, since the server may still be needed.
 func loadKeyPair(certFile, keyFile string) (*keyPair, error) {
 	c := &keyPair{certFile: certFile, keyFile: keyFile}
 	read, err := tls.LoadX509KeyPair(certFile, keyFile)
@@ -95,7 +95,7 @@ func loadKeyPair(certFile, keyFile string) (*keyPair, error) {
 
 var errExpired = errors.New("the certificate has expired")
 
-// reload reads it again. One that has expired is not put in the place of another.
+// reload reloads the pair. An expired certificate does not replace the current one.
 func (c *keyPair) reload() error {
 	read, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	if err != nil {

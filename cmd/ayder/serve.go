@@ -31,7 +31,7 @@ import (
 // and the listener in that order, and closes them in reverse, so a request never reaches a missing part. SIGTERM and
 // SIGINT drain; SIGHUP reloads tokens and certificates (reload.go).
 
-// hangups keeps a SIGHUP that comes during the start until there is something to read again.
+// hangups buffers a SIGHUP that arrives during startup until there is something to reload.
 var hangups = make(chan os.Signal, 1)
 
 // stopping is set by the first SIGTERM or SIGINT.
@@ -62,7 +62,7 @@ func serve(args []string) int {
 	return 0
 }
 
-// settle checks the settings together, logs what is odd about them, and reads the tokens.
+// settle checks the settings together, logs any warnings, and loads the tokens.
 func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	links, unknown := config.Unused(os.Environ()) // first: a mistyped variable may be why the rest does not fit
 	if len(links) > 0 {
@@ -86,7 +86,7 @@ func settle(c *config.Config, logger *slog.Logger) (*auth.Tokens, error) {
 	return loadTokens(c, logger)
 }
 
-// serveWith sets up the loops, opens the store, which is divided by their number, and then listens.
+// serveWith sets up the loops, opens the store, which has one shard per loop, and then listens.
 func serveWith(c *config.Config, log *logQueue, tokens *auth.Holder) error {
 	logger := log.logger
 	exposition, err := metrics.NewExposition(metrics.Build{
@@ -190,9 +190,9 @@ func brokerOptions(c *config.Config, st *store, cores int) broker.Options {
 	return o
 }
 
-// handleSignals drains on the first SIGTERM or SIGINT and reads tokens and certificates again on SIGHUP. Further
-// signals to stop change nothing: a terminal and a supervisor may both send one, and who is in a hurry has SIGKILL. It
-// does so until the process ends: an unhandled signal could end that while the log is being closed.
+// handleSignals drains on the first SIGTERM or SIGINT, and reloads tokens and certificates on SIGHUP. Further stop
+// signals are ignored: a terminal and a supervisor may both send one, and SIGKILL is there for an immediate exit. It
+// runs until the process exits, because an unhandled signal could kill the process while the log is being closed.
 func handleSignals(c *config.Config, held *secrets, stop func()) {
 	stops := make(chan os.Signal, 4)
 	signal.Notify(stops, syscall.SIGTERM, syscall.SIGINT)
@@ -214,9 +214,9 @@ func handleSignals(c *config.Config, held *secrets, stop func()) {
 	}()
 }
 
-// stop ends the server. A node of a cluster first gives leadership away and lets its clients go, all of whom it tells
-// where to turn to as long as raft runs; what raft's end then leaves unanswered is answered, for which the loops must
-// still be there.
+// stop shuts the server down. A cluster node first transfers leadership and drains its clients, which it can redirect
+// for as long as raft runs. Requests that are still pending when raft stops are then answered, so the loops must still
+// be running.
 func stop(c *config.Config, logger *slog.Logger, st *store, listener *netpoll.Server) {
 	if st.cluster != nil {
 		st.cluster.handOver(c.ShutdownTimeout)
@@ -267,8 +267,8 @@ func observeNetwork(s *metrics.Sample, n *netpoll.Server) {
 	}
 }
 
-// lastCall is how long idle connections stay open for one more request when the server stops: most clients that use a
-// connection at all send something within it, and an operator does not mind the wait.
+// lastCall is how long idle connections stay open for one more request at shutdown. Most active clients send something
+// within it, and it is short enough for an operator.
 const lastCall = time.Second
 
 // checkpointTimeout bounds the wait for the loops when a checkpoint is made.

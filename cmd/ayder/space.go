@@ -14,8 +14,8 @@ func (st *store) shortage() aof.Shortage {
 	return st.log.Shortage()
 }
 
-// diskSpace is what the file system of dir has left for a program without privileges, and its size, in bytes; zeros if
-// it does not say.
+// diskSpace returns the bytes available to an unprivileged user on dir's file system, and its total size, or zeros if
+// unknown.
 func diskSpace(dir string) (free, size uint64) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

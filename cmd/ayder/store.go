@@ -54,8 +54,8 @@ type store struct {
 	passWanted atomic.Pointer[chan struct{}] // set by Reclaim, taken and closed by the reclaimer
 }
 
-// openStore opens the store. A node of a cluster whose log is damaged puts aside what it must, at the worst everything,
-// and gets it again from the others.
+// openStore opens the store. A cluster node with a damaged log quarantines what it must, at worst everything, and
+// fetches it again from the other nodes.
 func openStore(c *config.Config, logger *slog.Logger) (*store, error) {
 	st, err := openOnce(c, logger)
 	for _, all := range []bool{false, true} {
@@ -117,7 +117,7 @@ func openOnce(c *config.Config, logger *slog.Logger) (*store, error) {
 	return st, nil
 }
 
-// prepare looks at what the directory was used for. A node of a cluster may have begun to replace its log.
+// prepare checks what the directory was last used for. A cluster node may have started to replace its log.
 func (st *store) prepare(c *config.Config) error {
 	if backup.Unfinished(c.DataDir) {
 		return fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
@@ -138,11 +138,11 @@ func (st *store) prepare(c *config.Config) error {
 	return err
 }
 
-// frameBytesMax is the largest frame that the HTTP face may make: one request's body in records of
-// its own, in a batch that held just less than it may take otherwise.
+// frameBytesMax is the largest frame that the HTTP front end can produce: one request's body as separate records, added
+// to a batch that was just under its normal limit.
 func frameBytesMax(c *config.Config) int { return api.FrameBytesMax(c.BodyBytesMax, c.HeadBytesMax) }
 
-// checkFrame refuses sizes that do not go together: the longest request must fit a segment, and a frame.
+// checkFrame rejects inconsistent sizes: the largest request must fit in a segment and in a frame.
 func checkFrame(c *config.Config) error {
 	over := int64(frameBytesMax(c)) - min(c.SegmentBytes-aof.BlockBytes, record.FrameBytesMax)
 	if over <= 0 {
@@ -168,9 +168,9 @@ func (st *store) openLog(l *netpoll.Loop, wake func()) (broker.Log, error) {
 // newReader returns a reader of the log for one goroutine.
 func (st *store) newReader() broker.Reader { return st.log.NewReader() }
 
-// sealed is called by the log when a segment is complete: the moment for a checkpoint, unless that is more than twice
-// as large as what was written since the last one. So a store of ten million keys, 200 MB, does not write all of them
-// for every 64 MiB, and a start after a crash replays half of what it loads, which takes about as long.
+// sealed is called by the log when a segment is full. It makes a checkpoint, unless that would be more than twice as
+// large as the data written since the last one. So a store of ten million keys, 200 MB, is not rewritten for every 64
+// MiB, and a start after a crash replays half as much as it loads, which takes about as long.
 func (st *store) sealed(last uint64) {
 	if st.since += st.segmentBytes; 2*st.since < st.weight.Load() {
 		return
@@ -179,7 +179,8 @@ func (st *store) sealed(last uint64) {
 	st.markSealed(last)
 }
 
-// markSealed makes a checkpoint at the end of a sealed segment, or, on a single node, behind it. Any goroutine.
+// markSealed makes a checkpoint at the end of a sealed segment or, on a single node, after it. Any goroutine may call
+// it.
 func (st *store) markSealed(last uint64) {
 	if st.checkpointer.Load() == nil {
 		return
@@ -220,7 +221,7 @@ func (st *store) mark(index uint64) {
 	}
 }
 
-// write stores a checkpoint. A failure costs time at the next start, nothing else.
+// write stores a checkpoint. A failure only slows the next start.
 func (st *store) write(index uint64, payload []byte) {
 	st.writing.Lock()
 	defer st.writing.Unlock()
@@ -243,8 +244,8 @@ func (st *store) write(index uint64, payload []byte) {
 	}
 }
 
-// close makes a last checkpoint and closes the log. The loops have ended. A node of a cluster has made its checkpoint
-// before (leave), because loops that have ended may have missed what was committed last.
+// close makes a last checkpoint and closes the log, after the loops have stopped. A cluster node makes its checkpoint
+// earlier (leave), because stopped loops may have missed the last commits.
 func (st *store) close() error {
 	close(st.closing)
 	st.log.EndReclaim()
@@ -279,7 +280,7 @@ func (st *store) observe(s *metrics.Sample) {
 	}
 }
 
-// self is what /metrics_ha says of this node besides the cluster's status.
+// self is the node-local information that /metrics_ha adds to the cluster's status.
 func (st *store) self(c *config.Config) plain.Self {
 	s := plain.Self{Version: version, DiskFull: st.log.Full()}
 	s.DiskFree, s.DiskSize = diskSpace(st.dir)

@@ -73,7 +73,7 @@ func runTool(name string, args []string) (status int, ok bool) {
 func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s %s", t.Name, t.Args)} }
 
 // checkTool verifies a data directory or a backup. Its findings go to standard output, and an error means that it could
-// not look. So a script can tell a damaged log, status 3, from a wrong path or a running server, status 1.
+// not run the check. So a script can tell a damaged log, status 3, from a wrong path or a running server, status 1.
 func checkTool() *dirTool {
 	t := newTool("check", "DIR", "Verify every checksum of a stopped server's data, or of a backup")
 	t.run = func(args []string) (int, error) {

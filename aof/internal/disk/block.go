@@ -15,7 +15,7 @@ func BlockUp(n int64) int64 { return (n + BlockBytes - 1) &^ (BlockBytes - 1) }
 // BlockDown is n rounded down to whole blocks.
 func BlockDown(n int64) int64 { return n &^ (BlockBytes - 1) }
 
-// AnonBlocks returns page-aligned zeroed memory of n blocks, and what gives it back.
+// AnonBlocks returns n blocks of zeroed, page-aligned memory, and a function that frees them.
 func AnonBlocks(n int) ([]byte, func(), error) {
 	b, err := uring.Anon(n * BlockBytes)
 	if err != nil {

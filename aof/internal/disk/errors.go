@@ -48,8 +48,8 @@ func NoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// Failed tells whether an error is the device's or the file system's own, after which nothing there can be relied on.
-// Anything else (no descriptor or memory left, say) may go away.
+// Failed reports whether an error comes from the device or the file system itself, after which nothing on it can be
+// trusted. Other errors (out of descriptors or memory, say) may be temporary.
 func Failed(err error) bool {
 	for _, e := range [...]error{
 		syscall.EIO, syscall.EROFS, syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, ErrShortWrite,

@@ -44,12 +44,12 @@ const (
 
 // File is an open file. The caller keeps the slices; they are free again when the call returns.
 type File interface {
-	// ReadAt fills p from off; a short count comes with an error, io.EOF at the end of the file, a *Damage where the
-	// disk does not give back what was written.
+	// ReadAt fills p from off; a short count comes with an error, io.EOF at the end of the file, a *Damage if the disk
+	// cannot return what was written.
 	ReadAt(p []byte, off int64) (int, error)
 	// WriteAt writes p at off. A short count without an error is possible.
 	WriteAt(p []byte, off int64) (int, error)
-	// Sync makes everything written durable. After an error nothing is known of what was written.
+	// Sync makes everything written durable. After an error, the state of the written data is unknown.
 	Sync() error
 	// Size is the file's length in bytes.
 	Size() (int64, error)
@@ -69,9 +69,9 @@ type cacheDropper interface{ DropCache() }
 // settler is an FS on which a killed process's writes may still be in flight. Settle waits for them.
 type settler interface{ Settle(path string) error }
 
-// Settle makes sure that what is read from the file now stays true. An io_uring write that was in flight when its
-// process was killed completes on its own, after the process is gone and its lock with it: read too early, the log
-// would end before a frame that then appears.
+// Settle ensures that the file's contents will not change after they are read. An io_uring write that was in flight
+// when its process was killed completes on its own, after the process and its lock are gone. If the file were read too
+// early, the log would end before a frame that then appears.
 func Settle(fsys FS, path string) error {
 	s, ok := fsys.(settler)
 	if !ok {
@@ -83,8 +83,8 @@ func Settle(fsys FS, path string) error {
 	return nil
 }
 
-// OpenSettled opens a file to be read, with everything in it durable: what such a write brought is in the file
-// before it is synced, and recovery is about to count it as part of the log.
+// OpenSettled opens a file for reading and makes all of it durable. Data from such a late write is in the file before
+// it is synced, and recovery is about to count it as part of the log.
 func OpenSettled(fsys FS, path string) (File, error) {
 	if err := Settle(fsys, path); err != nil {
 		return nil, err

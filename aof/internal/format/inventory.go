@@ -27,8 +27,8 @@ type Inventory struct {
 	Sequence    uint64          // highest of a spare
 }
 
-// ReadInventory lists dir. What is wrong with one file goes to bad: a *Damage when a header block is unreadable, or an
-// error that wraps ErrVersion or ErrForeign; if bad returns it, that is the end, else the file is left out.
+// ReadInventory lists dir. A problem with a single file is passed to bad: a *Damage if a header block is unreadable, or
+// an error that wraps ErrVersion or ErrForeign. If bad returns it, the listing fails; otherwise the file is left out.
 func ReadInventory(fsys disk.FS, dir string, bad func(error) error) (*Inventory, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -78,8 +78,8 @@ func (v *Inventory) findOrphans(fsys disk.FS, dir string, sorted []string) {
 	}
 }
 
-// supersede sets apart the segments that a rewritten one stands for: what was alive in them is in that one. They are
-// left when the power goes before they are removed.
+// supersede sets aside the segments that a rewritten one has replaced, which holds their live data. They are left
+// behind if power fails before they are removed.
 func (v *Inventory) supersede() {
 	var by *Segment
 	v.Segments = slices.DeleteFunc(v.Segments, func(s *Segment) bool {
@@ -130,8 +130,8 @@ func (v *Inventory) add(fsys disk.FS, dir, name string) error {
 	return nil
 }
 
-// addSpare files a ready spare: as a segment when it holds a first frame, because then it was taken into use and the
-// crash came before its renaming.
+// addSpare classifies a ready spare. If it holds a first frame it is a segment: it was in use, and the crash came
+// before it was renamed.
 func (v *Inventory) addSpare(fsys disk.FS, path string) error {
 	s, err := v.open(fsys, path)
 	if err != nil {

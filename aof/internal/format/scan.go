@@ -36,7 +36,7 @@ func (s *Segment) Scan(w *Walker, visit func(*Frame) error) (ScanEnd, error) {
 	}
 }
 
-// ScanAll is Scan for a segment whose last index is known: to end anywhere else is damage.
+// ScanAll is Scan for a segment whose last index is known: ending anywhere else is damage.
 func (s *Segment) ScanAll(w *Walker, visit func(*Frame) error) error {
 	end, err := s.Scan(w, visit)
 	if err != nil || end.Expect == s.Last+1 {

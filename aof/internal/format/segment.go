@@ -56,15 +56,16 @@ type SegmentHeader struct {
 	Extent    Extent // of a rewritten segment
 }
 
-// Extent says which part of the log a rewritten segment stands for, and what it holds of it. All zero in any other.
+// Extent is the range of the log that a rewritten segment covers, and what it holds of that range. It is zero in any
+// other segment.
 type Extent struct {
 	First, Last uint64 // indexes, both inclusive
 	End         int64  // bytes: after the last frame
 	Frames      uint64
 }
 
-// Rewritten tells that what was dead in this part of the log may be missing: its frames are no entries of a replicated
-// log any more.
+// Rewritten reports that dead data may be missing from this part of the log, so its frames are no longer valid entries
+// of a replicated log.
 func (h *SegmentHeader) Rewritten() bool { return h.Extent.Last != 0 }
 
 // Put writes the header into one block.

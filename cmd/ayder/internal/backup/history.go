@@ -72,7 +72,8 @@ func (r *run) compare(p *aof.Piece, path string, pos int64) error {
 	return err
 }
 
-// fits tells whether a frame can be of the history that has the point, which may be nil. Time never falls in a log.
+// fits reports whether a frame can belong to the same history as the point, which may be nil. Time never decreases in a
+// log.
 func (p *Point) fits(f *record.Frame) bool {
 	if p == nil || p.TimeMs == 0 || p.Incomplete || f.Index > p.Index {
 		return true

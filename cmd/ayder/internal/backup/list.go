@@ -116,7 +116,7 @@ func sumOf(b []byte) []byte {
 	return sum[:]
 }
 
-// checkPiece makes sure that a piece that somebody names is a file of a log and nothing else.
+// checkPiece verifies that a named piece is a log file and nothing else.
 func checkPiece(p *aof.Piece) error {
 	ok := p.Name == filepath.Base(p.Name) && aof.Owns(p.Name) && p.ID != "" &&
 		strings.Trim(p.ID, "0123456789abcdef") == "" && p.Size > 0

@@ -77,7 +77,7 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	return s, t, err
 }
 
-// lostOf names what files of a backup lack of the log up to index.
+// lostOf describes what a backup's files lack of the log up to index.
 func lostOf(copies []repair.BackupFile, index uint64) ([]string, error) {
 	_, t, err := salvage(repair.SalvageOptions{FS: aof.OS(), Backup: copies, End: index})
 	if err != nil {
@@ -124,7 +124,7 @@ func (t *lossReport) lose(format string, args ...any) {
 	t.lost = append(t.lost, fmt.Sprintf(format, args...))
 }
 
-// finish names what is lost and gives it up in the state. end and endUnknown are as in repair.Salvage.
+// finish describes what is lost and removes it from the state. end and endUnknown are as in repair.Salvage.
 func (t *lossReport) finish(holes []repair.Hole, end uint64, endUnknown bool) error {
 	for _, h := range holes {
 		t.lose("log indexes %d to %d, with any commands and changes of keys or streams in them", h.First, h.Last)
@@ -185,7 +185,7 @@ func (t *lossReport) unknownEnd(p *engine.Partition, holes []repair.Hole, end ui
 	return open, room
 }
 
-// finishKeys gives up the keys whose values are gone. unknown tells that any bucket may have lost changes.
+// finishKeys removes the keys whose values are lost. unknown means that any bucket may have lost changes.
 func (t *lossReport) finishKeys(end uint64, unknown bool) {
 	for bucket := range uint32(engine.KVBuckets) {
 		gone := missingKeys(t.state.Engine, bucket, t.of(engine.KVStream(bucket)).ranges)
@@ -296,9 +296,8 @@ func missingKeys(e *engine.Engine, bucket uint32, held []aof.Range) map[string]e
 	return gone
 }
 
-// Missing names something that the state has and the open log does not, judging by the ends of each stream; it is
-// empty if there is nothing. Opening does not notice a lost oldest segment: it looks like one that was dropped. No
-// loop may run.
+// Missing describes something that the state has but the open log lacks, judging by the ends of each stream, or returns
+// "". Opening cannot detect a lost oldest segment, because it looks like one that was dropped. No loop may be running.
 func Missing(e *engine.Engine, l *aof.Log) string {
 	held := func(s record.Stream) []aof.Range {
 		u, _ := l.Stream(s)

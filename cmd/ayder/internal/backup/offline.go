@@ -29,7 +29,7 @@ type Offline struct {
 	found   Findings
 }
 
-// MustHoldLog keeps a mistyped path, or a disk that is not mounted, from passing for a sound log.
+// MustHoldLog keeps a mistyped path, or a disk that is not mounted, from being mistaken for a healthy log.
 func MustHoldLog(dir string) error {
 	names, err := aof.OS().List(dir)
 	if err == nil && !Unfinished(dir) && !slices.ContainsFunc(names, func(name string) bool {

@@ -16,7 +16,7 @@ func pin(dir string) (release func()) {
 	return release
 }
 
-// pinned tells whether somebody reads the backup in dir. Who begins later has the present list.
+// pinned reports whether the backup in dir has a reader. A reader that starts later gets the current list.
 func pinned(dir string) bool {
 	release, err := lockDir(dir, syscall.LOCK_EX|syscall.LOCK_NB)
 	release()

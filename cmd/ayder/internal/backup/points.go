@@ -34,7 +34,7 @@ type plan struct {
 	segments   []*File
 }
 
-// Ranges lists what can be restored, growing and apart from each other.
+// Ranges lists the restorable indexes as ascending, disjoint ranges.
 func (l *List) Ranges() []Range {
 	var all []Range
 	for i := range l.Points {

@@ -26,7 +26,7 @@ type Findings struct {
 // OK tells that nothing was found.
 func (f *Findings) OK() bool { return len(f.Damage)+len(f.Lost) == 0 }
 
-// note keeps an error that tells of damage, and returns any other.
+// note records an error that indicates damage, and returns any other.
 func (f *Findings) note(err error) error {
 	if errors.Is(err, errDamaged) || errors.Is(err, aof.ErrDamaged) {
 		f.Damage = append(f.Damage, err.Error())
@@ -68,7 +68,7 @@ type repairRun struct {
 	diverged bool // the files are sound, but the frames do not follow from the checkpoint
 }
 
-// Run writes what it finds and does to out, and tells whether the log in dir is sound in the end.
+// Run writes its findings and actions to out, and reports whether the log in dir is intact at the end.
 func (r Repair) Run(dir string, out io.Writer) (sound bool, err error) {
 	r.FS = cmp.Or(r.FS, aof.OS())
 	lock, err := r.FS.Lock(dir)
@@ -147,7 +147,7 @@ func (w *repairRun) check() (*repair.Report, error) {
 	return report, err
 }
 
-// isDamage tells an error that damage can cause from one of the machine.
+// isDamage distinguishes an error that damage can cause from a system error.
 func isDamage(err error) bool {
 	return errors.Is(err, aof.ErrDamaged) || errors.Is(err, aof.ErrForeign) || errors.Is(err, aof.ErrVersion)
 }
@@ -238,7 +238,7 @@ func (w *repairRun) apply(s *repair.Salvage, t *lossReport, report *repair.Repor
 	return true, w.printf("%s\nok", done)
 }
 
-// backupFilesIn lists the files of a backup. If its list is damaged their names must do.
+// backupFilesIn lists the files of a backup. If its list is damaged, it goes by their names.
 func backupFilesIn(dir string) (copies []repair.BackupFile, err error) {
 	l, err := Load(dir)
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 	"ayder/raftlog"
 )
 
-// Marker is the name of the file that a directory has while something is being restored into it.
+// Marker is the name of the file that exists in a directory while a restore into it is in progress.
 const Marker = "RESTORING"
 
 // Target is the point to restore; the zero value means the newest.
@@ -123,7 +123,7 @@ func Verify(dir string) (*Findings, error) {
 	return found, err
 }
 
-// salvage makes the log of what can be read. An index of 0 is as far as the files go.
+// salvage builds the log from what is readable. An index of 0 means as far as the files go.
 func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string) error {
 	names, err := aof.OS().List(dir)
 	for _, name := range names {
@@ -145,7 +145,7 @@ func (r *Restored) salvage(copies []repair.BackupFile, index uint64, dir string)
 	return r.open(dir, s.End)
 }
 
-// Unfinished tells whether a restore into dir has not come to its end.
+// Unfinished reports whether a restore into dir did not finish.
 func Unfinished(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, Marker))
 	return err == nil
@@ -183,7 +183,7 @@ func (w *plan) files() []*File {
 	return append([]*File{w.checkpoint}, w.segments...)
 }
 
-// mustBeEmpty makes dir if it is missing, and refuses one that has anything in it.
+// mustBeEmpty creates dir if it is missing, and fails if it is not empty.
 func mustBeEmpty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -21,8 +21,8 @@ import (
 type Source interface {
 	// Contents lists what belongs together now.
 	Contents(ctx context.Context) (*aof.Contents, error)
-	// Read reads bytes of a piece; fewer than asked for are no error, none are. The error wraps ErrGone when the
-	// piece is not the log's any more.
+	// Read reads bytes of a piece. A short read is not an error, but an empty one is. The error wraps ErrGone if the
+	// piece is no longer part of the log.
 	Read(ctx context.Context, p *aof.Piece, b []byte, off int64) (int, error)
 }
 
@@ -161,7 +161,7 @@ func (r *run) pieces(c *aof.Contents) error {
 	return nil
 }
 
-// have returns the file of a piece that has come whole, in this run or an earlier one.
+// have returns the file of a piece that was fully copied, in this run or an earlier one.
 func (r *run) have(p *aof.Piece) *File {
 	for i := range r.fresh {
 		if f := &r.fresh[i]; f.ID == p.ID && f.Name == p.Name && f.Size >= p.Size {

@@ -19,8 +19,8 @@ func getCall(path string, query url.Values) call {
 	return call{method: http.MethodGet, path: path, query: query, repeat: true}
 }
 
-// allPages joins the pages of a list into one answer, because scripts expect a single JSON document. after says where
-// the list goes on behind an item.
+// allPages joins the pages of a list into one answer, because scripts expect a single JSON document. after returns the
+// position that follows an item.
 func (s *session) allPages(list string, after func(object) string) ([]byte, error) {
 	all, query := []json.RawMessage{}, url.Values{"limit": {strconv.Itoa(listLimit)}}
 	for {
@@ -52,7 +52,7 @@ func (s *session) post(path string, command any) error {
 	return s.postJSON(call{path: path}, command)
 }
 
-// set is post for a command that changes nothing the second time.
+// set is post for an idempotent command.
 func (s *session) set(path string, command any) error {
 	return s.postJSON(call{path: path, repeat: true}, command)
 }
@@ -65,7 +65,7 @@ func (s *session) postJSON(q call, command any) (err error) {
 	return s.printAnswer(q)
 }
 
-// ask makes a call. done tells that the answer was printed already.
+// ask makes a call. done means that the response has already been printed.
 func (s *session) ask(q call, v any) (done bool, err error) {
 	body, _, err := s.client.do(s.ctx, q)
 	if err != nil {

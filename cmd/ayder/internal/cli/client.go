@@ -63,7 +63,7 @@ func refusal(err error) answerError {
 	return answerError{}
 }
 
-// client sends requests to one of several servers, the one that answered last first.
+// client sends requests to one of several servers, starting with the one that responded last.
 type client struct {
 	servers     []*url.URL
 	current     atomic.Int32            // which of them is asked; calls run concurrently

@@ -12,7 +12,7 @@ import (
 var plainName = regexp.MustCompile(`^[\w.:@+-]+$`)
 
 // Complete returns the topics, groups or pipelines that fit the last word of a command line, which ends at the cursor.
-// It asks the server that the command would ask. Somebody is typing, so any failure just means no names.
+// It asks the server that the command would ask. The user is typing, so any failure just means no names.
 func Complete(ctx context.Context, line string, getenv func(string) string) (names []string) {
 	line = strings.NewReplacer(`"`, "", `'`, "").Replace(line)
 	cut := strings.LastIndexByte(line, ' ') + 1

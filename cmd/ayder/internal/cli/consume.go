@@ -207,7 +207,7 @@ func (c *consumer) awaitTopic(ctx context.Context) (topic, error) {
 	}
 }
 
-// beginAtEarliest sets --offset aside for partitions that are yet to be created: all their messages are new.
+// beginAtEarliest ignores --offset for partitions that are created later, since all their messages are new.
 func (c *consumer) beginAtEarliest() {
 	if c.tail = 0; c.query.Has("offset") {
 		c.query.Set("offset", "earliest")
@@ -239,7 +239,7 @@ type page struct {
 	body     []byte
 }
 
-// read prints a partition's messages until its end, the limit, or for ever. query is its own.
+// read prints a partition's messages until its end or the limit, or indefinitely. It owns query.
 func (c *consumer) read(ctx context.Context, partition uint32, query url.Values) error {
 	for q := c.pageCall(partition, query); ; {
 		var pg page
@@ -277,7 +277,7 @@ func (c *consumer) pageCall(partition uint32, query url.Values) call {
 	return getCall(fmt.Sprintf("/broker/consume/%s/%s/%d", segment(c.topic), segment(c.group), partition), query)
 }
 
-// show prints messages and moves the group on behind the last one printed.
+// show prints messages and commits the group's offset past the last one.
 func (c *consumer) show(ctx context.Context, pg *page) error {
 	if len(pg.Messages) == 0 {
 		return nil
@@ -291,8 +291,9 @@ func (c *consumer) show(ctx context.Context, pg *page) error {
 	return err
 }
 
-// commitBehind moves the group behind m. A server wants the next offset or, with RF_COMMIT_IS=last, that of m, and
-// does not say which. The lower one skips nothing either way; where the group then stands shows if it was enough.
+// commitBehind commits the group's offset past m. A server expects either the next offset or, with --commit-is=last,
+// m's own, and does not say which. Sending the lower one skips nothing in either case, and the resulting position shows
+// whether it was enough.
 func (c *consumer) commitBehind(m *message) error {
 	if !c.commitIsNext.Load() {
 		if err := c.commitOffset(m.Partition, m.Offset); err != nil {

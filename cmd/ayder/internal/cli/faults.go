@@ -17,9 +17,9 @@ type fault struct {
 	Next   string `json:"next"`
 }
 
-// faults says what is wrong with the cluster, and what to do next. Why a node is not ready is said in its own words,
-// those of GET /ready; what to do about it follows from its status. Where nobody leads, that is said once and not for
-// every node, and advice that needs a leader is not given.
+// faults lists the cluster's problems and what to do about each. The reason that a node is not ready is quoted from its
+// GET /ready, and the advice is derived from its status. A missing leader is reported once rather than per node, and
+// advice that needs a leader is then omitted.
 func (v *survey) faults() (all []fault) {
 	all = v.leaderless()
 	for _, n := range v.nodes {
@@ -106,7 +106,7 @@ func (v *survey) silent(n *node) (wrong, next string) {
 
 const makeSpace = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"
 
-// next is what to do about a node that is not ready; empty: what is done about the cluster is enough.
+// next is the advice for a node that is not ready, or "" if the advice for the cluster is enough.
 func (v *survey) next(n *node) string {
 	address := cmp.Or(n.says.AdvertiseAddr, n.RaftAddr) // an older version does not say
 	add := fmt.Sprintf("ayder cluster add %s %s, with --server set to a member", n.NodeID, cmp.Or(address, "RAFT_ADDR"))

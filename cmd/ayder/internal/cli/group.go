@@ -99,7 +99,7 @@ func groupDelete(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-// commitCall moves a group on; offset is as the server counts. A second time changes nothing.
+// commitCall advances a group's offset, in the server's convention. It is idempotent.
 func commitCall(group, topic string, partition uint32, offset uint64) (call, error) {
 	body, err := json.Marshal(map[string]any{"group": group, "topic": topic, "partition": partition, "offset": offset})
 	return call{method: http.MethodPost, path: "/broker/commit", body: body, repeat: true}, err

@@ -38,8 +38,8 @@ var kvCommands = []command{
 	},
 }
 
-// keyPath is a key's path. A slash in it stays one; everything else that means something in a URL is escaped, and a
-// key that ends like the path of the metadata call, too.
+// keyPath returns a key's URL path. Slashes are kept. Every other special character is escaped, and so is an ending
+// that looks like the metadata call's path.
 func keyPath(ns, key string) string {
 	escaped := strings.ReplaceAll(url.PathEscape(key), "%2F", "/")
 	if rest, ok := strings.CutSuffix(escaped, "/meta"); ok {
@@ -200,7 +200,7 @@ func (s *session) watchOnce(q call, last *string) error {
 	return nil // however it ended: the caller asks again
 }
 
-// kvWatch prints changes of keys. A watch that breaks goes on behind the last change that it has seen.
+// kvWatch prints changes of keys. A broken watch resumes after the last change that it saw.
 func kvWatch(f *pflag.FlagSet) func(*session, []string) error {
 	prefix := f.String("prefix", "", "only keys with this prefix")
 	return func(s *session, args []string) error {

@@ -95,8 +95,8 @@ func (s *lineSource) err() error {
 	return s.failed
 }
 
-// batch returns up to most lines. It waits for one, and for the others only if
-// full. No line means that the input is over.
+// batch returns up to most lines. It waits for the first, and for the rest only if full is set. An empty batch means
+// the end of the input.
 func (s *lineSource) batch(most int, full bool) (lines [][]byte) {
 	size := 0
 	for len(lines) < most {

@@ -32,8 +32,8 @@ func (p *producer) partitionInTurn(n int) uint64 {
 
 var partitionCount = regexp.MustCompile(`(\d+) partitions$`)
 
-// countPartitions reads their number from the refusal of a partition that cannot exist. Unlike the
-// topic's description, that works with a token that may only write, and before the topic is created.
+// countPartitions gets the partition count from the error for a partition that cannot exist. Unlike describing the
+// topic, that works with a write-only token, and before the topic is created.
 func (p *producer) countPartitions() error {
 	if !p.counted.IsZero() && (p.full || time.Since(p.counted) <= recountEvery) {
 		return nil

@@ -226,9 +226,9 @@ func (p *producer) sendBatch(lines [][]byte, n int) (done int, err error) {
 	return p.sendPieces(lines, n, where)
 }
 
-// sendPieces is sendBatch for one partition. It splits what is too large for the server.
-// A piece's idempotency key says where it begins, and the answer says how many messages are stored under that key. So
-// an earlier run may have cut the batch elsewhere, or ended in the middle of it.
+// sendPieces is sendBatch for one partition. It splits what is too large for the server. A piece's idempotency key says
+// where it begins, and the answer says how many messages are stored under that key. So it does not matter if an earlier
+// run cut the batch elsewhere, or ended in the middle of it.
 func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int, err error) {
 	id, stored, most := strconv.Itoa(n), 0, len(lines)
 	for i, line := range lines {
@@ -252,7 +252,8 @@ func (p *producer) sendPieces(lines [][]byte, n int, where url.Values) (done int
 	return len(lines), nil
 }
 
-// blank tells that a line makes no message. It must cover all that the server skips, or sendPieces counts wrong.
+// blank reports that a line produces no message. It must match everything that the server skips, or sendPieces
+// miscounts.
 func (p *producer) blank(line []byte) bool {
 	return p.json && len(bytes.TrimSpace(textfile.TrimBOM(line))) == 0
 }
@@ -291,7 +292,7 @@ func (p *producer) call(action string, body []byte, where url.Values) call {
 // request returns how many messages are stored under id, and prints the answer if the user wants them.
 func (p *producer) request(q call, id string) (stored int, err error) {
 	body, err := p.once(q, id)
-	// The topic was made anew, with fewer partitions. Any will do, except for envelopes, which were placed by key.
+	// The topic was recreated with fewer partitions. Any will do, except for envelopes, which were placed by key.
 	if p.partitions > 0 && !p.envelope && refusal(err).Code == "unknown_partition" {
 		p.counted = time.Time{}
 		q.query.Del("partition")
@@ -309,7 +310,7 @@ func (p *producer) request(q call, id string) (stored int, err error) {
 	return max(answer.Count, 1), err
 }
 
-// once sends q with an idempotency key, or, to a topic that is in memory only and takes none, without.
+// once sends q with an idempotency key, or without one to an in-memory topic, which accepts none.
 func (p *producer) once(q call, id string) ([]byte, error) {
 	if !p.rocket.Load() {
 		q.query.Set("idempotency_key", p.prefix+"-"+id)

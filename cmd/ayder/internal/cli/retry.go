@@ -26,7 +26,7 @@ type unanswered struct{ error }
 
 func (u unanswered) Unwrap() error { return u.error }
 
-// do sends a call, again and again if it must, and returns the body of a good answer.
+// do sends a call, retrying as needed, and returns the body of a successful response.
 func (c *client) do(ctx context.Context, q call) (body []byte, header http.Header, err error) {
 	err = c.exchange(ctx, q, func(resp *http.Response) (err error) {
 		header = resp.Header
@@ -115,7 +115,7 @@ func (c *client) exchange(ctx context.Context, q call, take func(*http.Response)
 	}
 }
 
-// moveOn turns to the next server, unless another call has done so.
+// moveOn switches to the next server, unless another call already has.
 func (c *client) moveOn(from int32) { c.current.CompareAndSwap(from, (from+1)%int32(len(c.servers))) }
 
 // limiter says how long a try may be silent, given the usual timeout and what the request needs beyond it.

@@ -59,7 +59,7 @@ type node struct {
 	blur    time.Duration // by which that may be wrong
 }
 
-// answered tells that the node itself has said how it is, not another one at its address.
+// answered reports that the status came from this node, and not from another one at its address.
 func (n *node) answered() bool { return n.says != nil && n.says.NodeID == n.NodeID }
 
 // survey is a cluster as its nodes describe it.
@@ -106,7 +106,7 @@ func (v *survey) begin(ctx context.Context) error {
 	return v.first.failure
 }
 
-// ask asks all members. The leader's list is the latest one, so that is asked through, too.
+// ask queries all members. The leader's list is the most recent, so its members are queried too.
 func (v *survey) ask(ctx context.Context) {
 	v.askAll(ctx, v.first.says.Peers)
 	for _, n := range v.nodes {
@@ -123,8 +123,8 @@ func (v *survey) ask(ctx context.Context) {
 	}
 }
 
-// askAll makes a list the survey's, and asks those who have not been asked. A follower may not know where a node is
-// now.
+// askAll adopts a member list, and queries the members that have not been queried yet. A follower may not know a node's
+// current address.
 func (v *survey) askAll(ctx context.Context, list []member) {
 	var asked sync.WaitGroup
 	before := v.nodes
@@ -146,8 +146,8 @@ func (v *survey) askAll(ctx context.Context, list []member) {
 	asked.Wait()
 }
 
-// addressOf is where a member is asked: by TLS if the given server was, since the token is shown. A single node has no
-// address but that at which it was found.
+// addressOf returns the URL at which to query a member. It uses TLS if the given server did, since the token is sent. A
+// single node has only the address at which it was found.
 func (v *survey) addressOf(m *member) *url.URL {
 	host := m.HTTPAddr
 	if v.first.at.Scheme == "https" {
@@ -199,8 +199,8 @@ func (n *node) ask(ctx context.Context, c *client, timeout time.Duration) {
 
 var errNoAddress = errors.New("its address is unknown")
 
-// clock is by how much, at least, a node's clock is ahead of the leader's, corrected as the leader does it, or, where
-// none leads, of this machine's.
+// clock returns a lower bound on how far a node's clock is ahead of the leader's corrected clock or, without a leader,
+// of this machine's.
 func (v *survey) clock(n *node) (ahead time.Duration, known bool) {
 	if n.says == nil || n.says.ClockMs == 0 || v.leader != nil && v.leader.says.ClockMs == 0 {
 		return 0, false
@@ -216,7 +216,7 @@ func (v *survey) clock(n *node) (ahead time.Duration, known bool) {
 	return max(ahead-blur, 0), true
 }
 
-// lag is how many entries a node is behind, as the leader says, or else itself.
+// lag is how many entries a node is behind, according to the leader or else to the node itself.
 func (v *survey) lag(n *node) (entries uint64, known bool) {
 	switch {
 	case v.leader != nil && n != &v.first:

@@ -26,7 +26,7 @@ type view struct {
 
 type object map[string]json.RawMessage
 
-// show prints the answer to a GET: as tables for people, as it is for scripts.
+// show prints the response to a GET: as tables for people, or unchanged for scripts.
 func (s *session) show(path string, views ...view) error {
 	body, _, err := s.client.do(s.ctx, getCall(path, nil))
 	if err != nil {

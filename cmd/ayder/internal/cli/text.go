@@ -17,7 +17,7 @@ func toUTF8(name string, file []byte) ([]byte, error) {
 	return text, nil
 }
 
-// jsonText is a JSON file as a server takes it: UTF-8 without a mark.
+// jsonText converts a JSON file to what a server accepts: UTF-8 without a byte order mark.
 func jsonText(name string, text []byte) ([]byte, error) {
 	text, err := toUTF8(name, text)
 	for i, line := range bytes.Split(text, []byte("\n")) {

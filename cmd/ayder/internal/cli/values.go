@@ -57,7 +57,7 @@ func parseAge(text string) (time.Duration, bool) {
 
 const timeForms = "an age like 1h or 7d, a date like 2026-01-31, or a time like 2026-01-31T12:00:00Z"
 
-// parseTime reads one of timeForms as Unix milliseconds. Without a zone it is in that of now.
+// parseTime reads one of timeForms as Unix milliseconds. A time without a zone uses the zone of now.
 func parseTime(text string, now time.Time) (ms int64, ok bool) {
 	if age, ok := parseAge(text); ok && text != "0" { // 0 could be now, or 1970
 		return max(0, now.Add(-age).UnixMilli()), true

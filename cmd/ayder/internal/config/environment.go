@@ -27,8 +27,8 @@ func lookup(env func(string) string, name string) string {
 	return cmp.Or(env(name), env(textfile.BOM+name))
 }
 
-// takeFallbackPort uses the first of portVariables that is a port. Other values are no error, since they may be meant
-// for another program.
+// takeFallbackPort uses the first of portVariables that is a port. Other values are not an error, since they may be
+// meant for another program.
 func (c *Config) takeFallbackPort(env func(string) string) {
 	for _, name := range portVariables {
 		text := Clean(lookup(env, name))

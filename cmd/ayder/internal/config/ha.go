@@ -19,7 +19,7 @@ type HA struct {
 	TLS             *HATLS   // between the nodes; nil: plain TCP
 }
 
-// HATLS names the PEM files for TLS between nodes. They could be opened when the server started.
+// HATLS names the PEM files for TLS between nodes. They were readable when the server started.
 type HATLS struct {
 	CA   string // certificate of the cluster's authority
 	Cert string // certificate chain of this node, for both roles: server and client
@@ -54,7 +54,7 @@ func find(nodes []HANode, id string) *HANode {
 
 // resolveHA makes HA from the settings, if there is a cluster.
 //
-// Each error names the variable to change. What can work but is hardly meant is only a warning.
+// Each error names the variable to change. A setting that works but is probably unintended only gets a warning.
 func (c *Config) resolveHA() error {
 	if !c.HAEnabled || c.HA != nil {
 		return nil
@@ -116,8 +116,8 @@ func (c *Config) writeConcern(h *HA) (n int, err error) {
 	return n, nil
 }
 
-// resolveHATLS wants all three files, and that this process may read them: a node that finds out at its first
-// connection looks like one whose network is broken.
+// resolveHATLS requires all three files to be set and readable. A node that found out only at its first connection
+// would look like one with a broken network.
 func (c *Config) resolveHATLS(h *HA) error {
 	if !c.HATLS {
 		return nil
@@ -147,7 +147,7 @@ func checkFile(variable, path string) error {
 	return nil
 }
 
-// checkRaftTimes holds the order that elections need: a leader notices that it is alone before somebody else can be
+// checkRaftTimes enforces the order that elections need: a leader must notice that it is isolated before another can be
 // elected.
 func (c *Config) checkRaftTimes() error {
 	var faults []error

@@ -87,7 +87,7 @@ func parseNodes(list string) ([]HANode, error) {
 	return nodes, nil
 }
 
-// named puts a name before every fault of a joined error, so that each line stands for itself.
+// named prefixes every error of a joined error with a name, so that each line stands alone.
 func named(name string, err error) error {
 	var faults []error
 	for line := range strings.Lines(err.Error()) {
@@ -147,8 +147,8 @@ func (n *HANode) checkPorts() error {
 	return errors.Join(faults...)
 }
 
-// cutHost takes the host off the front of host:rest. An address in brackets is checked here, because without
-// brackets it is not one: of a text with "::" nobody can say where the address ends.
+// cutHost removes the host from the front of host:rest. An IPv6 address must be in brackets, and is checked here;
+// without them there is no way to tell where a text with "::" ends.
 func cutHost(text string) (host, rest string, ok bool) {
 	inside, bracketed := strings.CutPrefix(text, "[")
 	if !bracketed {
@@ -160,7 +160,7 @@ func cutHost(text string) (host, rest string, ok bool) {
 	return host, rest, ok && err == nil && ip.Is6()
 }
 
-// checkHost takes an address or what may be a name; names are not looked up.
+// checkHost accepts an address or a plausible name; names are not resolved.
 func checkHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip.IsUnspecified() || ip.IsMulticast() {
@@ -174,7 +174,7 @@ func checkHost(host string) error {
 	return nil
 }
 
-// isNumeric reports whether text looks like an IPv4 address and so, not being one, is a mistyped one.
+// isNumeric reports whether text looks like an IPv4 address, so that an invalid one is treated as a typo.
 func isNumeric(text string) bool { return strings.Trim(text, "0123456789.") == "" }
 
 // checkDistinct finds ids and addresses that two nodes share. Ids that differ only in case count as the same:

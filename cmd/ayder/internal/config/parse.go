@@ -112,11 +112,12 @@ func (s *setting) namesFile(text string) bool {
 	return err == nil
 }
 
-// Clean drops white space and quotes around a value. It never leaves nothing, because blank tokens must not mean dev
-// mode.
+// Clean drops white space and quotes around a value. It never reduces a value to the empty string, because blank tokens
+// must not mean dev mode.
 func Clean(text string) string { return cmp.Or(string(auth.Unquote([]byte(text))), text) }
 
-// clean is Clean, but a path that exists as it is written stays, or the server would open an empty log beside its own.
+// clean is like Clean, but keeps a path that exists as written, or the server would open an empty log next to its real
+// one.
 func (s *setting) clean(text string) string {
 	if bare := Clean(text); bare != text && !s.namesFile(text) {
 		return bare

@@ -23,7 +23,7 @@ func (c *Config) checkReached(variable, host string, self *HANode, port int) {
 		self.ID, net.JoinHostPort(self.Host, p), variable, net.JoinHostPort(host, p))
 }
 
-// unreachable tells that who is sent to a host certainly does not get to a listener on another one.
+// unreachable reports that a client sent to one host definitely cannot reach a listener on another.
 func unreachable(listen, sent string) bool {
 	at, to := addressesOf(listen), addressesOf(sent)
 	switch {
@@ -52,7 +52,8 @@ func addressesOf(host string) []netip.Addr {
 	return all
 }
 
-// isOwn tells whether others reach this machine at a. Loopback is not meant: many machines have their own name there.
+// isOwn tells whether others reach this machine at a. Loopback does not count, because many machines map their own name
+// to it.
 func isOwn(a netip.Addr) bool {
 	own, err := net.InterfaceAddrs()
 	return err == nil && !a.IsLoopback() && slices.ContainsFunc(own, func(n net.Addr) bool {

@@ -99,8 +99,7 @@ func (c *Config) resolveTLS() error {
 	return c.checkExposure("tls-listen", host)
 }
 
-// addressOf is where the server listens when nobody said: on loopback as long as the token is no
-// secret.
+// addressOf is the default listening address: loopback, as long as the token is the well-known one.
 func (c *Config) addressOf(port int) string {
 	host := ""
 	if c.DevMode() {
@@ -128,7 +127,7 @@ func (c *Config) checkOrigins() error {
 	return nil
 }
 
-// checkExposure refuses an address beyond loopback in dev mode, unless it is meant.
+// checkExposure refuses a non-loopback address in dev mode, unless it was explicitly allowed.
 func (c *Config) checkExposure(name, host string) error {
 	if !c.DevMode() || c.Dev || isLoopback(host) {
 		return nil
@@ -170,7 +169,7 @@ func splitAddress(name, address string) (host, port string, err error) {
 	return host, port, nil
 }
 
-// isLoopback does not ask a name server: of names it knows only localhost.
+// isLoopback does no DNS lookup; the only name that it knows is localhost.
 func isLoopback(host string) bool {
 	if host == "localhost" {
 		return true

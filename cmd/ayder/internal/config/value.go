@@ -16,8 +16,7 @@ import (
 //
 // Bounds are checked while reading, so that an error can name the flag or variable.
 type value interface {
-	// set parses text and stores it. Its error says what would be right; it does not name the
-	// setting or repeat a secret.
+	// set parses text and stores it. Its error says what is allowed; it does not name the setting or repeat a secret.
 	set(text string) error
 	// kind describes the type and its unit in a word for --help.
 	kind() string

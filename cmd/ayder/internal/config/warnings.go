@@ -68,7 +68,7 @@ func (c *Config) withoutHTTPS() string {
 	return idsOf(lacking)
 }
 
-// idleWarnings is about a single node that was told of a cluster.
+// idleWarnings warns about cluster settings on a single node.
 func (c *Config) idleWarnings() []string {
 	if c.clusterGiven == "" || c.HAEnabled {
 		return nil
