@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -227,4 +228,52 @@ func TestLargeMessagesDueAtTheSameMomentAreTaken(t *testing.T) {
 	if a, b := f.takeOne(""), f.takeOne(""); a.Partition == b.Partition {
 		t.Error("twice partition", a.Partition)
 	}
+}
+
+// headlessReader hides the first message of each section once it is told to, so a walk from there fails.
+type headlessReader struct {
+	broker.Reader
+	hide *atomic.Bool
+}
+
+func (r headlessReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	return r.Reader.Read(s, offset, end, block, func(sec record.Section) bool {
+		if r.hide.Load() {
+			sec.Body = slices.Concat(make([]byte, record.RecordHeaderBytes), sec.Body[record.RecordHeaderBytes:])
+		}
+		return visit(sec)
+	})
+}
+
+// One produce may bring a million jobs. If every take walked them from the first, each would hold up its loop for
+// milliseconds.
+func TestTakesWalkALargeSectionOnce(t *testing.T) {
+	t.Parallel()
+	var hide atomic.Bool
+	f := newFixture(t, "auto", func(o *settings) {
+		log := o.NewReader()
+		o.NewReader = func() broker.Reader { return headlessReader{log, &hide} }
+	})
+	f.queueFixture(1, "")
+	var lines strings.Builder
+	for i := range 2000 {
+		fmt.Fprintln(&lines, i)
+	}
+	f.expect(200, "POST", "/broker/topics/t/produce-ndjson", lines.String())
+	taken := f.takeNow("limit=1000").Messages
+	hide.Store(true)
+	for _, offset := range []int{999, 300, 512, 511} {
+		f.verdict(200, "nack", taken[offset], "delay_ms=0")
+		if m := f.takeOne(""); m.Offset != offset || m.Value != fmt.Sprint(offset) {
+			t.Errorf("%+v instead of offset %d", m, offset)
+		}
+	}
+	for i, m := range f.takeNow("limit=1000").Messages {
+		if m.Value != fmt.Sprint(1000+i) {
+			t.Fatal(i, m)
+		}
+	}
+	f.awaitQueue(`"waiting":0`)
 }

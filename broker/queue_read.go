@@ -17,6 +17,7 @@ type queueMessages struct {
 	ahead   []byte          // new messages, in a row
 	due     map[engine.QueueRef][]byte
 	loading bool // a worker reads from the disk
+	reader  seekingReader
 
 	message  record.Record
 	delivery Delivery
@@ -46,7 +47,8 @@ func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
 // message returns a message that Next has named, the first of so many that are wanted. Nil without an error: look
 // again after Resume.
 func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint64) (m *record.Record, err error) {
-	c, r := &q.messages, q.loop.reader
+	c, r := &q.messages, &q.messages.reader
+	r.Reader = q.loop.reader
 	switch {
 	case !isNew && c.due[ref] != nil:
 		return c.decode(c.due[ref]), nil
