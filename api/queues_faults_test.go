@@ -277,3 +277,47 @@ func TestTakesWalkALargeSectionOnce(t *testing.T) {
 	}
 	f.awaitQueue(`"waiting":0`)
 }
+
+// The loop that leases a job is not the one that has to keep the answer for a slow reader.
+func TestTakesFromAnotherLoopAreBounded(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+	f.queueFixture(1, "")
+	f.enqueue("", "small")
+	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
+	c, r := f.dial()
+	for f.home(c) == host {
+		c, r = f.dial()
+	}
+	home := f.home(c)
+	home.on(func() { home.making += unreadBytesMax })
+	fmt.Fprint(c, post(queuePath+"/take?limit=2", ""))
+	if status, body := answer(t, r, "POST"); !strings.Contains(body, `"count":1`) {
+		t.Fatal(status, len(body), "bytes")
+	}
+	fmt.Fprint(c, post(queuePath+"/take", ""))
+	expect(t, r, "503 slow readers")
+	home.on(func() { home.making -= unreadBytesMax })
+	fmt.Fprint(c, post(queuePath+"/take", ""))
+	expect(t, r, `200 "attempt":1`)
+}
+
+func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
+	t.Parallel()
+	leader := newLeader(t, "auto", 1)
+	leader.enqueue("", "v")
+	f := newForwarder(t, "auto", leader.addr)
+	l := f.server.loops[0]
+	l.on(func() { l.making += unreadBytesMax })
+	if status, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); status != 307 {
+		t.Errorf("a take: %d %s", status, text)
+	}
+	if status, text, _ := f.rawNoFollow("POST", relayedWrite, "v"); status != 200 {
+		t.Errorf("a produce: %d %s", status, text)
+	}
+	l.on(func() { l.making -= unreadBytesMax })
+	if _, text, _ := f.rawNoFollow("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"offset":0`) {
+		t.Errorf("with room: %s", text)
+	}
+}

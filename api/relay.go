@@ -53,7 +53,7 @@ func (l *loop) refusalOfHead(x *exchange) error {
 
 // toLeader forwards x. If it does not, it returns the answer.
 func (l *loop) toLeader(x *exchange) error {
-	if !l.server.forwards(x) {
+	if !l.server.forwards(x) || x.route.takes() && !l.mayMake() {
 		return l.server.redirect(x)
 	}
 	to, err := l.server.leaderOf(x)

@@ -54,7 +54,7 @@ func (l *loop) refuseKept(x kept, err error) {
 
 // forward reruns x on another loop. The response is routed back automatically.
 func (l *loop) forward(there *loop, x *exchange) {
-	if x.conn.loop == l && x.route.method == httpparse.GET {
+	if x.conn.loop == l && (x.route.method == httpparse.GET || x.route.takes()) {
 		x.cramped = !l.mayMake()
 	}
 	k := l.keep(x)
