@@ -136,6 +136,8 @@ func (l *loop) autoCreate(x *exchange, size int) error {
 			"topic %q does not exist, and would have %d partitions", a.topic, o.DefaultPartitions)
 	case a.has(pExpected) && a.expected != 0:
 		refusal = problem.UnexpectedOffset.WithOffsets(0, 0)
+	case o.DefaultMode == engine.Rocket && x.delayed():
+		refusal = broker.ErrRocketDelay
 	case o.DefaultMode == engine.Rocket:
 		refusal = a.checkRocket()
 	}

@@ -321,3 +321,16 @@ func TestFollowerWithoutRoomRedirectsATake(t *testing.T) {
 		t.Errorf("with room: %s", text)
 	}
 }
+
+func TestRefusedDelayCreatesNoRocketTopic(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.DefaultMode = engine.Rocket })
+	for path, body := range map[string]string{
+		"produce?delay_ms=1": "v", "produce-ndjson?envelope=1": `{"value":1,"deliver_at_ms":1}`,
+	} {
+		_, m := f.call("POST", "/broker/topics/t/"+path, body)
+		if made := f.broker.Engine().Topic([]byte("t")) != nil; made || m["error"] != "needs_sealed" {
+			t.Errorf("%s: %v; the topic exists: %v", path, m, made)
+		}
+	}
+}

@@ -95,10 +95,13 @@ func (b *Broker) requireQueues() error {
 	return b.options.require(raftlog.FeatureQueues)
 }
 
+// ErrRocketDelay refuses a delayed message for a rocket topic.
+var ErrRocketDelay = problem.NeedsSealed.With("a delay is for queue groups, and a rocket topic has none")
+
 // CheckDelay tells whether messages with a time of delivery may be appended to p.
 func (b *Broker) CheckDelay(p *engine.Partition) error {
 	if p.Rocket() {
-		return problem.NeedsSealed.With("a delay is for queue groups, and a rocket topic has none")
+		return ErrRocketDelay
 	}
 	return b.requireQueues()
 }
