@@ -24,13 +24,16 @@ type Dispatcher struct {
 	state QueueState
 	body  []byte // of the section that Flush appends
 
-	due     jobHeap               // waiting jobs whose key is free
-	leases  jobHeap               // leased ones
-	dying   []QueueRef            // oldest first; some may be buried by now
-	keys    map[uint64][]QueueRef // of an ordered group: each key's jobs in order; only the first may be taken
-	blocked int                   // jobs that are not the first of their key
-	turn    int                   // the lane that new messages are taken from,
-	run     int                   // and how many in a row were
+	due    jobHeap    // waiting jobs whose key is free
+	leases jobHeap    // leased ones
+	dying  []QueueRef // oldest first; some may be buried by now
+	turn   int        // the lane that new messages are taken from
+	run    int        // how many in a row were taken from it
+
+	// Of an ordered group. Most keys have one job, so that one costs no slice.
+	first   map[uint64]QueueRef   // each key's first job, the only one that may be taken
+	behind  map[uint64][]QueueRef // its other jobs, in order
+	blocked int                   // jobs in behind
 }
 
 // Dispatcher must be called only while this node leads, and not while the group is Pending.
@@ -39,7 +42,8 @@ func (q *Queue) Dispatcher() *Dispatcher {
 	if q.dispatcher != nil {
 		return q.dispatcher
 	}
-	d := &Dispatcher{queue: q, state: q.state.clone(), keys: map[uint64][]QueueRef{}}
+	d := &Dispatcher{queue: q, state: q.state.clone(), behind: map[uint64][]QueueRef{}}
+	d.first = make(map[uint64]QueueRef, d.orderedJobs()) // growing it would take most of the time
 	d.due = jobHeap{state: jobWaiting, items: make([]timedRef, 0, d.state.counts[jobWaiting])}
 	d.leases.state = jobLeased
 	for _, waiting := range [...]bool{false, true} { // a job in flight holds its key, whichever partition it is from
@@ -54,6 +58,21 @@ func (q *Queue) Dispatcher() *Dispatcher {
 	}
 	q.dispatcher = d
 	return d
+}
+
+// orderedJobs counts the jobs that hold a key or wait for one.
+func (d *Dispatcher) orderedJobs() (n int) {
+	if !d.state.Settings.Ordered {
+		return 0
+	}
+	for l := range d.state.allLanes {
+		for j := range l.jobs.all {
+			if d.orders(j.key) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // Idle tells that the group needs no dispatcher until somebody takes: no lease can end, nothing is to be buried, and
@@ -115,7 +134,7 @@ func (d *Dispatcher) index(ref QueueRef, j job) {
 		d.dying = append(d.dying, ref)
 	case j.state == jobLeased:
 		d.leases.push(&d.state, timedRef{j.atMs, ref})
-	case !d.orders(j.key) || d.keys[j.key][0] == ref:
+	case !d.orders(j.key) || d.first[j.key] == ref:
 		d.due.push(&d.state, timedRef{j.atMs, ref})
 	}
 }
@@ -125,19 +144,24 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	if d.change(queueChange{kind: kind, ref: ref}); !d.orders(j.key) {
 		return
 	}
-	line := d.keys[j.key]
-	if len(line) == 1 {
-		delete(d.keys, j.key)
+	line := d.behind[j.key]
+	if len(line) == 0 {
+		delete(d.first, j.key)
 		return
+	}
+	if d.first[j.key] == ref {
+		d.first[j.key] = line[0]
+		if next := d.state.job(line[0]); next.state == jobWaiting {
+			d.index(line[0], next)
+		}
+		line = line[1:]
+	} else {
+		i := slices.Index(line, ref)
+		line = slices.Delete(line, i, i+1)
 	}
 	d.blocked--
-	if i := slices.Index(line, ref); i > 0 {
-		d.keys[j.key] = slices.Delete(line, i, i+1)
-		return
-	}
-	d.keys[j.key] = line[1:]
-	if next := d.state.job(line[1]); next.state == jobWaiting {
-		d.index(line[1], next)
+	if d.behind[j.key] = line; len(line) == 0 {
+		delete(d.behind, j.key)
 	}
 }
 
@@ -148,11 +172,13 @@ func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
 	if !d.orders(key) {
 		return true
 	}
-	line := d.keys[key]
-	if d.keys[key] = append(line, ref); len(line) > 0 {
-		d.blocked++
+	if _, held := d.first[key]; !held {
+		d.first[key] = ref
+		return true
 	}
-	return len(line) == 0
+	d.behind[key] = append(d.behind[key], ref)
+	d.blocked++
+	return false
 }
 
 // Limit names the limit that keeps the group from handing out new messages, or is empty.

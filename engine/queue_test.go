@@ -223,3 +223,17 @@ func TestJobTableAgainstSlice(t *testing.T) {
 		}
 	}
 }
+
+// The loop waits while a dispatcher is built, and a group may have millions of jobs.
+func TestDispatcherAllocatesNothingPerKey(t *testing.T) {
+	const keys = 10_000
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", keys, func(s *QueueSettings) { s.Ordered = true })
+	for i := range keys {
+		w.take(q, fmt.Sprint(i), 0)
+	}
+	w.commit()
+	if n := testing.AllocsPerRun(1, func() { q.dispatcher = nil; q.Dispatcher() }); n > keys/50 {
+		t.Errorf("%v allocations for %d keys", n, keys)
+	}
+}
