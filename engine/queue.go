@@ -188,6 +188,17 @@ func (q *Queue) create(state QueueState) {
 	q.host.owner.engine.queues.Add(1)
 }
 
+// configure applies new settings. Building a dispatcher holds up the loop, so it is kept unless its order changes.
+// It has no changes in flight: earlier ones are applied, and none is made while the group is Pending.
+func (q *Queue) configure(s QueueSettings) {
+	if q.dispatcher != nil && s.Ordered == q.state.Settings.Ordered {
+		q.dispatcher.state.Settings = s
+	} else {
+		q.dispatcher = nil
+	}
+	q.state.Settings, q.pending = s, nil
+}
+
 func (q *Queue) remove() {
 	p := q.host
 	if q.state.ID != 0 {
@@ -215,14 +226,14 @@ func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) 
 	case !exists || sec.Base != q.state.ID:
 		return fmt.Errorf("queue group %q with id %d does not exist: %w", name, sec.Base, ErrDiverged)
 	}
-	if !live || sec.Type != record.SectionQueueChanges {
+	if !live {
 		q.dispatcher, q.pending = nil, nil
 	}
 	switch sec.Type {
 	case record.SectionQueueDelete:
 		q.remove()
 	case record.SectionQueueSettings:
-		q.state.Settings = d.queueSettings()
+		q.configure(d.queueSettings())
 		for sec.Base == 0 && len(d.left) > 0 && !d.failed && len(q.state.lanes) < TopicPartitionsMax {
 			q.state.lane(record.Stream{Topic: p.stream.Topic, Partition: uint32(len(q.state.lanes))}).next = d.varint()
 		}

@@ -237,3 +237,20 @@ func TestDispatcherAllocatesNothingPerKey(t *testing.T) {
 		t.Errorf("%v allocations for %d keys", n, keys)
 	}
 }
+
+func TestNewSettingsKeepTheDispatcherUnlessOrderChanges(t *testing.T) {
+	w := newWorld(t, Config{})
+	q := w.queueOf("t", 3, func(s *QueueSettings) { s.MaxInFlight = 1 })
+	w.take(q, "k", 0)
+	topic, before, s := w.e.Topic([]byte("t")), q.Dispatcher(), q.Settings()
+	s.MaxInFlight = 3
+	w.configureQueue(topic, "g", s)
+	if _, leased := w.take(q, "k", 0); !leased || q.Dispatcher() != before {
+		t.Errorf("leased: %v; the same dispatcher: %v", leased, q.Dispatcher() == before)
+	}
+	s.Ordered = true
+	w.configureQueue(topic, "g", s)
+	if r, leased := w.take(q, "k", 0); leased {
+		t.Errorf("%+v has not waited for its key", r)
+	}
+}
