@@ -84,6 +84,7 @@ const (
 	queueInFlightMax  = 1_000_000        // what max_in_flight may be
 	queueWaitingMax   = 2_000_000        // waiting jobs of one group, from which on it looks at no new message
 	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
+	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueChangeBytes  = 72               // one change, without a worker's reason
 	queuePageJobs     = 256              // jobs in a page: 8 KiB
 	queueHeapSlack    = 1024             // items that a heap may have in excess

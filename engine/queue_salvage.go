@@ -1,6 +1,14 @@
 package engine
 
-import "ayder/internal/record"
+import (
+	"errors"
+
+	"ayder/internal/record"
+)
+
+// errTooFarAhead says that a change is left out, because it would take too many jobs to bring the cursor there. The
+// cursor stays, so the group hands out everything from there again.
+var errTooFarAhead = errors.New("the change is too far ahead of the cursor")
 
 // ReserveForQueues makes sure that no offset which a queue group has seen is given again: the group would pass over the
 // new message. A checkpoint may hold a group as of a later frame than a partition of another shard, so this is needed
@@ -54,7 +62,7 @@ func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
 		if err == nil {
 			err = q.state.apply(&c)
 		}
-		if host.asOf = v.index; err != nil {
+		if host.asOf = v.index; err != nil && err != errTooFarAhead {
 			failed = err
 		}
 	}
@@ -100,7 +108,11 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 		l.end = max(l.end, min(seen, c.ref.Offset+1))
 	}
 	// The change's own message gets a job even below the floor: only a change that applies removes a finished lane.
-	for l.next = max(l.next, min(c.ref.Offset, v.floorOf(l.stream))); l.next < upTo; l.next++ {
+	l.next = max(l.next, min(c.ref.Offset, v.floorOf(l.stream)))
+	if l.next < upTo && upTo-l.next > uint64(max(queueSalvagedMax-s.counts[jobWaiting], 0)) {
+		return errTooFarAhead
+	}
+	for ; l.next < upTo; l.next++ {
 		l.jobs.push(job{offset: l.next, state: jobWaiting})
 		s.counts[jobWaiting]++
 	}

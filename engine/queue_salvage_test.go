@@ -113,3 +113,30 @@ func TestRedriveAfterACutHasFinishedALane(t *testing.T) {
 		}
 	})
 }
+
+// The lost frame had created the group at the end of a long topic. A job for each earlier message could take more
+// memory than the machine has.
+func TestCutMakesNoJobsOfALongHistory(t *testing.T) {
+	const history = queueSalvagedMax + 1
+	w := newWorld(t, Config{})
+	topic := w.topic("t", 1)
+	p := topic.Partition(0)
+	p.next.Store(history)
+	p.assigned = history
+	if err := p.owner.ConfigureQueue(w.open[0], topic, "g", DefaultQueueSettings("t", "g"), true); err != nil {
+		t.Fatal(err)
+	}
+	w.commit()
+	lost := len(w.frames)
+	w.produce(p, "v", "")
+	w.commit()
+	r, _ := w.take(p.Queue([]byte("g")), "", 0)
+	w.settle(p.Queue([]byte("g")), r, Verdict{Kind: Ack})
+	w.commit()
+
+	q := w.cutOut(lost)
+	jobs, waiting := q.state.counts[jobWaiting], q.state.Counts(w.e, w.now).Waiting
+	if ref, _, ok := q.Dispatcher().Next(w.now); !ok || ref.Offset != 0 || jobs > 0 || waiting < history {
+		t.Errorf("next is %v, %v; %d jobs for %d waiting messages", ref, ok, jobs, waiting)
+	}
+}
