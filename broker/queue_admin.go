@@ -34,7 +34,8 @@ func (c *Call) onQueue(topic, group string, s func(l *Loop, t *engine.Topic, q *
 	}
 }
 
-// changeQueue has decide make at most so many changes to q, and waits until all that it has seen is committed.
+// changeQueue calls decide, which may make the given number of changes to q. It then waits until those changes, and all
+// that decide could see, are committed.
 func (c *Call) changeQueue(q *engine.Queue, changes int, decide func(*engine.Dispatcher)) error {
 	return c.write(q.Host().Stream(), func(l *Loop) (command, error) {
 		switch {
@@ -49,8 +50,8 @@ func (c *Call) changeQueue(q *engine.Queue, changes int, decide func(*engine.Dis
 	})
 }
 
-// ConfigureQueue has edit change the settings of a queue group, or the default ones for a new group. With latest a new
-// group leaves out the messages that are there.
+// ConfigureQueue applies edit to a queue group's settings, or to the defaults if the group is new. With latest, a new
+// group skips the messages that the topic already has.
 func (c *Call) ConfigureQueue(
 	topic, group string, latest bool, edit func(*engine.QueueSettings),
 ) (s engine.QueueSettings, created bool, err error) {
@@ -108,7 +109,7 @@ func (c *Call) Redrive(topic, group string) (letters uint64, err error) {
 	return letters, err
 }
 
-// QueueStatus is how a queue group stands on this node.
+// QueueStatus describes a queue group as this node sees it.
 type QueueStatus struct {
 	Topic, Group string
 	Settings     engine.QueueSettings
@@ -158,8 +159,8 @@ func (c *Call) Queue(topic, group string) (*QueueStatus, error) {
 	return s, nil
 }
 
-// Queues describes the first queue groups whose Name is behind after, of the topics that the token reaches.
-// more is how many others there are.
+// Queues describes up to limit queue groups whose Name sorts after the given one, among the topics that the token
+// reaches. more is how many the limit left out.
 func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, err error) {
 	err = c.OnEachLoop(func(l *Loop) {
 		for q := range l.shard.Queues {
@@ -197,8 +198,8 @@ func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, er
 	return all, more, nil
 }
 
-// count completes statuses that were captured. The counts are worth having even if messages cannot be read, or not
-// soon: a scrape that times out loses all metrics, just when the disk is in trouble.
+// count fills in the counts of captured statuses. It gives up on messages that it cannot read in time: a scrape that
+// times out would lose all metrics, just when the disk is in trouble.
 func (c *Call) count(all ...*QueueStatus) {
 	nowMs, wallMs := c.broker.clock.now(), c.broker.clock.wall()
 	for _, s := range all {

@@ -28,11 +28,11 @@ const (
 
 const burialRetryAfter = time.Second
 
-// burial is a queue group's work of copying what it has given up to the dead-letter topic. engine/queue_dead.go says
-// why that neither loses nor doubles a letter. It needs that only one goroutine at a time works for a group.
+// burial tracks the copying of a group's failed messages to its dead-letter topic. engine/queue_dead.go explains why
+// each letter is written exactly once. That holds only if a group has one undertaker at a time.
 type burial struct {
 	running bool
-	after   int64 // not again before, after a failure
+	after   int64 // the earliest time for the next try, after a failure
 	err     error // of the last try
 }
 
@@ -105,7 +105,7 @@ type undertaker struct {
 	group, deadTopic        string
 	from                    engine.QueueRef // the open burial
 	into                    *engine.Partition
-	term                    uint32 // of into's loop, from before anything else was looked at
+	term                    uint32 // of into's loop, noted before into is read
 	id                      uint64 // the group's
 	dying                   []engine.Dying
 	buried                  []engine.Receipt
@@ -151,7 +151,7 @@ func errRocketLetters(topic string) error {
 	return problem.NeedsSealed.With("dead letters need a sealed topic, and %q is a rocket topic", topic)
 }
 
-// awaitEarlier waits for the letters of a try that timed out: from now on, all that will ever be written can be read.
+// awaitEarlier waits for letters that a timed-out try may still have in flight, so that findWritten sees them.
 func (u *undertaker) awaitEarlier() error {
 	return u.Call.write(u.from.Stream, func(l *Loop) (command, error) {
 		u.term = l.term.number
@@ -197,8 +197,8 @@ func (u *undertaker) findWritten() error {
 	})
 }
 
-// list returns when it is committed that the listed messages are dying. It lists none if findWritten has found
-// letters: their jobs must end as buried, even if retention has removed the messages since.
+// list chooses the messages to bury, and waits until their failure is committed. It chooses none if findWritten has
+// found letters: their jobs must end as buried, even if retention has removed the messages since.
 func (u *undertaker) list() error {
 	if len(u.buried) > 0 {
 		return nil
@@ -221,12 +221,12 @@ func (u *undertaker) write() error {
 	if err != nil {
 		return err
 	}
-	// The largest message with its new headers is more than a request may be, but less than a frame, unless it was
+	// With its new headers a letter may be larger than any request. It still fits a frame, unless its message was
 	// produced under a higher limit.
 	most := u.broker.options.FrameBytesMax - batchOverheadMax
 	if size > most+batchOverheadMax/2 {
 		return problem.TooLarge.With("the message at partition %d, offset %d has %d bytes: raise --body-bytes "+
-			"to what it was when that was produced", u.buried[0].Stream.Partition, u.buried[0].Offset, size)
+			"to the value it had when the message was produced", u.buried[0].Stream.Partition, u.buried[0].Offset, size)
 	}
 	size = min(size, most)
 	return u.Call.write(u.from.Stream, func(l *Loop) (command, error) {
@@ -244,7 +244,7 @@ func (u *undertaker) write() error {
 	})
 }
 
-// compose reads as many of the dying as fit half a batch, and makes their letters.
+// compose reads as many of the listed messages as fit in half a batch, and makes their letters.
 func (u *undertaker) compose() (letters []record.Record, size int, err error) {
 	refs, dying := make([]engine.QueueRef, len(u.dying)), map[engine.QueueRef]engine.Dying{}
 	for i, m := range u.dying {
@@ -266,7 +266,7 @@ func (u *undertaker) compose() (letters []record.Record, size int, err error) {
 	return letters, size, err
 }
 
-// letterOf makes the dead letter of m. One that dies again still says where it was produced.
+// letterOf makes the dead letter of m. A redriven letter that fails again keeps its original partition and offset.
 func (u *undertaker) letterOf(m *record.Record, d engine.Dying) record.Record {
 	from := letter{partition: d.Stream.Partition, offset: d.Offset}
 	if d.Stream.Topic != u.topic.ID() {

@@ -14,7 +14,7 @@ import (
 
 const (
 	queueSweepEvery = time.Second            // for leases of an earlier leader, and messages that retention has removed
-	queueRetryAfter = 100 * time.Millisecond // when the log took no change
+	queueRetryAfter = 100 * time.Millisecond // after the log has refused a change
 )
 
 // queues is a loop's part of the queue groups: those of the topics whose partition 0 it owns.
@@ -25,15 +25,15 @@ type queues struct {
 	sweep  Timer
 }
 
-// Queue is a queue group at work on the leader. The engine decides; this reads the messages, keeps the time and wakes
-// those who wait. It belongs to one loop.
+// Queue is an active queue group on the leader. The engine decides; Queue reads the messages, sets the timers and wakes
+// waiting takes. It belongs to one loop.
 type Queue struct {
 	loop  *Loop
 	group *engine.Queue
 
 	marked bool
-	swept  bool // a sweep has come by since it was last tended
-	used   bool // a take has, since the last sweep
+	swept  bool // there was a sweep since it was last tended
+	used   bool // there was a take since the last sweep
 	timer  Timer
 
 	stalled bool // the last take waits for room in a batch; a sweep resets this, as that take may have been given up
@@ -168,8 +168,8 @@ func (l *Loop) configureQueue(
 	return open.batch, nil
 }
 
-// change has decide make changes of at most size bytes, and puts them into the open batch. It returns that batch, or
-// nil if there were none.
+// change calls decide, which may make changes of up to size bytes, and puts them into the open batch. It returns that
+// batch, or nil if nothing has changed.
 func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)) (*record.Batch, error) {
 	l, refused := q.loop, aof.NoCommits
 	if size > aof.ShortBatchBytes {
@@ -188,8 +188,8 @@ func (q *Queue) change(size int, decide func(d *engine.Dispatcher, nowMs uint64)
 	return open.batch, nil
 }
 
-// Settle acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The answer
-// holds once the batch is committed; nil: it holds now.
+// Settle acts on a worker's verdict about some deliveries, and returns the receipts that came too late. The result
+// is final once the returned batch is committed, or at once if that is nil.
 func (q *Queue) Settle(
 	r *Request, receipts []engine.Receipt, v engine.Verdict,
 ) (_ *record.Batch, stale []engine.Receipt, err error) {
@@ -203,7 +203,7 @@ func (q *Queue) Settle(
 	if err != nil {
 		return nil, nil, err
 	}
-	if last := q.loop.LastBatch(); last != nil { // "too late" may rest on changes in flight, too
+	if last := q.loop.LastBatch(); last != nil { // a receipt may be stale because of a change in flight
 		return last, stale, nil
 	}
 	return nil, stale, q.loop.confirm(r)
@@ -221,13 +221,13 @@ func (q *Queue) mark() {
 	}
 }
 
-// markSoon is mark for what happens after the queues were tended in this turn.
+// markSoon is like mark, but also wakes the loop, in case this turn has tended the queues already.
 func (q *Queue) markSoon() {
 	q.mark()
 	q.loop.net.WakeAt(q.loop.net.Now())
 }
 
-// tend does what is due: it ends leases, wakes takers and has the dying buried.
+// tend does what is due: it ends leases, wakes takers and starts writing dead letters.
 func (q *Queue) tend() {
 	l, swept := q.loop, q.swept
 	if q.swept = false; swept {
@@ -262,7 +262,7 @@ func (q *Queue) tend() {
 	}
 }
 
-// release gives back what a group keeps for takers who have stayed away since the last sweep.
+// release frees the messages read ahead if no take came since the last sweep, and the subscriptions if none waits.
 func (q *Queue) release() {
 	if !q.used {
 		q.messages.clear()

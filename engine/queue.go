@@ -34,19 +34,19 @@ func DefaultQueueSettings(topic, group string) QueueSettings {
 func (s *QueueSettings) Check(topic string) error {
 	switch {
 	case s.LeaseMs < 1 || s.LeaseMs > QueueLeaseMsMax:
-		return fmt.Errorf("lease_ms is from 1 to %d", QueueLeaseMsMax)
+		return fmt.Errorf("lease_ms must be from 1 to %d", QueueLeaseMsMax)
 	case s.BackoffMs > s.BackoffMaxMs || s.BackoffMaxMs > queueBackoffMsMax:
-		return fmt.Errorf("backoff_ms is at most backoff_max_ms (%d), and that at most %d",
+		return fmt.Errorf("backoff_ms must not exceed backoff_max_ms (%d), which must not exceed %d",
 			s.BackoffMaxMs, uint64(queueBackoffMsMax))
 	case s.MaxInFlight < 1 || s.MaxInFlight > queueInFlightMax:
-		return fmt.Errorf("max_in_flight is from 1 to %d", queueInFlightMax)
+		return fmt.Errorf("max_in_flight must be from 1 to %d", queueInFlightMax)
 	case !ValidName(s.DeadTopic) || s.DeadTopic == topic:
-		return fmt.Errorf("dead_letter_topic is the name of a topic other than %q", topic)
+		return fmt.Errorf("dead_letter_topic must be a valid topic name other than %q", topic)
 	}
 	return nil
 }
 
-// backoff is the wait after so many failed attempts.
+// backoff is the wait after the given number of failed attempts.
 func (s *QueueSettings) backoff(attempts uint32) uint64 {
 	if s.BackoffMs == 0 || s.BackoffMs <= s.BackoffMaxMs>>(attempts-1) {
 		return s.BackoffMs << (attempts - 1)
@@ -77,7 +77,7 @@ func appendShortName(b []byte, name string) []byte {
 	return append(append(b, byte(len(name))), name...)
 }
 
-// shortName takes what appendShortName wrote, and fails unless that is a valid name.
+// shortName reads what appendShortName wrote, and fails if it is not a valid name.
 func (d *decoder) shortName() []byte {
 	name := d.bytes(uint64(d.u8()))
 	d.failed = d.failed || !ValidName(name)
@@ -92,10 +92,10 @@ type Queue struct {
 	host       *Partition
 	state      QueueState    // what was applied; its ID is 0 while the creation is in flight
 	dispatcher *Dispatcher   // nil unless this node leads and has needed it since
-	pending    *record.Batch // that creates, changes or deletes it
+	pending    *record.Batch // the uncommitted batch that creates, changes or deletes the group
 }
 
-// Queue returns the queue group of that name of the topic whose partition 0 this is, or nil. It may be Pending.
+// Queue returns the named queue group of p's topic, or nil. p must be partition 0. The group may be Pending.
 func (p *Partition) Queue(name []byte) *Queue { return p.queues[string(name)] }
 
 // Queues yields the shard's queue groups, in no particular order.
@@ -118,19 +118,20 @@ func (e *Engine) QueueCount() int { return int(e.queues.Load()) }
 // Host is partition 0 of the group's topic. Any goroutine may ask.
 func (q *Queue) Host() *Partition { return q.host }
 
-// Exists tells that the group's creation was applied, and neither its deletion nor its topic's.
+// Exists reports whether the group's creation was applied, and neither the group nor its topic was deleted since.
 func (q *Queue) Exists() bool { return q.state.ID != 0 && q.host.GoneAt() == 0 }
 
-// Pending is the batch that creates, changes or deletes the group, or nil. Nothing else may be done with it until then.
+// Pending is the uncommitted batch that creates, changes or deletes the group, or nil. The group must not be used until
+// that batch is committed.
 func (q *Queue) Pending() *record.Batch { return q.pending }
 
 // Name is the group's name.
 func (q *Queue) Name() string { return q.state.Name }
 
-// Settings are those that were applied.
+// Settings returns the applied settings.
 func (q *Queue) Settings() QueueSettings { return q.state.Settings }
 
-// Snapshot returns what was applied. Any goroutine may read it.
+// Snapshot returns a copy of the applied state. Any goroutine may read it.
 func (q *Queue) Snapshot() *QueueState { return new(q.state.clone()) }
 
 // ConfigureQueue adds a command to b that gives a queue group of t these settings, which the caller has checked.
@@ -170,7 +171,7 @@ func (q *Queue) command(b *record.Batch, t record.SectionType, body []byte) {
 	q.pending = b
 }
 
-// openQueue returns the named group, made without an id if need be.
+// openQueue returns the named group. If there is none, it adds one without an id.
 func (p *Partition) openQueue(name string) *Queue {
 	if p.queues == nil {
 		p.queues = map[string]*Queue{}
@@ -221,7 +222,7 @@ func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) 
 		return fmt.Errorf("command about queue group %q: %w", name, record.ErrMalformed)
 	case !exists && sec.Base == 0 && sec.Type == record.SectionQueueSettings:
 		q = p.openQueue(string(name))
-		// The section's place in the log tells this group from all others, earlier ones of its name too.
+		// The section's place in the log is a unique id, even if an earlier group had the same name.
 		q.create(QueueState{Name: q.state.Name, Topic: p.stream.Topic, ID: f.Index<<24 | uint64(sec.Pos)>>3})
 	case !exists || sec.Base != q.state.ID:
 		return fmt.Errorf("queue group %q with id %d does not exist: %w", name, sec.Base, ErrDiverged)

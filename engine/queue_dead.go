@@ -34,7 +34,8 @@ func (d *Dispatcher) Dying(n int) (all []Dying) {
 	return all
 }
 
-// Burial is where the letters of the open burial begin at the earliest. False: none is open, or its topic is gone.
+// Burial is the earliest place where the open burial's letters can begin. It returns false if no burial is open, or if
+// its topic was deleted.
 func (d *Dispatcher) Burial() (QueueRef, bool) {
 	b := d.state.burial
 	return b, b != QueueRef{} && d.engine().Partition(b.Stream) != nil
@@ -60,8 +61,7 @@ func (d *Dispatcher) EndBurial(letters []Receipt, first, end uint64) {
 	d.change(queueChange{kind: changeLetters, ref: QueueRef{d.state.burial.Stream, first}, n: n, to: end})
 }
 
-// Redrive gives the group's dead letters back to it, with at most one change for each of DeadTopics, and tells how many
-// they are.
+// Redrive gives the group its dead letters back, and returns their number. It makes at most DeadTopics changes.
 func (d *Dispatcher) Redrive() (letters uint64) {
 	for i := range d.state.dead {
 		if l := &d.state.dead[i]; l.letters > 0 {

@@ -16,7 +16,7 @@ const (
 )
 
 // Dispatcher decides for a queue group on the leader. It works on a copy of the group's state that includes the changes
-// in flight, so taking these back is throwing the dispatcher away.
+// in flight, so a rollback just discards the dispatcher.
 //
 // Each decision changes that copy at once. Before the loop does anything else, Flush must put the changes into a batch.
 type Dispatcher struct {
@@ -75,8 +75,8 @@ func (d *Dispatcher) orderedJobs() (n int) {
 	return n
 }
 
-// Idle tells that the group needs no dispatcher until somebody takes: no lease can end, nothing is to be buried, and
-// retention has removed nothing that it has yet to count.
+// Idle reports whether the group can do without a dispatcher until the next take: it has no leases, nothing to bury,
+// and no unfinished messages that retention has removed.
 func (q *Queue) Idle() bool {
 	s := &q.state
 	if q.dispatcher != nil || s.counts[jobLeased]+s.counts[jobDying] > 0 {
@@ -91,12 +91,12 @@ func (q *Queue) Idle() bool {
 	return true
 }
 
-// ID is the group's.
+// ID is the group's id.
 func (d *Dispatcher) ID() uint64 { return d.state.ID }
 
 func (d *Dispatcher) engine() *Engine { return d.queue.host.owner.engine }
 
-// QueueChangesBytes is the room that Flush needs at most for so many changes, each with a reason of that size.
+// QueueChangesBytes is the most room that Flush needs for this many changes, each with a reason of reasonBytes.
 func QueueChangesBytes(changes, reasonBytes int) int {
 	return 1 + NameBytesMax + changes*(queueChangeBytes+reasonBytes)
 }
@@ -127,7 +127,7 @@ func (d *Dispatcher) set(ref QueueRef, j job, reason string) {
 	d.index(ref, j)
 }
 
-// index notes a job's state where it is looked for.
+// index adds a job to the heap or list for its state. A job that waits for its key goes into none.
 func (d *Dispatcher) index(ref QueueRef, j job) {
 	switch {
 	case j.state == jobDying:
@@ -194,8 +194,8 @@ func (d *Dispatcher) Limit() string {
 	return ""
 }
 
-// Full tells that max_in_flight is reached. The dying count, too: if they cannot be buried, the group stops instead of
-// growing.
+// Full reports whether max_in_flight is reached. Dying jobs count too, so a group that cannot write its dead letters
+// stops instead of growing.
 func (d *Dispatcher) Full() bool {
 	return d.state.counts[jobLeased]+d.state.counts[jobDying] >= int(d.state.Settings.MaxInFlight)
 }
@@ -227,7 +227,7 @@ func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
 	return ref, false, false
 }
 
-// Due lists the jobs that Next would return, as far as they are due, at most n.
+// Due lists up to n jobs that are due, in the order in which Next would return them.
 func (d *Dispatcher) Due(nowMs uint64, n int) (refs []QueueRef) {
 	var taken []timedRef
 	for len(refs) < n {
@@ -257,7 +257,7 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	}
 	l := d.state.lane(ref.Stream)
 	lost := to - l.next
-	if ref.Stream.Topic != d.state.Topic { // only letters that were given back were still to be done
+	if ref.Stream.Topic != d.state.Topic { // a dead letter counts as lost only if it was redriven
 		to, lost = min(to, l.written), min(to, l.end)-l.next
 	} else if to == math.MaxUint64 { // the group is about to go with its topic
 		return true
@@ -268,7 +268,7 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	return true
 }
 
-// Skip passes over a message that is none of the group's business: another one's dead letter.
+// Skip passes over a message in a dead-letter topic that is not one of this group's letters.
 func (d *Dispatcher) Skip(ref QueueRef) {
 	if j := d.state.job(ref); j.state != 0 { // a repair makes jobs without reading their messages
 		d.finish(changeExpire, ref, j)
@@ -278,8 +278,8 @@ func (d *Dispatcher) Skip(ref QueueRef) {
 	d.change(queueChange{kind: changeSkip, ref: ref, to: ref.Offset + 1})
 }
 
-// Offer leases the message that Next has returned until untilMs, and returns the receipt. One that has had no attempt
-// may have to wait instead: for dueMs, or for its key.
+// Offer leases the message that Next has returned until untilMs, and returns the receipt. Before its first attempt, a
+// message may have to wait instead, for dueMs or for its key.
 func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
 	j := d.state.job(ref)
 	c := queueChange{kind: changeLease, ref: ref, n: min(uint64(j.attempts)+1, math.MaxUint32), to: untilMs}
@@ -327,7 +327,7 @@ const (
 	Reject                    // give up now
 )
 
-// Settle acts on a verdict. False: the receipt is not that of a lease which still runs, and nothing has changed.
+// Settle acts on a verdict. It returns false, and changes nothing, if the receipt's lease is no longer running.
 func (d *Dispatcher) Settle(r Receipt, v Verdict, nowMs uint64) bool {
 	j := d.state.job(r.QueueRef)
 	if r.Queue != d.state.ID || j.state != jobLeased || j.attempts != r.Attempt || j.atMs <= nowMs {
@@ -377,7 +377,7 @@ func (d *Dispatcher) NextExpiry() uint64 { return d.leases.firstMs(&d.state) }
 // NextDue is when the first waiting job may be taken, 0 if there is none.
 func (d *Dispatcher) NextDue() uint64 { return d.due.firstMs(&d.state) }
 
-// Expire ends leases that have run out, with at most so many changes.
+// Expire ends leases that have run out. It makes at most the given number of changes.
 func (d *Dispatcher) Expire(nowMs uint64, changes int) {
 	for ; changes > 0; changes-- {
 		first, ok := d.leases.first(&d.state)

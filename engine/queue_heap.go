@@ -14,7 +14,7 @@ type timedRef struct {
 	ref  QueueRef
 }
 
-// before leaves no two jobs equal, so the first stays the first when items are taken out and put back.
+// before is a total order, so the first job stays first when items are popped and pushed again.
 func (a *timedRef) before(b *timedRef) bool {
 	if a.atMs != b.atMs {
 		return a.atMs < b.atMs

@@ -31,8 +31,8 @@ func (v *Salvager) ReserveForQueues(index uint64) error {
 	return nil
 }
 
-// prepareQueue brings a queue group to where a command follows from it. Where the missing frames leave a doubt, the
-// message is handed out again.
+// prepareQueue brings a queue group into a state to which the command applies. If the missing frames leave a message's
+// fate in doubt, it is handed out again.
 func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
 	d := decoder{left: sec.Body}
 	name := string(d.shortName())
@@ -54,7 +54,7 @@ func (v *Salvager) prepareQueue(host *Partition, sec *record.Section) error {
 	if sec.Type != record.SectionQueueChanges {
 		return nil
 	}
-	// The changes are made here, one by one, because each may need its own preparation. Apply gets what is left: none.
+	// Each change may need its own preparation, so they are applied here and removed from the section.
 	sec.Body = sec.Body[:len(sec.Body)-len(d.left)]
 	var failed error
 	for c := range d.queueChanges {
@@ -82,7 +82,7 @@ func (v *Salvager) prepareStarts(host *Partition, d *decoder) error {
 
 // prepareChange moves the cursor up to the message of a change. Those that it passes wait for their first attempt.
 func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
-	seen, upTo := c.ref.Offset+1, c.ref.Offset // the change proves that there were so many messages
+	seen, upTo := c.ref.Offset+1, c.ref.Offset // the change proves that the partition reached offset seen
 	switch c.kind {
 	case changeWait, changeLease:
 	case changeDie, changeAck, changeBuried, changeExpire:

@@ -25,7 +25,7 @@ func (r QueueRef) Compare(o QueueRef) int {
 // QueueTotals count what has happened to a queue group since it was created.
 type QueueTotals struct {
 	Delivered uint64 // attempts
-	Retried   uint64 // of these, those that were not a message's first
+	Retried   uint64 // attempts after a message's first
 	Acked     uint64
 	Dead      uint64 // messages copied to the dead-letter topic
 	Expired   uint64 // messages that retention or a repair removed before they were done
@@ -42,9 +42,9 @@ type QueueState struct {
 	Settings QueueSettings
 	Totals   QueueTotals
 
-	lanes   []lane              // of the topic, by partition; those behind the last are at offset 0
+	lanes   []lane              // of the topic, by partition; a partition without a lane is at offset 0
 	dead    []lane              // of the topics that hold its dead letters, oldest first
-	burial  QueueRef            // dead letters may have been written from here on and not noted yet; zero: none
+	burial  QueueRef            // where the letters of the open burial may begin; zero if none is open
 	reasons map[QueueRef]string // of the dying jobs
 	counts  [jobDying + 1]int   // of jobs, by state
 }
@@ -87,7 +87,7 @@ func (s *QueueState) lane(stream record.Stream) *lane {
 	return s.findLane(stream)
 }
 
-// findLane is lane, but makes none.
+// findLane is like lane, but never adds one.
 func (s *QueueState) findLane(stream record.Stream) *lane {
 	if stream.Topic == s.Topic && int(stream.Partition) < len(s.lanes) {
 		return &s.lanes[stream.Partition]
@@ -110,7 +110,7 @@ func (s *QueueState) allLanes(yield func(*lane) bool) {
 	}
 }
 
-// job returns the zero job if the message has none.
+// job returns a message's job, or the zero job if it has none.
 func (s *QueueState) job(ref QueueRef) job {
 	if l := s.findLane(ref.Stream); l != nil {
 		return l.jobs.get(ref.Offset)
@@ -129,8 +129,8 @@ const (
 	changeBuried  changeKind = 5  // it is in the dead-letter topic
 	changeExpire  changeKind = 6  // it is gone from its partition
 	changeSkip    changeKind = 7  // the cursor moves from ref to offset to, past n messages that are gone
-	changeBury    changeKind = 8  // dead letters are about to be written, at ref or behind it
-	changeLetters changeKind = 9  // that is over: n were written, from ref to before offset to
+	changeBury    changeKind = 8  // a burial begins: its letters will be written at ref or later
+	changeLetters changeKind = 9  // the burial ends: n letters were written, from ref up to offset to
 	changeRedrive changeKind = 10 // the dead letters in ref's stream are given back
 )
 
@@ -278,8 +278,8 @@ type QueueCounts struct {
 	DeadPending uint64 // given up, and not yet in the dead-letter topic
 	DeadLetters uint64 // in that topic, and not given back
 
-	SinceMs uint64     // since when the oldest job waits; 0: none does
-	Unread  []QueueRef // the first message that was not looked at yet, of each partition that has one
+	SinceMs uint64     // when the oldest waiting job became due; 0 if none is waiting
+	Unread  []QueueRef // the message at the cursor, for each partition that has one
 }
 
 // Counts walks all jobs. Any goroutine may call it on a snapshot.

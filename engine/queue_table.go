@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// jobState is what a queue group does with a message that it has reached and not finished. The values are on disk.
+// jobState says where a job stands. The values are on disk.
 type jobState uint8
 
 const (
@@ -14,7 +14,7 @@ const (
 	jobDying   jobState = 3 // given up, and not yet in the dead-letter topic
 )
 
-// job is such a message.
+// job is a message that a queue group has reached and not finished.
 type job struct {
 	offset   uint64
 	atMs     uint64 // waiting: from when it may be taken; leased: when the lease ends
@@ -27,7 +27,7 @@ type job struct {
 type jobTable struct{ pages []jobPage }
 
 type jobPage struct {
-	first  uint64 // no job of this page is lower, and none of an earlier page as high
+	first  uint64 // at most this page's lowest offset, and above all offsets of earlier pages
 	jobs   []job  // never empty
 	shared bool
 }

@@ -11,7 +11,7 @@ import (
 // queuesPage is how many queue groups a list has unless asked otherwise.
 const queuesPage = 1000
 
-// queueSettings is engine.QueueSettings with names.
+// queueSettings is engine.QueueSettings with JSON names.
 type queueSettings struct {
 	LeaseMs      uint64 `json:"lease_ms"`
 	BackoffMs    uint64 `json:"backoff_ms"`
@@ -22,7 +22,7 @@ type queueSettings struct {
 	DeadTopic    string `json:"dead_letter_topic"`
 }
 
-// queueTotals is engine.QueueTotals with names.
+// queueTotals is engine.QueueTotals with JSON names.
 type queueTotals struct {
 	Delivered uint64 `json:"delivered"`
 	Retried   uint64 `json:"retried"`
@@ -102,7 +102,7 @@ type queueRequest struct {
 func (q *queueRequest) edit(s *engine.QueueSettings) {
 	setIfGiven(&s.LeaseMs, q.LeaseMs)
 	setIfGiven(&s.BackoffMs, q.BackoffMs)
-	s.BackoffMaxMs = max(s.BackoffMaxMs, s.BackoffMs) // a long first wait need not be said twice
+	s.BackoffMaxMs = max(s.BackoffMaxMs, s.BackoffMs) // a long backoff_ms raises the maximum, unless that is given
 	setIfGiven(&s.BackoffMaxMs, q.BackoffMaxMs)
 	setIfGiven(&s.MaxAttempts, q.MaxAttempts)
 	setIfGiven(&s.MaxInFlight, q.MaxInFlight)
@@ -132,7 +132,7 @@ func ConfigureQueue(r *Request) (any, error) {
 	}
 	start := "earliest"
 	if setIfGiven(&start, q.Start); start != "earliest" && start != "latest" {
-		return nil, problem.BadJSON.With("start is earliest or latest")
+		return nil, problem.BadJSON.With("start must be earliest or latest")
 	}
 	topic, group := r.Path["topic"], r.Path["group"]
 	s, created, err := r.Call.ConfigureQueue(topic, group, start == "latest", q.edit)
@@ -153,7 +153,7 @@ func RedriveQueue(r *Request) (any, error) {
 		OK    ok     `json:"ok"`
 		Count uint64 `json:"count"`
 	}
-	if len(r.Body) > 0 { // whoever names some letters must not get all
+	if len(r.Body) > 0 { // a client that names some letters must not get all of them back
 		if err := wire.DecodeCommand(r.Body, &struct{}{}); err != nil {
 			return nil, err
 		}

@@ -85,7 +85,7 @@ func queueDescribe(*pflag.FlagSet) func(*session, []string) error {
 
 func queueSet(f *pflag.FlagSet) func(*session, []string) error {
 	f.Duration("lease", 0, "how long a worker has for a message; 30s for a new group")
-	f.Uint32("max-attempts", 0, "after so many a message is a dead letter; 0 is no limit; 5 for a new group")
+	f.Uint32("max-attempts", 0, "attempts before a message is a dead letter; 0 is no limit; 5 for a new group")
 	f.Duration("backoff", 0, "the wait after the first failed attempt, which then doubles; 1s for a new group")
 	f.Duration("backoff-max", 0, "the longest wait; 5m for a new group")
 	f.String("dead-letter-topic", "", "TOPIC.QUEUE.dead for a new group")
@@ -137,9 +137,9 @@ func queueQuery(f *pflag.FlagSet, flags ...string) url.Values {
 }
 
 func queueTake(f *pflag.FlagSet) func(*session, []string) error {
-	f.Uint32("limit", 1, "messages at most")
-	f.Duration("lease", 0, "instead of the group's")
-	wait := f.Duration("wait", 0, "for a message, if there is none; at most 30s")
+	f.Uint32("limit", 1, "the most messages to take")
+	f.Duration("lease", 0, "how long to lease them, instead of the group's lease")
+	wait := f.Duration("wait", 0, "how long to wait for a message; at most 30s")
 	return func(s *session, args []string) error {
 		var answer struct {
 			Messages []json.RawMessage `json:"messages"`
@@ -168,10 +168,10 @@ func queueTake(f *pflag.FlagSet) func(*session, []string) error {
 func queueVerdict(verb string) func(*pflag.FlagSet) func(*session, []string) error {
 	return func(f *pflag.FlagSet) func(*session, []string) error {
 		if verb == "nack" {
-			f.Duration("delay", 0, "before the next attempt, instead of the group's backoff")
+			f.Duration("delay", 0, "the wait before the next attempt, instead of the group's backoff")
 		}
 		if verb == "extend" {
-			f.Duration("lease", 0, "from now, instead of the group's")
+			f.Duration("lease", 0, "how long from now the lease lasts, instead of the group's lease")
 		}
 		if verb == "nack" || verb == "reject" {
 			f.String("reason", "", "what went wrong, for the dead letter")
