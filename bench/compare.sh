@@ -17,8 +17,8 @@ for build; do
 done
 cd "$(dirname "$0")/.."
 export AYDER COMPARE PEERS= PARTS="${PARTS:-compare compare3}" OUT="${OUT:-bench/out/compare}"
-export ROUNDS="${ROUNDS:-5}" DUR="${DUR:-2s}" WARMUP="${WARMUP:-300ms}" PAUSE="${PAUSE:-0s}" CALM="${CALM:-200ms}"
-rm -f "$OUT/report.md"
+export ROUNDS="${ROUNDS:-5}" PAUSE="${PAUSE:-0s}"
+rm -f "$OUT/report.md" "$OUT/run.json"
 status=0
 bench/run.sh || status=$?
 cat "$OUT/report.md"

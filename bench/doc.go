@@ -1,12 +1,12 @@
 // Package bench holds everything that measures ayder, and nothing that ayder needs.
 //
 //	ayder-bench/   load generator: closed and open loop, this server and its peers
-//	suite/         the standard set: starts servers, runs rounds, writes a report
+//	suite/         the standard set: starts servers, runs rounds, writes a report and the page
 //	peers/         how each compared server and cluster is started, as real processes
 //	peers/etcd/    etcd and its client, a module of its own
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	nethttp/       the consume page served the usual way, for comparison
-//	scale/         lists beside a producer, and starts, with many topics, groups and keys
+//	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	streams/       durable streams: appends, many readers, a million streams
 //	queues/        queue groups: rate beside NATS and Redis, a large backlog, killed workers and nodes
 //	kafka/         Kafka's protocol beside HTTP and Kafka itself, a module of its own
@@ -18,8 +18,8 @@
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
 //	slowdisk/      a file system whose syncs take a set time
-//	publish.sh     makes BENCHMARKS.md of preface.md and one run
-//	results/       raw figures of what BENCHMARKS.md shows
+//	publish.sh     makes BENCHMARKS.md of one run
+//	results/       every round of that run, and its full report
 //
 // Two habits hold everywhere here. A comparison is made in one run, in interleaved
 // rounds, and its median is reported: two runs on a shared machine differ by more

@@ -1,10 +1,8 @@
 #!/bin/sh
-# Replaces BENCHMARKS.md, bench/pictures and the raw figures in bench/results with one run of bench/run.sh.
+# Replaces BENCHMARKS.md, bench/pictures and bench/results with one run of bench/run.sh.
 #
-#   bench/publish.sh [DIR]     the run in DIR (default: OUT, or bench/out)
-#
-# The page is bench/preface.md, the run's report, and what stands below "Measured separately" now, except for sections
-# that the report has too. The raw figures of those sections lie in bench/results/separate, and stay.
+#   bench/publish.sh [DIR]           the run in DIR (default: OUT, or bench/out)
+#   bench/publish.sh bench/results   the published run again, after a change to bench/suite/page.tmpl
 set -eu
 refuse() {
 	echo "$1" >&2
@@ -13,36 +11,25 @@ refuse() {
 [ $# -le 1 ] || refuse "usage: bench/publish.sh [DIR]"
 run=${1:+$(realpath "$1")}
 cd "$(dirname "$0")/.."
-run=${run:-${OUT:-bench/out}}
-report=$run/report.md
-
-for file in "$report" "$run/raw.json" "$run/facts.json"; do
-	[ -f "$file" ] || refuse "$file is missing: run bench/run.sh first"
-done
-grep -q '^- commit: ' "$report" && ! grep -q '^- commit: .*-dirty$' "$report" ||
-	refuse "the run is not of a commit: commit your changes and measure again"
-pictures=$(sed -n 's/^!\[.*](\(.*\.svg\))$/\1/p' "$report")
-[ -n "$pictures" ] || refuse "the run has no picture, and ayder does not build without one: add the part open"
-! grep '^\*\*Failed:' "$report" >&2 || echo "these failures are published with the rest" >&2
+run=${run:-$(realpath "${OUT:-bench/out}")}
+[ -f "$run/run.json" ] && [ -f "$run/report.md" ] || refuse "$run holds no run: start bench/run.sh first"
+grep -Eq '^- ayder: .*[0-9a-f]{40}' "$run/report.md" && ! grep -q '^- ayder: .*dirty' "$run/report.md" ||
+	refuse "the server was not built from a commit: commit your changes, run make build, and measure again"
 
 new=$(mktemp -d)
 trap 'rm -rf "$new"' EXIT
-for picture in $pictures; do
-	cp "$run/$picture" "$new"
+mkdir "$new/pictures" "$new/results"
+go run ./bench/suite -page "$run/run.json" >"$new/page"
+pictures=$run
+[ "$run" != "$(realpath bench/results)" ] || pictures=bench/pictures
+for picture in $(sed -n 's|^!\[.*](bench/pictures/\(.*\))$|\1|p' "$new/page"); do
+	cp "$pictures/$picture" "$new/pictures" || refuse "ayder does not build without its picture: run the part open"
 done
-{
-	cat bench/preface.md
-	echo
-	sed -e '1s/^#/##/' -e 's|](\([^/)]*\.svg\))|](bench/pictures/\1)|' "$report"
-	echo
-	awk 'NR == FNR { if (/^## /) measured["#" $0]; next }
-		$0 == "## Measured separately" { separate = 1 }
-		/^###? / { replaced = $0 in measured }
-		separate && !replaced' "$report" BENCHMARKS.md
-} | cat -s >"$new/page"
+cp "$run/run.json" "$new/results"
+sed '/^!\[/d' "$run/report.md" | cat -s >"$new/results/report.md"
 
-rm -f bench/pictures/*.svg bench/results/*.json
-cp "$new"/*.svg bench/pictures/
-cp "$run/raw.json" "$run/facts.json" bench/results/
+rm -rf bench/pictures bench/results
+cp -r "$new/pictures" "$new/results" bench/
 cp "$new/page" BENCHMARKS.md
+! grep -E '\*\*failed\*\*|\| not measured \|' BENCHMARKS.md >&2 || echo "these gaps are published with the rest" >&2
 echo "wrote BENCHMARKS.md"

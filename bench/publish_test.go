@@ -10,12 +10,13 @@ import (
 )
 
 const (
-	oldPage = "# Old\n\n## Measured long ago\n\n## Measured separately\n\n### Loops\n\nold\n\n### Disks\n\nkept\n"
-	report  = "# Measured today\n\n- commit: abc\n\n## Loops\n\n![latency](new.svg)\n"
+	report = "- ayder: ayder v1 (0123456789012345678901234567890123456789)\n"
+	page   = "# New\n\n![latency](bench/pictures/new.svg)\n"
 )
 
-// publish runs the script in a small tree of its own, and returns the page and the names of pictures and results.
-func publish(t *testing.T, page, report string) (newPage, files string, err error) {
+// publish runs the script once for each directory, in a small tree whose go command only prints run.json. It returns
+// the page, and the names of pictures and results.
+func publish(t *testing.T, report, page string, dirs ...string) (published, files string, err error) {
 	t.Helper()
 	read := func(name string) []byte {
 		text, err := os.ReadFile(name)
@@ -24,39 +25,41 @@ func publish(t *testing.T, page, report string) (newPage, files string, err erro
 		}
 		return text
 	}
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, fstest.MapFS{
-		"BENCHMARKS.md": {Data: []byte(page)}, "run/report.md": {Data: []byte(report)},
-		"bench/publish.sh": {Data: read("publish.sh")}, "bench/preface.md": {Data: []byte("# Preface\n")},
-		"bench/pictures/old.svg": {}, "bench/results/old.json": {}, "bench/results/separate/kept.json": {},
-		"run/raw.json": {}, "run/facts.json": {}, "run/new.svg": {}, "run/stale.svg": {},
+	root := t.TempDir()
+	if err := os.CopyFS(root, fstest.MapFS{
+		"BENCHMARKS.md": {Data: []byte("old")}, "bench/publish.sh": {Data: read("publish.sh")},
+		"bin/go":                 {Data: []byte("#!/bin/sh\ncat \"$4\"\n"), Mode: 0o755},
+		"bench/pictures/old.svg": {}, "bench/results/old.json": {},
+		"run/report.md": {Data: []byte(report)}, "run/run.json": {Data: []byte(page)},
+		"run/new.svg": {}, "run/other.svg": {},
 	}); err != nil {
 		t.Fatal(err)
 	}
-	err = exec.Command("sh", filepath.Join(dir, "bench/publish.sh"), filepath.Join(dir, "run")).Run()
-	names, _ := filepath.Glob(filepath.Join(dir, "bench/*/*"))
+	t.Setenv("PATH", filepath.Join(root, "bin")+":"+os.Getenv("PATH"))
+	for _, dir := range dirs {
+		err = exec.Command("sh", filepath.Join(root, "bench/publish.sh"), filepath.Join(root, dir)).Run()
+	}
+	names, _ := filepath.Glob(filepath.Join(root, "bench/*/*"))
 	for i, name := range names {
 		names[i] = filepath.Base(name)
 	}
-	return string(read(filepath.Join(dir, "BENCHMARKS.md"))), strings.Join(names, " "), err
+	return string(read(filepath.Join(root, "BENCHMARKS.md"))), strings.Join(names, " "), err
 }
 
 func TestPublishReplacesTheRun(t *testing.T) {
-	const want = "# Preface\n\n## Measured today\n\n- commit: abc\n\n## Loops\n\n" +
-		"![latency](bench/pictures/new.svg)\n\n## Measured separately\n\n### Disks\n\nkept\n"
-	for _, before := range []string{oldPage, want} {
-		page, files, err := publish(t, before, report)
-		if err != nil || page != want || files != "new.svg facts.json raw.json separate" {
-			t.Errorf("error %v, files %s, page\n%s", err, files, page)
+	for _, dirs := range [][]string{{"run"}, {"run", "bench/results"}} {
+		got, files, err := publish(t, report, page, dirs...)
+		if err != nil || got != page || files != "new.svg report.md run.json" {
+			t.Errorf("%q: error %v, files %s, page\n%s", dirs, err, files, got)
 		}
 	}
 }
 
 func TestPublishRefusesBeforeItDeletes(t *testing.T) {
-	for good, bad := range map[string]string{"abc": "abc-dirty", "- commit": "", "new.svg": "gone.svg", "![": ""} {
-		page, files, err := publish(t, oldPage, strings.Replace(report, good, bad, 1))
-		if err == nil || page != oldPage || files != "old.svg old.json separate" {
-			t.Errorf("%q for %q: error %v, files %s, page\n%s", bad, good, err, files, page)
+	for good, bad := range map[string]string{"v1": "v1-dirty", "0123456789": "", "new.svg": "gone.svg"} {
+		got, files, err := publish(t, strings.Replace(report, good, bad, 1), strings.Replace(page, good, bad, 1), "run")
+		if err == nil || got != "old" || files != "old.svg old.json" {
+			t.Errorf("%q for %q: error %v, files %s, page\n%s", bad, good, err, files, got)
 		}
 	}
 }

@@ -1,29 +1,36 @@
 #!/bin/sh
-# Builds what bench/suite compares and runs it; `make bench` ends here.
+# Builds the tools and peers, and measures what BENCHMARKS.md shows. `make bench` runs this; bench/publish.sh publishes it.
 #
 #   ROUNDS=3 DUR=5s PARTS="produce open" bench/run.sh
 #
-#   PARTS     one node: produce async open ndjson consume loops live query idle restart kafka
+# Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
+#
+#   PARTS     one node: produce async open ndjson consume loops idle restart kafka
 #             three nodes: cluster leader failover rejoin idle3 kafka3
-#             with COMPARE: compare compare3 tails tails3 (default: all)
-#   ROUNDS    interleaved rounds (3)
-#   DUR       of one measurement (5s; wrk rounds up to whole seconds), WARMUP before it (1s), PAUSE after it (300ms)
-#   CALM      how long a cluster's files must be unchanged before it is measured (1s)
+#             against the release, or COMPARE: compare compare3 tails tails3
+#             other tools: scale queues backlog appends readers streams clients
+#             only if named: live query clients3
+#   EXTRAS    if set, adds what the page does not show: evio, mTLS, write concerns, more loops and disks
+#   ROUNDS    rounds, and DUR the length of a measurement (as planned in bench/suite/parts.go; wrk takes whole seconds)
+#   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
+#   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the parts restart and rejoin (8000000), QUERY_MESSAGES of the part query (1000000)
-#   LEADER_D  how long the part leader lasts (60s), KILLS of the part failover (20)
+#   LEADER_D  how long the part leader lasts (10s), KILLS of the part failover (10)
 #   REJOIN_MESSAGES  that a follower misses in the part rejoin (1000000)
-#   OUT       where report.md, raw.json, facts.json, pictures and logs go, and data while it runs (bench/out)
+#   SHRINK    divides the other tools' numbers of topics, jobs, streams and records (1)
+#   OUT       where page.md, report.md, run.json, pictures and logs go, and data while it runs (bench/out)
 #   BIN       where tools and peers are built (bench/out/bin); a peer that is there already is used as it is
 #   AYDER     the server (bin/ayder, which `make build` leaves; built here if missing)
 #   COMPARE   builds of ayder to compare with the first of them, separated by blanks; see bench/compare.sh
 #   NODE_FLAGS  further flags of those builds and of ayder's clusters
 #   WRK       wrk (the one in the PATH; empty: none)
-#   PEERS     those to look for or build (redis nats etcd kafka floor); Kafka needs Maven and Java 17 or later
-#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (5m)
+#   PEERS     those to look for or build (release redis nats etcd kafka floor reference)
+#             Kafka needs Maven and Java 17 or later; the reference server of Durable Streams needs npm
+#   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (1m)
 #   FLOOR_C   source of the floor program (../shared/floor/floor.c)
-#   REDIS, NATS, ETCD  programs to use instead of redis-server from the PATH and those built from bench/peers
+#   RELEASE, REDIS, NATS, ETCD  programs to use instead of those that are found or built
 #
-# A peer that cannot be had is left out with a message.
+# A peer that is not available is left out with a message.
 set -eu
 cd "$(dirname "$0")/.."
 OUT=${OUT:-bench/out}
@@ -32,6 +39,22 @@ AYDER=${AYDER:-bin/ayder}
 WRK=${WRK-$(command -v wrk || true)}
 mkdir -p "$BIN"
 BIN=$(cd "$BIN" && pwd)
+
+get_release() {
+	if [ ! -x "${RELEASE:=$BIN/ayder-2e756b0}" ]; then
+		source=$(mktemp -d)
+		git clone -q . "$source" && git -C "$source" checkout -q 2e756b0 && make -s -C "$source" build &&
+			mv "$source/bin/ayder" "$RELEASE"
+		rm -rf "$source"
+	fi
+	[ -x "$RELEASE" ] && COMPARE=${COMPARE:-$RELEASE $AYDER}
+}
+
+get_reference() {
+	[ -d tools/streams/node_modules/@durable-streams/server ] ||
+		(cd tools/streams && npm ci --include=dev --no-audit --no-fund --loglevel=error) || return
+	REFERENCE=tools/streams/reference.mjs
+}
 
 get_redis() {
 	REDIS=${REDIS:-$(command -v redis-server)}
@@ -66,12 +89,14 @@ get_floor() {
 
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
 go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/live ./bench/nethttp ./bench/plot ./bench/suite \
-	./tools/certs
-for peer in ${PEERS-redis nats etcd kafka floor}; do
-	"get_$peer" || echo "$peer cannot be had and is left out" >&2
+	./bench/scale ./bench/queues ./bench/streams ./tools/certs
+case " ${PARTS:-clients} " in *" clients"*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
+for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
+	"get_$peer" || echo "$peer is not available and is left out" >&2
 done
 
-exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} -rounds "${ROUNDS:-3}" -d "${DUR:-5s}" \
+exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUNDS"} ${DUR:+-d "$DUR"} \
+	${EXTRAS:+-extras} ${SHRINK:+-shrink "$SHRINK"} -tools "$BIN" -reference "${REFERENCE:-}" \
 	${WARMUP:+-warmup "$WARMUP"} ${PAUSE:+-pause "$PAUSE"} ${CALM:+-calm "$CALM"} \
 	${MESSAGES:+-messages "$MESSAGES"} ${QUERY_MESSAGES:+-query-messages "$QUERY_MESSAGES"} \
 	${LEADER_D:+-leader-d "$LEADER_D"} ${KILLS:+-kills "$KILLS"} \

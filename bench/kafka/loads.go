@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -29,15 +28,21 @@ var batchRecords int
 // kafkaLoads are the loads in Kafka's protocol. flush is the topics' flush.messages, nil for the default.
 func kafkaLoads(server string, addrs []string, flush *string) []*load {
 	t := &topic{addrs: addrs, configs: map[string]*string{}, ours: strings.HasPrefix(server, "ayder")}
-	single := []string{"-target", "kafka", "-topic", "single"}
 	if flush != nil {
 		t.configs["flush.messages"] = flush
-		single = append(single, "-topic", "synced", "-kafka-config", "flush.messages="+*flush)
 	}
 	return []*load{
 		{name: "franz-go produces", server: server, run: t.produce},
 		{name: "franz-go consumes", server: server, run: t.consume},
 		{name: "fetches, not decoded", server: server, run: t.fetchAndDelete},
+	}
+}
+
+// singleLoads send one record a request to ayder. The suite's parts kafka and kafka3 do that with Kafka itself.
+func singleLoads(addrs []string) []*load {
+	const server = "ayder, Kafka face"
+	single := []string{"-target", "kafka", "-topic", "single"}
+	return []*load{
 		{name: "single records, 1 connection", server: server, run: bench(addrs, append(single, "-c", "1")...)},
 		{name: "single records, 64 connections", server: server, run: bench(addrs, append(single, "-c", "64")...)},
 	}
@@ -65,7 +70,7 @@ func bench(addrs []string, args ...string) func() (float64, error) {
 		"-warmup", "200ms",
 	}, args...)
 	return func() (float64, error) {
-		out, err := exec.Command(filepath.Join(*bin, "ayder-bench"), args...).Output()
+		out, err := exec.Command(*loader, args...).Output()
 		if e, ok := errors.AsType[*exec.ExitError](err); ok {
 			return 0, fmt.Errorf("%w: %s %s", err, e.Stderr, out)
 		}

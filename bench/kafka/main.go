@@ -18,13 +18,16 @@ import (
 	"time"
 
 	"ayder/bench/peers"
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
 const recordBytes = 100
 
 var (
-	bin      = flag.String("bin", "../../bin", "`directory` with ayder and ayder-bench")
+	ayder    = flag.String("ayder", "../../bin/ayder", "the server `program`")
+	loader   = flag.String("bench", "../../bin/ayder-bench", "the ayder-bench `program`")
+	file     = flag.String("json", "", "`file` for the figures")
 	jars     = flag.String("kafka", "../../bin/kafka/broker", "`directory` with Kafka's jars; empty: leave Kafka out")
 	dir      = flag.String("dir", "", "`directory` for the servers' data; empty: that for temporary files")
 	nodes    = flag.Int("nodes", 1, "nodes of each server")
@@ -58,7 +61,7 @@ func measure(work string) (err error) {
 	if err != nil {
 		return err
 	}
-	loads := slices.Concat(kafkaLoads("ayder, Kafka face", ours, nil), httpLoads(http))
+	loads := slices.Concat(kafkaLoads("ayder, Kafka face", ours, nil), singleLoads(ours), httpLoads(http))
 	if *jars != "" {
 		theirs, stop, err := startKafka(work)
 		defer stop()
@@ -82,14 +85,16 @@ func measure(work string) (err error) {
 			}
 		}
 	}
+	facts := result.Facts{}
 	fmt.Println("| server | load | messages/s | least | most |\n|---|---|--:|--:|--:|")
 	for _, l := range loads {
+		facts.Add(l.server+": "+l.name, l.rates...)
 		slices.Sort(l.rates)
 		fmt.Printf("| %s | %s | %.0f | %.0f | %.0f |\n",
 			l.server, l.name, l.rates[len(l.rates)/2], l.rates[0], l.rates[len(l.rates)-1])
 	}
 	fmt.Printf("\nfranz-go's batches to ayder had %d records on average.\n", batchRecords)
-	return nil
+	return facts.Save(*file)
 }
 
 func startAyder(work string) (http, kafka []string, stop func(), err error) {
@@ -106,7 +111,7 @@ func startAyder(work string) (http, kafka []string, stop func(), err error) {
 			return nil, nil, stop, err
 		}
 		o := proc.Options{
-			Bin: filepath.Join(*bin, "ayder"), Dir: filepath.Join(work, "ayder"),
+			Bin: *ayder, Dir: filepath.Join(work, "ayder"),
 			Args: []string{"--kafka-listen", addr},
 		}
 		if *nodes > 1 {

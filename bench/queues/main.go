@@ -13,7 +13,9 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
@@ -23,10 +25,12 @@ type config struct {
 	flags              []string // of ayder
 	jobs               int
 	rounds             int
+	duration           time.Duration
 	connections        int
 	nodes              int
 	ordered            bool
 	out                io.Writer
+	facts              result.Facts
 }
 
 func main() {
@@ -44,7 +48,7 @@ func run(args []string, out io.Writer) (err error) {
 	if len(args) == 0 || parts[args[0]].run == nil {
 		return errors.New("usage: queues rate|scale|chaos [flags] [-- flags of ayder]")
 	}
-	c, part := &config{out: out}, parts[args[0]]
+	c, part := &config{out: out, facts: result.Facts{}}, parts[args[0]]
 	f := flag.NewFlagSet("queues "+args[0], flag.ContinueOnError)
 	f.StringVar(&c.ayder, "ayder", "", "the server; built from this tree if not given")
 	f.StringVar(&c.nats, "nats", "", "rate: nats-server; left out if not given")
@@ -52,9 +56,11 @@ func run(args []string, out io.Writer) (err error) {
 	f.StringVar(&c.dir, "dir", "", "where the data goes; the temporary directory if not given")
 	f.IntVar(&c.jobs, "jobs", part.jobs, "of a round; scale: that wait, with a tenth delayed and a hundredth in flight")
 	f.IntVar(&c.rounds, "rounds", 5, "rate: rounds")
+	f.DurationVar(&c.duration, "d", time.Minute, "rate: a round ends after this long, even if jobs are left")
 	f.IntVar(&c.connections, "connections", 64, "rate: connections")
 	f.IntVar(&c.nodes, "nodes", 3, "chaos: nodes")
 	f.BoolVar(&c.ordered, "ordered", false, "chaos, scale: the group keeps the order of each key")
+	file := f.String("json", "", "rate, scale: `file` for the figures")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
@@ -70,7 +76,7 @@ func run(args []string, out io.Writer) (err error) {
 			return err
 		}
 	}
-	return part.run(c)
+	return errors.Join(part.run(c), c.facts.Save(*file))
 }
 
 // quantile sorts values.

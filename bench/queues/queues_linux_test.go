@@ -16,9 +16,9 @@ func TestEveryPartRuns(t *testing.T) {
 	nats, _ := exec.LookPath("nats-server") // a peer that is not here is left out
 	redis, _ := exec.LookPath("redis-server")
 	for want, args := range map[string][]string{
-		"take and ack":     {"rate", "-jobs=500", "-rounds=1", "-nats=" + nats, "-redis=" + redis},
-		"10000, 100, 1000": {"scale", "-jobs=10000"},
-		"no fault":         {"chaos", "-jobs=20000", "-ordered"},
+		"take and ack":               {"rate", "-jobs=500", "-rounds=1", "-nats=" + nats, "-redis=" + redis},
+		"| waiting | 1000 | 10000 |": {"scale", "-jobs=10000"},
+		"no fault":                   {"chaos", "-jobs=20000", "-ordered"},
 	} {
 		t.Run(args[0], func(t *testing.T) {
 			t.Parallel()

@@ -72,6 +72,7 @@ func rate(c *config) (err error) {
 	fmt.Fprintf(c.out,
 		"| %d connections | median jobs/s | lowest | highest | of produce |\n|---|--:|--:|--:|--:|\n", c.connections)
 	for _, who := range all {
+		c.facts.Add(who.name, who.rates...)
 		median := quantile(who.rates, 0.5)
 		fmt.Fprintf(c.out, "| %s | %.0f | %.0f | %.0f | %.2f |\n",
 			who.name, median, slices.Min(who.rates), slices.Max(who.rates), median/quantile(all[0].rates, 0.5))
@@ -79,7 +80,7 @@ func rate(c *config) (err error) {
 	return nil
 }
 
-// round does all jobs once, each connection one at a time.
+// round works until the jobs are done or time is up. Each connection does one job at a time.
 func (who *contender) round(c *config, group string) error {
 	jobs := make([]func() error, c.connections)
 	for n := range jobs {
@@ -97,17 +98,18 @@ func (who *contender) round(c *config, group string) error {
 			return err
 		}
 	}
-	var begun atomic.Int64
+	var begun, done atomic.Int64
 	var workers sync.WaitGroup
 	failures, start := make([]error, len(jobs)), time.Now()
 	for n, job := range jobs {
 		workers.Go(func() {
-			for failures[n] == nil && begun.Add(1) <= int64(c.jobs) {
+			for failures[n] == nil && time.Since(start) < c.duration && begun.Add(1) <= int64(c.jobs) {
 				failures[n] = job()
+				done.Add(1)
 			}
 		})
 	}
 	workers.Wait()
-	who.rates = append(who.rates, float64(c.jobs)/time.Since(start).Seconds())
+	who.rates = append(who.rates, float64(done.Load())/time.Since(start).Seconds())
 	return errors.Join(failures...)
 }

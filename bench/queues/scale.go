@@ -21,7 +21,12 @@ const (
 type trial struct {
 	server  *proc.Server
 	client  *proc.Client
-	figures [][2]string // name and value
+	figures []figure
+}
+
+type figure struct {
+	name, unit string
+	value      float64
 }
 
 func scale(c *config) error {
@@ -37,8 +42,11 @@ func scale(c *config) error {
 		}
 	}
 	fmt.Fprint(c.out, "| | a tenth | the whole |\n|---|--:|--:|\n")
-	for i, figure := range trials[0].figures {
-		fmt.Fprintf(c.out, "| %s | %s | %s |\n", figure[0], figure[1], trials[1].figures[i][1])
+	for i, tenth := range trials[0].figures {
+		full := trials[1].figures[i]
+		c.facts.Add("tenth "+tenth.name, tenth.value)
+		c.facts.Add("full "+full.name, full.value)
+		fmt.Fprintf(c.out, "| %s | %.0f%s | %.0f%s |\n", tenth.name, tenth.value, tenth.unit, full.value, full.unit)
 	}
 	return nil
 }
@@ -53,20 +61,20 @@ func (t *trial) start(o proc.Options) error {
 	return err
 }
 
-func (t *trial) note(name, format string, args ...any) {
-	t.figures = append(t.figures, [2]string{name, fmt.Sprintf(format, args...)})
+func (t *trial) note(name, unit string, value float64) {
+	t.figures = append(t.figures, figure{name, unit, value})
 }
 
 func (t *trial) timed(name string, do func() error) error {
 	start := time.Now()
 	err := do()
-	t.note(name, "%.0f ms", time.Since(start).Seconds()*1e3)
+	t.note(name, " ms", time.Since(start).Seconds()*1e3)
 	return err
 }
 
 func (t *trial) memory(name string) error {
 	u, err := proc.UsageOf(t.server.Pid())
-	t.note(name, "%d MiB", u.RSS>>20)
+	t.note(name, " MiB", float64(u.RSS>>20))
 	return err
 }
 
@@ -84,9 +92,9 @@ func (t *trial) run(waiting int, ordered bool) error {
 		func() error { return t.hold(inFlight) },
 		func() error { return t.timeTakes(takes) },
 		func() error { return t.restart("kill -9", t.server.Kill) },
-		func() error { return t.timed("first take after that", t.job) },
+		func() error { return t.timed("first take after kill -9", t.job) },
 		func() error { return t.restart("a clean stop", t.server.Stop) },
-		func() error { return t.timed("first take after that", t.job) },
+		func() error { return t.timed("first take after a clean stop", t.job) },
 		func() error { return t.memory("resident after that") },
 	} {
 		if err := step(); err != nil {
@@ -95,7 +103,9 @@ func (t *trial) run(waiting int, ordered bool) error {
 	}
 	var d description
 	err := call(t.client, "GET", scaleQueue, "", &d)
-	t.note("waiting, in flight, delayed at the end", "%d, %d, %d", d.Waiting, d.InFlight, d.Delayed)
+	t.note("waiting", "", float64(d.Waiting))
+	t.note("in flight", "", float64(d.InFlight))
+	t.note("delayed", "", float64(d.Delayed))
 	if d.Waiting != waiting || d.InFlight != inFlight || d.Delayed != delayed {
 		return cmp.Or(err, fmt.Errorf("the group has %+v", d))
 	}
@@ -168,7 +178,7 @@ func (t *trial) timeTakes(n int) error {
 			return err
 		}
 	}
-	t.note("one take, median", "%d µs", quantile(took, 0.5).Microseconds())
-	t.note("one take, 99th percentile", "%d µs", quantile(took, 0.99).Microseconds())
+	t.note("one take, median", " µs", quantile(took, 0.5).Seconds()*1e6)
+	t.note("one take, 99th percentile", " µs", quantile(took, 0.99).Seconds()*1e6)
 	return nil
 }

@@ -1,5 +1,5 @@
 // Command scale measures what many topics, groups and idempotency keys cost: how long a producer waits while somebody
-// else lists them, and how much processor time a start takes.
+// else lists them, and how much processor time a start takes. It also measures the memory that slow uploads hold.
 //
 //	go run ./bench/scale OLD NEW
 //
@@ -22,6 +22,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
@@ -29,27 +30,32 @@ func main() {
 	topics := flag.Int("topics", 100_000, "topics and groups at the full size; there are ten times as many keys")
 	args := flag.String("args", "--loops 1", "flags for the servers")
 	rounds := flag.Int("rounds", 5, "of each call")
+	file := flag.String("json", "", "`file` for the last binary's figures")
 	flag.Parse()
 	if flag.NArg() == 0 || *topics < 100 || *rounds < 1 {
 		fmt.Fprintln(os.Stderr, "usage: scale [-topics N, at least 100] [-rounds N] [-args FLAGS] BINARY...")
 		os.Exit(2)
 	}
-	for _, n := range []int{*topics / 10, *topics} {
-		if err := compare(os.Stdout, flag.Args(), strings.Fields(*args), n, *rounds); err != nil {
-			fmt.Fprintln(os.Stderr, "scale:", err)
-			os.Exit(1)
-		}
+	facts := result.Facts{}
+	measure := func(size string, topics int) error {
+		t := trial{topics: topics, rounds: *rounds, size: size, facts: facts}
+		return compare(os.Stdout, flag.Args(), strings.Fields(*args), t)
+	}
+	if err := errors.Join(measure("tenth", *topics/10), measure("full", *topics), facts.Save(*file)); err != nil {
+		fmt.Fprintln(os.Stderr, "scale:", err)
+		os.Exit(1)
 	}
 }
 
 // compare prints one table, with a column for each binary.
-func compare(out io.Writer, binaries, args []string, topics, rounds int) error {
-	t := &table{cells: map[string]string{}}
+func compare(out io.Writer, binaries, args []string, t trial) error {
+	t.table = &table{cells: map[string]string{}}
+	t.note("topics", float64(t.topics))
+	t.note("keys", float64(t.topics*keysPerTopic))
 	for _, bin := range binaries {
-		t.add(fmt.Sprintf("%d topics and groups, %d keys; ms", topics, topics*keysPerTopic), filepath.Base(bin))
-		for _, measure := range []func(*trial) error{(*trial).manyTopics, (*trial).manyKeys} {
-			run := &trial{table: t, topics: topics, rounds: rounds}
-			if err := runTrial(proc.Options{Bin: bin, Args: args}, run, measure); err != nil {
+		t.add(fmt.Sprintf("%d topics and groups, %d keys; ms", t.topics, t.topics*keysPerTopic), filepath.Base(bin))
+		for _, measure := range []func(*trial) error{(*trial).manyTopics, (*trial).manyKeys, (*trial).slowUploads} {
+			if err := runTrial(proc.Options{Bin: bin, Args: args}, &t, measure); err != nil {
 				return fmt.Errorf("%s: %w", bin, err)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
@@ -15,10 +16,33 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		t.Skip("it fills a segment")
 	}
 	var out strings.Builder
-	if err := compare(&out, []string{proc.Binary(t)}, nil, 100, 1); err != nil {
+	run := trial{topics: 100, rounds: 1, size: "full", facts: result.Facts{}}
+	if err := compare(&out, []string{proc.Binary(t)}, nil, run); err != nil {
 		t.Fatal(err)
 	}
 	if text := out.String(); strings.Count(text, "cpu ") != 12 || strings.Count(text, "wait ") != 7 {
 		t.Fatal(text)
 	}
+	if result.Median(run.facts["full GET /metrics"]) <= 0 {
+		t.Error(run.facts)
+	}
+}
+
+func TestSecondUploadIsRefused(t *testing.T) {
+	run := trial{server: proc.Run(t, proc.Options{Args: []string{"--upload-bytes", "10MiB"}})}
+	first, err := run.stall()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	for range 100 { // a slow server may look like one that waits for the last byte
+		c, err := run.stall()
+		if err == errRefused {
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+	}
+	t.Error("no upload was refused")
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/bench/procfs"
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
@@ -27,8 +28,12 @@ type trial struct {
 	*table
 	server *proc.Server
 	topics int
-	rounds int // of each call
+	rounds int    // of each call
+	size   string // "tenth" or "full"; it starts the names of the facts
+	facts  result.Facts
 }
+
+func (t *trial) note(name string, value float64) { t.facts[t.size+" "+name] = []float64{value} }
 
 func (t *trial) manyTopics() error {
 	// With "wide" there are as many groups as topics.
@@ -101,6 +106,7 @@ func (t *trial) restart(row string, end func() error) error {
 func (t *trial) addCPU(row string) error {
 	used, err := procfs.RunTime(t.server.Pid())
 	t.add(row, "cpu "+ms(used))
+	t.note(row, used.Seconds())
 	return err
 }
 
@@ -141,6 +147,7 @@ func (t *trial) beside(row string, work func() error) error {
 	}
 	after, err := procfs.RunTime(t.server.Pid())
 	slices.Sort(waits)
+	t.note(row, waits[t.rounds/2].Seconds()*1000)
 	cpu := (after - before) / time.Duration(t.rounds)
 	t.add(row, fmt.Sprintf("cpu %-6s wait %s (%s)", ms(cpu), ms(waits[t.rounds/2]), ms(waits[t.rounds-1])))
 	return err

@@ -47,6 +47,7 @@ func (s *settings) appends() error {
 	}
 	fmt.Fprint(s.out, "| server | 64 connections | requests/s | ÷ produce |\n| --- | --- | ---: | ---: |\n")
 	for i, load := range loads {
+		s.facts.Add(load.server+" "+load.name, rates[i]...)
 		rate := quantile(rates[i], 0.5)
 		fmt.Fprintf(s.out, "| %s | %s | %.1f k | %.2f |\n",
 			load.server, load.name, rate/1000, rate/quantile(rates[0], 0.5))

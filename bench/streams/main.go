@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
@@ -28,22 +29,24 @@ type settings struct {
 	duration         time.Duration
 	readers, streams int
 	out              io.Writer
+	facts            result.Facts
 }
 
 func main() {
-	s := settings{out: os.Stdout}
+	s := settings{out: os.Stdout, facts: result.Facts{}}
 	parts := flag.String("parts", "appends readers many", "what to measure")
 	flag.StringVar(&s.reference, "reference", "", "script that starts the protocol's reference server; empty: none")
 	flag.IntVar(&s.rounds, "rounds", 5, "in which the servers take turns")
 	flag.DurationVar(&s.duration, "d", 2*time.Second, "of one measurement")
 	flag.IntVar(&s.readers, "readers", 10_000, "ten for each stream")
 	flag.IntVar(&s.streams, "streams", 1_000_000, "of the part many, which measures a tenth of them too")
+	file := flag.String("json", "", "`file` for the figures")
 	flag.Parse()
 	if s.ayder = flag.Arg(0); flag.NArg() != 1 || s.rounds < 1 || s.readers < 10 || s.streams < 100 {
 		flag.Usage()
 		os.Exit(2)
 	}
-	if err := s.run(strings.Fields(*parts)); err != nil {
+	if err := errors.Join(s.run(strings.Fields(*parts)), s.facts.Save(*file)); err != nil {
 		fmt.Fprintln(os.Stderr, "streams:", err)
 		os.Exit(1)
 	}

@@ -34,8 +34,9 @@ func (s *settings) fill(server *proc.Server, streams int) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "| %d | %.0f ", streams, mib(server))
-	for _, end := range []func(*proc.Server) error{(*proc.Server).Kill, (*proc.Server).Stop} {
+	s.show(streams, "streams", "%.0f", float64(streams))
+	s.show(streams, "MiB when filled", "%.0f", mib(server))
+	for i, end := range []func(*proc.Server) error{(*proc.Server).Kill, (*proc.Server).Stop} {
 		if err := end(server); err != nil {
 			return err
 		}
@@ -45,10 +46,20 @@ func (s *settings) fill(server *proc.Server, streams int) error {
 			return err
 		}
 		*server = *again
-		fmt.Fprintf(s.out, "| %.2f s ", time.Since(began).Seconds())
+		s.show(streams, []string{"start after a crash", "start after a stop"}[i], "%.2f s", time.Since(began).Seconds())
 	}
-	fmt.Fprintf(s.out, "| %.0f ", mib(server))
+	s.show(streams, "MiB after a start", "%.0f", mib(server))
 	return s.singles(server, streams)
+}
+
+// show prints the next cell of a row, and keeps its figure.
+func (s *settings) show(streams int, name, format string, value float64) {
+	size := "tenth "
+	if streams == s.streams {
+		size = "full "
+	}
+	s.facts.Add(size+name, value)
+	fmt.Fprintf(s.out, "| "+format+" ", value)
 }
 
 // singles prints the median times of single calls. Each read is the first of its stream since the start.
@@ -74,7 +85,7 @@ func (s *settings) singles(server *proc.Server, streams int) error {
 				return errors.New("a stream does not have its appends")
 			}
 		}
-		fmt.Fprintf(s.out, "| %.2f ms ", quantile(times, 0.5))
+		s.show(streams, call.method, "%.2f ms", quantile(times, 0.5))
 	}
 	fmt.Fprintln(s.out, "|")
 	return nil

@@ -40,10 +40,14 @@ func (s *settings) follow() error {
 			}
 		}
 	}
+	s.facts.Add("readers", float64(s.readers))
 	fmt.Fprintf(s.out, "| %d readers of %d streams | MiB without them | with them | append to last reader, p50 "+
 		"| p99 |\n| --- | ---: | ---: | ---: | ---: |\n", s.readers, s.readers/readersPerStream)
 	for _, name := range s.servers() {
 		f := all[name]
+		s.facts.Add(name+" MiB", f.after...)
+		s.facts.Add(name+" p50", f.p50...)
+		s.facts.Add(name+" p99", f.p99...)
 		fmt.Fprintf(s.out, "| %s | %.0f | %.0f | %.2f ms | %.2f ms |\n",
 			name, quantile(f.before, 0.5), quantile(f.after, 0.5), quantile(f.p50, 0.5), quantile(f.p99, 0.5))
 	}

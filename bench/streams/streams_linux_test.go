@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/bench/result"
 	"ayder/internal/testkit/proc"
 )
 
@@ -20,8 +21,11 @@ func TestEveryPartIsMeasured(t *testing.T) {
 		parts, rows = append(parts, "appends"), rows+5
 	}
 	var out strings.Builder
-	s := settings{ayder: proc.Binary(t), rounds: 1, readers: 20, streams: 100, out: &out}
+	s := settings{ayder: proc.Binary(t), rounds: 1, readers: 20, streams: 100, out: &out, facts: result.Facts{}}
 	if err := s.run(parts); err != nil || strings.Count(out.String(), "|\n") != rows {
 		t.Fatal(err, out.String())
+	}
+	if result.Median(s.facts["tenth streams"]) != 10 || result.Median(s.facts["ayder p99"]) <= 0 {
+		t.Error(s.facts)
 	}
 }

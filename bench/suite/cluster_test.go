@@ -494,7 +494,8 @@ func TestClusterReport(t *testing.T) {
 }
 
 func TestFailoverAndRejoinReports(t *testing.T) {
-	l := testLab(t, settings{bench: "x", rejoinMessages: 1_000_000})
+	l := testLab(t, settings{bench: "x"})
+	l.fact("rejoin missed", 1_000_000)
 	for _, gap := range []float64{48, 44, 620} {
 		l.fact("failover gap ms", gap)
 		l.fact("failover usual ms", 3)

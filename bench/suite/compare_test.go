@@ -47,7 +47,7 @@ func TestComparisonReport(t *testing.T) {
 	}
 	add("tails", "ayder A", "5 k/s"+besideQueries, 5000, 1, 1000)
 	add("tails", "ayder B", "5 k/s"+besideQueries, 5000, 1, 1500)
-	text := l.report(nil)
+	text := l.report()
 	for _, want := range []string{
 		"| 64 | ayder B ×3 | 36 k | 1.80 | 30 k to 50 k | 15.0 | 0.50 |",
 		"| ayder B ×3 ÷ ayder A ×3, wrk -c 64 | ≥ 1.70 × | 1.80 × | met |",
@@ -59,7 +59,7 @@ func TestComparisonReport(t *testing.T) {
 		}
 	}
 	l.builds[0] = "/no/other"
-	if text := l.report(nil); strings.Contains(text, "| target |") {
+	if text := l.report(); strings.Contains(text, "| target |") {
 		t.Errorf("targets against a build that is not the release:\n%s", text)
 	}
 }

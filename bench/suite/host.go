@@ -2,44 +2,34 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"time"
 )
 
-// host writes the report's first lines. Everything is read from /proc or asked of the programs; what cannot be found
-// out is left out.
-func (l *lab) host(b *strings.Builder) {
-	fmt.Fprintf(b, "# Measured %s\n\n", time.Now().UTC().Format("2006-01-02 15:04 MST"))
-	for _, fact := range [][2]string{
-		{"commit", output("git", "describe", "--always", "--dirty", "--abbrev=12")},
-		{"ayder", firstLine(output(l.ayder, "version"))},
-		{"kernel", firstLine(contents("/proc/sys/kernel/osrelease"))},
-		{"processor", fmt.Sprintf("%s, %d cores", field(contents("/proc/cpuinfo"), "model name"), runtime.NumCPU())},
-		{"memory", field(contents("/proc/meminfo"), "MemTotal")},
-		{"file system", output("stat", "-f", "-c", "%T", l.out)},
-		{"Go", runtime.Version()},
-		{"wrk", wrkVersion(l.wrk)},
-		{"redis", firstLine(output(l.redis, "--version"))},
-		{"nats", firstLine(output(l.nats, "--version"))},
-		{"kafka", kafkaVersion(l.kafka)},
-		{"etcd", firstLine(output(l.etcd, "--version"))},
-		{
-			"rounds", fmt.Sprintf("%d of %v after %v of warming up, servers interleaved, medians",
-				l.rounds, l.duration, l.warmup),
-		},
-	} {
-		if fact[1] != "" {
-			fmt.Fprintf(b, "- %s: %s\n", fact[0], fact[1])
-		}
+// host describes the machine and the programs. What cannot be found out is left out.
+func (l *lab) host() map[string]string {
+	facts := map[string]string{
+		"ayder":       firstLine(output(l.ayder, "version")),
+		"kernel":      firstLine(contents("/proc/sys/kernel/osrelease")),
+		"processor":   fmt.Sprintf("%s, %d cores", field(contents("/proc/cpuinfo"), "model name"), runtime.NumCPU()),
+		"memory":      field(contents("/proc/meminfo"), "MemTotal"),
+		"file system": firstLine(output("findmnt", "-n", "-o", "FSTYPE", "-T", l.out)),
+		"node flags":  strings.Join(l.nodeFlags, " "),
+		"wrk":         wrkVersion(l.wrk),
+		"redis":       firstLine(output(l.redis, "--version")),
+		"nats":        firstLine(output(l.nats, "--version")),
+		"kafka":       kafkaVersion(l.kafka),
+		"etcd":        firstLine(output(l.etcd, "--version")),
 	}
 	for i, program := range l.builds {
-		fmt.Fprintf(b, "- %s: %s\n", buildName(i), describeBuild(program))
+		facts[buildName(i)] = describeBuild(program)
 	}
-	b.WriteString("\n")
+	maps.DeleteFunc(facts, func(_, text string) bool { return text == "" })
+	return facts
 }
 
 // kafkaVersion names the broker's jar and the JVM.

@@ -22,7 +22,7 @@ func TestKafkaReport(t *testing.T) {
 		l.note("kafka", c, 0, r)
 	}
 	l.fact("kafka compiler percent", 20)
-	text := l.report(nil)
+	text := l.report()
 	for _, want := range []string{
 		"| 64 | kafka, synced | 2.0 k | 10.00 |", "| 64 | kafka, defaults (no sync) | 40 k | 0.50 |",
 		"**not fully warm**", "Kafka was not measured.",

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,10 +33,11 @@ type lab struct {
 	groups  map[string]*group // clusters
 	dirs    map[string]string // where each server has its data
 	runs    []sample
-	facts   map[string][]float64 // figures that are not runs of ayder-bench
+	facts   result.Facts
+	printed map[string]string // the tables of the tools, by part
 }
 
-// sample is one measurement, as it is kept in raw.json.
+// sample is one measurement, as it is kept in run.json.
 type sample struct {
 	Part   string         `json:"part"`
 	Server string         `json:"server"`
@@ -60,7 +62,7 @@ func newLab(ctx context.Context, s settings, log io.Writer) (*lab, error) {
 	}
 	return &lab{
 		settings: s, ctx: ctx, log: log, work: work, servers: map[string]*peers.Process{}, groups: map[string]*group{},
-		dirs: map[string]string{}, facts: map[string][]float64{},
+		dirs: map[string]string{}, facts: result.Facts{}, printed: map[string]string{},
 	}, nil
 }
 
@@ -95,6 +97,13 @@ const (
 	netHTTP = "nethttp"
 	disk    = "disk"
 )
+
+// wanted leaves out the servers that the page does not show, unless -extras asks for them.
+func (l *lab) wanted(servers []string) []string {
+	return slices.DeleteFunc(slices.Clone(servers), func(name string) bool {
+		return l.brief && (name == evio || name == threeTLS)
+	})
+}
 
 // start runs the named servers in new directories. Peers that are not installed are
 // left out.

@@ -1,35 +1,33 @@
-// Command suite runs the standard set of measurements and writes a report.
+// Command suite runs the measurements, and makes a report and BENCHMARKS.md of them. bench/run.sh builds and starts it.
 //
-// It is what `make bench` ends in (through bench/run.sh, which builds everything).
-// For every part it starts the servers that are compared, each a real process with a
-// fresh data directory, drives them with ayder-bench in interleaved rounds, takes the
-// median of the rounds, and ends what it started.
+// Each part starts the servers that it compares, as real processes with fresh data directories, and measures them in
+// alternating rounds.
 //
-//	parts.go    the list of parts, on one screen
-//	lab.go      starting servers, running the load generator, keeping every run
+//	parts.go    the parts, and the plan of the run that the page shows
+//	lab.go      starting servers and running the load generator
 //	group.go    clusters; rest.go waits until they have nothing to do
 //	writers.go  a load that outlives its leaders, through client.go; audit.go looks for what it wrote
 //	wrk.go      the second client; closed.go has the closed loop that several parts share
 //	summary.go  medians
-//	part_*.go   what each part measures, and the tables it makes of it
-//	markdown.go tables and the comparison with the targets
-//	host.go     on what machine it was
+//	part_*.go   what each part measures, and its tables in the report
+//	record.go   run.json, which keeps every round of every part
+//	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; page_targets.go has its table of targets
+//	markdown.go tables and verdicts
+//	host.go     the machine and the programs
 //
-// In bench/out (or -out) it leaves report.md for bench/publish.sh, raw.json with every single run, facts.json
-// with what was measured otherwise, percentile files with their pictures, and the servers' logs. A part that fails does
-// not stop the others; the report says what failed, and the exit code is 1.
+// After each part it writes run.json, report.md and page.md to -out, where pictures and logs go too. A part that fails
+// does not stop the others, but the exit code is 1. A later start with the same programs replaces only the parts that
+// it runs.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -38,7 +36,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stderr)
+	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	stop()
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "suite:", err)
@@ -49,8 +47,11 @@ func main() {
 // settings is what the command line chose.
 type settings struct {
 	parts    []string
-	rounds   int
-	duration time.Duration
+	rounds   int           // 0: as planned for each part
+	duration time.Duration // 0: likewise
+	brief    bool          // leave out the servers and loads that the page does not show
+	shrink   int           // divides the sizes of the tools
+	page     string        // a run.json to print the page of, instead of measuring
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
@@ -71,6 +72,7 @@ type settings struct {
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, nethttp, plot, redis, nats, floor string
 	live, wrk                                       string
+	tools, reference                                string
 	etcd, etcdBench, certs                          string
 	floorMiB                                        int
 }
@@ -80,12 +82,18 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	var s settings
 	f := flag.NewFlagSet("suite", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	names := f.String("parts", "", "`parts` to run, separated by blanks (default all): "+strings.Join(partNames(), " "))
+	names := f.String("parts", "",
+		"`parts` to run, separated by blanks (default: the page's): "+strings.Join(partNames(), " "))
 	builds := f.String("compare", "", "`programs` of ayder to compare with the first of them, separated by blanks")
-	f.IntVar(&s.rounds, "rounds", 3, "interleaved rounds")
-	f.DurationVar(&s.duration, "d", 5*time.Second, "of one measurement")
-	f.DurationVar(&s.warmup, "warmup", time.Second, "before each measurement")
-	f.DurationVar(&s.pause, "pause", 300*time.Millisecond, "after each measurement, for what the load has left to do")
+	f.IntVar(&s.rounds, "rounds", 0, "interleaved rounds (default: as planned for each part)")
+	f.DurationVar(&s.duration, "d", 0, "of one measurement (default: as planned for each part)")
+	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
+	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of topics, jobs, streams and records by this")
+	f.StringVar(&s.page, "page", "", "measure nothing, and print the page of this run.json `file`")
+	f.StringVar(&s.tools, "tools", "", "`directory` with the programs scale, queues, streams and kafka-clients")
+	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
+	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
+	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")
 	f.StringVar(&s.out, "out", "bench/out", "`directory` for the report; data lies there too while it runs")
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
@@ -100,26 +108,26 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.redis, "redis", "", "redis-server `program`")
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
 	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
-	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 5*time.Minute, "after so long Kafka is measured, warm or not")
+	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", time.Minute, "after so long Kafka is measured, warm or not")
 	f.StringVar(&s.floor, "floor", "", "floor `program`")
 	f.IntVar(&s.floorMiB, "floor-mib", 1024, "size of the floor program's file")
 	if err := f.Parse(args); err != nil {
 		return s, err
 	}
 	s.parts, s.nodeFlags = strings.Fields(*names), append([]string{"--backend", "uring"}, strings.Fields(*nodeFlags)...)
-	s.builds = strings.Fields(*builds)
+	s.builds, s.brief = strings.Fields(*builds), !*extras
 	if len(s.parts) == 0 {
-		s.parts = slices.DeleteFunc(partNames(), func(name string) bool { return *builds == "" && isComparison(name) })
+		s.parts = slices.DeleteFunc(pageParts(), func(name string) bool { return *builds == "" && isComparison(name) })
 	}
 	return s, s.check()
 }
 
 // clusterFlags are those of the parts with clusters.
 func (s *settings) clusterFlags(f *flag.FlagSet) {
-	f.DurationVar(&s.calm, "calm", time.Second,
+	f.DurationVar(&s.calm, "calm", 200*time.Millisecond,
 		"files are unchanged for so long before a cluster is measured; 0: do not wait")
-	f.DurationVar(&s.leaderTime, "leader-d", time.Minute, "of the leader part")
-	f.IntVar(&s.kills, "kills", 20, "of leaders in the failover part")
+	f.DurationVar(&s.leaderTime, "leader-d", 10*time.Second, "of the leader part")
+	f.IntVar(&s.kills, "kills", 10, "of leaders in the failover part")
 	f.Int64Var(&s.rejoinMessages, "rejoin-messages", 1_000_000, "that a follower misses")
 	f.StringVar(&s.etcd, "etcd", "", "etcd `program`")
 	f.StringVar(&s.etcdBench, "etcd-bench", "", "its load generator, a `program`")
@@ -128,11 +136,14 @@ func (s *settings) clusterFlags(f *flag.FlagSet) {
 
 // check refuses what could not run.
 func (s *settings) check() error {
-	if s.bench == "" {
+	if s.bench == "" && s.page == "" {
 		return errors.New("-bench is missing")
 	}
-	if s.rounds < 1 || s.duration <= 0 || s.leaderTime <= 0 || s.kills < 1 {
+	if s.rounds < 0 || s.duration < 0 || s.leaderTime <= 0 || s.kills < 1 {
 		return fmt.Errorf("%d rounds of %v, %v at the leader, %d kills", s.rounds, s.duration, s.leaderTime, s.kills)
+	}
+	if s.shrink < 1 {
+		return errors.New("-shrink is at least 1")
 	}
 	for _, name := range s.parts {
 		if isComparison(name) && len(s.builds) < 2 {
@@ -146,57 +157,42 @@ func (s *settings) check() error {
 }
 
 // run is main without the process.
-func run(ctx context.Context, args []string, log io.Writer) error {
+func run(ctx context.Context, args []string, stdout, log io.Writer) error {
 	s, err := parse(args, log)
 	if err != nil {
 		return err
+	}
+	if s.page != "" {
+		r, err := readRecord(s.page)
+		if err != nil {
+			return err
+		}
+		return r.writePage(stdout)
 	}
 	l, err := newLab(ctx, s, log)
 	if err != nil {
 		return err
 	}
 	defer l.close()
+	r, err := l.openRecord()
+	if err != nil {
+		return err
+	}
 	var failed []error
 	for _, name := range s.parts {
 		p, _ := findPart(name)
-		if err := l.runPart(p); err != nil {
-			failed = append(failed, fmt.Errorf("part %s: %w", name, err))
+		measured := l.recordPart(p)
+		if ctx.Err() != nil {
+			return errors.Join(append(failed, fmt.Errorf("interrupted in part %s", name))...)
+		}
+		if r.Parts[name] = measured; measured.Error != "" {
+			failed = append(failed, fmt.Errorf("part %s: %s", name, measured.Error))
 			fmt.Fprintln(log, "suite:", failed[len(failed)-1])
 		}
-	}
-	return errors.Join(append(failed, l.write(failed))...)
-}
-
-// write leaves the report and the raw data.
-func (l *lab) write(failed []error) error {
-	for file, data := range map[string]any{"raw.json": l.runs, "facts.json": l.facts} {
-		raw, err := json.MarshalIndent(data, "", " ")
-		if err != nil {
-			return fmt.Errorf("raw data: %w", err)
-		}
-		if err := os.WriteFile(filepath.Join(l.out, file), raw, 0o644); err != nil {
+		if err := r.save(s); err != nil {
 			return err
 		}
 	}
-	name := filepath.Join(l.out, "report.md")
-	if err := os.WriteFile(name, []byte(l.report(failed)), 0o644); err != nil {
-		return err
-	}
-	fmt.Fprintln(l.log, "wrote", name)
-	return nil
-}
-
-// report is the whole text.
-func (l *lab) report(failed []error) string {
-	var b strings.Builder
-	l.host(&b)
-	for _, name := range l.parts {
-		p, _ := findPart(name)
-		fmt.Fprintf(&b, "## %s\n\n%s\n\n", p.title, p.about)
-		p.report(l, &b)
-	}
-	for _, err := range failed {
-		fmt.Fprintf(&b, "\n**Failed:** %s\n", err)
-	}
-	return b.String()
+	fmt.Fprintln(log, "wrote page.md, report.md and", recordFile, "in", l.out)
+	return errors.Join(failed...)
 }

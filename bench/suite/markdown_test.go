@@ -99,7 +99,7 @@ func TestIdleReport(t *testing.T) {
 	l.fact("idle rss "+uring+" fresh", 11.5)
 	var b strings.Builder
 	reportIdle(l, &b)
-	if !strings.Contains(b.String(), "| ayder uring, fresh | ≤ 0.200 % | 0.000 % | met |") {
+	if !strings.Contains(b.String(), "| ayder uring, fresh | ≤ 0.20 % | 0.00 % | met |") {
 		t.Errorf("a server that used no time at all:\n%s", b.String())
 	}
 }

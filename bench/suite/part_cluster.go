@@ -31,7 +31,7 @@ const clusterAbout = "Three processes of each on this one machine and disk, 64-b
 func runCluster(l *lab) error {
 	var faults []error
 	for round := range l.rounds {
-		for _, server := range clusterServers {
+		for _, server := range l.wanted(clusterServers) {
 			err := l.withFresh(server, func() error { return l.atRest("cluster", l.clusterLoads(server), round) })
 			if err != nil {
 				faults = append(faults, fmt.Errorf("round %d, %s: %w", round+1, server, err))
@@ -51,7 +51,7 @@ func (l *lab) clusterLoads(server string) []cell {
 	for _, n := range produceConnections {
 		cells = append(cells, l.closedCells(server, n)...)
 	}
-	if server == threePlain {
+	if server == threePlain && !l.brief {
 		conns := strconv.Itoa(concernConns)
 		cells = append(
 			cells,
@@ -70,11 +70,15 @@ func reportCluster(l *lab, b *strings.Builder) {
 	l.closedTable(b, "cluster", clusterServers)
 	l.concernTable(b)
 	l.errorsNote(b, "cluster")
-	targets(b, l.rateTargets("cluster", threePlain, []rateTarget{
+	targets(b, l.clusterTargets())
+}
+
+func (l *lab) clusterTargets() []target {
+	return l.rateTargets("cluster", threePlain, []rateTarget{
 		{floorThree, wrkClient, [3]float64{0.6, 0.6, 0.6}},
 		{floorThree, benchClient, [3]float64{0.6, 0.6, 0.6}},
 		{natsR3, benchClient, [3]float64{1.7, 2.3, 2.3}},
-	}))
+	})
 }
 
 // concernTable compares what a write may wait for.

@@ -106,7 +106,6 @@ func (c comparison) runRates(l *lab) error {
 
 func (c comparison) reportRates(l *lab, b *strings.Builder) {
 	servers, client := c.servers(l), l.compareClient()
-	cpu := func(s summary) float64 { return s.serverCPU + (clusterNodes-1)*s.followerCPU }
 	var rows [][]string
 	for _, n := range produceConnections {
 		load := closedLoad(client, n)
@@ -115,7 +114,7 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 				rows = append(rows, []string{
 					strconv.Itoa(n), server, perSecond(s.requestsPerS), ratioText(s.requestsPerS, a.requestsPerS),
 					perSecond(s.slowestPerS) + " to " + perSecond(s.fastestPerS),
-					fmt.Sprintf("%.1f", cpu(s)), ratioText(cpu(s), cpu(a)),
+					fmt.Sprintf("%.1f", s.totalCPU()), ratioText(s.totalCPU(), a.totalCPU()),
 					result.FormatMicros(s.latency.P50), result.FormatMicros(s.latency.P99),
 				})
 			}
@@ -126,10 +125,12 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 	}, rows)
 	l.errorsNote(b, c.part)
 	if c.suffix == timesThree && l.againstRelease() {
-		targets(b, l.rateTargets(c.part, servers[len(servers)-1], []rateTarget{
-			{servers[0], client, [3]float64{1.3, 1.7, 1.5}},
-		}))
+		targets(b, l.releaseTargets(servers[len(servers)-1], client))
 	}
+}
+
+func (l *lab) releaseTargets(ours, client string) []target {
+	return l.rateTargets("compare3", ours, []rateTarget{{buildName(0) + timesThree, client, [3]float64{1.3, 1.7, 1.5}}})
 }
 
 func (c comparison) runTails(l *lab) error {
@@ -157,12 +158,11 @@ func (c comparison) runTails(l *lab) error {
 }
 
 func (c comparison) reportTails(l *lab, b *strings.Builder) {
-	servers, judged := c.servers(l), l.againstRelease()
+	servers := c.servers(l)
 	var rows [][]string
-	var list []target
 	for _, rate := range openRates {
 		for _, load := range []string{rateLoad(rate), rateLoad(rate) + besideQueries} {
-			for i, server := range servers {
+			for _, server := range servers {
 				s, a := l.find(c.part, server, load), l.find(c.part, servers[0], load).latency
 				if s.rounds == 0 {
 					continue
@@ -173,18 +173,27 @@ func (c comparison) reportTails(l *lab, b *strings.Builder) {
 					result.FormatMicros(s.latency.P99), ratioText(s.latency.P99, a.P99),
 					result.FormatMicros(s.latency.P999), ratioText(s.latency.P999, a.P999),
 				})
-				if judged && i == len(servers)-1 {
-					list = append(list, target{
-						text: "the worse ratio of p99 and p99.9, " + load, limit: 1, atMost: true, unit: " ×",
-						decimal: 2, value: max(ratio(s.latency.P99, a.P99), ratio(s.latency.P999, a.P999)),
-					})
-				}
 			}
 		}
 	}
 	table(b, []string{"load", "build", "answered/s", "queries/s", "p50", "p99", "ratio", "p99.9", "ratio"}, rows)
 	l.errorsNote(b, c.part)
-	if judged {
-		targets(b, list)
+	if l.againstRelease() {
+		targets(b, c.tailTargets(l, servers[len(servers)-1]))
 	}
+}
+
+// tailTargets judge each rate alone, and then each rate beside queries.
+func (c comparison) tailTargets(l *lab, ours string) (list []target) {
+	for _, beside := range []string{"", besideQueries} {
+		for _, rate := range openRates {
+			load := rateLoad(rate) + beside
+			s, a := l.find(c.part, ours, load).latency, l.find(c.part, buildName(0)+c.suffix, load).latency
+			list = append(list, target{
+				text: "the worse ratio of p99 and p99.9, " + load, limit: 1, atMost: true, unit: " ×",
+				decimal: 2, value: max(ratio(s.P99, a.P99), ratio(s.P999, a.P999)),
+			})
+		}
+	}
+	return list
 }

@@ -133,9 +133,13 @@ func reportFailover(l *lab, b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "All gaps in ms, sorted: %s. %.0f messages were acknowledged.\n\n",
 		strings.Join(texts, ", "), l.median("failover acknowledged"))
+	targets(b, l.failoverTargets())
+}
+
+func (l *lab) failoverTargets() []target {
 	audited := len(l.facts["failover lost"]) == clusterNodes // 0 is a verdict only then
-	targets(b, []target{
+	return []target{
 		{text: "acknowledged and missing on any node", value: l.most("failover lost"), zero: audited, atMost: true},
 		{text: "acknowledged and there twice", value: l.most("failover twice"), zero: audited, atMost: true},
-	})
+	}
 }

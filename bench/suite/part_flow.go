@@ -20,7 +20,7 @@ const asyncAbout = "`timeout_ms=0` answers before the sync; `GET /health` is wha
 	"connections."
 
 func runAsync(l *lab) error {
-	if err := l.start(backends...); err != nil {
+	if err := l.start(l.wanted(backends)...); err != nil {
 		return err
 	}
 	var cells []cell
@@ -36,11 +36,15 @@ func runAsync(l *lab) error {
 
 func reportAsync(l *lab, b *strings.Builder) {
 	l.flowTable(b, "async", backends, []string{healthLoad, asyncLoad}, false)
+	targets(b, l.asyncTargets())
+}
+
+func (l *lab) asyncTargets() []target {
 	health, async := l.find("async", uring, healthLoad), l.find("async", uring, asyncLoad)
-	targets(b, []target{{
+	return []target{{
 		text: "timeout_ms=0 ÷ GET /health", limit: 0.7, unit: " ×", decimal: 2,
 		value: ratio(async.requestsPerS, health.requestsPerS),
-	}})
+	}}
 }
 
 // ndjsonLines are the batch sizes.
@@ -51,7 +55,7 @@ func linesLoad(n int) string { return fmt.Sprintf("%d lines", n) }
 const ndjsonAbout = "Lines of 64 bytes, one request = one atomic batch, synced; 16 connections."
 
 func runNDJSON(l *lab) error {
-	if err := l.start(backends...); err != nil {
+	if err := l.start(l.wanted(backends)...); err != nil {
 		return err
 	}
 	var cells []cell
@@ -82,7 +86,7 @@ const consumeAbout = "Pages of 100 messages of 64 bytes, values in base64, 64 co
 	"`nethttp` is the same page served from memory by net/http and encoding/json."
 
 func runConsume(l *lab) error {
-	if err := l.start(pageServers...); err != nil {
+	if err := l.start(l.wanted(pageServers)...); err != nil {
 		return err
 	}
 	var cells []cell
@@ -96,13 +100,17 @@ func runConsume(l *lab) error {
 
 func reportConsume(l *lab, b *strings.Builder) {
 	l.flowTable(b, "consume", pageServers, []string{pageLoad}, true)
+	targets(b, l.consumeTargets())
+}
+
+func (l *lab) consumeTargets() []target {
 	ours, theirs := l.find("consume", uring, pageLoad), l.find("consume", netHTTP, pageLoad)
-	targets(b, []target{
+	return []target{
 		{
 			text: "pages/s ÷ nethttp", limit: 5, unit: " ×", decimal: 2,
 			value: ratio(ours.requestsPerS, theirs.requestsPerS),
 		},
-	})
+	}
 }
 
 // flowTable has one row per server and load.

@@ -17,44 +17,36 @@ const (
 	idleConns   = 64
 	idlePercent = 0.2 // the promise
 
-	idleClusterTime    = time.Minute
+	idleClusterTime    = 30 * time.Second
 	idleClusterPercent = 1.0 // for each node
 )
 
 const idleAbout = "Processor time of a server with nothing to do, over ten seconds, fresh and with 64 idle " +
 	"connections after a load."
 
-func runIdle(l *lab) error {
-	for _, server := range backends {
-		if err := l.start(server); err != nil {
-			return err
-		}
-		if err := l.idle(server); err != nil {
-			return err
-		}
-		if err := l.stop(server); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+var idleStates = []string{"fresh", "after a load"}
 
-// idle measures one server fresh, then with open connections after a load.
-func (l *lab) idle(server string) error {
-	if err := l.sampleIdle(server, "fresh"); err != nil {
+// runIdle measures both backends at once: fresh, then with open connections after a load.
+func runIdle(l *lab) error {
+	if err := l.start(backends...); err != nil {
 		return err
 	}
-	if _, err := l.measure(cell{server: server, args: []string{"-c", "64"}}, 0); err != nil {
+	if err := l.sampleIdle(idleStates[0]); err != nil {
 		return err
 	}
-	for range idleConns {
-		s, err := net.Dial("tcp", l.servers[server].Addr)
-		if err != nil {
-			return fmt.Errorf("open an idle connection: %w", err)
+	for _, server := range backends {
+		if _, err := l.measure(cell{server: server, args: []string{"-c", "64"}}, 0); err != nil {
+			return err
 		}
-		defer s.Close()
+		for range idleConns {
+			s, err := net.Dial("tcp", l.servers[server].Addr)
+			if err != nil {
+				return fmt.Errorf("open an idle connection: %w", err)
+			}
+			defer s.Close()
+		}
 	}
-	return l.sampleIdle(server, "after a load")
+	return l.sampleIdle(idleStates[1])
 }
 
 // idlePercents is how much of one core each process uses during a time. Its threads' own clocks are read ten seconds
@@ -80,49 +72,63 @@ func idlePercents(during time.Duration, processes ...*peers.Process) ([]float64,
 }
 
 // sampleIdle notes percent of one core, and memory.
-func (l *lab) sampleIdle(server, state string) error {
-	percents, err := idlePercents(idleTime, l.servers[server])
+func (l *lab) sampleIdle(state string) error {
+	var processes []*peers.Process
+	for _, server := range backends {
+		processes = append(processes, l.servers[server])
+	}
+	percents, err := idlePercents(idleTime, processes...)
 	if err != nil {
 		return err
 	}
-	rss, _, err := procfs.Memory(l.servers[server].Pid())
-	if err != nil {
-		return err
+	for i, server := range backends {
+		rss, _, err := procfs.Memory(processes[i].Pid())
+		if err != nil {
+			return err
+		}
+		mib := float64(rss) / (1 << 20)
+		l.fact("idle percent "+server+" "+state, percents[i])
+		l.fact("idle rss "+server+" "+state, mib)
+		fmt.Fprintf(l.log, "%-12s idle, %s: %.3f %% of a core, %.1f MiB\n", server, state, percents[i], mib)
 	}
-	percent := percents[0]
-	l.fact("idle percent "+server+" "+state, percent)
-	l.fact("idle rss "+server+" "+state, float64(rss)/(1<<20))
-	fmt.Fprintf(l.log, "%-12s idle, %s: %.3f %% of a core, %.1f MiB\n", server, state, percent, float64(rss)/(1<<20))
 	return nil
 }
 
 // fact keeps a figure that is not a run of ayder-bench.
-func (l *lab) fact(name string, value float64) { l.facts[name] = append(l.facts[name], value) }
+func (l *lab) fact(name string, value float64) { l.facts.Add(name, value) }
 
 // median is the median of a fact, 0 if there is none.
 func (l *lab) median(name string) float64 { return result.Median(l.facts[name]) }
 
 func reportIdle(l *lab, b *strings.Builder) {
 	var rows [][]string
-	var list []target
 	for _, server := range backends {
-		for _, state := range []string{"fresh", "after a load"} {
+		for _, state := range idleStates {
 			if len(l.facts["idle percent "+server+" "+state]) == 0 {
 				continue
 			}
 			percent, rss := l.median("idle percent "+server+" "+state), l.median("idle rss "+server+" "+state)
 			rows = append(rows, []string{server, state, fmt.Sprintf("%.3f %%", percent), fmt.Sprintf("%.1f", rss)})
-			list = append(list, target{
-				text: server + ", " + state, value: percent, zero: true, limit: idlePercent, atMost: true,
-				unit: " %", decimal: 3,
-			})
 		}
 	}
 	table(b, []string{"server", "state", "of one core", "RSS MiB"}, rows)
-	targets(b, list)
+	targets(b, l.idleTargets())
 }
 
-const idleClusterAbout = "Processor time of each of three nodes with nothing to do, over a minute."
+func (l *lab) idleTargets() (list []target) {
+	for _, server := range backends {
+		for _, state := range idleStates {
+			name := "idle percent " + server + " " + state
+			list = append(list, target{
+				text: server + ", " + state, value: l.median(name), zero: len(l.facts[name]) > 0, limit: idlePercent,
+				atMost: true, unit: " %", decimal: 2,
+			})
+		}
+	}
+	return list
+}
+
+const idleClusterAbout = "Processor time of each of three nodes with nothing to do, over 30 seconds."
 
 // runIdleCluster measures each of three nodes, which keep in touch although nobody writes.
 func runIdleCluster(l *lab) error {
@@ -152,13 +158,14 @@ func runIdleCluster(l *lab) error {
 	return nil
 }
 
-func reportIdleCluster(l *lab, b *strings.Builder) {
-	var list []target
+func reportIdleCluster(l *lab, b *strings.Builder) { targets(b, l.idleClusterTargets()) }
+
+func (l *lab) idleClusterTargets() (list []target) {
 	for _, role := range []string{"leader", "follower"} {
 		list = append(list, target{
 			text: role, value: l.most("idle percent " + role), limit: idleClusterPercent, atMost: true,
 			unit: " %", decimal: 2,
 		})
 	}
-	targets(b, list)
+	return list
 }

@@ -20,7 +20,7 @@ const (
 const leaderAbout = "Open loop, 5000 requests/s by the clock at the leader of three, 64 connections, 64-byte " +
 	"messages, answered when a majority has them on disk."
 
-// runLeader loads a leader at a moderate rate for a minute. It looks for stability, not speed: nobody may lose
+// runLeader loads a leader at a moderate rate for a while. It looks for stability, not speed: nobody may lose
 // leadership over a commit that takes long, and no request may fail. Where the time of the slowest requests goes is
 // told by the server. It runs once, whatever -rounds says: the rarest latencies of one long run are what is asked for.
 func runLeader(l *lab) error {
@@ -87,9 +87,14 @@ func reportLeader(l *lab, b *strings.Builder) {
 	fmt.Fprintf(b, "%.0f seconds; CPU s/M of the leader, a follower and the client: %s.\n\n",
 		l.median("leader seconds"), cpuText(s))
 	l.errorsNote(b, "leader")
+	targets(b, l.leaderTargets())
+}
+
+func (l *lab) leaderTargets() []target {
+	s := l.find("leader", threePlain, leaderLoad)
 	measured := len(l.facts["leader changes"]) > 0
-	targets(b, []target{
+	return []target{
 		{text: "changes of leadership", value: l.median("leader changes"), zero: measured, atMost: true},
-		{text: "failed requests", value: float64(s.errors), zero: true, atMost: true},
-	})
+		{text: "failed requests", value: float64(s.errors), zero: s.rounds > 0, atMost: true},
+	}
 }

@@ -22,13 +22,24 @@ const loopsAbout = "Synced produce of 64 bytes on one node. With eight partition
 	"cells meet the making of a spare, which takes eight writes for each MiB. A cell is messages a second · p99 · " +
 	"bytes of log for a message · µs of the server's processor time for a message."
 
-var loopCounts = []int{1, 2, 4, 7, 15}
+func (l *lab) loopCounts() []int {
+	if l.brief {
+		return []int{1, 7}
+	}
+	return []int{1, 2, 4, 7, 15}
+}
+
+// limitedWrites is how many writes a second the page's limited disk takes.
+const limitedWrites = 3000
 
 // loopsLoad is a row of the table.
 type loopsLoad struct{ writes, connections, partitions int }
 
-func loopsLoads() (loads []loopsLoad) {
-	for _, writes := range []int{0, 3000, 500} {
+func (l *lab) loopsLoads() (loads []loopsLoad) {
+	if l.brief {
+		return []loopsLoad{{0, 64, 1}, {0, 64, 8}, {limitedWrites, 64, 1}, {limitedWrites, 64, 8}}
+	}
+	for _, writes := range []int{0, limitedWrites, 500} {
 		for _, connections := range produceConnections {
 			loads = append(loads, loopsLoad{writes, connections, 1}, loopsLoad{writes, connections, 8})
 		}
@@ -71,16 +82,16 @@ func runLoops(l *lab) (err error) {
 }
 
 func (l *lab) loopsRound(disks *throttle.Disks, round int) error {
-	for _, n := range loopCounts {
+	for _, n := range l.loopCounts() {
 		if err := l.startLoops(n, disks); err != nil {
 			return err
 		}
 	}
-	for _, load := range loopsLoads() {
+	for _, load := range l.loopsLoads() {
 		if disks == nil && load.writes > 0 {
 			continue
 		}
-		for _, n := range loopCounts {
+		for _, n := range l.loopCounts() {
 			if err := l.loopsCell(loopsServer(n), load, disks, round); err != nil {
 				return err
 			}
@@ -167,17 +178,17 @@ func scrape(addr string) (map[string]float64, error) {
 
 func reportLoops(l *lab, b *strings.Builder) {
 	heading := []string{"disk", "connections", "partitions"}
-	for _, n := range loopCounts {
+	for _, n := range l.loopCounts() {
 		heading = append(heading, fmt.Sprintf("loops: %d", n))
 	}
 	var rows [][]string
-	for _, load := range loopsLoads() {
+	for _, load := range l.loopsLoads() {
 		rate := func(n int) float64 { return l.find("loops", loopsServer(n), load.String()).requestsPerS }
 		if rate(1) == 0 {
 			continue
 		}
 		row := load.columns()
-		for _, n := range loopCounts {
+		for _, n := range l.loopCounts() {
 			s := l.find("loops", loopsServer(n), load.String())
 			row = append(row, fmt.Sprintf("%s · %s · %.0f · %.0f", perSecond(s.requestsPerS),
 				result.FormatMicros(s.latency.P99), l.median(logBytesFact(loopsServer(n), load)), s.serverCPU))
@@ -186,4 +197,17 @@ func reportLoops(l *lab, b *strings.Builder) {
 	}
 	table(b, append(heading, "7 to 1"), rows)
 	l.errorsNote(b, "loops")
+	targets(b, l.loopsTargets())
+}
+
+func (l *lab) loopsTargets() (list []target) {
+	for _, partitions := range []int{1, 8} {
+		load := loopsLoad{limitedWrites, 64, partitions}.String()
+		one, seven := l.find("loops", loopsServer(1), load), l.find("loops", loopsServer(7), load)
+		list = append(list, target{
+			text: "7 loops ÷ 1, " + load, value: ratio(seven.requestsPerS, one.requestsPerS), limit: 0.95, unit: " ×",
+			decimal: 2,
+		})
+	}
+	return list
 }

@@ -30,7 +30,7 @@ const openAbout = "Open loop: requests are scheduled by the clock whatever the s
 // which runs its log at a fraction of that. Each server is asked for the same rates; ayder also tells where its time
 // went, stage by stage.
 func runOpen(l *lab) error {
-	if err := l.start(openServers...); err != nil {
+	if err := l.start(l.wanted(openServers)...); err != nil {
 		return err
 	}
 	var cells []cell

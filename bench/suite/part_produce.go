@@ -18,7 +18,7 @@ const produceAbout = "64-byte messages, one per request, answered after they are
 // runProduce is the main comparison: one message per request, durable before the answer, against servers that promise
 // the same. NATS goes last in every round: it leaves the disk the busiest.
 func runProduce(l *lab) error {
-	if err := l.start(produceServers...); err != nil {
+	if err := l.start(l.wanted(produceServers)...); err != nil {
 		return err
 	}
 	cells := []cell{{server: disk, load: diskLoad}}
@@ -34,11 +34,15 @@ func reportProduce(l *lab, b *strings.Builder) {
 	l.closedTable(b, "produce", produceServers)
 	reportDisk(l, b)
 	l.errorsNote(b, "produce")
-	targets(b, l.rateTargets("produce", uring, []rateTarget{
+	targets(b, l.produceTargets())
+}
+
+func (l *lab) produceTargets() []target {
+	return l.rateTargets("produce", uring, []rateTarget{
 		{floor, wrkClient, [3]float64{0.95, 0.9, 0.95}},
 		{floor, benchClient, [3]float64{0.95, 0.9, 0.95}},
 		{redis, benchClient, [3]float64{1.1, 1.2, 1.2}},
-	}))
+	})
 }
 
 // produceColumns are the four figures of a server under one load.

@@ -77,6 +77,7 @@ func (l *lab) rejoin(g *group) (int64, error) {
 	if err := caughtUp(l.ctx, g.nodes[i].Addr, last); err != nil {
 		return n, err
 	}
+	l.fact("rejoin missed", float64(n))
 	l.fact("rejoin seconds", time.Since(begin).Seconds())
 	fmt.Fprintf(l.log, "%s missed %d messages and was healthy %.3f s after its start\n",
 		g.nodes[i].Name, n, time.Since(begin).Seconds())
@@ -176,8 +177,8 @@ func reportRejoin(l *lab, b *strings.Builder) {
 	var rows [][]string
 	for _, r := range []struct{ fact, about string }{
 		{
-			"rejoin seconds", fmt.Sprintf("a follower that missed %d messages: start to ready, nothing left to apply",
-				l.rejoinMessages),
+			"rejoin seconds", fmt.Sprintf("a follower that missed %.0f messages: start to ready, nothing left to apply",
+				l.median("rejoin missed")),
 		},
 		{
 			"outage seconds", fmt.Sprintf("all nodes killed with %.0f messages: start to the first write acknowledged",
@@ -189,7 +190,11 @@ func reportRejoin(l *lab, b *strings.Builder) {
 		}
 	}
 	table(b, []string{"", "times", "median", "max"}, rows)
-	targets(b, []target{
+	targets(b, l.rejoinTargets())
+}
+
+func (l *lab) rejoinTargets() []target {
+	return []target{
 		{
 			text: "follower healthy, slowest", value: l.most("rejoin seconds"), limit: rejoinSecondsMax, atMost: true,
 			unit: " s", decimal: 2,
@@ -199,5 +204,5 @@ func reportRejoin(l *lab, b *strings.Builder) {
 			atMost: true, unit: " s", decimal: 2,
 		},
 		{text: "messages still there", value: l.median("rejoin found"), limit: l.median("rejoin written")},
-	})
+	}
 }

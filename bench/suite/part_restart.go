@@ -176,7 +176,11 @@ func reportRestart(l *lab, b *strings.Builder) {
 		},
 		{"RSS after reading all", fmt.Sprintf("%.1f MiB", l.median("restart read rss"))},
 	})
-	targets(b, []target{
+	targets(b, l.restartTargets())
+}
+
+func (l *lab) restartTargets() []target {
+	return []target{
 		{
 			text: "start to /ready", value: l.median("restart seconds"), limit: restartSecondsMax, atMost: true,
 			unit: " s", decimal: 2,
@@ -186,5 +190,5 @@ func reportRestart(l *lab, b *strings.Builder) {
 			unit: " MiB", decimal: 0,
 		},
 		{text: "messages readable", value: l.median("restart read"), limit: l.median("restart messages")},
-	})
+	}
 }

@@ -42,7 +42,7 @@ func TestRealCluster(t *testing.T) {
 		"failover": {"| 1 kills |", "missing on any node | ≤ 0 | 0 | met |"},
 		"rejoin":   {"missed 2000 messages", "| messages still there | ≥ 5000 | 5000 | met |"},
 	}
-	text := l.report(nil)
+	text := l.report()
 	for _, name := range l.parts {
 		for _, want := range wants[name] {
 			if !strings.Contains(text, want) {

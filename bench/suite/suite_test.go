@@ -25,6 +25,8 @@ func TestMain(m *testing.M) {
 		os.Exit(playBench(os.Args[1:]))
 	case "serve-role":
 		playServer(os.Args[1:])
+	case "queues":
+		os.Exit(playQueues(os.Args[1:]))
 	case "certs-role":
 		os.Exit(0)
 	default:
@@ -42,6 +44,16 @@ func playBench(args []string) int {
 	r := result.Result{Workload: text, Requests: 1000, RequestsPerS: 1000, Errors: map[string]int64{}}
 	r.Latency = result.Percentiles{Count: 1000, P50: 200, P99: 400, P999: 900, Max: 1000}
 	if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
+		return 1
+	}
+	return 0
+}
+
+// playQueues prints a table and hands over two figures.
+func playQueues(args []string) int {
+	fmt.Println("a table of queues")
+	facts := result.Facts{"Ayder, produce": {1000}, "Ayder, take and ack": {400}}
+	if facts.Save(args[slices.Index(args, "-json")+1]) != nil {
 		return 1
 	}
 	return 0
@@ -93,14 +105,15 @@ func TestParse(t *testing.T) {
 		t.Errorf("builds are compared though there are none: %v, %v", s.parts, err)
 	}
 	s, err = parse([]string{"-bench", "b", "-compare", "old new"}, io.Discard)
-	if err != nil || len(s.parts) != len(parts()) {
-		t.Errorf("all parts are not the default: %v, %v", s.parts, err)
+	if err != nil || !slices.Equal(s.parts, pageParts()) {
+		t.Errorf("the parts of the page are not the default: %v, %v", s.parts, err)
 	}
 	for _, args := range [][]string{
 		nil,
 		{"-bench", "b", "-parts", "dance"},
-		{"-bench", "b", "-rounds", "0"},
-		{"-bench", "b", "-d", "0s"},
+		{"-bench", "b", "-rounds", "-1"},
+		{"-bench", "b", "-d", "-1s"},
+		{"-bench", "b", "-shrink", "0"},
 		{"-bench", "b", "-parts", "tails", "-compare", "alone"},
 		{"-nonsense"},
 		{"-bench", "b", "-kills", "0"},
@@ -164,50 +177,52 @@ func TestPartFailureIsReported(t *testing.T) {
 	}
 }
 
-// TestWholeRun plays a run with everything faked but the orchestration.
+// TestWholeRun plays a run with everything faked but the orchestration. One part fails and is repeated.
 func TestWholeRun(t *testing.T) {
-	out := filepath.Join(t.TempDir(), "out")
-	err := run(context.Background(), []string{
-		"-bench", role(t, "bench-role"), "-ayder", role(t, "serve-role"), "-parts", "async ndjson", "-rounds", "1",
-		"-d", "1s", "-pause", "0s", "-out", out,
-	}, io.Discard)
-	if err != nil {
-		t.Fatal(err)
+	out, tools := filepath.Join(t.TempDir(), "out"), filepath.Dir(role(t, "queues"))
+	start := func(more ...string) error {
+		return run(context.Background(), append([]string{
+			"-bench", role(t, "bench-role"), "-ayder", role(t, "serve-role"), "-rounds", "1", "-pause", "0s",
+			"-out", out,
+		}, more...), io.Discard, io.Discard)
 	}
-	report, err := os.ReadFile(filepath.Join(out, "report.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{
-		"## Produce without waiting", "## NDJSON", "| ayder uring | timeout_ms=0 | 1.0 k |", "≥ 0.70 ×", "met",
-	} {
-		if !strings.Contains(string(report), want) {
-			t.Errorf("no %q in\n%s", want, report)
+	check := func(file string, has bool, texts ...string) {
+		t.Helper()
+		for _, want := range texts {
+			if text := contents(filepath.Join(out, file)); strings.Contains(text, want) != has {
+				t.Errorf("%q in %s: want %t\n%s", want, file, has, text)
+			}
 		}
 	}
-	var raw []sample
-	text, err := os.ReadFile(filepath.Join(out, "raw.json"))
-	if err != nil {
+	if err := start("-parts", "async queues ndjson", "-tools", t.TempDir()); err == nil {
+		t.Error("a part without its program did not fail")
+	}
+	check("report.md", true, "## NDJSON", "| ayder uring | timeout_ms=0 | 1.0 k |", "≥ 0.70 ×", "**Failed:**")
+	check("page.md", true, "Part `queues` **failed**", "| ≥ 0.70 | 1.00 | met |")
+	if err := start("-parts", "queues", "-tools", tools); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(text, &raw); err != nil || len(raw) != 4+6 {
-		t.Errorf("%d runs kept, %v", len(raw), err)
+	check("report.md", true, "## NDJSON", "a table of queues")
+	check("page.md", true, "| ≥ 0.70 | 1.00 | met |", "| ≥ 0.50 | **0.40** | **missed** |")
+	check("page.md", false, "**failed**")
+	if err := start("-parts", "ndjson", "-node-flags", "--other"); err != nil {
+		t.Fatal(err)
 	}
+	check("report.md", false, "a table of queues")
+	check(recordFile+".old", true, "a table of queues")
 	if left, _ := filepath.Glob(filepath.Join(out, "data-*")); len(left) > 0 {
 		t.Errorf("data left behind: %v", left)
 	}
 }
 
 func TestEveryPartReportsWithoutData(t *testing.T) {
-	l := testLab(t, settings{bench: "x", parts: partNames()})
-	text := l.report([]error{io.ErrUnexpectedEOF})
+	text := testLab(t, settings{bench: "x", parts: partNames()}).report()
 	for _, p := range parts() {
 		if !strings.Contains(text, "## "+p.title) || p.about == "" {
 			t.Errorf("part %s is not in the report", p.name)
 		}
 	}
-	if strings.Contains(text, "NaN") || strings.Contains(text, "Inf") ||
-		!strings.Contains(text, "**Failed:** unexpected EOF") {
+	if strings.Contains(text, "NaN") || strings.Contains(text, "Inf") {
 		t.Errorf("report\n%s", text)
 	}
 }

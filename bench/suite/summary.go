@@ -7,7 +7,7 @@ import (
 )
 
 // summary is the median of one cell's rounds, every figure on its own, so a row of a table need not be any round that
-// really happened; raw.json has those. A mean was rejected: one round in which something else used the machine would
+// really happened; run.json has those. A mean was rejected: one round in which something else used the machine would
 // shift it.
 type summary struct {
 	rounds       int
@@ -22,6 +22,9 @@ type summary struct {
 	clientCPU    float64
 	rssMiB       float64
 }
+
+// totalCPU is that of all nodes together.
+func (s summary) totalCPU() float64 { return s.serverCPU + (clusterNodes-1)*s.followerCPU }
 
 // find takes the median of what was measured for a cell; rounds is 0 if nothing was.
 func (l *lab) find(partName, server, load string) summary {

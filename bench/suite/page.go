@@ -1,0 +1,120 @@
+package main
+
+import (
+	"cmp"
+	_ "embed"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+)
+
+//go:embed page.tmpl
+var pageTemplate string
+
+// keptRate is the share of a fixed rate below which a server has fallen behind, and its latency is only its backlog.
+const keptRate = 0.95
+
+var (
+	commitPattern  = regexp.MustCompile(`[0-9a-f]{12}`)
+	versionPattern = regexp.MustCompile(`\d+\.\d+\.\d+`)
+)
+
+// writePage makes BENCHMARKS.md. A figure that was not measured is 0 on its way through the template, and a dash in
+// the end.
+func (r record) writePage(w io.Writer) error {
+	if !strings.Contains(r.Host[buildName(0)], release) || !strings.HasSuffix(r.Host[buildName(1)], r.Host["ayder"]) {
+		r.Parts = maps.Clone(r.Parts) // the page compares the release with this build, and no others
+		maps.DeleteFunc(r.Parts, func(name string, _ partRecord) bool { return isComparison(name) })
+	}
+	l := r.figures(settings{})
+	t, err := template.New("page").Funcs(template.FuncMap{
+		"commit":   func() string { return cmp.Or(commitPattern.FindString(r.Host["ayder"]), missing) },
+		"version":  func(program string) string { return cmp.Or(versionPattern.FindString(r.Host[program]), missing) },
+		"release":  func() string { return release },
+		"list":     func(items ...string) []string { return items },
+		"problems": r.problems,
+		"targets":  l.pageTargets,
+		"fact":     l.median,
+		"most":     l.most,
+		"times":    func(name string) int { return len(l.facts[name]) },
+		"count":    l.count,
+		"warm":     func(part string) bool { return l.median(part+" compiler percent") <= warmPercent },
+		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
+		"cpu":      func(part, server, load string) string { return number(l.find(part, server, load).totalCPU()) },
+		"p50":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
+		"p99":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P99 },
+		"tail":     l.tail,
+		"n":        number,
+		"k":        func(v float64) string { return number(v / 1000) },
+	}).Parse(pageTemplate)
+	if err != nil {
+		return err
+	}
+	return t.Execute(w, r)
+}
+
+// number shows at least two significant digits.
+func number(v float64) string {
+	switch {
+	case v == 0:
+		return missing
+	case v < 0.995:
+		return fmt.Sprintf("%.2f", v)
+	case v < 9.95:
+		return fmt.Sprintf("%.1f", v)
+	}
+	return withCommas(v)
+}
+
+func withCommas(v float64) string {
+	text := strconv.FormatFloat(v, 'f', 0, 64)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// count shows a fact that is a whole number, and may be zero.
+func (l *lab) count(name string) string {
+	if len(l.facts[name]) == 0 {
+		return missing
+	}
+	return withCommas(l.median(name))
+}
+
+// tail is p50, p99 and p99.9 in milliseconds at a fixed rate.
+func (l *lab) tail(part, server string, rate int) string {
+	s := l.find(part, server, rateLoad(rate))
+	switch {
+	case s.rounds == 0:
+		return missing
+	case s.requestsPerS < keptRate*float64(rate):
+		return "behind"
+	}
+	return number(s.latency.P50/1000) + "/" + number(s.latency.P99/1000) + "/" + number(s.latency.P999/1000)
+}
+
+// problems lists what a reader has to know before trusting the figures.
+func (r record) problems() (list []string) {
+	for _, name := range pageParts() {
+		p := r.Parts[name]
+		if p.Error != "" {
+			list = append(list, fmt.Sprintf("Part `%s` **failed**; its figures may be incomplete.", name))
+		}
+		failed := map[string]int64{}
+		for _, run := range p.Runs {
+			if n := run.Result.ErrorCount(); n > 0 {
+				failed[run.Server] += n
+			}
+		}
+		for _, server := range slices.Sorted(maps.Keys(failed)) {
+			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.", name, failed[server], server))
+		}
+	}
+	return list
+}

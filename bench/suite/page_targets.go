@@ -1,0 +1,108 @@
+package main
+
+import (
+	"slices"
+	"strings"
+)
+
+// pageTargets is the page's table of targets. A row holds related targets, and is missed if one of them is.
+func (l *lab) pageTargets() string {
+	one, three, ours := l.produceTargets(), l.clusterTargets(), buildName(1)
+	tails := comparison{"tails", ""}.tailTargets(l, ours)
+	tails3 := comparison{"tails3", timesThree}.tailTargets(l, ours+timesThree)
+	rows := [][]string{
+		targetRow("One node ÷ floor, wrk", one[:3]...),
+		targetRow("One node ÷ floor, ayder-bench", one[3:6]...),
+		targetRow("One node ÷ Redis", one[6:]...),
+		targetRow("Three nodes ÷ floor, wrk", three[:3]...),
+		targetRow("Three nodes ÷ floor, ayder-bench", three[3:6]...),
+		targetRow("Three nodes ÷ NATS", three[6:]...),
+		targetRow("Three nodes ÷ release", l.releaseTargets(ours+timesThree, wrkClient)...),
+		targetRow("Tail ÷ release, one node", tails[:3]...),
+		targetRow("The same beside queries", tails[3:]...),
+		targetRow("Tail ÷ release, three nodes", tails3[:3]...),
+		targetRow("The same beside queries", tails3[3:]...),
+		targetRow("Unsynced produce ÷ health checks", l.asyncTargets()...),
+		targetRow("Reads ÷ net/http", l.consumeTargets()...),
+		targetRow("7 loops ÷ 1, limited disk: 1, 8 partitions", l.loopsTargets()...),
+		targetRow("Steady load: elections, failed requests", l.leaderTargets()...),
+		targetRow("Leader killed: messages lost, duplicated", l.failoverTargets()...),
+		targetRow("Restart: seconds, MiB", l.restartTargets()[:2]...),
+		targetRow("Slowest restart, seconds: follower, cluster", l.rejoinTargets()[:2]...),
+		targetRow("Idle % of a core, io_uring: fresh, used", l.idleTargets()[:2]...),
+		targetRow("The same with evio, the fallback", l.idleTargets()[2:]...),
+		targetRow("The same in a cluster: leader, follower", l.idleClusterTargets()...),
+	}
+	var b strings.Builder
+	table(&b, []string{"target", "wanted", "measured", "result"}, append(rows, l.toolTargets()...))
+	return strings.TrimSpace(b.String())
+}
+
+func (l *lab) toolTargets() [][]string {
+	atLeast := func(limit float64, a, b string) target {
+		return target{value: ratio(l.median(a), l.median(b)), limit: limit, decimal: 2}
+	}
+	// The largest of several facts counts, and only if none is missing.
+	atMost := func(limit float64, decimal int, names ...string) target {
+		t := target{limit: limit, atMost: true, decimal: decimal}
+		for _, name := range names {
+			if len(l.facts["scale: full "+name]) == 0 {
+				t.value = 0
+				break
+			}
+			t.value = max(t.value, l.median("scale: full "+name))
+		}
+		return t
+	}
+	growth := func(name string) target {
+		value := ratio(l.median("backlog: full "+name), l.median("backlog: tenth "+name))
+		return target{value: value, limit: 10, atMost: true, decimal: 1}
+	}
+	const appends, kafka, http = "appends: ayder ", "clients: ayder, Kafka face: ", "clients: ayder, HTTP: "
+	single := func(load string) target { return atLeast(0.85, kafka+load, http+load) }
+	return [][]string{
+		targetRow("Longest wait beside any list, ms", atMost(2, 1, "GET /broker/topics",
+			"GET /broker/topics?limit=1000", "GET /broker/groups", "GET /broker/groups/wide", "GET /metrics")),
+		targetRow("Start, CPU seconds: topics, keys",
+			atMost(1, 2, "start after a crash, topics", "start after a stop, topics"),
+			atMost(1, 2, "start after a crash, keys", "start after a stop, keys")),
+		targetRow("Upload memory returned, seconds", atMost(60, 0, "upload memory returned s")),
+		targetRow("Take and ack ÷ produce", atLeast(0.5, "queues: Ayder, take and ack", "queues: Ayder, produce")),
+		targetRow("Tenfold backlog, growth of memory, start, take",
+			growth("resident after that"), growth("start, kill -9"), growth("one take, median")),
+		targetRow("Append ÷ produce: 1, 100 streams",
+			atLeast(0.9, appends+"append to one stream", appends+"produce to one partition"),
+			atLeast(0.9, appends+"append to 100 streams", appends+"produce to one partition")),
+		targetRow("Kafka protocol ÷ HTTP: batches, reads",
+			atLeast(0.5, kafka+"franz-go produces", http+"NDJSON batches of franz-go's size"),
+			atLeast(1, kafka+"fetches, not decoded", http+"pages of 1000, not decoded")),
+		targetRow("The same, single records: 1, 64 connections",
+			single("single records, 1 connection"), single("single records, 64 connections")),
+	}
+}
+
+// targetRow takes targets that are all upper limits or all lower ones. Those that are missed are bold.
+func targetRow(text string, list ...target) []string {
+	var limits, values []string
+	sign, verdict := "≥ ", "met"
+	if slices.ContainsFunc(list, func(t target) bool { return !t.measured() }) {
+		verdict = "not measured"
+	}
+	for _, t := range list {
+		value := t.number(t.value)
+		switch {
+		case !t.measured():
+			value = missing
+		case !t.met():
+			value, verdict = "**"+value+"**", "**missed**"
+		}
+		if t.atMost {
+			sign = "≤ "
+		}
+		limits, values = append(limits, t.number(t.limit)), append(values, value)
+	}
+	if slices.Min(limits) == slices.Max(limits) {
+		limits = limits[:1]
+	}
+	return []string{text, sign + strings.Join(limits, ", "), strings.Join(values, ", "), verdict}
+}

@@ -1,0 +1,144 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ayder/bench/result"
+)
+
+const recordFile = "run.json"
+
+// record is everything that one run has measured.
+type record struct {
+	Date  string                `json:"date"`
+	Host  map[string]string     `json:"host"`
+	Parts map[string]partRecord `json:"parts"`
+}
+
+type partRecord struct {
+	Rounds    int          `json:"rounds"`
+	DurationS float64      `json:"duration_s"` // of one measurement
+	ElapsedS  float64      `json:"elapsed_s"`  // of the whole part
+	Error     string       `json:"error,omitempty"`
+	Printed   string       `json:"printed,omitempty"` // by a tool
+	Facts     result.Facts `json:"facts,omitempty"`
+	Runs      []sample     `json:"runs,omitempty"`
+}
+
+func readRecord(file string) (*record, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	r := &record{}
+	if err := json.Unmarshal(text, r); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return r, nil
+}
+
+// openRecord continues the run in the output directory if it measured the same programs on the same machine.
+func (l *lab) openRecord() (*record, error) {
+	file := filepath.Join(l.out, recordFile)
+	fresh := &record{time.Now().UTC().Format(time.DateOnly), l.host(), map[string]partRecord{}}
+	old, err := readRecord(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fresh, nil
+	case err != nil:
+		return nil, err
+	case maps.Equal(old.Host, fresh.Host):
+		return old, nil
+	}
+	fmt.Fprintf(l.log, "%s is of other programs or another machine, and becomes %s.old\n", file, recordFile)
+	return fresh, os.Rename(file, file+".old")
+}
+
+// recordPart runs a part by its plan, and returns its figures alone.
+func (l *lab) recordPart(p part) partRecord {
+	chosen := l.settings
+	defer func() { l.settings = chosen }()
+	l.rounds, l.duration = cmp.Or(l.rounds, planned(p.name).rounds), cmp.Or(l.duration, planned(p.name).duration)
+	l.runs, l.facts = nil, result.Facts{}
+	begin := time.Now()
+	err := l.runPart(p)
+	r := partRecord{
+		Rounds: l.rounds, DurationS: l.duration.Seconds(), ElapsedS: time.Since(begin).Round(time.Second).Seconds(),
+		Printed: l.printed[p.name], Facts: l.facts, Runs: l.runs,
+	}
+	if err != nil {
+		r.Error = strings.ReplaceAll(err.Error(), l.out, "OUT")
+	}
+	fmt.Fprintf(l.log, "== %s took %.0f s\n", p.name, r.ElapsedS)
+	return r
+}
+
+// figures is a lab that holds the figures of all recorded parts. It cannot measure.
+func (r *record) figures(s settings) *lab {
+	l := &lab{settings: s, facts: result.Facts{}, printed: map[string]string{}}
+	l.parts = nil
+	for _, name := range partNames() {
+		if p, ok := r.Parts[name]; ok {
+			l.parts, l.runs, l.printed[name] = append(l.parts, name), append(l.runs, p.Runs...), p.Printed
+			maps.Copy(l.facts, p.Facts)
+		}
+	}
+	return l
+}
+
+// save writes the record, and then the report and the page that are made of it.
+func (r *record) save(s settings) error {
+	write := func(name string, text []byte) error { return os.WriteFile(filepath.Join(s.out, name), text, 0o644) }
+	text, err := json.MarshalIndent(r, "", " ")
+	if err != nil {
+		return err
+	}
+	if err := write(recordFile, text); err != nil {
+		return err
+	}
+	var page bytes.Buffer
+	return errors.Join(write("report.md", []byte(r.report(s))), r.writePage(&page), write("page.md", page.Bytes()))
+}
+
+// report has every table of every part.
+func (r *record) report(s settings) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "# Measured %s\n\n", r.Date)
+	for _, name := range slices.Sorted(maps.Keys(r.Host)) {
+		fmt.Fprintf(&b, "- %s: %s\n", name, r.Host[name])
+	}
+	b.WriteString("\n")
+	l := r.figures(s)
+	var rows [][]string
+	for _, name := range l.parts {
+		p := r.Parts[name]
+		rows = append(rows, []string{name, fmt.Sprint(p.Rounds), fmt.Sprint(p.DurationS), fmt.Sprint(p.ElapsedS)})
+		if p.Error != "" {
+			fmt.Fprintf(&b, "**Failed:** part %s: %s\n\n", name, p.Error)
+		}
+	}
+	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
+	return b.String() + l.report()
+}
+
+// report has a chapter for each part.
+func (l *lab) report() string {
+	var b strings.Builder
+	for _, name := range l.parts {
+		p, _ := findPart(name)
+		fmt.Fprintf(&b, "## %s\n\n%s\n\n", p.title, p.about)
+		p.report(l, &b)
+	}
+	return b.String()
+}
