@@ -70,6 +70,7 @@ func table() []section {
 			guide("install", "Install"),
 			guide("concepts", "Concepts"),
 			guide("api", "API, with curl"),
+			guide("queries", "Queries and pipelines"),
 			guide("queues", "Work queues"),
 			guide("client", "Command line client"),
 			guide("streams", "Durable Streams"),
