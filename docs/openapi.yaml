@@ -4,14 +4,16 @@ info:
   version: "1"
   summary: An HTTP-native durable event log
   description: |
-    Every answer carries `Server-Timing` (unless switched off). Errors have the shape of
-    `#/components/schemas/Error`; the codes are listed there and explained at `/docs/errors`.
-    64-bit values are JSON integers. Unknown query parameters and unknown JSON fields are a 400
-    that names them. `HEAD` works wherever `GET` does, `OPTIONS` everywhere, `QUERY` for queries and joins. A request that breaks
-    HTTP's framing or limits is answered 400, 408, 413, 414, 431, 501 or 505 and the connection is closed.
+    Errors have the shape of `#/components/schemas/Error`, and `/docs/errors` explains their codes. Unknown query parameters and
+    JSON fields get a 400 that names them. 64-bit values are JSON integers, and JSON responses end with a newline. Every response
+    has a `Server-Timing` header, unless that is turned off.
 
-    A token whose limits are used up is answered 429 with `Retry-After`. With `--cors-origin` web pages of those origins may call,
-    with any request header. JSON answers end with a newline. A doubled or trailing slash is ignored, except in keys and where a name belongs.
+    `HEAD` works wherever `GET` does, `OPTIONS` everywhere, and `QUERY` for queries and joins. A doubled or trailing slash is
+    ignored, except in keys and in place of a name. A request that breaks HTTP's framing or limits gets 400, 408, 413, 414, 431,
+    501 or 505, and its connection is closed.
+
+    A token over its rate limits gets 429 with `Retry-After`. Web pages from the origins in `--cors-origin` may call with any
+    request header.
   license: {name: MIT, identifier: MIT}
 servers:
   - url: http://127.0.0.1:1109
@@ -21,14 +23,15 @@ security:
 paths:
   /broker/topics/{topic}/produce:
     post:
-      summary: Append one message, the body's raw bytes
+      summary: Append the request body as one message
       description: |
-        Request headers `X-Ayder-H-Name` become the message's headers, each once. A topic that does not exist is
-        created with the defaults unless the server runs with `--auto-create=false`.
+        Request headers of the form `X-Ayder-H-Name` become message headers, each once. A topic that does not exist is created
+        with the defaults, unless the server runs with `--auto-create=false`.
 
-        A rocket topic's message is in memory only, on the leader, and is answered at once: `batch_id` 0, `sealed`, `durable` and `synced`
-        false. `idempotency_key`, and a `concern` other than `async`, are refused there (400 `needs_sealed`). A restart or a change of leaders
-        loses the messages; their offsets are never given again (the next ones begin at a multiple of 2^32), and consumers get 410.
+        A rocket topic keeps the message in the leader's memory and responds at once, with `batch_id` 0 and `sealed`, `durable`
+        and `synced` false. It refuses `idempotency_key`, and any `concern` but `async`, with 400 `needs_sealed`. A restart or a
+        change of leader loses its messages, and consumers get 410. Their offsets are never reused: the next ones start at a
+        multiple of 2^32.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -51,7 +54,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/produce-ndjson:
     post:
-      summary: Append every line of the body as one message, all or none, to one partition
+      summary: Append each line of the body as a message, atomically, to one partition
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -69,34 +72,35 @@ paths:
         - $ref: '#/components/parameters/deliver_at_ms'
         - name: envelope
           in: query
-          description: each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`; a JSON string value is stored as its text, any other value as its JSON. What a line lacks (key, headers, ts_ms) is taken from the request. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the lines of `kcat -J` are accepted, and their topic, partition and offset ignored
+          description: 'each line is `{"value"|"value_b64", "key"|"key_b64", "headers", "ts_ms", "delay_ms"|"deliver_at_ms"}`. A string value is stored as its text, any other value as JSON. Key, headers and ts_ms default to the request''s. Text and base64 may both be given if they agree. A header `NAME_b64` whose bytes are not UTF-8 is stored as `NAME`. Consumed messages and the UTF-8 output of `kcat -J` are accepted: their topic, partition and offset are ignored, and a null `payload` becomes an empty value'
           schema: {type: boolean, default: false}
-      requestBody: {description: 'one JSON value a line, in UTF-8; may be compressed, `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
+      requestBody: {description: 'one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`', required: true, content: {application/x-ndjson: {}}}
       responses:
         '200': {description: Appended, content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}:
     get:
-      summary: A page of all partitions' messages, with one cursor
+      summary: Read a page from all partitions, with one cursor
       description: |
-        Partitions are merged by `ts_ms`. Each keeps its own order, even where its times do not rise, and a later page may have
-        older messages. The call joins no group and commits nothing. It gives pages only, no streams.
+        Partitions are merged by `ts_ms`. Each keeps its own order even if its times do not increase, so a later page may have
+        older messages. This call does not join the group, commit or stream. In a cluster it is as consistent as a read of one
+        partition.
 
-        A cursor holds on every node, after restarts, and when the topic grows. 410 `cursor_gone`: it is of another topic, or a
-        partition no longer has its place. In the second case `earliest_cursor` goes on at the floor of such partitions, and keeps
-        the place in all others. In a cluster the call is as consistent as the read of one partition.
+        A cursor is valid on every node, after restarts, and after partitions are added. 410 `cursor_gone` means that it belongs
+        to another topic, or that a partition no longer has its position. In the second case, `earliest_cursor` continues from the
+        floor of those partitions and keeps its position in the others.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
         - {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
-        - {name: cursor, in: query, description: 'of the page before; it overrides `offset` and `from_ts_ms`', schema: {type: string}}
-        - {name: offset, in: query, description: "`0` and `-1` are `earliest`; omitted, the group's committed offsets, else the floors", schema: {enum: [earliest, latest, '0', '-1']}}
-        - {name: from_ts_ms, in: query, description: begin each partition with its first message whose ts_ms is at least this, schema: {type: integer, minimum: 0}}
-        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: 'largest size of `messages`; one is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: cursor, in: query, description: from the previous page; overrides `offset` and `from_ts_ms`, schema: {type: string}}
+        - {name: offset, in: query, description: "`0` and `-1` mean `earliest`. Default: the group's committed offsets, or else the floors", schema: {enum: [earliest, latest, '0', '-1']}}
+        - {name: from_ts_ms, in: query, description: start each partition at its first message with at least this ts_ms, schema: {type: integer, minimum: 0}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of `messages`; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: wait_ms, in: query, description: 'if no partition has a message yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: wait_ms, in: query, description: how long to wait if no partition has a message, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - $ref: '#/components/parameters/consistency'
@@ -106,26 +110,31 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/consume/{topic}/{group}/{partition}:
     get:
-      summary: A partition's durable messages, as one page or as a stream
+      summary: Read a partition's durable messages, as a page or a stream
       description: |
-        On a cluster's leader linearizable: every write that was answered before the request came is visible. Another node shows
-        what it has, committed but perhaps not all, and says `"role":"follower"`. Of a rocket topic it has nothing, and asks the leader.
+        On a cluster's leader, reads are linearizable: they see every write acknowledged before the request arrived. A follower
+        returns the committed messages it has, and says `"role":"follower"`. It forwards reads of rocket topics to the leader.
 
-        `Accept: text/event-stream` asks for server-sent events (`id` is the offset, `data` the message as in a page; a comment
-        every 15 s in which nothing else is sent), `Accept: application/x-ndjson` for one message per line. Both go on until the
-        client goes, `limit` messages were sent, the server stops, its token does not allow it any more, or, with `consistency=leader`, this node leads
-        no more. A stream that cannot go on ends with an `event: error`, or a line, that has the error's JSON: `offset_gone` for a reader that
-        retention has overtaken. `wait_ms` and `max_bytes` are for pages. A client that closes its sending side has gone,
-        for streams and waiting requests.
+        `Accept: text/event-stream` selects server-sent events, where `id` is the offset and `data` the message. `Accept:
+        application/x-ndjson` selects one message per line. A stream runs until the client disconnects, `limit` messages have been
+        sent, the server stops, the token no longer allows it, or, with `consistency=leader`, this node stops leading. If it
+        cannot continue, it ends with an `event: error` or a line that holds the error, such as `offset_gone` when retention has
+        overtaken the reader. `wait_ms` and `max_bytes` apply only to pages. A client that half-closes its connection counts as
+        disconnected, for streams and long polls.
 
-        Each event is followed by an id without data, like `id:7-0-3`. It is no event, but what an `EventSource` resumes with:
-        unlike an offset it tells the topic from an earlier one of the same name. A stream also begins with one, unless it first
-        searches for `from_ts_ms`. If the place of a `Last-Event-ID` is not in the log, events go on at the floor after an
-        `event: reset`, whose `reason` is `deleted` or `restored`; lines are refused. A follower waits for an offset above its end.
-        While a leader is needed and there is none, resuming events gives an empty stream instead of 503.
+        Each event is followed by an id without data, such as `id:7-0-3`, which `EventSource` resumes from. Unlike an offset, it
+        distinguishes the topic from an earlier one with the same name. A stream also starts with one, unless it first searches
+        for `from_ts_ms`. Libraries that ignore such ids (npm's `eventsource` 4.1) resume by offset, in whichever topic has the
+        name now. If resuming needs a leader and there is none, the response is an empty event stream rather than 503.
 
-        A quiet stream of lines gets a space every 15 s, which becomes part of the next line. If the server ends the stream after
-        a space, that line is the error `stream_ended`.
+        If the position in `Last-Event-ID` is not in the log, an NDJSON stream is refused, and an event stream sends `event:
+        reset` and continues from the floor. Its `reason` is `deleted` if retention, or a rocket topic's restart or failover,
+        removed unread messages. It is `restored` if the client has seen more than the server has; messages may then repeat. A
+        restore goes unnoticed if the partition has since grown past that position, or on a follower, which assumes it is behind
+        and waits. `consistency=leader` avoids the latter.
+
+        An idle stream sends a heartbeat every 15 s: a comment between events, or a space before the next NDJSON line. If the
+        server ends the stream after a space, that line is the error `stream_ended`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -133,17 +142,17 @@ paths:
         - {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
         - name: offset
           in: query
-          description: inclusive; -1 is `earliest`; omitted, the group's committed offset, else the floor
+          description: "inclusive; -1 means `earliest`. Default: the group's committed offset, or else the floor"
           schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, description: a page has at most 1000; a stream without it does not end, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: 'largest size of the answer; one message is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of the response; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - $ref: '#/components/parameters/linearizable_timeout_ms'
         - $ref: '#/components/parameters/read_timeout_ms'
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: from_ts_ms, in: query, description: 'begin with the first message, in the order of offsets, whose ts_ms is at least this; later ones may be older. Searched from offset on; without one from the floor', schema: {type: integer, minimum: 0}}
-        - {name: wait_ms, in: query, description: 'if there is no message yet, wait so long for one; then the page is empty', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: from_ts_ms, in: query, description: 'start at the first message, in offset order, with at least this ts_ms; later ones may be older. The search starts at `offset`, or else at the floor', schema: {type: integer, minimum: 0}}
+        - {name: wait_ms, in: query, description: how long to wait for a message before returning an empty page, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
-        - {name: Last-Event-ID, in: header, description: 'of a stream: the last id that came, or an offset; go on behind it, whatever the query says. An id of a deleted topic of this name begins at the floor', schema: {type: string}}
+        - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
       responses:
         '200':
           description: A page or a stream
@@ -151,36 +160,40 @@ paths:
             application/json: {schema: {$ref: '#/components/schemas/Page'}}
             text/event-stream: {schema: {type: string}}
             application/x-ndjson: {schema: {type: string}}
-        '304': {description: 'The page is the one that `If-None-Match` names by its `ETag`, which every page with messages has'}
+        '304': {description: The page matches `If-None-Match`. Every page with messages has an `ETag`}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/query:
     post:
       summary: Filter, aggregate and project stored messages
       description: |
-        Reads the messages that are visible when the request comes, from disk where they are old, and evaluates them in the
-        background. Messages that do not decode are counted in `skipped`. It stops at `limit` messages, at `emit_rows` rows if nothing is measured,
-        at 64 MiB of groups, at 16 MiB of output, and when its time is up; `truncated` then tells that a message was not looked at,
-        `truncated_by` why, and `next_offset` (over all partitions `next_offsets`, which go into `source.offsets` as they are) where to go on.
-        Partitions are read in turns, in the same order whenever the same is asked.
+        Reads the messages that are visible when the request arrives, and evaluates them in the background. Without `partition` it
+        reads all partitions in turn, in the same order for the same request. It starts at `offset`, or else at the group's
+        committed offset, or else at the floor. It is linearizable on a cluster's leader; a follower reads what it has and says
+        `"role":"follower"`.
 
-        A few bytes may stand for very much. So a message counts as not decoding if what is asked of it is, as JSON, longer than 1 MiB and 1024 times the message together
-        (of the latter 16 MiB count, or eight times the message if that is more). So does a text in Avro's JSON that lacks fields, if their defaults could be over 8,388,608 values.
-        A row or aggregates that no answer has room for are 422 `output_too_large`. Fields, with their other names (`field_aliases`), are at most 10,000.
+        A query stops at `limit` messages, at `emit_rows` rows if it has no measures, at 64 MiB of groups, at 16 MiB of output, or
+        when its time is up. `truncated` then says that messages were left unread, `truncated_by` says why, and `next_offset` says
+        where to continue. For a whole topic, pass `next_offsets` as `source.offsets`. A row or aggregates too large for any
+        response get 422 `output_too_large`. A query can name 10,000 fields, including `field_aliases`.
 
-        Values of two kinds are not equal and have no order; `null` is a value that only `eq`, `ne`, `in` and `contains` know. Two strings that are times
-        compare as times. The `ts_field`, `time_fields`, and the timestamps of Avro and Protobuf also compare with Unix milliseconds. A time is
-        RFC 3339, or a form such as `2024-03-10`, `2024-03-10 08:00:00` or `2024-03-10T08:00+0100`; without a zone it is UTC.
-        A field is a path such as `user.name` or `items[0].sku`; `log.level` also finds a member that has the dot in its name.
-        Groups are by value, so 1 and 1.0 are one, and so are objects that differ only in spacing or in the order of their members; a field that is
-        missing groups as `null`. Windows are [start, end), aligned to 1970; two messages less than `gap_ms` apart are in one session, and
-        `window_end_ms` of a session is `gap_ms` behind its last. A match without a usable time is `skipped` where windows are measured. Without
-        `group_by` and `window` there is one group, also of no messages.
+        Messages that do not decode are counted in `skipped`. So is a message whose requested parts would expand, as JSON, to more
+        than 1 MiB plus 1024 times its size; the second term is capped at 16 MiB or eight times its size, whichever is larger. So
+        is a message in Avro's JSON encoding whose missing fields could default to over 8,388,608 values.
 
-        Without `partition` all of the topic's are read. Reading begins at `offset`, else at what the group has committed, else at
-        the floor. Numbers keep all their digits. Sums of integers and decimals are exact up to 38 digits before the point and 18 after it, and
-        64-bit floats beyond that. A measure other than `count` is `null` if it found no value to use. A missing field matches nothing but
-        `exists: false`. On a cluster's leader linearizable; another node reads what it has and says `"role":"follower"`.
+        A field is a path such as `user.name` or `items[0].sku`; `log.level` also finds a member with a dot in its name. A missing
+        field matches only `exists: false`. Values of different types are unequal and unordered, and `null` works only with `eq`,
+        `ne`, `in` and `contains`. Two strings that are times compare as times. `ts_field`, `time_fields`, and Avro and Protobuf
+        timestamps also compare with Unix milliseconds. A time is RFC 3339, or a form such as `2024-03-10`, `2024-03-10 08:00:00`
+        or `2024-03-10T08:00+0100`; without a zone it is UTC.
+
+        Groups compare by value, so 1 and 1.0 are one group, as are objects that differ only in spacing or member order. A missing
+        field groups as `null`. Without `group_by` and `window` there is one group, even if there are no messages. Windows are
+        [start, end), aligned to 1970. Messages less than `gap_ms` apart share a session, which ends `gap_ms` after its last
+        message. With windows, a match that has no usable time is `skipped`.
+
+        Numbers keep all their digits. Sums of integers and decimals are exact up to 38 digits before the point and 18 after it,
+        and 64-bit floats beyond that. A measure other than `count` is `null` if it had no usable value.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -188,7 +201,7 @@ paths:
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Query'}}}}
       responses:
         '200':
-          description: What was found
+          description: The result
           content:
             application/json: {schema: {$ref: '#/components/schemas/QueryResult'}}
             application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
@@ -196,14 +209,14 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/search:
     post:
-      summary: Find whole messages, the newest or the oldest first
+      summary: Find whole messages, newest or oldest first
       description: |
-        Merges the partitions by time; each keeps its own order. The answer has every match between its `from_offsets` and `to_offsets`.
-        For the page of older messages send its `from_offsets` as `to_offsets`; for newer ones send its `to_offsets` as `from_offsets`,
-        with the order `oldest`. It stops at `limit` matches, at 16 MiB of output, and when its time is up.
+        Merges the partitions by time; each keeps its own order. The response has every match between its `from_offsets` and
+        `to_offsets`. For older messages, send its `from_offsets` as `to_offsets`. For newer ones, send its `to_offsets` as
+        `from_offsets`, with the order `oldest`. A search stops at `limit` matches, at 16 MiB of output, or when its time is up.
 
-        A message that does not decode has no fields, but is still found by its key, its headers and its text. Without `decode`, a message
-        with Confluent's header is decoded by the schema that is registered under its id, and any other as JSON.
+        A message that does not decode has no fields, but can still be found by its key, headers and text. Without `decode`, a
+        message with a Confluent header is decoded with the schema registered under its id, and any other as JSON.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -218,17 +231,17 @@ paths:
               required: [topic]
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
-                partition: {type: integer, minimum: 0, description: 'omitted: all'}
+                partition: {type: integer, minimum: 0, description: 'Default: all'}
                 order: {enum: [newest, oldest], default: newest}
-                from_offsets: {type: object, additionalProperties: {type: integer}, description: 'by partition, the lowest offset that is searched; one outside the partition stands for the nearest'}
-                to_offsets: {type: object, additionalProperties: {type: integer}, description: 'by partition, the first offset above those that are searched'}
+                from_offsets: {type: object, additionalProperties: {type: integer}, description: "per partition, the first offset to search; clamped to the partition's range"}
+                to_offsets: {type: object, additionalProperties: {type: integer}, description: 'per partition, the offset at which to stop (exclusive)'}
                 filter: {type: array, items: {$ref: '#/components/schemas/Condition'}}
                 decode: {$ref: '#/components/schemas/Decode'}
                 limit: {type: integer, minimum: 1, maximum: 1000, default: 50}
-                value_bytes: {type: integer, minimum: 1, maximum: 67108864, description: 'longer values are cut; omitted: 64 MiB'}
+                value_bytes: {type: integer, minimum: 1, maximum: 67108864, description: 'longer values are truncated. Default: 64 MiB'}
       responses:
         '200':
-          description: What was found
+          description: The result
           content:
             application/json:
               schema:
@@ -250,18 +263,18 @@ paths:
                         value: {type: [string, 'null']}
                         value_b64: {type: string}
                         headers: {type: object, additionalProperties: {type: string}}
-                        size: {type: integer, description: bytes of the whole value}
+                        size: {type: integer, description: size of the whole value in bytes}
                         cut: {const: true, description: 'the value is longer than `value_bytes`, or `decoded` would be longer than that or 16 MiB and is left out'}
-                        decoded: {type: string, description: 'the value as JSON text; with `decode`, or if it has Confluent''s header'}
+                        decoded: {type: string, description: 'the value as JSON text, with `decode` or a Confluent header'}
                         decode_error: {type: string, description: why it does not decode}
                   count: {type: integer}
-                  topic_id: {type: integer, description: 'another one means that the topic was made anew, and its offsets too'}
+                  topic_id: {type: integer, description: 'changes if the topic is deleted and recreated, which resets its offsets'}
                   from_offsets: {type: object, additionalProperties: {type: integer}}
                   to_offsets: {type: object, additionalProperties: {type: integer}}
                   older: {type: integer, description: 'messages below `from_offsets`, matching or not'}
                   newer: {type: integer, description: 'messages from `to_offsets` on, matching or not'}
                   scanned: {type: integer}
-                  truncated: {type: boolean, description: not all that was asked for has been searched}
+                  truncated: {type: boolean, description: part of the requested range has not been searched}
                   truncated_by: {enum: [limit, output, time]}
                   limits: {$ref: '#/components/schemas/QueryLimits'}
                   role: {const: follower, description: this node does not lead}
@@ -270,17 +283,17 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/join:
     post:
-      summary: Join the messages of two streams
+      summary: Join the messages of two topics
       description: |
-        A pair joins when its keys are equal (1 and 1.0 are; null joins nothing) and its times, those of the log or of `ts_field`, differ by at most
-        `window.size_ms`. The side that lags is read next, so memory is bounded by the window. No message is dropped: where
-        one is further out of order than `allowed_lateness_ms`, the join starts over and remembers more. With
-        `dedupe_once` each message is in one row of an answer at most, with its nearest match.
+        Two messages join if their keys are equal and their times differ by at most `window.size_ms`. 1 equals 1.0, and null joins
+        nothing. Times come from the log or from `ts_field`. The side that is behind is read next, so the window bounds the
+        memory. No message is dropped: if one is further out of order than `allowed_lateness_ms`, the join starts over and keeps
+        more in memory. With `dedupe_once`, each message appears in at most one row of a response, with its nearest match.
 
-        Reading begins and ends as with `/broker/query`; partitions are merged by event time. An answer is the join of the
-        messages before `next_offsets`. A join that goes on from `resume_offsets` misses no pair of stored messages within
-        the allowed lateness; `resume` says whether it repeats rows. Inner, left and right joins without `dedupe_once` are
-        cut between two messages of the left side (the right side of a right join), so a page may have fewer rows than `max_rows`.
+        Reading starts and stops as in `/broker/query`, and partitions are merged by event time. A response is the join of the
+        messages before `next_offsets`. Continuing from `resume_offsets` misses no pair within the allowed lateness, and `resume`
+        says whether rows will repeat. Inner, left and right joins without `dedupe_once` end a page between two messages of the
+        left side (the right side in a right join), so a page may have fewer than `max_rows` rows.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -288,7 +301,7 @@ paths:
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Join'}}}}
       responses:
         '200':
-          description: What was found
+          description: The result
           content:
             application/json: {schema: {$ref: '#/components/schemas/JoinResult'}}
             application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
@@ -297,7 +310,7 @@ paths:
   /broker/schemas:
     post:
       summary: Register a schema, which is replicated and never changes
-      description: The same schema has the same id, however often it is registered. What does not compile is 400 `bad_schema`. A schema has at most 256 KiB, and there are at most 10,000. The defaults of an Avro schema, with all that `{}` stands for, have at most 1,048,576 values and as many bytes.
+      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. There can be 10,000 schemas of up to 256 KiB each. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
       x-role: write
       requestBody:
         required: true
@@ -311,14 +324,14 @@ paths:
                 type: {enum: [avro, proto]}
                 schema_text: {type: string, description: 'an Avro schema, or a .proto file'}
                 descriptor_set_b64: {type: string, contentEncoding: base64, description: 'a FileDescriptorSet, instead of a .proto file'}
-                message: {type: string, description: 'the Protobuf message that is meant, where there are several'}
+                message: {type: string, description: 'which Protobuf message to use, if there are several'}
       responses:
-        '200': {description: It has an id already, content: {application/json: {schema: {$ref: '#/components/schemas/SchemaID'}}}}
+        '200': {description: Already registered, content: {application/json: {schema: {$ref: '#/components/schemas/SchemaID'}}}}
         '201': {description: Registered, content: {application/json: {schema: {$ref: '#/components/schemas/SchemaID'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
-      summary: List the schemas, by rising ids
+      summary: List the schemas by id
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
@@ -369,20 +382,27 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines:
     post:
-      summary: Begin a query or join that runs continuously and writes its rows into a topic
+      summary: Start a query or join that runs continuously and writes its rows to a topic
       description: |
-        Each row is written once, whatever is killed or fails over in between: it is in one batch with the position of what was read for it. Rows are messages of one
-        partition; their key is the group's `key`, the join's key, or without groups that of the message (none if it is longer than 64 KiB), their time the end of
-        the window less a millisecond, or the message's. A window's rows are written when the watermark, the event time of the slowest partition that is not idle less `allowed_lateness_ms`,
-        has passed its end; what comes later is dropped. Messages that do not decode are passed over.
+        Each row is written exactly once, across crashes and failovers, because it is stored in one batch with the pipeline's
+        position. Rows are messages in one partition of `into`, which is created if necessary. A row's key is the group's `key`,
+        the join key, or else the source message's key; keys over 64 KiB are dropped. Its time is the end of its window minus a
+        millisecond, or else the message's time.
 
-        Reading begins where that of `/broker/query` would; `limit`, `emit_rows` and `max_rows` have no meaning here. A query with measures needs a window. Partitions are read in the
-        order of event time. Topics are sealed ones, and are meant by their identity: when one of them is deleted the pipeline has failed. `into` is
-        created if need be. The token needs the roles read and write besides.
+        A window's rows are written when the watermark passes its end. The watermark is the event time of the slowest partition
+        that is not idle, minus `allowed_lateness_ms`. Messages that arrive later are dropped, and those that do not decode are
+        skipped.
 
-        What a pipeline remembers is at most 4 MiB whenever it is put away, which is now and then, and its open windows take at most 256 MiB of memory in between; a row, and the rows that one message makes in a join, are at most 8 MiB. Else it has failed. The same name with the same text again is 200, with another
-        one 409 `pipeline_exists`. If one of its topics was deleted, the same text replaces it by a new pipeline: 201.
-        A pipeline whose rows would come back to it through other pipelines is 400 `bad_query`.
+        Reading starts as in `/broker/query`, and merges partitions by event time. `limit`, `emit_rows` and `max_rows` do not
+        apply, and a query with measures needs a window. Topics must be sealed. If one is deleted the pipeline fails, even if
+        another takes its name. The token also needs the read and write roles.
+
+        A pipeline fails if its state exceeds 4 MiB when it is periodically saved, or its open windows exceed 256 MiB in between.
+        It also fails if a row, or all the rows that one message produces in a join, exceed 8 MiB.
+
+        Repeating the request returns 200, and reusing the name for another definition returns 409 `pipeline_exists`. If one of
+        its topics was deleted, repeating the request replaces the pipeline and returns 201. A pipeline that would form a cycle
+        with others gets 400 `bad_query`.
       x-role: read+write+admin
       requestBody:
         required: true
@@ -400,18 +420,18 @@ paths:
                 into: {$ref: '#/components/schemas/Name'}
                 into_partition: {type: integer, minimum: 0, default: 0}
       responses:
-        '200': {description: It was there already, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
+        '200': {description: Already exists, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
         '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
-      summary: List the pipelines whose topics the token reaches
+      summary: List the pipelines whose topics the token can access
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
       responses:
         '200':
-          description: By name. A node that does not lead runs none, and calls all of them waiting
+          description: Sorted by name. A follower runs no pipelines, and reports all as waiting
           content:
             application/json:
               schema:
@@ -426,7 +446,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/pipelines/{pipeline}:
     get:
-      summary: What a pipeline does, and how far it has come
+      summary: Show a pipeline's definition and progress
       x-role: read
       parameters:
         - {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
@@ -443,7 +463,7 @@ paths:
                     required: [ok, state_bytes, positions, spec]
                     properties:
                       ok: {const: true}
-                      state_bytes: {type: integer, description: what it remembered when it was last logged}
+                      state_bytes: {type: integer, description: size of its last saved state}
                       positions:
                         type: array
                         items:
@@ -454,7 +474,7 @@ paths:
                             topic: {type: string}
                             partition: {type: integer}
                             offset: {type: integer, description: the next one to read}
-                            end: {type: integer, description: of what can be read}
+                            end: {type: integer, description: the end of what can be read}
                       spec:
                         type: object
                         required: [into, into_partition]
@@ -463,13 +483,13 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
-      summary: End a pipeline; what it has written stays
+      summary: Delete a pipeline; the rows it has written stay
       x-role: admin
       parameters:
         - {name: pipeline, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
       responses:
         '200':
-          description: It has ended
+          description: Deleted
           content:
             application/json:
               schema:
@@ -484,7 +504,7 @@ paths:
       x-role: read
       parameters:
         - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 1000}}
-        - {name: after, in: query, description: '`topic/group` of the last one that was listed', schema: {type: string}}
+        - {name: after, in: query, description: the last `topic/group` of the previous page, schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
       responses:
         '200': {description: The groups, content: {application/json: {schema: {type: object, required: [ok, queues, count, truncated], properties: {ok: {const: true}, queues: {type: array, items: {$ref: '#/components/schemas/Queue'}}, count: {type: integer}, truncated: {type: boolean}, role: {const: follower}}}}}}
@@ -492,7 +512,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}:
     get:
-      summary: Where the messages of a queue group are
+      summary: Show a queue group's backlog and settings
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -503,19 +523,19 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     put:
-      summary: Create a queue group, or change those of its settings that the body names
+      summary: Create a queue group, or change the settings in the body
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/group'
       requestBody: {required: false, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/QueueSettings'}, {type: object, properties: {start: {enum: [earliest, latest], default: earliest, description: where a new group begins}}}]}}}}
       responses:
-        '200': {description: It was there, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
+        '200': {description: Already existed, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
         '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/QueueSet'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
-      summary: Forget a queue group; its topic and its dead letters stay
+      summary: Delete a queue group; its topic and dead letters stay
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -528,22 +548,23 @@ paths:
     post:
       summary: Lease messages of a queue group
       description: |
-        A group that does not exist is created with the default settings, at the oldest message; that needs the role `write` too.
-        The answer comes when the leases are durable. A message that is not settled before its lease ends is handed out again.
+        A group that does not exist is created with the default settings, starting at the oldest message; that also needs the
+        `write` role. The response comes once the leases are durable. A message that is not settled before its lease ends is
+        delivered again.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/group'
-        - {name: limit, in: query, description: 'messages; more than 1000 counts as 1000', schema: {type: integer, minimum: 1, default: 1}}
-        - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale the answer is 409 and nothing is taken', schema: {type: string}}
-        - {name: wait_ms, in: query, description: how long to wait if there is none, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: limit, in: query, description: how many messages to lease; capped at 1000, schema: {type: integer, minimum: 1, default: 1}}
+        - {name: ack, in: query, description: 'a receipt to acknowledge first, in the same commit; if it is stale, the response is 409 and nothing is taken', schema: {type: string}}
+        - {name: wait_ms, in: query, description: how long to wait for a message, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/lease_ms'
-        - {name: max_bytes, in: query, description: 'of keys, values and headers; the first message may exceed it', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: max_bytes, in: query, description: 'maximum size of keys, values and headers; the first message may exceed it', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: keys and values in base64 even if they are text, schema: {enum: [b64]}}
       requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
-        '200': {description: The messages or none, content: {application/json: {schema: {$ref: '#/components/schemas/Taken'}}}}
-        '409': {description: '`stale_receipt`: the lease of `ack` was over; or `limit_reached`', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '200': {description: 'The leased messages, if any', content: {application/json: {schema: {$ref: '#/components/schemas/Taken'}}}}
+        '409': {description: '`stale_receipt`: the lease in `ack` had ended; or `limit_reached`', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/ack:
@@ -557,28 +578,28 @@ paths:
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/nack:
     post:
-      summary: Give messages back for another attempt; after the last one they are dead letters
+      summary: Return messages for another attempt, or make them dead letters after the last one
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
         - $ref: '#/components/parameters/group'
         - $ref: '#/components/parameters/receipt'
-        - {name: delay_ms, in: query, description: "before the next attempt; omitted: the group's backoff", schema: {type: integer, minimum: 0, maximum: 31622400000}}
+        - {name: delay_ms, in: query, description: "delay before the next attempt. Default: the group's backoff", schema: {type: integer, minimum: 0, maximum: 31622400000}}
         - $ref: '#/components/parameters/reason'
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/extend:
     post:
-      summary: Let leases end later
+      summary: Extend leases
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -588,7 +609,7 @@ paths:
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/reject:
@@ -606,7 +627,7 @@ paths:
       requestBody: {description: 'instead of the parameter `receipt`', required: false, content: {application/json: {schema: {$ref: '#/components/schemas/Receipts'}}}}
       responses:
         '200': {description: Done, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
-        '409': {description: '`stale_receipt`: the leases in `stale` were over; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
+        '409': {description: '`stale_receipt`: the leases in `stale` had ended; the other receipts took effect', content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues/{topic}/{group}/redrive:
@@ -620,16 +641,16 @@ paths:
         - $ref: '#/components/parameters/group'
       requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
-        '200': {description: How many they are, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
+        '200': {description: How many were returned, content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/commit:
     post:
-      summary: Move a group's committed offset (the next one to read) forward; answered when durable
-      description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last` the offset is the last one processed; the partition's end is accepted too, and stands for its last message.
+      summary: Durably commit a group's offset, the next one to read
+      description: An offset at or below the committed one changes nothing. With `AYDER_COMMIT_IS=last`, the offset is the last one processed, and the partition's end is accepted to mean its last message.
       x-role: read
       parameters:
-        - {name: timeout_ms, in: query, description: 'how long to wait for the commit; then 504. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
+        - {name: timeout_ms, in: query, description: how long to wait for the commit before 504; 0 means the default, schema: {type: integer, minimum: 0, maximum: 600000}}
       requestBody:
         required: true
         content:
@@ -643,33 +664,33 @@ paths:
                 group: {$ref: '#/components/schemas/Name'}
                 partition: {type: integer, minimum: 0}
                 offset: {type: integer, minimum: 0}
-                member: {$ref: '#/components/schemas/Name', description: 'of a coordinated group: the commit is made only if this member handles the partition, else 409 `fenced`; it is a sign of life, too'}
-                generation: {type: integer, minimum: 0, description: of the answer that the member acts by; goes with `member`}
+                member: {$ref: '#/components/schemas/Name', description: 'commit only if this member owns the partition, otherwise 409 `fenced`. Also counts as a heartbeat'}
+                generation: {type: integer, minimum: 0, description: the generation that the member is acting on; use with `member`}
       responses:
         '200': {description: Committed, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups:
     get:
-      summary: The groups that have committed anything or have members
-      description: A token that is restricted to a prefix sees what concerns the topics that it reaches.
+      summary: List the groups that have commits or members
+      description: A token with a prefix sees only what concerns its topics.
       x-role: read
       parameters:
-        - {name: sort, in: query, description: 'with a minus, the largest first', schema: {enum: [name, -name, lag, -lag, members, -members]}}
+        - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, lag, -lag, members, -members]}}
         - {name: topic, in: query, description: 'only the groups that read this topic, with their lag in it', schema: {$ref: '#/components/schemas/Name'}}
         - $ref: '#/components/parameters/whole_topics'
         - $ref: '#/components/parameters/list_search'
         - $ref: '#/components/parameters/list_offset'
-        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: after, in: query, description: go on behind this name, schema: {type: string, maxLength: 1024}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
       responses:
-        '200': {description: 'In the order of their names', content: {application/json: {schema: {$ref: '#/components/schemas/Groups'}}}}
+        '200': {description: Sorted by name by default, content: {application/json: {schema: {$ref: '#/components/schemas/Groups'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}:
     get:
-      summary: How far a group is in every partition, and who its members are
+      summary: Show a group's offsets, lag and members
       x-role: read
       parameters:
         - $ref: '#/components/parameters/whole_topics'
@@ -680,10 +701,10 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
-      summary: Forget everything that a group has committed
+      summary: Delete a group's committed offsets
       description: |
-        409 `group_active` while it has members. Answered when durable everywhere; after a failure in between, repeat it.
-        Not for tokens that are restricted to a prefix.
+        Returns 409 `group_active` while the group has members. Responds once all deletions are durable; if it fails partway,
+        repeat it. Tokens with a prefix cannot use it.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/group'
@@ -693,10 +714,10 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/reset:
     post:
-      summary: Set a group's committed offset, backward too
+      summary: Set a group's committed offsets, forward or backward
       description: |
-        409 `group_active` while it has members. Without `partition` all partitions of the topic are set, each as near to the
-        offset as it can; with it an offset outside of the partition is refused (410, 416). After a failure in between, repeat it.
+        Returns 409 `group_active` while the group has members. Without `partition`, every partition is set as close to the offset
+        as possible. With it, an offset outside the partition is refused (410, 416). If the call fails partway, repeat it.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/group'
@@ -709,7 +730,7 @@ paths:
               additionalProperties: false
               required: [topic, to]
               properties:
-                dry_run: {type: boolean, description: 'change nothing, and tell the offsets and the `lag` that would result; the group may have members'}
+                dry_run: {type: boolean, description: only report the offsets and `lag` that would result; works while the group has members}
                 topic: {$ref: '#/components/schemas/Name'}
                 partition: {type: integer, minimum: 0}
                 to:
@@ -719,7 +740,7 @@ paths:
                     - {type: object, additionalProperties: false, required: [ts_ms], properties: {ts_ms: {type: integer, minimum: 0, description: the first message whose time is at least that}}}
       responses:
         '200':
-          description: Where the partitions stand now
+          description: The new offsets
           content:
             application/json:
               schema:
@@ -729,23 +750,24 @@ paths:
                   ok: {const: true}
                   group: {type: string}
                   topic: {type: string}
-                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: [integer, 'null']}, lag: {type: integer, description: of a dry run}}}}
+                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer}, committed_offset: {type: [integer, 'null']}, lag: {type: integer, description: in a dry run}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/join:
     post:
-      summary: Become a member of a coordinated group
+      summary: Join a group as a member
       description: |
-        The server spreads the partitions of the topics over the members, evenly, and moves few when members come and go.
-        Every call says what is `assigned` and which `generation` that is. A partition that is taken away is in `revoked`
-        until its member has named the generation that says so in a heartbeat or poll: it names it when it has
-        stopped handling the partition, and only then does another member get it. A member whose last answered request
-        was sent more than `session_ms` ago must consider itself out; it is, a little later.
+        The server divides the topics' partitions evenly among the members, and moves few of them when members come and go.
+        Every response has the member's `assigned` partitions and the current `generation`.
 
-        A member that polls need not name generations. Then its next poll acknowledges the answer to the last one, and so does
-        its commit for a partition that it keeps. Name them if messages are still being handled while the next poll is sent.
+        A partition that is being taken away is listed in `revoked`. Once the member has stopped handling it, the member passes
+        that response's generation in a heartbeat or poll. Only then does another member get the partition.
 
-        With the same `member` a call may be repeated. An id belongs to one process at a time.
+        A member that polls can omit the generation. Its next poll then acknowledges the previous response, and so does a commit
+        for a partition it keeps. Pass the generation if you poll while you are still handling messages.
+
+        A member must assume it has been removed once its last successful request was sent more than `session_ms` ago. The server
+        removes it a little later. Joining again with the same `member` is safe, but only one process may use an id at a time.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -758,17 +780,17 @@ paths:
               additionalProperties: false
               required: [topics]
               properties:
-                member: {$ref: '#/components/schemas/Name', description: 'omitted: a new one is given'}
-                topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: 'they need not exist yet. All members of a group read at most 64 between them; more is 409 `limit_reached`'}
+                member: {$ref: '#/components/schemas/Name', description: 'Default: a new id'}
+                topics: {type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: {$ref: '#/components/schemas/Name'}, description: "they need not exist yet. A group's members can read 64 topics in total; beyond that, 409 `limit_reached`"}
                 session_ms: {type: integer, minimum: 1000, maximum: 300000, default: 10000}
       responses:
-        '200': {description: A member, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
+        '200': {description: Joined, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/heartbeat:
     post:
-      summary: Say that a member is alive, and by which generation it acts
-      description: 'Needed every `heartbeat_ms` or so by a member that does not poll. 409 `unknown_member`: it is out, and may join again.'
+      summary: Keep a member's session alive, and acknowledge a generation
+      description: A member that does not poll must send one about every `heartbeat_ms`. 409 `unknown_member` means it has been removed, and may join again.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -782,14 +804,14 @@ paths:
               required: [member]
               properties:
                 member: {$ref: '#/components/schemas/Name'}
-                generation: {type: integer, minimum: 0, default: 0, description: 'of the answer that it acts by. Without it no revoked partition is handed over'}
+                generation: {type: integer, minimum: 0, default: 0, description: 'the generation that the member is acting on. Without it, revoked partitions are not handed over'}
       responses:
         '200': {description: Still a member, content: {application/json: {schema: {$ref: '#/components/schemas/Assignment'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/leave:
     post:
-      summary: Leave a group, having stopped handling its partitions
+      summary: Leave a group; stop handling its partitions first
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
@@ -804,24 +826,24 @@ paths:
               properties:
                 member: {$ref: '#/components/schemas/Name'}
       responses:
-        '200': {description: Not a member, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '200': {description: Left, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/poll:
     get:
-      summary: Messages of whatever a member is to handle
+      summary: Read messages from a member's partitions
       description: |
-        A heartbeat that brings messages, from the group's committed offset of each partition on: what is not committed comes
-        again. The page is shared out among the partitions that have something.
+        Also counts as a heartbeat. Each partition is read from the group's committed offset, so uncommitted messages come again.
+        The page is shared among the partitions that have messages.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
         - {name: member, in: query, required: true, schema: {$ref: '#/components/schemas/Name'}}
-        - {name: generation, in: query, description: 'of the answer that it acts by. Omitted: of the answer to its last poll or join', schema: {type: integer, minimum: 0}}
-        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: 'largest size of the messages; one is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: generation, in: query, description: 'the generation that the member is acting on. Default: that of its last poll or join', schema: {type: integer, minimum: 0}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of the messages; the first message may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
         - {name: encoding, in: query, description: values and keys as base64, schema: {enum: [b64]}}
-        - {name: wait_ms, in: query, description: 'if there is no message yet and the generation is the present one, wait so long for one, at most a third of the session', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: wait_ms, in: query, description: 'how long to wait for a message, if the generation is current; capped at a third of the session', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
       responses:
         '200': {description: A page, content: {application/json: {schema: {$ref: '#/components/schemas/Polled'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -841,23 +863,23 @@ paths:
               properties:
                 name: {$ref: '#/components/schemas/Name'}
                 partitions: {type: integer, minimum: 1, maximum: 1024, default: 8}
-                mode: {description: '`rocket`: messages are in memory only, on this node; default: `sealed`, or what `AYDER_ROCKET` says', enum: [sealed, rocket]}
+                mode: {description: "`rocket` keeps messages only in the leader's memory. Default: `sealed`, unless `AYDER_ROCKET` is set", enum: [sealed, rocket]}
                 ttl_ms: {type: integer, minimum: 0}
                 max_bytes: {type: integer, minimum: 0}
       responses:
-        '200': {description: 'It existed with what is asked for, perhaps with more partitions, or with limits where none are asked for', content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
+        '200': {description: 'It already exists with these settings. It may have more partitions, or limits that the request did not set', content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
         '201': {description: Created and durable, content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
-      summary: The topics that the token reaches, in the order of their names
+      summary: List the topics that the token can access
       x-role: read
       parameters:
-        - {name: limit, in: query, description: 'a page has at most 1000; without a limit, all topics are listed', schema: {type: integer, minimum: 1}}
-        - {name: sort, in: query, description: 'with a minus, the largest first', schema: {enum: [name, -name, partitions, -partitions, messages, -messages, bytes, -bytes]}}
+        - {name: limit, in: query, description: 'at most 1000 per page; without it, all topics are listed', schema: {type: integer, minimum: 1}}
+        - {name: sort, in: query, description: a minus sign sorts in descending order, schema: {enum: [name, -name, partitions, -partitions, messages, -messages, bytes, -bytes]}}
         - $ref: '#/components/parameters/list_search'
         - $ref: '#/components/parameters/list_offset'
-        - {name: after, in: query, description: go on behind this name, schema: {type: string, maxLength: 1024}}
+        - {name: after, in: query, description: continue after this name, schema: {type: string, maxLength: 1024}}
         - $ref: '#/components/parameters/consistency'
       responses:
         '200':
@@ -878,17 +900,17 @@ paths:
                           required: [messages, appended, bytes]
                           properties:
                             messages: {type: integer, description: in all partitions}
-                            appended: {type: integer, description: 'the sum of all `next_offset`s: it grows by one with each message, whatever retention takes away'}
-                            bytes: {type: integer, description: 'of these, as encoded in the log'}
+                            appended: {type: integer, description: the sum of all `next_offset`s; retention does not reduce it}
+                            bytes: {type: integer, description: their size in the log}
                   count: {type: integer}
-                  total: {type: integer, description: 'on all pages; only with `search`, `sort` or `offset`'}
-                  truncated: {type: boolean, description: 'there are more: ask again with the last name as `after`'}
+                  total: {type: integer, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
+                  truncated: {type: boolean, description: 'there are more: pass the last name as `after`'}
                   role: {const: follower, description: this node does not lead}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}:
     get:
-      summary: A topic's settings and the extent of every partition
+      summary: Show a topic's settings and each partition's offsets
       x-role: read
       parameters:
         - {name: from_ts_ms, in: query, description: 'adds `offset_at_time` to every partition', schema: {type: integer, minimum: 0}}
@@ -920,7 +942,7 @@ paths:
                             offset_at_time: {type: integer, description: 'the first message whose time is at least `from_ts_ms`, else `next_offset`'}
                             retention:
                               type: object
-                              description: what holds for this partition; 0 is no limit
+                              description: the limits in effect for this partition; 0 means no limit
                               required: [ttl_ms, max_bytes]
                               properties: {ttl_ms: {type: integer}, max_bytes: {type: integer}}
                             own_retention:
@@ -935,16 +957,16 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
-      summary: Delete a topic with its messages and what groups committed in it; answered when durable
+      summary: Durably delete a topic, with its messages and committed offsets
       description: |
-        From then on its name is free: a topic that is created under it begins at offset 0. A write that was under way is answered
-        404 `unknown_topic` if its place in the log is behind the deletion. Space is given back in the background.
+        The name can be reused at once, and a new topic starts at offset 0. A concurrent write that lands after the deletion gets
+        404 `unknown_topic`. Disk space is reclaimed in the background.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
       responses:
         '200':
-          description: It is deleted
+          description: Deleted
           content:
             application/json:
               schema:
@@ -955,10 +977,10 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/partitions:
     post:
-      summary: Add partitions to a topic; answered when durable
+      summary: Durably add partitions to a topic
       description: |
-        Messages stay where they are, and new ones with a key may go to another partition than those before: the order of a key's messages is
-        kept within a partition only. As many as there are changes nothing; fewer are refused with 409 `fewer_partitions`.
+        Existing messages stay where they are. A key may hash to a different partition afterwards, and order holds only within a
+        partition. The current count changes nothing, and a lower one gets 409 `fewer_partitions`.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -971,18 +993,18 @@ paths:
               additionalProperties: false
               required: [partitions]
               properties:
-                partitions: {type: integer, minimum: 1, maximum: 1024, description: in all}
+                partitions: {type: integer, minimum: 1, maximum: 1024, description: the new total}
       responses:
-        '200': {description: It has as many, content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
+        '200': {description: The topic has that many partitions, content: {application/json: {schema: {$ref: '#/components/schemas/Topic'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
     post:
-      summary: Delete a partition's messages below an offset; answered when durable
+      summary: Durably delete a partition's messages below an offset
       description: |
-        The offset becomes the partition's floor: reads below it are answered 410 with both offsets, one right at it gives its message. A floor
-        never moves back; an offset at or below it deletes nothing. One above the end is refused with 416.
-        A group whose committed offset lies below the floor goes on at the floor.
+        The offset becomes the partition's floor, and reads below it get 410 with the valid range. A floor never moves back, so an
+        offset at or below it deletes nothing. One past the end gets 416. A group whose committed offset is below the floor
+        continues from the floor.
       x-role: admin
       requestBody:
         required: true
@@ -1007,20 +1029,21 @@ paths:
                 properties:
                   ok: {const: true}
                   deleted_count: {type: integer, description: messages that this call deleted}
-                  freed_bytes: {type: integer, description: 'of these messages, as the topic''s `bytes` counts; the disk gets them back in the background'}
+                  freed_bytes: {type: integer, description: "their size, counted like the topic's `bytes`; disk space is reclaimed in the background"}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/retention:
     post:
-      summary: Say how long messages are kept, and how many bytes of them
+      summary: Limit the age and size of stored messages
       description: |
-        Of a partition, of a topic, or with the topic `*` of all topics, later ones too. For each of the two numbers the closest one that is set counts:
-        the partition's, else the topic's (which it may have been created with), else that of `*`. 0 clears it; what is omitted stays as it is. A topic is taken out
-        of what holds for `*` by a number of its own that is never reached.
+        Sets the limits for a partition, a topic, or with the topic `*` all current and future topics. For each limit, the most
+        specific one that is set applies. 0 clears a limit, and an omitted one is unchanged. To exempt a topic from the `*` limit,
+        give it one that it will never reach.
 
-        The leader looks every few seconds. `ttl_ms` counts from the time at which a message was written to the log, whatever its `ts_ms`;
-        `max_bytes` is per partition, as the topic's `bytes` counts. Messages go in steps of about a 64th of what the partition holds, but at least 4 KiB or one second:
-        none goes before its time, a few stay so much longer, and a partition may hold less than `max_bytes` by such a step.
+        The leader applies the limits every few seconds. `ttl_ms` counts from when a message was written, not from its `ts_ms`.
+        `max_bytes` is per partition, counted like the topic's `bytes`. Messages are deleted in steps of about 1/64 of the
+        partition, and at least 4 KiB or one second. None expires early, but some may stay one step longer, and a partition may
+        end up one step below `max_bytes`.
       x-role: admin
       requestBody:
         required: true
@@ -1037,7 +1060,7 @@ paths:
                 max_bytes: {type: integer, minimum: 0}
       responses:
         '200':
-          description: What is set there now
+          description: The limits now set at that level
           content:
             application/json:
               schema:
@@ -1055,22 +1078,22 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /kv/{ns}/{key}:
     post:
-      summary: Give a key a value, the body, of at most 1 MiB
+      summary: Set a key to the request body, of at most 1 MiB
       description: |
-        Every change of a key has the next higher cas, its deletion and expiry included, and no number ever comes back for a key.
-        The key is the rest of the path, percent-decoded, 1 to 1024 bytes; it may contain `/`. At its end `/meta` is another call and
-        `%2Fmeta` part of the key. A value is written as a whole: `Content-Range` is 400.
+        Every change increments the key's cas, including deletion and expiry, and a key never has the same cas twice. The key is
+        the rest of the path, percent-decoded: 1 to 1024 bytes, which may include `/`. A trailing `/meta` is a different call, so
+        write `%2Fmeta` for a key that ends that way. Values are written whole, and `Content-Range` gets 400.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'the key must have it, else 409 `cas_mismatch` with `current`; 0: the key must not exist', schema: {type: integer, minimum: 0}}
+        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, minimum: 0}}
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: ttl_ms, in: query, description: 'the key expires so long after this write; omitted or 0: never', schema: {type: integer, minimum: 0, maximum: 35184372088832}}
+        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, minimum: 0, maximum: 35184372088832}}
       requestBody: {required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
@@ -1082,27 +1105,27 @@ paths:
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'the key must have it, else 409 `cas_mismatch` with `current`; 0: the key must not exist', schema: {type: integer, minimum: 0}}
+        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, minimum: 0}}
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: ttl_ms, in: query, description: 'the key expires so long after this write; omitted or 0: never', schema: {type: integer, minimum: 0, maximum: 35184372088832}}
+        - {name: ttl_ms, in: query, description: expire the key this long after the write; omitted or 0 means never, schema: {type: integer, minimum: 0, maximum: 35184372088832}}
       requestBody: {required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
-      summary: A key's value
+      summary: Read a key's value
       description: |
-        On a cluster's leader linearizable. Another node shows what it has and says `"role":"follower"`.
+        Linearizable on a cluster's leader. A follower returns what it has, and says `"role":"follower"`.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: raw, in: query, description: 'the bytes themselves, with `ETag`; `If-None-Match` is looked at', schema: {type: boolean, default: false}}
+        - {name: raw, in: query, description: 'return the raw bytes, with an `ETag`; supports `If-None-Match`', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
       responses:
         '200': {description: The value, content: {application/json: {schema: {$ref: '#/components/schemas/KVValue'}}, application/octet-stream: {}}}
@@ -1110,24 +1133,24 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
-      summary: Take a key away
+      summary: Delete a key
       x-role: write
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
-        - {name: cas, in: query, description: 'the key must have it, else 409 `cas_mismatch` with `current`; 0: the key must not exist', schema: {type: integer, minimum: 0}}
+        - {name: cas, in: query, description: 'succeed only if the key has this cas, otherwise 409 `cas_mismatch` with `current`. 0 means the key must not exist', schema: {type: integer, minimum: 0}}
         - $ref: '#/components/parameters/if_match'
         - $ref: '#/components/parameters/if_none_match'
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
       responses:
-        '200': {description: 'Gone; `deleted` is false where there was no such key', content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
+        '200': {description: Deleted; `deleted` is false if the key did not exist, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /kv/{ns}/{key}/meta:
     get:
-      summary: What is known of a key besides its value
+      summary: Read a key's metadata
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'
@@ -1139,32 +1162,36 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /kv/{ns}:
     get:
-      summary: A namespace's keys, in the order of their bytes
+      summary: List a namespace's keys in byte order, or watch it
       description: |
-        With `watch=1` the answer is a stream of events, one per change in the order of changes: `put` with key, cas, `expiry_ms` and the value in base64,
-        `delete` and `expire` with key and cas; `id` is the change's number. It begins with what changes from now on, or behind `Last-Event-ID`: that
-        of an event, or a list's `last_event_id`. Where changes behind it are no longer stored there is a `reset`, a `put` without id for every
-        key that there is, and `synced`; then it goes on. The reset's `reason` is `compacted`, or `restored` if the number is higher than any
-        that a leader or single node has; a follower waits for it. A watch begins with an id without data, to resume with.
+        With `watch=1`, the response is a stream with one event per change, in order. `put` has the key, cas, `expiry_ms` and
+        base64 value; `delete` and `expire` have the key and cas. `id` is the change's number. The stream starts with an id
+        without data, for resuming.
+
+        A watch starts with the next change, or after `Last-Event-ID`, which is an event's id or a list's `last_event_id`. If the
+        changes since then are no longer stored, it sends `reset`, a `put` without an id for every key, and `synced`, and then
+        continues. The reset's `reason` is `compacted`, or `restored` if the id is higher than any that the leader or single
+        server has. A follower waits for such an id.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: after, in: query, description: 'only keys above it: `next_after` of the page before', schema: {type: string, maxLength: 1024}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: after, in: query, description: "list only keys after this one: the previous page's `next_after`", schema: {type: string, maxLength: 1024}}
         - {name: watch, in: query, description: 'stream changes instead, as server-sent events; not with limit or after', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
       responses:
-        '200': {description: A page; it may have fewer than `limit` keys and be truncated all the same, content: {application/json: {schema: {$ref: '#/components/schemas/KVPage'}}, text/event-stream: {}}}
+        '200': {description: A page; it can be truncated even with fewer than `limit` keys, content: {application/json: {schema: {$ref: '#/components/schemas/KVPage'}}, text/event-stream: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /v1/stream/{stream}:
     put:
       summary: Create a durable stream, or a fork of one
       description: |
-        This call and the next three are the [Durable Streams](https://github.com/durable-streams/durable-streams) protocol, version 1.0,
-        without subscriptions. Unlike all other calls they ignore unknown query parameters, and in dev mode on loopback they need no token.
-        The body, if any, is the first append. `Content-Type` is the stream's; a fork inherits it, and its source's expiry.
+        This call and the next three implement the [Durable Streams](https://github.com/durable-streams/durable-streams) protocol,
+        version 1.0, without subscriptions. Unlike other calls, they ignore unknown query parameters, and need no token in dev
+        mode on loopback. The body, if any, is the first append. `Content-Type` sets the stream's type. A fork inherits its
+        source's type, and its expiry unless the request sets one.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
@@ -1172,7 +1199,7 @@ paths:
         - {name: Stream-Expires-At, in: header, description: when it expires; not with Stream-TTL, schema: {type: string, format: date-time}}
         - $ref: '#/components/parameters/stream_closed'
         - {name: Stream-Forked-From, in: header, description: "the path of the source's URL", schema: {type: string}}
-        - {name: Stream-Fork-Offset, in: header, description: "how far the source is inherited; omitted, to its tail", schema: {type: string}}
+        - {name: Stream-Fork-Offset, in: header, description: 'how much of the source to inherit. Default: all of it', schema: {type: string}}
         - {name: Stream-Fork-Sub-Offset, in: header, description: 'bytes, or JSON messages, of the next append that are inherited too', schema: {type: integer, minimum: 0}}
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip`', required: false, content: {application/octet-stream: {}}}
       responses:
@@ -1183,8 +1210,9 @@ paths:
     post:
       summary: Append to a durable stream, close it, or both
       description: |
-        `Content-Type` must be the stream's. To a stream of `application/json` an array appends its elements. With the three `Producer-` headers
-        a request is stored once and in order: 403 `stale_epoch` has the present `Producer-Epoch`, 409 `sequence_gap` the `Producer-Expected-Seq`.
+        `Content-Type` must match the stream's. In an `application/json` stream, an array appends each of its elements. With the
+        three `Producer-` headers, requests are stored once and in order. 403 `stale_epoch` returns the current `Producer-Epoch`,
+        and 409 `sequence_gap` returns `Producer-Expected-Seq`.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
@@ -1196,31 +1224,32 @@ paths:
       requestBody: {description: 'may be compressed, `Content-Encoding: gzip`; empty only to close', required: false, content: {application/octet-stream: {}}}
       responses:
         '200': {description: "A producer's data was appended", headers: {Stream-Next-Offset: {schema: {type: string}}}}
-        '204': {description: "Appended or closed; with a producer's data, it was stored before", headers: {Stream-Next-Offset: {schema: {type: string}}}}
+        '204': {description: "Appended or closed; for a producer's data, a duplicate", headers: {Stream-Next-Offset: {schema: {type: string}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
       summary: Read a durable stream, wait for more, or follow it
       description: |
-        A page ends after 1,000 appends or the one that takes it to 1 MiB; `Stream-Up-To-Date` says that it reaches the tail, and `Stream-Closed` that
-        nothing will follow. `HEAD` tells the tail and the expiry, and does not renew it. Always served by the leader.
+        A page ends after 1,000 appends, or with the append that takes it to 1 MiB. `Stream-Up-To-Date` means it reaches the tail,
+        and `Stream-Closed` that nothing will follow. `HEAD` returns the tail and the expiry without renewing it. The leader
+        serves all reads.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/stream'
         - {name: offset, in: query, description: '`-1` (the start, and the default unless live), `now`, or a `Stream-Next-Offset`', schema: {type: string}}
         - {name: live, in: query, schema: {enum: [long-poll, sse]}}
-        - {name: cursor, in: query, description: the last `Stream-Cursor`; it keeps caches from repeating an answer, schema: {type: string}}
+        - {name: cursor, in: query, description: the last `Stream-Cursor`; it keeps caches from repeating a response, schema: {type: string}}
       responses:
         '200':
           description: The bytes, or a JSON array of the messages, in the stream's content type; or events
           headers: {Stream-Next-Offset: {schema: {type: string}}, ETag: {schema: {type: string}}}
           content: {application/octet-stream: {}, application/json: {}, text/event-stream: {}}
-        '204': {description: 'A long poll has found nothing in its time, or the stream is closed'}
-        '304': {description: The page is the one that `If-None-Match` names}
+        '204': {description: 'The long poll timed out, or the stream is closed'}
+        '304': {description: The page matches `If-None-Match`}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
-      summary: Delete a durable stream; while it has forks its path answers 410
+      summary: Delete a durable stream; its path returns 410 while it has forks
       x-role: write
       parameters:
         - $ref: '#/components/parameters/stream'
@@ -1230,15 +1259,15 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/streams:
     get:
-      summary: The durable streams that the token reaches, by path
+      summary: List the durable streams that the token can access, by path
       x-role: read
       parameters:
         - {name: prefix, in: query, schema: {type: string, maxLength: 1024}}
-        - {name: after, in: query, description: '`next_after` of the page before', schema: {type: string, maxLength: 1024}}
-        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: after, in: query, description: the previous page's `next_after`, schema: {type: string, maxLength: 1024}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
       responses:
         '200':
-          description: A page; it may have fewer than `limit` streams and not be the last
+          description: A page; more may follow even if it has fewer than `limit` streams
           content:
             application/json:
               schema:
@@ -1262,12 +1291,12 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /broker/streams/{stream}:
     get:
-      summary: A durable stream and a page of its appends; this does not renew its expiry
+      summary: Show a durable stream and a page of its appends, without renewing its expiry
       x-role: read
       parameters:
         - $ref: '#/components/parameters/stream'
         - {name: offset, in: query, description: the number of the first append, schema: {type: integer, minimum: 0, default: 0}}
-        - {name: limit, in: query, description: a page has at most 1000, schema: {type: integer, minimum: 1, default: 100}}
+        - {name: limit, in: query, description: at most 1000 per page, schema: {type: integer, minimum: 1, default: 100}}
       responses:
         '200':
           description: Each append has `messages` if the stream is JSON, else `value`, or `value_b64` if it is not UTF-8
@@ -1295,21 +1324,24 @@ paths:
     post:
       summary: Store CloudEvents, in structured, binary or batched mode
       description: |
-        CloudEvents 1.0.2 over HTTP. `Content-Type` says the mode: `application/cloudevents+json`, `application/cloudevents-batch+json`,
-        or the data's own type and `ce-` headers. An event is stored as the Kafka binding's binary mode does: the message's value is the
-        data, its headers are `ce_` attributes and `content-type`, its time is the attribute `time`. Values of extension attributes become strings.
+        CloudEvents 1.0.2 over HTTP. `Content-Type` selects the mode: `application/cloudevents+json`,
+        `application/cloudevents-batch+json`, or the data's own type with `ce-` headers. Events are stored as in the Kafka
+        binding's binary mode: the data is the message's value, the `ce_` attributes and `content-type` are its headers, and
+        `time` is its timestamp. Extension attributes become strings.
 
-        `ce-` headers are percent-decoded once. A `%` without two hex digits is kept, and so are the escapes of a `source` or `dataschema`
-        that would be no URI without them. An event or a batch in JSON is UTF-8; a byte order mark before it is skipped.
+        `ce-` headers are percent-decoded once. A `%` without two hex digits is kept, as are escapes that a `source` or
+        `dataschema` needs to remain a URI. JSON must be UTF-8, and a leading byte order mark is skipped. An invalid event gets
+        400 `bad_cloudevent`, which names the attribute and its index in the batch, and nothing is stored.
 
-        An event goes to `partition`, else where `key` leads, else its attribute `partitionkey`, else its `source` and `id`. Source and id are its idempotency key: what comes
-        again within the window (of a partition, an hour and a million keys unless configured otherwise) is stored once and answered with the first
-        offset, in whatever batch it comes. `dedupe=0` turns that off, `idempotency_key` puts one key for the
-        whole request in its place, rocket topics do without; keyless events of a batch then stay together. 400 `bad_cloudevent` names the attribute, and in a batch the event's index;
-        nothing is stored then.
+        An event is routed by `partition`, or else `key`, or else its `partitionkey` attribute, or else its `source` and `id`.
+        Source and id are also its idempotency key: a repeat within the partition's window (by default an hour and a million keys)
+        returns the original offset, whichever batch it is in. `dedupe=0` turns that off, `idempotency_key` replaces it with one
+        key for the whole request, and rocket topics do not deduplicate. In those three cases, a batch's keyless events stay
+        together.
 
-        With `partition` or `key` a batch is one commit, all or nothing. Else its events may go to several partitions; the answer comes when all are stored, and says where each is.
-        An error that comes in between says that some of the events may be stored: sending the batch again stores the rest, and nothing twice.
+        With `partition` or `key`, a batch is atomic. Otherwise it may span partitions, and the response comes once all events are
+        stored and says where each went. If such a batch fails partway, the error says that some events may be stored. Send it
+        again to store the rest, without duplicates.
       x-role: write
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -1319,9 +1351,9 @@ paths:
         - $ref: '#/components/parameters/timeout_ms'
         - $ref: '#/components/parameters/timing'
         - $ref: '#/components/parameters/concern'
-        - {name: dedupe, in: query, description: an event is stored once, schema: {type: boolean, default: true}}
+        - {name: dedupe, in: query, description: store each event only once, schema: {type: boolean, default: true}}
       requestBody:
-        description: may be compressed, `Content-Encoding gzip`
+        description: 'may be compressed, `Content-Encoding: gzip`'
         required: false
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
@@ -1335,26 +1367,30 @@ paths:
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     get:
-      summary: A partition's messages as CloudEvents, a batch at a time or as a stream
+      summary: Read a partition as CloudEvents, in batches or as a stream
       description: |
-        Every message is an event: one that was produced as something else has `topic@number/partition/offset` for its id (the number tells the topic from deleted ones of its name), `/broker/topics/{topic}` for its source, the type `ayder.message`,
-        and its key as `partitionkey`. Data is JSON where the media type says so, a string where it is text, else `data_base64`. Where to go on is in the answer's
-        `Ayder-Next-Offset`, and `Link` is the next request: it repeats `limit`, `max_bytes`, `wait_ms` and `consistency`, and `from_ts_ms` until a message
-        is found, but no credentials. `Accept: text/event-stream` asks for server-sent events, whose `id` is the offset, as in consume.
+        Every message can be read as an event. A plain message gets the id `topic@number/partition/offset` (the number
+        distinguishes the topic from deleted ones with its name), the source `/broker/topics/{topic}`, the type `ayder.message`,
+        and its key as `partitionkey`. Data is JSON if the media type says so, a string if it is text, and `data_base64`
+        otherwise.
+
+        The `Ayder-Next-Offset` header says where to continue, and `Link` has the next request. It repeats `limit`, `max_bytes`,
+        `wait_ms` and `consistency`, and `from_ts_ms` until a message is found, but no credentials. `Accept: text/event-stream`
+        selects server-sent events, as in consume.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
         - {name: partition, in: query, schema: {type: integer, minimum: 0, default: 0}}
         - name: offset
           in: query
-          description: inclusive; omitted, the floor
+          description: 'inclusive. Default: the floor'
           schema: {oneOf: [{type: integer, minimum: -1}, {enum: [earliest, latest]}]}
-        - {name: limit, in: query, description: a page has at most 1000; a stream without it does not end, schema: {type: integer, minimum: 1, default: 100}}
-        - {name: max_bytes, in: query, description: 'largest size of a batch; one event is always given, however large', schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
-        - {name: from_ts_ms, in: query, description: begin with the first message whose time is at least this, schema: {type: integer, minimum: 0}}
-        - {name: wait_ms, in: query, description: 'if there is no event yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: limit, in: query, description: 'at most 1000 per page; without it, a stream does not end', schema: {type: integer, minimum: 1, default: 100}}
+        - {name: max_bytes, in: query, description: maximum size of a batch; the first event may exceed it, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: from_ts_ms, in: query, description: start at the first message with at least this time, schema: {type: integer, minimum: 0}}
+        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - $ref: '#/components/parameters/consistency'
-        - {name: Last-Event-ID, in: header, description: 'of a stream: the last id that came, or an offset; go on behind it, whatever the query says. An id of a deleted topic of this name begins at the floor', schema: {type: string}}
+        - {name: Last-Event-ID, in: header, description: resume a stream after this id or offset; overrides the query. An id from a deleted topic of the same name starts at the floor, schema: {type: string}}
       responses:
         '200':
           description: A batch or a stream
@@ -1368,38 +1404,42 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /feed/{topic}:
     get:
-      summary: A topic as a FeedAPI client reads it; without parameters, what it has
+      summary: Read a topic as a FeedAPI feed, or discover it
       description: |
-        [FeedAPI](https://github.com/vippsas/feedapi-spec), version 2, and version 1 (ZeroEventHub) with `n` and `cursorN`. Discovery gives the token and the
-        partitions; with `token`, `partition` and `cursor` the answer is a line per event, `{"data":…}`, and `{"cursor":…}` behind the last one,
-        or, of a `stream`, behind every piece. A message that is a JSON object is embedded, any other is a string of its bytes; those that are no text come in
-        base64 and the line has `"encoding":"base64"`. Lines of version 1 have `"partition"` besides. With `headers` a line has the message's headers.
-        A quiet stream repeats its cursor every 15 s. With a filter a page may be empty before the end; its cursor has moved on then.
+        Implements [FeedAPI](https://github.com/vippsas/feedapi-spec) version 2, and version 1 (ZeroEventHub) with `n` and
+        `cursorN`. Without parameters, it returns the token and the partitions. With `token`, `partition` and `cursor`, it returns
+        a `{"data":…}` line per event and then a `{"cursor":…}` line. A `stream` has a cursor after every chunk, and repeats it
+        every 15 s when idle. With a filter, a page may be empty although its cursor has advanced.
 
-        The token stands for the topic's partitions. 409 `stale_token`: there are more now, or it is another topic of that name; discover again. A stream
-        whose token becomes stale ends. Cursors survive restarts, changes of leaders and growth. 410 `cursor_gone`: retention has overtaken the cursor
-        (`earliest_cursor` is where the feed begins now), or it is of a topic that was deleted. A cursor of another partition is 400 `bad_cursor`. Every stored message is
-        given once per cursor; `exactlyOnce` is false for rocket topics, whose messages may be gone before they are read.
+        A message that is a JSON object is embedded, and any other is a string. Binary data comes in base64, with
+        `"encoding":"base64"`. Version 1 lines also have `"partition"`, and `headers` adds the message's headers. FeedAPI's Go
+        client stops without an error at a line over 64 KiB.
 
-        On a cluster's leader linearizable; another node gives what it has, and has no events of rocket topics.
+        The token identifies the topic and its partitions. If partitions are added or the topic is recreated, streams end and
+        requests get 409 `stale_token`; run discovery again. Cursors survive restarts, failovers and added partitions. 410
+        `cursor_gone` means that the topic was deleted, or that retention has passed the cursor, in which case `earliest_cursor`
+        is the new start. A cursor from another partition gets 400 `bad_cursor`. Following the cursors delivers every stored
+        message once. `exactlyOnce` is false for rocket topics, whose messages may vanish before they are read.
+
+        Linearizable on a cluster's leader. A follower returns what it has, which excludes rocket topics.
       x-role: read
       parameters: &feed_parameters
         - $ref: '#/components/parameters/topic'
         - {name: token, in: query, description: from the discovery, schema: {type: string}}
         - {name: partition, in: query, schema: {type: integer, minimum: 0}}
-        - {name: cursor, in: query, description: '`_first`, `_last` (what comes from now on) or one of an earlier answer', schema: {type: string}}
-        - {name: pageSizeHint, in: query, description: 'events in a page, at most 10,000, of 1 MiB together unless one is larger; `pagesizehint` is the same', schema: {type: integer, minimum: 0, default: 1000}}
-        - {name: stream, in: query, description: 'milliseconds that the answer lasts, or `y` for as long as it is read', schema: {oneOf: [{type: integer, minimum: 0}, {enum: [y]}]}}
-        - {name: wait_ms, in: query, description: 'if there is no event yet, wait so long for one', schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
+        - {name: cursor, in: query, description: '`_first`, `_last` (new events only), or a cursor from an earlier response', schema: {type: string}}
+        - {name: pageSizeHint, in: query, description: 'events per page: at most 10,000, and 1 MiB unless one event is larger. `pagesizehint` also works', schema: {type: integer, minimum: 0, default: 1000}}
+        - {name: stream, in: query, description: 'stream for this many milliseconds, or with `y` indefinitely', schema: {oneOf: [{type: integer, minimum: 0}, {enum: [y]}]}}
+        - {name: wait_ms, in: query, description: how long to wait for an event, schema: {type: integer, minimum: 0, maximum: 30000, default: 0}}
         - {name: headers, in: query, description: 'names of message headers, separated by commas, or `_all`', schema: {type: string}}
-        - {name: event-types, in: query, description: 'only these types, separated by `;`, in any case. A type is the header `ce_type`, which CloudEvents have, else `ayder.message`', schema: {type: string, maxLength: 4096}}
+        - {name: event-types, in: query, description: "only these types, separated by `;`, case-insensitive. A message's type is its `ce_type` header, or else `ayder.message`", schema: {type: string, maxLength: 4096}}
         - {name: skip-event-types, in: query, description: 'all but these types; not with `event-types`', schema: {type: string, maxLength: 4096}}
-        - {name: n, in: query, description: 'of version 1: how many partitions the feed has', schema: {type: integer, minimum: 1}}
-        - {name: cursor0, in: query, description: 'of version 1, `cursor1` and so on: a cursor for each partition to read. The page merges them by time, and ends with a cursor for each', schema: {type: string}}
+        - {name: n, in: query, description: 'version 1: the number of partitions in the feed', schema: {type: integer, minimum: 1}}
+        - {name: cursor0, in: query, description: 'version 1: `cursor0`, `cursor1` and so on, one for each partition to read. The page merges them by time, and ends with a cursor for each', schema: {type: string}}
         - $ref: '#/components/parameters/consistency'
       responses:
         '200':
-          description: What the feed has, or events
+          description: The discovery document, or events
           content:
             application/json: {schema: {$ref: '#/components/schemas/Feed'}}
             application/x-ndjson: {schema: {type: string}}
@@ -1408,7 +1448,7 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /feed/{topic}/events:
     get:
-      summary: The events of a feed, where some clients ask for them
+      summary: Read a feed's events, at the path that some clients expect
       description: As `/feed/{topic}` with parameters.
       x-role: read
       parameters: *feed_parameters
@@ -1425,9 +1465,10 @@ paths:
       summary: Sign a URL for a client that cannot send a token
       x-role: any
       description: |
-        The answer's `url` has one more parameter, `ticket`, which must stay the last. It stands in for the caller's token in requests with exactly
-        this method, path and query, on every node, until it expires or the token is removed. A stream that is open outlasts the expiry.
-        Reads with `GET` and writes of messages and keys take tickets. Any token may ask, for what it may do itself.
+        The returned `url` has an extra parameter, `ticket`, which must stay last. It replaces the caller's token in requests with
+        exactly this method, path and query, on any node, until it expires or the token is removed. An open stream outlives the
+        expiry. Tickets work for `GET` reads and for writes of messages and keys. Any token can request one, for what it may do
+        itself.
       requestBody:
         required: true
         content:
@@ -1455,28 +1496,28 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /health:
     get:
-      summary: The process can serve
+      summary: Check that the process is up
       security: []
       responses:
-        '200': {description: It can, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
+        '200': {description: Up, content: {application/json: {schema: {$ref: '#/components/schemas/OK'}}}}
   /ready:
     get:
-      summary: Writes are accepted
+      summary: Check that writes are accepted
       security: []
       responses:
-        '200': {description: They are, content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
-        '503': {description: 'They are not; `reason` says why (starting, stopping, storage failed; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
+        '200': {description: Ready, content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
+        '503': {description: 'Not ready; `reason` says why (starting, stopping, storage failed; in a cluster: no leader, no majority, catching up)', content: {application/json: {schema: {$ref: '#/components/schemas/Readiness'}}}}
   /leader:
     get:
-      summary: This node leads
+      summary: Check that this node is the leader
       description: For the health check of a load balancer that sends everything to the leader. A single node leads itself.
       security: []
       responses:
-        '200': {description: It does, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: true}}}}}}
-        '503': {description: It does not, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
+        '200': {description: It is the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: true}}}}}}
+        '503': {description: It is not the leader, content: {application/json: {schema: {type: object, required: [leader], properties: {leader: {const: false}}}}}}
   /metrics:
     get:
-      summary: Prometheus text
+      summary: Metrics in Prometheus text format
       x-role: read
       parameters:
         - {name: totals, in: query, description: 'leave out the series of partitions, groups, queue groups and pipelines', schema: {type: boolean, default: false}}
@@ -1487,10 +1528,11 @@ paths:
     get:
       summary: The cluster as this node sees it
       description: |
-        Prometheus text, or JSON with `Accept: application/json`. `ramforge_ha_role` is 0 leader, 1 follower, 2 candidate,
-        3 learner; `ramforge_ha_term`; `ramforge_ha_fresh_quorum` is 1 while a majority is heard from. Beside them the leader,
-        the commit and applied index, the write concern and, per node, match index, lag, last contact, connection, vote and priority
-        (what only a leader knows is 0 elsewhere). A single node leads itself.
+        Prometheus text, or JSON with `Accept: application/json`. `ramforge_ha_role` is 0 for a leader, 1 for a follower, 2 for a
+        candidate and 3 for a learner. `ramforge_ha_term` is the term, and `ramforge_ha_fresh_quorum` is 1 while a majority is in
+        contact. Also reports the leader, the commit and applied indexes, the write concern, and each node's match index, lag,
+        last contact, connection, vote and priority. Values that only the leader knows are 0 on other nodes. A single node is its
+        own leader.
       x-role: read
       responses:
         '200': {description: The status, content: {text/plain: {}, application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}}
@@ -1505,31 +1547,31 @@ paths:
   /ha/membership/add:
     post:
       summary: Add a node that receives the log but does not vote yet
-      description: Done by the leader. Answered when the change is committed. On a single node 409 `not_clustered`.
+      description: The leader responds once the change is committed. A single node returns 409 `not_clustered`.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Member'}}}}
       responses:
-        '200': {description: It is a member, content: {application/json: {schema: {$ref: '#/components/schemas/MemberChanged'}}}}
+        '200': {description: Added, content: {application/json: {schema: {$ref: '#/components/schemas/MemberChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /ha/membership/promote:
     post:
       summary: Give a node a vote
-      description: Of the body only `node_id` is needed. 409 `node_conflict` while the node is too far behind to vote.
+      description: Only `node_id` is needed. Returns 409 `node_conflict` while the node is too far behind.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Member'}}}}
       responses:
-        '200': {description: It has a vote, content: {application/json: {schema: {$ref: '#/components/schemas/MemberChanged'}}}}
+        '200': {description: Promoted, content: {application/json: {schema: {$ref: '#/components/schemas/MemberChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /ha/membership/remove:
     post:
-      summary: Take a node out
-      description: Of the body only `node_id` is needed.
+      summary: Remove a node
+      description: Only `node_id` is needed.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Member'}}}}
       responses:
-        '200': {description: It is no member any more, content: {application/json: {schema: {$ref: '#/components/schemas/MemberChanged'}}}}
+        '200': {description: Removed, content: {application/json: {schema: {$ref: '#/components/schemas/MemberChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /ha/transfer:
@@ -1544,9 +1586,9 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                node_id: {type: string, minLength: 1, maxLength: 128, description: 'omitted: the best of the others'}
+                node_id: {type: string, minLength: 1, maxLength: 128, description: 'Default: the best of the other nodes'}
       responses:
-        '200': {description: It leads, content: {application/json: {schema: {type: object, properties: {ok: {const: true}, leader: {type: string, description: 'who leads now; absent if that is not known after 5 s'}}}}}}
+        '200': {description: Transferred, content: {application/json: {schema: {type: object, properties: {ok: {const: true}, leader: {type: string, description: 'who leads now; absent if that is not known after 5 s'}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /admin/timing:
@@ -1554,14 +1596,14 @@ paths:
       summary: Percentiles per route and stage, in microseconds
       x-role: read
       parameters:
-        - {name: reset, in: query, description: 'start anew (role admin); what `/metrics` shows goes on', schema: {type: boolean, default: false}}
+        - {name: reset, in: query, description: reset the percentiles (needs the admin role); `/metrics` is not affected, schema: {type: boolean, default: false}}
       responses:
         '200': {description: Percentiles, content: {application/json: {schema: {$ref: '#/components/schemas/Timing'}}}}
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/status:
     get:
       summary: How far the log is durable
-      description: Every node answers for itself.
+      description: Each node reports its own log.
       x-role: read
       responses:
         '200':
@@ -1577,8 +1619,8 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/compact:
     post:
-      summary: Start giving back the disk space of deleted data
-      description: On this node. It also happens by itself every few seconds.
+      summary: Start reclaiming the disk space of deleted data
+      description: Affects only this node, which also does it automatically every few seconds.
       x-role: admin
       requestBody: {description: ignored, required: false, content: {application/octet-stream: {}}}
       responses:
@@ -1596,8 +1638,8 @@ paths:
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/gc:
     post:
-      summary: Give back the disk space of deleted data, and wait for it
-      description: On this node. The limits are accepted and not applied; use retention to delete messages.
+      summary: Reclaim the disk space of deleted data, and wait for it
+      description: Affects only this node. The limits are accepted but ignored; use retention to delete messages.
       x-role: admin
       requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {max_age_ms: {type: integer, minimum: 0}, max_bytes: {type: integer, minimum: 0}}}}}}
       responses:
@@ -1611,7 +1653,7 @@ paths:
                 properties:
                   ok: {const: true}
                   sealed_bytes_after: {type: integer, description: 'size of the log on disk, spare segments included'}
-                  finished: {type: boolean, description: false if it is still at work after 10 s}
+                  finished: {type: boolean, description: false if it is still running after 10 s}
                   limits_applied: {const: false}
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/release:
@@ -1635,25 +1677,26 @@ paths:
   /admin/backup:
     get:
       summary: The files of the log that make up a backup
-      description: >-
-        A list of checkpoints and segments that belong together, up to what is durable and, in a cluster, committed: any node answers, with
-        its own. `ayder backup` copies them, and verifies what comes; `ayder restore` makes a data directory of them. Messages of
-        rocket topics are in no file. For a token that reaches every name.
+      description: |
+        Lists a consistent set of checkpoints and segments, up to what is durable and, in a cluster, committed. Each node lists
+        its own. `ayder backup` copies and verifies them, and `ayder restore` turns them into a data directory. Messages of rocket
+        topics are not included. Needs a token without a prefix.
       x-role: admin
       responses:
         '200': {description: The list, content: {application/json: {schema: {$ref: '#/components/schemas/BackupList'}}}}
         default: {$ref: '#/components/responses/Error'}
   /admin/backup/{piece}:
     get:
-      summary: Bytes of a file that the list has
-      description: >-
-        As many as are there from `offset` on, `max_bytes` at most and never more than are committed. 410 `file_gone`: the log has another file
-        by now, because it gave space back; ask for the list again. 416: nothing is there. For a token that reaches every name.
+      summary: Read part of a listed file
+      description: |
+        Returns up to `max_bytes` from `offset`, and never more than is committed. 410 `file_gone` means that the file was
+        replaced when space was reclaimed, so fetch the list again. 416 means there is nothing at that offset. Needs a token
+        without a prefix.
       x-role: admin
       parameters:
-        - {name: piece, in: path, required: true, description: 'its name in the list, `@` and its id', schema: {type: string, minLength: 3, maxLength: 128}}
-        - {name: offset, in: query, description: of the first byte, schema: {type: integer, minimum: 0, default: 0}}
-        - {name: max_bytes, in: query, description: bytes of the answer at most, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
+        - {name: piece, in: path, required: true, description: 'its name and id from the list, as `name@id`', schema: {type: string, minLength: 3, maxLength: 128}}
+        - {name: offset, in: query, description: the first byte to return, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: max_bytes, in: query, description: maximum size of the response, schema: {type: integer, minimum: 1, maximum: 16777216, default: 1048576}}
       responses:
         '200': {description: The bytes, content: {application/octet-stream: {}}}
         default: {$ref: '#/components/responses/Error'}
@@ -1663,7 +1706,7 @@ paths:
       security: []
       responses:
         '200': {description: OpenAPI 3.1, content: {application/json: {schema: {type: object, additionalProperties: true}}}}
-        '304': {description: '`If-None-Match` names the `ETag` that it has'}
+        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /docs:
     get:
       summary: The guide, beginning with the quick start
@@ -1671,7 +1714,7 @@ paths:
       security: []
       responses:
         '200': {description: A page, content: {text/html: {}}}
-        '304': {description: '`If-None-Match` names the `ETag` that it has'}
+        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /docs/{page}:
     get:
       summary: 'A page: `concepts`, `api`, `operations`, … and `reference`, which is this document'
@@ -1680,7 +1723,7 @@ paths:
         - {name: page, in: path, required: true, schema: {type: string}}
       responses:
         '200': {description: A page, content: {text/html: {}}}
-        '304': {description: '`If-None-Match` names the `ETag` that it has'}
+        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
         default: {$ref: '#/components/responses/Error'}
   /docs/errors:
     get:
@@ -1688,10 +1731,10 @@ paths:
       security: []
       responses:
         '200': {description: A page, content: {text/html: {}}}
-        '304': {description: '`If-None-Match` names the `ETag` that it has'}
+        '304': {description: Unchanged since the `ETag` in `If-None-Match`}
   /:
     get:
-      summary: Leads to the console
+      summary: Redirects to the console
       security: []
       responses:
         '307': {description: 'To `/console`'}
@@ -1699,7 +1742,7 @@ paths:
   /console:
     get:
       summary: The web console
-      description: An empty frame; what it shows comes over this API, with a token that its user types. Has an `ETag`, and is compressed where the client takes gzip.
+      description: A static page that loads its data through this API, with the user's token. Has an `ETag`, and is compressed if the client accepts gzip.
       security: []
       responses:
         '200': {description: A page, content: {text/html: {}}}
@@ -1720,38 +1763,38 @@ components:
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
     stream: {name: stream, in: path, required: true, description: 'up to 1024 bytes; it may have slashes', schema: {type: string}}
-    stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream for good', schema: {type: string}}
-    delay_ms: {name: delay_ms, in: query, description: 'queue groups hand the message out only after this time; plain readers see it at once', schema: {type: integer, minimum: 0, maximum: 31622400000}}
-    deliver_at_ms: {name: deliver_at_ms, in: query, description: 'instead of `delay_ms`: from this time on, in Unix milliseconds', schema: {type: integer, minimum: 0, maximum: 35184372088832}}
-    receipt: {name: receipt, in: query, description: 'of one delivery, instead of a body', schema: {type: string}}
-    lease_ms: {name: lease_ms, in: query, description: "how long from now the lease lasts; omitted: the group's setting", schema: {type: integer, minimum: 1, maximum: 43200000}}
+    stream_closed: {name: Stream-Closed, in: header, description: '`true` closes the stream permanently', schema: {type: string}}
+    delay_ms: {name: delay_ms, in: query, description: how long queue groups hold the message back; other readers see it at once, schema: {type: integer, minimum: 0, maximum: 31622400000}}
+    deliver_at_ms: {name: deliver_at_ms, in: query, description: 'like `delay_ms`, but as a time in Unix milliseconds', schema: {type: integer, minimum: 0, maximum: 35184372088832}}
+    receipt: {name: receipt, in: query, description: 'a single receipt, instead of a body', schema: {type: string}}
+    lease_ms: {name: lease_ms, in: query, description: "how long the lease lasts from now. Default: the group's setting", schema: {type: integer, minimum: 1, maximum: 43200000}}
     reason: {name: reason, in: query, description: 'what went wrong; a dead letter keeps the first 256 bytes', schema: {type: string}}
     namespace: {name: ns, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     kv_key: {name: key, in: path, required: true, description: percent-encoded bytes, schema: {type: string, minLength: 1, maxLength: 1024}}
     group: {name: group, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     topic: {name: topic, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
-    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long a leader may wait to confirm that it is up to date; then 503. 0 is the same as omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
+    linearizable_timeout_ms: {name: linearizable_timeout_ms, in: query, description: 'how long the leader may take to confirm that it is up to date, before 503; 0 means the default', schema: {type: integer, minimum: 0, maximum: 600000}}
     read_timeout_ms: {name: timeout_ms, in: query, description: 'the same as `linearizable_timeout_ms`, if that is omitted', schema: {type: integer, minimum: 0, maximum: 600000}}
-    partition: {name: partition, in: query, description: 'omitted: hash of `key`, else of `idempotency_key`, else partitions take turns (one per group commit)', schema: {type: integer, minimum: 0}}
+    partition: {name: partition, in: query, description: 'Default: the hash of `key`, or else of `idempotency_key`, or else round robin by group commit', schema: {type: integer, minimum: 0}}
     key: {name: key, in: query, description: URL-encoded bytes, schema: {type: string}}
-    if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or with `*` exist; else 412 `precondition_failed` with `current`', schema: {type: string}}
-    if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or with `*` not exist; else 412 `precondition_failed` with `current`', schema: {type: string}}
-    idempotency_key: {name: idempotency_key, in: query, description: 'the same key within the window returns the first answer''s offset. Each partition knows its own keys: without `partition` and `key` this one decides which it is, so a request that is sent again finds its first try as long as the topic has as many partitions', schema: {type: string, minLength: 1, maxLength: 512}}
-    timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; then 200 with `synced:false` and `batch_id:0` (the write goes on). 0 answers at once. Omitted: wait, then 504. A write that the log has no room for in this time is refused with 503 and not stored', schema: {type: integer, minimum: 0, maximum: 600000}}
-    keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, joined by commas; of a repeated one the first. Not `Authorization`, nor those that describe the connection, such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
-    timing: {name: timing, in: query, description: timing in the body, schema: {type: boolean, default: false}}
-    ts_ms: {name: ts_ms, in: query, description: "event time; omitted, the server's", schema: {type: integer, minimum: 0}}
-    concern: {name: concern, in: query, description: 'what to wait for: `async`, the leader''s disk (with idempotency_key: the majority all the same); `sync-majority`, the commit; `sync-all`, the disks of all voters, and past the deadline a 504 that says how many have it. Omitted: the cluster''s. All the same on a single node', schema: {enum: [async, sync-majority, sync-all]}}
+    if_match: {name: If-Match, in: header, description: 'the key must have one of these entity tags (its cas in double quotes), or for `*` must exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
+    if_none_match: {name: If-None-Match, in: header, description: 'the key must have none of these entity tags, or for `*` must not exist; otherwise 412 `precondition_failed` with `current`', schema: {type: string}}
+    idempotency_key: {name: idempotency_key, in: query, description: 'a repeat within the window returns the original offset. Each partition knows only its own keys. Without `partition` and `key`, this key picks the partition, so that a retry finds the first attempt', schema: {type: string, minLength: 1, maxLength: 512}}
+    timeout_ms: {name: timeout_ms, in: query, description: 'how long to wait for the commit; after that the response is 200 with `synced:false` and `batch_id:0`, and the write continues. 0 responds at once. Without it, a slow commit gets 504. A write that the log cannot take in this time gets 503, and is not stored', schema: {type: integer, minimum: 0, maximum: 600000}}
+    keep_headers: {name: keep_headers, in: query, description: 'request headers to store with the message, separated by commas; only the first of a repeated header is kept. Not `Authorization`, or connection headers such as `Host` and `Content-Length`', schema: {type: string, maxLength: 1024}}
+    timing: {name: timing, in: query, description: add the time of each stage to the response, schema: {type: boolean, default: false}}
+    ts_ms: {name: ts_ms, in: query, description: "event time. Default: the server's clock", schema: {type: integer, minimum: 0}}
+    concern: {name: concern, in: query, description: "what to wait for. `async`: the leader's disk, but a majority if there is an idempotency_key. `sync-majority`: a majority's disks. `sync-all`: every voter's disk; a 504 says how many have it. Default: the cluster's setting. On a single node they are all the same", schema: {enum: [async, sync-majority, sync-all]}}
     durable: {name: durable, in: query, description: 'raises the concern `async` to a majority; refused by a rocket topic', schema: {type: boolean, default: false}}
-    list_search: {name: search, in: query, description: 'only names that contain this, in any case', schema: {type: string, minLength: 1, maxLength: 249}}
-    list_offset: {name: offset, in: query, description: 'leave out the first so many; for a list that is not in the order of names', schema: {type: integer, minimum: 0}}
-    whole_topics: {name: whole_topics, in: query, description: 'count every partition of the topics that a group reads, also where it has neither a commit nor a member', schema: {type: boolean, default: false}}
-    query_timeout_ms: {name: timeout_ms, in: query, description: 'how long the evaluation may take, from the arrival of the request; then it answers with what it has', schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
-    consistency: {name: consistency, in: query, description: '`leader`: as the leader sees it; another node asks the leader instead of showing what it has', schema: {enum: [leader]}}
-    expected_offset: {name: expected_offset, in: query, description: 'append only if it is the next offset, else 412', schema: {type: integer, minimum: 0}}
+    list_search: {name: search, in: query, description: 'only names that contain this, case-insensitive', schema: {type: string, minLength: 1, maxLength: 249}}
+    list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, minimum: 0}}
+    whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit or a member", schema: {type: boolean, default: false}}
+    query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, minimum: 1, maximum: 600000, default: 30000}}
+    consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
+    expected_offset: {name: expected_offset, in: query, description: 'append only if this is the next offset, otherwise 412', schema: {type: integer, minimum: 0}}
   responses:
     Redirect:
-      description: 'This node does not lead and has not forwarded the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, body included, at `Location`, which has the same path and query'
+      description: 'This node is not the leader and did not forward the request (`AYDER_HA_FORWARD=0`, the header `Ayder-Forward: 0`, or no connection to the leader). Repeat it, with its body, at `Location`, which has the same path and query'
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
     Error: {description: An error, content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
@@ -1780,9 +1823,9 @@ components:
       required: [log, index, time_ms, whole_from, pieces]
       properties:
         log: {type: string, description: id of the log}
-        index: {type: integer, description: of the last frame that the files have}
+        index: {type: integer, description: the index of the last frame in the files}
         time_ms: {type: integer, description: when that was written}
-        whole_from: {type: integer, description: 'of states from this index on nothing is missing that was alive then'}
+        whole_from: {type: integer, description: the files hold everything that was live at this index or any later one}
         incomplete: {type: boolean, description: present if the server found messages missing at its start}
         pieces: {type: array, items: {$ref: '#/components/schemas/BackupPiece'}}
     BackupPiece:
@@ -1790,16 +1833,16 @@ components:
       required: [name, id, size, first, last, reach, rewritten]
       properties:
         name: {type: string}
-        id: {type: string, description: what no other file of that name has}
-        size: {type: integer, description: bytes that count}
-        first: {type: integer, description: the first index that it stands for}
-        last: {type: integer, description: the last}
-        reach: {type: integer, description: 'of a checkpoint: nothing in it is of a later index; 0 of a segment'}
-        rewritten: {type: boolean, description: 'what was dead in it may be missing'}
+        id: {type: string, description: distinguishes files with the same name}
+        size: {type: integer, description: how many bytes belong to the backup}
+        first: {type: integer, description: the first index that it covers}
+        last: {type: integer, description: the last index that it covers}
+        reach: {type: integer, description: 'for a checkpoint, the newest index that any part of it reflects; 0 for a segment'}
+        rewritten: {type: boolean, description: deleted data may have been removed from it}
     PipelineMade:
       type: object
       required: [ok, name, id]
-      properties: {ok: {const: true}, name: {type: string}, id: {type: integer, description: 'another one if it is deleted and created again'}}
+      properties: {ok: {const: true}, name: {type: string}, id: {type: integer, description: changes if the pipeline is deleted and recreated}}
     Pipeline:
       type: object
       required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
@@ -1810,12 +1853,12 @@ components:
         state: {enum: [running, waiting, failed]}
         reason: {type: [string, 'null'], description: why it waits or has failed}
         lag: {type: integer, description: messages that it has not read yet}
-        rows: {type: integer, description: that it has written}
+        rows: {type: integer, description: rows written}
         steps: {type: integer}
-        lost: {type: integer, description: 'messages that were not kept long enough for it, those included that had to be read again'}
-        scanned: {type: [integer, 'null'], description: 'messages that it was given, those that it read again after a restart counted once; null where it does not run'}
-        skipped: {type: [integer, 'null'], description: 'of those, the ones that do not decode or have no time'}
-        late: {type: [integer, 'null'], description: 'of those, the ones that came when their windows were closed: they are in no row'}
+        lost: {type: integer, description: messages that were deleted before it could read or reread them}
+        scanned: {type: [integer, 'null'], description: 'messages read, not counting rereads after a restart; null on a node that does not run it'}
+        skipped: {type: [integer, 'null'], description: scanned messages that do not decode or have no time}
+        late: {type: [integer, 'null'], description: 'scanned messages that arrived after their windows closed, and are in no row'}
         first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
@@ -1826,25 +1869,25 @@ components:
       properties:
         topic: {$ref: '#/components/schemas/Name'}
         partition: {type: integer, minimum: -1, description: 'omitted or -1: all'}
-        group: {$ref: '#/components/schemas/Name', description: whose committed offsets are where reading begins}
+        group: {$ref: '#/components/schemas/Name', description: start at this group's committed offsets}
         offset: {type: integer, minimum: 0, description: inclusive}
         from_offset: {type: integer, minimum: 0, description: another name for offset}
         to_offset: {type: integer, minimum: 0, description: 'exclusive, in every partition; not in pipelines'}
-        offsets: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'the same for each partition, by its number; not with partition'}
-        limit: {type: integer, minimum: 1, description: 'messages that are looked at; omitted: all'}
+        offsets: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'an offset for each partition, by number; not with partition'}
+        limit: {type: integer, minimum: 1, description: 'how many messages to scan. Default: all'}
         decode: {$ref: '#/components/schemas/Decode'}
     Decode:
       type: object
       additionalProperties: false
       properties:
         type: {enum: [json, avro, proto], default: json}
-        encoding: {enum: [json, binary, confluent, container], description: 'how the type is written; `confluent` has a magic byte and a schema id before it, `container` is a whole Avro file'}
-        schema_text: {type: string, description: 'an Avro schema, or a .proto file: the writer''s, but with `schema_id` or `container` the reader''s'}
+        encoding: {enum: [json, binary, confluent, container], description: '`confluent` has a magic byte and a schema id before the value; `container` is a whole Avro file'}
+        schema_text: {type: string, description: "an Avro schema or a .proto file. It is the writer's schema, or the reader's with `schema_id` or `container`"}
         descriptor_set_b64: {type: string, contentEncoding: base64, description: 'a FileDescriptorSet, instead of a .proto file'}
         schema_id: {type: integer, description: of a registered schema}
         message: {type: string, description: 'the name of the Protobuf message'}
-        apply_defaults: {type: boolean, description: 'fields that are not there have their defaults; omitted: all but proto2 fields that declare none'}
-        field_aliases: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'other names of a field, in the order in which they are tried'}
+        apply_defaults: {type: boolean, description: 'give missing fields their defaults. If omitted, this applies to all but proto2 fields that declare none'}
+        field_aliases: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'alternative names for a field, tried in order'}
         time_fields: {type: array, items: {type: string}, maxItems: 256, description: 'fields whose strings and numbers (Unix milliseconds) are times: they group and join by instant and are shown in UTC. Any other value becomes null'}
     FieldCounts:
       type: object
@@ -1863,7 +1906,7 @@ components:
         part: {enum: [key, value], description: 'the bytes of the message''s key or value, as a string'}
         header: {type: string, description: 'the first header of that name, in any case, as a string'}
         op: {enum: [eq, ne, lt, le, gt, ge, in, contains, exists]}
-        value: {description: 'a string, number, truth value or null; for `in` an array of them'}
+        value: {description: 'a string, number, boolean or null; for `in`, an array of them'}
         any: {type: array, items: {$ref: '#/components/schemas/Condition'}}
         all: {type: array, items: {$ref: '#/components/schemas/Condition'}}
         not: {$ref: '#/components/schemas/Condition'}
@@ -1881,9 +1924,9 @@ components:
             type: {enum: [tumbling, hopping, session], default: tumbling}
             size_ms: {type: integer, minimum: 1}
             advance_ms: {type: integer, minimum: 1, description: of a hopping window}
-            gap_ms: {type: integer, minimum: 1, description: 'of a session: the silence that ends it'}
-            ts_field: {type: string, description: 'Unix milliseconds or RFC 3339; omitted: the time in the log'}
-            allowed_lateness_ms: {type: integer, minimum: 0, description: of pipelines}
+            gap_ms: {type: integer, minimum: 1, description: 'for session windows: the idle time that ends one'}
+            ts_field: {type: string, description: 'Unix milliseconds or RFC 3339. Default: the time in the log'}
+            allowed_lateness_ms: {type: integer, minimum: 0, description: for pipelines}
         aggregate:
           type: object
           additionalProperties: false
@@ -1898,14 +1941,14 @@ components:
                 required: [op]
                 properties:
                   op: {enum: [count, sum, avg, min, max]}
-                  field: {type: string, description: 'of a count: where it is neither missing nor null'}
-                  as: {type: string, description: 'what it is called in the answer; omitted: the op, or op_field'}
+                  field: {type: string, description: 'with count, counts the messages where it is neither missing nor null'}
+                  as: {type: string, description: 'its name in the response. Default: the op, or op_field'}
         transform:
           type: object
           additionalProperties: false
           properties:
             left_fields: {type: array, items: {type: string}, description: 'empty: the whole message'}
-            emit_rows: {type: integer, minimum: 0, maximum: 100000, description: 'omitted: 0 with measures; without them 200, or every match within `source.limit` if that is given'}
+            emit_rows: {type: integer, minimum: 0, maximum: 100000, description: 'Default: 0 with measures; without them 200, or every match within `source.limit` if that is given'}
     Join:
       type: object
       additionalProperties: false
@@ -1916,11 +1959,11 @@ components:
         on:
           type: object
           additionalProperties: false
-          description: as many fields on either side, compared in their order
+          description: the same number of fields on each side, compared in order
           properties:
             left_keys: {type: array, items: {type: string}, maxItems: 16}
             right_keys: {type: array, items: {type: string}, maxItems: 16}
-            left_key: {type: string, description: 'instead of left_keys, where it is one'}
+            left_key: {type: string, description: 'instead of left_keys, for a single field'}
             right_key: {type: string}
         join:
           type: object
@@ -1932,8 +1975,8 @@ components:
           properties:
             size_ms: {type: integer, minimum: 0, default: 60000}
             allowed_lateness_ms: {type: integer, minimum: 0, default: 0}
-            ts_field: {type: string, description: 'Unix milliseconds or RFC 3339; omitted: the time in the log'}
-            left_ts_field: {type: string, description: of one side}
+            ts_field: {type: string, description: 'Unix milliseconds or RFC 3339. Default: the time in the log'}
+            left_ts_field: {type: string, description: ts_field for one side}
             right_ts_field: {type: string}
         emit:
           type: object
@@ -1942,7 +1985,7 @@ components:
             left_fields: {type: array, items: {type: string}, description: 'empty: the whole message'}
             right_fields: {type: array, items: {type: string}}
             max_rows: {type: integer, minimum: 1, maximum: 100000, default: 200}
-            missing_as: {enum: ['null', empty], default: 'null', description: 'what stands for a field that a message has not, and for the message of a side that has none: null, or nothing and an empty object'}
+            missing_as: {enum: ['null', empty], default: 'null', description: 'how to show a missing field, and the missing side of an outer join: both as null, or omitted and as an empty object'}
         dedupe_once: {type: boolean, default: false}
         dedupe:
           type: object
@@ -1955,7 +1998,7 @@ components:
         ok: {const: true}
         rows:
           type: array
-          description: by time, then by the messages' places
+          description: sorted by time, then by the messages' positions
           items:
             type: object
             required: [key, keys, left_ts_ms, right_ts_ms, left, right]
@@ -1971,8 +2014,8 @@ components:
         resume:
           enum: [exact, overlapping, stalled]
           description: |
-            Of a truncated answer, what going on from `resume_offsets` gives. `exact`: the following rows, each once.
-            `overlapping`: some messages are joined again, and may come with another partner or none. `stalled`: the same answer.
+            What continuing from `resume_offsets` gives after a truncated response. `exact`: the following rows, each once.
+            `overlapping`: some messages are joined again, and may get another partner or none. `stalled`: the same response.
             Pages can miss the pairs of a message that is out of order by more than `allowed_lateness_ms`.
         stats:
           type: object
@@ -1984,7 +2027,7 @@ components:
             right_fields: {$ref: '#/components/schemas/FieldCounts'}
             left_unusable: {$ref: '#/components/schemas/UnusableCounts'}
             right_unusable: {$ref: '#/components/schemas/UnusableCounts'}
-            left_skipped: {type: integer, description: 'that do not decode, or have no time'}
+            left_skipped: {type: integer, description: 'messages that do not decode, or have no time'}
             right_skipped: {type: integer}
             left_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
             right_first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
@@ -2001,7 +2044,7 @@ components:
         role: {const: follower}
     JoinOffsets:
       type: object
-      description: 'of a side that reads one partition its offset, of one that reads all an object of them, which goes into `offsets` as it is'
+      description: an offset for a side that reads one partition; otherwise an object to pass as `offsets`
       required: [left, right]
       properties:
         left: {oneOf: [{type: integer}, {type: object, additionalProperties: {type: integer}}]}
@@ -2015,7 +2058,7 @@ components:
         rows: {type: array, items: {}, description: 'messages that match, projected'}
         aggregates:
           type: array
-          description: by window, then by group; each has its measures besides
+          description: sorted by window, then by group; each also has its measures
           items:
             type: object
             required: [key, group]
@@ -2035,7 +2078,7 @@ components:
             partition: {type: [integer, 'null']}
             next_offset: {type: integer, description: of a single partition}
             next_offsets: {type: object, additionalProperties: {type: integer}, description: of all partitions}
-            remaining: {type: integer, description: messages that were not looked at}
+            remaining: {type: integer, description: messages that were not scanned}
             consumed: {type: integer}
         stats:
           type: object
@@ -2043,7 +2086,7 @@ components:
           properties:
             scanned: {type: integer}
             matched: {type: integer}
-            skipped: {type: integer, description: 'that do not decode, or have no time where one is needed'}
+            skipped: {type: integer, description: 'messages that do not decode, or lack a time that is needed'}
             fields: {$ref: '#/components/schemas/FieldCounts'}
             unusable: {$ref: '#/components/schemas/UnusableCounts'}
             first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
@@ -2053,12 +2096,12 @@ components:
         role: {const: follower}
     FirstSkipped:
       type: object
-      description: the first message that was skipped, if any was; of a pipeline, the first since this node took it up
+      description: the first skipped message, if any; for a pipeline, the first since this node started running it
       required: [partition, offset, reason]
       properties: {partition: {type: integer}, offset: {type: integer}, reason: {type: string}}
     QueryLimits:
       type: object
-      description: what the query or join was allowed
+      description: the limits that applied
       required: [timeout_ms, memory_bytes, output_bytes]
       properties: {timeout_ms: {type: integer}, memory_bytes: {type: integer}, output_bytes: {type: integer}}
     Progress:
@@ -2096,7 +2139,7 @@ components:
       required: [cas, ttl_ms, size]
       properties:
         cas: {type: integer}
-        ttl_ms: {type: [integer, 'null'], description: what is left}
+        ttl_ms: {type: [integer, 'null'], description: the time remaining}
         size: {type: integer, description: of the value in bytes}
         role: {const: follower}
     KVPage:
@@ -2115,7 +2158,7 @@ components:
               ttl_ms: {type: [integer, 'null']}
               size: {type: integer}
         count: {type: integer}
-        last_event_id: {type: string, description: with it as Last-Event-ID a watch goes on where this page was made}
+        last_event_id: {type: string, description: pass it as Last-Event-ID to watch for changes made after this page}
         truncated: {type: boolean, description: more may follow}
         next_after: {type: string}
         next_after_b64: {type: string, contentEncoding: base64}
@@ -2129,10 +2172,10 @@ components:
         group: {type: string}
         member: {type: string}
         session_ms: {type: integer}
-        heartbeat_ms: {type: integer, description: ask again within this time; short while partitions move}
+        heartbeat_ms: {type: integer, description: call again within this time; it is short while partitions move}
         generation: {type: integer, description: log index of the group's last change}
-        assigned: {type: array, items: {$ref: '#/components/schemas/Place'}, description: what the member may handle}
-        revoked: {type: array, items: {$ref: '#/components/schemas/Place'}, description: what it must stop handling before it names this generation}
+        assigned: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that the member owns}
+        revoked: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that it must stop handling before it acknowledges this generation}
     Polled:
       type: object
       required: [messages, count, partitions, truncated, heartbeat_ms, generation, assigned, revoked]
@@ -2153,7 +2196,7 @@ components:
               partition: {type: integer}
               next_offset: {type: integer, description: commit this when the messages are handled}
               committed_offset: {type: [integer, 'null']}
-        truncated: {type: boolean, description: there was more than fitted}
+        truncated: {type: boolean, description: more messages are available}
         heartbeat_ms: {type: integer}
         generation: {type: integer}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
@@ -2173,13 +2216,13 @@ components:
               state: {$ref: '#/components/schemas/GroupState'}
               topics: {type: array, items: {type: string}, description: the first 64}
               members: {type: integer}
-              partitions: {type: integer, description: 'in which it has committed, or which a member handles'}
-              lag: {type: integer, description: messages that it has not read there}
+              partitions: {type: integer, description: partitions with a commit or a member}
+              lag: {type: integer, description: unread messages in those partitions}
         count: {type: integer}
-        total: {type: integer, description: 'on all pages; only with `search`, `sort` or `offset`'}
+        total: {type: integer, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
         truncated: {type: boolean, description: 'there are more: ask with `after`'}
         role: {const: follower}
-    GroupState: {enum: [empty, stable, rebalancing], description: 'no members, all is settled, partitions move'}
+    GroupState: {enum: [empty, stable, rebalancing], description: 'without members, settled, or moving partitions'}
     Group:
       type: object
       required: [ok, group, state, members, partitions, lag, truncated]
@@ -2201,7 +2244,7 @@ components:
               revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
         partitions:
           type: array
-          description: in which it has committed, or which a member handles; the first 10000
+          description: those with a commit or a member; the first 10000
           items:
             type: object
             required: [topic, partition, committed_offset, earliest_offset, next_offset, lag, member]
@@ -2212,7 +2255,7 @@ components:
               earliest_offset: {type: integer}
               next_offset: {type: integer}
               lag: {type: integer}
-              member: {type: [string, 'null'], description: who handles it}
+              member: {type: [string, 'null'], description: its owner}
         lag: {type: integer}
         truncated: {type: boolean}
         role: {const: follower}
@@ -2225,7 +2268,7 @@ components:
         mode: {enum: [sealed, rocket]}
         ttl_ms: {type: integer, description: "the topic's own policy, 0: none"}
         max_bytes: {type: integer, description: likewise}
-        id: {type: integer, description: 'its number in the log, never given again'}
+        id: {type: integer, description: 'its number in the log, which is never reused'}
         created_batch_id: {type: integer, description: log index of the group commit that created it}
     Produced:
       type: object
@@ -2234,12 +2277,12 @@ components:
         ok: {const: true}
         offset: {type: integer}
         partition: {type: integer}
-        batch_id: {type: integer, description: 'log index of the group commit; 0 when answered before it, for a duplicate and in rocket topics'}
+        batch_id: {type: integer, description: 'log index of the group commit; 0 if the response came before it, for a duplicate, and in rocket topics'}
         sealed: {type: boolean, description: 'false: a rocket topic'}
-        durable: {type: boolean, description: 'on disk, in a cluster on a majority''s'}
+        durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}
         mode: {enum: [sealed, rocket]}
         duplicate: {type: boolean}
-        synced: {type: [boolean, 'null'], description: what its concern asks for was reached}
+        synced: {type: [boolean, 'null'], description: the write concern was met}
         acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
         recv_parse_us: {type: integer}
         queue_us: {type: integer}
@@ -2256,10 +2299,10 @@ components:
         partition: {type: integer}
         batch_id: {type: integer}
         sealed: {type: boolean, description: 'false: a rocket topic'}
-        durable: {type: boolean, description: 'on disk, in a cluster on a majority''s'}
+        durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}
         mode: {enum: [sealed, rocket]}
         duplicate: {type: boolean}
-        synced: {type: [boolean, 'null'], description: what its concern asks for was reached}
+        synced: {type: [boolean, 'null'], description: the write concern was met}
         acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
         recv_parse_us: {type: integer}
         queue_us: {type: integer}
@@ -2269,22 +2312,22 @@ components:
     ProducedEvents:
       type: object
       required: [ok]
-      description: 'of a single event as of a produce, of a batch as of many; an empty batch has only ok and count'
+      description: like Produced for one event, and like ProducedMany for a batch; an empty batch has only ok and count
       properties:
         ok: {const: true}
         offset: {type: integer}
-        first_offset: {type: integer, description: 'of the first event; the others follow it, unless there is offsets'}
+        first_offset: {type: integer, description: "the first event's offset; the others follow it, unless `offsets` is present"}
         count: {type: integer}
-        duplicates: {type: integer, description: 'events that were there before'}
-        offsets: {type: array, items: {type: integer}, description: 'of all events, if there are duplicates or several partitions'}
-        partitions: {type: array, items: {type: integer}, description: 'of all events, if there are several'}
+        duplicates: {type: integer, description: events that were already stored}
+        offsets: {type: array, items: {type: integer}, description: "every event's offset, if there are duplicates or several partitions"}
+        partitions: {type: array, items: {type: integer}, description: "every event's partition, if there are several"}
         partition: {type: integer, description: of the first event}
         batch_id: {type: integer, description: of the last commit}
         sealed: {type: boolean, description: 'false: a rocket topic'}
-        durable: {type: boolean, description: 'on disk, in a cluster on a majority''s'}
+        durable: {type: boolean, description: 'on disk; in a cluster, on a majority of the disks'}
         mode: {enum: [sealed, rocket]}
         duplicate: {type: boolean}
-        synced: {type: [boolean, 'null'], description: what its concern asks for was reached}
+        synced: {type: [boolean, 'null'], description: the write concern was met}
         acked_nodes: {type: integer, description: 'with `sync-all`: voters that have it'}
         recv_parse_us: {type: integer}
         queue_us: {type: integer}
@@ -2329,20 +2372,20 @@ components:
               - type: object
                 required: [attempt, receipt]
                 properties:
-                  attempt: {type: integer, description: 'how often it has been delivered, this time included'}
-                  receipt: {type: string, description: 'names this delivery; opaque, and safe in a URL'}
+                  attempt: {type: integer, description: 'how many times it has been delivered, including this time'}
+                  receipt: {type: string, description: identifies this delivery; opaque and URL-safe}
         count: {type: integer}
         lease_until_ms: {type: integer, description: "when the leases end, by the server's clock"}
-        limited: {enum: [max_in_flight, max_blocked, max_delayed], description: the limit that keeps further messages back}
+        limited: {enum: [max_in_flight, max_blocked, max_delayed], description: the limit that is holding back more messages}
     QueueSettings:
       type: object
       properties:
         lease_ms: {type: integer, minimum: 1, maximum: 43200000, default: 30000}
-        backoff_ms: {type: integer, minimum: 0, default: 1000, description: 'the wait after the first failed attempt; it doubles with each further one'}
+        backoff_ms: {type: integer, minimum: 0, default: 1000, description: 'the delay after the first failed attempt, doubling with each further one. Setting it above `backoff_max_ms` raises that too, unless the request sets both'}
         backoff_max_ms: {type: integer, minimum: 0, maximum: 31622400000, default: 300000}
         max_attempts: {type: integer, minimum: 0, default: 5, description: '0: no limit'}
         max_in_flight: {type: integer, minimum: 1, maximum: 1000000, default: 10000}
-        ordered: {type: boolean, default: false, description: messages of one key are handed out one after the other}
+        ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}
         dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group; created with the first dead letter'}
     QueueSet:
       type: object
@@ -2354,13 +2397,13 @@ components:
       properties:
         topic: {type: string}
         group: {type: string}
-        waiting: {type: integer, description: 'can be taken, wait for their key, or were not reached by a take yet'}
+        waiting: {type: integer, description: 'available, waiting for their key, or not reached by a take yet'}
         in_flight: {type: integer}
-        delayed: {type: integer, description: wait for their delay or backoff}
+        delayed: {type: integer, description: waiting for a delay or backoff}
         oldest_ms: {type: integer, description: how long the oldest waiting message has waited}
-        dead_letters: {type: integer, description: what a redrive would give back}
+        dead_letters: {type: integer, description: what a redrive would return}
         dead_pending: {type: integer, description: 'given up, and not yet in the dead-letter topic'}
-        dead_letter_error: {type: string, description: 'why those cannot be written; only the leader says so'}
+        dead_letter_error: {type: string, description: why those cannot be written; only the leader reports it}
         totals:
           type: object
           required: [delivered, retried, acked, dead, expired]
@@ -2377,13 +2420,13 @@ components:
       properties:
         offset: {type: integer}
         partition: {type: integer}
-        value: {type: [string, 'null'], description: 'null if a Kafka client wrote it so'}
+        value: {type: [string, 'null'], description: null if a Kafka client wrote a null value}
         value_b64: {type: [string, 'null']}
         key: {type: [string, 'null']}
         key_b64: {type: [string, 'null']}
         ts_ms: {type: integer}
-        deliver_at_ms: {type: integer, description: 'of a delayed message: from when queue groups hand it out'}
-        headers: {type: object, additionalProperties: {type: string}, description: a value that is not UTF-8 comes as base64 under the name with _b64 behind it}
+        deliver_at_ms: {type: integer, description: 'for a delayed message, when queue groups start handing it out'}
+        headers: {type: object, additionalProperties: {type: string}, description: 'a value that is not UTF-8 comes in base64, with _b64 appended to its name'}
     TopicPage:
       type: object
       required: [messages, count, next_offsets, cursor, truncated]
@@ -2394,8 +2437,8 @@ components:
         count: {type: integer}
         next_offsets: {type: object, additionalProperties: {type: integer}, description: 'the next offset to read, by partition'}
         cursor: {type: string, description: 'the same, for the next request'}
-        truncated: {type: boolean, description: more was there than fitted}
-        role: {const: follower, description: a node that does not lead has answered}
+        truncated: {type: boolean, description: more messages are available}
+        role: {const: follower, description: a follower served this response}
     Page:
       type: object
       required: [messages, count, next_offset, committed_offset, truncated]
@@ -2404,10 +2447,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Message'}
         count: {type: integer}
-        next_offset: {type: integer, description: behind the last message of this answer}
-        committed_offset: {type: [integer, 'null'], description: "the group's; without one 0, or null with `AYDER_COMMIT_IS=last`"}
-        truncated: {type: boolean, description: more was there than fitted}
-        role: {const: follower, description: a node that does not lead has answered}
+        next_offset: {type: integer, description: the offset after the last message in this response}
+        committed_offset: {type: [integer, 'null'], description: "the group's offset; if it has none, 0, or null with `AYDER_COMMIT_IS=last`"}
+        truncated: {type: boolean, description: more messages are available}
+        role: {const: follower, description: a follower served this response}
     Error:
       type: object
       required: [ok, error, message, docs]
@@ -2527,19 +2570,19 @@ components:
             - bad_escape # 400
         message: {type: string}
         docs: {type: string}
-        earliest_offset: {type: integer, description: of 410 and 416}
-        attribute: {type: string, description: 'of `bad_cloudevent`: which is wrong'}
-        index: {type: integer, description: 'of `bad_cloudevent`: the event in the batch'}
-        earliest_cursor: {type: string, description: 'of `cursor_gone`, unless the topic is another one'}
-        next_offset: {type: integer, description: 'of 410, 412 and 416'}
-        current: {type: integer, description: 'of 409 `cas_mismatch` and 412 `precondition_failed`: the cas that the key has, 0 for none'}
-        leader: {type: string, description: 'of 307: host:port'}
-        leader_url: {type: string, description: 'of 307: the same with its scheme'}
-        committed: {const: true, description: 'of 504 with `sync-all`: a majority has the write'}
-        stale: {type: array, items: {type: string}, description: 'of `stale_receipt`: the receipts that came too late'}
-        count: {type: integer, description: 'of `stale_receipt`: how many others took effect'}
-        rejoin: {const: true, description: 'of `unknown_member`: join again'}
-        acked_nodes: {type: integer, description: 'of 504 with `sync-all`: voters that have it'}
+        earliest_offset: {type: integer, description: with 410 and 416}
+        attribute: {type: string, description: 'with `bad_cloudevent`: the invalid attribute'}
+        index: {type: integer, description: "with `bad_cloudevent`: the event's position in the batch"}
+        earliest_cursor: {type: string, description: 'with `cursor_gone`, unless the cursor is from another topic'}
+        next_offset: {type: integer, description: 'with 410, 412 and 416'}
+        current: {type: integer, description: "with 409 `cas_mismatch` and 412 `precondition_failed`: the key's cas, or 0 if it does not exist"}
+        leader: {type: string, description: 'with 307: host:port'}
+        leader_url: {type: string, description: 'with 307: the same with its scheme'}
+        committed: {const: true, description: 'with 504 for `sync-all`: a majority has the write'}
+        stale: {type: array, items: {type: string}, description: 'with `stale_receipt`: the receipts that came too late'}
+        count: {type: integer, description: 'with `stale_receipt`: how many others took effect'}
+        rejoin: {const: true, description: 'with `unknown_member`: join again'}
+        acked_nodes: {type: integer, description: 'with 504 for `sync-all`: how many voters have the write'}
     Member:
       type: object
       additionalProperties: false
@@ -2547,9 +2590,9 @@ components:
       properties:
         node_id: {type: string, minLength: 1, maxLength: 128}
         advertise_addr: {type: string, description: 'host:port of its raft listener; required to add'}
-        http_addr: {type: string, description: 'host:port for clients; omitted: the node says so itself'}
+        http_addr: {type: string, description: 'host:port for clients; if omitted, the node reports it itself'}
         https_addr: {type: string, description: 'the same for clients that speak TLS'}
-        priority: {type: integer, description: the highest healthy one is to lead}
+        priority: {type: integer, description: the healthy node with the highest priority leads}
     MemberChanged:
       type: object
       properties:
@@ -2561,8 +2604,8 @@ components:
       type: object
       properties:
         ok: {const: true}
-        node_id: {type: string, description: who answers}
-        leader: {type: string, description: empty without one}
+        node_id: {type: string, description: the responding node}
+        leader: {type: string, description: empty if there is none}
         term: {type: integer}
         nodes: {type: array, items: {$ref: '#/components/schemas/Peer'}}
         count: {type: integer}
@@ -2580,7 +2623,7 @@ components:
         connected: {type: boolean}
         match_index: {type: integer}
         lag: {type: integer, description: entries}
-        progress_known: {type: boolean, description: '`match_index` and `lag` mean something: the leader knows those of all nodes, another node its own'}
+        progress_known: {type: boolean, description: '`match_index` and `lag` are valid: the leader knows them for all nodes, a follower only for itself'}
         last_contact_ms: {type: [integer, 'null'], description: 'null: never'}
     ClusterStatus:
       type: object
@@ -2595,9 +2638,9 @@ components:
         commit_index: {type: integer}
         applied_index: {type: integer}
         last_index: {type: integer}
-        lag: {type: integer, description: committed entries that this node has still to apply}
+        lag: {type: integer, description: committed entries that this node has not applied yet}
         caught_up: {type: boolean}
-        lost_index: {type: integer, description: 'up to here the node lacks entries that its log had before it was damaged; 0: none'}
+        lost_index: {type: integer, description: 'after damage, the index up to which the node must fetch entries again; otherwise 0'}
         write_concern: {type: integer}
         peers: {type: array, items: {$ref: '#/components/schemas/Peer'}}
         leader_changes:
@@ -2611,11 +2654,11 @@ components:
               term: {type: integer}
               leader: {type: string}
               previous: {type: [string, 'null'], description: 'null: the first that it has seen'}
-              gap_ms: {type: [integer, 'null'], description: 'from its last contact with the previous leader until it knew this one, give or take 100 ms'}
+              gap_ms: {type: [integer, 'null'], description: 'the time from its last contact with the previous leader until it learned of this one, to within 100 ms'}
         version: {type: string, description: of the program}
-        advertise_addr: {type: string, description: 'where this node''s own settings have the others reach it; empty on a single node'}
-        disk_free_bytes: {type: integer, description: 'of the file system that has the data; 0: not known'}
+        advertise_addr: {type: string, description: the Raft address in this node's own settings; empty on a single node}
+        disk_free_bytes: {type: integer, description: for the data directory's file system; 0 if unknown}
         disk_size_bytes: {type: integer}
-        disk_full: {type: boolean, description: 'there is no space for another segment: writes are answered 507 `disk_full`'}
-        clock_ms: {type: integer, description: 'what this machine''s clock shows, in Unix milliseconds'}
-        clock_correction_ms: {type: integer, description: 'what this node adds to it as a leader, because most nodes show another time'}
+        disk_full: {type: boolean, description: 'there is no space for another segment, so writes get 507 `disk_full`'}
+        clock_ms: {type: integer, description: "this machine's clock, in Unix milliseconds"}
+        clock_correction_ms: {type: integer, description: 'what this node adds to its clock when it leads, because most nodes report a different time'}

@@ -230,8 +230,10 @@ func (p *sheet) resolve(n node) node {
 }
 
 func (p *sheet) paragraphs(text string) {
-	if text != "" {
-		fmt.Fprintf(p, "<p>%s</p>\n", code(strings.TrimSpace(text)))
+	for paragraph := range strings.SplitSeq(text, "\n\n") {
+		if paragraph != "" {
+			fmt.Fprintf(p, "<p>%s</p>\n", code(strings.TrimSpace(paragraph)))
+		}
 	}
 }
 
