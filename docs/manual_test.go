@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -63,40 +62,13 @@ func TestNamedFilesExist(t *testing.T) {
 	}
 }
 
-// measurement matches what only a benchmark can tell: fine-grained times, and rates.
-var measurement = regexp.MustCompile(
-	`\d ?(µs|ns)\b|\d ?[kM]/s|\d(,000| k| million)( [a-z]+){0,2} (per|a) second|\bp(50|99)[^ ]* \d`)
-
-// A figure that is copied goes stale. Only the README's headline may repeat one.
-func TestMeasurementsStayInBenchmarks(t *testing.T) {
-	for _, sample := range []string{"takes 175 µs", "208 k/s", "50,000 synced writes per second", "p99 1.3 ms"} {
-		if !measurement.MatchString(sample) {
-			t.Errorf("%q is not recognized as a measurement", sample)
-		}
-	}
-	allowed := []string{
-		"BENCHMARKS.md", "README.md", "docs/guide/benchmarks.md",
-		// These still quote figures of their own. Do not add to the list.
-		"docs/guide/faq.md", "docs/guide/operations.md",
-	}
-	for _, file := range markdownFiles(t) {
-		if slices.Contains(allowed, file) {
-			continue
-		}
-		for line := range strings.Lines(withoutCode(textOf(t, file))) {
-			if figure := measurement.FindString(line); figure != "" {
-				t.Errorf("%s has a measurement (%q); link to BENCHMARKS.md instead:\n%s", file, figure, line)
-			}
-		}
-	}
-}
-
 // Links to these addresses are out there, in bookmarks and in older copies of the manual.
 func TestOldAddressesStillWork(t *testing.T) {
 	for name, heading := range map[string]string{
 		"backup": "back-up", "broken-disk": "the-disk-is-broken", "cluster": "upgrade", "moving": "",
-		"api": "", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
+		"api": "query-and-join", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
 		"concepts": "", "decisions": "", "deploy": "", "faq": "", "format": "", "operations": "", "reference": "",
+		"console": "", "install": "", "kafka": "", "queues": "", "repair": "", "streams": "",
 		"results": "", "0001-own-loop-evio-fallback": "", "0019-many-loops": "",
 	} {
 		if !Has(name) || !strings.Contains(string(Page(name).Body), ` id="`+heading) {

@@ -1,0 +1,131 @@
+package docs
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// A figure that is copied goes stale. Measurements stand in BENCHMARKS.md, and only the README's headline repeats some.
+
+// measurement matches what only a benchmark can tell: rates, fine-grained times and sizes, and ratios of speed.
+var measurement = regexp.MustCompile(`\d ?(µs|ns)\b|\d ?[kM]/s|\d k\b|\bp(50|99)[^ ]* \d|` +
+	`\d(,000| million)( [a-z]+){0,2}( per second| a second|/s)|\d\.\d+ (ms|s|[KMG]i?B|×)(\W|$)|` +
+	`\d( times|×) (faster|slower|as (fast|long))`)
+
+// figure matches a number and its unit. A count has none, but has a comma.
+var figure = regexp.MustCompile(`\b(\d[\d,]*(?:\.\d+)?) (k|M|µs|ms|s|[KMG]i?B)\b|\b(\d{1,3}(?:,\d{3})+)\b`)
+
+func TestMeasurementsStayInBenchmarks(t *testing.T) {
+	benchmarks := textOf(t, "BENCHMARKS.md")
+	for _, file := range append(markdownFiles(t), "docs/openapi.yaml") {
+		text := withoutCode(textOf(t, file))
+		if file == "README.md" {
+			text = strings.Replace(text, headline(t), "", 1)
+		}
+		if file == "BENCHMARKS.md" {
+			continue
+		}
+		for _, found := range strayFigures(text, benchmarks) {
+			t.Errorf("%s has the measurement %q; link to BENCHMARKS.md instead", file, found)
+		}
+	}
+}
+
+// strayFigures finds what looks like a measurement in text, and what was copied from benchmarks.
+func strayFigures(text, benchmarks string) []string {
+	text = strings.Join(strings.Fields(text), " ")
+	found := measurement.FindAllString(text, -1)
+	measured := figure.FindAllString(benchmarks, -1)
+	for _, m := range figure.FindAllStringSubmatch(text, -1) {
+		n, err := strconv.Atoi(m[1])
+		isLimit := n < 10 || n%5 == 0 || n&(n-1) == 0 // limits and settings are round, and may stand anywhere
+		if err == nil && !isLimit && slices.Contains(measured, m[0]) {
+			found = append(found, m[0])
+		}
+	}
+	return found
+}
+
+func TestHeadlineAgreesWithBenchmarks(t *testing.T) {
+	if !measurement.MatchString(headline(t)) {
+		t.Fatal("the README's headline has no measurement")
+	}
+	for _, found := range unmeasured(headline(t), textOf(t, "BENCHMARKS.md")) {
+		t.Errorf("the README's headline says %s, but no figure in BENCHMARKS.md rounds to that", found)
+	}
+}
+
+// headline is the README's first paragraph on speed.
+func headline(t *testing.T) string {
+	t.Helper()
+	_, section, _ := strings.Cut(withoutCode(textOf(t, "README.md")), "\n## Speed and limits\n\n")
+	paragraph, _, _ := strings.Cut(section, "\n\n")
+	return paragraph
+}
+
+// unmeasured lists the figures in text that no figure in benchmarks rounds to. It ignores where they stand, so that
+// the tables are free to change.
+func unmeasured(text, benchmarks string) (missing []string) {
+	measured := figure.FindAllStringSubmatch(benchmarks, -1)
+	for _, m := range figure.FindAllStringSubmatch(strings.Join(strings.Fields(text), " "), -1) {
+		claim := parseFigure(m)
+		if !slices.ContainsFunc(measured, func(m []string) bool { return parseFigure(m).roundsTo(claim) }) {
+			missing = append(missing, m[0])
+		}
+	}
+	return missing
+}
+
+type quantity struct {
+	value, step float64 // step is the value of its last significant digit
+	unit        string
+}
+
+func (q quantity) roundsTo(claim quantity) bool {
+	return q.unit == claim.unit && math.Abs(q.value-claim.value) <= claim.step/2
+}
+
+// parseFigure converts a match of figure to a plain count, or to microseconds. Sizes keep their unit.
+func parseFigure(m []string) quantity {
+	digits := m[1] + m[3]
+	value, _ := strconv.ParseFloat(strings.ReplaceAll(digits, ",", ""), 64)
+	step := 1.0
+	if _, fraction, ok := strings.Cut(digits, "."); ok {
+		step = math.Pow10(-len(fraction))
+	} else if strings.HasSuffix(digits, ",000") {
+		step = 1000
+	}
+	scale, unit := 1.0, m[2]
+	switch unit {
+	case "k":
+		scale, unit = 1e3, ""
+	case "M":
+		scale, unit = 1e6, ""
+	case "ms":
+		scale, unit = 1e3, "µs"
+	case "s":
+		scale, unit = 1e6, "µs"
+	}
+	return quantity{value * scale, step * scale, unit}
+}
+
+func TestPlantedFiguresAreFound(t *testing.T) {
+	const benchmarks = "| ayder | 77.2 k | 1479 µs | 313 ms | 19 MiB | with 64 MiB segments, for 30 s |"
+	for text, stray := range map[string]bool{
+		"takes 175 µs": true, "208 k/s": true, "50,000 synced\nwrites per second": true, "about 1.3 ms": true,
+		"13 times as long": true, "a new leader in 313 ms": true, "it needs 19 MiB": true,
+		"segments of 64 MiB": false, "waits 30 s": false, "up to 88 MiB": false, "10,000 groups": false,
+	} {
+		if found := strayFigures(text, benchmarks); (found != nil) != stray {
+			t.Errorf("%q: found %q", text, found)
+		}
+	}
+	got := unmeasured("77,000 writes (p99 1.5 ms), or 78,000 (p99 1.4 ms) in 19 MiB and 19 ms", benchmarks)
+	if want := []string{"78,000", "1.4 ms", "19 ms"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
