@@ -47,7 +47,7 @@ func TestInstallPage(t *testing.T) {
 	t.Run("container", func(t *testing.T) {
 		dir := t.TempDir()
 		shell(t, dir, "tar --strip-components 1 -xzf "+dist+"/*.tar.gz")
-		servesAlone(t, filepath.Join(dir, "ayder"), containerEnv(t))
+		servesAlone(t, filepath.Join(dir, "ayder"), slices.Concat(containerEnv(t)))
 	})
 }
 
@@ -113,9 +113,9 @@ func installPackage(t *testing.T, dist string) string {
 	return program
 }
 
-// containerEnv checks the page's docker run against the Dockerfile, and returns the container's environment. There is
-// no engine to run it; TestImageContextHasWhatTheBuildNeeds in cmd/ayder covers the build.
-func containerEnv(t *testing.T) []string {
+// containerEnv checks the page's docker run against the Dockerfile, and returns the variables that each of them sets.
+// TestImage builds and runs the image itself, where buildah is installed.
+func containerEnv(t *testing.T) (image, run []string) {
 	t.Helper()
 	dockerfile, err := os.ReadFile("Dockerfile")
 	if err != nil {
@@ -128,7 +128,7 @@ func containerEnv(t *testing.T) []string {
 		!bytes.Contains(dockerfile, []byte("\nVOLUME "+m[2]+"\n")) {
 		t.Fatalf("the port or volume of %q is not the Dockerfile's", m)
 	}
-	return append(strings.Fields(string(env[1])), m[3], "AYDER_TOKEN="+m[4])
+	return strings.Fields(string(env[1])), []string{m[3], "AYDER_TOKEN=" + m[4]}
 }
 
 // servesAlone puts the program into an empty root directory. There it must store a message, be killed, and serve the

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/internal/testkit/proc"
+)
+
+// inImage builds the Dockerfile, stores a message in a container, kills the server, and prints the message after a
+// restart. $1 is a scratch directory; the other arguments are options for buildah run.
+//
+// It uses no registry: an empty image with this machine's Go and tools mounted into it stands in for the golang image.
+const inImage = `dir=$1; shift
+ip link set lo up
+b() { buildah --root "$dir/root" --runroot "$dir/run" --storage-driver vfs "$@"; }
+export BUILDAH_ISOLATION=chroot
+
+goroot=$(go env GOROOT) modules=$(go env GOMODCACHE) cache=$(go env GOCACHE)
+c=$(b from scratch)
+b config --env "PATH=$goroot/bin:/usr/bin:/bin" --env "GOMODCACHE=$modules" --env "GOCACHE=$cache" --env GOPROXY=off $c
+mkdir -m 1777 "$(b mount $c)/tmp"
+b commit -q --rm $c toolchain >&2
+mounts="-v $cache:$cache"
+for d in /usr /bin /lib /lib64 "$goroot" "$modules"; do
+	if [ -e "$d" ]; then mounts="$mounts -v $d:$d:ro"; fi
+done
+b build --pull-never --format docker --from localhost/toolchain $mounts -t ayder . >&2
+
+# buildah run ignores what an engine would take from the image's configuration.
+config() { b inspect --type image --format "{{range $1}}{{.}} {{end}}" ayder; }
+serve="$(config .Docker.Config.Entrypoint) $(config .Docker.Config.Cmd)"
+health=$(config "slice .Docker.Config.Healthcheck.Test 1")
+c=$(b from --pull-never ayder)
+
+b run "$@" $c $serve >&2 &
+echo hello | b run "$@" $c /ayder produce greetings -q --retry "$RETRY"
+b run $c $health >&2
+kill -KILL $(grep -lx ayder /proc/[0-9]*/comm | cut -d/ -f3) # the only one in this PID namespace
+wait
+
+b run "$@" $c $serve >&2 &
+b run "$@" $c /ayder consume greetings -q --retry "$RETRY"
+`
+
+// TestImage builds and runs the image with buildah, which needs no daemon, with the settings that the install page uses.
+func TestImage(t *testing.T) {
+	if !proc.Long() {
+		t.Skip("builds the image: AYDER_TEST_LONG=1")
+	}
+	for _, tool := range []string{"buildah", "ip", "make"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip(err)
+		}
+	}
+	inTree(t)
+	// The namespaces keep the image's port free, and end every process and mount with the script.
+	isolated := func(script string, args ...string) *exec.Cmd {
+		unshare := []string{"--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", script, "sh"}
+		return exec.CommandContext(t.Context(), "unshare", append(unshare, args...)...)
+	}
+	if out, err := isolated("GOPROXY=off go mod download").CombinedOutput(); err != nil {
+		t.Skipf("needs root, and go mod download to have run: %v: %s", err, out)
+	}
+	args := []string{t.TempDir()}
+	_, run := containerEnv(t)
+	for _, variable := range run {
+		args = append(args, "-e", variable)
+	}
+	var log strings.Builder
+	cmd := isolated(inImage, args...)
+	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + proc.HangGuard.String()}), &log
+	if out, err := cmd.Output(); err != nil || string(out) != "hello\n" {
+		t.Errorf("read back %q: %v\n%s", out, err, &log)
+	}
+}
