@@ -10,6 +10,8 @@ services:
     build: .
     image: ayder
     environment:
+      # RF_ means the same as AYDER_. It stays so that existing override files keep working: the server refuses a
+      # setting that has different values under the two prefixes.
       RF_BEARER_TOKENS: dev
     ports: ["1109:1109"]
     volumes: [data:/data]

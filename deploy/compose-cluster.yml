@@ -16,6 +16,8 @@ x-node: &node
   stop_grace_period: 30s
   restart: unless-stopped
 
+# RF_ means the same as AYDER_. It stays so that existing override files keep working: the server refuses a
+# setting that has different values under the two prefixes.
 x-environment: &environment
   RF_BEARER_TOKENS: change-me
   RF_HA_ENABLED: "1"

@@ -27,8 +27,8 @@ func TestClusterEnvironment(t *testing.T) {
 	root := moduleRoot(t)
 	text := mustRead(t, filepath.Join(root, "deploy", "cluster", "cluster.env"))
 	env := map[string]string{
-		"RF_HA_NODE_ID": "node2", "RF_HA_TLS_CA": "/dev/zero", "RF_HA_TLS_CERT": "/dev/zero",
-		"RF_HA_TLS_KEY": "/dev/zero",
+		"AYDER_HA_NODE_ID": "node2", "AYDER_HA_TLS_CA": "/dev/zero", "AYDER_HA_TLS_CERT": "/dev/zero",
+		"AYDER_HA_TLS_KEY": "/dev/zero",
 	}
 	for line := range strings.Lines(string(text)) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(name, "#") {

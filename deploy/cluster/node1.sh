@@ -1,12 +1,12 @@
 #!/bin/sh
-# Starts node1. It founds the cluster when there is none yet; after that the variable changes nothing.
+# Starts node1. On its first start, it creates the cluster.
 set -eu
 cd "$(dirname "$0")"
 set -a
 . ./cluster.env
-RF_HA_NODE_ID=node1
-RF_HA_BOOTSTRAP_LEADER=1
-RF_HA_TLS_CA=run/certs/ca.crt
-RF_HA_TLS_CERT=run/certs/node1.crt
-RF_HA_TLS_KEY=run/certs/node1.key
+AYDER_HA_NODE_ID=node1
+AYDER_HA_BOOTSTRAP_LEADER=1
+AYDER_HA_TLS_CA=run/certs/ca.crt
+AYDER_HA_TLS_CERT=run/certs/node1.crt
+AYDER_HA_TLS_KEY=run/certs/node1.key
 exec ../../bin/ayder serve --data-dir run/node1 "$@"

@@ -4,8 +4,8 @@ set -eu
 cd "$(dirname "$0")"
 set -a
 . ./cluster.env
-RF_HA_NODE_ID=node2
-RF_HA_TLS_CA=run/certs/ca.crt
-RF_HA_TLS_CERT=run/certs/node2.crt
-RF_HA_TLS_KEY=run/certs/node2.key
+AYDER_HA_NODE_ID=node2
+AYDER_HA_TLS_CA=run/certs/ca.crt
+AYDER_HA_TLS_CERT=run/certs/node2.crt
+AYDER_HA_TLS_KEY=run/certs/node2.key
 exec ../../bin/ayder serve --data-dir run/node2 "$@"

@@ -1,12 +1,12 @@
 #!/bin/sh
-# Writes one message: produce.sh TOPIC MESSAGE. It asks one node after the other until one has taken it. A follower forwards it
-# to the leader; should it redirect, --location-trusted keeps the token. A write that got no answer, 503 or 504 may be in the log or not;
-# because of the idempotency key it can be sent again all the same.
+# Writes one message: produce.sh TOPIC MESSAGE. It tries the nodes in turn until one accepts it. The idempotency key
+# makes those retries safe, and --location-trusted keeps the token if a follower redirects.
 set -eu
 cd "$(dirname "$0")"
 [ $# -eq 2 ] || { echo "usage: $0 TOPIC MESSAGE" >&2; exit 2; }
 . ./cluster.env
-token=${RF_BEARER_TOKENS%%[:@]*}
+tokens=${AYDER_BEARER_TOKENS:-$RF_BEARER_TOKENS} # an older cluster.env has the other prefix
+token=${tokens%%[:@]*}
 key=$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')
 answer=
 for round in 1 2 3 4 5 6 7 8 9 10; do

@@ -19,7 +19,9 @@ cp deploy/debian/p* "$1/root/run"
 exec chroot "$1/root" sh -exc "$2"
 `
 
-func TestInstalledInAChroot(t *testing.T) {
+// chrootRunner returns a function that runs a script with inChroot, or skips the test.
+func chrootRunner(t *testing.T) func(script string) ([]byte, error) {
+	t.Helper()
 	inTree(t)
 	run := func(script string) ([]byte, error) {
 		return exec.Command("unshare", "-m", "sh", "-c", inChroot, "sh", t.TempDir(), script).CombinedOutput()
@@ -27,6 +29,11 @@ func TestInstalledInAChroot(t *testing.T) {
 	if out, err := run("command -v useradd"); err != nil {
 		t.Skipf("needs root, overlayfs and useradd: %v: %s", err, out)
 	}
+	return run
+}
+
+func TestInstalledInAChroot(t *testing.T) {
+	run := chrootRunner(t)
 	const life = `
 enabled=/etc/systemd/system/multi-user.target.wants/ayder.service
 sh /run/postinst configure;       test -L $enabled
@@ -38,5 +45,19 @@ sh /run/postinst configure 1.0.0; test ! -L $enabled`
 		if out, err := run(before + life); err != nil || !strings.Contains(string(out), "are in /etc/ayder/ayder.env") {
 			t.Errorf("%v:\n%s", err, out)
 		}
+	}
+}
+
+// The server refuses a setting that has different values under its two prefixes, so an upgrade must not add one.
+func TestUpgradeKeepsEditedSettings(t *testing.T) {
+	run := chrootRunner(t)
+	const upgrade = `
+mkdir -p /etc/ayder
+echo RF_BEARER_TOKENS=mine >/etc/ayder/ayder.env
+sh /run/postinst configure 1.0.0
+test "$(cat /etc/ayder/ayder.env)" = RF_BEARER_TOKENS=mine
+test "$(grep ^Environment= /lib/systemd/system/ayder.service)" = Environment=AYDER_DATA_DIR=/var/lib/ayder`
+	if out, err := run(upgrade); err != nil {
+		t.Errorf("%v:\n%s", err, out)
 	}
 }

@@ -196,7 +196,7 @@ func (b *bare) ready() {
 // client runs the client with the token that the package has made.
 func (b *bare) client(command string) string {
 	b.t.Helper()
-	return b.sh(`. /etc/ayder/ayder.env; export AYDER_TOKEN=$RF_BEARER_TOKENS; ` + command)
+	return b.sh(`. /etc/ayder/ayder.env; export AYDER_TOKEN=$AYDER_BEARER_TOKENS; ` + command)
 }
 
 // packages are two versions of ours, in the system's /root.
@@ -268,7 +268,7 @@ func (b *bare) installs() {
 func (b *bare) upgrades() {
 	b.t.Helper()
 	before := b.sh("md5sum /etc/ayder/ayder.env; systemctl show -P MainPID ayder")
-	const load = `. /etc/ayder/ayder.env; export AYDER_TOKEN=$RF_BEARER_TOKENS; i=0
+	const load = `. /etc/ayder/ayder.env; export AYDER_TOKEN=$AYDER_BEARER_TOKENS; i=0
 while [ ! -e /root/stop ]; do i=$((i+1)); if echo message $i | ayder produce -q --retry 0s load; then echo message $i >>/root/acked; fi; done`
 	written := make(chan error, 1)
 	go func() {
@@ -315,7 +315,7 @@ func (b *bare) acked() int {
 // consumed is a topic.
 func (b *bare) consumed(topic string) string {
 	b.t.Helper()
-	out, err := b.try(". /etc/ayder/ayder.env; AYDER_TOKEN=$RF_BEARER_TOKENS ayder consume -q " + topic)
+	out, err := b.try(". /etc/ayder/ayder.env; AYDER_TOKEN=$AYDER_BEARER_TOKENS ayder consume -q " + topic)
 	if err != nil {
 		b.t.Fatal(err, out)
 	}
