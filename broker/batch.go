@@ -218,6 +218,7 @@ func (l *Loop) done(b *record.Batch, err error) {
 	switch {
 	case err == nil:
 		l.gatherAfter(c, at)
+		l.timeCommit(at - c.submitted)
 		l.apply(c)
 		l.commits.Observe(at-c.submitted, c.messages, b.Size())
 		l.waits.committed(c, at)

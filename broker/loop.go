@@ -37,6 +37,8 @@ type Loop struct {
 	turns    uint32        // batches begun, for round robin
 	unseenMs atomic.Uint64 // read by workers: see Broker.settled
 
+	slowCommits int // in a row, up to slowCommitsMax, that took longer than Options.BusyPollNs
+
 	gathering gathering
 	waits     waits
 	timers    timers
@@ -113,6 +115,7 @@ func (l *Loop) EndTurn() {
 	l.fireTimers(l.net.Now())
 	l.notifier.flush()
 	l.waits.beginBarrier()
+	l.net.PollUntil(l.pollDeadline())
 	for _, at := range [...]int64{l.waits.deadline, l.keysAt} { // netpoll remembers only the earliest wish
 		if at != 0 {
 			l.net.WakeAt(at)

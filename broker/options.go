@@ -40,6 +40,7 @@ type Options struct {
 
 	CommitsInFlight int   // batches of one loop that are made durable at the same time
 	CommitTimeoutNs int64 // how long a request waits for a commit unless it says otherwise
+	BusyPollNs      int64 // how long a loop may poll for a commit before it sleeps; 0: never
 	RetentionNs     int64 // between looks for messages that are too old or too many; 0: two seconds
 
 	GroupRetention time.Duration // how long the offsets of an unused group are kept; 0: forever

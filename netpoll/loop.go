@@ -38,6 +38,7 @@ type Loop struct {
 
 	now       int64 // monotonic ns at the beginning of the turn
 	wakeAt    int64 // asked for by the handler, 0: never
+	pollUntil int64 // asked for in this turn, 0: sleep at once
 	sweepAt   int64 // next look at the deadlines, 0: none is set
 	again     bool  // something is ready: do not sleep
 	stats     LoopStats
@@ -76,6 +77,11 @@ func (l *Loop) WakeAt(at int64) {
 	}
 }
 
+// PollUntil asks the loop to poll instead of sleeping at the end of this turn, at most until the monotonic time at. It
+// is for an event that is due so soon that waking an idle core would be much of the wait. It is only a hint: evio
+// ignores it, one loop polls at a time, and none does while other threads need its core.
+func (l *Loop) PollUntil(at int64) { l.pollUntil = at }
+
 // Post has fn called on the loop soon. It never refuses, so it is for completions, whose number the caller bounds.
 // After the loop has ended fn is dropped. For any goroutine.
 func (l *Loop) Post(fn func()) {
@@ -108,7 +114,7 @@ func (l *Loop) TryPost(fn func()) bool {
 // BeforeWait) makes the loop take another turn without sleeping, so no phase runs twice. Rejected: repeating the phases
 // until nothing is left, because a handler that always has work would starve I/O.
 func (l *Loop) endTurn() {
-	l.again = false
+	l.again, l.pollUntil = false, 0
 	l.posts.Drain(call)
 	l.deliverResumed()
 	l.notifyWritable()

@@ -39,6 +39,7 @@ type script struct {
 	rests  *Conn
 
 	closeIdle bool                    // close all connections when draining
+	polls     bool                    // ask in every turn to poll for an hour
 	onData    func(c *Conn, b []byte) // for one test's own purposes
 	onClose   func(c *Conn)
 	async     sync.WaitGroup
@@ -120,6 +121,9 @@ func (s *script) Timeout(c *Conn) {
 
 func (s *script) BeforeWait(l *Loop) {
 	st := l.Context.(*scriptLoop)
+	if s.polls {
+		l.PollUntil(l.Now() + int64(time.Hour))
+	}
 	if l.Draining() {
 		s.draining.Add(1)
 		if s.closeIdle {

@@ -14,6 +14,7 @@ type LoopStats struct {
 	Sends        int64 // sends begun
 	Starved      int64 // receives that found no free buffer and were repeated (uring)
 	Turns        int64
+	Polls        int64 // waits that began by polling (uring)
 }
 
 // sharedStats is where a loop publishes its counters once per turn. A lock per turn is cheaper than an atomic per

@@ -43,6 +43,7 @@ type uringLoop struct {
 	acceptors []*acceptor // of loop 0 only
 
 	yieldedAt int64
+	backoff   pollBackoff
 
 	kindRecv, kindSend, kindClose, kindAccept uring.Kind
 }
@@ -52,6 +53,8 @@ type uringEngine struct {
 	srv   *Server
 	loops []*uringLoop
 	next  atomic.Uint32 // spreads bridged connections; any goroutine
+
+	polling atomic.Bool // taken by the loop that polls, so that polling costs one core at most
 
 	wg  sync.WaitGroup
 	mu  sync.Mutex
@@ -186,7 +189,7 @@ func (u *uringLoop) serve() error {
 		}
 		u.bufs.Publish()
 		u.yield()
-		if err := u.ring.Wait(u.sleep()); err != nil {
+		if err := u.wait(); err != nil {
 			u.ringFailed(err)
 			return fmt.Errorf("netpoll: loop %d: %w", l.index, err)
 		}

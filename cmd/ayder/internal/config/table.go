@@ -133,6 +133,10 @@ func storage(c *Config) []setting {
 			"maximum concurrent commits; in a cluster, per loop",
 		},
 		{
+			"busy-poll", "AYDER_BUSY_POLL_MS", "1ms", duration(&c.BusyPoll, 0, 10*millisecond),
+			"a single node polls for commits quicker than this; 0: never",
+		},
+		{
 			"commit-timeout", "AYDER_COMMIT_TIMEOUT_MS", "5000", duration(&c.CommitTimeout, millisecond, hour),
 			"how long to wait for a commit (then 504), or for room in one (then 503)",
 		},
