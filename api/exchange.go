@@ -23,7 +23,7 @@ type exchange struct {
 
 	// Decoded anew for each run.
 	req   *httpparse.Request
-	route *route
+	route *route // a kept one has it from the start, because it may be refused without a run
 	args  args
 }
 

@@ -21,7 +21,7 @@ func (l *loop) keep(x *exchange) kept {
 		return kept{x}
 	}
 	return kept{&exchange{
-		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true,
+		meta: x.meta, Request: x.Request, progress: x.progress, conn: x.conn, owned: true, route: x.route,
 		head: bytes.Clone(x.head), body: bytes.Clone(x.body),
 	}}
 }

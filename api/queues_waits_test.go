@@ -1,0 +1,30 @@
+package api
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"testing"
+	"time"
+
+	"ayder/api/proxy"
+)
+
+// What holds when a request arrives may not hold when it goes on.
+
+func TestCallThatOutlastsTheTermIsForwarded(t *testing.T) {
+	t.Parallel()
+	next := scriptedLeader(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"from":"n2"}`) })
+	f := newLeader(t, "auto", 1, func(o *settings) {
+		o.Proxy = proxy.New(proxy.Options{ConnsMax: 4, IdleTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)})
+	})
+	f.queueFixture(1, "")
+	f.cluster.set(func(c *fakeCluster) { c.leased, c.hold = false, true })
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/redrive", ""))
+	waitFor(t, "the barrier", func() bool { return f.cluster.barriers() > 0 })
+	f.depose("n2")
+	f.believeIn(next)
+	f.cluster.pass(nil)
+	expect(t, r, `200 "from":"n2"`)
+}
