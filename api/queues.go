@@ -89,6 +89,7 @@ func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 func (l *loop) handOut(x *exchange, q *broker.Queue, b *record.Batch, partial bool) reply {
 	w := q.Waiter()
 	w.Partial = partial
+	w.Concern = broker.ConcernMajority // a 504 for a voter that is down would cost each job an attempt
 	l.making += len(l.body)
 	return l.acknowledge(x, b, &ack{kind: ackQueue, body: bytes.Clone(l.body)}, w)
 }

@@ -28,3 +28,25 @@ func TestCallThatOutlastsTheTermIsForwarded(t *testing.T) {
 	f.cluster.pass(nil)
 	expect(t, r, `200 "from":"n2"`)
 }
+
+// A take that is refused after its commit has cost its jobs an attempt. With one node down, workers would turn the
+// whole queue into dead letters without seeing a job.
+func TestTakeDoesNotWaitForEveryVoter(t *testing.T) {
+	t.Parallel()
+	f := newLeader(t, "auto", 1, func(o *settings) { o.WriteDisks = 3 })
+	f.queueFixture(1, "")
+	f.enqueue("", "1")
+	f.enqueue("", "2")
+	f.rep.with(func() { f.rep.behind = true })
+	first := f.takeOne("")
+	second := f.takeOne("ack=" + first.Receipt)
+
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/ack?receipt="+second.Receipt, ""))
+	f.awaitQueue(`"acked":2`)
+	if f.parked() != 1 {
+		t.Error("a verdict has not waited for every voter")
+	}
+	f.reach(f.last())
+	expect(t, r, `200 "count":1`)
+}
