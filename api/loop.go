@@ -1,6 +1,7 @@
 package api
 
 import (
+	"sync/atomic"
 	"time"
 
 	"ayder/api/page"
@@ -35,6 +36,7 @@ type loop struct {
 	tails     tails
 	unread    map[*conn]unread // connections with a large answer that the client may not have read
 	making    int              // bytes of large answers that are being made off the loop
+	full      atomic.Bool      // what hasRoom last found; other loops read it as a hint
 
 	draining bool
 	drainAt  int64

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,4 +50,34 @@ func TestTakeDoesNotWaitForEveryVoter(t *testing.T) {
 	}
 	f.reach(f.last())
 	expect(t, r, `200 "count":1`)
+}
+
+func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+	f.queueFixture(1, "")
+	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
+	home := f.server.loops[1-host.index]
+	var answers []func() (int, string)
+	for len(answers) < 2 {
+		if c, r := f.dial(); f.home(c) == home {
+			fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&encoding=b64", ""))
+			answers = append(answers, func() (int, string) { return answer(t, r, "POST") })
+			f.awaitWaiting(len(answers))
+		}
+	}
+	home.on(func() { home.making += unreadBytesMax - unreadPageBytes })
+	f.enqueue("", strings.Repeat("x", 7<<20))
+	waitFor(t, "an answer that is not read", func() (kept bool) {
+		home.on(func() { kept = len(home.unread) > 0 })
+		return kept
+	})
+	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	if status, body := answers[1](); status != 503 {
+		t.Fatal(status, len(body), "bytes")
+	}
+	answers[0]()
+	if m := f.takeOne(""); m.Offset != 1 || m.Attempt != 1 {
+		t.Error(m.Offset, m.Attempt)
+	}
 }

@@ -23,6 +23,7 @@ type unread struct {
 func (l *loop) noteUnread(c *conn, size int) {
 	if size >= unreadPageBytes {
 		l.unread[c] = unread{c.net.Queued(), l.net.Now()}
+		l.hasRoom() // takes that wait on other loops must learn if that was the last room
 	}
 }
 
@@ -32,7 +33,20 @@ func (l *loop) noteUnread(c *conn, size int) {
 // up, pages shrink, only messages that are large on their own are refused, and connections that have read nothing for a
 // while are closed.
 func (l *loop) mayMake() bool {
-	total, at := l.making, l.net.Now()
+	if l.hasRoom() {
+		return true
+	}
+	for c, u := range l.unread {
+		if l.net.Now()-u.since >= int64(unreadStallMax) {
+			c.net.Abort()
+		}
+	}
+	return false
+}
+
+// hasRoom adds up the large answers that the loop keeps, and publishes the result in l.full.
+func (l *loop) hasRoom() bool {
+	total := l.making
 	for c, u := range l.unread {
 		n := c.net.Queued()
 		if n < unreadPageBytes {
@@ -40,19 +54,15 @@ func (l *loop) mayMake() bool {
 			continue
 		}
 		if n != u.queued {
-			l.unread[c] = unread{n, at}
+			l.unread[c] = unread{n, l.net.Now()}
 		}
 		total += n
 	}
-	if total < unreadBytesMax {
-		return true
+	full := total >= unreadBytesMax
+	if full != l.full.Load() {
+		l.full.Store(full)
 	}
-	for c, u := range l.unread {
-		if at-u.since >= int64(unreadStallMax) {
-			c.net.Abort()
-		}
-	}
-	return false
+	return !full
 }
 
 // mayKeep reports whether there is room to buffer size bytes of a response.
