@@ -81,3 +81,27 @@ func TestWaitingTakesFromAnotherLoopAreBounded(t *testing.T) {
 		t.Error(m.Offset, m.Attempt)
 	}
 }
+
+// A connection follows its takes to the group's loop, and takes along the answer that it has just been given.
+func TestUnreadAnswerCountsAfterItsConnectionHasMoved(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+	f.queueFixture(1, "")
+	f.enqueue("", strings.Repeat("x", 7<<20))
+	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
+	c, r := f.dial()
+	for f.home(c) == host {
+		c, r = f.dial()
+	}
+	host.on(func() { host.making += unreadBytesMax - unreadPageBytes })
+	fmt.Fprint(c, post(queuePath+"/take?encoding=b64", "")+get("/health"))
+	waitFor(t, "the move", func() bool { return f.home(c) == host })
+	if status, text, _ := f.raw("POST", queuePath+"/take", ""); status != 503 {
+		t.Fatal(status, len(text), "bytes")
+	}
+	answer(t, r, "POST")
+	if m := f.takeOne(""); m.Offset != 1 || m.Attempt != 1 {
+		t.Error(m.Offset, m.Attempt)
+	}
+}

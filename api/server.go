@@ -64,6 +64,7 @@ func (s *Server) Open(n *netpoll.Conn) {
 	c := &conn{net: n, loop: l}
 	if old, moved := n.Context.(*conn); moved {
 		c.served, c.burst = true, old.burst
+		l.noteUnread(c, n.Queued()) // its last answer has come along
 	}
 	if l.draining { // it was waiting to be accepted
 		l.lastCall = max(l.lastCall, l.net.Now()+s.options.LastCallNs)
