@@ -105,3 +105,39 @@ func TestUnreadAnswerCountsAfterItsConnectionHasMoved(t *testing.T) {
 		t.Error(m.Offset, m.Attempt)
 	}
 }
+
+// A follower cannot drop the jobs, so it leaves them with the leader, which then sees a slow reader.
+func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
+	t.Parallel()
+	leader := newLeader(t, "auto", 1)
+	leader.queueFixture(1, "")
+	f := newForwarder(t, "auto", leader.addr)
+	l, host := f.server.loops[0], leader.server.loops[0]
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000&encoding=b64", ""))
+	leader.awaitWaiting(1)
+	l.on(func() { l.making += unreadBytesMax })
+	leader.enqueue("", strings.Repeat("x", 7<<20))
+	var kept, left bool
+	waitFor(t, "the answer", func() bool {
+		l.on(func() {
+			kept = len(l.unread) > 0
+			for c := range l.conns {
+				left = left || c.call != nil && c.call.wanted > 0
+			}
+		})
+		return kept || left
+	})
+	if host.on(func() { host.hasRoom(); left = len(host.unread) > 0 }); kept || !left {
+		t.Fatalf("the follower keeps the answer: %v; the leader does: %v", kept, left)
+	}
+	l.on(func() { l.making -= unreadBytesMax })
+	if status, body := answer(t, r, "POST"); status != 200 || !strings.Contains(body, `"attempt":1`) {
+		t.Error(status, len(body), "bytes")
+	}
+	l.on(func() {
+		if l.making != 0 {
+			t.Error(l.making, "bytes still count")
+		}
+	})
+}

@@ -35,8 +35,9 @@ type relay struct {
 	waits   bool // a long poll
 	timer   broker.Timer
 	deposed bool          // at the last check, to did not lead any more
-	room    chan struct{} // tells the goroutine that the stream takes another piece
-	blocked bool          // it waits for that
+	room    chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a take's answer
+	blocked bool          // it waits for the stream
+	counted int           // bytes of the answer in loop.making
 }
 
 // forwards reports whether x is forwarded, rather than redirected, if it needs the leader.
@@ -78,6 +79,9 @@ func (r *relay) begin(l *loop) {
 	if r.cancel, c.call = cancel, &r.call; r.waits {
 		c.beginIdleWait()
 	}
+	if r.x.route.takes() {
+		r.request.AwaitRoom = func(size int) { r.awaitRoom(ctx, l, size) }
+	}
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
 		defer cancel()
@@ -89,6 +93,30 @@ func (r *relay) begin(l *loop) {
 	}()
 }
 
+// awaitRoom runs on the goroutine. The room that a take found may be gone when its answer comes. Dropping that would
+// cost its jobs an attempt, so it stays with the leader meanwhile, which bounds what it keeps for slow readers.
+func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) {
+	if size < unreadPageBytes {
+		return
+	}
+	l.net.Post(func() {
+		r.wanted = size
+		r.offerRoom(l)
+	})
+	select {
+	case <-r.room:
+	case <-ctx.Done():
+	}
+}
+
+func (r *relay) offerRoom(l *loop) {
+	if r.wanted > 0 && l.mayMake() {
+		r.counted, r.wanted = r.wanted, 0
+		l.making += r.counted
+		r.room <- struct{}{}
+	}
+}
+
 // check gives up on a node that is no longer the leader and is silent. If it is alive, it has until the next check to
 // report the request's outcome.
 func (r *relay) check(at int64) {
@@ -98,6 +126,7 @@ func (r *relay) check(at int64) {
 		r.cancel()
 	}
 	r.deposed = replaced
+	r.offerRoom(l)
 	l.broker.SetTimer(&r.timer, at+int64(relayCheckEvery), r.check)
 }
 
@@ -110,6 +139,7 @@ func (r *relay) replaced(l *loop) bool {
 func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 	x := r.x
 	l.broker.StopTimer(&r.timer)
+	l.making -= r.counted
 	if x.conn.call == &r.call { // after the HEAD of a stream the connection has gone on
 		x.conn.call = nil
 	}

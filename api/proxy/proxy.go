@@ -93,6 +93,9 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 		return a, relay(response.Body, a, &held, stream)
 	}
 	size := int(max(response.ContentLength, 0))
+	if r.AwaitRoom != nil {
+		r.AwaitRoom(size)
+	}
 	if !held.resize(size) && !r.Write {
 		return nil, ErrFull
 	}
