@@ -268,7 +268,7 @@ func TestMissingFirstSegmentIsReported(t *testing.T) {
 	r.put(5000)
 	r.mustClose()
 	r.fs.Delete(r.path(".aof", 0))
-	r.mustFail(1, "starts with index 6")
+	r.mustFail(1, "starts at index 6")
 }
 
 // With a checkpoint behind it, an older segment may be gone: retention drops them.

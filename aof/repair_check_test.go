@@ -92,7 +92,7 @@ func TestCheckTellsACutTailFromDamage(t *testing.T) {
 	got := r.mustReport()
 	mustEqual(t, []any{got.OK(), got.Last, got.Unacknowledged}, []any{true, 1, 2})
 	var b bytes.Buffer
-	if err := got.Print(&b); err != nil || !strings.Contains(b.String(), "2 frames behind a hole") {
+	if err := got.Print(&b); err != nil || !strings.Contains(b.String(), "2 frames after a hole") {
 		t.Errorf("%q %v", b.String(), err)
 	}
 }

@@ -401,7 +401,7 @@ func TestChangesDoNotHoldUpTheLoop(t *testing.T) {
 		return n == changesMax
 	})
 	f.refused("POST", "/ha/transfer", "").
-		want(t, "one too many", http.StatusServiceUnavailable, "overloaded", "under way")
+		want(t, "one too many", http.StatusServiceUnavailable, "overloaded", "in progress")
 	if status, m := f.call("POST", produceT, "v"); status != 200 {
 		t.Error(status, m)
 	}

@@ -155,7 +155,7 @@ func TestRedirectKeepsTheScheme(t *testing.T) {
 			}
 			return f.refusal("over TLS", status, text, h)
 		}
-		refusal().want(t, "without an HTTPS port", 503, "leader_without_tls", "node n2, which leads, has no HTTPS port")
+		refusal().want(t, "without an HTTPS port", 503, "leader_without_tls", "the leader, node n2, is unknown")
 		f.cluster.set(func(c *fakeCluster) { c.status.LeaderHTTPS, c.status.LeaderHTTP = "127.0.0.9:1443", "" })
 		status, text, h := f.rawNoFollow("POST", path, "v")
 		if status != 307 || h.Get("Location") != "https://127.0.0.9:1443"+path ||

@@ -286,7 +286,7 @@ func TestBadEnvelopes(t *testing.T) {
 		{`{"value":"\\\ud83d\ud83d\ude00"}`, "not valid Unicode text"},
 		{`[1]`, "array"},
 		{`"text"`, "string"},
-		{`null`, "is needed"},
+		{`null`, "is required"},
 		{`{"value":1} {"value":2}`, "line 2"},
 	} {
 		status, m := f.call("POST", "/broker/topics/t/produce-ndjson?envelope=1", `{"value":"good"}`+"\n"+tt.line)

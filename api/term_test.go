@@ -49,7 +49,7 @@ func expect(t *testing.T, r *bufio.Reader, want ...string) {
 }
 
 // lostEitherWay is the answer to a write of which the test cannot know whether its batch was proposed already.
-const lostEitherWay = "503 This node stopped leading"
+const lostEitherWay = "503 This node lost leadership"
 
 // A write that never left this node is told so. One that repeats a write in flight is not: its message may be stored.
 func TestAWriteThatWasNeverProposed(t *testing.T) {

@@ -20,7 +20,7 @@ const (
 // AddNode adds a node that receives the log but does not vote yet.
 func (c *Call) AddNode(p raftlog.Peer) error {
 	for _, m := range c.broker.Status().Members {
-		if m.ID != p.ID && strings.EqualFold(m.ID, p.ID) { // RF_HA_NODES could not list both
+		if m.ID != p.ID && strings.EqualFold(m.ID, p.ID) { // AYDER_HA_NODES could not list both
 			return problem.NodeConflict.With("%q and the member %q differ only in case", p.ID, m.ID)
 		}
 	}

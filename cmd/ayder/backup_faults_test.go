@@ -95,7 +95,7 @@ func TestBackupClientIsKilled(t *testing.T) {
 	if code == 0 || !strings.Contains(out, "has no backup.json") {
 		t.Errorf("an interrupted backup passes for one: %d %s", code, out)
 	}
-	if out := b.backup(); strings.Contains(out, " 0 bytes of what was there") {
+	if out := b.backup(); strings.Contains(out, " 0 bytes; removed") {
 		t.Errorf("everything was fetched again: %s", out)
 	}
 	same(t, "restored", b.restored(), want)

@@ -21,7 +21,7 @@ func TestBackupFillsItsDisk(t *testing.T) {
 	}
 	must(t, os.Remove(ballast))
 	want := show(t, b.server.Addr)
-	if out := b.backup(); strings.Contains(out, " 0 bytes of what was there") {
+	if out := b.backup(); strings.Contains(out, " 0 bytes; removed") {
 		t.Errorf("everything was fetched again: %s", out)
 	}
 	same(t, "restored", b.restored(), want)

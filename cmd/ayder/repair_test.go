@@ -193,7 +193,7 @@ func TestHistoriesAreNotMixedAfterARollBack(t *testing.T) {
 	r.start()
 	r.put("C D")
 	r.bulk(5, 900_000)
-	r.tool(1, "set back", "backup", r.dest)
+	r.tool(1, "rolled back", "backup", r.dest)
 	r.stopped()
 	r.rot("a C")
 	r.repair(0, "lost: topic t partition 0 offsets 2 to 2\n", "--from", r.dest, "--cut")

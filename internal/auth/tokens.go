@@ -40,7 +40,7 @@ type entry struct {
 	next     *entry
 }
 
-// Parse reads the form of RF_BEARER_TOKENS, "t1@scope:t2:t3". An empty text is an empty set. Errors
+// Parse reads the form of AYDER_BEARER_TOKENS, "t1@scope:t2:t3". An empty text is an empty set. Errors
 // name a faulty token by its position and an unknown role by its name.
 func Parse(text string) (*Tokens, error) {
 	t := newTokens()

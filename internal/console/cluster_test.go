@@ -63,7 +63,7 @@ func TestCluster(t *testing.T) {
 	p.press("Create a topic")
 	p.fill("Name", "refused")
 	p.press("Create")
-	p.sees("Nothing was changed: this node does not lead")
+	p.sees("Nothing was changed: this node is not the leader")
 	p.until(`document.querySelector("dialog .notice a").href === ` + quoted("http://"+leader.Addr+"/console#/topics"))
 	p.press("Cancel")
 	p.view("#/messages/orders/0")

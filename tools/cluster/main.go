@@ -61,7 +61,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 		"where data, logs and certificates are kept; default a temporary directory, removed at the end")
 	ports := f.String("ports", "7000,8000,9000", "a port for each node; clients use the one after it")
 	f.BoolVar(&o.tls, "tls", true, "mutual TLS between the nodes")
-	f.StringVar(&o.writeConcern, "write-concern", "", "RF_HA_WRITE_CONCERN; default the majority")
+	f.StringVar(&o.writeConcern, "write-concern", "", "AYDER_HA_WRITE_CONCERN; default the majority")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}

@@ -14,7 +14,7 @@ import (
 
 // Node describes a certificate.
 type Node struct {
-	ID      string   // as in RF_HA_NODES
+	ID      string   // as in AYDER_HA_NODES
 	Hosts   []string // names and addresses under which it is reached
 	From    time.Time
 	Valid   time.Duration // at most until the authority's end
@@ -106,7 +106,7 @@ func addHost(t *x509.Certificate, host string) error {
 	return nil
 }
 
-// checkID takes what RF_HA_NODES takes, but for the name that the authority's own files have.
+// checkID takes what AYDER_HA_NODES takes, but for the name that the authority's own files have.
 func checkID(id string) error {
 	switch {
 	case len(id) > idBytesMax || !isName(id):

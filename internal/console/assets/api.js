@@ -141,7 +141,7 @@ async function elsewhere(signal) {
     if (signal?.aborted) throw e;
   }
   const who = leader ? `${leader.node_id} does` : 'another node does';
-  return new Failure(307, 'redirect_to_leader', `Nothing was changed: this node does not lead, ${who}.`, { leader });
+  return new Failure(307, 'redirect_to_leader', `Nothing was changed: this node is not the leader, ${who}.`, { leader });
 }
 
 // consoleOf is the address of a node's console, or null if none is known that keeps to this page's scheme.

@@ -160,7 +160,7 @@ func (c *client) send(ctx context.Context, q call, at string, timeout time.Durat
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+c.token)
-	req.Header.Set("Ayder-Compat", "off") // under RF_COMPAT=c some refusals have the status 200
+	req.Header.Set("Ayder-Compat", "off") // under AYDER_COMPAT=c some refusals have the status 200
 	for name, value := range q.header {
 		req.Header[name] = []string{value} // as it is spelt: a message header keeps its name
 	}

@@ -133,15 +133,15 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		},
 		"not connected": {
 			func(a []*staged) { a[1].unready, a[1].self["connected"] = "no leader is known", false },
-			[]string{"n2: no leader is known\n", "n1, which leads, has no connection", "n2:7000"},
+			[]string{"n2: no leader is known\n", "the leader, n1, has no connection", "n2:7000"},
 			0,
 		},
 		"full disk": {
-			func(a []*staged) { a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "make space"}, 0,
+			func(a []*staged) { a[2].says["disk_full"] = true }, []string{"n3: the disk is full", "free some space"}, 0,
 		},
 		"behind for want of space": {
 			func(a []*staged) { a[2].says["disk_full"], a[2].unready = true, "the disk is full: 3 entries" },
-			[]string{"n3: the disk is full: 3 entries\n", "make space", "found: 1"},
+			[]string{"n3: the disk is full: 3 entries\n", "free some space", "found: 1"},
 			0,
 		},
 		"clock ahead": {
@@ -169,7 +169,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		},
 		"another token": {
 			func(a []*staged) { a[2].refuses = true },
-			[]string{"n3: it does not take the token", "RF_BEARER_TOKENS"},
+			[]string{"n3: it rejects the token", "AYDER_BEARER_TOKENS"},
 			0,
 		},
 		"an election": {deposed, []string{"no leader is known, although 3 of 3 voters responded"}, 0},
@@ -218,7 +218,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		},
 		"an old list": {
 			func(a []*staged) { a[1].says["peers"] = []any{a[0].self, a[1].self}; a[2].says["disk_full"] = true },
-			[]string{"n3: the disk is full", "make space"},
+			[]string{"n3: the disk is full", "free some space"},
 			1,
 		},
 	} {
@@ -261,7 +261,7 @@ func TestClusterStatusShowsASilentNode(t *testing.T) {
 	for timeout := time.Second; ; timeout *= 2 { // the others take what this machine needs
 		out, code := run(t, all[0].URL, "cluster", "status", "--timeout", timeout.String())
 		if strings.Count(out, "no response within") == 1 &&
-			strings.Contains(out, "n3: it does not answer") && code == 1 {
+			strings.Contains(out, "n3: it does not respond") && code == 1 {
 			return
 		}
 		if timeout > time.Minute {

@@ -103,7 +103,7 @@ func idsOf(nodes []HANode) string {
 	return strings.Join(ids, ", ")
 }
 
-// writeConcern reads RF_HA_WRITE_CONCERN.
+// writeConcern reads AYDER_HA_WRITE_CONCERN.
 func (c *Config) writeConcern(h *HA) (n int, err error) {
 	if c.HAWriteConcern == "" {
 		return 0, nil
@@ -201,7 +201,7 @@ func (c *Config) resolveHAListen(self *HANode) error {
 	return nil
 }
 
-// resolveHATLSListen makes HTTPS listen at the port that RF_HA_NODES has for this node, if it has one.
+// resolveHATLSListen makes HTTPS listen at the port that AYDER_HA_NODES has for this node, if it has one.
 func (c *Config) resolveHATLSListen(self *HANode) error {
 	switch {
 	case self.HTTPSPort == 0:

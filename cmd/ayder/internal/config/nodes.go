@@ -20,7 +20,7 @@ import (
 // list may span several lines. Every error is reported with its entry, and an ambiguous entry is refused rather than
 // guessed at.
 
-// HANode is one node of a cluster, as RF_HA_NODES names it.
+// HANode is one node of a cluster, as AYDER_HA_NODES names it.
 type HANode struct {
 	ID       string // letters, digits, '-', '_' and '.'; up to 63 bytes
 	Host     string // name or address under which the others and the clients reach it; IPv6 without brackets
@@ -45,7 +45,7 @@ func (n *HANode) HTTPSAddr() string {
 	return net.JoinHostPort(n.Host, strconv.Itoa(n.HTTPSPort))
 }
 
-// String is the node as RF_HA_NODES has it, http_port included.
+// String is the node as AYDER_HA_NODES has it, http_port included.
 func (n *HANode) String() string {
 	host := n.Host
 	if strings.Contains(host, ":") {
@@ -58,7 +58,7 @@ func (n *HANode) String() string {
 	return text
 }
 
-// parseNodes reads the text of RF_HA_NODES. All faults come in one joined error; they do not name the variable.
+// parseNodes reads the text of AYDER_HA_NODES. All faults come in one joined error; they do not name the variable.
 //
 //	id:host:raft_port:priority[:http_port[:https_port]],id:host:…
 //	node1:10.0.0.1:7000:100,node2:[fd00::2]:7000:90,node3:db3.example.org:7000:80:8080:8443

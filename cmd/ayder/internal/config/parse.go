@@ -125,11 +125,8 @@ func (s *setting) clean(text string) string {
 	return text
 }
 
-// alias is the variable's name under the other prefix.
+// alias is the variable's name under the older prefix.
 func (s *setting) alias() string {
-	if stem, ok := strings.CutPrefix(s.env, "RF_"); ok {
-		return "AYDER_" + stem
-	}
 	return "RF_" + strings.TrimPrefix(s.env, "AYDER_")
 }
 
