@@ -116,7 +116,7 @@ func (l *loop) feedOfSeveral(x *exchange, t *engine.Topic) (reply, error) {
 	if lost, err := m.refresh(l, x, t); err != nil {
 		return reply{}, err
 	} else if lost != nil {
-		return reply{}, cursorGone(lost, fmt.Sprintf("what cursor%d points to is gone", lost.Stream().Partition))
+		return reply{}, cursorGone(lost, fmt.Sprintf("the data at cursor%d has been deleted", lost.Stream().Partition))
 	}
 	return m.answer(l, x, &page.Merge{Page: *newFeedPage(&x.args)})
 }

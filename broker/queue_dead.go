@@ -112,7 +112,7 @@ type undertaker struct {
 	firstOffset, nextOffset uint64 // of the buried
 }
 
-var errBurialOvertaken = errors.New("leadership or the dead-letter topic has changed meanwhile")
+var errBurialOvertaken = errors.New("the leader or the dead-letter topic has changed")
 
 func (u *undertaker) bury() error {
 	for _, step := range [...]func() error{u.begin, u.awaitEarlier, u.findWritten, u.list, u.write} {

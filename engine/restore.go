@@ -122,7 +122,7 @@ func (e *Engine) restorePartition(d *decoder) error {
 	}
 	if p.rocket != nil {
 		if p.rocket.ranges = next >> rangeBits; floor != next || p.rocket.ranges<<rangeBits != next {
-			return fmt.Errorf("stream %v: offsets %d to %d are no end of a range", stream, floor, next)
+			return fmt.Errorf("stream %v: offsets %d to %d are not the end of a range", stream, floor, next)
 		}
 	}
 	p.asOf, p.skipTo, p.assigned = asOf, asOf, next

@@ -168,7 +168,7 @@ func (s *Salvage) identify() error {
 		vote(h.Log, true)
 	}
 	if s.id = cmp.Or(s.id, copies); copies != (format.LogID{}) && copies != s.id {
-		return fmt.Errorf("%w: the backup is of log %x, the directory has log %x", aof.ErrForeign, copies, s.id)
+		return fmt.Errorf("%w: the backup belongs to log %x, the directory to log %x", aof.ErrForeign, copies, s.id)
 	}
 	s.sources = slices.DeleteFunc(s.sources, func(c *source) bool { return !c.noHeader && c.Log != s.id })
 	s.checkpoints = slices.DeleteFunc(s.checkpoints, func(c checkpointFile) bool { return c.Log != s.id })

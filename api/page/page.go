@@ -12,7 +12,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Form is what stands around the messages.
+// Form describes the text that surrounds the messages.
 type Form uint8
 
 // The forms.

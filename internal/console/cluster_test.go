@@ -58,7 +58,7 @@ func TestCluster(t *testing.T) {
 	p.until(`[...document.querySelectorAll("tbody tr")]
 		.filter((row) => row.cells[2].textContent === "unknown").length === 2`)
 	p.open(follower.Addr, "dev", "#/topics")
-	p.sees("it shows what it has, and changes are made there")
+	p.sees("Make changes on the leader")
 	p.sees("orders")
 	p.press("Create a topic")
 	p.fill("Name", "refused")

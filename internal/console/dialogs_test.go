@@ -16,7 +16,7 @@ func TestRetentionPreviewKnowsAllPolicies(t *testing.T) {
 	p.open(s.Addr, "dev", "#/topics/t")
 	p.press("Change retention")
 	p.sees("No stored message is deleted now.")
-	p.fill("Keep per partition at most (MiB)", "")
+	p.fill("Size limit per partition (MiB)", "")
 	p.sees("About 100 of 150 messages")
 	p.sees("at most 1 B per partition. Where this topic sets no limit, the policy for all topics applies.")
 	p.sees("1 partition has limits of its own")
@@ -101,7 +101,7 @@ func TestDialogSendsNoStalePlan(t *testing.T) {
 	p.fill("Time", "")
 	p.sees("Choose a time.")
 	p.release()
-	p.sees("Your token is not enough")
+	p.sees("Permission denied")
 	if p.ask(`document.querySelector("dialog [type=submit]").disabled`) != "true" {
 		t.Error("it can be sent without a preview")
 	}

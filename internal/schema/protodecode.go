@@ -89,7 +89,7 @@ func (f *protoFormat) NewDecoder(paths []query.Path) query.Decoder {
 	return d
 }
 
-var errChoices = undecodable("too many fields of oneofs that have too many fields")
+var errChoices = undecodable("too many fields of large oneofs")
 
 // protoProgram is what is done with messages of one type.
 type protoProgram struct {

@@ -1,8 +1,8 @@
-// Calling the server. One function, one kind of error.
+// Calls to the server: one function, one kind of error.
 //
-// Redirects are not followed: a follower sends writes to the leader, which is another origin, and the token is for the
-// origin that it was typed for (a browser would not take it along anyway, and the policy of the page forbids the call).
-// The error then says where the leader's console is.
+// Redirects are not followed. The leader is another origin, and a token is only for the origin where it was entered.
+// (The browser would drop it anyway, and the page's security policy forbids the call.) The error gives the address of
+// the leader's console instead.
 
 import { token, renew } from './session.js';
 import { parseExact } from './bytes.js';
@@ -102,7 +102,7 @@ async function read(response, heard, onProgress) {
       content = content.slice(line[0].length);
     }
   }
-  if (onProgress && response.ok && !content.trim()) throw new Error('the answer was cut off');
+  if (onProgress && response.ok && !content.trim()) throw new Error('the response was truncated');
   return content;
 }
 
@@ -128,7 +128,7 @@ export const clusterStatus = (options) => get('/metrics_ha', { ...options, heade
 function failure(response, data) {
   const { error = 'error', message = `The server answered ${response.status}.`, ...fields } = typeof data === 'object' ? data : {};
   const said = message[0].toUpperCase() + message.slice(1);
-  const words = response.status === 403 ? `Your token is not enough for this: ${message}. Sign out and use another one.` : said;
+  const words = response.status === 403 ? `Permission denied: ${message}. Sign out and use another one.` : said;
   return new Failure(response.status, error, words, fields);
 }
 

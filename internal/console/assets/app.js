@@ -132,8 +132,8 @@ function watchNode() {
     const key = JSON.stringify(followed) + location.hash;
     if (!followed || leader.dataset.key === key) return;
     leader.dataset.key = key;
-    const where = consoleOf(followed) ? '' : ' This node knows no address of it for this kind of connection.';
-    const message = `This node follows ${followed.node_id}: it shows what it has, and changes are made there.${where}`;
+    const where = consoleOf(followed) ? '' : ' The leader’s address for this protocol is unknown.';
+    const message = `This node follows ${followed.node_id}: it shows its own copy of the data. Make changes on the leader.${where}`;
     leader.replaceChildren(...words({ code: 'redirect_to_leader', fields: { leader: followed }, message }));
   }
 }

@@ -1,4 +1,4 @@
-// Bytes that may be text, JSON, or anything: reading them, showing them.
+// Decoding and displaying bytes that may be text, JSON or binary.
 
 export const fromBase64 = (text) => Uint8Array.fromBase64?.(text) ?? Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
 export const fromHex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => parseInt(pair, 16));

@@ -1,4 +1,4 @@
-// The cluster: who leads, who is behind, who has led before; and changing its members.
+// The cluster view: the leader, the followers' lag, past leaders, and membership changes.
 
 import { h, field, Table, updating } from './dom.js';
 import { clusterStatus, get, post } from './api.js';
@@ -26,15 +26,15 @@ export async function show({ main, signal, say }) {
     { name: 'Without a leader', num: true, text: (c) => (c.gap_ms === null ? 'unknown' : `about ${duration(Math.max(100, Math.round(c.gap_ms / 100) * 100))}`) },
   ], (c) => `${c.term} ${c.leader}`, 'This node has not seen a leader yet.');
   const add = button('Add a node', () => act(addNode), 'primary');
-  const hint = h('p', { class: 'hint' }), history = panel('Changes of leader since this node started', changes.node);
+  const hint = h('p', { class: 'hint' }), history = panel('Leader changes since this node started', changes.node);
   add.hidden = history.hidden = true;
   main.append(head('Cluster', add), notice.node, panel('This node', facts.node), panel('Nodes', nodes.node, hint), history);
 
   async function refresh() {
     const [status, ready] = await Promise.all([clusterStatus({ signal }), get('/ready', { any: true, signal })]);
     add.hidden = history.hidden = isSingle(status);
-    hint.textContent = isSingle(status) ? 'This server runs alone. To form a cluster, start it with the settings of one.'
-      : 'Only the leader knows how far the others are, and each node knows only its own disk. A name leads to that node’s console.';
+    hint.textContent = isSingle(status) ? 'This server runs alone. To form a cluster, start it with the cluster settings.'
+      : 'Only the leader knows the other nodes’ progress, and each node reports only its own disk. Each name links to that node’s console.';
     facts.update({
       Ready: ready.ready ? 'yes' : `no: ${ready.reason}`, Role: status.role, Version: status.version, Term: count(status.term),
       'Commit index': count(status.commit_index), 'Applied index': count(status.applied_index),

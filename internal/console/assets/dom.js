@@ -1,8 +1,8 @@
-// Making and changing elements. Text goes in as text nodes and nothing is ever parsed as HTML, whatever a topic, a key or
-// a message is called.
+// Helpers that create and update elements. Text is always inserted as text nodes, so no topic name, key or message is
+// ever parsed as HTML.
 //
-// Pages are built once and then updated in place: what is replaced while somebody reads it with a screen reader, or
-// stands on it with the keyboard, is lost to them.
+// Pages are built once and then updated in place. Replacing an element would lose the keyboard focus and a screen
+// reader's position.
 
 import { count } from './format.js';
 

@@ -1,4 +1,4 @@
-// Queries to start from, made of the fields that a topic's newest messages have.
+// Example queries, built from the fields of a topic's newest messages.
 
 import { get } from './api.js';
 import { search } from './search.js';

@@ -1,4 +1,4 @@
-// One group: how far it is behind, where it stands, and who reads what.
+// One group: its lag, its offsets and its members' partitions.
 
 import { h, text, Table, updating } from './dom.js';
 import { address, call, get } from './api.js';
@@ -28,7 +28,7 @@ export async function showGroup({ main, signal, say }, name) {
   const deleteButton = button('Delete', () => remove(group, say), 'danger');
   resetButton.disabled = deleteButton.disabled = true;
   main.append(crumb('Groups', '#/groups'), head(name, resetButton, deleteButton), notice.node, tileRow(tiles),
-    panel('Lag, as this tab has seen it', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
+    panel('Lag since this tab was opened', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
 
   async function refresh() {
     group = await get(address`/broker/groups/${name}`, { query: { whole_topics: 1 }, signal });

@@ -1,4 +1,4 @@
-// The list of groups, the one that is furthest behind first.
+// The list of groups, largest lag first.
 
 import { h, Table } from './dom.js';
 import { Notice } from './poll.js';

@@ -1,5 +1,5 @@
-// The browser of keys and values: a namespace a page at a time, by prefix; one key with its value, and changing it only if
-// nobody else did meanwhile (cas).
+// The key-value browser. It lists a namespace by prefix, a page at a time, and shows one key with its value. An edit
+// succeeds only if the key has not changed since it was shown (cas).
 
 import { h, text, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
@@ -168,8 +168,8 @@ async function inWords(change) {
     return await change();
   } catch (e) {
     if (e.code === 'cas_mismatch') {
-      e.message = e.fields.current ? `Somebody has changed it meanwhile: its CAS is ${e.fields.current} now. Nothing was written.`
-        : 'There is no such key any more. Nothing was written.';
+      e.message = e.fields.current ? `The key was changed in the meantime: its CAS is ${e.fields.current} now. Nothing was written.`
+        : 'The key no longer exists. Nothing was written.';
     }
     throw e;
   }

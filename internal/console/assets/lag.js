@@ -1,4 +1,4 @@
-// How far groups are behind, and how that went. The server keeps no history, so this tab remembers what it has seen.
+// The lag of groups over time. The server keeps no history, so this tab records its own samples.
 
 import { h, text, Table, updating } from './dom.js';
 import { get } from './api.js';

@@ -1,4 +1,4 @@
-// A long list that the server searches, sorts and pages. The address keeps the place, so that going back finds it again.
+// A long list that the server searches, sorts and pages. The URL holds the position, so Back returns to it.
 
 import { h, text, field, select } from './dom.js';
 import { get } from './api.js';

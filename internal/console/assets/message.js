@@ -1,5 +1,5 @@
-// One message: a line in the list, and all of it when it is opened. Nothing of a closed message is parsed or kept but
-// the start of its value.
+// One message: a line in the list, shown in full when opened. A closed message is not parsed, and only the start of its
+// value is kept.
 
 import { h, field } from './dom.js';
 import { address, post } from './api.js';

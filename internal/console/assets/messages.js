@@ -41,7 +41,7 @@ class MessageList {
     this.rows = new Map();
     this.state = h('p', { class: 'summary', id: 'messages-state' });
     this.voice = h('p', { class: 'unseen', role: 'status' }); // the state changes too often to be read out
-    this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Part of the topic that has been searched' });
+    this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Search progress' });
     this.toggle = button('Go live', () => (this.job ? this.stop() : this.goLive()));
     this.newer = button('Newer', () => this.turn({ order: 'oldest', from: this.page.to }));
     this.older = button('Older', () => this.turn({ order: 'newest', to: this.page.from }));

@@ -1,4 +1,4 @@
-// The server at a glance: what comes in, who is behind, what is large, which nodes there are.
+// The server at a glance: incoming messages, lagging groups, large topics and nodes.
 
 import { h, Table } from './dom.js';
 import { clusterStatus, get } from './api.js';
@@ -35,7 +35,7 @@ export async function show({ main, signal }) {
 class Activity {
   constructor() {
     this.tiles = { messages: new Tile('Messages in', true), bytes: new Tile('Bytes in', true), requests: new Tile('Requests', true), disk: new Tile('Disk') };
-    this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Part of the disk that is in use' }));
+    this.meter = this.tiles.disk.node.appendChild(h('meter', { min: 0, max: 1, low: 0.8, high: 0.92, optimum: 0, 'aria-label': 'Disk usage' }));
     this.tiles.disk.node.classList.add('tall');
     this.node = tileRow(this.tiles);
   }

@@ -72,7 +72,7 @@ async function showPipeline({ main, signal, say }, name) {
 async function remove(name, say) {
   const gone = await confirm({
     title: 'Delete this pipeline?', name, action: 'Delete the pipeline',
-    text: 'It stops, and its place and its open windows are forgotten. The rows that it has written stay in their topic.',
+    text: 'It stops, and its position and open windows are discarded. The rows that it has written stay in their topic.',
     submit: () => call('DELETE', address`/broker/pipelines/${name}`),
   });
   if (!gone) return;

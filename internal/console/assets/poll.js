@@ -1,6 +1,6 @@
-// Looking again every so often, while somebody can see it.
+// Periodic refresh while the page is visible.
 //
-// A failure is told once, at the top of the view, and the view keeps what it shows; the next success takes it away.
+// A failure is shown once, at the top of the view, and the view keeps its data. The next success clears the notice.
 
 import { h } from './dom.js';
 import { consoleOf } from './api.js';

@@ -94,7 +94,7 @@ const steps = [
 
 function showAnswer(section, { data, ms }) {
   const durable = data.durable ? 'Durable: it survives a power cut.' : 'Not durable: it is in memory only.';
-  const rows = [...steps.map(([name, label]) => [label, data[name]]), ['Until your browser had the answer', ms * 1000]];
+  const rows = [...steps.map(([name, label]) => [label, data[name]]), ['Round trip from your browser', ms * 1000]];
   const most = Math.max(...rows.map(([, us]) => us));
   section.replaceChildren(
     h('h2', {}, 'Written'),

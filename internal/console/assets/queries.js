@@ -1,4 +1,4 @@
-// An editor for queries and joins. What it holds is the body of the API call, as it is.
+// An editor for queries and joins. Its text is sent unchanged as the body of the API call.
 
 import { h, text, field, select } from './dom.js';
 import { address, call } from './api.js';
@@ -85,7 +85,7 @@ class Runner {
     Object.assign(this, { editor, notice });
     this.button = h('button', { type: 'submit', class: 'primary' }, 'Run');
     this.words = h('p', { class: 'summary' });
-    this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Part of the messages that has been read' });
+    this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Query progress' });
     this.status = h('div', { class: 'status' }, this.words, this.progress);
     this.results = new Results(signal);
     signal.addEventListener('abort', () => this.running?.abort());
@@ -129,7 +129,7 @@ async function keepRunning(request, notice, say) {
     title: 'Keep it running', action: 'Create the pipeline', content: [field('Name of the pipeline', name), into.node],
     cost: () => ({
       says: [`The server runs this ${kind} over the stored messages and then over every new one, until you delete the pipeline.`,
-        'Each row is written once, to partition 0 of the topic, which is created if need be. A window’s row comes when the window closes.'],
+        'Each row is written once, to partition 0 of the topic, which is created if missing. A window’s row comes when the window closes.'],
     }),
     // The request goes in as text, so that its numbers keep their digits.
     submit: () => call('POST', '/broker/pipelines', { body: `{"name":${JSON.stringify(name.value)},"into":${JSON.stringify(into.control.value)},"${kind}":${request}}` }),

@@ -1,4 +1,4 @@
-// Work queues: what waits, what is being worked on, and what was given up.
+// Work queues: waiting messages, messages in flight and dead letters.
 
 import { h, field, Table } from './dom.js';
 import { address, call, get } from './api.js';
@@ -57,7 +57,7 @@ async function showQueue({ main, signal, say }, topic, group) {
     tiles.waiting.spark.add(q.waiting);
     tiles.flying.set(count(q.in_flight), `of at most ${count(s.max_in_flight)}`);
     tiles.flying.spark.add(q.in_flight);
-    tiles.oldest.set(oldest(q), q.waiting ? 'is its wait so far' : 'nothing waits');
+    tiles.oldest.set(oldest(q), q.waiting ? 'waiting so far' : 'nothing is waiting');
     tiles.dead.set(count(q.dead_letters), `in ${s.dead_letter_topic}`);
     stuck.hidden = !q.dead_letter_error;
     stuck.textContent = q.dead_letter_error ? `${plural(q.dead_pending, 'dead letter')} cannot be stored: ${q.dead_letter_error}` : '';
@@ -77,7 +77,7 @@ async function showQueue({ main, signal, say }, topic, group) {
 async function redrive(path, q) {
   const done = await form({
     title: 'Give dead letters back?', action: 'Give them back',
-    cost: () => ({ says: [`The workers of ${q.group} get ${plural(q.dead_letters, 'message')} again. Fix what made them fail first, or they will be given up once more.`] }),
+    cost: () => ({ says: [`The workers of ${q.group} get ${plural(q.dead_letters, 'message')} again. Fix what made them fail first, or they will become dead letters again.`] }),
     submit: () => call('POST', `${path}/redrive`),
   });
   return done && `Gave back ${plural(done.data.count, 'message')}.`;

@@ -1,4 +1,4 @@
-// Giving a group another place in a topic, after a preview of what it would read again or never.
+// Resetting a group's offsets, with a preview of what it would read again or skip.
 
 import { h, field, select, Table } from './dom.js';
 import { address, get, post } from './api.js';

@@ -9,8 +9,8 @@ const columnsMax = 12;
 const cellMax = 200; // characters
 const notMeasures = ['key', 'group', 'window_start_ms', 'window_end_ms', 'overflowed'];
 const limits = {
-  rows: 'at its limit of rows', limit: 'at its limit of messages', time: 'because its time was up',
-  memory: 'because it has too many groups', output: 'because the answer got too large',
+  rows: 'at its row limit', limit: 'at its message limit', time: 'at its time limit',
+  memory: 'because it has too many groups', output: 'at the response size limit',
 };
 
 export class Results {

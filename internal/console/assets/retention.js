@@ -1,4 +1,5 @@
-// How long a topic keeps its messages, and deleting old ones now. Both say first what would be lost, and by whom.
+// Retention settings, and deleting old messages now. Both first show what would be deleted and which groups have not
+// read it.
 
 import { h, field, select } from './dom.js';
 import { address, get, post } from './api.js';
@@ -35,7 +36,7 @@ export function retentionFields({ ttl_ms = 0, max_bytes = 0 }) {
   const time = number(ttl_ms / size), mebibytes = number(max_bytes / 2 ** 20), unit = select({}, units);
   unit.value = size;
   return {
-    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Keep per partition at most (MiB)', mebibytes)],
+    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes)],
     policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20) }),
   };
 }
@@ -68,7 +69,7 @@ function losses(partitions, readers, about) {
   const unfinished = readers.queues.map((q) => [q.group, q.waiting + q.in_flight + q.delayed]).filter(([, n]) => n);
   const size = sum(partitions, (p) => (p.messages ? gone(p) * p.bytes / p.messages : 0));
   return [
-    `${about ? 'About ' : ''}${count(messages)} of ${plural(sum(partitions, (p) => p.messages), 'message')} (about ${bytes(size)}) will be deleted for good.`,
+    `${about ? 'About ' : ''}${count(messages)} of ${plural(sum(partitions, (p) => p.messages), 'message')} (about ${bytes(size)}) will be permanently deleted.`,
     ...unread.map(([group, n]) => `The group ${group} has not read ${count(n)} of them.`),
     readers.more && `Only the ${groupsChecked} groups that are furthest behind were checked.`,
     ...unfinished.map(([queue, n]) => `The queue ${queue} has not finished ${plural(n, 'message')}. It loses any of them that are deleted.`),
@@ -95,9 +96,9 @@ export async function changeRetention(topic, view) {
       const inherited = kept(policy) === kept(plan) ? '' : ' Where this topic sets no limit, the policy for all topics applies.';
       const own = partitions.filter((p) => p.own_retention).length;
       return {
-        says: [kept(policy) + inherited, own > 0 && `${plural(own, 'partition has limits of its own', 'partitions have limits of their own')}, which come first.`,
+        says: [kept(policy) + inherited, own > 0 && `${plural(own, 'partition has limits of its own', 'partitions have limits of their own')}, which take precedence.`,
           ...losses(partitions, readers, true),
-          policy.ttl_ms > 0 && 'The estimate goes by the messages’ own times; retention goes by when they were stored.'],
+          policy.ttl_ms > 0 && 'The estimate uses the messages’ timestamps; retention uses the time they were stored.'],
         plan,
       };
     },

@@ -1,4 +1,4 @@
-// The registered schemas of Avro and Protobuf.
+// The registered Avro and Protobuf schemas.
 
 import { h, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';

@@ -1,6 +1,6 @@
-// The token: typed once, kept in the session storage of the tab, sent in a header and never part of an address.
+// The token is entered once, kept in the tab's session storage, and sent in a header, never in a URL.
 //
-// Whoever gets a 401 calls renew and tries again; all of them wait for the same dialog.
+// A caller that gets a 401 calls renew and retries. All such callers wait for the same dialog.
 
 import { h, field } from './dom.js';
 import { devToken } from './settings.js';
@@ -32,7 +32,7 @@ function open(reason, resolve) {
   const form = h('form', { method: 'dialog' },
     h('img', { src: new URL('icon.svg', import.meta.url), alt: '', width: 40, height: 40 }),
     h('h2', { id: 'sign-in-title' }, 'Sign in'),
-    h('p', {}, 'This server asks for a token. It is kept in this tab until you close it or sign out.'),
+    h('p', {}, 'This server requires a token. It is kept in this tab until you close it or sign out.'),
     problem,
     h('input', { autocomplete: 'username', value: 'token', hidden: true }), // password managers want one
     field('Token', input),

@@ -1,3 +1,3 @@
-// What the server tells the console before anybody has signed in. In dev mode it fills in the token.
+// Settings that the server gives the console before sign-in. In dev mode they include the token.
 
 export const devToken = '';

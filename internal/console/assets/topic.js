@@ -68,7 +68,7 @@ async function grow({ topic, partitions: now }) {
   const grown = await form({
     title: `Add partitions to ${topic}`, action: 'Add', content: field('Partitions in all', wanted, `It has ${count(now)}.`),
     cost() {
-      if (!(wanted.value > now)) throw new Error(`It needs more than the ${count(now)} that it has.`);
+      if (!(wanted.value > now)) throw new Error(`Enter more than the current ${count(now)}.`);
       return {
         says: [`This adds ${plural(wanted.value - now, 'empty partition')} and cannot be undone. Stored messages stay where they are.`,
           'A key may go to another partition from now on, so its new messages can be read before its old ones. Groups with members will rebalance.'],
@@ -84,7 +84,7 @@ async function remove({ topic, partition_list: list }, signal, say) {
   const names = groups.map((g) => g.group).join(', ') + (total > groups.length ? ', …' : '');
   const gone = await confirm({
     title: 'Delete this topic?', name: topic, action: 'Delete the topic',
-    text: `${plural(sum(list, (p) => p.messages), 'message')} (${bytes(sum(list, (p) => p.bytes))}) will be gone for good${
+    text: `${plural(sum(list, (p) => p.messages), 'message')} (${bytes(sum(list, (p) => p.bytes))}) will be permanently deleted${
       total ? `, and so will the offsets of ${plural(total, 'group')} in it: ${names}` : ''}. A pipeline that uses the topic will fail.`
       + (queues.length ? ` Its queues are deleted too: ${queues.map((q) => q.group).join(', ')}.` : ''),
     submit: () => call('DELETE', address`/broker/topics/${topic}`),

@@ -1,4 +1,4 @@
-// The list of topics, with what comes in per second; creating one.
+// The list of topics with their produce rates, and the form that creates one.
 
 import { h, badge, field, select, Table } from './dom.js';
 import { call } from './api.js';
@@ -73,7 +73,7 @@ async function create(say, refresh) {
       const room = policy.max_bytes ? `It will hold up to ${bytes(policy.max_bytes * n)}.` : policy.ttl_ms || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
       return {
         says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`,
-          !(policy.ttl_ms && policy.max_bytes) && 'But if there is a policy for all topics, it applies where you set no limit.'],
+          !(policy.ttl_ms && policy.max_bytes) && 'If there is a policy for all topics, it applies where you set no limit.'],
       };
     },
     submit: () => call('POST', '/broker/topics', {
@@ -81,6 +81,6 @@ async function create(say, refresh) {
     }),
   });
   if (!made) return;
-  say(made.status === 201 ? `Topic ${name.value} is created.` : `Topic ${name.value} existed already, with these settings.`);
+  say(made.status === 201 ? `Topic ${name.value} is created.` : `Topic ${name.value} already exists with these settings.`);
   refresh();
 }

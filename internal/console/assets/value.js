@@ -1,5 +1,5 @@
-// A value for reading: JSON as a tree that folds, text as it is, anything else in hex. Only what is open is built, so a
-// value of megabytes costs no more than a small one.
+// Displays a value: JSON as a collapsible tree, text unchanged, anything else in hex. Only expanded parts are built, so
+// a value of megabytes costs no more than a small one.
 
 import { h } from './dom.js';
 import { button } from './parts.js';

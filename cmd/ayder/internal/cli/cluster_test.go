@@ -162,7 +162,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		},
 		"behind a proxy": {change: func(a []*staged) { a[1].says["advertise_addr"] = "inside:7000" }},
 		"another one there": {
-			func(a []*staged) { a[2].says["node_id"] = "n2" }, []string{"n3: at 127", "n2 answers"}, 0,
+			func(a []*staged) { a[2].says["node_id"] = "n2" }, []string{"n3: its address 127", "is answered by n2"}, 0,
 		},
 		"no address": {
 			func(a []*staged) { a[2].self["http_addr"] = "" }, []string{"n3: it has never responded"}, 0,
@@ -176,7 +176,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		"not a majority": {
 			func(a []*staged) { deposed(a); a[0].Close(); a[1].Close() },
 			[]string{
-				"1 of 3 voters responded, which is not a majority", "until 2 run", "n1: it does not", "n2: it does not",
+				"1 of 3 voters responded, which is not a majority", "until 2 are running", "n1: it does not", "n2: it does not",
 			},
 			2,
 		},
@@ -192,7 +192,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		}, []string{"n3: this node was removed from the cluster\n", "ayder cluster add n3 n3:7000"}, 2},
 		"not in a cluster": {func(a []*staged) {
 			a[2].says["leader"], a[2].says["peers"], a[2].unready = nil, []any{}, "no leader is known"
-		}, []string{"n3: no leader is known\n", "in no cluster yet: ayder cluster add n3 n3:7000"}, 2},
+		}, []string{"n3: no leader is known\n", "not in a cluster yet: ayder cluster add n3 n3:7000"}, 2},
 		"an address that only the leader knows": {change: func(a []*staged) {
 			unknown := maps.Clone(a[2].self)
 			unknown["http_addr"] = ""

@@ -125,9 +125,9 @@ func TestTableIsSound(t *testing.T) {
 		if err := s.to.set(s.initial); err != nil {
 			t.Errorf("%s: default %q: %v", s.env, s.initial, err)
 		}
-		stem := strings.TrimPrefix(strings.TrimPrefix(s.env, "RF_"), "AYDER_")
+		stem := strings.TrimPrefix(s.env, "AYDER_")
 		if stem == s.env {
-			t.Errorf("%s has neither prefix", s.env)
+			t.Errorf("%s lacks the prefix AYDER_", s.env)
 		}
 		if s.flag == "help" || seen[stem] || s.flag != "" && seen["--"+s.flag] {
 			t.Errorf("%s: used twice", s.env)
@@ -270,7 +270,7 @@ func TestHelp(t *testing.T) {
 	})
 	for _, part := range []string{
 		"Storage:\n", "  --segment-bytes size  [AYDER_SEGMENT_BYTES]  (default 64MiB)\n        size of one log segment",
-		"  RF_BEARER_TOKENS=secret\n", "  --backend auto|uring|evio  [AYDER_BACKEND]  (default auto)\n",
+		"  AYDER_BEARER_TOKENS=secret\n", "  --backend auto|uring|evio  [AYDER_BACKEND]  (default auto)\n",
 	} {
 		if !strings.Contains(text, part) {
 			t.Errorf("help lacks %q:\n%s", part, text)

@@ -72,7 +72,7 @@ func TestDataDirectoryWithQuotesInItsNameIsKept(t *testing.T) {
 func TestValuesThatDoNotCountAreWarnedOf(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--idempotency-window=0": "idempotency-window is 0", "--idempotency-keys=0": "idempotency-keys is 0",
-		"--raft-priority-hold-ms=0": "raft-priority-hold-ms is 0", "--loops=65": "at most 64",
+		"--raft-priority-hold-ms=0": "raft-priority-hold-ms is 0", "--loops=65": "the maximum is 64",
 		"--ha-dedicated-worker": "accepted and ignored",
 	} {
 		c, err := resolve([]string{arg}, clusterOf("node1", threeNodes)...)

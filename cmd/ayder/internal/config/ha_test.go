@@ -226,14 +226,14 @@ func TestHAFaults(t *testing.T) {
 			[]string{`AYDER_HA_NODE_ID="node4": not in AYDER_HA_NODES, which has node1, node2, node3`},
 		},
 		{"", clusterOf("Node1", threeNodes), []string{`AYDER_HA_NODE_ID="Node1": not in AYDER_HA_NODES`}},
-		{"", []string{"RF_HA_ENABLED=maybe"}, []string{`AYDER_HA_ENABLED="maybe": want true or false`}},
+		{"", []string{"RF_HA_ENABLED=maybe"}, []string{`RF_HA_ENABLED="maybe": want true or false`}},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_BOOTSTRAP_LEADER=node1"),
-			[]string{`AYDER_HA_BOOTSTRAP_LEADER="node1": want true or false`},
+			[]string{`RF_HA_BOOTSTRAP_LEADER="node1": want true or false`},
 		},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_WRITE_CONCERN=0"),
-			[]string{`WRITE_CONCERN="0": want a number from 1 to 3: 1 is the leader only, 2 the majority, 3 all`},
+			[]string{`AYDER_HA_WRITE_CONCERN="0": want a number from 1 to 3: 1 is the leader only, 2 the majority`},
 		},
 		{
 			"", clusterOf("node1", threeNodes, "RF_HA_WRITE_CONCERN=4"),
@@ -262,7 +262,7 @@ func TestHAFaults(t *testing.T) {
 					"but HTTP is set to listen on port 1109; ",
 			},
 		},
-		{"--port=1109", clusterOf("node1", threeNodes), []string{"clients of node1 to http_port 7001, "}},
+		{"--port=1109", clusterOf("node1", threeNodes), []string{"AYDER_HA_NODES: other nodes send clients"}},
 		{
 			"--listen=127.0.0.1:0", clusterOf("node1", threeNodes),
 			[]string{"AYDER_HA_NODES: other nodes send clients of node1 to http_port 7001, "},
@@ -292,7 +292,7 @@ func TestHAFaults(t *testing.T) {
 		},
 		{
 			"--tls-cert=c --tls-key=k --tls-listen=443 --listen=127.0.0.1:1", clusterOf("node1", secure),
-			[]string{"clients of node1 to http_port 7001, ", `tls-listen="443": want host:port`},
+			[]string{"AYDER_HA_NODES: other nodes send clients", `tls-listen="443": want host:port`},
 		},
 		{
 			"--raft-election-ms=299", clusterOf("node1", threeNodes),

@@ -182,7 +182,7 @@ func topics(c *Config) []setting {
 		},
 		{
 			"compat", "AYDER_COMPAT", "off", choice(&c.Compat, "off", "c"),
-			"c: respond like the C implementation; metrics need no token, and --commit-is defaults to last",
+			"c: respond like the C program; metrics need no token, and --commit-is defaults to last",
 		},
 	}
 }
