@@ -58,7 +58,7 @@ func TestFilesOfTheLogAreReadInRanges(t *testing.T) {
 	}
 	f.refused("GET", "/admin/backup/..@1", "").want(t, "a directory", 410, "file_gone", "..")
 	f.refused("GET", "/admin/backup/file@1", "", "Authorization", "Bearer reader").
-		want(t, "no admin", http.StatusForbidden, "forbidden", "role admin")
+		want(t, "no admin", http.StatusForbidden, "forbidden", "admin role")
 }
 
 func TestALogThatCannotBeCopied(t *testing.T) {

@@ -212,7 +212,7 @@ func TestDeleteBeforeMeetsDamage(t *testing.T) {
 		want(t, "damage", 500, "storage_damaged", "a bad sector")
 	f.log.Set(func(m *memLog) { m.Damage, m.Frames = nil, nil })
 	f.refused("POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`).
-		want(t, "missing", 500, "storage_damaged", "not there")
+		want(t, "missing", 500, "storage_damaged", "missing")
 }
 
 // Many that move one floor at once: together they delete each message once.

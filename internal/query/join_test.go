@@ -285,7 +285,7 @@ func TestParseJoinRefuses(t *testing.T) {
 		},
 		{
 			`{` + joinSources + `,"on":{"left_keys":["a","b"],"right_keys":["a"]}}`, "bad_query",
-			"on.right_keys has to have as many",
+			"on.right_keys must have as many",
 		},
 		{`{` + joinSources + `,"on":{"left_keys":["a",".b"],"right_keys":["a","b"]}}`, "bad_query", "on.left_keys[1]"},
 		{`{` + joinSources + `,"on":{"left_key":"a","right_key":""}}`, "bad_query", "on.right_key is"},
