@@ -28,9 +28,9 @@ func shown(t *testing.T, addr string, cert *tls.Certificate) string {
 
 const (
 	tookHTTPS    = "certificate for clients reloaded"
-	refusedHTTPS = "certificate for clients not taken over"
+	refusedHTTPS = "certificate for clients not reloaded"
 	tookNodes    = "certificates between nodes reloaded"
-	refusedNodes = "certificates between nodes not taken over"
+	refusedNodes = "certificates between nodes not reloaded"
 )
 
 func TestCertificateForClientsIsReadAgain(t *testing.T) {

@@ -42,8 +42,8 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{` + base + `,"filter":[null]}`, "bad_query", "filter[0] must have exactly one"},
 		{`{` + base + `,"filter":[{}]}`, "bad_query", "filter[0] must have exactly one"},
 		{`{` + base + `,"filter":[{"any":[],"not":{"any":[]}}]}`, "bad_query", "filter[0] must have exactly one"},
-		{`{` + base + `,"filter":[{"any":[],"op":"eq"}]}`, "bad_query", "filter[0].op needs a field"},
-		{`{` + base + `,"filter":[{"any":[],"value":1}]}`, "bad_query", "filter[0].value needs a field"},
+		{`{` + base + `,"filter":[{"any":[],"op":"eq"}]}`, "bad_query", "filter[0].op requires a field"},
+		{`{` + base + `,"filter":[{"any":[],"value":1}]}`, "bad_query", "filter[0].value requires a field"},
 		{`{` + base + `,"filter":[{"field":"a"}]}`, "bad_query", "filter[0].op is missing"},
 		{`{` + base + `,"filter":[{"field":"a","op":"eq"}]}`, "bad_query", "filter[0].value is missing"},
 		{`{` + base + `,"filter":[{"field":"","op":"eq","value":1}]}`, "bad_query", "filter[0].field"},
@@ -69,7 +69,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		{`{` + base + `,"window":{"type":"sliding","size_ms":1}}`, "bad_query", `window.type is "sliding"`},
 		{`{` + base + `,"window":{"type":"tumbling"}}`, "bad_query", "window.size_ms is missing"},
 		{`{` + base + `,"window":{"size_ms":0}}`, "bad_query", "window.size_ms is 0"},
-		{`{` + base + `,"window":{"size_ms":1,"gap_ms":1}}`, "bad_query", "window.gap_ms has no meaning"},
+		{`{` + base + `,"window":{"size_ms":1,"gap_ms":1}}`, "bad_query", "window.gap_ms does not apply"},
 		{`{` + base + `,"window":{"type":"hopping","size_ms":1}}`, "bad_query", "window.advance_ms is missing"},
 		{
 			`{` + base + `,"window":{"type":"hopping","size_ms":1001,"advance_ms":1}}`, "bad_query",
@@ -77,7 +77,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		},
 		{
 			`{` + base + `,"window":{"type":"session","size_ms":1,"gap_ms":1}}`, "bad_query",
-			"window.size_ms has no meaning",
+			"window.size_ms does not apply",
 		},
 		{`{` + base + `,"window":{"size_ms":1,"allowed_lateness_ms":-1}}`, "bad_query", "window.allowed_lateness_ms"},
 		{`{` + base + `,"window":{"size_ms":1,"ts_field":"a..b"}}`, "bad_query", "window.ts_field"},

@@ -114,7 +114,7 @@ func TestWrongUsage(t *testing.T) {
 		{"-dir " + dir, "certs: want --dir DIR and nodes"},
 		{"node1", "certs: want --dir DIR and nodes"},
 		{"-dir " + dir + " -days 0 node1", "certs: want --dir DIR and nodes"},
-		{"-dir " + dir + " -from yesterday node1", "certs: --from yesterday: want a day"},
+		{"-dir " + dir + " -from yesterday node1", "certs: --from yesterday: want a date"},
 		{"-dir " + dir + " node1=", `certs: node1=: node node1: host "" is neither`},
 		{"-dir " + dir + " node1 =127.0.0.1", `certs: =127.0.0.1: node id ""`},
 		{"-dir " + dir + " node1=a Node1=b", "certs: node Node1 is given twice"},

@@ -264,8 +264,8 @@ func TestNodesAreChecked(t *testing.T) {
 		{"a/b", "", `node id "a/b": want`},
 		{".a", "", `node id ".a": want`},
 		{strings.Repeat("x", 64), "", "node id "},
-		{"ca", "", `node id "ca": the files of the authority`},
-		{"CA", "", `node id "CA": the files of the authority`},
+		{"ca", "", `node id "ca" is reserved for the CA`},
+		{"CA", "", `node id "CA" is reserved for the CA`},
 		{"a", " ", `node a: host " " is neither`},
 		{"a", "10.0.0.256", `node a: host "10.0.0.256" is neither`},
 		{"a", "[::1", ""}, // brackets are an ornament here

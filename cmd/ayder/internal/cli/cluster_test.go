@@ -176,7 +176,8 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 		"not a majority": {
 			func(a []*staged) { deposed(a); a[0].Close(); a[1].Close() },
 			[]string{
-				"1 of 3 voters responded, which is not a majority", "until 2 are running", "n1: it does not", "n2: it does not",
+				"1 of 3 voters responded, which is not a majority", "until 2 are running",
+				"n1: it does not", "n2: it does not",
 			},
 			2,
 		},
