@@ -66,7 +66,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 				continue
 			}
 			f.refused(method, path, body, "Authorization", header).
-				want(t, what+" "+header, 403, "forbidden", "role "+r.role.String())
+				want(t, what+" "+header, 403, "forbidden", r.role.String()+" role")
 		}
 		// Who has left a group is nobody, and asks for nothing of it. Schemas have no names.
 		nameless := r.is(global) || strings.HasSuffix(r.path, "/leave") || strings.HasSuffix(r.path, "/schemas")

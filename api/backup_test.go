@@ -49,7 +49,7 @@ func TestFilesOfTheLogAreReadInRanges(t *testing.T) {
 	f.refused("GET", "/admin/backup/file@1?offset=21", "").want(t, "the end", 416, "offset_out_of_range", "byte 21")
 	f.refused("GET", "/admin/backup/file@2", "").want(t, "another id", 410, "file_gone", "file")
 	f.refused("GET", "/admin/backup/rotten@1", "").want(t, "damage", 500, "storage_damaged", "checksum")
-	f.refused("GET", "/admin/backup/file@1?offset=latest", "").want(t, "a word", 400, "bad_parameter", "bytes")
+	f.refused("GET", "/admin/backup/file@1?offset=latest", "").want(t, "a word", 400, "bad_parameter", "byte position")
 	for _, bad := range []string{
 		"file", "@1", "file@", "a%2Fb@1", "..%2Fx@1", "%00@1", "file@x", "file@1%2F", "FILE@1",
 		strings.Repeat("f", 130) + "@1",

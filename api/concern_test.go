@@ -235,7 +235,7 @@ func TestSyncAllTimesOut(t *testing.T) {
 			status, m := f.afterCommit(path, "v")
 			text, _ := m["message"].(string)
 			if status != 504 || m["error"] != "commit_timeout" || m["committed"] != true || m["acked_nodes"] != 2.0 ||
-				!strings.Contains(text, "2 have it") {
+				!strings.Contains(text, "2 voters have it") {
 				t.Fatal(status, m)
 			}
 			status, m = f.afterCommit(path+"&timeout_ms=20", "v")

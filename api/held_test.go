@@ -63,7 +63,7 @@ func TestHeldBackWritesAreGivenUp(t *testing.T) {
 		produceT, produceT + "&timeout_ms=50", produceT + "&timeout_ms=0", "/kv/n/k", "/broker/topics/t/produce-ndjson",
 		"/broker/topics/new/produce",
 	} {
-		f.refused("POST", path, "1").want(t, path, 503, "overloaded", "given up")
+		f.refused("POST", path, "1").want(t, path, 503, "overloaded", "was dropped")
 	}
 	f.log.Set(func(m *memLog) { m.Refusal = nil })
 	if status, m := f.call("POST", produceT, "v"); status != 200 || m["offset"] != 0.0 {

@@ -325,7 +325,7 @@ func TestReadsThatCannotBeConfirmed(t *testing.T) {
 		f.refused("GET", fmt.Sprintf("/broker/consume/t/g/%d", p), "").
 			want(t, "consume", 503, "no_leader", "no answer from n2")
 	}
-	f.refused("GET", "/broker/topics?consistency=leader", "").want(t, "list", 503, "no_leader", "did not respond")
+	f.refused("GET", "/broker/topics?consistency=leader", "").want(t, "list", 503, "no_leader", "no answer")
 	if status, m := f.call("GET", "/broker/topics", ""); status != 200 || m["count"] != 1.0 { // as it is here will do
 		t.Error(status, m)
 	}

@@ -130,7 +130,7 @@ func TestWholeTopicBeginsWhereAsked(t *testing.T) {
 			}
 			f.wantTopic(fmt.Sprint("cursor=", m["earliest_cursor"]), "db")
 		}
-		f.refused("GET", wholeTopic+"cursor="+p.Cursor[:4], "").want(t, "cut", 400, "bad_cursor", "cut short")
+		f.refused("GET", wholeTopic+"cursor="+p.Cursor[:4], "").want(t, "cut", 400, "bad_cursor", "truncated")
 		f.refused("GET", wholeTopic+"offset=3", "").want(t, "offset", 400, "bad_parameter", "one partition")
 		f.refused("GET", wholeTopic, "", "Accept", wire.EventsType).want(t, "stream", 400, "bad_parameter", "wait_ms")
 		f.call("DELETE", "/broker/topics/t", "")

@@ -62,7 +62,7 @@ func TestSchemaRefusals(t *testing.T) {
 		{`{"type":"avro","schema_text":"\"strings\""}`, "bad_schema", "strings", 400},
 		{`{"type":"avro","schema_text":"\"string\"","message":"M"}`, "bad_schema", "message", 400},
 		{`{"type":"avro","descriptor_set_b64":"=="}`, "bad_schema", "descriptor_set_b64", 400},
-		{`{"type":"proto","schema_text":"x","descriptor_set_b64":"AAAA"}`, "bad_schema", "exclude", 400},
+		{`{"type":"proto","schema_text":"x","descriptor_set_b64":"AAAA"}`, "bad_schema", "exclusive", 400},
 		{`{"type":"avro","schema":"\"string\""}`, "unknown_field", "schema", 400},
 		{`{"type":1}`, "bad_json", "type", 400},
 		{`[]`, "bad_json", "", 400},
