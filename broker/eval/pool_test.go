@@ -43,7 +43,7 @@ func wantRefused(ctx context.Context, t *testing.T, p *Pool, why string) {
 func cancelWhileQueued(t *testing.T, p *Pool) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var caller sync.WaitGroup
-	caller.Go(func() { wantRefused(ctx, t, p, "in time") })
+	caller.Go(func() { wantRefused(ctx, t, p, "timed out") })
 	brokertest.WaitFor(t, "the job to be queued", func() bool { return p.Stats().Waiting == 1 })
 	cancel()
 	caller.Wait()
@@ -62,7 +62,7 @@ func TestDoWaitsForAJobThatHasBegun(t *testing.T) {
 	if err != problem.Damaged {
 		t.Error(err)
 	}
-	wantRefused(ctx, t, p, "in time")
+	wantRefused(ctx, t, p, "timed out")
 }
 
 func TestDoCancelledInTheQueue(t *testing.T) {
