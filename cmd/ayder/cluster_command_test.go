@@ -90,7 +90,7 @@ func TestClusterStatusWithoutAMajority(t *testing.T) {
 		mustKill(t, n.Server)
 	}
 	g.told(g.nodes[2], 1, "no leader is known: only 1 of 3 voters responded, which is not a majority",
-		"until 2 run")
+		"until 2 are running")
 	s := runSmall(t, proc.Options{})
 	out := mustAsk(t, s.Addr, "", "cluster", "status", "--timeout", "1m")
 	if !strings.Contains(out, "single") || !strings.Contains(out, "nothing is wrong") {

@@ -72,7 +72,7 @@ func TestOperatorsWeek(t *testing.T) {
 	for _, n := range g.others(survivor) {
 		mustKill(t, n.Server)
 	}
-	g.told(survivor, 1, "no leader is known", "which is not a majority", "until 2 run")
+	g.told(survivor, 1, "no leader is known", "which is not a majority", "until 2 are running")
 	r, err := survivor.get("/ready")
 	if err != nil || r.Status != 503 || !strings.Contains(string(r.Body), "no leader is known") {
 		t.Errorf("/ready without a majority: %s, %v", &r, err)
