@@ -98,7 +98,7 @@ func TestRequestsAreReadStrictly(t *testing.T) {
 		},
 		{
 			`{` + base + `,"aggregate":{"measures":[{"op":"count"},{"op":"count"}]}}`, "bad_query",
-			"aggregate.measures[1].as is needed",
+			"aggregate.measures[1].as is required",
 		},
 		{
 			`{` + base + `,"aggregate":{"measures":[{"op":"count","as":"key"}]}}`, "bad_query",
