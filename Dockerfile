@@ -1,7 +1,7 @@
-# The server as an image with nothing in it but the binary. `docker build -t ayder .`
+# An image that holds only the binary: docker build -t ayder .
 #
-# io_uring is not in the system calls that container engines allow by default; the server then says so once and serves
-# through epoll. deploy/seccomp.json allows it: docker run --security-opt seccomp=deploy/seccomp.json …
+# Container engines block io_uring by default, and the server then falls back to epoll.
+# deploy/seccomp.json allows it: docker run --security-opt seccomp=deploy/seccomp.json …
 
 FROM golang:1.26-bookworm AS build
 WORKDIR /src
@@ -12,7 +12,7 @@ ARG VERSION=devel
 ARG REVISION=
 RUN make build VERSION="$VERSION" REVISION="$REVISION" && mkdir -p /image/data /image/tmp && chmod 1777 /image/tmp && cp bin/ayder /image/ayder
 
-# Makes the certificates that the nodes of a cluster show each other; deploy/compose-cluster.yml runs it first.
+# Makes the certificates for mutual TLS between cluster nodes; deploy/compose-cluster.yml runs it first.
 FROM build AS certs
 RUN CGO_ENABLED=0 go build -trimpath -o /certs ./tools/certs && mkdir /run/certs && chown 65532:65532 /run/certs
 USER 65532:65532

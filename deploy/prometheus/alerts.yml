@@ -8,14 +8,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: Look at the process and its log. In a cluster the others go on while a majority runs.
+          description: Check the process and its log. A cluster keeps working while a majority is up.
 
       - alert: AyderNotReady
         expr: ayder_ready == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} takes no writes"
+          summary: "{{ $labels.instance }} is refusing writes"
           description: GET /ready says why.
 
       - alert: AyderNoLeader
@@ -23,7 +23,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: No node leads, so nothing can be written
+          summary: There is no leader, so writes fail
           description: A majority of the nodes must run and reach each other on their Raft ports.
 
       - alert: AyderStorageFailed
@@ -31,7 +31,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has stopped its log after a failed write or sync"
-          description: Nothing that was acknowledged is lost. Mend or replace the disk, then start the node again; do not just restart it.
+          description: No acknowledged write is lost. Fix or replace the disk before you restart the node.
 
       - alert: AyderReplicaLags
         expr: ramforge_ha_lag > 10000
@@ -47,8 +47,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and falls further behind"
-          description: Its consumers are gone or too slow. Mind that retention may delete what they have not read.
+          summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}, and the lag is growing"
+          description: Its consumers are gone or too slow. Retention may delete what they have not read.
 
       - alert: AyderDiskFilling
         expr: ayder_disk_free_bytes / ayder_disk_size_bytes < 0.1 or predict_linear(ayder_disk_free_bytes[1h], 4 * 3600) < 0
@@ -56,7 +56,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
-          description: Set or tighten retention (POST /broker/retention). A full disk answers writes with 507 and loses nothing.
+          description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
 
       - alert: AyderSlowCommits
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ayder_commit_sync_duration_seconds_bucket[1m]))) > 0.1
@@ -72,7 +72,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} answers {{ $labels.route }} with {{ $labels.status }}, {{ $value }} times a second"
-          description: 503 without a leader or under overload, 504 while a disk or a follower is slow, 507 without space.
+          description: 503 means no leader or overload, 504 a slow disk or follower, and 507 a full disk.
 
       - alert: AyderCertificateExpires
         expr: ayder_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -110,4 +110,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has lost jobs to retention"
-          description: The topic keeps messages for less time than they wait in this group.
+          description: The topic's retention is shorter than this group's backlog or delays.

@@ -44,7 +44,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: &noleader
-              summary: No node leads, so nothing can be written
+              summary: There is no leader, so writes fail
               description: A majority of the nodes must run and reach each other on their Raft ports.
       - eval_time: 3m
         alertname: AyderDown
@@ -52,13 +52,13 @@ tests:
           - exp_labels: {severity: critical, instance: a, job: ayder}
             exp_annotations:
               summary: a does not answer
-              description: Look at the process and its log. In a cluster the others go on while a majority runs.
+              description: Check the process and its log. A cluster keeps working while a majority is up.
       - eval_time: 3m
         alertname: AyderNotReady
         exp_alerts:
           - exp_labels: {severity: critical, instance: b}
             exp_annotations:
-              summary: b takes no writes
+              summary: b is refusing writes
               description: GET /ready says why.
 
   - name: nobody says anything of roles
@@ -81,7 +81,7 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: a has stopped its log after a failed write or sync
-              description: Nothing that was acknowledged is lost. Mend or replace the disk, then start the node again; do not just restart it.
+              description: No acknowledged write is lost. Fix or replace the disk before you restart the node.
 
   - name: each node of a cluster reports a group's lag, and one that was removed what it was then
     interval: 15s
@@ -115,8 +115,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, group: g, topic: t}
             exp_annotations:
-              summary: Group g is 132000 messages behind in t, and falls further behind
-              description: Its consumers are gone or too slow. Mind that retention may delete what they have not read.
+              summary: Group g is 132000 messages behind in t, and the lag is growing
+              description: Its consumers are gone or too slow. Retention may delete what they have not read.
 
   - name: the disk
     interval: 1m
@@ -134,11 +134,11 @@ tests:
           - exp_labels: {severity: warning, instance: small}
             exp_annotations:
               summary: The disk of small is nearly full, or will be within four hours
-              description: Set or tighten retention (POST /broker/retention). A full disk answers writes with 507 and loses nothing.
+              description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
           - exp_labels: {severity: warning, instance: falling}
             exp_annotations:
               summary: The disk of falling is nearly full, or will be within four hours
-              description: Set or tighten retention (POST /broker/retention). A full disk answers writes with 507 and loses nothing.
+              description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
 
   - name: slow, and failing
     interval: 15s
@@ -161,7 +161,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, route: POST /x, status: "503"}
             exp_annotations:
               summary: a answers POST /x with 503, 2 times a second
-              description: 503 without a leader or under overload, 504 while a disk or a follower is slow, 507 without space.
+              description: 503 means no leader or overload, 504 a slow disk or follower, and 507 a full disk.
 
   - name: a certificate enters its last thirty days
     interval: 15s
@@ -218,4 +218,4 @@ tests:
           - exp_labels: {severity: warning, topic: t, group: g}
             exp_annotations:
               summary: Queue group g of t has lost jobs to retention
-              description: The topic keeps messages for less time than they wait in this group.
+              description: The topic's retention is shorter than this group's backlog or delays.
