@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 
 	"ayder/internal/testkit/proc"
@@ -70,10 +69,9 @@ func TestImage(t *testing.T) {
 	for _, variable := range run {
 		args = append(args, "-e", variable)
 	}
-	var log strings.Builder
 	cmd := isolated(inImage, args...)
-	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + proc.HangGuard.String()}), &log
+	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + proc.HangGuard.String()}), t.Output()
 	if out, err := cmd.Output(); err != nil || string(out) != "hello\n" {
-		t.Errorf("read back %q: %v\n%s", out, err, &log)
+		t.Errorf("read back %q: %v", out, err)
 	}
 }
