@@ -45,7 +45,7 @@ b run "$@" $c $serve >&2 &
 b run "$@" $c /ayder consume greetings -q --retry "$RETRY"
 `
 
-// TestImage builds and runs the image with buildah, which needs no daemon, with the settings that the install page uses.
+// TestImage builds and runs the image with buildah, which needs no daemon, using the install page's settings.
 func TestImage(t *testing.T) {
 	if !proc.Long() {
 		t.Skip("builds the image: AYDER_TEST_LONG=1")
