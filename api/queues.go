@@ -173,7 +173,7 @@ func (x *exchange) receipts(dst []engine.Receipt) ([]engine.Receipt, error) {
 		return nil, err
 	}
 	if n := len(q.Receipts); n == 0 || n > consumeLimitMax {
-		return nil, problem.BadJSON.With("receipts is a list of 1 to %d", consumeLimitMax)
+		return nil, problem.BadJSON.With("receipts must be a list of 1 to %d", consumeLimitMax)
 	}
 	seen := make(map[engine.Receipt]bool, len(q.Receipts))
 	for _, text := range q.Receipts {

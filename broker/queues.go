@@ -143,7 +143,7 @@ func (l *Loop) OpenQueue(r *Request, topic, group []byte, create bool) (*Queue, 
 		return nil, unknownQueue(topic, group)
 	case r.Scope != nil && !r.Scope.Allows(auth.Write): // its dead letters would make a topic, and fill it
 		return nil, problem.Forbidden.With(
-			"topic %q has no queue group %q, and creating one by a take needs the role write", topic, group)
+			"topic %q has no queue group %q, and a take needs the write role to create one", topic, group)
 	}
 	b, err := l.configureQueue(t, string(group), engine.DefaultQueueSettings(t.Name(), string(group)), false)
 	if err != nil {

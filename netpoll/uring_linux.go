@@ -79,7 +79,7 @@ func newUringEngine(s *Server) (engine, error) {
 		return nil, uring.Explain(err)
 	}
 	if err != nil {
-		s.log.Warn("limit of locked memory (ulimit -l) bounds the loops", "asked_for", want, "loops", len(e.loops))
+		s.log.Warn("fewer loops: the locked memory limit (ulimit -l) is too low", "asked_for", want, "loops", len(e.loops))
 	}
 	return e, nil
 }
@@ -89,7 +89,7 @@ func (s *Server) fitLoops() int {
 	open := openFilesMax()
 	loops := min(s.opts.Loops, max(open/2/descriptorsPerLoop, 1))
 	if loops < s.opts.Loops {
-		s.log.Warn("limit of open files bounds the loops",
+		s.log.Warn("fewer loops: the open file limit (ulimit -n) is too low",
 			"open_files", open, "asked_for", s.opts.Loops, "loops", loops)
 	}
 	return loops
