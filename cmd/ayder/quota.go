@@ -6,6 +6,7 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -15,7 +16,7 @@ import (
 // busyPollNs turns polling off in a cluster, where it gains nothing, and where the process has no core to spare. Under
 // a small CPU quota it would use up the quota, and the kernel would then stop the server for the rest of the period.
 func busyPollNs(c *config.Config, cores int) int64 {
-	if c.HA != nil || min(float64(cores), cpuQuota(os.DirFS("/"))) < 2 {
+	if c.HA != nil || min(cores, runtime.NumCPU()) < 2 || cpuQuota(os.DirFS("/")) < 2 {
 		return 0
 	}
 	return int64(c.BusyPoll)
