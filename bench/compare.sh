@@ -17,7 +17,7 @@ for build; do
 done
 cd "$(dirname "$0")/.."
 export AYDER COMPARE PEERS= PARTS="${PARTS:-compare compare3}" OUT="${OUT:-bench/out/compare}"
-export ROUNDS="${ROUNDS:-5}" PAUSE="${PAUSE:-0s}"
+export ROUNDS="${ROUNDS:-5}" DUR="${DUR:-2s}" PAUSE="${PAUSE:-0s}"
 rm -f "$OUT/report.md" "$OUT/run.json"
 status=0
 bench/run.sh || status=$?

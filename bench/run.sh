@@ -7,11 +7,11 @@
 #
 #   PARTS     one node: produce async open ndjson consume loops idle restart kafka
 #             three nodes: cluster leader failover rejoin idle3 kafka3
-#             against the release, or COMPARE: compare compare3 tails tails3
+#             against the release, or COMPARE: compare compare3 tails tails3 collector
 #             other tools: scale queues backlog appends readers streams clients
 #             only if named: live query clients3
 #   EXTRAS    if set, adds what the page does not show: evio, mTLS, write concerns, more loops and disks
-#   ROUNDS    rounds, and DUR the length of a measurement (as planned in bench/suite/parts.go; wrk takes whole seconds)
+#   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
 #   MESSAGES  of the parts restart and rejoin (8000000), QUERY_MESSAGES of the part query (1000000)

@@ -50,6 +50,9 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 	switch {
 	case isThree && l.build(single) != "":
 		specs, err = peers.AyderCluster(fileName(name), l.build(single), dir, "", clusterNodes, l.nodeFlags...)
+		for i := range specs {
+			specs[i] = traced(specs[i])
+		}
 	case name == threePlain:
 		specs, err = peers.AyderCluster("ayder-3", l.ayder, dir, "", clusterNodes, l.nodeFlags...)
 	case name == threeTLS && l.certs != "":

@@ -89,6 +89,7 @@ func (l *lab) runPart(p part) error {
 // Names of the servers, as they stand in tables.
 const (
 	uring   = "ayder uring"
+	noPoll  = "ayder no busy poll"
 	evio    = "ayder evio"
 	redis   = "redis"
 	nats    = "nats"
@@ -152,10 +153,12 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 	switch {
 	case name == uring:
 		return peers.Ayder("ayder-uring", l.ayder, addr, dir, "--backend", "uring"), nil
+	case name == noPoll:
+		return peers.Ayder(fileName(name), l.ayder, addr, dir, "--backend", "uring", "--busy-poll", "0"), nil
 	case name == evio:
 		return peers.Ayder("ayder-evio", l.ayder, addr, dir, "--backend", "evio"), nil
 	case l.build(name) != "":
-		return peers.Ayder(fileName(name), l.build(name), addr, dir, l.nodeFlags...), nil
+		return traced(peers.Ayder(fileName(name), l.build(name), addr, dir, l.nodeFlags...)), nil
 	case name == redis && l.redis != "":
 		return peers.Redis(l.redis, addr, dir)
 	case name == nats && l.nats != "":

@@ -48,7 +48,7 @@ func main() {
 type settings struct {
 	parts    []string
 	rounds   int           // 0: as planned for each part
-	duration time.Duration // 0: likewise
+	duration time.Duration // of one measurement
 	brief    bool          // leave out the servers and loads that the page does not show
 	shrink   int           // divides the sizes of the tools
 	page     string        // a run.json to print the page of, instead of measuring
@@ -86,7 +86,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 		"`parts` to run, separated by blanks (default: the page's): "+strings.Join(partNames(), " "))
 	builds := f.String("compare", "", "`programs` of ayder to compare with the first of them, separated by blanks")
 	f.IntVar(&s.rounds, "rounds", 0, "interleaved rounds (default: as planned for each part)")
-	f.DurationVar(&s.duration, "d", 0, "of one measurement (default: as planned for each part)")
+	f.DurationVar(&s.duration, "d", time.Second, "of one measurement")
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
 	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of topics, jobs, streams and records by this")
 	f.StringVar(&s.page, "page", "", "measure nothing, and print the page of this run.json `file`")
@@ -139,7 +139,7 @@ func (s *settings) check() error {
 	if s.bench == "" && s.page == "" {
 		return errors.New("-bench is missing")
 	}
-	if s.rounds < 0 || s.duration < 0 || s.leaderTime <= 0 || s.kills < 1 {
+	if s.rounds < 0 || s.duration <= 0 || s.leaderTime <= 0 || s.kills < 1 {
 		return fmt.Errorf("%d rounds of %v, %v at the leader, %d kills", s.rounds, s.duration, s.leaderTime, s.kills)
 	}
 	if s.shrink < 1 {

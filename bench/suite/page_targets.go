@@ -20,6 +20,7 @@ func (l *lab) pageTargets() string {
 		targetRow("Three nodes ÷ release", l.releaseTargets(ours+timesThree, wrkClient)...),
 		targetRow("Tail ÷ release, one node", tails[:3]...),
 		targetRow("The same beside queries", tails[3:]...),
+		targetRow("The same, collecting garbage", collector.tailTargets(l, ours)...),
 		targetRow("Tail ÷ release, three nodes", tails3[:3]...),
 		targetRow("The same beside queries", tails3[3:]...),
 		targetRow("Unsynced produce ÷ health checks", l.asyncTargets()...),

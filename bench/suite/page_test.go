@@ -46,12 +46,19 @@ func TestPageShowsLosses(t *testing.T) {
 	run := func(part, server, load string, rate float64, errs map[string]int64) sample {
 		return sample{part, server, load, 0, &result.Result{RequestsPerS: rate, MessagesPerS: rate, Errors: errs}}
 	}
+	tail := func(server string, p99, p999 float64) sample {
+		latency := result.Percentiles{P99: p99, P999: p999}
+		return sample{"collector", server, "5 k/s" + besideQueries, 0, &result.Result{Latency: latency}}
+	}
 	r := &record{
 		Host: map[string]string{"ayder": "new", "ayder A": release, "ayder B": "`ayder`, new"},
 		Parts: map[string]partRecord{
 			"compare3": {Runs: []sample{
 				run("compare3", "ayder A ×3", "1, wrk", 1000, nil), run("compare3", "ayder B ×3", "1, wrk", 1400, nil),
 				run("compare3", "ayder A ×3", "64, wrk", 2e4, nil), run("compare3", "ayder B ×3", "64, wrk", 3e4, nil),
+			}},
+			"collector": {Facts: result.Facts{"collector collections ayder B": {4}}, Runs: []sample{
+				tail("ayder A", 1000, 2000), tail("ayder B", 900, 3000),
 			}},
 			"open": {Runs: []sample{run("open", uring, "50 k/s", 40_000, map[string]int64{"503": 7})}},
 		},
@@ -60,6 +67,7 @@ func TestPageShowsLosses(t *testing.T) {
 	text := pageOf(t, r)
 	for _, want := range []string{
 		missed, "| now, three | 1.4 | 30 | – |", "| Ayder | – | – | behind |", "7 requests to ayder uring **failed**",
+		"collecting garbage | ≤ 1.00 | **1.50**, –, – | **missed** |", "gave 4 collections",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ayder/bench/peers"
 	"ayder/bench/result"
 )
 
@@ -16,6 +17,8 @@ const (
 		"on fresh data, in reverse order every other round. Ratios are to build A. CPU is that of all nodes together."
 	tailsAbout = "Open loop by `ayder-bench`, 64 connections, synced messages of 64 bytes, alone and beside two " +
 		"clients that run queries over 100,000 messages without a pause. The builds take turns. Ratios are to build A."
+	collectorAbout = "The same loads beside queries, with `--gc-percent 10`. At its default the garbage collector " +
+		"hardly runs."
 )
 
 // release is the commit that the targets of a comparison refer to.
@@ -27,6 +30,8 @@ type comparison struct {
 	suffix string // of the servers' names: timesThree for clusters
 }
 
+var collector = comparison{"collector", ""}
+
 // comparisons are the parts that need -compare.
 func comparisons() []part {
 	one, three := comparison{"compare", ""}, comparison{"compare3", timesThree}
@@ -36,6 +41,7 @@ func comparisons() []part {
 		{three.part, "Builds compared, three nodes", compareAbout, three.runRates, three.reportRates},
 		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
 		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
+		{collector.part, "Tail latency of builds while collecting", collectorAbout, runCollector, collector.reportTails},
 	}
 }
 
@@ -135,26 +141,49 @@ func (l *lab) releaseTargets(ours, client string) []target {
 
 func (c comparison) runTails(l *lab) error {
 	return c.alternate(l, func(server string, round int) error {
-		addr := l.firstAddr(server)
+		node := l.servers[server]
 		if g := l.groups[server]; g != nil {
 			leader, _, err := g.leader(l.ctx)
 			if err != nil {
 				return err
 			}
-			addr = g.nodes[leader].Addr
+			node = g.nodes[leader]
 		}
-		q := queryBench{lab: l, part: c.part, base: "http://" + addr}
+		q := queryBench{lab: l, part: c.part, base: "http://" + node.Addr}
 		if err := errors.Join(q.fill("orders", queryLimit), l.settle(l.dirs[server])); err != nil {
 			return err
 		}
 		for _, rate := range openRates {
 			load := cell{server, rateLoad(rate), []string{"-c", "64", "-rate", strconv.Itoa(rate)}}
-			if err := errors.Join(q.produce(load, round, false), q.produce(load, round, true)); err != nil {
+			if c != collector {
+				if err := q.produce(load, round, false); err != nil {
+					return err
+				}
+			}
+			before := l.collections(node)
+			if err := q.produce(load, round, true); err != nil {
 				return err
 			}
+			l.fact(c.part+" collections "+server, float64(l.collections(node)-before))
 		}
 		return nil
 	})
+}
+
+func runCollector(l *lab) error {
+	l.nodeFlags = slices.Concat(l.nodeFlags, []string{"--gc-percent", "10"})
+	return collector.runTails(l)
+}
+
+// traced makes a build log each garbage collection.
+func traced(s peers.Spec) peers.Spec {
+	s.Env = append(s.Env, "GODEBUG=gctrace=1")
+	return s
+}
+
+// collections is how many a traced node has logged.
+func (l *lab) collections(node *peers.Process) int {
+	return strings.Count(contents(filepath.Join(l.out, node.Name+".log")), "\ngc ")
 }
 
 func (c comparison) reportTails(l *lab, b *strings.Builder) {
@@ -168,7 +197,7 @@ func (c comparison) reportTails(l *lab, b *strings.Builder) {
 					continue
 				}
 				rows = append(rows, []string{
-					load, server, perSecond(s.requestsPerS), l.queriesPerS(server, load),
+					load, server, perSecond(s.requestsPerS), l.queriesPerS(c.part, server, load),
 					result.FormatMicros(s.latency.P50),
 					result.FormatMicros(s.latency.P99), ratioText(s.latency.P99, a.P99),
 					result.FormatMicros(s.latency.P999), ratioText(s.latency.P999, a.P999),
@@ -186,6 +215,9 @@ func (c comparison) reportTails(l *lab, b *strings.Builder) {
 // tailTargets judge each rate alone, and then each rate beside queries.
 func (c comparison) tailTargets(l *lab, ours string) (list []target) {
 	for _, beside := range []string{"", besideQueries} {
+		if c == collector && beside == "" {
+			continue
+		}
 		for _, rate := range openRates {
 			load := rateLoad(rate) + beside
 			s, a := l.find(c.part, ours, load).latency, l.find(c.part, buildName(0)+c.suffix, load).latency

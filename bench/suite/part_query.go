@@ -228,7 +228,7 @@ func (q *queryBench) produce(c cell, round int, beside bool) error {
 	for _, n := range asked {
 		total += n
 	}
-	q.fact("queries/s "+c.server+" "+c.load, float64(total)/time.Since(begin).Seconds())
+	q.fact(q.part+" queries/s "+c.server+" "+c.load, float64(total)/time.Since(begin).Seconds())
 	return errors.Join(append(errs, err)...)
 }
 
@@ -249,8 +249,8 @@ func (q *queryBench) askUntil(stop chan struct{}) (n int, err error) {
 }
 
 // queriesPerS is how many queries were answered beside a load, "" if none were asked.
-func (l *lab) queriesPerS(server, load string) string {
-	rates := l.facts["queries/s "+server+" "+load]
+func (l *lab) queriesPerS(part, server, load string) string {
+	rates := l.facts[part+" queries/s "+server+" "+load]
 	if len(rates) == 0 {
 		return ""
 	}
@@ -273,7 +273,7 @@ func reportQuery(l *lab, b *strings.Builder) {
 	for _, c := range queryLoads {
 		for _, load := range []string{c.load, c.load + besideQueries} {
 			if s := l.find("query", c.server, load); s.rounds > 0 {
-				queries := l.queriesPerS(c.server, load)
+				queries := l.queriesPerS("query", c.server, load)
 				rows = append(rows,
 					append([]string{load, perSecond(s.requestsPerS), queries}, percentileTexts(s.latency)...))
 			}

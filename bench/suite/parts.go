@@ -3,7 +3,6 @@ package main
 import (
 	"slices"
 	"strings"
-	"time"
 )
 
 // part is one chapter of the report. A part starts what it needs and leaves its figures in the lab; what is still
@@ -40,42 +39,42 @@ func parts() []part {
 	}, comparisons(), toolParts())
 }
 
-// step is a part with the number and length of its rounds.
+// step is a part with the number of its rounds.
 type step struct {
-	part     string
-	rounds   int
-	duration time.Duration
+	part   string
+	rounds int
 }
 
-// plan is the run that the page shows. It takes a little over half an hour on two cores, so only the rates with targets
-// against peers get five rounds.
+// plan is the run that the page shows. It takes a little over half an hour on two cores, so only the rates and tails
+// with the main targets get five rounds. They come first, in case a run is cut short.
 var plan = []step{
-	{"produce", 5, 2 * time.Second},
-	{"cluster", 5, 2 * time.Second},
-	{"compare", 5, 2 * time.Second},
-	{"compare3", 5, 2 * time.Second},
-	{"queues", 5, 2 * time.Second},
-	{"open", 3, 2 * time.Second},
-	{"tails", 3, 2 * time.Second},
-	{"tails3", 3, 2 * time.Second},
-	{"async", 3, time.Second},
-	{"ndjson", 3, time.Second},
-	{"consume", 3, time.Second},
-	{"loops", 3, time.Second},
-	{"kafka", 3, time.Second},
-	{"kafka3", 3, time.Second},
-	{"clients", 3, time.Second},
-	{"leader", 1, time.Second},
-	{"failover", 1, time.Second},
-	{"rejoin", 3, time.Second},
-	{"restart", 3, time.Second},
-	{"idle", 1, time.Second},
-	{"idle3", 1, time.Second},
-	{"scale", 3, time.Second},
-	{"backlog", 1, time.Second},
-	{"appends", 3, time.Second},
-	{"readers", 1, time.Second},
-	{"streams", 1, time.Second},
+	{"produce", 5},
+	{"cluster", 5},
+	{"compare", 5},
+	{"compare3", 5},
+	{"queues", 5},
+	{"tails", 5},
+	{"tails3", 5},
+	{"collector", 5},
+	{"scale", 3},
+	{"backlog", 1},
+	{"open", 3},
+	{"kafka", 3},
+	{"kafka3", 3},
+	{"failover", 1},
+	{"restart", 3},
+	{"rejoin", 3},
+	{"leader", 1},
+	{"async", 3},
+	{"ndjson", 3},
+	{"consume", 3},
+	{"loops", 3},
+	{"idle", 1},
+	{"idle3", 1},
+	{"clients", 3},
+	{"appends", 3},
+	{"readers", 1},
+	{"streams", 1},
 }
 
 func pageParts() (names []string) {
@@ -90,7 +89,7 @@ func planned(name string) step {
 	if i := slices.Index(pageParts(), name); i >= 0 {
 		return plan[i]
 	}
-	return step{name, 3, 2 * time.Second}
+	return step{name, 3}
 }
 
 // findPart looks a part up by name.

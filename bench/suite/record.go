@@ -69,7 +69,7 @@ func (l *lab) openRecord() (*record, error) {
 func (l *lab) recordPart(p part) partRecord {
 	chosen := l.settings
 	defer func() { l.settings = chosen }()
-	l.rounds, l.duration = cmp.Or(l.rounds, planned(p.name).rounds), cmp.Or(l.duration, planned(p.name).duration)
+	l.rounds = cmp.Or(l.rounds, planned(p.name).rounds)
 	l.runs, l.facts = nil, result.Facts{}
 	begin := time.Now()
 	err := l.runPart(p)
