@@ -101,6 +101,7 @@ func (l *lab) tail(part, server string, rate int) string {
 
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
+	builds := strings.NewReplacer(buildName(0), "the release", buildName(1), "this build")
 	for _, name := range pageParts() {
 		p := r.Parts[name]
 		if p.Error != "" {
@@ -113,7 +114,8 @@ func (r record) problems() (list []string) {
 			}
 		}
 		for _, server := range slices.Sorted(maps.Keys(failed)) {
-			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.", name, failed[server], server))
+			list = append(list, fmt.Sprintf("Part `%s`: %d requests to %s **failed**.",
+				name, failed[server], builds.Replace(server)))
 		}
 	}
 	return list
