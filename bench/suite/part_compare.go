@@ -41,7 +41,7 @@ func comparisons() []part {
 		{three.part, "Builds compared, three nodes", compareAbout, three.runRates, three.reportRates},
 		{tails.part, "Tail latency of builds, one node", tailsAbout, tails.runTails, tails.reportTails},
 		{tails3.part, "Tail latency of builds, three nodes", tailsAbout, tails3.runTails, tails3.reportTails},
-		{collector.part, "Tail latency of builds while collecting", collectorAbout, runCollector, collector.reportTails},
+		{collector.part, "Tail latency while collecting garbage", collectorAbout, runCollector, collector.reportTails},
 	}
 }
 
