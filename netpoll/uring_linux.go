@@ -79,7 +79,7 @@ func newUringEngine(s *Server) (engine, error) {
 		return nil, uring.Explain(err)
 	}
 	if err != nil {
-		s.log.Warn("fewer loops: the locked memory limit (ulimit -l) is too low", "asked_for", want, "loops", len(e.loops))
+		s.log.Warn("fewer loops: locked memory (ulimit -l) is too low", "asked_for", want, "loops", len(e.loops))
 	}
 	return e, nil
 }
