@@ -190,7 +190,7 @@ func TestCheckOfARepeatedOffset(t *testing.T) {
 	file, _ := r.fs.Get(r.path(".aof", 0))
 	r.editFrame(aof.BlockBytes+200, func(frame []byte) { copy(frame, file[aof.BlockBytes:]) })
 	got := r.mustReport().Damage
-	if len(got) != 1 || got[0].Index != 2 || got[0].Reason != "offset 0 of {1 0} again" {
+	if len(got) != 1 || got[0].Index != 2 || got[0].Reason != "duplicate offset 0 of {1 0}" {
 		t.Errorf("%v", got)
 	}
 	_, err := aof.Open(r.o, nil)

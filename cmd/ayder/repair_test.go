@@ -107,7 +107,7 @@ func TestRepairGivesUpNothingWithoutACut(t *testing.T) {
 	r.tool(1, "a different log", "backup", r.dest)
 	r.stopped()
 	r.rot("b")
-	r.repair(1, "a different log", "--from", r.dest)
+	r.repair(1, "belongs to another log", "--from", r.dest)
 }
 
 func TestEveryReaderPassesOverAGap(t *testing.T) {

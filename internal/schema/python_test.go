@@ -304,7 +304,7 @@ func TestAvroFiles(t *testing.T) {
 		t.Errorf("out of time: %+v, %v", late, err)
 	}
 	for part, file := range map[string][]byte{
-		"cut short":            three[:len(three)-1],
+		"truncated":            three[:len(three)-1],
 		"record 3":             avroFile(`"int"`, 4, varints(1, 2, 3)),
 		"follow its last":      avroFile(`"int"`, 2, varints(1, 2, 3)),
 		"over 1048576 records": avroFile(`"null"`, 1<<60, nil),
