@@ -254,14 +254,16 @@ func TestAxeDocs(t *testing.T) {
 	s := ownServer(t)
 	p := newTab(t)
 	names := docs.Names()
-	for _, name := range proc.BriefOrLong(names[:2], append(names, "errors")) {
+	for n, name := range proc.BriefOrLong(names[:2], append(names, "errors")) {
 		p.do(chromedp.Navigate("http://" + s.Addr + strings.TrimSuffix("/docs/"+name, "/")))
 		p.run(axe)
-		for i, theme := range themes { // each theme at one width: long pages take axe seconds
+		for i, theme := range themes {
 			p.prefers(theme)
 			p.size(widths[i], 800)
 			where := fmt.Sprintf("/docs/%s, %s, %d", name, theme, widths[i])
-			p.look(where)
+			if i == n%len(themes) { // the pages share their styles, and a long one takes axe many seconds
+				p.look(where)
+			}
 			if p.ask(`document.documentElement.scrollWidth > innerWidth`) == "true" {
 				p.Errorf("%s: wider than the screen", where)
 			}

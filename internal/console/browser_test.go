@@ -22,7 +22,7 @@ import (
 // needs it; each test has a tab of its own. Nothing here waits for a time: a test waits until a condition holds, for as
 // long as a machine under load may need.
 
-const patience = 60 * time.Second
+const patience = proc.HangGuard
 
 var chromium struct {
 	once sync.Once
