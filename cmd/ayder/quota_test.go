@@ -26,7 +26,8 @@ func TestCPUQuota(t *testing.T) {
 			0.25,
 		},
 		"version 1, no limit": {
-			"4:cpu:/\n", map[string]string{"cpu/cpu.cfs_quota_us": "-1\n", "cpu/cpu.cfs_period_us": "100000\n"},
+			"4:cpu:/\n",
+			map[string]string{"cpu/cpu.cfs_quota_us": "-1\n", "cpu/cpu.cfs_period_us": "100000\n"},
 			math.Inf(1),
 		},
 	} {
