@@ -14,7 +14,7 @@ type call struct {
 	cancel    func()
 	lines     bool // the client accepts lines of progress
 	streaming bool // some have been sent
-	wanted    int  // bytes of the leader's answer to a take, while they wait for room
+	wanted    int  // bytes of the leader's answer to a write, while they wait for room
 }
 
 // beginCall serves x on a goroutine. It runs on the connection's loop.

@@ -101,7 +101,7 @@ func (l *loop) answerPage(x *exchange, pg *page.Page) (reply, error) {
 			return l.beginLongPoll(x, cursor{pg.Stream, first}), nil
 		}
 	}
-	pg.Bytes = l.pageBytes(x.fitting(pg.Bytes))
+	pg.Bytes = l.pageBytes(x.conn, pg.Bytes)
 	if pg.Bytes > wire.PageBytes && pg.End > pg.First+consumeLimit { // it would hold up the loop
 		return l.answerColdPage(x, pg)
 	}

@@ -91,7 +91,7 @@ func readStream(l *loop, x *exchange) (reply, error) {
 
 // answerStreamPage reads a page on the loop if it is in memory, as it is for readers that keep up.
 func (l *loop) answerStreamPage(x *exchange, streams *broker.Streams, p *broker.StreamPage) (reply, error) {
-	limit := l.pageBytes(x.fitting(wire.PageBytes))
+	limit := l.pageBytes(x.conn, wire.PageBytes)
 	if limit < wire.PageBytes {
 		limit /= 2 // a body ends with the append that passes its limit
 	}

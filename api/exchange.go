@@ -29,7 +29,6 @@ type exchange struct {
 
 // progress is the state that a request keeps across reruns.
 type progress struct {
-	cramped  bool          // its connection's loop had no room for a large answer when it forwarded it
 	inflated bool          // body is no longer compressed
 	declined uint8         // how often it was forwarded to a node that did not lead
 	pin      record.Stream // the partition that a produce was given, or that a commit has passed the fence for

@@ -163,9 +163,6 @@ func (lp *longPoll) wake(finished bool) {
 	x := kept{&exchange{meta: lp.meta, conn: lp.conn, head: lp.head, owned: true}}
 	x.Confirmed, x.waited = true, lp.waited
 	x.waited.finished = finished
-	if home := lp.conn.loop; home != lp.loop && routes[lp.meta.route].takes() {
-		x.cramped = home.full.Load()
-	}
 	if lp.poll != nil {
 		x.poll = &memberPoll{known: lp.poll.known, woken: true}
 	}

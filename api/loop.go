@@ -36,7 +36,7 @@ type loop struct {
 	tails     tails
 	unread    map[*conn]unread // connections with a large answer that the client may not have read
 	making    int              // bytes of large answers that are being made off the loop
-	full      atomic.Bool      // what hasRoom last found; other loops read it as a hint
+	full      atomic.Bool      // what hasRoom last found; other loops read it
 
 	draining bool
 	drainAt  int64
@@ -95,6 +95,7 @@ func (l *loop) endTurn() {
 	}
 	l.broker.EndTurn()
 	l.tails.release(l.broker)
+	l.mayMake() // keeps l.full current
 	if cap(l.body) > answerBytesKept {
 		l.body = nil
 	}

@@ -149,7 +149,7 @@ func (m *merge) answer(l *loop, x *exchange, mp *page.Merge) (reply, error) {
 		mp.Parts = append(mp.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
 	}
 	pg := &mp.Page
-	if pg.Bytes = l.pageBytes(x.fitting(pg.Bytes)); pg.Bytes <= wire.PageBytes {
+	if pg.Bytes = l.pageBytes(x.conn, pg.Bytes); pg.Bytes <= wire.PageBytes {
 		err := l.checkPage(pg, mp.Read(l.body, l.broker.Reader(), false))
 		if l.body = pg.Out; err == nil && mp.Lost == nil && (pg.Count > 0 || !some) {
 			return l.mergeReply(mp), nil

@@ -161,7 +161,7 @@ type pollPage struct {
 
 func (pp *pollPage) make() {
 	l := pp.conn.loop
-	pp.bytes = l.pageBytes(pp.bytes)
+	pp.bytes = l.pageBytes(pp.conn, pp.bytes)
 	if err := pp.read(l.body, l.broker.Reader(), false); !errors.Is(err, broker.ErrCold) {
 		pp.answer(err)
 		return

@@ -15,10 +15,6 @@ import (
 
 var nothingTaken = []byte(`{"ok":true,"messages":[],"count":0}`)
 
-// takes tells whether r is the route of take. Its answer may be as large as a read's, but cannot be dropped for lack of
-// room: the jobs in it would each lose an attempt. So whoever passes a take on looks for room first.
-func (r *route) takes() bool { return r.params == takeParams }
-
 // take leases messages of a queue group. The answer is rendered at once, and sent when the leases are committed.
 func take(l *loop, x *exchange) (reply, error) {
 	a := &x.args
@@ -60,8 +56,8 @@ func take(l *loop, x *exchange) (reply, error) {
 // lease takes what x asks for, and renders the answer into l.body.
 func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 	a := &x.args
-	want := broker.Take{Limit: 1, Bytes: x.fitting(l.pageBytes(a.maxBytes)), LeaseMs: a.leaseMs}
-	if x.cramped || !l.mayMake() {
+	want := broker.Take{Limit: 1, Bytes: l.pageBytes(x.conn, a.maxBytes), LeaseMs: a.leaseMs}
+	if !l.mayAnswer(x.conn) { // dropping the answer later would cost its jobs an attempt
 		want.Most = unreadPageBytes - 1
 	}
 	if a.has(pLimit) {

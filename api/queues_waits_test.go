@@ -141,3 +141,25 @@ func TestWaitingTakesThroughAFollowerAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// Nothing but its own turn tells a loop that the slow readers are done.
+func TestWaitingTakeLearnsThatThereIsRoomAgain(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+	f.queueFixture(1, "")
+	host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
+	c, r := f.dial()
+	for f.home(c) == host {
+		c, r = f.dial()
+	}
+	home := f.home(c)
+	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	f.awaitWaiting(1)
+	home.on(func() { home.making += unreadBytesMax; home.hasRoom() })
+	home.on(func() { home.making -= unreadBytesMax })
+	waitFor(t, "room", func() bool { return !home.full.Load() })
+	f.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	if status, body := answer(t, r, "POST"); status != 200 {
+		t.Error(status, body)
+	}
+}

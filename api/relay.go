@@ -35,7 +35,7 @@ type relay struct {
 	waits   bool // a long poll
 	timer   broker.Timer
 	deposed bool          // at the last check, to did not lead any more
-	room    chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a take's answer
+	room    chan struct{} // tells the goroutine that there is room for a piece of a stream, or for a write's answer
 	blocked bool          // it waits for the stream
 	counted int           // bytes of the answer in loop.making
 }
@@ -54,7 +54,8 @@ func (l *loop) refusalOfHead(x *exchange) error {
 
 // toLeader forwards x. If it does not, it returns the answer.
 func (l *loop) toLeader(x *exchange) error {
-	if !l.server.forwards(x) || x.route.takes() && !l.mayMake() {
+	leases := x.route.params == takeParams // they would run out while the answer waits for room here
+	if !l.server.forwards(x) || leases && !l.mayMake() {
 		return l.server.redirect(x)
 	}
 	to, err := l.server.leaderOf(x)
@@ -79,7 +80,7 @@ func (r *relay) begin(l *loop) {
 	if r.cancel, c.call = cancel, &r.call; r.waits {
 		c.beginIdleWait()
 	}
-	if r.x.route.takes() {
+	if r.request.Write {
 		r.request.AwaitRoom = func(size int) { r.awaitRoom(ctx, l, size) }
 	}
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
@@ -93,8 +94,8 @@ func (r *relay) begin(l *loop) {
 	}()
 }
 
-// awaitRoom runs on the goroutine. The room that a take found may be gone when its answer comes. Dropping that would
-// cost its jobs an attempt, so it stays with the leader meanwhile, which bounds what it keeps for slow readers.
+// awaitRoom runs on the goroutine. The answer to a write cannot be dropped, so until there is room it stays with the
+// leader, which bounds what it keeps for slow readers.
 func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) {
 	if size < unreadPageBytes {
 		return

@@ -7,7 +7,6 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
-	"ayder/httpparse"
 )
 
 // kept is a request that owns its bytes, and is decoded again wherever it runs. Any code that holds a request after its
@@ -54,9 +53,6 @@ func (l *loop) refuseKept(x kept, err error) {
 
 // forward reruns x on another loop. The response is routed back automatically.
 func (l *loop) forward(there *loop, x *exchange) {
-	if x.conn.loop == l && (x.route.method == httpparse.GET || x.route.takes()) {
-		x.cramped = !l.mayMake()
-	}
 	k := l.keep(x)
 	c, writes := x.conn, x.Access == broker.LeaderOnly // once posted, x may be the other loop's
 	if !there.net.TryPost(func() { there.rerun(k) }) {

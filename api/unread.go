@@ -23,7 +23,7 @@ type unread struct {
 func (l *loop) noteUnread(c *conn, size int) {
 	if size >= unreadPageBytes {
 		l.unread[c] = unread{c.net.Queued(), l.net.Now()}
-		l.hasRoom() // takes that wait on other loops must learn if that was the last room
+		l.hasRoom() // other loops must learn if that was the last room
 	}
 }
 
@@ -68,20 +68,15 @@ func (l *loop) hasRoom() bool {
 // mayKeep reports whether there is room to buffer size bytes of a response.
 func (l *loop) mayKeep(size int) bool { return size < unreadPageBytes || l.mayMake() }
 
-// pageBytes is the allowed size of a page for which the client asked for up to most bytes.
-func (l *loop) pageBytes(most int) int {
-	if l.mayKeep(most) {
+// mayAnswer is mayMake for a response to c, which is made on this loop and then kept by c's.
+func (l *loop) mayAnswer(c *conn) bool { return l.mayMake() && !c.loop.full.Load() }
+
+// pageBytes is the allowed size of a page for c, whose client asked for up to most bytes.
+func (l *loop) pageBytes(c *conn, most int) int {
+	if most < unreadPageBytes || l.mayAnswer(c) {
 		return most
 	}
 	return unreadPageBytes - 1
-}
-
-// fitting is like pageBytes, for the loop that forwarded x and will buffer the page.
-func (x *exchange) fitting(most int) int {
-	if x.cramped {
-		return min(most, unreadPageBytes-1)
-	}
-	return most
 }
 
 var errUnread = problem.Overloaded.With("too many large responses are waiting for slow readers")
