@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"sync/atomic"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -22,6 +23,7 @@ type conn struct {
 	loop     *loop
 	affinity affinity
 	burst    burst
+	closed   atomic.Bool // gone, for other loops
 
 	owed      int // answers not yet given to net
 	order     broker.Order

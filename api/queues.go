@@ -27,7 +27,7 @@ func take(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	if x.conn.loop == l && x.conn.gone() { // it would use up an attempt
+	if x.conn.closed.Load() { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
 	if a.has(pAck) && !x.waited.acked {
@@ -56,7 +56,7 @@ func take(l *loop, x *exchange) (reply, error) {
 // lease takes what x asks for, and renders the answer into l.body.
 func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 	a := &x.args
-	want := broker.Take{Limit: 1, Bytes: l.pageBytes(x.conn, a.maxBytes), LeaseMs: a.leaseMs}
+	want := broker.Take{Limit: 1, Bytes: a.maxBytes, LeaseMs: a.leaseMs}
 	if !l.mayAnswer(x.conn) { // dropping the answer later would cost its jobs an attempt
 		want.Most = unreadPageBytes - 1
 	}
@@ -64,11 +64,12 @@ func (l *loop) lease(x *exchange, q *broker.Queue) (broker.Taken, error) {
 		want.Limit = a.limit
 	}
 	b := append(l.body[:0], `{"ok":true,"messages":[`...)
-	got, err := q.Take(want, func(d *broker.Delivery) {
+	got, err := q.Take(want, func(d *broker.Delivery) int {
 		if b[len(b)-1] != '[' {
 			b = append(b, ',')
 		}
 		b = page.AppendDelivery(b, d, a.b64)
+		return len(b)
 	})
 	b = jsonscan.AppendUintMember(append(b, ']'), "count", uint64(got.Count))
 	if got.Count > 0 {

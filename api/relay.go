@@ -55,7 +55,7 @@ func (l *loop) refusalOfHead(x *exchange) error {
 // toLeader forwards x. If it does not, it returns the answer.
 func (l *loop) toLeader(x *exchange) error {
 	leases := x.route.params == takeParams // they would run out while the answer waits for room here
-	if !l.server.forwards(x) || leases && !l.mayMake() {
+	if !l.server.forwards(x) || leases && !l.mayAnswer(x.conn) {
 		return l.server.redirect(x)
 	}
 	to, err := l.server.leaderOf(x)
@@ -81,7 +81,7 @@ func (r *relay) begin(l *loop) {
 		c.beginIdleWait()
 	}
 	if r.request.Write {
-		r.request.AwaitRoom = func(size int) { r.awaitRoom(ctx, l, size) }
+		r.request.AwaitRoom = func(size int) error { return r.awaitRoom(ctx, l, size) }
 	}
 	l.broker.SetTimer(&r.timer, l.net.Now()+int64(relayCheckEvery), r.check)
 	go func() {
@@ -96,9 +96,9 @@ func (r *relay) begin(l *loop) {
 
 // awaitRoom runs on the goroutine. The answer to a write cannot be dropped, so until there is room it stays with the
 // leader, which bounds what it keeps for slow readers.
-func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) {
+func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) error {
 	if size < unreadPageBytes {
-		return
+		return nil
 	}
 	l.net.Post(func() {
 		r.wanted = size
@@ -106,7 +106,9 @@ func (r *relay) awaitRoom(ctx context.Context, l *loop, size int) {
 	})
 	select {
 	case <-r.room:
+		return nil
 	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
@@ -122,8 +124,9 @@ func (r *relay) offerRoom(l *loop) {
 // report the request's outcome.
 func (r *relay) check(at int64) {
 	l := r.x.conn.loop
-	replaced := r.replaced(l)
-	if r.deposed && replaced || r.waits && l.draining {
+	silent := r.wanted == 0 // or else it has answered, and this node is the one that waits
+	replaced := silent && r.replaced(l)
+	if r.deposed && replaced || silent && r.waits && l.draining {
 		r.cancel()
 	}
 	r.deposed = replaced

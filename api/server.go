@@ -87,6 +87,7 @@ func (s *Server) Timeout(n *netpoll.Conn) {
 // Close forgets a connection. Its pending responses are dropped when they complete.
 func (s *Server) Close(n *netpoll.Conn, _ error) {
 	c := n.Context.(*conn)
+	c.closed.Store(true)
 	delete(c.loop.conns, c)
 	delete(c.loop.unread, c)
 	c.held, c.chunked = nil, nil

@@ -13,7 +13,7 @@ import (
 type Take struct {
 	Limit   int    // messages
 	Bytes   int    // of their keys, values and headers; the first message may exceed it
-	Most    int    // unless it has more than this; 0: no limit
+	Most    int    // bytes of the response, which not even the first message may exceed; 0: no limit
 	LeaseMs uint64 // 0: that of the settings
 }
 
@@ -35,8 +35,8 @@ type Taken struct {
 	Again   bool          // nothing was taken, but there may be something: run the request again after Resume
 }
 
-// Take leases messages and hands each to deliver.
-func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) {
+// Take leases messages and hands each to deliver, which returns the size of the response so far.
+func (q *Queue) Take(want Take, deliver func(*Delivery) int) (got Taken, err error) {
 	l := q.loop
 	q.used = true
 	defer func() { q.stalled = err == ErrStall }()
@@ -68,10 +68,10 @@ func (q *Queue) ready() bool {
 }
 
 // lease looks at one message after the other. It passes over at most queueStepChanges, so that the loop goes on.
-func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery)) (got Taken, _ error) {
+func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery) int) (got Taken, _ error) {
 	wallMs := min(nowMs, q.loop.broker.clock.wall())
 	got.UntilMs = wallMs + want.LeaseMs
-	for passed, bytes := 0, 0; got.Count < want.Limit; {
+	for passed, bytes, rendered := 0, 0, 0; got.Count < want.Limit; {
 		ref, isNew, ok := d.Next(nowMs)
 		if !ok {
 			got.Limit = d.Limit()
@@ -89,12 +89,13 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			return got, err
 		}
 		size := len(m.Key) + len(m.Value) + len(m.Headers)
-		got.Large = got.Count == 0 && want.Most > 0 && size > want.Most
-		if got.Large || got.Count > 0 && bytes+size > want.Bytes {
+		large := want.Most > 0 && rendered+size > want.Most && m.DeliverAtMs <= wallMs
+		if large || got.Count > 0 && bytes+size > want.Bytes {
+			got.Large = got.Count == 0
 			break
 		}
 		if q.offer(d, ref, m, nowMs-wallMs, nowMs, want.LeaseMs) {
-			deliver(&q.messages.delivery)
+			rendered = deliver(&q.messages.delivery)
 			got.Count++
 			bytes += size
 			q.loop.counters.MessagesConsumed.Add(1)

@@ -18,9 +18,9 @@ func Declined(r *httpparse.Request) bool { return string(r.Lookup("ayder-forward
 
 // Request is a client's request as it is sent to the leader.
 type Request struct {
-	Write      bool           // it may change something
-	Waits      bool           // it is a long poll, even if it is a write
-	AwaitRoom  func(size int) // if set, the body of the answer is not read before this returns
+	Write      bool                 // it may change something
+	Waits      bool                 // it is a long poll, even if it is a write
+	AwaitRoom  func(size int) error // if set, the body of the answer is not read before this returns
 	method     string
 	head, body []byte
 }

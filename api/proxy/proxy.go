@@ -94,7 +94,9 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 	}
 	size := int(max(response.ContentLength, 0))
 	if r.AwaitRoom != nil {
-		r.AwaitRoom(size)
+		if err := r.AwaitRoom(size); err != nil {
+			return nil, err
+		}
 	}
 	if !held.resize(size) && !r.Write {
 		return nil, ErrFull

@@ -1,0 +1,110 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// The leader has committed the leases and answered. It is not silent, so a new leader is no reason to give up on it.
+func TestAnswerThatWaitsForRoomOutlastsItsLeader(t *testing.T) {
+	t.Parallel()
+	leader := newLeader(t, "auto", 1)
+	leader.queueFixture(1, "")
+	f := newForwarder(t, "auto", leader.addr)
+	l := f.server.loops[0]
+	c, r := f.dial()
+	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	leader.awaitWaiting(1)
+	l.on(func() { l.making += unreadBytesMax })
+	leader.enqueue("", strings.Repeat("x", 2*unreadPageBytes))
+	waitFor(t, "the answer", func() (left bool) {
+		l.on(func() {
+			for c := range l.conns {
+				left = left || c.call != nil && c.call.wanted > 0
+			}
+		})
+		return left
+	})
+	f.believeIn("127.0.0.1") // without a port, so no connection is made
+	time.Sleep(3 * relayCheckEvery)
+	l.on(func() { l.making -= unreadBytesMax })
+	if status, body := answer(t, r, "POST"); status != 200 {
+		leader.awaitQueue(`"in_flight":1`)
+		t.Errorf("the job is leased, and its worker got %d %s", status, body)
+	}
+}
+
+// A worker that leaves while its job is read from the disk must not use up an attempt, whatever loop it is on.
+func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
+	for name, elsewhere := range map[string]bool{"same loop": false, "another loop": true} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+			f.queueFixture(1, "")
+			host := f.server.loops[f.broker.Engine().Topic([]byte("t")).Partition(0).Shard()]
+			c, _ := f.dial()
+			for (f.home(c) != host) != elsewhere {
+				c, _ = f.dial()
+			}
+			home := f.home(c)
+			var reading atomic.Bool
+			gate := make(chan struct{})
+			release := sync.OnceFunc(func() { close(gate) })
+			defer release()
+			fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+			f.awaitWaiting(1)
+			var worker *conn
+			host.on(func() {
+				for lp := range host.longPolls {
+					worker = lp.conn
+				}
+			})
+			f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { reading.Store(true); <-gate } })
+			f.enqueue("", "v")
+			waitFor(t, "the read", reading.Load)
+			_ = c.Close()
+			waitFor(t, "the close", func() (gone bool) {
+				home.on(func() { gone = worker.gone() })
+				return gone
+			})
+			release()
+			if got := f.takeNow("wait_ms=1000").Messages; len(got) != 1 {
+				f.awaitQueue(`"in_flight":1`)
+				t.Error("the job went to a connection that was known to be closed")
+			}
+		})
+	}
+}
+
+// Room is about the bytes of the answer, which may be six times those of its messages.
+func TestTakeWithoutRoomIsSmallAsItIsSent(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	for range 5 {
+		f.enqueue("", strings.Repeat("\x01", 40<<10))
+	}
+	l := f.server.loops[0]
+	l.on(func() { l.making += unreadBytesMax })
+	_, page, _ := f.raw("GET", "/broker/consume/t/g/0?offset=0", "")
+	if status, text, _ := f.raw("POST", queuePath+"/take?limit=5", ""); len(text) > 2*unreadPageBytes {
+		t.Errorf("a take: %d with %d bytes; a read has %d", status, len(text), len(page))
+	}
+}
+
+// A message that is not due is part of no answer, so its size is no reason to refuse one.
+func TestLargeDelayedMessageNeedsNoRoom(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	f.enqueue("delay_ms=3600000", strings.Repeat("x", 2*unreadPageBytes))
+	f.enqueue("", "small")
+	l := f.server.loops[0]
+	l.on(func() { l.making += unreadBytesMax })
+	if status, text, _ := f.raw("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"small"`) {
+		t.Errorf("%d %s", status, text)
+	}
+}
