@@ -5,7 +5,7 @@
 #
 # Results are saved after each part. A later run with the same programs and OUT replaces only the parts that it measures.
 #
-#   PARTS     one node: produce async open ndjson consume loops idle restart kafka
+#   PARTS     one node: produce async open ndjson consume loops idle restart kafka iggy
 #             three nodes: cluster leader failover rejoin idle3 kafka3
 #             against the release, or COMPARE: compare compare3 tails tails3 collector
 #             other tools: scale queues backlog appends readers streams clients
@@ -28,6 +28,7 @@
 #             Kafka needs Maven and Java 17 or later; the reference server of Durable Streams needs npm
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (1m)
 #   FLOOR_C   source of the floor program (../shared/floor/floor.c)
+#   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
 #   RELEASE, REDIS, NATS, ETCD  programs to use instead of those that are found or built
 #
 # A peer that is not available is left out with a message.
@@ -104,4 +105,5 @@ exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUN
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
 	-live "$BIN/live" -nethttp "$BIN/nethttp" -plot "$BIN/plot" -certs "$BIN/certs" \
 	-kafka "${KAFKA:-}" ${KAFKA_WARMUP:+-kafka-warmup "$KAFKA_WARMUP"} \
+	-iggy "${IGGY:-}" \
 	-redis "${REDIS:-}" -nats "${NATS:-}" -floor "${FLOOR:-}" -etcd "${ETCD:-}" -etcd-bench "${ETCD_BENCH:-}"

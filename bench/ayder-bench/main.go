@@ -10,7 +10,7 @@
 //
 // Several addresses are a cluster; the load goes to its leader (cluster.go).
 //
-// The parts: pacer.go decides when requests begin, dialect.go and its four
+// The parts: pacer.go decides when requests begin, dialect.go and its
 // implementations what they look like, loop_linux.go drives them over io_uring or
 // epoll, recorder.go counts, report.go prints. -target disk measures no server but one synced write
 // (disk_linux.go), the yardstick for all of them.

@@ -163,6 +163,8 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 		return peers.Redis(l.redis, addr, dir)
 	case name == nats && l.nats != "":
 		return peers.NATS(l.nats, addr, dir)
+	case name == iggySynced || name == iggyDefaults:
+		return peers.Iggy(l.iggy, addr, dir, name == iggySynced)
 	case name == floor && l.floor != "":
 		return peers.Floor(l.floor, addr, dir, l.floorMiB)
 	case name == netHTTP && l.nethttp != "":

@@ -71,7 +71,7 @@ type settings struct {
 
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, nethttp, plot, redis, nats, floor string
-	live, wrk                                       string
+	live, wrk, iggy                                 string
 	tools, reference                                string
 	etcd, etcdBench, certs                          string
 	floorMiB                                        int
@@ -109,6 +109,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
 	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
 	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", time.Minute, "after so long Kafka is measured, warm or not")
+	f.StringVar(&s.iggy, "iggy", "", "iggy-server `program`")
 	f.StringVar(&s.floor, "floor", "", "floor `program`")
 	f.IntVar(&s.floorMiB, "floor-mib", 1024, "size of the floor program's file")
 	if err := f.Parse(args); err != nil {

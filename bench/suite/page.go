@@ -35,6 +35,7 @@ func (r record) writePage(w io.Writer) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"commit":   func() string { return cmp.Or(commitPattern.FindString(r.Host["ayder"]), missing) },
 		"version":  func(program string) string { return cmp.Or(versionPattern.FindString(r.Host[program]), missing) },
+		"iggy":     func() string { return versionPattern.FindString(l.printed["iggy"]) },
 		"release":  func() string { return release },
 		"list":     func(items ...string) []string { return items },
 		"problems": r.problems,

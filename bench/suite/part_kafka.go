@@ -42,11 +42,12 @@ var (
 	kafkaCluster = kafkaMatch{"kafka3", threePlain, kafkaThree}
 )
 
-func (m kafkaMatch) ourCells() (cells []cell) {
+// brokerCells are the loads under which another broker is compared with ours.
+func brokerCells(server string) (cells []cell) {
 	for _, n := range produceConnections {
-		cells = append(cells, closedCell(m.ours, benchClient, n))
+		cells = append(cells, closedCell(server, benchClient, n))
 	}
-	return append(cells, cell{m.ours, "16, batches of 100", strings.Fields("-c 16 -workload ndjson -lines 100")})
+	return append(cells, cell{server, "16, batches of 100", strings.Fields("-c 16 -workload ndjson -lines 100")})
 }
 
 // theirCells are the same load on Kafka's two topics.
@@ -82,7 +83,7 @@ func (m kafkaMatch) measure(l *lab) error {
 
 // round lets each server finish writing before the other is measured: Kafka leaves dirty pages, ayder makes spares.
 func (m kafkaMatch) round(l *lab, round int) error {
-	for _, ours := range m.ourCells() {
+	for _, ours := range brokerCells(m.ours) {
 		if err := exec.CommandContext(l.ctx, "sync", "-f", l.work).Run(); err != nil {
 			return fmt.Errorf("sync: %w", err)
 		}
@@ -101,7 +102,7 @@ func (m kafkaMatch) round(l *lab, round int) error {
 // warmUp repeats Kafka's loads until its JIT compilers have little left to do, or time is up.
 func (m kafkaMatch) warmUp(l *lab) error {
 	pass := func() error {
-		for _, ours := range m.ourCells() {
+		for _, ours := range brokerCells(m.ours) {
 			for _, c := range m.theirCells(ours) {
 				if _, err := l.measure(c, 0); err != nil {
 					return err
@@ -138,17 +139,22 @@ func compilerPercent(g *group, load func() error) (float64, error) {
 	return 100 * ratio(compilers.Seconds(), all.Seconds()), err
 }
 
+var brokerHeading = []string{"connections", "server", "messages/s", "ayder ÷ it", "p50", "p99", "CPU", "RSS MiB"}
+
+func brokerRow(load, server string, s, ours summary) []string {
+	return []string{
+		load, server, perSecond(s.messagesPerS), ratioText(ours.messagesPerS, s.messagesPerS),
+		result.FormatMicros(s.latency.P50), result.FormatMicros(s.latency.P99), cpuText(s), strconv.Itoa(int(s.rssMiB)),
+	}
+}
+
 func (m kafkaMatch) report(l *lab, b *strings.Builder) {
 	var rows [][]string
-	for _, ours := range m.ourCells() {
-		ourRate := l.find(m.part, m.ours, ours.load).messagesPerS
+	for _, ours := range brokerCells(m.ours) {
 		for _, c := range append([]cell{ours}, m.theirCells(ours)...) {
 			if s := l.find(m.part, c.server, c.load); s.rounds > 0 {
-				rows = append(rows, []string{
-					ours.load, c.server + strings.TrimPrefix(c.load, ours.load), perSecond(s.messagesPerS),
-					ratioText(ourRate, s.messagesPerS), result.FormatMicros(s.latency.P50),
-					result.FormatMicros(s.latency.P99), cpuText(s), strconv.Itoa(int(s.rssMiB)),
-				})
+				name := c.server + strings.TrimPrefix(c.load, ours.load)
+				rows = append(rows, brokerRow(ours.load, name, s, l.find(m.part, m.ours, ours.load)))
 			}
 		}
 	}
@@ -156,7 +162,7 @@ func (m kafkaMatch) report(l *lab, b *strings.Builder) {
 		b.WriteString("Kafka was not measured.\n\n")
 		return
 	}
-	table(b, []string{"connections", "server", "messages/s", "ayder ÷ it", "p50", "p99", "CPU", "RSS MiB"}, rows)
+	table(b, brokerHeading, rows)
 	percent := l.median(m.part + " compiler percent")
 	fmt.Fprintf(b, "Kafka first ran these loads for %.0f s. In the median round its JIT compilers took %.1f %% of its "+
 		"processor time", l.median(m.part+" warm-up seconds"), percent)
