@@ -221,29 +221,42 @@ func (p *Partition) applyRecords(f *record.Frame, sec *record.Section, live bool
 func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
 	it := sec.Records()
 	offset, end := sec.Base, sec.Base+uint64(sec.Count)
+	keys := make([]entry, 0, rememberKeys)
 	for r, ok := it.Next(); ok; r, ok = it.Next() {
 		if r.HasIdem {
 			count, key, ok := decodeKey(r.Idem)
 			if !ok || uint64(count) > end-offset {
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
-			p.remember(entry{hash: hashKey(key), first: offset, timeMs: f.TimeMs, count: count})
+			keys = append(keys, entry{hash: hashKey(key), first: offset, timeMs: f.TimeMs, count: count})
+			if len(keys) == rememberKeys {
+				p.remember(keys)
+				keys = keys[:0]
+			}
 		}
 		offset++
 	}
+	p.remember(keys)
 	if it.Err() != nil || offset != end {
 		return fmt.Errorf("%d records expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
 	}
 	return nil
 }
 
-// remember puts a key into the window, and it is no longer in flight.
-func (p *Partition) remember(k entry) {
+// remember puts keys into the window, and they are no longer in flight.
+func (p *Partition) remember(keys []entry) {
+	if len(keys) == 0 {
+		return
+	}
 	s := p.owner
 	s.keysMu.Lock()
 	defer s.keysMu.Unlock()
-	delete(s.pendingKeys, pendingKey{p.stream, k.hash})
-	p.openWindow().put(k, s.engine.config.IdemWindowMs, s.engine.config.IdemKeysMax)
+	w := p.openWindow()
+	w.table.prefetch(keys)
+	for _, k := range keys {
+		delete(s.pendingKeys, pendingKey{p.stream, k.hash})
+		w.put(k, s.engine.config.IdemWindowMs, s.engine.config.IdemKeysMax)
+	}
 }
 
 // openWindow returns the partition's window, made if need be.

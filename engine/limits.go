@@ -36,6 +36,7 @@ const (
 	indexBytesMin       = 4096      // bytes between two marks, at least
 	indexTimeMinMs      = 1000      // or milliseconds, at least
 	slotsMin            = 16        // slots in a window's smallest table
+	rememberKeys        = 16        // keys whose slots are fetched from memory together
 	migrateSlots        = 32        // slots moved to a resized table per operation
 )
 

@@ -174,10 +174,12 @@ func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
 	if uint64(keys)*keyBytesMin > uint64(len(d.left)) {
 		return errShort
 	}
-	if keys > 0 {
-		p.openWindow().table.reserve(min(int(keys), p.owner.engine.config.IdemKeysMax))
+	if keys == 0 {
+		return nil
 	}
+	p.openWindow().table.reserve(min(int(keys), p.owner.engine.config.IdemKeysMax))
 	offset, timeMs, next := uint64(0), uint64(0), p.next.Load()
+	read := make([]entry, 0, rememberKeys)
 	for i := range keys {
 		hash := keyHash{d.u64(), d.u64()}
 		gap, count, later := d.varint(), d.varint(), d.varint()
@@ -190,7 +192,11 @@ func (p *Partition) restoreKeys(d *decoder, keys uint32) error {
 			return fmt.Errorf("key %d at offset %d for %d records is impossible", i, first, count)
 		}
 		offset, timeMs = first, timeMs+later
-		p.remember(entry{hash: hash, first: first, timeMs: timeMs, count: uint32(count)})
+		read = append(read, entry{hash: hash, first: first, timeMs: timeMs, count: uint32(count)})
+		if len(read) == rememberKeys || i == keys-1 {
+			p.remember(read)
+			read = read[:0]
+		}
 	}
 	return nil
 }

@@ -1,5 +1,7 @@
 package engine
 
+import "runtime"
+
 // table is a hash table with linear probing that finds a key's position in a window's queue.
 //
 //	slot, 64 bits:  tag 31 (of the hash) | 1 | low 32 bits of the sequence number        0: empty
@@ -53,6 +55,17 @@ func search(slots []uint64, h keyHash, q *queue) int {
 		}
 	}
 	return -1
+}
+
+// prefetch loads the home slots of keys. In a large table each is a cache miss, and here the misses overlap.
+func (t *table) prefetch(keys []entry) {
+	var sum uint64
+	for _, slots := range [...][]uint64{t.slots, t.old} {
+		for i := 0; i < len(keys) && len(slots) > 0; i++ {
+			sum += slots[home(slots, slotOf(keys[i].hash, 0))]
+		}
+	}
+	runtime.KeepAlive(sum) // or the compiler drops the loads
 }
 
 // put makes the hash's slot name seq.
