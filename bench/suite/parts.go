@@ -46,7 +46,7 @@ type step struct {
 	rounds int
 }
 
-// plan is the run that the page shows. It takes about 45 minutes on two cores, so only the rates and tails
+// plan is the run that the page shows. It takes about 40 minutes on two cores, so only the rates and tails
 // with the main targets get five rounds. They come first, in case a run is cut short.
 var plan = []step{
 	{"produce", 5},
