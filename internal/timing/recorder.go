@@ -79,9 +79,8 @@ func (c *cell) add(from *cell) {
 		return
 	}
 	if c.histogram == nil {
-		c.histogram = newHistogram()
-	}
-	if dropped := c.histogram.Merge(from.histogram); dropped != 0 {
+		c.histogram = from.histogram.Clone() // a loop waits for this, and merging takes twice as long
+	} else if dropped := c.histogram.Merge(from.histogram); dropped != 0 {
 		panic("bug: histograms of different shapes were merged")
 	}
 	c.sumNs += from.sumNs
