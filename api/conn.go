@@ -23,7 +23,7 @@ type conn struct {
 	loop     *loop
 	affinity affinity
 	burst    burst
-	closed   atomic.Bool // gone, for other loops
+	closed   atomic.Bool // tells other loops that it is gone, by the end of the turn
 
 	owed      int // answers not yet given to net
 	order     broker.Order

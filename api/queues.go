@@ -27,7 +27,7 @@ func take(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	if x.conn.closed.Load() { // it would use up an attempt
+	if c := x.conn; c.closed.Load() || c.loop == l && c.gone() { // it would use up an attempt
 		return reply{status: 204}, nil
 	}
 	if a.has(pAck) && !x.waited.acked {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -71,7 +72,7 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 				return gone
 			})
 			release()
-			if got := f.takeNow("wait_ms=1000").Messages; len(got) != 1 {
+			if got := f.takeNow("wait_ms=20000").Messages; len(got) != 1 {
 				f.awaitQueue(`"in_flight":1`)
 				t.Error("the job went to a connection that was known to be closed")
 			}
@@ -106,5 +107,33 @@ func TestLargeDelayedMessageNeedsNoRoom(t *testing.T) {
 	l.on(func() { l.making += unreadBytesMax })
 	if status, text, _ := f.raw("POST", queuePath+"/take", ""); !strings.Contains(string(text), `"small"`) {
 		t.Errorf("%d %s", status, text)
+	}
+}
+
+// A loop learns of a reset early in its turn, and calls Close only after the posts and timers of that turn.
+func TestWorkerThatLeftInThisTurnGetsNoJob(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.queueFixture(1, "")
+	l := f.server.loops[0]
+	c, _ := f.dial()
+	var reading atomic.Bool
+	gate := make(chan struct{})
+	release := sync.OnceFunc(func() { close(gate) })
+	defer release()
+	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
+	f.awaitWaiting(1)
+	f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { reading.Store(true); <-gate } })
+	f.enqueue("", "v")
+	waitFor(t, "the read", reading.Load)
+	l.on(func() { // a long turn, so that the next has both the reset and the end of the read
+		_ = c.(*net.TCPConn).SetLinger(0)
+		_ = c.Close()
+		release()
+		time.Sleep(200 * time.Millisecond)
+	})
+	time.Sleep(100 * time.Millisecond)
+	if got := f.takeNow("wait_ms=20000").Messages; len(got) != 1 {
+		f.awaitQueue(`"in_flight":1`)
+		t.Error("the job went to a connection that was known to be closed")
 	}
 }

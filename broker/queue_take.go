@@ -13,7 +13,7 @@ import (
 type Take struct {
 	Limit   int    // messages
 	Bytes   int    // of their keys, values and headers; the first message may exceed it
-	Most    int    // bytes of the response, which not even the first message may exceed; 0: no limit
+	Most    int    // rough size of the response, which binds the first message too; 0: no limit
 	LeaseMs uint64 // 0: that of the settings
 }
 
