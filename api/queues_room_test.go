@@ -51,10 +51,6 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 				c, _ = f.dial()
 			}
 			home := f.home(c)
-			var reading atomic.Bool
-			gate := make(chan struct{})
-			release := sync.OnceFunc(func() { close(gate) })
-			defer release()
 			fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 			f.awaitWaiting(1)
 			var worker *conn
@@ -63,9 +59,7 @@ func TestWorkerThatLeftDuringAReadGetsNoJob(t *testing.T) {
 					worker = lp.conn
 				}
 			})
-			f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { reading.Store(true); <-gate } })
-			f.enqueue("", "v")
-			waitFor(t, "the read", reading.Load)
+			release := f.enqueueAndHoldRead(t)
 			_ = c.Close()
 			waitFor(t, "the close", func() (gone bool) {
 				home.on(func() { gone = worker.gone() })
@@ -116,15 +110,9 @@ func TestWorkerThatLeftInThisTurnGetsNoJob(t *testing.T) {
 	f.queueFixture(1, "")
 	l := f.server.loops[0]
 	c, _ := f.dial()
-	var reading atomic.Bool
-	gate := make(chan struct{})
-	release := sync.OnceFunc(func() { close(gate) })
-	defer release()
 	fmt.Fprint(c, post(queuePath+"/take?wait_ms=30000", ""))
 	f.awaitWaiting(1)
-	f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { reading.Store(true); <-gate } })
-	f.enqueue("", "v")
-	waitFor(t, "the read", reading.Load)
+	release := f.enqueueAndHoldRead(t)
 	l.on(func() { // a long turn, so that the next has both the reset and the end of the read
 		_ = c.(*net.TCPConn).SetLinger(0)
 		_ = c.Close()
@@ -136,4 +124,17 @@ func TestWorkerThatLeftInThisTurnGetsNoJob(t *testing.T) {
 		f.awaitQueue(`"in_flight":1`)
 		t.Error("the job went to a connection that was known to be closed")
 	}
+}
+
+// enqueueAndHoldRead adds a job, and returns once a waiting take is reading it from the disk. release ends that read.
+func (f *fixture) enqueueAndHoldRead(t *testing.T) (release func()) {
+	t.Helper()
+	var reading atomic.Bool
+	gate := make(chan struct{})
+	release = sync.OnceFunc(func() { close(gate) })
+	t.Cleanup(release)
+	f.log.Set(func(l *memLog) { l.Cold, l.Gate = true, func() { reading.Store(true); <-gate } })
+	f.enqueue("", "v")
+	waitFor(t, "the read", reading.Load)
+	return release
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -24,15 +23,7 @@ func TestIggySend(t *testing.T) {
 func TestIggyReply(t *testing.T) {
 	d := &iggyDialect{}
 	for status, failure := range map[int]string{0: "", 40: "status 40"} {
-		answer := iggyBytes{}.uint32(status).uint32(0)
-		for cut := range answer {
-			if r, err := d.reply(answer[:cut], 0); err != nil || r.used != 0 || r.need > len(answer) {
-				t.Errorf("status %d, cut at %d: %+v, %v", status, cut, r, err)
-			}
-		}
-		if r, err := d.reply(slices.Repeat(answer, 2), 0); err != nil || r.used != len(answer) || r.failure != failure {
-			t.Errorf("status %d: %+v, %v", status, r, err)
-		}
+		checkReply(t, d, iggyBytes{}.uint32(status).uint32(0), failure)
 	}
 	if _, err := d.reply([]byte("HTTP/1.1 400"), 0); !errors.Is(err, errNotIggy) {
 		t.Errorf("another protocol: %v", err)

@@ -21,18 +21,23 @@ func kafkaAnswer(code int) []byte {
 	return kafkaBytes{}.bytes(head.int16(code).int64(7).int64(-1).int64(0).int32(0))
 }
 
+// checkReply wants d to wait for the whole answer, and then to take no more than that.
+func checkReply(t *testing.T, d dialect, answer []byte, failure string) {
+	t.Helper()
+	for cut := range answer {
+		if r, err := d.reply(answer[:cut], 0); err != nil || r.used != 0 || r.need > len(answer) {
+			t.Errorf("failure %q, cut at %d: %+v, %v", failure, cut, r, err)
+		}
+	}
+	if r, err := d.reply(slices.Repeat(answer, 2), 0); err != nil || r.used != len(answer) || r.failure != failure {
+		t.Errorf("failure %q: %+v, %v", failure, r, err)
+	}
+}
+
 func TestKafkaReply(t *testing.T) {
 	d := &kafkaDialect{topic: "bench"}
 	for code, failure := range map[int]string{0: "", 6: "error code 6", -1: "error code -1"} {
-		answer := kafkaAnswer(code)
-		for cut := range answer {
-			if r, err := d.reply(answer[:cut], 0); err != nil || r.used != 0 || r.need > len(answer) {
-				t.Errorf("code %d, cut at %d: %+v, %v", code, cut, r, err)
-			}
-		}
-		if r, err := d.reply(slices.Repeat(answer, 2), 0); err != nil || r.used != len(answer) || r.failure != failure {
-			t.Errorf("code %d: %+v, %v", code, r, err)
-		}
+		checkReply(t, d, kafkaAnswer(code), failure)
 	}
 	if _, err := d.reply([]byte("HTTP/1.1 400"), 0); !errors.Is(err, errNotKafka) {
 		t.Errorf("another protocol: %v", err)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 
@@ -31,8 +30,8 @@ func runIggy(l *lab) error {
 	l.printed["iggy"] = firstLine(output(l.iggy, "--version"))
 	for round := range l.rounds {
 		for _, server := range iggyServers {
-			if err := exec.CommandContext(l.ctx, "sync", "-f", l.work).Run(); err != nil {
-				return fmt.Errorf("sync: %w", err)
+			if err := l.writeDirtyPages(); err != nil {
+				return err
 			}
 			measure := func() error { return l.atRest("iggy", iggyCells(server), round) }
 			if err := l.withFresh(server, measure); err != nil {

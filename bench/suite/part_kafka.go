@@ -84,8 +84,8 @@ func (m kafkaMatch) measure(l *lab) error {
 // round lets each server finish writing before the other is measured: Kafka leaves dirty pages, ayder makes spares.
 func (m kafkaMatch) round(l *lab, round int) error {
 	for _, ours := range brokerCells(m.ours) {
-		if err := exec.CommandContext(l.ctx, "sync", "-f", l.work).Run(); err != nil {
-			return fmt.Errorf("sync: %w", err)
+		if err := l.writeDirtyPages(); err != nil {
+			return err
 		}
 		if err := errors.Join(l.once(m.part, ours, round), l.settle(l.dirs[m.ours])); err != nil {
 			return err
@@ -95,6 +95,14 @@ func (m kafkaMatch) round(l *lab, round int) error {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+// writeDirtyPages keeps one server's unsynced writes out of the next one's measurement.
+func (l *lab) writeDirtyPages() error {
+	if err := exec.CommandContext(l.ctx, "sync", "-f", l.work).Run(); err != nil {
+		return fmt.Errorf("sync: %w", err)
 	}
 	return nil
 }
