@@ -36,7 +36,10 @@ func noise(size int) string {
 func TestGzipBodies(t *testing.T) {
 	eachBackend(t, func(t *testing.T, backend string) {
 		f := newFixture(t, backend, func(o *settings) { o.DefaultPartitions = 1 })
-		sizes := []int{0, 1, 1000, inlineInflateBytes - 1, inlineInflateBytes, inlineInflateBytes + 1, 1 << 20, 8 << 20}
+		sizes := []int{0, 1, 1000, inlineInflateBytes - 1, inlineInflateBytes, inlineInflateBytes + 1, 1 << 20}
+		if !testing.Short() {
+			sizes = append(sizes, 8<<20)
+		}
 		for _, size := range sizes {
 			for _, body := range []string{noise(size), strings.Repeat("x", size)} {
 				z := compress(t, body)
@@ -122,6 +125,9 @@ func TestBadGzip(t *testing.T) {
 
 // TestGzipBombs: what is small and stands for much is given up as soon as it is too much.
 func TestGzipBombs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("compresses 200 MiB")
+	}
 	f := newFixture(t, "auto", func(o *settings) { o.DefaultPartitions = 1; o.HTTP.BodyMax = 1 << 20 })
 	var b bytes.Buffer
 	w, err := gzip.NewWriterLevel(&b, gzip.BestSpeed)

@@ -193,6 +193,9 @@ func TestQueryOfManyPages(t *testing.T) {
 
 // TestQueryOfLargeMessages has a page be full of bytes long before it is full of messages.
 func TestQueryOfLargeMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("decodes 60 MB")
+	}
 	f := newFixture(t, "auto")
 	f.call("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 	for i := range 20 {

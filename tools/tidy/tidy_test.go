@@ -7,6 +7,9 @@ import (
 
 // TestTree checks the whole checkout.
 func TestTree(t *testing.T) {
+	if testing.Short() {
+		t.Skip("parses the whole tree")
+	}
 	root, unparsed, err := loadTree(os.DirFS("../.."))
 	if err != nil {
 		t.Fatal(err)
