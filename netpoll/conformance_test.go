@@ -330,6 +330,23 @@ func TestSlowReader(t *testing.T) {
 	})
 }
 
+// TestLargeAnswerIsSentInTurns: other connections are served in between, however quick its reader is.
+func TestLargeAnswerIsSentInTurns(t *testing.T) {
+	backends(t, func(t *testing.T, backend string) {
+		const size = 32 << 20
+		var sent, most atomic.Int64
+		h := &script{onTurn: func(l *Loop) {
+			most.Store(max(most.Load(), l.stats.BytesOut-sent.Swap(l.stats.BytesOut)))
+		}}
+		c := dial(t, start(t, Options{Backend: backend, Loops: 1}, h))
+		c.send(fmt.Sprintf("make %d\n", size))
+		c.wantPattern(size)
+		if most.Load() > 2*sendBytesMax { // evio may send at the end of one turn and at the start of the next
+			t.Errorf("%d bytes were sent in one turn", most.Load())
+		}
+	})
+}
+
 // TestWritable: a handler that sends until the connection is full is told when it may go on, until all is sent, also
 // when the peer does not read for a while.
 func TestWritable(t *testing.T) {

@@ -283,6 +283,12 @@ func (c *Conn) beginSend() {
 	c.outHint = min(len(c.sendBuf), 1<<poolBitsMax)
 }
 
+// nextSend is the part of the send buffer for this turn.
+func (c *Conn) nextSend() []byte {
+	rest := c.sendBuf[c.sentBytes:]
+	return rest[:min(len(rest), sendBytesMax)]
+}
+
 // endSend gives sendBuf back.
 func (c *Conn) endSend() {
 	if c.sendBuf != nil {

@@ -394,12 +394,13 @@ func (e *evioEngine) receive(c *Conn, on bool) {
 
 func (e *evioEngine) send(c *Conn) {
 	for {
-		n, err := unix.Write(c.fd, c.sendBuf[c.sentBytes:])
+		n, err := unix.Write(c.fd, c.nextSend())
 		switch {
 		case err == nil:
-			if !e.l.sent(c, n, nil) {
-				return
+			if e.l.sent(c, n, nil) {
+				e.awaitRoom(c)
 			}
+			return
 		case err == unix.EAGAIN:
 			e.awaitRoom(c)
 			return

@@ -42,6 +42,7 @@ type script struct {
 	polls     bool                    // ask in every turn to poll for an hour
 	onData    func(c *Conn, b []byte) // for one test's own purposes
 	onClose   func(c *Conn)
+	onTurn    func(l *Loop)
 	async     sync.WaitGroup
 }
 
@@ -121,6 +122,9 @@ func (s *script) Timeout(c *Conn) {
 
 func (s *script) BeforeWait(l *Loop) {
 	st := l.Context.(*scriptLoop)
+	if s.onTurn != nil {
+		s.onTurn(l)
+	}
 	if s.polls {
 		l.PollUntil(l.Now() + int64(time.Hour))
 	}

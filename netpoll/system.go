@@ -6,8 +6,7 @@ import "net"
 // block. The backend calls Loop.received, ended, failed, sent and forget on the same goroutine, either from its own
 // stack or from inside one of these calls.
 type system interface {
-	// send begins sending c.sendBuf[c.sentBytes:]; Loop.sent tells what became of it. Never called while one is under
-	// way.
+	// send begins sending c.nextSend(); Loop.sent tells what became of it. Never called while one is under way.
 	send(c *Conn)
 	// receive switches receiving on or off; what was under way when it is switched off may still arrive.
 	receive(c *Conn, on bool)

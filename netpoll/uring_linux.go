@@ -306,7 +306,7 @@ func (u *uringLoop) recvOver(c *Conn, res int32) {
 
 func (u *uringLoop) send(c *Conn) {
 	s := u.ring.SQE()
-	s.PrepSend(c.fd, c.sendBuf[c.sentBytes:], 0)
+	s.PrepSend(c.fd, c.nextSend(), 0)
 	s.UserData = u.kindSend.UserData(c.id)
 	c.io.sending = true
 	c.io.outstanding++
