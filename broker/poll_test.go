@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPollsOnlyForQuickCommitsThatSomebodyAwaits(t *testing.T) {
+func TestPollsOnlyForQuickCommitsThatAFewAwait(t *testing.T) {
 	const most = int64(time.Millisecond)
 	l := &Loop{broker: &Broker{options: Options{BusyPollNs: most}}}
 	want := func(why string, deadline int64) {
@@ -18,6 +18,8 @@ func TestPollsOnlyForQuickCommitsThatSomebodyAwaits(t *testing.T) {
 	oldest := &commit{submitted: 100}
 	l.inFlight = []*commit{oldest, {submitted: 200}}
 	want("a background write", 0)
+	oldest.waiters = make([]Waiter, pollWaitersMax+1)
+	want("a large commit", 0)
 	oldest.waiters = make([]Waiter, 1)
 	want("somebody waits", 100+most)
 
