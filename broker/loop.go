@@ -40,6 +40,7 @@ type Loop struct {
 	slowCommits int // in a row, up to slowCommitsMax, that took longer than Options.BusyPollNs
 
 	gathering gathering
+	clients   closedLoop
 	waits     waits
 	timers    timers
 	notifier  notifier
