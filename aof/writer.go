@@ -132,7 +132,7 @@ func (w *Writer) place(b *record.Batch) (p place, refused uint64) {
 	return p, w.release()
 }
 
-// Flush signals that the loop has appended everything it has. It must be called before the loop sleeps, because other
+// Flush signals that the loop appends nothing more for now. It must be called before the loop sleeps, because other
 // writers' frames may be waiting for it.
 func (w *Writer) Flush() {
 	if l := w.log; l.expected.Load()&w.bit != 0 {

@@ -1,35 +1,70 @@
 package broker
 
-// When it pays to sleep until all clients of a closed loop are back, so that they share one commit
-// (docs/decisions/0022-wait-for-clients-that-come-back.md).
 const (
 	slowDiskNs           = 1e6       // a single node's quicker commits do better by overlapping
 	closedLoopClientsMin = 8         // fewer cannot be told from writes that come at an even pace
 	closedLoopClientsMax = 128       // more take too long to come back, and fill two commits well
 	closedLoopBytesMax   = 128 << 10 // beyond it a commit costs by its size
 	closedLoopWaitMaxNs  = 2e6
-	closedLoopScoreMin   = 2
-	closedLoopScoreMax   = 6
+	closedLoopPauseMax   = 511 // commits
 )
 
-// closedLoop recognises a fixed number of clients that each send the next write when the last is answered. At the end
-// of every commit the same number of writes is waiting, and none has come for a while, as nobody is left to send one.
-// Writes that come at a pace of their own rarely look like that twice in a row.
+// closedLoop lets clients share one commit if each sends its next write when the last is answered
+// (docs/decisions/0022-wait-for-clients-that-come-back.md).
+//
+// They show at the end of a commit: as many writes are waiting as last time, and none has come for a while, because
+// nobody is left to send one. The loop then sleeps until that many are back. Other loads can look the same, so the
+// next commit is the check: it must hold all of them, with nobody behind it. Each miss doubles the pause before the
+// next try.
 type closedLoop struct {
 	lastWrite int64 // when the newest waiter was parked
-	waiters   int   // at the end of the last commit
-	score     int   // commits that looked like it, less those that did not
+	waiters   int   // of all batches, at the end of the last commit
+	until     int64 // the open batch is held until then at the latest
+	trying    bool  // the next commit is the check
+	pause     int   // commits to go before the next try
+	backoff   int   // the last pause; each hit halves it
 }
 
-// observe takes the end of a commit, with the waiters of all uncommitted batches, and tells whether they are a closed
-// loop.
-func (c *closedLoop) observe(waiters int, tookNs, at int64) bool {
-	few := closedLoopClientsMin <= waiters && waiters <= closedLoopClientsMax
-	if few && waiters == c.waiters && at-c.lastWrite >= tookNs/4 {
-		c.score = min(c.score+1, closedLoopScoreMax)
-	} else {
-		c.score = max(c.score-1, 0)
+// observeClients takes the end of a commit, and decides whether the next one waits for its clients.
+func (l *Loop) observeClients(done *commit, at int64) {
+	c, took := &l.clients, at-done.submitted
+	waiters := len(done.waiters)
+	for next := range l.uncommitted {
+		waiters += len(next.waiters)
 	}
-	c.waiters = waiters
-	return few && c.score >= closedLoopScoreMin
+	same := waiters == c.waiters
+	c.waiters, c.until = waiters, 0
+	if c.trying {
+		c.check(same && waiters == len(done.waiters))
+	}
+	if c.pause > 0 {
+		c.pause--
+		return
+	}
+	closed := same && at-c.lastWrite >= took/4 && closedLoopClientsMin <= waiters && waiters <= closedLoopClientsMax
+	pays := (l.replicas != nil || took >= slowDiskNs) && done.batch.Size() <= closedLoopBytesMax
+	if closed && pays && len(l.inFlight) == 0 { // the clients of a batch in flight would not be back in time
+		c.trying, c.until = true, at+min(2*took, closedLoopWaitMaxNs)
+	}
+}
+
+func (c *closedLoop) check(hit bool) {
+	if c.trying = false; hit {
+		c.backoff /= 2
+		return
+	}
+	c.backoff = min(2*c.backoff+1, closedLoopPauseMax)
+	c.pause = c.backoff
+}
+
+// holds tells whether the open batch waits for more of the clients. A write with ConcernAsync is never held.
+func (c *closedLoop) holds(open *commit, now int64) bool {
+	if open == nil || len(open.waiters) == 0 || now >= c.until {
+		return false
+	}
+	if len(open.waiters) >= c.waiters || open.batch.Synced != nil || open.batch.Size() > closedLoopBytesMax {
+		c.until = 0
+		return false
+	}
+	return true
 }

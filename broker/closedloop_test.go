@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -10,74 +11,145 @@ import (
 	"ayder/netpoll"
 )
 
-// Writes that do not wait for answers would only be delayed if the loop slept for them.
-func TestWritesAtTheirOwnPaceAreNoClosedLoop(t *testing.T) {
-	const commits, commitNs = 20_000, 1e6
-	r := rand.New(rand.NewPCG(1, 2))
-	for pace, gap := range map[string]func() float64{"even": func() float64 { return 1 }, "random": r.ExpFloat64} {
-		for _, perCommit := range []float64{0.5, 1, 1.5, 2, 3, 4, 5, 10, 50} {
-			var c closedLoop
-			var now, next float64
-			open, mistaken := 1, 0
-			for range commits {
-				inFlight, took := open, commitNs*(0.75+r.Float64()/2)
-				if open == 0 {
-					now, inFlight, c.lastWrite = next, 1, int64(next)
-					next += gap() * commitNs / perCommit
-				}
-				for now, open = now+took, 0; next < now; next += gap() * commitNs / perCommit {
-					open, c.lastWrite = open+1, int64(next)
-				}
-				if c.observe(inFlight+open, int64(took), int64(now)) {
-					mistaken++
+// load is a model of clients and a replicated log in virtual time. The loop's own functions decide when a batch goes.
+type load struct {
+	commit   time.Duration
+	overlaps bool // a commit may begin before the one before it has ended
+	inFlight int
+
+	clients int           // each writes again when it is answered,
+	away    time.Duration // after this long on average
+
+	tick   time.Duration // others write so often,
+	burst  int           // so many times,
+	random bool          // or only on average so often
+}
+
+const (
+	modelStep    = int64(25 * time.Microsecond)
+	modelCommits = 400
+)
+
+// latency is the mean of all writes, with or without waiting for a closed loop.
+func (m load) latency(waits bool) time.Duration {
+	random := rand.New(rand.NewPCG(1, 2))
+	about := func(d time.Duration, spread float64) int64 {
+		return int64(float64(d) * (1 + spread*(2*random.Float64()-1)))
+	}
+	l := &Loop{broker: &Broker{options: Options{CommitsInFlight: m.inFlight}}, replicas: struct{ Replicated }{}}
+	if !waits {
+		l.clients.pause = math.MaxInt
+	}
+	length := modelCommits * int64(m.commit)
+	due := m.arrivals(random, length)
+	var ends []int64
+	var total, writes, lastEnd int64
+	for now := int64(0); now < length; now += modelStep {
+		for len(ends) > 0 && ends[0] <= now {
+			c := l.inFlight[0]
+			l.inFlight, ends = l.inFlight[1:], ends[1:]
+			l.observeClients(c, now)
+			for _, w := range c.waiters { // Deadline holds when it came
+				if total, writes = total+now-w.Deadline, writes+1; m.clients > 0 {
+					due[(now+about(m.away, 0.5))/modelStep+1]++
 				}
 			}
-			if mistaken > commits/200 {
-				t.Errorf("%s, %v writes per commit: mistaken after %d of %d commits", pace, perCommit, mistaken, commits)
+		}
+		for range due[now/modelStep] {
+			if l.open == nil {
+				l.open = &commit{batch: record.NewBatch(), loop: l}
+			}
+			l.open.waiters, l.clients.lastWrite = append(l.open.waiters, Waiter{Deadline: now}), now
+		}
+		if l.open == nil || l.clients.holds(l.open, now) || len(l.inFlight) == m.inFlight || !l.worthSubmitting() {
+			continue
+		}
+		if m.overlaps {
+			lastEnd = max(now+about(m.commit, 0.1), lastEnd)
+		} else {
+			lastEnd = max(now, lastEnd) + about(m.commit, 0.1)
+		}
+		l.open.submitted = now
+		l.inFlight, ends, l.open = append(l.inFlight, l.open), append(ends, lastEnd), nil
+	}
+	return time.Duration(total / writes)
+}
+
+// arrivals are the writes that follow no answer, by step.
+func (m load) arrivals(random *rand.Rand, length int64) []int {
+	due := make([]int, (length+2*int64(m.away))/modelStep+2)
+	for range m.clients {
+		due[random.Int64N(int64(m.commit))/modelStep]++
+	}
+	for at := int64(0); m.tick > 0 && at < length; {
+		if due[at/modelStep] += m.burst; m.random {
+			at += int64(float64(m.tick) * random.ExpFloat64())
+		} else {
+			at += int64(m.tick)
+		}
+	}
+	return due
+}
+
+func TestWaitingHelpsAClosedLoopAndSparesOthers(t *testing.T) {
+	const ms = time.Millisecond
+	check := func(why string, most float64, m load) {
+		for m.inFlight = 1; m.inFlight <= 2; m.inFlight++ {
+			if with, without := m.latency(true), m.latency(false); float64(with) > most*float64(without) {
+				t.Errorf("%s: a write takes %v instead of %v: %+v", why, with, without, m)
 			}
 		}
 	}
+	check("a cluster", 0.7, load{commit: ms, clients: 16, away: ms / 10})
+	check("a slow disk", 0.7, load{commit: 10 * ms, clients: 64, away: ms / 2})
+
+	const noLoss = 1.03
+	check("distant clients", noLoss, load{commit: 5 * ms, clients: 16, away: 5 * ms / 2})
+	check("commits that overlap", noLoss, load{commit: 10 * ms, overlaps: true, clients: 16, away: ms / 10})
+	for _, tick := range []time.Duration{ms / 2, ms, 2 * ms, 4 * ms} {
+		check("bursts", noLoss, load{commit: 3 * ms / 2, overlaps: true, tick: tick, burst: 8})
+		check("an even pace", noLoss, load{commit: ms, tick: tick / 8, burst: 1})
+		check("a random pace", noLoss, load{commit: ms, tick: tick / 8, burst: 1, random: true})
+	}
 }
 
-func TestWhichClientsTheLoopSleepsFor(t *testing.T) {
+func TestWhichClientsAreWaitedFor(t *testing.T) {
 	const ms = int64(time.Millisecond)
 	for why, c := range map[string]struct {
-		clients, bytes int
-		took, wait     int64
-		cluster        bool
+		clients, bytes  int
+		took, wait      int64
+		alone, inFlight bool
 	}{
-		"a cluster":      {clients: 8, took: ms / 2, cluster: true, wait: ms},
-		"a slow disk":    {clients: 8, took: 30 * ms, wait: closedLoopWaitMaxNs},
-		"a quick disk":   {clients: 8, took: ms / 2},
-		"a lone client":  {clients: 1, took: ms, cluster: true},
-		"very many":      {clients: closedLoopClientsMax + 1, took: ms, cluster: true},
-		"large messages": {clients: 8, bytes: closedLoopBytesMax, took: ms, cluster: true},
+		"a cluster":         {clients: 8, took: ms / 2, wait: ms},
+		"a slow disk":       {clients: 8, took: 30 * ms, alone: true, wait: closedLoopWaitMaxNs},
+		"a quick disk":      {clients: 8, took: ms / 2, alone: true},
+		"too few":           {clients: closedLoopClientsMin - 1, took: ms},
+		"too many":          {clients: closedLoopClientsMax + 1, took: ms},
+		"large messages":    {clients: 8, bytes: closedLoopBytesMax, took: ms},
+		"another in flight": {clients: 8, took: ms, inFlight: true},
 	} {
-		l := &Loop{}
-		if c.cluster {
-			l.replicas = struct{ Replicated }{}
-		}
 		done := &commit{batch: record.NewBatch(), waiters: make([]Waiter, c.clients)}
 		done.batch.Load(&record.Header{}, make([]byte, c.bytes))
-		for range closedLoopScoreMin + 1 {
-			if l.gathering.sleeps {
-				t.Errorf("%s: sleeps before the clients are known", why)
-			}
-			l.gatherAfter(done, c.took)
+		l := &Loop{}
+		if !c.alone {
+			l.replicas = struct{ Replicated }{}
 		}
-		if g := l.gathering; g.sleeps != (c.wait > 0) || g.sleeps && g.until != c.took+c.wait {
-			t.Errorf("%s: %+v, want a wait of %d", why, g, c.wait)
+		if c.inFlight {
+			l.inFlight = []*commit{done}
+		}
+		l.observeClients(done, c.took)
+		l.observeClients(done, c.took)
+		if wait := max(l.clients.until-c.took, 0); wait != c.wait {
+			t.Errorf("%s: waits %d ns, want %d", why, wait, c.wait)
 		}
 	}
 }
 
-func TestSleepingForClientsEnds(t *testing.T) {
+func TestWaitingForClientsEnds(t *testing.T) {
 	f := newFixture(t, 1)
 	p := f.create("t", 1).Partition(0)
 	expect := func(clients int, wait time.Duration) {
-		f.on(p.Stream(), func(l *Loop) {
-			l.gathering = gathering{expected: clients, until: netpoll.Now() + int64(wait), sleeps: true}
-		})
+		f.on(p.Stream(), func(l *Loop) { l.clients = closedLoop{waiters: clients, until: netpoll.Now() + int64(wait)} })
 	}
 
 	expect(3, time.Hour)

@@ -86,7 +86,7 @@ type Shared interface {
 	// false, wake is called later.
 	Claim(bytes int) bool
 	Release()
-	// Flush ends a turn: the loop has appended what it has, and the next write need not wait for it.
+	// Flush ends a turn: the loop appends no more for now, and the next write need not wait for it.
 	Flush()
 	// Writing reports that this loop is performing a write, possibly for other loops, and must not exit.
 	Writing() bool

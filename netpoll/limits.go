@@ -48,8 +48,8 @@ const (
 	// keepAliveSeconds is the silence after which the kernel probes a peer, and the time between probes. Package net
 	// does the same for the TLS listener.
 	keepAliveSeconds = 15
-	// sendBytesMax is how much one connection sends in a turn. A quick reader keeps the socket from filling, so one send
-	// of a large answer would hold up the loop for milliseconds.
+	// sendBytesMax is how much one connection sends in a turn. A quick reader keeps the socket from filling, so one
+	// send of a large answer would hold up the loop for milliseconds.
 	sendBytesMax = 1 << 20
 	// tlsUnsentBytes is how much may wait unsent in the socket of a TLS connection.
 	tlsUnsentBytes = 256 << 10
