@@ -38,12 +38,16 @@ test: ## run all tests, or those of PACKAGES; with AYDER_TEST_LONG=1 their long 
 
 race: ## their short form under the race detector, with the checks of invariants and servers of four loops; needs a C compiler
 race: TEST_MAX = 40m
-race: TESTFLAGS = -short $(AYDER_BUILD_FLAGS)
 race: export AYDER_BUILD_FLAGS = -race -tags invariants
 race: export AYDER_TEST_LOOPS = 4
 # Without this every program that a test starts sleeps for a second when it ends.
 race: export GORACE = atexit_sleep_ms=0
-race: test
+race: LISTED = $(or $(shell $(GO) list $(PACKAGES)),$(error no packages in $(PACKAGES)))
+race: RUN = $(GO) test -timeout $(TEST_MAX) -short $(TESTFLAGS)
+# The tests of cmd/ayder are clients of the real program. That is built with the detector; in them it only costs time.
+race:
+	$(if $(filter-out %/cmd/ayder,$(LISTED)),$(RUN) $(AYDER_BUILD_FLAGS) $(filter-out %/cmd/ayder,$(LISTED)))
+	$(if $(filter %/cmd/ayder,$(LISTED)),$(RUN) ./cmd/ayder)
 
 lint: ## vet (also the modules below bench), format, staticcheck, builds for arm64 and darwin, go.mod is tidy
 	$(GO) vet ./...

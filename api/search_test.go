@@ -148,6 +148,9 @@ func TestSearchCutsAndDecodes(t *testing.T) {
 
 // Offsets that retention has passed stand for the floor, and a search that runs out of time says how far it came.
 func TestSearchBounds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches 50,000 messages many times")
+	}
 	f := newFixture(t, "auto")
 	f.create(1)
 	f.produceTo("t", 0, numbered(0, 50_000)...)
