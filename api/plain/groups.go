@@ -183,8 +183,8 @@ type groupPartition struct {
 // DescribeGroup returns a group's position in every partition, and its members.
 func DescribeGroup(r *Request) (any, error) {
 	group := r.Path["group"]
-	first := smallest[broker.Position]{most: groupPartitionsMax, compare: byPlace}
-	memberships, err := r.positions(group, first.add)
+	first := smallest[broker.Position]{most: groupPartitionsMax, compare: byPlace, pace: &r.pace}
+	memberships, err := r.positions(group, func(p broker.Position) { first.add(p) })
 	if err != nil {
 		return nil, err
 	}

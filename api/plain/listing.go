@@ -1,7 +1,9 @@
 package plain
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"maps"
 	"math"
 	"slices"
@@ -42,7 +44,7 @@ func newListing[T any](r *Request, limit int, name func(T) string, figures map[s
 	case descending:
 		sign = -1
 	}
-	l.first.most = l.skip + r.number("limit", limit)
+	l.first.most, l.first.pace = l.skip+r.number("limit", limit), &r.pace
 	l.first.compare = func(a, b T) int {
 		if figure == nil {
 			return sign * strings.Compare(name(a), name(b))
@@ -75,6 +77,32 @@ func (l *listing[T]) page() ([]T, pageEnd) {
 		end.Total = &l.first.total
 	}
 	return items, end
+}
+
+// withItems renders answer with items in its first array, which must be empty. It is for lists without a limit, which
+// take too long to encode in one step.
+func withItems[T any](r *Request, answer any, items []T) (Response, error) {
+	frame, err := json.Marshal(answer)
+	if err != nil {
+		return Response{}, err
+	}
+	at := bytes.Index(frame, []byte("[]")) + 1
+	body := bytes.NewBuffer(append(make([]byte, headroomBytes), frame[:at]...))
+	e := newEncoder(body)
+	for i, item := range items {
+		if i == 1 { // the first shows how much room they need; growing by doubling would copy megabytes at a time
+			body.Grow((body.Len() - headroomBytes) * len(items))
+		}
+		if err := e.Encode(item); err != nil {
+			return Response{}, err
+		}
+		if body.Truncate(body.Len() - len("\n")); i < len(items)-1 {
+			body.WriteByte(',')
+		}
+		r.pace.step()
+	}
+	body.Write(append(frame[at:], '\n'))
+	return Response{Status: 200, Body: body.Bytes(), Headroom: headroomBytes}, nil
 }
 
 // flag is a query parameter that was checked to be true or false.

@@ -58,6 +58,8 @@ type Request struct {
 	// Progress reports that the response is taking a while. A client that accepts JSON lines is sent the line, and
 	// later the response as the last line. Any goroutine may call it.
 	Progress func(line []byte)
+
+	pace pacer
 }
 
 // number is a query parameter that was checked to be one.
@@ -128,10 +130,14 @@ func (h Handler) Serve(r *Request) (Response, error) {
 			response.Headroom = headroomBytes
 		}
 		body := bytes.NewBuffer(make([]byte, response.Headroom))
-		e := json.NewEncoder(body)
-		e.SetEscapeHTML(false)
-		err = e.Encode(response.value)
+		err = newEncoder(body).Encode(response.value)
 		response.Body = body.Bytes()
 	}
 	return response, err
+}
+
+func newEncoder(body *bytes.Buffer) *json.Encoder {
+	e := json.NewEncoder(body)
+	e.SetEscapeHTML(false)
+	return e
 }

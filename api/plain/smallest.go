@@ -6,21 +6,28 @@ import "slices"
 type smallest[T any] struct {
 	most    int
 	compare func(a, b T) int
+	pace    *pacer
 	kept    []T
 	total   int // of values added
 }
 
-func (s *smallest[T]) add(v T) {
+// add tells whether v was kept.
+func (s *smallest[T]) add(v T) bool {
+	s.pace.step()
 	trimmed := s.total > len(s.kept)
 	if s.total++; trimmed && s.compare(s.kept[s.most-1], v) < 0 {
-		return
+		return false
 	}
 	if s.kept = append(s.kept, v); len(s.kept) == 2*s.most {
 		s.kept = s.sorted()
 	}
+	return true
 }
 
 func (s *smallest[T]) sorted() []T {
-	slices.SortFunc(s.kept, s.compare)
+	slices.SortFunc(s.kept, func(a, b T) int {
+		s.pace.step()
+		return s.compare(a, b)
+	})
 	return s.kept[:min(len(s.kept), s.most)]
 }

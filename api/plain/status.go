@@ -1,7 +1,6 @@
 package plain
 
 import (
-	"bytes"
 	"cmp"
 
 	"ayder/broker"
@@ -52,13 +51,12 @@ func Metrics(r *Request) (any, error) {
 	observeTopics(r, s)
 	r.Server.Broker.Observe(s)
 	r.Server.Observe(s)
-	var text bytes.Buffer
-	err := r.Server.Exposition.Render(&text, s)
-	return Response{Status: 200, ContentType: metrics.ContentType, Body: text.Bytes()}, err
+	text, err := r.Server.Exposition.Render(s, r.pace.step)
+	return Response{Status: 200, ContentType: metrics.ContentType, Body: text}, err
 }
 
 func observeTopics(r *Request, s *metrics.Sample) {
-	first := smallest[*engine.Topic]{most: metrics.PartitionsMax, compare: byName}
+	first := smallest[*engine.Topic]{most: metrics.PartitionsMax, compare: byName, pace: &r.pace}
 	series := !r.flag("totals")
 	for t := range r.Server.Broker.Engine().AllTopics() {
 		if s.Topics++; series && r.Reaches(t.Name()) {
@@ -83,7 +81,7 @@ func observeLoops(r *Request, s *metrics.Sample) error {
 }
 
 func observeGroups(r *Request, s *metrics.Sample) error {
-	worst := smallest[metrics.GroupLag]{most: metrics.GroupLagsMax, compare: byLag}
+	worst := smallest[metrics.GroupLag]{most: metrics.GroupLagsMax, compare: byLag, pace: &r.pace}
 	_, err := r.Positions("", func(p broker.Position) {
 		n := p.Partition.Stream().Partition
 		worst.add(metrics.GroupLag{Group: p.Group, Topic: p.Topic, Partition: n, Messages: p.Lag()})

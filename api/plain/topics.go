@@ -104,10 +104,10 @@ func summarizeTopic(t *engine.Topic) topicSummary {
 	return sum
 }
 
-var topicFigures = map[string]func(topicSummary) uint64{
-	"partitions": func(t topicSummary) uint64 { return uint64(t.Partitions) },
-	"messages":   func(t topicSummary) uint64 { return t.Messages },
-	"bytes":      func(t topicSummary) uint64 { return t.Bytes },
+var topicFigures = map[string]func(*topicSummary) uint64{
+	"partitions": func(t *topicSummary) uint64 { return uint64(t.Partitions) },
+	"messages":   func(t *topicSummary) uint64 { return t.Messages },
+	"bytes":      func(t *topicSummary) uint64 { return t.Bytes },
 }
 
 // ListTopics names the topics that the token reaches: all of them, unless a limit is given.
@@ -118,17 +118,21 @@ func ListTopics(r *Request) (any, error) {
 		pageEnd
 		role
 	}
-	list, err := newListing(r, math.MaxInt32, func(t topicSummary) string { return t.Topic }, topicFigures)
+	list, err := newListing(r, math.MaxInt32, func(t *topicSummary) string { return t.Topic }, topicFigures)
 	if err != nil {
 		return nil, err
 	}
+	next := new(topicSummary)
 	for t := range r.Topics {
-		if list.takes(t.Name()) {
-			list.first.add(summarizeTopic(t))
+		if !list.takes(t.Name()) {
+			continue
+		}
+		if *next = summarizeTopic(t); list.first.add(next) {
+			next = new(topicSummary)
 		}
 	}
 	topics, end := list.page()
-	return answer{Topics: topics, pageEnd: end, role: r.role()}, nil
+	return withItems(r, answer{Topics: []topicSummary{}, pageEnd: end, role: r.role()}, topics)
 }
 
 // DescribeTopic returns a topic's settings, each partition's offset range and, given a time, its offset at that time.

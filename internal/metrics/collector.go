@@ -14,7 +14,7 @@ import (
 // To add a metric, add a row to the table: tests render every row and check its name with promlint.
 type family struct {
 	desc    *prometheus.Desc
-	collect func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric)
+	collect func(d *prometheus.Desc, s *Sample, out series)
 }
 
 // families lists every ayder_ metric but ayder_build_info, which needs no sample.
@@ -167,23 +167,6 @@ var families = []family{
 		}),
 }
 
-// collector is a prometheus.Collector over one sample.
-type collector struct{ sample *Sample }
-
-// Describe sends every description, so that the registry can check names and labels.
-func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, f := range families {
-		ch <- f.desc
-	}
-}
-
-// Collect sends every series.
-func (c collector) Collect(ch chan<- prometheus.Metric) {
-	for _, f := range families {
-		f.collect(f.desc, c.sample, ch)
-	}
-}
-
 // The rest are the kinds of rows and the readers with labels.
 
 func describe(name, help string, labels ...string) *prometheus.Desc {
@@ -199,34 +182,32 @@ func counter(name, help string, read func(*Sample) float64) family {
 }
 
 func single(name, help string, kind prometheus.ValueType, read func(*Sample) float64) family {
-	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
-		ch <- prometheus.MustNewConstMetric(d, kind, read(s))
+	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, out series) {
+		out.add(d, kind, read(s))
 	}}
 }
 
-func labelled(
-	name, help string, collect func(*prometheus.Desc, *Sample, chan<- prometheus.Metric), labels ...string,
-) family {
+func labelled(name, help string, collect func(*prometheus.Desc, *Sample, series), labels ...string) family {
 	return family{describe(name, help, labels...), collect}
 }
 
 // histogram is a family that adds up one histogram of every loop; perUnit of its values are one of
 // the metric's unit.
 func histogram(name, help string, perUnit float64, of func(*CommitStats) *Histogram) family {
-	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, out series) {
 		var total histogramSnapshot
 		for _, c := range s.Commits {
 			total.add(of(c).snapshot())
 		}
 		count, buckets := total.cumulative(perUnit)
-		ch <- prometheus.MustNewConstHistogram(d, count, float64(total.Sum)/perUnit, buckets)
+		out.addHistogram(d, count, float64(total.Sum)/perUnit, buckets)
 	}}
 }
 
 func perPipeline(name, help string, read func(*Pipeline) float64) family {
-	return family{describe(name, help, "pipeline"), func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+	return family{describe(name, help, "pipeline"), func(d *prometheus.Desc, s *Sample, out series) {
 		for i := range s.Pipelines {
-			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, read(&s.Pipelines[i]), s.Pipelines[i].Name)
+			out.add(d, prometheus.GaugeValue, read(&s.Pipelines[i]), s.Pipelines[i].Name)
 		}
 	}}
 }
@@ -236,10 +217,10 @@ func perQueueGroup(name, help string, read func(*QueueGroup) float64) family {
 	if strings.HasSuffix(name, "_total") {
 		kind = prometheus.CounterValue
 	}
-	return labelled("queue_group_"+name, help, func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+	return labelled("queue_group_"+name, help, func(d *prometheus.Desc, s *Sample, out series) {
 		for i := range s.QueueGroups {
 			q := &s.QueueGroups[i]
-			ch <- prometheus.MustNewConstMetric(d, kind, read(q), q.Topic, q.Group)
+			out.add(d, kind, read(q), q.Topic, q.Group)
 		}
 	}, "topic", "group")
 }
@@ -247,11 +228,10 @@ func perQueueGroup(name, help string, read func(*QueueGroup) float64) family {
 func perPartition(name, help string, read func(*Partition) uint64) family {
 	return family{
 		describe(name, help, "topic", "partition"),
-		func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+		func(d *prometheus.Desc, s *Sample, out series) {
 			for i := range shown(s.Partitions) {
 				p := &s.Partitions[i]
-				ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(p)), p.Topic,
-					strconv.Itoa(int(p.Partition)))
+				out.add(d, prometheus.GaugeValue, float64(read(p)), p.Topic, strconv.Itoa(int(p.Partition)))
 			}
 		},
 	}
@@ -261,35 +241,34 @@ func shown(partitions []Partition) []Partition {
 	return partitions[:min(len(partitions), PartitionsMax)]
 }
 
-func collectGroupLags(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+func collectGroupLags(d *prometheus.Desc, s *Sample, out series) {
 	for _, g := range s.GroupLags[:min(len(s.GroupLags), GroupLagsMax)] {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic,
-			strconv.Itoa(int(g.Partition)))
+		out.add(d, prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic, strconv.Itoa(int(g.Partition)))
 	}
 }
 
 // collectDisk reports nothing where the file system does not say.
-func collectDisk(read func(*Log) uint64) func(*prometheus.Desc, *Sample, chan<- prometheus.Metric) {
-	return func(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+func collectDisk(read func(*Log) uint64) func(*prometheus.Desc, *Sample, series) {
+	return func(d *prometheus.Desc, s *Sample, out series) {
 		if s.Log.SizeBytes > 0 {
-			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(&s.Log)))
+			out.add(d, prometheus.GaugeValue, float64(read(&s.Log)))
 		}
 	}
 }
 
-func collectCertificates(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+func collectCertificates(d *prometheus.Desc, s *Sample, out series) {
 	for _, c := range s.Certificates {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Use)
+		out.add(d, prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Use)
 	}
 }
 
-func collectBackend(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
-	ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, 1, s.Backend, s.BackendReason)
+func collectBackend(d *prometheus.Desc, s *Sample, out series) {
+	out.add(d, prometheus.GaugeValue, 1, s.Backend, s.BackendReason)
 }
 
 // collectRequests reports the statuses that occurred: the full product of routes and statuses would
 // be a thousand series of zeros.
-func collectRequests(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+func collectRequests(d *prometheus.Desc, s *Sample, out series) {
 	for route, name := range s.Routes {
 		for kind := range statusKinds {
 			total := uint64(0)
@@ -297,7 +276,7 @@ func collectRequests(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric)
 				total += c.requests[route*statusKinds+kind].Load()
 			}
 			if total > 0 {
-				ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(total), name, statusLabel(kind))
+				out.add(d, prometheus.CounterValue, float64(total), name, statusLabel(kind))
 			}
 		}
 	}
@@ -311,7 +290,7 @@ var stageBoundsNs = []int64{
 	1_000_000_000, 5_000_000_000, 30_000_000_000,
 }
 
-func collectStages(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+func collectStages(d *prometheus.Desc, s *Sample, out series) {
 	if s.Timing == nil {
 		return
 	}
@@ -325,15 +304,14 @@ func collectStages(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
 			for i, n := range s.Timing.Cumulative(route, stage, stageBoundsNs) {
 				buckets[seconds(stageBoundsNs[i])] = n
 			}
-			ch <- prometheus.MustNewConstHistogram(d, uint64(st.Count), seconds(st.SumNs), buckets,
-				s.Routes[route], stage.String())
+			out.addHistogram(d, uint64(st.Count), seconds(st.SumNs), buckets, s.Routes[route], stage.String())
 		}
 	}
 }
 
-func collectQueues(d *prometheus.Desc, s *Sample, ch chan<- prometheus.Metric) {
+func collectQueues(d *prometheus.Desc, s *Sample, out series) {
 	for _, q := range s.Queues {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(q.Depth), q.Name, strconv.Itoa(q.Loop))
+		out.add(d, prometheus.GaugeValue, float64(q.Depth), q.Name, strconv.Itoa(q.Loop))
 	}
 }
 

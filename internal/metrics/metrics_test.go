@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -71,11 +70,15 @@ func render(t *testing.T, s *Sample) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out bytes.Buffer
-	if err := e.Render(&out, s); err != nil {
+	steps := 0
+	out, err := e.Render(s, func() { steps++ })
+	if err != nil {
 		t.Fatal(err)
 	}
-	return out.String()
+	if lines := bytes.Count(out, []byte("\n")); steps < lines+3*len(shown(s.Partitions)) {
+		t.Errorf("%d lines in %d steps", lines, steps)
+	}
+	return string(out)
 }
 
 func TestRenderedSeries(t *testing.T) {
@@ -222,19 +225,10 @@ func TestRenderErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	twice := &Sample{Partitions: []Partition{{Topic: "t"}, {Topic: "t"}}}
-	if err := e.Render(&bytes.Buffer{}, twice); err == nil || !strings.Contains(err.Error(), "render metrics: ") {
+	if _, err := e.Render(twice, func() {}); err == nil || !strings.Contains(err.Error(), "render metrics: ") {
 		t.Errorf("the same partition twice: %v", err)
 	}
-	if err := e.Render(failing{}, &Sample{}); !errors.Is(err, errFull) {
-		t.Errorf("a writer that fails: %v", err)
-	}
 }
-
-var errFull = errors.New("full")
-
-type failing struct{}
-
-func (failing) Write([]byte) (int, error) { return 0, errFull }
 
 func TestHistogramBuckets(t *testing.T) {
 	h := newHistogram(10, 20, 30)
@@ -335,10 +329,8 @@ func BenchmarkRender(b *testing.B) {
 		b.Fatal(err)
 	}
 	s := fullSample()
-	var out bytes.Buffer
 	for b.Loop() {
-		out.Reset()
-		if err := e.Render(&out, s); err != nil {
+		if _, err := e.Render(s, func() {}); err != nil {
 			b.Fatal(err)
 		}
 	}

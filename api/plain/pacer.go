@@ -1,0 +1,30 @@
+package plain
+
+import "ayder/netpoll"
+
+const (
+	paceSteps = 16      // between two looks at the clock
+	paceNs    = 250_000 // of work between two offers of the core
+	paceShare = 3       // a call is at most so many times as long away from its core as on it
+)
+
+// pacer makes a long computation offer its core to other threads.
+//
+// The kernel often queues a thread that wakes behind the one that is running, even if another core is idle, and leaves
+// it there until the next timer tick. A loop or a client would wait milliseconds for somebody's list.
+type pacer struct {
+	steps int
+	next  int64 // when to offer the core
+}
+
+// step is called between small pieces of work, by one goroutine at a time.
+func (p *pacer) step() {
+	if p.steps++; p.steps%paceSteps != 0 {
+		return
+	}
+	if now := netpoll.Now(); now >= p.next {
+		yieldCore()
+		back := netpoll.Now()
+		p.next = back + max(paceNs, (back-now)/paceShare) // or a busy machine would starve the call
+	}
+}
