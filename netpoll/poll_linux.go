@@ -39,7 +39,7 @@ func (u *uringLoop) poll(until int64) error {
 		if before >= until {
 			return nil
 		}
-		_, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0)
+		Yield()
 		u.backoff.yielded(before, Now())
 	}
 }
@@ -62,3 +62,6 @@ func (b *pollBackoff) yielded(from, to int64) {
 		b.until = max(b.until, to-int64(pollCredit)) + pollLossRatio*min(lost, int64(pollCredit)/10)
 	}
 }
+
+// Yield lets threads that wait for the caller's core run first. Long work beside the loops should call it often.
+func Yield() { _, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }

@@ -9,3 +9,6 @@ func newUringEngine(*Server) (engine, error) { return nil, ErrUnsupported }
 
 // Inject closes fd: only the io_uring backend can take over a socket.
 func (l *Loop) Inject(fd int) { _ = unix.Close(fd) }
+
+// Yield does nothing here: it works around Linux's scheduler.
+func Yield() {}

@@ -23,7 +23,7 @@ func (p *pacer) step() {
 		return
 	}
 	if now := netpoll.Now(); now >= p.next {
-		yieldCore()
+		netpoll.Yield()
 		back := netpoll.Now()
 		p.next = back + max(paceNs, (back-now)/paceShare) // or a busy machine would starve the call
 	}

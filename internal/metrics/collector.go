@@ -13,8 +13,9 @@ import (
 //
 // To add a metric, add a row to the table: tests render every row and check its name with promlint.
 type family struct {
-	desc    *prometheus.Desc
-	collect func(d *prometheus.Desc, s *Sample, out series)
+	name, help string
+	desc       *prometheus.Desc
+	collect    func(s *Sample, out *series)
 }
 
 // families lists every ayder_ metric but ayder_build_info, which needs no sample.
@@ -135,14 +136,10 @@ var families = []family{
 		func(s *Sample) float64 { return float64(s.Log.DiskBytes) }),
 	gauge("log_quarantine_bytes", "Size of damaged files in quarantine; nothing reads or removes them.",
 		func(s *Sample) float64 { return float64(s.Log.AsideBytes) }),
-	{
-		describe("disk_free_bytes", "Free space on the log's file system."),
-		collectDisk(func(l *Log) uint64 { return l.FreeBytes }),
-	},
-	{
-		describe("disk_size_bytes", "Size of the log's file system."),
-		collectDisk(func(l *Log) uint64 { return l.SizeBytes }),
-	},
+	labelled("disk_free_bytes", "Free space on the log's file system.",
+		collectDisk(func(l *Log) uint64 { return l.FreeBytes })),
+	labelled("disk_size_bytes", "Size of the log's file system.",
+		collectDisk(func(l *Log) uint64 { return l.SizeBytes })),
 	gauge("storage_failed", "Whether the log has stopped after a failed sync (1) or not (0).",
 		func(s *Sample) float64 { return flag(s.Log.Failed) }),
 
@@ -169,10 +166,6 @@ var families = []family{
 
 // The rest are the kinds of rows and the readers with labels.
 
-func describe(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("ayder_"+name, help, labels, nil)
-}
-
 func gauge(name, help string, read func(*Sample) float64) family {
 	return single(name, help, prometheus.GaugeValue, read)
 }
@@ -182,34 +175,35 @@ func counter(name, help string, read func(*Sample) float64) family {
 }
 
 func single(name, help string, kind prometheus.ValueType, read func(*Sample) float64) family {
-	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, out series) {
-		out.add(d, kind, read(s))
-	}}
+	return labelled(name, help, func(s *Sample, out *series) {
+		out.add(kind, read(s))
+	})
 }
 
-func labelled(name, help string, collect func(*prometheus.Desc, *Sample, series), labels ...string) family {
-	return family{describe(name, help, labels...), collect}
+func labelled(name, help string, collect func(*Sample, *series), labels ...string) family {
+	name = "ayder_" + name
+	return family{name, help, prometheus.NewDesc(name, help, labels, nil), collect}
 }
 
 // histogram is a family that adds up one histogram of every loop; perUnit of its values are one of
 // the metric's unit.
 func histogram(name, help string, perUnit float64, of func(*CommitStats) *Histogram) family {
-	return family{describe(name, help), func(d *prometheus.Desc, s *Sample, out series) {
+	return labelled(name, help, func(s *Sample, out *series) {
 		var total histogramSnapshot
 		for _, c := range s.Commits {
 			total.add(of(c).snapshot())
 		}
 		count, buckets := total.cumulative(perUnit)
-		out.addHistogram(d, count, float64(total.Sum)/perUnit, buckets)
-	}}
+		out.addHistogram(count, float64(total.Sum)/perUnit, buckets)
+	})
 }
 
 func perPipeline(name, help string, read func(*Pipeline) float64) family {
-	return family{describe(name, help, "pipeline"), func(d *prometheus.Desc, s *Sample, out series) {
+	return labelled(name, help, func(s *Sample, out *series) {
 		for i := range s.Pipelines {
-			out.add(d, prometheus.GaugeValue, read(&s.Pipelines[i]), s.Pipelines[i].Name)
+			out.add(prometheus.GaugeValue, read(&s.Pipelines[i]), s.Pipelines[i].Name)
 		}
-	}}
+	}, "pipeline")
 }
 
 func perQueueGroup(name, help string, read func(*QueueGroup) float64) family {
@@ -217,58 +211,55 @@ func perQueueGroup(name, help string, read func(*QueueGroup) float64) family {
 	if strings.HasSuffix(name, "_total") {
 		kind = prometheus.CounterValue
 	}
-	return labelled("queue_group_"+name, help, func(d *prometheus.Desc, s *Sample, out series) {
+	return labelled("queue_group_"+name, help, func(s *Sample, out *series) {
 		for i := range s.QueueGroups {
 			q := &s.QueueGroups[i]
-			out.add(d, kind, read(q), q.Topic, q.Group)
+			out.add(kind, read(q), q.Topic, q.Group)
 		}
 	}, "topic", "group")
 }
 
 func perPartition(name, help string, read func(*Partition) uint64) family {
-	return family{
-		describe(name, help, "topic", "partition"),
-		func(d *prometheus.Desc, s *Sample, out series) {
-			for i := range shown(s.Partitions) {
-				p := &s.Partitions[i]
-				out.add(d, prometheus.GaugeValue, float64(read(p)), p.Topic, strconv.Itoa(int(p.Partition)))
-			}
-		},
-	}
+	return labelled(name, help, func(s *Sample, out *series) {
+		for i := range shown(s.Partitions) {
+			p := &s.Partitions[i]
+			out.add(prometheus.GaugeValue, float64(read(p)), p.Topic, strconv.Itoa(int(p.Partition)))
+		}
+	}, "topic", "partition")
 }
 
 func shown(partitions []Partition) []Partition {
 	return partitions[:min(len(partitions), PartitionsMax)]
 }
 
-func collectGroupLags(d *prometheus.Desc, s *Sample, out series) {
+func collectGroupLags(s *Sample, out *series) {
 	for _, g := range s.GroupLags[:min(len(s.GroupLags), GroupLagsMax)] {
-		out.add(d, prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic, strconv.Itoa(int(g.Partition)))
+		out.add(prometheus.GaugeValue, float64(g.Messages), g.Group, g.Topic, strconv.Itoa(int(g.Partition)))
 	}
 }
 
 // collectDisk reports nothing where the file system does not say.
-func collectDisk(read func(*Log) uint64) func(*prometheus.Desc, *Sample, series) {
-	return func(d *prometheus.Desc, s *Sample, out series) {
+func collectDisk(read func(*Log) uint64) func(*Sample, *series) {
+	return func(s *Sample, out *series) {
 		if s.Log.SizeBytes > 0 {
-			out.add(d, prometheus.GaugeValue, float64(read(&s.Log)))
+			out.add(prometheus.GaugeValue, float64(read(&s.Log)))
 		}
 	}
 }
 
-func collectCertificates(d *prometheus.Desc, s *Sample, out series) {
+func collectCertificates(s *Sample, out *series) {
 	for _, c := range s.Certificates {
-		out.add(d, prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Use)
+		out.add(prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Use)
 	}
 }
 
-func collectBackend(d *prometheus.Desc, s *Sample, out series) {
-	out.add(d, prometheus.GaugeValue, 1, s.Backend, s.BackendReason)
+func collectBackend(s *Sample, out *series) {
+	out.add(prometheus.GaugeValue, 1, s.Backend, s.BackendReason)
 }
 
 // collectRequests reports the statuses that occurred: the full product of routes and statuses would
 // be a thousand series of zeros.
-func collectRequests(d *prometheus.Desc, s *Sample, out series) {
+func collectRequests(s *Sample, out *series) {
 	for route, name := range s.Routes {
 		for kind := range statusKinds {
 			total := uint64(0)
@@ -276,7 +267,7 @@ func collectRequests(d *prometheus.Desc, s *Sample, out series) {
 				total += c.requests[route*statusKinds+kind].Load()
 			}
 			if total > 0 {
-				out.add(d, prometheus.CounterValue, float64(total), name, statusLabel(kind))
+				out.add(prometheus.CounterValue, float64(total), name, statusLabel(kind))
 			}
 		}
 	}
@@ -290,7 +281,7 @@ var stageBoundsNs = []int64{
 	1_000_000_000, 5_000_000_000, 30_000_000_000,
 }
 
-func collectStages(d *prometheus.Desc, s *Sample, out series) {
+func collectStages(s *Sample, out *series) {
 	if s.Timing == nil {
 		return
 	}
@@ -304,14 +295,14 @@ func collectStages(d *prometheus.Desc, s *Sample, out series) {
 			for i, n := range s.Timing.Cumulative(route, stage, stageBoundsNs) {
 				buckets[seconds(stageBoundsNs[i])] = n
 			}
-			out.addHistogram(d, uint64(st.Count), seconds(st.SumNs), buckets, s.Routes[route], stage.String())
+			out.addHistogram(uint64(st.Count), seconds(st.SumNs), buckets, s.Routes[route], stage.String())
 		}
 	}
 }
 
-func collectQueues(d *prometheus.Desc, s *Sample, out series) {
+func collectQueues(s *Sample, out *series) {
 	for _, q := range s.Queues {
-		out.add(d, prometheus.GaugeValue, float64(q.Depth), q.Name, strconv.Itoa(q.Loop))
+		out.add(prometheus.GaugeValue, float64(q.Depth), q.Name, strconv.Itoa(q.Loop))
 	}
 }
 

@@ -12,8 +12,8 @@
 //	each:    timing.Snapshot, partitions ---posted copy-----+
 //
 // Rejected: client_golang's own counters and histograms on the hot path. They are shared by all threads, and a labelled
-// one costs a hash and a lock per request. The library is used for the rest: the registry checks names, types and
-// duplicates, the encoder writes the format, the standard collectors report runtime and process.
+// one costs a hash and a lock per request. The library is used for the rest: it checks names and labels,
+// its encoder writes the format, and its standard collectors report runtime and process.
 //
 // Rendering takes milliseconds and allocates: it must run on a goroutine, never on a loop.
 //

@@ -2,13 +2,14 @@ package metrics
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"runtime"
-	"sort"
+	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 )
 
@@ -44,20 +45,22 @@ func NewExposition(b Build) (*Exposition, error) {
 
 // Render returns the sample, the runtime's and the process's metrics in the format of ContentType, families in the
 // order of their names. Thousands of series take long, so it calls step between any two. An error tells of a series
-// that must not be (twice the same labels).
+// that must not be (twice the same labels, or one that is not UTF-8).
 func (e *Exposition) Render(s *Sample, step func()) ([]byte, error) {
-	once := prometheus.NewRegistry()
-	if err := once.Register(collector{s, step}); err != nil {
+	all, err := e.standing.Gather()
+	if err != nil {
 		return nil, fmt.Errorf("render metrics: %w", err)
 	}
-	// prometheus.Gatherers would check every series a second time.
-	standing, standingErr := e.standing.Gather()
-	sampled, err := once.Gather()
-	if err := errors.Join(standingErr, err); err != nil {
-		return nil, fmt.Errorf("render metrics: %w", err)
+	for _, f := range families {
+		gathered, err := f.gather(s, step)
+		if err != nil {
+			return nil, fmt.Errorf("render metrics: %s: %w", f.name, err)
+		}
+		if len(gathered.Metric) > 0 {
+			all = append(all, gathered)
+		}
 	}
-	all := append(sampled, standing...)
-	sort.Slice(all, func(i, j int) bool { return all[i].GetName() < all[j].GetName() })
+	slices.SortFunc(all, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 	text := &steppingBuffer{step: step}
 	encoder := expfmt.NewEncoder(text, expfmt.NewFormat(expfmt.TypeTextPlain))
 	for _, f := range all {
@@ -77,51 +80,4 @@ type steppingBuffer struct {
 func (b *steppingBuffer) WriteByte(c byte) error {
 	b.step()
 	return b.Buffer.WriteByte(c)
-}
-
-// collector is a prometheus.Collector over one sample.
-type collector struct {
-	sample *Sample
-	step   func()
-}
-
-// Describe sends every description, so that the registry can check names and labels.
-func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, f := range families {
-		ch <- f.desc
-	}
-}
-
-// Collect sends every series.
-func (c collector) Collect(ch chan<- prometheus.Metric) {
-	for _, f := range families {
-		f.collect(f.desc, c.sample, series{ch, c.step})
-	}
-}
-
-// series takes the series of a family.
-type series struct {
-	to   chan<- prometheus.Metric
-	step func()
-}
-
-func (s series) add(d *prometheus.Desc, kind prometheus.ValueType, value float64, labels ...string) {
-	s.to <- steppingMetric{prometheus.MustNewConstMetric(d, kind, value, labels...), s.step}
-}
-
-func (s series) addHistogram(
-	d *prometheus.Desc, count uint64, sum float64, buckets map[float64]uint64, labels ...string,
-) {
-	s.to <- prometheus.MustNewConstHistogram(d, count, sum, buckets, labels...)
-}
-
-// steppingMetric calls step when Gather takes it, which is on Render's goroutine. Collect has another one.
-type steppingMetric struct {
-	prometheus.Metric
-	step func()
-}
-
-func (m steppingMetric) Desc() *prometheus.Desc {
-	m.step()
-	return m.Metric.Desc()
 }

@@ -228,6 +228,9 @@ func TestRenderErrors(t *testing.T) {
 	if _, err := e.Render(twice, func() {}); err == nil || !strings.Contains(err.Error(), "render metrics: ") {
 		t.Errorf("the same partition twice: %v", err)
 	}
+	if _, err := e.Render(&Sample{Partitions: []Partition{{Topic: "\xff"}}}, func() {}); err == nil {
+		t.Error("a label that is not UTF-8 was rendered")
+	}
 }
 
 func TestHistogramBuckets(t *testing.T) {

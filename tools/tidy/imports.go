@@ -114,6 +114,7 @@ var modules = map[string][]string{
 	"github.com/pierrec/lz4/v4":               {"kafka/recordbatch"},
 	"github.com/twmb/franz-go/pkg/kmsg":       {"kafka", "bench/..."}, // the codec of Kafka's protocol
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
+	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
 		"internal/uring", "netpoll", "aof/...", "raftlog", "cmd/ayder/...", "bench/...", "tools/...",
