@@ -14,15 +14,26 @@ const (
 //
 // They show at the end of a commit: as many writes are waiting as last time, and none has come for a while, because
 // nobody is left to send one. The loop then sleeps until that many are back. Other loads can look the same, so the
-// next commit is the check: it must hold all of them, with nobody behind it. Each miss doubles the pause before the
-// next try.
+// next commit is the check: it must hold all of them, with nobody behind it, and they must not have been held for long.
+// Each miss doubles the pause before the next try.
 type closedLoop struct {
 	lastWrite int64 // when the newest waiter was parked
 	waiters   int   // of all batches, at the end of the last commit
 	until     int64 // the open batch is held until then at the latest
 	trying    bool  // the next commit is the check
+	returned  int64 // writes that came during the try
+	heldNs    int64 // of all of them together, up to lastWrite
 	pause     int   // commits to go before the next try
-	backoff   int   // the last pause; each hit halves it
+	backoff   int   // the last pause; each hit takes a fifth off it
+}
+
+// wrote takes a new waiter.
+func (c *closedLoop) wrote(now int64) {
+	if now < c.until {
+		c.heldNs += c.returned * (now - c.lastWrite)
+		c.returned++
+	}
+	c.lastWrite = now
 }
 
 // observeClients takes the end of a commit, and decides whether the next one waits for its clients.
@@ -35,7 +46,7 @@ func (l *Loop) observeClients(done *commit, at int64) {
 	same := waiters == c.waiters
 	c.waiters, c.until = waiters, 0
 	if c.trying {
-		c.check(same && waiters == len(done.waiters))
+		c.check(same && waiters == len(done.waiters) && c.heldNs <= int64(waiters)*took/2)
 	}
 	if c.pause > 0 {
 		c.pause--
@@ -45,12 +56,13 @@ func (l *Loop) observeClients(done *commit, at int64) {
 	pays := (l.replicas != nil || took >= slowDiskNs) && done.batch.Size() <= closedLoopBytesMax
 	if closed && pays && len(l.inFlight) == 0 { // the clients of a batch in flight would not be back in time
 		c.trying, c.until = true, at+min(2*took, closedLoopWaitMaxNs)
+		c.returned, c.heldNs = 0, 0
 	}
 }
 
 func (c *closedLoop) check(hit bool) {
 	if c.trying = false; hit {
-		c.backoff /= 2
+		c.backoff = c.backoff * 4 / 5
 		return
 	}
 	c.backoff = min(2*c.backoff+1, closedLoopPauseMax)

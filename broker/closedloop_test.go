@@ -18,11 +18,21 @@ type load struct {
 	inFlight int
 
 	clients int           // each writes again when it is answered,
-	away    time.Duration // after this long on average
+	away    time.Duration // after this long on average,
+	late    time.Duration // but the first takes so much longer,
+	lateIn  int           // in one of so many writes
 
 	tick   time.Duration // others write so often,
 	burst  int           // so many times,
 	random bool          // or only on average so often
+}
+
+// modelClient is the sender of a write.
+type modelClient struct {
+	Receiver
+	first  bool
+	writes int
+	sent   int64
 }
 
 const (
@@ -49,17 +59,22 @@ func (m load) latency(waits bool) time.Duration {
 			c := l.inFlight[0]
 			l.inFlight, ends = l.inFlight[1:], ends[1:]
 			l.observeClients(c, now)
-			for _, w := range c.waiters { // Deadline holds when it came
-				if total, writes = total+now-w.Deadline, writes+1; m.clients > 0 {
-					due[(now+about(m.away, 0.5))/modelStep+1]++
+			for _, w := range c.waiters {
+				from, back := w.To.(*modelClient), now+modelStep+about(m.away, 0.5)
+				if from.writes++; from.first && m.late > 0 && from.writes%m.lateIn == 0 {
+					back += int64(m.late)
+				}
+				if total, writes = total+now-from.sent, writes+1; m.clients > 0 {
+					due[back/modelStep] = append(due[back/modelStep], from)
 				}
 			}
 		}
-		for range due[now/modelStep] {
+		for _, from := range due[now/modelStep] {
 			if l.open == nil {
 				l.open = &commit{batch: record.NewBatch(), loop: l}
 			}
-			l.open.waiters, l.clients.lastWrite = append(l.open.waiters, Waiter{Deadline: now}), now
+			l.open.waiters, from.sent = append(l.open.waiters, Waiter{To: from}), now
+			l.clients.wrote(now)
 		}
 		if l.open == nil || l.clients.holds(l.open, now) || len(l.inFlight) == m.inFlight || !l.worthSubmitting() {
 			continue
@@ -76,13 +91,17 @@ func (m load) latency(waits bool) time.Duration {
 }
 
 // arrivals are the writes that follow no answer, by step.
-func (m load) arrivals(random *rand.Rand, length int64) []int {
-	due := make([]int, (length+2*int64(m.away))/modelStep+2)
-	for range m.clients {
-		due[random.Int64N(int64(m.commit))/modelStep]++
+func (m load) arrivals(random *rand.Rand, length int64) [][]*modelClient {
+	due := make([][]*modelClient, (length+int64(2*m.away+m.late))/modelStep+2)
+	for i := range m.clients {
+		step := random.Int64N(int64(m.commit)) / modelStep
+		due[step] = append(due[step], &modelClient{first: i == 0})
 	}
 	for at := int64(0); m.tick > 0 && at < length; {
-		if due[at/modelStep] += m.burst; m.random {
+		for range m.burst {
+			due[at/modelStep] = append(due[at/modelStep], new(modelClient))
+		}
+		if m.random {
 			at += int64(float64(m.tick) * random.ExpFloat64())
 		} else {
 			at += int64(m.tick)
@@ -106,6 +125,12 @@ func TestWaitingHelpsAClosedLoopAndSparesOthers(t *testing.T) {
 	const noLoss = 1.03
 	check("distant clients", noLoss, load{commit: 5 * ms, clients: 16, away: 5 * ms / 2})
 	check("commits that overlap", noLoss, load{commit: 10 * ms, overlaps: true, clients: 16, away: ms / 10})
+	for _, late := range []time.Duration{4 * ms / 5, 17 * ms / 10, 3 * ms} {
+		for _, in := range []int{1, 3} {
+			m := load{commit: ms, overlaps: true, clients: 16, away: ms / 10, late: late, lateIn: in}
+			check("one late client", 1.08, m)
+		}
+	}
 	for _, tick := range []time.Duration{ms / 2, ms, 2 * ms, 4 * ms} {
 		check("bursts", noLoss, load{commit: 3 * ms / 2, overlaps: true, tick: tick, burst: 8})
 		check("an even pace", noLoss, load{commit: ms, tick: tick / 8, burst: 1})

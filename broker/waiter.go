@@ -62,7 +62,7 @@ type waits struct {
 func (l *Loop) Park(b *record.Batch, w Waiter) {
 	c := b.Tag.(*commit)
 	c.waiters = append(c.waiters, w)
-	l.clients.lastWrite = l.net.Now()
+	l.clients.wrote(l.net.Now())
 	if w.Concern == ConcernAsync {
 		b.Synced = c.onSynced
 	}
