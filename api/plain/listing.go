@@ -88,11 +88,9 @@ func withItems[T any](r *Request, answer any, items []T) (Response, error) {
 	}
 	at := bytes.Index(frame, []byte("[]")) + 1
 	body := bytes.NewBuffer(append(make([]byte, headroomBytes), frame[:at]...))
+	body.Grow(estimateBytes(items) + len(frame)) // growing by doubling would copy megabytes at a time
 	e := newEncoder(body)
 	for i, item := range items {
-		if i == 1 { // the first shows how much room they need; growing by doubling would copy megabytes at a time
-			body.Grow((body.Len() - headroomBytes) * len(items))
-		}
 		if err := e.Encode(item); err != nil {
 			return Response{}, err
 		}
@@ -103,6 +101,17 @@ func withItems[T any](r *Request, answer any, items []T) (Response, error) {
 	}
 	body.Write(append(frame[at:], '\n'))
 	return Response{Status: 200, Body: body.Bytes(), Headroom: headroomBytes}, nil
+}
+
+// estimateBytes is a little more than the items are likely to take as JSON, judged by some from all over the list.
+func estimateBytes[T any](items []T) int {
+	const samples = 32
+	var sample []T
+	for i := 0; i < len(items); i += 1 + len(items)/samples {
+		sample = append(sample, items[i])
+	}
+	text, _ := json.Marshal(sample) // an error comes again with the list
+	return len(text) * len(items) / max(len(sample), 1) * 9 / 8
 }
 
 // flag is a query parameter that was checked to be true or false.

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,17 @@ func TestItemsAreRenderedLikeAnyAnswer(t *testing.T) {
 		}
 		if r.pace.steps != len(items) {
 			t.Errorf("%d items in %d steps", len(items), r.pace.steps)
+		}
+	}
+}
+
+// A slow reader keeps the whole buffer, and the loop counts only its length.
+func TestAListKeepsLittleMoreThanItsLength(t *testing.T) {
+	for _, first := range []string{"a", strings.Repeat("a", 250)} {
+		items := append([]string{first}, slices.Repeat([]string{strings.Repeat("b", 150)}, 10_000)...)
+		got, err := withItems(&Request{}, []string{}, items)
+		if err != nil || cap(got.Body) > len(got.Body)*5/4 {
+			t.Errorf("first item %d: %d bytes in a buffer of %d, %v", len(first), len(got.Body), cap(got.Body), err)
 		}
 	}
 }

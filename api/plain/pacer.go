@@ -22,7 +22,9 @@ func (p *pacer) step() {
 	if p.steps++; p.steps%paceSteps != 0 {
 		return
 	}
-	if now := netpoll.Now(); now >= p.next {
+	if now := netpoll.Now(); p.next == 0 {
+		p.next = now + paceNs
+	} else if now >= p.next {
 		netpoll.Yield()
 		back := netpoll.Now()
 		p.next = back + max(paceNs, (back-now)/paceShare) // or a busy machine would starve the call
