@@ -44,10 +44,11 @@ race: export AYDER_TEST_LOOPS = 4
 race: export GORACE = atexit_sleep_ms=0
 race: LISTED = $(or $(shell $(GO) list $(PACKAGES)),$(error no packages in $(PACKAGES)))
 race: RUN = $(GO) test -timeout $(TEST_MAX) -short $(TESTFLAGS)
-# The tests of cmd/ayder are clients of the real program. That is built with the detector; in them it only costs time.
+# Most tests of cmd/ayder are clients of the real program. That is built with the detector; in them it only costs time.
 race:
 	$(if $(filter-out %/cmd/ayder,$(LISTED)),$(RUN) $(AYDER_BUILD_FLAGS) $(filter-out %/cmd/ayder,$(LISTED)))
 	$(if $(filter %/cmd/ayder,$(LISTED)),$(RUN) ./cmd/ayder)
+	$(if $(filter %/cmd/ayder,$(LISTED)),AYDER_TEST_IN_PROCESS=1 $(RUN) $(AYDER_BUILD_FLAGS) ./cmd/ayder)
 
 lint: ## vet (also the modules below bench), format, staticcheck, builds for arm64 and darwin, go.mod is tidy
 	$(GO) vet ./...

@@ -45,6 +45,9 @@ func Scratch() (string, error) {
 // cheap; sharing one file between packages would need a lock and an owner.
 func Binary(tb testing.TB) string {
 	tb.Helper()
+	if os.Getenv("AYDER_TEST_IN_PROCESS") == "1" {
+		tb.Skip("it starts the program, and AYDER_TEST_IN_PROCESS is set")
+	}
 	built.once.Do(buildOnce)
 	if built.err != nil {
 		tb.Fatal(built.err)
