@@ -167,6 +167,9 @@ func (f holesFile) WriteAt(p []byte, off int64) (int, error) {
 
 // Tens of millions of keys are more than a gigabyte. Without checkpoints no space would come back.
 func TestCheckpointLargerThanAGigabyte(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes a gigabyte")
+	}
 	o := aof.Options{Dir: t.TempDir(), SegmentBytes: 1 << 20, FS: holesFS{aof.OS()}}
 	l, err := aof.Open(o, nil)
 	if err != nil {

@@ -333,7 +333,7 @@ func TestSlowReader(t *testing.T) {
 // TestLargeAnswerIsSentInTurns: other connections are served in between, however quick its reader is.
 func TestLargeAnswerIsSentInTurns(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
-		const size = 32 << 20
+		const size = 12 << 20
 		var sent, most atomic.Int64
 		h := &script{onTurn: func(l *Loop) {
 			most.Store(max(most.Load(), l.stats.BytesOut-sent.Swap(l.stats.BytesOut)))

@@ -15,6 +15,9 @@ import (
 // The image, without an engine: a root directory with what the Dockerfile puts there and nothing else, its user, its
 // environment, its entry point, and its health check.
 func TestImageServesFromAnEmptyRoot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the program once more")
+	}
 	t.Parallel()
 	proc.NotEmulated(t, "the emulator is not in the image")
 	if os.Getuid() != 0 {

@@ -26,6 +26,9 @@ func joinerOf(t *testing.T, more string) (w *joiner, push func(side uint8, timeM
 
 // TestLongLivedMessagesHoldTheirOwnMemory: a small message that waits for long stays among thousands that come and go.
 func TestLongLivedMessagesHoldTheirOwnMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("measures memory, on one goroutine")
+	}
 	w, push := joinerOf(t, `"window":{"size_ms":100}`)
 	const others = 20 // which fill a chunk of the arena
 	for i := range 2000 {
