@@ -131,19 +131,28 @@ func TestAClusterThatLostWhatItConfirmedSaysSo(t *testing.T) {
 	late := g.follower()
 	mustKill(t, late.Server)
 	g.putSized("slabs", len(want), 3, damagedBytes)
-	for i, n := range g.others(late) {
-		mustKill(t, n.Server)
-		g.rot(n, i)
-	}
-	for _, n := range g.nodes {
-		g.launch(n)
-	}
-	for _, n := range g.others(late) {
+	waits := func(n *groupNode) {
 		g.eventually(n.id+" says what it waits for", func() bool {
 			r, err := n.get("/ready")
 			return err == nil && r.Status == 503 && strings.Contains(string(r.Body), "was damaged") &&
 				strings.Contains(string(r.Body), "no leader is known")
 		})
+	}
+	for _, n := range g.others(late) {
+		mustKill(t, n.Server)
+	}
+	// Each finds its damage alone. Otherwise one might be elected before it knows, and the cluster would heal.
+	for i, n := range g.others(late) {
+		g.rot(n, i)
+		g.launch(n)
+		waits(n)
+		mustKill(t, n.Server)
+	}
+	for _, n := range g.nodes {
+		g.launch(n)
+	}
+	for _, n := range g.others(late) {
+		waits(n)
 	}
 	r, err := follow(late.http, "POST", "/broker/topics/slabs/produce?partition=0", []byte("x"))
 	if err != nil || r.Status != 503 || r.ErrorCode() != "no_leader" {
