@@ -29,9 +29,10 @@ import (
 // connection has two goroutines. One reads requests and hands them to raft; the other waits for raft's responses and
 // for the disk, and sends them. So a follower receives the next entries while the previous ones are being synced.
 //
-// Heartbeats wait neither for the disk nor for raft's goroutine: they use their own connections and go straight to
-// raft's heartbeat handler. Their deadline is short. A missed deadline closes those pipelines to the peer that have
-// received nothing in the meantime, because TCP's backoff would keep them stalled long after the network is back.
+// Heartbeats to a follower wait neither for the disk nor for raft's goroutine: they use their own connections and go
+// straight to raft's heartbeat handler. Their deadline is short. A missed deadline closes those pipelines to the peer
+// that have received nothing in the meantime, because TCP's backoff would keep them stalled long after the network is
+// back.
 //
 // For a large message the deadline applies to progress, not to the whole transfer: as long as bytes reach the peer's
 // machine, the link is merely slow. An abandoned message would only be resent from its first byte, over the same link.
@@ -74,6 +75,8 @@ type transportOptions struct {
 	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest
 	// first; empty ones are passed over. Must not block. Nil: nobody knows better.
 	Addresses func(id raft.ServerID) []string
+	// Follows tells that raft is a follower. Must not block. Nil: always.
+	Follows func() bool
 	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. May be nil.
 	Leader func(h *hello)
 	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.

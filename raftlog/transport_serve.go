@@ -186,6 +186,10 @@ func (c *inbound) handle(k kind, f *fields) error {
 }
 
 // appendEntries hands the request to raft: a heartbeat to the handler for them, on this goroutine.
+//
+// Only a follower may use that handler. It changes raft's term without waking raft's goroutine, which would then act
+// once more in its old role, but in the new term: a leader would store entries that pass for the new leader's, and a
+// candidate would count its old votes.
 func (c *inbound) appendEntries(k kind, f *fields) error {
 	a := new(raft.AppendEntriesRequest)
 	decodeAppend(f, a)
@@ -214,7 +218,8 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 		p.last = a.Entries[n-1].Index
 	}
 	rpc := raft.RPC{Command: a, RespChan: p.response}
-	if handler := c.t.beat.Load(); handler != nil && k == kindHeartbeat {
+	handler := c.t.beat.Load()
+	if handler != nil && k == kindHeartbeat && (c.t.o.Follows == nil || c.t.o.Follows()) {
 		(*handler)(rpc)
 		return c.enqueue(p)
 	}
