@@ -55,10 +55,14 @@ func (r *trial) readLeader() (contents, error) {
 	for p := range r.used() {
 		o := op{client: r.clients + 1, partition: p, kind: kindRead, call: r.world.now(), id: r.world.ids.Add(1)}
 		for more := true; more; {
-			address := r.cluster.nodes[random.IntN(len(r.cluster.nodes))].address
-			answer, out := c.ask(address, "GET", consumeTarget(p, len(log[p]))+"&consistency=leader", nil)
+			var answer proc.Response
 			var pg proc.Page
-			if out != outcomeOK {
+			if !until(settleWait, func() bool { // leadership may still move to the node with the highest priority
+				address := r.cluster.nodes[random.IntN(len(r.cluster.nodes))].address
+				var out outcome
+				answer, out = c.ask(address, "GET", consumeTarget(p, len(log[p]))+"&consistency=leader", nil)
+				return out == outcomeOK
+			}) {
 				return nil, fmt.Errorf("final read of partition %d: %s", p, &answer)
 			}
 			if err := answer.JSON(&pg); err != nil {
