@@ -162,6 +162,13 @@ func (t *Thread) awaitRoom(n int64) error {
 	}
 }
 
+// AwaitsRoom tells whether an Append is waiting for room. Any goroutine.
+func (t *Thread) AwaitsRoom() bool {
+	t.log.mu.Lock()
+	defer t.log.mu.Unlock()
+	return t.log.awaited > 0
+}
+
 // publish makes the copied frames visible, and starts their write if none is in flight: on the thread's goroutine or,
 // if wantInline is set, on the caller's, which is then given the commit.
 func (t *Thread) publish(wantInline bool) (c commit, inline bool) {

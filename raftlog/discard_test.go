@@ -67,6 +67,9 @@ func (s *starved) heartbeat(term, commit uint64) {
 	tr := s.node.transport
 	tr.observeCommit(commit)
 	tr.o.OnOfferBytes(commit, 1)
+	if !s.node.mayOvertake("leader", term) {
+		s.t.Error("the heartbeat would wait for raft's goroutine, which waits for room")
+	}
 	(*tr.beat.Load())(leaderRPC(term, nil, make(chan raft.RPCResponse, 1)))
 }
 

@@ -158,6 +158,19 @@ func (n *Node) Leader() (Peer, bool) {
 	return n.peer(string(id)), id != ""
 }
 
+// mayOvertake lets a heartbeat bypass raft's goroutine only if it changes neither role, term nor leader. Raft's handler
+// would change them under that goroutine's feet: a deposed leader would store entries that pass for its successor's, a
+// candidate would count old votes in the new term, and a follower's term could go back after a vote.
+//
+// A follower whose goroutine waits for disk space decides nothing, and must hear of a new leader (discard.go).
+func (n *Node) mayOvertake(from raft.ServerID, term uint64) bool {
+	if !n.running() || n.raft.State() != raft.Follower {
+		return false
+	}
+	_, leader := n.raft.LeaderWithID()
+	return leader == from && term == n.raft.CurrentTerm() || n.thread.AwaitsRoom()
+}
+
 // peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the
 // process is dead, and this node starts an election; higher-ranked nodes start sooner. A reset followed by a refused
 // dial could come from a firewall, with the leader alive and holding its lease, so in that case this node waits like

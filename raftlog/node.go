@@ -30,8 +30,7 @@ import (
 // Known defects of hashicorp/raft 1.8.0, and our workarounds: its pipeline can deadlock after a rejected AppendEntries
 // (#612; our transport has its own pipeline); a failed StoreLogs causes endless elections (#614; ours exits the
 // process); a transfer to an unresponsive peer can block forever (#696; we transfer only to a peer that has just
-// responded); its heartbeat handler lets a deposed leader store entries in its successor's term (only followers use
-// it, see transport_serve.go).
+// responded); its heartbeat handler changes the term behind its main goroutine's back (see mayOvertake).
 type Node struct {
 	o         Options
 	raft      *raft.Raft
@@ -119,8 +118,6 @@ func (n *Node) running() bool {
 		return false
 	}
 }
-
-func (n *Node) follows() bool { return n.running() && n.raft.State() == raft.Follower }
 
 // prepare opens what raft stands on.
 func (n *Node) prepare() error {

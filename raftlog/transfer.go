@@ -54,11 +54,13 @@ func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 	if err := n.transport.sendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
 		return err
 	}
-	ended := func() bool { return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term }
+	ended := func() bool { // the transport hears of a new term even while raft waits for its disk
+		return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term || n.transport.match.seen.Load() > term
+	}
 	if n.pollUntil(ctx, n.timeouts.electionTime(), ended) {
 		return nil
 	}
-	// A node whose raft waits for its disk does not hear of another leader: then this does not end before ctx.
+	// If raft waits for its disk, this does not end before ctx.
 	switch err := n.confirm(ctx); {
 	case errors.Is(err, ErrNotLeader):
 		return nil

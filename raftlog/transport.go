@@ -29,7 +29,7 @@ import (
 // connection has two goroutines. One reads requests and hands them to raft; the other waits for raft's responses and
 // for the disk, and sends them. So a follower receives the next entries while the previous ones are being synced.
 //
-// Heartbeats to a follower wait neither for the disk nor for raft's goroutine: they use their own connections and go
+// Routine heartbeats wait neither for the disk nor for raft's goroutine: they use their own connections and go
 // straight to raft's heartbeat handler. Their deadline is short. A missed deadline closes those pipelines to the peer
 // that have received nothing in the meantime, because TCP's backoff would keep them stalled long after the network is
 // back.
@@ -75,8 +75,8 @@ type transportOptions struct {
 	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest
 	// first; empty ones are passed over. Must not block. Nil: nobody knows better.
 	Addresses func(id raft.ServerID) []string
-	// Follows tells that raft is a follower. Must not block. Nil: always.
-	Follows func() bool
+	// MayOvertake tells whether a heartbeat may be handled beside raft's goroutine. Must not block. Nil: always.
+	MayOvertake func(from raft.ServerID, term uint64) bool
 	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. May be nil.
 	Leader func(h *hello)
 	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.

@@ -185,11 +185,7 @@ func (c *inbound) handle(k kind, f *fields) error {
 	return fmt.Errorf("%w: kind %d is not a request", errMalformed, k)
 }
 
-// appendEntries hands the request to raft: a heartbeat to the handler for them, on this goroutine.
-//
-// Only a follower may use that handler. It changes raft's term without waking raft's goroutine, which would then act
-// once more in its old role, but in the new term: a leader would store entries that pass for the new leader's, and a
-// candidate would count its old votes.
+// appendEntries hands the request to raft: a routine heartbeat to the handler for them, on this goroutine.
 func (c *inbound) appendEntries(k kind, f *fields) error {
 	a := new(raft.AppendEntriesRequest)
 	decodeAppend(f, a)
@@ -218,8 +214,8 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 		p.last = a.Entries[n-1].Index
 	}
 	rpc := raft.RPC{Command: a, RespChan: p.response}
-	handler := c.t.beat.Load()
-	if handler != nil && k == kindHeartbeat && (c.t.o.Follows == nil || c.t.o.Follows()) {
+	handler, may := c.t.beat.Load(), c.t.o.MayOvertake
+	if handler != nil && k == kindHeartbeat && (may == nil || may(raft.ServerID(c.peer.NodeID), a.Term)) {
 		(*handler)(rpc)
 		return c.enqueue(p)
 	}

@@ -22,7 +22,7 @@ func (n *Node) newWiring() *wiring {
 		Voters: n.voters, Member: n.isMemberAt, Addresses: n.addressesOf, OnPeerGone: n.peerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Committed: n.committed, OnProgress: func() { n.progress(false) },
-		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, Follows: n.follows,
+		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, MayOvertake: n.mayOvertake,
 		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.mayTakeOver,
 		Shortage: o.Log.Shortage, OnShortage: n.space.observe,
 		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered,
