@@ -108,7 +108,9 @@ func TestSimRot(t *testing.T) {
 	t.Parallel()
 	first, n := simRuns(2)
 	seen := map[string]int{}
-	for seed := first; seed < first+uint64(n); seed++ {
+	// Not every run has a sealed segment when the bits rot, so there are more until one had.
+	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !simRace; i++ {
+		seed := first + uint64(i)
 		r := simulate(t, seed, 3, unsafeOptions{}, rot())
 		if len(r.harm) > 0 {
 			t.Errorf("seed %d:\n%s", seed, r.explain())
