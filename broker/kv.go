@@ -46,9 +46,6 @@ func (l *Loop) PutKey(k Key, value []byte, o engine.KVOptions, condition Conditi
 	if err != nil {
 		return Write{}, err
 	}
-	if o.TTLMs > 0 {
-		o.NowMs = l.broker.clock.now()
-	}
 	got, err := l.shard.KVPut(c.batch, k.Bucket, k.Full, value, o)
 	if err != nil {
 		return Write{}, kvError(err, got.CAS)
@@ -80,7 +77,13 @@ func (l *Loop) DeleteKey(r *Request, k Key, o engine.KVOptions, condition Condit
 
 func (l *Loop) roomForKey(refused aof.Shortage, k Key, valueBytes int, condition Condition) (*commit, error) {
 	c, err := l.room(refused, len(k.Full)+valueBytes+kvRecordsBytes)
-	if err == nil && condition != nil {
+	if err != nil {
+		return nil, err
+	}
+	// The batch's time decides whether the key has expired, and the batch may have been open for long.
+	c.batch.TimeMs = max(c.batch.TimeMs, l.broker.clock.now())
+	l.broker.clock.reached(c.batch.TimeMs)
+	if condition != nil {
 		err = condition(l.shard.KVCurrent(c.batch, k.Bucket, k.Full))
 	}
 	return c, err

@@ -15,8 +15,8 @@ import (
 type Batch struct {
 	// Index, set by the log in Append, is the frame's place in the log: the batch_id that clients see.
 	Index uint64
-	// TimeMs is the batch's time; set by the owner before the first record. The log keeps it monotone: what the frame
-	// gets is never earlier.
+	// TimeMs is the batch's time; the owner sets it before the first record, and may raise it. The log keeps it
+	// monotone: what the frame gets is never earlier.
 	TimeMs uint64
 	// Done is called once by the log, in log order, on the owner's loop: err is nil when the batch is durable.
 	Done func(b *Batch, err error)
