@@ -35,9 +35,21 @@ func TestUnreadPagesAreBounded(t *testing.T) {
 				}
 			})
 		}
+		// Sockets fill over several turns, so a loop counts as full only once they take no more.
 		full := func() (full bool) {
-			l.on(func() { full = !l.mayMake() })
-			return full
+			for before := -1; ; time.Sleep(50 * time.Millisecond) {
+				queued := 0
+				l.on(func() {
+					for c := range l.unread {
+						queued += c.net.Queued()
+					}
+					full = !l.mayMake()
+				})
+				if !full || queued == before {
+					return full
+				}
+				before = queued
+			}
 		}
 		large := "/broker/consume/t/g/0?offset=0&max_bytes=16777216&encoding=b64"
 		for _, end := range []func(slow []net.Conn){
