@@ -84,8 +84,8 @@ func (l *Loop) openCommit(refused aof.Shortage, size int) (*commit, error) {
 	}
 	c := l.newCommit()
 	c.shortage, c.term = shortage, l.term.number
-	c.wallMs, c.batch.TimeMs = l.stamp(), l.broker.clock.now()
-	l.broker.clock.reached(c.batch.TimeMs)
+	c.wallMs = l.stamp()
+	l.broker.clock.advance(c.batch)
 	if disks := l.broker.options.WriteDisks; disks > 0 && l.replicas != nil {
 		l.concern = concernOf(disks, l.replicas.Holders(0))
 	}

@@ -34,6 +34,12 @@ func (c *logClock) wall() uint64 {
 // now is the time in Unix milliseconds.
 func (c *logClock) now() uint64 { return max(c.wall(), uint64(netpoll.Now()/1e6+c.ahead.Load())) }
 
+// advance brings the time of an open batch up to now.
+func (c *logClock) advance(b *record.Batch) {
+	b.TimeMs = max(b.TimeMs, c.now())
+	c.reached(b.TimeMs)
+}
+
 // reached notes that the log has, or is about to have, a frame of this time.
 func (c *logClock) reached(ms uint64) {
 	ahead := int64(ms) - netpoll.Now()/1e6

@@ -81,8 +81,7 @@ func (l *Loop) roomForKey(refused aof.Shortage, k Key, valueBytes int, condition
 		return nil, err
 	}
 	// The batch's time decides whether the key has expired, and the batch may have been open for long.
-	c.batch.TimeMs = max(c.batch.TimeMs, l.broker.clock.now())
-	l.broker.clock.reached(c.batch.TimeMs)
+	l.broker.clock.advance(c.batch)
 	if condition != nil {
 		err = condition(l.shard.KVCurrent(c.batch, k.Bucket, k.Full))
 	}

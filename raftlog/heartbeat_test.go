@@ -20,12 +20,9 @@ func newStillCluster(t *testing.T) *stillCluster {
 	}
 	c.startAll()
 	c.agree(c.write(0, 3))
-	s := &stillCluster{a: c.leader()}
-	for _, m := range c.members {
-		if m != s.a {
-			s.f, s.b = m, s.f
-		}
-	}
+	leader := c.leader()
+	followers := c.others(leader)
+	s := &stillCluster{a: leader, b: followers[0], f: followers[1]}
 	s.term = s.a.node.raft.CurrentTerm() + 1
 	until(t, "the leader steps down", func() bool { return s.b.beat(s.a, s.term) })
 	time.Sleep(200 * time.Millisecond) // for its last heartbeats
