@@ -13,10 +13,13 @@ type stillCluster struct {
 	term    uint64
 }
 
-func newStillCluster(t *testing.T) *stillCluster {
+func newStillCluster(t *testing.T, change ...func(*member)) *stillCluster {
 	c := newCluster(t, 3)
 	for _, m := range c.members {
 		m.opts = func(o *Options) { o.Heartbeat, o.Election = 3*time.Second, 3*time.Second }
+		for _, f := range change {
+			f(m)
+		}
 	}
 	c.startAll()
 	c.agree(c.write(0, 3))
