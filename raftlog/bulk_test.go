@@ -444,7 +444,7 @@ func TestInstallToTheDead(t *testing.T) {
 	}
 }
 
-// TestInstallAndClose: a raft that stops does not answer; the transport's end is enough.
+// TestInstallAndClose: the transport closes without raft's answer, and raft can still give it.
 func TestInstallAndClose(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
@@ -453,7 +453,8 @@ func TestInstallAndClose(t *testing.T) {
 				t.Error("no error")
 			}
 		})
-		<-b.Consumer()
+		rpc := <-b.Consumer()
+		defer rpc.Respond(nil, ErrStopped)
 		time.Sleep(10 * testTimeout)
 		if sent() {
 			t.Error("it ended while the peer was busy")

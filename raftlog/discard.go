@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // A follower that is the only node with a full disk falls behind, and cannot store the entries leading up to the
@@ -49,6 +51,17 @@ func (s *stuckFollower) check(n *Node) {
 			"the disk is full and the leader's log is smaller: discarding this node's log and fetching the leader's",
 			"node", n.o.NodeID, "last_index", last, "bytes", bytes, "leader_bytes", needed)
 	}
+	n.fatal(n.o.Restart())
+}
+
+// restartIfDeposed ends a leader that has a successor but cannot step down, because raft's goroutine waits for disk
+// space. It starts again as a follower.
+func (n *Node) restartIfDeposed() {
+	if n.o.Restart == nil || !n.o.Log.Starved() || n.transport.match.seen.Load() <= n.raft.CurrentTerm() ||
+		n.raft.State() != raft.Leader {
+		return
+	}
+	n.o.Logger.Warn("the disk is full and another node leads now: restarting as a follower", "node", n.o.NodeID)
 	n.fatal(n.o.Restart())
 }
 

@@ -158,17 +158,15 @@ func (n *Node) Leader() (Peer, bool) {
 	return n.peer(string(id)), id != ""
 }
 
-// mayOvertake lets a heartbeat bypass raft's goroutine only if it changes neither role, term nor leader. Raft's handler
-// would change them under that goroutine's feet: a deposed leader would store entries that pass for its successor's, a
-// candidate would count old votes in the new term, and a follower's term could go back after a vote.
-//
-// A follower whose goroutine waits for disk space decides nothing, and must hear of a new leader (discard.go).
+// mayOvertake tells whether a heartbeat may be handled while raft's goroutine is inside a leader's request. It may if
+// it changes neither role, term nor leader, which that goroutine may be changing, too. One that waits for disk space is
+// past that point, and the node must hear of a new leader (discard.go).
 func (n *Node) mayOvertake(from raft.ServerID, term uint64) bool {
-	if !n.running() || n.raft.State() != raft.Follower {
+	if !n.running() {
 		return false
 	}
 	_, leader := n.raft.LeaderWithID()
-	return leader == from && term == n.raft.CurrentTerm() || n.thread.AwaitsRoom()
+	return n.raft.State() == raft.Follower && leader == from && term == n.raft.CurrentTerm() || n.thread.AwaitsRoom()
 }
 
 // peerGone is called when a leader's connection breaks. If the leader's machine closed it and refuses a new one, the

@@ -32,6 +32,7 @@ func (n *Node) monitor() {
 		disk.check(n)
 		full.check(n)
 		stuck.check(n)
+		n.restartIfDeposed()
 		if i%priorityTicks == 0 {
 			better.check(n)
 			n.correctAddress()

@@ -30,7 +30,7 @@ import (
 // Known defects of hashicorp/raft 1.8.0, and our workarounds: its pipeline can deadlock after a rejected AppendEntries
 // (#612; our transport has its own pipeline); a failed StoreLogs causes endless elections (#614; ours exits the
 // process); a transfer to an unresponsive peer can block forever (#696; we transfer only to a peer that has just
-// responded); its heartbeat handler changes the term behind its main goroutine's back (see mayOvertake).
+// responded); its heartbeat handler changes the term behind its main goroutine's back (transport_forward.go).
 type Node struct {
 	o         Options
 	raft      *raft.Raft

@@ -20,6 +20,13 @@ func (s *stillCluster) quiet() *stillCluster {
 
 func onFullFS(m *member) { m.fs = &fullFS{FS: aof.OS()} }
 
+// inbound is m's end of a connection without a network, whose calls therefore have no deadline.
+func (m *member) inbound(from *member) *inbound {
+	c := newInbound(m.node.transport, nil)
+	c.peer.NodeID = from.id
+	return c
+}
+
 // starve has a send f entries of a term until f's raft waits for room.
 func (s *stillCluster) starve(term uint64) {
 	f := s.f
@@ -32,7 +39,7 @@ func (s *stillCluster) starve(term uint64) {
 	for i := range uint64(300) {
 		a.Entries = append(a.Entries, &raft.Log{Index: index + 1 + i, Term: term, Type: raft.LogNoop, Data: data})
 	}
-	f.node.transport.consume <- raft.RPC{Command: a, RespChan: make(chan raft.RPCResponse, 1)}
+	go func() { _, _ = f.inbound(s.a).call(raft.RPC{Command: a}) }()
 	until(f.t, "a full disk", f.log.Starved)
 }
 
@@ -85,15 +92,11 @@ func TestNoLeaseAndVoteWhenRoomComesBack(t *testing.T) {
 	want := s.f.log.LastIndex() + 300
 	s.starve(s.term)
 	end := s.f.slowStateWrite()
-	// Without the deadline of a heartbeat's call: the allocator may take longer to try again.
-	beat := meanwhile(func() bool {
+	beat := meanwhile(func() bool { // the allocator may take longer to try again than a heartbeat's call may last
 		answer := make(chan raft.RPCResponse, 1)
-		if !s.f.node.mayOvertake(raft.ServerID(s.a.id), s.term+1) {
-			return false
-		}
 		a := &raft.AppendEntriesRequest{RPCHeader: s.a.rpcHeader(), Term: s.term + 1}
-		(*s.f.node.transport.beat.Load())(raft.RPC{Command: a, RespChan: answer})
-		return (<-answer).Response.(*raft.AppendEntriesResponse).Success
+		err := s.f.inbound(s.a).heartbeat(a, answer)
+		return err == nil && (<-answer).Response.(*raft.AppendEntriesResponse).Success
 	})
 	s.f.fs.(*fullFS).full.Store(false)
 	until(t, "the entries", func() bool { return s.f.log.Durable() == want })
@@ -104,49 +107,45 @@ func TestNoLeaseAndVoteWhenRoomComesBack(t *testing.T) {
 	}
 }
 
-// The follower gives up on its leader between the check and raft's handler.
-func TestNoLeaseAndVoteAfterTheCheck(t *testing.T) {
-	t.Parallel()
-	var afterCheck atomic.Pointer[func()]
-	s := newStillCluster(t, func(m *member) {
-		opts := m.opts
-		m.opts = func(o *Options) {
-			opts(o)
-			o.rewire = func(n *Node, w *wiring) {
-				w.transport.MayOvertake = func(from raft.ServerID, term uint64) bool {
-					may := n.mayOvertake(from, term)
-					if f := afterCheck.Swap(nil); f != nil {
-						(*f)()
-					}
-					return may
+// Outside a leader's request raft's goroutine may time out or vote at any moment.
+func TestAHeartbeatOvertakesOnlyInsideARequest(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		b.restart(func(o *transportOptions) { o.MayOvertake = func(raft.ServerID, uint64) bool { return true } })
+		b.disk.holds(100)
+		handled := make(chan raft.RPC)
+		b.SetHeartbeatHandler(func(rpc raft.RPC) { handled <- rpc; agree(<-handled) })
+		send := func(r *raft.AppendEntriesRequest) func() bool {
+			return later(func() {
+				if resp, err := a.appendTo("b", r); err != nil || !resp.Success {
+					t.Errorf("got %+v, %v", resp, err)
 				}
-			}
+			})
 		}
-	}).quiet()
-	r := s.f.node.raft
-	until(t, "a leader", func() bool { return s.a.beat(s.f, s.term) })
-	time.Sleep(time.Until(r.LastContact().Add(2900 * time.Millisecond)))
-	var vote <-chan bool
-	end, paused := s.f.slowStateWrite(), make(chan struct{})
-	pause := func() {
-		defer close(paused)
-		// Its timer runs out now instead of at a random time.
-		rc := r.ReloadableConfig()
-		for r.State() == raft.Follower {
-			rc.HeartbeatTimeout = r.ReloadableConfig().HeartbeatTimeout - time.Millisecond
-			_ = r.ReloadConfig(rc)
-			time.Sleep(5 * time.Millisecond)
+
+		send(a.beats())
+		select {
+		case rpc := <-b.Consumer():
+			agree(rpc)
+		case rpc := <-handled:
+			t.Error("the handler got a heartbeat while raft's goroutine was free")
+			handled <- rpc
 		}
-		vote = meanwhile(func() bool { return s.vote(s.term + 1) })
-	}
-	time.Sleep(time.Until(r.LastContact().Add(r.ReloadableConfig().HeartbeatTimeout - 100*time.Millisecond)))
-	afterCheck.Store(&pause)
-	agreed := s.a.beat(s.f, s.term)
-	<-paused
-	end()
-	if granted := <-vote; agreed && granted {
-		t.Errorf("accepted a heartbeat of term %d and then gave another node its vote in term %d", s.term, s.term+1)
-	}
+
+		appended := send(a.request(1))
+		request := <-b.Consumer()
+		answered := send(a.beats())
+		beat := <-handled
+		left := later(func() { agree(request) })
+		if left() {
+			t.Error("raft's goroutine left the request while the handler ran")
+		}
+		handled <- beat
+		time.Sleep(10 * travel)
+		if !left() || !appended() || !answered() {
+			t.Error("a request is unanswered")
+		}
+	})
 }
 
 // A leader whose raft waits for room cannot step down. It must start over once it hears of its successor.

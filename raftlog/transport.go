@@ -75,7 +75,8 @@ type transportOptions struct {
 	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest
 	// first; empty ones are passed over. Must not block. Nil: nobody knows better.
 	Addresses func(id raft.ServerID) []string
-	// MayOvertake tells whether a heartbeat may be handled beside raft's goroutine. Must not block. Nil: always.
+	// MayOvertake tells whether a heartbeat may be handled while raft's goroutine is inside a leader's request. Must
+	// not block. Nil: the handler takes all heartbeats, whatever that goroutine does.
 	MayOvertake func(from raft.ServerID, term uint64) bool
 	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. May be nil.
 	Leader func(h *hello)
@@ -126,6 +127,7 @@ type transport struct {
 	peerTable peerTable
 	refusals  refusalLog
 	consume   chan raft.RPC
+	inside    chan struct{}                  // a token, while raft handles a leader's request (transport_forward.go)
 	beat      atomic.Pointer[func(raft.RPC)] // set by raft when it starts
 	streams   chan struct{}                  // one element per pull being served
 	ctx       context.Context                // ends with Close
@@ -155,8 +157,9 @@ var (
 func newTransport(o transportOptions) *transport {
 	o.complete()
 	t := &transport{
-		o: o, consume: make(chan raft.RPC), streams: make(chan struct{}, bulkStreamsMax),
-		open: make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
+		o: o, consume: make(chan raft.RPC), inside: make(chan struct{}),
+		streams: make(chan struct{}, bulkStreamsMax),
+		open:    make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
 		pipes: make(map[*pipeline]struct{}), dialFailures: make(map[raft.ServerID]int),
 	}
 	t.peerTable.epoch = time.Now()

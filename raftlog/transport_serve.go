@@ -33,9 +33,10 @@ type inbound struct {
 	left   atomic.Bool
 
 	// read's own
-	name  []byte      // the peer's id
-	leads bool        // AppendEntries came
-	late  *time.Timer // of forward
+	name     []byte                // the peer's id
+	leads    bool                  // AppendEntries came
+	late     *time.Timer           // of forward
+	response chan raft.RPCResponse // of call
 
 	// respond's own
 	out     []byte
@@ -50,6 +51,13 @@ type pending struct {
 	busy     bool   // may take longer than a call's deadline
 	name     string // kindPulled: what of, and from where
 	offset   int64
+}
+
+func newInbound(t *transport, w *wire) *inbound {
+	return &inbound{
+		t: t, wire: w, gone: make(chan struct{}), late: time.NewTimer(t.o.Timeout),
+		response: make(chan raft.RPCResponse), pending: make(chan pending, answersMax),
+	}
 }
 
 func (t *transport) accept() {
@@ -90,10 +98,7 @@ func (t *transport) startServing(conn net.Conn) {
 
 func (t *transport) serve(conn net.Conn) {
 	defer t.release(conn, true)
-	c := &inbound{
-		t: t, wire: newWire(conn), gone: make(chan struct{}),
-		pending: make(chan pending, answersMax), late: time.NewTimer(t.o.Timeout),
-	}
+	c := newInbound(t, newWire(conn))
 	defer c.late.Stop()
 	if err := c.handshake(); err != nil {
 		t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
@@ -185,7 +190,7 @@ func (c *inbound) handle(k kind, f *fields) error {
 	return fmt.Errorf("%w: kind %d is not a request", errMalformed, k)
 }
 
-// appendEntries hands the request to raft: a routine heartbeat to the handler for them, on this goroutine.
+// appendEntries hands the request to raft, and queues the answer.
 func (c *inbound) appendEntries(k kind, f *fields) error {
 	a := new(raft.AppendEntriesRequest)
 	decodeAppend(f, a)
@@ -210,16 +215,21 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 		}
 	}
 	p := pending{kind: kindAppended, response: make(chan raft.RPCResponse, 1)}
+	if k == kindHeartbeat {
+		if err := c.heartbeat(a, p.response); err != nil {
+			return err
+		}
+		return c.enqueue(p)
+	}
 	if n := len(a.Entries); n > 0 {
 		p.last = a.Entries[n-1].Index
 	}
-	rpc := raft.RPC{Command: a, RespChan: p.response}
-	handler, may := c.t.beat.Load(), c.t.o.MayOvertake
-	if handler != nil && k == kindHeartbeat && (may == nil || may(raft.ServerID(c.peer.NodeID), a.Term)) {
-		(*handler)(rpc)
-		return c.enqueue(p)
+	said, err := c.call(raft.RPC{Command: a})
+	if err != nil {
+		return err
 	}
-	return c.forward(rpc, p)
+	p.response <- said
+	return c.enqueue(p)
 }
 
 // check refuses what does not decode and what claims to come from another node than the hello said. Raft tells leaders
@@ -249,9 +259,10 @@ func (c *inbound) dispatch(k kind, f *fields, h *raft.RPCHeader, request any) er
 	p := pending{kind: k + kindAppended - kindAppend, response: make(chan raft.RPCResponse, 1)}
 	if err := c.t.refuse(k, h, request); err != nil {
 		p.response <- raft.RPCResponse{Error: err}
-		return c.enqueue(p)
+	} else if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
+		return err
 	}
-	return c.forward(raft.RPC{Command: request, RespChan: p.response}, p)
+	return c.enqueue(p)
 }
 
 // refuse answers in raft's place where it cannot know what this node had (heal.go).
@@ -267,23 +278,6 @@ func (t *transport) refuse(k kind, from *raft.RPCHeader, request any) error {
 		return t.o.MayElect(string(from.ID), end)
 	}
 	return nil
-}
-
-// forward gives raft a request and queues its answer. Where raft waits for its disk for long, who asked has given up
-// and asks again on another connection: this one, which nobody reads meanwhile, would be left.
-func (c *inbound) forward(rpc raft.RPC, p pending) error {
-	c.late.Reset(forwardTimeouts * c.t.o.Timeout)
-	defer c.late.Stop()
-	select {
-	case c.t.consume <- rpc:
-		return c.enqueue(p)
-	case <-c.late.C:
-		return net.ErrClosed
-	case <-c.gone:
-		return net.ErrClosed
-	case <-c.t.ctx.Done():
-		return ErrStopped
-	}
 }
 
 func (c *inbound) enqueue(p pending) error {
@@ -309,21 +303,19 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 	if c.t.o.Have != nil && c.t.o.Have(r.LastLogIndex) {
 		return c.skipSnapshot(r, data)
 	}
-	said := make(chan raft.RPCResponse, 1)
 	p := pending{kind: kindInstalled, response: make(chan raft.RPCResponse, 1), busy: true}
-	if err := c.forward(raft.RPC{Command: r, Reader: data, RespChan: said}, p); err != nil {
+	if err := c.enqueue(p); err != nil {
 		return err
 	}
-	select {
-	case answer := <-said:
-		if err := data.drain(); err != nil {
-			return err
-		}
-		p.response <- answer
-		return nil
-	case <-c.t.ctx.Done():
-		return ErrStopped
+	said, err := c.call(raft.RPC{Command: r, Reader: data})
+	if err != nil {
+		return err
 	}
+	if err := data.drain(); err != nil {
+		return err
+	}
+	p.response <- said
+	return nil
 }
 
 // skipSnapshot agrees to a snapshot of what this node has applied already, without raft, which would replace its log:

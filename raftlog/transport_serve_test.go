@@ -72,7 +72,7 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// TestRequestsOutliveTheirMessage: raft reads a request while the next one is being received.
+// TestRequestsOutliveTheirMessage: raft keeps parts of a request while the next one is being received.
 func TestRequestsOutliveTheirMessage(t *testing.T) {
 	onNet(t, 1, func(t *testing.T, nodes ...*wireNode) {
 		b := nodes[0]
@@ -103,6 +103,7 @@ func TestRequestsOutliveTheirMessage(t *testing.T) {
 		for range want {
 			rpc := <-b.Consumer()
 			got = append(got, rpc.Command)
+			rpc.Respond(nil, ErrStopped)
 			time.Sleep(10 * travel)
 		}
 		if !reflect.DeepEqual(got, want) {

@@ -1,0 +1,77 @@
+package raftlog
+
+import (
+	"net"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft takes requests on its main goroutine, where a leader's entries or snapshot can keep it for long. Heartbeats must
+// be answered meanwhile, so raft has a handler for them that runs beside that goroutine. But the handler takes no lock,
+// and may change role, term and leader. So it runs only while raft's goroutine is inside a leader's request, and cannot
+// leave it: there it neither times out nor votes.
+//
+// Raft leaves a request by sending its response. That channel is unbuffered, and call does not receive from it while a
+// heartbeat has the token from transport.inside.
+
+// call gives raft a leader's entries or snapshot, and waits for its response.
+func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {
+	rpc.RespChan = c.response
+	if _, err := c.forward(rpc, nil); err != nil {
+		return raft.RPCResponse{}, err
+	}
+	for {
+		select {
+		case said := <-c.response:
+			return said, nil
+		case c.t.inside <- struct{}{}:
+			<-c.t.inside
+		case <-c.t.ctx.Done():
+			go func() { <-c.response }() // raft cannot stop before it has responded
+			return raft.RPCResponse{}, ErrStopped
+		}
+	}
+}
+
+// heartbeat gives a heartbeat to raft's goroutine or, if that is inside a leader's request, to the handler.
+func (c *inbound) heartbeat(a *raft.AppendEntriesRequest, response chan<- raft.RPCResponse) error {
+	rpc := raft.RPC{Command: a, RespChan: response}
+	handler, may := c.t.beat.Load(), c.t.o.MayOvertake
+	if handler != nil && may == nil {
+		(*handler)(rpc)
+		return nil
+	}
+	if taken, err := c.forward(rpc, c.t.inside); taken || err != nil {
+		return err
+	}
+	overtakes := handler != nil && may(raft.ServerID(c.peer.NodeID), a.Term)
+	if overtakes {
+		(*handler)(rpc)
+	}
+	c.t.inside <- struct{}{}
+	if overtakes {
+		return nil
+	}
+	_, err := c.forward(rpc, nil)
+	return err
+}
+
+// forward waits until raft's goroutine has taken a request, or until a token comes instead. Where raft waits for its
+// disk for long, who asked has given up and asks again on another connection: this one, which nobody reads meanwhile,
+// would be left.
+func (c *inbound) forward(rpc raft.RPC, token <-chan struct{}) (taken bool, _ error) {
+	c.late.Reset(forwardTimeouts * c.t.o.Timeout)
+	defer c.late.Stop()
+	select {
+	case c.t.consume <- rpc:
+		return true, nil
+	case <-token:
+		return false, nil
+	case <-c.late.C:
+		return false, net.ErrClosed
+	case <-c.gone:
+		return false, net.ErrClosed
+	case <-c.t.ctx.Done():
+		return false, ErrStopped
+	}
+}
