@@ -61,10 +61,10 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return reply{}, err
 	}
 	m.TimeMs, m.DeliverAtMs = x.args.eventTime(to), x.args.deliverAt(to)
-	rest := x.body
+	rest, nowMs := x.body, to.NowMs()
 	got, err := to.AppendAll(p, count, x.args.idem, x.args.produceOptions(), func(i int) *record.Record {
 		if x.args.envelope {
-			return x.lines.Envelope(i, m, to.TimeMs())
+			return x.lines.Envelope(i, m, nowMs)
 		}
 		if m.Value, rest = ndjson.Next(rest); x.flags&likeC != 0 {
 			m.Value = withoutQuotes(m.Value)
@@ -178,7 +178,7 @@ func (x *exchange) delayed() bool { return x.args.delayMs+x.args.deliverAtMs > 0
 // deliverAt is the request's time of delivery, 0 if it has none.
 func (a *args) deliverAt(to broker.Appender) uint64 {
 	if a.delayMs > 0 {
-		return to.TimeMs() + a.delayMs
+		return to.NowMs() + a.delayMs
 	}
 	return a.deliverAtMs
 }

@@ -73,6 +73,9 @@ func (a Appender) TimeMs() uint64 {
 	return a.commit.wallMs
 }
 
+// NowMs is the time from which a delay counts. It is later than TimeMs if the batch has been open for a while.
+func (a Appender) NowMs() uint64 { return max(a.TimeMs(), a.loop.broker.clock.wall()) }
+
 // Append copies one message to the end of p, unless its idempotency key is known there.
 func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.ProduceOptions) (engine.Append, error) {
 	var got engine.Append

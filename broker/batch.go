@@ -173,6 +173,7 @@ func (l *Loop) submit() bool {
 		l.idle = append(l.idle, c)
 		return true
 	}
+	l.broker.clock.advance(c.batch) // idempotency keys and retention count from the frame's time
 	c.submitted = netpoll.Now()
 	l.inFlight = append(l.inFlight, c)
 	l.log.Append(c.batch)

@@ -3,6 +3,9 @@ package broker
 import (
 	"testing"
 	"time"
+
+	"ayder/engine"
+	"ayder/internal/record"
 )
 
 func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
@@ -19,5 +22,40 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 	}
 	if by = -time.Hour; c.stamp() >= before {
 		t.Error("a clock that was an hour ahead is waited for")
+	}
+}
+
+// The window of an idempotency key begins with its write, not when the batch was opened.
+func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
+	const window = time.Second
+	f := newFixture(t, 1, func(o *Options) {
+		o.Engine = engine.New(engine.Config{Shards: 1, IdemWindowMs: uint64(window.Milliseconds()), IdemKeysMax: 100})
+	})
+	p := f.create("t", 1).Partition(0)
+	var got engine.Append
+	produce := func(l *Loop) (*record.Batch, error) {
+		to, err := l.Reserve(1, 100, p)
+		if err == nil {
+			got, err = to.Append(p, &record.Record{HasIdem: true, Idem: []byte("once")}, engine.ProduceOptions{})
+		}
+		if got.Duplicate {
+			return nil, err
+		}
+		return to.Batch(), err
+	}
+	f.hold()
+	for i := range 2 {
+		f.append(p, "in flight")
+		f.awaitCommits(i + 1)
+	}
+	f.append(p, "opens the batch")
+	time.Sleep(window)
+	sent := time.Now()
+	first := f.write(p.Stream(), produce)
+	f.log.Release()
+	f.must(<-first)
+	f.must(<-f.write(p.Stream(), produce))
+	if after := time.Since(sent); !got.Duplicate && after < window {
+		t.Errorf("a retry after %v was stored again; the window is %v", after, window)
 	}
 }

@@ -35,7 +35,8 @@ const kvTopic = 0
 // is due, the record is written first: a put or delete adds it to the same batch, a read waits for it, and the loop
 // writes it for keys that nobody accesses. So a client that has seen a key expire never sees it again, whatever the
 // next leader's clock says. Followers, and nodes that cannot write, hide a key once the time of their newest applied
-// frame reaches its expiry, which only anticipates the record.
+// frame reaches its expiry, which only anticipates the record. So does a list, by the leader's clock: if it waited,
+// keys that expire all the time would hold it up for ever.
 type kvBucket struct {
 	owner    *Shard
 	stream   record.Stream
@@ -146,7 +147,8 @@ func (s *Shard) KVTime() uint64 { return s.timeMs }
 func (e *Engine) KVEnd(bucket uint32) uint64 { return e.kv[bucket].end.Load() }
 
 // KVList shows the keys of a namespace that begin with prefix and are above after, where that is not nil, in order,
-// until fn returns false. Live is false for those that are deleted, or due at now. Key is valid during the call.
+// until fn returns false. Live is false for those that are deleted, or due at now and not being renewed. Key is valid
+// during the call.
 func (s *Shard) KVList(namespace, prefix, after []byte, now uint64, fn func(key []byte, e KVEntry, live bool) bool) {
 	full := AppendKVKey(nil, namespace, prefix)
 	from := full
@@ -160,7 +162,7 @@ func (s *Shard) KVList(namespace, prefix, after []byte, now uint64, fn func(key 
 		if len(key) < len(full) || string(key[:len(full)]) != string(full) {
 			return false
 		}
-		return fn(key[len(namespace)+1:], it.entry(), !it.dead && !it.expired(now))
+		return fn(key[len(namespace)+1:], it.entry(), !it.dead && (!it.expired(now) || s.renewing(key, it)))
 	})
 }
 

@@ -376,7 +376,7 @@ func (m *kvModel) checkKV() {
 			e, found := s.KVGet(fullKey(ns, key[len(ns)+1:]), n, 0)
 			if due := v.expiry != 0 && v.expiry <= s.timeMs; (found == KVDue) != due || found == KVAbsent {
 				m.fail("%s is %v, due %v", key, found, due)
-			} else if !due {
+			} else if !due || m.renewing(key) {
 				want = append(want, key[len(ns)+1:])
 			}
 			if e.CAS != v.cas || e.Expiry != v.expiry || int(e.Size) != len(v.value) {
@@ -398,6 +398,12 @@ func (m *kvModel) checkKV() {
 	if m.w.e.KVKeys() != int64(live) {
 		m.fail("%d keys, want %d", m.w.e.KVKeys(), live)
 	}
+}
+
+// renewing tells whether changes of the key are in flight, and all of them are puts.
+func (m *kvModel) renewing(key string) bool {
+	changes := slices.DeleteFunc(slices.Clone(m.pending), func(c kvModelChange) bool { return c.key != key })
+	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c kvModelChange) bool { return !c.to.live })
 }
 
 // elect cuts the log somewhere behind what was applied and goes on with a node that applied the rest as another's.

@@ -20,7 +20,8 @@ type kvState struct {
 // bits of SHA-256 as for idempotency keys, because two colliding keys would see each other's state.
 type kvPendingChange struct {
 	kvState
-	offset uint64
+	offset  uint64
+	removed uint64 // cas of the latest deletion or expiry in flight, 0: none
 }
 
 // kvPendingRef is one change in flight. They are kept in the order they were decided, so applying one needs no second
@@ -168,10 +169,20 @@ func (k *kvBucket) change(b *record.Batch, full []byte, h keyHash, op kvOp, cas,
 		b.EndSection()
 	}
 	b.AppendRecord(k.stream, k.assigned, &s.kvRecord)
-	s.kvPending[h] = kvPendingChange{kvState{cas, expiry, op == kvPut, b}, k.assigned}
+	removed := cas
+	if op == kvPut {
+		removed = s.kvPending[h].removed
+	}
+	s.kvPending[h] = kvPendingChange{kvState{cas, expiry, op == kvPut, b}, k.assigned, removed}
 	s.kvOrder = append(s.kvOrder, kvPendingRef{h, k.assigned, k.stream.Partition})
 	k.assigned++
 	return cas
+}
+
+// renewing tells whether a put is in flight that replaces the applied item before it expired.
+func (s *Shard) renewing(full []byte, it *kvItem) bool {
+	f, ok := s.kvPending[hashKey(full)]
+	return ok && f.removed <= it.cas
 }
 
 // rollbackKV takes what is in flight back.
