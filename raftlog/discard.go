@@ -57,8 +57,10 @@ func (s *stuckFollower) check(n *Node) {
 // restartIfDeposed ends a leader that has a successor but cannot step down, because raft's goroutine waits for disk
 // space. It starts again as a follower.
 func (n *Node) restartIfDeposed() {
-	if n.o.Restart == nil || !n.o.Log.Starved() || n.transport.match.seen.Load() <= n.raft.CurrentTerm() ||
-		n.raft.State() != raft.Leader {
+	seen := n.transport.match.seen.Load()
+	byHeartbeat := n.raft.State() == raft.Leader && seen > n.raft.CurrentTerm()
+	byEntries := n.leading.Load() && seen > n.term.Load() // raft takes their term at once, but tells us later
+	if n.o.Restart == nil || !byHeartbeat && !byEntries || !n.thread.AwaitsRoom() || !n.o.Log.Full() {
 		return
 	}
 	n.o.Logger.Warn("the disk is full and another node leads now: restarting as a follower", "node", n.o.NodeID)

@@ -80,7 +80,8 @@ const (
 	peersKept          = 64                            // nodes remembered
 	refusalsKept       = 64                            // refusals remembered, so that one is logged once
 	refusalLogEvery    = 10 * time.Second              // the same one again
-	forwardTimeouts    = 2                             // call timeouts that a request waits for raft to take it
+	forwardTimeouts    = 2                             // call timeouts that a request waits for raft
+	overtakePause      = 10 * time.Millisecond         // before a heartbeat asks again whether it may overtake
 	announceEvery      = time.Second                   // what a follower knows already is said again after
 	retryPause         = 100 * time.Millisecond        // between attempts to send entries to a node that is away
 	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"net"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -16,9 +17,13 @@ import (
 
 // call gives raft a leader's entries or snapshot, and waits for its response.
 func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {
+	defer c.startDeadline().Stop()
 	rpc.RespChan = c.response
 	if _, err := c.forward(rpc, nil); err != nil {
 		return raft.RPCResponse{}, err
+	}
+	if rpc.Reader != nil { // the leader waits for a snapshot as long as it takes
+		c.deadline.Stop()
 	}
 	for {
 		select {
@@ -26,6 +31,9 @@ func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {
 			return said, nil
 		case c.t.inside <- struct{}{}:
 			<-c.t.inside
+		case <-c.deadline.C: // the connection ends, but heartbeats on others still need the token
+			c.end()
+			c.t.peerTable.disconnected(c.record, &c.left)
 		case <-c.t.ctx.Done():
 			go func() { <-c.response }() // raft cannot stop before it has responded
 			return raft.RPCResponse{}, ErrStopped
@@ -41,33 +49,38 @@ func (c *inbound) heartbeat(a *raft.AppendEntriesRequest, response chan<- raft.R
 		(*handler)(rpc)
 		return nil
 	}
-	if taken, err := c.forward(rpc, c.t.inside); taken || err != nil {
-		return err
+	defer c.startDeadline().Stop()
+	for {
+		if taken, err := c.forward(rpc, c.t.inside); taken || err != nil {
+			return err
+		}
+		overtakes := handler != nil && may(raft.ServerID(c.peer.NodeID), a.Term)
+		if overtakes {
+			(*handler)(rpc)
+		}
+		c.t.inside <- struct{}{}
+		if overtakes {
+			return nil
+		}
+		time.Sleep(overtakePause) // raft may just be taking this leader's term
 	}
-	overtakes := handler != nil && may(raft.ServerID(c.peer.NodeID), a.Term)
-	if overtakes {
-		(*handler)(rpc)
-	}
-	c.t.inside <- struct{}{}
-	if overtakes {
-		return nil
-	}
-	_, err := c.forward(rpc, nil)
-	return err
 }
 
-// forward waits until raft's goroutine has taken a request, or until a token comes instead. Where raft waits for its
-// disk for long, who asked has given up and asks again on another connection: this one, which nobody reads meanwhile,
-// would be left.
+// startDeadline limits how long a request waits for raft. After that its sender has given up and asks again on another
+// connection; this one, which nobody reads meanwhile, would be left open.
+func (c *inbound) startDeadline() *time.Timer {
+	c.deadline.Reset(forwardTimeouts * c.t.o.Timeout)
+	return c.deadline
+}
+
+// forward waits until raft's goroutine has taken a request, or until a token comes instead.
 func (c *inbound) forward(rpc raft.RPC, token <-chan struct{}) (taken bool, _ error) {
-	c.late.Reset(forwardTimeouts * c.t.o.Timeout)
-	defer c.late.Stop()
 	select {
 	case c.t.consume <- rpc:
 		return true, nil
 	case <-token:
 		return false, nil
-	case <-c.late.C:
+	case <-c.deadline.C:
 		return false, net.ErrClosed
 	case <-c.gone:
 		return false, net.ErrClosed

@@ -35,7 +35,7 @@ type inbound struct {
 	// read's own
 	name     []byte                // the peer's id
 	leads    bool                  // AppendEntries came
-	late     *time.Timer           // of forward
+	deadline *time.Timer           // of the request that waits for raft
 	response chan raft.RPCResponse // of call
 
 	// respond's own
@@ -55,7 +55,7 @@ type pending struct {
 
 func newInbound(t *transport, w *wire) *inbound {
 	return &inbound{
-		t: t, wire: w, gone: make(chan struct{}), late: time.NewTimer(t.o.Timeout),
+		t: t, wire: w, gone: make(chan struct{}), deadline: time.NewTimer(t.o.Timeout),
 		response: make(chan raft.RPCResponse), pending: make(chan pending, answersMax),
 	}
 }
@@ -99,7 +99,7 @@ func (t *transport) startServing(conn net.Conn) {
 func (t *transport) serve(conn net.Conn) {
 	defer t.release(conn, true)
 	c := newInbound(t, newWire(conn))
-	defer c.late.Stop()
+	defer c.deadline.Stop()
 	if err := c.handshake(); err != nil {
 		t.refusals.note(t.o.Logger, conn.RemoteAddr().String(), err)
 		return
@@ -257,6 +257,7 @@ func (c *inbound) dispatch(k kind, f *fields, h *raft.RPCHeader, request any) er
 		return err
 	}
 	p := pending{kind: k + kindAppended - kindAppend, response: make(chan raft.RPCResponse, 1)}
+	defer c.startDeadline().Stop()
 	if err := c.t.refuse(k, h, request); err != nil {
 		p.response <- raft.RPCResponse{Error: err}
 	} else if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {

@@ -27,20 +27,25 @@ func (m *member) inbound(from *member) *inbound {
 	return c
 }
 
-// starve has a send f entries of a term until f's raft waits for room.
-func (s *stillCluster) starve(term uint64) {
-	f := s.f
-	until(f.t, "room", f.log.Room)
-	f.fs.(*fullFS).full.Store(true)
-	index, last, _ := f.node.store.lastEntry()
-	a := &raft.AppendEntriesRequest{RPCHeader: s.a.rpcHeader(), Term: term, PrevLogEntry: index, PrevLogTerm: last}
+// overflow is a request of from with more entries than m's disk, which is full from now on, has room for.
+func (m *member) overflow(from *member, term uint64) *raft.AppendEntriesRequest {
+	until(m.t, "room", m.log.Room)
+	m.fs.(*fullFS).full.Store(true)
+	index, last, _ := m.node.store.lastEntry()
+	a := &raft.AppendEntriesRequest{RPCHeader: from.rpcHeader(), Term: term, PrevLogEntry: index, PrevLogTerm: last}
 	a.Addr = a.ID
 	data := make([]byte, 40<<10)
 	for i := range uint64(300) {
 		a.Entries = append(a.Entries, &raft.Log{Index: index + 1 + i, Term: term, Type: raft.LogNoop, Data: data})
 	}
-	go func() { _, _ = f.inbound(s.a).call(raft.RPC{Command: a}) }()
-	until(f.t, "a full disk", f.log.Starved)
+	return a
+}
+
+// starve has a send f entries of a term until f's raft waits for room.
+func (s *stillCluster) starve(term uint64) {
+	rpc := raft.RPC{Command: s.f.overflow(s.a, term)}
+	go func() { _, _ = s.f.inbound(s.a).call(rpc) }()
+	until(s.f.t, "a full disk", s.f.log.Starved)
 }
 
 func meanwhile(do func() bool) <-chan bool {
@@ -148,35 +153,81 @@ func TestAHeartbeatOvertakesOnlyInsideARequest(t *testing.T) {
 	})
 }
 
+// The heartbeat comes while raft stores the term of the same leader's first entries. A moment later it may overtake.
+func TestAHeartbeatThatCameEarlyOvertakesLater(t *testing.T) {
+	t.Parallel()
+	s := newStillCluster(t, onFullFS).quiet()
+	a := s.f.overflow(s.a, s.term+1)
+	end := s.f.slowStateWrite()
+	meanwhile(func() bool { _, err := s.f.inbound(s.a).call(raft.RPC{Command: a}); return err == nil })
+	early := meanwhile(func() bool {
+		beat := &raft.AppendEntriesRequest{RPCHeader: s.a.rpcHeader(), Term: s.term + 1}
+		return s.f.inbound(s.a).heartbeat(beat, make(chan raft.RPCResponse, 1)) == nil
+	})
+	end()
+	until(t, "a later heartbeat is answered", func() bool { return s.a.beat(s.f, s.term+1) })
+	if !<-early {
+		t.Error("the earlier heartbeat of the same leader and term was never answered")
+	}
+}
+
+// Nobody reads a connection while raft is inside its request, which may be for ever.
+func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
+	t.Parallel()
+	s := newStillCluster(t, onFullFS).quiet()
+	s.a.send(s.f, s.f.overflow(s.a, s.term))
+	until(t, "a full disk", s.f.log.Starved)
+	s.a.stop()
+	connected := func() bool {
+		for _, m := range s.f.node.Status().Members {
+			if m.ID == s.a.id {
+				return m.Connected
+			}
+		}
+		return false
+	}
+	for end := time.Now().Add(2 * forwardTimeouts * rpcTimeout); connected(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the leader has long stopped, and counts as connected")
+		}
+	}
+}
+
 // A leader whose raft waits for room cannot step down. It must start over once it hears of its successor.
 func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	var restarted atomic.Bool
-	for _, m := range c.members {
-		onFullFS(m)
-		m.opts = func(o *Options) { o.Restart = func() error { restarted.Store(true); return ErrStopped } }
-	}
-	c.startAll()
-	c.agree(c.write(0, 3))
-	old := c.leader()
-	next, term := c.besides(old), old.node.raft.CurrentTerm()+100
-	old.fs.(*fullFS).full.Store(true)
-	frame := record.NewBatch()
-	frame.Load(&record.Header{Kind: record.KindRaft}, append([]byte{byte(raft.LogNoop)}, make([]byte, 40<<10)...))
-	for range 300 { // past Admit, like raft's own entries
-		old.node.raft.Apply(frame.Seal(record.Header{}, 0), time.Millisecond)
-	}
-	until(t, "a full disk", old.log.Starved)
-	next.node.raft.Shutdown()
-	next.node.transport.o.Committed = func() uint64 { return 1 << 20 }
-	next.node.transport.o.OfferBytes = func() int64 { return 1 }
-	for end := time.Now().Add(3 * discardAfter); time.Now().Before(end) && !restarted.Load(); {
-		next.beat(old, term)
-		time.Sleep(10 * time.Millisecond)
-	}
-	if !restarted.Load() {
-		t.Errorf("long after its successor's first heartbeat it is a %v, and Leading is %v",
-			old.node.raft.State(), old.node.Leading())
+	for name, fill := range map[string]func(old, next *member, term uint64){
+		"for its own entries": func(old, _ *member, _ uint64) {
+			old.fs.(*fullFS).full.Store(true)
+			frame := record.NewBatch()
+			noop := append([]byte{byte(raft.LogNoop)}, make([]byte, 40<<10)...)
+			frame.Load(&record.Header{Kind: record.KindRaft}, noop)
+			for range 300 { // past Admit, like raft's own entries
+				old.node.raft.Apply(frame.Seal(record.Header{}, 0), time.Millisecond)
+			}
+		},
+		"for its successor's": func(old, next *member, term uint64) {
+			next.node.raft.Shutdown()
+			go next.send(old, old.overflow(next, term))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, 3)
+			var restarted atomic.Bool
+			for _, m := range c.members {
+				onFullFS(m)
+				m.opts = func(o *Options) { o.Restart = func() error { restarted.Store(true); return ErrStopped } }
+			}
+			c.startAll()
+			c.agree(c.write(0, 3))
+			old := c.leader()
+			next, term := c.besides(old), old.node.raft.CurrentTerm()+100
+			fill(old, next, term)
+			until(t, "a full disk", old.log.Starved)
+			next.node.raft.Shutdown()
+			go next.beat(old, term)
+			until(t, "it no longer leads", func() bool { return restarted.Load() || !old.node.Leading() })
+		})
 	}
 }
