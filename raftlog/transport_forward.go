@@ -66,8 +66,8 @@ func (c *inbound) heartbeat(a *raft.AppendEntriesRequest, response chan<- raft.R
 	}
 }
 
-// startDeadline limits how long a request waits for raft. After that its sender has given up and asks again on another
-// connection; this one, which nobody reads meanwhile, would be left open.
+// startDeadline limits how long a request waits for raft. Its sender has most likely given up by then, and asks again
+// on another connection; this one, which nobody reads meanwhile, would be left open.
 func (c *inbound) startDeadline() *time.Timer {
 	c.deadline.Reset(forwardTimeouts * c.t.o.Timeout)
 	return c.deadline

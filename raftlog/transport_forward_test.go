@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,9 +21,10 @@ func (s *stillCluster) quiet() *stillCluster {
 
 func onFullFS(m *member) { m.fs = &fullFS{FS: aof.OS()} }
 
-// inbound is m's end of a connection without a network, whose calls therefore have no deadline.
+// inbound is m's end of a connection on which nothing comes. The test makes its calls.
 func (m *member) inbound(from *member) *inbound {
-	c := newInbound(m.node.transport, nil)
+	conn, _ := net.Pipe()
+	c := newInbound(m.node.transport, newWire(conn))
 	c.peer.NodeID = from.id
 	return c
 }
