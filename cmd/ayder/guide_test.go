@@ -47,7 +47,7 @@ func TestGuideWordForWord(t *testing.T) {
 				t.Skip("it has no commands")
 			}
 			t.Parallel()
-			r := newPageReader(t)
+			r := newPageReader(t, m)
 			r.alone(func() { r.follow(m.steps, nil) })
 			if *rewrite {
 				rewritePage(t, filepath.Join(root, name), string(text), m)

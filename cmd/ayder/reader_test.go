@@ -179,13 +179,19 @@ const (
 	answerHangs = time.Minute
 )
 
-// newPageReader makes a copy of the tree to work in, with the program in bin.
-func newPageReader(t *testing.T) *pageReader {
+// newPageReader makes a copy of the tree to work in, with the program in bin. It skips a page whose tools are missing.
+func newPageReader(t *testing.T, page *commandPage) *pageReader {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("runs servers from a copy of the tree")
 	}
-	for _, tool := range []string{"curl", "od"} {
+	tools := []string{"curl", "od"}
+	for _, tool := range []string{"jq", "kcat", "lsof"} {
+		if slices.ContainsFunc(page.steps, func(s *step) bool { return strings.Contains(s.script, tool+" ") }) {
+			tools = append(tools, tool)
+		}
+	}
+	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip("not all tools are here: ", err)
 		}

@@ -66,9 +66,8 @@ func TestUnit(t *testing.T) {
 func TestReadmeClusterWordForWord(t *testing.T) {
 	t.Parallel()
 	proc.NotEmulated(t, "the lines run what they build themselves")
-	r := newPageReader(t)
-	root := moduleRoot(t)
-	m := readCluster(t, root)
+	m := readCluster(t, moduleRoot(t))
+	r := newPageReader(t, m)
 	err := inOwnNetwork(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeCluster(ctx, m) }) })
 	if err != nil {
 		t.Skip("the ports of the example may be taken in the network that is there: ", err)

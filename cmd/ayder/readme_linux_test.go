@@ -12,13 +12,13 @@ import (
 func inOwnNetwork(f func()) error {
 	done := make(chan error)
 	go func() {
+		defer close(done)      // also if f ends its goroutine, as t.Fatal does
 		runtime.LockOSThread() // for good: the thread ends with the goroutine, and the network with its last user
 		if err := enterNetwork(); err != nil {
 			done <- err
 			return
 		}
 		f()
-		done <- nil
 	}()
 	return <-done
 }

@@ -74,9 +74,8 @@ const readmeAddr = "127.0.0.1:1109"
 func TestReadmeWordForWord(t *testing.T) {
 	t.Parallel()
 	proc.NotEmulated(t, "the lines run what they build themselves")
-	r := newPageReader(t)
-	root := moduleRoot(t)
-	m := readReadme(t, root)
+	m := readReadme(t, moduleRoot(t))
+	r := newPageReader(t, m)
 	r.alone(func() { r.follow(m.steps, func(ctx context.Context) { r.judgeReadme(ctx, m) }) })
 }
 
