@@ -204,8 +204,9 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 			frame := record.NewBatch()
 			noop := append([]byte{byte(raft.LogNoop)}, make([]byte, 40<<10)...)
 			frame.Load(&record.Header{Kind: record.KindRaft}, noop)
+			data := frame.Seal(record.Header{}, 0)
 			for range 300 { // past Admit, like raft's own entries
-				old.node.raft.Apply(frame.Seal(record.Header{}, 0), time.Millisecond)
+				old.node.raft.Apply(data, time.Millisecond)
 			}
 		},
 		"for its successor's": func(old, next *member, term uint64) {
