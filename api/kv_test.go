@@ -389,15 +389,15 @@ func TestDeletedTwiceAndNeverGone(t *testing.T) {
 }
 
 // sendHeld sends a write while commits are held. The function that it returns waits for the status.
-func (f *fixture) sendHeld(method, path string) func() int {
+func (f *fixture) sendHeld(path string) func() int {
 	f.t.Helper()
 	before := f.parked()
 	c, r := f.dial()
-	if _, err := c.Write([]byte(method + strings.TrimPrefix(post(path, "v"), "POST"))); err != nil {
+	if _, err := c.Write([]byte(post(path, "v"))); err != nil {
 		f.t.Fatal(err)
 	}
 	waitFor(f.t, "the request is executed", func() bool { return f.parked() > before })
-	return func() int { status, _ := answer(f.t, r, method); return status }
+	return func() int { status, _ := answer(f.t, r, "POST"); return status }
 }
 
 // A lock that was renewed in time has never been free.
@@ -405,7 +405,7 @@ func TestAListDoesNotMissAKeyWhoseRenewalIsInFlight(t *testing.T) {
 	f := newFixture(t, "evio")
 	held := f.expect(200, "POST", "/kv/n/lock?ttl_ms=500", "v")
 	f.log.Set(func(m *memLog) { m.Hold = true })
-	status := f.sendHeld("POST", fmt.Sprintf("/kv/n/lock?ttl_ms=60000&cas=%v", held["cas"]))
+	status := f.sendHeld(fmt.Sprintf("/kv/n/lock?ttl_ms=60000&cas=%v", held["cas"]))
 	time.Sleep(600 * time.Millisecond)
 	time.AfterFunc(500*time.Millisecond, f.log.Release) // a list may wait for the commit
 	code, list, _ := f.raw("GET", "/kv/n", "")

@@ -175,12 +175,13 @@ func TestDelayedMessagesHoldNobodyUp(t *testing.T) {
 		}
 		f.awaitQueue(`"waiting":0,"in_flight":1,"delayed":1001`)
 		f.enqueue("delay_ms=100", "soon")
-		if m := f.takeOne(""); m.DeliverAtMs < m.TimeMs+100 || uint64(time.Now().UnixMilli()) < m.DeliverAtMs-2 {
+		answered := uint64(time.Now().UnixMilli())
+		if m := f.takeOne(""); m.DeliverAtMs < m.TimeMs+100 || m.DeliverAtMs > answered+100 ||
+			uint64(time.Now().UnixMilli()) < m.DeliverAtMs-2 {
 			t.Error(m)
 		}
 		m := f.messagesOf("GET", "/broker/consume/t/g/0?offset=1000").Messages[0]
-		if m.Value != "late" || m.DeliverAtMs < m.TimeMs+3600000 ||
-			m.DeliverAtMs > uint64(time.Now().UnixMilli())+3600000 {
+		if m.Value != "late" || m.DeliverAtMs < m.TimeMs+3600000 || m.DeliverAtMs > answered+3600000 {
 			t.Error(m)
 		}
 	})
@@ -505,11 +506,11 @@ func TestADelayInAnOldBatchIsNotCutShort(t *testing.T) {
 	f.createTopic("other", 1)
 	f.log.Set(func(m *memLog) { m.Hold = true })
 	for range 3 { // two in flight, and one that opens the batch
-		f.sendHeld("POST", "/broker/topics/other/produce")
+		f.sendHeld("/broker/topics/other/produce")
 	}
 	time.Sleep(time.Second)
 	sent := time.Now()
-	status := f.sendHeld("POST", "/broker/topics/t/produce?delay_ms=1000")
+	status := f.sendHeld("/broker/topics/t/produce?delay_ms=1000")
 	f.log.Release()
 	if got := status(); got != 200 {
 		t.Fatal(got)

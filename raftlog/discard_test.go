@@ -46,13 +46,19 @@ func newStarved(t *testing.T) *starved {
 	s.start(false)
 	until(t, "room", s.log.Room)
 	disk.full.Store(true)
-	data := make([]byte, 40<<10)
-	for i := range uint64(300) {
-		s.entries = append(s.entries, &raft.Log{Index: i + 1, Term: 1, Type: raft.LogNoop, Data: data})
-	}
+	s.entries = tooMuch(1, 1)
 	s.node.transport.consume <- leaderRPC(1, s.entries, make(chan raft.RPCResponse, 1))
 	until(t, "a full disk", s.log.Starved)
 	return s
+}
+
+// tooMuch is more entries, from an index on, than a member with a full disk has room for.
+func tooMuch(first, term uint64) (entries []*raft.Log) {
+	data := make([]byte, 40<<10)
+	for i := range uint64(300) {
+		entries = append(entries, &raft.Log{Index: first + i, Term: term, Type: raft.LogNoop, Data: data})
+	}
+	return entries
 }
 
 func leaderRPC(term uint64, entries []*raft.Log, answer chan raft.RPCResponse) raft.RPC {

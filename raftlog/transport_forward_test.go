@@ -35,11 +35,7 @@ func (m *member) overflow(from *member, term uint64) *raft.AppendEntriesRequest 
 	m.fs.(*fullFS).full.Store(true)
 	index, last, _ := m.node.store.lastEntry()
 	a := &raft.AppendEntriesRequest{RPCHeader: from.rpcHeader(), Term: term, PrevLogEntry: index, PrevLogTerm: last}
-	a.Addr = a.ID
-	data := make([]byte, 40<<10)
-	for i := range uint64(300) {
-		a.Entries = append(a.Entries, &raft.Log{Index: index + 1 + i, Term: term, Type: raft.LogNoop, Data: data})
-	}
+	a.Addr, a.Entries = a.ID, tooMuch(index+1, term)
 	return a
 }
 
