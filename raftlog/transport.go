@@ -29,10 +29,10 @@ import (
 // connection has two goroutines. One reads requests and hands them to raft; the other waits for raft's responses and
 // for the disk, and sends them. So a follower receives the next entries while the previous ones are being synced.
 //
-// Routine heartbeats wait neither for the disk nor for raft's goroutine: they use their own connections and go
-// straight to raft's heartbeat handler. Their deadline is short. A missed deadline closes those pipelines to the peer
-// that have received nothing in the meantime, because TCP's backoff would keep them stalled long after the network is
-// back.
+// Routine heartbeats wait neither for the disk nor for a leader's entries: they use their own connections, and may
+// overtake the request that raft is in (transport_forward.go). Their deadline is short. A missed deadline closes those
+// pipelines to the peer that have received nothing in the meantime, because TCP's backoff would keep them stalled long
+// after the network is back.
 //
 // For a large message the deadline applies to progress, not to the whole transfer: as long as bytes reach the peer's
 // machine, the link is merely slow. An abandoned message would only be resent from its first byte, over the same link.

@@ -176,19 +176,10 @@ func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
 	s.a.send(s.f, s.f.overflow(s.a, s.term))
 	until(t, "a full disk", s.f.log.Starved)
 	s.a.stop()
-	connected := func() bool {
-		for _, m := range s.f.node.Status().Members {
-			if m.ID == s.a.id {
-				return m.Connected
-			}
-		}
-		return false
-	}
-	for end := time.Now().Add(2 * forwardTimeouts * rpcTimeout); connected(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the leader has long stopped, and counts as connected")
-		}
-	}
+	until(t, "the end of the leader's connections", func() bool {
+		m, err := s.f.node.member(s.a.id)
+		return err == nil && !m.Connected
+	})
 }
 
 // A leader whose raft waits for room cannot step down. It must start over once it hears of its successor.
