@@ -123,6 +123,9 @@ func (n *Node) correctAddress() {
 
 // correct gives a member another address, unless the configuration is another one by then than that at an index: who
 // was removed meanwhile would be added again.
+//
+// While raft overwrites its record of the member, its replication may read it without the lock (hashicorp/raft issue
+// 681). It uses only the id, which stays the same, and may log a garbled address.
 func (n *Node) correct(m raft.Server, target string, at uint64) error {
 	change := n.raft.AddVoter
 	if m.Suffrage != raft.Voter {

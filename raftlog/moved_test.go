@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -20,13 +22,26 @@ import (
 
 // Nodes that move, come back empty, or are there twice.
 
-// addresses are the configuration's, by node.
-func (n *Node) addresses() map[string]string {
-	all := make(map[string]string)
-	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
-		all[string(s.ID)] = string(s.Address)
+// skipUnderRace is for tests in which a member's address changes. The race detector would now and then report raft's
+// own race (see correct), and a report cannot be suppressed.
+func skipUnderRace(t *testing.T) {
+	t.Helper()
+	if raceDetector {
+		t.Skip("hashicorp/raft issue 681")
 	}
-	return all
+}
+
+// awaitAddresses waits until the leader has committed where the other members are.
+func (c *testCluster) awaitAddresses() {
+	c.t.Helper()
+	until(c.t, "the others' new addresses", func() bool {
+		l := c.leader()
+		committed, _, _ := l.node.stable.configurationAt(math.MaxUint64)
+		return !slices.ContainsFunc(c.members, func(m *member) bool {
+			want := raft.Server{ID: raft.ServerID(m.id), Address: raft.ServerAddress(m.addr)}
+			return m != l && !slices.Contains(committed.Servers, want)
+		})
+	})
 }
 
 // move gives a member a new address.
@@ -34,6 +49,7 @@ func (m *member) move() { m.addr = reserveAddr(m.t) }
 
 // TestAllNodesMove at once: every one is told all the new addresses, and the configuration follows.
 func TestAllNodesMove(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
@@ -50,15 +66,7 @@ func TestAllNodesMove(t *testing.T) {
 	}
 	want = append(want, c.write(5, 5)...)
 	c.agree(want)
-	until(t, "the others' new addresses", func() bool {
-		l := c.leader()
-		for id, addr := range l.node.addresses() {
-			if now := l.node.peer(id).RaftAddr; id != l.id && addr != now {
-				return false
-			}
-		}
-		return true
-	})
+	c.awaitAddresses()
 }
 
 // TestWhoWasRemovedIsNotCorrected back into the cluster: the correction of an address waits for other changes.
@@ -81,6 +89,7 @@ func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
 
 // TestOneNodeMoves: the others have its old address in their settings, and learn the new one from it.
 func TestOneNodeMoves(t *testing.T) {
+	skipUnderRace(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.startAll()
@@ -91,6 +100,7 @@ func TestOneNodeMoves(t *testing.T) {
 	moved.start(false)
 	want = append(want, c.write(5, 5)...)
 	c.agree(want)
+	c.awaitAddresses()
 }
 
 // TestAnEmptiedFounderJoins the cluster that there is, although it was told to found one.

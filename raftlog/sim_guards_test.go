@@ -103,7 +103,7 @@ func (s *sim) late(m *simMachine) {
 const simControlRuns = 60
 
 func TestSimWithoutAGate(t *testing.T) {
-	if simRace {
+	if raceDetector {
 		t.Skip("what the schedules find does not depend on the race detector")
 	}
 	t.Parallel()

@@ -109,7 +109,7 @@ func TestSimRot(t *testing.T) {
 	first, n := simRuns(2)
 	seen := map[string]int{}
 	// Not every run has a sealed segment when the bits rot, so there are more until one had.
-	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !simRace; i++ {
+	for i := 0; i < n || i < 20 && seen[wholeLine] == 0 && !raceDetector; i++ {
 		seed := first + uint64(i)
 		r := simulate(t, seed, 3, unsafeOptions{}, rot())
 		if len(r.harm) > 0 {
@@ -121,7 +121,7 @@ func TestSimRot(t *testing.T) {
 	}
 	for _, what := range []string{quarantineLine, wholeLine} {
 		t.Logf("%d times: %s", seen[what], what)
-		if seen[what] == 0 && !simRace {
+		if seen[what] == 0 && !raceDetector {
 			t.Errorf("never: %s", what)
 		}
 	}
@@ -135,7 +135,7 @@ const (
 
 // Without the bound the same faults lose what was acknowledged.
 func TestSimRotWithoutTheBound(t *testing.T) {
-	if simRace {
+	if raceDetector {
 		t.Skip("what the schedules find does not depend on the race detector")
 	}
 	t.Parallel()

@@ -326,7 +326,7 @@ func simRuns(short int) (first uint64, n int) {
 // runSims runs seeds and fails for every violation, harm and danger.
 func runSims(t *testing.T, nodes, short int, f faults) {
 	first, n := simRuns(short)
-	if simRace {
+	if raceDetector { // it makes a simulation ten to fifty times slower
 		n, f.lasting = 1, f.lasting/4
 	}
 	total := simResult{answers: map[string]int{}, seen: map[string]int{}}

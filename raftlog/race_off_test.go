@@ -2,4 +2,4 @@
 
 package raftlog
 
-const simRace = false
+const raceDetector = false
