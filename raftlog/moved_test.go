@@ -391,6 +391,7 @@ func behindAProxy(t *testing.T) (c *testCluster, l, follower *member) {
 			}
 		}
 		m.start(i == 0)
+		m.node.correcting.Store(true) // or another node that leads for a moment would correct the first one's address
 	}
 	until(t, "the first one leads", func() bool {
 		if l = c.leader(); l != c.members[0] {
