@@ -396,8 +396,10 @@ func (f *fixture) sendHeld(path string) func() int {
 	if _, err := c.Write([]byte(post(path, "v"))); err != nil {
 		f.t.Fatal(err)
 	}
-	waitFor(f.t, "the request is executed", func() bool { return f.parked() > before })
-	return func() int { status, _ := answer(f.t, r, "POST"); return status }
+	answered := make(chan error, 1) // a refusal needs no commit
+	go func() { _, err := r.Peek(1); answered <- err }()
+	waitFor(f.t, "the request is executed", func() bool { return f.parked() > before || len(answered) > 0 })
+	return func() int { <-answered; status, _ := answer(f.t, r, "POST"); return status }
 }
 
 // A lock that was renewed in time has never been free.

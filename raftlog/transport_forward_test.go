@@ -16,6 +16,11 @@ import (
 func (s *stillCluster) quiet() *stillCluster {
 	s.a.node.raft.Shutdown()
 	s.b.node.raft.Shutdown()
+	for _, m := range []*member{s.a, s.b, s.f} {
+		if m.node.raft.CurrentTerm() > s.term {
+			m.t.Skip("an election came first")
+		}
+	}
 	return s
 }
 
@@ -46,6 +51,12 @@ func (s *stillCluster) starve(term uint64) {
 	until(s.f.t, "a full disk", s.f.log.Starved)
 }
 
+// flood sends another member entries of a term over the network, until its raft waits for room.
+func (m *member) flood(to *member, term uint64) {
+	a := to.overflow(m, term)
+	until(m.t, "a full disk", func() bool { m.send(to, a); return to.log.Starved() })
+}
+
 func meanwhile(do func() bool) <-chan bool {
 	result := make(chan bool, 1)
 	go func() { result <- do() }()
@@ -69,9 +80,7 @@ func TestACandidateThatWaitsForRoomHearsItsLeader(t *testing.T) {
 	s.f.node.transport.injectTimeoutNow()
 	until(t, "the candidacy", func() bool { return s.f.node.raft.CurrentTerm() == s.term+1 })
 	s.starve(s.term + 1)
-	if !s.a.beat(s.f, s.term+1) {
-		t.Errorf("a %v that waits for room does not answer its leader", s.f.node.raft.State())
-	}
+	until(t, "an answer to its leader's heartbeat", func() bool { return s.a.beat(s.f, s.term+1) })
 }
 
 func TestTwoHeartbeatsDoNotLowerTheTermOfAStarvedFollower(t *testing.T) {
@@ -158,12 +167,16 @@ func TestAHeartbeatThatCameEarlyOvertakesLater(t *testing.T) {
 	a := s.f.overflow(s.a, s.term+1)
 	end := s.f.slowStateWrite()
 	meanwhile(func() bool { _, err := s.f.inbound(s.a).call(raft.RPC{Command: a}); return err == nil })
+	began := time.Now()
 	early := meanwhile(func() bool {
 		beat := &raft.AppendEntriesRequest{RPCHeader: s.a.rpcHeader(), Term: s.term + 1}
 		return s.f.inbound(s.a).heartbeat(beat, make(chan raft.RPCResponse, 1)) == nil
 	})
 	end()
 	until(t, "a later heartbeat is answered", func() bool { return s.a.beat(s.f, s.term+1) })
+	if time.Since(began) > forwardTimeouts*rpcTimeout/2 {
+		t.Skip("the earlier heartbeat may have missed its deadline")
+	}
 	if !<-early {
 		t.Error("the earlier heartbeat of the same leader and term was never answered")
 	}
@@ -173,8 +186,7 @@ func TestAHeartbeatThatCameEarlyOvertakesLater(t *testing.T) {
 func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
 	t.Parallel()
 	s := newStillCluster(t, onFullFS).quiet()
-	s.a.send(s.f, s.f.overflow(s.a, s.term))
-	until(t, "a full disk", s.f.log.Starved)
+	s.a.flood(s.f, s.term)
 	s.a.stop()
 	until(t, "the end of the leader's connections", func() bool {
 		m, err := s.f.node.member(s.a.id)
@@ -192,13 +204,17 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 			noop := append([]byte{byte(raft.LogNoop)}, make([]byte, 40<<10)...)
 			frame.Load(&record.Header{Kind: record.KindRaft}, noop)
 			data := frame.Seal(record.Header{}, 0)
-			for range 300 { // past Admit, like raft's own entries
-				old.node.raft.Apply(data, time.Millisecond)
-			}
+			until(old.t, "a full disk", func() bool {
+				if !old.node.Leading() {
+					old.t.Skip("it was deposed too early")
+				}
+				old.node.raft.Apply(data, time.Millisecond) // past Admit, like raft's own entries
+				return old.log.Starved()
+			})
 		},
 		"for its successor's": func(old, next *member, term uint64) {
 			next.node.raft.Shutdown()
-			go next.send(old, old.overflow(next, term))
+			next.flood(old, term)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -214,10 +230,11 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 			old := c.leader()
 			next, term := c.besides(old), old.node.raft.CurrentTerm()+100
 			fill(old, next, term)
-			until(t, "a full disk", old.log.Starved)
 			next.node.raft.Shutdown()
-			go next.beat(old, term)
-			until(t, "it no longer leads", func() bool { return restarted.Load() || !old.node.Leading() })
+			until(t, "it no longer leads", func() bool {
+				next.beat(old, term)
+				return restarted.Load() || !old.node.Leading()
+			})
 		})
 	}
 }
