@@ -185,15 +185,11 @@ func newPageReader(t *testing.T, page *commandPage) *pageReader {
 	if testing.Short() {
 		t.Skip("runs servers from a copy of the tree")
 	}
-	tools := []string{"curl", "od"}
-	for _, tool := range []string{"jq", "kcat", "lsof"} {
-		if slices.ContainsFunc(page.steps, func(s *step) bool { return strings.Contains(s.script, tool+" ") }) {
-			tools = append(tools, tool)
-		}
-	}
-	for _, tool := range tools {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip("not all tools are here: ", err)
+	tool(t, "curl")
+	tool(t, "od")
+	for _, name := range []string{"jq", "kcat", "lsof"} {
+		if slices.ContainsFunc(page.steps, func(s *step) bool { return strings.Contains(s.script, name+" ") }) {
+			tool(t, name)
 		}
 	}
 	r := &pageReader{t: t, dir: t.TempDir()}
