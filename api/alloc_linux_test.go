@@ -14,7 +14,7 @@ import (
 	"ayder/internal/auth"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 	"ayder/internal/uring"
 	"ayder/netpoll"
 )
@@ -167,7 +167,7 @@ func TestProduceAllocatesNothing(t *testing.T) {
 			c.t = t
 			request := []byte(tt.request)
 			requests := 6_000
-			if tt.name == "plain" && proc.Long() {
+			if tt.name == "plain" && testkit.Long() {
 				requests = 20_000
 			}
 			rounds := requests / (len(c.fds) * tt.answers)

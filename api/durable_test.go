@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ayder/broker/brokertest"
+	"ayder/internal/testkit"
 )
 
 // The protocol's own suite runs in tools/streams. These are about what it cannot see.
@@ -51,7 +52,7 @@ func TestStreamAnswersWaitForWhatTheyCountOn(t *testing.T) {
 		statuses <- status
 	}
 	go send(producing(0, "Stream-Closed", "true")...)
-	brokertest.WaitFor(t, "the append is in flight", func() bool { return f.log.Commits() == 1 })
+	testkit.Eventually(t, "the append is in flight", func() bool { return f.log.Commits() == 1 })
 	go send(producing(0, "Stream-Closed", "true")...) // a duplicate of it
 	go send()                                         // refused because of it
 	if body, h := f.onStream(200, "GET", chat, ""); body != "[]" || h.Get("Stream-Closed") != "" {
@@ -150,11 +151,11 @@ func TestStreamsExpireByThemselvesUnlessFollowed(t *testing.T) {
 		}
 		f.onStream(201, "PUT", "/v1/stream/idle", "", "Stream-TTL", "3")
 		freed := f.broker.Engine().Freed
-		brokertest.WaitFor(t, "a stream that nobody asks for is deleted", func() bool { return freed() > 0 })
+		testkit.Eventually(t, "a stream that nobody asks for is deleted", func() bool { return freed() > 0 })
 		f.onStream(404, "HEAD", "/v1/stream/idle", "")
 		f.onStream(200, "HEAD", chat, "")
 		_ = c.Close()
-		brokertest.WaitFor(t, "the other is deleted once its reader has left", func() bool { return freed() > 1 })
+		testkit.Eventually(t, "the other is deleted once its reader has left", func() bool { return freed() > 1 })
 	})
 }
 

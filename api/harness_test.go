@@ -24,13 +24,14 @@ import (
 	"ayder/httpparse"
 	"ayder/internal/auth"
 	"ayder/internal/metrics"
+	"ayder/internal/testkit"
 	"ayder/internal/uring"
 	"ayder/netpoll"
 )
 
-const hangGuard = brokertest.HangGuard
+const hangGuard = testkit.HangGuard
 
-var waitFor = brokertest.WaitFor
+var waitFor = testkit.Eventually
 
 // Limits that other packages keep to themselves, as clients meet them.
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/broker/brokertest"
 	"ayder/engine"
+	"ayder/internal/testkit"
 )
 
 func (f *fixture) meetsLimit(path, body, why string) {
@@ -67,7 +67,7 @@ func TestWatchingAGroupDoesNotKeepIt(t *testing.T) {
 	if status != 200 {
 		t.Fatal(status, m)
 	}
-	brokertest.WaitFor(t, "the group to expire", func() bool {
+	testkit.Eventually(t, "the group to expire", func() bool {
 		status, _ := f.call("GET", "/broker/groups/g", "")
 		return status == 404
 	})

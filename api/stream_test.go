@@ -15,7 +15,7 @@ import (
 
 	"ayder/api/wire"
 	"ayder/internal/record"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // event is one server-sent event, or one line of a stream of lines.
@@ -109,7 +109,7 @@ func (s *live) message(offset int) map[string]any {
 // skip is message for large ones, which only a long run takes the time to decode.
 func (s *live) skip(offset int) {
 	s.t.Helper()
-	if proc.Long() {
+	if testkit.Long() {
 		s.message(offset)
 	} else if e, err := s.next(); err != nil || !strings.HasPrefix(e.data, fmt.Sprintf(`{"offset":%d,`, offset)) {
 		s.t.Fatalf("instead of offset %d: %.100s %v", offset, e.data, err)

@@ -11,7 +11,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // BenchmarkConsume serves pages of 100 messages (64 bytes, base64) from ayder and from
@@ -43,7 +43,7 @@ func build(b *testing.B, packages ...string) string {
 
 func freeAddr(b *testing.B) string {
 	b.Helper()
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		b.Fatal(err)
 	}

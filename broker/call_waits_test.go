@@ -8,6 +8,7 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/broker/eval"
 	"ayder/engine"
+	"ayder/internal/testkit"
 	"ayder/netpoll"
 )
 
@@ -90,7 +91,7 @@ func TestRocketQueryOnADeposedLeader(t *testing.T) {
 
 	q, err := eval.ParseQuery([]byte(`{"source":{"topic":"t"}}`))
 	f.must(err)
-	task := &eval.Task{Evaluation: q, Began: netpoll.Now(), Timeout: brokertest.HangGuard}
+	task := &eval.Task{Evaluation: q, Began: netpoll.Now(), Timeout: testkit.HangGuard}
 	task.Progress = func(_, _ uint64) {}
 	if answer, err := c.Evaluate(task); err != ErrNotLeader {
 		t.Errorf("%s, %v", answer, err)

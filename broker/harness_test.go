@@ -11,6 +11,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/metrics"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/uring"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -57,7 +58,7 @@ func newFixture(t *testing.T, loops int, change ...func(*Options)) *fixture {
 		Engine: engine.New(engine.Config{Shards: loops}), Logger: slog.New(slog.DiscardHandler),
 		OpenLog:       func(l *netpoll.Loop, _ func()) (Log, error) { return log.Writer(l), nil },
 		NewReader:     func() Reader { return log },
-		FrameBytesMax: 16 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(2 * brokertest.HangGuard),
+		FrameBytesMax: 16 << 20, CommitsInFlight: 2, CommitTimeoutNs: int64(2 * testkit.HangGuard),
 		AutoCreate: true, DefaultPartitions: 1, QueryWorkers: 1,
 	}
 	for _, c := range change {
@@ -83,7 +84,7 @@ func (f *fixture) must(err error) {
 
 func (f *fixture) await(what string, cond func() bool) {
 	f.t.Helper()
-	brokertest.WaitFor(f.t, what, cond)
+	testkit.Eventually(f.t, what, cond)
 }
 
 // hold has commits wait for log.Release.

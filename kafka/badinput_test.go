@@ -10,6 +10,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 	"ayder/kafka/recordbatch"
 )
@@ -144,7 +145,7 @@ func TestWaitingMembersHoldUpNoUploads(t *testing.T) {
 	}
 	leader := ask[*kmsg.JoinGroupResponse](first, join(""))
 	second.send(join(""))
-	eventually(t, "the second member waits", func() bool {
+	testkit.Eventually(t, "the second member waits", func() bool {
 		beat := &kmsg.HeartbeatRequest{Group: "g", MemberID: leader.MemberID, Generation: leader.Generation}
 		return ask[*kmsg.HeartbeatResponse](first, beat).ErrorCode == rebalanceInProgress
 	})

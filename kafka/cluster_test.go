@@ -14,6 +14,7 @@ import (
 
 	"ayder/internal/certs/authority"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -26,11 +27,11 @@ func TestCluster(t *testing.T) {
 	ca, err := authority.Create(dir, time.Hour, false)
 	must(t, err)
 	_, err = ca.Issue(authority.Node{
-		ID: "shared", Hosts: []string{proc.Loopback}, From: time.Now(), Valid: time.Hour,
+		ID: "shared", Hosts: []string{testkit.Loopback}, From: time.Now(), Valid: time.Hour,
 	})
 	must(t, err)
 	cert, key := authority.CertFile(dir, "shared"), authority.KeyFile(dir, "shared")
-	trusting := &tls.Config{ServerName: proc.Loopback, RootCAs: x509.NewCertPool()}
+	trusting := &tls.Config{ServerName: testkit.Loopback, RootCAs: x509.NewCertPool()}
 	root, err := os.ReadFile(authority.CAFile(dir))
 	must(t, err)
 	trusting.RootCAs.AppendCertsFromPEM(root)
@@ -42,9 +43,9 @@ func TestCluster(t *testing.T) {
 		nodes[i].Server = s
 	}
 	for i := range nodes {
-		https, err := proc.FreeAddr()
+		https, err := testkit.FreeAddr()
 		must(t, err)
-		secure[i], err = proc.FreeAddr()
+		secure[i], err = testkit.FreeAddr()
 		must(t, err)
 		var o proc.Options
 		o, nodes[i].kafka = withListener(t, proc.Options{
@@ -57,7 +58,7 @@ func TestCluster(t *testing.T) {
 		launch(i, layout.Options(i, o))
 	}
 	connect := func(i int, token string) peer {
-		must(t, nodes[i].WaitReady(proc.HangGuard))
+		must(t, nodes[i].WaitReady(testkit.HangGuard))
 		p := dial(t, secure[i])
 		p.Conn = tls.Client(p.Conn, trusting)
 		want(t, "login", p.logIn(token), 0)
@@ -66,7 +67,7 @@ func TestCluster(t *testing.T) {
 	leader := 0
 	for i := range nodes {
 		p := connect(i, "root")
-		eventually(t, "a node names all three by their TLS addresses", func() bool {
+		testkit.Eventually(t, "a node names all three by their TLS addresses", func() bool {
 			var addrs []string
 			m := p.metadata(false)
 			for _, b := range m.Brokers {
@@ -97,7 +98,7 @@ func TestCluster(t *testing.T) {
 	launch(one, nodes[one].Options)
 	launch(other, nodes[other].Options)
 	both := []peer{connect(one, "root"), connect(other, "root")}
-	eventually(t, "a retry is answered", func() bool {
+	testkit.Eventually(t, "a retry is answered", func() bool {
 		slices.Reverse(both)
 		got := both[0].produce("t", from(id, 0, values("a", "b")))
 		return got.ErrorCode == 0 && got.BaseOffset == 0
@@ -128,7 +129,7 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 	}
 	var peers []peer
 	for _, s := range nodes {
-		must(t, s.WaitReady(proc.HangGuard))
+		must(t, s.WaitReady(testkit.HangGuard))
 		peers = append(peers, dial(t, s.kafka))
 	}
 	write := producing("t", slices.Repeat([][]byte{values("v")}, partitions)...)
@@ -149,7 +150,7 @@ func TestFetchAtOffsetsOfAcks1(t *testing.T) {
 		return true
 	}
 	rounds := 0
-	eventually(t, "the leader has served all rounds", func() bool {
+	testkit.Eventually(t, "the leader has served all rounds", func() bool {
 		for _, p := range peers {
 			for p.create("t", partitions); rounds < 200 && round(p); {
 				rounds++

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 	"ayder/kafka/recordbatch"
 )
@@ -35,15 +36,6 @@ func want[T comparable](t testing.TB, what string, got, wanted T) {
 	}
 }
 
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(proc.HangGuard); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("waited in vain until ", what)
-		}
-	}
-}
-
 // server is the program with a listener for Kafka's clients.
 type server struct {
 	*proc.Server
@@ -51,7 +43,7 @@ type server struct {
 }
 
 func withListener(t testing.TB, o proc.Options) (proc.Options, string) {
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	must(t, err)
 	o.Args = append([]string{"--kafka-listen", addr, "--segment-bytes", "32MiB"}, o.Args...)
 	return o, addr
@@ -84,7 +76,7 @@ func dial(t testing.TB, addr string) peer {
 	conn, err := net.Dial("tcp", addr)
 	must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	must(t, conn.SetDeadline(time.Now().Add(3*proc.HangGuard)))
+	must(t, conn.SetDeadline(time.Now().Add(3*testkit.HangGuard)))
 	return peer{conn, t}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -52,7 +53,7 @@ func TestTokens(t *testing.T) {
 	want(t, "a member", ask[*kmsg.JoinGroupResponse](reader, first).ErrorCode, 0)
 	first.RebalanceTimeoutMillis = 60_000
 	reader.send(first)
-	eventually(t, "the group of others is closed to a prefix", func() bool {
+	testkit.Eventually(t, "the group of others is closed to a prefix", func() bool {
 		return ask[*kmsg.JoinGroupResponse](shop, joining("", "shop.a")).ErrorCode == groupAuthorizationFailed
 	})
 
@@ -63,7 +64,7 @@ func TestTokens(t *testing.T) {
 
 	must(t, os.WriteFile(file, []byte("root\n"), 0o600))
 	must(t, s.Signal(syscall.SIGHUP))
-	must(t, s.WaitLog("tokens reloaded", proc.HangGuard))
+	must(t, s.WaitLog("tokens reloaded", testkit.HangGuard))
 	shop.send(&kmsg.MetadataRequest{})
 	shop.wantEnd("a token that is gone")
 	want(t, "a token that has stayed", root.fetch("bank", 0, 0).HighWatermark, 5)
@@ -103,7 +104,7 @@ func TestReadersHoldUpNoWrites(t *testing.T) {
 		_, err := reader.Write(append(encode(first), request[:100]...))
 		must(t, err)
 		receive[*kmsg.ApiVersionsResponse](reader, first)
-		must(t, root.SetDeadline(time.Now().Add(proc.HangGuard)))
+		must(t, root.SetDeadline(time.Now().Add(testkit.HangGuard)))
 		want(t, "a large write meanwhile", root.produce("t", values(large)).ErrorCode, 0)
 		must(t, reader.Close())
 	}

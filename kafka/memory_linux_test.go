@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -36,7 +37,7 @@ func needFiles(t *testing.T, n uint64) {
 }
 
 func TestSilentConnections(t *testing.T) {
-	count := proc.BriefOrLong(1000, 10_000)
+	count := testkit.BriefOrLong(1000, 10_000)
 	needFiles(t, uint64(count)+1000)
 	s := run(t, proc.Options{Args: []string{"--head-timeout", "3s"}})
 	check := grownBy(t, s)

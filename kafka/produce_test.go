@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -188,7 +189,7 @@ func TestFetchWaits(t *testing.T) {
 func (s server) awaitWaiting(t *testing.T, n int) {
 	t.Helper()
 	http := s.Connect(t)
-	eventually(t, "the fetches wait", func() bool {
+	testkit.Eventually(t, "the fetches wait", func() bool {
 		r, err := http.Get("/metrics")
 		must(t, err)
 		return strings.Contains(string(r.Body), fmt.Sprintf("\nayder_long_polls_waiting %d\n", n))
@@ -209,7 +210,7 @@ func TestWritesBeforeAHangUpAreStored(t *testing.T) {
 			writer.send(req)
 		}
 		must(t, writer.Close())
-		eventually(t, "all are stored", func() bool {
+		testkit.Eventually(t, "all are stored", func() bool {
 			return p.fetch("t", 0, 0).HighWatermark == count && p.fetch("t", 1, 0).HighWatermark == count
 		})
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -31,10 +32,10 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 		launch(i, layout.Options(i, o))
 	}
 	for _, s := range nodes {
-		must(t, s.WaitReady(proc.HangGuard))
+		must(t, s.WaitReady(testkit.HangGuard))
 	}
 	p := dial(t, nodes[0].kafka)
-	eventually(t, "the first node leads", func() bool { return p.metadata(false).ControllerID == 1 })
+	testkit.Eventually(t, "the first node leads", func() bool { return p.metadata(false).ControllerID == 1 })
 	want(t, "creation", p.create("t", 1), 0)
 	id := ask[*kmsg.InitProducerIDResponse](p, &kmsg.InitProducerIDRequest{}).ProducerID
 	first, null := from(id, 0, values("c")), batchOf(record.Record{Null: true})
@@ -44,8 +45,8 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	want(t, "a commit", p.commit("g", "t", 2), 0)
 	want(t, "a commit that goes back", p.commit("g", "t", 1), 0)
 	http := nodes[2].Connect(t)
-	eventually(t, "the older member has applied it all", func() bool {
-		var page proc.Page
+	testkit.Eventually(t, "the older member has applied it all", func() bool {
+		var page testkit.Page
 		r, err := http.Get("/broker/consume/t/g/0")
 		must(t, err)
 		return r.JSON(&page) == nil && page.Committed == 1 && len(page.Messages) == 1
@@ -57,7 +58,9 @@ func TestClusterWithAReleasedMember(t *testing.T) {
 	o := nodes[2].Options
 	o.Bin = proc.Binary(t)
 	launch(2, o)
-	eventually(t, "the write is taken after the upgrade", func() bool { return p.produce("t", first).ErrorCode == 0 })
+	testkit.Eventually(t, "the write is taken after the upgrade", func() bool {
+		return p.produce("t", first).ErrorCode == 0
+	})
 	p.wantOffset("a null value", null, 3)
 	want(t, "values", fmt.Sprint(p.valuesIn("t", 0)), "[a b c ]")
 }

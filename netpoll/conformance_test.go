@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/uring"
 )
 
@@ -152,7 +153,7 @@ func TestEcho(t *testing.T) {
 			c.send(line)
 			c.want(line)
 		}
-		until(t, "the numbers", func() bool {
+		testkit.Eventually(t, "the numbers", func() bool {
 			st := s.Loops()[0].Stats()
 			return st.Conns == 1 && st.Accepted == 1 && st.BytesIn == st.BytesOut && st.BytesIn > 0 && st.Turns > 0
 		})
@@ -357,7 +358,7 @@ func TestWritable(t *testing.T) {
 		c := dial(t, s)
 		_ = c.SetReadBuffer(64 << 10)
 		c.send(fmt.Sprintf("flow %d\n", size))
-		until(t, "a full connection", func() bool {
+		testkit.Eventually(t, "a full connection", func() bool {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			return h.queued > flowLimit
@@ -457,7 +458,7 @@ func TestManyShortConnections(t *testing.T) {
 		}
 		w.Wait()
 		h.closeErr(t, clients*each)
-		until(t, "all to be gone", func() bool { return s.Conns() == 0 })
+		testkit.Eventually(t, "all to be gone", func() bool { return s.Conns() == 0 })
 		if st := s.Loops()[0].Stats(); st.Accepted != clients*each {
 			t.Errorf("%d accepted, want %d", st.Accepted, clients*each)
 		}
@@ -512,9 +513,9 @@ func TestConnsMax(t *testing.T) {
 		if n, err := refused.Read(make([]byte, 1)); err == nil {
 			t.Errorf("a fourth connection got %d bytes", n)
 		}
-		until(t, "the refusal to be counted", func() bool { return s.Loops()[0].Stats().Refused == 1 })
+		testkit.Eventually(t, "the refusal to be counted", func() bool { return s.Loops()[0].Stats().Refused == 1 })
 		_ = open[0].Close()
-		until(t, "room", func() bool { return s.Conns() == 2 })
+		testkit.Eventually(t, "room", func() bool { return s.Conns() == 2 })
 		c := dial(t, s)
 		c.send("hello\n")
 		c.want("hello\n")
@@ -639,7 +640,7 @@ func TestShutdownDrains(t *testing.T) {
 		idle.send("hello\n")
 		idle.want("hello\n")
 		waiting.send("busy 100\n")
-		until(t, "the request to arrive", func() bool { return s.Loops()[0].Stats().BytesIn == 15 })
+		testkit.Eventually(t, "the request to arrive", func() bool { return s.Loops()[0].Stats().BytesIn == 15 })
 		down := make(chan error, 1)
 		go func() { down <- s.Shutdown(context.Background()) }()
 		idle.wantEOF()
@@ -718,7 +719,7 @@ func TestBusyHoldsUpStop(t *testing.T) {
 		})
 		down := make(chan error, 1)
 		go func() { down <- s.Shutdown(context.Background()) }()
-		until(t, "draining", func() bool { return h.draining.Load() > 0 })
+		testkit.Eventually(t, "draining", func() bool { return h.draining.Load() > 0 })
 		if h.stops.Load() != 0 {
 			t.Error("stopped while busy")
 		}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // Draining: nobody who has connected is turned away, nobody else is let in, and the loops run on until Shutdown.
@@ -16,7 +18,7 @@ func drain(t *testing.T, s *Server, ctx context.Context) chan error {
 	t.Helper()
 	down := make(chan error, 1)
 	go func() { down <- s.Drain(ctx) }()
-	until(t, "draining", s.Loops()[0].Draining)
+	testkit.Eventually(t, "draining", s.Loops()[0].Draining)
 	return down
 }
 
@@ -100,7 +102,7 @@ func TestDrainGivesUp(t *testing.T) {
 func TestDrainTwice(t *testing.T) {
 	backends(t, func(t *testing.T, backend string) {
 		s := start(t, Options{Backend: backend}, &script{})
-		until(t, "the loop", func() bool { return s.Loops()[0].Stats().Turns > 0 })
+		testkit.Eventually(t, "the loop", func() bool { return s.Loops()[0].Stats().Turns > 0 })
 		for range 2 {
 			if err := s.Drain(context.Background()); err != nil {
 				t.Error(err)
@@ -128,7 +130,7 @@ func TestDrainLetsHandshakesEnd(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			until(t, "all three", func() bool { return s.Conns() == 3 })
+			testkit.Eventually(t, "all three", func() bool { return s.Conns() == 3 })
 			down := drain(t, s, context.Background())
 			c := tls.Client(shaking, &tls.Config{InsecureSkipVerify: true})
 			if _, err = c.Write([]byte("hello\n")); err == nil {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"ayder/internal/testkit"
 )
 
 func TestEvioNeedsNoTemporaryDirectory(t *testing.T) {
@@ -37,6 +39,6 @@ func TestManySlowReaders(t *testing.T) {
 			}
 			_ = c.Close()
 		}
-		until(t, "the end of all connections", func() bool { return s.Conns() == 0 })
+		testkit.Eventually(t, "the end of all connections", func() bool { return s.Conns() == 0 })
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ayder/internal/testkit"
 	"ayder/internal/uring"
 )
 
@@ -70,7 +71,7 @@ func TestRingsFitTheLockedMemory(t *testing.T) {
 			for i := range clients {
 				clients[i] = dial(t, s)
 			}
-			until(t, "all connections", func() bool { return s.Conns() == len(clients) })
+			testkit.Eventually(t, "all connections", func() bool { return s.Conns() == len(clients) })
 			stall := make(chan bool)
 			s.Loops()[0].Post(func() { <-stall }) // more gathers than the smallest ring holds
 			for _, c := range clients {

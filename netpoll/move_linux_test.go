@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // wanderer echoes each line with its number, and moves to the next loop after each if it can.
@@ -73,7 +75,7 @@ func TestMoveLosesNothing(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	until(t, "each connection is counted once", func() bool {
+	testkit.Eventually(t, "each connection is counted once", func() bool {
 		var accepted, closed int64
 		for _, l := range s.Loops() {
 			st := l.Stats()

@@ -3,6 +3,8 @@ package netpoll
 import (
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // A loop that polls must still notice everything that would have woken it: input, posts, timers and the shutdown.
@@ -18,7 +20,7 @@ func TestPollingLoopsMissNothing(t *testing.T) {
 		c.send("busy 2\n")
 		c.want("woken\n")
 	}
-	until(t, "a poll", func() bool { return s.Loops()[0].Stats().Polls+s.Loops()[1].Stats().Polls > 0 })
+	testkit.Eventually(t, "a poll", func() bool { return s.Loops()[0].Stats().Polls+s.Loops()[1].Stats().Polls > 0 })
 }
 
 func TestPollBackoff(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // script is the handler of the conformance suite. A request is a line, some with a body; each makes the loop do one
@@ -291,7 +293,7 @@ func (s *script) check(t *testing.T) {
 // lastErr waits for the n-th Close and returns its error.
 func (s *script) closeErr(t *testing.T, n int) error {
 	t.Helper()
-	until(t, fmt.Sprintf("close number %d", n), func() bool {
+	testkit.Eventually(t, fmt.Sprintf("close number %d", n), func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return len(s.errs) >= n
@@ -312,16 +314,5 @@ func appendPattern(b []byte, n int) []byte {
 func patternAt(i int) byte { return byte(i) ^ byte(i>>8)*31 ^ byte(i>>16)*17 }
 
 func pattern(n int) []byte { return appendPattern(make([]byte, 0, n), n) }
-
-// until waits for something that must happen; the deadline only guards against a hang.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(hangGuard); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain for %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
 
 const hangGuard = 60 * time.Second

@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // How long a peer may pause is the loop's decision, with TLS as without.
@@ -39,6 +41,6 @@ func TestTLSPeerMayPauseWhileTheLoopWaits(t *testing.T) {
 		for _, l := range s.loops {
 			l.Post(func() { l.killAll(nil) })
 		}
-		until(t, "the connection to end with the loop's side", func() bool { return s.Conns() == 0 })
+		testkit.Eventually(t, "the connection to end with the loop's side", func() bool { return s.Conns() == 0 })
 	})
 }

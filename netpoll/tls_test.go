@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // certificate makes a self-signed one for 127.0.0.1 and the pool that trusts it.
@@ -150,7 +152,7 @@ func TestTLSServerCloses(t *testing.T) {
 		}
 		_ = c.Close()
 		_ = aborted.Close()
-		until(t, "all to be gone", func() bool { return s.Conns() == 0 })
+		testkit.Eventually(t, "all to be gone", func() bool { return s.Conns() == 0 })
 	})
 }
 
@@ -165,7 +167,7 @@ func TestTLSPeerVanishes(t *testing.T) {
 			_ = c.NetConn().(*net.TCPConn).SetLinger(0)
 			_ = c.NetConn().Close()
 		}
-		until(t, "all to be gone", func() bool { return s.Conns() == 0 })
+		testkit.Eventually(t, "all to be gone", func() bool { return s.Conns() == 0 })
 	})
 }
 
@@ -201,7 +203,7 @@ func TestBridgeComesTooLate(t *testing.T) {
 	<-stands
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.Shutdown(t.Context()) }()
-	until(t, "the shutdown", func() bool { return s.phase.Load() == phaseEnding })
+	testkit.Eventually(t, "the shutdown", func() bool { return s.phase.Load() == phaseEnding })
 	if _, err := e.far.Load().Write(wakeByte); err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +237,7 @@ func TestTLSConnsMax(t *testing.T) {
 		if n, err := third.Read(make([]byte, 1)); err == nil {
 			t.Errorf("a third connection got %d bytes", n)
 		}
-		until(t, "the refusal", func() bool { return s.RefusedTLS() == 1 })
+		testkit.Eventually(t, "the refusal", func() bool { return s.RefusedTLS() == 1 })
 	})
 }
 
@@ -251,7 +253,7 @@ func TestTLSBadHandshake(t *testing.T) {
 		defer c.Close()
 		sendText(t, c, "GET / HTTP/1.1\r\n\r\n")
 		_, _ = io.Copy(io.Discard, c)
-		until(t, "all to be gone", func() bool { return s.Conns() == 0 })
+		testkit.Eventually(t, "all to be gone", func() bool { return s.Conns() == 0 })
 		if h.opened.Load() != 0 || s.RefusedTLS() != 1 {
 			t.Errorf("%d opened, %d refused", h.opened.Load(), s.RefusedTLS())
 		}
@@ -270,7 +272,7 @@ func TestTLSShutdown(t *testing.T) {
 		defer shaking.Close()
 		c := connect()
 		sendText(t, c, "busy 100\n")
-		until(t, "both", func() bool { return s.Conns() == 2 && s.Loops()[0].Stats().BytesIn == 9 })
+		testkit.Eventually(t, "both", func() bool { return s.Conns() == 2 && s.Loops()[0].Stats().BytesIn == 9 })
 		down := make(chan error, 1)
 		go func() { down <- s.Shutdown(context.Background()) }()
 		wantText(t, c, "woken\n")
@@ -291,7 +293,7 @@ func TestTLSShutdownAborts(t *testing.T) {
 		s, connect := startTLS(t, Options{Backend: backend, OutputMax: 64 << 20}, h)
 		c := connect()
 		sendText(t, c, "make 30000000\n")
-		until(t, "the request", func() bool { return s.Loops()[0].Stats().BytesOut > 0 })
+		testkit.Eventually(t, "the request", func() bool { return s.Loops()[0].Stats().BytesOut > 0 })
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
 		if err := s.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ayder/internal/testkit"
 	"ayder/internal/uring"
 )
 
@@ -48,7 +49,7 @@ func TestSeveralLoops(t *testing.T) {
 		if l.Index() != i {
 			t.Errorf("loop %d says it is %d", i, l.Index())
 		}
-		until(t, "its share", func() bool { return l.Stats().Conns == conns/loops })
+		testkit.Eventually(t, "its share", func() bool { return l.Stats().Conns == conns/loops })
 	}
 }
 
@@ -137,7 +138,7 @@ func TestAcceptWithoutDescriptors(t *testing.T) {
 	_ = unix.Close(used[0]) // one for our end, none for the server's
 	starved := dial(t, s)
 	l := s.Loops()[0]
-	until(t, "a failure", func() bool { return l.Stats().AcceptErrors > 0 })
+	testkit.Eventually(t, "a failure", func() bool { return l.Stats().AcceptErrors > 0 })
 	before, began := l.Stats(), time.Now()
 	first.send("hello\n") // others are served
 	first.want("hello\n")

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/internal/testkit"
 )
 
 // fullFS has no space for new segments once it is full.
@@ -44,11 +45,11 @@ func newStarved(t *testing.T) *starved {
 		o.Restart = func() error { s.restarted.Store(true); return errors.New("the test starts it over") }
 	}
 	s.start(false)
-	until(t, "room", s.log.Room)
+	testkit.Eventually(t, "room", s.log.Room)
 	disk.full.Store(true)
 	s.entries = tooMuch(1, 1)
 	s.node.transport.consume <- leaderRPC(1, s.entries, make(chan raft.RPCResponse, 1))
-	until(t, "a full disk", s.log.Starved)
+	testkit.Eventually(t, "a full disk", s.log.Starved)
 	return s
 }
 
@@ -92,7 +93,7 @@ func (s *starved) nextStart() (kept bool) {
 func TestDiscard(t *testing.T) {
 	s := newStarved(t)
 	s.heartbeat(1, 1000)
-	until(t, "a restart that fails", s.node.failed.Load)
+	testkit.Eventually(t, "a restart that fails", s.node.failed.Load)
 	s.node.healing.check()
 	if bound := s.node.healing.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
 		t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
@@ -109,7 +110,7 @@ func TestDiscard(t *testing.T) {
 func TestDiscardWhileEntriesArrive(t *testing.T) {
 	s := newStarved(t)
 	s.heartbeat(1, 1000)
-	until(t, "a restart", s.restarted.Load)
+	testkit.Eventually(t, "a restart", s.restarted.Load)
 	answer := make(chan raft.RPCResponse, 1)
 	s.node.transport.consume <- leaderRPC(1, s.entries, answer)
 	if (<-answer).Response.(*raft.AppendEntriesResponse).Success {
@@ -126,7 +127,7 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 			s.node.transport.observeCommit(1000)
 			s.heartbeat(leader.Term, leader.Index)
 			if leader.Term > 1 {
-				until(t, "a restart, after which raft compares the logs", s.restarted.Load)
+				testkit.Eventually(t, "a restart, after which raft compares the logs", s.restarted.Load)
 			} else {
 				time.Sleep(discardAfter + time.Second)
 			}
@@ -154,7 +155,7 @@ func TestSimOffersNoFiles(t *testing.T) {
 	t.Parallel()
 	direct(t, func(s *sim, leader *simMachine) {
 		n := leader.node()
-		until(t, "a log without its beginning", func() bool { return n.o.Log.FirstIndex() > 1 })
+		testkit.Eventually(t, "a log without its beginning", func() bool { return n.o.Log.FirstIndex() > 1 })
 		if bytes := n.outgoing.offerBytes(); bytes != 0 {
 			s.ledger.reportHarm("%d bytes are offered", bytes)
 		}

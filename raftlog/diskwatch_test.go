@@ -6,6 +6,7 @@ import (
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // The first look at an empty log whose first entry is on its way to the disk is no sign of a disk that hangs.
@@ -17,7 +18,7 @@ func TestTheFirstWriteIsNoHungDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	thread := log.NewThread(aof.ThreadOptions{})
-	until(t, "room", log.Room)
+	testkit.Eventually(t, "room", log.Room)
 	fs.Pace(func(int) { <-release })
 	b := record.NewBatch()
 	b.Load(&record.Header{Kind: record.KindRaft, Term: 1}, []byte("x"))

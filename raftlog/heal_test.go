@@ -12,6 +12,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/repair"
+	"ayder/internal/testkit"
 )
 
 // writeMuch writes so much that several segments are full.
@@ -32,7 +33,7 @@ func (c *testCluster) agreeOnMuch(want []string) {
 		if m.node == nil {
 			continue
 		}
-		until(c.t, m.id+" has everything", func() bool { return len(m.values()) >= len(want) })
+		testkit.Eventually(c.t, m.id+" has everything", func() bool { return len(m.values()) >= len(want) })
 		if !slices.Equal(m.values(), want) {
 			c.t.Fatal(m.id, "has something else")
 		}
@@ -80,7 +81,7 @@ func (m *member) mustHeal() {
 
 func (m *member) mustBeWhole() {
 	m.t.Helper()
-	until(m.t, m.id+" is whole", func() bool { return m.node.Status().Lost == 0 })
+	testkit.Eventually(m.t, m.id+" is whole", func() bool { return m.node.Status().Lost == 0 })
 	aside, _ := os.ReadDir(filepath.Join(m.dir, "quarantine"))
 	if len(aside) == 0 {
 		m.t.Error("nothing was kept")
@@ -178,7 +179,7 @@ func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
 	want := c.writeMuch(0, 80)
 	c.agreeOnMuch(want)
 	late := c.members[2]
-	until(t, "a leader that is not the last one", func() bool {
+	testkit.Eventually(t, "a leader that is not the last one", func() bool {
 		if l := c.leader(); l == late {
 			_ = l.node.Transfer(t.Context(), "")
 			return false
@@ -263,7 +264,7 @@ func TestASingleNodeKeepsItsDamage(t *testing.T) {
 	}
 	m.start(true)
 	c.writeMuch(0, 60)
-	until(t, "a configuration", func() bool { return len(m.node.stable.get().Configurations) > 0 })
+	testkit.Eventually(t, "a configuration", func() bool { return len(m.node.stable.get().Configurations) > 0 })
 	m.stop()
 	m.rot(0)
 	if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), "no other node") {
@@ -288,7 +289,7 @@ func TestScrubbingFindsDamage(t *testing.T) {
 	want := c.writeMuch(0, 90)
 	c.agreeOnMuch(want)
 	m := c.members[1]
-	until(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
+	testkit.Eventually(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
 	if id := nobody(restarts); id != "" {
 		t.Fatal(id, "starts over without reason")
 	}
@@ -427,7 +428,7 @@ func TestADamagedNodeIsGivenFiles(t *testing.T) {
 	}
 	away.start(false)
 	away.mustBeWhole()
-	until(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
+	testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
 	if got := away.values(); len(got) == 0 || got[len(got)-1] != want[len(want)-1] {
 		t.Error("has not the end of the log")
 	}
@@ -443,18 +444,21 @@ func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
 	}
 	c.agree(c.write(0, 3))
 	best := c.members[0]
-	until(t, "the best one leads", func() bool { return c.leader() == best })
+	testkit.Eventually(t, "the best one leads", func() bool { return c.leader() == best })
 	bound := &logEnd{unknownIndex, best.node.raft.CurrentTerm() + 100}
 	if err := best.node.stable.change(func(s *state) { s.Lost = bound }); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })
-	until(t, "a refusal", func() bool {
+	testkit.Eventually(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })
+	testkit.Eventually(t, "a refusal", func() bool {
 		err := c.leader().node.Transfer(t.Context(), best.id)
 		return err != nil && strings.Contains(err.Error(), "cannot start an election")
 	})
 	var b priorityWatch
-	until(t, "an attempt", func() bool { b.check(c.leader().node); return !b.backoffUntil[best.id].IsZero() })
+	testkit.Eventually(t, "an attempt", func() bool {
+		b.check(c.leader().node)
+		return !b.backoffUntil[best.id].IsZero()
+	})
 	if b.check(c.leader().node); b.id == best.id {
 		t.Error("it is wanted again at once")
 	}

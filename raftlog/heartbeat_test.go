@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // stillCluster is three followers with long timeouts. f knows no leader in term; a and b send it what a test says.
@@ -27,11 +29,11 @@ func newStillCluster(t *testing.T, change ...func(*member)) *stillCluster {
 	followers := c.others(leader)
 	s := &stillCluster{a: leader, b: followers[0], f: followers[1]}
 	s.term = s.a.node.raft.CurrentTerm() + 1
-	until(t, "the leader steps down", func() bool { return s.b.beat(s.a, s.term) })
+	testkit.Eventually(t, "the leader steps down", func() bool { return s.b.beat(s.a, s.term) })
 	time.Sleep(200 * time.Millisecond) // for its last heartbeats
 	// A candidate with an empty log is refused, but f takes its term and forgets the leader.
 	empty := &raft.RequestVoteRequest{RPCHeader: s.b.rpcHeader(), Term: s.term, LeadershipTransfer: true}
-	until(t, "the refusal", func() bool { _, err := s.b.ask(s.f, empty); return err == nil })
+	testkit.Eventually(t, "the refusal", func() bool { _, err := s.b.ask(s.f, empty); return err == nil })
 	return s
 }
 
@@ -119,9 +121,9 @@ func TestADeposedLeaderStoresNothingInTheNewTerm(t *testing.T) {
 	c.agree(c.write(0, 3))
 	old := c.leader()
 	next, term := c.besides(old), old.node.raft.CurrentTerm()+100
-	until(t, "the heartbeat is answered", func() bool { return next.beat(old, term) })
+	testkit.Eventually(t, "the heartbeat is answered", func() bool { return next.beat(old, term) })
 	_ = old.propose("late", 3) // it fails, unless the node has been elected again
-	until(t, "an entry after the heartbeat", func() bool {
+	testkit.Eventually(t, "an entry after the heartbeat", func() bool {
 		_, last, err := old.node.store.lastEntry()
 		return err == nil && last >= term
 	})

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // An emptied directory does not count again under its old id until the node was removed and added.
@@ -31,10 +33,12 @@ func TestAWipedNodeIsNotTrusted(t *testing.T) {
 		t.Fatal("an emptied node was taken back", got)
 	}
 	ctx := context.Background()
-	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, wiped.id) == nil })
-	until(t, "adding", func() bool { return c.leader().node.Add(ctx, Peer{ID: wiped.id, RaftAddr: wiped.addr}) == nil })
+	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, wiped.id) == nil })
+	testkit.Eventually(t, "adding", func() bool {
+		return c.leader().node.Add(ctx, Peer{ID: wiped.id, RaftAddr: wiped.addr}) == nil
+	})
 	c.agree(want)
-	until(t, "promotion", func() bool { return c.leader().node.Promote(ctx, wiped.id) == nil })
+	testkit.Eventually(t, "promotion", func() bool { return c.leader().node.Promote(ctx, wiped.id) == nil })
 }
 
 // A founder that was emptied founds another cluster, whose entries nobody takes.
@@ -189,7 +193,7 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 	go func() { ended <- m.propose("v", 0) }()
 	<-applying
 	go func() { ended <- m.node.Add(context.Background(), Peer{ID: "n9", RaftAddr: inside}) }()
-	until(t, "a member", func() bool { return m.node.isMember("n9") })
+	testkit.Eventually(t, "a member", func() bool { return m.node.isMember("n9") })
 	peer := hello{NodeID: "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2}}
 	err := m.node.accept(peer)
 	busy.reopen()

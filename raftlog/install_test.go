@@ -14,6 +14,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // everyFourth is what is alive of every stream, from an offset on; before it everything is.
@@ -65,7 +66,7 @@ func (c *testCluster) dropFront(want []string, drop func(*aof.Log, uint64) error
 		want = append(want, v)
 	}
 	l := c.leader()
-	until(c.t, "a sealed segment", func() bool {
+	testkit.Eventually(c.t, "a sealed segment", func() bool {
 		return l.sealed.Load() > 0 && l.sealed.Load() == l.log.Sealed() && l.node.AwaitApplied(l.sealed.Load(), nil)
 	})
 	index := l.sealed.Load()
@@ -134,8 +135,8 @@ func tooFarBehind(t *testing.T, drop func(*aof.Log, uint64) error) {
 	if first != l.log.FirstIndex() || !l.node.Offering() {
 		t.Fatal("begins at", first)
 	}
-	until(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
-	until(t, "the same messages", func() bool {
+	testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
+	testkit.Eventually(t, "the same messages", func() bool {
 		mine, _ := away.log.Stream(record.Stream{Topic: 1})
 		theirs, _ := l.log.Stream(record.Stream{Topic: 1})
 		return mine == theirs && mine.Messages > 0
@@ -144,7 +145,7 @@ func tooFarBehind(t *testing.T, drop func(*aof.Log, uint64) error) {
 		t.Fatal("has not the end of the log")
 	}
 	c.commit("after", len(want))
-	until(t, "what comes after", func() bool { got := away.values(); return got[len(got)-1] == "after" })
+	testkit.Eventually(t, "what comes after", func() bool { got := away.values(); return got[len(got)-1] == "after" })
 }
 
 // A leader that has not filled a segment since its start makes files for a follower that needs them.
@@ -167,7 +168,7 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 	c.agree(want)
 	first := c.members[0]
 	lead := func() {
-		until(t, "the first one leads", func() bool {
+		testkit.Eventually(t, "the first one leads", func() bool {
 			l := c.leader()
 			if l != first {
 				_ = l.node.Transfer(t.Context(), first.id)
@@ -203,9 +204,9 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 		t.Fatal(installed, err)
 	}
 	away.start(false)
-	until(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
+	testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
 	c.commit("after", len(want))
-	until(t, "what comes after", func() bool {
+	testkit.Eventually(t, "what comes after", func() bool {
 		got := away.values()
 		return len(got) > 0 && got[len(got)-1] == "after"
 	})
@@ -274,7 +275,7 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 		t.Fatal(installed, err)
 	}
 	away.start(false)
-	until(t, "the rest", func() bool {
+	testkit.Eventually(t, "the rest", func() bool {
 		got := away.values()
 		return len(got) > 0 && got[len(got)-1] == want[len(want)-1]
 	})
@@ -313,7 +314,7 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 	case <-time.After(3 * offerWait):
 		t.Fatal("the files never came")
 	}
-	until(t, "another leader", func() bool {
+	testkit.Eventually(t, "another leader", func() bool {
 		if l := c.leader(); l != third {
 			_ = l.node.Transfer(t.Context(), third.id)
 		}
@@ -466,7 +467,9 @@ func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
 		o.Restart = func() error { fetched.Store(true); return errors.New("the test does not start it over") }
 	}
 	late.start(false)
-	until(t, "the files", func() bool { return fetched.Load() || late.log.LastIndex() > 0 }) // a new leader has entries
+	testkit.Eventually(t, "the files", func() bool {
+		return fetched.Load() || late.log.LastIndex() > 0
+	}) // a new leader has entries
 	if late.node.stable.get().Cluster == "" {
 		t.Error("it has a cluster's log, and belongs to none")
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 const ms = time.Millisecond
@@ -164,8 +166,9 @@ func TestNoLeaseFromNodesThatDoNotSayTheirTimeout(t *testing.T) {
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 3))
-	until(t, "a lease", func() bool { return c.leader().node.Leased() })
-	until(t, "a read that asks the others", func() bool { // a peer that connects anew says its heartbeat timeout again
+	testkit.Eventually(t, "a lease", func() bool { return c.leader().node.Leased() })
+	testkit.Eventually(t, "a read that asks the others", func() bool {
+		// A peer that connects anew says its heartbeat timeout again.
 		l := c.leader()
 		l.node.leases.mu.Lock()
 		for id, p := range l.node.leases.peers {
@@ -184,7 +187,8 @@ func TestWhoMayBeSucceeded(t *testing.T) {
 	c := newCluster(t, 3)
 	c.startAll()
 	c.agree(c.write(0, 3))
-	until(t, "a follower's word without effect", func() bool { // in a term that lasts: a busy machine elects
+	testkit.Eventually(t, "a follower's word without effect", func() bool {
+		// In a term that lasts: a busy machine elects.
 		leader := c.leader()
 		term, followers := leader.node.raft.CurrentTerm(), c.others(leader)
 		own := followers[1].node.hello()
@@ -192,7 +196,7 @@ func TestWhoMayBeSucceeded(t *testing.T) {
 		return err != nil && strings.Contains(err.Error(), "cannot take over") &&
 			c.leader() == leader && leader.node.raft.CurrentTerm() == term
 	})
-	until(t, "the leader's word", func() bool {
+	testkit.Eventually(t, "the leader's word", func() bool {
 		leader := c.leader()
 		return leader.node.Transfer(t.Context(), c.others(leader)[0].node.o.NodeID) == nil
 	})

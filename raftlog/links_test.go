@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/testkit"
 )
 
 // What nodes say to each other over links that are slow, or still for a while.
@@ -167,14 +169,14 @@ func TestALeaderThatDidNotHandOverLeadsOn(t *testing.T) {
 		m.start(i == 0)
 	}
 	c.write(0, 3)
-	until(t, "another leader", func() bool {
+	testkit.Eventually(t, "another leader", func() bool {
 		if l := c.leader(); l == to {
 			_ = l.node.Transfer(t.Context(), "")
 		}
 		return c.leader() != to
 	})
 	l := c.leader()
-	until(t, "a lease", func() bool { return l.node.Status().FreshQuorum && l.node.Leased() })
+	testkit.Eventually(t, "a lease", func() bool { return l.node.Status().FreshQuorum && l.node.Leased() })
 	term := l.node.Status().Term
 	links.close()
 	c.commit(strings.Repeat("x", 50_000), 3) // on two disks
@@ -183,7 +185,7 @@ func TestALeaderThatDidNotHandOverLeadsOn(t *testing.T) {
 	if err == nil {
 		t.Fatal("it leads without the last entry")
 	}
-	until(t, "a lease of the same leader", func() bool {
+	testkit.Eventually(t, "a lease of the same leader", func() bool {
 		s := l.node.Status()
 		if s.Term != term {
 			t.Skip("another term began")

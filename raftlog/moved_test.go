@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/internal/testkit"
 )
 
 // Nodes that move, come back empty, or are there twice.
@@ -34,7 +35,7 @@ func skipUnderRace(t *testing.T) {
 // awaitAddresses waits until the leader has committed where the other members are.
 func (c *testCluster) awaitAddresses() {
 	c.t.Helper()
-	until(c.t, "the others' new addresses", func() bool {
+	testkit.Eventually(c.t, "the others' new addresses", func() bool {
 		l := c.leader()
 		committed, _, _ := l.node.stable.configurationAt(math.MaxUint64)
 		return !slices.ContainsFunc(c.members, func(m *member) bool {
@@ -79,7 +80,7 @@ func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
 	gone := c.besides(l)
 	s := l.node.stable.get()
 	at := s.newestConfiguration()
-	until(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
+	testkit.Eventually(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
 	if err := l.node.correct(raft.Server{
 		ID: raft.ServerID(gone.id), Suffrage: raft.Voter,
 	}, gone.addr, at); err == nil || l.node.isMember(raft.ServerID(gone.id)) {
@@ -115,13 +116,13 @@ func TestAnEmptiedFounderJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx := context.Background()
-	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, founder.id) == nil })
+	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, founder.id) == nil })
 	founder.start(true)
-	until(t, "adding", func() bool {
+	testkit.Eventually(t, "adding", func() bool {
 		return c.leader().node.Add(ctx, Peer{ID: founder.id, RaftAddr: founder.addr}) == nil
 	})
 	c.agree(want)
-	until(t, "a vote", func() bool { return c.leader().node.Promote(ctx, founder.id) == nil })
+	testkit.Eventually(t, "a vote", func() bool { return c.leader().node.Promote(ctx, founder.id) == nil })
 }
 
 // TestWhoOnlyAskedIsNotRemembered: a node alone that is to found a cluster, learns that there is one, and is emptied as
@@ -201,7 +202,7 @@ func TestACopyIsRefused(t *testing.T) {
 	}
 	defer elsewhere.Close()
 	copied.RaftAddr = elsewhere.Addr().String()
-	until(t, "word from the original", func() bool {
+	testkit.Eventually(t, "word from the original", func() bool {
 		err := l.node.accept(copied)
 		return err != nil && strings.Contains(err.Error(), "copy")
 	})
@@ -225,14 +226,14 @@ func TestTheLastMajorityStays(t *testing.T) {
 	}
 	dead, wrong := others[0], others[1]
 	dead.stop()
-	until(t, "silence", func() bool {
+	testkit.Eventually(t, "silence", func() bool {
 		m, err := l.node.member(dead.id)
 		return err == nil && time.Since(m.LastContact) > l.node.o.Heartbeat
 	})
 	if err := l.node.Remove(ctx, wrong.id); err == nil || !strings.Contains(err.Error(), dead.id) {
 		t.Fatalf("the only other one that answers was removed: %v", err)
 	}
-	until(t, "the dead one's removal", func() bool { return c.leader().node.Remove(ctx, dead.id) == nil })
+	testkit.Eventually(t, "the dead one's removal", func() bool { return c.leader().node.Remove(ctx, dead.id) == nil })
 	want = append(want, c.write(5, 5)...)
 	c.agree(want)
 }
@@ -249,7 +250,7 @@ func TestACaughtUpNodeHasWhatItMissed(t *testing.T) {
 	away.stop()
 	want = append(want, c.write(5, 50)...)
 	away.start(false)
-	until(t, "everything", func() bool { return away.node.Status().CaughtUp })
+	testkit.Eventually(t, "everything", func() bool { return away.node.Status().CaughtUp })
 	if got := away.values(); len(got) < len(want) {
 		t.Errorf("it has caught up with %d of %d messages", len(got), len(want))
 	}
@@ -358,14 +359,14 @@ func TestAResetIsNoDeath(t *testing.T) {
 	c.agree(c.write(0, 5))
 	l := c.leader()
 	follower := c.besides(l)
-	until(t, "connections", func() bool { return l.node.Leased() })
+	testkit.Eventually(t, "connections", func() bool { return l.node.Leased() })
 	refuses.Store(true)
 	follower.node.peerGone(raft.ServerID(l.id), false)
 	if state := follower.node.raft.State(); state != raft.Follower {
 		t.Error("after a reset it is a", state)
 	}
 	follower.node.peerGone(raft.ServerID(l.id), true)
-	until(t, "an election after a death", func() bool {
+	testkit.Eventually(t, "an election after a death", func() bool {
 		return follower.node.raft.State() != raft.Follower || !l.node.Leading()
 	})
 	refuses.Store(false)
@@ -393,7 +394,7 @@ func behindAProxy(t *testing.T) (c *testCluster, l, follower *member) {
 		m.start(i == 0)
 		m.node.correcting.Store(true) // or another node that leads for a moment would correct the first one's address
 	}
-	until(t, "the first one leads", func() bool {
+	testkit.Eventually(t, "the first one leads", func() bool {
 		if l = c.leader(); l != c.members[0] {
 			_ = l.node.Transfer(t.Context(), c.members[0].id)
 		}
@@ -443,11 +444,13 @@ func TestWhoWasRemovedWhileItWasAway(t *testing.T) {
 	l, ctx := c.leader(), context.Background()
 	away := c.besides(l)
 	away.stop()
-	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, away.id) == nil })
+	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, away.id) == nil })
 	away.start(false)
-	until(t, "word of it", func() bool { return away.node.Status().Removed })
-	until(t, "adding", func() bool { return c.leader().node.Add(ctx, Peer{ID: away.id, RaftAddr: away.addr}) == nil })
-	until(t, "a leader", func() bool { return !away.node.Status().Removed })
+	testkit.Eventually(t, "word of it", func() bool { return away.node.Status().Removed })
+	testkit.Eventually(t, "adding", func() bool {
+		return c.leader().node.Add(ctx, Peer{ID: away.id, RaftAddr: away.addr}) == nil
+	})
+	testkit.Eventually(t, "a leader", func() bool { return !away.node.Status().Removed })
 }
 
 // TestTwoNodesOfOneAddress, as each of them says behind a proxy, do not have one vote both.
@@ -471,7 +474,7 @@ func TestTwoNodesOfOneAddress(t *testing.T) {
 			RPCHeader: candidate.header(), Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
 		}
 		var r raft.RequestVoteResponse
-		until(t, "an answer", func() bool {
+		testkit.Eventually(t, "an answer", func() bool {
 			return candidate.RequestVote(raft.ServerID(voter.id), raft.ServerAddress(voter.addr), request, &r) == nil
 		})
 		if r.Granted {

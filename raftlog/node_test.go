@@ -16,6 +16,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // member is a node in this process, on loopback and a real directory, with one goroutine as its loop.
@@ -218,20 +219,10 @@ func (c *testCluster) besides(l *member) *member {
 	return c.members[1]
 }
 
-// until waits for something that must come.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(60 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("never came:", what)
-		}
-	}
-}
-
 // leader waits for one.
 func (c *testCluster) leader() (l *member) {
 	c.t.Helper()
-	until(c.t, "a leader", func() bool {
+	testkit.Eventually(c.t, "a leader", func() bool {
 		for _, m := range c.members {
 			if m.node != nil && m.node.Leading() {
 				l = m
@@ -257,7 +248,7 @@ func (c *testCluster) write(first, n int) (want []string) {
 // commit appends a value at offset, whoever leads and however long a leader cannot take it.
 func (c *testCluster) commit(v string, offset int) {
 	c.t.Helper()
-	until(c.t, fmt.Sprint("the commit at ", offset), func() bool {
+	testkit.Eventually(c.t, fmt.Sprint("the commit at ", offset), func() bool {
 		err := c.leader().propose(v, uint64(offset))
 		switch {
 		case errors.Is(err, ErrLeadershipLost): // the next leader knows what became of it
@@ -275,7 +266,7 @@ func (c *testCluster) agree(want []string) {
 		if m.node == nil {
 			continue
 		}
-		until(c.t, m.id+" has everything", func() bool { return len(m.values()) >= len(want) })
+		testkit.Eventually(c.t, m.id+" has everything", func() bool { return len(m.values()) >= len(want) })
 		if got := m.values(); !slices.Equal(got, want) {
 			c.t.Fatalf("%s has %v, want %v", m.id, got, want)
 		}
@@ -337,7 +328,7 @@ func TestTransfer(t *testing.T) {
 	for range 4 {
 		l := c.leader()
 		to := c.members[(slices.Index(c.members, l)+1)%3]
-		until(t, "the transfer", func() bool {
+		testkit.Eventually(t, "the transfer", func() bool {
 			if l.node.Leading() {
 				_ = l.node.Transfer(context.Background(), to.id)
 			}
@@ -420,15 +411,15 @@ func TestMembership(t *testing.T) {
 	if r := late.node.Status().Role; r != RoleLearner {
 		t.Fatal("role", r)
 	}
-	until(t, "promotion", func() bool { return c.leader().node.Promote(ctx, late.id) == nil })
-	until(t, "the vote", func() bool { return late.node.Status().Role == RoleFollower })
+	testkit.Eventually(t, "promotion", func() bool { return c.leader().node.Promote(ctx, late.id) == nil })
+	testkit.Eventually(t, "the vote", func() bool { return late.node.Status().Role == RoleFollower })
 	want = append(want, c.write(10, 3)...)
 	c.agree(want)
 	gone := c.members[1]
 	if gone == c.leader() {
 		gone = c.members[2]
 	}
-	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, gone.id) == nil })
+	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, gone.id) == nil })
 	if n := len(c.leader().node.Status().Members); n != 3 {
 		t.Fatal("members", n)
 	}
@@ -462,7 +453,7 @@ func TestATransferThatFails(t *testing.T) {
 	if err == nil {
 		t.Skip("handed over all the same")
 	}
-	until(t, "a new beginning, here or elsewhere", func() bool { return begun.Load() > before })
+	testkit.Eventually(t, "a new beginning, here or elsewhere", func() bool { return begun.Load() > before })
 	want = append(want, c.write(3, 3)...)
 	c.agree(want)
 }

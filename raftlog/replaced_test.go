@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // Members that are removed, come back, or are stopped.
@@ -19,15 +20,15 @@ func TestANewDiskHoldsNothing(t *testing.T) {
 	c.startAll()
 	c.write(0, 20)
 	l, ctx := c.leader(), context.Background()
-	until(t, "everything is everywhere", func() bool { return l.node.Everywhere() >= l.log.LastIndex() })
+	testkit.Eventually(t, "everything is everywhere", func() bool { return l.node.Everywhere() >= l.log.LastIndex() })
 	replaced := c.besides(l)
 	term := l.node.Status().Term
 	replaced.stop()
 	if err := os.RemoveAll(replaced.dir); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "removal", func() bool { return c.leader().node.Remove(ctx, replaced.id) == nil })
-	until(t, "adding", func() bool {
+	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, replaced.id) == nil })
+	testkit.Eventually(t, "adding", func() bool {
 		return c.leader().node.Add(ctx, Peer{ID: replaced.id, RaftAddr: replaced.addr}) == nil
 	})
 	if l.node.Status().Term != term {
@@ -46,9 +47,11 @@ func TestALeaderIsRemovedAndAdded(t *testing.T) {
 	want := c.write(0, 10)
 	c.agree(want)
 	ctx, old := context.Background(), c.leader()
-	until(t, "removal", func() bool { return old.node.Remove(ctx, old.id) == nil })
-	until(t, "another leader", func() bool { return c.leader() != old })
-	until(t, "adding", func() bool { return c.leader().node.Add(ctx, Peer{ID: old.id, RaftAddr: old.addr}) == nil })
+	testkit.Eventually(t, "removal", func() bool { return old.node.Remove(ctx, old.id) == nil })
+	testkit.Eventually(t, "another leader", func() bool { return c.leader() != old })
+	testkit.Eventually(t, "adding", func() bool {
+		return c.leader().node.Add(ctx, Peer{ID: old.id, RaftAddr: old.addr}) == nil
+	})
 	want = append(want, c.write(10, 10)...)
 	c.agree(want)
 }

@@ -10,6 +10,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 )
 
 // quiet stops raft on a and b, which then send only what the test says.
@@ -36,7 +37,7 @@ func (m *member) inbound(from *member) *inbound {
 
 // overflow is a request of from with more entries than m's disk, which is full from now on, has room for.
 func (m *member) overflow(from *member, term uint64) *raft.AppendEntriesRequest {
-	until(m.t, "room", m.log.Room)
+	testkit.Eventually(m.t, "room", m.log.Room)
 	m.fs.(*fullFS).full.Store(true)
 	index, last, _ := m.node.store.lastEntry()
 	a := &raft.AppendEntriesRequest{RPCHeader: from.rpcHeader(), Term: term, PrevLogEntry: index, PrevLogTerm: last}
@@ -48,13 +49,13 @@ func (m *member) overflow(from *member, term uint64) *raft.AppendEntriesRequest 
 func (s *stillCluster) starve(term uint64) {
 	rpc := raft.RPC{Command: s.f.overflow(s.a, term)}
 	go func() { _, _ = s.f.inbound(s.a).call(rpc) }()
-	until(s.f.t, "a full disk", s.f.log.Starved)
+	testkit.Eventually(s.f.t, "a full disk", s.f.log.Starved)
 }
 
 // flood sends another member entries of a term over the network, until its raft waits for room.
 func (m *member) flood(to *member, term uint64) {
 	a := to.overflow(m, term)
-	until(m.t, "a full disk", func() bool { m.send(to, a); return to.log.Starved() })
+	testkit.Eventually(m.t, "a full disk", func() bool { m.send(to, a); return to.log.Starved() })
 }
 
 func meanwhile(do func() bool) <-chan bool {
@@ -78,9 +79,9 @@ func TestACandidateThatWaitsForRoomHearsItsLeader(t *testing.T) {
 	t.Parallel()
 	s := newStillCluster(t, onFullFS).quiet()
 	s.f.node.transport.injectTimeoutNow()
-	until(t, "the candidacy", func() bool { return s.f.node.raft.CurrentTerm() == s.term+1 })
+	testkit.Eventually(t, "the candidacy", func() bool { return s.f.node.raft.CurrentTerm() == s.term+1 })
 	s.starve(s.term + 1)
-	until(t, "an answer to its leader's heartbeat", func() bool { return s.a.beat(s.f, s.term+1) })
+	testkit.Eventually(t, "an answer to its leader's heartbeat", func() bool { return s.a.beat(s.f, s.term+1) })
 }
 
 func TestTwoHeartbeatsDoNotLowerTheTermOfAStarvedFollower(t *testing.T) {
@@ -111,7 +112,7 @@ func TestNoLeaseAndVoteWhenRoomComesBack(t *testing.T) {
 		return err == nil && (<-answer).Response.(*raft.AppendEntriesResponse).Success
 	})
 	s.f.fs.(*fullFS).full.Store(false)
-	until(t, "the entries", func() bool { return s.f.log.Durable() == want })
+	testkit.Eventually(t, "the entries", func() bool { return s.f.log.Durable() == want })
 	vote := meanwhile(func() bool { return s.vote(s.term + 2) })
 	end()
 	if agreed, granted := <-beat, <-vote; agreed && granted {
@@ -173,7 +174,7 @@ func TestAHeartbeatThatCameEarlyOvertakesLater(t *testing.T) {
 		return s.f.inbound(s.a).heartbeat(beat, make(chan raft.RPCResponse, 1)) == nil
 	})
 	end()
-	until(t, "a later heartbeat is answered", func() bool { return s.a.beat(s.f, s.term+1) })
+	testkit.Eventually(t, "a later heartbeat is answered", func() bool { return s.a.beat(s.f, s.term+1) })
 	if time.Since(began) > forwardTimeouts*rpcTimeout/2 {
 		t.Skip("the earlier heartbeat may have missed its deadline")
 	}
@@ -188,7 +189,7 @@ func TestAFollowerThatWaitsForRoomSeesItsLeaderGo(t *testing.T) {
 	s := newStillCluster(t, onFullFS).quiet()
 	s.a.flood(s.f, s.term)
 	s.a.stop()
-	until(t, "the end of the leader's connections", func() bool {
+	testkit.Eventually(t, "the end of the leader's connections", func() bool {
 		m, err := s.f.node.member(s.a.id)
 		return err == nil && !m.Connected
 	})
@@ -204,7 +205,7 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 			noop := append([]byte{byte(raft.LogNoop)}, make([]byte, 40<<10)...)
 			frame.Load(&record.Header{Kind: record.KindRaft}, noop)
 			data := frame.Seal(record.Header{}, 0)
-			until(old.t, "a full disk", func() bool {
+			testkit.Eventually(old.t, "a full disk", func() bool {
 				if !old.node.Leading() {
 					old.t.Skip("it was deposed too early")
 				}
@@ -231,7 +232,7 @@ func TestADeposedLeaderThatWaitsForRoomStartsOver(t *testing.T) {
 			next, term := c.besides(old), old.node.raft.CurrentTerm()+100
 			fill(old, next, term)
 			next.node.raft.Shutdown()
-			until(t, "it no longer leads", func() bool {
+			testkit.Eventually(t, "it no longer leads", func() bool {
 				next.beat(old, term)
 				return restarted.Load() || !old.node.Leading()
 			})

@@ -19,6 +19,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -106,7 +107,7 @@ func startAyder(work string) (http, kafka []string, stop func(), err error) {
 	}
 	layout, err := proc.LocalCluster(*nodes)
 	for i := range layout {
-		addr, err := proc.FreeAddr()
+		addr, err := testkit.FreeAddr()
 		if err != nil {
 			return nil, nil, stop, err
 		}
@@ -124,7 +125,7 @@ func startAyder(work string) (http, kafka []string, stop func(), err error) {
 		servers, http, kafka = append(servers, s), append(http, s.Addr), append(kafka, addr)
 	}
 	for _, s := range servers {
-		err = errors.Join(err, s.WaitReady(proc.HangGuard))
+		err = errors.Join(err, s.WaitReady(testkit.HangGuard))
 	}
 	return http, kafka, stop, err
 }

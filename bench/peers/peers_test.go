@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -42,7 +43,7 @@ func fake(t *testing.T, role string) Spec {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +182,7 @@ func TestRealRedis(t *testing.T) {
 	if err != nil {
 		t.Skip("no redis-server here")
 	}
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,9 +17,8 @@ import (
 
 // Waiting times.
 const (
-	readyMax  = 120 * time.Second // from start to ready; recovery of a large log included
-	stopMax   = 15 * time.Second  // from SIGTERM to the end; then SIGKILL
-	readyStep = 2 * time.Millisecond
+	readyMax = 120 * time.Second // from start to ready; recovery of a large log included
+	stopMax  = 15 * time.Second  // from SIGTERM to the end; then SIGKILL
 )
 
 // Spec describes a server that can be started. Every one answers a write after it is synced (in a cluster: by a
@@ -109,7 +108,7 @@ func (p *Process) WaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyMax)
 	defer cancel()
 	var last error
-	if err := p.Await(ctx, readyStep, func() bool { last = p.Ready(p.Addr); return last == nil }); err != nil {
+	if err := p.Await(ctx, func() bool { last = p.Ready(p.Addr); return last == nil }); err != nil {
 		return fmt.Errorf("%s is not ready (%w): %w; see %s", p.Name, last, err, p.logFile)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -124,9 +125,9 @@ func (s *storm) finish(admin *caller) (d description, err error) {
 	if err := await(func() bool { return d.Totals.Acked+d.Totals.Dead >= s.jobs }); err != nil {
 		return d, err
 	}
-	for page := (proc.Page{Truncated: true}); page.Truncated; {
+	for page := (testkit.Page{Truncated: true}); page.Truncated; {
 		target := fmt.Sprint("/broker/consume/jobs.g.dead/audit/0?consistency=leader&offset=", page.Next)
-		page = proc.Page{}
+		page = testkit.Page{}
 		if err := admin.insist("GET", target, "", &page); err != nil {
 			return d, err
 		}
@@ -230,7 +231,7 @@ func (s *storm) killWorkers(c *caller) error {
 func (s *storm) killNodes(c *caller) error {
 	for ; c.sleep(killNodeEvery); s.nodeKills++ {
 		n := rand.IntN(len(s.servers))
-		if leader, _ := s.cluster.Leader(proc.Dial, time.Second); leader >= 0 && s.nodeKills%3 < 2 {
+		if leader, _ := s.cluster.Leader(testkit.Dial, time.Second); leader >= 0 && s.nodeKills%3 < 2 {
 			n = leader
 		}
 		old := s.servers[n]
@@ -254,7 +255,7 @@ func (s *storm) killNodes(c *caller) error {
 type caller struct {
 	ctx    context.Context
 	storm  *storm
-	client *proc.Client
+	client *testkit.Client
 }
 
 func (c *caller) hangUp() {
@@ -274,10 +275,10 @@ func (c *caller) sleep(d time.Duration) (goOn bool) {
 }
 
 // try makes a request once. Unless it is answered, it may or may not have taken effect.
-func (c *caller) try(method, target, body string) (r proc.Response, answered bool) {
+func (c *caller) try(method, target, body string) (r testkit.Response, answered bool) {
 	var err error
 	if c.client == nil {
-		c.client, err = proc.Dial(c.storm.cluster[rand.IntN(c.storm.nodes)].Addr())
+		c.client, err = testkit.Dial(c.storm.cluster[rand.IntN(c.storm.nodes)].Addr())
 	}
 	if err == nil {
 		r, err = c.client.Do(method, target, []byte(body))

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -86,7 +87,7 @@ func quantile[T cmp.Ordered](values []T, q float64) T {
 }
 
 // call makes a request that must succeed, and decodes the answer into v unless that is nil.
-func call(c *proc.Client, method, target, body string, v any) error {
+func call(c *testkit.Client, method, target, body string, v any) error {
 	r, err := c.Do(method, target, []byte(body))
 	switch {
 	case err != nil:

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // The three protocols by hand and in the same manner, so that no server pays for a dearer client.
@@ -70,7 +70,8 @@ func (w *wire) want(got []byte, text string) {
 }
 
 func (w *wire) post(path, query, body string) []byte {
-	w.send("POST ", path, query, " HTTP/1.1\r\nHost: x\r\n"+proc.DevToken+"Content-Length: ", strconv.Itoa(len(body)),
+	w.send("POST ", path, query, " HTTP/1.1\r\nHost: x\r\n"+testkit.DevToken+"Content-Length: ",
+		strconv.Itoa(len(body)),
 		"\r\n\r\n", body)
 	size := make([]byte, 0, 8)
 	for line := w.line(); len(line) > 0; line = w.line() {

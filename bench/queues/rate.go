@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ayder/bench/peers"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // contender is a way to do jobs. Each round has a new group, which finds the same messages.
@@ -43,7 +43,7 @@ func rate(c *config) (err error) {
 			continue
 		}
 		dir := filepath.Join(c.dir, s.name+"-data")
-		addr, err := proc.FreeAddr()
+		addr, err := testkit.FreeAddr()
 		if err = errors.Join(err, os.Mkdir(dir, 0o700)); err != nil {
 			return err
 		}

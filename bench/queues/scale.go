@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -20,7 +21,7 @@ const (
 // trial is one server with a backlog.
 type trial struct {
 	server  *proc.Server
-	client  *proc.Client
+	client  *testkit.Client
 	figures []figure
 }
 
@@ -57,7 +58,7 @@ func (t *trial) start(o proc.Options) error {
 		return err
 	}
 	t.server = s
-	t.client, err = proc.Dial(s.Addr)
+	t.client, err = testkit.Dial(s.Addr)
 	return err
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 const (
@@ -55,7 +55,7 @@ func (t *trial) fill(n int, r request) error {
 }
 
 func (t *trial) send(from, to int, r request) error {
-	c, err := proc.Dial(t.server.Addr)
+	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (t *trial) send(from, to int, r request) error {
 	return nil
 }
 
-func succeeded(r proc.Response, err error) error {
+func succeeded(r testkit.Response, err error) error {
 	if err == nil && r.Status/100 != 2 {
 		return fmt.Errorf("the server answered %s", &r)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"ayder/bench/procfs"
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -60,7 +61,7 @@ func (t *trial) manyTopics() error {
 
 // fillSegment writes as much as a segment holds by default, and leaves time for the checkpoint that follows.
 func (t *trial) fillSegment() error {
-	c, err := proc.Dial(t.server.Addr)
+	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -121,13 +122,13 @@ func (t *trial) get(target string) error {
 		return errRefused
 	}
 	_, err = io.Copy(io.Discard, r.Body)
-	return succeeded(proc.Response{Status: r.StatusCode}, err)
+	return succeeded(testkit.Response{Status: r.StatusCode}, err)
 }
 
 // beside reports the server's processor time per round of work, and the producer's longest wait in the median round
 // and in the worst.
 func (t *trial) beside(row string, work func() error) error {
-	c, err := proc.Dial(t.server.Addr)
+	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -153,7 +154,7 @@ func (t *trial) beside(row string, work func() error) error {
 	return err
 }
 
-func longestWait(c *proc.Client, work func() error) (longest time.Duration, _ error) {
+func longestWait(c *testkit.Client, work func() error) (longest time.Duration, _ error) {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	target, body := produce(0)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -20,7 +21,7 @@ const (
 
 // slowUploads has many senders stall one byte before the end of a large body, and then hang up.
 func (t *trial) slowUploads() error {
-	small, err := proc.Dial(t.server.Addr)
+	small, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -33,7 +34,7 @@ func (t *trial) slowUploads() error {
 		return err
 	}
 	senders, refused := t.topics*sendersPer1000Topics/1000, 0
-	var stalled []*proc.Client
+	var stalled []*testkit.Client
 	for range senders {
 		c, err := t.stall()
 		switch {
@@ -69,8 +70,8 @@ func (t *trial) slowUploads() error {
 }
 
 // stall sends all of an upload but its last byte.
-func (t *trial) stall() (*proc.Client, error) {
-	c, err := proc.Dial(t.server.Addr)
+func (t *trial) stall() (*testkit.Client, error) {
+	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return nil, err
 	}

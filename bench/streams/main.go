@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"ayder/bench/result"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -93,7 +94,7 @@ func (s *settings) with(name string, f func(*proc.Server) error) error {
 }
 
 func (s *settings) startReference(dir string) (*proc.Server, error) {
-	port, err := proc.FreePort()
+	port, err := testkit.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -101,9 +102,9 @@ func (s *settings) startReference(dir string) (*proc.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	server := &proc.Server{Process: p, Addr: proc.Loopback + ":" + strconv.Itoa(port)}
+	server := &proc.Server{Process: p, Addr: testkit.Loopback + ":" + strconv.Itoa(port)}
 	for ; p.Alive(); time.Sleep(50 * time.Millisecond) {
-		if c, err := proc.Dial(server.Addr); err == nil {
+		if c, err := testkit.Dial(server.Addr); err == nil {
 			c.Close()
 			return server, nil
 		}
@@ -115,15 +116,15 @@ var message = []byte(strings.Repeat("x", 64))
 
 func pathOf(stream int) string { return fmt.Sprintf("/v1/stream/chat/%08x", uint32(stream)*2654435761) }
 
-func dial(addr string) (*proc.Client, error) {
-	c, err := proc.Dial(addr)
+func dial(addr string) (*testkit.Client, error) {
+	c, err := testkit.Dial(addr)
 	if err == nil {
 		c.Header += "Content-Type: text/plain\r\n"
 	}
 	return c, err
 }
 
-func succeeded(r proc.Response, err error) error {
+func succeeded(r testkit.Response, err error) error {
 	if err == nil && r.Status/100 != 2 {
 		return errors.New(r.String())
 	}

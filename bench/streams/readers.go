@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -66,7 +67,8 @@ func (s *settings) deliver(server *proc.Server) (times []float64, memory float64
 		defer c.Close()
 		readers[i] = bufio.NewReaderSize(c, 1024)
 		_, err = fmt.Fprintf(c, "GET %s?offset=now&live=sse HTTP/1.1\r\nHost: h\r\n\r\n", pathOf(i/readersPerStream))
-		err = errors.Join(err, c.SetDeadline(time.Now().Add(proc.HangGuard)), awaitLine(readers[i], []byte("upToDate")))
+		err = errors.Join(err, c.SetDeadline(time.Now().Add(testkit.HangGuard)),
+			awaitLine(readers[i], []byte("upToDate")))
 		if err != nil {
 			return nil, 0, err
 		}

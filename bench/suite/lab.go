@@ -17,7 +17,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // lab is where measurements are made: it starts servers in fresh directories, runs
@@ -132,7 +132,7 @@ func (l *lab) startIn(name, dir string) error {
 	if isCluster {
 		return l.startGroup(name, specs)
 	}
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		return err
 	}

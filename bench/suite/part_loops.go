@@ -12,7 +12,7 @@ import (
 
 	"ayder/bench/peers"
 	"ayder/bench/result"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/throttle"
 )
 
@@ -102,7 +102,7 @@ func (l *lab) loopsRound(disks *throttle.Disks, round int) error {
 
 func (l *lab) startLoops(n int, disks *throttle.Disks) error {
 	name := loopsServer(n)
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // TestRealCluster runs the parts that need the product itself: queries, and a cluster which really loses nodes, in
@@ -27,7 +27,7 @@ func TestRealCluster(t *testing.T) {
 		nodeFlags: []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"},
 		rounds:    1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1,
 		rejoinMessages: 2000, messages: 5000,
-		parts:         proc.BriefOrLong([]string{"failover"}, []string{"query", "leader", "failover", "rejoin"}),
+		parts:         testkit.BriefOrLong([]string{"failover"}, []string{"query", "leader", "failover", "rejoin"}),
 		queryMessages: 20_000,
 	})
 	for _, name := range l.parts {

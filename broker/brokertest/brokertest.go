@@ -5,26 +5,11 @@ package brokertest
 import (
 	"bytes"
 	"sync"
-	"testing"
-	"time"
 
 	"ayder/aof"
 	"ayder/internal/record"
 	"ayder/netpoll"
 )
-
-// HangGuard is longer than anything takes that works, also under the race detector on a busy machine.
-const HangGuard = 3 * time.Minute
-
-// WaitFor polls until cond holds. The deadline only keeps a broken test from hanging.
-func WaitFor(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	for began := time.Now(); !cond(); time.Sleep(min(200*time.Microsecond+time.Since(began)/10, 20*time.Millisecond)) {
-		if time.Since(began) > HangGuard {
-			t.Fatal("waited in vain for ", what)
-		}
-	}
-}
 
 // Log is a log in memory whose commits a test can hold back and fail. Use its fields only inside Set.
 type Log struct {

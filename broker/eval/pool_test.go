@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ayder/broker/brokertest"
 	"ayder/broker/problem"
+	"ayder/internal/testkit"
 )
 
 // smallPool has one worker, and room for one job to wait.
@@ -44,7 +44,7 @@ func cancelWhileQueued(t *testing.T, p *Pool) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var caller sync.WaitGroup
 	caller.Go(func() { wantRefused(ctx, t, p, "timed out") })
-	brokertest.WaitFor(t, "the job to be queued", func() bool { return p.Stats().Waiting == 1 })
+	testkit.Eventually(t, "the job to be queued", func() bool { return p.Stats().Waiting == 1 })
 	cancel()
 	caller.Wait()
 }
@@ -71,7 +71,7 @@ func TestDoCancelledInTheQueue(t *testing.T) {
 	free := occupy(p)
 	cancelWhileQueued(t, p)
 	free()
-	brokertest.WaitFor(t, "the worker to pass over it", func() bool { return p.Stats().Ended == 2 })
+	testkit.Eventually(t, "the worker to pass over it", func() bool { return p.Stats().Ended == 2 })
 	if n := p.Stats().Refused; n != 1 {
 		t.Errorf("%d refusals are counted", n)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"ayder/aof"
 	"ayder/cmd/ayder/internal/backup"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -46,7 +47,7 @@ func stocked(t *testing.T) *backupTest {
 func (b *backupTest) stopped() []byte {
 	b.Helper()
 	b.c.Close() // a stop waits for idle connections
-	if _, err := b.server.Terminate(proc.HangGuard); err != nil {
+	if _, err := b.server.Terminate(testkit.HangGuard); err != nil {
 		b.Fatal(err)
 	}
 	return digest(b.T, b.server.Dir)
@@ -366,14 +367,14 @@ func TestBackupOfAClustersFollower(t *testing.T) {
 	// The test keeps its connection to the first leader, which must not lose its place on a busy machine.
 	patient := []string{ignorePriorities, "--raft-heartbeat-ms=2s", "--raft-election-ms=2s", "--raft-lease-ms=2s"}
 	g := runGroup(t, 3, proc.Options{Args: patient})
-	c, err := proc.Dial(g.leader().http)
+	c, err := testkit.Dial(g.leader().http)
 	must(t, err)
 	b := &backupTest{T: t, c: c, server: g.leader().Server, dest: filepath.Join(t.TempDir(), "dest")}
 	b.fill()
 	b.change(1)
 	stop := b.load()
 	follower := g.others(g.leader())[0]
-	deadline(t, "some segments are full", func() bool {
+	testkit.Eventually(t, "some segments are full", func() bool {
 		mustAsk(t, follower.http, "", "backup", b.dest)
 		l, err := backup.Load(b.dest)
 		return err == nil && len(l.Files) > 4
@@ -382,7 +383,7 @@ func TestBackupOfAClustersFollower(t *testing.T) {
 	b.change(2)
 	b.list()
 	index := b.now().Index
-	deadline(t, "the follower has it all", func() bool {
+	testkit.Eventually(t, "the follower has it all", func() bool {
 		s, err := follower.status()
 		return err == nil && s.Applied >= index
 	})
@@ -391,7 +392,7 @@ func TestBackupOfAClustersFollower(t *testing.T) {
 	same(t, "a single node", b.restored("--index", fmt.Sprint(index)), want)
 
 	// A node's directory that was stopped says the same.
-	if _, err := follower.Terminate(proc.HangGuard); err != nil {
+	if _, err := follower.Terminate(testkit.HangGuard); err != nil {
 		t.Fatal(err)
 	}
 	mustAsk(t, follower.http, "", "backup", b.dest, "--data-dir", follower.Dir)

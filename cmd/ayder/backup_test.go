@@ -17,6 +17,7 @@ import (
 	"ayder/aof"
 	"ayder/cmd/ayder/internal/backup"
 	"ayder/engine"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -33,7 +34,7 @@ var passing = regexp.MustCompile(`"ttl_ms":[0-9]+,?|"state":"[a-z]+",?|"role":"[
 // show asks a server for everything. Rocket topics have no messages after a restart, so theirs are left out.
 func show(t *testing.T, addr string) visible {
 	t.Helper()
-	c, err := proc.Dial(addr)
+	c, err := testkit.Dial(addr)
 	must(t, err)
 	defer c.Close()
 	s := visible{}
@@ -69,7 +70,7 @@ func show(t *testing.T, addr string) visible {
 	return s
 }
 
-func showMessages(t *testing.T, c *proc.Client, s visible, topic string, keep func(string) []byte) {
+func showMessages(t *testing.T, c *testkit.Client, s visible, topic string, keep func(string) []byte) {
 	t.Helper()
 	var d struct {
 		List []struct {
@@ -80,7 +81,7 @@ func showMessages(t *testing.T, c *proc.Client, s visible, topic string, keep fu
 	decode(t, keep("/broker/topics/"+topic), &d)
 	for _, p := range d.List {
 		var all bytes.Buffer
-		_, err := c.Each(topic, p.Partition, p.Earliest, func(m *proc.Message) error {
+		_, err := c.Each(topic, p.Partition, p.Earliest, func(m *testkit.Message) error {
 			return json.NewEncoder(&all).Encode(m)
 		})
 		if err != nil {
@@ -123,7 +124,7 @@ func same(t *testing.T, what string, got, want visible) {
 type backupTest struct {
 	*testing.T
 	server *proc.Server
-	c      *proc.Client
+	c      *testkit.Client
 	dest   string
 	loads  int
 }
@@ -148,7 +149,7 @@ func (b *backupTest) fill() {
 		`{"name":"p","query":{"source":{"topic":"kept"},"filter":[{"field":"n","op":"ge","value":0}]},"into":"rows"}`)
 }
 
-func (b *backupTest) must(method, path, body string) proc.Response {
+func (b *backupTest) must(method, path, body string) testkit.Response {
 	b.Helper()
 	r, err := b.c.Do(method, path, []byte(body))
 	if err != nil || r.Status >= 300 {
@@ -162,7 +163,7 @@ func (b *backupTest) load() (stop func()) {
 	b.loads++
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
-	c, err := proc.Dial(b.server.Addr)
+	c, err := testkit.Dial(b.server.Addr)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -208,7 +209,7 @@ func (b *backupTest) change(round int) {
 func (b *backupTest) list() *aof.Contents {
 	b.Helper()
 	c := &aof.Contents{}
-	deadline(b.T, "the log rests", func() bool {
+	testkit.Eventually(b.T, "the log rests", func() bool {
 		before := c.Index
 		c = b.now()
 		r := b.must("GET", "/broker/pipelines/p", "")
@@ -251,7 +252,7 @@ func TestBackupAndRestore(t *testing.T) {
 	b := newBackupTest(t, proc.Run(t, proc.Options{Args: smallSegments}))
 	b.change(1)
 	stop := b.load()
-	deadline(t, "some segments are full", func() bool { return len(b.now().Pieces) > 4 })
+	testkit.Eventually(t, "some segments are full", func() bool { return len(b.now().Pieces) > 4 })
 	b.backup()
 	b.backup()
 	b.change(2)
@@ -267,7 +268,7 @@ func TestBackupAndRestore(t *testing.T) {
 	b.must("DELETE", "/broker/topics/gone", "")
 	b.must("POST", "/broker/retention", `{"topic":"kept","max_bytes":4000}`)
 	stop = b.load()
-	deadline(t, "a segment was rewritten or dropped", func() bool {
+	testkit.Eventually(t, "a segment was rewritten or dropped", func() bool {
 		for p := range 2 {
 			var d described
 			decode(t, b.must("GET", "/broker/topics/churn", "").Body, &d)
@@ -279,7 +280,7 @@ func TestBackupAndRestore(t *testing.T) {
 	})
 	stop()
 	b.change(4)
-	deadline(t, "the policy is done with", func() bool {
+	testkit.Eventually(t, "the policy is done with", func() bool {
 		var d described
 		decode(t, b.must("GET", "/broker/topics/kept", "").Body, &d)
 		return d.Partitions[0].Bytes <= 4000
@@ -289,7 +290,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if out := b.backup(); !strings.Contains(out, fmt.Sprintf("index %d,", late.Index)) {
 		t.Errorf("the backup says %s", out)
 	}
-	deadline(t, "nothing is new", func() bool { // until then segments may be rewritten in the background
+	testkit.Eventually(t, "nothing is new", func() bool { // until then segments may be rewritten in the background
 		return strings.Contains(b.backup(), "fetched 0 files, 0 bytes")
 	})
 	same(t, "the end", b.restored(), last)

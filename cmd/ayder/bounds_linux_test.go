@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -79,7 +80,7 @@ func TestSlowReadersCostABoundedAmount(t *testing.T) {
 		}
 		memory(t, s, "before", bound)
 		stop := bystander(t, s)
-		var slow []*proc.Client
+		var slow []*testkit.Client
 		for range readers {
 			r := s.Connect(t)
 			var all []byte
@@ -116,14 +117,14 @@ func steady(t *testing.T, s *proc.Server) {
 }
 
 // mustReadSlowly shows that a reader that wakes up gets its answers after all, whole.
-func mustReadSlowly(t *testing.T, c *proc.Client, count int) {
+func mustReadSlowly(t *testing.T, c *testkit.Client, count int) {
 	t.Helper()
 	for range 3 {
 		r, err := c.Receive("GET")
 		if err != nil || r.Status != 200 {
 			t.Fatalf("%s, %v", r.String(), err)
 		}
-		var p proc.Page
+		var p testkit.Page
 		if err := r.JSON(&p); err != nil || p.Count == 0 || p.Count > count {
 			t.Fatalf("a page of %d messages, %v", p.Count, err)
 		}
@@ -164,14 +165,14 @@ func TestTenThousandIdleConnections(t *testing.T) {
 }
 
 // connectMany opens connections that have each made one request, as a client that keeps them for later.
-func connectMany(t *testing.T, s *proc.Server, count int) []*proc.Client {
+func connectMany(t *testing.T, s *proc.Server, count int) []*testkit.Client {
 	t.Helper()
-	conns := make([]*proc.Client, count)
+	conns := make([]*testkit.Client, count)
 	var running sync.WaitGroup
 	for w := range 8 {
 		running.Go(func() {
 			for i := w; i < count; i += 8 {
-				c, err := proc.Dial(s.Addr)
+				c, err := testkit.Dial(s.Addr)
 				if err != nil {
 					t.Errorf("connection %d: %v", i, err)
 					return
@@ -239,7 +240,7 @@ func upload(t *testing.T, s *proc.Server, head string) (accepted int64, status i
 	if strings.Contains(head, "chunked") {
 		piece = append(fmt.Appendf(nil, "%x\r\n", len(piece)), append(piece, '\r', '\n')...)
 	}
-	answered := make(chan proc.Response, 1)
+	answered := make(chan testkit.Response, 1)
 	go func() {
 		r, err := c.Receive("POST")
 		if err != nil {
@@ -271,7 +272,7 @@ func TestThreeHundredHalfOpenHeads(t *testing.T) {
 		s := proc.Run(t, o)
 		mustServe(t, s)
 		stop := bystander(t, s)
-		var half []*proc.Client
+		var half []*testkit.Client
 		for i := range count {
 			c := s.Connect(t)
 			head := "GET /health HTTP/1.1\r\n" + c.Header + "X-Long: " + strings.Repeat("x", 100*(i%300))
@@ -302,7 +303,7 @@ func TestSilentConnectionsAreClosed(t *testing.T) {
 		if r, err := served.Get("/health"); err != nil || r.Status != 200 {
 			t.Fatal(r.String(), err)
 		}
-		for _, c := range []*proc.Client{silent, served} {
+		for _, c := range []*testkit.Client{silent, served} {
 			if r, err := c.Receive("GET"); !errors.Is(err, io.EOF) {
 				t.Errorf("%s, %v; want the end of the connection", r.String(), err)
 			}
@@ -338,7 +339,7 @@ func TestConnectionLimit(t *testing.T) {
 		const limit = 20
 		o.Args = []string{"--conns", fmt.Sprint(limit)}
 		s := runSmall(t, o)
-		var kept []*proc.Client
+		var kept []*testkit.Client
 		for range 2 * limit {
 			c := s.Connect(t)
 			c.Timeout = 5 * time.Second // of those beyond the limit, which may be refused or kept waiting
@@ -374,7 +375,7 @@ func mustServeSoon(t *testing.T, s *proc.Server) {
 		if err == nil && r.Status == 200 {
 			break
 		}
-		if time.Since(began) > proc.HangGuard {
+		if time.Since(began) > testkit.HangGuard {
 			t.Fatalf("nobody is served any more: %v", err)
 		}
 	}
@@ -391,9 +392,9 @@ func TestOutOfDescriptors(t *testing.T) {
 		s := runSmall(t, o)
 		first := s.Connect(t)
 		mustProduce(t, first, "few", 0, []byte("x"))
-		var many []*proc.Client
+		var many []*testkit.Client
 		for range 800 {
-			c, err := proc.Dial(s.Addr)
+			c, err := testkit.Dial(s.Addr)
 			if err != nil {
 				break
 			}

@@ -21,6 +21,7 @@ import (
 	"testing"
 
 	"ayder/cmd/ayder/internal/cli"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -82,7 +83,7 @@ type clientRun struct {
 }
 
 func startClient(t *testing.T, addr, command string) *clientRun {
-	ctx, interrupt := context.WithTimeout(t.Context(), 2*proc.HangGuard)
+	ctx, interrupt := context.WithTimeout(t.Context(), 2*testkit.HangGuard)
 	stdin, in := io.Pipe()
 	out, stdout := io.Pipe()
 	c := &clientRun{in: in, out: bufio.NewReader(out), interrupt: interrupt}

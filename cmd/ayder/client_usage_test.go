@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"ayder/cmd/ayder/internal/cli"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -166,7 +167,7 @@ func TestClientBeginsWhereItIsTold(t *testing.T) {
 
 func TestClientWaitsForATopic(t *testing.T) {
 	u := newTypist(t)
-	ctx, cancel := context.WithTimeout(t.Context(), proc.HangGuard)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.HangGuard)
 	defer cancel()
 	for topic, flags := range map[string]string{"a": "--offset latest", "b": "--partition 0 --offset=-1"} {
 		r, w := io.Pipe()

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -17,8 +18,8 @@ import (
 // eventSender sends numbered events.
 type eventSender struct {
 	*testing.T
-	ask    func(method, target string, body []byte) proc.Response // retries until it is answered
-	places map[int]float64                                        // where an event is, as it was told
+	ask    func(method, target string, body []byte) testkit.Response // retries until it is answered
+	places map[int]float64                                           // where an event is, as it was told
 }
 
 // batch sends events from first on as one batch of partition 0.
@@ -102,10 +103,12 @@ func TestCloudEventsSurviveKills(t *testing.T) {
 func TestCloudEventsSurviveFailOver(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})
-	e := &eventSender{T: t, places: map[int]float64{}, ask: func(method, target string, body []byte) (r proc.Response) {
+	e := &eventSender{T: t, places: map[int]float64{}, ask: func(method, target string,
+		body []byte,
+	) (r testkit.Response) {
 		g.eventually(method+" is answered", func() bool {
 			for _, n := range g.nodes {
-				c, err := proc.Dial(n.http)
+				c, err := testkit.Dial(n.http)
 				if err != nil {
 					continue
 				}

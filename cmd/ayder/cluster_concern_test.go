@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -12,18 +13,18 @@ import (
 
 // concerned is what produce answers beside the usual.
 type concerned struct {
-	proc.Append
+	testkit.Append
 	Acked     int    `json:"acked_nodes"`
 	Committed bool   `json:"committed"`
 	Error     string `json:"error"`
 }
 
 // produceOn writes through the leader, wherever it is, with a write concern.
-func produceOn(t *testing.T, g *group, query string) (r proc.Response, c concerned) {
+func produceOn(t *testing.T, g *group, query string) (r testkit.Response, c concerned) {
 	t.Helper()
 	target := "/broker/topics/concern/produce?partition=0" + query
 	g.steadily(func(leader *groupNode) (err error) {
-		if r, err = followFor(proc.HangGuard, leader.http, "POST", target, []byte("x")); err != nil {
+		if r, err = followFor(testkit.HangGuard, leader.http, "POST", target, []byte("x")); err != nil {
 			return err
 		}
 		if r.Status == 503 || r.Status == 307 {

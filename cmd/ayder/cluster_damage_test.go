@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -68,7 +69,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 			n := g.follower()
 			if how == "killed" {
 				mustKill(t, n.Server)
-			} else if code, err := n.Terminate(proc.HangGuard); err != nil || code != 0 {
+			} else if code, err := n.Terminate(testkit.HangGuard); err != nil || code != 0 {
 				t.Fatal(code, err)
 			}
 			want = append(want, g.putSized("slabs", len(want), 5, damagedBytes)...)
@@ -85,7 +86,7 @@ func TestADamagedFollowerHealsWhileTheClusterGoesOn(t *testing.T) {
 			g.mustAllHold("slabs", 0, want)
 			want = append(want, g.putSized("slabs", len(want), 3, damagedBytes)...)
 			g.mustAllHold("slabs", 0, want)
-			if code, err := n.Terminate(proc.HangGuard); err != nil || code != 0 {
+			if code, err := n.Terminate(testkit.HangGuard); err != nil || code != 0 {
 				t.Fatal(code, err)
 			}
 			if out, code := ayder(t, nil, "check", n.options.Dir); code != 0 {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -106,7 +107,7 @@ func TestFullDisksEverywhere(t *testing.T) {
 	}
 	count := 0
 	full := func() bool {
-		r, err := followFor(proc.HangGuard, g.leader().http, "POST", "/broker/topics/fill/produce?partition=0",
+		r, err := followFor(testkit.HangGuard, g.leader().http, "POST", "/broker/topics/fill/produce?partition=0",
 			counted(count, slabBytes))
 		must(t, err)
 		if r.Status == 507 {

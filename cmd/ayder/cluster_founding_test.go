@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -33,7 +34,7 @@ func (r repairTest) deadSegments() {
 }
 
 func awaitFirstSegmentGone(t *testing.T, dir string) {
-	deadline(t, "the first segment is gone", func() bool {
+	testkit.Eventually(t, "the first segment is gone", func() bool {
 		info, err := os.Stat(filepath.Join(dir, "00000000000000000001.aof"))
 		return err != nil || info.Size() < 200_000
 	})

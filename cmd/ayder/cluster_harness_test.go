@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -128,7 +129,7 @@ func (g *group) launch(n *groupNode) {
 
 func (g *group) waitReady(n *groupNode) {
 	g.t.Helper()
-	if err := n.WaitReady(proc.HangGuard); err != nil {
+	if err := n.WaitReady(testkit.HangGuard); err != nil {
 		g.t.Fatalf("%s: %v", n.id, err)
 	}
 }
@@ -137,21 +138,21 @@ func (g *group) waitReady(n *groupNode) {
 func (g *group) eventually(what string, ok func() bool) {
 	g.t.Helper()
 	for began := time.Now(); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(began) > proc.HangGuard {
-			g.t.Fatalf("not after %v: %s", proc.HangGuard, what)
+		if time.Since(began) > testkit.HangGuard {
+			g.t.Fatalf("not after %v: %s", testkit.HangGuard, what)
 		}
 	}
 }
 
 // get asks one node, and no other.
-func (n *groupNode) get(target string) (proc.Response, error) {
+func (n *groupNode) get(target string) (testkit.Response, error) {
 	return n.ask("GET", target, nil)
 }
 
-func (n *groupNode) ask(method, target string, body []byte) (proc.Response, error) {
-	c, err := proc.Dial(n.http)
+func (n *groupNode) ask(method, target string, body []byte) (testkit.Response, error) {
+	c, err := testkit.Dial(n.http)
 	if err != nil {
-		return proc.Response{}, err
+		return testkit.Response{}, err
 	}
 	defer c.Close()
 	return c.Do(method, target, body)
@@ -187,7 +188,7 @@ type haPeer struct {
 
 // status is what a node says of itself.
 func (n *groupNode) status() (s haStatus, err error) {
-	c, err := proc.Dial(n.http)
+	c, err := testkit.Dial(n.http)
 	if err != nil {
 		return s, err
 	}
@@ -261,7 +262,7 @@ func (g *group) steadily(check func(leader *groupNode) error) {
 		}
 		after, errAfter := leader.status()
 		if errBefore == nil && errAfter == nil && before.Term == after.Term && after.Role == "leader" ||
-			time.Since(began) > proc.HangGuard {
+			time.Since(began) > testkit.HangGuard {
 			g.t.Fatal(err)
 		}
 		g.t.Logf("once more, there was an election: %v", err)
@@ -300,7 +301,7 @@ func (g *group) addr(i int) string {
 }
 
 // any asks one node after the other, following redirects, until one answers with success or a refusal that is final.
-func (g *group) any(method, target string, body []byte) proc.Response {
+func (g *group) any(method, target string, body []byte) testkit.Response {
 	g.t.Helper()
 	first := 0
 	r, err := g.tryAny(method, target, body, &first)
@@ -314,8 +315,8 @@ func (g *group) any(method, target string, body []byte) proc.Response {
 var errUnanswered = errors.New("no node has answered")
 
 // tryAny is any for goroutines. It begins with a node, and moves on from it where it gets no answer there.
-func (g *group) tryAny(method, target string, body []byte, node *int) (r proc.Response, err error) {
-	for began := time.Now(); time.Since(began) < proc.HangGuard; *node++ {
+func (g *group) tryAny(method, target string, body []byte, node *int) (r testkit.Response, err error) {
+	for began := time.Now(); time.Since(began) < testkit.HangGuard; *node++ {
 		if r, err = follow(g.addr(*node), method, target, body); err == nil && final(&r) {
 			return r, nil
 		}
@@ -324,20 +325,20 @@ func (g *group) tryAny(method, target string, body []byte, node *int) (r proc.Re
 	return r, fmt.Errorf("%w: %s, %v", errUnanswered, &r, err)
 }
 
-func final(r *proc.Response) bool { return r.Status < 500 && r.Status != 307 && r.Status != 429 }
+func final(r *testkit.Response) bool { return r.Status < 500 && r.Status != 307 && r.Status != 429 }
 
 // nodeTimeout is for one node's answer where others can be asked: it may be stopped.
 const nodeTimeout = 2 * time.Second
 
 // follow asks one node and goes where it redirects to, as curl -L does. An answer that does not come soon is not waited
 // for.
-func follow(addr, method, target string, body []byte) (r proc.Response, err error) {
+func follow(addr, method, target string, body []byte) (r testkit.Response, err error) {
 	return followFor(nodeTimeout, addr, method, target, body)
 }
 
-func followFor(patience time.Duration, addr, method, target string, body []byte) (r proc.Response, err error) {
-	return redirected(addr, func(addr string) (r proc.Response, err error) {
-		c, err := proc.Dial(addr)
+func followFor(patience time.Duration, addr, method, target string, body []byte) (r testkit.Response, err error) {
+	return redirected(addr, func(addr string) (r testkit.Response, err error) {
+		c, err := testkit.Dial(addr)
 		if err != nil {
 			return r, err
 		}
@@ -348,7 +349,7 @@ func followFor(patience time.Duration, addr, method, target string, body []byte)
 }
 
 // redirected asks at addr, and wherever the answer points to.
-func redirected(addr string, ask func(addr string) (proc.Response, error)) (r proc.Response, err error) {
+func redirected(addr string, ask func(addr string) (testkit.Response, error)) (r testkit.Response, err error) {
 	for range 4 {
 		if r, err = ask(addr); err != nil || r.Status != 307 {
 			return r, err
@@ -363,7 +364,7 @@ func redirected(addr string, ask func(addr string) (proc.Response, error)) (r pr
 }
 
 // put appends a message, through any node, exactly once.
-func (g *group) put(topic string, partition int, body []byte) proc.Append {
+func (g *group) put(topic string, partition int, body []byte) testkit.Append {
 	g.t.Helper()
 	first := 0
 	a, err := g.tryPut(topic, partition, body, &first)
@@ -371,7 +372,7 @@ func (g *group) put(topic string, partition int, body []byte) proc.Append {
 	return a
 }
 
-func (g *group) tryPut(topic string, partition int, body []byte, node *int) (a proc.Append, err error) {
+func (g *group) tryPut(topic string, partition int, body []byte, node *int) (a testkit.Append, err error) {
 	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d", topic, partition, g.keys.Add(1))
 	r, err := g.tryAny("POST", target, body, node)
 	if err != nil {
@@ -410,12 +411,12 @@ func (g *group) holds(n *groupNode, topic string, partition int, count uint64) (
 	g.t.Helper()
 	var said error
 	g.eventually(fmt.Sprintf("%s holds %d messages of %s/%d", n.id, count, topic, partition), func() bool {
-		c, err := proc.Dial(n.http)
+		c, err := testkit.Dial(n.http)
 		if err != nil {
 			return false
 		}
 		defer c.Close()
-		_, said = c.Each(topic, partition, uint64(len(all)), func(m *proc.Message) error {
+		_, said = c.Each(topic, partition, uint64(len(all)), func(m *testkit.Message) error {
 			all = append(all, m.ValueB64)
 			return nil
 		})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -36,7 +37,7 @@ func httpsClient(t *testing.T, dir string, follow bool) *http.Client {
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(text)
 	c := &http.Client{
-		Timeout:   proc.HangGuard,
+		Timeout:   testkit.HangGuard,
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, DisableKeepAlives: true},
 	}
 	if !follow {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -196,13 +197,13 @@ func (w *worker) lose(which func(uint32) bool, at time.Time) {
 	}
 }
 
-func (w *worker) ask(method, call, body string) (proc.Response, error) {
+func (w *worker) ask(method, call, body string) (testkit.Response, error) {
 	return w.send(method, "/broker/groups/crew/"+call, body)
 }
 
 // send asks one node after the other. While nobody answers the session may end, and with it everything the member has.
-func (w *worker) send(method, target, body string) (r proc.Response, err error) {
-	for began := time.Now(); time.Since(began) < proc.HangGuard; w.node++ {
+func (w *worker) send(method, target, body string) (r testkit.Response, err error) {
+	for began := time.Now(); time.Since(began) < testkit.HangGuard; w.node++ {
 		sent := time.Now()
 		r, err = follow(w.crew.g.nodes[w.node%len(w.crew.g.nodes)].http, method, target, []byte(body))
 		if time.Since(w.answered) > memberSession {

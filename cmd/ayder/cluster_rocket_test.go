@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -19,7 +20,7 @@ func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
 	seen := map[uint64]string{}
 	produce := func(value string) uint64 {
 		r := g.any("POST", "/broker/topics/r/produce?partition=0", []byte(value))
-		var a proc.Append
+		var a testkit.Append
 		err := json.Unmarshal(r.Body, &a)
 		if err != nil || r.Status != 200 || a.Durable || a.Sealed || a.Mode != "rocket" || a.BatchID != 0 {
 			t.Fatalf("%v %d %s", err, r.Status, r.Body)
@@ -41,7 +42,7 @@ func TestRocketOffsetsAreNotReusedByTheNextLeader(t *testing.T) {
 		}
 		// Any node leads there.
 		r := g.any("GET", fmt.Sprintf("/broker/consume/r/g/0?offset=%d", last), nil)
-		var page proc.Page
+		var page testkit.Page
 		err := json.Unmarshal(r.Body, &page)
 		if err != nil || page.Count != 1 || *page.Messages[0].Value != seen[last] {
 			t.Fatalf("%v %d %s", err, r.Status, r.Body)

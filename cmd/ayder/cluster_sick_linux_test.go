@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -36,7 +37,7 @@ func TestLeadersDiskDies(t *testing.T) {
 	want := g.putMany("sick", 0, 10)
 	must(t, d.Shutdown(false))
 	want = append(want, g.putMany("sick", 10, 10)...)
-	if code, err := sick.Exit(proc.HangGuard); err != nil || code != 1 {
+	if code, err := sick.Exit(testkit.HangGuard); err != nil || code != 1 {
 		t.Errorf("a node without a disk: exit status %d, %v", code, err)
 	}
 	if leader := g.leader(); leader == sick {
@@ -128,7 +129,7 @@ func mustNotShowDamage(t *testing.T, n *groupNode, number int, want []byte) {
 		t.Log("it does not start, and says why")
 		return
 	}
-	var r proc.Response
+	var r testkit.Response
 	(&group{t: t}).eventually("an answer", func() (ok bool) { // it may just start over to mend its log
 		var err error
 		r, err = n.get(fmt.Sprintf("/broker/consume/sick/g/0?offset=%d&limit=1", number))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -215,7 +216,7 @@ func (n *groupNode) redirects(leader *groupNode, call, body string) error {
 		r.ErrorCode() != "redirect_to_leader" || said.Leader != leader.http {
 		return fmt.Errorf("%s: %s, Location %q, want %q", call, &r, r.Header.Get("Location"), want)
 	}
-	if r, err := followFor(proc.HangGuard, n.http, method, target, []byte(body)); err != nil || r.Status/100 != 2 {
+	if r, err := followFor(testkit.HangGuard, n.http, method, target, []byte(body)); err != nil || r.Status/100 != 2 {
 		return fmt.Errorf("%s, followed: %s, %w", call, &r, err)
 	}
 	return nil

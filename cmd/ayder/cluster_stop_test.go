@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -41,28 +42,28 @@ type keeper struct {
 }
 
 type keptConn struct {
-	*proc.Client
+	*testkit.Client
 	answered time.Time // zero: never
 }
 
 // do asks a node, and goes where it redirects to.
-func (k *keeper) do(addr, target string, body []byte) (proc.Response, error) {
-	return redirected(addr, func(addr string) (proc.Response, error) { return k.once(addr, target, body) })
+func (k *keeper) do(addr, target string, body []byte) (testkit.Response, error) {
+	return redirected(addr, func(addr string) (testkit.Response, error) { return k.once(addr, target, body) })
 }
 
-func (k *keeper) once(addr, target string, body []byte) (proc.Response, error) {
+func (k *keeper) once(addr, target string, body []byte) (testkit.Response, error) {
 	c := k.conns[addr]
 	if c == nil {
-		dialled, err := proc.Dial(addr)
+		dialled, err := testkit.Dial(addr)
 		if err != nil {
-			return proc.Response{}, err
+			return testkit.Response{}, err
 		}
 		c = &keptConn{Client: dialled}
 		k.conns[addr] = c
 	}
 	err := c.Send(c.AppendRequest(nil, "POST", target, body))
 	sent := time.Now()
-	var r proc.Response
+	var r testkit.Response
 	if err == nil {
 		r, err = c.Receive("POST")
 	}
@@ -98,7 +99,7 @@ func (k *keeper) close() {
 // put appends a message exactly once, through any node.
 func (k *keeper) put(g *group, topic string, partition int, body []byte, node *int) error {
 	target := fmt.Sprintf("/broker/topics/%s/produce?partition=%d&idempotency_key=%d", topic, partition, g.keys.Add(1))
-	for began := time.Now(); time.Since(began) < proc.HangGuard; *node++ {
+	for began := time.Now(); time.Since(began) < testkit.HangGuard; *node++ {
 		r, err := k.do(g.addr(*node), target, body)
 		if err == nil && r.Status == 200 {
 			return nil
@@ -211,7 +212,7 @@ func TestFurtherSignalsDoNotBreakAStopOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if code, err := leader.Exit(proc.HangGuard); code != 0 || err != nil {
+	if code, err := leader.Exit(testkit.HangGuard); code != 0 || err != nil {
 		t.Errorf("exit status %d, %v", code, err)
 	}
 	for _, fault := range []string{"a leadership transfer is already in progress", "the node is stopping"} {

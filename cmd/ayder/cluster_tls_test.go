@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -131,7 +132,7 @@ func stranger(t *testing.T, addr, certs string) error {
 		return err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(proc.HangGuard)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.HangGuard)); err != nil {
 		return err
 	}
 	_, err = c.Read(make([]byte, 1))
@@ -139,7 +140,7 @@ func stranger(t *testing.T, addr, certs string) error {
 }
 
 func plainStranger(addr string) error {
-	c, err := proc.Dial(addr)
+	c, err := testkit.Dial(addr)
 	if err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func TestNodesWithWrongCertificatesDoNotStart(t *testing.T) {
 		o.Dir = t.TempDir()
 		s, err := proc.Launch(o)
 		must(t, err)
-		code, err := s.Exit(proc.HangGuard)
+		code, err := s.Exit(testkit.HangGuard)
 		if err != nil || code == 0 || !strings.Contains(s.Log(), c.want) {
 			t.Errorf("%s: exit status %d, %v: %s", name, code, err, s.Log())
 		}

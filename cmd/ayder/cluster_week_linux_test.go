@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -121,7 +122,7 @@ func (g *group) join(n *groupNode) {
 	g.configure(append(g.nodes, n))
 	g.launch(n)
 	g.operate("add", n.id, n.raft)
-	g.operate("promote", n.id, "--wait", "--timeout", proc.HangGuard.String())
+	g.operate("promote", n.id, "--wait", "--timeout", testkit.HangGuard.String())
 }
 
 func (g *group) remove(n *groupNode) {
@@ -137,7 +138,7 @@ func (g *group) stopAll() {
 		must(g.t, n.Signal(syscall.SIGTERM))
 	}
 	for _, n := range g.nodes {
-		if code, err := n.Exit(proc.HangGuard); code != 0 || err != nil {
+		if code, err := n.Exit(testkit.HangGuard); code != 0 || err != nil {
 			g.t.Fatalf("%s: exit status %d, %v", n.id, code, err)
 		}
 	}

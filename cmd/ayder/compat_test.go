@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -27,7 +28,7 @@ func TestServerLikeC(t *testing.T) {
 	}
 	ask("POST", "/broker/topics/t/produce?partition=0", "kept")
 	ask("GET", "/admin/sealed/status", "")
-	deadline(t, "a pass", func() bool {
+	testkit.Eventually(t, "a pass", func() bool {
 		ask("POST", "/admin/sealed/gc", `{"max_age_ms":1,"max_bytes":1}`)
 		return got.Finished
 	})

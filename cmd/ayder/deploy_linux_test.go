@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -55,7 +56,7 @@ func TestImageServesFromAnEmptyRoot(t *testing.T) {
 		_ = server.Process.Kill()
 		_ = server.Wait()
 	})
-	deadline(t, "a healthy container", func() bool { return command("health").Run() == nil })
+	testkit.Eventually(t, "a healthy container", func() bool { return command("health").Run() == nil })
 	if out, err := command("topic", "create", "t", "--partitions", "1").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -166,8 +167,8 @@ func TestPrometheusScrapesWithTheShippedConfiguration(t *testing.T) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	deadline(t, "two scrapes", func() bool { return len(ask1(addr, `up == 1`)) == 2 })
-	deadline(t, "the server's metrics", func() bool {
+	testkit.Eventually(t, "two scrapes", func() bool { return len(ask1(addr, `up == 1`)) == 2 })
+	testkit.Eventually(t, "the server's metrics", func() bool {
 		return len(ask1(addr, `ayder_ready == 1`)) == 1 && len(ask1(addr, `ramforge_ha_role == 0`)) == 1
 	})
 	if alerts := ask1(addr, `ALERTS{alertstate="firing"}`); len(alerts) != 0 {
@@ -222,7 +223,7 @@ func TestSeccompProfile(t *testing.T) {
 		trace := filepath.Join(t.TempDir(), "trace")
 		tracer := exec.CommandContext(t.Context(), strace, "-f", "-qq", "-o", trace, "-p", fmt.Sprint(s.Pid()))
 		must(t, tracer.Start())
-		deadline(t, "the tracer", func() bool { _, err := os.Stat(trace); return err == nil })
+		testkit.Eventually(t, "the tracer", func() bool { _, err := os.Stat(trace); return err == nil })
 		c := s.Connect(t)
 		for i := range 50 {
 			mustProduce(t, c, "t", 0, counted(i, 100))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -61,7 +62,7 @@ func putBallast(t *testing.T, d *proc.Disk, bytes int) (path string) {
 }
 
 // fill produces until the disk is full and returns how many messages are stored.
-func fill(t *testing.T, c *proc.Client, from int) (count int) {
+func fill(t *testing.T, c *testkit.Client, from int) (count int) {
 	t.Helper()
 	for count = from; ; count++ {
 		r, err := c.Post("/broker/topics/fill/produce?partition=0", counted(count, pieceBytes))
@@ -78,7 +79,7 @@ func fill(t *testing.T, c *proc.Client, from int) (count int) {
 	}
 }
 
-func mustBeDiskFull(t *testing.T, r *proc.Response) {
+func mustBeDiskFull(t *testing.T, r *testkit.Response) {
 	t.Helper()
 	if r.ErrorCode() != "disk_full" || r.Header.Get("Retry-After") == "" {
 		t.Errorf("%s, Retry-After %q", r.String(), r.Header.Get("Retry-After"))
@@ -86,7 +87,7 @@ func mustBeDiskFull(t *testing.T, r *proc.Response) {
 }
 
 // resume produces until a message is taken: the next one.
-func resume(t *testing.T, c *proc.Client, number int) {
+func resume(t *testing.T, c *testkit.Client, number int) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		r, err := c.Post("/broker/topics/fill/produce?partition=0", counted(number, pieceBytes))
@@ -97,14 +98,14 @@ func resume(t *testing.T, c *proc.Client, number int) {
 			}
 			return
 		}
-		if r.Status != 507 || time.Since(began) > proc.HangGuard {
+		if r.Status != 507 || time.Since(began) > testkit.HangGuard {
 			t.Fatalf("after space was freed: %s", r.String())
 		}
 	}
 }
 
 // mustHold reads everything back.
-func mustHold(t *testing.T, c *proc.Client, count int) {
+func mustHold(t *testing.T, c *testkit.Client, count int) {
 	t.Helper()
 	for i := range count {
 		mustFind(t, c, "fill", 0, uint64(i), counted(i, pieceBytes))

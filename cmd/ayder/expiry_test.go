@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -31,7 +32,7 @@ func mustExpireIn(t *testing.T, s *proc.Server, use string, hours time.Duration,
 	if left := time.Until(time.Unix(int64(end), 0)); left.Round(time.Hour) != hours*time.Hour {
 		t.Errorf("%s expires in %v, want %d hours", use, left, hours)
 	}
-	if err := s.WaitLog(words+`: renew it and send SIGHUP" use=`+use, proc.HangGuard); err != nil {
+	if err := s.WaitLog(words+`: renew it and send SIGHUP" use=`+use, testkit.HangGuard); err != nil {
 		t.Error(err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -22,7 +23,7 @@ func TestDiskThatDiesBetweenWrites(t *testing.T) {
 		c := s.Connect(t)
 		count := fill(t, c, 0)
 		must(t, d.Shutdown(false))
-		must(t, s.WaitLog("log stopped", proc.HangGuard))
+		must(t, s.WaitLog("log stopped", testkit.HangGuard))
 		mustRefuseWrites(t, s, c)
 		mustFind(t, c, "fill", 0, uint64(count-1), counted(count-1, pieceBytes))
 		mustKill(t, s)
@@ -31,7 +32,7 @@ func TestDiskThatDiesBetweenWrites(t *testing.T) {
 	})
 }
 
-func mustRefuseWrites(t *testing.T, s *proc.Server, c *proc.Client) {
+func mustRefuseWrites(t *testing.T, s *proc.Server, c *testkit.Client) {
 	t.Helper()
 	for range 3 {
 		r, err := c.Post("/broker/topics/fill/produce?partition=0", []byte("x"))

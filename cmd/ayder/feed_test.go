@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -18,7 +19,7 @@ import (
 // feedReader is such a client, and a producer of numbered events.
 type feedReader struct {
 	*testing.T
-	ask     func(method, target string, body []byte) proc.Response // retries until it is answered
+	ask     func(method, target string, body []byte) testkit.Response // retries until it is answered
 	topic   string
 	token   string
 	cursors []string // by partition
@@ -128,7 +129,7 @@ func (f *feedReader) through(events int, happens func()) {
 			happens()
 		}
 	}
-	deadline(f.T, "the feed has been read to its end", func() bool {
+	testkit.Eventually(f.T, "the feed has been read to its end", func() bool {
 		whole := len(f.cursors) == partitions
 		for p := range f.cursors {
 			f.page(p)
@@ -152,7 +153,7 @@ func TestFeedSurvivesKills(t *testing.T) {
 func TestFeedSurvivesFailOver(t *testing.T) {
 	t.Parallel()
 	g := runGroup(t, 3, proc.Options{})
-	f := &feedReader{T: t, topic: "numbers", ask: func(method, target string, body []byte) proc.Response {
+	f := &feedReader{T: t, topic: "numbers", ask: func(method, target string, body []byte) testkit.Response {
 		if method == "GET" {
 			target += "&consistency=leader"
 			if target == "/feed/numbers&consistency=leader" {
@@ -169,7 +170,7 @@ func TestFeedSurvivesFailOver(t *testing.T) {
 		}
 		g.start(leader)
 	})
-	f.ask = func(method, target string, body []byte) proc.Response { // everywhere, also where one may be behind
+	f.ask = func(method, target string, body []byte) testkit.Response { // everywhere, also where one may be behind
 		r, err := g.nodes[rand.IntN(3)].ask(method, target, body)
 		must(t, err)
 		return r
@@ -177,7 +178,7 @@ func TestFeedSurvivesFailOver(t *testing.T) {
 	clear(f.read)
 	for p := range f.cursors {
 		f.cursors[p] = "_first"
-		deadline(t, "every node's part was read", func() bool {
+		testkit.Eventually(t, "every node's part was read", func() bool {
 			f.page(p)
 			return f.read[p] == f.sent[p]
 		})

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -116,7 +117,7 @@ func TestStopDrainsAndRestartFindsEverything(t *testing.T) {
 }
 
 // produceUntilClosed returns the offsets of what was acknowledged.
-func produceUntilClosed(c *proc.Client, partition int, begun chan<- struct{}) (offsets []uint64) {
+func produceUntilClosed(c *testkit.Client, partition int, begun chan<- struct{}) (offsets []uint64) {
 	for number := 0; ; number++ {
 		a, err := c.Produce("drain", partition, counted(number, 40))
 		if err != nil {
@@ -153,7 +154,7 @@ func TestStopFinishesARequestThatHasBegun(t *testing.T) {
 		if r.Header.Get("Connection") != "close" {
 			t.Errorf("the last answer has no Connection: close: %v", r.Header)
 		}
-		if code, err := s.Exit(proc.HangGuard); code != 0 || err != nil {
+		if code, err := s.Exit(testkit.HangGuard); code != 0 || err != nil {
 			t.Fatalf("exit status %d, %v", code, err)
 		}
 		mustFind(t, s.Again(t).Connect(t), "drain", 0, 1, []byte("second"))

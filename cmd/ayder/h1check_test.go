@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -80,7 +81,7 @@ var h1Patience = []string{"-idle", "5s", "-first", "20s"}
 // time, and a busy machine may be slower than it thinks. The test fails if it does so again.
 func runs(t *testing.T, patience []string, name string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*proc.HangGuard)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testkit.HangGuard)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {

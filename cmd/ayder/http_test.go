@@ -23,6 +23,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -52,7 +53,7 @@ func TestPipelinedAnswersComeInOrder(t *testing.T) {
 }
 
 // appendRound appends seven requests; the produced message is number i of the partition.
-func appendRound(b []byte, c *proc.Client, i int) []byte {
+func appendRound(b []byte, c *testkit.Client, i int) []byte {
 	b = c.AppendRequest(b, "POST", "/broker/topics/pipe/produce?partition=0", fmt.Appendf(nil, "m%d", i))
 	b = c.AppendRequest(b, "GET", fmt.Sprintf("/broker/consume/pipe/g/0?offset=%d", i), nil)
 	b = c.AppendRequest(b, "GET", "/nowhere", nil)
@@ -63,7 +64,7 @@ func appendRound(b []byte, c *proc.Client, i int) []byte {
 	return c.AppendRequest(b, "GET", "/metrics", nil)
 }
 
-func mustReceiveRound(t *testing.T, c *proc.Client, i int) {
+func mustReceiveRound(t *testing.T, c *testkit.Client, i int) {
 	t.Helper()
 	for _, want := range []struct {
 		method string
@@ -178,7 +179,7 @@ func TestExpectContinue(t *testing.T) {
 		for i := range 3 {
 			must(t, c.Send([]byte(head)))
 			interim := make([]byte, len("HTTP/1.1 100 Continue\r\n\r\n"))
-			must(t, c.Conn.SetReadDeadline(time.Now().Add(proc.HangGuard)))
+			must(t, c.Conn.SetReadDeadline(time.Now().Add(testkit.HangGuard)))
 			_, err := io.ReadFull(c.Conn, interim)
 			if err != nil || !bytes.HasPrefix(interim, []byte("HTTP/1.1 100 ")) {
 				t.Fatalf("%q, %v", interim, err)
@@ -192,7 +193,7 @@ func TestExpectContinue(t *testing.T) {
 }
 
 // withToken returns the client with another Authorization.
-func withToken(c *proc.Client, addr, authorization string) *proc.Client {
+func withToken(c *testkit.Client, addr, authorization string) *testkit.Client {
 	c.Header = "Host: " + addr + "\r\n"
 	if authorization != "" {
 		c.Header += "Authorization: " + authorization + "\r\n"
@@ -279,13 +280,13 @@ func hangUp(t *testing.T, s *proc.Server, said string) {
 	before := strings.Count(s.Log(), said)
 	must(t, s.Signal(syscall.SIGHUP))
 	for began := time.Now(); strings.Count(s.Log(), said) == before; time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > proc.HangGuard {
+		if time.Since(began) > testkit.HangGuard {
 			t.Fatalf("the log does not say %q:\n%s", said, s.Log())
 		}
 	}
 }
 
-func mustAnswer(t *testing.T, c *proc.Client, status int) {
+func mustAnswer(t *testing.T, c *testkit.Client, status int) {
 	t.Helper()
 	if r, err := c.Get("/broker/topics"); err != nil || r.Status != status {
 		t.Fatalf("%s, %v; want %d", r.String(), err, status)
@@ -303,7 +304,7 @@ func TestTLS(t *testing.T) {
 		o.Args = []string{"--tls-listen", fmt.Sprintf("127.0.0.1:%d", port)}
 		s := proc.Run(t, o)
 		client := &http.Client{
-			Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: proc.HangGuard,
+			Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: testkit.HangGuard,
 		}
 		defer client.CloseIdleConnections()
 		base := fmt.Sprintf("https://127.0.0.1:%d/broker/", port)
@@ -341,7 +342,7 @@ func mustRefusePlain(t *testing.T, port int) {
 	c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	must(t, err)
 	defer c.Close()
-	must(t, c.SetDeadline(time.Now().Add(proc.HangGuard)))
+	must(t, c.SetDeadline(time.Now().Add(testkit.HangGuard)))
 	if _, err := io.WriteString(c, "GET /health HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}

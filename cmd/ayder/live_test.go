@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -122,7 +123,7 @@ func readEvents(ctx context.Context, c *liveConsumer, addr string) error {
 		case name == "data":
 			data = value
 		case line == "\n" && data != "":
-			var m proc.Message
+			var m testkit.Message
 			if err := json.Unmarshal([]byte(data), &m); err != nil || m.Offset != uint64(id) {
 				return fmt.Errorf("event %d has the data %s: %w", id, data, errBroken)
 			}
@@ -147,7 +148,7 @@ func readLines(ctx context.Context, c *liveConsumer, addr string) error {
 		if err != nil {
 			return err
 		}
-		var m proc.Message
+		var m testkit.Message
 		if err := json.Unmarshal([]byte(line), &m); err != nil {
 			return errors.Join(err, errBroken)
 		}
@@ -169,7 +170,7 @@ func readPages(ctx context.Context, c *liveConsumer, addr string) error {
 		if err != nil {
 			return err
 		}
-		var p proc.Page
+		var p testkit.Page
 		if err := json.Unmarshal(text, &p); err != nil {
 			return errors.Join(err, errBroken)
 		}
@@ -184,11 +185,11 @@ func readPages(ctx context.Context, c *liveConsumer, addr string) error {
 
 // liveProducer writes count messages, each until it is acknowledged.
 func liveProducer(ctx context.Context, addr, name string, count int) error {
-	var c *proc.Client
+	var c *testkit.Client
 	for i := 0; i < count && ctx.Err() == nil; {
 		var err error
 		if c == nil {
-			if c, err = proc.Dial(addr); err != nil {
+			if c, err = testkit.Dial(addr); err != nil {
 				time.Sleep(10 * time.Millisecond)
 				continue
 			}
@@ -264,7 +265,7 @@ func sameAsStored(t *testing.T, s *proc.Server, all []*liveConsumer, producers, 
 	t.Helper()
 	var stored []string
 	next := make(map[string]int)
-	if _, err := s.Connect(t).Each("live", 0, 0, func(m *proc.Message) error {
+	if _, err := s.Connect(t).Each("live", 0, 0, func(m *testkit.Message) error {
 		value := string(m.ValueB64)
 		stored = append(stored, value)
 		name, i, _ := strings.Cut(value, "-")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -39,13 +40,13 @@ func TestNobodyReadsTheLog(t *testing.T) {
 	}
 	addr := "127.0.0.1:" + strconv.Itoa(o.Port)
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		c, err := proc.Dial(addr)
+		c, err := testkit.Dial(addr)
 		if err == nil {
 			mustProduce(t, c, "quiet", 0, []byte("x"))
 			c.Close()
 			return
 		}
-		if time.Since(began) > proc.HangGuard || !alive(cmd.Process.Pid) {
+		if time.Since(began) > testkit.HangGuard || !alive(cmd.Process.Pid) {
 			t.Fatal("the server does not serve: ", err)
 		}
 	}
@@ -84,7 +85,7 @@ func TestDroppedLogLinesAreCounted(t *testing.T) {
 	for range lines {
 		q.logger.Info("one", "lines", 1)
 	}
-	defer time.AfterFunc(proc.HangGuard, func() { r.Close() }).Stop()
+	defer time.AfterFunc(testkit.HangGuard, func() { r.Close() }).Stop()
 	for in, seen := json.NewDecoder(r), 0; seen != lines; {
 		var line struct{ Lines int }
 		if err := in.Decode(&line); err != nil {
@@ -99,7 +100,7 @@ func TestSIGHUPDuringTheStart(t *testing.T) {
 	pipe := namedPipe(t)
 	s := launched(t, proc.Options{Args: tinyLog, Env: []string{"RF_BEARER_TOKENS_FILE=" + pipe}})
 	var w *os.File
-	deadline(t, "the server reads its tokens", func() bool {
+	testkit.Eventually(t, "the server reads its tokens", func() bool {
 		w, _ = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		return w != nil
 	})

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 	"ayder/internal/uring"
 )
@@ -109,7 +110,7 @@ func (m machine) serve(t *testing.T) (s *proc.Server, backend string, loops int)
 	t.Helper()
 	s = proc.Run(t, m.options(t))
 	c := s.Connect(t)
-	deadline(t, "the log has room for all loops", func() bool {
+	testkit.Eventually(t, "the log has room for all loops", func() bool {
 		_, err := c.Produce("first", 0, []byte("x"))
 		return err == nil
 	})

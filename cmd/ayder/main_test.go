@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -46,7 +47,7 @@ func atOnce() int {
 func raced() bool { return strings.Contains(os.Getenv("AYDER_BUILD_FLAGS"), "-race") }
 
 // long tells that tests do more than their brief form.
-func long() bool { return full() || proc.Long() && !testing.Short() }
+func long() bool { return full() || testkit.Long() && !testing.Short() }
 
 // full tells that the tests of size are to be run in full.
 func full() bool { return os.Getenv("AYDER_BIG") == "1" }
@@ -131,7 +132,7 @@ func moduleRoot(t *testing.T) string {
 }
 
 // mustProduce appends a message and insists that it is durable.
-func mustProduce(t *testing.T, c *proc.Client, topic string, partition int, body []byte) proc.Append {
+func mustProduce(t *testing.T, c *testkit.Client, topic string, partition int, body []byte) testkit.Append {
 	t.Helper()
 	a, err := c.Produce(topic, partition, body)
 	must(t, err)
@@ -142,7 +143,7 @@ func mustProduce(t *testing.T, c *proc.Client, topic string, partition int, body
 }
 
 // mustFind reads one message and compares it.
-func mustFind(t *testing.T, c *proc.Client, topic string, partition int, offset uint64, want []byte) {
+func mustFind(t *testing.T, c *testkit.Client, topic string, partition int, offset uint64, want []byte) {
 	t.Helper()
 	p, err := c.Consume(topic, partition, offset, "&limit=1&max_bytes=16777216")
 	must(t, err)
@@ -164,7 +165,7 @@ func mustServe(t *testing.T, s *proc.Server) {
 // mustStop stops a server as an operator would.
 func mustStop(t *testing.T, s *proc.Server) {
 	t.Helper()
-	code, err := s.Terminate(proc.HangGuard)
+	code, err := s.Terminate(testkit.HangGuard)
 	if err != nil || code != 0 {
 		t.Fatalf("SIGTERM: exit status %d, %v\n%s", code, err, s.Log())
 	}
@@ -180,7 +181,7 @@ func mustKill(t *testing.T, s *proc.Server) {
 type keptUp struct {
 	*proc.Server
 	t      *testing.T
-	c      *proc.Client
+	c      *testkit.Client
 	header string // of every request, behind the usual one
 }
 
@@ -196,7 +197,7 @@ func (k *keptUp) connect() {
 	k.c.Header += k.header
 }
 
-func (k *keptUp) ask(method, target string, body []byte) proc.Response {
+func (k *keptUp) ask(method, target string, body []byte) testkit.Response {
 	for {
 		r, err := k.c.Do(method, target, body)
 		if err == nil {

@@ -1,6 +1,10 @@
 package main
 
-import "strings"
+import (
+	"strings"
+
+	"ayder/internal/testkit"
+)
 
 // queues makes the calls of queue groups, whose receipts only the server knows.
 func (d *documentTest) queues() {
@@ -28,7 +32,7 @@ func (d *documentTest) queues() {
 		d.call(documentCall{200, "POST", q + "/" + verdict + "receipt=" + receipt, "", ""})
 		d.call(documentCall{409, "POST", q + "/" + verb, `{"receipts":["1-1-1-1-1"]}`, ""})
 	}
-	deadline(d.T, "a failed burial", func() bool {
+	testkit.Eventually(d.T, "a failed burial", func() bool {
 		return strings.Contains(string(d.send("GET", q, "", "").Body), "dead_letter_error")
 	})
 	for _, call := range []documentCall{

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -294,7 +295,7 @@ var singleCalls = []documentCall{
 type documentTest struct {
 	*testing.T
 	doc        *apiDocument
-	c          *proc.Client
+	c          *testkit.Client
 	called     map[string]bool // operations that were answered with success, as "GET /path"
 	parameters map[string]bool // parameters that were sent, as "GET /path name"
 	statuses   map[string]bool // documented statuses that were met, as "GET /path 200"
@@ -323,7 +324,7 @@ func (d *documentTest) skips() {
 			`"on":{"left_key":"n","right_key":"n"}}`,
 	} {
 		d.call(documentCall{201, "POST", "/broker/pipelines", `{"name":"s","into":"skips",` + what + `}`, ""})
-		deadline(d.T, member, func() bool {
+		testkit.Eventually(d.T, member, func() bool {
 			body := string(d.send("GET", "/broker/pipelines/s", "", "").Body)
 			return strings.Contains(body, member) && strings.Contains(body, `"lag":0`)
 		})
@@ -407,7 +408,7 @@ func TestOpenAPIDocumentOfACluster(t *testing.T) {
 	g := runGroup(t, 3, proc.Options{})
 	var d *documentTest
 	on := func(n *groupNode) {
-		c, err := proc.Dial(n.http)
+		c, err := testkit.Dial(n.http)
 		must(t, err)
 		if d == nil {
 			d = newDocumentTest(t, c)
@@ -466,7 +467,7 @@ func (d *documentTest) redirects() {
 	})
 }
 
-func newDocumentTest(t *testing.T, c *proc.Client) *documentTest {
+func newDocumentTest(t *testing.T, c *testkit.Client) *documentTest {
 	t.Helper()
 	r, err := c.Get("/openapi.json")
 	if err != nil || r.Status != 200 {
@@ -510,7 +511,7 @@ func (d *documentTest) call(q documentCall) {
 	d.judge(q, name, op, d.send(q.method, q.path, q.body, q.header))
 }
 
-func (d *documentTest) send(method, path, body, header string) proc.Response {
+func (d *documentTest) send(method, path, body, header string) testkit.Response {
 	d.Helper()
 	before := d.c.Header
 	if header != "" {
@@ -527,7 +528,7 @@ func (d *documentTest) send(method, path, body, header string) proc.Response {
 		d.Fatalf("%s %s: %v", method, path, err)
 	}
 	if strings.EqualFold(r.Header.Get("Connection"), "close") {
-		c, err := proc.Dial(d.c.Conn.RemoteAddr().String())
+		c, err := testkit.Dial(d.c.Conn.RemoteAddr().String())
 		if err != nil {
 			d.Fatal(err)
 		}
@@ -538,7 +539,7 @@ func (d *documentTest) send(method, path, body, header string) proc.Response {
 }
 
 // watch asks for a stream that does not end by itself, and looks at its head.
-func (d *documentTest) watch(path string) proc.Response {
+func (d *documentTest) watch(path string) testkit.Response {
 	ctx, cancel := context.WithCancel(d.Context())
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.c.Conn.RemoteAddr().String()+path, nil)
@@ -551,7 +552,7 @@ func (d *documentTest) watch(path string) proc.Response {
 		d.Fatal(err)
 	}
 	defer r.Body.Close()
-	return proc.Response{Status: r.StatusCode, Header: textproto.MIMEHeader(r.Header), Body: []byte("a stream")}
+	return testkit.Response{Status: r.StatusCode, Header: textproto.MIMEHeader(r.Header), Body: []byte("a stream")}
 }
 
 // parametersOf lists what is documented of an operation, by "in" and name.
@@ -585,7 +586,7 @@ func (d *documentTest) noteParameters(name string, op map[string]any, query, hea
 }
 
 // judge looks at an answer's status, media type and body.
-func (d *documentTest) judge(q documentCall, name string, op map[string]any, r proc.Response) {
+func (d *documentTest) judge(q documentCall, name string, op map[string]any, r testkit.Response) {
 	d.Helper()
 	if r.Status != q.status {
 		d.Errorf("%s %s: %d, want %d: %.300s", q.method, q.path, r.Status, q.status, r.Body)
@@ -712,7 +713,7 @@ func (d *documentTest) refused(status int, method, path, body, header string, co
 	d.Helper()
 	before := d.c.Header
 	if strings.HasPrefix(header, "Authorization") {
-		d.c.Header = strings.Replace(d.c.Header, proc.DevToken, "", 1)
+		d.c.Header = strings.Replace(d.c.Header, testkit.DevToken, "", 1)
 	}
 	r := d.send(method, path, body, header)
 	d.c.Header = before

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -55,7 +56,7 @@ func childOf(t *testing.T, s *proc.Server) int {
 func waitParent(t *testing.T, s *proc.Server) {
 	t.Helper()
 	for began := time.Now(); alive(s.Pid()); time.Sleep(time.Millisecond) {
-		if time.Since(began) > proc.HangGuard {
+		if time.Since(began) > testkit.HangGuard {
 			t.Fatal("the parent does not end")
 		}
 	}
@@ -84,7 +85,7 @@ func killPid(t *testing.T, pid int) {
 		t.Error(err)
 	}
 	for began := time.Now(); alive(pid); time.Sleep(time.Millisecond) {
-		if time.Since(began) > proc.HangGuard {
+		if time.Since(began) > testkit.HangGuard {
 			t.Errorf("process %d does not end", pid)
 			return
 		}

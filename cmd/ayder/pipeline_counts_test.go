@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -34,7 +35,7 @@ func (p *pipeTest) describe(name string) (d pipeDescription) {
 
 func (p *pipeTest) caughtUp(name string) {
 	p.Helper()
-	deadline(p.T, name+" reads everything", func() bool { return p.describe(name).Lag == 0 })
+	testkit.Eventually(p.T, name+" reads everything", func() bool { return p.describe(name).Lag == 0 })
 }
 
 // counts are the rows of a pipeline that counts, which must all differ.
@@ -80,7 +81,7 @@ func (p *pipeTest) produceKeys(n, ts int) {
 
 func (p *pipeTest) wantCounts(rows, count int) {
 	p.Helper()
-	deadline(p.T, "all rows", func() bool { return p.describe("p").Rows >= rows })
+	testkit.Eventually(p.T, "all rows", func() bool { return p.describe("p").Rows >= rows })
 	counts := p.counts("p")
 	for cell, n := range counts {
 		if n != count || len(counts) != rows {
@@ -143,7 +144,7 @@ func (p *pipeTest) liveWindows(leader func() *proc.Server, windows int) {
 	p.caughtUp("p")
 	got, want, last, messages := p.counts("p"), map[int]int{}, 0, 0
 	for partition := range partitions {
-		for page := (proc.Page{Truncated: true}); page.Truncated; {
+		for page := (testkit.Page{Truncated: true}); page.Truncated; {
 			target := fmt.Sprintf("/broker/consume/in/g/%d?offset=%d&limit=1000&consistency=leader",
 				partition, page.Next)
 			r := p.must(200, "GET", target, "")
@@ -183,7 +184,7 @@ func TestPipelineCountsWhatWasDeletedBehindIt(t *testing.T) {
 	p.must(200, "POST", "/broker/delete-before", `{"topic":"in","partition":0,"before_offset":5000}`)
 	full := logBytes(t, k.Dir)
 	p.must(200, "DELETE", "/broker/topics/fill", "")
-	deadline(t, "the space", func() bool { return logBytes(t, k.Dir) < full/2 })
+	testkit.Eventually(t, "the space", func() bool { return logBytes(t, k.Dir) < full/2 })
 	mustKill(t, k.Server)
 	p.produceKeys(1, 5000)
 	p.wantCounts(500, 10)
@@ -215,7 +216,7 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 
 	p.must(201, "POST", "/broker/pipelines", `{"name":"p","into":"rows.p","query":{"source":{"topic":"in"},
 		"window":{"size_ms":1000000000,"ts_field":"ts"},"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}}`)
-	deadline(t, "it waits for the old node", func() bool {
+	testkit.Eventually(t, "it waits for the old node", func() bool {
 		g.lead(g.nodes[1])
 		r := p.must(200, "GET", "/broker/pipelines/p?consistency=leader", "")
 		return strings.Contains(string(r.Body), "upgraded")
@@ -223,7 +224,7 @@ func TestPipelinesInAMixedCluster(t *testing.T) {
 	mustStop(t, g.nodes[0].Server)
 	g.nodes[0].options.Bin = newer
 	g.start(g.nodes[0])
-	deadline(t, "all rows", func() bool { return p.describe("p").Rows == p.sent })
+	testkit.Eventually(t, "all rows", func() bool { return p.describe("p").Rows == p.sent })
 	rows := map[string]bool{}
 	if p.rows("p", func(row []byte) { rows[string(row)] = true }); len(rows) != p.sent {
 		t.Errorf("%d different rows, want %d", len(rows), p.sent)

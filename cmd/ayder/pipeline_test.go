@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -19,7 +20,7 @@ import (
 // pipelines.
 type pipeTest struct {
 	*testing.T
-	ask  func(method, target string, body []byte) proc.Response // retries until it is answered
+	ask  func(method, target string, body []byte) testkit.Response // retries until it is answered
 	sent int
 	// size is how many messages there will be.
 	size int
@@ -44,7 +45,7 @@ var pipelines = map[string]string{
 		`"emit":{"left_fields":["n"],"right_fields":["n"]}}`, pipeLate),
 }
 
-func newPipeTest(t *testing.T, size int, ask func(method, target string, body []byte) proc.Response) *pipeTest {
+func newPipeTest(t *testing.T, size int, ask func(method, target string, body []byte) testkit.Response) *pipeTest {
 	p := &pipeTest{T: t, ask: ask, size: size}
 	p.must(201, "POST", "/broker/topics", `{"name":"in","partitions":4}`)
 	p.must(201, "POST", "/broker/topics", `{"name":"pays","partitions":1}`)
@@ -54,7 +55,7 @@ func newPipeTest(t *testing.T, size int, ask func(method, target string, body []
 	return p
 }
 
-func (p *pipeTest) must(status int, method, target, body string) proc.Response {
+func (p *pipeTest) must(status int, method, target, body string) testkit.Response {
 	p.Helper()
 	r := p.ask(method, target, []byte(body))
 	if r.Status != status && (status != 201 || r.Status != 200) { // a try that lost its answer may have created it
@@ -89,7 +90,7 @@ func (p *pipeTest) finish() {
 			fmt.Sprintf(`{"n":-1,"ts":%d}`, int64(pipeEnd)))
 	}
 	for name := range pipelines {
-		deadline(p.T, name+" reads everything", func() bool {
+		testkit.Eventually(p.T, name+" reads everything", func() bool {
 			var d struct {
 				State, Reason string
 				Lag, Lost     uint64
@@ -113,7 +114,7 @@ func (p *pipeTest) rows(name string, visit func(row []byte)) {
 		target := fmt.Sprintf("/broker/consume/rows.%s/g/0?offset=%d&limit=1000&encoding=b64&consistency=leader",
 			name, offset)
 		r := p.must(200, "GET", target, "")
-		var page proc.Page
+		var page testkit.Page
 		if err := r.JSON(&page); err != nil {
 			p.Fatal(err)
 		}
@@ -325,13 +326,16 @@ func TestSpaceOfPipelinesComesBack(t *testing.T) {
 	}
 	readAll := func() {
 		t.Helper()
-		deadline(t, "everything was read", func() bool { d := progress(); return d.Lag == 0 && d.State == "running" })
+		testkit.Eventually(t, "everything was read", func() bool {
+			d := progress()
+			return d.Lag == 0 && d.State == "running"
+		})
 	}
 	produce(400)
 	readAll()
 	full := logBytes(t, s.Dir)
 	must(t, deleteBelow(c, "in", 0, 400))
-	deadline(t, "most of it", func() bool { return logBytes(t, s.Dir) < full/2 })
+	testkit.Eventually(t, "most of it", func() bool { return logBytes(t, s.Dir) < full/2 })
 	before := progress()
 	mustKill(t, s)
 	s = s.Again(t)
@@ -343,7 +347,7 @@ func TestSpaceOfPipelinesComesBack(t *testing.T) {
 	readAll()
 	d := progress()
 	counted := uint64(0)
-	end, err := c.Each("rows", 1, 0, func(m *proc.Message) error {
+	end, err := c.Each("rows", 1, 0, func(m *testkit.Message) error {
 		var row struct{ Count uint64 }
 		counted += 10
 		if err := json.Unmarshal(m.ValueB64, &row); err != nil || row.Count != 10 {

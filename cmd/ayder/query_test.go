@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -358,7 +359,7 @@ func TestClientQueries(t *testing.T) {
 	mustAsk(t, s.Addr, `{"name":"large","query":{"source":{"topic":"orders"},`+
 		`"filter":[{"field":"amount","op":"gt","value":20}],"transform":{"left_fields":["id"]}},"into":"rows"}`,
 		"pipeline", "create", "-")
-	deadline(t, "the pipeline has come to the end", func() bool {
+	testkit.Eventually(t, "the pipeline has come to the end", func() bool {
 		return strings.Contains(mustAsk(t, s.Addr, "", "pipeline", "describe", "large"), `"rows":3`)
 	})
 	if out := mustAsk(t, s.Addr, "", "consume", "rows"); out != `{"id":1}`+"\n"+`{"id":4}`+"\n"+`{"id":6}`+"\n" {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -314,7 +315,7 @@ func (r *pageReader) start(ctx context.Context, s *step, command string) {
 // closes the listener of a killed server's ring only some time after the process has ended.
 func (n *served) listens(ctx context.Context, addr string) bool {
 	for ctx.Err() == nil {
-		if c, err := proc.Dial(addr); err == nil {
+		if c, err := testkit.Dial(addr); err == nil {
 			_, err = c.Get("/health")
 			if c.Close(); err == nil {
 				return true
@@ -389,7 +390,7 @@ func (r *pageReader) end(by syscall.Signal, dirs string) {
 	for _, n := range ending {
 		select {
 		case <-n.done:
-		case <-time.After(proc.HangGuard):
+		case <-time.After(testkit.HangGuard):
 			r.t.Errorf("%s does not stop", n.script)
 			_ = syscall.Kill(-n.cmd.Process.Pid, syscall.SIGKILL)
 			<-n.done

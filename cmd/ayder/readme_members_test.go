@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -19,7 +20,7 @@ func TestReadmeWithTwoMembers(t *testing.T) {
 	for p := range partitions {
 		curl(t, "--data", "v", fmt.Sprintf("http://%s/broker/topics/events/produce?partition=%d", s.Addr, p))
 	}
-	run := func(row, worker string) (page proc.Page) {
+	run := func(row, worker string) (page testkit.Page) {
 		_, call, _ := strings.Cut(readme, "| "+row+" | `")
 		call, _, _ = strings.Cut(call, "`")
 		call = strings.NewReplacer("127.0.0.1:1109", s.Addr, "worker-1", worker,

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -57,16 +57,6 @@ func sizesIn(t *testing.T, dir string) string {
 	return text.String()
 }
 
-// deadline waits until ok says so.
-func deadline(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(3 * time.Minute); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("never:", what)
-		}
-	}
-}
-
 // boundedLog is for tests that bound what a whole directory occupies: with each loop the room that a log keeps ready
 // grows.
 var boundedLog = slices.Concat(smallSegments, []string{"--loops", "1"})
@@ -102,7 +92,7 @@ func TestSpaceOfKeysComesBack(t *testing.T) {
 	if full < keys*rounds*reclaimSize {
 		t.Fatalf("%d bytes are too few", full)
 	}
-	deadline(t, "the beginning", func() bool { return logBytes(t, s.Dir) < full*9/10 })
+	testkit.Eventually(t, "the beginning", func() bool { return logBytes(t, s.Dir) < full*9/10 })
 	mustKill(t, s)
 	s = s.Again(t)
 	c = s.Connect(t)
@@ -115,7 +105,7 @@ func TestSpaceOfKeysComesBack(t *testing.T) {
 	// A segment that ends exactly where the older checkpoint is stays until there is another one, which takes another
 	// write.
 	const mayStay = 4 << 20
-	deadline(t, "a third of it", func() bool { return logBytes(t, s.Dir) < full/3+mayStay })
+	testkit.Eventually(t, "a third of it", func() bool { return logBytes(t, s.Dir) < full/3+mayStay })
 	check()
 	mustKill(t, s)
 	s = s.Again(t)
@@ -129,14 +119,14 @@ func TestSpaceOfKeysComesBack(t *testing.T) {
 // ayderCheck stops a server and runs check over its directory.
 func ayderCheck(t *testing.T, s *proc.Server) (string, int) {
 	t.Helper()
-	if _, err := s.Terminate(proc.HangGuard); err != nil {
+	if _, err := s.Terminate(testkit.HangGuard); err != nil {
 		t.Fatal(err)
 	}
 	return ayder(t, nil, "check", s.Dir)
 }
 
 // deleteBelow moves a floor.
-func deleteBelow(c *proc.Client, topic string, partition int, offset uint64) error {
+func deleteBelow(c *testkit.Client, topic string, partition int, offset uint64) error {
 	r, err := c.Post("/broker/delete-before",
 		fmt.Appendf(nil, `{"topic":%q,"partition":%d,"before_offset":%d}`, topic, partition, offset))
 	if err == nil && r.Status != 200 {
@@ -148,11 +138,11 @@ func deleteBelow(c *proc.Client, topic string, partition int, offset uint64) err
 // mustHaveFrom reads a partition from its floor to its end.
 func mustHaveFrom(t *testing.T, addr, topic string, floor, end uint64, want func(uint64) []byte) {
 	t.Helper()
-	c, err := proc.Dial(addr)
+	c, err := testkit.Dial(addr)
 	must(t, err)
 	defer c.Close()
 	at := floor
-	next, err := c.Each(topic, 0, floor, func(m *proc.Message) error {
+	next, err := c.Each(topic, 0, floor, func(m *testkit.Message) error {
 		if m.Offset != at || !bytes.Equal(m.ValueB64, want(at)) {
 			return fmt.Errorf("offset %d is %.30q where %d was expected", m.Offset, m.ValueB64, at)
 		}
@@ -192,12 +182,12 @@ func TestSpaceComesBack(t *testing.T) {
 		floor += step - 3
 		must(t, deleteBelow(c, "cut", 0, floor))
 		goal := full - int64(floor)*reclaimSize*3/4
-		deadline(t, "half way", func() bool { return logBytes(t, s.Dir) < full-int64(floor)*reclaimSize/8 })
+		testkit.Eventually(t, "half way", func() bool { return logBytes(t, s.Dir) < full-int64(floor)*reclaimSize/8 })
 		mustKill(t, s)
 		s = s.Again(t)
 		c = s.Connect(t)
 		mustHaveFrom(t, s.Addr, "cut", floor, count, body)
-		deadline(t, fmt.Sprintf("down to %d bytes from %d, it is %d", goal, full, logBytes(t, s.Dir)), func() bool {
+		testkit.Eventually(t, fmt.Sprintf("down to %d bytes from %d", goal, full), func() bool {
 			return logBytes(t, s.Dir) <= goal
 		})
 		mustHaveFrom(t, s.Addr, "kept", 0, count, body)
@@ -212,7 +202,7 @@ func TestSpaceComesBack(t *testing.T) {
 	if err != nil || r.Status != 200 {
 		t.Fatal(r.String(), err)
 	}
-	deadline(t, "nearly nothing", func() bool { return logBytes(t, s.Dir) < 24<<20 })
+	testkit.Eventually(t, "nearly nothing", func() bool { return logBytes(t, s.Dir) < 24<<20 })
 	mustHaveFrom(t, s.Addr, "cut", floor, count, body)
 }
 
@@ -248,25 +238,25 @@ func TestSpaceComesBackInACluster(t *testing.T) {
 	goal := int64(400*2-300)*reclaimSize + 45<<20
 	for _, n := range g.nodes {
 		if n.running() {
-			deadline(t, n.id+" gives back", func() bool { return logBytes(t, n.Dir) < goal })
+			testkit.Eventually(t, n.id+" gives back", func() bool { return logBytes(t, n.Dir) < goal })
 		}
 	}
 	g.start(away)
 	put(400, 420)
 	for _, n := range g.nodes {
-		deadline(t, n.id+" has all", func() bool {
+		testkit.Eventually(t, n.id+" has all", func() bool {
 			r, err := n.get("/broker/consume/kept/g/0?offset=419")
 			return err == nil && r.Status == 200 && strings.Contains(string(r.Body), `"count":1`)
 		})
 		mustHaveFrom(t, n.http, "cut", 300, 420, body)
 		mustHaveFrom(t, n.http, "kept", 0, 420, body)
-		deadline(t, n.id+" gives back too", func() bool { return logBytes(t, n.Dir) < goal })
+		testkit.Eventually(t, n.id+" gives back too", func() bool { return logBytes(t, n.Dir) < goal })
 	}
 	if !strings.Contains(away.Log(), "fetching the leader's files") {
 		t.Error("the node that was away was sent entries: nothing that it needed was rewritten")
 	}
 	for _, n := range g.nodes {
-		if _, err := n.Terminate(proc.HangGuard); err != nil {
+		if _, err := n.Terminate(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 		if out, code := ayder(t, nil, "check", n.options.Dir); code != 0 {

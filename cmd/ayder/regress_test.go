@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -45,7 +46,7 @@ func TestTenThousandConnectionsOpenedAndClosed(t *testing.T) {
 // openAndClose uses a connection in one of the ways that clients have: not at all, half a request,
 // a request whose answer is not read, a whole exchange; closed with FIN or with RST.
 func openAndClose(addr string, number int) error {
-	c, err := proc.Dial(addr)
+	c, err := testkit.Dial(addr)
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func openAndClose(addr string, number int) error {
 	case 2:
 		err = errors.Join(err, c.Send(c.AppendRequest(nil, "GET", "/health", nil)))
 	case 3:
-		var r proc.Response
+		var r testkit.Response
 		if r, err = c.Get("/health"); err == nil && r.Status != 200 {
 			err = errors.New(r.String())
 		}
@@ -116,7 +117,7 @@ func segmentations() [][]int {
 }
 
 // sendCut writes raw in pieces of the given sizes, the rest as the last one, with a pause after each.
-func sendCut(t *testing.T, c *proc.Client, raw []byte, sizes []int) {
+func sendCut(t *testing.T, c *testkit.Client, raw []byte, sizes []int) {
 	t.Helper()
 	for _, n := range sizes {
 		n = min(n, len(raw))
@@ -179,7 +180,7 @@ func TestDeeplyNestedJSON(t *testing.T) {
 }
 
 // mustFindNothing shows that nothing was appended to a topic that need not exist.
-func mustFindNothing(t *testing.T, c *proc.Client, topic string) {
+func mustFindNothing(t *testing.T, c *testkit.Client, topic string) {
 	t.Helper()
 	r, err := c.Get("/broker/consume/" + topic + "/g/0?offset=0")
 	if err != nil || r.Status != 404 && !strings.Contains(string(r.Body), `"count":0`) {
@@ -215,10 +216,10 @@ func TestAHundredThousandLines(t *testing.T) {
 	})
 }
 
-func mustReadLines(t *testing.T, c *proc.Client, lines int) {
+func mustReadLines(t *testing.T, c *testkit.Client, lines int) {
 	t.Helper()
 	next := 0
-	end, err := c.Each("lines", 0, 0, func(m *proc.Message) error {
+	end, err := c.Each("lines", 0, 0, func(m *testkit.Message) error {
 		if want := fmt.Sprintf(`{"line":%d}`, next); string(m.ValueB64) != want {
 			return fmt.Errorf("offset %d holds %q, want %s", m.Offset, m.ValueB64, want)
 		}
@@ -254,12 +255,12 @@ func TestPagesLargerThanAnyBuffer(t *testing.T) {
 }
 
 // mustReadPages reads everything with the largest pages, as base64 and as text.
-func mustReadPages(t *testing.T, c *proc.Client, count, size int) {
+func mustReadPages(t *testing.T, c *testkit.Client, count, size int) {
 	t.Helper()
 	for _, encoding := range []string{"&encoding=b64", ""} {
 		next, pages := uint64(0), 0
 		for int(next) < count {
-			var p proc.Page
+			var p testkit.Page
 			target := fmt.Sprintf("/broker/consume/large/g/0?offset=%d&max_bytes=16777216&limit=1000%s", next, encoding)
 			r, err := c.Get(target)
 			if err != nil || r.Status != 200 {
@@ -317,10 +318,10 @@ func TestManyMessagesInOnePartition(t *testing.T) {
 	}
 }
 
-func mustReadNumbers(t *testing.T, c *proc.Client, count int) {
+func mustReadNumbers(t *testing.T, c *testkit.Client, count int) {
 	t.Helper()
 	next := 0
-	end, err := c.Each("many", 0, 0, func(m *proc.Message) error {
+	end, err := c.Each("many", 0, 0, func(m *testkit.Message) error {
 		if string(m.ValueB64) != fmt.Sprint(next) || m.Offset != uint64(next) {
 			return fmt.Errorf("offset %d after %d messages holds %q", m.Offset, next, m.ValueB64)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -27,7 +28,7 @@ func TestWayOutOfADiskFullOfOldValues(t *testing.T) {
 		must(t, os.Remove(older))
 	}
 	s.Again(t)
-	deadline(u.t, "the value is taken", put)
+	testkit.Eventually(u.t, "the value is taken", put)
 }
 
 // A pipeline lets go of deleted messages with its next step, and on a full disk there is none.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -151,7 +152,7 @@ func TestAuthorityIsReplacedWithoutARestart(t *testing.T) {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &old, nil },
 	})
 	if err == nil {
-		_ = c.SetDeadline(time.Now().Add(proc.HangGuard))
+		_ = c.SetDeadline(time.Now().Add(testkit.HangGuard))
 		_, err = c.Read(make([]byte, 1))
 		_ = c.Close()
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -47,7 +48,7 @@ func TestCutKeepsAPipelineOutOfTheNextTopic(t *testing.T) {
 	r.stopped()
 	r.start()
 	mustProduce(t, r.c, "in", 0, []byte(`{"word":"a"}`))
-	deadline(t, "the pipeline has read everything", func() bool {
+	testkit.Eventually(t, "the pipeline has read everything", func() bool {
 		return bytes.Contains(r.must("GET", "/broker/pipelines/p", "").Body, []byte(`"lag":0`))
 	})
 	if a := r.must("GET", "/broker/consume/payments/g/0", ""); !bytes.Contains(a.Body, []byte(`"count":0`)) {

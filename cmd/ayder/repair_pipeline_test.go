@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 // Windows and joins over the gaps that a cut leaves. The helpers are in repair_test.go.
@@ -19,7 +21,7 @@ func (r repairTest) putAt(topic string, ms int, word string) {
 func (r repairTest) piped(name string, members ...string) {
 	r.Helper()
 	var text string
-	deadline(r.T, "the pipeline has read everything", func() bool {
+	testkit.Eventually(r.T, "the pipeline has read everything", func() bool {
 		text = string(r.must("GET", "/broker/pipelines/"+name, "").Body)
 		return strings.Contains(text, `"lag":0`)
 	})

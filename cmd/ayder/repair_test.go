@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -64,10 +65,10 @@ func (r repairTest) rot(words string) {
 }
 
 // has wants the topic to hold these offsets and words.
-func (r repairTest) has(c *proc.Client, want string) {
+func (r repairTest) has(c *testkit.Client, want string) {
 	r.Helper()
 	var got []string
-	_, err := c.Each("t", 0, 0, func(m *proc.Message) error {
+	_, err := c.Each("t", 0, 0, func(m *testkit.Message) error {
 		got = append(got, fmt.Sprint(m.Offset, strings.Split(string(m.ValueB64), `"`)[3]))
 		return nil
 	})
@@ -137,7 +138,7 @@ func TestEveryReaderPassesOverAGap(t *testing.T) {
 			t.Errorf("%s: %s", c[1], a.Body)
 		}
 	}
-	deadline(t, "the pipeline has read everything", func() bool {
+	testkit.Eventually(t, "the pipeline has read everything", func() bool {
 		return bytes.Contains(r.must("GET", "/broker/pipelines/p", "").Body, []byte(`"lag":0`))
 	})
 	r.put("f")
@@ -206,7 +207,10 @@ func TestBackupOfADamagedLog(t *testing.T) {
 	r.put("a b c")
 	r.bulk(5, 900_000)
 	oldest := filepath.Join(r.server.Dir, "00000000000000000001")
-	deadline(t, "the first segment is sealed", func() bool { _, err := os.Stat(oldest + ".idx"); return err == nil })
+	testkit.Eventually(t, "the first segment is sealed", func() bool {
+		_, err := os.Stat(oldest + ".idx")
+		return err == nil
+	})
 	r.stopped()
 	r.rot("b")
 	r.start()
@@ -297,7 +301,7 @@ func TestCheckReplaysAsAStartDoes(t *testing.T) {
 func TestSalvageKeepsWhatAPipelineReadsAgain(t *testing.T) {
 	volume(t)
 	r := newRepairTest(t)
-	p := &pipeTest{T: t, ask: func(method, target string, body []byte) proc.Response {
+	p := &pipeTest{T: t, ask: func(method, target string, body []byte) testkit.Response {
 		a, err := r.c.Do(method, target, body)
 		must(t, err)
 		return a

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -30,7 +31,7 @@ func TestStoppingNodeDoesNotStartOver(t *testing.T) {
 	mustSay(t, n.Server, "the damage will remain until the next start")
 	reader.Close()
 	holder.Close()
-	if code, err := n.Exit(proc.HangGuard); err != nil || code != 0 {
+	if code, err := n.Exit(testkit.HangGuard); err != nil || code != 0 {
 		t.Fatalf("exit status %d, %v", code, err)
 	}
 	g.launch(n)

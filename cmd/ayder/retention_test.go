@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -221,7 +222,7 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 	if full() {
 		limit = most + most*3/10
 	}
-	deadline(t, "the space", func() bool { return logBytes(t, s.Dir) <= limit })
+	testkit.Eventually(t, "the space", func() bool { return logBytes(t, s.Dir) <= limit })
 	t.Logf("%d MiB became %d MiB, %.2f of %d, in %v", filled>>20, logBytes(t, s.Dir)>>20,
 		float64(logBytes(t, s.Dir))/float64(most), most>>20, time.Since(began).Round(time.Second))
 	look := func() (d described) {
@@ -235,7 +236,7 @@ func TestDiskUseFollowsMaxBytes(t *testing.T) {
 		}
 		floor := d.Partitions[0].Floor
 		count := uint64(0)
-		end, err := c.Each("big", 0, floor, func(*proc.Message) error { count++; return nil })
+		end, err := c.Each("big", 0, floor, func(*testkit.Message) error { count++; return nil })
 		if err != nil || end != d.Partitions[0].Next || count != d.Partitions[0].Messages {
 			t.Fatalf("%d of %d messages from the floor on, %v", count, d.Partitions[0].Messages, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -52,7 +53,7 @@ func TestRocketMessagesAreLostAndTheirOffsetsAreNot(t *testing.T) {
 			if life%2 == 0 {
 				err = s.Kill()
 			} else {
-				_, err = s.Terminate(proc.HangGuard)
+				_, err = s.Terminate(testkit.HangGuard)
 			}
 			must(t, err)
 			mustNotBeOnDisk(t, o.Dir, []byte(marker))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ayder/cmd/ayder/internal/config"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -18,7 +19,7 @@ var tinyLog = []string{"--segment-bytes=4MiB", "--body-bytes=64KiB"}
 func mustSay(t *testing.T, s *proc.Server, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
-		must(t, s.WaitLog(text, proc.HangGuard))
+		must(t, s.WaitLog(text, testkit.HangGuard))
 	}
 }
 
@@ -62,7 +63,7 @@ func TestStartsAtTheBoundsOfEverySetting(t *testing.T) {
 					}
 					s := launched(t, o)
 					mustSay(t, s, "msg=serving")
-					deadline(t, "an answer", func() bool { _, err := s.Ready(); return err == nil })
+					testkit.Eventually(t, "an answer", func() bool { _, err := s.Ready(); return err == nil })
 				})
 			}
 		}
@@ -86,7 +87,7 @@ func TestBlankTokensAreNotDevMode(t *testing.T) {
 	for _, variable := range []string{"RF_BEARER_TOKENS", "RF_BEARER_TOKENS_FILE"} {
 		for _, blank := range []string{"\n", `""`} {
 			s := launched(t, proc.Options{Env: []string{variable + "=" + blank}})
-			code, err := s.Exit(proc.HangGuard)
+			code, err := s.Exit(testkit.HangGuard)
 			if err != nil || code != exitSettings || !strings.Contains(s.Log(), variable[len("RF"):]+": ") {
 				t.Errorf("%s=%q: exit status %d, %v: %s", variable, blank, code, err, s.Log())
 			}
@@ -101,7 +102,7 @@ func TestUnitRestartsACrashButNotWrongSettings(t *testing.T) {
 	if err := s.Signal(syscall.SIGQUIT); err != nil { // ends a Go program as a panic does
 		t.Fatal(err)
 	}
-	crashed, _ := s.Exit(proc.HangGuard)
+	crashed, _ := s.Exit(testkit.HangGuard)
 	if crashed == 0 || crashed == wrong ||
 		!strings.Contains(string(unit), fmt.Sprintf("\nRestartPreventExitStatus=%d\n", wrong)) {
 		t.Errorf("a crash ends with %d, wrong settings with %d", crashed, wrong)

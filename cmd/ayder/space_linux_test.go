@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -22,11 +23,11 @@ type tenant struct {
 }
 
 // ask repeats a request while leaders change.
-func (u *tenant) ask(method, target string, body []byte) (r proc.Response) {
+func (u *tenant) ask(method, target string, body []byte) (r testkit.Response) {
 	u.t.Helper()
-	deadline(u.t, method+" "+target+" is answered", func() bool {
+	testkit.Eventually(u.t, method+" "+target+" is answered", func() bool {
 		var err error
-		r, err = followFor(proc.HangGuard, u.addr, method, target, body)
+		r, err = followFor(testkit.HangGuard, u.addr, method, target, body)
 		return err == nil && (final(&r) || r.Status == 507 || r.Status == 500)
 	})
 	return r
@@ -76,8 +77,8 @@ func (u *tenant) fill(target string) (count int) {
 
 func (u *tenant) fillTopic(name string) int {
 	target := "/broker/topics/" + name + "/produce?partition=0&idempotency_key="
-	deadline(u.t, "the topic is there", func() bool { return u.write(target+"first", []byte("x")) })
-	deadline(u.t, "groups have something to commit", func() bool {
+	testkit.Eventually(u.t, "the topic is there", func() bool { return u.write(target+"first", []byte("x")) })
+	testkit.Eventually(u.t, "groups have something to commit", func() bool {
 		return u.write("/broker/topics/read/produce-ndjson?partition=0", bytes.Repeat([]byte("{}\n"), 256))
 	})
 	return 1 + u.fill(target)
@@ -86,13 +87,13 @@ func (u *tenant) fillTopic(name string) int {
 func (u *tenant) resumes(after string) {
 	u.t.Helper()
 	began := time.Now()
-	deadline(u.t, "writes go on after "+after, u.keep)
+	testkit.Eventually(u.t, "writes go on after "+after, u.keep)
 	u.t.Logf("writes went on %v after %s", time.Since(began).Round(100*time.Millisecond), after)
 }
 
 func (u *tenant) mustBeUnready(addr string) {
 	u.t.Helper()
-	deadline(u.t, "/ready tells of the full disk", func() bool {
+	testkit.Eventually(u.t, "/ready tells of the full disk", func() bool {
 		r, err := follow(addr, "GET", "/ready", nil)
 		if r.Status == 200 { // a slow server was still compacting
 			u.write("/broker/topics/a/produce?partition=0", counted(0, slabBytes))
@@ -107,8 +108,8 @@ func (u *tenant) mustBeUnready(addr string) {
 func (u *tenant) commit(leader func() string, size int) {
 	const pipelined = 200
 	name, offset := strings.Repeat("g", 200), 1
-	deadline(u.t, "the commits are taken", func() bool {
-		c, err := proc.Dial(leader())
+	testkit.Eventually(u.t, "the commits are taken", func() bool {
+		c, err := testkit.Dial(leader())
 		if err != nil {
 			return false
 		}
@@ -259,7 +260,7 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			small := g.nodes[2]
 			for range 100 {
 				g.put("a", 0, counted(0, slabBytes))
-				deadline(u.t, "the majority takes a message", u.keep)
+				testkit.Eventually(u.t, "the majority takes a message", u.keep)
 			}
 			u.mustBeUnready(small.http)
 			if strings.Contains(small.Log(), "discards") {
@@ -271,19 +272,19 @@ func TestWayOutOfOneFullFollower(t *testing.T) {
 			u.must("DELETE", "/broker/topics/a", "")
 			began := time.Now()
 			if restart { // it is offered files that do not fit beside its own
-				deadline(u.t, "the leader has given space back", func() bool {
+				testkit.Eventually(u.t, "the leader has given space back", func() bool {
 					return strings.Contains(g.leader().Log(), "disk space reclaimed")
 				})
 				g.launch(small)
 			}
-			deadline(u.t, "the follower is ready", func() bool {
+			testkit.Eventually(u.t, "the follower is ready", func() bool {
 				status, err := small.Ready()
 				return err == nil && status == 200
 			})
 			t.Logf("ready %v after the deletion", time.Since(began).Round(100*time.Millisecond))
 			// After a restart or a change of leader the files may fit without that.
 			if strings.Contains(small.Log(), "discards") {
-				deadline(u.t, "the follower has what it discarded", func() bool {
+				testkit.Eventually(u.t, "the follower has what it discarded", func() bool {
 					return strings.Contains(small.Log(), "log has been repaired")
 				})
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -40,7 +41,7 @@ func TestStopOverTLS(t *testing.T) {
 		}
 		must(t, s.Signal(syscall.SIGTERM))
 		running.Wait()
-		if code, err := s.Exit(proc.HangGuard); code != 0 || err != nil {
+		if code, err := s.Exit(testkit.HangGuard); code != 0 || err != nil {
 			t.Errorf("exit status %d, %v", code, err)
 		}
 	})
@@ -54,14 +55,14 @@ func produceOverTLS(addr string, partition int, begun chan<- struct{}) error {
 		return err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(proc.HangGuard)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.HangGuard)); err != nil {
 		return err
 	}
 	r := bufio.NewReader(c)
 	answered := time.Now()
 	for number := 0; ; number++ {
 		_, err := fmt.Fprintf(c, "POST /broker/topics/tls/produce?partition=%d HTTP/1.1\r\nHost: x\r\n"+
-			"%sContent-Length: 1\r\n\r\nx", partition, proc.DevToken)
+			"%sContent-Length: 1\r\n\r\nx", partition, testkit.DevToken)
 		silent := time.Since(answered)
 		var answer *http.Response
 		if err == nil {

@@ -11,7 +11,7 @@ import (
 	"ayder/cmd/ayder/internal/config"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // newStore opens a store in an empty directory, without loops.
@@ -56,7 +56,7 @@ func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(proc.HangGuard):
+	case <-time.After(testkit.HangGuard):
 		t.Fatal("never closed")
 	}
 }

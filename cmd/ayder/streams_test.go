@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 // Durable streams on a real disk. Their protocol and its clients are tested in tools/streams.
 
 // onStream sends text to a stream and wants a status.
-func onStream(t *testing.T, c *proc.Client, want int, method, path, body string, header ...string) proc.Response {
+func onStream(t *testing.T, c *testkit.Client, want int, method, path, body string, header ...string) testkit.Response {
 	t.Helper()
 	before := c.Header
 	defer func() { c.Header = before }()
@@ -40,7 +41,7 @@ func TestDeletedStreamsGiveTheirSpaceBack(t *testing.T) {
 	onStream(t, c, 204, "DELETE", "source", "")
 	onStream(t, c, 204, "DELETE", "large", "")
 	before := logBytes(t, s.Dir)
-	deadline(t, "half of the deleted bytes are given back", func() bool {
+	testkit.Eventually(t, "half of the deleted bytes are given back", func() bool {
 		_, err := c.Post("/admin/sealed/gc", nil)
 		must(t, err)
 		onStream(t, c, 201, "PUT", "tick", "") // it takes two checkpoints
@@ -76,7 +77,7 @@ func TestStreamsWaitForTheLastNodesUpgrade(t *testing.T) {
 	last.options.Bin = proc.Released(t)
 	g.start(g.nodes...)
 	g.lead(g.nodes[0])
-	create := func() proc.Response {
+	create := func() testkit.Response {
 		r, _ := follow(g.nodes[0].http, "PUT", "/v1/stream/s", nil)
 		return r
 	}

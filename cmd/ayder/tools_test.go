@@ -14,6 +14,7 @@ import (
 	"ayder/aof"
 	"ayder/cmd/ayder/internal/config"
 	"ayder/internal/record"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -131,7 +132,7 @@ func TestDevModeRefusesOtherAddresses(t *testing.T) {
 
 func freePort(t *testing.T) int {
 	t.Helper()
-	port, err := proc.FreePort()
+	port, err := testkit.FreePort()
 	must(t, err)
 	return port
 }
@@ -281,7 +282,7 @@ func refused(t *testing.T, o proc.Options) string {
 	t.Helper()
 	s, err := proc.Launch(withBinary(t, o))
 	must(t, err)
-	code, err := s.Exit(proc.HangGuard)
+	code, err := s.Exit(testkit.HangGuard)
 	if err != nil {
 		t.Errorf("%v", err)
 		mustKill(t, s)

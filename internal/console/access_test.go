@@ -8,11 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/docs"
-	"ayder/internal/testkit/proc"
-
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"ayder/docs"
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 )
 
 // The console is for everybody: with the keyboard alone, on a phone, in the dark, by voice.
@@ -128,7 +129,7 @@ func TestNothingScrollsSideways(t *testing.T) {
 	p := newTab(t)
 	p.open(s.Addr, "dev", "#/cluster")
 	p.run(`sessionStorage.setItem("ayder.namespaces", '["settings"]')`)
-	for _, width := range proc.BriefOrLong([]int64{320}, []int64{320, 390, 700}) {
+	for _, width := range testkit.BriefOrLong([]int64{320}, []int64{320, 390, 700}) {
 		p.size(width, 700)
 		for _, view := range views {
 			p.shown(view)
@@ -254,7 +255,7 @@ func TestAxeDocs(t *testing.T) {
 	s := ownServer(t)
 	p := newTab(t)
 	names := docs.Names()
-	for n, name := range proc.BriefOrLong(names[:2], append(names, "errors")) {
+	for n, name := range testkit.BriefOrLong(names[:2], append(names, "errors")) {
 		p.do(chromedp.Navigate("http://" + s.Addr + strings.TrimSuffix("/docs/"+name, "/")))
 		p.run(axe)
 		for i, theme := range themes {
@@ -272,8 +273,8 @@ func TestAxeDocs(t *testing.T) {
 }
 
 var (
-	themes = proc.BriefOrLong([]string{"dark"}, []string{"light", "dark"})
-	widths = proc.BriefOrLong([]int64{390}, []int64{1280, 390})
+	themes = testkit.BriefOrLong([]string{"dark"}, []string{"light", "dark"})
+	widths = testkit.BriefOrLong([]int64{390}, []int64{1280, 390})
 )
 
 // axeCore is the text of axe-core, without which the test is skipped.

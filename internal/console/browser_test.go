@@ -12,17 +12,18 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit/proc"
-
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 )
 
 // A headless Chromium for the tests of this package, and real servers. The browser starts with the first test that
 // needs it; each test has a tab of its own. Nothing here waits for a time: a test waits until a condition holds, for as
 // long as a machine under load may need.
 
-const patience = proc.HangGuard
+const patience = testkit.HangGuard
 
 var chromium struct {
 	once sync.Once

@@ -3,6 +3,7 @@ package console_test
 import (
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -33,11 +34,11 @@ func cluster(t *testing.T) (nodes []*proc.Server, spare func() proc.Node) {
 		nodes = append(nodes, launch(c, i))
 	}
 	for _, s := range nodes {
-		if err := s.WaitReady(proc.HangGuard); err != nil {
+		if err := s.WaitReady(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 	}
-	leader, _ := c.Leader(proc.Dial, proc.HangGuard)
+	leader, _ := c.Leader(testkit.Dial, testkit.HangGuard)
 	if leader < 0 {
 		t.Skip("the leader changed while it was looked for")
 	}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -17,7 +18,7 @@ import (
 func TestDevModeSignsInByItself(t *testing.T) {
 	s := proc.Run(t, proc.Options{Args: smallSegments})
 	address := "http://" + s.Addr + "/console"
-	if err := s.WaitLog("console="+address, proc.HangGuard); err != nil {
+	if err := s.WaitLog("console="+address, testkit.HangGuard); err != nil {
 		t.Fatal(err)
 	}
 	p := newTab(t)

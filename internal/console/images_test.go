@@ -14,9 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"ayder/internal/testkit/proc"
-
 	"github.com/chromedp/chromedp"
+
+	"ayder/internal/testkit"
+	"ayder/internal/testkit/proc"
 )
 
 // Pictures of the console for the documentation, of a cluster at work:
@@ -189,7 +190,7 @@ func order(n int, at time.Time) []byte {
 }
 
 // produceUntil is a producer with a rate that wanders.
-func produceUntil(ctx context.Context, c *proc.Client, topic string, perSecond int) {
+func produceUntil(ctx context.Context, c *testkit.Client, topic string, perSecond int) {
 	for n := 40000; ctx.Err() == nil; n++ {
 		if _, err := c.Post("/broker/topics/"+topic+"/produce-ndjson?envelope=1", order(n, time.Now())); err != nil {
 			return
@@ -200,7 +201,7 @@ func produceUntil(ctx context.Context, c *proc.Client, topic string, perSecond i
 }
 
 // consumeUntil commits every few seconds. A consumer that is stuck stops in partition 2 after a while.
-func consumeUntil(ctx context.Context, c *proc.Client, group, topic string, stuck bool) {
+func consumeUntil(ctx context.Context, c *testkit.Client, group, topic string, stuck bool) {
 	for round := 0; ctx.Err() == nil; round++ {
 		var described struct {
 			List []struct {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ayder/internal/certs/authority"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -83,7 +84,7 @@ func parsePorts(list string) (nodes proc.Cluster, err error) {
 		}
 		taken[port], taken[port+1] = true, true
 		id := "node" + strconv.Itoa(len(nodes)+1)
-		nodes = append(nodes, proc.Node{ID: id, Host: proc.Loopback, RaftPort: port, HTTPPort: port + 1})
+		nodes = append(nodes, proc.Node{ID: id, Host: testkit.Loopback, RaftPort: port, HTTPPort: port + 1})
 	}
 	if len(nodes) > nodesMax {
 		return nil, fmt.Errorf("-ports: %d nodes, the limit is %d", len(nodes), nodesMax)

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -112,7 +113,7 @@ func freePorts(t *testing.T, n int) string {
 	t.Helper()
 	var texts []string
 	for range n {
-		port, err := proc.FreePorts(2)
+		port, err := testkit.FreePorts(2)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -162,7 +163,7 @@ func start(t *testing.T, args ...string) *running {
 func (r *running) says(pattern string) []string {
 	r.t.Helper()
 	line := regexp.MustCompile(pattern)
-	deadline := time.Now().Add(proc.HangGuard)
+	deadline := time.Now().Add(testkit.HangGuard)
 	for time.Now().Before(deadline) {
 		if found := line.FindStringSubmatch(r.out.String()); found != nil {
 			return found
@@ -181,7 +182,7 @@ func (r *running) ends(want int) {
 		if code != want {
 			r.t.Errorf("exit status %d, want %d\n%s", code, want, r.out)
 		}
-	case <-time.After(proc.HangGuard):
+	case <-time.After(testkit.HangGuard):
 		r.t.Fatalf("it does not end\n%s", r.out)
 	}
 }
@@ -189,7 +190,7 @@ func (r *running) ends(want int) {
 // awaitAll waits until the three nodes have said everything: that one leads tells nothing of the others.
 func (r *running) awaitAll() {
 	r.t.Helper()
-	deadline := time.Now().Add(proc.HangGuard)
+	deadline := time.Now().Add(testkit.HangGuard)
 	for _, id := range []string{"node1", "node2", "node3"} {
 		for !strings.Contains(r.log(id), played) {
 			if time.Now().After(deadline) {
@@ -351,7 +352,7 @@ func TestATakenPortIsNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := net.JoinHostPort(proc.Loopback, strconv.Itoa(port+1))
+	taken := net.JoinHostPort(testkit.Loopback, strconv.Itoa(port+1))
 	l, err := net.Listen("tcp", taken)
 	if err != nil {
 		t.Fatal(err)

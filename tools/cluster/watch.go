@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 const (
@@ -62,7 +62,7 @@ func (w *watcher) look() error {
 		}
 	}
 	var leader *member
-	i, term := w.o.nodes.Leader(proc.Dial, askTimeout)
+	i, term := w.o.nodes.Leader(testkit.Dial, askTimeout)
 	if i >= 0 {
 		leader = w.members[i]
 	}

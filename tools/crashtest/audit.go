@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // auditor compares a server's messages with a ledger. Beyond the rules of package audit, offsets have no gaps, messages
@@ -23,8 +23,8 @@ type auditor struct {
 	payload  []byte
 }
 
-// source hands out a partition's messages from an offset on; proc.Client.Each over a server.
-type source func(partition int, from uint64, visit func(*proc.Message) error) (end uint64, err error)
+// source hands out a partition's messages from an offset on; testkit.Client.Each over a server.
+type source func(partition int, from uint64, visit func(*testkit.Message) error) (end uint64, err error)
 
 // run reads what lies behind from, which is where an audit of the same ledger ended, or everything. It
 // returns where the partitions end. The error is one of reading; faults are in a.faults.
@@ -35,7 +35,7 @@ func (a *auditor) run(read source, from [partitions]uint64) ([partitions]uint64,
 	}
 	for p := range partitions {
 		next := from[p]
-		end, err := read(p, next, func(m *proc.Message) error {
+		end, err := read(p, next, func(m *testkit.Message) error {
 			if m.Offset != next {
 				a.faults.Addf("partition %d: offset %d follows %d", p, m.Offset, int64(next)-1)
 			}
@@ -57,7 +57,7 @@ func (a *auditor) run(read source, from [partitions]uint64) ([partitions]uint64,
 }
 
 // message checks one message by itself and notes that its line was found.
-func (a *auditor) message(partition int, m *proc.Message) {
+func (a *auditor) message(partition int, m *testkit.Message) {
 	a.messages++
 	n, err := parseName(a.seed, m.ValueB64)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // The audit is what every verdict rests on, so each thing that it must notice is planted here into
@@ -16,7 +16,7 @@ import (
 // world is a ledger and the log that a faultless server would hold.
 type world struct {
 	ledger ledger
-	log    [partitions][]proc.Message
+	log    [partitions][]testkit.Message
 }
 
 // newWorld has two rounds of three connections with forty requests each; every fifth was not
@@ -48,7 +48,7 @@ func (w *world) append(p *page, number int, r *request) (offset uint64) {
 	offset = uint64(len(*part))
 	for line := range r.Lines {
 		n := name{p.round, p.conn, uint32(number), line}
-		*part = append(*part, proc.Message{
+		*part = append(*part, testkit.Message{
 			Offset: uint64(len(*part)), ValueB64: appendPayload(nil, testSeed, n, r.ndjson),
 		})
 	}
@@ -62,7 +62,7 @@ func (w *world) number(partition int) {
 	}
 }
 
-func (w *world) read(partition int, from uint64, visit func(*proc.Message) error) (uint64, error) {
+func (w *world) read(partition int, from uint64, visit func(*testkit.Message) error) (uint64, error) {
 	end := from
 	for i := range w.log[partition] {
 		m := &w.log[partition][i]
@@ -191,11 +191,11 @@ func TestAuditNotices(t *testing.T) {
 			w.number(2)
 		}},
 		"a message that nobody sent": {"never sent", func(_ *testing.T, w *world) {
-			w.log[2] = append(w.log[2], proc.Message{ValueB64: appendName(nil, testSeed, name{request: 999_999})})
+			w.log[2] = append(w.log[2], testkit.Message{ValueB64: appendName(nil, testSeed, name{request: 999_999})})
 			w.number(2)
 		}},
 		"a message of somebody else": {"not a message of this run", func(_ *testing.T, w *world) {
-			w.log[2] = append(w.log[2], proc.Message{ValueB64: []byte("hello")})
+			w.log[2] = append(w.log[2], testkit.Message{ValueB64: []byte("hello")})
 			w.number(2)
 		}},
 		"requests of one connection out of order": {"before the one sent before it", func(t *testing.T, w *world) {
@@ -256,7 +256,7 @@ func TestAuditOfWhatIsNewBuildsOnTheLastOne(t *testing.T) {
 func TestAuditGivesUpWhenReadingFails(t *testing.T) {
 	w, broken := newWorld(), errors.New("no answer")
 	a := &auditor{seed: testSeed, ledger: &w.ledger}
-	_, err := a.run(func(int, uint64, func(*proc.Message) error) (uint64, error) { return 0, broken },
+	_, err := a.run(func(int, uint64, func(*testkit.Message) error) (uint64, error) { return 0, broken },
 		[partitions]uint64{})
 	if !errors.Is(err, broken) {
 		t.Errorf("the audit says %v", err)

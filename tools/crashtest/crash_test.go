@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -43,7 +44,7 @@ func TestAServerThatEndsFailsTheTrial(t *testing.T) {
 func crashes(t *testing.T, args ...string) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	args = append(args, "-bin", proc.Binary(t), "-dir", t.TempDir(), "-load", proc.BriefOrLong("200ms", "600ms"))
+	args = append(args, "-bin", proc.Binary(t), "-dir", t.TempDir(), "-load", testkit.BriefOrLong("200ms", "600ms"))
 	code := run(args, &out, &errs)
 	t.Logf("crashtest %s\n%s%s", strings.Join(args, " "), out.String(), errs.String())
 	if code != 0 {
@@ -54,19 +55,19 @@ func crashes(t *testing.T, args ...string) {
 func TestKill9(t *testing.T) {
 	for _, backend := range proc.Backends(t) {
 		t.Run(backend, func(t *testing.T) {
-			crashes(t, "-mode", modeKill, "-rounds", proc.BriefOrLong("2", "3"), "-backend", backend)
+			crashes(t, "-mode", modeKill, "-rounds", testkit.BriefOrLong("2", "3"), "-backend", backend)
 		})
 	}
 }
 
 func TestKill9WithSeveralLoops(t *testing.T) {
-	crashes(t, "-mode", modeIdempotent, "-rounds", proc.BriefOrLong("1", "2"), "-args", serverArgs+" --loops 3")
+	crashes(t, "-mode", modeIdempotent, "-rounds", testkit.BriefOrLong("1", "2"), "-args", serverArgs+" --loops 3")
 }
 
 func TestIdempotentRetries(t *testing.T) {
 	for _, backend := range proc.Backends(t) {
 		t.Run(backend, func(t *testing.T) {
-			crashes(t, "-mode", modeIdempotent, "-rounds", proc.BriefOrLong("1", "2"), "-backend", backend)
+			crashes(t, "-mode", modeIdempotent, "-rounds", testkit.BriefOrLong("1", "2"), "-backend", backend)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -38,7 +39,7 @@ func (p powerLoss) trigger(s *proc.Server, round int) error {
 		err = refusesWrites(s)
 	}
 	if round%2 == 1 {
-		if _, termErr := s.Terminate(proc.HangGuard); termErr != nil {
+		if _, termErr := s.Terminate(testkit.HangGuard); termErr != nil {
 			err = errors.Join(err, termErr)
 		}
 	}
@@ -47,7 +48,7 @@ func (p powerLoss) trigger(s *proc.Server, round int) error {
 
 // refusesWrites checks what a server without a disk answers.
 func refusesWrites(s *proc.Server) error {
-	c, err := proc.Dial(s.Addr)
+	c, err := testkit.Dial(s.Addr)
 	if err != nil {
 		return fmt.Errorf("after the shutdown: %w", err)
 	}
@@ -60,7 +61,7 @@ func refusesWrites(s *proc.Server) error {
 		if r.Status == 500 && r.ErrorCode() == "storage_failed" {
 			break
 		}
-		if r.Status == 200 || time.Since(began) > proc.HangGuard {
+		if r.Status == 200 || time.Since(began) > testkit.HangGuard {
 			return fmt.Errorf("produce after the shutdown of the file system: %s", r.String())
 		}
 	}
@@ -68,7 +69,7 @@ func refusesWrites(s *proc.Server) error {
 }
 
 // unready checks that /ready says no and that reading goes on.
-func unready(c *proc.Client) error {
+func unready(c *testkit.Client) error {
 	r, err := c.Get("/ready")
 	if err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 const topic = "crash"
@@ -21,7 +21,7 @@ type producer struct {
 	keyed   bool // requests have idempotency keys
 	page    *page
 	random  *rand.Rand
-	client  *proc.Client
+	client  *testkit.Client
 	crashed *atomic.Bool // the crash has begun: errors are expected from here on
 
 	out    []byte
@@ -38,7 +38,7 @@ func newProducer(seed uint64, keyed bool, p *page, crashed *atomic.Bool, f *audi
 // run produces until the connection breaks or the server refuses.
 func (p *producer) run(addr string) {
 	var err error
-	if p.client, err = proc.Dial(addr); err != nil {
+	if p.client, err = testkit.Dial(addr); err != nil {
 		p.broken(err)
 		return
 	}
@@ -116,7 +116,7 @@ func describe(b []byte, seed uint64, keyed bool, p *page, number int) (target st
 }
 
 // settle notes an answer; false ends the producer.
-func (p *producer) settle(number int, repeated bool, answer *proc.Response) bool {
+func (p *producer) settle(number int, repeated bool, answer *testkit.Response) bool {
 	if answer.Status != 200 {
 		if !p.crashed.Load() || answer.ErrorCode() != "storage_failed" {
 			p.faults.Addf("connection %d, request %d: %s", p.page.conn, number, answer.String())
@@ -143,8 +143,8 @@ var (
 
 // accept takes over what an answer promises and tells whether it is one to a duplicate. repeated tells
 // that the request was answered before.
-func (r *request) accept(answer *proc.Response, repeated bool) (duplicate bool, err error) {
-	var a proc.Append
+func (r *request) accept(answer *testkit.Response, repeated bool) (duplicate bool, err error) {
+	var a testkit.Append
 	if err := answer.JSON(&a); err != nil {
 		return false, err
 	}

@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
-func answer(format string, args ...any) *proc.Response {
-	return &proc.Response{Status: 200, Body: fmt.Appendf(nil, format, args...)}
+func answer(format string, args ...any) *testkit.Response {
+	return &testkit.Response{Status: 200, Body: fmt.Appendf(nil, format, args...)}
 }
 
 const singleAnswer = `{"ok":true,"offset":%d,"partition":2,"batch_id":9,"sealed":true,"durable":true,"mode":"sealed",` +
@@ -76,7 +76,7 @@ func TestSettleNoticesADuplicateThatIsNone(t *testing.T) {
 }
 
 func TestSettleExpectsErrorsOnlyAfterTheBlow(t *testing.T) {
-	failed := &proc.Response{Status: 500, Body: []byte(`{"ok":false,"error":"storage_failed"}`)}
+	failed := &testkit.Response{Status: 500, Body: []byte(`{"ok":false,"error":"storage_failed"}`)}
 	p := composed(t, 1)
 	if p.settle(0, false, failed) || p.faults.Count() != 1 {
 		t.Error("a failure before the crash is not noticed")
@@ -137,7 +137,7 @@ func TestComposeNotesEveryRequestInTheOrderOfItsAnswers(t *testing.T) {
 func composed(t *testing.T, bursts int) *producer {
 	t.Helper()
 	p := newProducer(testSeed, true, (&ledger{}).open(1)[0], &atomic.Bool{}, &audit.Faults{})
-	p.client = &proc.Client{Header: proc.DevToken}
+	p.client = &testkit.Client{Header: testkit.DevToken}
 	for range bursts {
 		p.compose()
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 )
@@ -52,7 +53,7 @@ func (t *trial) rounds() error {
 	if err := t.start(0); err != nil {
 		return err
 	}
-	if err := t.with(func(c *proc.Client) error { return c.CreateTopic(topic, partitions) }); err != nil {
+	if err := t.with(func(c *testkit.Client) error { return c.CreateTopic(topic, partitions) }); err != nil {
 		return err
 	}
 	for number := range t.options.rounds {
@@ -72,8 +73,8 @@ func (t *trial) start(port int) (err error) {
 }
 
 // with runs f over a connection of its own.
-func (t *trial) with(f func(c *proc.Client) error) error {
-	c, err := proc.Dial(t.server.Addr)
+func (t *trial) with(f func(c *testkit.Client) error) error {
+	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (t *trial) load(number int, span time.Duration) (*audit.Faults, error) {
 // settle sends the unanswered requests of a round again, with the same keys, until they are
 // answered, and some of the answered ones, which must get the same answer.
 func (t *trial) settle(number int) error {
-	return t.with(func(c *proc.Client) error {
+	return t.with(func(c *testkit.Client) error {
 		var body []byte
 		var target string
 		for _, p := range t.ledger.rounds[number] {
@@ -165,11 +166,11 @@ func (t *trial) audit(everything bool) (*auditor, error) {
 	if everything {
 		from = [partitions]uint64{}
 	}
-	err := t.with(func(c *proc.Client) error {
+	err := t.with(func(c *testkit.Client) error {
 		if err := t.committed(c, &a.faults); err != nil {
 			return err
 		}
-		ends, err := a.run(func(p int, first uint64, visit func(*proc.Message) error) (uint64, error) {
+		ends, err := a.run(func(p int, first uint64, visit func(*testkit.Message) error) (uint64, error) {
 			return c.Each(topic, p, first, visit)
 		}, from)
 		if err != nil {
@@ -184,7 +185,7 @@ func (t *trial) audit(everything bool) (*auditor, error) {
 	return a, err
 }
 
-func (t *trial) commit(c *proc.Client) error {
+func (t *trial) commit(c *testkit.Client) error {
 	for p, end := range t.ends {
 		if err := c.Commit(topic, group, p, end); err != nil {
 			return err
@@ -194,13 +195,13 @@ func (t *trial) commit(c *proc.Client) error {
 }
 
 // committed checks that the offsets committed after the last audit have survived.
-func (t *trial) committed(c *proc.Client, f *audit.Faults) error {
+func (t *trial) committed(c *testkit.Client, f *audit.Faults) error {
 	for p, want := range t.ends {
 		answer, err := c.Get(fmt.Sprintf("/broker/consume/%s/%s/%d?limit=1&encoding=b64&offset=0", topic, group, p))
 		if err != nil {
 			return err
 		}
-		var got proc.Page
+		var got testkit.Page
 		if answer.Status != 200 {
 			return fmt.Errorf("partition %d: %s", p, answer.String())
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // Every finding rests on judge, so each thing that it must notice, or excuse, is planted here. The
@@ -62,7 +62,7 @@ func TestRoundsOfDamage(t *testing.T) {
 		t.Skip("it takes up to a minute")
 	}
 	var out bytes.Buffer
-	rounds := proc.BriefOrLong("1", "20")
+	rounds := testkit.BriefOrLong("1", "20")
 	if code := run([]string{"-seed", "1", "-rounds", rounds, "-dir", t.TempDir()}, &out, &out); code != 0 {
 		t.Errorf("exit status %d:\n%s", code, &out)
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // live runs a log's workload between two accidents. Requests are sent one at a time, so the ledger is exact at every
@@ -80,7 +80,7 @@ func (r *round) put(key place, value []byte) (index uint64) {
 }
 
 func (r *round) change(method, target string, body []byte) (index uint64) {
-	var a proc.Append
+	var a testkit.Append
 	r.need(r.server.call(method, target, body, &a), "server", "refuses a write")
 	return a.BatchID
 }

@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"maps"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // sum is the hash of a value.
@@ -127,7 +127,7 @@ func (n *node) spans(topic string) ([]span, error) {
 func (n *node) readTopic(topic string, into map[place]sum) error {
 	spans, err := n.spans(topic)
 	for i := 0; err == nil && i < len(spans); i++ {
-		_, err = n.Each(topic, i, spans[i].First, func(m *proc.Message) error {
+		_, err = n.Each(topic, i, spans[i].First, func(m *testkit.Message) error {
 			into[place{topic, i, m.Offset}] = sumOf(m.ValueB64)
 			return nil
 		})

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -50,7 +51,7 @@ const (
 // node is a server and a connection to it.
 type node struct {
 	*proc.Server
-	*proc.Client
+	*testkit.Client
 }
 
 type abort struct{ error }
@@ -142,7 +143,7 @@ func (r *round) tryStart(dir string) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := proc.Dial(s.Addr)
+	c, err := testkit.Dial(s.Addr)
 	if err != nil {
 		return nil, errors.Join(err, s.Kill())
 	}
@@ -167,7 +168,7 @@ func (r *round) stop() {
 		return
 	}
 	r.did("stop", "SIGTERM")
-	_, err := r.server.Terminate(proc.HangGuard)
+	_, err := r.server.Terminate(testkit.HangGuard)
 	must(err)
 }
 
@@ -182,7 +183,7 @@ func (o outcome) String() string { return fmt.Sprintf("status %d %.300q", o.stat
 
 // tool runs a command of the program on the disk with the bad blocks.
 func (r *round) tool(args ...string) outcome {
-	ctx, cancel := context.WithTimeout(context.Background(), proc.HangGuard)
+	ctx, cancel := context.WithTimeout(context.Background(), testkit.HangGuard)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, r.bin, args...)

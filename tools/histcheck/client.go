@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // caller is one client's access to the cluster, for one goroutine. It keeps a connection per node, follows redirects,
@@ -21,14 +21,14 @@ import (
 //	500, 504, 503 leadership_lost, a broken connection  unknown
 //	anything else                                       unknown, and a fault
 type caller struct {
-	dial   func(address string) (*proc.Client, error)
-	conns  map[string]*proc.Client
+	dial   func(address string) (*testkit.Client, error)
+	conns  map[string]*testkit.Client
 	shun   map[string]time.Time // a node that did not answer is left alone until then
 	faults *audit.Faults
 }
 
-func newCaller(dial func(string) (*proc.Client, error), f *audit.Faults) *caller {
-	return &caller{dial: dial, conns: make(map[string]*proc.Client), shun: make(map[string]time.Time), faults: f}
+func newCaller(dial func(string) (*testkit.Client, error), f *audit.Faults) *caller {
+	return &caller{dial: dial, conns: make(map[string]*testkit.Client), shun: make(map[string]time.Time), faults: f}
 }
 
 func (c *caller) close() {
@@ -38,7 +38,7 @@ func (c *caller) close() {
 }
 
 // connect returns the connection to a node.
-func (c *caller) connect(address string) (*proc.Client, error) {
+func (c *caller) connect(address string) (*testkit.Client, error) {
 	if conn := c.conns[address]; conn != nil {
 		return conn, nil
 	}
@@ -60,11 +60,11 @@ func (c *caller) drop(address string) {
 
 // ask sends one request to a node and follows redirects. The answer is valid unless the outcome is refused or
 // unknown.
-func (c *caller) ask(address, method, target string, body []byte) (proc.Response, outcome) {
+func (c *caller) ask(address, method, target string, body []byte) (testkit.Response, outcome) {
 	for range redirectsMax {
 		conn, err := c.connect(address)
 		if err != nil {
-			return proc.Response{}, outcomeRefused
+			return testkit.Response{}, outcomeRefused
 		}
 		r, err := conn.Do(method, target, body)
 		if err != nil {
@@ -83,11 +83,11 @@ func (c *caller) ask(address, method, target string, body []byte) (proc.Response
 			return r, outcomeRefused
 		}
 	}
-	return proc.Response{}, outcomeRefused // nodes that send one another the client: no leader for the moment
+	return testkit.Response{}, outcomeRefused // nodes that send one another the client: no leader for the moment
 }
 
 // judge tells what an answer means.
-func (c *caller) judge(address, target string, r *proc.Response) outcome {
+func (c *caller) judge(address, target string, r *testkit.Response) outcome {
 	switch {
 	case r.Status == 200 || r.Status == 201:
 		return outcomeOK
@@ -105,7 +105,7 @@ func (c *caller) judge(address, target string, r *proc.Response) outcome {
 }
 
 // elsewhere is the address of the node that a redirect names. It must name the same resource.
-func elsewhere(r *proc.Response, target string) (string, error) {
+func elsewhere(r *testkit.Response, target string) (string, error) {
 	location := r.Header.Get("Location")
 	u, err := url.Parse(location)
 	if err != nil || u.Scheme != "http" || u.Host == "" {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // Nodes of paper: what a client makes of every kind of answer.
@@ -80,14 +80,14 @@ func TestAnswersAreJudged(t *testing.T) {
 	}
 	for name, c := range cases {
 		f := &audit.Faults{}
-		caller := newCaller(proc.Dial, f)
+		caller := newCaller(testkit.Dial, f)
 		_, got := caller.ask(fakeNode(t, c.node), "POST", c.target, []byte("x"))
 		if got != c.want || f.Count() != 0 != c.fault {
 			t.Errorf("%s: %s, %v", name, got, f.Err())
 		}
 		caller.close()
 	}
-	caller := newCaller(proc.Dial, &audit.Faults{})
+	caller := newCaller(testkit.Dial, &audit.Faults{})
 	if _, got := caller.ask(silent(t), "POST", "/", nil); got != outcomeRefused {
 		t.Errorf("nobody there: %s", got)
 	}
@@ -100,7 +100,7 @@ func TestRedirectsAreFollowed(t *testing.T) {
 		fmt.Fprint(w, r.Method, " ", r.URL.RequestURI())
 	})
 	f := &audit.Faults{}
-	c := newCaller(proc.Dial, f)
+	c := newCaller(testkit.Dial, f)
 	defer c.close()
 	const target = "/broker/topics/t/produce?partition=1&idempotency_key=a%20b"
 	r, out := c.ask(fakeNode(t, redirect(&leader, "")), "POST", target, []byte("x"))
@@ -128,7 +128,7 @@ func TestRedirectsAreFollowed(t *testing.T) {
 func TestSilentNodesAreShunned(t *testing.T) {
 	broken := fakeNode(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	w := newWorld(1, []string{broken, "elsewhere"}, 1, 1, &audit.Faults{})
-	c := newClient(w, 0, proc.Dial)
+	c := newClient(w, 0, testkit.Dial)
 	c.caller.ask(broken, "GET", "/", nil)
 	for range 100 {
 		if c.pickNode() == 0 {
@@ -146,7 +146,7 @@ func perform(t *testing.T, k kind, node http.HandlerFunc) (client, *op) {
 	w := newWorld(testSeed, []string{fakeNode(t, node)}, 1, 1, &audit.Faults{})
 	w.began = time.Now()
 	w.learn(0, 5)
-	c := newClient(w, 0, proc.Dial)
+	c := newClient(w, 0, testkit.Dial)
 	defer c.caller.close()
 	c.perform(&op{kind: k})
 	if len(c.ops) == 0 {
@@ -239,7 +239,7 @@ func TestOperationsAreRecorded(t *testing.T) {
 // Clients meet on few partitions, and each partition's share is limited.
 func TestPartitionsTakeTurns(t *testing.T) {
 	w := newWorld(1, []string{"a"}, 1, 1, &audit.Faults{})
-	c := newClient(w, 0, proc.Dial)
+	c := newClient(w, 0, testkit.Dial)
 	var worked [partitionsAll]int
 	for range 20 * partitionOps {
 		worked[w.partition(c.random)]++

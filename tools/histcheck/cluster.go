@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/proc"
 	"ayder/internal/testkit/throttle"
@@ -163,7 +164,7 @@ func (c *cluster) each(f func(number int) error) error {
 }
 
 // with runs f over a connection to a node that lasts as long as f.
-func (c *cluster) with(number int, wait time.Duration, f func(*proc.Client) error) error {
+func (c *cluster) with(number int, wait time.Duration, f func(*testkit.Client) error) error {
 	client, err := c.net.dial(c.nodes[number].address)
 	if err != nil {
 		return err
@@ -176,7 +177,7 @@ func (c *cluster) with(number int, wait time.Duration, f func(*proc.Client) erro
 // ready tells whether a node says that it is.
 func (c *cluster) ready(number int) bool {
 	status := 0
-	err := c.with(number, requestWait, func(client *proc.Client) error {
+	err := c.with(number, requestWait, func(client *testkit.Client) error {
 		r, err := client.Get("/ready")
 		status = r.Status
 		return err
@@ -192,7 +193,10 @@ func (c *cluster) waitReady() error {
 		server := n.server
 		n.mu.Unlock()
 		ended := false
-		if until(settleWait, func() bool { ended = !server.Alive(); return ended || c.ready(number) }) && !ended {
+		if testkit.Within(settleWait, func() bool {
+			ended = !server.Alive()
+			return ended || c.ready(number)
+		}) && !ended {
 			return nil
 		}
 		return fmt.Errorf("%s is not ready (ended: %v):\n%s", name(number), ended, tail(server.Log()))
@@ -211,7 +215,7 @@ func (c *cluster) transfer(to int) (answer string) {
 	if leader < 0 {
 		return "nobody to ask"
 	}
-	err := c.with(leader, requestWait, func(client *proc.Client) error {
+	err := c.with(leader, requestWait, func(client *testkit.Client) error {
 		r, err := client.Post("/ha/transfer", fmt.Appendf(nil, `{"node_id":%q}`, name(to)))
 		answer = strconv.Itoa(r.Status)
 		return err
@@ -245,18 +249,6 @@ func tail(log string) string {
 		log = "…" + log[len(log)-logTailBytes:]
 	}
 	return log
-}
-
-// until polls, and tells whether ok became true in time.
-func until(wait time.Duration, ok func() bool) bool {
-	for began := time.Now(); ; time.Sleep(pollEvery) {
-		if ok() {
-			return true
-		}
-		if time.Since(began) > wait {
-			return false
-		}
-	}
 }
 
 // say prints a line with the time since the beginning.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // settle waits until all nodes are up and the cluster accepts writes.
@@ -16,7 +16,7 @@ func (r *trial) settle() error {
 	last := newClient(r.world, r.clients, r.network.dial)
 	defer last.caller.close()
 	for p := range r.used() {
-		if !until(settleWait, func() bool {
+		if !testkit.Within(settleWait, func() bool {
 			o := op{client: last.number, node: last.random.IntN(len(r.cluster.nodes)), partition: p, kind: kindAppend}
 			last.perform(&o)
 			return o.outcome == outcomeOK
@@ -55,9 +55,10 @@ func (r *trial) readLeader() (contents, error) {
 	for p := range r.used() {
 		o := op{client: r.clients + 1, partition: p, kind: kindRead, call: r.world.now(), id: r.world.ids.Add(1)}
 		for more := true; more; {
-			var answer proc.Response
-			var pg proc.Page
-			if !until(settleWait, func() bool { // leadership may still move to the node with the highest priority
+			var answer testkit.Response
+			var pg testkit.Page
+			if !testkit.Within(settleWait, func() bool {
+				// Leadership may still move to the node with the highest priority.
 				address := r.cluster.nodes[random.IntN(len(r.cluster.nodes))].address
 				var out outcome
 				answer, out = c.ask(address, "GET", consumeTarget(p, len(log[p]))+"&consistency=leader", nil)
@@ -80,12 +81,12 @@ func (r *trial) readLeader() (contents, error) {
 // readNode reads what a node has, once it has as much as the leader had.
 func (r *trial) readNode(node int, leading contents) (log contents, err error) {
 	log = make(contents)
-	return log, r.cluster.with(node, settleWait, func(c *proc.Client) error {
+	return log, r.cluster.with(node, settleWait, func(c *testkit.Client) error {
 		for p := range r.used() {
 			var pageErr error
-			enough := until(settleWait, func() bool {
-				var pg proc.Page
-				var answer proc.Response
+			enough := testkit.Within(settleWait, func() bool {
+				var pg testkit.Page
+				var answer testkit.Response
 				if answer, pageErr = c.Get(consumeTarget(p, len(log[p]))); pageErr != nil {
 					return true
 				}
@@ -111,7 +112,7 @@ func consumeTarget(partition, from int) string {
 	return fmt.Sprintf("/broker/consume/%s/%s/%d?encoding=b64&offset=%d&limit=1000", topic, group, partition, from)
 }
 
-func (c contents) add(partition int, p *proc.Page) {
+func (c contents) add(partition int, p *testkit.Page) {
 	for _, m := range p.Messages {
 		c[partition] = append(c[partition], message{m.Offset, m.TimeMs, string(m.ValueB64)})
 	}
@@ -146,8 +147,8 @@ func (r *trial) create() error {
 	c := newCaller(r.network.dial, r.faults)
 	defer c.close()
 	body := fmt.Appendf(nil, `{"name":%q,"partitions":%d}`, topic, partitionsAll)
-	var answer proc.Response
-	if !until(settleWait, func() bool {
+	var answer testkit.Response
+	if !testkit.Within(settleWait, func() bool {
 		var out outcome
 		answer, out = c.ask(r.cluster.nodes[0].address, "POST", "/broker/topics", body)
 		return out == outcomeOK

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -68,7 +69,7 @@ func histories(t *testing.T, bin string, args ...string) (output string, code in
 
 func TestThreeNodes(t *testing.T) {
 	args, _ := faultsHere(t)
-	args = append(args, "-duration", proc.BriefOrLong("8s", "12s")) // 8 s hold a fault of each track
+	args = append(args, "-duration", testkit.BriefOrLong("8s", "12s")) // 8 s hold a fault of each track
 	if _, code := histories(t, proc.Binary(t), args...); code != 0 {
 		t.Errorf("exit status %d", code)
 	}
@@ -77,7 +78,7 @@ func TestThreeNodes(t *testing.T) {
 // longOnly skips a test of which TestThreeNodes and the planted faults of the audit and the models are the brief form.
 func longOnly(t *testing.T) {
 	t.Helper()
-	if !proc.Long() || testing.Short() {
+	if !testkit.Long() || testing.Short() {
 		t.Skip("runs with AYDER_TEST_LONG=1 and without -short")
 	}
 }

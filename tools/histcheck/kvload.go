@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // kvWorld is the state shared by the key-value clients. They work on a few keys at a time, and a key is retired after
@@ -89,7 +89,7 @@ type kvClient struct {
 	value  []byte
 }
 
-func newKVClient(w *kvWorld, number int, dial func(string) (*proc.Client, error)) *kvClient {
+func newKVClient(w *kvWorld, number int, dial func(string) (*testkit.Client, error)) *kvClient {
 	return &kvClient{
 		kvWorld: w, number: number, random: rand.New(rand.NewPCG(w.seed, kvStream+uint64(number))),
 		caller: newCaller(dial, w.faults),
@@ -155,7 +155,7 @@ type kvAnswer struct {
 }
 
 // settle takes over what an answer says.
-func (c *kvClient) settle(o *kvOp, r *proc.Response) {
+func (c *kvClient) settle(o *kvOp, r *testkit.Response) {
 	if o.outcome != outcomeOK && o.outcome != outcomeFailed {
 		return
 	}

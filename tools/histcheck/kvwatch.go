@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // kvEvent is one change as a watcher received it.
@@ -34,7 +34,7 @@ var errReset = errors.New("the history was compacted")
 // in order.
 type kvWatcher struct {
 	*world
-	dial   func(string) (*proc.Client, error)
+	dial   func(string) (*testkit.Client, error)
 	random *rand.Rand
 	events []kvEvent
 	last   atomic.Int64 // id of the last event, -1: before all; others wait for it
@@ -162,7 +162,7 @@ func (w *kvWatcher) take(e kvEvent) error {
 }
 
 // newKVWatcher begins before everything.
-func newKVWatcher(w *world, dial func(string) (*proc.Client, error), random *rand.Rand) *kvWatcher {
+func newKVWatcher(w *world, dial func(string) (*testkit.Client, error), random *rand.Rand) *kvWatcher {
 	k := &kvWatcher{world: w, dial: dial, random: random}
 	k.last.Store(-1)
 	return k
@@ -175,7 +175,7 @@ func (r *trial) lastChange() (last int64, err error) {
 	var list struct {
 		Last string `json:"last_event_id"`
 	}
-	if !until(settleWait, func() bool {
+	if !testkit.Within(settleWait, func() bool {
 		answer, out := c.ask(r.cluster.nodes[0].address, "GET", "/kv/"+group+"?consistency=leader", nil)
 		return out == outcomeOK && json.Unmarshal(answer.Body, &list) == nil
 	}) {
@@ -197,7 +197,7 @@ func (r *trial) finalChanges(last int64) (all []kvEvent, err error) {
 	compacted := 0
 	for _, n := range r.cluster.nodes {
 		w := newKVWatcher(r.world, r.network.dial, nil)
-		if !until(settleWait, func() bool {
+		if !testkit.Within(settleWait, func() bool {
 			err = w.follow(n.address, nil, last)
 			return err == nil || errors.Is(err, errReset)
 		}) {

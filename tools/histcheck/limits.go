@@ -58,7 +58,6 @@ const (
 	settleWait    = 120 * time.Second      // for the cluster to be whole again at the end
 	stopWait      = 60 * time.Second       // for a node that was asked to stop
 	searchWait    = 60 * time.Second       // for porcupine, per history; a search cut off is no pass
-	pollEvery     = 20 * time.Millisecond
 	restartGap    = 200 * time.Millisecond // between killing all nodes and starting them again
 )
 

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -103,9 +104,9 @@ func (n *namespaces) wrap(node int) []string { return enter(n.nodes[node]) }
 func (n *namespaces) faults() []faultKind { return networkFaults }
 
 // dial makes the socket in the router's namespace; it stays there.
-func (n *namespaces) dial(address string) (c *proc.Client, err error) {
+func (n *namespaces) dial(address string) (c *testkit.Client, err error) {
 	err = within(n.router, func() error {
-		c, err = proc.Dial(address)
+		c, err = testkit.Dial(address)
 		return err
 	})
 	return c, err

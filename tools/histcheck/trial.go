@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
 	"ayder/internal/testkit/throttle"
 )
@@ -178,7 +179,7 @@ func (r *trial) collectKV() (err error) {
 		last, err = r.lastChange()
 	}
 	for _, w := range r.watching {
-		if err == nil && !until(settleWait, func() bool { return w.last.Load() >= last }) {
+		if err == nil && !testkit.Within(settleWait, func() bool { return w.last.Load() >= last }) {
 			err = fmt.Errorf("a watcher is at %d, not at %d", w.last.Load(), last)
 		}
 	}

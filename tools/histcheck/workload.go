@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/audit"
-	"ayder/internal/testkit/proc"
 )
 
 // world is the state shared by the clients. A partition is replaced by a fresh one after its quota of operations, so
@@ -73,7 +73,7 @@ type client struct {
 	value  []byte
 }
 
-func newClient(w *world, number int, dial func(string) (*proc.Client, error)) *client {
+func newClient(w *world, number int, dial func(string) (*testkit.Client, error)) *client {
 	return &client{
 		world: w, number: number, random: rand.New(rand.NewPCG(w.seed, clientStream+uint64(number))),
 		caller: newCaller(dial, w.faults),
@@ -193,7 +193,7 @@ func (c *client) writeKeyed(o *op) {
 }
 
 // accept takes over what the answer to a write promises.
-func (c *client) accept(o *op, r *proc.Response) (a proc.Append) {
+func (c *client) accept(o *op, r *testkit.Response) (a testkit.Append) {
 	if o.outcome != outcomeOK && o.outcome != outcomeFailed {
 		return a
 	}
@@ -216,7 +216,7 @@ func (c *client) accept(o *op, r *proc.Response) (a proc.Append) {
 }
 
 // nextOffset is the next offset in a refusal.
-func (c *client) nextOffset(o *op, r *proc.Response) uint64 {
+func (c *client) nextOffset(o *op, r *testkit.Response) uint64 {
 	var body struct {
 		Next *uint64 `json:"next_offset"`
 	}
@@ -240,7 +240,7 @@ func (c *client) commit(o *op) {
 
 // page is the answer to a consume.
 type page struct {
-	proc.Page
+	testkit.Page
 	Role string `json:"role"`
 }
 
@@ -265,7 +265,7 @@ func (c *client) read(o *op) {
 }
 
 // view records a page, and the group's offset that came with it.
-func (c *client) view(o *op, r *proc.Response) {
+func (c *client) view(o *op, r *testkit.Response) {
 	var p page
 	if err := r.JSON(&p); err != nil {
 		c.faults.Addf("%s: %v", o.where(), err)
@@ -298,7 +298,7 @@ func (c *client) view(o *op, r *proc.Response) {
 
 // beyond records a read that began behind the end. What is known to be there is there for the leader, so the model
 // will hardly accept it; a follower may not have it yet.
-func (c *client) beyond(o *op, r *proc.Response) {
+func (c *client) beyond(o *op, r *testkit.Response) {
 	o.next = c.nextOffset(o, r)
 	o.outcome = outcomeOK
 	if o.kind == kindFollower {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -183,7 +184,7 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 	// settle waits for a stable group, and wants each record that comes then to be read by exactly one member.
 	settle := func(size int) {
 		t.Helper()
-		eventually(t, fmt.Sprint("the group is stable with ", size), func() bool {
+		testkit.Eventually(t, fmt.Sprint("the group is stable with ", size), func() bool {
 			groups, err := admin.DescribeGroups(t.Context(), name)
 			must(t, err)
 			g := groups[name]
@@ -199,9 +200,9 @@ func groupOfThree(t *testing.T, s *proc.Server, addr, name string, argv []string
 			must(t, err)
 		}
 		rounds++
-		eventually(t, "HTTP shows that all is committed", func() bool {
+		testkit.Eventually(t, "HTTP shows that all is committed", func() bool {
 			for p := range partitions {
-				var page proc.Page
+				var page testkit.Page
 				r, err := http.Get(fmt.Sprintf("/broker/consume/%s/%[1]s/%d", name, p))
 				must(t, err)
 				if must(t, r.JSON(&page)); page.Committed != uint64(rounds) || readers((rounds-1)*partitions+p) == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -53,8 +54,8 @@ func (c *cluster) launch(i int, o proc.Options) {
 func (c *cluster) killLeaders(done, allowed *atomic.Int64, total int64) {
 	for k := range int64(kills) {
 		leader := -1
-		eventually(c.t, "there is a leader", func() bool {
-			leader, _ = c.layout.Leader(proc.Dial, time.Second)
+		testkit.Eventually(c.t, "there is a leader", func() bool {
+			leader, _ = c.layout.Leader(testkit.Dial, time.Second)
 			return leader >= 0
 		})
 		allowed.Store((k + 1) * total / kills)
@@ -84,7 +85,7 @@ func numbered(topic string, n int64) *kgo.Record {
 func (c *cluster) readAll(topic string, visit func(r *kgo.Record, n int64)) {
 	reader := connect(c.t, c.addrs, append(eager, kgo.ConsumeTopics(topic))...)
 	left := int64(0)
-	eventually(c.t, "the ends are known", func() bool {
+	testkit.Eventually(c.t, "the ends are known", func() bool {
 		ends, err := kadm.NewClient(reader).ListEndOffsets(c.t.Context(), topic)
 		left = 0
 		ends.Each(func(o kadm.ListedOffset) { left += o.Offset })
@@ -103,7 +104,7 @@ func (c *cluster) readAll(topic string, visit func(r *kgo.Record, n int64)) {
 }
 
 func TestLeadersAreKilled(t *testing.T) {
-	total := proc.BriefOrLong[int64](120_000, 1_000_000)
+	total := testkit.BriefOrLong[int64](120_000, 1_000_000)
 	c := runCluster(t)
 	producer := connect(t, c.addrs,
 		append(eager, kgo.StopProducerOnDataLossDetected(), kgo.MaxBufferedRecords(5000))...)
@@ -175,7 +176,7 @@ func TestLeadersAreKilled(t *testing.T) {
 		})
 	}
 	c.killLeaders(&done, &allowed, total)
-	eventually(t, "all is copied", func() bool { return done.Load() == total })
+	testkit.Eventually(t, "all is copied", func() bool { return done.Load() == total })
 	cancel()
 	running.Wait()
 	next, again := make([]int64, partitions), 0

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -32,15 +33,6 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("waited in vain until ", what)
-		}
-	}
-}
-
 // installed returns the directory that install.sh has made for something, or skips the test.
 func installed(t *testing.T, what string) string {
 	t.Helper()
@@ -54,7 +46,7 @@ func installed(t *testing.T, what string) string {
 
 // withListener adds a listener for Kafka's clients to o, and returns its address.
 func withListener(t testing.TB, o proc.Options) (proc.Options, string) {
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	must(t, err)
 	o.Args = append([]string{"--kafka-listen", addr, "--segment-bytes", "32MiB"}, o.Args...)
 	return o, addr

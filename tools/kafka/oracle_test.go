@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/bench/peers"
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -164,7 +165,7 @@ func (s *script) ask(step string, key kmsg.Key, version int16, format string, ar
 // until repeats a request until its answer has a text: Kafka's brokers learn of a change a moment after it is made.
 func (s *script) until(text string, key kmsg.Key, version int16, format string, args ...any) {
 	s.t.Logf("%s: waiting for %s in %s", s.conn.RemoteAddr(), text, key.Name())
-	eventually(s.t, "an answer has "+text, func() bool {
+	testkit.Eventually(s.t, "an answer has "+text, func() bool {
 		answer, err := json.Marshal(s.exchange(s.request(key, version, format, args...)))
 		return err == nil && strings.Contains(string(answer), text)
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // inImage builds the Dockerfile, stores a message in a container, kills the server, and prints the message after a
@@ -47,7 +47,7 @@ b run "$@" $c /ayder consume greetings -q --retry "$RETRY"
 
 // TestImage builds and runs the image with buildah, which needs no daemon, using the install page's settings.
 func TestImage(t *testing.T) {
-	if !proc.Long() {
+	if !testkit.Long() {
 		t.Skip("builds the image: AYDER_TEST_LONG=1")
 	}
 	for _, tool := range []string{"buildah", "ip", "make"} {
@@ -70,7 +70,7 @@ func TestImage(t *testing.T) {
 		args = append(args, "-e", variable)
 	}
 	cmd := isolated(inImage, args...)
-	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + proc.HangGuard.String()}), t.Output()
+	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + testkit.HangGuard.String()}), t.Output()
 	if out, err := cmd.Output(); err != nil || string(out) != "hello\n" {
 		t.Errorf("read back %q: %v", out, err)
 	}

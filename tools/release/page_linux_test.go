@@ -12,12 +12,13 @@ import (
 	"syscall"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 // TestInstallPage runs the commands of docs/guide/install.md, and uses the program that each way installs.
 func TestInstallPage(t *testing.T) {
-	if !proc.Long() {
+	if !testkit.Long() {
 		t.Skip("builds a release: AYDER_TEST_LONG=1")
 	}
 	for _, tool := range []string{"git", "make", "dpkg-deb"} {
@@ -140,7 +141,7 @@ func servesAlone(t *testing.T, program string, env []string) {
 	}
 	root := t.TempDir()
 	shell(t, root, "cp "+program+" ayder")
-	addr, err := proc.FreeAddr()
+	addr, err := testkit.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +158,7 @@ func servesAlone(t *testing.T, program string, env []string) {
 			t.Fatal(err)
 		}
 		defer func() { _ = server.Process.Kill(); _ = server.Wait() }()
-		out, err := command(append(args, "-q", "--retry", proc.HangGuard.String())...).Output()
+		out, err := command(append(args, "-q", "--retry", testkit.HangGuard.String())...).Output()
 		if err != nil {
 			t.Fatalf("%q: %v", args, err)
 		}

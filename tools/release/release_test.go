@@ -13,12 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
 // The same source, in another directory and at another time, gives the same bytes.
 func TestTheSameSourceGivesTheSameFiles(t *testing.T) {
-	if !proc.Long() {
+	if !testkit.Long() {
 		t.Skip("builds the program four times: AYDER_TEST_LONG=1")
 	}
 	root := inTree(t)

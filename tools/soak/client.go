@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // client is one user of the server, which reconnects after hanging up. It waits for every response, however long that
@@ -21,7 +21,7 @@ type client struct {
 	name     string
 	random   *rand.Rand
 	patience time.Duration // how long it waits at most before it hangs up
-	conn     *proc.Client
+	conn     *testkit.Client
 }
 
 // request is what a client asks. Header are further lines, each with CRLF.
@@ -61,7 +61,7 @@ func (c *client) audit() error { return nil }
 // dial opens the connection if there is none.
 func (c *client) dial() (err error) {
 	if c.conn == nil {
-		if c.conn, err = proc.Dial(c.server.Addr); err == nil {
+		if c.conn, err = testkit.Dial(c.server.Addr); err == nil {
 			c.conn.Timeout = answerWait
 		}
 	}
@@ -76,7 +76,7 @@ func (c *client) hangUp() {
 }
 
 // send sends requests in one piece and returns their answers.
-func (c *client) send(requests ...request) ([]proc.Response, error) {
+func (c *client) send(requests ...request) ([]testkit.Response, error) {
 	if c.one(hangUpEvery) {
 		if err := c.abandon(requests[0]); err != nil {
 			return nil, err
@@ -92,7 +92,7 @@ func (c *client) send(requests ...request) ([]proc.Response, error) {
 	if err := c.conn.Send(raw); err != nil {
 		return nil, fmt.Errorf("%v: %w", requests[0], err)
 	}
-	answers := make([]proc.Response, len(requests))
+	answers := make([]testkit.Response, len(requests))
 	for i, q := range requests {
 		var err error
 		if answers[i], err = c.conn.Receive(q.method); err != nil {
@@ -134,12 +134,12 @@ func (c *client) abandon(q request) error {
 }
 
 // do asks until the server is not too busy, and refuses answers with other statuses than those that are wanted.
-func (c *client) do(q request, want ...int) (proc.Response, error) {
+func (c *client) do(q request, want ...int) (testkit.Response, error) {
 	for deadline := time.Now().Add(busyWait); ; time.Sleep(busyPause) {
 		answers, err := c.send(q)
 		switch {
 		case err != nil:
-			return proc.Response{}, err
+			return testkit.Response{}, err
 		case slices.Contains(want, answers[0].Status):
 			return answers[0], nil
 		case answers[0].Status != 503 || time.Now().After(deadline):
@@ -181,7 +181,7 @@ func (c *client) result(q request, v any) error {
 }
 
 // page reads messages as pages have them, or as the lines of a stream that has a limit.
-func (c *client) page(q request) (page proc.Page, err error) {
+func (c *client) page(q request) (page testkit.Page, err error) {
 	r, err := c.do(q, 200)
 	if err != nil {
 		return page, err
@@ -194,8 +194,8 @@ func (c *client) page(q request) (page proc.Page, err error) {
 		if !strings.HasPrefix(line, "{") {
 			continue // of server-sent events: ids, and empty lines
 		}
-		var m proc.Message
-		l := proc.Response{Status: r.Status, Body: []byte(line)}
+		var m testkit.Message
+		l := testkit.Response{Status: r.Status, Body: []byte(line)}
 		if err := l.JSON(&m); err != nil {
 			return page, err
 		}
@@ -209,8 +209,8 @@ func (c *client) page(q request) (page proc.Page, err error) {
 }
 
 // readable tells whether the messages of a page were written to its topic.
-func (c *client) readable(topic string, r *proc.Response) error {
-	var page proc.Page
+func (c *client) readable(topic string, r *testkit.Response) error {
+	var page testkit.Page
 	if err := r.JSON(&page); err != nil {
 		return err
 	}

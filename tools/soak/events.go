@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // eventClient sends CloudEvents to topics that its first event creates. It resends some, alone or with others, and they
@@ -66,7 +66,7 @@ func (e *eventClient) binary() error {
 		requests = append(requests, q)
 	}
 	for i, q := range requests {
-		var a proc.Append
+		var a testkit.Append
 		if err := e.json(q, &a); err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // follower streams its own topic, and produces each message after reading the previous one. It drops a stream after
@@ -71,7 +71,7 @@ func (f *follower) step() error {
 		if !strings.HasPrefix(line, "{") {
 			return false, nil
 		}
-		var m proc.Message
+		var m testkit.Message
 		if err := json.Unmarshal([]byte(line), &m); err != nil {
 			return false, err
 		}
@@ -91,7 +91,7 @@ func (f *follower) begin() error {
 
 func (f *follower) produce() error {
 	n := note{Topic: f.topic, Writer: f.name, N: len(f.parts[0].notes) + 1, Pad: f.random.IntN(padMax)}
-	var a proc.Append
+	var a testkit.Append
 	err := f.json(request{method: "POST", target: "/broker/topics/" + f.topic + "/produce", body: n.value()}, &a)
 	if err != nil {
 		return err
@@ -100,8 +100,8 @@ func (f *follower) produce() error {
 }
 
 // receive takes the next message, and tells whether the stream has done enough.
-func (f *follower) receive(m proc.Message) (done bool, err error) {
-	if err := f.compare(0, f.read, []proc.Message{m}); err != nil {
+func (f *follower) receive(m testkit.Message) (done bool, err error) {
+	if err := f.compare(0, f.read, []testkit.Message{m}); err != nil {
 		return false, err
 	}
 	f.resume = ""
@@ -133,6 +133,6 @@ func (f *follower) feed() error {
 			return f.fed == len(f.parts[0].notes) || f.one(4), nil
 		}
 		f.fed++
-		return false, f.compare(0, f.fed-1, []proc.Message{{Offset: uint64(f.fed - 1), ValueB64: got.Data}})
+		return false, f.compare(0, f.fed-1, []testkit.Message{{Offset: uint64(f.fed - 1), ValueB64: got.Data}})
 	})
 }

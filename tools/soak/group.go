@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // groupClient plays all members of a coordinated group, one after the other, and produces what they read. No partition
@@ -68,7 +68,7 @@ func (g *groupClient) step() error {
 func (g *groupClient) produce(partition int) error {
 	g.n++
 	n := note{Topic: g.topic, Writer: g.name, N: g.n, Pad: g.random.IntN(padMax)}
-	var a proc.Append
+	var a testkit.Append
 	err := g.json(request{
 		method: "POST",
 		target: fmt.Sprintf("/broker/topics/%s/produce?partition=%d", g.topic, partition), body: n.value(),
@@ -81,7 +81,7 @@ func (g *groupClient) produce(partition int) error {
 
 // callAsMember asks for a member, and notes what it has to do from now on. A member that was silent for too long has to
 // join again.
-func (g *groupClient) callAsMember(m *handler, q request, page *proc.Page) error {
+func (g *groupClient) callAsMember(m *handler, q request, page *testkit.Page) error {
 	asked, late := time.Now(), m.until
 	r, err := g.do(q, 200, 409)
 	if err != nil {
@@ -121,7 +121,7 @@ func (g *groupClient) callAsMember(m *handler, q request, page *proc.Page) error
 
 // poll reads as a member, and commits some of what came.
 func (g *groupClient) poll(m *handler, i int) error {
-	var page proc.Page
+	var page testkit.Page
 	q := get("/broker/groups/%s/poll?member=m%d&encoding=b64&limit=20&wait_ms=%d", g.name, i, g.random.IntN(20))
 	named := g.one(2)
 	if named {
@@ -144,7 +144,7 @@ func (g *groupClient) poll(m *handler, i int) error {
 		if _, begun := next[p]; !begun {
 			next[p] = g.parts[p].committed
 		}
-		if err := g.compare(p, next[p], []proc.Message{message}); err != nil {
+		if err := g.compare(p, next[p], []testkit.Message{message}); err != nil {
 			return fmt.Errorf("%v: %w", q, err)
 		}
 		next[p]++

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // logClient produces to its own topic in every supported way, with pipelined requests, and reads it back in every way.
@@ -164,11 +164,11 @@ func envelopes(notes []note) []byte {
 	return b.Bytes()
 }
 
-func (l *logClient) judge(a *appending, r *proc.Response) error {
+func (l *logClient) judge(a *appending, r *testkit.Response) error {
 	if r.Status == 503 || a.misplaced && r.Status == 412 {
 		return nil
 	}
-	var got proc.Append
+	var got testkit.Append
 	if r.Status != 200 || a.misplaced {
 		return errStatus
 	}

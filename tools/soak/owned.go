@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // owned is a topic with a single writer, which knows every message and can predict every offset. Messages acknowledged
@@ -48,7 +48,7 @@ func (o *owned) stored(notes []note, partition int, offset uint64, durable bool)
 }
 
 // compare holds messages against what has to be at an offset.
-func (o *owned) compare(partition, offset int, messages []proc.Message) error {
+func (o *owned) compare(partition, offset int, messages []testkit.Message) error {
 	p := &o.parts[partition]
 	for i := range messages {
 		m := &messages[i]

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // note is a message. Its content is derived from these fields and includes them, so it can be checked on its own
@@ -29,7 +29,7 @@ func (n *note) value() []byte {
 }
 
 // read takes a message apart that was read from a topic, and tells whether all of it belongs together.
-func read(topic string, m *proc.Message) (n note, err error) {
+func read(topic string, m *testkit.Message) (n note, err error) {
 	if json.Unmarshal(m.ValueB64, &n) != nil || n.Topic != topic || !bytes.Equal(n.value(), m.ValueB64) {
 		return n, fmt.Errorf("%s, offset %d: not a message as it was written there: %.300q",
 			topic, m.Offset, m.ValueB64)

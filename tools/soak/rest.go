@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // restful holds the upper bounds of metrics on an idle server, whose only connection is the scrape. The bounds for heap
@@ -39,7 +39,7 @@ func (t *trial) rest() error {
 }
 
 func (t *trial) metrics() (string, error) {
-	c, err := proc.Dial(t.server.Addr)
+	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return "", err
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -38,8 +39,8 @@ func TestMessagesThatAreMixedUpShow(t *testing.T) {
 	one := note{Topic: "t", Writer: "w", N: 1, Key: true, Header: true, Pad: 2}
 	other := one
 	other.N = 2
-	message := func(n, key, header note) *proc.Message {
-		return &proc.Message{
+	message := func(n, key, header note) *testkit.Message {
+		return &testkit.Message{
 			ValueB64: n.value(), KeyB64: []byte(key.id()), Headers: map[string]string{"Id": header.id()},
 		}
 	}
@@ -48,7 +49,7 @@ func TestMessagesThatAreMixedUpShow(t *testing.T) {
 	}
 	half := message(one, one, one)
 	copy(half.ValueB64[len(half.ValueB64)-8:], other.value()[len(half.ValueB64)-8:])
-	for what, m := range map[string]*proc.Message{
+	for what, m := range map[string]*testkit.Message{
 		"another's key":    message(one, other, one),
 		"another's header": message(one, one, other),
 		"half a value":     half,
@@ -76,10 +77,10 @@ func TestAtRest(t *testing.T) {
 }
 
 func TestSoak(t *testing.T) {
-	duration := proc.BriefOrLong("2s", "15s")
+	duration := testkit.BriefOrLong("2s", "15s")
 	loopCounts := []string{"4", "1"}
 	for i, backend := range proc.Backends(t) {
-		for _, loops := range proc.BriefOrLong(loopCounts[i:i+1], loopCounts) {
+		for _, loops := range testkit.BriefOrLong(loopCounts[i:i+1], loopCounts) {
 			t.Run(backend+" "+loops, func(t *testing.T) {
 				t.Setenv("TMPDIR", t.TempDir())
 				var out, errs bytes.Buffer

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -85,7 +86,7 @@ func bundle(t *testing.T, source string) []byte {
 }
 
 func openBrowser(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*proc.HangGuard)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testkit.HangGuard)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("disable-component-update", true))...)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -55,7 +56,7 @@ func start(t *testing.T, nodes int, o proc.Options) *site {
 		}
 	}
 	for _, server := range s.servers {
-		if err := server.WaitReady(proc.HangGuard); err != nil {
+		if err := server.WaitReady(testkit.HangGuard); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,8 +77,8 @@ func (s *site) launch(i int, o proc.Options) {
 }
 
 func (s *site) leader() int {
-	for end := time.Now().Add(proc.HangGuard); len(s.servers) > 1; time.Sleep(50 * time.Millisecond) {
-		if i, _ := s.cluster.Leader(proc.Dial, time.Second); i >= 0 {
+	for end := time.Now().Add(testkit.HangGuard); len(s.servers) > 1; time.Sleep(50 * time.Millisecond) {
+		if i, _ := s.cluster.Leader(testkit.Dial, time.Second); i >= 0 {
 			return i
 		}
 		if time.Now().After(end) {
@@ -96,8 +97,8 @@ func TestConformance(t *testing.T) {
 		t.Skip("its cases have time limits")
 	}
 	backends := proc.Backends(t)
-	for i, backend := range backends[:proc.BriefOrLong(1, len(backends))] {
-		for _, where := range []string{"alone", "leader", "follower"}[:proc.BriefOrLong(1, 3-i)] {
+	for i, backend := range backends[:testkit.BriefOrLong(1, len(backends))] {
+		for _, where := range []string{"alone", "leader", "follower"}[:testkit.BriefOrLong(1, 3-i)] {
 			t.Run(backend+"/"+where, func(t *testing.T) {
 				t.Parallel()
 				nodes := map[string]int{"alone": 1, "leader": 3, "follower": 3}[where]
@@ -133,7 +134,7 @@ func TestOfficialClientsOutliveKills(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			s := start(t, nodes, proc.Options{})
-			ctx, cancel := context.WithTimeout(t.Context(), *writeFor+2*proc.HangGuard)
+			ctx, cancel := context.WithTimeout(t.Context(), *writeFor+2*testkit.HangGuard)
 			defer cancel()
 			done := make(chan error, 2)
 			go func() { done <- s.runClient(ctx, "node", "crash.mjs") }()

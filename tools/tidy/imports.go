@@ -92,8 +92,8 @@ var arrows = map[string][]string{
 	"internal/query":       {"internal/jsonscan", "internal/strictjson", "internal/textfile"}, // records in, rows out
 	"internal/schema":      {"internal/query", "internal/jsonscan", "internal/textfile"},      // decodes its input
 	"internal/invariant":   {},
-	"internal/testkit/...": {},      // for tests and tools: real servers, a simulated network, slow disks
-	"aof/aoftest":          {"aof"}, // for tests: an aof.FS in memory
+	"internal/testkit/...": {"internal/testkit/..."}, // for tests and tools
+	"aof/aoftest":          {"aof"},                  // for tests: an aof.FS in memory
 
 	"bench/...":  {"internal/testkit/...", "bench/..."},
 	"tools/...":  {"internal/record", "internal/certs/...", "internal/testkit/...", "tools/..."},

@@ -26,7 +26,7 @@ import (
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"ayder/internal/query"
-	"ayder/internal/testkit/proc"
+	"ayder/internal/testkit"
 )
 
 // eachCase runs test with the random numbers of one seed after the other, inside of a transaction that leaves nothing
@@ -34,7 +34,7 @@ import (
 func eachCase(t *testing.T, test func(t testing.TB, rng *rand.Rand, db *sql.Tx)) {
 	t.Helper()
 	db := openSQLite(t)
-	first, n := uint64(0), setting(t, "AYDER_QUERY_CASES", proc.BriefOrLong[uint64](60, 300))
+	first, n := uint64(0), setting(t, "AYDER_QUERY_CASES", testkit.BriefOrLong[uint64](60, 300))
 	if text := os.Getenv("AYDER_QUERY_SEED"); text != "" {
 		first, n = setting(t, "AYDER_QUERY_SEED", 0), 1
 	}

@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 )
 
@@ -29,12 +30,12 @@ func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 // served is a topic and the table m (body), with the same messages.
 type served struct {
-	client *proc.Client
+	client *testkit.Client
 	db     *sql.Tx
 	topic  string
 }
 
-func startServer(t *testing.T) *proc.Client {
+func startServer(t *testing.T) *testkit.Client {
 	return proc.Run(t, proc.Options{Bin: proc.Binary(t), Dir: t.TempDir()}).Connect(t)
 }
 
@@ -203,7 +204,7 @@ func aggregate(groupBy string, measures ...string) string {
 
 func TestServedQueriesAreThoseOfSQLite(t *testing.T) {
 	if os.Getenv("AYDER_QUERY_CASES") == "" {
-		t.Setenv("AYDER_QUERY_CASES", proc.BriefOrLong("10", "60")) // each waits for the disk
+		t.Setenv("AYDER_QUERY_CASES", testkit.BriefOrLong("10", "60")) // each waits for the disk
 	}
 	client, lines := startServer(t), 0
 	eachCase(t, func(t testing.TB, rng *rand.Rand, db *sql.Tx) {

@@ -41,8 +41,7 @@ func Scratch() (string, error) {
 	return scratch.dir, scratch.err
 }
 
-// Binary returns the path of the program, built at the first call. The Go build cache makes the second package's build
-// cheap; sharing one file between packages would need a lock and an owner.
+// Binary returns the path of the program, built at the first call.
 func Binary(tb testing.TB) string {
 	tb.Helper()
 	if os.Getenv("AYDER_TEST_IN_PROCESS") == "1" {
@@ -75,8 +74,10 @@ func Build(dir string) (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "ayder")
-	args := append([]string{"build", "-o", bin}, strings.Fields(os.Getenv("AYDER_BUILD_FLAGS"))...)
-	cmd := exec.Command("go", append(args, "./cmd/ayder")...)
+	// Unlike go build, go run keeps the linked program in the build cache, so only the first package pays for linking.
+	// Instead of running the program, it has a shell copy it.
+	args := append([]string{"run", "-exec", `sh -c 'cp "$0" "$1"'`}, strings.Fields(os.Getenv("AYDER_BUILD_FLAGS"))...)
+	cmd := exec.Command("go", append(args, "./cmd/ayder", bin)...)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)

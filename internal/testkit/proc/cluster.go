@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // Node is the name and the addresses of a cluster's member.
@@ -39,11 +41,11 @@ type Cluster []Node
 func LocalCluster(nodes int) (Cluster, error) {
 	c := make(Cluster, nodes)
 	for i := range c {
-		port, err := FreePorts(2)
+		port, err := testkit.FreePorts(2)
 		if err != nil {
 			return nil, err
 		}
-		c[i] = Node{ID: "n" + strconv.Itoa(i+1), Host: Loopback, RaftPort: port, HTTPPort: port + 1}
+		c[i] = Node{ID: "n" + strconv.Itoa(i+1), Host: testkit.Loopback, RaftPort: port, HTTPPort: port + 1}
 	}
 	return c, nil
 }
@@ -70,8 +72,8 @@ func (c Cluster) Options(self int, o Options) Options {
 }
 
 // Leader asks all nodes at once and returns the index of the one that leads, or -1. A deposed leader may not know it
-// yet, so the highest term counts. A node that does not answer within timeout does not lead.
-func (c Cluster) Leader(dial func(addr string) (*Client, error), timeout time.Duration) (leader int, term uint64) {
+// yet, so the highest term counts. A node that does not answer in time does not lead.
+func (c Cluster) Leader(dial func(addr string) (*testkit.Client, error), wait time.Duration) (leader int, term uint64) {
 	terms := make([]uint64, len(c))
 	var asked sync.WaitGroup
 	for i, n := range c {
@@ -81,7 +83,7 @@ func (c Cluster) Leader(dial func(addr string) (*Client, error), timeout time.Du
 				return
 			}
 			defer client.Close()
-			client.Timeout = timeout
+			client.Timeout = wait
 			if r, err := client.Get("/metrics_ha"); err == nil {
 				terms[i] = leaderTerm(string(r.Body))
 			}

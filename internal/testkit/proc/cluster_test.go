@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"ayder/internal/testkit"
 )
 
 func TestLeader(t *testing.T) {
@@ -27,9 +29,9 @@ func TestLeader(t *testing.T) {
 			answer := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) }
 			s := httptest.NewServer(http.HandlerFunc(answer))
 			t.Cleanup(s.Close)
-			c = append(c, Node{Host: Loopback, HTTPPort: s.Listener.Addr().(*net.TCPAddr).Port})
+			c = append(c, Node{Host: testkit.Loopback, HTTPPort: s.Listener.Addr().(*net.TCPAddr).Port})
 		}
-		if got, term := c.Leader(Dial, HangGuard); got != test.leader || term != test.term {
+		if got, term := c.Leader(testkit.Dial, testkit.HangGuard); got != test.leader || term != test.term {
 			t.Errorf("%q: node %d leads in term %d", test.metrics, got, term)
 		}
 	}

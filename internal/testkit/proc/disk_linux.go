@@ -7,7 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
+
+	"ayder/internal/testkit"
 )
 
 // Disk is a file system private to the test, mounted from a file on a loop device.
@@ -91,12 +92,7 @@ func (d *Disk) Shutdown(flushLog bool) error {
 // Unmount detaches the disk. A process that was killed may hold files for a moment longer: io_uring
 // ends in the background.
 func (d *Disk) Unmount() (err error) {
-	for range umountTries {
-		if err = command("umount", d.Mount); err == nil {
-			return nil
-		}
-		time.Sleep(10 * pollEvery)
-	}
+	testkit.Within(umountWait, func() bool { err = command("umount", d.Mount); return err == nil })
 	return err
 }
 

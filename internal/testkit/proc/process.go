@@ -2,6 +2,7 @@ package proc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // Command says how to start a server of any kind.
@@ -66,19 +69,18 @@ func (p *Process) State() *os.ProcessState {
 var ErrEnded = errors.New("the server has ended")
 
 // Await polls until ok. It fails if the process or ctx ends first.
-func (p *Process) Await(ctx context.Context, every time.Duration, ok func() bool) error {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-p.done:
-			return fmt.Errorf("%w: %v", ErrEnded, p.State())
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+func (p *Process) Await(ctx context.Context, ok func() bool) error {
+	var ended error
+	err := testkit.Poll(ctx, func() bool {
+		if ok() {
+			return true
 		}
-	}
-	return nil
+		if !p.Alive() {
+			ended = fmt.Errorf("%w: %v", ErrEnded, p.State())
+		}
+		return ended != nil
+	})
+	return cmp.Or(err, ended)
 }
 
 // Kill ends the server with SIGKILL and waits until it is gone. Killing one that has ended is fine.
@@ -86,7 +88,7 @@ func (p *Process) Kill() error {
 	if err := p.SignalIfAlive(syscall.SIGKILL); err != nil {
 		return err
 	}
-	_, err := p.Exit(HangGuard)
+	_, err := p.Exit(testkit.HangGuard)
 	return err
 }
 

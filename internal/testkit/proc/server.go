@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 // Options say how to start a server.
@@ -41,7 +43,7 @@ func Start(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.WaitReady(HangGuard); err != nil {
+	if err := s.WaitReady(testkit.HangGuard); err != nil {
 		return nil, errors.Join(err, s.Kill())
 	}
 	return s, nil
@@ -50,13 +52,13 @@ func Start(o Options) (*Server, error) {
 // Launch starts a server and does not wait.
 func Launch(o Options) (*Server, error) {
 	if o.Port == 0 {
-		port, err := FreePort()
+		port, err := testkit.FreePort()
 		if err != nil {
 			return nil, err
 		}
 		o.Port = port
 	}
-	addr := net.JoinHostPort(cmp.Or(o.Host, Loopback), strconv.Itoa(o.Port))
+	addr := net.JoinHostPort(cmp.Or(o.Host, testkit.Loopback), strconv.Itoa(o.Port))
 	p, err := Spawn(Command{Argv: slices.Concat(o.Wrap, o.command(addr)), Env: append(Environment(), o.Env...)})
 	if err != nil {
 		return nil, fmt.Errorf("start a server: %w", err)
@@ -100,10 +102,10 @@ func (s *Server) Ready() (int, error) {
 	return r.Status, err
 }
 
-func (s *Server) askReady() (Response, error) {
-	c, err := Dial(s.Addr)
+func (s *Server) askReady() (testkit.Response, error) {
+	c, err := testkit.Dial(s.Addr)
 	if err != nil {
-		return Response{}, err
+		return testkit.Response{}, err
 	}
 	defer c.Close()
 	return c.Get("/ready")
@@ -112,7 +114,7 @@ func (s *Server) askReady() (Response, error) {
 func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if err := s.Await(ctx, pollEvery, ok); err != nil {
+	if err := s.Await(ctx, ok); err != nil {
 		return fmt.Errorf("the server %s (limit %v): %w\n%s", what, timeout, err, s.Log())
 	}
 	return nil
@@ -120,7 +122,7 @@ func (s *Server) poll(timeout time.Duration, what string, ok func() bool) error 
 
 // Stop asks the server to stop, which it must do with exit status 0.
 func (s *Server) Stop() error {
-	code, err := s.Terminate(HangGuard)
+	code, err := s.Terminate(testkit.HangGuard)
 	if err == nil && code != 0 {
 		err = fmt.Errorf("SIGTERM: exit status %d\n%s", code, s.Log())
 	}
@@ -164,9 +166,9 @@ func (s *Server) Again(tb testing.TB) *Server {
 }
 
 // Connect opens a connection to the server that is closed when the test ends.
-func (s *Server) Connect(tb testing.TB) *Client {
+func (s *Server) Connect(tb testing.TB) *testkit.Client {
 	tb.Helper()
-	c, err := Dial(s.Addr)
+	c, err := testkit.Dial(s.Addr)
 	if err != nil {
 		tb.Fatalf("%v\n%s", err, s.Log())
 	}

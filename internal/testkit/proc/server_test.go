@@ -7,11 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"ayder/internal/testkit"
 )
 
 func options(tb testing.TB) Options {
@@ -26,7 +27,7 @@ func TestRunWaitsUntilReadyAndKeepsWhatWasSaid(t *testing.T) {
 	if status, err := s.Ready(); status != 200 || err != nil {
 		t.Errorf("/ready: %d, %v", status, err)
 	}
-	if err := s.WaitLog("--data-dir "+o.Dir, HangGuard); err != nil {
+	if err := s.WaitLog("--data-dir "+o.Dir, testkit.HangGuard); err != nil {
 		t.Error(err)
 	}
 	if !strings.Contains(s.Log(), "--loops 2") {
@@ -51,7 +52,7 @@ func TestLoopsByTheVariable(t *testing.T) {
 
 func TestTerminateReturnsTheExitStatus(t *testing.T) {
 	s := Run(t, options(t))
-	if code, err := s.Terminate(HangGuard); code != 7 || err != nil {
+	if code, err := s.Terminate(testkit.HangGuard); code != 7 || err != nil {
 		t.Errorf("exit status %d, %v", code, err)
 	}
 	if s.Alive() {
@@ -76,7 +77,7 @@ func TestABugIsAnErrorOfTheEnd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.WaitLog(said+"\n", HangGuard); err != nil {
+		if err := s.WaitLog(said+"\n", testkit.HangGuard); err != nil {
 			t.Error(err)
 		}
 		if err := s.Kill(); err == nil || !strings.Contains(err.Error(), said) {
@@ -95,7 +96,7 @@ func TestKillEndsWhatIgnoresSIGTERM(t *testing.T) {
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if code, err := s.Exit(HangGuard); code != -1 || err != nil {
+	if code, err := s.Exit(testkit.HangGuard); code != -1 || err != nil {
 		t.Errorf("exit status %d, %v", code, err)
 	}
 }
@@ -149,40 +150,6 @@ func TestServersDoNotInheritTheProductsSettings(t *testing.T) {
 	if strings.Contains(text, "AYDER_LOOPS") || strings.Contains(text, "RF_") ||
 		!strings.Contains(text, "AYDER_CONNS=5") {
 		t.Errorf("the server's environment: %s", text)
-	}
-}
-
-// Ports are outside the range of outgoing connections, and no two processes get the same.
-func TestFreePorts(t *testing.T) {
-	self, seen := Self(t), map[int]bool{}
-	note := func(first, n int) {
-		for port := first; port < first+n; port++ {
-			if port < portMin || port >= portMax || seen[port] {
-				t.Fatalf("port %d: it has been handed out: %v", port, seen[port])
-			}
-			seen[port] = true
-		}
-	}
-	for i := range portBlock {
-		n := 1 + i%4
-		first, err := FreePorts(n)
-		if err != nil {
-			t.Fatal(err)
-		}
-		note(first, n)
-		if n == 4 { // others take turns with this one
-			out, err := exec.Command(self, "port").Output()
-			if err != nil {
-				t.Fatal(err)
-			}
-			port, err := strconv.Atoi(string(out))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if seen[port] {
-				t.Fatalf("another process was given port %d as well", port)
-			}
-		}
 	}
 }
 

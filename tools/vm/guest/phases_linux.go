@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 	"ayder/tools/vm/console"
 )
@@ -43,7 +44,7 @@ func (g *guest) start() (err error) {
 	if g.server, err = proc.Start(g.options); err != nil {
 		return err
 	}
-	c, err := proc.Dial(g.server.Addr)
+	c, err := testkit.Dial(g.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (g *guest) verify() error {
 	if err := g.check(); err != nil {
 		return err
 	}
-	c, err := proc.Dial(g.server.Addr)
+	c, err := testkit.Dial(g.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -156,7 +157,7 @@ func (g *guest) stop() error {
 
 // prepare makes the topic, a key and a group's place.
 func (g *guest) prepare() error {
-	c, err := proc.Dial(g.server.Addr)
+	c, err := testkit.Dial(g.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -192,12 +193,12 @@ func (g *guest) produce(ctx context.Context, tick func(partition int, fresh uint
 }
 
 func (g *guest) produceOne(partition int, on func(fresh uint64) bool) error {
-	c, err := proc.Dial(g.server.Addr)
+	c, err := testkit.Dial(g.server.Addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	offset, err := c.Each(topic, partition, 0, func(*proc.Message) error { return nil })
+	offset, err := c.Each(topic, partition, 0, func(*testkit.Message) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -226,7 +227,7 @@ func (g *guest) produceOne(partition int, on func(fresh uint64) bool) error {
 
 // check reads everything there is and compares it.
 func (g *guest) check() error {
-	c, err := proc.Dial(g.server.Addr)
+	c, err := testkit.Dial(g.server.Addr)
 	if err != nil {
 		return err
 	}
@@ -234,7 +235,7 @@ func (g *guest) check() error {
 	var ends []string
 	for p := range partitions {
 		next := uint64(0)
-		end, err := c.Each(topic, p, 0, func(m *proc.Message) error {
+		end, err := c.Each(topic, p, 0, func(m *testkit.Message) error {
 			if want := payload(p, next); m.Offset != next || !bytes.Equal(m.ValueB64, want) {
 				return fmt.Errorf("partition %d offset %d: message %d is %q, want %q",
 					p, next, m.Offset, m.ValueB64, want)
@@ -254,7 +255,7 @@ func (g *guest) check() error {
 		if err != nil || page.Status != 200 {
 			return fmt.Errorf("the group of partition %d: %s, %w", p, page.String(), err)
 		}
-		var place proc.Page
+		var place testkit.Page
 		if err := page.JSON(&place); err != nil || place.Committed != groupAt {
 			return fmt.Errorf("the group of partition %d is at %d: %w", p, place.Committed, err)
 		}

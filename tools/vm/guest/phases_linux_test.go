@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"ayder/internal/testkit"
 	"ayder/internal/testkit/proc"
 	"ayder/tools/vm/console"
 )
@@ -45,7 +46,7 @@ func TestPhases(t *testing.T) {
 		t.Skip("builds and starts the program")
 	}
 	h := &host{}
-	port, err := proc.FreePort()
+	port, err := testkit.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

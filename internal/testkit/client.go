@@ -1,4 +1,4 @@
-package proc
+package testkit
 
 import (
 	"bufio"
@@ -11,6 +11,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+)
+
+const (
+	readerBytes    = 64 << 10 // of a client's connection
+	headBytesMax   = 64 << 10 // a response's head
+	answerBytesMax = 64 << 20 // a response's body
 )
 
 // Client is one keep-alive connection. It is for one goroutine; sending and receiving may be done by two.

@@ -1,4 +1,4 @@
-package proc
+package testkit
 
 import (
 	"errors"
@@ -10,6 +10,14 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+)
+
+// The ports lie below the range that the kernel gives to outgoing connections, where one of thousands of clients may
+// sit on any.
+const (
+	portMin   = 10_000
+	portMax   = 32_000
+	portBlock = 200 // ports that a process takes at once
 )
 
 // Ports are allocated in blocks, each owned by one process until it exits, through a file lock. So another package's

@@ -1,0 +1,12 @@
+// Package testkit holds what tests, tools and benchmarks share however their servers run: a client, free ports, the way
+// to wait for a condition, and the size of a test run. Package proc starts servers as processes, and package servertest
+// inside a test's own process.
+//
+// The client deliberately avoids net/http: a test of a server's HTTP must control which bytes go out in which segment,
+// and must see responses exactly as they arrive.
+//
+// These variables choose how much is tested:
+//
+//	AYDER_TEST_ALL=1    also run the tests that are too slow for a plain go test, as .ci/run does
+//	AYDER_TEST_LONG=1   run all tests in their long form, as .ci/run full does
+package testkit
