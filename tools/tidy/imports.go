@@ -61,7 +61,7 @@ var arrows = map[string][]string{
 	"broker/problem":    {},
 	"broker/brokertest": {"aof", "netpoll", "internal/record"},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
-	"engine": {"internal/record"},
+	"engine": {"internal/codec", "internal/record"},
 	// Sockets in, bytes out; knows no HTTP.
 	"netpoll": {"internal/uring", "internal/mailbox"},
 	// Knows nobody.
@@ -76,21 +76,23 @@ var arrows = map[string][]string{
 	// Raft around the same log.
 	"raftlog": {"aof", "aof/repair", "internal/record"},
 
-	"internal/record":      {},
-	"internal/uring":       {},
-	"internal/mailbox":     {},
-	"internal/timing":      {},
-	"internal/metrics":     {"internal/timing"}, // renders its snapshots
-	"internal/auth":        {"internal/units", "internal/textfile"},
-	"internal/certs/...":   {"internal/certs/..."},
-	"internal/textfile":    {},
-	"internal/units":       {},
-	"internal/console":     {},
-	"internal/jsonscan":    {},
-	"internal/cloudevent":  {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
-	"internal/strictjson":  {"internal/jsonscan", "internal/textfile"},
-	"internal/query":       {"internal/jsonscan", "internal/strictjson", "internal/textfile"}, // records in, rows out
-	"internal/schema":      {"internal/query", "internal/jsonscan", "internal/textfile"},      // decodes its input
+	"internal/record":     {},
+	"internal/codec":      {},
+	"internal/uring":      {},
+	"internal/mailbox":    {},
+	"internal/timing":     {},
+	"internal/metrics":    {"internal/timing"}, // renders its snapshots
+	"internal/auth":       {"internal/units", "internal/textfile"},
+	"internal/certs/...":  {"internal/certs/..."},
+	"internal/textfile":   {},
+	"internal/units":      {},
+	"internal/console":    {},
+	"internal/jsonscan":   {},
+	"internal/cloudevent": {"internal/jsonscan", "internal/record", "internal/textfile"}, // events as messages
+	"internal/strictjson": {"internal/jsonscan", "internal/textfile"},
+	// Records in, rows out.
+	"internal/query":       {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
+	"internal/schema":      {"internal/query", "internal/jsonscan", "internal/textfile"}, // decodes its input
 	"internal/invariant":   {},
 	"internal/testkit/...": {"internal/testkit/..."}, // for tests and tools
 	"aof/aoftest":          {"aof"},                  // for tests: an aof.FS in memory

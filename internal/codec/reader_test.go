@@ -1,0 +1,63 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+)
+
+type sample struct {
+	flag      bool
+	u8        uint8
+	u16       uint16
+	u32       uint32
+	u64, uvar uint64
+	signed    int64
+	text      string
+}
+
+func readSample(r *Reader) sample {
+	return sample{
+		r.Bool(), r.Uint8(), r.Uint16(), r.Uint32(), r.Uint64(), r.Uvarint(), r.Varint(), string(r.Prefixed()),
+	}
+}
+
+func TestReadsWholeInputAndNoPrefixOfIt(t *testing.T) {
+	le := binary.LittleEndian
+	b := le.AppendUint64(le.AppendUint32(le.AppendUint16([]byte{1, 2}, 0x0304), 0x05060708), 1<<63|9)
+	b = append(binary.AppendVarint(binary.AppendUvarint(b, 300), -300), "\x02hi"...)
+
+	r := NewReader(b)
+	want := sample{true, 2, 0x0304, 0x05060708, 1<<63 | 9, 300, -300, "hi"}
+	if got := readSample(&r); got != want || !r.Done() {
+		t.Fatalf("read %+v, done %v", got, r.Done())
+	}
+	for size := range b {
+		r := NewReader(b[:size])
+		if readSample(&r); !r.Failed() || r.Done() {
+			t.Errorf("%d of %d bytes were accepted", size, len(b))
+		}
+	}
+}
+
+func TestReturnsZerosAfterAFailure(t *testing.T) {
+	for name, fail := range map[string]func(*Reader){
+		"too many bytes":   func(r *Reader) { r.Bytes(1 << 63) },
+		"invalid bool":     func(r *Reader) { r.Bool() },
+		"overlong uvarint": func(r *Reader) { r.Uvarint() },
+		"overlong varint":  func(r *Reader) { r.Varint() },
+		"requirement":      func(r *Reader) { r.Require(false) },
+	} {
+		r := NewReader(bytes.Repeat([]byte{0xff}, 64))
+		if fail(&r); !r.Failed() || r.Len() != 0 || readSample(&r) != (sample{}) {
+			t.Errorf("%s: the reader continues", name)
+		}
+	}
+}
+
+func TestAppendingToAResultLeavesTheInput(t *testing.T) {
+	r := NewReader([]byte("abc"))
+	if got := append(r.Bytes(1), 'x'); string(got) != "ax" || r.Done() || string(r.Rest()) != "bc" || !r.Done() {
+		t.Fatal("the input was overwritten")
+	}
+}
