@@ -14,10 +14,10 @@ RUN make build VERSION="$VERSION" REVISION="$REVISION" && mkdir -p /image/data /
 
 # Makes the certificates for mutual TLS between cluster nodes; deploy/compose-cluster.yml runs it first.
 FROM build AS certs
-RUN CGO_ENABLED=0 go build -trimpath -o /certs ./tools/certs && mkdir /run/certs && chown 65532:65532 /run/certs
+RUN mkdir /run/certs && chown 65532:65532 /run/certs
 USER 65532:65532
 VOLUME /run/certs
-ENTRYPOINT ["/certs", "-dir", "/run/certs"]
+ENTRYPOINT ["/image/ayder", "certs", "--dir", "/run/certs"]
 
 FROM scratch
 COPY --from=build --chown=65532:65532 /image/ /

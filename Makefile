@@ -24,7 +24,7 @@ ARM64_ALL      ?= ./...
 ARM64_PACKAGES := ./httpparse ./internal/record ./internal/mailbox ./internal/timing ./internal/testkit/proc ./aof ./aof/internal/... ./engine
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race lint fuzz bench cluster soak verify release kafka giouring arm64 arm64-all arm64-vm openapi-lint golangci clean
+.PHONY: help build test race lint fuzz bench cluster soak verify release kafka giouring arm64 arm64-all arm64-vm openapi-lint clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1|/p' $(MAKEFILE_LIST) | while IFS='|' read -r name text; do \
@@ -109,9 +109,6 @@ openapi-lint: ## lint docs/openapi.yaml by redocly, which npm fetches into a tem
 		dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && cp tools/openapi/package*.json "$$dir" && \
 		npm --prefix "$$dir" ci --silent --no-audit --no-fund && \
 		REDOCLY_TELEMETRY=off "$$dir/node_modules/.bin/redocly" lint --config tools/openapi/redocly.yaml docs/openapi.yaml
-
-golangci: ## run golangci-lint with .golangci.yml; slow to build the first time
-	$(GO) tool -modfile=tools/golangci.mod golangci-lint run ./...
 
 clean: ## remove what was built
 	rm -rf bin

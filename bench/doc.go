@@ -14,7 +14,6 @@
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	procfs/        processor time and memory of a process
 //	plot/          .hgrm files to one SVG picture
-//	wrk/           scripts for wrk and wrk2, to check ayder-bench against another client
 //	run.sh         builds and runs suite; `make bench` calls it
 //	compare.sh     compares builds of ayder with each other
 //	slowdisk/      a file system whose syncs take a set time

@@ -9,12 +9,12 @@
 #             three nodes: cluster leader failover rejoin idle3 kafka3
 #             against the release, or COMPARE: compare compare3 tails tails3 collector
 #             other tools: scale queues backlog appends readers streams clients
-#             only if named: live query clients3
+#             only if named: clients3
 #   EXTRAS    if set, adds what the page does not show: evio, mTLS, write concerns, more loops and disks
 #   ROUNDS    rounds (as planned in bench/suite/parts.go), and DUR the length of a measurement (1s; wrk takes whole seconds)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)
-#   MESSAGES  of the parts restart and rejoin (8000000), QUERY_MESSAGES of the part query (1000000)
+#   MESSAGES  of the parts restart and rejoin (8000000)
 #   LEADER_D  how long the part leader lasts (10s), KILLS of the part failover (10)
 #   REJOIN_MESSAGES  that a follower misses in the part rejoin (1000000)
 #   SHRINK    divides the other tools' numbers of topics, jobs, streams and records (1)
@@ -89,8 +89,8 @@ get_floor() {
 }
 
 [ -x "$AYDER" ] || go build -o "$AYDER" ./cmd/ayder
-go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/live ./bench/nethttp ./bench/plot ./bench/suite \
-	./bench/scale ./bench/queues ./bench/streams ./tools/certs
+go build -buildvcs=false -o "$BIN/" ./bench/ayder-bench ./bench/nethttp ./bench/plot ./bench/suite \
+	./bench/scale ./bench/queues ./bench/streams
 case " ${PARTS:-clients} " in *" clients"*) go build -C bench/kafka -buildvcs=false -o "$BIN/kafka-clients" . ;; esac
 for peer in ${PEERS-release redis nats etcd kafka floor reference}; do
 	"get_$peer" || echo "$peer is not available and is left out" >&2
@@ -99,11 +99,11 @@ done
 exec "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$ROUNDS"} ${DUR:+-d "$DUR"} \
 	${EXTRAS:+-extras} ${SHRINK:+-shrink "$SHRINK"} -tools "$BIN" -reference "${REFERENCE:-}" \
 	${WARMUP:+-warmup "$WARMUP"} ${PAUSE:+-pause "$PAUSE"} ${CALM:+-calm "$CALM"} \
-	${MESSAGES:+-messages "$MESSAGES"} ${QUERY_MESSAGES:+-query-messages "$QUERY_MESSAGES"} \
+	${MESSAGES:+-messages "$MESSAGES"} \
 	${LEADER_D:+-leader-d "$LEADER_D"} ${KILLS:+-kills "$KILLS"} \
 	${REJOIN_MESSAGES:+-rejoin-messages "$REJOIN_MESSAGES"} \
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
-	-live "$BIN/live" -nethttp "$BIN/nethttp" -plot "$BIN/plot" -certs "$BIN/certs" \
+	-nethttp "$BIN/nethttp" -plot "$BIN/plot" \
 	-kafka "${KAFKA:-}" ${KAFKA_WARMUP:+-kafka-warmup "$KAFKA_WARMUP"} \
 	-iggy "${IGGY:-}" \
 	-redis "${REDIS:-}" -nats "${NATS:-}" -floor "${FLOOR:-}" -etcd "${ETCD:-}" -etcd-bench "${ETCD_BENCH:-}"

@@ -30,7 +30,7 @@ services:
   certs:
     build: {context: .., target: certs}
     image: ayder-certs
-    command: ["-keep", "node1=node1", "node2=node2", "node3=node3"]
+    command: ["--keep", "node1=node1", "node2=node2", "node3=node3"]
     volumes: [certs:/run/certs]
 
   node1:

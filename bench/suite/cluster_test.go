@@ -353,8 +353,8 @@ func TestSettle(t *testing.T) {
 }
 
 func TestClusterSpecs(t *testing.T) {
-	l := testLab(t, settings{bench: "x", ayder: "ayder", nats: "nats-server", nodeFlags: []string{"--flag"}})
-	for name, want := range map[string]int{threePlain: 3, natsR3: 3, threeTLS: 0, etcdThree: 0} {
+	l := testLab(t, settings{bench: "x", ayder: "/no/ayder", nats: "nats-server", nodeFlags: []string{"--flag"}})
+	for name, want := range map[string]int{threePlain: 3, natsR3: 3, etcdThree: 0} {
 		specs, isCluster, err := l.clusterSpecs(name, t.TempDir())
 		if err != nil || !isCluster || len(specs) != want {
 			t.Errorf("%s: %d nodes, %t, %v", name, len(specs), isCluster, err)
@@ -363,7 +363,6 @@ func TestClusterSpecs(t *testing.T) {
 	if _, isCluster, err := l.clusterSpecs(uring, t.TempDir()); isCluster || err != nil {
 		t.Errorf("a single node: %t, %v", isCluster, err)
 	}
-	l.certs = "/no/such/program"
 	if _, _, err := l.clusterSpecs(threeTLS, t.TempDir()); err == nil {
 		t.Error("certificates without a program")
 	}
@@ -372,7 +371,7 @@ func TestClusterSpecs(t *testing.T) {
 // TestClusterRounds plays the part with everything faked but the orchestration.
 func TestClusterRounds(t *testing.T) {
 	l := testLab(t, settings{
-		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), certs: role(t, "certs-role"), rounds: 2,
+		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), rounds: 2,
 		duration: time.Second,
 	})
 	p, _ := findPart("cluster")
@@ -407,10 +406,10 @@ func TestClusterRounds(t *testing.T) {
 // TestClusterGoesOnWithoutOne: a cluster that fails is told and does not cost the others.
 func TestClusterGoesOnWithoutOne(t *testing.T) {
 	l := testLab(t, settings{
-		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), certs: "/no/such/program", rounds: 1,
+		bench: role(t, "bench-role"), ayder: role(t, "serve-role"), floor: "/no/such/program", rounds: 1,
 		duration: time.Second,
 	})
-	if err := runCluster(l); err == nil || !strings.Contains(err.Error(), threeTLS) {
+	if err := runCluster(l); err == nil || !strings.Contains(err.Error(), floorThree) {
 		t.Errorf("error %v", err)
 	}
 	if l.find("cluster", threePlain, "400").rounds != 1 {

@@ -55,7 +55,7 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 		}
 	case name == threePlain:
 		specs, err = peers.AyderCluster("ayder-3", l.ayder, dir, "", clusterNodes, l.nodeFlags...)
-	case name == threeTLS && l.certs != "":
+	case name == threeTLS:
 		certs := filepath.Join(dir, "certs")
 		if err = l.certify(certs); err == nil {
 			specs, err = peers.AyderCluster("ayder-3-tls", l.ayder, dir, certs, clusterNodes, l.nodeFlags...)
@@ -70,7 +70,7 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 		specs, err = peers.Kafka(l.kafka, dir, 1)
 	case name == kafkaThree && l.kafka != "":
 		specs, err = peers.Kafka(l.kafka, dir, clusterNodes)
-	case isThree || name == threeTLS || name == natsR3:
+	case isThree || name == natsR3:
 		fmt.Fprintf(l.log, "%s is not here and is left out\n", name)
 	default:
 		return nil, false, nil
@@ -80,11 +80,11 @@ func (l *lab) clusterSpecs(name, dir string) (specs []peers.Spec, isCluster bool
 
 // certify makes the certificates of a cluster's nodes.
 func (l *lab) certify(dir string) error {
-	args := []string{"-dir", dir}
+	args := []string{"certs", "--dir", dir}
 	for i := range clusterNodes {
 		args = append(args, fmt.Sprintf("n%d=127.0.0.1", i+1))
 	}
-	if text, err := exec.CommandContext(l.ctx, l.certs, args...).CombinedOutput(); err != nil {
+	if text, err := exec.CommandContext(l.ctx, l.ayder, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("certificates: %w: %s", err, text)
 	}
 	return nil

@@ -57,8 +57,7 @@ type settings struct {
 	out      string
 	messages int64 // of the restart and rejoin parts
 
-	queryMessages int64         // of the query part
-	calm          time.Duration // files at rest for so long before a cluster is measured
+	calm time.Duration // files at rest for so long before a cluster is measured
 
 	leaderTime     time.Duration // of the leader part
 	kills          int           // of the failover part
@@ -71,9 +70,9 @@ type settings struct {
 
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, nethttp, plot, redis, nats, floor string
-	live, wrk, iggy                                 string
+	wrk, iggy                                       string
 	tools, reference                                string
-	etcd, etcdBench, certs                          string
+	etcd, etcdBench                                 string
 	floorMiB                                        int
 }
 
@@ -98,12 +97,10 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	s.clusterFlags(f)
 	nodeFlags := f.String("node-flags", "", "further `flags` of ayder's clusters and of -compare, separated by blanks")
 	f.Int64Var(&s.messages, "messages", 8_000_000, "of the restart and rejoin parts")
-	f.Int64Var(&s.queryMessages, "query-messages", 1_000_000, "of the query part; a tenth on each side of its join")
 	f.StringVar(&s.ayder, "ayder", "bin/ayder", "server `program`")
 	f.StringVar(&s.bench, "bench", "", "ayder-bench `program`")
 	f.StringVar(&s.wrk, "wrk", "", "wrk `program`")
 	f.StringVar(&s.nethttp, "nethttp", "", "comparison `program` for pages")
-	f.StringVar(&s.live, "live", "", "`program` that follows (bench/live)")
 	f.StringVar(&s.plot, "plot", "", "plot `program`")
 	f.StringVar(&s.redis, "redis", "", "redis-server `program`")
 	f.StringVar(&s.nats, "nats", "", "nats-server `program`")
@@ -132,7 +129,6 @@ func (s *settings) clusterFlags(f *flag.FlagSet) {
 	f.Int64Var(&s.rejoinMessages, "rejoin-messages", 1_000_000, "that a follower misses")
 	f.StringVar(&s.etcd, "etcd", "", "etcd `program`")
 	f.StringVar(&s.etcdBench, "etcd-bench", "", "its load generator, a `program`")
-	f.StringVar(&s.certs, "certs", "", "`program` that makes certificates (tools/certs)")
 }
 
 // check refuses what could not run.

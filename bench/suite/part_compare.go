@@ -149,19 +149,18 @@ func (c comparison) runTails(l *lab) error {
 			}
 			node = g.nodes[leader]
 		}
-		q := queryBench{lab: l, part: c.part, base: "http://" + node.Addr}
-		if err := errors.Join(q.fill("orders", queryLimit), l.settle(l.dirs[server])); err != nil {
+		if err := errors.Join(fillOrders(node.Addr), l.settle(l.dirs[server])); err != nil {
 			return err
 		}
 		for _, rate := range openRates {
 			load := cell{server, rateLoad(rate), []string{"-c", "64", "-rate", strconv.Itoa(rate)}}
 			if c != collector {
-				if err := q.produce(load, round, false); err != nil {
+				if err := l.once(c.part, load, round); err != nil {
 					return err
 				}
 			}
 			before := l.collections(node)
-			if err := q.produce(load, round, true); err != nil {
+			if err := l.onceBesideQueries(c.part, node.Addr, load, round); err != nil {
 				return err
 			}
 			l.fact(c.part+" collections "+server, float64(l.collections(node)-before))

@@ -25,8 +25,6 @@ func parts() []part {
 		{"ndjson", "NDJSON", ndjsonAbout, runNDJSON, reportNDJSON},
 		{"consume", "Consume", consumeAbout, runConsume, reportConsume},
 		{"loops", "Many loops", loopsAbout, runLoops, reportLoops},
-		{"live", "Live reads", liveAbout, runLive, reportLive},
-		{"query", "Queries", queryAbout, runQuery, reportQuery},
 		{"idle", "Idle server", idleAbout, runIdle, reportIdle},
 		{"restart", "Restart", restartAbout, runRestart, reportRestart},
 		{"cluster", "Clusters of three", clusterAbout, runCluster, reportCluster},

@@ -27,8 +27,8 @@ func TestRealCluster(t *testing.T) {
 		nodeFlags: []string{"--segment-bytes", "4MiB", "--body-bytes", "1MiB"},
 		rounds:    1, duration: time.Second, leaderTime: 300 * time.Millisecond, kills: 1,
 		rejoinMessages: 2000, messages: 5000,
-		parts:         testkit.BriefOrLong([]string{"failover"}, []string{"query", "leader", "failover", "rejoin"}),
-		queryMessages: 20_000,
+		parts:  testkit.BriefOrLong([]string{"failover"}, []string{"tails", "leader", "failover", "rejoin"}),
+		builds: []string{filepath.Join(bin, "ayder")},
 	})
 	for _, name := range l.parts {
 		p, _ := findPart(name)
@@ -37,7 +37,7 @@ func TestRealCluster(t *testing.T) {
 		}
 	}
 	wants := map[string][]string{
-		"query":    {"| filter and aggregate |", "| closed loop, beside queries |"},
+		"tails":    {"| 5 k/s, beside queries | ayder A |"},
 		"leader":   {"## A leader at a fixed rate", "| commit |", "leader-5000.svg"},
 		"failover": {"| 1 kills |", "missing on any node | ≤ 0 | 0 | met |"},
 		"rejoin":   {"missed 2000 messages", "| messages still there | ≥ 5000 | 5000 | met |"},

@@ -27,8 +27,6 @@ func TestMain(m *testing.M) {
 		playServer(os.Args[1:])
 	case "queues":
 		os.Exit(playQueues(os.Args[1:]))
-	case "certs-role":
-		os.Exit(0)
 	default:
 		os.Exit(m.Run())
 	}
@@ -61,6 +59,9 @@ func playQueues(args []string) int {
 
 // playServer listens where `--listen ADDR` says.
 func playServer(args []string) {
+	if args[0] == "certs" {
+		os.Exit(0)
+	}
 	for i, arg := range args {
 		if arg == "--listen" {
 			_ = http.ListenAndServe(args[i+1], http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -262,7 +262,6 @@ func TestImageContextHasWhatTheBuildNeeds(t *testing.T) {
 		proc.CopySource(t, dir, name)
 	}
 	mustRun(t, dir, "make", "build", "VERSION=image", "REVISION=")
-	mustRun(t, dir, "go", "build", "-o", filepath.Join(dir, "certs-tool"), "./tools/certs")
 	if out := mustRun(t, dir, filepath.Join(dir, "bin/ayder"), "version"); !strings.Contains(out, "image") {
 		t.Error(out)
 	}

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes the cluster's certificate authority and a certificate for each node, in run/certs. It takes the flags of
-# tools/certs: "certs.sh -renew" replaces the nodes' certificates.
+# "ayder certs": "certs.sh --renew" replaces the nodes' certificates.
 set -eu
 cd "$(dirname "$0")/../.."
-exec go run ./tools/certs -dir deploy/cluster/run/certs "$@" node1=127.0.0.1 node2=127.0.0.1 node3=127.0.0.1
+exec bin/ayder certs --dir deploy/cluster/run/certs "$@" node1=127.0.0.1 node2=127.0.0.1 node3=127.0.0.1

@@ -5,7 +5,7 @@
 //
 // Each number in -ports is a node: node1, node2 and so on, which listens on that port for the other nodes and on the
 // next one for clients, all on 127.0.0.1. The first node creates the cluster and has the highest priority. The nodes
-// speak TLS with each other, with certificates made on the spot (tools/certs). Without -dir everything is in a
+// speak TLS with each other, with certificates made on the spot. Without -dir everything is in a
 // temporary directory that is removed at the end.
 //
 // It prints the nodes' addresses, then every change: a new leader, or a node that exited, with its last output. SIGINT

@@ -25,7 +25,7 @@ func (n Node) Addr() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.HTT
 // RaftAddr is host:port for the other nodes.
 func (n Node) RaftAddr() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.RaftPort)) }
 
-// TLSEnv has the node speak TLS with the others, with the files that tools/certs has made in dir.
+// TLSEnv has the node speak TLS with the others, with the files that "ayder certs" has made in dir.
 func (n Node) TLSEnv(dir string) []string {
 	file := filepath.Join(dir, n.ID)
 	return []string{
