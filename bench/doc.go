@@ -5,6 +5,7 @@
 //	peers/         how each compared server and cluster is started, as real processes
 //	peers/etcd/    etcd and its client, a module of its own
 //	peers/kafka/   names the jars of the Kafka broker for Maven
+//	floor/         a C program that does the least that a durable server can
 //	nethttp/       the consume page served the usual way, for comparison
 //	scale/         lists and starts with many topics, groups and keys; slow uploads
 //	streams/       durable streams: appends, many readers, a million streams

@@ -27,7 +27,6 @@
 #   PEERS     those to look for or build (release redis nats etcd kafka floor reference)
 #             Kafka needs Maven and Java 17 or later; the reference server of Durable Streams needs npm
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (3m)
-#   FLOOR_C   source of the floor program (../shared/floor/floor.c)
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
 #   RELEASE, REDIS, NATS, ETCD  programs to use instead of those that are found or built
 #
@@ -84,7 +83,7 @@ get_kafka() {
 }
 
 get_floor() {
-	[ -x "$BIN/floor" ] || cc -w -O2 -pthread -o "$BIN/floor" "${FLOOR_C:-../shared/floor/floor.c}" || return
+	cc -O2 -o "$BIN/floor" bench/floor/floor.c || return
 	FLOOR=$BIN/floor
 }
 

@@ -75,7 +75,7 @@ func FloorCluster(binary, dir string, count int) ([]Spec, error) {
 		}
 		s.Name += "-" + n.ID
 		if i > 0 {
-			s.Argv[2] = "9" // the mode of a follower
+			s.Argv[1] = "follower"
 			return s, nil
 		}
 		for _, follower := range nodes[1:] {

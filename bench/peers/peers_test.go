@@ -115,7 +115,7 @@ func TestArguments(t *testing.T) {
 		t.Errorf("redis: %s, %v", got, err)
 	}
 	f, err := Floor("floor", "127.0.0.1:9", "dir", 1024)
-	if got := strings.Join(f.Argv, " "); err != nil || got != "floor 9 2 dir/floor.log 1024" {
+	if got := strings.Join(f.Argv, " "); err != nil || got != "floor leader 9 dir/floor.log 1024" {
 		t.Errorf("floor: %s, %v", got, err)
 	}
 	dir := t.TempDir()

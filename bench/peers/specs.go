@@ -52,14 +52,13 @@ func NATS(binary, addr, dir string) (Spec, error) {
 	return Spec{Name: "nats", Addr: addr, Argv: []string{binary, "-c", file}, Ready: natsReady}, nil
 }
 
-// Floor is the least that a durable HTTP append can cost: a C program that groups
-// commits into a file of zeros (mode 2), mib MiB of them.
+// Floor is the least that a durable HTTP append can cost: bench/floor, with a file of mib MiB.
 func Floor(binary, addr, dir string, mib int) (Spec, error) {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return Spec{}, fmt.Errorf("floor: %w", err)
 	}
-	argv := []string{binary, port, "2", filepath.Join(dir, "floor.log"), strconv.Itoa(mib)}
+	argv := []string{binary, "leader", port, filepath.Join(dir, "floor.log"), strconv.Itoa(mib)}
 	return Spec{Name: "floor", Addr: addr, Argv: argv, Ready: connects}, nil
 }
 
