@@ -19,17 +19,16 @@ grep -Eq '^- ayder: .*[0-9a-f]{40}' "$run/report.md" && ! grep -q '^- ayder: .*d
 new=$(mktemp -d)
 trap 'rm -rf "$new"' EXIT
 mkdir "$new/pictures" "$new/results"
-go run ./bench/suite -page "$run/run.json" >"$new/page"
+go run ./bench/suite -from "$run/run.json" -out "$new/results"
+mv "$new/results/page.md" "$new/page"
 pictures=$run
 [ "$run" != "$(realpath bench/results)" ] || pictures=bench/pictures
 for picture in $(sed -n 's|^!\[.*](bench/pictures/\(.*\))$|\1|p' "$new/page"); do
 	cp "$pictures/$picture" "$new/pictures" || refuse "ayder does not build without its picture: run the part open"
 done
-cp "$run/run.json" "$new/results"
-sed '/^!\[/d' "$run/report.md" | cat -s >"$new/results/report.md"
 
 rm -rf bench/pictures bench/results
 cp -r "$new/pictures" "$new/results" bench/
 cp "$new/page" BENCHMARKS.md
-! grep -E '\*\*failed\*\*|\| not measured \|' BENCHMARKS.md >&2 || echo "these gaps are published with the rest" >&2
+! grep -E '\*\*failed\*\*|\| not measured \|' BENCHMARKS.md bench/results/report.md >&2 || echo "these gaps are published with the rest" >&2
 echo "wrote BENCHMARKS.md"

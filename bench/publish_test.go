@@ -12,9 +12,10 @@ import (
 const (
 	report = "- ayder: ayder v1 (0123456789012345678901234567890123456789)\n"
 	page   = "# New\n\n![latency](bench/pictures/new.svg)\n"
+	fakeGo = "#!/bin/sh\n" + `cp "${4%/*}"/r* "$6" && cp "$4" "$6/page.md"` // go run SUITE -from FILE -out DIR
 )
 
-// publish runs the script once for each directory, in a small tree whose go command only prints run.json. It returns
+// publish runs the script once for each directory, in a small tree whose go command only copies run.json. It returns
 // the page, and the names of pictures and results.
 func publish(t *testing.T, report, page string, dirs ...string) (published, files string, err error) {
 	t.Helper()
@@ -28,7 +29,7 @@ func publish(t *testing.T, report, page string, dirs ...string) (published, file
 	root := t.TempDir()
 	if err := os.CopyFS(root, fstest.MapFS{
 		"BENCHMARKS.md": {Data: []byte("old")}, "bench/publish.sh": {Data: read("publish.sh")},
-		"bin/go":                 {Data: []byte("#!/bin/sh\ncat \"$4\"\n"), Mode: 0o755},
+		"bin/go":                 {Data: []byte(fakeGo), Mode: 0o755},
 		"bench/pictures/old.svg": {}, "bench/results/old.json": {},
 		"run/report.md": {Data: []byte(report)}, "run/run.json": {Data: []byte(page)},
 		"run/new.svg": {}, "run/other.svg": {},

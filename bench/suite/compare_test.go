@@ -32,7 +32,7 @@ func TestBuildsAlternate(t *testing.T) {
 
 func TestComparisonReport(t *testing.T) {
 	l := testLab(t, settings{
-		builds: []string{"/no/ayder-" + release, "/no/ayder"}, wrk: "/no/wrk", parts: []string{"compare3", "tails"},
+		builds: []string{"ayder " + baseline, "/no/ayder"}, wrk: "/no/wrk", parts: []string{"compare3", "tails"},
 	})
 	add := func(part, server, load string, rate, cpu, p999 float64) {
 		node := result.Server{CPU: result.CPU{PerMillionS: cpu}}
@@ -60,7 +60,7 @@ func TestComparisonReport(t *testing.T) {
 	}
 	l.builds[0] = "/no/other"
 	if text := l.report(); strings.Contains(text, "| target |") {
-		t.Errorf("targets against a build that is not the release:\n%s", text)
+		t.Errorf("targets against a build that is not the baseline:\n%s", text)
 	}
 }
 

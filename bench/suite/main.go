@@ -11,7 +11,7 @@
 //	summary.go  medians
 //	part_*.go   what each part measures, and its tables in the report
 //	record.go   run.json, which keeps every round of every part
-//	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; page_targets.go has its table of targets
+//	page.go     BENCHMARKS.md, from page.tmpl and run.json alone; scorecard.go has the report's table of targets
 //	markdown.go tables and verdicts
 //	host.go     the machine and the programs
 //
@@ -36,7 +36,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	err := run(ctx, os.Args[1:], os.Stderr)
 	stop()
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "suite:", err)
@@ -51,7 +51,7 @@ type settings struct {
 	duration time.Duration // of one measurement
 	brief    bool          // leave out the servers and loads that the page does not show
 	shrink   int           // divides the sizes of the tools
-	page     string        // a run.json to print the page of, instead of measuring
+	from     string        // a run.json to make the report and the page of, instead of measuring
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
@@ -88,7 +88,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.DurationVar(&s.duration, "d", time.Second, "of one measurement")
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
 	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of topics, jobs, streams and records by this")
-	f.StringVar(&s.page, "page", "", "measure nothing, and print the page of this run.json `file`")
+	f.StringVar(&s.from, "from", "", "measure nothing, and make the report and the page of this run.json `file`")
 	f.StringVar(&s.tools, "tools", "", "`directory` with the programs scale, queues, streams and kafka-clients")
 	f.StringVar(&s.reference, "reference", "", "`script` that starts the reference server of Durable Streams")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
@@ -133,7 +133,7 @@ func (s *settings) clusterFlags(f *flag.FlagSet) {
 
 // check refuses what could not run.
 func (s *settings) check() error {
-	if s.bench == "" && s.page == "" {
+	if s.bench == "" && s.from == "" {
 		return errors.New("-bench is missing")
 	}
 	if s.rounds < 0 || s.duration <= 0 || s.leaderTime <= 0 || s.kills < 1 {
@@ -154,17 +154,17 @@ func (s *settings) check() error {
 }
 
 // run is main without the process.
-func run(ctx context.Context, args []string, stdout, log io.Writer) error {
+func run(ctx context.Context, args []string, log io.Writer) error {
 	s, err := parse(args, log)
 	if err != nil {
 		return err
 	}
-	if s.page != "" {
-		r, err := readRecord(s.page)
+	if s.from != "" {
+		r, err := readRecord(s.from)
 		if err != nil {
 			return err
 		}
-		return r.writePage(stdout)
+		return r.save(s.out)
 	}
 	l, err := newLab(ctx, s, log)
 	if err != nil {
@@ -186,7 +186,7 @@ func run(ctx context.Context, args []string, stdout, log io.Writer) error {
 			failed = append(failed, fmt.Errorf("part %s: %s", name, measured.Error))
 			fmt.Fprintln(log, "suite:", failed[len(failed)-1])
 		}
-		if err := r.save(s); err != nil {
+		if err := r.save(l.out); err != nil {
 			return err
 		}
 	}

@@ -19,34 +19,45 @@ var pageTemplate string
 // keptRate is the share of a fixed rate below which a server has fallen behind, and its latency is only its backlog.
 const keptRate = 0.95
 
-var (
-	commitPattern  = regexp.MustCompile(`[0-9a-f]{12}`)
-	versionPattern = regexp.MustCompile(`\d+\.\d+\.\d+`)
-)
+var versionPattern = regexp.MustCompile(`\d+\.\d+\.\d+`)
 
-// writePage makes BENCHMARKS.md. A figure that was not measured is 0 on its way through the template, and a dash in
-// the end.
-func (r record) writePage(w io.Writer) error {
-	if !strings.Contains(r.Host[buildName(0)], release) || !strings.HasSuffix(r.Host[buildName(1)], r.Host["ayder"]) {
-		r.Parts = maps.Clone(r.Parts) // the page compares the release with this build, and no others
+// versionOf returns the version in what "ayder version" prints. The builds of the first two versions print a commit.
+func versionOf(description string) string {
+	switch {
+	case strings.Contains(description, "2e756b0"):
+		return "0.1.0"
+	case strings.Contains(description, "d820f47"):
+		return "0.2.0"
+	}
+	_, version, _ := strings.Cut(description, "ayder ")
+	version, _, _ = strings.Cut(version, " ")
+	return cmp.Or(strings.TrimPrefix(version, "v"), missing)
+}
+
+// render executes a template of page.tmpl: "page" or "scorecard". A figure that was not measured is 0 on its way
+// through the template, and a dash in the end.
+func (r record) render(w io.Writer, name string) error {
+	if versionOf(r.Host[buildName(0)]) != baseline || !strings.HasSuffix(r.Host[buildName(1)], r.Host["ayder"]) {
+		r.Parts = maps.Clone(r.Parts) // the scorecard compares the baseline with this build, and no others
 		maps.DeleteFunc(r.Parts, func(name string, _ partRecord) bool { return isComparison(name) })
 	}
-	l := r.figures(settings{})
+	l := r.figures()
 	t, err := template.New("page").Funcs(template.FuncMap{
-		"commit":   func() string { return cmp.Or(commitPattern.FindString(r.Host["ayder"]), missing) },
+		"ayder":    func() string { return versionOf(r.Host["ayder"]) },
 		"version":  func(program string) string { return cmp.Or(versionPattern.FindString(r.Host[program]), missing) },
 		"iggy":     func() string { return versionPattern.FindString(l.printed["iggy"]) },
-		"release":  func() string { return release },
+		"baseline": func() string { return baseline },
 		"list":     func(items ...string) []string { return items },
 		"problems": r.problems,
-		"targets":  l.pageTargets,
+		"targets":  l.scorecard,
+		"slower":   func(ours, theirs float64) bool { return 0 < ours && ours < theirs },
 		"fact":     l.median,
 		"most":     l.most,
 		"times":    func(name string) int { return len(l.facts[name]) },
 		"count":    l.count,
 		"warm":     func(part string) bool { return l.median(part+" compiler percent") <= warmPercent },
 		"rate":     func(part, server, load string) float64 { return l.find(part, server, load).messagesPerS },
-		"cpu":      func(part, server, load string) string { return number(l.find(part, server, load).totalCPU()) },
+		"cpu":      func(part, server, load string) float64 { return l.find(part, server, load).totalCPU() },
 		"p50":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P50 },
 		"p99":      func(part, server, load string) float64 { return l.find(part, server, load).latency.P99 },
 		"tail":     l.tail,
@@ -56,7 +67,7 @@ func (r record) writePage(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return t.Execute(w, r)
+	return t.ExecuteTemplate(w, name, r)
 }
 
 // number shows at least two significant digits.
@@ -102,7 +113,7 @@ func (l *lab) tail(part, server string, rate int) string {
 
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
-	builds := strings.NewReplacer(buildName(0), "the release", buildName(1), "this build")
+	builds := strings.NewReplacer(buildName(0), baseline, buildName(1), versionOf(r.Host["ayder"]))
 	for _, name := range pageParts() {
 		p := r.Parts[name]
 		if p.Error != "" {

@@ -2,42 +2,46 @@ package main
 
 import (
 	"errors"
-	"io/fs"
+	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"ayder/bench/result"
 )
 
+// pageOf returns the page, followed by the report's scorecard.
 func pageOf(t *testing.T, r *record) string {
 	t.Helper()
 	var b strings.Builder
-	if err := r.writePage(&b); err != nil {
+	if err := errors.Join(r.render(&b, "page"), r.render(&b, "scorecard")); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
 }
 
-func TestPublishedPageIsGenerated(t *testing.T) {
-	r, err := readRecord("../results/" + recordFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("no run is published")
-	} else if err != nil {
+func TestWhatIsPublishedIsGenerated(t *testing.T) {
+	out := t.TempDir()
+	if err := run(t.Context(), []string{"-from", "../results/" + recordFile, "-out", out}, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	if pageOf(t, r) != contents("../../BENCHMARKS.md") {
-		t.Error("BENCHMARKS.md is not what page.tmpl makes of its run; use bench/publish.sh bench/results")
+	for made, published := range map[string]string{
+		"page.md": "BENCHMARKS.md", "report.md": "bench/results/report.md", recordFile: "bench/results/" + recordFile,
+	} {
+		if contents(filepath.Join(out, made)) != contents("../../"+published) {
+			t.Errorf("%s is not what the suite makes of its run; use bench/publish.sh bench/results", published)
+		}
 	}
 }
 
 func TestPageWithoutFiguresClaimsNothing(t *testing.T) {
 	text := pageOf(t, &record{})
-	for _, claim := range []string{"| met |", "**missed**", "NaN", "Inf", "<no value>"} {
+	for _, claim := range []string{"| met |", "**missed**", "NaN", "Inf", "<no value>", "faster"} {
 		if strings.Contains(text, claim) {
 			t.Errorf("%q in\n%s", claim, text)
 		}
 	}
-	if words := len(strings.Fields(text)); words > 2500 {
+	if words := len(strings.Fields(text)); words > 2600 {
 		t.Errorf("the page has %d words", words)
 	}
 }
@@ -51,7 +55,9 @@ func TestPageShowsLosses(t *testing.T) {
 		return sample{"collector", server, "5 k/s" + besideQueries, 0, &result.Result{Latency: latency}}
 	}
 	r := &record{
-		Host: map[string]string{"ayder": "new", "ayder A": release, "ayder B": "`ayder`, new"},
+		Host: map[string]string{
+			"ayder": "ayder v0.3.0 (abc)", "ayder A": "`old`, ayder 2e756b0", "ayder B": "`ayder`, ayder v0.3.0 (abc)",
+		},
 		Parts: map[string]partRecord{
 			"compare3": {Runs: []sample{
 				run("compare3", "ayder A ×3", "1, wrk", 1000, nil), run("compare3", "ayder B ×3", "1, wrk", 1400, nil),
@@ -60,21 +66,25 @@ func TestPageShowsLosses(t *testing.T) {
 			"collector": {Facts: result.Facts{"collector collections ayder B": {4}}, Runs: []sample{
 				tail("ayder A", 1000, 2000), tail("ayder B", 900, 3000),
 			}},
+			"loops": {Runs: []sample{
+				run("loops", "loops-1", "free 64 8", 3e4, nil), run("loops", "loops-7", "free 64 8", 2e4, nil),
+			}},
 			"open": {Runs: []sample{run("open", uring, "50 k/s", 40_000, map[string]int64{"503": 7})}},
 		},
 	}
-	const missed = "| Three nodes ÷ release | ≥ 1.30, 1.70, 1.50 | 1.40, **1.50**, – | **missed** |"
+	const missed = "| Three nodes ÷ 0.1.0 | ≥ 1.30, 1.70, 1.50 | 1.40, **1.50**, – | **missed** |"
 	text := pageOf(t, r)
 	for _, want := range []string{
-		missed, "| now, three | 1.4 | 30 | – |", "| Ayder | – | – | behind |", "7 requests to ayder uring **failed**",
+		missed, "| 0.3.0, three | 1.4 | 30 | – |", "| Ayder | – | – | behind |", "7 requests to ayder uring **failed**",
 		"collecting garbage | ≤ 1.00 | **1.50**, –, – | **missed** |", "gave 4 collections",
+		"seven loops take 20 k messages a second and one loop 30 k",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
 	if r.Host["ayder A"] = "another build"; strings.Contains(pageOf(t, r), missed) {
-		t.Error("another build is shown as the release")
+		t.Error("another build is shown as the baseline")
 	}
 }
 

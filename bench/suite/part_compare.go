@@ -21,8 +21,8 @@ const (
 		"hardly runs."
 )
 
-// release is the commit that the targets of a comparison refer to.
-const release = "2e756b0"
+// baseline is the version that the targets of a comparison refer to.
+const baseline = "0.1.0"
 
 // comparison measures the builds of -compare against the first of them.
 type comparison struct {
@@ -67,9 +67,9 @@ func describeBuild(program string) string {
 	return fmt.Sprintf("`%s`, %s", filepath.Base(program), firstLine(output(program, "version")))
 }
 
-// againstRelease tells whether build A is the release. The targets then judge the last build.
-func (l *lab) againstRelease() bool {
-	return len(l.builds) > 1 && strings.Contains(describeBuild(l.builds[0]), release)
+// againstBaseline reports whether build A of a record is the baseline. The targets then judge the last build.
+func (l *lab) againstBaseline() bool {
+	return len(l.builds) > 1 && versionOf(l.builds[0]) == baseline
 }
 
 func (c comparison) servers(l *lab) (names []string) {
@@ -130,12 +130,12 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 		"connections of " + client, "build", "messages/s", "ratio", "range", "CPU µs/message", "ratio", "p50", "p99",
 	}, rows)
 	l.errorsNote(b, c.part)
-	if c.suffix == timesThree && l.againstRelease() {
-		targets(b, l.releaseTargets(servers[len(servers)-1], client))
+	if c.suffix == timesThree && l.againstBaseline() {
+		targets(b, l.baselineTargets(servers[len(servers)-1], client))
 	}
 }
 
-func (l *lab) releaseTargets(ours, client string) []target {
+func (l *lab) baselineTargets(ours, client string) []target {
 	return l.rateTargets("compare3", ours, []rateTarget{{buildName(0) + timesThree, client, [3]float64{1.3, 1.7, 1.5}}})
 }
 
@@ -206,7 +206,7 @@ func (c comparison) reportTails(l *lab, b *strings.Builder) {
 	}
 	table(b, []string{"load", "build", "answered/s", "queries/s", "p50", "p99", "ratio", "p99.9", "ratio"}, rows)
 	l.errorsNote(b, c.part)
-	if l.againstRelease() {
+	if l.againstBaseline() {
 		targets(b, c.tailTargets(l, servers[len(servers)-1]))
 	}
 }

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -84,10 +86,13 @@ func (l *lab) recordPart(p part) partRecord {
 	return r
 }
 
-// figures is a lab that holds the figures of all recorded parts. It cannot measure.
-func (r *record) figures(s settings) *lab {
-	l := &lab{settings: s, facts: result.Facts{}, printed: map[string]string{}}
-	l.parts = nil
+// figures is a lab that holds the figures of all recorded parts. It cannot measure: its programs are only described.
+func (r *record) figures() *lab {
+	l := &lab{settings: settings{wrk: r.Host["wrk"]}, facts: result.Facts{}, printed: map[string]string{}}
+	for i := 0; r.Host[buildName(i)] != ""; i++ {
+		l.builds = append(l.builds, r.Host[buildName(i)])
+	}
+	l.brief = !slices.ContainsFunc(r.Parts["loops"].Runs, func(s sample) bool { return s.Server == loopsServer(2) })
 	for _, name := range partNames() {
 		if p, ok := r.Parts[name]; ok {
 			l.parts, l.runs, l.printed[name] = append(l.parts, name), append(l.runs, p.Runs...), p.Printed
@@ -97,29 +102,35 @@ func (r *record) figures(s settings) *lab {
 	return l
 }
 
-// save writes the record, and then the report and the page that are made of it.
-func (r *record) save(s settings) error {
-	write := func(name string, text []byte) error { return os.WriteFile(filepath.Join(s.out, name), text, 0o644) }
-	text, err := json.MarshalIndent(r, "", " ")
+// lineStart matches where run.json starts a new line: at each part, and at each of its rounds. It cannot match inside a
+// string, whose quotes are escaped.
+var lineStart = regexp.MustCompile(`"\w+":\{"rounds":|\{"part":`)
+
+// save writes the record to dir, and then the report and the page that are made of it.
+func (r *record) save(dir string) error {
+	write := func(name string, text []byte) error { return os.WriteFile(filepath.Join(dir, name), text, 0o644) }
+	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	if err := write(recordFile, text); err != nil {
+	if err := write(recordFile, append(lineStart.ReplaceAll(text, []byte("\n$0")), '\n')); err != nil {
 		return err
 	}
-	var page bytes.Buffer
-	return errors.Join(write("report.md", []byte(r.report(s))), r.writePage(&page), write("page.md", page.Bytes()))
+	var report, page bytes.Buffer
+	return errors.Join(r.writeReport(&report, dir), write("report.md", append(bytes.TrimSpace(report.Bytes()), '\n')),
+		r.render(&page, "page"), write("page.md", page.Bytes()))
 }
 
-// report has every table of every part.
-func (r *record) report(s settings) string {
+// writeReport writes the scorecard and every table of every part. It shows the pictures that are in dir.
+func (r *record) writeReport(w io.Writer, dir string) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Measured %s\n\n", r.Date)
 	for _, name := range slices.Sorted(maps.Keys(r.Host)) {
 		fmt.Fprintf(&b, "- %s: %s\n", name, r.Host[name])
 	}
 	b.WriteString("\n")
-	l := r.figures(s)
+	l := r.figures()
+	l.out = dir
 	var rows [][]string
 	for _, name := range l.parts {
 		p := r.Parts[name]
@@ -129,7 +140,11 @@ func (r *record) report(s settings) string {
 		}
 	}
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
-	return b.String() + l.report()
+	if err := r.render(&b, "scorecard"); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, b.String()+l.report())
+	return err
 }
 
 // report has a chapter for each part.

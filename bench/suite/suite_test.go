@@ -185,7 +185,7 @@ func TestWholeRun(t *testing.T) {
 		return run(context.Background(), append([]string{
 			"-bench", role(t, "bench-role"), "-ayder", role(t, "serve-role"), "-rounds", "1", "-pause", "0s",
 			"-out", out,
-		}, more...), io.Discard, io.Discard)
+		}, more...), io.Discard)
 	}
 	check := func(file string, has bool, texts ...string) {
 		t.Helper()
@@ -199,12 +199,12 @@ func TestWholeRun(t *testing.T) {
 		t.Error("a part without its program did not fail")
 	}
 	check("report.md", true, "## NDJSON", "| ayder uring | timeout_ms=0 | 1.0 k |", "≥ 0.70 ×", "**Failed:**")
-	check("page.md", true, "Part `queues` **failed**", "| ≥ 0.70 | 1.00 | met |")
+	check("page.md", true, "Part `queues` **failed**")
 	if err := start("-parts", "queues", "-tools", tools); err != nil {
 		t.Fatal(err)
 	}
 	check("report.md", true, "## NDJSON", "a table of queues")
-	check("page.md", true, "| ≥ 0.70 | 1.00 | met |", "| ≥ 0.50 | **0.40** | **missed** |")
+	check("report.md", true, "| ≥ 0.70 | 1.00 | met |", "| ≥ 0.50 | **0.40** | **missed** |")
 	check("page.md", false, "**failed**")
 	if err := start("-parts", "ndjson", "-node-flags", "--other"); err != nil {
 		t.Fatal(err)

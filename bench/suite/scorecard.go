@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// pageTargets is the page's table of targets. A row holds related targets, and is missed if one of them is.
-func (l *lab) pageTargets() string {
+// scorecard is the table of all targets. A row holds related targets, and is missed if one of them is.
+func (l *lab) scorecard() string {
 	one, three, ours := l.produceTargets(), l.clusterTargets(), buildName(1)
 	tails := comparison{"tails", ""}.tailTargets(l, ours)
 	tails3 := comparison{"tails3", timesThree}.tailTargets(l, ours+timesThree)
@@ -17,11 +17,11 @@ func (l *lab) pageTargets() string {
 		targetRow("Three nodes ÷ floor, wrk", three[:3]...),
 		targetRow("Three nodes ÷ floor, ayder-bench", three[3:6]...),
 		targetRow("Three nodes ÷ NATS", three[6:]...),
-		targetRow("Three nodes ÷ release", l.releaseTargets(ours+timesThree, wrkClient)...),
-		targetRow("Tail ÷ release, one node", tails[:3]...),
+		targetRow("Three nodes ÷ "+baseline, l.baselineTargets(ours+timesThree, wrkClient)...),
+		targetRow("Tail ÷ "+baseline+", one node", tails[:3]...),
 		targetRow("The same beside queries", tails[3:]...),
 		targetRow("The same, collecting garbage", collector.tailTargets(l, ours)...),
-		targetRow("Tail ÷ release, three nodes", tails3[:3]...),
+		targetRow("Tail ÷ "+baseline+", three nodes", tails3[:3]...),
 		targetRow("The same beside queries", tails3[3:]...),
 		targetRow("Unsynced produce ÷ health checks", l.asyncTargets()...),
 		targetRow("Reads ÷ net/http", l.consumeTargets()...),
