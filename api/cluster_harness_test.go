@@ -462,7 +462,7 @@ func (o *otherNode) seal(t testing.TB, fill func(b *record.Batch)) []byte {
 func (o *otherNode) create(t *testing.T, name string, partitions uint32) []byte {
 	t.Helper()
 	return o.seal(t, func(b *record.Batch) {
-		_, err := o.engine.Shard(engine.CatalogueShard).CreateTopic(b,
+		_, err := o.engine.Shard(engine.CatalogueShard).Catalogue().CreateTopic(b,
 			engine.TopicSpec{Name: name, Partitions: partitions})
 		if err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 // onChat shows the stream at chat, with the changes in flight, on its loop. It may be nil.
 func (f *fixture) onChat(look func(*engine.DurableStream)) {
 	l := f.streamsLoop()
-	l.on(func() { look(l.broker.Shard().PendingStream([]byte(strings.TrimPrefix(chat, "/v1/stream/")))) })
+	l.on(func() { look(l.broker.Shard().Streams().Pending([]byte(strings.TrimPrefix(chat, "/v1/stream/")))) })
 }
 
 // After the log has stopped, what was in flight is never applied, and there is no batch to wait for.

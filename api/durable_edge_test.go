@@ -52,7 +52,7 @@ func TestForkHasTheSettingsOfTheSourceThatItReads(t *testing.T) {
 	await := func(path string, exists bool) {
 		l := f.streamsLoop()
 		waitFor(t, "a change in flight", func() (ok bool) {
-			l.on(func() { ok = (l.broker.Shard().PendingStream([]byte(path)) != nil) == exists })
+			l.on(func() { ok = (l.broker.Shard().Streams().Pending([]byte(path)) != nil) == exists })
 			return ok
 		})
 	}

@@ -105,7 +105,7 @@ func (l *loop) appendTTL(b []byte, x *exchange, expiry uint64) []byte {
 	if expiry == 0 {
 		return append(b, `,"ttl_ms":null`...)
 	}
-	now := max(l.broker.KeyTime(&x.Request), l.broker.Shard().KVTime())
+	now := max(l.broker.KeyTime(&x.Request), l.broker.Shard().TimeMs())
 	return jsonscan.AppendUintMember(b, "ttl_ms", max(expiry, now)-now)
 }
 
@@ -138,7 +138,7 @@ func (l *loop) kvGetCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, 
 	k, v := l.keep(x), new(kvValue)
 	v.begin(&key, e, x.args.raw)
 	return reply{later: true}, l.offload(int(e.Size), v.find, func(err error) {
-		switch again, state := l.broker.Shard().KVGet(key.Full, key.Bucket, 0); {
+		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
 		case err == nil && v.found:
 			r := v.reply(v.finish(k.Follower))
 			l.finish(k.conn, &k.meta, 0, &r)

@@ -167,7 +167,7 @@ func (w *kvWatcher) reset(l *loop, reason string) {
 	w.busy = true
 	owner := l.server.loops[l.engine.ShardOf(engine.KVStream(w.bucket))]
 	owner.net.Post(func() {
-		state := &kvState{snapshot: owner.broker.Shard().KVSnapshotOf(w.bucket), from: w.prefix}
+		state := &kvState{snapshot: owner.broker.Shard().KV().Snapshot(w.bucket), from: w.prefix}
 		l.net.Post(func() {
 			w.busy = false
 			if !w.stream.over {

@@ -196,7 +196,7 @@ func TestKVWatchOnAFollower(t *testing.T) {
 	e := engine.New(engine.Config{Shards: 1})
 	b := record.NewBatch()
 	full := engine.AppendKVKey(nil, []byte("ns"), []byte("k"))
-	_, err := e.Shard(0).KVPut(b, engine.KVBucketOf([]byte("ns")), full, []byte("v"), engine.KVOptions{})
+	_, err := e.Shard(0).KV().Put(b, engine.KVBucketOf([]byte("ns")), full, []byte("v"), engine.KVOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -138,7 +138,7 @@ func (mp *memberPoll) refresh(e *engine.Engine) (some bool) {
 
 // ready tells whether there is something for a poll that waits.
 func (mp *memberPoll) ready(l *loop) bool {
-	m := l.broker.Shard().Membership([]byte(mp.group.Name()))
+	m := l.broker.Shard().Memberships().Get([]byte(mp.group.Name()))
 	return m == nil || m.Generation() != mp.known || hasMessages(l.engine, mp.positions)
 }
 

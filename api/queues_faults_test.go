@@ -48,7 +48,7 @@ func TestWrittenDeadLetterOutlivesItsMessage(t *testing.T) {
 	f.log.Set(func(l *memLog) { other.adopt(t, l.Frames...) })
 	f.foreign(other.seal(t, func(b *record.Batch) {
 		p := other.engine.Topic([]byte("t")).Partition(0)
-		if _, err := other.engine.Shard(0).CutBefore(b, p, engine.Mark{Offset: 1}); err != nil {
+		if _, err := other.engine.Shard(0).Floors().CutBefore(b, p, engine.Mark{Offset: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}))

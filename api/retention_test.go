@@ -357,7 +357,7 @@ func TestOnlyTheLeaderRetains(t *testing.T) {
 	u := engine.RetentionUpdate{Scope: engine.EveryTopic, SetTTL: true}
 	u.TTLMs = 1
 	b := record.NewBatch()
-	if err := engine.New(engine.Config{}).Shard(0).SetRetention(b, &u); err != nil {
+	if err := engine.New(engine.Config{}).Shard(0).Catalogue().SetRetention(b, &u); err != nil {
 		t.Fatal(err)
 	}
 	last := uint64(0)

@@ -231,7 +231,7 @@ func TestRocketInACluster(t *testing.T) {
 	f := newClusterFixture(t, "auto", func(o *settings) { o.Loops = 1 })
 	other := newOtherNode(2)
 	create := other.seal(t, func(b *record.Batch) {
-		_, err := other.engine.Shard(engine.CatalogueShard).CreateTopic(b, engine.TopicSpec{
+		_, err := other.engine.Shard(engine.CatalogueShard).Catalogue().CreateTopic(b, engine.TopicSpec{
 			Name: "r", Partitions: 1, Mode: engine.Rocket,
 		})
 		if err != nil {

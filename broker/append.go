@@ -52,7 +52,7 @@ func (l *Loop) Reserve(count, size int, partitions ...*engine.Partition) (Append
 		if err != nil {
 			return Appender{}, err
 		}
-		last = l.shard.TakeRange(c.batch, p)
+		last = l.shard.Rockets().TakeRange(c.batch, p)
 	}
 	return Appender{loop: l}, waitFor(last)
 }
@@ -81,7 +81,7 @@ func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.Produce
 	var got engine.Append
 	var err error
 	if a.commit == nil {
-		got, err = a.loop.shard.ProduceRocket(p, m, o, a.loop.broker.clock.now())
+		got, err = a.loop.shard.Rockets().Produce(p, m, o, a.loop.broker.clock.now())
 	} else {
 		got, err = a.loop.shard.Produce(a.commit.batch, p, m, o)
 	}
@@ -95,7 +95,7 @@ func (a Appender) AppendAll(
 ) (got engine.Append, err error) {
 	var all engine.BatchProduce
 	if a.commit == nil {
-		all, err = a.loop.shard.BeginRocket(p, uint32(count), o, a.loop.broker.clock.now())
+		all, err = a.loop.shard.Rockets().Begin(p, uint32(count), o, a.loop.broker.clock.now())
 	} else {
 		all, got, err = a.loop.shard.BeginProduce(a.commit.batch, p, uint32(count), idem, len(idem) > 0, o)
 	}

@@ -43,7 +43,9 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 		f.must(<-f.write(Catalogue, func(l *Loop) (*record.Batch, error) { return l.LastBatch(), nil }))
 	}
 
-	undone(create, func(s *engine.Shard, o engine.Opener) (engine.Change, error) { return s.DeletePipeline(o, name) })
+	undone(create, func(s *engine.Shard, o engine.Opener) (engine.Change, error) {
+		return s.Pipelines().Delete(o, name)
+	})
 	if f.Engine().Pipeline(name) != nil {
 		t.Error("the pipeline was created again")
 	}
@@ -51,14 +53,14 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 	f.must(create(f.call()))
 	spec := f.Engine().Pipeline(name).Spec()
 	undone(func(c *Call) error { return c.DeletePipeline("p") },
-		func(s *engine.Shard, o engine.Opener) (engine.Change, error) { return s.CreatePipeline(o, spec) })
+		func(s *engine.Shard, o engine.Opener) (engine.Change, error) { return s.Pipelines().Create(o, spec) })
 	if f.Engine().Pipeline(name) == nil {
 		t.Error("the pipeline was deleted again")
 	}
 
 	undone(joinAs("m"),
 		func(s *engine.Shard, o engine.Opener) (engine.Change, error) {
-			return s.LeaveGroup(o, group, []string{"m"})
+			return s.Memberships().Leave(o, group, []string{"m"})
 		})
 	if f.isMember("m") {
 		t.Error("the member joined again")
@@ -67,7 +69,7 @@ func TestUndoneBeforeTheAnswer(t *testing.T) {
 	f.must(joinAs("m")(f.call()))
 	undone(func(c *Call) error { return c.Leave("g", "m") },
 		func(s *engine.Shard, o engine.Opener) (engine.Change, error) {
-			return s.JoinGroup(o, group, member("m"))
+			return s.Memberships().Join(o, group, member("m"))
 		})
 	if !f.isMember("m") {
 		t.Error("the member left again")
@@ -90,7 +92,7 @@ func TestResetOfATopicMadeAnew(t *testing.T) {
 	f.releaseThen(func(l *Loop) error {
 		c, err := l.room(aof.NoData, commandBytes)
 		if err == nil {
-			_, err = l.shard.CreateTopic(c.batch, spec)
+			_, err = l.shard.Catalogue().CreateTopic(c.batch, spec)
 		}
 		return err
 	})

@@ -92,7 +92,7 @@ func (b *Broker) SweepGroups() error {
 			}
 			var open *commit
 			if open, err = l.room(aof.NoCommits, commandBytes); err == nil {
-				l.shard.DeleteGroup(open.batch, p, []byte(name))
+				l.shard.Offsets().Delete(open.batch, p, []byte(name))
 				last, open.expires = open.batch, true
 			}
 		})
@@ -133,7 +133,7 @@ func sameNode(a, b raftlog.MemberStatus) bool { return a.ID == b.ID }
 // useOpenGroups renews the groups that have members, or readers who wait on this loop.
 func (l *Loop) useOpenGroups() {
 	if l.index == engine.CatalogueShard {
-		for _, m := range l.shard.Memberships() {
+		for _, m := range l.shard.Memberships().All() {
 			l.broker.UseGroup([]byte(m.Name()))
 		}
 	}

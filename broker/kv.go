@@ -46,7 +46,7 @@ func (l *Loop) PutKey(k Key, value []byte, o engine.KVOptions, condition Conditi
 	if err != nil {
 		return Write{}, err
 	}
-	got, err := l.shard.KVPut(c.batch, k.Bucket, k.Full, value, o)
+	got, err := l.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
 	if err != nil {
 		return Write{}, kvError(err, got.CAS)
 	}
@@ -63,7 +63,7 @@ func (l *Loop) DeleteKey(r *Request, k Key, o engine.KVOptions, condition Condit
 	if err != nil {
 		return Write{}, err
 	}
-	switch got, err := l.shard.KVDelete(c.batch, k.Bucket, k.Full, o); {
+	switch got, err := l.shard.KV().Delete(c.batch, k.Bucket, k.Full, o); {
 	case err != nil:
 		return Write{}, kvError(err, got.CAS)
 	case got.Changed:
@@ -83,7 +83,7 @@ func (l *Loop) roomForKey(refused aof.Shortage, k Key, valueBytes int, condition
 	// The batch's time decides whether the key has expired, and the batch may have been open for long.
 	l.broker.clock.advance(c.batch)
 	if condition != nil {
-		err = condition(l.shard.KVCurrent(c.batch, k.Bucket, k.Full))
+		err = condition(l.shard.KV().Current(c.batch, k.Bucket, k.Full))
 	}
 	return c, err
 }
@@ -109,18 +109,18 @@ func (l *Loop) KeyTime(r *Request) uint64 {
 // GetKey locates a key's committed value. If the key has expired by the clock, the expiry is logged first, so that no
 // reader sees the key again under any leader.
 func (l *Loop) GetKey(r *Request, k Key) (engine.KVEntry, error) {
-	e, state := l.shard.KVGet(k.Full, k.Bucket, l.KeyTime(r))
+	e, state := l.shard.KV().Get(k.Full, k.Bucket, l.KeyTime(r))
 	switch {
 	case state == engine.KVPresent:
 		return e, nil
 	case state == engine.KVDue && !r.Follower:
 		switch c, err := l.roomForKey(aof.NoKeyDeletes, k, 0, nil); err {
 		case nil:
-			return e, &Wait{batch: l.shard.KVExpire(c.batch, k.Bucket, k.Full)}
+			return e, &Wait{batch: l.shard.KV().Expire(c.batch, k.Bucket, k.Full)}
 		case ErrStall, ErrNotLeader:
 			return e, err
 		} // nothing can be written: the clock must do
-	case l.broker.options.Cluster != nil && l.shard.KVPending(k.Full):
+	case l.broker.options.Cluster != nil && l.shard.KV().Pending(k.Full):
 		return e, &problem.Absent{Err: problem.UnknownKey, Shard: l.index}
 	}
 	return e, problem.UnknownKey
@@ -143,7 +143,7 @@ func (l *Loop) expireKeys() {
 	if l.failed != nil || l.term.over || l.net.Draining() {
 		return
 	}
-	due := l.shard.KVDueMs()
+	due := l.shard.KV().DueMs()
 	now := l.broker.clock.now()
 	switch {
 	case due == 0 && l.LastBatch() == nil: // else one may be in flight
@@ -163,6 +163,6 @@ func (l *Loop) logExpiries(at int64, now uint64) {
 		l.checkKeysBy(at + int64(kvExpireIdle))
 		return
 	}
-	c.messages += l.shard.KVExpireDue(c.batch, now, kvExpireTurn)
+	c.messages += l.shard.KV().ExpireDue(c.batch, now, kvExpireTurn)
 	l.checkKeysBy(at + int64(kvExpireEvery))
 }

@@ -73,7 +73,7 @@ func newLoop(b *Broker, n *netpoll.Loop, face Face, counters *metrics.Counters) 
 	l.shared, _ = l.log.(Shared)
 	l.replicas, _ = l.log.(Replicated)
 
-	b.clock.reached(l.shard.KVTime())
+	b.clock.reached(l.shard.TimeMs())
 	b.clock.resume()
 	l.checkMembership()
 	l.SetTimer(&l.retention, n.Now()+o.retentionEvery(), l.retain)

@@ -32,7 +32,7 @@ func (a Assignment) HeartbeatMs() uint64 {
 }
 
 func (l *Loop) assignment(group, member []byte) (a Assignment) {
-	if a.Group = l.shard.Membership(group); a.Group != nil {
+	if a.Group = l.shard.Memberships().Get(group); a.Group != nil {
 		a.Index, a.Member = a.Group.Member(member)
 	}
 	return a
@@ -56,7 +56,7 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 		if err := c.checkMember(l.assignment(name, id).Member); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.JoinGroup(l.opener(aof.NoCommits), name, m)
+		change, err := l.shard.Memberships().Join(l.opener(aof.NoCommits), name, m)
 		if accepted(err) { // one that comes back at once must not expire by its silence before it left
 			*l.sessions.of(group, m.ID) = session{heard: l.net.Now()}
 		}
@@ -85,7 +85,7 @@ func (c *Call) Leave(group, member string) error {
 		if err := c.checkMember(l.assignment([]byte(group), []byte(member)).Member); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.LeaveGroup(l.opener(aof.NoCommits), []byte(group), []string{member})
+		change, err := l.shard.Memberships().Leave(l.opener(aof.NoCommits), []byte(group), []string{member})
 		return command{batch: change.Made, repeatable: true}, cmp.Or(err, waitFor(change.Pending))
 	})
 }
@@ -100,7 +100,7 @@ func (l *Loop) Heartbeat(r *Request, group, member []byte, generation uint64, al
 	if err := r.checkMember(a.Member); err != nil {
 		return a, err
 	}
-	change, err := l.shard.Acknowledge(l.opener(aof.NoCommits), group, member, generation)
+	change, err := l.shard.Memberships().Acknowledge(l.opener(aof.NoCommits), group, member, generation)
 	if a.Member != nil && alive && accepted(err) { // without a member its join may be in flight
 		l.sessions.of(a.Group.Name(), a.Member.ID).heard = l.net.Now()
 	}
@@ -147,7 +147,7 @@ func (l *Loop) Fence(r *Request, group, member []byte, generation uint64, s reco
 	own := l.sessions.of(a.Group.Name(), a.Member.ID)
 	own.heard = l.net.Now()
 	if own.implicit && !a.Group.Revoked(s) { // if this fails, its next poll does it
-		_, _ = l.shard.Acknowledge(l.opener(aof.NoCommits), group, member, min(generation, own.told))
+		_, _ = l.shard.Memberships().Acknowledge(l.opener(aof.NoCommits), group, member, min(generation, own.told))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 	if err != nil {
 		return Write{}, err
 	}
-	switch got, err := l.shard.CommitOffset(c.batch, p, group, offset); {
+	switch got, err := l.shard.Offsets().Commit(c.batch, p, group, offset); {
 	case err != nil:
 		return Write{}, offsetError(err, p)
 	case got.Changed:
@@ -70,8 +70,8 @@ func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membersh
 	var memberships []*engine.Membership // they never change, so anybody may read them
 	err := c.on(c.broker.owner(Catalogue), func(l *Loop) {
 		if group == "" {
-			memberships = slices.Clone(l.shard.Memberships())
-		} else if m := l.shard.Membership([]byte(group)); m != nil {
+			memberships = slices.Clone(l.shard.Memberships().All())
+		} else if m := l.shard.Memberships().Get([]byte(group)); m != nil {
 			memberships = append(memberships, m)
 		}
 	})
@@ -128,10 +128,10 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 // its next commit would undo the change. It does not prevent members from joining afterwards.
 func (c *Call) checkNoMembers(group string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if b := l.shard.MembershipPending([]byte(group)); b != nil {
+		if b := l.shard.Memberships().Pending([]byte(group)); b != nil {
 			return command{}, &Wait{batch: b}
 		}
-		if m := l.shard.Membership([]byte(group)); m != nil {
+		if m := l.shard.Memberships().Get([]byte(group)); m != nil {
 			return command{}, problem.GroupActive.With(
 				"the group has %d live members: they must leave first", len(m.Members()))
 		}
@@ -153,7 +153,7 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		l.shard.DeleteGroup(open.batch, p, name)
+		l.shard.Offsets().Delete(open.batch, p, name)
 		found = true
 		return open.batch, 0, nil
 	})
@@ -219,6 +219,6 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 			offset = min(max(offset, p.Floor()), p.Next())
 		}
 		offsets[p.Stream().Partition] = offset
-		return open.batch, 0, offsetError(l.shard.ResetOffset(open.batch, p, []byte(to.Group), offset), p)
+		return open.batch, 0, offsetError(l.shard.Offsets().Reset(open.batch, p, []byte(to.Group), offset), p)
 	})
 }

@@ -30,7 +30,7 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		if err := l.makeWayFor(spec, d.Into); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.CreatePipeline(l.opener(aof.NoData), spec)
+		change, err := l.shard.Pipelines().Create(l.opener(aof.NoData), spec)
 		cmd, err := pipelineCommand(change, err, name)
 		if created = change.Made != nil; err == nil && !created {
 			err = l.confirm(&c.Request)
@@ -116,7 +116,7 @@ func (l *Loop) makeWayFor(spec *engine.PipelineSpec, into string) error {
 	case closesCycle(l.engine.Pipelines(), spec):
 		return problem.BadQuery.With("into is %q, which would create a cycle of pipelines", into)
 	case have != nil:
-		change, err := l.shard.DeletePipeline(l.opener(aof.NoCommits), []byte(spec.Name))
+		change, err := l.shard.Pipelines().Delete(l.opener(aof.NoCommits), []byte(spec.Name))
 		return cmp.Or(pipelineError(err, spec.Name), waitFor(change.Batch()))
 	}
 	return nil
@@ -152,7 +152,7 @@ func (c *Call) DeletePipeline(name string) error {
 		if err := c.checkPipeline(l.engine.Pipeline([]byte(name))); err != nil {
 			return command{}, err
 		}
-		change, err := l.shard.DeletePipeline(l.opener(aof.NoCommits), []byte(name))
+		change, err := l.shard.Pipelines().Delete(l.opener(aof.NoCommits), []byte(name))
 		return pipelineCommand(change, err, name)
 	})
 }

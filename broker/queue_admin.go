@@ -163,7 +163,7 @@ func (c *Call) Queue(topic, group string) (*QueueStatus, error) {
 // reaches. more is how many the limit left out.
 func (c *Call) Queues(after string, limit int) (all []*QueueStatus, more int, err error) {
 	err = c.OnEachLoop(func(l *Loop) {
-		for q := range l.shard.Queues {
+		for q := range l.shard.Queues().All {
 			if t := l.engine.TopicByID(q.Host().Stream().Topic); t != nil {
 				all = append(all, &QueueStatus{Topic: t.Name(), Group: q.Name(), queue: q})
 			}

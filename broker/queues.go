@@ -49,7 +49,7 @@ func (qs *queues) start(l *Loop) { qs.loop, qs.active = l, map[*engine.Queue]*Qu
 
 func (qs *queues) endTurn() {
 	l := qs.loop
-	if qs.sweep.slot == 0 && (len(qs.active) > 0 || l.shard.HasQueues()) {
+	if qs.sweep.slot == 0 && (len(qs.active) > 0 || l.shard.Queues().Any()) {
 		l.SetTimer(&qs.sweep, l.net.Now()+int64(queueSweepEvery), qs.sweepAll)
 	}
 	n := len(qs.marked) // those that are marked from here on belong to the next turn
@@ -65,7 +65,7 @@ func (qs *queues) endTurn() {
 
 func (qs *queues) sweepAll(now int64) {
 	if qs.loop.mayMaintain() {
-		for group := range qs.loop.shard.Queues {
+		for group := range qs.loop.shard.Queues().All {
 			if !group.Idle() {
 				qs.of(group)
 			}
@@ -162,7 +162,7 @@ func (l *Loop) configureQueue(
 	if err != nil {
 		return nil, err
 	}
-	if err := l.shard.ConfigureQueue(open.batch, t, group, s, latest); err != nil {
+	if err := l.shard.Queues().Configure(open.batch, t, group, s, latest); err != nil {
 		return nil, problem.LimitReached.With("%v", err)
 	}
 	return open.batch, nil

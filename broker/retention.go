@@ -41,7 +41,7 @@ func (l *Loop) retainSome() (done bool) {
 	if err != nil {
 		return err != ErrStall
 	}
-	_, done = l.shard.Retain(c.batch, retentionCommands)
+	_, done = l.shard.Floors().Retain(c.batch, retentionCommands)
 	l.net.WakeAt(l.net.Now()) // the next turn submits it
 	return done
 }
@@ -53,7 +53,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 		if err != nil {
 			return command{}, err
 		}
-		switch err := l.shard.SetRetention(open.batch, &u); {
+		switch err := l.shard.Catalogue().SetRetention(open.batch, &u); {
 		case errors.Is(err, engine.ErrNoPartition):
 			return command{}, problem.UnknownPartition.With("topic %q has no partition %d", u.Topic, u.Partition)
 		case err != nil:
@@ -145,7 +145,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 		}
 		if p.Rocket() {
 			before := p.Bytes()
-			messages = l.shard.DropBefore(p, to.Offset)
+			messages = l.shard.Rockets().DropBefore(p, to.Offset)
 			bytes = before - p.Bytes()
 			return command{}, nil
 		}
@@ -153,7 +153,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 		if err != nil {
 			return command{}, err
 		}
-		cut, err := l.shard.CutBefore(open.batch, p, to)
+		cut, err := l.shard.Floors().CutBefore(open.batch, p, to)
 		if err != nil {
 			return command{}, outOfRange(p)
 		}

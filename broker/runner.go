@@ -126,7 +126,7 @@ func (r *runner) status(of *engine.Pipeline) PipelineStatus {
 		s.State, s.Reason, s.Counts = p.state, p.reason, new(p.counts)
 	}
 	if into := l.engine.Partition(spec.Into); into != nil {
-		s.Progress = l.shard.PipelineProgress(into, of.ID())
+		s.Progress = l.shard.Steps().Progress(into, of.ID())
 	}
 	for i := range spec.Inputs {
 		for _, stream := range eval.Streams(l.engine, &spec.Inputs[i]) {
@@ -207,7 +207,7 @@ func (p *pipeline) start() {
 		if into == nil {
 			return
 		}
-		progress := l.shard.PipelineProgress(into, p.ID())
+		progress := l.shard.Steps().Progress(into, p.ID())
 		if progress.InFlight > 0 {
 			return
 		}
@@ -262,7 +262,7 @@ func (p *pipeline) write() (done bool) {
 		p.fail("the output topic was deleted")
 		return true
 	}
-	if _, inFlight := l.shard.PipelineSteps(at, p.ID()); inFlight >= stepsInFlightMax {
+	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}
 	if step.Piece && !l.broker.options.allKnow(raftlog.FeaturePieces) {
@@ -284,7 +284,7 @@ func (p *pipeline) write() (done bool) {
 		p.fail("its rows and state do not fit in a batch: " + problem.From(err).Message)
 		return true
 	}
-	err = l.shard.StepPipeline(c.batch, at, &step.PipelineStep, step.Rows)
+	err = l.shard.Steps().Add(c.batch, at, &step.PipelineStep, step.Rows)
 	switch {
 	case errors.Is(err, engine.ErrPipelineState):
 		p.fail("state too large: " + err.Error())

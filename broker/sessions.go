@@ -56,7 +56,7 @@ func (s *sessions) of(group, member string) *session {
 
 // watch keeps the timer set for as long as any group has members.
 func (s *sessions) watch() {
-	if l := s.loop; l.index == engine.CatalogueShard && s.timer.slot == 0 && len(l.shard.Memberships()) > 0 {
+	if l := s.loop; l.index == engine.CatalogueShard && s.timer.slot == 0 && len(l.shard.Memberships().All()) > 0 {
 		l.SetTimer(&s.timer, l.net.Now()+int64(sessionsEvery), s.expire)
 	}
 }
@@ -76,13 +76,13 @@ func (s *sessions) expire(now int64) {
 			}
 		}
 	}
-	groups := l.shard.Memberships()
+	groups := l.shard.Memberships().All()
 	for _, m := range groups {
 		s.expireGroup(m, now)
 	}
 	if len(s.groups) > len(groups) {
 		maps.DeleteFunc(s.groups, func(name string, _ map[string]*session) bool {
-			return l.shard.Membership([]byte(name)) == nil
+			return l.shard.Memberships().Get([]byte(name)) == nil
 		})
 	}
 	l.submit()
@@ -104,10 +104,11 @@ func (s *sessions) expireGroup(m *engine.Membership, now int64) {
 	}
 	switch l := s.loop; {
 	case len(over) > 0:
-		if c, err := l.shard.LeaveGroup(l.opener(aof.NoCommits), []byte(m.Name()), over); err == nil && c.Made != nil {
+		c, err := l.shard.Memberships().Leave(l.opener(aof.NoCommits), []byte(m.Name()), over)
+		if err == nil && c.Made != nil {
 			l.counters.MembersExpired.Add(uint64(len(over)))
 		}
-	case l.shard.Outdated(m):
-		_, _ = l.shard.RefreshGroup(l.opener(aof.NoCommits), m)
+	case l.shard.Memberships().Outdated(m):
+		_, _ = l.shard.Memberships().Refresh(l.opener(aof.NoCommits), m)
 	}
 }

@@ -32,5 +32,5 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, offset uint
 	if err != nil {
 		return err
 	}
-	return offsetError(l.shard.ResetOffset(open.batch, p, group, max(offset, p.Floor())), p)
+	return offsetError(l.shard.Offsets().Reset(open.batch, p, group, max(offset, p.Floor())), p)
 }

@@ -56,7 +56,7 @@ type StreamChange struct {
 // Create makes sure that a stream exists as spec says.
 func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWrite) (StreamChange, error) {
 	l := s.loop
-	if !l.shard.StreamsUsed() {
+	if !l.shard.Streams().Used() {
 		if err := l.broker.options.require(raftlog.FeatureStreams); err != nil {
 			return StreamChange{}, err
 		}
@@ -66,7 +66,7 @@ func (s *Streams) Create(r *Request, spec *engine.StreamSpec, w *engine.StreamWr
 		return StreamChange{}, err
 	}
 	s.expireIfDue(c, spec.Source, w.NowMs)
-	got, err := l.shard.CreateStream(c.batch, spec, w)
+	got, err := l.shard.Streams().Create(c.batch, spec, w)
 	switch err {
 	case engine.ErrStreamDeleted:
 		err = problem.StreamConflict.With("the source of the fork was deleted")
@@ -85,7 +85,7 @@ func (s *Streams) Append(r *Request, w *engine.StreamWrite) (StreamChange, error
 	if err != nil {
 		return StreamChange{}, err
 	}
-	got, err := s.loop.shard.AppendStream(c.batch, w)
+	got, err := s.loop.shard.Streams().Append(c.batch, w)
 	return s.changed(r, c, w, got, err)
 }
 
@@ -97,7 +97,7 @@ func (s *Streams) Delete(r *Request, path []byte) (StreamChange, error) {
 		return StreamChange{}, err
 	}
 	delete(s.unlogged, string(path))
-	err = s.loop.shard.DeleteStream(c.batch, path, w.NowMs)
+	err = s.loop.shard.Streams().Delete(c.batch, path, w.NowMs)
 	return s.changed(r, c, w, engine.StreamResult{Changed: err == nil}, err)
 }
 
@@ -121,7 +121,7 @@ func (s *Streams) changed(
 		l.counters.MessagesAppended.Add(1)
 		l.counters.BytesAppended.Add(uint64(len(w.Data)))
 	case !got.Changed && refusal == nil: // a repeat is a use, too
-		l.shard.RenewStream(c.batch, w.Path, w.NowMs)
+		l.shard.Streams().Renew(c.batch, w.Path, w.NowMs)
 	}
 	change := StreamChange{got, l.LastBatch(), streamProblem(refusal)}
 	if change.Batch == nil {
@@ -160,13 +160,13 @@ func streamProblem(err error) error {
 // expireIfDue logs the end of a stream that has expired by the clock, or renews it if it is in use after all.
 func (s *Streams) expireIfDue(c *commit, path []byte, nowMs uint64) {
 	l := s.loop
-	switch stream := l.shard.PendingStream(path); {
+	switch stream := l.shard.Streams().Pending(path); {
 	case stream == nil || !stream.Due(nowMs):
 		return
 	case s.inUse(path, stream, nowMs):
-		l.shard.RenewStream(c.batch, path, nowMs)
+		l.shard.Streams().Renew(c.batch, path, nowMs)
 	default:
-		_ = l.shard.DeleteStream(c.batch, path, nowMs) // it is there, and a deleted one is never due
+		_ = l.shard.Streams().Delete(c.batch, path, nowMs) // it is there, and a deleted one is never due
 	}
 	delete(s.unlogged, string(path))
 }
@@ -186,7 +186,7 @@ func (s *Streams) watchExpiry() {
 
 func (s *Streams) expire(at int64) {
 	l := s.loop
-	due, now := l.shard.StreamsDueMs(), l.broker.clock.now()
+	due, now := l.shard.Streams().DueMs(), l.broker.clock.now()
 	if l.term.over || due == 0 && l.LastBatch() == nil {
 		return // the next term, or the next stream with an expiry, starts this again
 	}
@@ -194,7 +194,7 @@ func (s *Streams) expire(at int64) {
 		return
 	}
 	if c, err := l.room(aof.NoKeyDeletes, streamsExpireTurn*(engine.StreamPathBytesMax+64)); err == nil {
-		for _, path := range l.shard.DueStreams(now, streamsExpireTurn) {
+		for _, path := range l.shard.Streams().Due(now, streamsExpireTurn) {
 			s.expireIfDue(c, []byte(path), now)
 		}
 		l.SetTimer(&s.expiry, at+int64(streamsExpireBusy), s.expire)

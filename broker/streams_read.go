@@ -16,7 +16,7 @@ const (
 
 // Peek returns a committed stream, even if it is deleted or expired, or nil if there is none. The result is valid until
 // the loop's next operation.
-func (s *Streams) Peek(path []byte) *engine.DurableStream { return s.loop.shard.Stream(path) }
+func (s *Streams) Peek(path []byte) *engine.DurableStream { return s.loop.shard.Streams().Get(path) }
 
 // Open finds a committed stream for reading; the result is valid until the loop's next operation. If the stream has
 // expired by the clock, the expiry is logged first, so that no reader sees it again under any leader. A use extends a
@@ -64,20 +64,20 @@ func (s *Streams) Renew(path []byte) {
 func (s *Streams) renew(path []byte) {
 	l := s.loop
 	now := l.broker.clock.now()
-	if stream := l.shard.PendingStream(path); stream == nil || !stream.NeedsRenewal(now) || !l.leading() {
+	if stream := l.shard.Streams().Pending(path); stream == nil || !stream.NeedsRenewal(now) || !l.leading() {
 		return
 	}
 	if c, err := l.room(aof.NoCommits, engine.StreamRecordBytes); err != nil {
 		s.unlogged[string(path)] = now
 	} else {
-		l.shard.RenewStream(c.batch, path, now)
+		l.shard.Streams().Renew(c.batch, path, now)
 		l.net.WakeAt(l.net.Now())
 	}
 }
 
 // Source is Peek for the source of a fork. It waits if another stream is about to take the path.
 func (s *Streams) Source(path []byte) (*engine.DurableStream, error) {
-	source, next := s.Peek(path), s.loop.shard.PendingStream(path)
+	source, next := s.Peek(path), s.loop.shard.Streams().Pending(path)
 	switch {
 	case source == nil:
 		return nil, problem.UnknownStream.With("the source of the fork does not exist")
@@ -98,12 +98,12 @@ type StreamPage struct {
 // Page begins a page at an offset of a stream that Open has just returned.
 func (s *Streams) Page(stream *engine.DurableStream, from engine.StreamOffset) (*StreamPage, error) {
 	shard := s.loop.shard
-	first, err := shard.StreamPosition(stream, from)
+	first, err := shard.Streams().Position(stream, from)
 	if err != nil {
 		return nil, streamProblem(err)
 	}
-	parts := shard.StreamParts(stream, first, streamPageAppends)
-	return &StreamPage{*stream, first, shard.StreamOffsetAt(stream, first), parts}, nil
+	parts := shard.Streams().Parts(stream, first, streamPageAppends)
+	return &StreamPage{*stream, first, shard.Streams().OffsetAt(stream, first), parts}, nil
 }
 
 func (p *StreamPage) advance() {
@@ -190,7 +190,7 @@ func (c *Call) ListStreams(prefix, after string, limit int) (found []ListedStrea
 	}
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
 		now, seen, last := l.broker.clock.now(), 0, ""
-		l.shard.EachStream([]byte(max(prefix, after+"\x00")), func(path []byte, s *engine.DurableStream) bool {
+		l.shard.Streams().Each([]byte(max(prefix, after+"\x00")), func(path []byte, s *engine.DurableStream) bool {
 			if len(path) < len(prefix) || string(path[:len(prefix)]) != prefix {
 				return false
 			}
@@ -215,7 +215,7 @@ func (c *Call) ReadStream(
 	err = c.write(engine.StreamLog, func(l *Loop) (command, error) {
 		stream, err := l.streams.Open([]byte(path), false)
 		if err == nil {
-			p, err = l.streams.Page(stream, l.shard.StreamOffsetAt(stream, position))
+			p, err = l.streams.Page(stream, l.shard.Streams().OffsetAt(stream, position))
 		}
 		return command{}, err
 	})

@@ -49,7 +49,7 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if err := l.Route(r, Catalogue); err != nil {
 		return err
 	}
-	if b := l.shard.CreatingTopic(name); b != nil { // perhaps with other settings: those count then
+	if b := l.shard.Catalogue().CreatingTopic(name); b != nil { // perhaps with other settings: those count then
 		return &Wait{batch: b}
 	}
 	if refusal != nil {
@@ -62,7 +62,7 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 	if err != nil {
 		return err
 	}
-	made, err := l.shard.CreateTopic(c.batch, spec)
+	made, err := l.shard.Catalogue().CreateTopic(c.batch, spec)
 	if err != nil {
 		return topicError(err, spec.Name)
 	}
@@ -90,7 +90,7 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 		if err != nil {
 			return command{}, err
 		}
-		got, err := l.shard.CreateTopic(open.batch, spec)
+		got, err := l.shard.Catalogue().CreateTopic(open.batch, spec)
 		partitions, created = got.Partitions, got.State == engine.Created
 		switch {
 		case err != nil:
@@ -110,14 +110,14 @@ func (c *Call) CreateTopic(spec engine.TopicSpec) (partitions uint32, created bo
 // DeleteTopic removes a topic, with its messages and what groups committed in it.
 func (c *Call) DeleteTopic(name string) error {
 	return c.changeTopic(name, aof.NoRoom, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
-		return s.DeleteTopic(b, []byte(name))
+		return s.Catalogue().DeleteTopic(b, []byte(name))
 	})
 }
 
 // GrowTopic makes sure that a topic has so many partitions.
 func (c *Call) GrowTopic(name string, partitions uint32) error {
 	return c.changeTopic(name, aof.NoData, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
-		return s.GrowTopic(b, []byte(name), partitions)
+		return s.Catalogue().GrowTopic(b, []byte(name), partitions)
 	})
 }
 

@@ -78,7 +78,7 @@ func (s *Shard) finish(f *record.Frame) {
 	s.timeMs = max(s.timeMs, f.TimeMs)
 	s.applied.Store(max(s.applied.Load(), f.Index))
 	s.dropDeleted()
-	s.sweep()
+	s.keys.sweep()
 }
 
 // apply is the only place where state changes, both live and in recovery. It applies a frame section by section. A
@@ -172,7 +172,7 @@ func (e *Engine) applyCreate(f *record.Frame, sec *record.Section) error {
 	if err := e.addTopic(id, spec, f.Index); err != nil {
 		return fmt.Errorf("create topic: %w: %w", err, ErrDiverged)
 	}
-	e.shards[CatalogueShard].pendingTopics.created(spec.Name)
+	e.catalogue.pending.created(spec.Name)
 	return nil
 }
 
@@ -217,83 +217,6 @@ func (p *Partition) applyRecords(f *record.Frame, sec *record.Section, live bool
 	return nil
 }
 
-// applyKeys remembers the idempotency keys of a section.
-func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
-	it := sec.Records()
-	offset, end := sec.Base, sec.Base+uint64(sec.Count)
-	keys := make([]entry, 0, rememberKeys)
-	for r, ok := it.Next(); ok; r, ok = it.Next() {
-		if r.HasIdem {
-			count, key, ok := decodeKey(r.Idem)
-			if !ok || uint64(count) > end-offset {
-				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
-			}
-			keys = append(keys, entry{hash: hashKey(key), first: offset, timeMs: f.TimeMs, count: count})
-			if len(keys) == rememberKeys {
-				p.remember(keys)
-				keys = keys[:0]
-			}
-		}
-		offset++
-	}
-	p.remember(keys)
-	if it.Err() != nil || offset != end {
-		return fmt.Errorf("%d records expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
-	}
-	return nil
-}
-
-// remember puts keys into the window, and they are no longer in flight.
-func (p *Partition) remember(keys []entry) {
-	if len(keys) == 0 {
-		return
-	}
-	s := p.owner
-	s.keysMu.Lock()
-	defer s.keysMu.Unlock()
-	w := p.openWindow()
-	w.table.prefetch(keys)
-	for _, k := range keys {
-		delete(s.pendingKeys, pendingKey{p.stream, k.hash})
-		w.put(k, s.engine.config.IdemWindowMs, s.engine.config.IdemKeysMax)
-	}
-}
-
-// openWindow returns the partition's window, made if need be.
-func (p *Partition) openWindow() *window {
-	if p.window == nil {
-		p.window = &window{}
-		p.owner.windows = append(p.owner.windows, p)
-	}
-	return p.window
-}
-
-// sweep takes expired keys out of one window after the other, so that partitions which nobody writes to
-// give their memory back too.
-func (s *Shard) sweep() {
-	if len(s.windows) == 0 {
-		return
-	}
-	if s.sweepAt >= len(s.windows) {
-		s.sweepAt = 0
-	}
-	p := s.windows[s.sweepAt]
-	p.beforeChange()
-	s.keysMu.Lock()
-	defer s.keysMu.Unlock()
-	if p.window.expire(s.timeMs, s.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
-		return // more of the same in the next frame
-	}
-	if p.window.queue.len() == 0 {
-		p.window = nil
-		last := len(s.windows) - 1
-		s.windows[s.sweepAt], s.windows[last] = s.windows[last], nil
-		s.windows = s.windows[:last]
-		return
-	}
-	s.sweepAt++
-}
-
 func (p *Partition) applyCommit(sec *record.Section) error {
 	switch {
 	case !ValidName(sec.Body):
@@ -303,7 +226,7 @@ func (p *Partition) applyCommit(sec *record.Section) error {
 	}
 	g := p.group(sec.Body)
 	if g.commit(sec.Base); g.batch == nil {
-		delete(p.owner.pendingCommits, g)
+		delete(p.owner.offsets.pending, g)
 	}
 	return nil
 }

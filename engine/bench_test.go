@@ -25,7 +25,7 @@ type bench struct {
 func newBench(t testing.TB, c Config) *bench {
 	w := &bench{t: t, e: New(c), batch: record.NewBatch(), now: 1}
 	w.s = w.e.Shard(0)
-	if _, err := w.s.CreateTopic(w.batch, TopicSpec{Name: "t", Partitions: 8}); err != nil {
+	if _, err := w.s.Catalogue().CreateTopic(w.batch, TopicSpec{Name: "t", Partitions: 8}); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -105,7 +105,7 @@ func BenchmarkCommitOffset(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		n++
-		if _, err := w.s.CommitOffset(w.batch, w.p, []byte("group"), n); err != nil {
+		if _, err := w.s.Offsets().Commit(w.batch, w.p, []byte("group"), n); err != nil {
 			b.Fatal(err)
 		}
 		if n%64 == 0 {
@@ -159,7 +159,7 @@ func BenchmarkRestore1MKeys(b *testing.B) {
 func BenchmarkTopicLookup(b *testing.B) {
 	w := newBench(b, Config{})
 	for i := range 1000 {
-		w.s.CreateTopic(w.batch, TopicSpec{Name: fmt.Sprint("topic-", i), Partitions: 1})
+		w.s.Catalogue().CreateTopic(w.batch, TopicSpec{Name: fmt.Sprint("topic-", i), Partitions: 1})
 	}
 	w.commit()
 	name := []byte("topic-500")

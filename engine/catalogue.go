@@ -117,14 +117,23 @@ func (t *Topic) Partition(i uint32) *Partition {
 	return t.partitions[i]
 }
 
-// catalogue is written by one goroutine at a time, the catalogue's shard or recovery, and read by all.
-type catalogue struct {
-	names nameTable
-	list  atomic.Pointer[topicList] // safe: a list never changes up to its last id
-	every atomic.Pointer[Policy]    // the policy of all topics, or nil; shared like list
+// Catalogue is the topics and their policies. The catalogue's shard, or recovery, changes it, and any goroutine may
+// read it through the Engine.
+type Catalogue struct {
+	engine *Engine
+	names  nameTable
+	list   atomic.Pointer[topicList] // safe: a list never changes up to its last id
+	every  atomic.Pointer[Policy]    // the policy of all topics, or nil; shared like list
 
-	partitions int          // of all topics; the writer's own
-	retaining  atomic.Int64 // topics that have a policy of their own; read by all shards
+	pending    pendingTopics // the writer's own
+	partitions int           // of all topics; the writer's own
+	retaining  atomic.Int64  // topics that have a policy of their own; read by all shards
+}
+
+// Catalogue returns the topics, in order to change them. It must be called on the catalogue's shard.
+func (s *Shard) Catalogue() *Catalogue {
+	s.mustBeCatalogue()
+	return &s.engine.catalogue
 }
 
 // topicList maps ids to topics.
@@ -207,23 +216,23 @@ func (l *topicList) append(t *Topic) *topicList {
 }
 
 // topics returns the list as it is.
-func (c *catalogue) topics() *topicList {
+func (c *Catalogue) topics() *topicList {
 	if l := c.list.Load(); l != nil {
 		return l
 	}
 	return &topicList{}
 }
 
-func (c *catalogue) get(id uint32) *Topic { return c.topics().get(id) }
+func (c *Catalogue) get(id uint32) *Topic { return c.topics().get(id) }
 
 // deleted tells whether there once was a topic with that id.
-func (c *catalogue) deleted(id uint32) bool {
+func (c *Catalogue) deleted(id uint32) bool {
 	l := c.topics()
 	return id != 0 && id <= l.last && l.get(id) == nil
 }
 
 // partition returns the partition a stream names, nil if there is none.
-func (c *catalogue) partition(s record.Stream) *Partition {
+func (c *Catalogue) partition(s record.Stream) *Partition {
 	t := c.get(s.Topic)
 	if t == nil {
 		return nil
@@ -233,7 +242,7 @@ func (c *catalogue) partition(s record.Stream) *Partition {
 
 // add publishes a topic whose id is the next one. The number comes first: whoever found the name may
 // be writing to the topic already, and applies what it wrote by number.
-func (c *catalogue) add(t *Topic) {
+func (c *Catalogue) add(t *Topic) {
 	l := c.topics()
 	if t.id != l.last+1 {
 		panic("bug: topic id is not the next one")
@@ -245,7 +254,7 @@ func (c *catalogue) add(t *Topic) {
 }
 
 // replace publishes another state of a topic that exists.
-func (c *catalogue) replace(t *Topic) {
+func (c *Catalogue) replace(t *Topic) {
 	l := c.topics()
 	old := l.get(t.id)
 	c.list.Store(l.with(t.id, t))
@@ -255,7 +264,7 @@ func (c *catalogue) replace(t *Topic) {
 }
 
 // remove takes a topic out: its name is free, its id is not.
-func (c *catalogue) remove(t *Topic) {
+func (c *Catalogue) remove(t *Topic) {
 	c.names.set(t.spec.Name, nil)
 	c.list.Store(c.topics().with(t.id, nil))
 	c.partitions -= len(t.partitions)
@@ -263,7 +272,7 @@ func (c *catalogue) remove(t *Topic) {
 }
 
 // skipTo notes that ids up to id were given to topics that do not exist any more.
-func (c *catalogue) skipTo(id uint32) { c.list.Store(c.topics().with(id, nil)) }
+func (c *Catalogue) skipTo(id uint32) { c.list.Store(c.topics().with(id, nil)) }
 
 // newTopic makes a topic with empty partitions, not yet in the catalogue.
 func (e *Engine) newTopic(id uint32, spec TopicSpec, created uint64) *Topic {

@@ -3,7 +3,6 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 
 	"ayder/internal/record"
@@ -20,7 +19,7 @@ type growth struct {
 	batch      *record.Batch
 }
 
-// DeleteTopic adds a command to b that deletes a topic. It must be called on the catalogue's shard. Error: ErrNoTopic.
+// DeleteTopic adds a command to b that deletes a topic. Error: ErrNoTopic.
 //
 // On every node, a topic is gone from the frame that deletes it. Other shards may still have batches for it in flight;
 // Apply skips those sections, because the catalogue knows that the id was once assigned. So shards need not coordinate:
@@ -32,39 +31,36 @@ type growth struct {
 //
 // Each shard releases its own state for a deleted topic (keys, windows, groups with a commit in flight, pipelines that
 // wrote to it) in dropDeleted.
-func (s *Shard) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
-	s.mustBeCatalogue()
-	t := s.engine.Topic(name)
+func (c *Catalogue) DeleteTopic(b *record.Batch, name []byte) (TopicChange, error) {
+	t := c.names.get(name)
 	if t == nil {
 		return TopicChange{}, ErrNoTopic
 	}
-	if at := s.pendingTopics.deleting[t.id]; at != nil {
+	if at := c.pending.deleting[t.id]; at != nil {
 		return TopicChange{Batch: at}, nil
 	}
 	b.AppendCommand(record.SectionTopicDelete, record.Stream{Topic: t.id}, 0, nil)
-	if s.pendingTopics.deleting == nil {
-		s.pendingTopics.deleting = make(map[uint32]*record.Batch)
+	if c.pending.deleting == nil {
+		c.pending.deleting = make(map[uint32]*record.Batch)
 	}
-	s.pendingTopics.deleting[t.id] = b
+	c.pending.deleting[t.id] = b
 	return TopicChange{Batch: b}, nil
 }
 
-// GrowTopic adds a command to b that gives a topic so many partitions in all. It must be called on the catalogue's
-// shard.
+// GrowTopic adds a command to b that gives a topic so many partitions in all.
 // Errors: ErrNoTopic, ErrPartitions, ErrShrink, ErrTopicLimit.
-func (s *Shard) GrowTopic(b *record.Batch, name []byte, partitions uint32) (TopicChange, error) {
-	s.mustBeCatalogue()
+func (c *Catalogue) GrowTopic(b *record.Batch, name []byte, partitions uint32) (TopicChange, error) {
 	if partitions < 1 || partitions > TopicPartitionsMax {
 		return TopicChange{}, ErrPartitions
 	}
-	t := s.engine.Topic(name)
+	t := c.names.get(name)
 	if t == nil {
 		return TopicChange{}, ErrNoTopic
 	}
-	if at := s.pendingTopics.deleting[t.id]; at != nil {
+	if at := c.pending.deleting[t.id]; at != nil {
 		return TopicChange{Batch: at, Again: true}, nil
 	}
-	if g, ok := s.pendingTopics.growing[t.id]; ok {
+	if g, ok := c.pending.growing[t.id]; ok {
 		return TopicChange{Batch: g.batch, Again: g.partitions != partitions}, nil
 	}
 	switch have := t.Partitions(); {
@@ -72,19 +68,13 @@ func (s *Shard) GrowTopic(b *record.Batch, name []byte, partitions uint32) (Topi
 		return TopicChange{}, ErrShrink
 	case partitions == have:
 		return TopicChange{}, nil
-	case !s.roomForPartitions(int(partitions - have)):
+	case !c.roomForPartitions(int(partitions - have)):
 		return TopicChange{}, ErrTopicLimit
 	}
 	b.AppendCommand(record.SectionTopicGrow, record.Stream{Topic: t.id}, 0,
 		binary.LittleEndian.AppendUint32(nil, partitions))
-	s.pendingTopics.grow(t, growth{partitions, b})
+	c.pending.grow(t, growth{partitions, b})
 	return TopicChange{Batch: b}, nil
-}
-
-func (s *Shard) mustBeCatalogue() {
-	if s.number != CatalogueShard {
-		panic("bug: topic command on a shard that is not the catalogue's")
-	}
 }
 
 func (c *pendingTopics) grow(t *Topic, g growth) {
@@ -115,7 +105,7 @@ func (e *Engine) applyDelete(f *record.Frame, sec *record.Section) error {
 		return fmt.Errorf("delete topic: no such topic: %w", ErrDiverged)
 	}
 	e.deleteTopic(t, f.Index)
-	c := &e.shards[CatalogueShard].pendingTopics
+	c := &e.catalogue.pending
 	c.grown(t)
 	delete(c.deleting, t.id)
 	return nil
@@ -147,7 +137,7 @@ func (e *Engine) applyGrow(f *record.Frame, sec *record.Section) error {
 	if err := e.growTopic(t, partitions, f.TimeMs); err != nil {
 		return fmt.Errorf("grow topic: %w: %w", err, ErrDiverged)
 	}
-	e.shards[CatalogueShard].pendingTopics.grown(t)
+	e.catalogue.pending.grown(t)
 	return nil
 }
 
@@ -180,21 +170,11 @@ func (s *Shard) dropDeleted() {
 		return
 	}
 	s.deletionsSeen, s.needsCleanup = n, false
-	gone := func(p *Partition) bool { return p.gone.Load() != 0 }
-	s.keysMu.Lock()
-	maps.DeleteFunc(s.pendingKeys, func(k pendingKey, _ pendingProduce) bool {
-		return s.engine.catalogue.deleted(k.stream.Topic)
-	})
-	s.keysMu.Unlock()
-	maps.DeleteFunc(s.pendingCommits, func(_ *group, c pendingCommit) bool { return gone(c.partition) })
-	maps.DeleteFunc(s.pendingFloors, func(p *Partition, _ pendingFloor) bool { return gone(p) })
-	s.windows = slices.DeleteFunc(s.windows, gone)
-	s.dropDeletedPipelines()
-	s.dropDeletedProducers()
-	s.dropDeletedQueues()
-	for p := range s.rockets {
-		if gone(p) {
-			p.rocket.clear(p)
-		}
-	}
+	s.keys.dropDeleted()
+	s.offsets.dropDeleted()
+	s.floors.dropDeleted()
+	s.steps.dropDeleted()
+	s.producers.dropDeleted()
+	s.queues.dropDeleted()
+	s.rockets.dropDeleted()
 }

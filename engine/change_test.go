@@ -11,7 +11,7 @@ import (
 // drop deletes a topic and waits for it.
 func (w *world) drop(name string) {
 	w.t.Helper()
-	c, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte(name))
+	c, err := w.catalogue().DeleteTopic(w.open[CatalogueShard], []byte(name))
 	if err != nil || c.Batch == nil || c.Again {
 		w.t.Fatalf("delete %s: %+v %v", name, c, err)
 	}
@@ -20,7 +20,7 @@ func (w *world) drop(name string) {
 
 func (w *world) grow(name string, partitions uint32) *Topic {
 	w.t.Helper()
-	if _, err := w.e.Shard(CatalogueShard).GrowTopic(w.open[CatalogueShard], []byte(name), partitions); err != nil {
+	if _, err := w.catalogue().GrowTopic(w.open[CatalogueShard], []byte(name), partitions); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -42,11 +42,11 @@ func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
 		t.Fatal("it is still there")
 	}
 	for i := range 3 {
-		if s := w.e.Shard(i); len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
+		if s := w.e.Shard(i); len(s.keys.windows)+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
 			w.come(w.frame(len(w.frames))) // every shard looks at its next frame
 			s.finish(&record.Frame{})
-			if len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
-				t.Fatalf("shard %d keeps %d windows, %d keys", i, len(s.windows), len(s.pendingKeys))
+			if len(s.keys.windows)+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
+				t.Fatalf("shard %d keeps %d windows, %d keys", i, len(s.keys.windows), len(s.keys.pending))
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 			}
 			write("before", 1)
 			w.append(1)
-			if _, err := w.e.Shard(0).DeleteTopic(w.open[0], []byte("t")); err != nil {
+			if _, err := w.catalogue().DeleteTopic(w.open[0], []byte("t")); err != nil {
 				t.Fatal(err)
 			}
 			at := w.append(0)
@@ -102,7 +102,7 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 				w.apply(0)
 			}
 			write("never appended yet", 3)
-			if _, err := w.e.Shard(1).CutBefore(w.open[1], p, Mark{}); err != nil {
+			if _, err := w.e.Shard(1).Floors().CutBefore(w.open[1], p, Mark{}); err != nil {
 				t.Fatal(err)
 			}
 			w.commit()
@@ -112,9 +112,9 @@ func TestDeleteWhileOthersWrite(t *testing.T) {
 			for i := range 2 {
 				s := w.e.Shard(i)
 				s.finish(&record.Frame{})
-				if len(s.windows)+len(s.pendingKeys)+len(s.pendingCommits)+len(s.pendingFloors) > 0 {
+				if len(s.keys.windows)+len(s.keys.pending)+len(s.offsets.pending)+len(s.floors.pending) > 0 {
 					t.Fatalf("shard %d keeps %d windows, %d keys, %d commits",
-						i, len(s.windows), len(s.pendingKeys), len(s.pendingCommits))
+						i, len(s.keys.windows), len(s.keys.pending), len(s.offsets.pending))
 				}
 			}
 			for _, shards := range []int{1, 3} {
@@ -129,20 +129,21 @@ func TestDeleteAndRollback(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.topic("t", 2)
 	s := w.e.Shard(0)
-	if _, err := s.DeleteTopic(w.open[0], []byte("t")); err != nil {
+	if _, err := s.Catalogue().DeleteTopic(w.open[0], []byte("t")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.GrowTopic(w.open[0], []byte("t"), 9); err != nil {
+	if _, err := s.Catalogue().GrowTopic(w.open[0], []byte("t"), 9); err != nil {
 		t.Fatal(err)
 	}
 	w.append(0)
 	frames := w.lose()
-	if c, err := s.GrowTopic(w.open[0], []byte("t"), 4); err != nil || c != (TopicChange{Batch: w.open[0]}) {
+	if c, err := w.catalogue().GrowTopic(w.open[0], []byte("t"), 4); err != nil ||
+		c != (TopicChange{Batch: w.open[0]}) {
 		t.Fatalf("%+v %v", c, err)
 	}
 	w.lose()
 	w.come(frames...)
-	if w.e.Topic([]byte("t")) != nil || s.pendingTopics.partitions != 0 {
+	if w.e.Topic([]byte("t")) != nil || s.Catalogue().pending.partitions != 0 {
 		t.Fatal("a committed deletion was lost")
 	}
 }
@@ -162,17 +163,17 @@ func TestGrowTopic(t *testing.T) {
 	w.commit()
 	s := w.e.Shard(0)
 	for n, want := range map[uint32]error{0: ErrPartitions, 1025: ErrPartitions, 6: ErrShrink, 21: ErrTopicLimit} {
-		if _, err := s.GrowTopic(w.open[0], []byte("t"), n); !errors.Is(err, want) {
+		if _, err := s.Catalogue().GrowTopic(w.open[0], []byte("t"), n); !errors.Is(err, want) {
 			t.Errorf("%d: %v, want %v", n, err, want)
 		}
 	}
-	if c, err := s.GrowTopic(w.open[0], []byte("t"), 7); err != nil || c != (TopicChange{}) {
+	if c, err := s.Catalogue().GrowTopic(w.open[0], []byte("t"), 7); err != nil || c != (TopicChange{}) {
 		t.Errorf("as it is: %+v %v", c, err)
 	}
-	if _, err := s.GrowTopic(w.open[0], []byte("else"), 7); !errors.Is(err, ErrNoTopic) {
+	if _, err := s.Catalogue().GrowTopic(w.open[0], []byte("else"), 7); !errors.Is(err, ErrNoTopic) {
 		t.Error(err)
 	}
-	c, err := s.CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 3})
+	c, err := s.Catalogue().CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 3})
 	if err != nil || c.State != Exists || c.Partitions != 7 {
 		t.Error("create as it was:", c, err)
 	}
@@ -215,7 +216,10 @@ func TestFuzzyCheckpointOfChangedTopics(t *testing.T) {
 	w.produce(w.e.Topic([]byte("brief")).Partition(0), "v", "k")
 	w.produce(w.e.Topic([]byte("brief")).Partition(1), "v", "k")
 	w.commit()
-	_, err := w.e.Shard(1).CutBefore(w.open[1], wide.Partition(2), Mark{3, wide.Partition(2).index.floor.bytes + 100})
+	_, err := w.e.Shard(1).Floors().CutBefore(w.open[1], wide.Partition(2), Mark{
+		3,
+		wide.Partition(2).index.floor.bytes + 100,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -296,11 +300,11 @@ func TestRocketTopicsAreDeletedAndBounded(t *testing.T) {
 			p := topic.Partition(i)
 			s := w.e.Shard(p.Shard())
 			if !p.RocketReady(1) {
-				s.TakeRange(w.open[p.Shard()], p)
+				s.Rockets().TakeRange(w.open[p.Shard()], p)
 				w.commit()
 			}
 			for range 1000 {
-				_, err := s.ProduceRocket(p, &record.Record{Value: make([]byte, 1000)}, ProduceOptions{}, w.now)
+				_, err := s.Rockets().Produce(p, &record.Record{Value: make([]byte, 1000)}, ProduceOptions{}, w.now)
 				if err != nil {
 					t.Fatal(err)
 				}

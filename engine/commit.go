@@ -1,18 +1,31 @@
 package engine
 
-import "ayder/internal/record"
+import (
+	"maps"
 
-// Commit is the result of CommitOffset.
+	"ayder/internal/record"
+)
+
+// Offsets changes the committed offsets in a shard's partitions. The applied ones are in each Partition.
+type Offsets struct {
+	shard   *Shard
+	pending map[*group]pendingCommit // groups with a commit in flight
+}
+
+// Offsets returns the committed offsets of the shard's partitions.
+func (s *Shard) Offsets() *Offsets { return &s.offsets }
+
+// Commit is the result of Offsets.Commit.
 type Commit struct {
 	Changed bool          // a command is in the batch: answer when that is done
 	Pending *record.Batch // not changed, but only because of one in flight there: answer when that is done
 }
 
-// CommitOffset moves a group's committed offset (the next one to read) forward with a command in b. An
+// Commit moves a group's committed offset (the next one to read) forward with a command in b. An
 // offset at or below the committed one, applied or in flight, changes nothing. Errors: errGroupName,
 // ErrGroupLimit, ErrOffsetAbove when offset is above Assigned.
-func (s *Shard) CommitOffset(b *record.Batch, p *Partition, name []byte, offset uint64) (Commit, error) {
-	s.mustOwn(p)
+func (o *Offsets) Commit(b *record.Batch, p *Partition, name []byte, offset uint64) (Commit, error) {
+	o.shard.mustOwn(p)
 	if offset > p.assigned {
 		return Commit{}, ErrOffsetAbove
 	}
@@ -33,7 +46,7 @@ func (s *Shard) CommitOffset(b *record.Batch, p *Partition, name []byte, offset 
 		return Commit{Pending: g.batch}, nil
 	}
 	if g.batch == nil {
-		s.pendingCommits[g] = pendingCommitOf(p, g, name)
+		o.pending[g] = pendingCommitOf(p, g, name)
 	}
 	b.AppendCommand(record.SectionGroupCommit, p.stream, offset, name)
 	g.pending, g.batch = offset, b
@@ -54,12 +67,18 @@ func pendingCommitOf(p *Partition, g *group, name []byte) pendingCommit {
 	return c
 }
 
-// rollback takes the commits in flight back.
-func (c *pendingCommit) rollback(g *group) {
-	g.pending, g.batch = 0, nil
-	if !g.applied {
-		delete(c.partition.groups, c.name)
+func (o *Offsets) rollback() {
+	for g, c := range o.pending {
+		g.pending, g.batch = 0, nil
+		if !g.applied {
+			delete(c.partition.groups, c.name)
+		}
 	}
+	clear(o.pending)
+}
+
+func (o *Offsets) dropDeleted() {
+	maps.DeleteFunc(o.pending, func(_ *group, c pendingCommit) bool { return c.partition.GoneAt() != 0 })
 }
 
 // commit applies a commit; one that would go backward is without effect.

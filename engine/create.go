@@ -39,50 +39,47 @@ type creation struct {
 	batch *record.Batch
 }
 
-// CreateTopic adds a command to b that creates a topic. It must be called on the catalogue's shard. Errors:
+// CreateTopic adds a command to b that creates a topic. Errors:
 // ErrTopicName, ErrPartitions, errMode, ErrTopicExists, ErrTopicLimit.
 //
 // Because one shard decides, loops need not agree on names and ids: the applied state plus that shard's batches in
 // flight is the whole picture. A second request for a topic in flight is given the batch, so that it can wait for the
 // same commit.
-func (s *Shard) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
-	s.mustBeCatalogue()
+func (c *Catalogue) CreateTopic(b *record.Batch, spec TopicSpec) (Creation, error) {
 	if err := spec.validate(); err != nil {
 		return Creation{}, err
 	}
-	if c, known, err := s.knownTopic(&spec); known {
-		return c, err
+	if res, known, err := c.knownTopic(&spec); known {
+		return res, err
 	}
-	if !s.roomForTopic(&spec) {
+	if !c.roomForTopic(&spec) {
 		return Creation{}, ErrTopicLimit
 	}
-	id := s.engine.catalogue.topics().last + uint32(len(s.pendingTopics.creating)) + 1
+	id := c.topics().last + uint32(len(c.pending.creating)) + 1
 	b.AppendCommand(record.SectionTopicCreate, record.Stream{Topic: id}, 0, appendSpec(nil, &spec))
-	s.pendingTopics.create(spec, b)
+	c.pending.create(spec, b)
 	return Creation{State: Created, Batch: b, Partitions: spec.Partitions}, nil
 }
 
-// CreatingTopic is the batch in which a topic of that name is being created, nil if none is. It must be called on the
-// catalogue's shard.
-func (s *Shard) CreatingTopic(name []byte) *record.Batch {
-	s.mustBeCatalogue()
-	return s.pendingTopics.creating[string(name)].batch
+// CreatingTopic is the batch in which a topic of that name is being created, nil if none is.
+func (c *Catalogue) CreatingTopic(name []byte) *record.Batch {
+	return c.pending.creating[string(name)].batch
 }
 
 // knownTopic answers where the name is taken already, by an applied topic or one in flight.
-func (s *Shard) knownTopic(spec *TopicSpec) (Creation, bool, error) {
-	res := Creation{State: Exists, Topic: s.engine.Topic([]byte(spec.Name))}
+func (c *Catalogue) knownTopic(spec *TopicSpec) (Creation, bool, error) {
+	res := Creation{State: Exists, Topic: c.names.get([]byte(spec.Name))}
 	var have TopicSpec
 	if res.Topic != nil {
 		have = res.Topic.spec
-		if at := s.pendingTopics.deleting[res.Topic.id]; at != nil {
+		if at := c.pending.deleting[res.Topic.id]; at != nil {
 			return Creation{State: Changing, Batch: at}, true, nil
 		}
-		if g, ok := s.pendingTopics.growing[res.Topic.id]; ok && have.Partitions < spec.Partitions {
+		if g, ok := c.pending.growing[res.Topic.id]; ok && have.Partitions < spec.Partitions {
 			return Creation{State: Changing, Batch: g.batch}, true, nil
 		}
-	} else if c, ok := s.pendingTopics.creating[spec.Name]; ok {
-		have, res = c.spec, Creation{State: Pending, Batch: c.batch}
+	} else if started, ok := c.pending.creating[spec.Name]; ok {
+		have, res = started.spec, Creation{State: Pending, Batch: started.batch}
 	} else {
 		return Creation{}, false, nil
 	}
@@ -102,15 +99,15 @@ func (t *TopicSpec) satisfies(want *TopicSpec) bool {
 		(want.TTLMs == 0 || want.TTLMs == t.TTLMs) && (want.MaxBytes == 0 || want.MaxBytes == t.MaxBytes)
 }
 
-func (s *Shard) roomForTopic(spec *TopicSpec) bool {
-	known, most := s.engine.catalogue.topics(), s.engine.config.TopicsMax
-	return known.count+len(s.pendingTopics.creating) < most &&
-		known.last+uint32(len(s.pendingTopics.creating)) < topicIDMax &&
-		s.roomForPartitions(int(spec.Partitions))
+func (c *Catalogue) roomForTopic(spec *TopicSpec) bool {
+	known, most := c.topics(), c.engine.config.TopicsMax
+	return known.count+len(c.pending.creating) < most &&
+		known.last+uint32(len(c.pending.creating)) < topicIDMax &&
+		c.roomForPartitions(int(spec.Partitions))
 }
 
-func (s *Shard) roomForPartitions(more int) bool {
-	return s.engine.catalogue.partitions+s.pendingTopics.partitions+more <= s.engine.config.PartitionsMax
+func (c *Catalogue) roomForPartitions(more int) bool {
+	return c.partitions+c.pending.partitions+more <= c.engine.config.PartitionsMax
 }
 
 func (c *pendingTopics) create(spec TopicSpec, b *record.Batch) {

@@ -4,8 +4,8 @@
 //
 // The state is split into shards, each owned by one loop. A request goes through two steps there:
 //
-//	Produce, CommitOffset, CreateTopic …  decide, assign the offset, encode a section into the open batch
-//	Apply                                 once that batch's frame is durable: make it visible
+//	Produce, Offsets.Commit, KV.Put …  decide, assign the offset, encode a section into the open batch
+//	Apply                              once that batch's frame is durable: make it visible
 //
 // Between the two steps a change is in flight: it counts for assigning offsets and detecting duplicates, but readers
 // cannot see it. On a single node a failed batch stops the log permanently, so nothing is ever rolled back.

@@ -44,26 +44,27 @@ func (c *Config) setDefaults() {
 // Its counters only notify callers of changes; no state depends on them.
 type Engine struct {
 	config      Config
-	catalogue   catalogue
+	catalogue   Catalogue
 	shards      []*Shard
 	memory      memory      // of rocket topics
 	replayed    uint64      // index of the last frame given to ApplyReplay
-	memberships memberships // coordinated groups; the catalogue's shard's
-	schemas     schemas
-	pipelines   pipelines
+	memberships Memberships // coordinated groups; the catalogue's shard's
+	schemas     Schemas
+	pipelines   Pipelines
 	gaps        map[record.Stream][]Gap // constant while loops run
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start
 	queues    atomic.Int64  // queue groups
 	kv        [KVBuckets]kvBucket
-	streams   streams
+	streams   Streams
 }
 
 // New returns an empty engine.
 func New(c Config) *Engine {
 	c.setDefaults()
 	e := &Engine{config: c}
+	e.catalogue.engine, e.memberships.engine, e.pipelines.engine = e, e, e
 	e.memory.from, e.memory.most = c.Memory, c.RocketBytesMax
 	for i := range c.Shards {
 		e.shards = append(e.shards, newShard(e, i))
@@ -71,7 +72,8 @@ func New(c Config) *Engine {
 	for i := range e.kv {
 		k := &e.kv[i]
 		k.stream = KVStream(uint32(i))
-		k.owner = e.shards[e.ShardOf(k.stream)]
+		k.owner = &e.shards[e.ShardOf(k.stream)].kv
+		k.owner.buckets = append(k.owner.buckets, k)
 	}
 	e.streams.owner, e.streams.pending = e.shards[e.ShardOf(StreamLog)], map[string]pendingStream{}
 	return e

@@ -3,12 +3,23 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 
 	"ayder/internal/record"
 )
 
 // Mark is a position in a partition: an offset, and the total size of all messages ever stored below it.
 type Mark struct{ Offset, Bytes uint64 }
+
+// Floors moves the floors of a shard's partitions, on request or as their policies require.
+type Floors struct {
+	shard   *Shard
+	pending map[*Partition]pendingFloor
+	cursor  uint32 // id of the last topic that Retain looked at
+}
+
+// Floors returns the floors of the shard's partitions.
+func (s *Shard) Floors() *Floors { return &s.floors }
 
 // pendingFloor is a floor in flight.
 type pendingFloor struct {
@@ -40,13 +51,13 @@ func (p *Partition) MarkBelow(offset uint64) Mark {
 // node evaluates age or size on its own, and all agree on what was freed.
 //
 // A floor only moves up. Offsets, committed offsets and idempotency keys below it are unchanged.
-func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
-	s.mustOwnSealed(p)
+func (fl *Floors) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
+	fl.shard.mustOwnSealed(p)
 	have := Mark{Offset: p.Floor()}
 	if p.index != nil {
 		have.Bytes = p.index.floor.bytes
 	}
-	pending, ok := s.pendingFloors[p]
+	pending, ok := fl.pending[p]
 	if ok {
 		have = pending.at
 	}
@@ -57,7 +68,7 @@ func (s *Shard) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error) {
 		return Cut{Batch: pending.batch}, nil
 	}
 	b.AppendCommand(record.SectionFloor, p.stream, at.Offset, binary.LittleEndian.AppendUint64(nil, at.Bytes))
-	s.pendingFloors[p] = pendingFloor{at, b}
+	fl.pending[p] = pendingFloor{at, b}
 	return Cut{Messages: at.Offset - have.Offset, Bytes: at.Bytes - have.Bytes, Batch: b}, nil
 }
 
@@ -70,8 +81,8 @@ func (p *Partition) applyFloor(sec *record.Section) error {
 		return fmt.Errorf("floor of a rocket topic: %w", ErrDiverged)
 	}
 	at := Mark{sec.Base, binary.LittleEndian.Uint64(sec.Body)}
-	if c, ok := p.owner.pendingFloors[p]; ok && c.at.Offset <= at.Offset {
-		delete(p.owner.pendingFloors, p)
+	if c, ok := p.owner.floors.pending[p]; ok && c.at.Offset <= at.Offset {
+		delete(p.owner.floors.pending, p)
 	}
 	if at.Offset <= p.floor.Load() {
 		return nil
@@ -90,6 +101,12 @@ func (p *Partition) applyFloor(sec *record.Section) error {
 	p.bytes.Store(l.total - at.Bytes)
 	p.floor.Store(at.Offset)
 	return nil
+}
+
+func (fl *Floors) rollback() { clear(fl.pending) }
+
+func (fl *Floors) dropDeleted() {
+	maps.DeleteFunc(fl.pending, func(p *Partition, _ pendingFloor) bool { return p.GoneAt() != 0 })
 }
 
 // Freed is how many bytes of messages have ceased to be kept since the start, because their partition's floor moved or

@@ -51,7 +51,7 @@ func sampleGroups(t testing.TB) *world {
 		w.join("g", id, "t", "u")
 	}
 	w.topic("u", 2)
-	if _, err := w.coordinator().RefreshGroup(w.opener(), w.coordinator().Membership([]byte("g"))); err != nil {
+	if _, err := w.memberships().Refresh(w.opener(), w.memberships().Get([]byte("g"))); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -63,12 +63,12 @@ func sampleGroups(t testing.TB) *world {
 	w.produce(p, "v", "")
 	w.commit()
 	for _, group := range []string{"g", "h"} {
-		if err := p.owner.ResetOffset(w.open[p.Shard()], p, []byte(group), 1); err != nil {
+		if err := p.owner.Offsets().Reset(w.open[p.Shard()], p, []byte(group), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
 	w.commit()
-	p.owner.DeleteGroup(w.open[p.Shard()], p, []byte("h"))
+	p.owner.Offsets().Delete(w.open[p.Shard()], p, []byte("h"))
 	w.commit()
 	return w
 }
@@ -108,8 +108,8 @@ func kvWorld(t testing.TB) *world {
 		w.commit()
 		w.later(30)
 	}
-	w.e.Shard(0).KVExpireDue(w.open[0], w.now, 9)
-	w.e.Shard(1).KVExpireDue(w.open[1], w.now, 9)
+	w.e.Shard(0).KV().ExpireDue(w.open[0], w.now, 9)
+	w.e.Shard(1).KV().ExpireDue(w.open[1], w.now, 9)
 	w.commit()
 	return w
 }

@@ -136,7 +136,7 @@ func TestRetentionAfterAFormerVersion(t *testing.T) {
 	w.produce(p, "new", "")
 	w.commit()
 	total := p.Bytes()
-	cut, err := p.owner.CutBefore(w.open[0], p, Mark{30, total - record.RecordHeaderBytes - 3})
+	cut, err := p.owner.Floors().CutBefore(w.open[0], p, Mark{30, total - record.RecordHeaderBytes - 3})
 	if err != nil || cut.Messages != 30 || cut.Bytes != total-record.RecordHeaderBytes-3 {
 		t.Fatalf("%+v %v", cut, err)
 	}

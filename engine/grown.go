@@ -53,13 +53,3 @@ func (c *Capture) specOf(t *Topic) TopicSpec {
 	}
 	return spec
 }
-
-// Remembered is how many messages the partition has, or has in flight, under an idempotency key.
-// Any goroutine may ask.
-func (p *Partition) Remembered(key []byte, nowMs uint64) uint32 {
-	s, h := p.owner, hashKey(key)
-	s.keysMu.Lock()
-	defer s.keysMu.Unlock()
-	first, _ := s.findDuplicate(p, h, nowMs)
-	return first.Count
-}

@@ -12,6 +12,24 @@ const KVBuckets = 64
 // kvTopic is the topic id of their streams; those of topics start at 1.
 const kvTopic = 0
 
+// KV is a shard's part of the key-value store.
+type KV struct {
+	shard   *Shard
+	buckets []*kvBucket // by number
+
+	pending map[keyHash]kvPendingChange // keys with a change in flight
+	order   []kvPendingRef
+	applied int // how many changes at the front of order are no longer in flight
+
+	// Scratch space, so that a change does not allocate.
+	head   [kvHeadBytes]byte
+	record record.Record
+	key    []byte
+}
+
+// KV returns the shard's part of the key-value store.
+func (s *Shard) KV() *KV { return &s.kv }
+
 // kvBucket is one part of the store. It belongs to its shard's loop.
 //
 // Namespaces are spread over 64 buckets by a hash of their name. A bucket is a stream of topic 0 in the log. Values
@@ -38,7 +56,7 @@ const kvTopic = 0
 // frame reaches its expiry, which only anticipates the record. So does a list, by the leader's clock: if it waited,
 // keys that expire all the time would hold it up for ever.
 type kvBucket struct {
-	owner    *Shard
+	owner    *KV
 	stream   record.Stream
 	next     uint64 // one above the last applied offset
 	assigned uint64 // the offset that the next change gets. Invariant: next <= assigned
@@ -103,9 +121,9 @@ func (it *kvItem) entry() KVEntry {
 // expired tells whether the key is due at now.
 func (it *kvItem) expired(now uint64) bool { return it.expiry != 0 && it.expiry <= now }
 
-func (s *Shard) kvBucket(n uint32) *kvBucket {
-	k := &s.engine.kv[n]
-	if k.owner != s {
+func (kv *KV) bucket(n uint32) *kvBucket {
+	k := &kv.shard.engine.kv[n]
+	if k.owner != kv {
 		panic("bug: bucket used by a shard that does not own it")
 	}
 	return k
@@ -114,42 +132,39 @@ func (s *Shard) kvBucket(n uint32) *kvBucket {
 // KVFound says what a look at a key has found.
 type KVFound uint8
 
-// What KVGet finds.
+// What Get finds.
 const (
 	KVAbsent KVFound = iota
 	KVPresent
 	KVDue // present, and expired by the clock: have it expired, or take it for absent where nothing can be written
 )
 
-// KVGet looks a key up among what was applied. now is the reader's clock, in Unix milliseconds; the shard's own time
+// Get looks a key up among what was applied. now is the reader's clock, in Unix milliseconds; the shard's own time
 // counts where that is later. It does not allocate.
-func (s *Shard) KVGet(full []byte, bucket uint32, now uint64) (KVEntry, KVFound) {
-	it := s.kvBucket(bucket).tree.get(full)
+func (kv *KV) Get(full []byte, bucket uint32, now uint64) (KVEntry, KVFound) {
+	it := kv.bucket(bucket).tree.get(full)
 	switch {
 	case it == nil || it.dead:
 		return KVEntry{}, KVAbsent
-	case it.expired(max(now, s.timeMs)):
+	case it.expired(max(now, kv.shard.timeMs)):
 		return it.entry(), KVDue
 	}
 	return it.entry(), KVPresent
 }
 
-// KVPending tells whether a change of the key is in flight.
-func (s *Shard) KVPending(full []byte) bool {
-	_, pending := s.kvPending[hashKey(full)]
+// Pending tells whether a change of the key is in flight.
+func (kv *KV) Pending(full []byte) bool {
+	_, pending := kv.pending[hashKey(full)]
 	return pending
 }
-
-// KVTime is the time by which a node that follows judges: that of the newest frame applied here.
-func (s *Shard) KVTime() uint64 { return s.timeMs }
 
 // KVEnd is the end of what was applied of a bucket's stream. Any goroutine may ask.
 func (e *Engine) KVEnd(bucket uint32) uint64 { return e.kv[bucket].end.Load() }
 
-// KVList shows the keys of a namespace that begin with prefix and are above after, where that is not nil, in order,
+// List shows the keys of a namespace that begin with prefix and are above after, where that is not nil, in order,
 // until fn returns false. Live is false for those that are deleted, or due at now and not being renewed. Key is valid
 // during the call.
-func (s *Shard) KVList(namespace, prefix, after []byte, now uint64, fn func(key []byte, e KVEntry, live bool) bool) {
+func (kv *KV) List(namespace, prefix, after []byte, now uint64, fn func(key []byte, e KVEntry, live bool) bool) {
 	full := AppendKVKey(nil, namespace, prefix)
 	from := full
 	if after != nil {
@@ -157,12 +172,12 @@ func (s *Shard) KVList(namespace, prefix, after []byte, now uint64, fn func(key 
 			from = above
 		}
 	}
-	now = max(now, s.timeMs)
-	s.kvBucket(KVBucketOf(namespace)).tree.ascend(from, func(key []byte, it *kvItem) bool {
+	now = max(now, kv.shard.timeMs)
+	kv.bucket(KVBucketOf(namespace)).tree.ascend(from, func(key []byte, it *kvItem) bool {
 		if len(key) < len(full) || string(key[:len(full)]) != string(full) {
 			return false
 		}
-		return fn(key[len(namespace)+1:], it.entry(), !it.dead && (!it.expired(now) || s.renewing(key, it)))
+		return fn(key[len(namespace)+1:], it.entry(), !it.dead && (!it.expired(now) || kv.renewing(key, it)))
 	})
 }
 
@@ -174,13 +189,11 @@ func (e *Engine) KVKeys() (n int64) {
 	return n
 }
 
-// KVDueMs is when the next key of this shard expires, 0 if none does.
-func (s *Shard) KVDueMs() uint64 {
+// DueMs returns when the next key expires, or 0 if none does.
+func (kv *KV) DueMs() uint64 {
 	due := uint64(kvNone)
-	for i := range s.engine.kv {
-		if k := &s.engine.kv[i]; k.owner == s {
-			due = min(due, k.tree.mins().due)
-		}
+	for _, k := range kv.buckets {
+		due = min(due, k.tree.mins().due)
 	}
 	if due == kvNone {
 		return 0

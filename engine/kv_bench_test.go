@@ -21,7 +21,7 @@ func BenchmarkKVPut(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				name = treeKeyOf(uint64(i%keys), name)
 				full = AppendKVKey(full[:0], []byte("bench"), name[6:])
-				if _, err := s.KVPut(batch, bucket, full, value, KVOptions{}); err != nil {
+				if _, err := s.KV().Put(batch, bucket, full, value, KVOptions{}); err != nil {
 					b.Fatal(err)
 				}
 				if i%64 == 63 {

@@ -24,17 +24,17 @@ func (w *world) kvShard(namespace string) (*Shard, uint32) {
 
 func (w *world) kvPut(namespace, key, value string, opt KVOptions) (KVResult, error) {
 	s, n := w.kvShard(namespace)
-	return s.KVPut(w.open[s.number], n, fullKey(namespace, key), []byte(value), opt)
+	return s.KV().Put(w.open[s.number], n, fullKey(namespace, key), []byte(value), opt)
 }
 
 func (w *world) kvDelete(namespace, key string, opt KVOptions) (KVResult, error) {
 	s, n := w.kvShard(namespace)
-	return s.KVDelete(w.open[s.number], n, fullKey(namespace, key), opt)
+	return s.KV().Delete(w.open[s.number], n, fullKey(namespace, key), opt)
 }
 
 func (w *world) kvGet(namespace, key string) (KVEntry, KVFound) {
 	s, n := w.kvShard(namespace)
-	return s.KVGet(fullKey(namespace, key), n, w.now)
+	return s.KV().Get(fullKey(namespace, key), n, w.now)
 }
 
 // wantCAS expects a change to have happened, with this cas.
@@ -83,7 +83,7 @@ func TestKVChangesFollowEachOtherInFlight(t *testing.T) {
 	if e, found := w.kvGet("ns", "k"); found != KVPresent || e.CAS != 5 || e.Size != 1 || e.Offset != 4 {
 		t.Fatal(e, found)
 	}
-	if len(s.kvPending) != 0 {
+	if len(s.kv.pending) != 0 {
 		t.Fatal("something is in flight still")
 	}
 }
@@ -95,7 +95,7 @@ func TestKVExpiresByRecordsOnly(t *testing.T) {
 	wantCAS(t, 1)(w.kvPut("ns", "other", "a", KVOptions{TTLMs: 5000}))
 	wantCAS(t, 1)(w.kvPut("ns", "stays", "a", KVOptions{}))
 	w.commit()
-	if due := s.KVDueMs(); due != w.now+100 {
+	if due := s.KV().DueMs(); due != w.now+100 {
 		t.Fatal("due at", due)
 	}
 	w.later(99)
@@ -113,13 +113,13 @@ func TestKVExpiresByRecordsOnly(t *testing.T) {
 		t.Fatal("expired without a record", found)
 	}
 	w.later(50)
-	if n := s.KVExpireDue(w.open[0], w.now, 10); n != 1 {
+	if n := s.KV().ExpireDue(w.open[0], w.now, 10); n != 1 {
 		t.Fatal(n, "expired")
 	}
-	if n := s.KVExpireDue(w.open[0], w.now, 10); n != 0 {
+	if n := s.KV().ExpireDue(w.open[0], w.now, 10); n != 0 {
 		t.Fatal("expired twice")
 	}
-	if at := s.KVExpire(w.open[0], n, fullKey("ns", "k")); at != w.open[0] || s.engine.kv[n].assigned != 4 {
+	if at := s.KV().Expire(w.open[0], n, fullKey("ns", "k")); at != w.open[0] || s.engine.kv[n].assigned != 4 {
 		t.Fatal("a read has it expired once more")
 	}
 	w.commit()
@@ -326,13 +326,13 @@ func (m *kvModel) expireDue() {
 	for key, v := range m.visible {
 		ns, name, _ := bytes.Cut([]byte(key), []byte("/"))
 		_, n := m.w.kvShard(string(ns))
-		_, pending := m.w.e.Shard(shard).kvPending[hashKey(fullKey(string(ns), string(name)))]
+		_, pending := m.w.e.Shard(shard).kv.pending[hashKey(fullKey(string(ns), string(name)))]
 		if m.w.e.ShardOf(KVStream(n)) == shard && v.live && v.expiry != 0 && v.expiry <= now && !pending {
 			want[key] = true
 			m.decide(b, key, kvModelKey{cas: v.cas + 1})
 		}
 	}
-	if n := m.w.e.Shard(shard).KVExpireDue(b, now, 1000); n != len(want) {
+	if n := m.w.e.Shard(shard).KV().ExpireDue(b, now, 1000); n != len(want) {
 		m.fail("%d keys expired, want %d", n, len(want))
 	}
 	m.counts["expired"] += len(want)
@@ -373,7 +373,7 @@ func (m *kvModel) checkKV() {
 				continue
 			}
 			live++
-			e, found := s.KVGet(fullKey(ns, key[len(ns)+1:]), n, 0)
+			e, found := s.KV().Get(fullKey(ns, key[len(ns)+1:]), n, 0)
 			if due := v.expiry != 0 && v.expiry <= s.timeMs; (found == KVDue) != due || found == KVAbsent {
 				m.fail("%s is %v, due %v", key, found, due)
 			} else if !due || m.renewing(key) {
@@ -385,7 +385,7 @@ func (m *kvModel) checkKV() {
 		}
 		slices.Sort(want)
 		var got []string
-		s.KVList([]byte(ns), nil, nil, 0, func(key []byte, _ KVEntry, live bool) bool {
+		s.KV().List([]byte(ns), nil, nil, 0, func(key []byte, _ KVEntry, live bool) bool {
 			if live {
 				got = append(got, string(key))
 			}

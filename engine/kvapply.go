@@ -103,9 +103,9 @@ func (k *kvBucket) addTombstone() {
 	if k.dead <= kvDeadMax {
 		return
 	}
-	key, it := k.tree.oldestDead(k.owner.kvScratch)
+	key, it := k.tree.oldestDead(k.owner.key)
 	k.base = max(k.base, it.cas)
-	k.owner.kvScratch = key
+	k.owner.key = key
 	k.tree.remove(key)
 	k.dead--
 }
@@ -113,19 +113,19 @@ func (k *kvBucket) addTombstone() {
 // clearPending forgets that the change at offset next was in flight. Changes are applied in the order in which they
 // were decided, or not at all.
 func (k *kvBucket) clearPending() {
-	s := k.owner
-	if s.kvApplied == len(s.kvOrder) {
+	kv := k.owner
+	if kv.applied == len(kv.order) {
 		return
 	}
-	c := s.kvOrder[s.kvApplied]
+	c := kv.order[kv.applied]
 	if c.bucket != k.stream.Partition || c.offset != k.next {
 		return // another node's
 	}
-	if f, ok := s.kvPending[c.hash]; ok && f.offset == c.offset {
-		delete(s.kvPending, c.hash)
+	if f, ok := kv.pending[c.hash]; ok && f.offset == c.offset {
+		delete(kv.pending, c.hash)
 	}
-	if s.kvApplied++; s.kvApplied >= max(len(s.kvOrder)/2, kvOrderMin) {
-		s.kvOrder = append(s.kvOrder[:0], s.kvOrder[s.kvApplied:]...)
-		s.kvApplied = 0
+	if kv.applied++; kv.applied >= max(len(kv.order)/2, kvOrderMin) {
+		kv.order = append(kv.order[:0], kv.order[kv.applied:]...)
+		kv.applied = 0
 	}
 }

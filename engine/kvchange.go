@@ -45,29 +45,29 @@ type KVResult struct {
 	Changed bool   // false: there was nothing to delete
 }
 
-// KVPut gives a key a value with a record in b, which the caller has checked for room. full is AppendKVKey's, and the
+// Put gives a key a value with a record in b, which the caller has checked for room. full is AppendKVKey's, and the
 // value has at most KVValueBytesMax. It keeps neither and does not allocate but for the memory of new keys, later.
 // Errors: ErrCAS, ErrKVLimit.
-func (s *Shard) KVPut(b *record.Batch, bucket uint32, full, value []byte, opt KVOptions) (KVResult, error) {
-	k := s.kvBucket(bucket)
+func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOptions) (KVResult, error) {
+	k := kv.bucket(bucket)
 	h := hashKey(full)
 	st := k.current(b, full, h)
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.shown()}, err
 	}
-	if !st.live && k.keys.Load()+int64(len(s.kvPending)) >= kvKeysMax {
+	if !st.live && k.keys.Load()+int64(len(kv.pending)) >= kvKeysMax {
 		return KVResult{}, ErrKVLimit
 	}
 	expiry := uint64(0)
 	if opt.TTLMs > 0 {
-		expiry = s.now(b) + opt.TTLMs
+		expiry = kv.shard.now(b) + opt.TTLMs
 	}
 	return KVResult{k.change(b, full, h, kvPut, st.cas, expiry, value), true}, nil
 }
 
-// KVDelete takes a key away with a record in b, if it is there. Errors: ErrCAS.
-func (s *Shard) KVDelete(b *record.Batch, bucket uint32, full []byte, opt KVOptions) (KVResult, error) {
-	k := s.kvBucket(bucket)
+// Delete takes a key away with a record in b, if it is there. Errors: ErrCAS.
+func (kv *KV) Delete(b *record.Batch, bucket uint32, full []byte, opt KVOptions) (KVResult, error) {
+	k := kv.bucket(bucket)
 	h := hashKey(full)
 	st := k.current(b, full, h)
 	if err := opt.check(&st); err != nil {
@@ -79,19 +79,19 @@ func (s *Shard) KVDelete(b *record.Batch, bucket uint32, full []byte, opt KVOpti
 	return KVResult{k.change(b, full, h, kvDelete, st.cas, 0, nil), true}, nil
 }
 
-// KVCurrent is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it
+// Current is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it
 // counts what is in flight, and logs the key's expiry in b if that is due.
-func (s *Shard) KVCurrent(b *record.Batch, bucket uint32, full []byte) uint64 {
-	st := s.kvBucket(bucket).current(b, full, hashKey(full))
+func (kv *KV) Current(b *record.Batch, bucket uint32, full []byte) uint64 {
+	st := kv.bucket(bucket).current(b, full, hashKey(full))
 	return st.shown()
 }
 
-// KVExpire has a key that KVGet found due expired in b. It returns the batch whose end decides: b, or one in flight
+// Expire has a key that Get found due expired in b. It returns the batch whose end decides: b, or one in flight
 // that has changed the key already.
-func (s *Shard) KVExpire(b *record.Batch, bucket uint32, full []byte) *record.Batch {
-	k := s.kvBucket(bucket)
+func (kv *KV) Expire(b *record.Batch, bucket uint32, full []byte) *record.Batch {
+	k := kv.bucket(bucket)
 	h := hashKey(full)
-	if f, ok := s.kvPending[h]; ok {
+	if f, ok := kv.pending[h]; ok {
 		return f.batch
 	}
 	if it := k.tree.get(full); it != nil && !it.dead {
@@ -100,11 +100,10 @@ func (s *Shard) KVExpire(b *record.Batch, bucket uint32, full []byte) *record.Ba
 	return b
 }
 
-// KVExpireDue has up to most keys that are due at now expired in b, and returns how many.
-func (s *Shard) KVExpireDue(b *record.Batch, now uint64, most int) (n int) {
-	for i := range s.engine.kv {
-		k := &s.engine.kv[i]
-		if k.owner != s || k.tree.mins().due > now {
+// ExpireDue has up to most keys that are due at now expired in b, and returns how many.
+func (kv *KV) ExpireDue(b *record.Batch, now uint64, most int) (n int) {
+	for _, k := range kv.buckets {
+		if k.tree.mins().due > now {
 			continue
 		}
 		k.tree.eachDue(now, func(key []byte, it *kvItem) bool {
@@ -112,7 +111,7 @@ func (s *Shard) KVExpireDue(b *record.Batch, now uint64, most int) (n int) {
 				return false
 			}
 			h := hashKey(key)
-			if _, ok := s.kvPending[h]; !ok {
+			if _, ok := kv.pending[h]; !ok {
 				k.change(b, key, h, kvExpire, it.cas, 0, nil)
 				n++
 			}
@@ -140,14 +139,14 @@ func (st *kvState) shown() uint64 {
 // current returns the key's state, in which it has not expired by the time of b: else its expiry is in b now.
 func (k *kvBucket) current(b *record.Batch, full []byte, h keyHash) kvState {
 	st := k.state(full, h)
-	if st.live && st.expiry != 0 && st.expiry <= k.owner.now(b) {
+	if st.live && st.expiry != 0 && st.expiry <= k.owner.shard.now(b) {
 		st = kvState{cas: k.change(b, full, h, kvExpire, st.cas, 0, nil), batch: b}
 	}
 	return st
 }
 
 func (k *kvBucket) state(full []byte, h keyHash) kvState {
-	if f, ok := k.owner.kvPending[h]; ok {
+	if f, ok := k.owner.pending[h]; ok {
 		return f.kvState
 	}
 	it := k.tree.get(full)
@@ -159,39 +158,36 @@ func (k *kvBucket) state(full []byte, h keyHash) kvState {
 
 // change encodes the change that follows the one with cas and returns its own.
 func (k *kvBucket) change(b *record.Batch, full []byte, h keyHash, op kvOp, cas, expiry uint64, value []byte) uint64 {
-	s, le := k.owner, binary.LittleEndian
+	kv, le := k.owner, binary.LittleEndian
 	cas++
-	s.kvHead[0] = byte(op)
-	le.PutUint64(s.kvHead[1:], cas)
-	le.PutUint64(s.kvHead[9:], expiry)
-	s.kvRecord = record.Record{TimeMs: b.TimeMs, HasKey: true, Key: full, Headers: s.kvHead[:], Value: value}
+	kv.head[0] = byte(op)
+	le.PutUint64(kv.head[1:], cas)
+	le.PutUint64(kv.head[9:], expiry)
+	kv.record = record.Record{TimeMs: b.TimeMs, HasKey: true, Key: full, Headers: kv.head[:], Value: value}
 	if k.assigned%kvSectionRecords == 0 {
 		b.EndSection()
 	}
-	b.AppendRecord(k.stream, k.assigned, &s.kvRecord)
+	b.AppendRecord(k.stream, k.assigned, &kv.record)
 	removed := cas
 	if op == kvPut {
-		removed = s.kvPending[h].removed
+		removed = kv.pending[h].removed
 	}
-	s.kvPending[h] = kvPendingChange{kvState{cas, expiry, op == kvPut, b}, k.assigned, removed}
-	s.kvOrder = append(s.kvOrder, kvPendingRef{h, k.assigned, k.stream.Partition})
+	kv.pending[h] = kvPendingChange{kvState{cas, expiry, op == kvPut, b}, k.assigned, removed}
+	kv.order = append(kv.order, kvPendingRef{h, k.assigned, k.stream.Partition})
 	k.assigned++
 	return cas
 }
 
 // renewing tells whether a put is in flight that replaces the applied item before it expired.
-func (s *Shard) renewing(full []byte, it *kvItem) bool {
-	f, ok := s.kvPending[hashKey(full)]
+func (kv *KV) renewing(full []byte, it *kvItem) bool {
+	f, ok := kv.pending[hashKey(full)]
 	return ok && f.removed <= it.cas
 }
 
-// rollbackKV takes what is in flight back.
-func (s *Shard) rollbackKV() {
-	clear(s.kvPending)
-	s.kvOrder, s.kvApplied = s.kvOrder[:0], 0
-	for i := range s.engine.kv {
-		if k := &s.engine.kv[i]; k.owner == s {
-			k.assigned = k.next
-		}
+func (kv *KV) rollback() {
+	clear(kv.pending)
+	kv.order, kv.applied = kv.order[:0], 0
+	for _, k := range kv.buckets {
+		k.assigned = k.next
 	}
 }

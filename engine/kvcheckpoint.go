@@ -23,7 +23,7 @@ type capturedKV struct {
 func captureKV(e *Engine, owner *Shard) capturedExtension {
 	var all []capturedKV
 	for i := range e.kv {
-		if k := &e.kv[i]; (owner == nil || k.owner == owner) && k.asOf > 0 {
+		if k := &e.kv[i]; (owner == nil || k.owner.shard == owner) && k.asOf > 0 {
 			all = append(all, k.capture())
 		}
 	}

@@ -19,9 +19,9 @@ type KVSnapshot struct {
 
 // KVSnapshots are those of the shard's buckets that anything has happened to. It takes microseconds.
 func (s *Shard) KVSnapshots() (all []KVSnapshot) {
-	for i := range s.engine.kv {
-		if k := &s.engine.kv[i]; k.owner == s && k.next > 0 {
-			all = append(all, s.KVSnapshotOf(uint32(i)))
+	for _, k := range s.kv.buckets {
+		if k.next > 0 {
+			all = append(all, s.kv.Snapshot(k.stream.Partition))
 		}
 	}
 	if st := &s.engine.streams; st.owner == s && st.next > 0 {
@@ -30,9 +30,9 @@ func (s *Shard) KVSnapshots() (all []KVSnapshot) {
 	return all
 }
 
-// KVSnapshotOf is that of one of the shard's buckets.
-func (s *Shard) KVSnapshotOf(bucket uint32) KVSnapshot {
-	k := s.kvBucket(bucket)
+// Snapshot is that of one of the shard's buckets.
+func (kv *KV) Snapshot(bucket uint32) KVSnapshot {
+	k := kv.bucket(bucket)
 	return KVSnapshot{bucket: bucket, next: k.next, keys: int(k.keys.Load()), tree: k.tree.snapshot()}
 }
 

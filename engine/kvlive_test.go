@@ -29,7 +29,7 @@ func TestKVAlive(t *testing.T) {
 	s, bucket := w.kvShard("ns")
 	stream, next := KVStream(bucket), s.engine.KVEnd(bucket)
 	alive := map[uint64]bool{}
-	s.KVList([]byte("ns"), nil, nil, 0, func(_ []byte, e KVEntry, live bool) bool {
+	s.KV().List([]byte("ns"), nil, nil, 0, func(_ []byte, e KVEntry, live bool) bool {
 		alive[e.Offset] = live
 		return true
 	})

@@ -58,36 +58,30 @@ type topicSize struct {
 
 const membersBytes = 24 // a command without names
 
-// Membership returns a coordinated group, nil where it has no members.
-func (s *Shard) Membership(name []byte) *Membership { return s.memberships().get(name) }
-
-// Memberships returns all coordinated groups in no particular order; the caller must not change the list.
-func (s *Shard) Memberships() []*Membership { return s.memberships().list }
-
-// MembershipPending returns the batch that holds a command about a group, nil if none is in flight.
-func (s *Shard) MembershipPending(name []byte) *record.Batch {
-	return s.memberships().pending[string(name)]
-}
-
-// memberships are the coordinated groups, which the catalogue's shard alone may ask for.
-func (s *Shard) memberships() *memberships {
-	if s.number != CatalogueShard {
-		panic("bug: members of a group asked for on a shard that is not the catalogue's")
-	}
+// Memberships returns the coordinated groups. It must be called on the catalogue's shard.
+func (s *Shard) Memberships() *Memberships {
+	s.mustBeCatalogue()
 	return &s.engine.memberships
 }
 
-// JoinGroup makes m a member, or one with these topics and this session. Errors: errGroupName, errMemberName,
+// All returns all coordinated groups in no particular order; the caller must not change the list.
+func (g *Memberships) All() []*Membership { return g.list }
+
+// Pending returns the batch that holds a command about a group, nil if none is in flight.
+func (g *Memberships) Pending(name []byte) *record.Batch {
+	return g.pending[string(name)]
+}
+
+// Join makes m a member, or one with these topics and this session. Errors: errGroupName, errMemberName,
 // ErrTopicName, errMemberTopics, errSession, ErrMemberLimit, and those of open.
-func (s *Shard) JoinGroup(open Opener, group []byte, m Member) (Change, error) {
-	g := s.memberships()
+func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) {
 	if err := m.validate(group); err != nil {
 		return Change{}, err
 	}
 	if p := g.pending[string(group)]; p != nil {
 		return Change{Pending: p}, nil
 	}
-	old := g.get(group)
+	old := g.Get(group)
 	if old != nil {
 		_, have := old.Member([]byte(m.ID))
 		if have != nil && have.SessionMs == m.SessionMs && slices.Equal(have.Topics, m.Topics) {
@@ -96,16 +90,16 @@ func (s *Shard) JoinGroup(open Opener, group []byte, m Member) (Change, error) {
 	}
 	c := membersCommand{
 		kind: membersJoin, group: string(group), sessionMs: m.SessionMs, members: []string{m.ID},
-		topics: s.sizes(m.Topics),
+		topics: g.sizes(m.Topics),
 	}
 	if err := g.admit(old, &c); err != nil {
 		return Change{}, err
 	}
-	return s.change(open, old, &c)
+	return g.change(open, old, &c)
 }
 
 // admit checks the limits against the group as it would be after a join.
-func (g *memberships) admit(old *Membership, c *membersCommand) error {
+func (g *Memberships) admit(old *Membership, c *membersCommand) error {
 	exceeds := func(limit string, n int) error { return fmt.Errorf("%w: "+limit, ErrMemberLimit, n) }
 	if old == nil {
 		if len(g.list) >= coordinatedGroupsMax {
@@ -126,13 +120,12 @@ func (g *memberships) admit(old *Membership, c *membersCommand) error {
 	return nil
 }
 
-// LeaveGroup takes those of the named members out that are in. Errors are those of open.
-func (s *Shard) LeaveGroup(open Opener, group []byte, members []string) (Change, error) {
-	g := s.memberships()
+// Leave takes those of the named members out that are in. Errors are those of open.
+func (g *Memberships) Leave(open Opener, group []byte, members []string) (Change, error) {
 	if p := g.pending[string(group)]; p != nil {
 		return Change{Pending: p}, nil
 	}
-	old := g.get(group)
+	old := g.Get(group)
 	if old == nil {
 		return Change{}, nil
 	}
@@ -145,17 +138,16 @@ func (s *Shard) LeaveGroup(open Opener, group []byte, members []string) (Change,
 	if len(c.members) == 0 {
 		return Change{}, nil
 	}
-	return s.change(open, old, &c)
+	return g.change(open, old, &c)
 }
 
 // Acknowledge notes that a member knows the group as it was in generation, and so has stopped handling what it had lost
 // by then. Errors: ErrNoMember; ErrFenced where the group has not seen that generation; those of open.
-func (s *Shard) Acknowledge(open Opener, group, member []byte, generation uint64) (Change, error) {
-	g := s.memberships()
+func (g *Memberships) Acknowledge(open Opener, group, member []byte, generation uint64) (Change, error) {
 	if p := g.pending[string(group)]; p != nil {
 		return Change{Pending: p}, nil
 	}
-	m := g.get(group)
+	m := g.Get(group)
 	if m == nil {
 		return Change{}, ErrNoMember
 	}
@@ -171,38 +163,38 @@ func (s *Shard) Acknowledge(open Opener, group, member []byte, generation uint64
 	c := membersCommand{
 		kind: membersAcknowledge, group: string(group), acknowledged: generation, members: []string{have.ID},
 	}
-	return s.change(open, m, &c)
+	return g.change(open, m, &c)
 }
 
 // Outdated tells whether topics that the group handles have come, gone or grown.
-func (s *Shard) Outdated(m *Membership) bool {
+func (g *Memberships) Outdated(m *Membership) bool {
 	for i := range m.topics {
-		if id, n := s.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
+		if id, n := g.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
 			return true
 		}
 	}
 	return false
 }
 
-// RefreshGroup has a group take note of how large its topics are now. Errors are those of open.
-func (s *Shard) RefreshGroup(open Opener, m *Membership) (Change, error) {
-	if p := s.memberships().pending[m.name]; p != nil {
+// Refresh has a group take note of how large its topics are now. Errors are those of open.
+func (g *Memberships) Refresh(open Opener, m *Membership) (Change, error) {
+	if p := g.pending[m.name]; p != nil {
 		return Change{Pending: p}, nil
 	}
 	c := membersCommand{kind: membersTopics, group: m.name}
 	for i := range m.topics {
-		if id, n := s.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
+		if id, n := g.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
 			c.topics = append(c.topics, topicSize{m.topics[i].name, id, n})
 		}
 	}
 	if len(c.topics) == 0 {
 		return Change{}, nil
 	}
-	return s.change(open, m, &c)
+	return g.change(open, m, &c)
 }
 
 // change puts a command into a batch. old is the group that it was decided by.
-func (s *Shard) change(open Opener, old *Membership, c *membersCommand) (Change, error) {
+func (g *Memberships) change(open Opener, old *Membership, c *membersCommand) (Change, error) {
 	body := c.appendTo(nil)
 	b, err := open(len(body))
 	if err != nil {
@@ -213,7 +205,6 @@ func (s *Shard) change(open Opener, old *Membership, c *membersCommand) (Change,
 		generation = old.generation
 	}
 	b.AppendCommand(record.SectionGroupMembers, record.Stream{}, generation, body)
-	g := s.memberships()
 	if g.pending == nil {
 		g.pending = make(map[string]*record.Batch)
 	}
@@ -222,16 +213,16 @@ func (s *Shard) change(open Opener, old *Membership, c *membersCommand) (Change,
 }
 
 // sizes is what the catalogue says of the named topics.
-func (s *Shard) sizes(topics []string) (list []topicSize) {
+func (g *Memberships) sizes(topics []string) (list []topicSize) {
 	for _, name := range topics {
-		id, n := s.sizeOf(name)
+		id, n := g.sizeOf(name)
 		list = append(list, topicSize{name, id, n})
 	}
 	return list
 }
 
-func (s *Shard) sizeOf(topic string) (id, partitions uint32) {
-	if t := s.engine.Topic([]byte(topic)); t != nil {
+func (g *Memberships) sizeOf(topic string) (id, partitions uint32) {
+	if t := g.engine.Topic([]byte(topic)); t != nil {
 		return t.ID(), t.Partitions()
 	}
 	return 0, 0

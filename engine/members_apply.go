@@ -21,7 +21,7 @@ func (e *Engine) applyMembers(f *record.Frame, sec *record.Section, live bool) e
 	if err != nil {
 		return fmt.Errorf("members of a group: %w: %w", err, ErrDiverged)
 	}
-	old, generation := g.get([]byte(c.group)), uint64(0)
+	old, generation := g.Get([]byte(c.group)), uint64(0)
 	if old != nil {
 		generation = old.generation
 	}

@@ -199,7 +199,7 @@ func TestResetAndDeleteOfAGroup(t *testing.T) {
 	s, g := p.owner, []byte("g")
 	w.commitOffset(p, "g", 4)
 	w.commit()
-	if err := s.ResetOffset(w.open[0], p, g, 2); err != nil {
+	if err := s.Offsets().Reset(w.open[0], p, g, 2); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -207,26 +207,26 @@ func TestResetAndDeleteOfAGroup(t *testing.T) {
 		t.Fatal("after the reset", at, ok)
 	}
 	// A commit is in flight when the group is deleted: it comes after, and stays.
-	s.DeleteGroup(w.open[0], p, g)
+	s.Offsets().Delete(w.open[0], p, g)
 	w.commitOffset(p, "g", 3)
 	w.commit()
 	if at, ok := p.Committed(g); at != 3 || !ok {
 		t.Fatal("after delete and commit", at, ok)
 	}
 	w.commitOffset(p, "g", 4)
-	s.DeleteGroup(w.open[0], p, g)
+	s.Offsets().Delete(w.open[0], p, g)
 	w.commit()
-	if _, ok := p.Committed(g); ok || len(s.pendingCommits) > 0 {
-		t.Fatal("after commit and delete", ok, s.pendingCommits)
+	if _, ok := p.Committed(g); ok || len(s.offsets.pending) > 0 {
+		t.Fatal("after commit and delete", ok, s.offsets.pending)
 	}
-	if s.DeleteGroup(w.open[0], p, g) {
+	if s.Offsets().Delete(w.open[0], p, g) {
 		t.Fatal("deleted twice")
 	}
 	for err, c := range map[error]struct {
 		name   string
 		offset uint64
 	}{ErrOffsetAbove: {"g", 6}, errGroupName: {"", 0}} {
-		if got := s.ResetOffset(w.open[0], p, []byte(c.name), c.offset); got != err {
+		if got := s.Offsets().Reset(w.open[0], p, []byte(c.name), c.offset); got != err {
 			t.Error(got, err)
 		}
 	}
@@ -234,7 +234,7 @@ func TestResetAndDeleteOfAGroup(t *testing.T) {
 	w.commitOffset(p, "g", 1)
 	w.commit()
 	w.commitOffset(p, "g", 2)
-	s.DeleteGroup(w.open[0], p, g)
+	s.Offsets().Delete(w.open[0], p, g)
 	w.open[0] = w.newBatch()
 	s.Rollback()
 	if at, ok := p.Committed(g); at != 1 || !ok {

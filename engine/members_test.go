@@ -21,7 +21,7 @@ func (w *world) coordinator() *Shard { return w.e.Shard(CatalogueShard) }
 func (w *world) join(group, id string, topics ...string) {
 	w.t.Helper()
 	slices.Sort(topics)
-	_, err := w.coordinator().JoinGroup(w.opener(), []byte(group), Member{ID: id, SessionMs: 5000, Topics: topics})
+	_, err := w.memberships().Join(w.opener(), []byte(group), Member{ID: id, SessionMs: 5000, Topics: topics})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func (w *world) join(group, id string, topics ...string) {
 
 func (w *world) leave(group string, ids ...string) {
 	w.t.Helper()
-	if _, err := w.coordinator().LeaveGroup(w.opener(), []byte(group), ids); err != nil {
+	if _, err := w.memberships().Leave(w.opener(), []byte(group), ids); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -39,8 +39,8 @@ func (w *world) leave(group string, ids ...string) {
 // acknowledge has a member name the present generation, and tells whether that changed anything.
 func (w *world) acknowledge(group, id string) bool {
 	w.t.Helper()
-	m := w.coordinator().Membership([]byte(group))
-	c, err := w.coordinator().Acknowledge(w.opener(), []byte(group), []byte(id), m.Generation())
+	m := w.memberships().Get([]byte(group))
+	c, err := w.memberships().Acknowledge(w.opener(), []byte(group), []byte(id), m.Generation())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func (w *world) acknowledge(group, id string) bool {
 func (w *world) rest(group string) {
 	w.t.Helper()
 	for range 100 {
-		m := w.coordinator().Membership([]byte(group))
+		m := w.memberships().Get([]byte(group))
 		if m == nil || !m.Moving() {
 			return
 		}
@@ -66,7 +66,7 @@ func (w *world) rest(group string) {
 // has is what a member is told to handle, as text.
 func (w *world) has(group, id string) (list []string) {
 	w.t.Helper()
-	m := w.coordinator().Membership([]byte(group))
+	m := w.memberships().Get([]byte(group))
 	i, have := m.Member([]byte(id))
 	if have == nil {
 		w.t.Fatalf("%s has no member %s", group, id)
@@ -91,11 +91,11 @@ func TestPartitionMovesAfterItsOwnerHasAcknowledged(t *testing.T) {
 	w.topic("t", 3)
 	w.join("g", "a", "t")
 	w.wantHas("g", "a", "t/0", "t/1", "t/2")
-	first := w.coordinator().Membership([]byte("g")).Generation()
+	first := w.memberships().Get([]byte("g")).Generation()
 	w.join("g", "b", "t")
 	w.wantHas("g", "a", "t/0", "t/1")
 	w.wantHas("g", "b")
-	c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), first)
+	c, err := w.memberships().Acknowledge(w.opener(), []byte("g"), []byte("a"), first)
 	if c != (Change{}) || err != nil {
 		t.Fatal("a generation from before the loss acknowledges it:", c, err)
 	}
@@ -110,7 +110,7 @@ func TestPartitionMovesAfterItsOwnerHasAcknowledged(t *testing.T) {
 	w.leave("g", "a")
 	w.wantHas("g", "b", "t/0", "t/1", "t/2")
 	w.leave("g", "b")
-	if m := w.coordinator().Membership([]byte("g")); m != nil {
+	if m := w.memberships().Get([]byte("g")); m != nil {
 		t.Fatalf("a group without members: %+v", m)
 	}
 }
@@ -120,12 +120,12 @@ func TestLostAndGivenBack(t *testing.T) {
 	w.topic("t", 2)
 	w.join("g", "a", "t")
 	w.join("g", "b", "t")
-	lost := w.coordinator().Membership([]byte("g")).Generation()
+	lost := w.memberships().Get([]byte("g")).Generation()
 	w.leave("g", "b")
 	w.wantHas("g", "a", "t/0", "t/1")
 	w.join("g", "c", "t")
 	w.wantHas("g", "a", "t/0")
-	c, err := w.coordinator().Acknowledge(w.opener(), []byte("g"), []byte("a"), lost)
+	c, err := w.memberships().Acknowledge(w.opener(), []byte("g"), []byte("a"), lost)
 	if c != (Change{}) || err != nil {
 		t.Fatal("the acknowledgement of the first loss counts for the second:", c, err)
 	}
@@ -139,14 +139,14 @@ func TestFence(t *testing.T) {
 	p0, p1 := t1.Partition(0).Stream(), t1.Partition(1).Stream()
 	fence := func(id string, generation uint64, s record.Stream, want error) {
 		t.Helper()
-		err := w.coordinator().Membership([]byte("g")).Fence([]byte(id), generation, s)
+		err := w.memberships().Get([]byte("g")).Fence([]byte(id), generation, s)
 		if !errors.Is(err, want) || want == nil && err != nil {
 			t.Fatalf("%s at %d: %v, want %v", id, generation, err, want)
 		}
 	}
 	fence("a", 1, p0, ErrNoMember)
 	w.join("g", "a", "t")
-	one := w.coordinator().Membership([]byte("g")).Generation()
+	one := w.memberships().Get([]byte("g")).Generation()
 	fence("a", one, p1, nil)
 	fence("a", one-1, p1, ErrFenced)
 	fence("a", one+1, p1, ErrFenced)
@@ -154,12 +154,12 @@ func TestFence(t *testing.T) {
 	fence("a", one, record.Stream{Topic: 9}, ErrFenced)
 	fence("a", one, record.Stream{}, ErrFenced)
 	w.join("g", "b", "t")
-	two := w.coordinator().Membership([]byte("g")).Generation()
+	two := w.memberships().Get([]byte("g")).Generation()
 	fence("a", one, p0, nil)
 	fence("a", one, p1, nil) // a may still commit what it handled
 	fence("b", two, p1, ErrFenced)
 	w.acknowledge("g", "a")
-	three := w.coordinator().Membership([]byte("g")).Generation()
+	three := w.memberships().Get([]byte("g")).Generation()
 	fence("a", three, p1, ErrFenced)
 	fence("b", two, p1, ErrFenced)
 	fence("b", three, p1, nil)
@@ -174,18 +174,18 @@ func TestTopicsComeAndGrow(t *testing.T) {
 	w.join("g", "a", "later")
 	w.wantHas("g", "a")
 	w.topic("later", 2)
-	m := w.coordinator().Membership([]byte("g"))
-	if !w.coordinator().Outdated(m) {
+	m := w.memberships().Get([]byte("g"))
+	if !w.memberships().Outdated(m) {
 		t.Fatal("nobody noticed the topic")
 	}
-	if c, err := w.coordinator().RefreshGroup(w.opener(), m); c.Made == nil || err != nil {
+	if c, err := w.memberships().Refresh(w.opener(), m); c.Made == nil || err != nil {
 		t.Fatal(c, err)
 	}
 	w.commit()
 	w.wantHas("g", "a", "later/0", "later/1")
-	m = w.coordinator().Membership([]byte("g"))
-	c, err := w.coordinator().RefreshGroup(w.opener(), m)
-	if c != (Change{}) || err != nil || w.coordinator().Outdated(m) {
+	m = w.memberships().Get([]byte("g"))
+	c, err := w.memberships().Refresh(w.opener(), m)
+	if c != (Change{}) || err != nil || w.memberships().Outdated(m) {
 		t.Fatal("outdated without a reason", c, err)
 	}
 }
@@ -204,7 +204,7 @@ func TestMembersOfDifferentTopics(t *testing.T) {
 	if n := len(w.has("g", "a")) + len(w.has("g", "b")); n != 3 {
 		t.Fatalf("%d partitions are handled", n)
 	}
-	if m := w.coordinator().Membership([]byte("g")); len(m.topics) != 1 {
+	if m := w.memberships().Get([]byte("g")); len(m.topics) != 1 {
 		t.Fatalf("topics %+v", m.topics)
 	}
 }
@@ -213,25 +213,25 @@ func TestOneCommandOfAGroupAtATime(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.topic("t", 1)
 	s, b := w.coordinator(), w.open[CatalogueShard]
-	c, err := s.JoinGroup(w.opener(), []byte("g"), Member{ID: "a", SessionMs: 1000, Topics: []string{"t"}})
+	c, err := s.Memberships().Join(w.opener(), []byte("g"), Member{ID: "a", SessionMs: 1000, Topics: []string{"t"}})
 	if err != nil || c.Made != b {
 		t.Fatal(c, err)
 	}
-	if c, err := s.JoinGroup(w.opener(), []byte("g"),
+	if c, err := s.Memberships().Join(w.opener(), []byte("g"),
 		Member{ID: "b", SessionMs: 1000, Topics: []string{"t"}}); err != nil || c.Pending != b {
 		t.Fatal(c, err)
 	}
-	if c, err := s.LeaveGroup(w.opener(), []byte("g"), []string{"a"}); c.Pending != b || err != nil {
+	if c, err := s.Memberships().Leave(w.opener(), []byte("g"), []string{"a"}); c.Pending != b || err != nil {
 		t.Fatal(c, err)
 	}
-	if c, err := s.Acknowledge(w.opener(), []byte("g"), []byte("a"), 1); c.Pending != b || err != nil {
+	if c, err := s.Memberships().Acknowledge(w.opener(), []byte("g"), []byte("a"), 1); c.Pending != b || err != nil {
 		t.Fatal(c, err)
 	}
-	if s.MembershipPending([]byte("g")) != b || s.MembershipPending([]byte("h")) != nil {
+	if s.Memberships().Pending([]byte("g")) != b || s.Memberships().Pending([]byte("h")) != nil {
 		t.Fatal("pending")
 	}
 	s.Rollback()
-	if s.MembershipPending([]byte("g")) != nil || s.Membership([]byte("g")) != nil {
+	if s.Memberships().Pending([]byte("g")) != nil || s.Memberships().Get([]byte("g")) != nil {
 		t.Fatal("something was not forgotten")
 	}
 }
@@ -258,14 +258,14 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 		{"g", Member{"a", 1000, []string{"t", "s"}}, errMemberTopics},
 		{"g", Member{"a", 1000, []string{"/"}}, ErrTopicName},
 	} {
-		if ch, err := w.coordinator().JoinGroup(w.opener(), []byte(c.group), c.m); err != c.want || ch != (Change{}) {
+		if ch, err := w.memberships().Join(w.opener(), []byte(c.group), c.m); err != c.want || ch != (Change{}) {
 			t.Errorf("%q %+v: %v, want %v", c.group, c.m, err, c.want)
 		}
 	}
 	for i := range groupMembersMax {
 		w.join("g", fmt.Sprintf("m%03d", i), "t")
 	}
-	_, err := w.coordinator().JoinGroup(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}})
+	_, err := w.memberships().Join(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}})
 	if !errors.Is(err, ErrMemberLimit) {
 		t.Fatal(err)
 	}
@@ -273,10 +273,10 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 	mustPanic(t, "another shard", func() { New(Config{Shards: 2}).Shard(1).Memberships() })
 	full := errors.New("full")
 	open := func(int) (*record.Batch, error) { return nil, full }
-	if _, err := w.coordinator().LeaveGroup(open, []byte("g"), []string{"m001"}); err != full {
+	if _, err := w.memberships().Leave(open, []byte("g"), []string{"m001"}); err != full {
 		t.Fatal(err)
 	}
-	if w.coordinator().MembershipPending([]byte("g")) != nil {
+	if w.memberships().Pending([]byte("g")) != nil {
 		t.Fatal("a command without a batch is in flight")
 	}
 }
@@ -303,7 +303,7 @@ type groupWalk struct {
 
 // read gives a client its answer: what is applied.
 func (g *groupWalk) read(c *client) {
-	m := g.w.coordinator().Membership([]byte("g"))
+	m := g.w.memberships().Get([]byte("g"))
 	i, have := 0, (*Member)(nil)
 	if m != nil {
 		i, have = m.Member([]byte(c.id))
@@ -324,7 +324,7 @@ func (g *groupWalk) read(c *client) {
 func (g *groupWalk) check() {
 	g.t.Helper()
 	who := map[record.Stream]string{}
-	m := g.w.coordinator().Membership([]byte("g"))
+	m := g.w.memberships().Get([]byte("g"))
 	for _, c := range g.clients {
 		for s := range c.handles {
 			if who[s] != "" {
@@ -349,7 +349,7 @@ func (g *groupWalk) heartbeat(c *client) {
 	if !c.alive {
 		return
 	}
-	if ch, err := g.w.coordinator().Acknowledge(g.w.opener(), []byte("g"), []byte(c.id), c.generation); err != nil {
+	if ch, err := g.w.memberships().Acknowledge(g.w.opener(), []byte("g"), []byte(c.id), c.generation); err != nil {
 		g.t.Fatal(err)
 	} else if ch.Made != nil {
 		g.moves++
@@ -397,8 +397,8 @@ func (g *groupWalk) step() {
 		g.w.topic(fmt.Sprint("topic", g.topics), uint32(1+g.rng.IntN(7)))
 		g.topics++
 	case n < 96:
-		if m := g.w.coordinator().Membership([]byte("g")); m != nil {
-			if _, err := g.w.coordinator().RefreshGroup(g.w.opener(), m); err != nil {
+		if m := g.w.memberships().Get([]byte("g")); m != nil {
+			if _, err := g.w.memberships().Refresh(g.w.opener(), m); err != nil {
 				g.t.Fatal(err)
 			}
 			g.w.commit()
@@ -426,7 +426,7 @@ func (g *groupWalk) restart() {
 // settle lets the dead expire and the living agree, and tells how the partitions are spread.
 func (g *groupWalk) settle() {
 	g.t.Helper()
-	m := g.w.coordinator().Membership([]byte("g"))
+	m := g.w.memberships().Get([]byte("g"))
 	if m == nil {
 		return
 	}
@@ -437,14 +437,14 @@ func (g *groupWalk) settle() {
 		}
 	}
 	g.w.leave("g", dead...)
-	if m = g.w.coordinator().Membership([]byte("g")); m == nil {
+	if m = g.w.memberships().Get([]byte("g")); m == nil {
 		return
 	}
-	if _, err := g.w.coordinator().RefreshGroup(g.w.opener(), m); err != nil {
+	if _, err := g.w.memberships().Refresh(g.w.opener(), m); err != nil {
 		g.t.Fatal(err)
 	}
 	g.w.commit()
-	for m = g.w.coordinator().Membership([]byte("g")); m.Moving(); m = g.w.coordinator().Membership([]byte("g")) {
+	for m = g.w.memberships().Get([]byte("g")); m.Moving(); m = g.w.memberships().Get([]byte("g")) {
 		for _, c := range g.clients {
 			g.heartbeat(c)
 			g.check()
@@ -532,7 +532,7 @@ func TestSticky(t *testing.T) {
 
 func owners(w *world) map[record.Stream]string {
 	all := map[record.Stream]string{}
-	m := w.coordinator().Membership([]byte("g"))
+	m := w.memberships().Get([]byte("g"))
 	for i := range m.Members() {
 		m.Assigned(i, func(_ string, s record.Stream, _ bool) { all[s] = m.Owner(s) })
 	}

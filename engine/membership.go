@@ -59,11 +59,12 @@ type share struct {
 
 const nobody int32 = -1
 
-// memberships are all coordinated groups. They belong to the loop of the catalogue's shard.
+// Memberships are all coordinated groups. They belong to the loop of the catalogue's shard.
 //
 // A group has one command in flight at a time. Later requests wait for that batch and then decide from the applied
 // state. Deciding ahead of the log would be faster, but would need a second copy of all this state.
-type memberships struct {
+type Memberships struct {
+	engine     *Engine
 	places     map[string]int // of a name in list
 	list       []*Membership  // in no particular order
 	pending    map[string]*record.Batch
@@ -73,7 +74,8 @@ type memberships struct {
 	skipTo     uint64 // asOf when it was restored: replay leaves frames up to here out
 }
 
-func (g *memberships) get(name []byte) *Membership {
+// Get returns a coordinated group, or nil if it has no members.
+func (g *Memberships) Get(name []byte) *Membership {
 	if i, ok := g.places[string(name)]; ok {
 		return g.list[i]
 	}
@@ -81,7 +83,7 @@ func (g *memberships) get(name []byte) *Membership {
 }
 
 // put replaces the group of m's name; one without members ends.
-func (g *memberships) put(m *Membership) {
+func (g *Memberships) put(m *Membership) {
 	i, had := g.places[m.name]
 	if had {
 		g.count(g.list[i], -1)
@@ -109,7 +111,7 @@ func (g *memberships) put(m *Membership) {
 	g.count(m, 1)
 }
 
-func (g *memberships) count(m *Membership, sign int) {
+func (g *Memberships) count(m *Membership, sign int) {
 	g.members += sign * len(m.members)
 	g.partitions += sign * m.size()
 }

@@ -84,7 +84,7 @@ func (m *model) pipeline() {
 	case have != nil:
 		want, wantErr = Change{}, ErrPipelineExists
 	}
-	got, err := m.w.coordinator().CreatePipeline(m.w.opener(), spec)
+	got, err := m.w.coordinator().Pipelines().Create(m.w.opener(), spec)
 	if got != want || err != wantErr {
 		m.fail("create %s: %+v %v, want %+v %v", name, got, err, want, wantErr)
 	}
@@ -112,7 +112,7 @@ func (m *model) deletePipeline(name string) {
 	case m.pipes.byName[name] == nil:
 		want, wantErr = Change{}, ErrNoPipeline
 	}
-	got, err := m.w.coordinator().DeletePipeline(m.w.opener(), []byte(name))
+	got, err := m.w.coordinator().Pipelines().Delete(m.w.opener(), []byte(name))
 	if got != want || err != wantErr {
 		m.fail("delete %s: %+v %v, want %+v %v", name, got, err, want, wantErr)
 	}
@@ -166,7 +166,7 @@ func (m *model) stepPipeline() {
 	}
 	pg.To = pg.From + 1 + uint64(m.rng.IntN(4))
 	step.PipelineRead = pages(pg.PipelinePage)
-	g := m.w.e.Shard(p.Shard()).PipelineProgress(p, mp.id)
+	g := m.w.e.Shard(p.Shard()).Steps().Progress(p, mp.id)
 	if m.rng.IntN(4) == 0 || len(g.Journal)+g.InFlight >= PipelineJournalMax {
 		step.HasState, step.State = true, []byte(mp.remembers(append(all, pg)))
 	}
@@ -178,7 +178,7 @@ func (m *model) stepPipeline() {
 		rows = append(rows, record.Record{Value: []byte(values[i])})
 	}
 	first := uint64(len(mp.into.assigned))
-	if err := m.w.e.Shard(p.Shard()).StepPipeline(b, p, &step, rows); err != wantErr {
+	if err := m.w.e.Shard(p.Shard()).Steps().Add(b, p, &step, rows); err != wantErr {
 		m.fail("step %+v: %v, want %v", step, err, wantErr)
 	}
 	if wantErr != nil {
@@ -212,7 +212,7 @@ func (m *model) checkPipelines() {
 			continue
 		}
 		at := m.w.e.TopicByID(mp.topic.id).Partition(mp.into.number)
-		g := m.w.e.Shard(at.Shard()).PipelineProgress(at, mp.id)
+		g := m.w.e.Shard(at.Shard()).Steps().Progress(at, mp.id)
 		rows, lost := 0, uint64(0)
 		for _, pg := range mp.applied {
 			rows, lost = rows+pg.rows, lost+pg.lost

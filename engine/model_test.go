@@ -176,7 +176,7 @@ func (m *model) create() {
 			want.State, wantErr = 0, ErrTopicExists
 		}
 	}
-	got, err := m.w.e.Shard(CatalogueShard).CreateTopic(b, spec)
+	got, err := m.w.catalogue().CreateTopic(b, spec)
 	if got != want || err != wantErr {
 		m.fail("create %+v: %+v %v, want %+v %v", spec, got, err, want, wantErr)
 	}
@@ -348,7 +348,7 @@ func (m *model) resetOrDelete() {
 	name, offset := fmt.Sprint("group", m.rng.IntN(3)), uint64(m.rng.IntN(len(mp.visible)+2))
 	b, s := m.w.open[p.Shard()], m.w.e.Shard(p.Shard())
 	if m.rng.IntN(3) == 0 {
-		if s.DeleteGroup(b, p, []byte(name)) {
+		if s.Offsets().Delete(b, p, []byte(name)) {
 			m.later(b, func(uint64) { delete(mp.committed, name) })
 		} else if _, has := mp.committed[name]; has {
 			m.fail("%s is not there to be deleted", name)
@@ -362,7 +362,7 @@ func (m *model) resetOrDelete() {
 	case offset > uint64(len(mp.visible)):
 		want = ErrOffsetAbove
 	}
-	if err := s.ResetOffset(b, p, []byte(name), offset); err != want {
+	if err := s.Offsets().Reset(b, p, []byte(name), offset); err != want {
 		m.fail("reset of %s to %d: %v, want %v", name, offset, err, want)
 	}
 	if want == nil {
@@ -375,18 +375,18 @@ func (m *model) resetOrDelete() {
 func (m *model) members() {
 	group, id := []byte(fmt.Sprint("group", m.rng.IntN(3))), fmt.Sprint("member", m.rng.IntN(4))
 	s, open := m.w.coordinator(), m.w.opener()
-	g := s.Membership(group)
+	g := s.Memberships().Get(group)
 	var err error
 	switch n := m.rng.IntN(10); {
 	case n < 4 || g == nil:
-		_, err = s.JoinGroup(open, group,
+		_, err = s.Memberships().Join(open, group,
 			Member{ID: id, SessionMs: 1000, Topics: []string{fmt.Sprint("topic", m.rng.IntN(6)), "topic7"}})
 	case n < 5:
-		_, err = s.LeaveGroup(open, group, []string{id})
+		_, err = s.Memberships().Leave(open, group, []string{id})
 	case n < 7:
-		_, err = s.RefreshGroup(open, g)
+		_, err = s.Memberships().Refresh(open, g)
 	default:
-		if _, err = s.Acknowledge(open, group, []byte(id), g.Generation()); err == ErrNoMember {
+		if _, err = s.Memberships().Acknowledge(open, group, []byte(id), g.Generation()); err == ErrNoMember {
 			err = nil
 		}
 	}
@@ -413,7 +413,7 @@ func (m *model) register() {
 	if i := slices.Index(m.schemas, text); i >= 0 {
 		want = Registration{ID: uint32(i + 1)}
 	}
-	got, err := m.w.coordinator().RegisterSchema(m.w.opener(), &Schema{Type: schemaAvro, Text: text})
+	got, err := m.w.coordinator().Schemas().Register(m.w.opener(), &Schema{Type: schemaAvro, Text: text})
 	if got != want || err != nil {
 		m.fail("registration of %s: %+v %v, want %+v", text, got, err, want)
 	}
@@ -519,7 +519,7 @@ func (m *model) check() {
 	if n := len(m.w.e.Schemas()); n != len(m.schemas) {
 		m.fail("%d schemas, want %d", n, len(m.schemas))
 	}
-	for _, g := range m.w.coordinator().Memberships() {
+	for _, g := range m.w.memberships().All() {
 		if err := g.check(); err != nil {
 			m.fail("group %s: %v", g.Name(), err)
 		}

@@ -42,7 +42,7 @@ func (m *model) changeTopic() {
 
 func (m *model) deleteTopic(name string) {
 	b := m.w.open[CatalogueShard]
-	got, err := m.w.e.Shard(CatalogueShard).DeleteTopic(b, []byte(name))
+	got, err := m.w.catalogue().DeleteTopic(b, []byte(name))
 	at := m.deleting[name]
 	switch tp := m.topics[name]; {
 	case tp == nil:
@@ -83,7 +83,7 @@ func (m *model) growTopic(name string, n uint32) {
 	case n == tp.spec.Partitions:
 		want = TopicChange{}
 	}
-	got, err := m.w.e.Shard(CatalogueShard).GrowTopic(b, []byte(name), n)
+	got, err := m.w.catalogue().GrowTopic(b, []byte(name), n)
 	if got != want || !errors.Is(err, wantErr) {
 		m.fail("grow %s to %d: %+v %v, want %+v %v", name, n, got, err, want, wantErr)
 	}
@@ -119,7 +119,7 @@ func (m *model) setRetention(name string) {
 		}
 	}
 	b := m.w.open[CatalogueShard]
-	err := m.w.e.Shard(CatalogueShard).SetRetention(b, &u)
+	err := m.w.catalogue().SetRetention(b, &u)
 	if !errors.Is(err, wantErr) || wantErr == nil && err != nil {
 		m.fail("retention %+v: %v, want %v", u, err, wantErr)
 	}
@@ -171,7 +171,7 @@ func (m *model) cutBefore() {
 	if wantErr == nil {
 		at.Bytes = mp.bytes(0, offset)
 	}
-	got, err := m.w.e.Shard(p.Shard()).CutBefore(b, p, at)
+	got, err := m.w.e.Shard(p.Shard()).Floors().CutBefore(b, p, at)
 	if got != want || err != wantErr {
 		m.fail("%s/%d: cut before %d: %+v %v, want %+v %v", mp.topic, mp.number, offset, got, err, want, wantErr)
 	}
@@ -197,14 +197,14 @@ func (m *model) cutting(mp *modelPartition, offset uint64) {
 // retain has a shard decide by the policies, and looks at what it decided.
 func (m *model) retain(shard int) {
 	s := m.w.e.Shard(shard)
-	before := maps.Clone(s.pendingFloors)
+	before := maps.Clone(s.floors.pending)
 	b := m.w.open[shard]
-	count, _ := s.Retain(b, 100)
+	count, _ := s.Floors().Retain(b, 100)
 	for _, name := range slices.Sorted(maps.Keys(m.topics)) {
 		tp := m.topics[name]
 		for i, mp := range tp.partitions {
 			p := m.w.e.Topic([]byte(name)).Partition(uint32(i))
-			c, ok := s.pendingFloors[p]
+			c, ok := s.floors.pending[p]
 			if !ok || c == before[p] {
 				continue
 			}

@@ -146,8 +146,9 @@ func (l *pipelineList) without(p *Pipeline) *pipelineList {
 	return &pipelineList{all: kept, last: l.last, bytes: l.bytes - len(p.spec.Text)}
 }
 
-// pipelines are written by the catalogue's shard, or by recovery.
-type pipelines struct {
+// Pipelines is the list of pipelines. It is written by the catalogue's shard, or by recovery.
+type Pipelines struct {
+	engine  *Engine
 	list    atomic.Pointer[pipelineList] // read by all; safe: a list never changes
 	states  atomic.Int64                 // bytes of operators' states on all shards; each adds what it applies
 	pending pendingPipelines
@@ -155,6 +156,12 @@ type pipelines struct {
 	skipTo  uint64 // asOf when it was restored: replay leaves frames up to here out
 
 	journals sync.Map // pipeline id to []PipelineRead, where not empty: written by its shard, for NeededFrom
+}
+
+// Pipelines returns the list of pipelines, in order to change it. It must be called on the catalogue's shard.
+func (s *Shard) Pipelines() *Pipelines {
+	s.mustBeCatalogue()
+	return &s.engine.pipelines
 }
 
 // pendingPipelines are the changes in flight.
@@ -166,7 +173,7 @@ type pendingPipelines struct {
 
 var noPipelines = &pipelineList{}
 
-func (p *pipelines) now() *pipelineList {
+func (p *Pipelines) now() *pipelineList {
 	if l := p.list.Load(); l != nil {
 		return l
 	}
@@ -182,27 +189,26 @@ func (e *Engine) Pipeline(name []byte) *Pipeline { return e.pipelines.now().name
 // PipelineByID returns the pipeline with that number, nil if there is none. Any goroutine may ask.
 func (e *Engine) PipelineByID(id uint32) *Pipeline { return e.pipelines.now().get(id) }
 
-// CreatePipeline creates a pipeline with a command in the batch that open returns. It must be called on the catalogue's
-// shard; spec is not kept. Change.Made means that it will exist once the batch is applied; an empty Change means that
+// Create creates a pipeline with a command in the batch that open returns.
+// spec is not kept. Change.Made means that it will exist once the batch is applied; an empty Change means that
 // it already exists. Errors: ErrPipelineName, ErrPipelineText, ErrPipelineInputs, ErrPipelineExists, ErrNoTopic,
 // ErrNoPartition, errNotSealed, ErrPipelineLimit, and those of open.
-func (s *Shard) CreatePipeline(open Opener, spec *PipelineSpec) (Change, error) {
-	s.mustBeCatalogue()
+func (ps *Pipelines) Create(open Opener, spec *PipelineSpec) (Change, error) {
 	if err := spec.validate(); err != nil {
 		return Change{}, err
 	}
-	f := &s.engine.pipelines.pending
+	f := &ps.pending
 	if b := f.batchOf(spec.Name); b != nil {
 		return Change{Pending: b}, nil
 	}
-	list := s.engine.pipelines.now()
+	list := ps.now()
 	if have := list.named(spec.Name); have != nil {
 		if have.spec.same(spec) {
 			return Change{}, nil
 		}
 		return Change{}, ErrPipelineExists
 	}
-	if err := s.engine.checkPipelineTopics(spec); err != nil {
+	if err := ps.engine.checkPipelineTopics(spec); err != nil {
 		return Change{}, err
 	}
 	n := len(f.creating)
@@ -247,15 +253,13 @@ func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 	return nil
 }
 
-// DeletePipeline takes a pipeline out with a command in the batch that open returns. It must be called on the
-// catalogue's shard. Error: ErrNoPipeline, and those of open.
-func (s *Shard) DeletePipeline(open Opener, name []byte) (Change, error) {
-	s.mustBeCatalogue()
-	f := &s.engine.pipelines.pending
+// Delete takes a pipeline out with a command in the batch that open returns. Error: ErrNoPipeline, and those of open.
+func (ps *Pipelines) Delete(open Opener, name []byte) (Change, error) {
+	f := &ps.pending
 	if b := f.batchOf(string(name)); b != nil {
 		return Change{Pending: b}, nil
 	}
-	p := s.engine.Pipeline(name)
+	p := ps.engine.Pipeline(name)
 	if p == nil {
 		return Change{}, ErrNoPipeline
 	}
@@ -309,7 +313,7 @@ func (e *Engine) applyPipelineCreate(f *record.Frame, sec *record.Section, live 
 }
 
 // add publishes a pipeline whose id must be the next one.
-func (ps *pipelines) add(p *Pipeline) error {
+func (ps *Pipelines) add(p *Pipeline) error {
 	list := ps.now()
 	if p.id != list.last+1 || list.named(p.spec.Name) != nil {
 		return fmt.Errorf("pipeline %d %q after %d: %w", p.id, p.spec.Name, list.last, ErrPipelineExists)

@@ -92,7 +92,7 @@ func captureProgress(e *Engine, owner *Shard) capturedExtension {
 	var all []capturedProgress
 	for _, s := range e.shards {
 		if owner == nil || owner == s {
-			all = s.appendProgress(all)
+			all = s.steps.appendProgress(all)
 		}
 	}
 	if all == nil {
@@ -109,9 +109,9 @@ func captureProgress(e *Engine, owner *Shard) capturedExtension {
 }
 
 // appendProgress adds the shard's own. Some of it may be deleted and not dropped yet.
-func (s *Shard) appendProgress(all []capturedProgress) []capturedProgress {
-	list := s.engine.pipelines.now()
-	for id, st := range s.pipelines {
+func (ss *Steps) appendProgress(all []capturedProgress) []capturedProgress {
+	list := ss.shard.engine.pipelines.now()
+	for id, st := range ss.pipelines {
 		if st.applied.Steps > 0 && !st.dead(list, id) {
 			all = append(all, capturedProgress{id, st.partition.stream, st.applied.capture()})
 		}
@@ -162,7 +162,7 @@ func restoreProgress(e *Engine, d *decoder) error {
 		if p == nil || p.rocket != nil || e.progressOf(c.id) {
 			return fmt.Errorf("pipeline %d into %v: no such partition, or duplicate", c.id, c.into)
 		}
-		p.owner.setPipeline(c.id, &pipelineState{partition: p, applied: c.PipelineProgress})
+		p.owner.steps.pipelines[c.id] = &pipelineState{partition: p, applied: c.PipelineProgress}
 		p.owner.engine.pipelines.noteJournal(c.id, c.Journal)
 		p.owner.needsCleanup = true // it may be deleted
 		e.pipelines.states.Add(int64(len(c.State)))
@@ -172,7 +172,7 @@ func restoreProgress(e *Engine, d *decoder) error {
 
 // progressOf tells whether some shard has the progress of a pipeline.
 func (e *Engine) progressOf(id uint32) bool {
-	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.pipelines[id] != nil })
+	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.steps.pipelines[id] != nil })
 }
 
 func (c *capturedProgress) restore(d *decoder) error {

@@ -22,7 +22,7 @@ func (v *Salvager) ReserveForPipelines(index uint64) error {
 func (v *Salvager) reservePipelineIDs(index uint64) {
 	ps := &v.pipelines
 	for _, s := range v.shards {
-		for id := range s.pipelines {
+		for id := range s.steps.pipelines {
 			if list := ps.now(); id > list.last {
 				ps.list.Store(&pipelineList{all: list.all, last: id, bytes: list.bytes})
 				ps.asOf = index - 1
@@ -38,7 +38,7 @@ func (v *Salvager) passed(p *Pipeline) (all []PipelinePosition) {
 			all = append(all, PipelinePosition{uint8(source), in.Partition + uint32(i), offset})
 		}
 	}
-	if st := v.shards[v.ShardOf(p.spec.Into)].pipelines[p.id]; st != nil {
+	if st := v.shards[v.ShardOf(p.spec.Into)].steps.pipelines[p.id]; st != nil {
 		all = append(all, st.applied.Positions...)
 	}
 	return all

@@ -123,6 +123,15 @@ func findPosition(list []PipelinePosition, source uint8, partition uint32) (at i
 		})
 }
 
+// Steps is the progress of the pipelines that write into a shard's partitions.
+type Steps struct {
+	shard     *Shard
+	pipelines map[uint32]*pipelineState // by id, from the first step on
+}
+
+// Steps returns the progress of the pipelines that write into the shard's partitions.
+func (s *Shard) Steps() *Steps { return &s.steps }
+
 // pipelineState is what a shard knows of a pipeline that writes into one of its partitions.
 type pipelineState struct {
 	partition *Partition
@@ -130,19 +139,19 @@ type pipelineState struct {
 	pending   []PipelineStep   // without State
 }
 
-// PipelineSteps returns how many steps of a pipeline that writes into p were applied, and how many are in flight.
-func (s *Shard) PipelineSteps(p *Partition, pipeline uint32) (applied uint64, inFlight int) {
-	s.mustOwn(p)
-	if st := s.pipelines[pipeline]; st != nil {
+// Count returns how many steps of a pipeline that writes into p were applied, and how many are in flight.
+func (ss *Steps) Count(p *Partition, pipeline uint32) (applied uint64, inFlight int) {
+	ss.shard.mustOwn(p)
+	if st := ss.pipelines[pipeline]; st != nil {
 		return st.applied.Steps, len(st.pending)
 	}
 	return 0, 0
 }
 
-// PipelineProgress returns how far a pipeline that writes into p has come. The result stays as it is.
-func (s *Shard) PipelineProgress(p *Partition, pipeline uint32) PipelineProgress {
-	s.mustOwn(p)
-	st := s.pipelines[pipeline]
+// Progress returns how far a pipeline that writes into p has come. The result stays as it is.
+func (ss *Steps) Progress(p *Partition, pipeline uint32) PipelineProgress {
+	ss.shard.mustOwn(p)
+	st := ss.pipelines[pipeline]
 	if st == nil {
 		return PipelineProgress{}
 	}
@@ -159,23 +168,23 @@ func (g *PipelineProgress) capture() PipelineProgress {
 	return c
 }
 
-// StepPipeline adds a step and its rows to b, which must have room for both. Rows' sizes must be within the limits of
+// Add adds a step and its rows to b, which must have room for both. Rows' sizes must be within the limits of
 // package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when the step
 // does not follow; ErrPipelineState when the query remembers too much, errPipelineJournal when this step must say what.
-func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
-	s.mustOwnSealed(p)
-	pipe := s.engine.PipelineByID(step.Pipeline)
+func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
+	ss.shard.mustOwnSealed(p)
+	pipe := ss.shard.engine.PipelineByID(step.Pipeline)
 	switch {
 	case pipe == nil:
 		return ErrNoPipeline
 	case pipe.spec.Into != p.stream:
 		panic("bug: pipeline step writes to the wrong partition")
 	}
-	st := s.pipelines[step.Pipeline]
+	st := ss.pipelines[step.Pipeline]
 	if st == nil {
 		st = &pipelineState{partition: p}
 	}
-	if err := st.admits(s.engine, pipe, step); err != nil {
+	if err := st.admits(ss.shard.engine, pipe, step); err != nil {
 		return err
 	}
 	for i := range rows {
@@ -186,15 +195,8 @@ func (s *Shard) StepPipeline(b *record.Batch, p *Partition, step *PipelineStep, 
 	f := *step
 	f.State, f.Pages = nil, slices.Clone(step.Pages)
 	st.pending = append(st.pending, f)
-	s.setPipeline(step.Pipeline, st)
+	ss.pipelines[step.Pipeline] = st
 	return nil
-}
-
-func (s *Shard) setPipeline(id uint32, st *pipelineState) {
-	if s.pipelines == nil {
-		s.pipelines = make(map[uint32]*pipelineState)
-	}
-	s.pipelines[id] = st
 }
 
 // admits tells whether a step may be next.
@@ -239,7 +241,7 @@ func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool 
 
 // applyStep moves a pipeline on. What was in flight when it was deleted has no effect.
 func (p *Partition) applyStep(sec *record.Section) error {
-	e, s := p.owner.engine, p.owner
+	e, ss := p.owner.engine, &p.owner.steps
 	step, rows, err := readStep(sec)
 	if err != nil {
 		return err
@@ -252,7 +254,7 @@ func (p *Partition) applyStep(sec *record.Section) error {
 		}
 		return fmt.Errorf("step of pipeline %d, which never existed: %w", step.Pipeline, ErrDiverged)
 	}
-	st := s.pipelines[step.Pipeline]
+	st := ss.pipelines[step.Pipeline]
 	if st == nil {
 		st = &pipelineState{partition: p}
 	}
@@ -262,7 +264,7 @@ func (p *Partition) applyStep(sec *record.Section) error {
 		return fmt.Errorf("step %d of pipeline %d, expected step %d, reads something else: %w",
 			step.Number, step.Pipeline, g.Steps, ErrDiverged)
 	}
-	s.setPipeline(step.Pipeline, st)
+	ss.pipelines[step.Pipeline] = st
 	if len(st.pending) > 0 && st.pending[0].Number == step.Number {
 		st.pending = slices.Delete(st.pending, 0, 1)
 	}
@@ -275,7 +277,7 @@ func (p *Partition) applyStep(sec *record.Section) error {
 	return nil
 }
 
-func (ps *pipelines) noteJournal(id uint32, journal []PipelineRead) {
+func (ps *Pipelines) noteJournal(id uint32, journal []PipelineRead) {
 	if len(journal) == 0 {
 		ps.journals.Delete(id)
 	} else {
@@ -285,7 +287,7 @@ func (ps *pipelines) noteJournal(id uint32, journal []PipelineRead) {
 
 // needed is the first offset of a stream that a journal needs, or floor if that is lower. A pipeline that
 // the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
-func (ps *pipelines) needed(s record.Stream, floor uint64) uint64 {
+func (ps *Pipelines) needed(s record.Stream, floor uint64) uint64 {
 	first := floor
 	for id, journal := range ps.journals.Range {
 		p := ps.now().get(id.(uint32))
@@ -323,22 +325,22 @@ func (g *PipelineProgress) apply(step *PipelineStep, rows uint32) {
 	}
 }
 
-// rollbackPipelines takes the steps in flight back.
-func (s *Shard) rollbackPipelines() {
-	for id, st := range s.pipelines {
+// rollback takes the steps in flight back.
+func (ss *Steps) rollback() {
+	for id, st := range ss.pipelines {
 		if st.pending = nil; st.applied.Steps == 0 {
-			delete(s.pipelines, id)
+			delete(ss.pipelines, id)
 		}
 	}
 }
 
-// dropDeletedPipelines gives up what the shard keeps of pipelines that were deleted, or whose output was.
-func (s *Shard) dropDeletedPipelines() {
-	for id, st := range s.pipelines {
-		if st.dead(s.engine.pipelines.now(), id) {
-			s.engine.pipelines.states.Add(-int64(len(st.applied.State)))
-			s.engine.pipelines.noteJournal(id, nil)
-			delete(s.pipelines, id)
+// dropDeleted gives up what the shard keeps of pipelines that were deleted, or whose output was.
+func (ss *Steps) dropDeleted() {
+	for id, st := range ss.pipelines {
+		if st.dead(ss.shard.engine.pipelines.now(), id) {
+			ss.shard.engine.pipelines.states.Add(-int64(len(st.applied.State)))
+			ss.shard.engine.pipelines.noteJournal(id, nil)
+			delete(ss.pipelines, id)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (w *world) pipe(name string, from, into *Topic, start ...uint64) *Pipeline 
 		Name: name, Text: []byte("text"), Into: record.Stream{Topic: into.ID()},
 		Inputs: []PipelineInput{{Topic: from.ID(), All: true, Start: start}},
 	}
-	c, err := w.coordinator().CreatePipeline(w.opener(), spec)
+	c, err := w.coordinator().Pipelines().Create(w.opener(), spec)
 	if err != nil || c.Made == nil {
 		w.t.Fatalf("create %s: %+v %v", name, c, err)
 	}
@@ -37,11 +37,11 @@ func (w *world) step(p *Pipeline, step PipelineStep, rows ...string) error {
 	for _, row := range rows {
 		list = append(list, record.Record{Value: []byte(row), TimeMs: 5, HasKey: true, Key: []byte("k")})
 	}
-	return at.owner.StepPipeline(w.open[at.Shard()], at, &step, list)
+	return at.owner.Steps().Add(w.open[at.Shard()], at, &step, list)
 }
 
 func (w *world) progress(p *Pipeline) PipelineProgress {
-	return w.into(p).owner.PipelineProgress(w.into(p), p.ID())
+	return w.into(p).owner.Steps().Progress(w.into(p), p.ID())
 }
 
 func page(partition uint32, from, to uint64) PipelineRead {
@@ -68,13 +68,13 @@ func samplePipelines(t testing.TB, shards int) *world {
 			{Topic: a.ID(), Partition: 1, Start: []uint64{7}}, {Topic: b.ID(), All: true},
 		},
 	}
-	_, err := w.coordinator().CreatePipeline(w.opener(), join)
+	_, err := w.coordinator().Pipelines().Create(w.opener(), join)
 	must(err)
 	must(w.step(run, PipelineStep{PipelineRead: page(1, 4, 10), HasState: true, State: []byte("state")}, "x", "y"))
 	must(w.step(run, PipelineStep{Number: 1, PipelineRead: page(0, 3, 4), Lost: 2}))
 	must(w.step(run, PipelineStep{Number: 2, PipelineRead: page(1, 10, 12)}, "z"))
 	must(w.step(gone, PipelineStep{PipelineRead: page(0, 0, 1)}, "q"))
-	_, err = w.coordinator().DeletePipeline(w.opener(), []byte("gone"))
+	_, err = w.coordinator().Pipelines().Delete(w.opener(), []byte("gone"))
 	must(err)
 	two := w.e.Pipeline([]byte("join"))
 	must(w.step(two, PipelineStep{PipelineRead: pages(PipelinePage{Source: 1, From: 0, To: 1}), HasState: true}))
@@ -175,7 +175,7 @@ func TestStepsThatAreRefused(t *testing.T) {
 		t.Fatal("behind a state in flight:", err)
 	}
 	w.commit()
-	if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); err != nil {
+	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -188,11 +188,11 @@ func TestStepsThatAreRefused(t *testing.T) {
 		"of no input": func() { _ = w.step(p, PipelineStep{PipelineRead: pages(PipelinePage{Source: 1, To: 1})}) },
 		"another partition": func() {
 			s := to.Partition(1)
-			_ = s.owner.StepPipeline(w.open[s.Shard()], s, &PipelineStep{Pipeline: p.ID()}, nil)
+			_ = s.owner.Steps().Add(w.open[s.Shard()], s, &PipelineStep{Pipeline: p.ID()}, nil)
 		},
 		"another shard": func() {
 			s := to.Partition(0)
-			_ = w.e.Shard(1-s.Shard()).StepPipeline(w.open[0], s, &PipelineStep{Pipeline: p.ID()}, nil)
+			_ = w.e.Shard(1-s.Shard()).Steps().Add(w.open[0], s, &PipelineStep{Pipeline: p.ID()}, nil)
 		},
 	} {
 		mustPanic(t, name, f)
@@ -218,7 +218,7 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 		t.Fatal("one that replaces another:", err)
 	}
 	w.commit()
-	if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("a")); err != nil {
+	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("a")); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -230,7 +230,7 @@ func TestStatesTogetherAreBounded(t *testing.T) {
 func TestPipelinesThatMayNotBe(t *testing.T) {
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 2), w.topic("to", 1)
-	_, err := w.coordinator().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket})
+	_, err := w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,11 +271,11 @@ func TestPipelinesThatMayNotBe(t *testing.T) {
 			Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
 		}
 		c.edit(&spec)
-		if _, err := w.coordinator().CreatePipeline(w.opener(), &spec); err != c.want {
+		if _, err := w.coordinator().Pipelines().Create(w.opener(), &spec); err != c.want {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
-	if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("none")); err != ErrNoPipeline {
+	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("none")); err != ErrNoPipeline {
 		t.Fatal(err)
 	}
 }
@@ -293,7 +293,7 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 		s := spec
 		s.Inputs = slices.Clone(s.Inputs)
 		edit(&s)
-		if got, err := w.coordinator().CreatePipeline(w.opener(), &s); got != want || err != wantErr {
+		if got, err := w.coordinator().Pipelines().Create(w.opener(), &s); got != want || err != wantErr {
 			t.Fatalf("%+v %v, want %+v %v", got, err, want, wantErr)
 		}
 	}
@@ -309,10 +309,11 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 		ErrPipelineExists)
 	first := w.e.Pipeline([]byte("p"))
 	b = w.open[0]
-	if got, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); got != (Change{Made: b}) || err != nil {
+	if got, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); got != (Change{Made: b}) || err != nil {
 		t.Fatal(got, err)
 	}
-	if got, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); got != (Change{Pending: b}) || err != nil {
+	if got, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); got != (Change{Pending: b}) ||
+		err != nil {
 		t.Fatal(got, err)
 	}
 	ask(same, Change{Pending: b}, nil)
@@ -325,12 +326,12 @@ func TestPipelinesAreCreatedOnce(t *testing.T) {
 		t.Fatalf("%+v after %+v", next, first)
 	}
 	full := errors.New("full")
-	_, err := w.coordinator().DeletePipeline(func(int) (*record.Batch, error) { return nil, full }, []byte("p"))
+	_, err := w.coordinator().Pipelines().Delete(func(int) (*record.Batch, error) { return nil, full }, []byte("p"))
 	if err != full {
 		t.Fatal(err)
 	}
 	spec.Name = "q"
-	if _, err := w.coordinator().CreatePipeline(func(int) (*record.Batch, error) { return nil, full },
+	if _, err := w.coordinator().Pipelines().Create(func(int) (*record.Batch, error) { return nil, full },
 		&spec); err != full {
 		t.Fatal(err)
 	}
@@ -340,7 +341,7 @@ func TestPipelineLimits(t *testing.T) {
 	w := newWorld(t, Config{})
 	from, to := w.topic("from", 1), w.topic("to", 1)
 	create := func(name string, text int) error {
-		_, err := w.coordinator().CreatePipeline(w.opener(), &PipelineSpec{
+		_, err := w.coordinator().Pipelines().Create(w.opener(), &PipelineSpec{
 			Name: name, Text: bytes.Repeat([]byte("x"), text), Into: record.Stream{Topic: to.ID()},
 			Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
 		})
@@ -371,7 +372,7 @@ func TestPipelineLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.commit()
-	if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("3")); err != nil {
+	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("3")); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -448,7 +449,7 @@ func TestStepsInFlightAreRolledBack(t *testing.T) {
 	b := w.open[shard]
 	w.open[shard] = w.newBatch()
 	w.e.Shard(shard).Rollback()
-	if g := w.progress(p); g.InFlight != 0 || g.Steps != 0 || len(w.e.Shard(shard).pipelines) != 0 {
+	if g := w.progress(p); g.InFlight != 0 || g.Steps != 0 || len(w.e.Shard(shard).steps.pipelines) != 0 {
 		t.Fatalf("%+v", g)
 	}
 	// It was committed after all, and comes back as any node's.
@@ -466,14 +467,14 @@ func TestStepsInFlightAreRolledBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Creation and deletion in flight are given back, too.
-	if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); err != nil {
+	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 2 {
 		w.e.Shard(i).Rollback()
 		w.open[i] = w.newBatch()
 	}
-	if c, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); c.Made == nil || err != nil {
+	if c, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); c.Made == nil || err != nil {
 		t.Fatal(c, err)
 	}
 	if g := w.progress(p); g.InFlight != 0 || g.Steps != 1 || g.Rows != 1 {
@@ -501,7 +502,7 @@ func TestStepsOfADeletedPipeline(t *testing.T) {
 		spec := &PipelineSpec{
 			Name: "p", Text: []byte("t"), Into: into.Stream(), Inputs: []PipelineInput{{Topic: from.ID(), All: true}},
 		}
-		if _, err := w.coordinator().CreatePipeline(w.opener(), spec); err != nil {
+		if _, err := w.coordinator().Pipelines().Create(w.opener(), spec); err != nil {
 			t.Fatal(err)
 		}
 		w.commit()
@@ -514,7 +515,7 @@ func TestStepsOfADeletedPipeline(t *testing.T) {
 		if err := w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 1, 2)}, "b"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("p")); err != nil {
+		if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); err != nil {
 			t.Fatal(err)
 		}
 		w.append(0) // the deletion is before the step in the log
@@ -530,7 +531,7 @@ func TestStepsOfADeletedPipeline(t *testing.T) {
 		sameState(t, w.e, w.recovered(Config{Shards: 3}, w.checkpoint(), len(w.frames)))
 		w.produce(into, "x", "") // the shard's next frame has it give up what it keeps
 		w.commit()
-		if n := len(w.e.Shard(1).pipelines); n != 0 || w.e.pipelines.states.Load() != 0 || into.Next() != 3 {
+		if n := len(w.e.Shard(1).steps.pipelines); n != 0 || w.e.pipelines.states.Load() != 0 || into.Next() != 3 {
 			t.Fatalf("%d are kept, %d bytes, %d messages", n, w.e.pipelines.states.Load(), into.Next())
 		}
 	}
@@ -549,7 +550,7 @@ func TestTheOutputIsDeleted(t *testing.T) {
 	if err := w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 1, 2)}, "b"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.coordinator().DeleteTopic(w.open[0], []byte("to")); err != nil {
+	if _, err := w.catalogue().DeleteTopic(w.open[0], []byte("to")); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -558,7 +559,7 @@ func TestTheOutputIsDeleted(t *testing.T) {
 	w.produce(w.topic("another", 1).Partition(0), "x", "")
 	w.commit()
 	if w.e.Pipeline([]byte("p")) != p || w.into(p) != nil ||
-		len(w.e.Shard(0).pipelines)+len(w.e.Shard(1).pipelines) != 0 {
+		len(w.e.Shard(0).steps.pipelines)+len(w.e.Shard(1).steps.pipelines) != 0 {
 		t.Fatal("the pipeline is gone, or its progress is not")
 	}
 	sameState(t, w.e, w.recovered(Config{}, checkpoint, after))
@@ -641,7 +642,7 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 	} {
 		w := newWorld(t, Config{})
 		from, to := w.topic("from", 1), w.topic("to", 2)
-		_, err := w.coordinator().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket})
+		_, err := w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: "rocket", Partitions: 1, Mode: Rocket})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -744,7 +745,7 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 		}
 		w.commit()
 	}
-	if _, err := w.coordinator().DeletePipeline(w.opener(), []byte("idle")); err != nil {
+	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("idle")); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -755,7 +756,7 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 
 // A journal keeps its messages until the floor overtakes the pipeline, or a state takes its place.
 func TestJournalKeepsItsMessages(t *testing.T) {
-	var ps pipelines
+	var ps Pipelines
 	ps.list.Store(noPipelines.with(&Pipeline{
 		id: 1, spec: PipelineSpec{Inputs: []PipelineInput{{Topic: 1, All: true}}},
 	}))

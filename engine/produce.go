@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
-
 	"ayder/internal/record"
 )
 
@@ -79,10 +77,10 @@ func (s *Shard) BeginProduce(
 			return BatchProduce{}, dup, errIdemKey
 		}
 		m.hash = hashKey(key)
-		if dup, ok := s.findDuplicate(p, m.hash, s.now(b)); ok {
+		if dup, ok := s.keys.find(p, m.hash, s.now(b)); ok {
 			return BatchProduce{}, dup, nil
 		}
-		m.idem = s.encodeKey(count, key)
+		m.idem = s.keys.encode(count, key)
 	}
 	// After the key: a retry of a write with both is a duplicate, not one that came too late.
 	if err := opt.check(p); err != nil {
@@ -118,44 +116,10 @@ func (m *BatchProduce) End() Append {
 		m.p.next.Store(m.p.assigned)
 	}
 	if m.idem != nil {
-		m.shard.keysMu.Lock()
-		m.shard.pendingKeys[pendingKey{m.p.stream, m.hash}] = pendingProduce{m.batch, m.first, m.count}
-		m.shard.keysMu.Unlock()
+		ks := &m.shard.keys
+		ks.mu.Lock()
+		ks.pending[pendingKey{m.p.stream, m.hash}] = pendingProduce{m.batch, m.first, m.count}
+		ks.mu.Unlock()
 	}
 	return Append{Offset: m.first, Count: m.count, Bytes: m.bytes}
-}
-
-// findDuplicate looks for an earlier produce with the same key.
-func (s *Shard) findDuplicate(p *Partition, h keyHash, nowMs uint64) (Append, bool) {
-	if f, ok := s.pendingKeys[pendingKey{p.stream, h}]; ok {
-		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
-	}
-	if p.window == nil {
-		return Append{}, false
-	}
-	k := p.window.lookup(h, nowMs, s.engine.config.IdemWindowMs)
-	if k == nil {
-		return Append{}, false
-	}
-	return Append{Offset: k.first, Count: k.count, Duplicate: true}, true
-}
-
-// encodeKey returns the encoding of a key in a record. It is valid until the next call.
-//
-// The first produce with a key stores it in its first record, with the number of records that it covers, so the window
-// can be rebuilt from the log alone:
-//
-//	idempotency key of a record:  count u32 | the client's key
-func (s *Shard) encodeKey(count uint32, key []byte) []byte {
-	binary.LittleEndian.PutUint32(s.idem[:], count)
-	return append(s.idem[:idemPrefixBytes], key...)
-}
-
-// decodeKey splits what a record carries.
-func decodeKey(b []byte) (count uint32, key []byte, ok bool) {
-	if len(b) <= idemPrefixBytes {
-		return 0, nil, false
-	}
-	count = binary.LittleEndian.Uint32(b)
-	return count, b[idemPrefixBytes:], count > 0
 }

@@ -77,7 +77,7 @@ func TestIdempotencyKeys(t *testing.T) {
 	w.must(tp.Partition(1), "a", "k", Append{Offset: 0, Count: 1}) // keys are a partition's own
 	w.must(p, "c", "", Append{Offset: 2, Count: 1})
 	w.commit()
-	if len(w.e.Shard(0).pendingKeys) != 0 {
+	if len(w.e.Shard(0).keys.pending) != 0 {
 		t.Fatal("applied keys are still in flight")
 	}
 	w.later(99)
@@ -207,7 +207,7 @@ func TestForeignPartitionsAreABug(t *testing.T) {
 	b := record.NewBatch()
 	mustPanic(t, "produce", func() { other.Produce(b, p, &record.Record{}, ProduceOptions{}) })
 	mustPanic(t, "many", func() { other.BeginProduce(b, p, 1, nil, false, ProduceOptions{}) })
-	mustPanic(t, "commit", func() { other.CommitOffset(b, p, []byte("g"), 0) })
+	mustPanic(t, "commit", func() { other.Offsets().Commit(b, p, []byte("g"), 0) })
 	w.must(p, "x", "", Append{Offset: 0, Count: 1})
 	w.open[p.Shard()].Seal(record.Header{Index: 9}, 1)
 	mustPanic(t, "apply", func() { other.Apply(w.open[p.Shard()].Frame()) })
@@ -300,7 +300,7 @@ func TestSteadyStateAllocatesNothing(t *testing.T) {
 				}
 			}
 			offset++
-			if c, err := w.s.CommitOffset(w.batch, w.p, group, offset); err != nil || !c.Changed {
+			if c, err := w.s.Offsets().Commit(w.batch, w.p, group, offset); err != nil || !c.Changed {
 				t.Fatal(c, err)
 			}
 			w.commit()

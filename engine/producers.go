@@ -234,10 +234,9 @@ func (t *producerTable) makeRoom(nowMs uint64) {
 	})
 }
 
-func (s *Shard) rollbackProducers() { clear(s.producers.pending) }
+func (all *producers) rollback() { clear(all.pending) }
 
-func (s *Shard) dropDeletedProducers() {
-	all := &s.producers
+func (all *producers) dropDeleted() {
 	maps.DeleteFunc(all.tables, func(p *Partition, _ *producerTable) bool { return p.GoneAt() != 0 })
 	maps.DeleteFunc(all.pending, func(k producerKey, _ pendingProducer) bool { return k.partition.GoneAt() != 0 })
 }

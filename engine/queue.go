@@ -84,6 +84,15 @@ func (d *decoder) shortName() []byte {
 	return name
 }
 
+// Queues are the queue groups that a shard decides for.
+type Queues struct {
+	shard *Shard
+	hosts map[*Partition]struct{} // partitions that have queue groups
+}
+
+// Queues returns the shard's queue groups.
+func (s *Shard) Queues() *Queues { return &s.queues }
+
 // Queue is a queue group: a group that reads a topic message by message.
 //
 // It belongs to the shard of its topic's partition 0, its host, and all its commands are in that stream. So one loop
@@ -98,9 +107,9 @@ type Queue struct {
 // Queue returns the named queue group of p's topic, or nil. p must be partition 0. The group may be Pending.
 func (p *Partition) Queue(name []byte) *Queue { return p.queues[string(name)] }
 
-// Queues yields the shard's queue groups, in no particular order.
-func (s *Shard) Queues(yield func(*Queue) bool) {
-	for p := range s.queueHosts {
+// All yields the shard's queue groups, in no particular order.
+func (qs *Queues) All(yield func(*Queue) bool) {
+	for p := range qs.hosts {
 		for _, q := range p.queues {
 			if q.Exists() && !yield(q) {
 				return
@@ -109,8 +118,8 @@ func (s *Shard) Queues(yield func(*Queue) bool) {
 	}
 }
 
-// HasQueues tells whether the shard has a queue group.
-func (s *Shard) HasQueues() bool { return len(s.queueHosts) > 0 }
+// Any tells whether the shard has a queue group.
+func (qs *Queues) Any() bool { return len(qs.hosts) > 0 }
 
 // QueueCount is how many queue groups the log has created and not deleted. Any goroutine may ask.
 func (e *Engine) QueueCount() int { return int(e.queues.Load()) }
@@ -134,15 +143,15 @@ func (q *Queue) Settings() QueueSettings { return q.state.Settings }
 // Snapshot returns a copy of the applied state. Any goroutine may read it.
 func (q *Queue) Snapshot() *QueueState { return new(q.state.clone()) }
 
-// ConfigureQueue adds a command to b that gives a queue group of t these settings, which the caller has checked.
+// Configure adds a command to b that gives a queue group of t these settings, which the caller has checked.
 // A new group begins at the floor of each partition, or with latest at the end. Error: ErrQueueLimit.
-func (s *Shard) ConfigureQueue(b *record.Batch, t *Topic, name string, settings QueueSettings, latest bool) error {
+func (qs *Queues) Configure(b *record.Batch, t *Topic, name string, settings QueueSettings, latest bool) error {
 	host := t.partitions[0]
-	s.mustOwnSealed(host)
+	qs.shard.mustOwnSealed(host)
 	body := settings.appendTo(appendShortName(nil, name))
 	q := host.queues[name]
 	if q == nil {
-		if len(host.queues) >= queuesPerTopic || s.engine.QueueCount() >= queuesMax {
+		if len(host.queues) >= queuesPerTopic || qs.shard.engine.QueueCount() >= queuesMax {
 			return ErrQueueLimit
 		}
 		q = host.openQueue(name)
@@ -175,7 +184,7 @@ func (q *Queue) command(b *record.Batch, t record.SectionType, body []byte) {
 func (p *Partition) openQueue(name string) *Queue {
 	if p.queues == nil {
 		p.queues = map[string]*Queue{}
-		p.owner.queueHosts[p] = struct{}{}
+		p.owner.queues.hosts[p] = struct{}{}
 	}
 	if p.queues[name] == nil {
 		p.queues[name] = &Queue{host: p, state: QueueState{Name: name, Topic: p.stream.Topic}}
@@ -207,7 +216,7 @@ func (q *Queue) remove() {
 	}
 	if delete(p.queues, q.state.Name); len(p.queues) == 0 {
 		p.queues = nil
-		delete(p.owner.queueHosts, p)
+		delete(p.owner.queues.hosts, p)
 	}
 	q.state, q.dispatcher, q.pending = QueueState{}, nil, nil
 }
@@ -251,8 +260,8 @@ func (p *Partition) applyQueue(f *record.Frame, sec *record.Section, live bool) 
 	return nil
 }
 
-func (s *Shard) rollbackQueues() {
-	for p := range s.queueHosts {
+func (qs *Queues) rollback() {
+	for p := range qs.hosts {
 		for _, q := range p.queues {
 			if q.dispatcher, q.pending = nil, nil; q.state.ID == 0 {
 				q.remove()
@@ -261,8 +270,8 @@ func (s *Shard) rollbackQueues() {
 	}
 }
 
-func (s *Shard) dropDeletedQueues() {
-	for p := range s.queueHosts {
+func (qs *Queues) dropDeleted() {
+	for p := range qs.hosts {
 		if p.GoneAt() != 0 {
 			p.beforeChange()
 			for _, q := range p.queues {

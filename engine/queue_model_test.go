@@ -86,7 +86,7 @@ func newQueueModel(t *testing.T, seed uint64) *queueModel {
 func (w *world) configureQueue(t *Topic, name string, s QueueSettings) *Queue {
 	w.t.Helper()
 	host := t.Partition(0)
-	if err := host.owner.ConfigureQueue(w.open[host.Shard()], t, name, s, false); err != nil {
+	if err := host.owner.Queues().Configure(w.open[host.Shard()], t, name, s, false); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -273,7 +273,7 @@ func (m *queueModel) cut() {
 	p := t.Partition(m.random.Uint32N(t.Partitions()))
 	at := p.MarkBelow(p.Floor())
 	at.Offset = min(p.Next(), at.Offset+m.random.Uint64N(30))
-	if _, err := p.owner.CutBefore(m.open[p.Shard()], p, at); err != nil {
+	if _, err := p.owner.Floors().CutBefore(m.open[p.Shard()], p, at); err != nil {
 		m.t.Fatal(err)
 	}
 	m.commitAll()

@@ -15,7 +15,7 @@ var errTooFarAhead = errors.New("the change is too far ahead of the cursor")
 // even if no command of the group was replayed. index is above all that was applied.
 func (v *Salvager) ReserveForQueues(index uint64) error {
 	for _, shard := range v.shards {
-		for q := range shard.Queues {
+		for q := range shard.queues.All {
 			for l := range q.state.allLanes {
 				if err := v.Reserve(l.stream, max(l.next, l.written), index); err != nil {
 					return err

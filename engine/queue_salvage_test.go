@@ -102,7 +102,7 @@ func TestRedriveAfterACutHasFinishedALane(t *testing.T) {
 	w.commit()
 	lost := len(w.frames)
 	bury(b, second)
-	first.owner.CutBefore(w.open[0], first, Mark{Offset: 1, Bytes: first.Bytes()})
+	first.owner.Floors().CutBefore(w.open[0], first, Mark{Offset: 1, Bytes: first.Bytes()})
 	w.commit()
 	w.settle(q, a, Verdict{Kind: Ack})
 	w.commit()
@@ -123,7 +123,7 @@ func TestCutMakesNoJobsOfALongHistory(t *testing.T) {
 	p := topic.Partition(0)
 	p.next.Store(history)
 	p.assigned = history
-	if err := p.owner.ConfigureQueue(w.open[0], topic, "g", DefaultQueueSettings("t", "g"), true); err != nil {
+	if err := p.owner.Queues().Configure(w.open[0], topic, "g", DefaultQueueSettings("t", "g"), true); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()

@@ -68,7 +68,7 @@ func sampleQueues(t testing.TB) *world {
 		w.commit()
 		w.decide(q, func(d *Dispatcher) { d.EndBurial([]Receipt{r}, dead.Next()-1, dead.Next()) })
 	}
-	q.host.owner.CutBefore(w.open[0], q.host, Mark{Offset: 7})
+	q.host.owner.Floors().CutBefore(w.open[0], q.host, Mark{Offset: 7})
 	q.host.owner.Produce(w.open[0], q.host, &record.Record{Value: []byte("later"), DeliverAtMs: 5000}, ProduceOptions{})
 	w.commit()
 	w.decide(q, func(d *Dispatcher) {
@@ -126,12 +126,12 @@ func TestQueueLimitsAreNamed(t *testing.T) {
 	w := newWorld(t, Config{})
 	topic := w.topic("t", 1)
 	for i := range queuesPerTopic + 1 {
-		err := w.e.Shard(0).ConfigureQueue(w.open[0], topic, fmt.Sprint(i), DefaultQueueSettings("t", "g"), false)
+		err := w.e.Shard(0).Queues().Configure(w.open[0], topic, fmt.Sprint(i), DefaultQueueSettings("t", "g"), false)
 		if errors.Is(err, ErrQueueLimit) != (i == queuesPerTopic) {
 			t.Fatal(i, err)
 		}
 	}
-	if w.e.Shard(0).Rollback(); w.e.Shard(0).HasQueues() {
+	if w.e.Shard(0).Rollback(); w.e.Shard(0).Queues().Any() {
 		t.Error("groups that were never created are left")
 	}
 }
@@ -143,7 +143,7 @@ func TestReceiptIsOfOneGroup(t *testing.T) {
 	old, _ := w.take(q, "", 0)
 	q.Delete(w.open[0])
 	w.commit()
-	if err := w.e.Shard(0).ConfigureQueue(w.open[0], topic, "h", s, false); err != nil {
+	if err := w.e.Shard(0).Queues().Configure(w.open[0], topic, "h", s, false); err != nil {
 		t.Fatal(err)
 	}
 	q = w.configureQueue(topic, "g", s) // in the same frame
@@ -170,7 +170,7 @@ func TestQueuesGoWithTheirTopic(t *testing.T) {
 	early := q.host.owner.Capture()
 	at := len(w.frames)
 	w.take(q, "", 0) // in flight behind the deletion
-	if _, err := w.e.Shard(CatalogueShard).DeleteTopic(w.open[CatalogueShard], []byte("t")); err != nil {
+	if _, err := w.catalogue().DeleteTopic(w.open[CatalogueShard], []byte("t")); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()

@@ -6,13 +6,13 @@ import (
 	"ayder/internal/record"
 )
 
-// ResetOffset sets a group's committed offset, the next one to read, with a command in b. Errors: errGroupName,
+// Reset sets a group's committed offset, the next one to read, with a command in b. Errors: errGroupName,
 // ErrGroupLimit; ErrOffsetBelow and ErrOffsetAbove when offset is not between Floor and Next.
 //
-// Like DeleteGroup, it takes effect at its position in the log, whatever commits are in flight around it. A commit that
+// Like Delete, it takes effect at its position in the log, whatever commits are in flight around it. A commit that
 // was ignored before a reset is answered as if the two had run in that order.
-func (s *Shard) ResetOffset(b *record.Batch, p *Partition, name []byte, offset uint64) error {
-	s.mustOwn(p)
+func (o *Offsets) Reset(b *record.Batch, p *Partition, name []byte, offset uint64) error {
+	o.shard.mustOwn(p)
 	switch {
 	case offset < p.Floor():
 		return ErrOffsetBelow
@@ -27,9 +27,9 @@ func (s *Shard) ResetOffset(b *record.Batch, p *Partition, name []byte, offset u
 	return nil
 }
 
-// DeleteGroup forgets what a group has committed in a partition with a command in b. False: it has nothing there.
-func (s *Shard) DeleteGroup(b *record.Batch, p *Partition, name []byte) bool {
-	s.mustOwn(p)
+// Delete forgets what a group has committed in a partition with a command in b. False: it has nothing there.
+func (o *Offsets) Delete(b *record.Batch, p *Partition, name []byte) bool {
+	o.shard.mustOwn(p)
 	if p.groups[string(name)] == nil {
 		return false
 	}
@@ -64,9 +64,9 @@ func (p *Partition) applyDelete(sec *record.Section) error {
 		delete(p.groups, string(sec.Body))
 	default:
 		g.applied, g.committed = false, 0
-		c := p.owner.pendingCommits[g]
+		c := p.owner.offsets.pending[g]
 		c.name = string(sec.Body)
-		p.owner.pendingCommits[g] = c
+		p.owner.offsets.pending[g] = c
 	}
 	return nil
 }

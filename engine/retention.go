@@ -83,13 +83,12 @@ type RetentionUpdate struct {
 	Policy
 }
 
-// SetRetention adds a command to b that changes a policy. It must be called on the catalogue's shard. Errors:
+// SetRetention adds a command to b that changes a policy. Errors:
 // ErrNoTopic, ErrNoPartition.
-func (s *Shard) SetRetention(b *record.Batch, u *RetentionUpdate) error {
-	s.mustBeCatalogue()
+func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 	var at record.Stream
 	if u.Scope != EveryTopic {
-		t := s.engine.Topic(u.Topic)
+		t := c.names.get(u.Topic)
 		switch {
 		case t == nil:
 			return ErrNoTopic
@@ -186,11 +185,6 @@ func (t *Topic) withOwn(partition uint32, p Policy) *Topic {
 	return &n
 }
 
-// partitionCursor is where a walk over all partitions stands.
-type partitionCursor struct {
-	topic uint32 // id of the last topic looked at
-}
-
 // Retain adds commands to b that move the floors of this shard's partitions as their policies require. Each call
 // handles some topics and resumes where the last one stopped; done reports that it reached the end, and the next call
 // starts over. It adds at most commandsMax commands, plus those of one more topic.
@@ -198,37 +192,37 @@ type partitionCursor struct {
 // Policies are ordinary commands and belong to the catalogue. Every few seconds the node that accepts writes evaluates
 // them and logs the result as a floor (floor.go). A message's age is measured from its frame's time, not from the time
 // that the client set.
-func (s *Shard) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
-	e, now := s.engine, s.now(b)
+func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
+	e, now := fl.shard.engine, fl.shard.now(b)
 	list, every := e.catalogue.topics(), e.EveryPolicy() != (Policy{})
 	for looked := 0; looked < retainStepsMax && commands < commandsMax; looked++ {
-		if s.retainCursor.topic++; s.retainCursor.topic > list.last {
-			s.retainCursor = partitionCursor{}
+		if fl.cursor++; fl.cursor > list.last {
+			fl.cursor = 0
 			return commands, true
 		}
-		if t := list.get(s.retainCursor.topic); t != nil && (every || t.retaining() > 0) {
-			commands += s.retainTopic(b, t, now)
+		if t := list.get(fl.cursor); t != nil && (every || t.retaining() > 0) {
+			commands += fl.retainTopic(b, t, now)
 			looked += len(t.partitions)
 		}
 	}
 	return commands, false
 }
 
-func (s *Shard) retainTopic(b *record.Batch, t *Topic, now uint64) (commands int) {
+func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64) (commands int) {
 	for i, p := range t.partitions {
-		if p.owner != s || p.index == nil && p.rocket == nil {
+		if p.owner != fl.shard || p.index == nil && p.rocket == nil {
 			continue
 		}
-		policy := s.engine.Retention(t, uint32(i))
+		policy := fl.shard.engine.Retention(t, uint32(i))
 		if p.rocket != nil {
 			p.rocket.retain(p, policy, now)
 			continue
 		}
 		m := p.index.expired(policy, p.Next(), now)
-		if m.offset <= p.Floor() || m.offset <= s.pendingFloors[p].at.Offset {
+		if m.offset <= p.Floor() || m.offset <= fl.pending[p].at.Offset {
 			continue
 		}
-		if _, err := s.CutBefore(b, p, Mark{m.offset, m.bytes}); err != nil {
+		if _, err := fl.CutBefore(b, p, Mark{m.offset, m.bytes}); err != nil {
 			panic("bug: a partition's own mark is above its end")
 		}
 		commands++

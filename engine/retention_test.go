@@ -12,7 +12,7 @@ import (
 // retention changes a policy and waits for it.
 func (w *world) retention(u RetentionUpdate) {
 	w.t.Helper()
-	if err := w.e.Shard(CatalogueShard).SetRetention(w.open[CatalogueShard], &u); err != nil {
+	if err := w.catalogue().SetRetention(w.open[CatalogueShard], &u); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -24,7 +24,7 @@ func (w *world) retain() (commands int) {
 	for i, b := range w.open {
 		for done := false; !done; {
 			var n int
-			n, done = w.e.Shard(i).Retain(b, 10)
+			n, done = w.e.Shard(i).Floors().Retain(b, 10)
 			commands += n
 		}
 	}
@@ -80,7 +80,7 @@ func TestClosestPolicyCounts(t *testing.T) {
 		{Scope: OneTopic, Topic: []byte("no")},
 		{Scope: OnePartition, Topic: []byte("t"), Partition: 2},
 	} {
-		err := w.e.Shard(0).SetRetention(w.open[0], &u)
+		err := w.catalogue().SetRetention(w.open[0], &u)
 		if !errors.Is(err, ErrNoTopic) && !errors.Is(err, ErrNoPartition) {
 			t.Error(err)
 		}
@@ -181,7 +181,7 @@ func TestRetainGoesOnWhereItWas(t *testing.T) {
 		commands int
 		done     bool
 	}{{6, false}, {6, false}, {0, true}, {0, true}} {
-		if n, done := s.Retain(w.open[0], 4); n != want.commands || done != want.done {
+		if n, done := s.Floors().Retain(w.open[0], 4); n != want.commands || done != want.done {
 			t.Fatalf("%d floors, done %v, want %+v", n, done, want)
 		}
 	}
@@ -197,16 +197,16 @@ func TestRetainAndRollback(t *testing.T) {
 	w.later(100)
 	s := w.e.Shard(0)
 	for _, want := range []int{1, 0} {
-		if n, _ := s.Retain(w.open[0], 4); n != want {
+		if n, _ := s.Floors().Retain(w.open[0], 4); n != want {
 			t.Fatal(n, "floors")
 		}
-		s.Retain(w.open[0], 4) // the end of the walk
+		s.Floors().Retain(w.open[0], 4) // the end of the walk
 	}
-	if c, err := s.CutBefore(w.open[0], p, Mark{1, 25}); err != nil || c != (Cut{Batch: w.open[0]}) {
+	if c, err := s.Floors().CutBefore(w.open[0], p, Mark{1, 25}); err != nil || c != (Cut{Batch: w.open[0]}) {
 		t.Fatalf("%+v %v", c, err)
 	}
 	w.lose()
-	if n, _ := s.Retain(w.open[0], 4); n != 1 {
+	if n, _ := s.Floors().Retain(w.open[0], 4); n != 1 {
 		t.Fatal(n, "floors after they were lost")
 	}
 	w.commit()
@@ -219,13 +219,13 @@ func TestCutBefore(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("t", 1).Partition(0)
 	s := w.e.Shard(0)
-	if c, err := s.CutBefore(w.open[0], p, Mark{}); err != nil || c != (Cut{}) {
+	if c, err := s.Floors().CutBefore(w.open[0], p, Mark{}); err != nil || c != (Cut{}) {
 		t.Fatalf("nothing of nothing: %+v %v", c, err)
 	}
 	for range 10 {
 		w.produce(p, "v", "")
 	}
-	if _, err := s.CutBefore(w.open[0], p, Mark{1, 25}); !errors.Is(err, ErrOffsetAbove) {
+	if _, err := s.Floors().CutBefore(w.open[0], p, Mark{1, 25}); !errors.Is(err, ErrOffsetAbove) {
 		t.Fatal("of what is in flight:", err)
 	}
 	w.commitOffset(p, "g", 2)
@@ -238,12 +238,12 @@ func TestCutBefore(t *testing.T) {
 		{3, Cut{Batch: w.open[0]}},
 		{7, Cut{Messages: 3, Bytes: 75, Batch: w.open[0]}},
 	} {
-		if got, err := s.CutBefore(w.open[0], p, Mark{c.at, c.at * 25}); err != nil || got != c.want {
+		if got, err := s.Floors().CutBefore(w.open[0], p, Mark{c.at, c.at * 25}); err != nil || got != c.want {
 			t.Fatalf("%d: %+v %v, want %+v", c.at, got, err, c.want)
 		}
 	}
 	w.commit()
-	got, err := s.CutBefore(w.open[0], p, Mark{7, 175})
+	got, err := s.Floors().CutBefore(w.open[0], p, Mark{7, 175})
 	if err != nil || got != (Cut{}) || p.Floor() != 7 || p.Bytes() != 75 {
 		t.Fatalf("%+v %v, floor %d", got, err, p.Floor())
 	}
@@ -314,7 +314,7 @@ func TestCapturedSparseIndexStays(t *testing.T) {
 			w.later(5000)
 		}
 		at := p.MarkBelow(p.Next() - 60)
-		w.e.Shard(0).CutBefore(w.open[0], p, at)
+		w.e.Shard(0).Floors().CutBefore(w.open[0], p, at)
 		w.commit()
 		if !slices.Equal(want, c.appendTo(nil)) {
 			t.Fatal("a capture changed")

@@ -6,6 +6,15 @@ import (
 	"ayder/internal/record"
 )
 
+// Rockets writes to a shard's partitions of rocket topics.
+type Rockets struct {
+	shard *Shard
+	open  map[*Partition]struct{} // partitions that may have messages in memory
+}
+
+// Rockets returns the shard's partitions of rocket topics.
+func (s *Shard) Rockets() *Rockets { return &s.rockets }
+
 // rocket is the extra state of a rocket topic's partition. Except for the chunks, it belongs to the partition's loop.
 //
 // Its messages are in memory only; the topic and its groups' commits are in the log. The one guarantee across restarts
@@ -64,7 +73,7 @@ func (r *rocket) retain(p *Partition, policy Policy, nowMs uint64) {
 // Rocket tells whether the partition's messages are in memory only. Any goroutine may ask.
 func (p *Partition) Rocket() bool { return p.rocket != nil }
 
-// RocketReady tells whether count messages may be given to ProduceRocket now; otherwise a range must be taken first.
+// RocketReady tells whether count messages may be produced now. Otherwise a range must be taken first.
 func (p *Partition) RocketReady(count int) bool {
 	r := p.rocket
 	return r.open && r.ranges<<rangeBits-p.assigned >= uint64(count)
@@ -72,8 +81,8 @@ func (p *Partition) RocketReady(count int) bool {
 
 // TakeRange makes sure that the next range is on its way, with a command in b if need be, and returns the batch after
 // whose Apply RocketReady holds.
-func (s *Shard) TakeRange(b *record.Batch, p *Partition) *record.Batch {
-	s.mustOwn(p)
+func (rs *Rockets) TakeRange(b *record.Batch, p *Partition) *record.Batch {
+	rs.shard.mustOwn(p)
 	r := p.rocket
 	if r.batch == nil {
 		b.AppendCommand(record.SectionBoot, p.stream, r.ranges, nil)
@@ -95,7 +104,7 @@ func (p *Partition) applyRange(sec *record.Section, live bool) error {
 	r.ranges++
 	if live { // where offsets of the range before are being given, they just go on
 		r.open = true
-		p.owner.rockets[p] = struct{}{}
+		p.owner.rockets.open[p] = struct{}{}
 		return nil
 	}
 	r.clear(p)
@@ -105,7 +114,7 @@ func (p *Partition) applyRange(sec *record.Section, live bool) error {
 // clear takes the partition back to what the log knows.
 func (r *rocket) clear(p *Partition) {
 	r.open = false
-	delete(p.owner.rockets, p)
+	delete(p.owner.rockets.open, p)
 	r.chunks.drop()
 	p.bytes.Store(0)
 	p.assigned = r.ranges << rangeBits
@@ -113,19 +122,36 @@ func (r *rocket) clear(p *Partition) {
 	p.floor.Store(p.assigned)
 }
 
-// rollback takes back what depends on leading.
-func (r *rocket) rollback(p *Partition) {
-	r.batch = nil
-	if r.open {
-		r.clear(p)
+// rollback gives up all ranges, with their messages, and those in flight.
+func (rs *Rockets) rollback() {
+	for p := range rs.open {
+		p.rocket.clear(p)
+	}
+	for t := range rs.shard.engine.AllTopics() {
+		if t.Mode() != Rocket {
+			continue
+		}
+		for _, p := range t.partitions {
+			if p.owner == rs.shard {
+				p.rocket.batch = nil
+			}
+		}
 	}
 }
 
-// ProduceRocket stores a message at the partition's next offset: it is visible at once, and nowhere but here.
+func (rs *Rockets) dropDeleted() {
+	for p := range rs.open {
+		if p.GoneAt() != 0 {
+			p.rocket.clear(p)
+		}
+	}
+}
+
+// Produce stores a message at the partition's next offset: it is visible at once, and nowhere but here.
 // RocketReady must hold; nowMs is the time by which messages are too old. It allocates nothing but chunks. Errors:
 // ErrOffset.
-func (s *Shard) ProduceRocket(p *Partition, m *record.Record, opt ProduceOptions, nowMs uint64) (Append, error) {
-	many, err := s.BeginRocket(p, 1, opt, nowMs)
+func (rs *Rockets) Produce(p *Partition, m *record.Record, opt ProduceOptions, nowMs uint64) (Append, error) {
+	many, err := rs.Begin(p, 1, opt, nowMs)
 	if err != nil {
 		return Append{}, err
 	}
@@ -133,9 +159,9 @@ func (s *Shard) ProduceRocket(p *Partition, m *record.Record, opt ProduceOptions
 	return many.End(), nil
 }
 
-// BeginRocket is BeginProduce for a rocket topic.
-func (s *Shard) BeginRocket(p *Partition, count uint32, opt ProduceOptions, nowMs uint64) (BatchProduce, error) {
-	s.mustOwn(p)
+// Begin is BeginProduce for a rocket topic.
+func (rs *Rockets) Begin(p *Partition, count uint32, opt ProduceOptions, nowMs uint64) (BatchProduce, error) {
+	rs.shard.mustOwn(p)
 	if !p.RocketReady(int(count)) {
 		panic("bug: produce to a rocket topic without a range")
 	}
@@ -145,7 +171,7 @@ func (s *Shard) BeginRocket(p *Partition, count uint32, opt ProduceOptions, nowM
 	if err := opt.check(p); err != nil {
 		return BatchProduce{}, err
 	}
-	return BatchProduce{shard: s, p: p, first: p.assigned, count: count, nowMs: nowMs}, nil
+	return BatchProduce{shard: rs.shard, p: p, first: p.assigned, count: count, nowMs: nowMs}, nil
 }
 
 // add stores the next message of a produce, not yet visible.
@@ -177,8 +203,8 @@ func (r *rocket) dropOldest(p *Partition) {
 
 // DropBefore raises the floor of a rocket partition to offset, at most to its end, and returns how many messages are
 // gone. Memory is given back by whole chunks.
-func (s *Shard) DropBefore(p *Partition, offset uint64) (messages uint64) {
-	s.mustOwn(p)
+func (rs *Rockets) DropBefore(p *Partition, offset uint64) (messages uint64) {
+	rs.shard.mustOwn(p)
 	r, floor := p.rocket, p.floor.Load()
 	offset = min(offset, p.next.Load())
 	if offset <= floor {

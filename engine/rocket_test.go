@@ -16,7 +16,7 @@ import (
 func (w *world) rocketTopic(name string, partitions uint32, maxBytes uint64) *Topic {
 	w.t.Helper()
 	spec := TopicSpec{Name: name, Partitions: partitions, Mode: Rocket, MaxBytes: maxBytes}
-	if _, err := w.e.Shard(CatalogueShard).CreateTopic(w.open[CatalogueShard], spec); err != nil {
+	if _, err := w.catalogue().CreateTopic(w.open[CatalogueShard], spec); err != nil {
 		w.t.Fatal(err)
 	}
 	w.commit()
@@ -27,7 +27,7 @@ func (w *world) rocketTopic(name string, partitions uint32, maxBytes uint64) *To
 func (w *world) rocket(p *Partition, value string) uint64 {
 	w.t.Helper()
 	w.takeRange(p, 1)
-	got, err := p.owner.ProduceRocket(p, &record.Record{Value: []byte(value)}, ProduceOptions{}, w.now)
+	got, err := p.owner.Rockets().Produce(p, &record.Record{Value: []byte(value)}, ProduceOptions{}, w.now)
 	if err != nil || got.Count != 1 || got.Duplicate {
 		w.t.Fatalf("produce: %+v %v", got, err)
 	}
@@ -40,7 +40,7 @@ func (w *world) takeRange(p *Partition, count int) {
 		return
 	}
 	b := w.open[p.Shard()]
-	if got := p.owner.TakeRange(b, p); got != b {
+	if got := p.owner.Rockets().TakeRange(b, p); got != b {
 		w.t.Fatalf("range in batch %p, want the open one %p", got, b)
 	}
 	w.commit()
@@ -169,7 +169,7 @@ func TestRocketRangesFollowEachOther(t *testing.T) {
 		t.Fatal("one offset is left in the range")
 	}
 	w.takeRange(p, 2)
-	many, err := p.owner.BeginRocket(p, 3, ProduceOptions{}, w.now)
+	many, err := p.owner.Rockets().Begin(p, 3, ProduceOptions{}, w.now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestRocketEndsWithTheTerm(t *testing.T) {
 	}
 	foreign(other)
 	late := record.NewBatch()
-	if s.TakeRange(late, p) != late || s.TakeRange(record.NewBatch(), p) != late {
+	if s.Rockets().TakeRange(late, p) != late || s.Rockets().TakeRange(record.NewBatch(), p) != late {
 		t.Fatal("a range in flight was asked for again")
 	}
 	s.Rollback()
@@ -261,7 +261,7 @@ func TestRocketBatchLargerThanAllThatIsKept(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.rocketTopic("r", 1, 1000).Partition(0)
 	w.takeRange(p, 100)
-	many, err := p.owner.BeginRocket(p, 100, ProduceOptions{}, w.now)
+	many, err := p.owner.Rockets().Begin(p, 100, ProduceOptions{}, w.now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,7 @@ func TestRocketMessagesAgeOut(t *testing.T) {
 	w := newWorld(t, Config{})
 	spec := TopicSpec{Name: "r", Partitions: 1, Mode: Rocket, TTLMs: 100, MaxBytes: 64}
 	spec.MaxBytes = 1 << 20
-	if _, err := w.e.Shard(0).CreateTopic(w.open[0], spec); err != nil {
+	if _, err := w.catalogue().CreateTopic(w.open[0], spec); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -327,7 +327,7 @@ func TestRocketMessagesAgeOut(t *testing.T) {
 func TestRocketMessagesThatNeverAgeOut(t *testing.T) {
 	w := newWorld(t, Config{})
 	spec := TopicSpec{Name: "r", Partitions: 1, Mode: Rocket, TTLMs: 1<<64 - 1}
-	if _, err := w.e.Shard(0).CreateTopic(w.open[0], spec); err != nil {
+	if _, err := w.catalogue().CreateTopic(w.open[0], spec); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -346,11 +346,11 @@ func TestRocketExpectedOffset(t *testing.T) {
 	p := w.rocketTopic("r", 1, 0).Partition(0)
 	w.rocket(p, "a")
 	opt := ProduceOptions{HasExpected: true, ExpectedOffset: 2}
-	if _, err := p.owner.ProduceRocket(p, &record.Record{}, opt, 0); !errors.Is(err, ErrOffset) || p.Next() != 1 {
+	if _, err := p.owner.Rockets().Produce(p, &record.Record{}, opt, 0); !errors.Is(err, ErrOffset) || p.Next() != 1 {
 		t.Fatalf("%v, next %d", err, p.Next())
 	}
 	opt.ExpectedOffset = 1
-	if got, err := p.owner.ProduceRocket(p, &record.Record{}, opt, 0); err != nil || got.Offset != 1 {
+	if got, err := p.owner.Rockets().Produce(p, &record.Record{}, opt, 0); err != nil || got.Offset != 1 {
 		t.Fatalf("%+v %v", got, err)
 	}
 }
@@ -428,7 +428,7 @@ func TestRocketModel(t *testing.T) {
 				}
 			case n < 99:
 				before, floor := p.Floor()+uint64(rng.IntN(int(p.Messages())+2)), p.Floor()
-				got, want := p.owner.DropBefore(p, before), min(before, p.Next())-floor
+				got, want := p.owner.Rockets().DropBefore(p, before), min(before, p.Next())-floor
 				if got != want || p.Floor() != floor+want {
 					t.Fatalf("seed %d: drop before %d: %d, floor %d", seed, before, got, p.Floor())
 				}
@@ -512,11 +512,12 @@ func TestRocketReadersSeeWholeMessages(t *testing.T) {
 	value := make([]byte, 300)
 	for i := range uint64(50_000) {
 		binary.LittleEndian.PutUint64(value, i)
-		if _, err := p.owner.ProduceRocket(p, &record.Record{Value: value[:8+i%290]}, ProduceOptions{}, 0); err != nil {
+		_, err := p.owner.Rockets().Produce(p, &record.Record{Value: value[:8+i%290]}, ProduceOptions{}, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
 		if i%10_000 == 9_999 {
-			p.owner.DropBefore(p, i/2)
+			p.owner.Rockets().DropBefore(p, i/2)
 		}
 	}
 	close(stop)
@@ -529,7 +530,7 @@ func TestRocketProduceDoesNotAllocate(t *testing.T) {
 	w.takeRange(p, 1)
 	r := &record.Record{Value: make([]byte, 64)}
 	produce := func() {
-		if _, err := p.owner.ProduceRocket(p, r, ProduceOptions{}, 0); err != nil {
+		if _, err := p.owner.Rockets().Produce(p, r, ProduceOptions{}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -550,6 +551,6 @@ func BenchmarkProduceRocket(b *testing.B) {
 	b.SetBytes(64)
 	b.ReportAllocs()
 	for b.Loop() {
-		_, _ = p.owner.ProduceRocket(p, r, ProduceOptions{}, 0)
+		_, _ = p.owner.Rockets().Produce(p, r, ProduceOptions{}, 0)
 	}
 }

@@ -13,24 +13,16 @@ package engine
 // Rollback walks all partitions, about 10 ms for a million; tracking those in flight would slow every produce.
 func (s *Shard) Rollback() {
 	s.RollbackCommands()
-	s.keysMu.Lock()
-	clear(s.pendingKeys)
-	s.keysMu.Unlock()
-	clear(s.pendingFloors)
-	for g, c := range s.pendingCommits {
-		c.rollback(g)
-	}
-	clear(s.pendingCommits)
-	s.rollbackKV()
-	s.rollbackPipelines()
-	s.rollbackProducers()
-	clear(s.rockets)
+	s.keys.rollback()
+	s.floors.rollback()
+	s.offsets.rollback()
+	s.kv.rollback()
+	s.steps.rollback()
+	s.producers.rollback()
+	s.rockets.rollback()
 	for t := range s.engine.catalogue.topics().all {
 		for _, p := range t.partitions {
 			if p.owner == s {
-				if p.rocket != nil {
-					p.rocket.rollback(p)
-				}
 				p.assigned = p.next.Load()
 			}
 		}
@@ -42,9 +34,9 @@ func (s *Shard) Rollback() {
 // will end their batches, but rocket topics go on.
 func (s *Shard) RollbackCommands() {
 	s.rollbackStreams()
-	s.rollbackQueues()
+	s.queues.rollback()
 	if s.number == CatalogueShard {
-		s.pendingTopics = pendingTopics{}
+		s.engine.catalogue.pending = pendingTopics{}
 		clear(s.engine.memberships.pending)
 		s.engine.schemas.pending = pendingSchemas{}
 		s.engine.pipelines.pending = pendingPipelines{}

@@ -159,7 +159,7 @@ func TestRollbackTopicsInCreation(t *testing.T) {
 	w.topic("a", 1)
 	create := func(name string, partitions uint32) Creation {
 		t.Helper()
-		c, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: name, Partitions: partitions})
+		c, err := w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: name, Partitions: partitions})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestRollbackTopicsInCreation(t *testing.T) {
 // A topic that we were creating was created by another node, with another id and other settings.
 func TestForeignTopicInPlaceOfOurs(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
-	if _, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 2}); err != nil {
+	if _, err := w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 2}); err != nil {
 		t.Fatal(err)
 	}
 	w.append(0)
@@ -195,11 +195,11 @@ func TestForeignTopicInPlaceOfOurs(t *testing.T) {
 	if topic := w.e.Topic([]byte("t")); topic.ID() != 2 || topic.Partitions() != 5 {
 		t.Fatalf("%+v", topic)
 	}
-	if _, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 6}); !errors.Is(err,
+	if _, err := w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: "t", Partitions: 6}); !errors.Is(err,
 		ErrTopicExists) {
 		t.Fatal(err)
 	}
-	c, err := w.e.Shard(0).CreateTopic(w.open[0], TopicSpec{Name: "u", Partitions: 2})
+	c, err := w.catalogue().CreateTopic(w.open[0], TopicSpec{Name: "u", Partitions: 2})
 	if err != nil || c.State != Created {
 		t.Fatal(c, err)
 	}
@@ -244,7 +244,7 @@ func TestRollbackCommitsInFlight(t *testing.T) {
 	}
 	commit("old", 4, Commit{Changed: true})
 	w.commit()
-	if len(w.e.Shard(0).pendingCommits) != 0 {
+	if len(w.e.Shard(0).offsets.pending) != 0 {
 		t.Fatal("a commit that is applied is still remembered as in flight")
 	}
 }
@@ -265,7 +265,7 @@ func TestFramesOfAnyNumberOfLoops(t *testing.T) {
 				}
 			}
 		}
-		_, err := maker.e.Shard(0).CreateTopic(maker.open[0], TopicSpec{Name: fmt.Sprint("c", round), Partitions: 4})
+		_, err := maker.catalogue().CreateTopic(maker.open[0], TopicSpec{Name: fmt.Sprint("c", round), Partitions: 4})
 		if err != nil {
 			t.Fatal(err)
 		}

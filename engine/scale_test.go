@@ -67,7 +67,7 @@ func TestStartCopiesLittlePerTopic(t *testing.T) {
 	w := newWorld(t, Config{})
 	for i := range topics {
 		spec := TopicSpec{Name: fmt.Sprint("t", i), Partitions: 1, TTLMs: 1000}
-		if _, err := w.e.Shard(0).CreateTopic(w.open[0], spec); err != nil {
+		if _, err := w.catalogue().CreateTopic(w.open[0], spec); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -110,7 +110,7 @@ func TestRetainCountsPartitions(t *testing.T) {
 	}
 	w.retention(RetentionUpdate{Scope: EveryTopic, SetTTL: true, Policy: Policy{TTLMs: 1}})
 	for _, want := range []bool{false, true} {
-		if _, done := w.e.Shard(0).Retain(w.open[0], 1); done != want {
+		if _, done := w.e.Shard(0).Floors().Retain(w.open[0], 1); done != want {
 			t.Fatalf("done: %v, want %v", done, want)
 		}
 	}

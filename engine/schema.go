@@ -34,17 +34,23 @@ type Schema struct {
 // schemaKey tells schemas apart by what they say.
 type schemaKey [sha256.Size]byte
 
-// schemas is the registry. Everything except list belongs to the catalogue's loop, or to recovery.
+// Schemas is the registry. Everything except list belongs to the catalogue's loop, or to recovery.
 //
 // The list only grows. Readers load a slice through an atomic pointer and never look past its length, so appending to
 // the same array is safe, and adding one of 10,000 schemas rarely copies anything.
-type schemas struct {
+type Schemas struct {
 	list    atomic.Pointer[[]*Schema] // id 1 first; safe: it never changes within its length
 	ids     map[schemaKey]uint32
 	bytes   int // of all together
 	pending pendingSchemas
 	asOf    uint64 // index of the last frame that added one
 	skipTo  uint64 // asOf when it was restored: replay leaves frames up to here out
+}
+
+// Schemas returns the registry, in order to add to it. It must be called on the catalogue's shard.
+func (s *Shard) Schemas() *Schemas {
+	s.mustBeCatalogue()
+	return &s.engine.schemas
 }
 
 // pendingSchemas are the registrations in flight.
@@ -58,7 +64,7 @@ type pendingSchema struct {
 	batch *record.Batch
 }
 
-// Registration is the result of RegisterSchema.
+// Registration is the result of Schemas.Register.
 type Registration struct {
 	ID    uint32
 	Made  bool          // it is new: a command is in Batch
@@ -74,30 +80,31 @@ func (e *Engine) SchemaByID(id uint32) *Schema {
 }
 
 // Schemas returns all schemas by rising ids. Any goroutine may ask; the list must not be changed.
-func (e *Engine) Schemas() []*Schema {
-	if l := e.schemas.list.Load(); l != nil {
+func (e *Engine) Schemas() []*Schema { return e.schemas.all() }
+
+func (r *Schemas) all() []*Schema {
+	if l := r.list.Load(); l != nil {
 		return *l
 	}
 	return nil
 }
 
-// RegisterSchema gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count,
-// and what sc refers to is not kept. It must be called on the catalogue's shard. Errors: errSchemaType, ErrSchemaSize,
+// Register gives sc an id with a command in the batch that open returns, unless it has one; sc.ID does not count,
+// and what sc refers to is not kept. Errors: errSchemaType, ErrSchemaSize,
 // ErrSchemaLimit, and those of open.
-func (s *Shard) RegisterSchema(open Opener, sc *Schema) (Registration, error) {
-	s.mustBeCatalogue()
+func (r *Schemas) Register(open Opener, sc *Schema) (Registration, error) {
 	body, err := sc.encode()
 	if err != nil {
 		return Registration{}, err
 	}
-	r, key := &s.engine.schemas, schemaKey(sha256.Sum256(body))
+	key := schemaKey(sha256.Sum256(body))
 	if id, ok := r.ids[key]; ok {
 		return Registration{ID: id}, nil
 	}
 	if f, ok := r.pending.by[key]; ok {
 		return Registration{ID: f.id, Batch: f.batch}, nil
 	}
-	id := uint32(len(s.engine.Schemas()) + len(r.pending.by) + 1)
+	id := uint32(len(r.all()) + len(r.pending.by) + 1)
 	if id > schemasMax || r.bytes+r.pending.bytes+len(body) > schemasTotalBytes {
 		return Registration{}, ErrSchemaLimit
 	}
@@ -197,7 +204,7 @@ func (e *Engine) applySchema(f *record.Frame, sec *record.Section, live bool) er
 }
 
 // add appends the schema of that body, whose id must be the next one.
-func (r *schemas) add(id uint64, body []byte) error {
+func (r *Schemas) add(id uint64, body []byte) error {
 	var list []*Schema
 	if l := r.list.Load(); l != nil {
 		list = *l

@@ -15,7 +15,7 @@ import (
 // register has a schema registered, without waiting for it.
 func (w *world) register(sc Schema) Registration {
 	w.t.Helper()
-	got, err := w.coordinator().RegisterSchema(w.opener(), &sc)
+	got, err := w.coordinator().Schemas().Register(w.opener(), &sc)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -92,12 +92,12 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 		},
 		"as large as": {Schema{Type: schemaProto, Text: large, Message: strings.Repeat("x", schemaNameBytesMax)}, nil},
 	} {
-		if _, err := w.coordinator().RegisterSchema(w.opener(), &c.sc); err != c.want {
+		if _, err := w.coordinator().Schemas().Register(w.opener(), &c.sc); err != c.want {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	full := errors.New("full")
-	_, err := w.coordinator().RegisterSchema(func(int) (*record.Batch, error) { return nil, full },
+	_, err := w.coordinator().Schemas().Register(func(int) (*record.Batch, error) { return nil, full },
 		&Schema{Type: schemaAvro, Text: "y"})
 	if err != full {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestSchemasThatMayNotBe(t *testing.T) {
 		t.Fatalf("the id of a schema that found no batch is lost: %+v", got)
 	}
 	mustPanic(t, "another shard", func() {
-		_, _ = w.e.Shard(1).RegisterSchema(w.opener(), &Schema{Type: schemaAvro, Text: "y"})
+		_, _ = w.e.Shard(1).Schemas().Register(w.opener(), &Schema{Type: schemaAvro, Text: "y"})
 	})
 }
 
@@ -118,7 +118,7 @@ func TestSchemaLimits(t *testing.T) {
 		if n%16 == 0 {
 			w.commit() // some in flight, some applied: both count
 		}
-		_, err := w.coordinator().RegisterSchema(w.opener(),
+		_, err := w.coordinator().Schemas().Register(w.opener(),
 			&Schema{Type: schemaAvro, Text: fmt.Sprintf("%05d%s", n, large)})
 		if err == ErrSchemaLimit {
 			break
@@ -136,7 +136,7 @@ func TestSchemaLimits(t *testing.T) {
 			w.commit()
 		}
 	}
-	if _, err := w.coordinator().RegisterSchema(w.opener(),
+	if _, err := w.coordinator().Schemas().Register(w.opener(),
 		&Schema{Type: schemaAvro, Text: "one more"}); err != ErrSchemaLimit {
 		t.Fatal(err)
 	}

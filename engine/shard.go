@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"sync"
 	"sync/atomic"
 
 	"ayder/internal/record"
@@ -11,74 +10,50 @@ import (
 // flight. It is not safe for concurrent use.
 //
 // A change is in flight once it is encoded into a batch, until Apply applies that batch or Rollback undoes all batches.
+// Each feature has a type of its own, such as KV or Queues, which belongs to the same loop as its shard.
 type Shard struct {
 	engine  *Engine
 	number  int
 	timeMs  uint64        // highest time of an applied frame
 	applied atomic.Uint64 // index of the last applied frame; written by the owner, read by metrics too
 
-	// keysMu is held while the owner changes pendingKeys or a window, and while another loop looks a key up after a
-	// topic has grown. Sending each such write here to ask would end pipelining for the length of the window.
-	keysMu sync.Mutex
+	deletionsSeen uint64     // the engine's count of deletions when dropDeleted last ran
+	needsCleanup  bool       // something of a deleted topic was applied or skipped since then
+	captures      []*Capture // those that are not complete yet
 
-	pendingKeys   map[pendingKey]pendingProduce // idempotency keys in flight
-	windows       []*Partition                  // the partitions that remember keys, in no particular order
-	sweepAt       int                           // the one in windows to sweep next
-	idem          [idemPrefixBytes + idemKeyBytesMax]byte
-	pendingTopics pendingTopics // topics in flight; only on the catalogue's shard
-
-	pendingCommits map[*group]pendingCommit    // groups with a commit in flight
-	pendingFloors  map[*Partition]pendingFloor // partitions whose floor is on its way
-
-	rockets map[*Partition]struct{} // partitions whose messages are in memory
-
-	pipelines map[uint32]*pipelineState // pipelines that write into partitions of this shard, once they have
-
+	keys      idempotencyKeys
+	offsets   Offsets
+	floors    Floors
+	rockets   Rockets
 	producers producers
-
-	queueHosts map[*Partition]struct{} // partitions that have queue groups
-
-	deletionsSeen uint64          // the deletions that this shard has seen
-	needsCleanup  bool            // it applied, or left out, something of a topic that is deleted
-	retainCursor  partitionCursor // where Retain goes on
-	captures      []*Capture      // those that are not complete yet
-
-	kvPending map[keyHash]kvPendingChange // keys of the key-value store with a change in flight
-	kvOrder   []kvPendingRef
-	kvApplied int // of kvOrder
-	kvHead    [kvHeadBytes]byte
-	kvRecord  record.Record
-	kvScratch []byte
-}
-
-// pendingKey names an idempotency key among all partitions of a shard.
-type pendingKey struct {
-	stream record.Stream
-	hash   keyHash
-}
-
-// pendingProduce is where the first produce with a key is on its way.
-type pendingProduce struct {
-	batch *record.Batch
-	first uint64
-	count uint32
+	queues    Queues
+	steps     Steps
+	kv        KV
 }
 
 func newShard(e *Engine, number int) *Shard {
-	return &Shard{
-		engine:         e,
-		number:         number,
-		pendingKeys:    make(map[pendingKey]pendingProduce),
-		pendingCommits: make(map[*group]pendingCommit),
-		kvPending:      make(map[keyHash]kvPendingChange),
-		pendingFloors:  make(map[*Partition]pendingFloor),
-		queueHosts:     make(map[*Partition]struct{}),
-		rockets:        make(map[*Partition]struct{}),
-	}
+	s := &Shard{engine: e, number: number}
+	s.keys = idempotencyKeys{shard: s, pending: map[pendingKey]pendingProduce{}}
+	s.offsets = Offsets{shard: s, pending: map[*group]pendingCommit{}}
+	s.floors = Floors{shard: s, pending: map[*Partition]pendingFloor{}}
+	s.rockets = Rockets{shard: s, open: map[*Partition]struct{}{}}
+	s.queues = Queues{shard: s, hosts: map[*Partition]struct{}{}}
+	s.steps = Steps{shard: s, pipelines: map[uint32]*pipelineState{}}
+	s.kv = KV{shard: s, pending: map[keyHash]kvPendingChange{}}
+	return s
 }
 
 // LastApplied returns the index of the last frame that this shard applied. Any goroutine may ask.
 func (s *Shard) LastApplied() uint64 { return s.applied.Load() }
+
+// TimeMs returns the highest time of a frame that this shard applied. A follower judges expiry by it.
+func (s *Shard) TimeMs() uint64 { return s.timeMs }
+
+func (s *Shard) mustBeCatalogue() {
+	if s.number != CatalogueShard {
+		panic("bug: the catalogue is used by a shard that does not own it")
+	}
+}
 
 // mustOwn stops a loop that reaches into another one's partition before it can do harm.
 func (s *Shard) mustOwn(p *Partition) {

@@ -146,8 +146,8 @@ func SameMediaType(a, b string) bool {
 	return strings.EqualFold(strings.TrimSpace(a), strings.TrimSpace(b))
 }
 
-// streams is the state of StreamLog. It belongs to that stream's shard.
-type streams struct {
+// Streams is the state of StreamLog. It belongs to that stream's shard.
+type Streams struct {
 	owner    *Shard
 	next     uint64 // one above the last applied offset
 	assigned uint64 // the offset that the next change gets. Invariant: next <= assigned
@@ -158,8 +158,9 @@ type streams struct {
 	head     []byte // scratch
 }
 
-func (s *Shard) streams() *streams {
-	if s.engine.streams.owner != s {
+// Streams returns the durable streams, which the shard must own.
+func (s *Shard) Streams() *Streams {
+	if !s.OwnsStreams() {
 		panic("bug: durable streams used by a shard that does not own them")
 	}
 	return &s.engine.streams
@@ -168,34 +169,33 @@ func (s *Shard) streams() *streams {
 // OwnsStreams tells whether the durable streams are this shard's.
 func (s *Shard) OwnsStreams() bool { return s.engine.streams.owner == s }
 
-// StreamsUsed tells whether the log has ever had a durable stream.
-func (s *Shard) StreamsUsed() bool { return s.streams().next > 0 }
+// Used tells whether the log has ever had a durable stream.
+func (st *Streams) Used() bool { return st.next > 0 }
 
-// Stream finds a durable stream among what was applied; nil if there is none.
-func (s *Shard) Stream(path []byte) *DurableStream { return s.streams().table.get(path) }
+// Get finds a durable stream among what was applied; nil if there is none.
+func (st *Streams) Get(path []byte) *DurableStream { return st.table.get(path) }
 
-// PendingStream is Stream with the changes in flight.
-func (s *Shard) PendingStream(path []byte) *DurableStream {
-	return decidedStreams{s.streams()}.get(path)
+// Pending is Get with the changes in flight.
+func (st *Streams) Pending(path []byte) *DurableStream {
+	return decidedStreams{st}.get(path)
 }
 
-// EachStream shows the streams whose paths are not below from, in order, until fn returns false. The path is valid
+// Each shows the streams whose paths are not below from, in order, until fn returns false. The path is valid
 // during the call.
-func (s *Shard) EachStream(from []byte, fn func(path []byte, s *DurableStream) bool) {
-	s.streams().table.ascend(from, fn)
+func (st *Streams) Each(from []byte, fn func(path []byte, s *DurableStream) bool) {
+	st.table.ascend(from, fn)
 }
 
-// StreamsDueMs is when the next stream expires, 0 if none does.
-func (s *Shard) StreamsDueMs() uint64 {
-	if due := s.streams().table.paths.mins().due; due != kvNone {
+// DueMs is when the next stream expires, 0 if none does.
+func (st *Streams) DueMs() uint64 {
+	if due := st.table.paths.mins().due; due != kvNone {
 		return due
 	}
 	return 0
 }
 
-// DueStreams lists up to most streams that are due and have no change in flight.
-func (s *Shard) DueStreams(nowMs uint64, most int) (paths []string) {
-	st := s.streams()
+// Due lists up to most streams that are due and have no change in flight.
+func (st *Streams) Due(nowMs uint64, most int) (paths []string) {
 	st.table.paths.eachDue(nowMs, func(path []byte, _ *kvItem) bool {
 		if _, changing := st.pending[string(path)]; !changing {
 			paths = append(paths, string(path))
@@ -205,19 +205,19 @@ func (s *Shard) DueStreams(nowMs uint64, most int) (paths []string) {
 	return paths
 }
 
-// StreamPosition checks that o is of an applied stream. Errors: ErrOffsetBelow if it may be of an earlier stream of the
+// Position checks that o is of an applied stream. Errors: ErrOffsetBelow if it may be of an earlier stream of the
 // same path, else ErrOffsetAbove.
-func (s *Shard) StreamPosition(stream *DurableStream, o StreamOffset) (uint64, error) {
-	return stream.position(&s.streams().table, o)
+func (st *Streams) Position(stream *DurableStream, o StreamOffset) (uint64, error) {
+	return stream.position(&st.table, o)
 }
 
-// StreamOffsetAt is the reverse.
-func (s *Shard) StreamOffsetAt(stream *DurableStream, position uint64) StreamOffset {
-	return stream.offsetAt(&s.streams().table, position)
+// OffsetAt is the reverse.
+func (st *Streams) OffsetAt(stream *DurableStream, position uint64) StreamOffset {
+	return stream.offsetAt(&st.table, position)
 }
 
-// StreamParts tells where up to most appends of an applied stream are, from a position on.
-func (s *Shard) StreamParts(stream *DurableStream, from uint64, most int) []StreamPart {
+// Parts tells where up to most appends of an applied stream are, from a position on.
+func (st *Streams) Parts(stream *DurableStream, from uint64, most int) []StreamPart {
 	end := min(stream.Length, from+uint64(most))
 	parts := make([]StreamPart, end-from)
 	for {
@@ -232,7 +232,7 @@ func (s *Shard) StreamParts(stream *DurableStream, from uint64, most int) []Stre
 		if last := &parts[end-1-from]; end == own && stream.fork.cut > 0 && last.Cut == 0 {
 			last.Cut, last.ID = stream.fork.cut, stream.ID // a fork of this fork can only have cut more
 		}
-		stream = s.Stream([]byte(stream.fork.source))
+		stream = st.Get([]byte(stream.fork.source))
 	}
 }
 

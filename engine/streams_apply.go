@@ -58,7 +58,7 @@ type pendingStream struct {
 }
 
 // decidedStreams is the streamSet for the change at offset assigned.
-type decidedStreams struct{ *streams }
+type decidedStreams struct{ *Streams }
 
 func (f decidedStreams) get(path []byte) *DurableStream {
 	if p, ok := f.pending[string(path)]; ok {
@@ -83,7 +83,7 @@ func (f decidedStreams) put(path []byte, s *DurableStream) {
 func (f decidedStreams) remove(path []byte) { f.put(path, nil) }
 
 // appliedStreams is the streamSet for the change at offset next. After its last change a stream is no longer in flight.
-type appliedStreams struct{ *streams }
+type appliedStreams struct{ *Streams }
 
 func (a appliedStreams) settle(path []byte) {
 	if p, ok := a.pending[string(path)]; ok && p.last <= a.next {

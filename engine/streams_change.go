@@ -36,7 +36,7 @@ func (s *DurableStream) result(changed bool) StreamResult {
 }
 
 // open finds a stream that can be used. Errors: ErrNoStream, ErrStreamDeleted.
-func (st *streams) open(path []byte) (*DurableStream, error) {
+func (st *Streams) open(path []byte) (*DurableStream, error) {
 	switch s := (decidedStreams{st}).get(path); {
 	case s == nil:
 		return nil, ErrNoStream
@@ -47,11 +47,10 @@ func (st *streams) open(path []byte) (*DurableStream, error) {
 	}
 }
 
-// CreateStream makes sure that there is a stream as spec says, with a record in b. w.Data is its first append, if it is
+// Create makes sure that there is a stream as spec says, with a record in b. w.Data is its first append, if it is
 // new. Errors: ErrStreamExists, ErrStreamLimit; of the source ErrNoStream, ErrStreamDeleted, ErrStreamType, and those
-// of StreamPosition.
-func (s *Shard) CreateStream(b *record.Batch, spec *StreamSpec, w *StreamWrite) (StreamResult, error) {
-	st := s.streams()
+// of Position.
+func (st *Streams) Create(b *record.Batch, spec *StreamSpec, w *StreamWrite) (StreamResult, error) {
 	if old := (decidedStreams{st}).get(w.Path); old != nil {
 		if old.Deleted || old.Closed != w.Close || !st.matches(old, spec) {
 			return StreamResult{}, ErrStreamExists
@@ -71,7 +70,7 @@ func (s *Shard) CreateStream(b *record.Batch, spec *StreamSpec, w *StreamWrite) 
 	return st.log(b, &c, w).result(true), nil
 }
 
-func (st *streams) matches(s *DurableStream, spec *StreamSpec) bool {
+func (st *Streams) matches(s *DurableStream, spec *StreamSpec) bool {
 	if !SameMediaType(s.ContentType(), spec.ContentType) || s.Source() != string(spec.Source) ||
 		s.Sliding != spec.Sliding || s.TTLMs != spec.TTLMs || !s.Sliding && s.ExpiryMs != spec.ExpiryMs {
 		return false
@@ -83,7 +82,7 @@ func (st *streams) matches(s *DurableStream, spec *StreamSpec) bool {
 	return err == nil && position == s.fork.position && s.fork.cut == spec.Cut
 }
 
-func (st *streams) forkPoint(spec *StreamSpec) (id, position uint64, err error) {
+func (st *Streams) forkPoint(spec *StreamSpec) (id, position uint64, err error) {
 	source, err := st.open(spec.Source)
 	switch {
 	case err != nil:
@@ -107,11 +106,10 @@ func (s *DurableStream) change(op streamOp) *streamChange {
 	return &streamChange{op: op, id: s.ID, position: s.Length, json: SameMediaType(s.ContentType(), JSONType)}
 }
 
-// AppendStream appends w.Data, closes the stream, or both. The producer's state is in the same record. Errors:
+// Append appends w.Data, closes the stream, or both. The producer's state is in the same record. Errors:
 // ErrNoStream, ErrStreamDeleted, ErrStreamClosed, ErrStreamType, ErrStreamEpoch, ErrEpochStart, ErrSequenceGap,
 // ErrStreamSeq.
-func (s *Shard) AppendStream(b *record.Batch, w *StreamWrite) (StreamResult, error) {
-	st := s.streams()
+func (st *Streams) Append(b *record.Batch, w *StreamWrite) (StreamResult, error) {
 	stream, err := st.open(w.Path)
 	if err != nil {
 		return StreamResult{}, err
@@ -175,9 +173,8 @@ func (s *DurableStream) closedBy(p *StreamProducer) bool {
 	return last.id == string(p.ID) && last.epoch == p.Epoch && last.seq == p.Seq
 }
 
-// DeleteStream ends a stream. Its data stays while it has forks. Errors: ErrNoStream, ErrStreamDeleted.
-func (s *Shard) DeleteStream(b *record.Batch, path []byte, nowMs uint64) error {
-	st := s.streams()
+// Delete ends a stream. Its data stays while it has forks. Errors: ErrNoStream, ErrStreamDeleted.
+func (st *Streams) Delete(b *record.Batch, path []byte, nowMs uint64) error {
 	stream, err := st.open(path)
 	if err == nil {
 		st.log(b, stream.change(streamDelete), &StreamWrite{Path: path, NowMs: nowMs})
@@ -185,16 +182,15 @@ func (s *Shard) DeleteStream(b *record.Batch, path []byte, nowMs uint64) error {
 	return err
 }
 
-// RenewStream notes a use of a stream that has no record of its own, if that puts off its expiry.
-func (s *Shard) RenewStream(b *record.Batch, path []byte, nowMs uint64) {
-	st := s.streams()
+// Renew notes a use of a stream that has no record of its own, if that puts off its expiry.
+func (st *Streams) Renew(b *record.Batch, path []byte, nowMs uint64) {
 	if stream, err := st.open(path); err == nil && stream.NeedsRenewal(nowMs) {
 		st.log(b, stream.change(streamRenew), &StreamWrite{Path: path, NowMs: nowMs})
 	}
 }
 
 // log encodes a change into b, and returns the stream as it will be.
-func (st *streams) log(b *record.Batch, c *streamChange, w *StreamWrite) *DurableStream {
+func (st *Streams) log(b *record.Batch, c *streamChange, w *StreamWrite) *DurableStream {
 	c.path, c.data, c.closes, c.timeMs = w.Path, w.Data, w.Close, w.NowMs
 	s := c.applyTo(decidedStreams{st}, st.assigned)
 	if s == nil {

@@ -8,14 +8,14 @@ func TestSalvagedStreamStaysJSONIfARenewalComesFirst(t *testing.T) {
 	path := []byte("s")
 	shard, b := w.streamShard()
 	spec := &StreamSpec{ContentType: JSONType, Sliding: true, TTLMs: 5000}
-	if _, err := shard.CreateStream(b, spec, &StreamWrite{Path: path, NowMs: w.now}); err != nil {
+	if _, err := shard.Streams().Create(b, spec, &StreamWrite{Path: path, NowMs: w.now}); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
 	shard, b = w.streamShard()
-	shard.RenewStream(b, path, w.now+1000)
+	shard.Streams().Renew(b, path, w.now+1000)
 	write := &StreamWrite{Path: path, Data: []byte("1"), ContentType: JSONType, NowMs: w.now + 1000}
-	if _, err := shard.AppendStream(b, write); err != nil {
+	if _, err := shard.Streams().Append(b, write); err != nil {
 		t.Fatal(err)
 	}
 	w.commit()
@@ -23,7 +23,7 @@ func TestSalvagedStreamStaysJSONIfARenewalComesFirst(t *testing.T) {
 	if err := v.Apply(w.frame(len(w.frames))); err != nil {
 		t.Fatal(err)
 	}
-	if got := v.Shard(0).Stream(path).ContentType(); got != JSONType {
+	if got := v.Shard(0).Streams().Get(path).ContentType(); got != JSONType {
 		t.Error("the stream has become", got)
 	}
 }

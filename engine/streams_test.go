@@ -35,11 +35,11 @@ func (w *world) streamRecords() map[uint64]string {
 // contentsOf reads every stream that is not deleted, two appends at a time. A lost append is "?".
 func contentsOf(e *Engine, values map[uint64]string) map[string][]string {
 	shard, all := e.Shard(e.ShardOf(StreamLog)), map[string][]string{}
-	shard.EachStream(nil, func(path []byte, s *DurableStream) bool {
+	shard.Streams().Each(nil, func(path []byte, s *DurableStream) bool {
 		appends := []string{}
 		for from := uint64(0); from < s.Length; from += 2 {
-			for i, part := range shard.StreamParts(s, from, 2) {
-				if end := shard.StreamOffsetAt(s, from+uint64(i)+1); part.ID != end.ID {
+			for i, part := range shard.Streams().Parts(s, from, 2) {
+				if end := shard.Streams().OffsetAt(s, from+uint64(i)+1); part.ID != end.ID {
 					panic(fmt.Sprint(part, " does not end at ", end))
 				}
 				value, held := values[part.Offset]
@@ -107,20 +107,20 @@ func (m streamModels) step(w *world, random *rand.Rand, n int) {
 		if source, has := m[other]; op > 0 && has {
 			at := random.IntN(len(source.appends) + 1)
 			spec.Source = []byte(other)
-			spec.At = new(shard.PendingStream(spec.Source).offsetAt(decidedStreams{shard.streams()}, uint64(at)))
+			spec.At = new(shard.Streams().Pending(spec.Source).offsetAt(decidedStreams{shard.Streams()}, uint64(at)))
 			want, s = want && !source.deleted, streamModel{source: other, appends: slices.Clone(source.appends[:at])}
 			if at < len(source.appends) && op == 2 {
 				spec.Cut = 1 + random.Uint64N(uint64(len(source.appends[at])))
 				s.appends = append(s.appends, source.appends[at][:spec.Cut])
 			}
 		}
-		got, _ = shard.CreateStream(b, &spec, write)
+		got, _ = shard.Streams().Create(b, &spec, write)
 	case op < 8:
 		write.Producer = StreamProducer{ID: []byte(other), Epoch: uint64(n)}
-		got, _ = shard.AppendStream(b, write)
+		got, _ = shard.Streams().Append(b, write)
 		want = exists && !s.deleted && !s.closed
 	default:
-		got.Changed = shard.DeleteStream(b, write.Path, write.NowMs) == nil
+		got.Changed = shard.Streams().Delete(b, write.Path, write.NowMs) == nil
 		want, s.deleted = exists && !s.deleted, true
 	}
 	if got.Changed != want {
@@ -233,15 +233,15 @@ func sampleStreams(t testing.TB) *world {
 	write := func(path, data string) *StreamWrite {
 		return &StreamWrite{Path: []byte(path), Data: []byte(data), ContentType: JSONType, NowMs: w.now}
 	}
-	must(shard.CreateStream(b, &StreamSpec{ContentType: JSONType, Sliding: true, TTLMs: 5000}, write("a", "1,2")))
-	must(shard.CreateStream(b, &StreamSpec{ContentType: "text/plain", ExpiryMs: 9e6}, write("b/c", "")))
-	must(shard.CreateStream(b,
+	must(shard.Streams().Create(b, &StreamSpec{ContentType: JSONType, Sliding: true, TTLMs: 5000}, write("a", "1,2")))
+	must(shard.Streams().Create(b, &StreamSpec{ContentType: "text/plain", ExpiryMs: 9e6}, write("b/c", "")))
+	must(shard.Streams().Create(b,
 		&StreamSpec{ContentType: JSONType, Source: []byte("a"), At: &StreamOffset{}, Cut: 1}, write("b/d", "3")))
 	last := write("b/d", "4")
 	last.Producer, last.Seq, last.Close = StreamProducer{[]byte("p"), 7, 0}, []byte("x"), true
-	must(shard.AppendStream(b, last))
-	shard.RenewStream(b, []byte("a"), w.now+1000)
-	must(StreamResult{}, shard.DeleteStream(b, []byte("a"), w.now+1000))
+	must(shard.Streams().Append(b, last))
+	shard.Streams().Renew(b, []byte("a"), w.now+1000)
+	must(StreamResult{}, shard.Streams().Delete(b, []byte("a"), w.now+1000))
 	w.commit()
 	return w
 }
@@ -251,12 +251,13 @@ func TestStreamsOfVersion2(t *testing.T) { goldenLog(t, "streams", sampleStreams
 func TestLongStreamWithManyProducers(t *testing.T) {
 	w := newWorld(t, Config{})
 	shard, b := w.streamShard()
-	if _, err := shard.CreateStream(b, &StreamSpec{ContentType: "a/b"}, &StreamWrite{Path: []byte("s")}); err != nil {
+	_, err := shard.Streams().Create(b, &StreamSpec{ContentType: "a/b"}, &StreamWrite{Path: []byte("s")})
+	if err != nil {
 		t.Fatal(err)
 	}
 	write := func(producer int) bool {
 		id := fmt.Append(nil, producer)
-		got, err := shard.AppendStream(b,
+		got, err := shard.Streams().Append(b,
 			&StreamWrite{Path: []byte("s"), Data: id, ContentType: "A/b; c=d", Producer: StreamProducer{ID: id}})
 		return err == nil && got.Changed
 	}

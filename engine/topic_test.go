@@ -29,7 +29,7 @@ func TestCreateTopic(t *testing.T) {
 	w := newWorld(t, Config{TopicsMax: 3, PartitionsMax: 12})
 	s := w.e.Shard(0)
 	create := func(name string, partitions uint32, mode Mode) (Creation, error) {
-		return s.CreateTopic(w.open[0], TopicSpec{Name: name, Partitions: partitions, Mode: mode})
+		return s.Catalogue().CreateTopic(w.open[0], TopicSpec{Name: name, Partitions: partitions, Mode: mode})
 	}
 	for _, c := range []struct {
 		name       string
@@ -92,7 +92,7 @@ func TestCreateTopic(t *testing.T) {
 func TestTopicSettingsComeBack(t *testing.T) {
 	w := newWorld(t, Config{})
 	spec := TopicSpec{Name: "t", Partitions: 3, TTLMs: 1 << 40, MaxBytes: 1 << 50}
-	w.e.Shard(0).CreateTopic(w.open[0], spec)
+	w.catalogue().CreateTopic(w.open[0], spec)
 	w.commit()
 	got := w.recovered(Config{}, nil, 0).Topic([]byte("t"))
 	if got.Spec() != spec || got.Partitions() != 3 || got.Spec().Mode.String() != "sealed" {
@@ -100,7 +100,7 @@ func TestTopicSettingsComeBack(t *testing.T) {
 	}
 	other := spec
 	other.TTLMs++
-	if _, err := w.e.Shard(0).CreateTopic(w.open[0], other); !errors.Is(err, ErrTopicExists) {
+	if _, err := w.catalogue().CreateTopic(w.open[0], other); !errors.Is(err, ErrTopicExists) {
 		t.Fatal("another TTL:", err)
 	}
 }
@@ -130,7 +130,7 @@ func TestTopicsAreSorted(t *testing.T) {
 func TestTopicCommandsBelongToOneShard(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	mustPanic(t, "create on shard 1", func() {
-		w.e.Shard(1).CreateTopic(w.open[1], TopicSpec{Name: "t", Partitions: 1})
+		w.e.Shard(1).Catalogue().CreateTopic(w.open[1], TopicSpec{Name: "t", Partitions: 1})
 	})
 }
 

@@ -139,7 +139,7 @@ func TestWindowShrinksAndGivesBack(t *testing.T) {
 		w.produce(other, "tick", "")
 		w.commit()
 	}
-	if len(w.e.Shard(0).windows) != 0 {
+	if len(w.e.Shard(0).keys.windows) != 0 {
 		t.Fatal("an empty window is still swept")
 	}
 	w.must(p, "", string(rune(0x4e00)), Append{Offset: 5000, Count: 1})

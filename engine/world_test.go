@@ -87,10 +87,13 @@ func (w *world) later(ms uint64) {
 	}
 }
 
+func (w *world) catalogue() *Catalogue     { return w.e.Shard(CatalogueShard).Catalogue() }
+func (w *world) memberships() *Memberships { return w.e.Shard(CatalogueShard).Memberships() }
+
 // topic creates a topic and waits for it.
 func (w *world) topic(name string, partitions uint32) *Topic {
 	w.t.Helper()
-	_, err := w.e.Shard(CatalogueShard).CreateTopic(w.open[CatalogueShard],
+	_, err := w.catalogue().CreateTopic(w.open[CatalogueShard],
 		TopicSpec{Name: name, Partitions: partitions})
 	if err != nil {
 		w.t.Fatal(err)
@@ -132,7 +135,7 @@ func (w *world) many(p *Partition, key string, values ...string) (Append, error)
 
 // commitOffset commits for a group.
 func (w *world) commitOffset(p *Partition, group string, offset uint64) (Commit, error) {
-	return p.owner.CommitOffset(w.open[p.Shard()], p, []byte(group), offset)
+	return p.owner.Offsets().Commit(w.open[p.Shard()], p, []byte(group), offset)
 }
 
 // checkpoint encodes the state of every shard at once.

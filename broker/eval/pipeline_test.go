@@ -32,7 +32,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	}}
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
-			return s.CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions})
+			return s.Catalogue().CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions})
 		})
 	}
 	return f
@@ -91,7 +91,7 @@ func (f *store) pipeline(name, what string, topics ...string) *stepper {
 		spec.Inputs = append(spec.Inputs, in)
 	}
 	f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
-		return s.CreatePipeline(func(int) (*record.Batch, error) { return b, nil }, spec)
+		return s.Pipelines().Create(func(int) (*record.Batch, error) { return b, nil }, spec)
 	})
 	run := NewRun(&f.env, f.env.Engine.Pipeline([]byte(name)), engine.PipelineProgress{})
 	return &stepper{Run: run, t: f.t, worker: &Worker{readers: [2]Reader{&f.log}}}
@@ -218,7 +218,9 @@ func TestPipelineSourceGrows(t *testing.T) {
 			}
 		})
 		for n := uint32(2); n <= 100; n++ {
-			f.commit(func(s *engine.Shard, b *record.Batch) (any, error) { return s.GrowTopic(b, []byte("in"), n) })
+			f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
+				return s.Catalogue().GrowTopic(b, []byte("in"), n)
+			})
 		}
 		reading.Wait()
 	}

@@ -83,7 +83,7 @@ func TestLastCheckpointSkipsNoBatch(t *testing.T) {
 	shard := st.engine.Shard(engine.CatalogueShard)
 	create := func(w *aof.Writer, name string) {
 		b := record.NewBatch()
-		if _, err := shard.CreateTopic(b, engine.TopicSpec{Name: name, Partitions: 1}); err != nil {
+		if _, err := shard.Catalogue().CreateTopic(b, engine.TopicSpec{Name: name, Partitions: 1}); err != nil {
 			t.Fatal(err)
 		}
 		b.Done = func(b *record.Batch, err error) {

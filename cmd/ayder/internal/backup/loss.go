@@ -61,7 +61,7 @@ func salvage(o repair.SalvageOptions) (*repair.Salvage, *lossReport, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	stateMs := t.state.Shard(0).KVTime()
+	stateMs := t.state.Shard(0).TimeMs()
 	err = s.Frames(func(f record.Frame) error {
 		if f.Index == s.Reach && f.TimeMs < stateMs && s.MixesSources(f.Index) {
 			return fmt.Errorf("%w: its index %d is older than the directory's checkpoint", ErrForeign, f.Index)
@@ -235,7 +235,7 @@ func (t *lossReport) wanted() func(*record.Section) bool {
 func (t *lossReport) rebuild(s *repair.Salvage, r repair.RebuildOptions) error {
 	if len(t.lost) > 0 || !s.Exact() {
 		r.NewState = engine.EncodeCaptures([]*engine.Capture{t.state.Shard(0).Capture()})
-		r.StateMs = t.state.Shard(0).KVTime()
+		r.StateMs = t.state.Shard(0).TimeMs()
 		if _, err := restoreEngine(engine.Config{}, r.NewState); err != nil {
 			return fmt.Errorf("a server could not start from what is left: %w", err)
 		}
@@ -286,7 +286,7 @@ func missing(e *engine.Engine, p *engine.Partition, held []aof.Range) (gaps []en
 // missingKeys finds the keys of a bucket whose values are not held.
 func missingKeys(e *engine.Engine, bucket uint32, held []aof.Range) map[string]engine.KVEntry {
 	gone := make(map[string]engine.KVEntry)
-	keys := e.Shard(e.ShardOf(engine.KVStream(bucket))).KVSnapshotOf(bucket)
+	keys := e.Shard(e.ShardOf(engine.KVStream(bucket))).KV().Snapshot(bucket)
 	keys.Ascend(nil, func(full []byte, at engine.KVEntry) bool {
 		if !holds(held, at.Offset) {
 			gone[string(full)] = at

@@ -34,7 +34,7 @@ func (l *sampleLog) commit(shard int, fill func(*engine.Shard, *record.Batch) er
 
 func (l *sampleLog) topic(name string, partitions uint32) *engine.Topic {
 	l.commit(engine.CatalogueShard, func(s *engine.Shard, b *record.Batch) error {
-		_, err := s.CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions})
+		_, err := s.Catalogue().CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions})
 		return err
 	})
 	return l.e.Topic([]byte(name))
@@ -69,7 +69,7 @@ func (l *sampleLog) pipeline(in, out *engine.Partition, start uint64) *engine.Pi
 	spec := engine.PipelineSpec{Name: "p", Text: []byte("{}"), Into: out.Stream()}
 	spec.Inputs = append(spec.Inputs, input)
 	l.commit(engine.CatalogueShard, func(s *engine.Shard, b *record.Batch) error {
-		_, err := s.CreatePipeline(func(int) (*record.Batch, error) { return b, nil }, &spec)
+		_, err := s.Pipelines().Create(func(int) (*record.Batch, error) { return b, nil }, &spec)
 		return err
 	})
 	return l.e.Pipeline([]byte(spec.Name))
@@ -79,7 +79,7 @@ func (l *sampleLog) pipeline(in, out *engine.Partition, start uint64) *engine.Pi
 func (l *sampleLog) readFirst(pipe *engine.Pipeline, out *engine.Partition) {
 	step := engine.PipelineStep{Pipeline: pipe.ID()}
 	step.Pages = []engine.PipelinePage{{Partition: pipe.Spec().Inputs[0].Partition, To: 1}}
-	l.commit(out.Shard(), func(s *engine.Shard, b *record.Batch) error { return s.StepPipeline(b, out, &step, nil) })
+	l.commit(out.Shard(), func(s *engine.Shard, b *record.Batch) error { return s.Steps().Add(b, out, &step, nil) })
 }
 
 // cut is what a repair makes of a checkpoint at an index, if all frames after it are lost.
@@ -113,7 +113,7 @@ func TestCutGivesNoOffsetAgainThatAQueueHasSeen(t *testing.T) {
 	jobs, dead := l.topic("jobs", 2), l.topic("dead", 1).Partition(0)
 	host, other := jobs.Partition(0), jobs.Partition(1)
 	l.commit(host.Shard(), func(s *engine.Shard, b *record.Batch) error {
-		return s.ConfigureQueue(b, jobs, "g", engine.DefaultQueueSettings("jobs", "g"), false)
+		return s.Queues().Configure(b, jobs, "g", engine.DefaultQueueSettings("jobs", "g"), false)
 	})
 	early, kept := l.e.Shard(other.Shard()).Capture(), l.frames
 
@@ -162,7 +162,7 @@ func TestNewPipelineInheritsNoProgressAfterACut(t *testing.T) {
 	l.e, _ = l.cut(kept, early, l.e.Shard(out.Shard()).Capture())
 	in, out = l.e.Partition(in.Stream()), l.e.Partition(out.Stream())
 	pipe := l.pipeline(in, out, 0)
-	if g := l.e.Shard(out.Shard()).PipelineProgress(out, pipe.ID()); g.Steps != 0 {
+	if g := l.e.Shard(out.Shard()).Steps().Progress(out, pipe.ID()); g.Steps != 0 {
 		t.Errorf("the new pipeline begins with %+v", g)
 	}
 }

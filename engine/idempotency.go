@@ -1,0 +1,175 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"ayder/internal/record"
+)
+
+// idempotencyKeys are the keys of a shard's partitions: those in flight, and the windows of the applied ones.
+type idempotencyKeys struct {
+	shard *Shard
+
+	// mu is held while the owner changes pending or a window, and while another loop looks a key up after a
+	// topic has grown. Sending each such write here to ask would end pipelining for the length of the window.
+	mu sync.Mutex
+
+	pending map[pendingKey]pendingProduce
+	windows []*Partition // the partitions that remember keys, in no particular order
+	sweepAt int          // the one in windows to sweep next
+	encoded [idemPrefixBytes + idemKeyBytesMax]byte
+}
+
+// pendingKey names an idempotency key among all partitions of a shard.
+type pendingKey struct {
+	stream record.Stream
+	hash   keyHash
+}
+
+// pendingProduce is where the first produce with a key is on its way.
+type pendingProduce struct {
+	batch *record.Batch
+	first uint64
+	count uint32
+}
+
+// find looks for an earlier produce with the same key.
+func (ks *idempotencyKeys) find(p *Partition, h keyHash, nowMs uint64) (Append, bool) {
+	if f, ok := ks.pending[pendingKey{p.stream, h}]; ok {
+		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
+	}
+	if p.window == nil {
+		return Append{}, false
+	}
+	k := p.window.lookup(h, nowMs, ks.shard.engine.config.IdemWindowMs)
+	if k == nil {
+		return Append{}, false
+	}
+	return Append{Offset: k.first, Count: k.count, Duplicate: true}, true
+}
+
+// Remembered is how many messages the partition has, or has in flight, under an idempotency key.
+// Any goroutine may ask.
+func (p *Partition) Remembered(key []byte, nowMs uint64) uint32 {
+	ks, h := &p.owner.keys, hashKey(key)
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	first, _ := ks.find(p, h, nowMs)
+	return first.Count
+}
+
+// encode returns the encoding of a key in a record. It is valid until the next call.
+//
+// The first produce with a key stores it in its first record, with the number of records that it covers, so the window
+// can be rebuilt from the log alone:
+//
+//	idempotency key of a record:  count u32 | the client's key
+func (ks *idempotencyKeys) encode(count uint32, key []byte) []byte {
+	binary.LittleEndian.PutUint32(ks.encoded[:], count)
+	return append(ks.encoded[:idemPrefixBytes], key...)
+}
+
+// decodeKey splits what a record carries.
+func decodeKey(b []byte) (count uint32, key []byte, ok bool) {
+	if len(b) <= idemPrefixBytes {
+		return 0, nil, false
+	}
+	count = binary.LittleEndian.Uint32(b)
+	return count, b[idemPrefixBytes:], count > 0
+}
+
+// applyKeys remembers the idempotency keys of a section.
+func (p *Partition) applyKeys(f *record.Frame, sec *record.Section) error {
+	it := sec.Records()
+	offset, end := sec.Base, sec.Base+uint64(sec.Count)
+	keys := make([]entry, 0, rememberKeys)
+	for r, ok := it.Next(); ok; r, ok = it.Next() {
+		if r.HasIdem {
+			count, key, ok := decodeKey(r.Idem)
+			if !ok || uint64(count) > end-offset {
+				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
+			}
+			keys = append(keys, entry{hash: hashKey(key), first: offset, timeMs: f.TimeMs, count: count})
+			if len(keys) == rememberKeys {
+				p.remember(keys)
+				keys = keys[:0]
+			}
+		}
+		offset++
+	}
+	p.remember(keys)
+	if it.Err() != nil || offset != end {
+		return fmt.Errorf("%d records expected from offset %d: %w", sec.Count, sec.Base, record.ErrMalformed)
+	}
+	return nil
+}
+
+// remember puts keys into the window, and they are no longer in flight.
+func (p *Partition) remember(keys []entry) {
+	if len(keys) == 0 {
+		return
+	}
+	ks, config := &p.owner.keys, &p.owner.engine.config
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	w := p.openWindow()
+	w.table.prefetch(keys)
+	for _, k := range keys {
+		delete(ks.pending, pendingKey{p.stream, k.hash})
+		w.put(k, config.IdemWindowMs, config.IdemKeysMax)
+	}
+}
+
+// openWindow returns the partition's window, made if need be.
+func (p *Partition) openWindow() *window {
+	if p.window == nil {
+		p.window = &window{}
+		p.owner.keys.windows = append(p.owner.keys.windows, p)
+	}
+	return p.window
+}
+
+// sweep takes expired keys out of one window after the other, so that partitions which nobody writes to
+// give their memory back too.
+func (ks *idempotencyKeys) sweep() {
+	if len(ks.windows) == 0 {
+		return
+	}
+	if ks.sweepAt >= len(ks.windows) {
+		ks.sweepAt = 0
+	}
+	p := ks.windows[ks.sweepAt]
+	p.beforeChange()
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	if p.window.expire(ks.shard.timeMs, ks.shard.engine.config.IdemWindowMs, sweepKeysMax) == sweepKeysMax {
+		return // more of the same in the next frame
+	}
+	if p.window.queue.len() == 0 {
+		p.window = nil
+		last := len(ks.windows) - 1
+		ks.windows[ks.sweepAt], ks.windows[last] = ks.windows[last], nil
+		ks.windows = ks.windows[:last]
+		return
+	}
+	ks.sweepAt++
+}
+
+func (ks *idempotencyKeys) rollback() {
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	clear(ks.pending)
+}
+
+func (ks *idempotencyKeys) dropDeleted() {
+	ks.windows = slices.DeleteFunc(ks.windows, func(p *Partition) bool { return p.GoneAt() != 0 })
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	maps.DeleteFunc(ks.pending, func(k pendingKey, _ pendingProduce) bool {
+		return ks.shard.engine.catalogue.deleted(k.stream.Topic)
+	})
+}
