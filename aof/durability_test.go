@@ -110,11 +110,11 @@ func TestFailedWriteStopsTheLogForGood(t *testing.T) {
 	}
 	other.w.Deliver()
 	mustBe(t, other.done[0].err, aof.ErrFailed)
-	writes := r.fs.DurableWrites()
+	writes := r.fs.Traffic().DurableWrites
 	other.sub.CompleteAll() // late: not claimed any more
 	mustEqual(t, len(other.done), 1)
 	mustEqual(t, r.log.Durable(), 1)
-	mustEqual(t, r.fs.DurableWrites(), writes+1)
+	mustEqual(t, r.fs.Traffic().DurableWrites, writes+1)
 	mustBe(t, l.w.Admit(), aof.ErrFailed)
 }
 

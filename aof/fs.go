@@ -24,6 +24,7 @@ const (
 	Create       = disk.Create
 	CreateBlocks = disk.CreateBlocks
 	WriteThrough = disk.WriteThrough
+	Extend       = disk.Extend
 )
 
 // OS is the operating system's file system.
@@ -77,4 +78,30 @@ func createWith(fsys FS, path string, blocks []byte) error {
 }
 
 // WriteSynced writes a small file that is no part of a log, and syncs it. The caller syncs the directory.
-func WriteSynced(path string, b []byte) error { return disk.WriteSynced(OS(), path, b) }
+func WriteSynced(fsys FS, path string, b []byte) error { return disk.WriteSynced(fsys, path, b) }
+
+// DirUsage counts the files of a directory that may be in use, and adds up their sizes. A missing directory is empty.
+// With an error, the result is what could be seen.
+func DirUsage(fsys FS, dir string) (files int, bytes int64, err error) {
+	names, err := fsys.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, 0, nil
+	}
+	for _, name := range names {
+		size, sizeErr := sizeOf(fsys, filepath.Join(dir, name))
+		if errors.Is(sizeErr, fs.ErrNotExist) {
+			continue // removed just now
+		}
+		files, bytes, err = files+1, bytes+size, errors.Join(err, sizeErr)
+	}
+	return files, bytes, err
+}
+
+func sizeOf(fsys FS, path string) (int64, error) {
+	f, err := fsys.Open(path, ReadOnly)
+	if err != nil {
+		return 0, err
+	}
+	size, err := f.Size()
+	return size, errors.Join(err, f.Close())
+}

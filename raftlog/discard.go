@@ -2,11 +2,12 @@ package raftlog
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/aof"
 )
 
 // A follower that is the only node with a full disk falls behind, and cannot store the entries leading up to the
@@ -36,7 +37,8 @@ func (s *stuckFollower) check(n *Node) {
 		*s = stuckFollower{}
 		return
 	}
-	bytes := log.DiskBytes() + bytesIn(filepath.Join(n.o.Dir, installDir))
+	_, fetched, _ := aof.DirUsage(n.o.FS, filepath.Join(n.o.Dir, installDir)) // as far as it can be seen
+	bytes := log.DiskBytes() + fetched
 	if last != s.last || bytes > s.bytes {
 		*s = stuckFollower{last, bytes, time.Now()}
 	}
@@ -65,17 +67,6 @@ func (n *Node) restartIfDeposed() {
 	}
 	n.o.Logger.Warn("the disk is full and another node leads now: restarting as a follower", "node", n.o.NodeID)
 	n.fatal(n.o.Restart())
-}
-
-// bytesIn adds up the files of a directory, as far as they can be seen.
-func bytesIn(dir string) (bytes int64) {
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
-			bytes += info.Size()
-		}
-	}
-	return bytes
 }
 
 // discard has the next start remove the log. The node stores nothing more.

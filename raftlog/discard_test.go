@@ -83,7 +83,7 @@ func (s *starved) heartbeat(term, commit uint64) {
 // nextStart tells whether the log is still there after what every version does at its start.
 func (s *starved) nextStart() (kept bool) {
 	s.stop()
-	if _, err := FinishInstall(s.dir); err != nil {
+	if _, err := FinishInstall(aof.OS(), s.dir); err != nil {
 		s.t.Fatal(err)
 	}
 	segments, _ := filepath.Glob(filepath.Join(s.dir, "*.aof"))
@@ -98,7 +98,7 @@ func TestDiscard(t *testing.T) {
 	if bound := s.node.healing.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
 		t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
 	}
-	if _, err := FinishInstall(s.dir); !errors.Is(err, aof.ErrLocked) {
+	if _, err := FinishInstall(aof.OS(), s.dir); !errors.Is(err, aof.ErrLocked) {
 		t.Errorf("a second process on the directory: %v", err)
 	}
 	if s.nextStart() {
@@ -148,16 +148,4 @@ func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
 	if err := n.store.GetLog(1, new(raft.Log)); n.outgoing.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("%d bytes are offered; the first entry: %v", n.outgoing.offerBytes(), err)
 	}
-}
-
-// Files do not travel between simulated disks, so a node that discarded its log there would never get another.
-func TestSimOffersNoFiles(t *testing.T) {
-	t.Parallel()
-	direct(t, func(s *sim, leader *simMachine) {
-		n := leader.node()
-		testkit.Eventually(t, "a log without its beginning", func() bool { return n.o.Log.FirstIndex() > 1 })
-		if bytes := n.outgoing.offerBytes(); bytes != 0 {
-			s.ledger.reportHarm("%d bytes are offered", bytes)
-		}
-	})
 }

@@ -423,7 +423,7 @@ func TestADamagedNodeIsGivenFiles(t *testing.T) {
 		t.Fatal("the files never came")
 	}
 	away.stop()
-	if installed, err := FinishInstall(away.dir); !installed || err != nil {
+	if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
 		t.Fatal(installed, err)
 	}
 	away.start(false)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,7 +37,7 @@ func (in *incoming) change(fn func(dir string) error) error {
 	}
 	dir := filepath.Join(in.o.Dir, installDir)
 	return in.o.Log.WithReserve(func() error {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		if err := in.o.FS.MakeDir(dir); err != nil {
 			return err
 		}
 		return fn(dir)
@@ -48,7 +48,7 @@ func (in *incoming) change(fn func(dir string) error) error {
 func (in *incoming) complete(list []byte) error {
 	return in.change(func(dir string) error {
 		in.installable = true // first: a sync that fails leaves the list in place
-		return writeList(dir, list)
+		return writeList(in.o.FS, dir, list)
 	})
 }
 
@@ -56,27 +56,27 @@ func (in *incoming) complete(list []byte) error {
 func (in *incoming) discardLog() error {
 	return in.change(func(dir string) error {
 		in.discarded = true
-		if _, err := os.Stat(filepath.Join(dir, installList)); err == nil {
+		if names, _ := in.o.FS.List(dir); slices.Contains(names, installList) {
 			return nil // the leader's files have just arrived, and replace the log anyway
 		}
-		if err := removeOthers(dir, &offer{}); err != nil { // which makes space for the list
+		if err := removeOthers(in.o.FS, dir, &offer{}); err != nil { // which makes space for the list
 			return err
 		}
-		return writeList(dir, []byte("{}"))
+		return writeList(in.o.FS, dir, []byte("{}"))
 	})
 }
 
 // writeList completes an install. The list gets its name last: one that a crash or a full disk cut short would keep the
 // node from starting.
-func writeList(dir string, list []byte) error {
+func writeList(fsys aof.FS, dir string, list []byte) error {
 	path := filepath.Join(dir, installList)
-	if err := aof.WriteSynced(path+".tmp", list); err != nil {
+	if err := aof.WriteSynced(fsys, path+".tmp", list); err != nil {
 		return err
 	}
-	if err := os.Rename(path+".tmp", path); err != nil {
+	if err := fsys.Rename(path+".tmp", path); err != nil {
 		return err
 	}
-	return errors.Join(aof.OS().SyncDir(dir), aof.OS().SyncDir(filepath.Dir(dir)))
+	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
 }
 
 // cancel gives up an install that was to begin with a start that did not happen: what is stored from now on, and
@@ -86,9 +86,9 @@ func (in *incoming) cancel() error {
 		return nil
 	}
 	dir := filepath.Join(in.o.Dir, installDir)
-	err := os.Remove(filepath.Join(dir, installList))
-	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = aof.OS().SyncDir(dir)
+	err := in.o.FS.Remove(filepath.Join(dir, installList))
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = in.o.FS.SyncDir(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("raftlog: abandon an install: %w", err)
@@ -104,7 +104,7 @@ func (in *incoming) fetch(from Peer, o *offer) error {
 		if err := in.cancel(); err != nil { // an earlier install's list must go before its files do
 			return err
 		}
-		return removeOthers(dir, o)
+		return removeOthers(in.o.FS, dir, o)
 	})
 	if err != nil {
 		return err
@@ -134,42 +134,37 @@ func (in *incoming) fetch(from Peer, o *offer) error {
 			}
 		}
 	}
-	return aof.OS().SyncDir(dir)
+	return in.o.FS.SyncDir(dir)
 }
 
 // removeOthers removes what came of other offers.
-func removeOthers(dir string, o *offer) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return err
+func removeOthers(fsys aof.FS, dir string, o *offer) error {
+	return removeFiles(fsys, dir, func(name string) bool {
+		return !slices.ContainsFunc(o.Files, func(f offerFile) bool { return f.request() == name })
+	})
+}
+
+// resume opens a file for the rest of its size bytes, and returns how many it has.
+func resume(fsys aof.FS, path string, size int64) (f aof.File, have int64, err error) {
+	if f, err = fsys.Open(path, aof.Extend); err != nil {
+		return nil, 0, err
 	}
-	for _, e := range entries {
-		if slices.ContainsFunc(o.Files, func(f offerFile) bool { return f.request() == e.Name() }) {
-			continue
-		}
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
-			return err
-		}
+	if have, err = f.Size(); err == nil && have <= size {
+		return f, have, nil
 	}
-	return nil
+	if err := errors.Join(err, f.Close()); err != nil {
+		return nil, 0, err
+	}
+	f, err = fsys.Open(path, aof.Create) // it was of another offer
+	return f, 0, err
 }
 
 func (in *incoming) fetchFile(path string, from Peer, f offerFile) (err error) {
-	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	out, have, err := resume(in.o.FS, path, f.Size)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
-	have, err := out.Seek(0, io.SeekEnd)
-	if err != nil {
-		return err
-	}
-	if have > f.Size { // of another offer
-		have = 0
-		if err := out.Truncate(0); err != nil {
-			return err
-		}
-	}
 	if have < f.Size {
 		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 		defer cancel()
@@ -185,7 +180,7 @@ func (in *incoming) fetchFile(path string, from Peer, f offerFile) (err error) {
 	if err := out.Sync(); err != nil {
 		return err
 	}
-	if info, err := out.Stat(); err != nil || info.Size() != f.Size {
+	if size, err := out.Size(); err != nil || size != f.Size {
 		return errors.Join(fmt.Errorf("%s does not have the offered size", f.Name), err)
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -221,17 +220,17 @@ func (s *sink) Close() error {
 
 // FinishInstall puts files that were fetched completely in the place of the log in dir. To be called before anything in
 // dir is opened. It can be interrupted and called again. After a discard it removes the log and installs nothing.
-func FinishInstall(dir string) (installed bool, err error) {
+func FinishInstall(fsys aof.FS, dir string) (installed bool, err error) {
 	from := filepath.Join(dir, installDir)
-	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
+	if _, err := fsys.List(from); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	lock, err := aof.OS().Lock(dir)
+	lock, err := fsys.Lock(dir)
 	if err != nil {
 		return false, fmt.Errorf("raftlog: install: %w", err)
 	}
 	defer lock.Close()
-	body, err := os.ReadFile(filepath.Join(from, installList))
+	body, err := aof.ReadFile(fsys, filepath.Join(from, installList))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -242,36 +241,45 @@ func FinishInstall(dir string) (installed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("raftlog: install: %w", err)
 	}
-	if err := replaceLog(dir, from, &o); err != nil {
+	if err := replaceLog(fsys, dir, from, &o); err != nil {
 		return false, fmt.Errorf("raftlog: install: %w", err)
 	}
 	return len(o.Files) > 0, nil
 }
 
-func replaceLog(dir, from string, o *offer) error {
+func replaceLog(fsys aof.FS, dir, from string, o *offer) error {
 	wanted := make(map[string]bool, len(o.Files))
 	for _, f := range o.Files {
 		wanted[f.Name] = true
 	}
-	entries, err := os.ReadDir(dir)
-	if err != nil {
+	if err := removeFiles(fsys, dir, func(name string) bool { return aof.Owns(name) && !wanted[name] }); err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if aof.Owns(e.Name()) && !wanted[e.Name()] {
-			if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
-				return err
-			}
-		}
-	}
 	for _, f := range o.Files {
-		err := os.Rename(filepath.Join(from, f.request()), filepath.Join(dir, f.Name))
+		err := fsys.Rename(filepath.Join(from, f.request()), filepath.Join(dir, f.Name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // moved before an interruption
 			return err
 		}
 	}
-	if err := aof.OS().SyncDir(dir); err != nil {
+	if err := fsys.SyncDir(dir); err != nil {
 		return err
 	}
-	return os.RemoveAll(from)
+	if err := removeOthers(fsys, from, &offer{}); err != nil {
+		return err
+	}
+	if err := fsys.Remove(from); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// removeFiles removes the files of dir whose names match.
+func removeFiles(fsys aof.FS, dir string, match func(name string) bool) error {
+	names, err := fsys.List(dir)
+	for _, name := range names {
+		if err == nil && match(name) {
+			err = fsys.Remove(filepath.Join(dir, name))
+		}
+	}
+	return err
 }

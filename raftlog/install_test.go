@@ -123,11 +123,11 @@ func tooFarBehind(t *testing.T, drop func(*aof.Log, uint64) error) {
 	if _, err := os.Stat(filepath.Join(away.dir, installDir, installList)); err != nil {
 		t.Fatal(err)
 	}
-	installed, err := FinishInstall(away.dir)
+	installed, err := FinishInstall(aof.OS(), away.dir)
 	if !installed || err != nil {
 		t.Fatal(installed, err)
 	}
-	if again, err := FinishInstall(away.dir); again || err != nil {
+	if again, err := FinishInstall(aof.OS(), away.dir); again || err != nil {
 		t.Fatal("twice", again, err)
 	}
 	away.start(false)
@@ -200,7 +200,7 @@ func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
 		t.Error(now-rolls, "segments were sealed for one node")
 	}
 	away.stop()
-	if installed, err := FinishInstall(away.dir); !installed || err != nil {
+	if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
 		t.Fatal(installed, err)
 	}
 	away.start(false)
@@ -271,7 +271,7 @@ func TestANodeComesBackWhileOthersWrite(t *testing.T) {
 	fetching.Store(nil)
 	away.stop()
 	fill()
-	if installed, err := FinishInstall(away.dir); !installed || err != nil {
+	if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
 		t.Fatal(installed, err)
 	}
 	away.start(false)
@@ -323,7 +323,7 @@ func TestAnInstallThatWasOvertaken(t *testing.T) {
 	want = append(want, c.write(len(want), 50)...)
 	c.agree(want)
 	away.stop()
-	if installed, err := FinishInstall(away.dir); installed || err != nil {
+	if installed, err := FinishInstall(aof.OS(), away.dir); installed || err != nil {
 		t.Error("files were put in the place of newer ones", err)
 	}
 	away.start(false)
@@ -361,7 +361,7 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 		write(filepath.Join(dir, stateName), "state")
 		write(filepath.Join(from, installList),
 			`{"files":[{"name":"`+strings.Join(files, `","size":3},{"name":"`)+`","size":3}]}`)
-		if ok, err := FinishInstall(dir); !ok || err != nil {
+		if ok, err := FinishInstall(aof.OS(), dir); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		entries, _ := os.ReadDir(dir)
@@ -408,7 +408,7 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := removeOthers(dir, &offer{Files: []offerFile{kept}}); err != nil {
+	if err := removeOthers(aof.OS(), dir, &offer{Files: []offerFile{kept}}); err != nil {
 		t.Fatal(err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != kept.request() {
@@ -418,7 +418,7 @@ func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
 
 // Nothing but the log's files is given away, and none taken.
 func TestOnlyTheLogsFilesTravel(t *testing.T) {
-	o := &Options{Dir: t.TempDir(), Log: new(aof.Log)}
+	o := &Options{FS: aof.OS(), Dir: t.TempDir(), Log: new(aof.Log)}
 	sender, receiver := &outgoing{o: o, space: new(space)}, &incoming{o: o}
 	for _, name := range []string{stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", ""} {
 		if _, _, err := sender.bulk(hello{}, name, 0); err == nil {

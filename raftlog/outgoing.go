@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -37,10 +36,9 @@ func (out *outgoing) offer(m *raft.SnapshotMeta) ([]byte, error) {
 }
 
 // offerBytes is the space that an empty node needs for this node's files and one more segment. It is 0 while such a
-// node would be sent entries instead, which take as much space as they did before, and on a simulated disk, whose files
-// cannot be fetched.
+// node would be sent entries instead, which take as much space as they did before.
 func (out *outgoing) offerBytes() int64 {
-	if out.o.Log.FirstIndex() <= 1 || out.o.FS != aof.OS() {
+	if out.o.Log.FirstIndex() <= 1 {
 		return 0
 	}
 	return out.o.Log.CopyBytes()
@@ -57,16 +55,16 @@ func (out *outgoing) bulk(peer hello, name string, offset int64) (io.ReadCloser,
 	if name != filepath.Base(name) || !offered(name) {
 		return nil, 0, fmt.Errorf("no file %q", name)
 	}
-	f, err := os.Open(filepath.Join(out.o.Dir, name))
+	f, err := out.o.FS.Open(filepath.Join(out.o.Dir, name), aof.ReadOnly)
 	if err != nil {
 		return nil, 0, err
 	}
-	info, err := f.Stat()
+	size, err := f.Size()
 	if err == nil && id != "" {
-		err = mustBeFile(f, id)
+		err = mustBeFile(f, name, id)
 	}
-	if err == nil {
-		_, err = f.Seek(offset, io.SeekStart)
+	if err == nil && offset < 0 {
+		err = fmt.Errorf("%s has no offset %d", name, offset)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
@@ -75,16 +73,19 @@ func (out *outgoing) bulk(peer hello, name string, offset int64) (io.ReadCloser,
 		now := time.Now()
 		out.fetched.Store(&now)
 	}
-	return f, info.Size(), nil
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(f, offset, max(size-offset, 0)), f}, size, nil
 }
 
 // mustBeFile refuses a file that has taken the place of the one that was offered.
-func mustBeFile(f *os.File, id string) error {
+func mustBeFile(f aof.File, name, id string) error {
 	switch is, err := aof.FileID(f); {
 	case err != nil:
 		return err
 	case is != id:
-		return fmt.Errorf("%s has been replaced", filepath.Base(f.Name()))
+		return fmt.Errorf("%s has been replaced", name)
 	}
 	return nil
 }

@@ -44,11 +44,9 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
-	if off >= int64(len(f.n.data)) {
-		return 0, io.EOF
-	}
-	n := copy(p, f.n.data[off:])
-	if n < len(p) {
+	n := f.n.data.read(p, off)
+	f.m.traffic.ReadBytes += int64(n)
+	if n < len(p) || off >= f.n.data.size {
 		return n, io.EOF
 	}
 	return n, nil
@@ -70,29 +68,23 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.writable(p, off); err != nil {
 		return 0, err
 	}
-	f.n.data = grown(f.n.data, off+int64(len(p)))
-	copy(f.n.data[off:], p)
-	for s := off / SectorBytes; s*SectorBytes < off+int64(len(p)); s++ {
-		f.n.dirty[s] = true
-	}
+	f.n.buffer(p, off)
 	return len(p), nil
 }
 
-// writable checks mode, alignment and space, and takes the space. Under the lock.
+// writable checks mode, alignment and space, and counts the write. Under the lock.
 func (f *memFile) writable(p []byte, off int64) error {
 	if f.mode == aof.ReadOnly {
 		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.EBADF}
 	}
-	if f.mode != aof.Create && !aligned(p, off) {
+	if f.mode != aof.Create && f.mode != aof.Extend && !aligned(p, off) {
 		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.EINVAL}
 	}
-	more := max(off+int64(len(p))-int64(len(f.n.data)), 0)
-	if more > f.m.space {
+	more := off + int64(len(p)) - f.n.data.size
+	if more > 0 && f.m.capacity < unlimited && f.m.used()+more > f.m.capacity {
 		return &fs.PathError{Op: "write", Path: f.path, Err: syscall.ENOSPC}
 	}
-	if f.m.space < unlimited {
-		f.m.space -= more
-	}
+	f.m.traffic.WrittenBytes += int64(len(p))
 	return nil
 }
 
@@ -108,16 +100,11 @@ func (f *memFile) Sync() error {
 		return err
 	}
 	defer f.m.mu.Unlock()
-	fails := f.m.syncFails()
-	for s := range f.n.dirty {
-		if !fails {
-			f.n.disk = putSector(f.n.disk, f.n.data, s*SectorBytes, 0)
-		}
-	}
-	f.n.dirty = map[int64]bool{} // after a failure the kernel forgets, too
-	if fails {
+	if f.m.syncFails() {
+		f.n.dirty = nil // after a failure the kernel forgets, too
 		return &fs.PathError{Op: "sync", Path: f.path, Err: syscall.EIO}
 	}
+	f.n.sync()
 	return nil
 }
 
@@ -126,7 +113,7 @@ func (f *memFile) Size() (int64, error) {
 		return 0, err
 	}
 	defer f.m.mu.Unlock()
-	return int64(len(f.n.data)), nil
+	return f.n.data.size, nil
 }
 
 func (f *memFile) Close() error { return nil }
@@ -172,17 +159,25 @@ func (w *Pending) Finish() (int, error) {
 	}
 	f.n.pending = slices.DeleteFunc(f.n.pending, func(o *Pending) bool { return o == w })
 	n, err := f.m.outcome(len(w.shot))
-	for at := 0; at < len(w.shot); at += SectorBytes {
-		if at < n || (err != nil && f.m.rng.IntN(2) == 0) {
-			f.n.disk = putSector(f.n.disk, w.shot, int64(at), w.off)
-			f.n.data = putSector(f.n.data, w.shot, int64(at), w.off)
+	w.store(0, n)
+	for at := 0; err != nil && at < len(w.shot); at += SectorBytes {
+		if f.m.rng.IntN(2) == 0 {
+			w.store(at, at+SectorBytes)
 		}
 	}
 	if err != nil {
 		return 0, &fs.PathError{Op: "write", Path: f.path, Err: err}
 	}
-	f.m.writes++
+	f.m.traffic.DurableWrites++
 	return n, nil
+}
+
+// store puts a part of the write on the disk.
+func (w *Pending) store(from, to int) {
+	if from < to {
+		w.f.n.disk.write(w.shot[from:to], w.off+int64(from))
+		w.f.n.data.write(w.shot[from:to], w.off+int64(from))
+	}
 }
 
 // outcome decides how a durable write of n bytes ends. Under the lock.

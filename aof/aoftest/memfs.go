@@ -25,22 +25,14 @@ type MemFS struct {
 	locks   map[string]bool
 	life    int // grows at every crash; files opened in an earlier life are dead
 
-	space      int64 // bytes that files may still grow by
+	capacity   int64 // bytes that all files together may have
 	failWrite  int   // fail the n-th durable write from now, 0: none
 	failSync   int
 	failOpen   error
 	shortOneIn int // one durable write of n is short, 0: none
-	writes     int // durable writes completed
+	traffic    Traffic
 
 	pace atomic.Pointer[func(bytes int)] // see Pace
-}
-
-// inode is a file's content, twice.
-type inode struct {
-	data    []byte         // as programs see it
-	disk    []byte         // as it would be after a crash now, were nothing more written back
-	dirty   map[int64]bool // sectors of data that disk may lack
-	pending []*Pending     // durable writes in flight
 }
 
 // nameChange is one change of a name: to from nil is a removal, from "" a creation.
@@ -49,17 +41,14 @@ type nameChange struct {
 	node     *inode
 }
 
-// SectorBytes is what is written whole or not at all.
-const SectorBytes = 512
-
 // unlimited is the space of a file system that is never full.
-const unlimited = 1 << 60
+const unlimited = 1 << 50
 
 // NewMemFS returns an empty file system whose choices follow from the seed.
 func NewMemFS(seed uint64) *MemFS {
 	return &MemFS{
 		rng: rand.New(rand.NewPCG(seed, 0x6d656d6673)), names: map[string]*inode{}, durable: map[string]*inode{},
-		locks: map[string]bool{}, space: unlimited,
+		locks: map[string]bool{}, capacity: unlimited,
 	}
 }
 
@@ -68,10 +57,23 @@ func NewMemFS(seed uint64) *MemFS {
 func (m *MemFS) SetSpace(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n < 0 {
-		n = unlimited
+	if m.capacity = m.used() + n; n < 0 {
+		m.capacity = unlimited
 	}
-	m.space = n
+}
+
+// UsedBytes is the size of all files together.
+func (m *MemFS) UsedBytes() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.used()
+}
+
+func (m *MemFS) used() (bytes int64) {
+	for _, n := range m.names {
+		bytes += n.data.size
+	}
+	return bytes
 }
 
 // FailWrite makes the n-th durable write from now fail with EIO, after some of its sectors were written.
@@ -102,11 +104,42 @@ func (m *MemFS) ShortWrites(n int) {
 	m.shortOneIn = n
 }
 
-// DurableWrites is how many durable writes completed well.
-func (m *MemFS) DurableWrites() int {
+// Traffic counts what programs have asked of a file system.
+type Traffic struct {
+	ReadBytes     int64
+	WrittenBytes  int64 // zeros too
+	DurableWrites int   // that completed well
+	Syncs         int   // of files and directories
+}
+
+// Sub returns the traffic since an earlier count.
+func (t Traffic) Sub(earlier Traffic) Traffic {
+	return Traffic{
+		t.ReadBytes - earlier.ReadBytes, t.WrittenBytes - earlier.WrittenBytes,
+		t.DurableWrites - earlier.DurableWrites, t.Syncs - earlier.Syncs,
+	}
+}
+
+// Traffic returns the counts since the file system was made.
+func (m *MemFS) Traffic() Traffic {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.writes
+	return m.traffic
+}
+
+// Clone returns a copy as of this moment, with its unsynced data, its writes in flight, its capacity and its counts,
+// but without planned failures. Crashing the copy shows what a crash would leave, while programs that use the original
+// notice nothing.
+func (m *MemFS) Clone() *MemFS {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c, files := NewMemFS(m.rng.Uint64()), clones{}
+	c.names, c.durable = files.ofAll(m.names), files.ofAll(m.durable)
+	for _, change := range m.changes {
+		c.changes = append(c.changes, nameChange{change.from, change.to, files.of(change.node)})
+	}
+	c.life, c.capacity, c.traffic = m.life, m.capacity, m.traffic
+	return c
 }
 
 // Crash cuts the power: files in use are dead, locks are gone, and of everything that was not durable each sector
@@ -155,10 +188,7 @@ func (m *MemFS) land(n *inode) {
 		if p.f.life == m.life {
 			return false
 		}
-		for at := 0; at < len(p.shot); at += SectorBytes {
-			n.data = putSector(n.data, p.shot, int64(at), p.off)
-			n.dirty[(p.off+int64(at))/SectorBytes] = true
-		}
+		n.buffer(p.shot, p.off)
 		return true
 	})
 }
@@ -172,45 +202,9 @@ func (c *nameChange) apply(names map[string]*inode) {
 	}
 }
 
-// crash leaves of a file what the disk has.
-func (n *inode) crash(rng *rand.Rand) {
-	odds := rng.IntN(101)
-	for _, s := range slices.Sorted(maps.Keys(n.dirty)) {
-		if rng.IntN(100) < odds {
-			n.disk = putSector(n.disk, n.data, s*SectorBytes, 0)
-		}
-	}
-	for _, p := range n.pending {
-		odds := rng.IntN(101)
-		for at := 0; at < len(p.shot); at += SectorBytes {
-			if rng.IntN(100) < odds {
-				n.disk = putSector(n.disk, p.shot, int64(at), p.off)
-			}
-		}
-	}
-	n.dirty, n.pending = map[int64]bool{}, nil
-	n.data = slices.Clone(n.disk)
-}
-
-// putSector copies the sector at src[at] to disk[at+shift], growing disk with zeros.
-func putSector(disk, src []byte, at, shift int64) []byte {
-	if at >= int64(len(src)) {
-		return disk
-	}
-	part := src[at:min(at+SectorBytes, int64(len(src)))]
-	disk = grown(disk, at+shift+int64(len(part)))
-	copy(disk[at+shift:], part)
-	return disk
-}
-
-func grown(b []byte, size int64) []byte {
-	if n := size - int64(len(b)); n > 0 {
-		b = append(b, make([]byte, n)...)
-	}
-	return b
-}
-
+// syncFails counts a sync, and reports whether it is the one that must fail.
 func (m *MemFS) syncFails() bool {
+	m.traffic.Syncs++
 	if m.failSync == 0 {
 		return false
 	}
@@ -221,13 +215,6 @@ func (m *MemFS) syncFails() bool {
 func (m *MemFS) change(c nameChange) {
 	c.apply(m.names)
 	m.changes = append(m.changes, c)
-}
-
-// free gives a file's bytes back.
-func (m *MemFS) free(n *inode) {
-	if m.space < unlimited {
-		m.space += int64(len(n.data))
-	}
 }
 
 // Paths returns every file's path, sorted.
@@ -245,14 +232,18 @@ func (m *MemFS) Get(path string) ([]byte, bool) {
 	if n == nil {
 		return nil, false
 	}
-	return slices.Clone(n.data), true
+	data := make([]byte, n.data.size)
+	n.data.read(data, 0)
+	return data, true
 }
 
 // Put replaces a file's content, durably: damage done by the test.
 func (m *MemFS) Put(path string, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := &inode{data: slices.Clone(data), disk: slices.Clone(data), dirty: map[int64]bool{}}
+	n := &inode{}
+	n.data.write(data, 0)
+	n.disk.write(data, 0)
 	m.names[path], m.durable[path] = n, n
 }
 

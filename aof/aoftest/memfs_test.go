@@ -299,8 +299,8 @@ func TestInjectedFailures(t *testing.T) {
 	if _, err := m.Open("/d/a", aof.ReadOnly); !errors.Is(err, syscall.EMFILE) {
 		t.Errorf("open: %v", err)
 	}
-	if m.DurableWrites() != 3 { // the failed one is not counted
-		t.Errorf("%d durable writes", m.DurableWrites())
+	if m.Traffic().DurableWrites != 3 { // the failed one is not counted
+		t.Errorf("%d durable writes", m.Traffic().DurableWrites)
 	}
 }
 
@@ -435,5 +435,34 @@ func TestSubmitterCompletesInAnyOrder(t *testing.T) {
 	s.Drop()
 	if s.Held() != 0 {
 		t.Error("dropped and held")
+	}
+}
+
+func TestACloneCrashesAloneAndKeepsTheCounts(t *testing.T) {
+	m := NewMemFS(1)
+	if err := errors.Join(aof.WriteSynced(m, "d/kept", []byte("kept")), m.SyncDir("d")); err != nil {
+		t.Fatal(err)
+	}
+	m.SetSpace(100)
+	f, err := m.Open("d/kept", aof.Extend)
+	if err != nil {
+		t.Fatal(err)
+	}
+	clone := m.Clone()
+	clone.Crash()
+	if _, err := f.WriteAt([]byte(" and more"), 4); err != nil {
+		t.Fatal(err)
+	}
+	for fsys, want := range map[*MemFS]string{m: "kept and more", clone: "kept"} {
+		n := int64(len(want))
+		if got, err := aof.ReadFile(fsys, "d/kept"); string(got) != want || err != nil {
+			t.Errorf("%q, %v; want %q", got, err, want)
+		}
+		if got := fsys.Traffic(); got != (Traffic{ReadBytes: n, WrittenBytes: n, Syncs: 2}) {
+			t.Errorf("%q: %+v", want, got)
+		}
+		if free, size := fsys.Space("d"); free != uint64(104-n) || size != 104 {
+			t.Errorf("%q: %d of %d bytes are free", want, free, size)
+		}
 	}
 }

@@ -107,14 +107,13 @@ func (o *mount) Open(path string, mode aof.Mode) (aof.File, error) {
 	switch {
 	case m.failOpen != nil:
 		return nil, &fs.PathError{Op: "open", Path: path, Err: m.failOpen}
-	case n == nil && !create:
+	case n == nil && !create && mode != aof.Extend:
 		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
 	case n == nil:
-		n = &inode{dirty: map[int64]bool{}}
+		n = &inode{}
 		m.change(nameChange{to: path, node: n})
 	case create:
-		m.free(n)
-		n.data, n.disk, n.dirty = nil, nil, map[int64]bool{}
+		n.data, n.disk, n.dirty = content{}, content{}, nil
 	case mode == aof.WriteThrough:
 		m.land(n)
 	}
@@ -131,9 +130,6 @@ func (o *mount) Rename(from, to string) error {
 	if n == nil {
 		return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
 	}
-	if old := m.names[to]; old != nil {
-		m.free(old)
-	}
 	m.change(nameChange{from, to, n})
 	return nil
 }
@@ -148,9 +144,17 @@ func (o *mount) Remove(path string) error {
 	if n == nil {
 		return &fs.PathError{Op: "remove", Path: path, Err: fs.ErrNotExist}
 	}
-	m.free(n)
 	m.change(nameChange{from: path})
 	return nil
+}
+
+// MakeDir has nothing to do, because directories are prefixes.
+func (o *mount) MakeDir(string) error { return nil }
+
+func (o *mount) Space(string) (free, size uint64) {
+	o.m.mu.Lock()
+	defer o.m.mu.Unlock()
+	return uint64(max(o.m.capacity-o.m.used(), 0)), uint64(o.m.capacity)
 }
 
 func (o *mount) SyncDir(string) error {
@@ -202,6 +206,12 @@ func (m *MemFS) Rename(from, to string) error { return m.always().Rename(from, t
 
 // Remove implements aof.FS.
 func (m *MemFS) Remove(path string) error { return m.always().Remove(path) }
+
+// MakeDir implements aof.FS.
+func (m *MemFS) MakeDir(path string) error { return m.always().MakeDir(path) }
+
+// Space implements aof.FS.
+func (m *MemFS) Space(dir string) (free, size uint64) { return m.always().Space(dir) }
 
 // SyncDir implements aof.FS.
 func (m *MemFS) SyncDir(dir string) error { return m.always().SyncDir(dir) }

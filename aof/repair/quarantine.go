@@ -3,7 +3,6 @@ package repair
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -314,35 +313,11 @@ func (x *diagnosis) used() (names []string, err error) {
 // QuarantineUsage tells how much is in the quarantine of a log's directory, which may be in use. Nothing empties it:
 // what is there may be the only copy of something, so whoever has made sure that the others have it removes the files.
 func QuarantineUsage(fsys aof.FS, dir string) (files int, bytes int64, err error) {
-	quarantine := filepath.Join(dir, quarantineName)
-	names, err := fsys.List(quarantine)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, 0, nil
-	}
-	for _, name := range names {
-		size, sizeErr := sizeOf(fsys, filepath.Join(quarantine, name))
-		if errors.Is(sizeErr, fs.ErrNotExist) {
-			continue // removed just now
-		}
-		files, bytes, err = files+1, bytes+size, errors.Join(err, sizeErr)
-	}
-	if err != nil {
+	if files, bytes, err = aof.DirUsage(fsys, filepath.Join(dir, quarantineName)); err != nil {
 		return files, bytes, fmt.Errorf("aof: list quarantine: %w", err)
 	}
 	return files, bytes, nil
 }
-
-func sizeOf(fsys aof.FS, path string) (int64, error) {
-	f, err := fsys.Open(path, aof.ReadOnly)
-	if err != nil {
-		return 0, err
-	}
-	size, err := f.Size()
-	return size, errors.Join(err, f.Close())
-}
-
-// directoryMaker is an FS in which directories must be made.
-type directoryMaker interface{ MakeDir(path string) error }
 
 // Quarantine moves the files of a Loss to the quarantine directory, where they keep their names. The log then opens and
 // ends before the damage. It is for an owner that can get the frames from elsewhere, and has recorded the Loss first.
@@ -363,10 +338,8 @@ func Quarantine(fsys aof.FS, dir string, r *Loss) error {
 
 func moveToQuarantine(fsys aof.FS, dir string, files []string) error {
 	quarantine := filepath.Join(dir, quarantineName)
-	if m, ok := fsys.(directoryMaker); ok {
-		if err := m.MakeDir(quarantine); err != nil {
-			return err
-		}
+	if err := fsys.MakeDir(quarantine); err != nil {
+		return err
 	}
 	there, err := fsys.List(quarantine)
 	if err != nil {

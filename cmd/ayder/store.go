@@ -123,7 +123,7 @@ func (st *store) prepare(c *config.Config) error {
 		return fmt.Errorf("%s: a restore into it did not finish: empty it and restore again", c.DataDir)
 	}
 	if c.HA != nil {
-		installed, err := raftlog.FinishInstall(c.DataDir)
+		installed, err := raftlog.FinishInstall(aof.OS(), c.DataDir)
 		if installed {
 			st.logger.Info("the log was replaced by the leader's", "dir", c.DataDir)
 		}

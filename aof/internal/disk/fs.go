@@ -19,8 +19,13 @@ type FS interface {
 	Open(path string, mode Mode) (File, error)
 	// Rename gives a file another name, replacing what was there. Durable after SyncDir.
 	Rename(from, to string) error
-	// Remove deletes a file. Durable after SyncDir.
+	// Remove deletes a file or an empty directory. Durable after SyncDir.
 	Remove(path string) error
+	// MakeDir makes a directory where there is none. Durable after SyncDir of its parent.
+	MakeDir(path string) error
+	// Space returns the bytes that an unprivileged user may still write in dir, and the size of its file system, or
+	// zeros if they are unknown.
+	Space(dir string) (free, size uint64)
 	// SyncDir makes the names in dir durable.
 	SyncDir(dir string) error
 }
@@ -40,6 +45,8 @@ const (
 	// WriteThrough writes an existing file in whole blocks from page-aligned memory; each write is
 	// durable when it returns.
 	WriteThrough
+	// Extend is Create, except that an old file keeps its content.
+	Extend
 )
 
 // File is an open file. The caller keeps the slices; they are free again when the call returns.

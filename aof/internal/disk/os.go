@@ -58,12 +58,20 @@ func (osFS) List(dir string) ([]string, error) {
 	return names, err
 }
 
-// MakeDir makes a directory where there is none.
 func (osFS) MakeDir(path string) error {
 	if err := os.Mkdir(path, dirMode); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	return nil
+}
+
+func (osFS) Space(dir string) (free, size uint64) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return 0, 0
+	}
+	block := uint64(st.Bsize)
+	return uint64(st.Bavail) * block, uint64(st.Blocks) * block
 }
 
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
@@ -83,6 +91,8 @@ func (osFS) Open(path string, mode Mode) (File, error) {
 	switch mode {
 	case Create:
 		return openFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	case Extend:
+		return openFile(path, os.O_RDWR|os.O_CREATE)
 	case CreateBlocks:
 		return openBlocks(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, false)
 	case WriteThrough:

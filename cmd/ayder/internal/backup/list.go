@@ -139,7 +139,7 @@ func (l *List) write(dir string) error {
 	}
 	b := append(hex.AppendEncode(nil, sumOf(text)), '\n')
 	path := filepath.Join(dir, listName)
-	if err := aof.WriteSynced(path+tmpSuffix, append(b, text...)); err != nil {
+	if err := aof.WriteSynced(aof.OS(), path+tmpSuffix, append(b, text...)); err != nil {
 		return err
 	}
 	if err := os.Rename(path+tmpSuffix, path); err != nil {

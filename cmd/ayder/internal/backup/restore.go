@@ -53,7 +53,7 @@ func Restore(from, dir string, t Target) (*Restored, error) {
 	marker := filepath.Join(dir, Marker)
 	const text = "A log is being restored into this directory. If the restore was interrupted, " +
 		"empty it and start again.\n"
-	if err := aof.WriteSynced(marker, []byte(text)); err != nil {
+	if err := aof.WriteSynced(aof.OS(), marker, []byte(text)); err != nil {
 		return nil, err
 	}
 	if r.OK() {

@@ -1,0 +1,148 @@
+package aoftest
+
+import (
+	"bytes"
+	"maps"
+	"math/rand/v2"
+	"slices"
+)
+
+// SectorBytes is what is written whole or not at all.
+const SectorBytes = 512
+
+// pageBytes is the unit in which content takes memory. A page has eight sectors, one for each bit of a byte.
+const pageBytes = 8 * SectorBytes
+
+type page [pageBytes]byte
+
+var zeroPage page
+
+// content is the bytes of a file. It is sparse, because most of what a log writes is the zeros of new segments.
+type content struct {
+	pages []*page // nil stands for zeros
+	size  int64
+}
+
+// write stores p at off, and grows the content with zeros as needed.
+func (c *content) write(p []byte, off int64) {
+	c.size = max(c.size, off+int64(len(p)))
+	if more := int((c.size+pageBytes-1)/pageBytes) - len(c.pages); more > 0 {
+		c.pages = append(c.pages, make([]*page, more)...)
+	}
+	for len(p) > 0 {
+		i, at := off/pageBytes, off%pageBytes
+		part := p[:min(int64(len(p)), pageBytes-at)]
+		if c.pages[i] == nil && !bytes.Equal(part, zeroPage[:len(part)]) {
+			c.pages[i] = new(page)
+		}
+		if c.pages[i] != nil {
+			copy(c.pages[i][at:], part)
+		}
+		p, off = p[len(part):], off+int64(len(part))
+	}
+}
+
+// view returns up to n bytes at off, as far as they lie in the content and in one page. They must not be changed.
+func (c *content) view(off, n int64) []byte {
+	if off >= c.size {
+		return nil
+	}
+	from, at := c.pages[off/pageBytes], off%pageBytes
+	if from == nil {
+		from = &zeroPage
+	}
+	return from[at:min(at+n, at+c.size-off, pageBytes)]
+}
+
+// read fills p from off, as far as the content reaches.
+func (c *content) read(p []byte, off int64) (n int) {
+	for n < len(p) && off+int64(n) < c.size {
+		n += copy(p[n:], c.view(off+int64(n), pageBytes))
+	}
+	return n
+}
+
+func (c *content) clone() content {
+	clone := content{pages: slices.Clone(c.pages), size: c.size}
+	for i, p := range c.pages {
+		if p != nil {
+			clone.pages[i] = new(*p)
+		}
+	}
+	return clone
+}
+
+// inode is a file's content, twice.
+type inode struct {
+	data    content    // as programs see it
+	disk    content    // as it would be after a crash now, were nothing more written back
+	dirty   []uint8    // for each page of data, the sectors that disk may lack
+	pending []*Pending // durable writes in flight
+}
+
+// buffer is a write that goes no further than the system's cache.
+func (n *inode) buffer(p []byte, off int64) {
+	n.data.write(p, off)
+	n.dirty = append(n.dirty, make([]uint8, len(n.data.pages)-len(n.dirty))...)
+	for s := off / SectorBytes; s*SectorBytes < off+int64(len(p)); s++ {
+		n.dirty[s/8] |= 1 << (s % 8)
+	}
+}
+
+// sync writes all dirty sectors back.
+func (n *inode) sync() {
+	for i, sectors := range n.dirty {
+		if sectors == 0xff {
+			n.writeBack(int64(i)*pageBytes, pageBytes)
+			n.dirty[i] = 0
+		}
+	}
+	n.writeBackSome(func() bool { return true })
+}
+
+// writeBackSome writes back the dirty sectors that it is told to, asking in order, and forgets the others.
+func (n *inode) writeBackSome(survives func() bool) {
+	for i, sectors := range n.dirty {
+		for at := int64(i) * pageBytes; sectors != 0; at, sectors = at+SectorBytes, sectors>>1 {
+			if sectors&1 != 0 && survives() {
+				n.writeBack(at, SectorBytes)
+			}
+		}
+	}
+	n.dirty = nil
+}
+
+func (n *inode) writeBack(off, size int64) { n.disk.write(n.data.view(off, size), off) }
+
+// crash leaves of a file what the disk has.
+func (n *inode) crash(rng *rand.Rand) {
+	odds := rng.IntN(101)
+	n.writeBackSome(func() bool { return rng.IntN(100) < odds })
+	for _, p := range n.pending {
+		odds := rng.IntN(101)
+		for at := 0; at < len(p.shot); at += SectorBytes {
+			if rng.IntN(100) < odds {
+				n.disk.write(p.shot[at:at+SectorBytes], p.off+int64(at))
+			}
+		}
+	}
+	n.data, n.pending = n.disk.clone(), nil
+}
+
+// clones maps files to their copies, so that a file with two names stays one file.
+type clones map[*inode]*inode
+
+func (c clones) of(n *inode) *inode {
+	if n != nil && c[n] == nil {
+		c[n] = &inode{n.data.clone(), n.disk.clone(), slices.Clone(n.dirty), slices.Clone(n.pending)}
+	}
+	return c[n]
+}
+
+func (c clones) ofAll(names map[string]*inode) map[string]*inode {
+	names = maps.Clone(names)
+	for path, n := range names {
+		names[path] = c.of(n)
+	}
+	return names
+}
