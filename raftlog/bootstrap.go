@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/raftlog/internal/transport"
 )
 
 // bootstrapper decides whether a starting node creates a new cluster, and creates it. It runs before raft and the
@@ -19,7 +20,7 @@ type bootstrapper struct {
 	stable *stable
 	store  *store
 	thread *aof.Thread
-	hello  func() hello
+	hello  func() transport.Hello
 }
 
 // bootstrap writes the first configuration of a cluster, once.
@@ -96,16 +97,11 @@ func (b *bootstrapper) probePeer(addr string) error {
 	if err != nil {
 		return nil // nobody is there yet
 	}
-	defer closeNow(conn)
-	deadline, _ := ctx.Deadline()
-	own, w := b.hello(), newWire(conn)
+	own := b.hello()
 	own.Founding = true // and in no cluster yet: nobody is to remember this directory, which may be given up
-	if tlsHandshake(ctx, conn) != nil || w.send(encodeHello(nil, &own), deadline) != nil {
-		return nil
-	}
-	peer, err := readHello(w, deadline)
+	peer, err := transport.Probe(ctx, conn, own)
 	switch {
-	case errors.Is(err, errRefused):
+	case errors.Is(err, transport.ErrRefused):
 		return err
 	case err == nil && peer.Cluster != [16]byte{}:
 		return fmt.Errorf("node %q belongs to a cluster", peer.NodeID)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
 )
 
 // clocks tracks the other nodes' clocks, which they report in hellos and heartbeat responses. Expiry follows the
@@ -32,7 +34,7 @@ func (c *clocks) observe(id raft.ServerID, ms uint64) {
 	voters := c.voters()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ahead == nil || len(c.ahead) >= peersKept {
+	if c.ahead == nil || len(c.ahead) >= transport.PeersKept {
 		c.ahead = make(map[raft.ServerID]time.Duration)
 	}
 	c.ahead[id] = time.Duration(int64(ms)-time.Now().UnixMilli()) * time.Millisecond

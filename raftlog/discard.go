@@ -59,7 +59,7 @@ func (s *stuckFollower) check(n *Node) {
 // restartIfDeposed ends a leader that has a successor but cannot step down, because raft's goroutine waits for disk
 // space. It starts again as a follower.
 func (n *Node) restartIfDeposed() {
-	seen := n.transport.match.seen.Load()
+	seen := n.transport.Matches().Term()
 	byHeartbeat := n.raft.State() == raft.Leader && seen > n.raft.CurrentTerm()
 	byEntries := n.leading.Load() && seen > n.term.Load() // raft takes their term at once, but tells us later
 	if n.o.Restart == nil || !byHeartbeat && !byEntries || !n.thread.AwaitsRoom() || !n.o.Log.Full() {

@@ -14,6 +14,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/testkit"
+	"ayder/raftlog/internal/transport"
 )
 
 // fullFS has no space for new segments once it is full.
@@ -29,16 +30,18 @@ func (f *fullFS) Open(path string, mode aof.Mode) (aof.File, error) {
 	return f.FS.Open(path, mode)
 }
 
-// starved is a follower whose disk ran full in the middle of a request of term 1. The test plays its leader.
+// starved is a follower whose disk ran full in the middle of a request of term 1. The test plays its leader, which has
+// a tiny log.
 type starved struct {
 	*member
-	entries   []*raft.Log
+	leader    *transport.Transport
+	commit    atomic.Uint64 // of the leader
 	restarted atomic.Bool
 }
 
-func newStarved(t *testing.T) *starved {
-	t.Parallel()
-	s, disk := &starved{member: newCluster(t, 1).members[0]}, &fullFS{FS: aof.OS()}
+func (c *testCluster) startStarved() *starved {
+	t := c.t
+	s, disk := &starved{member: c.members[0]}, &fullFS{FS: aof.OS()}
 	s.fs = disk
 	s.opts = func(o *Options) {
 		o.Heartbeat, o.Election = time.Minute, time.Minute
@@ -47,37 +50,34 @@ func newStarved(t *testing.T) *starved {
 	s.start(false)
 	testkit.Eventually(t, "room", s.log.Room)
 	disk.full.Store(true)
-	s.entries = tooMuch(1, 1)
-	s.node.transport.consume <- leaderRPC(1, s.entries, make(chan raft.RPCResponse, 1))
+	s.leader = c.stranger(transport.Hello{NodeID: "leader", Version: transport.Version},
+		transport.Options{Committed: s.commit.Load, OfferBytes: func() int64 { return 1 }})
+	go func() { _, _ = s.send(1, tooMuch(1, 1)) }()
 	testkit.Eventually(t, "a full disk", s.log.Starved)
 	return s
 }
 
 // tooMuch is more entries, from an index on, than a member with a full disk has room for.
 func tooMuch(first, term uint64) (entries []*raft.Log) {
-	data := make([]byte, 40<<10)
-	for i := range uint64(300) {
+	data := make([]byte, largeValueBytes)
+	for i := range uint64(transport.EntriesPerMessageMax) {
 		entries = append(entries, &raft.Log{Index: first + i, Term: term, Type: raft.LogNoop, Data: data})
 	}
 	return entries
 }
 
-func leaderRPC(term uint64, entries []*raft.Log, answer chan raft.RPCResponse) raft.RPC {
-	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
-	return raft.RPC{
-		Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: entries}, RespChan: answer,
-	}
+func (s *starved) send(term uint64, entries []*raft.Log) (confirmed bool, err error) {
+	var r raft.AppendEntriesResponse
+	a := &raft.AppendEntriesRequest{RPCHeader: rpcHeader("leader", "leader"), Term: term, Entries: entries}
+	err = s.leader.AppendEntries(raft.ServerID(s.id), raft.ServerAddress(s.addr), a, &r)
+	return r.Success, err
 }
 
-// heartbeat comes from a leader with a tiny log.
 func (s *starved) heartbeat(term, commit uint64) {
-	tr := s.node.transport
-	tr.observeCommit(commit)
-	tr.o.OnOfferBytes(commit, 1)
-	if !s.node.mayOvertake("leader", term) {
-		s.t.Error("the heartbeat would wait for raft's goroutine, which waits for room")
+	s.commit.Store(commit)
+	if _, err := s.send(term, nil); err != nil {
+		s.t.Error("the heartbeat waits for raft's goroutine, which waits for room:", err)
 	}
-	(*tr.beat.Load())(leaderRPC(term, nil, make(chan raft.RPCResponse, 1)))
 }
 
 // nextStart tells whether the log is still there after what every version does at its start.
@@ -91,31 +91,33 @@ func (s *starved) nextStart() (kept bool) {
 }
 
 func TestDiscard(t *testing.T) {
-	s := newStarved(t)
-	s.heartbeat(1, 1000)
-	testkit.Eventually(t, "a restart that fails", s.node.failed.Load)
-	s.node.healing.check()
-	if bound := s.node.healing.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
-		t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
-	}
-	if _, err := FinishInstall(aof.OS(), s.dir); !errors.Is(err, aof.ErrLocked) {
-		t.Errorf("a second process on the directory: %v", err)
-	}
-	if s.nextStart() {
-		t.Error("the log is still there")
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		s := c.startStarved()
+		s.heartbeat(1, 1000)
+		testkit.Eventually(t, "a restart that fails", s.node.failed.Load)
+		s.node.healing.check()
+		if bound := s.node.healing.lost(); bound == nil || *bound != (logEnd{s.log.LastIndex(), 1}) {
+			t.Errorf("the log ended at index %d, and the node votes by %v", s.log.LastIndex(), bound)
+		}
+		if _, err := FinishInstall(aof.OS(), s.dir); !errors.Is(err, aof.ErrLocked) {
+			t.Errorf("a second process on the directory: %v", err)
+		}
+		if s.nextStart() {
+			t.Error("the log is still there")
+		}
+	})
 }
 
 // The leader repeats the request of which a part was stored, before the program has started over.
 func TestDiscardWhileEntriesArrive(t *testing.T) {
-	s := newStarved(t)
-	s.heartbeat(1, 1000)
-	testkit.Eventually(t, "a restart", s.restarted.Load)
-	answer := make(chan raft.RPCResponse, 1)
-	s.node.transport.consume <- leaderRPC(1, s.entries, answer)
-	if (<-answer).Response.(*raft.AppendEntriesResponse).Success {
-		t.Error("the entries were confirmed")
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		s := c.startStarved()
+		s.heartbeat(1, 1000)
+		testkit.Eventually(t, "a restart", s.restarted.Load)
+		if confirmed, err := s.send(1, tooMuch(1, 1)); confirmed || err != nil {
+			t.Errorf("the entries were confirmed: %v, %v", confirmed, err)
+		}
+	})
 }
 
 // The others were put back to an earlier state, so this log may be the only one with the newest entries.
@@ -123,17 +125,19 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 	t.Parallel()
 	for name, leader := range map[string]logEnd{"shorter": {Index: 1, Term: 1}, "longer": {Index: 2000, Term: 2}} {
 		t.Run(name, func(t *testing.T) {
-			s := newStarved(t)
-			s.node.transport.observeCommit(1000)
-			s.heartbeat(leader.Term, leader.Index)
-			if leader.Term > 1 {
-				testkit.Eventually(t, "a restart, after which raft compares the logs", s.restarted.Load)
-			} else {
-				time.Sleep(discardAfter + time.Second)
-			}
-			if !s.nextStart() {
-				t.Error("the log was discarded")
-			}
+			onCluster(t, 1, func(t *testing.T, c *testCluster) {
+				s := c.startStarved()
+				s.heartbeat(1, 1000)
+				s.heartbeat(leader.Term, leader.Index)
+				if leader.Term > 1 {
+					testkit.Eventually(t, "a restart, after which raft compares the logs", s.restarted.Load)
+				} else {
+					time.Sleep(discardAfter + time.Second)
+				}
+				if !s.nextStart() {
+					t.Error("the log was discarded")
+				}
+			})
 		})
 	}
 }
@@ -141,11 +145,14 @@ func TestNoDiscardForAnotherHistory(t *testing.T) {
 // Entries from before a gap would take the space that the files need, and the node would discard its log again and
 // again.
 func TestAnEmptyNodeIsSentNoEntriesBeforeFiles(t *testing.T) {
-	c := newCluster(t, 1)
-	c.startAll()
-	c.dropFront(c.write(0, 3), rewriteMiddle)
-	n := c.leader().node
-	if err := n.store.GetLog(1, new(raft.Log)); n.outgoing.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("%d bytes are offered; the first entry: %v", n.outgoing.offerBytes(), err)
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.dropFront(c.write(0, 3), rewriteMiddle)
+		n := c.leader().node
+		err := n.store.GetLog(1, new(raft.Log))
+		if n.outgoing.offerBytes() == 0 || !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("%d bytes are offered; the first entry: %v", n.outgoing.offerBytes(), err)
+		}
+	})
 }
+

@@ -6,7 +6,8 @@
 //	proposer.go   a loop's way in: batches become entries
 //	store.go      raft.LogStore over the log; stable.go: term, vote and configuration
 //	fsm.go        committed entries on their way to the engine
-//	transport.go  entries, votes and heartbeats between nodes, with the gates that make a parallel sync safe
+//
+// Package internal/transport carries entries, votes, heartbeats and files between nodes.
 //
 // node.go describes the four gates (R1 to R4). Invariants: no entry is acknowledged, applied or shown before it is on a
 // majority of disks, and no node reads its own clock for anything that becomes state.

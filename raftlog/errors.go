@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/raftlog/internal/transport"
 )
 
 // Cluster errors. For storage failures the package returns aof's errors: ErrBusy, ErrNoSpace, ErrFailed and so on.
@@ -25,7 +26,7 @@ var (
 	// ErrNotCurrent: the member is too far behind for what was asked.
 	ErrNotCurrent = errors.New("the member is not up to date")
 	// ErrStopped: the node is shutting down.
-	ErrStopped = errors.New("the node is stopping")
+	ErrStopped = transport.ErrStopped
 )
 
 // isNotFound tells that the log has no such entry.

@@ -39,10 +39,10 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 
 // ready waits until the first entry may be shown, and returns how many may.
 func (f *fsm) ready(logs []*raft.Log) int {
-	if !f.node.transport.waitSafe(logs[0].Index) {
+	if !f.node.transport.Matches().WaitSafe(logs[0].Index) {
 		return 0
 	}
-	safe, n := f.node.transport.safe(), 1
+	safe, n := f.node.transport.Matches().Safe(), 1
 	for n < len(logs) && logs[n].Index <= safe {
 		n++
 	}

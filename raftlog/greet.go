@@ -2,8 +2,6 @@ package raftlog
 
 import (
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 const greetEvery = 500 * time.Millisecond
@@ -17,15 +15,8 @@ func (n *Node) greet() {
 	for n.pause(greetEvery) {
 		for _, s := range n.raft.GetConfiguration().Configuration().Servers {
 			if _, heard := n.minors.Load(string(s.ID)); !heard && string(s.ID) != n.o.NodeID {
-				n.transport.greet(s)
+				n.transport.Greet(s)
 			}
 		}
-	}
-}
-
-// greet opens a connection for the sake of its hellos. A node that is down says hello itself when it is back.
-func (t *transport) greet(s raft.Server) {
-	if c, err := t.dial(t.ctx, s.ID, s.Address, time.Now().Add(helloTimeoutMax)); err == nil {
-		t.disconnect(c)
 	}
 }

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"ayder/aof"
 	"ayder/aof/repair"
 )
@@ -130,8 +128,8 @@ type healing struct {
 func (h *healing) lost() *logEnd { return h.stable.get().Lost }
 
 // mayElect refuses a vote that the log which was lost would have refused.
-func (h *healing) mayElect(candidate string, end logEnd) error {
-	bound := h.lost()
+func (h *healing) mayElect(candidate string, lastIndex, lastTerm uint64) error {
+	bound, end := h.lost(), logEnd{lastIndex, lastTerm}
 	if bound == nil || end.reaches(*bound) {
 		return nil
 	}
@@ -236,15 +234,4 @@ func (n *Node) damaged(damage error) {
 	if err := n.o.Restart(); err != nil {
 		n.o.Logger.Warn("the damage will remain until the next start", "error", err)
 	}
-}
-
-// endOf is where a candidate's log ends.
-func endOf(request any) (logEnd, bool) {
-	switch r := request.(type) {
-	case *raft.RequestVoteRequest:
-		return logEnd{r.LastLogIndex, r.LastLogTerm}, true
-	case *raft.RequestPreVoteRequest:
-		return logEnd{r.LastLogIndex, r.LastLogTerm}, true
-	}
-	return logEnd{}, false
 }

@@ -19,7 +19,7 @@ import (
 func (c *testCluster) writeMuch(first, n int) (want []string) {
 	c.t.Helper()
 	for i := first; i < first+n; i++ {
-		v := fmt.Sprintf("v%d %s", i, strings.Repeat("x", 40<<10))
+		v := fmt.Sprintf("v%d %s", i, strings.Repeat("x", largeValueBytes))
 		c.commit(v, i)
 		want = append(want, v)
 	}
@@ -59,7 +59,7 @@ func (m *member) rot(n int) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	b[300<<10] ^= 1
+	b[testSegmentBytes*3/10] ^= 1
 	if err := os.WriteFile(path, b, 0o644); err != nil {
 		m.t.Fatal(err)
 	}
@@ -88,141 +88,128 @@ func (m *member) mustBeWhole() {
 	}
 }
 
-func startAll(c *testCluster) {
-	c.startAll()
-}
-
-func stopAll(c *testCluster) {
-	for _, m := range c.members {
-		m.stop()
-	}
-}
-
 // A follower whose log was damaged while it was away gets what it lost from the others, which went on.
 func TestADamagedFollowerHeals(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	startAll(c)
-	want := c.writeMuch(0, 90)
-	c.agreeOnMuch(want)
-	l := c.leader()
-	away := c.besides(l)
-	away.stop()
-	want = append(want, c.writeMuch(90, 5)...)
-	away.rot(1)
-	away.mustHeal()
-	c.agreeOnMuch(want)
-	away.stop()
-	away.start(false) // and stays whole
-	if away.node.Status().Lost != 0 {
-		t.Error("it has forgotten that it is whole")
-	}
-	want = append(want, c.writeMuch(95, 2)...)
-	c.agreeOnMuch(want)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.writeMuch(0, 90)
+		c.agreeOnMuch(want)
+		l := c.leader()
+		away := c.besides(l)
+		away.stop()
+		want = append(want, c.writeMuch(90, 5)...)
+		away.rot(1)
+		away.mustHeal()
+		c.agreeOnMuch(want)
+		away.stop()
+		away.start(false) // and stays whole
+		if away.node.Status().Lost != 0 {
+			t.Error("it has forgotten that it is whole")
+		}
+		want = append(want, c.writeMuch(95, 2)...)
+		c.agreeOnMuch(want)
+	})
 }
 
 // All restart, and the preferred leader's log is damaged.
 func TestADamagedNodeAmongRestartingOnes(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	startAll(c)
-	want := c.writeMuch(0, 90)
-	c.agreeOnMuch(want)
-	stopAll(c)
-	damaged := c.members[0]
-	damaged.rot(0)
-	if err := damaged.quarantine(); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range c.members {
-		m.start(m == damaged)
-	}
-	damaged.mustBeWhole()
-	c.agreeOnMuch(want)
-	want = append(want, c.writeMuch(90, 3)...)
-	c.agreeOnMuch(want)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.writeMuch(0, 90)
+		c.agreeOnMuch(want)
+		c.stopAll()
+		damaged := c.members[0]
+		damaged.rot(0)
+		if err := damaged.quarantine(); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range c.members {
+			m.start(m == damaged)
+		}
+		damaged.mustBeWhole()
+		c.agreeOnMuch(want)
+		want = append(want, c.writeMuch(90, 3)...)
+		c.agreeOnMuch(want)
+	})
 }
 
 // Two of three are damaged: the third, which has everything, is elected by them and gives it back.
 func TestTwoDamagedNodesOfThree(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	startAll(c)
-	want := c.writeMuch(0, 90)
-	c.agreeOnMuch(want)
-	stopAll(c)
-	for i, m := range c.members[:2] {
-		m.rot(i)
-		if err := m.quarantine(); err != nil {
-			t.Fatal(err)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.writeMuch(0, 90)
+		c.agreeOnMuch(want)
+		c.stopAll()
+		for i, m := range c.members[:2] {
+			m.rot(i)
+			if err := m.quarantine(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, m := range c.members {
-		m.start(false)
-	}
-	if l := c.leader(); l != c.members[2] {
-		t.Fatal(l.id, "leads")
-	}
-	for _, m := range c.members[:2] {
-		m.mustBeWhole()
-	}
-	c.agreeOnMuch(want)
-	want = append(want, c.writeMuch(90, 3)...)
-	c.agreeOnMuch(want)
+		for _, m := range c.members {
+			m.start(false)
+		}
+		if l := c.leader(); l != c.members[2] {
+			t.Fatal(l.id, "leads")
+		}
+		for _, m := range c.members[:2] {
+			m.mustBeWhole()
+		}
+		c.agreeOnMuch(want)
+		want = append(want, c.writeMuch(90, 3)...)
+		c.agreeOnMuch(want)
+	})
 }
 
 // Two of three are damaged, and the third had not received what they had confirmed: nobody leads, nothing is forgotten.
 func TestNobodyIsElectedWithoutWhatWasConfirmed(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	startAll(c)
-	want := c.writeMuch(0, 80)
-	c.agreeOnMuch(want)
-	late := c.members[2]
-	testkit.Eventually(t, "a leader that is not the last one", func() bool {
-		if l := c.leader(); l == late {
-			_ = l.node.Transfer(t.Context(), "")
-			return false
-		}
-		return true
-	})
-	late.stop()
-	want = append(want, c.writeMuch(80, 3)...)
-	stopAll(c)
-	for i, m := range c.members[:2] {
-		m.rot(i)
-		if err := m.quarantine(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, m := range c.members {
-		m.start(false)
-	}
-	terms := late.node.raft.CurrentTerm()
-	for end := time.Now().Add(10 * heartbeatDefault); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		for _, m := range c.members {
-			if s := m.node.Status(); m.node.Leading() || s.Role == RoleLeader {
-				t.Fatalf("%s leads: %+v", m.id, s)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.writeMuch(0, 80)
+		c.agreeOnMuch(want)
+		late := c.members[2]
+		testkit.Eventually(t, "a leader that is not the last one", func() bool {
+			if l := c.leader(); l == late {
+				_ = l.node.Transfer(t.Context(), "")
+				return false
+			}
+			return true
+		})
+		late.stop()
+		want = append(want, c.writeMuch(80, 3)...)
+		c.stopAll()
+		for i, m := range c.members[:2] {
+			m.rot(i)
+			if err := m.quarantine(); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
-	for _, m := range c.members[:2] {
-		if m.node.Status().Lost == 0 {
-			t.Error(m.id, "believes to be whole")
+		for _, m := range c.members {
+			m.start(false)
 		}
-	}
-	if now := late.node.raft.CurrentTerm(); now != terms {
-		t.Error("elections were held in vain:", terms, now)
-	}
-	m := c.members[0] // its files are brought back: then it has what is needed
-	m.stop()
-	restore(t, m)
-	m.start(false)
-	if l := c.leader(); l != m {
-		t.Fatal(l.id, "leads")
-	}
-	c.agreeOnMuch(want)
-	c.members[1].mustBeWhole()
+		terms := late.node.raft.CurrentTerm()
+		leads := func(m *member) bool { return m.node.Leading() || m.node.Status().Role == RoleLeader }
+		if testkit.Within(10*heartbeatDefault, func() bool { return slices.ContainsFunc(c.members, leads) }) {
+			t.Fatal("somebody leads")
+		}
+		for _, m := range c.members[:2] {
+			if m.node.Status().Lost == 0 {
+				t.Error(m.id, "believes to be whole")
+			}
+		}
+		if now := late.node.raft.CurrentTerm(); now != terms {
+			t.Error("elections were held in vain:", terms, now)
+		}
+		m := c.members[0] // its files are brought back: then it has what is needed
+		m.stop()
+		restore(t, m)
+		m.start(false)
+		if l := c.leader(); l != m {
+			t.Fatal(l.id, "leads")
+		}
+		c.agreeOnMuch(want)
+		c.members[1].mustBeWhole()
+	})
 }
 
 // restore puts the files back from quarantine, the damage mended, as a person could from a backup of that segment.
@@ -256,62 +243,60 @@ func restore(t *testing.T, m *member) {
 
 // What one node alone has, or no cluster, is not put aside.
 func TestASingleNodeKeepsItsDamage(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) {
-		t.Error("no state:", err)
-	}
-	m.start(true)
-	c.writeMuch(0, 60)
-	testkit.Eventually(t, "a configuration", func() bool { return len(m.node.stable.get().Configurations) > 0 })
-	m.stop()
-	m.rot(0)
-	if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), "no other node") {
-		t.Error("the only voter:", err)
-	}
-	if _, err := os.Stat(filepath.Join(m.dir, "quarantine")); err == nil {
-		t.Error("something was moved")
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) {
+			t.Error("no state:", err)
+		}
+		m.start(true)
+		c.writeMuch(0, 60)
+		testkit.Eventually(t, "a configuration", func() bool { return len(m.node.stable.get().Configurations) > 0 })
+		m.stop()
+		m.rot(0)
+		if err := m.quarantine(); !errors.Is(err, aof.ErrDamaged) || !strings.Contains(err.Error(), "no other node") {
+			t.Error("the only voter:", err)
+		}
+		if _, err := os.Stat(filepath.Join(m.dir, "quarantine")); err == nil {
+			t.Error("something was moved")
+		}
+	})
 }
 
 // A node that runs finds by itself what has changed on its disk, and starts over.
 func TestScrubbingFindsDamage(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	restarts := make(chan string, 100)
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		restarts := make(chan string, 100)
+		for i, m := range c.members {
+			m.opts = func(o *Options) {
+				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
+			}
+			m.start(i == 0)
 		}
-		m.start(i == 0)
-	}
-	want := c.writeMuch(0, 90)
-	c.agreeOnMuch(want)
-	m := c.members[1]
-	testkit.Eventually(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
-	if id := nobody(restarts); id != "" {
-		t.Fatal(id, "starts over without reason")
-	}
-	m.rot(0)
-	m.node.o.Recovery.Damaged(nil)
-	m.node.o.Recovery.Damaged(nil)
-	select {
-	case id := <-restarts:
-		if id != m.id {
-			t.Fatal(id, "starts over")
+		want := c.writeMuch(0, 90)
+		c.agreeOnMuch(want)
+		m := c.members[1]
+		testkit.Eventually(t, "a sealed segment", func() bool { return m.sealed.Load() > 0 })
+		if id := nobody(restarts); id != "" {
+			t.Fatal(id, "starts over without reason")
 		}
-	case <-time.After(60 * time.Second):
-		t.Fatal("nothing was found")
-	}
-	m.stop()
-	if _, err := aof.Open(aof.Options{
-		Dir: m.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10,
-	}, nil); !errors.Is(err, aof.ErrDamaged) {
-		t.Fatal("a start does not find it:", err)
-	}
-	m.mustHeal()
-	c.agreeOnMuch(want)
+		m.rot(0)
+		m.node.o.Recovery.Damaged(nil)
+		m.node.o.Recovery.Damaged(nil)
+		select {
+		case id := <-restarts:
+			if id != m.id {
+				t.Fatal(id, "starts over")
+			}
+		case <-time.After(60 * time.Second):
+			t.Fatal("nothing was found")
+		}
+		m.stop()
+		if _, err := aof.Open(m.logOptions(), nil); !errors.Is(err, aof.ErrDamaged) {
+			t.Fatal("a start does not find it:", err)
+		}
+		m.mustHeal()
+		c.agreeOnMuch(want)
+	})
 }
 
 func nobody(c chan string) string {
@@ -370,10 +355,10 @@ func TestTheVoteOfADamagedNode(t *testing.T) {
 	n.makeParts()
 	h := n.healing
 	n.identity.cluster.Store(&[16]byte{1})
-	if h.mayElect("n2", logEnd{19, 3}) == nil || h.mayElect("n2", logEnd{50, 2}) == nil {
+	if h.mayElect("n2", 19, 3) == nil || h.mayElect("n2", 50, 2) == nil {
 		t.Error("a vote for a log that lacks something")
 	}
-	if err := errors.Join(h.mayElect("n2", logEnd{20, 3}), h.mayElect("n2", logEnd{1, 4})); err != nil {
+	if err := errors.Join(h.mayElect("n2", 20, 3), h.mayElect("n2", 1, 4)); err != nil {
 		t.Error(err)
 	}
 	if h.mayCampaign() == nil || n.mayVote("a:1") == nil {
@@ -383,83 +368,83 @@ func TestTheVoteOfADamagedNode(t *testing.T) {
 		t.Error(err)
 	}
 	n.stable.s.Lost = nil
-	if err := errors.Join(h.mayElect("n2", logEnd{1, 1}), h.mayCampaign(), n.mayVote("a:1")); err != nil {
+	if err := errors.Join(h.mayElect("n2", 1, 1), h.mayCampaign(), n.mayVote("a:1")); err != nil {
 		t.Error("raft decides alone:", err)
 	}
 }
 
 // A damaged node that needs what the leader has dropped is given files, and is whole when it has what came after them.
 func TestADamagedNodeIsGivenFiles(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	restarts := make(chan string, 10)
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		restarts := make(chan string, 10)
+		for i, m := range c.members {
+			m.opts = func(o *Options) {
+				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
+			}
+			m.start(i == 0)
 		}
-		m.start(i == 0)
-	}
-	want := c.writeMuch(0, 90)
-	c.agreeOnMuch(want)
-	l := c.leader()
-	away := c.besides(l)
-	away.stop()
-	want = c.dropFront(want, (*aof.Log).DropBefore)
-	away.rot(0)
-	if err := away.quarantine(); err != nil {
-		t.Fatal(err)
-	}
-	away.start(false)
-	lost := away.node.Status().Lost
-	if lost == 0 || away.log.LastIndex() != 0 {
-		t.Fatal(lost, away.log.LastIndex())
-	}
-	select {
-	case id := <-restarts:
-		if id != away.id {
-			t.Fatal(id, "starts over")
+		want := c.writeMuch(0, 90)
+		c.agreeOnMuch(want)
+		l := c.leader()
+		away := c.besides(l)
+		away.stop()
+		want = c.dropFront(want, (*aof.Log).DropBefore)
+		away.rot(0)
+		if err := away.quarantine(); err != nil {
+			t.Fatal(err)
 		}
-	case <-time.After(60 * time.Second):
-		t.Fatal("the files never came")
-	}
-	away.stop()
-	if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
-		t.Fatal(installed, err)
-	}
-	away.start(false)
-	away.mustBeWhole()
-	testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
-	if got := away.values(); len(got) == 0 || got[len(got)-1] != want[len(want)-1] {
-		t.Error("has not the end of the log")
-	}
+		away.start(false)
+		lost := away.node.Status().Lost
+		if lost == 0 || away.log.LastIndex() != 0 {
+			t.Fatal(lost, away.log.LastIndex())
+		}
+		select {
+		case id := <-restarts:
+			if id != away.id {
+				t.Fatal(id, "starts over")
+			}
+		case <-time.After(60 * time.Second):
+			t.Fatal("the files never came")
+		}
+		away.stop()
+		if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
+			t.Fatal(installed, err)
+		}
+		away.start(false)
+		away.mustBeWhole()
+		testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= l.node.Applied() })
+		if got := away.values(); len(got) == 0 || got[len(got)-1] != want[len(want)-1] {
+			t.Error("has not the end of the log")
+		}
+	})
 }
 
 // A better leader that does not take over is not asked again at every turn.
 func TestARefusingSuccessorIsLeftAlone(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	for i, m := range c.members {
-		m.opts = func(o *Options) { o.PriorityHold = 50 * time.Millisecond }
-		m.start(i == 0)
-	}
-	c.agree(c.write(0, 3))
-	best := c.members[0]
-	testkit.Eventually(t, "the best one leads", func() bool { return c.leader() == best })
-	bound := &logEnd{unknownIndex, best.node.raft.CurrentTerm() + 100}
-	if err := best.node.stable.change(func(s *state) { s.Lost = bound }); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Eventually(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })
-	testkit.Eventually(t, "a refusal", func() bool {
-		err := c.leader().node.Transfer(t.Context(), best.id)
-		return err != nil && strings.Contains(err.Error(), "cannot start an election")
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		for i, m := range c.members {
+			m.opts = func(o *Options) { o.PriorityHold = 50 * time.Millisecond }
+			m.start(i == 0)
+		}
+		c.agree(c.write(0, 3))
+		best := c.members[0]
+		testkit.Eventually(t, "the best one leads", func() bool { return c.leader() == best })
+		bound := &logEnd{unknownIndex, best.node.raft.CurrentTerm() + 100}
+		if err := best.node.stable.change(func(s *state) { s.Lost = bound }); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "another leader", func() bool { return best.node.Transfer(t.Context(), "") == nil })
+		testkit.Eventually(t, "a refusal", func() bool {
+			err := c.leader().node.Transfer(t.Context(), best.id)
+			return err != nil && strings.Contains(err.Error(), "cannot start an election")
+		})
+		var b priorityWatch
+		testkit.Eventually(t, "an attempt", func() bool {
+			b.check(c.leader().node)
+			return !b.backoffUntil[best.id].IsZero()
+		})
+		if b.check(c.leader().node); b.id == best.id {
+			t.Error("it is wanted again at once")
+		}
 	})
-	var b priorityWatch
-	testkit.Eventually(t, "an attempt", func() bool {
-		b.check(c.leader().node)
-		return !b.backoffUntil[best.id].IsZero()
-	})
-	if b.check(c.leader().node); b.id == best.id {
-		t.Error("it is wanted again at once")
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
 )
 
 // identity guards against a node that has been replaced or wiped. A cluster gets an id when it is created, and so does
@@ -23,9 +25,9 @@ import (
 type identity struct {
 	o         *Options
 	stable    *stable
-	isMember  func(raft.ServerID) bool // in raft's latest configuration
-	elsewhere func(*hello) bool        // a node of that id answers at another address
-	peers     func() []peerStatus      // those that the transport has met
+	isMember  func(raft.ServerID) bool      // in raft's latest configuration
+	elsewhere func(*transport.Hello) bool   // a node of that id answers at another address
+	peers     func() []transport.PeerStatus // those that the transport has met
 
 	cluster atomic.Pointer[[16]byte] // zero: none yet
 	offered atomic.Pointer[[16]byte] // the cluster of the peers met before that
@@ -52,7 +54,7 @@ func (i *identity) noteLeader() {
 }
 
 // check judges a peer by what it says.
-func (i *identity) check(peer hello) error {
+func (i *identity) check(peer transport.Hello) error {
 	none := [16]byte{}
 	ours := i.clusterID()
 	switch {
@@ -71,14 +73,14 @@ func (i *identity) check(peer hello) error {
 	return nil
 }
 
-func foreign(peer *hello) error {
+func foreign(peer *transport.Hello) error {
 	return fmt.Errorf("node %q belongs to another cluster; if its directory was emptied by mistake, remove it here, "+
 		"start it empty without AYDER_HA_BOOTSTRAP_LEADER and add it again", peer.NodeID)
 }
 
 // recheck judges a peer by its cluster whenever it asks for something. A node that belongs nowhere will join the one
 // whose entries it takes.
-func (i *identity) recheck(peer *hello, entries bool) error {
+func (i *identity) recheck(peer *transport.Hello, entries bool) error {
 	ours, none := i.clusterID(), [16]byte{}
 	switch {
 	case peer.Cluster == none || peer.Cluster == ours:
@@ -93,7 +95,7 @@ func (i *identity) recheck(peer *hello, entries bool) error {
 
 // noteCluster notes a cluster that this node may come to belong to. One that is being founded does not count beside one
 // that there is.
-func (i *identity) noteCluster(peer *hello) {
+func (i *identity) noteCluster(peer *transport.Hello) {
 	offered := i.offered.Load()
 	another := offered != nil && *offered != peer.Cluster
 	switch founder := i.founder.Load(); {
@@ -108,13 +110,14 @@ func (i *identity) noteCluster(peer *hello) {
 }
 
 // checkIncarnation compares a peer's incarnation with the one that is known, and remembers what is new.
-func (i *identity) checkIncarnation(peer *hello) error {
+func (i *identity) checkIncarnation(peer *transport.Hello) error {
 	s := i.stable.get()
 	here, there := s.newestConfiguration(), uint64(0)
 	if peer.Cluster == idBytes(s.Cluster) {
 		there = peer.Configuration
 	}
-	if there > here && !slices.ContainsFunc(peer.Members, func(m incarnation) bool { return m.ID == i.o.NodeID }) {
+	isSelf := func(m transport.Incarnation) bool { return m.ID == i.o.NodeID }
+	if there > here && !slices.ContainsFunc(peer.Members, isSelf) {
 		i.removed.Store(true)
 	}
 	known, own := s.Peers[peer.NodeID], fmt.Sprintf("%x", peer.Incarnation)
@@ -129,7 +132,7 @@ func (i *identity) checkIncarnation(peer *hello) error {
 }
 
 // saveIncarnations notes a peer's incarnation, and, if its word counts, those of members that this node has not met.
-func (i *identity) saveIncarnations(s *state, peer *hello, counts bool) error {
+func (i *identity) saveIncarnations(s *state, peer *transport.Hello, counts bool) error {
 	learned := map[string]string{peer.NodeID: fmt.Sprintf("%x", peer.Incarnation)}
 	if counts {
 		for _, m := range peer.Members {
@@ -180,23 +183,23 @@ func (i *identity) join() error {
 }
 
 // hello is what this node says of itself.
-func (n *Node) hello() hello {
+func (n *Node) hello() transport.Hello {
 	p, s := n.peer(n.o.NodeID), n.stable.get()
-	h := hello{
+	h := transport.Hello{
 		Cluster: n.identity.clusterID(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
-		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: protocolVersion,
+		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: transport.Version,
 		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr,
 		Times: n.leases.times(), ClockMs: uint64(time.Now().UnixMilli()), Configuration: s.newestConfiguration(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Peers)) {
-		h.Members = append(h.Members, incarnation{id, idBytes(s.Peers[id])})
+		h.Members = append(h.Members, transport.Incarnation{ID: id, Dir: idBytes(s.Peers[id])})
 	}
 	return h
 }
 
 // accept checks a peer's identity and then takes over what its hello says.
-func (n *Node) accept(peer hello) error {
+func (n *Node) accept(peer transport.Hello) error {
 	if err := n.identity.check(peer); err != nil {
 		return err
 	}
@@ -207,20 +210,20 @@ func (n *Node) accept(peer hello) error {
 }
 
 // updatePeer takes over what a peer says of itself. Of what its version does not say the configuration's word stands.
-func (n *Node) updatePeer(h *hello) {
+func (n *Node) updatePeer(h *transport.Hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
 	p.KafkaAddr, p.KafkaTLSAddr = h.KafkaAddr, h.KafkaTLSAddr
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if h.minor() < minorHTTPS {
+	if h.Minor() < transport.MinorHTTPS {
 		p.HTTPSAddr = n.known[p.ID].HTTPSAddr
 	}
 	n.known[p.ID] = p
-	n.minors.Store(p.ID, int(h.minor()))
+	n.minors.Store(p.ID, int(h.Minor()))
 }
 
 // mayVote refuses the votes that identity does, and this node's for itself as long as its log lacks what it had. The
-// candidate is an id, or this node's address (transport_serve.go).
+// candidate is an id, or this node's address.
 func (n *Node) mayVote(candidate string) error {
 	if candidate == n.peer(n.o.NodeID).RaftAddr {
 		if err := n.healing.mayCampaign(); err != nil {

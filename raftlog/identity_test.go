@@ -12,209 +12,210 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/testkit"
+	"ayder/raftlog/internal/transport"
 )
 
 // An emptied directory does not count again under its old id until the node was removed and added.
 func TestAWipedNodeIsNotTrusted(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 10)
-	c.agree(want)
-	l := c.leader()
-	wiped := c.besides(l)
-	wiped.stop()
-	if err := os.RemoveAll(wiped.dir); err != nil {
-		t.Fatal(err)
-	}
-	wiped.start(false)
-	want = append(want, c.write(10, 10)...)
-	if got := wiped.values(); len(got) != 0 || wiped.node.Status().Cluster != "" {
-		t.Fatal("an emptied node was taken back", got)
-	}
-	ctx := context.Background()
-	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, wiped.id) == nil })
-	testkit.Eventually(t, "adding", func() bool {
-		return c.leader().node.Add(ctx, Peer{ID: wiped.id, RaftAddr: wiped.addr}) == nil
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 10)
+		c.agree(want)
+		l := c.leader()
+		wiped := c.besides(l)
+		wiped.stop()
+		if err := os.RemoveAll(wiped.dir); err != nil {
+			t.Fatal(err)
+		}
+		wiped.start(false)
+		want = append(want, c.write(10, 10)...)
+		if got := wiped.values(); len(got) != 0 || wiped.node.Status().Cluster != "" {
+			t.Fatal("an emptied node was taken back", got)
+		}
+		ctx := context.Background()
+		testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, wiped.id) == nil })
+		testkit.Eventually(t, "adding", func() bool {
+			return c.leader().node.Add(ctx, Peer{ID: wiped.id, RaftAddr: wiped.addr}) == nil
+		})
+		c.agree(want)
+		testkit.Eventually(t, "promotion", func() bool { return c.leader().node.Promote(ctx, wiped.id) == nil })
 	})
-	c.agree(want)
-	testkit.Eventually(t, "promotion", func() bool { return c.leader().node.Promote(ctx, wiped.id) == nil })
 }
 
 // A founder that was emptied founds another cluster, whose entries nobody takes.
 func TestAWipedFounderIsRefused(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 10)
-	c.agree(want)
-	founder := c.members[0]
-	founder.stop()
-	if err := os.RemoveAll(founder.dir); err != nil {
-		t.Fatal(err)
-	}
-	founder.start(true)
-	rest := &testCluster{t: t, members: c.members[1:]}
-	want = append(want, rest.write(10, 10)...)
-	rest.agree(want)
-	if got := founder.values(); len(got) != 0 || founder.node.Leading() {
-		t.Fatal("two clusters", got)
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 10)
+		c.agree(want)
+		founder := c.members[0]
+		founder.stop()
+		if err := os.RemoveAll(founder.dir); err != nil {
+			t.Fatal(err)
+		}
+		founder.start(true)
+		rest := &testCluster{t: t, members: c.members[1:]}
+		want = append(want, rest.write(10, 10)...)
+		rest.agree(want)
+		if got := founder.values(); len(got) != 0 || founder.node.Leading() {
+			t.Fatal("two clusters", got)
+		}
+	})
 }
 
 // A node that belongs nowhere votes for a founder and nobody else.
 func TestVotesOfANodeThatBelongsNowhere(t *testing.T) {
-	c := newCluster(t, 3)
-	m := c.members[1]
-	m.start(false)
-	vote := func(id string) error { return m.node.stable.Set([]byte(keyVoteFor), []byte(id)) }
-	if vote("n1") == nil {
-		t.Fatal("a vote for anybody")
-	}
-	some := hello{NodeID: "n1", RaftAddr: "a:1", Cluster: [16]byte{1}, Incarnation: [16]byte{2}}
-	if err := m.node.accept(some); err != nil || vote("n1") == nil {
-		t.Fatal("a vote for a member of a cluster that exists", err)
-	}
-	some.Founding = true
-	if err := m.node.accept(some); err != nil || vote("n1") != nil || vote("n3") == nil {
-		t.Fatal("the founder has its vote", err)
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		m := c.members[1]
+		m.start(false)
+		vote := func(id string) error { return m.node.stable.Set([]byte(keyVoteFor), []byte(id)) }
+		if vote("n1") == nil {
+			t.Fatal("a vote for anybody")
+		}
+		some := transport.Hello{NodeID: "n1", RaftAddr: "a:1", Cluster: [16]byte{1}, Incarnation: [16]byte{2}}
+		if err := m.node.accept(some); err != nil || vote("n1") == nil {
+			t.Fatal("a vote for a member of a cluster that exists", err)
+		}
+		some.Founding = true
+		if err := m.node.accept(some); err != nil || vote("n1") != nil || vote("n3") == nil {
+			t.Fatal("the founder has its vote", err)
+		}
+	})
 }
 
 func TestIncarnationsAreRemembered(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	m.opts = func(o *Options) { // n9 exists in its hello only
-		o.Dial = func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
-	}
-	m.start(true)
-	c.leader()
-	if err := m.node.Add(t.Context(), Peer{ID: "n9", RaftAddr: "a:1"}); err != nil {
-		t.Fatal(err)
-	}
-	peer := hello{NodeID: "n9", RaftAddr: "a:1", Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2}}
-	other := peer
-	other.Incarnation = [16]byte{3}
-	if err := errors.Join(m.node.accept(peer), m.node.accept(peer)); err != nil {
-		t.Fatal(err)
-	}
-	if m.node.accept(other) == nil {
-		t.Fatal("another directory under the same id")
-	}
-	m.stop()
-	m.start(true)
-	if m.node.accept(other) == nil {
-		t.Fatal("forgotten at a restart")
-	}
-	foreign := peer
-	foreign.Cluster = [16]byte{9}
-	if m.node.accept(foreign) == nil {
-		t.Fatal("a node of another cluster")
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		m.opts = func(o *Options) { // n9 exists in its hello only
+			o.Dial = func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+		}
+		m.start(true)
+		c.leader()
+		if err := m.node.Add(t.Context(), Peer{ID: "n9", RaftAddr: "a:1"}); err != nil {
+			t.Fatal(err)
+		}
+		peer := transport.Hello{
+			NodeID: "n9", RaftAddr: "a:1", Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
+		}
+		other := peer
+		other.Incarnation = [16]byte{3}
+		if err := errors.Join(m.node.accept(peer), m.node.accept(peer)); err != nil {
+			t.Fatal(err)
+		}
+		if m.node.accept(other) == nil {
+			t.Fatal("another directory under the same id")
+		}
+		m.stop()
+		m.start(true)
+		if m.node.accept(other) == nil {
+			t.Fatal("forgotten at a restart")
+		}
+		foreign := peer
+		foreign.Cluster = [16]byte{9}
+		if m.node.accept(foreign) == nil {
+			t.Fatal("a node of another cluster")
+		}
+	})
 }
 
 // Who joins a cluster knows the directory of the leader that took it in: that one may be emptied before they meet
 // again.
 func TestWhoJoinsKnowsItsLeader(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	founder := c.leader()
-	c.agree(c.write(0, 1))
-	for _, m := range c.members {
-		if s, f := m.node.stable.get(), founder.node.stable.get(); m != founder &&
-			s.Peers[founder.id] != f.Incarnation {
-			t.Errorf("%s knows %v", m.id, s.Peers)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		founder := c.leader()
+		c.agree(c.write(0, 1))
+		for _, m := range c.members {
+			if s, f := m.node.stable.get(), founder.node.stable.get(); m != founder &&
+				s.Peers[founder.id] != f.Incarnation {
+				t.Errorf("%s knows %v", m.id, s.Peers)
+			}
 		}
-	}
+	})
 }
 
 // Two nodes that found a cluster each may both reach a third one. It belongs to the one whose entries it took, and
 // hears the other no more.
 func TestANodeJoinsWhoseEntriesItTakes(t *testing.T) {
-	c := newCluster(t, 3)
-	m := c.members[2]
-	m.start(false)
-	founder := func(i int) func(term uint64, entries ...*raft.Log) error {
-		h := hello{
-			NodeID: c.members[i].id, RaftAddr: c.members[i].addr,
-			Cluster: [16]byte{byte(i + 1)}, Founding: true, Version: protocolVersion,
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		m := c.members[2]
+		m.start(false)
+		founder := func(i int) func(term uint64, entries ...*raft.Log) error {
+			h := transport.Hello{
+				NodeID: c.members[i].id, RaftAddr: c.members[i].addr,
+				Cluster: [16]byte{byte(i + 1)}, Founding: true, Version: transport.Version,
+			}
+			leader := c.stranger(h, transport.Options{})
+			return func(term uint64, entries ...*raft.Log) error {
+				a := &raft.AppendEntriesRequest{
+					RPCHeader: rpcHeader(h.NodeID, h.RaftAddr), Term: term, Entries: entries,
+				}
+				return leader.AppendEntries(raft.ServerID(m.id), raft.ServerAddress(m.addr), a,
+					new(raft.AppendEntriesResponse))
+			}
 		}
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
+		first, second := founder(0), founder(1)
+		if err := errors.Join(first(1), second(1)); err != nil {
 			t.Fatal(err)
 		}
-		leader := newTransport(transportOptions{
-			Listener: l, Dial: dialTCP, Self: func() hello { return h },
-			LocalDurable: func() uint64 { return 0 }, Voters: func() []raft.ServerID { return nil },
-		})
-		t.Cleanup(func() { _ = leader.Close() })
-		return func(term uint64, entries ...*raft.Log) error {
-			a := &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: term, Entries: entries}
-			return leader.AppendEntries(raft.ServerID(m.id), raft.ServerAddress(m.addr), a,
-				new(raft.AppendEntriesResponse))
+		if err := first(1, &raft.Log{Index: 1, Term: 1, Type: raft.LogNoop}); err != nil {
+			t.Fatal(err)
 		}
-	}
-	first, second := founder(0), founder(1)
-	if err := errors.Join(first(1), second(1)); err != nil {
-		t.Fatal(err)
-	}
-	if err := first(1, &raft.Log{Index: 1, Term: 1, Type: raft.LogNoop}); err != nil {
-		t.Fatal(err)
-	}
-	if got := m.node.identity.clusterID(); got != [16]byte{1} {
-		t.Errorf("it has joined %x", got)
-	}
-	if err := second(1000); err == nil || m.node.raft.CurrentTerm() != 1 {
-		t.Errorf("term %d, by the word of another cluster's leader: %v", m.node.raft.CurrentTerm(), err)
-	}
+		if got := m.node.identity.clusterID(); got != [16]byte{1} {
+			t.Errorf("it has joined %x", got)
+		}
+		if err := second(1000); err == nil || m.node.raft.CurrentTerm() != 1 {
+			t.Errorf("term %d, by the word of another cluster's leader: %v", m.node.raft.CurrentTerm(), err)
+		}
+	})
 }
 
 // A node may be met before this one knows that its membership is committed: that was its directory all the same.
 func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	busy, applying := newValve(), make(chan bool, 1)
-	m.opts = func(o *Options) {
-		o.Dial = func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
-		apply := o.Apply
-		o.Apply = func(fs []Committed) {
-			applying <- true
-			busy.wait()
-			apply(fs)
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		busy, applying := newValve(), make(chan bool, 1)
+		m.opts = func(o *Options) {
+			o.Dial = func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+			apply := o.Apply
+			o.Apply = func(fs []Committed) {
+				applying <- true
+				busy.wait()
+				apply(fs)
+			}
 		}
-	}
-	m.start(true)
-	c.leader()
-	busy.close()
-	ended := make(chan error, 2)
-	go func() { ended <- m.propose("v", 0) }()
-	<-applying
-	go func() { ended <- m.node.Add(context.Background(), Peer{ID: "n9", RaftAddr: inside}) }()
-	testkit.Eventually(t, "a member", func() bool { return m.node.isMember("n9") })
-	peer := hello{NodeID: "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2}}
-	err := m.node.accept(peer)
-	busy.reopen()
-	if err := errors.Join(err, <-ended, <-ended); err != nil {
-		t.Fatal(err)
-	}
-	peer.Incarnation = [16]byte{3}
-	if m.node.accept(peer) == nil {
-		t.Error("another directory under the same id")
-	}
+		m.start(true)
+		c.leader()
+		busy.close()
+		ended := make(chan error, 2)
+		go func() { ended <- m.propose("v", 0) }()
+		<-applying
+		go func() { ended <- m.node.Add(context.Background(), Peer{ID: "n9", RaftAddr: inside}) }()
+		testkit.Eventually(t, "a member", func() bool { return m.node.isMember("n9") })
+		peer := transport.Hello{
+			NodeID: "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
+		}
+		err := m.node.accept(peer)
+		busy.reopen()
+		if err := errors.Join(err, <-ended, <-ended); err != nil {
+			t.Fatal(err)
+		}
+		peer.Incarnation = [16]byte{3}
+		if m.node.accept(peer) == nil {
+			t.Error("another directory under the same id")
+		}
+	})
 }
 
 // What an older node's hello does not say, the configuration knows; what a node says of itself counts more.
 func TestWhatAHelloTeaches(t *testing.T) {
 	n := &Node{known: map[string]Peer{"n2": {ID: "n2", HTTPAddr: "a:1", HTTPSAddr: "a:2"}}}
-	h := hello{NodeID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", Version: protocolMajor << 16}
+	h := transport.Hello{NodeID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", Version: transport.VersionMajor << 16}
 	n.updatePeer(&h)
 	if p := n.peer("n2"); p != (Peer{ID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "a:2"}) {
 		t.Errorf("from an older node: %+v", p)
 	}
-	h.Version, h.HTTPSAddr = protocolMajor<<16|minorHTTPS, "b:2"
+	h.Version, h.HTTPSAddr = transport.VersionMajor<<16|transport.MinorHTTPS, "b:2"
 	n.updatePeer(&h)
 	if p := n.peer("n2"); p.HTTPSAddr != "b:2" {
 		t.Errorf("from a newer node: %+v", p)
@@ -228,12 +229,12 @@ func TestWhatAHelloTeaches(t *testing.T) {
 
 // A leader's restart does not wait for ever, and a node that was never told of a cluster waits.
 func TestANodeAloneWaits(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	m := c.members[2]
-	m.start(false)
-	time.Sleep(2 * heartbeatDefault)
-	if s := m.node.Status(); s.Leader != "" || s.Role == RoleLeader || s.Cluster != "" {
-		t.Fatalf("%+v", s)
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		m := c.members[2]
+		m.start(false)
+		time.Sleep(2 * heartbeatDefault)
+		if s := m.node.Status(); s.Leader != "" || s.Role == RoleLeader || s.Cluster != "" {
+			t.Fatalf("%+v", s)
+		}
+	})
 }

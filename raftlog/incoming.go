@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ayder/aof"
+	"ayder/raftlog/internal/transport"
 )
 
 // incoming is the follower's side of an install (install.go). It owns installDir, which raft's goroutine fetches into,
@@ -122,8 +123,7 @@ func (in *incoming) fetch(from Peer, o *offer) error {
 			if aof.NoSpace(err) {
 				err = errors.Join(err, in.o.Log.DropSpares())
 			}
-			var remote remoteError
-			if tries == fetchTries || errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy) {
+			if tries == fetchTries || transport.Declined(err) {
 				return err // the leader does not have it any more: its next offer names what there is
 			}
 			in.o.Logger.Warn("retrying the fetch after an error", "file", f.Name, "error", err)

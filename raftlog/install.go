@@ -19,7 +19,7 @@ import (
 // An install catches up a follower that is too far behind. The leader no longer has the entries that it needs, so the
 // follower fetches the leader's checkpoint and sealed segments as files and continues from there.
 //
-// Raft's snapshot is just the offer: a list of files and their sizes. The follower pulls each file over a bulk stream
+// Raft's snapshot is just the offer: a list of files and their sizes. The follower pulls each file in a bulk transfer
 // into a directory next to its log, resuming after broken connections. It syncs the files and writes the list last,
 // which marks the directory as complete. The program then restarts (Options.Restart), because its whole in-memory state
 // belongs to the old log, and FinishInstall moves the files into place before the log is opened. A crash at any point

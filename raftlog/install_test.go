@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"ayder/aof"
 	"ayder/internal/record"
 	"ayder/internal/testkit"
+	"ayder/raftlog/internal/transport"
 )
 
 // everyFourth is what is alive of every stream, from an offset on; before it everything is.
@@ -59,7 +59,7 @@ func rewrite(l *aof.Log, index uint64, live aof.Liveness) error {
 func (c *testCluster) dropFront(want []string, drop func(*aof.Log, uint64) error) []string {
 	c.t.Helper()
 	rolls := &c.leader().log.Stats().Rolls
-	big := strings.Repeat("x", 40<<10)
+	big := strings.Repeat("x", largeValueBytes)
 	for enough := rolls.Load() + 3; rolls.Load() < enough; {
 		v := big + string(rune('a'+len(want)%26))
 		c.commit(v, len(want))
@@ -90,13 +90,16 @@ func (c *testCluster) dropFront(want []string, drop func(*aof.Log, uint64) error
 // A follower that needs entries which are gone receives the leader's files and goes on from there.
 func TestAFollowerTooFarBehindIsGivenFiles(t *testing.T) {
 	t.Parallel()
-	t.Run("dropped", func(t *testing.T) { tooFarBehind(t, (*aof.Log).DropBefore) })
-	t.Run("rewritten", func(t *testing.T) { tooFarBehind(t, rewriteFront) })
-	t.Run("rewritten behind its end", func(t *testing.T) { tooFarBehind(t, rewriteMiddle) })
+	for name, drop := range map[string]func(*aof.Log, uint64) error{
+		"dropped": (*aof.Log).DropBefore, "rewritten": rewriteFront, "rewritten behind its end": rewriteMiddle,
+	} {
+		t.Run(name, func(t *testing.T) {
+			onCluster(t, 3, func(t *testing.T, c *testCluster) { tooFarBehind(t, c, drop) })
+		})
+	}
 }
 
-func tooFarBehind(t *testing.T, drop func(*aof.Log, uint64) error) {
-	c := newCluster(t, 3)
+func tooFarBehind(t *testing.T, c *testCluster, drop func(*aof.Log, uint64) error) {
 	restarts := make(chan string, 10)
 	for i, m := range c.members {
 		m.opts = func(o *Options) {
@@ -150,184 +153,184 @@ func tooFarBehind(t *testing.T, drop func(*aof.Log, uint64) error) {
 
 // A leader that has not filled a segment since its start makes files for a follower that needs them.
 func TestALeaderMakesFilesWhenTheyAreNeeded(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	restarts := make(chan string, 10)
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			o.Checkpoint = func(last uint64) {
-				if m.node.AwaitApplied(last, nil) && m.log.WriteCheckpoint(last, []byte("state")) == nil {
-					m.node.Checkpointed(last)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		restarts := make(chan string, 10)
+		for i, m := range c.members {
+			m.opts = func(o *Options) {
+				o.Checkpoint = func(last uint64) {
+					if m.node.AwaitApplied(last, nil) && m.log.WriteCheckpoint(last, []byte("state")) == nil {
+						m.node.Checkpointed(last)
+					}
 				}
+				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
 			}
-			o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
+			m.start(i == 0)
 		}
-		m.start(i == 0)
-	}
-	want := c.write(0, 3)
-	c.agree(want)
-	first := c.members[0]
-	lead := func() {
-		testkit.Eventually(t, "the first one leads", func() bool {
-			l := c.leader()
-			if l != first {
-				_ = l.node.Transfer(t.Context(), first.id)
+		want := c.write(0, 3)
+		c.agree(want)
+		first := c.members[0]
+		lead := func() {
+			testkit.Eventually(t, "the first one leads", func() bool {
+				l := c.leader()
+				if l != first {
+					_ = l.node.Transfer(t.Context(), first.id)
+				}
+				return l == first
+			})
+		}
+		lead()
+		away := c.members[2]
+		away.stop()
+		want = c.dropFront(want, (*aof.Log).DropBefore)
+		first.stop()
+		first.start(false)
+		lead()
+		if _, err := first.log.Files(first.node.checkpoint.Load()); !errors.Is(err, aof.ErrNotFound) {
+			t.Fatal("there are files already:", err)
+		}
+		rolls := first.log.Stats().Rolls.Load()
+		away.start(false)
+		select {
+		case id := <-restarts:
+			if id != away.id {
+				t.Fatal(id, "starts over")
 			}
-			return l == first
+		case <-time.After(3 * offerWait): // an offer that comes to nothing, because another one leads, takes as long
+			t.Fatalf("the files never came: %+v %+v", first.node.Status(), away.node.Status())
+		}
+		if now := first.log.Stats().Rolls.Load(); now > rolls+1 {
+			t.Error(now-rolls, "segments were sealed for one node")
+		}
+		away.stop()
+		if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
+			t.Fatal(installed, err)
+		}
+		away.start(false)
+		testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
+		c.commit("after", len(want))
+		testkit.Eventually(t, "what comes after", func() bool {
+			got := away.values()
+			return len(got) > 0 && got[len(got)-1] == "after"
 		})
-	}
-	lead()
-	away := c.members[2]
-	away.stop()
-	want = c.dropFront(want, (*aof.Log).DropBefore)
-	first.stop()
-	first.start(false)
-	lead()
-	if _, err := first.log.Files(first.node.checkpoint.Load()); !errors.Is(err, aof.ErrNotFound) {
-		t.Fatal("there are files already:", err)
-	}
-	rolls := first.log.Stats().Rolls.Load()
-	away.start(false)
-	select {
-	case id := <-restarts:
-		if id != away.id {
-			t.Fatal(id, "starts over")
-		}
-	case <-time.After(3 * offerWait): // an offer that comes to nothing, because another one leads, takes as long
-		t.Fatalf("the files never came: %+v %+v", first.node.Status(), away.node.Status())
-	}
-	if now := first.log.Stats().Rolls.Load(); now > rolls+1 {
-		t.Error(now-rolls, "segments were sealed for one node")
-	}
-	away.stop()
-	if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
-		t.Fatal(installed, err)
-	}
-	away.start(false)
-	testkit.Eventually(t, "the rest", func() bool { return away.node.Applied() >= first.node.Applied() })
-	c.commit("after", len(want))
-	testkit.Eventually(t, "what comes after", func() bool {
-		got := away.values()
-		return len(got) > 0 && got[len(got)-1] == "after"
 	})
 }
 
 // A node that was away comes back while others write: every segment that they fill brings a new checkpoint, of which
 // two are kept, and what it was given is old when it starts over with it.
 func TestANodeComesBackWhileOthersWrite(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	restarts := make(chan string, 1000)
-	var fetching atomic.Pointer[member]
-	var turn sync.Mutex
-	var want []string
-	fill := func() { // a segment, and the checkpoint at its end
-		turn.Lock()
-		defer turn.Unlock()
-		l := c.leader()
-		for sealed := l.sealed.Load(); l.sealed.Load() == sealed; {
-			v := strings.Repeat("x", 40<<10) + string(rune('a'+len(want)%26))
-			c.commit(v, len(want))
-			want = append(want, v)
-		}
-		last := l.sealed.Load()
-		if !l.node.AwaitApplied(last, nil) {
-			t.Error("the leader stopped")
-		}
-		if err := l.log.WriteCheckpoint(last, []byte("state")); err != nil {
-			t.Error(err)
-		}
-		l.node.Checkpointed(last)
-	}
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
-			dial := o.Dial
-			o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-				if m == fetching.Load() { // it dials for every file
-					fill()
-				}
-				return dial(ctx, addr)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		restarts := make(chan string, 1000)
+		var fetching atomic.Pointer[member]
+		turn := make(chan struct{}, 1) // waiting for a mutex would stop virtual time
+		var want []string
+		fill := func() { // a segment, and the checkpoint at its end
+			turn <- struct{}{}
+			defer func() { <-turn }()
+			l := c.leader()
+			for sealed := l.sealed.Load(); l.sealed.Load() == sealed; {
+				v := strings.Repeat("x", largeValueBytes) + string(rune('a'+len(want)%26))
+				c.commit(v, len(want))
+				want = append(want, v)
 			}
+			last := l.sealed.Load()
+			if !l.node.AwaitApplied(last, nil) {
+				t.Error("the leader stopped")
+			}
+			if err := l.log.WriteCheckpoint(last, []byte("state")); err != nil {
+				t.Error(err)
+			}
+			l.node.Checkpointed(last)
 		}
-		m.start(i == 0)
-	}
-	want = c.write(0, 3)
-	c.agree(want)
-	away := c.members[1]
-	if away == c.leader() {
-		away = c.members[2]
-	}
-	away.stop()
-	want = c.dropFront(want, (*aof.Log).DropBefore)
-	fill()
-	fetching.Store(away)
-	away.start(false)
-	select {
-	case <-restarts:
-	case <-time.After(3 * offerWait):
-		t.Fatal("the files never came together")
-	}
-	fetching.Store(nil)
-	away.stop()
-	fill()
-	if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
-		t.Fatal(installed, err)
-	}
-	away.start(false)
-	testkit.Eventually(t, "the rest", func() bool {
-		got := away.values()
-		return len(got) > 0 && got[len(got)-1] == want[len(want)-1]
+		for i, m := range c.members {
+			m.opts = func(o *Options) {
+				o.Restart = func() error { restarts <- m.id; return errors.New("the test starts it over") }
+				dial := o.Dial
+				o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+					if m == fetching.Load() { // it dials for every file
+						fill()
+					}
+					return dial(ctx, addr)
+				}
+			}
+			m.start(i == 0)
+		}
+		want = c.write(0, 3)
+		c.agree(want)
+		away := c.members[1]
+		if away == c.leader() {
+			away = c.members[2]
+		}
+		away.stop()
+		want = c.dropFront(want, (*aof.Log).DropBefore)
+		fill()
+		fetching.Store(away)
+		away.start(false)
+		select {
+		case <-restarts:
+		case <-time.After(3 * offerWait):
+			t.Fatal("the files never came together")
+		}
+		fetching.Store(nil)
+		away.stop()
+		fill()
+		if installed, err := FinishInstall(aof.OS(), away.dir); !installed || err != nil {
+			t.Fatal(installed, err)
+		}
+		away.start(false)
+		testkit.Eventually(t, "the rest", func() bool {
+			got := away.values()
+			return len(got) > 0 && got[len(got)-1] == want[len(want)-1]
+		})
+		if len(restarts) > 0 {
+			t.Error("it was given files again")
+		}
 	})
-	if len(restarts) > 0 {
-		t.Error("it was given files again")
-	}
 }
 
 // What was fetched but not put in place, because the program did not start over, is not put there later, over newer
 // entries.
 func TestAnInstallThatWasOvertaken(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	restarts := make(chan string, 1000)
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			o.Restart = func() error { restarts <- m.id; return errors.New("no such file or directory") }
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		restarts := make(chan string, 1000)
+		for i, m := range c.members {
+			m.opts = func(o *Options) {
+				o.Restart = func() error { restarts <- m.id; return errors.New("no such file or directory") }
+			}
+			m.start(i == 0)
 		}
-		m.start(i == 0)
-	}
-	want := c.write(0, 3)
-	c.agree(want)
-	l := c.leader()
-	var others []*member
-	for _, m := range c.members {
-		if m != l {
-			others = append(others, m)
+		want := c.write(0, 3)
+		c.agree(want)
+		l := c.leader()
+		var others []*member
+		for _, m := range c.members {
+			if m != l {
+				others = append(others, m)
+			}
 		}
-	}
-	away, third := others[0], others[1]
-	away.stop()
-	want = c.dropFront(want, (*aof.Log).DropBefore) // on the leader; the third node still has it all
-	away.start(false)
-	select {
-	case <-restarts:
-	case <-time.After(3 * offerWait):
-		t.Fatal("the files never came")
-	}
-	testkit.Eventually(t, "another leader", func() bool {
-		if l := c.leader(); l != third {
-			_ = l.node.Transfer(t.Context(), third.id)
+		away, third := others[0], others[1]
+		away.stop()
+		want = c.dropFront(want, (*aof.Log).DropBefore) // on the leader; the third node still has it all
+		away.start(false)
+		select {
+		case <-restarts:
+		case <-time.After(3 * offerWait):
+			t.Fatal("the files never came")
 		}
-		return third.node.Leading()
+		testkit.Eventually(t, "another leader", func() bool {
+			if l := c.leader(); l != third {
+				_ = l.node.Transfer(t.Context(), third.id)
+			}
+			return third.node.Leading()
+		})
+		want = append(want, c.write(len(want), 50)...)
+		c.agree(want)
+		away.stop()
+		if installed, err := FinishInstall(aof.OS(), away.dir); installed || err != nil {
+			t.Error("files were put in the place of newer ones", err)
+		}
+		away.start(false)
+		c.agree(want)
 	})
-	want = append(want, c.write(len(want), 50)...)
-	c.agree(want)
-	away.stop()
-	if installed, err := FinishInstall(aof.OS(), away.dir); installed || err != nil {
-		t.Error("files were put in the place of newer ones", err)
-	}
-	away.start(false)
-	c.agree(want)
 }
 
 // An interruption at any point of an install leaves something that can be finished.
@@ -380,40 +383,41 @@ func TestAnInstallCanBeInterrupted(t *testing.T) {
 // What came of one file does not go on with another of the same name: not when the leader has put one in its place, and
 // not from another leader.
 func TestAFileThatWasReplacedIsNotGivenAway(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	c.members[0].start(true)
-	c.dropFront(c.write(0, 3), rewriteFront)
-	l := c.leader()
-	files, err := l.log.Files(l.node.checkpoint.Load())
-	if err != nil || len(files) < 2 {
-		t.Fatal(files, err)
-	}
-	for _, f := range files {
-		of := offerFile{f.Name, f.Size, f.ID}
-		r, size, err := l.node.outgoing.bulk(hello{}, of.request(), 0)
-		if err != nil || size != f.Size {
-			t.Fatal(f, size, err)
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		c.members[0].start(true)
+		c.dropFront(c.write(0, 3), rewriteFront)
+		l := c.leader()
+		files, err := l.log.Files(l.node.checkpoint.Load())
+		if err != nil || len(files) < 2 {
+			t.Fatal(files, err)
 		}
-		_ = r.Close()
-		of.ID = strings.Repeat("0", len(of.ID))
-		if _, _, err := l.node.outgoing.bulk(hello{}, of.request(), 0); err == nil {
-			t.Error(f.Name, "is given away under another id")
+		for _, f := range files {
+			of := offerFile{f.Name, f.Size, f.ID}
+			r, size, err := l.node.outgoing.bulk(transport.Hello{}, of.request(), 0)
+			if err != nil || size != f.Size {
+				t.Fatal(f, size, err)
+			}
+			_ = r.Close()
+			of.ID = strings.Repeat("0", len(of.ID))
+			if _, _, err := l.node.outgoing.bulk(transport.Hello{}, of.request(), 0); err == nil {
+				t.Error(f.Name, "is given away under another id")
+			}
 		}
-	}
-	dir := filepath.Join(t.TempDir(), installDir)
-	kept := offerFile{files[0].Name, files[0].Size, files[0].ID}
-	for _, name := range []string{files[0].Name, files[0].Name + "@00", kept.request(), "other"} {
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), nil, 0o644)); err != nil {
+		dir := filepath.Join(t.TempDir(), installDir)
+		kept := offerFile{files[0].Name, files[0].Size, files[0].ID}
+		for _, name := range []string{files[0].Name, files[0].Name + "@00", kept.request(), "other"} {
+			err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), nil, 0o644))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := removeOthers(aof.OS(), dir, &offer{Files: []offerFile{kept}}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := removeOthers(aof.OS(), dir, &offer{Files: []offerFile{kept}}); err != nil {
-		t.Fatal(err)
-	}
-	if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != kept.request() {
-		t.Error("left of other offers:", left)
-	}
+		if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != kept.request() {
+			t.Error("left of other offers:", left)
+		}
+	})
 }
 
 // Nothing but the log's files is given away, and none taken.
@@ -421,7 +425,7 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 	o := &Options{FS: aof.OS(), Dir: t.TempDir(), Log: new(aof.Log)}
 	sender, receiver := &outgoing{o: o, space: new(space)}, &incoming{o: o}
 	for _, name := range []string{stateName, "../x.aof", "/etc/passwd", "tokens", "checkpoint-1.tmp", ""} {
-		if _, _, err := sender.bulk(hello{}, name, 0); err == nil {
+		if _, _, err := sender.bulk(transport.Hello{}, name, 0); err == nil {
 			t.Error(name, "was given away")
 		}
 		if err := receiver.fetch(Peer{}, &offer{Files: []offerFile{{Name: name, Size: 1}}}); err == nil {
@@ -436,80 +440,80 @@ func TestOnlyTheLogsFilesTravel(t *testing.T) {
 // The term is written before entries of it come, also where they come as files: what a damaged log may have had is
 // judged by it.
 func TestFilesComeBehindTheirTerm(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	m.start(true)
-	c.agree(c.write(0, 3))
-	if err := m.node.stable.SetUint64([]byte(keyTerm), 99); err != nil {
-		t.Fatal(err)
-	}
-	s := sink{node: m.node, body: []byte("{}")}
-	if err := s.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
-		t.Fatal(err)
-	}
-	st, _, err := openStable(aof.OS(), m.dir, m.id)
-	if err != nil || st.get().Term != 99 {
-		t.Errorf("the term is %d, %v", st.get().Term, err)
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		m.start(true)
+		c.agree(c.write(0, 3))
+		if err := m.node.stable.SetUint64([]byte(keyTerm), 99); err != nil {
+			t.Fatal(err)
+		}
+		s := sink{node: m.node, body: []byte("{}")}
+		if err := s.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
+			t.Fatal(err)
+		}
+		st, _, err := openStable(aof.OS(), m.dir, m.id)
+		if err != nil || st.get().Term != 99 {
+			t.Errorf("the term is %d, %v", st.get().Term, err)
+		}
+	})
 }
 
 // Otherwise the founder of another cluster could take the files for the beginning of its own log.
 func TestANodeJoinsWhoseFilesItTakes(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.members[0].start(true)
-	c.members[1].start(false)
-	c.dropFront(nil, (*aof.Log).DropBefore)
-	var fetched atomic.Bool
-	late := c.members[2]
-	late.opts = func(o *Options) {
-		o.Restart = func() error { fetched.Store(true); return errors.New("the test does not start it over") }
-	}
-	late.start(false)
-	testkit.Eventually(t, "the files", func() bool {
-		return fetched.Load() || late.log.LastIndex() > 0
-	}) // a new leader has entries
-	if late.node.stable.get().Cluster == "" {
-		t.Error("it has a cluster's log, and belongs to none")
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.members[0].start(true)
+		c.members[1].start(false)
+		c.dropFront(nil, (*aof.Log).DropBefore)
+		var fetched atomic.Bool
+		late := c.members[2]
+		late.opts = func(o *Options) {
+			o.Restart = func() error { fetched.Store(true); return errors.New("the test does not start it over") }
+		}
+		late.start(false)
+		testkit.Eventually(t, "the files", func() bool {
+			return fetched.Load() || late.log.LastIndex() > 0
+		}) // a new leader has entries
+		if late.node.stable.get().Cluster == "" {
+			t.Error("it has a cluster's log, and belongs to none")
+		}
+	})
 }
 
 // A restart that failed leaves a complete install behind. If the next offer cannot be fetched, entries are still taken.
 func TestEntriesAreStoredAfterASecondOfferFails(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	m.start(true)
-	want := c.write(0, 3)
-	c.agree(want)
-	first := sink{node: m.node, body: []byte("{}")}
-	if err := first.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
-		t.Fatal(err)
-	}
-	second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}
-	if err := second.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
-		t.Fatal(err)
-	}
-	c.agree(append(want, c.write(3, 6)...))
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		m.start(true)
+		want := c.write(0, 3)
+		c.agree(want)
+		first := sink{node: m.node, body: []byte("{}")}
+		if err := first.Close(); err == nil || !strings.Contains(err.Error(), "restart the node") {
+			t.Fatal(err)
+		}
+		second := sink{node: m.node, body: []byte(`{"files":[{"name":"other"}]}`)}
+		if err := second.Close(); err == nil || !strings.Contains(err.Error(), "the offer names") {
+			t.Fatal(err)
+		}
+		c.agree(append(want, c.write(3, 6)...))
+	})
 }
 
 // A list may be in place although writing it has failed. It must not be installed over entries that come later.
 func TestEntriesCancelAnInstallThatFailedToComplete(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	m.start(true)
-	want := c.write(0, 3)
-	list := filepath.Join(m.node.o.Dir, installDir, installList)
-	if err := errors.Join(os.MkdirAll(list+".tmp/in the way", 0o755), os.WriteFile(list, nil, 0o644)); err != nil {
-		t.Fatal(err)
-	}
-	if m.node.incoming.complete([]byte("{}")) == nil {
-		t.Fatal("the list was written")
-	}
-	c.agree(append(want, c.write(3, 6)...))
-	if _, err := os.Stat(list); err == nil {
-		t.Error("the next start would install it")
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		m.start(true)
+		want := c.write(0, 3)
+		list := filepath.Join(m.node.o.Dir, installDir, installList)
+		if err := errors.Join(os.MkdirAll(list+".tmp/in the way", 0o755), os.WriteFile(list, nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		if m.node.incoming.complete([]byte("{}")) == nil {
+			t.Fatal("the list was written")
+		}
+		c.agree(append(want, c.write(3, 6)...))
+		if _, err := os.Stat(list); err == nil {
+			t.Error("the next start would install it")
+		}
+	})
 }

@@ -93,7 +93,7 @@ func (n *Node) Leased() bool {
 		return false
 	}
 	// By the wall clock, too: the monotonic one stands still while a machine is suspended.
-	end := n.transport.leaseEnd()
+	end := n.transport.Matches().LeaseEnd()
 	now := time.Now()
 	return now.Before(end) && now.UnixNano() < end.UnixNano()
 }
@@ -124,7 +124,7 @@ func (n *Node) confirm(ctx context.Context) error {
 		if err := n.verify(ctx); err != nil {
 			return err
 		}
-		if !n.transport.agreedSince().Before(asked) {
+		if !n.transport.Matches().AgreedSince().Before(asked) {
 			return nil
 		}
 	}
@@ -184,12 +184,12 @@ func (n *Node) peerGone(id raft.ServerID, closed bool) {
 	if !n.pause(time.Duration(n.rankAmongOthers(string(id))) * turn) {
 		return
 	}
-	if !n.refusedEverywhere(n.transport.addressesOf(id, raft.ServerAddress(n.peer(string(id)).RaftAddr))) {
+	if !n.refusedEverywhere(n.transport.AddressesOf(id, raft.ServerAddress(n.peer(string(id)).RaftAddr))) {
 		return
 	}
 	if _, now := n.raft.LeaderWithID(); now == id && n.votes() && n.healing.lost() == nil {
 		n.o.Logger.Info("the leader's process is gone: starting an election", "leader", id)
-		n.transport.injectTimeoutNow()
+		n.transport.InjectTimeoutNow()
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
 )
 
 // A node that has heard from a leader votes for no other node within its heartbeat timeout. The leader's lease relies
@@ -21,9 +23,6 @@ import (
 // A heartbeat timeout is a promise, and restarting with a shorter one must not break it. The last value is stored in
 // raft.state; if it is longer than the new one, the node waits that long before it listens and can vote.
 
-// times are what a node says of its heartbeat timeout, and of its lease for the others' logs. Zero: it did not say.
-type times struct{ heartbeatTimeout, lease time.Duration }
-
 // leases is what this node has promised, and what it knows of the others' times.
 type leases struct {
 	o      *Options
@@ -34,22 +33,24 @@ type leases struct {
 }
 
 type leaseTimes struct {
-	reported times
+	reported transport.Times
 	lease    time.Duration // for how long a leader here counts on it
 }
 
 // times are this node's own.
-func (l *leases) times() times { return times{l.o.Heartbeat, l.o.Lease} }
+func (l *leases) times() transport.Times {
+	return transport.Times{HeartbeatTimeout: l.o.Heartbeat, Lease: l.o.Lease}
+}
 
 // leaseFrom is how long a lease is that counts on a node's word.
-func (t times) leaseFrom(peer times) time.Duration {
+func leaseFrom(own, peer transport.Times) time.Duration {
 	switch {
-	case peer.heartbeatTimeout >= t.heartbeatTimeout:
-		return t.lease
-	case peer.heartbeatTimeout <= 0:
+	case peer.HeartbeatTimeout >= own.HeartbeatTimeout:
+		return own.Lease
+	case peer.HeartbeatTimeout <= 0:
 		return 0
 	}
-	return time.Duration(float64(t.lease) * float64(peer.heartbeatTimeout) / float64(t.heartbeatTimeout))
+	return time.Duration(float64(own.Lease) * float64(peer.HeartbeatTimeout) / float64(own.HeartbeatTimeout))
 }
 
 // on is how long this node's lease counts on a voter's word, itself included.
@@ -63,15 +64,15 @@ func (l *leases) on(id raft.ServerID) time.Duration {
 }
 
 // observe notes a peer's times and logs, when they are new, if they do not fit this node's.
-func (l *leases) observe(peer hello) {
+func (l *leases) observe(peer transport.Hello) {
 	own, id := l.times(), raft.ServerID(peer.NodeID)
-	now := leaseTimes{peer.Times, own.leaseFrom(peer.Times)}
+	now := leaseTimes{peer.Times, leaseFrom(own, peer.Times)}
 	l.mu.Lock()
 	before, known := l.peers[id]
 	if l.peers == nil {
 		l.peers = make(map[raft.ServerID]leaseTimes)
 	}
-	if known || len(l.peers) < peersKept {
+	if known || len(l.peers) < transport.PeersKept {
 		l.peers[id] = now
 	}
 	l.mu.Unlock()
@@ -79,19 +80,19 @@ func (l *leases) observe(peer hello) {
 		return
 	}
 	switch said := peer.Times; {
-	case said.heartbeatTimeout <= 0:
+	case said.HeartbeatTimeout <= 0:
 		l.o.Logger.Warn("a node does not report its heartbeat timeout: leases will not rely on it, "+
 			"and reads will ask the other nodes", "peer", peer.NodeID)
-	case said.lease > own.heartbeatTimeout:
+	case said.Lease > own.HeartbeatTimeout:
 		l.o.Logger.Warn("a node's lease is longer than this node's heartbeat timeout and will be shortened; "+
 			"use the same settings on all nodes",
-			"peer", peer.NodeID, "its raft-lease-ms", said.lease.Milliseconds(),
-			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds())
-	case said.heartbeatTimeout < own.heartbeatTimeout:
+			"peer", peer.NodeID, "its raft-lease-ms", said.Lease.Milliseconds(),
+			"raft-heartbeat-ms here", own.HeartbeatTimeout.Milliseconds())
+	case said.HeartbeatTimeout < own.HeartbeatTimeout:
 		l.o.Logger.Warn("a node has a shorter heartbeat timeout than this one, "+
 			"so leases that rely on it are shortened; use the same settings on all nodes",
-			"peer", peer.NodeID, "its raft-heartbeat-ms", said.heartbeatTimeout.Milliseconds(),
-			"raft-heartbeat-ms here", own.heartbeatTimeout.Milliseconds(), "lease", now.lease)
+			"peer", peer.NodeID, "its raft-heartbeat-ms", said.HeartbeatTimeout.Milliseconds(),
+			"raft-heartbeat-ms here", own.HeartbeatTimeout.Milliseconds(), "lease", now.lease)
 	}
 }
 

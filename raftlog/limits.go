@@ -3,21 +3,20 @@ package raftlog
 import (
 	"time"
 
-	"ayder/internal/record"
+	"ayder/raftlog/internal/transport"
 )
 
 // Limits and defaults of a node. Every queue and every wait has one.
 const (
-	backlogEntriesMax    = 4096                   // entries placed and not yet on this disk
-	backlogAdmitMax      = 256                    // at which no more are proposed here
-	cacheEntries         = 8192                   // newest entries kept in memory as raft uses them
-	cacheBytes           = 32 << 20               // and their bytes
-	loadedBytesKept      = 512 << 10              // memory of a batch that held another node's frame
-	quietTime            = 100 * time.Microsecond // between entries, above which a follower writes inline
-	entriesPerMessageMax = 64                     // entries in one AppendEntries; raft's queue of proposals is as long
-	appendsInFlight      = 4                      // AppendEntries to one peer that were sent and not answered
-	configurationsKept   = 64                     // committed configurations in raft.state
-	stateBytesMin        = 32 << 10               // of each copy of raft.state: room to grow on a full disk
+	backlogEntriesMax  = 4096                   // entries placed and not yet on this disk
+	backlogAdmitMax    = 256                    // at which no more are proposed here
+	cacheEntries       = 8192                   // newest entries kept in memory as raft uses them
+	cacheBytes         = 32 << 20               // and their bytes
+	loadedBytesKept    = 512 << 10              // memory of a batch that held another node's frame
+	quietTime          = 100 * time.Microsecond // between entries, above which a follower writes inline
+	appendsInFlight    = 4                      // AppendEntries to one peer that were sent and not answered
+	configurationsKept = 64                     // committed configurations in raft.state
+	stateBytesMin      = 32 << 10               // of each copy of raft.state: room to grow on a full disk
 
 	heartbeatDefault     = 300 * time.Millisecond
 	electionDefault      = 300 * time.Millisecond
@@ -29,7 +28,7 @@ const (
 	stallMin    = 50 * time.Millisecond // a timer that is less late is no stall
 	stallFactor = 3                     // times the longest recent stall is added to raft's timeouts
 	stallPeriod = 5 * time.Minute       // a stall counts for one to two of these
-	slackMax    = 2 * time.Second       // added for stalls and a slow disk together
+	slackMax    = transport.VoteSyncMax // added for stalls and a slow disk together
 
 	rpcTimeout        = 2 * time.Second
 	clockTolerance    = time.Second           // by which clocks may differ: more than a message takes
@@ -60,35 +59,4 @@ const (
 	fullDiskRetry     = 30 * time.Second          // between attempts to give it away for want of space
 	diskHangsTransfer = 2 * time.Second           // leadership is given away
 	diskHangsExit     = 10 * time.Second          // the process ends
-)
-
-// Limits of the transport.
-const (
-	appendBytesMax     = 4 << 20                       // entries of one AppendEntries; a larger entry travels alone
-	appendBodyMax      = record.FrameBytesMax + 64<<10 // body of an AppendEntries
-	smallBodyMax       = 16 << 10                      // body of a hello, a vote, an answer
-	installBodyMax     = 1 << 20                       // body of an InstallSnapshot: it carries a configuration
-	chunkBytes         = 256 << 10                     // of a stream, in one message, at most
-	pieceBytes         = 64 << 10                      // sent at a time: what a slow link must take within a timeout
-	textBytesMax       = 1 << 10                       // a node's id, an address, a name, an error
-	encodeBytesKept    = appendBytesMax + 1<<20        // an encode buffer that grew beyond it is not kept
-	receiveBufferBytes = 64 << 10                      // read ahead of one connection
-	answersMax         = 128                           // requests of one connection that were taken and not answered
-	inboundMax         = 256                           // connections that others opened
-	idlePerPeer        = 3                             // connections to one address kept for the next call
-	bulkStreamsMax     = 4                             // bulk pulls served at a time
-	peersKept          = 64                            // nodes remembered
-	refusalsKept       = 64                            // refusals remembered, so that one is logged once
-	refusalLogEvery    = 10 * time.Second              // the same one again
-	forwardTimeouts    = 2                             // call timeouts that a request waits for raft
-	overtakePause      = 10 * time.Millisecond         // before a heartbeat asks again whether it may overtake
-	announceEvery      = time.Second                   // what a follower knows already is said again after
-	retryPause         = 100 * time.Millisecond        // between attempts to send entries to a node that is away
-	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use
-	acceptRetryMin     = 5 * time.Millisecond          // after a failed accept; doubled each time
-	acceptRetryMax     = time.Second                   //
-	closeWait          = 5 * time.Second               // Close waits as long for answers that wait for the disk
-	helloTimeoutMax    = 5 * time.Second               // handshakes of a connection, its TLS included
-	rpcTimeoutDefault  = 10 * time.Second
-	inFlightDefault    = 4
 )

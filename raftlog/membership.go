@@ -41,7 +41,7 @@ func (n *Node) add(p Peer) error {
 	case err == nil && m.Voter:
 		return fmt.Errorf("%w: node %q is already a voter", ErrConflict, p.ID)
 	case err != nil: // what an earlier disk of that name held is gone
-		n.transport.match.reset(raft.ServerID(p.ID))
+		n.transport.Matches().Reset(raft.ServerID(p.ID))
 	}
 	added := n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)
 	if err := n.change(added); err != nil {
@@ -98,7 +98,7 @@ func (n *Node) correctAddress() {
 		return
 	}
 	targets := make(map[raft.ServerID]string)
-	for _, p := range n.transport.peers() {
+	for _, p := range n.transport.Peers() {
 		if p.Connected {
 			targets[p.ID] = p.DialedAddr
 		}

@@ -19,6 +19,7 @@ import (
 
 	"ayder/aof"
 	"ayder/internal/testkit"
+	"ayder/raftlog/internal/transport"
 )
 
 // Nodes that move, come back empty, or are there twice.
@@ -46,244 +47,238 @@ func (c *testCluster) awaitAddresses() {
 }
 
 // move gives a member a new address.
-func (m *member) move() { m.addr = reserveAddr(m.t) }
+func (m *member) move() { m.addr = m.id + ":7001" }
 
 // TestAllNodesMove at once: every one is told all the new addresses, and the configuration follows.
 func TestAllNodesMove(t *testing.T) {
 	skipUnderRace(t)
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 5)
-	c.agree(want)
-	for _, m := range c.members {
-		m.stop()
-	}
-	for _, m := range c.members {
-		m.move()
-	}
-	for _, m := range c.members {
-		m.start(false)
-	}
-	want = append(want, c.write(5, 5)...)
-	c.agree(want)
-	c.awaitAddresses()
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 5)
+		c.agree(want)
+		c.stopAll()
+		for _, m := range c.members {
+			m.move()
+		}
+		for _, m := range c.members {
+			m.start(false)
+		}
+		want = append(want, c.write(5, 5)...)
+		c.agree(want)
+		c.awaitAddresses()
+	})
 }
 
 // TestWhoWasRemovedIsNotCorrected back into the cluster: the correction of an address waits for other changes.
 func TestWhoWasRemovedIsNotCorrected(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	c.agree(c.write(0, 5))
-	l := c.leader()
-	gone := c.besides(l)
-	s := l.node.stable.get()
-	at := s.newestConfiguration()
-	testkit.Eventually(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
-	if err := l.node.correct(raft.Server{
-		ID: raft.ServerID(gone.id), Suffrage: raft.Voter,
-	}, gone.addr, at); err == nil || l.node.isMember(raft.ServerID(gone.id)) {
-		t.Errorf("it is a member again: %v", err)
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 5))
+		l := c.leader()
+		gone := c.besides(l)
+		s := l.node.stable.get()
+		at := s.newestConfiguration()
+		testkit.Eventually(t, "removal", func() bool { return l.node.Remove(t.Context(), gone.id) == nil })
+		if err := l.node.correct(raft.Server{
+			ID: raft.ServerID(gone.id), Suffrage: raft.Voter,
+		}, gone.addr, at); err == nil || l.node.isMember(raft.ServerID(gone.id)) {
+			t.Errorf("it is a member again: %v", err)
+		}
+	})
 }
 
 // TestOneNodeMoves: the others have its old address in their settings, and learn the new one from it.
 func TestOneNodeMoves(t *testing.T) {
 	skipUnderRace(t)
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 5)
-	moved := c.members[1]
-	moved.stop()
-	moved.move()
-	moved.start(false)
-	want = append(want, c.write(5, 5)...)
-	c.agree(want)
-	c.awaitAddresses()
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 5)
+		moved := c.members[1]
+		moved.stop()
+		moved.move()
+		moved.start(false)
+		want = append(want, c.write(5, 5)...)
+		c.agree(want)
+		c.awaitAddresses()
+	})
 }
 
 // TestAnEmptiedFounderJoins the cluster that there is, although it was told to found one.
 func TestAnEmptiedFounderJoins(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 5)
-	founder := c.members[0]
-	founder.stop()
-	if err := os.RemoveAll(founder.dir); err != nil {
-		t.Fatal(err)
-	}
-	ctx := context.Background()
-	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, founder.id) == nil })
-	founder.start(true)
-	testkit.Eventually(t, "adding", func() bool {
-		return c.leader().node.Add(ctx, Peer{ID: founder.id, RaftAddr: founder.addr}) == nil
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 5)
+		founder := c.members[0]
+		founder.stop()
+		if err := os.RemoveAll(founder.dir); err != nil {
+			t.Fatal(err)
+		}
+		ctx := context.Background()
+		testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, founder.id) == nil })
+		founder.start(true)
+		testkit.Eventually(t, "adding", func() bool {
+			return c.leader().node.Add(ctx, Peer{ID: founder.id, RaftAddr: founder.addr}) == nil
+		})
+		c.agree(want)
+		testkit.Eventually(t, "a vote", func() bool { return c.leader().node.Promote(ctx, founder.id) == nil })
 	})
-	c.agree(want)
-	testkit.Eventually(t, "a vote", func() bool { return c.leader().node.Promote(ctx, founder.id) == nil })
 }
 
 // TestWhoOnlyAskedIsNotRemembered: a node alone that is to found a cluster, learns that there is one, and is emptied as
 // it asks to be, joins it.
 func TestWhoOnlyAskedIsNotRemembered(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	late := c.members[2]
-	late.c = &testCluster{t: t, members: []*member{late}}
-	late.start(true)
-	late.c.write(0, 3)
-	late.stop()
-	late.c = c
-	if err := os.Remove(filepath.Join(late.dir, stateName)); err != nil {
-		t.Fatal(err)
-	}
-	for i, m := range c.members[:2] {
-		m.start(i == 0)
-	}
-	want := c.write(0, 5)
-	log, err := aof.Open(aof.Options{Dir: late.dir, SegmentBytes: 1 << 20, FrameBytesMax: 64 << 10}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := listenReserved(late.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = Start(Options{
-		Log: log, Dir: late.dir, NodeID: late.id, Peers: c.peers(), Bootstrap: true, Listener: l, Dial: dialTCP,
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		late := c.members[2]
+		late.c = &testCluster{t: t, net: c.net, members: []*member{late}}
+		late.start(true)
+		late.c.write(0, 3)
+		late.stop()
+		late.c, c.stopped = c, late.c.stopped
+		if err := os.Remove(filepath.Join(late.dir, stateName)); err != nil {
+			t.Fatal(err)
+		}
+		for i, m := range c.members[:2] {
+			m.start(i == 0)
+		}
+		want := c.write(0, 5)
+		log, err := aof.Open(late.logOptions(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = Start(Options{
+			Log: log, Dir: late.dir, NodeID: late.id, Peers: c.peers(), Bootstrap: true,
+			Listener: late.listen(), Dial: late.host.Dial,
+		})
+		if err == nil || !strings.Contains(err.Error(), "or empty it") {
+			t.Fatal(err)
+		}
+		if err := errors.Join(log.Close(), os.RemoveAll(late.dir)); err != nil {
+			t.Fatal(err)
+		}
+		late.start(true)
+		c.agree(want)
 	})
-	if err == nil || !strings.Contains(err.Error(), "or empty it") {
-		t.Fatal(err)
-	}
-	if err := errors.Join(log.Close(), os.RemoveAll(late.dir)); err != nil {
-		t.Fatal(err)
-	}
-	late.start(true)
-	c.agree(want)
 }
 
 // TestTwoEmptiedNodesFoundNothing beside the one that has everything.
 func TestTwoEmptiedNodesFoundNothing(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	c.agree(c.write(0, 5))
-	for _, m := range c.members[:2] {
-		m.stop()
-		if err := os.RemoveAll(m.dir); err != nil {
-			t.Fatal(err)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 5))
+		for _, m := range c.members[:2] {
+			m.stop()
+			if err := os.RemoveAll(m.dir); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, m := range c.members[:2] {
-		m.start(true)
-	}
-	time.Sleep(3 * (heartbeatDefault + electionDefault))
-	for _, m := range c.members {
-		if m.node.Leading() || m.node.raft.State() == raft.Leader {
-			t.Errorf("%s leads", m.id)
+		for _, m := range c.members[:2] {
+			m.start(true)
 		}
-	}
+		time.Sleep(3 * (heartbeatDefault + electionDefault))
+		for _, m := range c.members {
+			if m.node.Leading() || m.node.raft.State() == raft.Leader {
+				t.Errorf("%s leads", m.id)
+			}
+		}
+	})
 }
 
 // TestACopyIsRefused while the node runs elsewhere.
 func TestACopyIsRefused(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	c.agree(c.write(0, 5))
-	l := c.leader()
-	original := c.besides(l)
-	copied := original.node.hello()
-	elsewhere, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer elsewhere.Close()
-	copied.RaftAddr = elsewhere.Addr().String()
-	testkit.Eventually(t, "word from the original", func() bool {
-		err := l.node.accept(copied)
-		return err != nil && strings.Contains(err.Error(), "copy")
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 5))
+		l := c.leader()
+		original := c.besides(l)
+		copied := original.node.hello()
+		copied.RaftAddr = "elsewhere:1"
+		testkit.Eventually(t, "word from the original", func() bool {
+			err := l.node.accept(copied)
+			return err != nil && strings.Contains(err.Error(), "copy")
+		})
+		if addr := l.node.peer(original.id).RaftAddr; addr != original.addr {
+			t.Errorf("the copy's address %s was believed", addr)
+		}
 	})
-	if addr := l.node.peer(original.id).RaftAddr; addr != original.addr {
-		t.Errorf("the copy's address %s was believed", addr)
-	}
 }
 
 // TestTheLastMajorityStays: with one of three nodes away, the other cannot be removed by mistake.
 func TestTheLastMajorityStays(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 5)
-	l, ctx := c.leader(), context.Background()
-	var others []*member
-	for _, m := range c.members {
-		if m != l {
-			others = append(others, m)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 5)
+		l, ctx := c.leader(), context.Background()
+		var others []*member
+		for _, m := range c.members {
+			if m != l {
+				others = append(others, m)
+			}
 		}
-	}
-	dead, wrong := others[0], others[1]
-	dead.stop()
-	testkit.Eventually(t, "silence", func() bool {
-		m, err := l.node.member(dead.id)
-		return err == nil && time.Since(m.LastContact) > l.node.o.Heartbeat
+		dead, wrong := others[0], others[1]
+		dead.stop()
+		testkit.Eventually(t, "silence", func() bool {
+			m, err := l.node.member(dead.id)
+			return err == nil && time.Since(m.LastContact) > l.node.o.Heartbeat
+		})
+		if err := l.node.Remove(ctx, wrong.id); err == nil || !strings.Contains(err.Error(), dead.id) {
+			t.Fatalf("the only other one that answers was removed: %v", err)
+		}
+		testkit.Eventually(t, "the dead one's removal", func() bool {
+			return c.leader().node.Remove(ctx, dead.id) == nil
+		})
+		want = append(want, c.write(5, 5)...)
+		c.agree(want)
 	})
-	if err := l.node.Remove(ctx, wrong.id); err == nil || !strings.Contains(err.Error(), dead.id) {
-		t.Fatalf("the only other one that answers was removed: %v", err)
-	}
-	testkit.Eventually(t, "the dead one's removal", func() bool { return c.leader().node.Remove(ctx, dead.id) == nil })
-	want = append(want, c.write(5, 5)...)
-	c.agree(want)
 }
 
 // TestACaughtUpNodeHasWhatItMissed: it knows how much that is before it says so.
 func TestACaughtUpNodeHasWhatItMissed(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	want := c.write(0, 5)
-	c.agree(want)
-	l := c.leader()
-	away := c.besides(l)
-	away.stop()
-	want = append(want, c.write(5, 50)...)
-	away.start(false)
-	testkit.Eventually(t, "everything", func() bool { return away.node.Status().CaughtUp })
-	if got := away.values(); len(got) < len(want) {
-		t.Errorf("it has caught up with %d of %d messages", len(got), len(want))
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		want := c.write(0, 5)
+		c.agree(want)
+		l := c.leader()
+		away := c.besides(l)
+		away.stop()
+		want = append(want, c.write(5, 50)...)
+		away.start(false)
+		testkit.Eventually(t, "everything", func() bool { return away.node.Status().CaughtUp })
+		if got := away.values(); len(got) < len(want) {
+			t.Errorf("it has caught up with %d of %d messages", len(got), len(want))
+		}
+	})
 }
 
 // TestIncarnationsAreToldOn: a leader that has not met a node before it was emptied refuses it all the same.
 func TestIncarnationsAreToldOn(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	c.agree(c.write(0, 5))
-	n1, n2 := c.members[0].node, c.members[1].node
-	forget := func(n *Node) {
-		if err := n.stable.change(func(s *state) { delete(s.Peers, "n3") }); err != nil {
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 5))
+		n1, n2 := c.members[0].node, c.members[1].node
+		forget := func(n *Node) {
+			if err := n.stable.change(func(s *state) { delete(s.Peers, "n3") }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := n2.accept(c.members[2].node.hello()); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := n2.accept(c.members[2].node.hello()); err != nil {
-		t.Fatal(err)
-	}
-	forget(n1)
-	if err := n1.accept(n2.hello()); err != nil {
-		t.Fatal(err)
-	}
-	emptied := hello{NodeID: "n3", RaftAddr: c.members[2].addr, Incarnation: [16]byte{9}, Version: protocolVersion}
-	if n1.accept(emptied) == nil {
-		t.Error("an emptied node was taken for the one that the others know")
-	}
-	later := emptied
-	later.Cluster, later.Configuration = n1.identity.clusterID(), n1.hello().Configuration+1
-	if err := n1.accept(later); err != nil {
-		t.Errorf("a node that was added while this one was away: %v", err)
-	}
+		forget(n1)
+		if err := n1.accept(n2.hello()); err != nil {
+			t.Fatal(err)
+		}
+		emptied := transport.Hello{
+			NodeID: "n3", RaftAddr: c.members[2].addr, Incarnation: [16]byte{9}, Version: transport.Version,
+		}
+		if n1.accept(emptied) == nil {
+			t.Error("an emptied node was taken for the one that the others know")
+		}
+		later := emptied
+		later.Cluster, later.Configuration = n1.identity.clusterID(), n1.hello().Configuration+1
+		if err := n1.accept(later); err != nil {
+			t.Errorf("a node that was added while this one was away: %v", err)
+		}
+	})
 }
 
 // TestTheMiddleClockCounts where a leader's own is far off.
@@ -315,69 +310,69 @@ func TestTheMiddleClockCounts(t *testing.T) {
 
 // TestWhatWasCommittedIsNotCut at the word of a leader that has lost it: the node stops, and says so at every start.
 func TestWhatWasCommittedIsNotCut(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1)
-	m := c.members[0]
-	var ended atomic.Pointer[error]
-	m.opts = func(o *Options) { o.Fatal = func(err error) { ended.Store(&err) } }
-	m.start(true)
-	c.agree(c.write(0, 5))
-	last := m.log.LastIndex()
-	if err := m.node.store.DeleteRange(last-1, last); err == nil || m.log.LastIndex() != last {
-		t.Errorf("the log ends at %d, not %d: %v", m.log.LastIndex(), last, err)
-	}
-	if err := ended.Load(); err == nil || !strings.Contains((*err).Error(), "snapshot") {
-		t.Errorf("the node goes on: %v", err)
-	}
-	m.stop()
-	st, _, err := openStable(aof.OS(), m.dir, m.id)
-	if err != nil || st.get().Contradicted != last-1 {
-		t.Errorf("%+v, %v", st.get(), err)
-	}
-	if VerifyState(aof.OS(), m.dir) == nil {
-		t.Error("a state that no start accepts is found sound")
-	}
+	onCluster(t, 1, func(t *testing.T, c *testCluster) {
+		m := c.members[0]
+		var ended atomic.Pointer[error]
+		m.opts = func(o *Options) { o.Fatal = func(err error) { ended.Store(&err) } }
+		m.start(true)
+		c.agree(c.write(0, 5))
+		last := m.log.LastIndex()
+		if err := m.node.store.DeleteRange(last-1, last); err == nil || m.log.LastIndex() != last {
+			t.Errorf("the log ends at %d, not %d: %v", m.log.LastIndex(), last, err)
+		}
+		if err := ended.Load(); err == nil || !strings.Contains((*err).Error(), "snapshot") {
+			t.Errorf("the node goes on: %v", err)
+		}
+		m.stop()
+		st, _, err := openStable(aof.OS(), m.dir, m.id)
+		if err != nil || st.get().Contradicted != last-1 {
+			t.Errorf("%+v, %v", st.get(), err)
+		}
+		if VerifyState(aof.OS(), m.dir) == nil {
+			t.Error("a state that no start accepts is found sound")
+		}
+	})
 }
 
 // TestAResetIsNoDeath: a firewall resets connections and refuses new ones, too, and its leader lives on.
 func TestAResetIsNoDeath(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	var refuses atomic.Bool
-	for i, m := range c.members {
-		m.opts = func(o *Options) {
-			dial := o.Dial
-			o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-				if refuses.Load() {
-					return nil, syscall.ECONNREFUSED
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		var refuses atomic.Bool
+		for i, m := range c.members {
+			m.opts = func(o *Options) {
+				dial := o.Dial
+				o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+					if refuses.Load() {
+						return nil, syscall.ECONNREFUSED
+					}
+					return dial(ctx, addr)
 				}
-				return dial(ctx, addr)
 			}
+			m.start(i == 0)
 		}
-		m.start(i == 0)
-	}
-	c.agree(c.write(0, 5))
-	l := c.leader()
-	follower := c.besides(l)
-	testkit.Eventually(t, "connections", func() bool { return l.node.Leased() })
-	refuses.Store(true)
-	follower.node.peerGone(raft.ServerID(l.id), false)
-	if state := follower.node.raft.State(); state != raft.Follower {
-		t.Error("after a reset it is a", state)
-	}
-	follower.node.peerGone(raft.ServerID(l.id), true)
-	testkit.Eventually(t, "an election after a death", func() bool {
-		return follower.node.raft.State() != raft.Follower || !l.node.Leading()
+		c.agree(c.write(0, 5))
+		l := c.leader()
+		follower := c.besides(l)
+		testkit.Eventually(t, "connections", func() bool { return l.node.Leased() })
+		refuses.Store(true)
+		follower.node.peerGone(raft.ServerID(l.id), false)
+		if state := follower.node.raft.State(); state != raft.Follower {
+			t.Error("after a reset it is a", state)
+		}
+		follower.node.peerGone(raft.ServerID(l.id), true)
+		testkit.Eventually(t, "an election after a death", func() bool {
+			return follower.node.raft.State() != raft.Follower || !l.node.Leading()
+		})
+		refuses.Store(false)
 	})
-	refuses.Store(false)
 }
 
 // inside is where nobody reaches a node.
 const inside = "inside:1"
 
-// behindAProxy starts a cluster whose first node says that it is inside; the others' settings know better. It leads.
-func behindAProxy(t *testing.T) (c *testCluster, l, follower *member) {
-	c = newCluster(t, 3)
+// startBehindAProxy has the first node say that it is inside; the others' settings know better. It leads.
+func (c *testCluster) startBehindAProxy() (l, follower *member) {
+	t := c.t
 	for i, m := range c.members {
 		m.opts = func(o *Options) {
 			if i == 0 {
@@ -400,88 +395,88 @@ func behindAProxy(t *testing.T) (c *testCluster, l, follower *member) {
 		}
 		return l == c.members[0]
 	})
-	return c, l, c.members[1]
+	return l, c.members[1]
 }
 
 // TestALeaderBehindAProxyLives although nobody listens where it says that it is.
 func TestALeaderBehindAProxyLives(t *testing.T) {
-	t.Parallel()
-	c, l, follower := behindAProxy(t)
-	c.agree(c.write(0, 5))
-	term := follower.node.raft.CurrentTerm()
-	follower.node.peerGone(raft.ServerID(l.id), true)
-	if state := follower.node.raft.State(); state != raft.Follower || follower.node.raft.CurrentTerm() != term {
-		t.Errorf("it stood for election and is a %v in term %d, after %d",
-			state, follower.node.raft.CurrentTerm(), term)
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		l, follower := c.startBehindAProxy()
+		c.agree(c.write(0, 5))
+		term := follower.node.raft.CurrentTerm()
+		follower.node.peerGone(raft.ServerID(l.id), true)
+		if state := follower.node.raft.State(); state != raft.Follower || follower.node.raft.CurrentTerm() != term {
+			t.Errorf("it stood for election and is a %v in term %d, after %d",
+				state, follower.node.raft.CurrentTerm(), term)
+		}
+	})
 }
 
 // TestFilesComeFromBehindAProxy, too.
 func TestFilesComeFromBehindAProxy(t *testing.T) {
-	t.Parallel()
-	c, l, follower := behindAProxy(t)
-	c.dropFront(c.write(0, 3), (*aof.Log).DropBefore)
-	body, err := l.node.outgoing.offer(&raft.SnapshotMeta{Index: l.node.checkpoint.Load()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var o offer
-	if err := json.Unmarshal(body, &o); err != nil {
-		t.Fatal(err)
-	}
-	leader, _ := follower.node.Leader()
-	if err := follower.node.incoming.fetch(leader, &o); err != nil || len(o.Files) == 0 {
-		t.Errorf("%d files: %v", len(o.Files), err)
-	}
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		l, follower := c.startBehindAProxy()
+		c.dropFront(c.write(0, 3), (*aof.Log).DropBefore)
+		body, err := l.node.outgoing.offer(&raft.SnapshotMeta{Index: l.node.checkpoint.Load()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var o offer
+		if err := json.Unmarshal(body, &o); err != nil {
+			t.Fatal(err)
+		}
+		leader, _ := follower.node.Leader()
+		if err := follower.node.incoming.fetch(leader, &o); err != nil || len(o.Files) == 0 {
+			t.Errorf("%d files: %v", len(o.Files), err)
+		}
+	})
 }
 
 // TestWhoWasRemovedWhileItWasAway learns of it from the others.
 func TestWhoWasRemovedWhileItWasAway(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	c.startAll()
-	c.agree(c.write(0, 5))
-	l, ctx := c.leader(), context.Background()
-	away := c.besides(l)
-	away.stop()
-	testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, away.id) == nil })
-	away.start(false)
-	testkit.Eventually(t, "word of it", func() bool { return away.node.Status().Removed })
-	testkit.Eventually(t, "adding", func() bool {
-		return c.leader().node.Add(ctx, Peer{ID: away.id, RaftAddr: away.addr}) == nil
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startAll()
+		c.agree(c.write(0, 5))
+		l, ctx := c.leader(), context.Background()
+		away := c.besides(l)
+		away.stop()
+		testkit.Eventually(t, "removal", func() bool { return c.leader().node.Remove(ctx, away.id) == nil })
+		away.start(false)
+		testkit.Eventually(t, "word of it", func() bool { return away.node.Status().Removed })
+		testkit.Eventually(t, "adding", func() bool {
+			return c.leader().node.Add(ctx, Peer{ID: away.id, RaftAddr: away.addr}) == nil
+		})
+		testkit.Eventually(t, "a leader", func() bool { return !away.node.Status().Removed })
 	})
-	testkit.Eventually(t, "a leader", func() bool { return !away.node.Status().Removed })
 }
 
 // TestTwoNodesOfOneAddress, as each of them says behind a proxy, do not have one vote both.
 func TestTwoNodesOfOneAddress(t *testing.T) {
-	t.Parallel()
-	c, _, _ := behindAProxy(t)
-	c.agree(c.write(0, 5))
-	voter := c.members[2]
-	votes := 0
-	for _, m := range c.members[:2] {
-		h := m.node.hello()
-		h.RaftAddr = inside
-		m.stop()
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
+	onCluster(t, 3, func(t *testing.T, c *testCluster) {
+		c.startBehindAProxy()
+		c.agree(c.write(0, 5))
+		voter := c.members[2]
+		votes := 0
+		for _, m := range c.members[:2] {
+			h := m.node.hello()
+			h.RaftAddr = inside
+			m.stop()
+			candidate := c.stranger(h, transport.Options{})
+			request := &raft.RequestVoteRequest{
+				RPCHeader: rpcHeader(h.NodeID, inside),
+				Term:      1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+			}
+			var r raft.RequestVoteResponse
+			testkit.Eventually(t, "an answer", func() bool {
+				err := candidate.RequestVote(raft.ServerID(voter.id), raft.ServerAddress(voter.addr), request, &r)
+				return err == nil
+			})
+			if r.Granted {
+				votes++
+			}
 		}
-		candidate := newTransport(transportOptions{Listener: l, Dial: dialTCP, Self: func() hello { return h }})
-		defer candidate.Close()
-		request := &raft.RequestVoteRequest{
-			RPCHeader: candidate.header(), Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+		if votes != 1 {
+			t.Errorf("%d votes in one term", votes)
 		}
-		var r raft.RequestVoteResponse
-		testkit.Eventually(t, "an answer", func() bool {
-			return candidate.RequestVote(raft.ServerID(voter.id), raft.ServerAddress(voter.addr), request, &r) == nil
-		})
-		if r.Granted {
-			votes++
-		}
-	}
-	if votes != 1 {
-		t.Errorf("%d votes in one term", votes)
-	}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/raftlog/internal/transport"
 )
 
 // Node is a member of a cluster: hashicorp/raft over our log and our transport.
@@ -19,8 +20,8 @@ import (
 // The leader replicates an entry before its own sync completes (Raft dissertation, 10.2.1): StoreLogs returns once the
 // entries are placed, so raft may count a copy that is not durable yet. Four gates correct this:
 //
-//	R1  a node answers an AppendEntries with success only when its own disk holds the last entry (transport_serve.go)
-//	R2  the commit index that a leader sends is at most Safe() (transport.go)
+//	R1  a node answers an AppendEntries with success only when its own disk holds the last entry (internal/transport)
+//	R2  the commit index that a leader sends is at most Safe() (internal/transport)
 //	R3  nothing is applied, acknowledged or shown beyond Safe() (fsm.go)
 //	R4  no-op, barrier and configuration entries are synced before StoreLogs returns (store.go)
 //
@@ -30,11 +31,11 @@ import (
 // Known defects of hashicorp/raft 1.8.0, and our workarounds: its pipeline can deadlock after a rejected AppendEntries
 // (#612; our transport has its own pipeline); a failed StoreLogs causes endless elections (#614; ours exits the
 // process); a transfer to an unresponsive peer can block forever (#696; we transfer only to a peer that has just
-// responded); its heartbeat handler changes the term behind its main goroutine's back (transport_forward.go).
+// responded); its heartbeat handler changes the term behind its main goroutine's back (transport/forward.go).
 type Node struct {
 	o         Options
 	raft      *raft.Raft
-	transport *transport
+	transport *transport.Transport
 	thread    *aof.Thread
 	store     *store
 	stable    *stable
@@ -99,7 +100,7 @@ func Start(o Options) (*Node, error) {
 		return nil, errors.Join(err, n.release())
 	}
 	close(n.started)
-	n.transport.noteLocal() // what was missed
+	n.transport.Matches().NoteLocal() // what was missed
 	n.tasks.Go(n.followLeadership)
 	n.tasks.Go(n.monitor)
 	n.tasks.Go(n.sendHeartbeats)
@@ -161,15 +162,15 @@ func (n *Node) makeParts() {
 	n.healing = &healing{o: o, stable: n.stable, failed: n.failed.Load}
 	n.identity = &identity{
 		o: o, stable: n.stable, isMember: n.isMember,
-		elsewhere: func(h *hello) bool { return n.running() && n.transport.peerTable.elsewhere(h, o.Heartbeat) },
-		peers:     func() []peerStatus { return n.transport.peers() },
+		elsewhere: func(h *transport.Hello) bool { return n.running() && n.transport.Elsewhere(h, o.Heartbeat) },
+		peers:     func() []transport.PeerStatus { return n.transport.Peers() },
 	}
 	n.identity.load()
 	n.outgoing = &outgoing{o: o, space: &n.space}
 	n.incoming = &incoming{
 		o: o, stop: n.stop,
 		pull: func(ctx context.Context, from Peer, name string, offset int64) (io.ReadCloser, int64, error) {
-			return n.transport.pull(ctx, raft.ServerID(from.ID), from.RaftAddr, name, offset)
+			return n.transport.Pull(ctx, raft.ServerID(from.ID), from.RaftAddr, name, offset)
 		},
 	}
 }
@@ -177,7 +178,7 @@ func (n *Node) makeParts() {
 // beforeStoring is called on raft's goroutine before entries are placed.
 func (n *Node) beforeStoring(last uint64) error {
 	if n.transport != nil { // a founder stores its first entry without one
-		n.transport.noteStored(last)
+		n.transport.NoteStored(last)
 	}
 	n.space.storingTerm.Store(n.stable.get().Term)
 	return errors.Join(n.stable.syncTerm(), n.identity.join(), n.incoming.cancel())
@@ -202,7 +203,7 @@ func contradicted(index uint64) error {
 // startRaft starts raft after what was applied.
 func (n *Node) startRaft() error {
 	o, w := &n.o, n.newWiring()
-	n.transport = newTransport(w.transport)
+	n.transport = transport.New(w.transport)
 	b, err := n.baseAt(o.Recovery.Applied())
 	if err != nil {
 		return err
@@ -212,7 +213,7 @@ func (n *Node) startRaft() error {
 	c.LocalID = raft.ServerID(o.NodeID)
 	n.timeouts.set(c, 0)
 	c.CommitTimeout = o.CommitTimeout
-	c.MaxAppendEntries = entriesPerMessageMax
+	c.MaxAppendEntries = transport.EntriesPerMessageMax
 	c.BatchApplyCh = true
 	c.SnapshotInterval, c.SnapshotThreshold = 1<<40, 1<<60 // checkpoints are the program's
 	c.TrailingLogs = 1 << 60
@@ -301,7 +302,7 @@ func (n *Node) anyMember(is func(raft.Server) bool) bool {
 }
 
 // onLeaderContact is called when the node that leads is heard of.
-func (n *Node) onLeaderContact(h *hello) {
+func (n *Node) onLeaderContact(h *transport.Hello) {
 	n.updatePeer(h)
 	n.identity.noteLeader()
 }
@@ -322,7 +323,7 @@ func (n *Node) committed() uint64 {
 	if !n.running() {
 		return 0
 	}
-	return min(n.raft.CommitIndex(), n.transport.safe())
+	return min(n.raft.CommitIndex(), n.transport.Matches().Safe())
 }
 
 // voters is who votes in the latest configuration; nobody, while raft is being started.
@@ -344,7 +345,7 @@ func (n *Node) durable(uint64) {
 	if !n.running() {
 		return
 	}
-	n.transport.noteLocal()
+	n.transport.Matches().NoteLocal()
 	n.progress(true)
 }
 

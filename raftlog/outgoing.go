@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/raftlog/internal/transport"
 )
 
 // outgoing is the leader's side of an install (install.go): it lists the log's files and serves them.
@@ -50,7 +51,7 @@ func (out *outgoing) fetchedLately() bool {
 }
 
 // bulk serves a pull: a file of the log.
-func (out *outgoing) bulk(peer hello, name string, offset int64) (io.ReadCloser, int64, error) {
+func (out *outgoing) bulk(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
 	name, id, _ := strings.Cut(name, "@")
 	if name != filepath.Base(name) || !offered(name) {
 		return nil, 0, fmt.Errorf("no file %q", name)

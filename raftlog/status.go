@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
 )
 
 // Role of a node.
@@ -78,12 +80,13 @@ func (n *Node) Status() *Status {
 		s.FreshQuorum = s.Leader != "" && time.Since(at) < n.o.Heartbeat
 	}
 	if s.Role == RoleLeader {
-		asked := n.transport.agreedSince()
+		asked := n.transport.Matches().AgreedSince()
 		s.FreshQuorum = !asked.IsZero() && time.Since(asked) < n.o.Heartbeat
 	}
-	s.LeaderCommit = max(s.CommitIndex, n.transport.leaderCommit.Load())
+	leaderCommit, heard := n.transport.LeaderCommit()
+	s.LeaderCommit = max(s.CommitIndex, leaderCommit)
 	// A leader that has committed nothing yet, like a founder whose files are being fetched, gives no measure.
-	known := s.LeaderCommit > 0 && (s.Role == RoleLeader || n.transport.commitKnown.Load())
+	known := s.LeaderCommit > 0 && (s.Role == RoleLeader || heard)
 	if s.Leader != "" && s.FreshQuorum && known && s.AppliedIndex >= s.LeaderCommit {
 		n.caughtUp.Store(true)
 	}
@@ -106,8 +109,8 @@ func (n *Node) role() Role {
 }
 
 func (n *Node) members(s *Status) {
-	seen := make(map[string]peerStatus)
-	for _, p := range n.transport.peers() {
+	seen := make(map[string]transport.PeerStatus)
+	for _, p := range n.transport.Peers() {
 		seen[string(p.ID)] = p
 	}
 	for _, m := range n.raft.GetConfiguration().Configuration().Servers {
@@ -124,7 +127,7 @@ func (n *Node) members(s *Status) {
 }
 
 // Everywhere is the highest index that is on the disks of all voters. Meaningful on the leader.
-func (n *Node) Everywhere() uint64 { return n.transport.everywhere() }
+func (n *Node) Everywhere() uint64 { return n.transport.Matches().Everywhere() }
 
 // Holders is how many voters are known to have index on their disks. Meaningful on the leader.
-func (n *Node) Holders(index uint64) int { return n.transport.holders(index) }
+func (n *Node) Holders(index uint64) int { return n.transport.Matches().Holders(index) }

@@ -114,24 +114,6 @@ func TestSimAFormerLeaderStandsInTime(t *testing.T) {
 	})
 }
 
-// A vote that takes a slow disk as long as elections allow for is waited for.
-func TestASlowVoteCounts(t *testing.T) {
-	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
-		a, b := nodes[0], nodes[1]
-		go func() {
-			rpc := <-b.Consumer()
-			time.Sleep(slackMax)
-			rpc.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
-		}()
-		var r raft.RequestVoteResponse
-		if err := a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, &r); err != nil ||
-			!r.Granted {
-			t.Errorf("granted %v, %v", r.Granted, err)
-		}
-		time.Sleep(slackMax)
-	})
-}
-
 // When all disks hang for a few seconds, a leader that has stalled lately does not take the failed hand-over for a
 // reason to end.
 func TestSimAllDisksHangAfterAStall(t *testing.T) {

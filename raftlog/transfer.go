@@ -45,17 +45,17 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 // for as long as an election may take each time.
 func (n *Node) transferTo(ctx context.Context, to *Peer) error {
 	id, term := raft.ServerID(to.ID), n.raft.CurrentTerm()
-	current := func() bool { return n.transport.match.of(id) >= n.raft.LastIndex() }
+	current := func() bool { return n.transport.Matches().Of(id) >= n.raft.LastIndex() }
 	if !n.pollUntil(ctx, n.timeouts.electionTime(), current) {
 		last := n.raft.LastIndex()
-		missing := last - min(n.transport.match.of(id), last)
+		missing := last - min(n.transport.Matches().Of(id), last)
 		return errors.Join(ctx.Err(), fmt.Errorf("it is %d entries behind", missing))
 	}
-	if err := n.transport.sendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
+	if err := n.transport.SendTimeoutNow(id, raft.ServerAddress(to.RaftAddr)); err != nil {
 		return err
 	}
 	ended := func() bool { // the transport hears of a new term even while raft waits for its disk
-		return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term || n.transport.match.seen.Load() > term
+		return n.raft.State() != raft.Leader || n.raft.CurrentTerm() != term || n.transport.Matches().Term() > term
 	}
 	if n.pollUntil(ctx, n.timeouts.electionTime(), ended) {
 		return nil
@@ -203,7 +203,7 @@ func (b *priorityWatch) backOff(id string, d time.Duration) {
 // leadership away; one whose process had died is not, however soon it comes back.
 func (n *Node) noteConnected() {
 	ids := make(map[string]bool)
-	for _, p := range n.transport.peers() {
+	for _, p := range n.transport.Peers() {
 		ids[string(p.ID)] = p.Connected
 	}
 	n.connected.Store(&ids)

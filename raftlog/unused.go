@@ -8,16 +8,18 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/raftlog/internal/transport"
 )
 
 // unusedGroupsName is pulled like a file, and holds Options.UnusedGroups, one per line. An older version refuses it.
 const unusedGroupsName = "unused-groups"
 
-type bulkOpener = func(peer hello, name string, offset int64) (io.ReadCloser, int64, error)
+type bulkOpener = func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error)
 
 // withUnusedGroups serves that list besides files.
 func withUnusedGroups(unused func() []string, files bulkOpener) bulkOpener {
-	return func(peer hello, name string, offset int64) (io.ReadCloser, int64, error) {
+	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
 		if name != unusedGroupsName || offset != 0 || unused == nil {
 			return files(peer, name, offset)
 		}
@@ -32,7 +34,7 @@ func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, 
 		if string(s.ID) == n.o.NodeID {
 			continue
 		}
-		unused, err := n.transport.pullUnusedGroups(ctx, s)
+		unused, err := pullUnusedGroups(ctx, n.transport, s)
 		if err != nil {
 			return nil, fmt.Errorf("%s may be down, or not upgraded: %w", s.ID, err)
 		}
@@ -41,8 +43,8 @@ func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, 
 	return groups, nil
 }
 
-func (t *transport) pullUnusedGroups(ctx context.Context, from raft.Server) (map[string]bool, error) {
-	in, _, err := t.pull(ctx, from.ID, string(from.Address), unusedGroupsName, 0)
+func pullUnusedGroups(ctx context.Context, t *transport.Transport, from raft.Server) (map[string]bool, error) {
+	in, _, err := t.Pull(ctx, from.ID, string(from.Address), unusedGroupsName, 0)
 	if err != nil {
 		return nil, err
 	}

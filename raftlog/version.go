@@ -4,42 +4,24 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
-)
 
-// The version of the protocol between nodes. Nodes with the same major version can form a cluster; a minor version only
-// adds things that older nodes can ignore. So a cluster is upgraded by restarting its nodes one at a time.
-// TestUpgradeNodeByNode in cmd/ayder upgrades from the last release and downgrades again.
-
-// The minor versions, by what each has added.
-const (
-	minorHTTPS   = 1 + iota // the HTTPS address in the hello
-	minorTimes              // heartbeat timeout and lease in the hello
-	minorMembers            // the clock, and what the node knows of the members, in the hello
-	minorPieces             // steps of pipelines that read nothing, and states with pending rows
-	minorStreams            // Durable Streams
-	minorKafka              // producers' sequences, null values, and the Kafka address in the hello
-	minorQueues             // queue groups and delayed messages
-	minorEnd
-)
-
-const (
-	protocolMajor   = 1
-	protocolMinor   = minorEnd - 1
-	protocolVersion = protocolMajor<<16 | protocolMinor
+	"ayder/raftlog/internal/transport"
 )
 
 // ProtocolVersion is the version of the messages between nodes, as major.minor.
-func ProtocolVersion() string { return fmt.Sprintf("%d.%d", protocolMajor, protocolMinor) }
+func ProtocolVersion() string {
+	return fmt.Sprintf("%d.%d", transport.VersionMajor, transport.VersionMinor)
+}
 
 // Feature is something in the log that older versions cannot apply.
 type Feature int
 
 // The features, each with the minor version that brought it.
 const (
-	FeaturePieces  Feature = minorPieces
-	FeatureStreams Feature = minorStreams
-	FeatureKafka   Feature = minorKafka
-	FeatureQueues  Feature = minorQueues
+	FeaturePieces  Feature = transport.MinorPieces
+	FeatureStreams Feature = transport.MinorStreams
+	FeatureKafka   Feature = transport.MinorKafka
+	FeatureQueues  Feature = transport.MinorQueues
 )
 
 // AllKnow tells whether f may be written: the last hello of every other member said that it knows it.

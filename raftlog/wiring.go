@@ -1,11 +1,16 @@
 package raftlog
 
-import "github.com/hashicorp/raft"
+import (
+	"github.com/hashicorp/raft"
+
+	"ayder/aof"
+	"ayder/raftlog/internal/transport"
+)
 
 // wiring holds the components that raft is started with. Tests use it to remove a safeguard and prove that they would
 // notice: the simulation through Options.rewire, and tools/histcheck through the build tags of bug_*.go.
 type wiring struct {
-	transport transportOptions
+	transport transport.Options
 	logs      raft.LogStore
 	fsm       raft.BatchingFSM
 }
@@ -16,7 +21,7 @@ var defaultRewire func(*Node, *wiring)
 func (n *Node) newWiring() *wiring {
 	o := &n.o
 	w := &wiring{logs: n.store, fsm: &fsm{n}}
-	w.transport = transportOptions{
+	w.transport = transport.Options{
 		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, InFlight: appendsInFlight, Logger: o.Logger,
 		Self: n.hello, Accept: n.accept, Recheck: n.identity.recheck,
 		Voters: n.voters, Member: n.isMemberAt, Addresses: n.addressesOf, OnPeerGone: n.peerGone,
@@ -24,7 +29,8 @@ func (n *Node) newWiring() *wiring {
 		Committed: n.committed, OnProgress: func() { n.progress(false) },
 		Lease: n.leases.on, Leader: n.onLeaderContact, Clock: n.clocks.observe, MayOvertake: n.mayOvertake,
 		MayElect: n.healing.mayElect, MayCampaign: n.healing.mayCampaign, MayTakeOver: n.mayTakeOver,
-		Shortage: o.Log.Shortage, OnShortage: n.space.observe,
+		Shortage:   func() uint64 { return uint64(o.Log.Shortage()) },
+		OnShortage: func(id raft.ServerID, level uint64) { n.space.observe(id, aof.Shortage(level)) },
 		OfferBytes: n.outgoing.offerBytes, OnOfferBytes: n.space.offered,
 		Bulk:  withUnusedGroups(o.UnusedGroups, n.outgoing.bulk),
 		Entry: n.contiguousEntry, Have: func(index uint64) bool { return n.Applied() >= index },

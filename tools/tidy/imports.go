@@ -74,7 +74,8 @@ var arrows = map[string][]string{
 	"aof/internal/format": {"aof/internal/disk", "internal/record"},
 	"aof/internal/disk":   {"internal/uring"},
 	// Raft around the same log.
-	"raftlog": {"aof", "aof/repair", "internal/record"},
+	"raftlog":                    {"aof", "aof/repair", "raftlog/internal/transport", "internal/record"},
+	"raftlog/internal/transport": {"internal/record"},
 
 	"internal/record":     {},
 	"internal/codec":      {},
@@ -107,7 +108,7 @@ var arrows = map[string][]string{
 var modules = map[string][]string{
 	"github.com/pawelgaczynski/giouring":      {"internal/uring"},
 	"github.com/tidwall/evio":                 {"netpoll"},
-	"github.com/hashicorp/raft":               {"raftlog"},
+	"github.com/hashicorp/raft":               {"raftlog/..."},
 	"github.com/hashicorp/go-hclog":           {"raftlog"},
 	"github.com/anishathalye/porcupine":       {"tools/..."}, // judges histories; test files may use it anyway
 	"github.com/HdrHistogram/hdrhistogram-go": {"internal/timing", "bench/..."},
@@ -119,7 +120,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"golang.org/x/sys": {
-		"internal/uring", "netpoll", "aof/...", "raftlog", "cmd/ayder/...", "bench/...", "tools/...",
+		"internal/uring", "netpoll", "aof/...", "raftlog/...", "cmd/ayder/...", "bench/...", "tools/...",
 	},
 	"go.yaml.in/yaml/v3":               {"docs"}, // the OpenAPI document
 	"modernc.org/sqlite":               {},       // what queries are compared with, in test files

@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"errors"
@@ -119,13 +119,13 @@ func TestSuccessWaitsForTheDisk(t *testing.T) {
 		if ended() {
 			t.Error("success was answered before the last entry was on the disk")
 		}
-		if a.match.of("b") != 0 {
-			t.Errorf("match index %d before the answer", a.match.of("b"))
+		if a.match.Of("b") != 0 {
+			t.Errorf("match index %d before the answer", a.match.Of("b"))
 		}
 		b.disk.holds(13)
 		time.Sleep(2 * travel)
-		if !ended() || a.match.of("b") != 13 {
-			t.Errorf("not answered when the disk held it, or not noted: match index %d", a.match.of("b"))
+		if !ended() || a.match.Of("b") != 13 {
+			t.Errorf("not answered when the disk held it, or not noted: match index %d", a.match.Of("b"))
 		}
 	})
 }
@@ -138,7 +138,7 @@ func TestRefusalDoesNotWaitForTheDisk(t *testing.T) {
 		if resp, err := a.appendTo("b", a.request(3)); err != nil || resp.Success || resp.LastLog != 4 {
 			t.Errorf("got %+v, %v", resp, err)
 		}
-		if a.match.of("b") != 0 || !a.agreedSince().IsZero() {
+		if a.match.Of("b") != 0 || !a.match.AgreedSince().IsZero() {
 			t.Error("a refusal counted as a promise")
 		}
 	})
@@ -288,7 +288,7 @@ func TestCommitIndexIsClamped(t *testing.T) {
 		if commit := send("b", 3); commit != 13 {
 			t.Errorf("commit index %d was sent, 13 is committed and on this disk", commit)
 		}
-		a.restart(func(o *transportOptions) { o.ParallelSync = false })
+		a.restart(func(o *Options) { o.ParallelSync = false })
 		a.disk.holds(0)
 		if commit := send("b", 3); commit != 13 {
 			t.Errorf("commit index %d was sent without a parallel sync", commit)
@@ -304,7 +304,7 @@ func TestLeaseBeginsWithTheQuestion(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			agree(rpc)
 		})
-		if !a.agreedSince().IsZero() {
+		if !a.match.AgreedSince().IsZero() {
 			t.Error("a lease before anything was asked")
 		}
 		if _, err := a.appendTo("b", a.beats()); err != nil { // opens the connection
@@ -314,11 +314,11 @@ func TestLeaseBeginsWithTheQuestion(t *testing.T) {
 		if _, err := a.appendTo("b", a.beats()); err != nil {
 			t.Fatal(err)
 		}
-		if start := a.agreedSince(); !start.Equal(asked) {
+		if start := a.match.AgreedSince(); !start.Equal(asked) {
 			t.Errorf("the lease begins %v after the question", start.Sub(asked))
 		}
 		a.match.voidLease()
-		if _, err := a.appendTo("b", a.beats()); err != nil || !a.leaseEnd().IsZero() {
+		if _, err := a.appendTo("b", a.beats()); err != nil || !a.match.LeaseEnd().IsZero() {
 			t.Error("the lease came back after it was void", err)
 		}
 	})
@@ -329,13 +329,13 @@ func TestTimeoutNowEndsTheLease(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
 		b.SetHeartbeatHandler(agree)
-		if _, err := a.appendTo("b", a.beats()); err != nil || a.leaseEnd().IsZero() {
+		if _, err := a.appendTo("b", a.beats()); err != nil || a.match.LeaseEnd().IsZero() {
 			t.Fatal("no lease", err)
 		}
 		b.host.Kill()
 		err := a.TimeoutNow("b", "b:1", &raft.TimeoutNowRequest{RPCHeader: a.header()}, new(raft.TimeoutNowResponse))
-		if err == nil || !a.leaseEnd().IsZero() {
-			t.Errorf("error %v, lease until %v", err, a.leaseEnd())
+		if err == nil || !a.match.LeaseEnd().IsZero() {
+			t.Errorf("error %v, lease until %v", err, a.match.LeaseEnd())
 		}
 	})
 }
@@ -347,7 +347,7 @@ func TestLeaderOfANewTermIsHeard(t *testing.T) {
 		a.raft(agree)
 		b.raft(agree)
 		b.disk.holds(100)
-		if _, err := a.appendTo("b", a.request(3)); err != nil || a.match.of("b") != 13 {
+		if _, err := a.appendTo("b", a.request(3)); err != nil || a.match.Of("b") != 13 {
 			t.Fatal("not noted", err)
 		}
 		r := b.request(0)
@@ -355,7 +355,7 @@ func TestLeaderOfANewTermIsHeard(t *testing.T) {
 		if _, err := b.appendTo("a", r); err != nil {
 			t.Fatal(err)
 		}
-		if a.match.of("b") != 0 || !a.agreedSince().IsZero() {
+		if a.match.Of("b") != 0 || !a.match.AgreedSince().IsZero() {
 			t.Error("an acknowledgement of term 2 survived term 5")
 		}
 	})
@@ -371,12 +371,12 @@ func TestMessagesAreTrimmed(t *testing.T) {
 			got = len(rpc.Command.(*raft.AppendEntriesRequest).Entries)
 			agree(rpc)
 		})
-		r := a.request(3 * entriesPerMessageMax)
+		r := a.request(3 * EntriesPerMessageMax)
 		if _, err := a.appendTo("b", r); err != nil {
 			t.Fatal(err)
 		}
-		if got != entriesPerMessageMax || len(r.Entries) != got || a.match.of("b") != 10+entriesPerMessageMax {
-			t.Errorf("%d entries arrived, raft is told %d, match index %d", got, len(r.Entries), a.match.of("b"))
+		if got != EntriesPerMessageMax || len(r.Entries) != got || a.match.Of("b") != 10+EntriesPerMessageMax {
+			t.Errorf("%d entries arrived, raft is told %d, match index %d", got, len(r.Entries), a.match.Of("b"))
 		}
 	})
 }
@@ -385,7 +385,7 @@ func TestMessagesAreTrimmed(t *testing.T) {
 func TestInjectTimeoutNow(t *testing.T) {
 	onNet(t, 1, func(t *testing.T, nodes ...*wireNode) {
 		a := nodes[0]
-		ended := later(a.injectTimeoutNow)
+		ended := later(a.InjectTimeoutNow)
 		rpc := <-a.Consumer()
 		want := &raft.TimeoutNowRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a:1")},
@@ -397,7 +397,7 @@ func TestInjectTimeoutNow(t *testing.T) {
 		if !ended() {
 			t.Error("it does not return")
 		}
-		unheard := later(a.injectTimeoutNow)
+		unheard := later(a.InjectTimeoutNow)
 		if unheard() {
 			t.Error("it returned though nobody heard it")
 		}
@@ -423,7 +423,7 @@ func TestCloseEndsCalls(t *testing.T) {
 			}))
 		}
 		calls = append(calls, later(func() {
-			if a.waitSafe(1000) {
+			if a.match.WaitSafe(1000) {
 				t.Error("1000 is said to be safe")
 			}
 		}))
@@ -474,7 +474,7 @@ func TestLocalAddr(t *testing.T) {
 		if got := a.DecodePeer(a.EncodePeer("b", "b:1")); got != "b:1" {
 			t.Errorf("got %q", got)
 		}
-		a.o.Self = func() hello { return hello{NodeID: "a"} }
+		a.o.Self = func() Hello { return Hello{NodeID: "a"} }
 		if got := a.LocalAddr(); got != raft.ServerAddress(a.o.Listener.Addr().String()) {
 			t.Errorf("got %q", got)
 		}
@@ -482,15 +482,15 @@ func TestLocalAddr(t *testing.T) {
 }
 
 // overLoopback are two transports on real sockets; b agrees to everything.
-func overLoopback(t testing.TB) (a, b *transport) {
+func overLoopback(t testing.TB) (a, b *Transport) {
 	t.Helper()
-	open := func(id string) *transport {
+	open := func(id string) *Transport {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
-		tr := newTransport(transportOptions{
-			Listener: ln, Dial: dialTCP, Self: func() hello { return hello{NodeID: id, RaftAddr: ln.Addr().String()} },
+		tr := New(Options{
+			Listener: ln, Dial: dialTCP, Self: func() Hello { return Hello{NodeID: id, RaftAddr: ln.Addr().String()} },
 			LocalDurable: func() uint64 { return 1 << 40 }, WaitDurable: func(uint64) bool { return true },
 			Voters: func() []raft.ServerID { return []raft.ServerID{"a", "b"} },
 		})
@@ -545,7 +545,7 @@ func TestLoopback(t *testing.T) {
 			t.Fatalf("answer %d: %+v, %v", i, f.Response(), f.Error())
 		}
 	}
-	if got := a.match.of("b"); got != 64001 {
+	if got := a.match.Of("b"); got != 64001 {
 		t.Errorf("match index %d", got)
 	}
 	if err := p.Close(); err != nil {
@@ -596,21 +596,21 @@ func TestPeers(t *testing.T) {
 		a, b := nodes[0], nodes[1]
 		b.disk.holds(100)
 		b.raft(agree)
-		if got := a.peers(); len(got) != 0 {
+		if got := a.Peers(); len(got) != 0 {
 			t.Errorf("before anything: %+v", got)
 		}
 		if _, err := a.appendTo("b", a.request(3)); err != nil {
 			t.Fatal(err)
 		}
 		heard := time.Now()
-		want := peerStatus{
+		want := PeerStatus{
 			ID: "b", Match: 13, LastContact: heard, Connected: true, Hello: b.opts.Self(), DialedAddr: "b:1",
 		}
-		if got := a.peers(); len(got) != 1 || !got[0].LastContact.Equal(heard) ||
+		if got := a.Peers(); len(got) != 1 || !got[0].LastContact.Equal(heard) ||
 			!reflect.DeepEqual(got[0], withContact(want, got[0].LastContact)) {
 			t.Errorf("got %+v, expected %+v", got, want)
 		}
-		if got := b.peers(); len(got) != 1 || got[0].ID != "a" || !got[0].Connected ||
+		if got := b.Peers(); len(got) != 1 || got[0].ID != "a" || !got[0].Connected ||
 			!reflect.DeepEqual(got[0].Hello, a.opts.Self()) {
 			t.Errorf("the other side: %+v", got)
 		}
@@ -619,18 +619,18 @@ func TestPeers(t *testing.T) {
 		if _, err := a.appendTo("b", a.request(3)); err == nil {
 			t.Error("a dead node answered")
 		}
-		if got := a.peers(); len(got) != 1 || got[0].Connected || !got[0].LastContact.Equal(heard) {
+		if got := a.Peers(); len(got) != 1 || got[0].Connected || !got[0].LastContact.Equal(heard) {
 			t.Errorf("after its death: %+v", got)
 		}
 		a.host.Kill()
 		synctest.Wait()
-		if got := b.peers(); len(got) != 1 || got[0].Connected {
+		if got := b.Peers(); len(got) != 1 || got[0].Connected {
 			t.Errorf("the other side: %+v", got)
 		}
 	})
 }
 
-func withContact(p peerStatus, at time.Time) peerStatus {
+func withContact(p PeerStatus, at time.Time) PeerStatus {
 	p.LastContact = at
 	return p
 }
@@ -640,7 +640,7 @@ func TestAMemberIsAwaitedWhereItIs(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a := nodes[0]
 		var moved atomic.Bool
-		a.restart(func(o *transportOptions) {
+		a.restart(func(o *Options) {
 			o.Member = func(_ raft.ServerID, addr raft.ServerAddress) bool { return (addr == "b:1") == moved.Load() }
 		})
 		ended := later(func() { _ = a.AppendEntries("b", "nowhere:1", a.request(1), new(raft.AppendEntriesResponse)) })
@@ -660,7 +660,7 @@ func TestAMemberIsAwaitedWhereItIs(t *testing.T) {
 func TestTwoWhoDoNotFindANode(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
-		a.restart(func(o *transportOptions) {
+		a.restart(func(o *Options) {
 			o.Addresses = func(raft.ServerID) []string { return []string{"nowhere:1"} }
 		})
 		b.SetHeartbeatHandler(agree)
@@ -673,5 +673,23 @@ func TestTwoWhoDoNotFindANode(t *testing.T) {
 		if _, err := a.appendTo("b", a.beats()); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// A vote that takes a slow disk as long as elections allow for is waited for.
+func TestASlowVoteCounts(t *testing.T) {
+	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
+		a, b := nodes[0], nodes[1]
+		go func() {
+			rpc := <-b.Consumer()
+			time.Sleep(VoteSyncMax)
+			rpc.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
+		}()
+		var r raft.RequestVoteResponse
+		if err := a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()}, &r); err != nil ||
+			!r.Granted {
+			t.Errorf("granted %v, %v", r.Granted, err)
+		}
+		time.Sleep(VoteSyncMax)
 	})
 }

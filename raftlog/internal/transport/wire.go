@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"bufio"
@@ -40,11 +40,11 @@ const (
 	kindVote       kind = 6
 	kindPreVote    kind = 7
 	kindTimeoutNow kind = 8
-	kindInstall    kind = 9 // a stream follows
+	kindInstall    kind = 9 // a bulk transfer follows
 	kindPull       kind = 10
 
-	kindChunk  kind = 32 // bytes of a stream; none: the end
-	kindBroken kind = 33 // text: why the stream ends early
+	kindChunk  kind = 32 // bytes of a bulk transfer; none: the end
+	kindBroken kind = 33 // text: why the transfer ends early
 	kindBusy   kind = 34 // an answer takes long and is still to come
 
 	kindAppended  kind = 64 + kindAppend // answers all three
@@ -60,6 +60,8 @@ const (
 	wireCovered   = 8 // where length and crc32c begin to count
 	anyBody       = appendBodyMax
 )
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errMalformed: the peer sent something that no node of ours sends. The connection is of no use any more.
 var errMalformed = errors.New("malformed message")

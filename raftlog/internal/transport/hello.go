@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hello is a node's description of itself.
+// Hello is a node's description of itself.
 //
 // The hello is the first message in each direction on every connection. The dialer sends first. The other node replies
 // with its own hello, or with a refusal that gives the reason and ends the connection. The dialer may still find that
@@ -26,38 +26,41 @@ import (
 //
 // The upper half of version is the major version, which must match. The lower half is the minor version, which
 // determines the fields present: a newer node may append fields, and an older one ignores them. That allows rolling
-// upgrades (version.go). Patience (the heartbeat timeout) and lease are in milliseconds (lease.go), and the clock is in
-// Unix milliseconds (clocks.go). The configuration is the index of the newest one that the node knows to be committed,
-// followed by the members' incarnations as the node knows them (identity.go).
+// upgrades (version.go). Patience (the heartbeat timeout) and lease are in milliseconds, and the clock is in
+// Unix milliseconds. The configuration is the index of the newest one that the node knows to be committed,
+// followed by the members' incarnations as the node knows them.
 //
 // Under TLS (tls.go) the certificate must name the node that the hello claims to come from, so a node with a valid
 // certificate cannot pose as another.
-type hello struct {
+type Hello struct {
 	Cluster [16]byte // zero: it belongs to none yet
-	// Incarnation tells one data directory from another under the same node id (identity.go).
+	// Incarnation tells one data directory from another under the same node id.
 	Incarnation [16]byte
 	Founding    bool // it founds the cluster, which has committed nothing yet; if Cluster is zero, it only probes
 	NodeID      string
 	RaftAddr    string // host:port
 	HTTPAddr    string // host:port
-	HTTPSAddr   string // host:port, empty for none; since minorHTTPS
+	HTTPSAddr   string // host:port, empty for none; since MinorHTTPS
 	Priority    int
 	Version     uint32 // major<<16 | minor
-	Times       times  // since minorTimes
+	Times       Times  // since MinorTimes
 
-	// Since minorMembers.
+	// Since MinorMembers.
 	ClockMs       uint64
 	Configuration uint64
-	Members       []incarnation
+	Members       []Incarnation
 
-	KafkaAddr, KafkaTLSAddr string // host:port, empty for none; since minorKafka
+	KafkaAddr, KafkaTLSAddr string // host:port, empty for none; since MinorKafka
 }
 
-// incarnation is a member's data directory, as a node knows it.
-type incarnation struct {
+// Incarnation is a member's data directory, as a node knows it.
+type Incarnation struct {
 	ID  string
 	Dir [16]byte
 }
+
+// Times are the settings of a node that leases depend on. Zero means that its version does not report them.
+type Times struct{ HeartbeatTimeout, Lease time.Duration }
 
 const helloMagic = "ayder-ha"
 
@@ -66,10 +69,10 @@ const tlsBegins = "\x16\x03"
 
 var errTLSHere = fmt.Errorf("%w: the peer uses TLS, but this node does not", errMalformed)
 
-// errRefused: one of the two nodes does not want to speak with the other.
-var errRefused = errors.New("refused")
+// ErrRefused means that one of the two nodes will not speak with the other.
+var ErrRefused = errors.New("refused")
 
-func encodeHello(b []byte, h *hello) []byte {
+func encodeHello(b []byte, h *Hello) []byte {
 	b = append(begin(b, kindHello), helloMagic...)
 	b = binary.LittleEndian.AppendUint32(b, h.Version)
 	b = append(b, h.Cluster[:]...)
@@ -79,14 +82,14 @@ func encodeHello(b []byte, h *hello) []byte {
 	b = appendText(b, h.NodeID)
 	b = appendText(b, h.RaftAddr)
 	b = appendText(b, h.HTTPAddr)
-	if h.minor() >= minorHTTPS {
+	if h.Minor() >= MinorHTTPS {
 		b = appendText(b, h.HTTPSAddr)
 	}
-	if h.minor() >= minorTimes {
-		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.heartbeatTimeout.Milliseconds()))
-		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.lease.Milliseconds()))
+	if h.Minor() >= MinorTimes {
+		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.HeartbeatTimeout.Milliseconds()))
+		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.Lease.Milliseconds()))
 	}
-	if h.minor() >= minorMembers {
+	if h.Minor() >= MinorMembers {
 		b = binary.LittleEndian.AppendUint64(b, h.ClockMs)
 		b = binary.LittleEndian.AppendUint64(b, h.Configuration)
 		b = binary.LittleEndian.AppendUint32(b, uint32(len(h.Members)))
@@ -94,31 +97,31 @@ func encodeHello(b []byte, h *hello) []byte {
 			b = append(appendText(b, m.ID), m.Dir[:]...)
 		}
 	}
-	if h.minor() >= minorKafka {
+	if h.Minor() >= MinorKafka {
 		b = appendText(appendText(b, h.KafkaAddr), h.KafkaTLSAddr)
 	}
 	return b
 }
 
-// minor is the minor version, which says what is at the hello's end.
-func (h *hello) minor() uint32 { return h.Version & 0xffff }
+// Minor returns the minor version, which determines the fields at the hello's end.
+func (h *Hello) Minor() uint32 { return h.Version & 0xffff }
 
 // flagFounding is the hello's flag Founding.
 const flagFounding = 1
 
-func helloFlags(h *hello) byte {
+func helloFlags(h *Hello) byte {
 	if h.Founding {
 		return flagFounding
 	}
 	return 0
 }
 
-func decodeHello(body []byte) (hello, error) {
+func decodeHello(body []byte) (Hello, error) {
 	f := fields{b: body}
 	if string(f.take(len(helloMagic))) != helloMagic {
-		return hello{}, fmt.Errorf("%w: not a hello", errMalformed)
+		return Hello{}, fmt.Errorf("%w: not a hello", errMalformed)
 	}
-	var h hello
+	var h Hello
 	h.Version = f.u32()
 	copy(h.Cluster[:], f.take(len(h.Cluster)))
 	copy(h.Incarnation[:], f.take(len(h.Incarnation)))
@@ -127,22 +130,22 @@ func decodeHello(body []byte) (hello, error) {
 	h.NodeID = string(f.text())
 	h.RaftAddr = string(f.text())
 	h.HTTPAddr = string(f.text())
-	if h.minor() >= minorHTTPS {
+	if h.Minor() >= MinorHTTPS {
 		h.HTTPSAddr = string(f.text())
 	}
-	if h.minor() >= minorTimes {
-		h.Times.heartbeatTimeout = time.Duration(f.u32()) * time.Millisecond
-		h.Times.lease = time.Duration(f.u32()) * time.Millisecond
+	if h.Minor() >= MinorTimes {
+		h.Times.HeartbeatTimeout = time.Duration(f.u32()) * time.Millisecond
+		h.Times.Lease = time.Duration(f.u32()) * time.Millisecond
 	}
-	if h.minor() >= minorMembers {
+	if h.Minor() >= MinorMembers {
 		h.ClockMs, h.Configuration = f.u64(), f.u64()
 		for count := f.u32(); count > 0 && !f.short; count-- {
-			m := incarnation{ID: string(f.text())}
+			m := Incarnation{ID: string(f.text())}
 			copy(m.Dir[:], f.take(len(m.Dir)))
 			h.Members = append(h.Members, m)
 		}
 	}
-	if h.minor() >= minorKafka {
+	if h.Minor() >= MinorKafka {
 		h.KafkaAddr, h.KafkaTLSAddr = string(f.text()), string(f.text())
 	}
 	if h.NodeID == "" {
@@ -152,7 +155,7 @@ func decodeHello(body []byte) (hello, error) {
 }
 
 // check keeps a hello that nobody could read from being sent.
-func (h *hello) check() error {
+func (h *Hello) check() error {
 	for _, s := range []string{h.NodeID, h.RaftAddr, h.HTTPAddr, h.HTTPSAddr, h.KafkaAddr, h.KafkaTLSAddr} {
 		if len(s) > textBytesMax {
 			return fmt.Errorf("raftlog: a name of %d bytes, the limit is %d", len(s), textBytesMax)
@@ -162,29 +165,29 @@ func (h *hello) check() error {
 }
 
 // clientHello opens the conversation on a connection that this node dialed. expected is the peer's id, "" for any.
-func (t *transport) clientHello(w *wire, expected raft.ServerID, deadline time.Time) (hello, error) {
+func (t *Transport) clientHello(w *wire, expected raft.ServerID, deadline time.Time) (Hello, error) {
 	own := t.o.Self()
 	if err := own.check(); err != nil {
-		return hello{}, err
+		return Hello{}, err
 	}
 	if err := w.send(encodeHello(nil, &own), deadline); err != nil {
-		return hello{}, err
+		return Hello{}, err
 	}
 	peer, err := readHello(w, deadline)
 	if err != nil {
-		return hello{}, err
+		return Hello{}, err
 	}
 	if expected != "" && string(expected) != peer.NodeID {
-		return peer, fmt.Errorf("%w: the node there is %q, not %q", errRefused, peer.NodeID, expected)
+		return peer, fmt.Errorf("%w: the node there is %q, not %q", ErrRefused, peer.NodeID, expected)
 	}
 	return peer, t.checkPeer(w.conn, &own, peer)
 }
 
 // serverHello is clientHello's other side.
-func (t *transport) serverHello(w *wire, deadline time.Time) (hello, error) {
+func (t *Transport) serverHello(w *wire, deadline time.Time) (Hello, error) {
 	peer, err := readHello(w, deadline)
 	if err != nil {
-		return hello{}, err
+		return Hello{}, err
 	}
 	own := t.o.Self()
 	if err := t.checkPeer(w.conn, &own, peer); err != nil {
@@ -193,32 +196,32 @@ func (t *transport) serverHello(w *wire, deadline time.Time) (hello, error) {
 	return peer, w.send(encodeHello(nil, &own), deadline)
 }
 
-func readHello(w *wire, deadline time.Time) (hello, error) {
+func readHello(w *wire, deadline time.Time) (Hello, error) {
 	k, body, err := w.receiveBy(deadline, smallBodyMax)
 	if err != nil {
 		if begins, _ := w.r.Peek(len(tlsBegins)); string(begins) == tlsBegins {
 			err = errTLSHere
 		}
-		return hello{}, err
+		return Hello{}, err
 	}
 	switch k {
 	case kindHello:
 		return decodeHello(body)
 	case kindRefused:
 		f := fields{b: body}
-		return hello{}, fmt.Errorf("%w by the peer: %s", errRefused, f.text())
+		return Hello{}, fmt.Errorf("%w by the peer: %s", ErrRefused, f.text())
 	}
-	return hello{}, fmt.Errorf("%w: kind %d instead of a hello", errMalformed, k)
+	return Hello{}, fmt.Errorf("%w: kind %d instead of a hello", errMalformed, k)
 }
 
 // checkPeer decides whether this node speaks with a peer.
-func (t *transport) checkPeer(conn net.Conn, own *hello, peer hello) error {
+func (t *Transport) checkPeer(conn net.Conn, own *Hello, peer Hello) error {
 	if own.Version>>16 != peer.Version>>16 {
-		return fmt.Errorf("%w: node %q speaks version %d.%d, this node %d.%d", errRefused, peer.NodeID,
+		return fmt.Errorf("%w: node %q speaks version %d.%d, this node %d.%d", ErrRefused, peer.NodeID,
 			peer.Version>>16, peer.Version&0xffff, own.Version>>16, own.Version&0xffff)
 	}
 	if peer.NodeID == own.NodeID {
-		return fmt.Errorf("%w: the peer calls itself %q, which is this node's id", errRefused, peer.NodeID)
+		return fmt.Errorf("%w: the peer calls itself %q, which is this node's id", ErrRefused, peer.NodeID)
 	}
 	if err := checkIdentity(conn, peer.NodeID); err != nil {
 		return err
@@ -227,7 +230,7 @@ func (t *transport) checkPeer(conn net.Conn, own *hello, peer hello) error {
 		return nil
 	}
 	if err := t.o.Accept(peer); err != nil {
-		return fmt.Errorf("%w: %w", errRefused, err)
+		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	return nil
 }
@@ -238,4 +241,19 @@ func tlsHandshake(ctx context.Context, conn net.Conn) error {
 		return c.HandshakeContext(ctx)
 	}
 	return nil
+}
+
+// Probe exchanges hellos on conn and closes it. It is for a node that has no transport yet. The error wraps ErrRefused
+// if the peer refused.
+func Probe(ctx context.Context, conn net.Conn, own Hello) (Hello, error) {
+	defer closeNow(conn)
+	if err := tlsHandshake(ctx, conn); err != nil {
+		return Hello{}, err
+	}
+	deadline, _ := ctx.Deadline()
+	w := newWire(conn)
+	if err := w.send(encodeHello(nil, &own), deadline); err != nil {
+		return Hello{}, err
+	}
+	return readHello(w, deadline)
 }

@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -17,13 +17,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peerStatus is this node's view of a peer.
-type peerStatus struct {
+// PeerStatus is this node's view of a peer.
+type PeerStatus struct {
 	ID          raft.ServerID
 	Match       uint64    // index that it acknowledged in the current term; means something on a leader
 	LastContact time.Time // when a message of it arrived; zero: never
 	Connected   bool      // there is a connection, opened by either
-	Hello       hello     // what it said last
+	Hello       Hello     // what it said last
 	DialedAddr  string    // where this node has dialed it last, host:port; empty: never
 }
 
@@ -37,14 +37,14 @@ type peerTable struct {
 
 type peerRecord struct {
 	table      *peerTable
-	hello      hello        // under mu
+	Hello      Hello        // under mu
 	open       int          // connections, under mu
 	dialedAddr string       // where it was dialed last, under mu
 	contact    atomic.Int64 // nanoseconds after epoch, on the monotonic clock; any connection's goroutine
 }
 
 // connected notes a new connection with a peer. disconnected must follow.
-func (b *peerTable) connected(h hello) *peerRecord {
+func (b *peerTable) connected(h Hello) *peerRecord {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
@@ -52,18 +52,19 @@ func (b *peerTable) connected(h hello) *peerRecord {
 		r = &peerRecord{table: b}
 		b.add(h.NodeID, r)
 	}
-	r.hello = h
+	r.Hello = h
 	r.open++
 	r.touch()
 	return r
 }
 
-// elsewhere tells whether a peer is connected from another address and was heard of lately.
-func (b *peerTable) elsewhere(h *hello, lately time.Duration) bool {
+// Elsewhere reports whether a node of that id is connected from another address and was heard from lately.
+func (t *Transport) Elsewhere(h *Hello, lately time.Duration) bool {
+	b := &t.peerTable
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	r := b.peers[h.NodeID]
-	return r != nil && r.open > 0 && r.hello.RaftAddr != h.RaftAddr &&
+	return r != nil && r.open > 0 && r.Hello.RaftAddr != h.RaftAddr &&
 		time.Since(b.epoch)-time.Duration(r.contact.Load()) < lately
 }
 
@@ -72,7 +73,7 @@ func (b *peerTable) add(id string, r *peerRecord) {
 	if b.peers == nil {
 		b.peers = make(map[string]*peerRecord)
 	}
-	if len(b.peers) >= peersKept {
+	if len(b.peers) >= PeersKept {
 		for other, old := range b.peers {
 			if old.open == 0 {
 				delete(b.peers, other)
@@ -103,22 +104,22 @@ func (b *peerTable) disconnected(r *peerRecord, gone *atomic.Bool) {
 // touch notes that the peer was heard of now.
 func (r *peerRecord) touch() { r.contact.Store(int64(time.Since(r.table.epoch))) }
 
-// peers lists the nodes that this one has met, by id.
-func (t *transport) peers() []peerStatus {
+// Peers lists the nodes that this one has met, by id.
+func (t *Transport) Peers() []PeerStatus {
 	b := &t.peerTable
 	b.mu.Lock()
-	list := make([]peerStatus, 0, len(b.peers))
+	list := make([]PeerStatus, 0, len(b.peers))
 	for id, r := range b.peers {
-		list = append(list, peerStatus{
+		list = append(list, PeerStatus{
 			ID: raft.ServerID(id), LastContact: b.epoch.Add(time.Duration(r.contact.Load())),
-			Connected: r.open > 0, Hello: r.hello, DialedAddr: r.dialedAddr,
+			Connected: r.open > 0, Hello: r.Hello, DialedAddr: r.dialedAddr,
 		})
 	}
 	b.mu.Unlock()
 	for i := range list {
-		list[i].Match = t.match.of(list[i].ID)
+		list[i].Match = t.match.Of(list[i].ID)
 	}
-	slices.SortFunc(list, func(x, y peerStatus) int { return strings.Compare(string(x.ID), string(y.ID)) })
+	slices.SortFunc(list, func(x, y PeerStatus) int { return strings.Compare(string(x.ID), string(y.ID)) })
 	return list
 }
 
@@ -167,7 +168,7 @@ func (l *refusalLog) isNew(k refusalKey, now time.Time) bool {
 	return true
 }
 
-// isOrdinaryEnd tells that a connection ended, or did not come about, as connections do when nodes or networks stop.
+// isOrdinaryEnd reports whether a connection failed as connections do when nodes or networks stop.
 func isOrdinaryEnd(err error) bool {
 	for _, ordinary := range []error{
 		io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, context.Canceled, context.DeadlineExceeded,

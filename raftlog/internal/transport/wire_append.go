@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"encoding/binary"
@@ -33,7 +33,7 @@ func (f *fields) optional() uint64 {
 	return f.u64()
 }
 
-// isHeartbeat tells that a request only says who leads (raft makes no other like it).
+// isHeartbeat reports whether a request only says who leads (raft makes no other like it).
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && a.LeaderCommitIndex == 0
 }
@@ -57,14 +57,14 @@ func trimEntries(entries []*raft.Log) ([]*raft.Log, error) {
 		if i == 0 && size > appendBodyMax-smallBodyMax {
 			return nil, fmt.Errorf("raftlog: entry %d has %d bytes, too many for a message", l.Index, size)
 		}
-		if i > 0 && size > appendBytesMax || i == entriesPerMessageMax {
+		if i > 0 && size > appendBytesMax || i == EntriesPerMessageMax {
 			return entries[:i], nil
 		}
 	}
 	return entries, nil
 }
 
-// isLarge tells that entries take more than one piece to send.
+// isLarge reports whether entries take more than one piece to send.
 func isLarge(entries []*raft.Log) bool {
 	size := 0
 	for _, l := range entries {
@@ -139,7 +139,7 @@ func decodeAppend(f *fields, a *raft.AppendEntriesRequest) {
 }
 
 func decodeEntries(f *fields, count uint32) []*raft.Log {
-	if count > entriesPerMessageMax {
+	if count > EntriesPerMessageMax {
 		f.short = true
 		return nil
 	}

@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"slices"
@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// This file tracks the leader's knowledge of the other nodes' disks. For each peer it holds the highest acknowledged
+// Matches tracks the leader's knowledge of the other nodes' disks. For each peer it holds the highest acknowledged
 // index (which gate R1 guarantees is on that disk), and the send time of the last request that the peer answered. The
 // table belongs to one term: an older acknowledgement may refer to entries that have since been replaced, so seeing a
 // newer term anywhere clears it.
@@ -19,15 +19,14 @@ import (
 // also at or below Safe, it is on a majority of disks. Everywhere is the index that every voter's disk holds. The lease
 // starts at the latest time such that a majority accepted requests sent at or after it. It uses send times because a
 // follower's promise starts when the request arrives, which is never earlier. The end of the lease is computed the same
-// way from the ends of the promises, which may differ in length (lease.go).
+// way from the ends of the promises, which may differ in length.
 //
 // Within a term Safe never decreases, even if a membership change lowers the median: the old and the new majority
 // overlap, so what was safe stays safe.
 //
 // Waiters block on a channel that is closed at the next progress, rather than on a sync.Cond, so that they can exit
 // when the node stops.
-
-type matches struct {
+type Matches struct {
 	self     raft.ServerID
 	voters   func() []raft.ServerID
 	local    func() uint64 // durable index of this node
@@ -50,8 +49,8 @@ type peerMatch struct {
 	sent  time.Time
 }
 
-func newMatches(o *transportOptions, stop <-chan struct{}) *matches {
-	return &matches{
+func newMatches(o *Options, stop <-chan struct{}) *Matches {
+	return &Matches{
 		self: raft.ServerID(o.Self().NodeID), voters: o.Voters,
 		local: o.LocalDurable, lease: o.Lease, progress: o.OnProgress, stop: stop,
 		peers: make(map[raft.ServerID]peerMatch),
@@ -59,7 +58,7 @@ func newMatches(o *transportOptions, stop <-chan struct{}) *matches {
 }
 
 // observe notes that a term exists.
-func (m *matches) observe(term uint64) {
+func (m *Matches) observe(term uint64) {
 	if term <= m.seen.Load() {
 		return
 	}
@@ -70,8 +69,11 @@ func (m *matches) observe(term uint64) {
 	}
 }
 
+// Term returns the highest term that was seen in any message, even one that raft has not taken yet.
+func (m *Matches) Term() uint64 { return m.seen.Load() }
+
 // begin empties the table. Under mu.
-func (m *matches) begin(term uint64) {
+func (m *Matches) begin(term uint64) {
 	m.term, m.void = term, false
 	clear(m.peers)
 	m.majority.Store(0)
@@ -80,7 +82,7 @@ func (m *matches) begin(term uint64) {
 
 // answered notes that a peer agreed to a request of a term, sent at an instant, and that its disk holds index (0: the
 // answer says nothing of its disk).
-func (m *matches) answered(id raft.ServerID, term uint64, sent time.Time, index uint64) {
+func (m *Matches) answered(id raft.ServerID, term uint64, sent time.Time, index uint64) {
 	m.observe(term)
 	if !m.note(id, term, sent, index) {
 		return
@@ -89,7 +91,7 @@ func (m *matches) answered(id raft.ServerID, term uint64, sent time.Time, index 
 }
 
 // note reports whether the peer's match index grew.
-func (m *matches) note(id raft.ServerID, term uint64, sent time.Time, index uint64) bool {
+func (m *Matches) note(id raft.ServerID, term uint64, sent time.Time, index uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if term != m.term {
@@ -105,12 +107,12 @@ func (m *matches) note(id raft.ServerID, term uint64, sent time.Time, index uint
 	return grew
 }
 
-// noteLocal: the local durable index grew.
-func (m *matches) noteLocal() { m.recompute() }
+// NoteLocal notes that the local durable index grew.
+func (m *Matches) NoteLocal() { m.recompute() }
 
 // recompute raises the majority's index and wakes who waits. The voters are asked outside the lock: whoever knows them
 // may be calling.
-func (m *matches) recompute() {
+func (m *Matches) recompute() {
 	if m.leads() {
 		voters := m.voters()
 		m.mu.Lock()
@@ -125,14 +127,14 @@ func (m *matches) recompute() {
 	}
 }
 
-// leads tells that somebody acknowledged something in this term; on other nodes the table says nothing.
-func (m *matches) leads() bool {
+// leads reports whether somebody acknowledged something in this term; on other nodes the table says nothing.
+func (m *Matches) leads() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.peers) > 0
 }
 
-func (m *matches) wakeAll() {
+func (m *Matches) wakeAll() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.wake != nil {
@@ -142,7 +144,7 @@ func (m *matches) wakeAll() {
 }
 
 // median is the highest index that a majority of the voters' disks hold. Under mu.
-func (m *matches) median(voters []raft.ServerID) uint64 {
+func (m *Matches) median(voters []raft.ServerID) uint64 {
 	if len(voters) == 0 {
 		return 0
 	}
@@ -156,26 +158,26 @@ func (m *matches) median(voters []raft.ServerID) uint64 {
 }
 
 // disk is the index up to which a voter's disk holds the log, as far as is known. Under mu.
-func (m *matches) disk(id raft.ServerID) uint64 {
+func (m *Matches) disk(id raft.ServerID) uint64 {
 	if id == m.self {
 		return m.local()
 	}
 	return m.peers[id].match
 }
 
-// safe bounds what may be committed, applied and shown. It never blocks.
-func (m *matches) safe() uint64 { return max(m.local(), m.majority.Load()) }
+// Safe bounds what may be committed, applied and shown (gates R2 and R3). It never blocks.
+func (m *Matches) Safe() uint64 { return max(m.local(), m.majority.Load()) }
 
-// waitSafe returns when index <= safe; false: the node is stopping.
-func (m *matches) waitSafe(index uint64) bool {
-	for m.safe() < index {
+// WaitSafe waits until index is at most Safe. It returns false if the transport is closed first.
+func (m *Matches) WaitSafe(index uint64) bool {
+	for m.Safe() < index {
 		m.mu.Lock()
 		if m.wake == nil {
 			m.wake = make(chan struct{})
 		}
 		wake := m.wake
 		m.mu.Unlock()
-		if m.safe() >= index {
+		if m.Safe() >= index {
 			return true
 		}
 		select {
@@ -187,8 +189,8 @@ func (m *matches) waitSafe(index uint64) bool {
 	return true
 }
 
-// everywhere is the highest index that every voter's disk holds.
-func (m *matches) everywhere() uint64 {
+// Everywhere is the highest index that every voter's disk holds.
+func (m *Matches) Everywhere() uint64 {
 	voters := m.voters()
 	if len(voters) == 0 {
 		return 0
@@ -202,8 +204,8 @@ func (m *matches) everywhere() uint64 {
 	return least
 }
 
-// holders is how many voters' disks hold index.
-func (m *matches) holders(index uint64) int {
+// Holders is how many voters' disks hold index.
+func (m *Matches) Holders(index uint64) int {
 	voters := m.voters()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -216,23 +218,23 @@ func (m *matches) holders(index uint64) int {
 	return n
 }
 
-// of is the match index of one peer in this term.
-func (m *matches) of(id raft.ServerID) uint64 {
+// Of is the match index of one peer in this term.
+func (m *Matches) Of(id raft.ServerID) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.peers[id].match
 }
 
-// reset: a peer of that name may have another disk than before.
-func (m *matches) reset(id raft.ServerID) {
+// Reset forgets a peer, which may come back with another disk.
+func (m *Matches) Reset(id raft.ServerID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.peers, id)
 }
 
-// agreedSince is the latest instant such that a majority agreed to requests of this term that were sent at or after it:
+// AgreedSince is the latest instant such that a majority agreed to requests of this term that were sent at or after it:
 // nobody else had been elected by then. Zero: there is none. A voter without others is its own majority at any time.
-func (m *matches) agreedSince() time.Time {
+func (m *Matches) AgreedSince() time.Time {
 	voters := m.voters()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -252,9 +254,9 @@ func (m *matches) agreedSince() time.Time {
 	return asked[(len(asked)-1)/2]
 }
 
-// leaseEnd is the latest instant at which the promises of a majority still hold, as far as each may be counted on.
+// LeaseEnd is the latest instant at which the promises of a majority still hold, as far as each may be counted on.
 // Zero: never. A promise of no length is none.
-func (m *matches) leaseEnd() time.Time {
+func (m *Matches) LeaseEnd() time.Time {
 	voters := m.voters()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -280,7 +282,7 @@ func (m *matches) leaseEnd() time.Time {
 
 // voidLease ends the lease for the rest of the term. The next answer must not bring it back: once somebody was told to
 // stand for election, the others may elect it at any later time, whatever they agreed to.
-func (m *matches) voidLease() {
+func (m *Matches) voidLease() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.void = true

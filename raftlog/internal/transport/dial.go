@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -14,19 +14,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// outbound is a connection that this node opened. It belongs to one call, pipeline, stream, or the pool.
+// outbound is a connection that this node opened. It belongs to one call, pipeline, bulk transfer, or the pool.
 type outbound struct {
 	wire   *wire
 	out    []byte // messages are made here
 	addr   raft.ServerAddress
-	peer   hello
+	peer   Hello
 	record *peerRecord
 	reused bool // has been in the pool
 	gone   atomic.Bool
 }
 
 // dial opens a connection and the conversation. id is who should be there, "" for anybody.
-func (t *transport) dial(
+func (t *Transport) dial(
 	ctx context.Context, id raft.ServerID, addr raft.ServerAddress, deadline time.Time,
 ) (*outbound, error) {
 	limited, cancel := context.WithDeadline(ctx, earlier(deadline, time.Now().Add(helloTimeoutMax)))
@@ -57,15 +57,15 @@ func (t *transport) dial(
 }
 
 // dialAddress is where to dial a node: the first place where it may be, or, after a failure there, the next.
-func (t *transport) dialAddress(id raft.ServerID, addr raft.ServerAddress) string {
-	targets := t.addressesOf(id, addr)
+func (t *Transport) dialAddress(id raft.ServerID, addr raft.ServerAddress) string {
+	targets := t.AddressesOf(id, addr)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return targets[t.dialFailures[id]%len(targets)]
 }
 
-// addressesOf is where a node may be, likeliest first.
-func (t *transport) addressesOf(id raft.ServerID, addr raft.ServerAddress) []string {
+// AddressesOf lists where a node may be, likeliest first.
+func (t *Transport) AddressesOf(id raft.ServerID, addr raft.ServerAddress) []string {
 	if t.o.Addresses == nil || id == "" {
 		return []string{string(addr)}
 	}
@@ -74,8 +74,8 @@ func (t *transport) addressesOf(id raft.ServerID, addr raft.ServerAddress) []str
 }
 
 // dialFailed has the next attempt go to the next place, unless another one that failed has seen to that.
-func (t *transport) dialFailed(id raft.ServerID, addr raft.ServerAddress, target string) {
-	targets := t.addressesOf(id, addr)
+func (t *Transport) dialFailed(id raft.ServerID, addr raft.ServerAddress, target string) {
+	targets := t.AddressesOf(id, addr)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if id != "" && targets[t.dialFailures[id]%len(targets)] == target {
@@ -83,7 +83,7 @@ func (t *transport) dialFailed(id raft.ServerID, addr raft.ServerAddress, target
 	}
 }
 
-func (t *transport) handshake(ctx context.Context, c *outbound, id raft.ServerID) error {
+func (t *Transport) handshake(ctx context.Context, c *outbound, id raft.ServerID) error {
 	deadline, _ := ctx.Deadline()
 	err := tlsHandshake(ctx, c.wire.conn)
 	if err == nil {
@@ -100,7 +100,7 @@ func earlier(a, b time.Time) time.Time {
 }
 
 // register registers a connection, so that Close finds it. false: it was closed instead, too late or too many.
-func (t *transport) register(conn net.Conn, inbound bool) bool {
+func (t *Transport) register(conn net.Conn, inbound bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed || inbound && t.inbound == inboundMax {
@@ -129,7 +129,7 @@ func plain(conn net.Conn) net.Conn {
 func closeNow(conn net.Conn) { _ = plain(conn).Close() }
 
 // release closes a connection. It may be called twice.
-func (t *transport) release(conn net.Conn, inbound bool) {
+func (t *Transport) release(conn net.Conn, inbound bool) {
 	closeNow(conn)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -143,7 +143,7 @@ func (t *transport) release(conn net.Conn, inbound bool) {
 }
 
 // disconnect ends a connection that this node opened. It may be called twice, and by several goroutines.
-func (t *transport) disconnect(c *outbound) {
+func (t *Transport) disconnect(c *outbound) {
 	t.release(c.wire.conn, false)
 	t.peerTable.disconnected(c.record, &c.gone)
 }
@@ -160,7 +160,7 @@ type exchange struct {
 // An idle connection may be dead because the peer restarted. So a call that fails on one, other than by a timeout, is
 // repeated once on a new connection; otherwise the first vote request to a restarted node would be lost. Raft's
 // requests may safely arrive twice. After any failure all idle connections to that address are closed.
-func (t *transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration, x exchange) error {
+func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration, x exchange) error {
 	deadline := time.Now().Add(timeout)
 	c := t.takeIdle(id, addr)
 	for {
@@ -211,7 +211,7 @@ func isTimeout(err error) bool {
 }
 
 // takeIdle takes a connection out of the pool, nil if there is none. One to a node that is no longer meant is closed.
-func (t *transport) takeIdle(id raft.ServerID, addr raft.ServerAddress) *outbound {
+func (t *Transport) takeIdle(id raft.ServerID, addr raft.ServerAddress) *outbound {
 	for {
 		t.mu.Lock()
 		idle := t.idle[addr]
@@ -230,7 +230,7 @@ func (t *transport) takeIdle(id raft.ServerID, addr raft.ServerAddress) *outboun
 }
 
 // putIdle puts a connection into the pool if there is room.
-func (t *transport) putIdle(c *outbound) {
+func (t *Transport) putIdle(c *outbound) {
 	c.reused = true
 	t.mu.Lock()
 	room := !t.closed && len(t.idle[c.addr]) < idlePerPeer
@@ -244,12 +244,19 @@ func (t *transport) putIdle(c *outbound) {
 }
 
 // disconnectIdle closes the idle connections to an address.
-func (t *transport) disconnectIdle(addr raft.ServerAddress) {
+func (t *Transport) disconnectIdle(addr raft.ServerAddress) {
 	t.mu.Lock()
 	idle := t.idle[addr]
 	delete(t.idle, addr)
 	t.mu.Unlock()
 	for _, c := range idle {
+		t.disconnect(c)
+	}
+}
+
+// Greet opens a connection for the sake of its hellos. A node that is down says hello itself when it is back.
+func (t *Transport) Greet(s raft.Server) {
+	if c, err := t.dial(t.ctx, s.ID, s.Address, time.Now().Add(helloTimeoutMax)); err == nil {
 		t.disconnect(c)
 	}
 }

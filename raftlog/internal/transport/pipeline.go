@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"sync"
@@ -23,7 +23,7 @@ import (
 // count them, and heartbeats keep the contact. When a follower knows everything, raft's goroutine is held until there
 // is a new entry, so that its timer rests, too.
 type pipeline struct {
-	t      *transport
+	t      *Transport
 	id     raft.ServerID
 	c      *outbound
 	sent   chan *appendFuture
@@ -53,7 +53,7 @@ type appendFuture struct {
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
+func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
 	if t.o.InFlight < 2 {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
@@ -77,7 +77,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 }
 
 // registerPipeline registers a pipeline, so that pipelinesTo finds it.
-func (t *transport) registerPipeline(p *pipeline) bool {
+func (t *Transport) registerPipeline(p *pipeline) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -88,7 +88,7 @@ func (t *transport) registerPipeline(p *pipeline) bool {
 }
 
 // pipelinesTo lists the pipelines to a peer, with how much has arrived there by each.
-func (t *transport) pipelinesTo(id raft.ServerID) map[*pipeline]int64 {
+func (t *Transport) pipelinesTo(id raft.ServerID) map[*pipeline]int64 {
 	found := make(map[*pipeline]int64, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -161,8 +161,8 @@ func (p *pipeline) sleep(commit uint64) {
 	}
 }
 
-// noteStored: the log ends at last now. To be called before raft hears of it.
-func (t *transport) noteStored(last uint64) {
+// NoteStored notes that the log ends at last now. It must be called before raft hears of the entries.
+func (t *Transport) NoteStored(last uint64) {
 	t.stored.Store(last)
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -146,8 +146,8 @@ func newTLSNode(t *testing.T, id string, server, client *tls.Config) *tlsNode {
 			return tls.Client(conn, client), nil
 		}
 	}
-	n.transport = newTransport(transportOptions{
-		Listener: ln, Dial: dial, Self: func() hello { return hello{NodeID: id, RaftAddr: string(n.addr)} },
+	n.Transport = New(Options{
+		Listener: ln, Dial: dial, Self: func() Hello { return Hello{NodeID: id, RaftAddr: string(n.addr)} },
 		LocalDurable: func() uint64 { return 0 }, WaitDurable: func(uint64) bool { return true },
 		Voters: func() []raft.ServerID { return []raft.ServerID{"a", "b"} },
 		Logger: slog.New(n.lines), Timeout: 10 * time.Second,

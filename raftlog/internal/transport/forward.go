@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"net"
@@ -13,7 +13,7 @@ import (
 // leave it: there it neither times out nor votes.
 //
 // Raft leaves a request by sending its response. That channel is unbuffered, and call does not receive from it while a
-// heartbeat has the token from transport.inside.
+// heartbeat has the token from Transport.inside.
 
 // call gives raft a leader's entries or snapshot, and waits for its response.
 func (c *inbound) call(rpc raft.RPC) (raft.RPCResponse, error) {

@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"errors"
@@ -49,14 +49,14 @@ func TestPipeline(t *testing.T) {
 				f.Request().Entries[0].Index != i {
 				t.Fatalf("answer %d: %+v, %v", i, f.Response(), err)
 			}
-			if a.match.of("b") < i {
-				t.Errorf("match index %d after answer %d", a.match.of("b"), i)
+			if a.match.Of("b") < i {
+				t.Errorf("match index %d after answer %d", a.match.Of("b"), i)
 			}
 		}
 		if took, single := time.Since(start), 200*travel; took > single/2 {
 			t.Errorf("100 requests took %v, one at a time would have taken %v", took, single)
 		}
-		if !sent() || a.agreedSince().IsZero() {
+		if !sent() || a.match.AgreedSince().IsZero() {
 			t.Error("the sender waits, or the answers made no lease")
 		}
 		if err := errors.Join(p.Close(), p.Close()); err != nil {
@@ -100,10 +100,10 @@ func TestACommitReachesAsFarAsItsEntries(t *testing.T) {
 			got = rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex
 			agree(rpc)
 		})
-		r := a.request(entriesPerMessageMax + 10)
+		r := a.request(EntriesPerMessageMax + 10)
 		r.LeaderCommitIndex = 80
-		if _, err := a.appendTo("b", r); err != nil || got != 10+entriesPerMessageMax {
-			t.Errorf("%d is said to be committed, the message ends at %d; %v", got, 10+entriesPerMessageMax, err)
+		if _, err := a.appendTo("b", r); err != nil || got != 10+EntriesPerMessageMax {
+			t.Errorf("%d is said to be committed, the message ends at %d; %v", got, 10+EntriesPerMessageMax, err)
 		}
 	})
 }
@@ -133,8 +133,8 @@ func TestPipelineWaitsForTheDisk(t *testing.T) {
 			}
 			b.disk.holds(uint64(i + 1))
 			time.Sleep(10 * travel)
-			if !ended() || f.Error() != nil || a.match.of("b") != uint64(i+1) {
-				t.Errorf("answer %d: %v, match index %d", i+1, f.Error(), a.match.of("b"))
+			if !ended() || f.Error() != nil || a.match.Of("b") != uint64(i+1) {
+				t.Errorf("answer %d: %v, match index %d", i+1, f.Error(), a.match.Of("b"))
 			}
 		}
 	})
@@ -210,7 +210,7 @@ func TestRefusalEndsThePipeline(t *testing.T) {
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}
-		if a.match.of("b") != 0 {
+		if a.match.Of("b") != 0 {
 			t.Error("a refusal counted")
 		}
 	})
@@ -347,7 +347,7 @@ func TestPipelineFailsToOpen(t *testing.T) {
 				t.Errorf("%v: %v", c, p)
 			}
 		}
-		a.restart(func(o *transportOptions) { o.InFlight = 1 })
+		a.restart(func(o *Options) { o.InFlight = 1 })
 		if _, err := a.AppendEntriesPipeline("b", "b:1"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 			t.Errorf("without pipelines: %v", err)
 		}
@@ -366,11 +366,11 @@ func TestPipelineTrims(t *testing.T) {
 		b.disk.holds(1000)
 		b.raft(agree)
 		p := a.pipe()
-		r := a.request(entriesPerMessageMax + 10)
+		r := a.request(EntriesPerMessageMax + 10)
 		f, err := p.AppendEntries(r, new(raft.AppendEntriesResponse))
-		if err != nil || f.Error() != nil || len(r.Entries) != entriesPerMessageMax ||
-			a.match.of("b") != 10+entriesPerMessageMax {
-			t.Errorf("%v, %d entries left, match index %d", err, len(r.Entries), a.match.of("b"))
+		if err != nil || f.Error() != nil || len(r.Entries) != EntriesPerMessageMax ||
+			a.match.Of("b") != 10+EntriesPerMessageMax {
+			t.Errorf("%v, %d entries left, match index %d", err, len(r.Entries), a.match.Of("b"))
 		}
 		r = a.request(1)
 		r.Entries[0].Data = make([]byte, appendBodyMax)
@@ -429,10 +429,10 @@ func TestAnIdlePipelineSleeps(t *testing.T) {
 		r := a.request(0)
 		r.LeaderCommitIndex = r.PrevLogEntry
 		a.disk.holds(r.PrevLogEntry)
-		a.noteStored(r.PrevLogEntry)
+		a.NoteStored(r.PrevLogEntry)
 		p := a.pipe()
 		defer p.Close()
-		time.AfterFunc(announceEvery/2, func() { a.noteStored(r.PrevLogEntry + 1) })
+		time.AfterFunc(announceEvery/2, func() { a.NoteStored(r.PrevLogEntry + 1) })
 		for i, want := range []time.Duration{0, announceEvery / 2, 0} {
 			began, own := time.Now(), *r // the pipeline keeps each request
 			if _, err := p.AppendEntries(&own, new(raft.AppendEntriesResponse)); err != nil ||

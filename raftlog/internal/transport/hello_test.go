@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"bytes"
@@ -12,12 +12,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var testHello = hello{
+var testHello = Hello{
 	Cluster: [16]byte{1, 15: 16}, Incarnation: [16]byte{2, 15: 3}, Founding: true,
 	NodeID: "node-1", RaftAddr: "10.0.0.1:7001", HTTPAddr: "[::1]:7002",
-	HTTPSAddr: "[::1]:7003", Priority: -3, Version: 1<<16 | minorMembers,
-	Times: times{300 * time.Millisecond, 200 * time.Millisecond}, ClockMs: 1234,
-	Configuration: 17, Members: []incarnation{{"node-2", [16]byte{4}}, {"node-3", [16]byte{5}}},
+	HTTPSAddr: "[::1]:7003", Priority: -3, Version: 1<<16 | MinorMembers,
+	Times: Times{300 * time.Millisecond, 200 * time.Millisecond}, ClockMs: 1234,
+	Configuration: 17, Members: []Incarnation{{"node-2", [16]byte{4}}, {"node-3", [16]byte{5}}},
 }
 
 func TestNoHello(t *testing.T) {
@@ -25,9 +25,9 @@ func TestNoHello(t *testing.T) {
 	for name, body := range map[string][]byte{
 		"empty":       {},
 		"other magic": append([]byte("ayder-hb"), f.b[8:]...),
-		"no node id":  encodeHello(nil, &hello{Version: 1})[wireHeadBytes:],
+		"no node id":  encodeHello(nil, &Hello{Version: 1})[wireHeadBytes:],
 		"cut short":   f.b[:len(f.b)-1],
-		"long name":   encodeHello(nil, &hello{NodeID: strings.Repeat("x", textBytesMax+1)})[wireHeadBytes:],
+		"long name":   encodeHello(nil, &Hello{NodeID: strings.Repeat("x", textBytesMax+1)})[wireHeadBytes:],
 	} {
 		if h, err := decodeHello(body); !errors.Is(err, errMalformed) {
 			t.Errorf("%s: %+v, %v", name, h, err)
@@ -41,7 +41,7 @@ func TestHelloOfAnotherMinorVersion(t *testing.T) {
 	older.Version = 1 << 16
 	_, f := opened(t, encodeHello(nil, &older))
 	heard, err := decodeHello(f.b)
-	older.HTTPSAddr, older.Times, older.ClockMs, older.Configuration, older.Members = "", times{}, 0, 0, nil
+	older.HTTPSAddr, older.Times, older.ClockMs, older.Configuration, older.Members = "", Times{}, 0, 0, nil
 	if err != nil || !reflect.DeepEqual(heard, older) {
 		t.Errorf("of an older node: %+v, %v", heard, err)
 	}
@@ -55,9 +55,9 @@ func TestHelloOfAnotherMinorVersion(t *testing.T) {
 
 // TestWhoMaySpeak: refusals in both directions, each with its reason on both sides.
 func TestWhoMaySpeak(t *testing.T) {
-	self := func(o *transportOptions, change func(h *hello)) {
+	self := func(o *Options, change func(h *Hello)) {
 		before := o.Self
-		o.Self = func() hello {
+		o.Self = func() Hello {
 			h := before()
 			change(&h)
 			return h
@@ -65,8 +65,8 @@ func TestWhoMaySpeak(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name    string
-		here    func(o *transportOptions) // the dialing node
-		there   func(o *transportOptions)
+		here    func(o *Options) // the dialing node
+		there   func(o *Options)
 		as      raft.ServerID // whom the caller expects at b
 		refused string        // "": they speak
 		logsB   string        // the other node refuses
@@ -75,33 +75,33 @@ func TestWhoMaySpeak(t *testing.T) {
 		{name: "anybody", as: ""},
 		{
 			name: "another minor version", as: "b",
-			there: func(o *transportOptions) { self(o, func(h *hello) { h.Version = 1<<16 | 9 }) },
+			there: func(o *Options) { self(o, func(h *Hello) { h.Version = 1<<16 | 9 }) },
 		},
 		{
 			name: "another major version", as: "b",
 			refused: "speaks version 1.3, this node 2.0", logsB: "speaks version 1.3",
-			there: func(o *transportOptions) { self(o, func(h *hello) { h.Version = 2 << 16 }) },
+			there: func(o *Options) { self(o, func(h *Hello) { h.Version = 2 << 16 }) },
 		},
 		{
 			name: "the same name", as: "a", refused: `calls itself "a", which is this node's id`,
 			logsB: `calls itself "a"`,
-			there: func(o *transportOptions) { self(o, func(h *hello) { h.NodeID = "a" }) },
+			there: func(o *Options) { self(o, func(h *Hello) { h.NodeID = "a" }) },
 		},
 		{name: "another node", as: "c", refused: `the node there is "b", not "c"`},
 		{
 			name: "the other side refuses", as: "b", refused: "refused by the peer: refused: not you", logsB: "not you",
-			there: func(o *transportOptions) {
-				o.Accept = func(h hello) error { return fmt.Errorf("not you, %s with %d", h.NodeID, h.Priority) }
+			there: func(o *Options) {
+				o.Accept = func(h Hello) error { return fmt.Errorf("not you, %s with %d", h.NodeID, h.Priority) }
 			},
 		},
 		{
 			name: "this side refuses", as: "b", refused: "refused: not you",
-			here: func(o *transportOptions) { o.Accept = func(hello) error { return errors.New("not you") } },
+			here: func(o *Options) { o.Accept = func(Hello) error { return errors.New("not you") } },
 		},
 		{
 			name: "a name that nobody could read", as: "b", refused: "2000 bytes",
-			here: func(o *transportOptions) {
-				self(o, func(h *hello) { h.HTTPAddr = strings.Repeat("x", 2000) })
+			here: func(o *Options) {
+				self(o, func(h *Hello) { h.HTTPAddr = strings.Repeat("x", 2000) })
 			},
 		},
 	} {
@@ -138,10 +138,10 @@ func (n *wireNode) dialOnce(as raft.ServerID) (*outbound, error) {
 // TestAcceptHearsEverything that the peer says, on both sides.
 func TestAcceptHearsEverything(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
-		heard := make(map[string]hello)
+		heard := make(map[string]Hello)
 		for _, n := range nodes {
-			n.restart(func(o *transportOptions) {
-				o.Accept = func(peer hello) error {
+			n.restart(func(o *Options) {
+				o.Accept = func(peer Hello) error {
 					heard[n.id] = peer
 					return nil
 				}

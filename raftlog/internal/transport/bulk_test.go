@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ func (f shelved) Close() error {
 	return nil
 }
 
-func (s *shelf) open(peer hello, name string, offset int64) (io.ReadCloser, int64, error) {
+func (s *shelf) open(peer Hello, name string, offset int64) (io.ReadCloser, int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked = append(s.asked, fmt.Sprintf("%s: %s from %d", peer.NodeID, name, offset))
@@ -61,13 +61,13 @@ func onShelf(t *testing.T, fn func(t *testing.T, s *shelf, a, b *wireNode)) {
 		for i := range s.files["large"] {
 			s.files["large"][i] = byte(i * 7 / 5)
 		}
-		nodes[1].restart(func(o *transportOptions) { o.Bulk = s.open })
+		nodes[1].restart(func(o *Options) { o.Bulk = s.open })
 		fn(t, s, nodes[0], nodes[1])
 	})
 }
 
 func (n *wireNode) pulls(name string, offset int64) ([]byte, int64, error) {
-	r, size, err := n.pull(context.Background(), "b", "b:1", name, offset)
+	r, size, err := n.Pull(context.Background(), "b", "b:1", name, offset)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -93,7 +93,7 @@ func TestPull(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * travel)
-		if a.connections() != (connections{}) || b.connections() != (connections{}) || len(b.transport.streams) != 0 {
+		if a.connections() != (connections{}) || b.connections() != (connections{}) || len(b.Transport.pullSlots) != 0 {
 			t.Errorf("left behind: %+v, %+v", a.connections(), b.connections())
 		}
 		a.wantLines()
@@ -125,7 +125,7 @@ func TestPullThatIsRefused(t *testing.T) {
 		if _, _, err := a.pulls("small", 0); err == nil || !strings.Contains(err.Error(), "nothing to pull here") {
 			t.Errorf("from a node that serves nothing: %v", err)
 		}
-		if _, _, err := a.pull(t.Context(), "c", "c:1", "small", 0); err == nil {
+		if _, _, err := a.Pull(t.Context(), "c", "c:1", "small", 0); err == nil {
 			t.Error("from nobody")
 		}
 		if c := a.connections(); c != (connections{}) {
@@ -137,7 +137,7 @@ func TestPullThatIsRefused(t *testing.T) {
 // TestPullThatBreaks goes on where it stopped.
 func TestPullThatBreaks(t *testing.T) {
 	onShelf(t, func(t *testing.T, s *shelf, a, b *wireNode) {
-		r, size, err := a.pull(t.Context(), "b", "b:1", "large", 0)
+		r, size, err := a.Pull(t.Context(), "b", "b:1", "large", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestPullThatBreaks(t *testing.T) {
 			t.Errorf("%d of %d bytes arrived, %v", len(got)+len(rest), size, err)
 		}
 		got = append(got, rest...)
-		b.restart(func(o *transportOptions) { o.Bulk = s.open })
+		b.restart(func(o *Options) { o.Bulk = s.open })
 		rest, _, err = a.pulls("large", int64(len(got)))
 		if got = append(got, rest...); err != nil || !bytes.Equal(got, s.files["large"]) {
 			t.Errorf("%d bytes in the end, %v", len(got), err)
@@ -200,8 +200,8 @@ func TestPullsAreFew(t *testing.T) {
 		s.wrap = func(io.Reader) io.Reader { return repeat(7) }
 		s.files["large"] = make([]byte, 8<<20) // more than the network holds
 		var open []io.ReadCloser
-		for range bulkStreamsMax {
-			r, _, err := a.pull(t.Context(), "b", "b:1", "large", 0)
+		for range pullsMax {
+			r, _, err := a.Pull(t.Context(), "b", "b:1", "large", 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -218,7 +218,7 @@ func TestPullsAreFew(t *testing.T) {
 			t.Errorf("after one has ended: %v", err)
 		}
 		time.Sleep(2 * testTimeout)
-		if n := len(b.transport.streams); n != 0 {
+		if n := len(b.Transport.pullSlots); n != 0 {
 			t.Errorf("%d places are held by who does not listen", n)
 		}
 		for _, r := range open {
@@ -241,7 +241,7 @@ func TestPullEndsWithItsContext(t *testing.T) {
 			}))
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		r, _, err := a.pull(ctx, "b", "b:1", "large", 0)
+		r, _, err := a.Pull(ctx, "b", "b:1", "large", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -261,7 +261,7 @@ func TestPullEndsWithItsContext(t *testing.T) {
 		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
-		if _, _, err := a.pull(ctx, "b", "b:1", "small", 0); err == nil {
+		if _, _, err := a.Pull(ctx, "b", "b:1", "small", 0); err == nil {
 			t.Error("a context that has ended")
 		}
 		if c := a.connections(); c != (connections{}) {
@@ -291,7 +291,7 @@ func TestStreamsThatAreNone(t *testing.T) {
 			append(chunk("123"), seal(appendText(begin(nil, kindBroken), "why"))...), remoteError("why"),
 		},
 	} {
-		s := &stream{w: arrived(c.sent), left: 5, timeout: testTimeout}
+		s := &bulkTransfer{w: arrived(c.sent), left: 5, timeout: testTimeout}
 		if b, err := io.ReadAll(s); !errors.Is(err, c.want) {
 			t.Errorf("%s: %q, %v, expected %v", name, b, err, c.want)
 		}
@@ -299,7 +299,7 @@ func TestStreamsThatAreNone(t *testing.T) {
 			t.Errorf("%s, once more: %v", name, err)
 		}
 	}
-	s := &stream{w: arrived(append(chunk("12345"), chunk("")...)), left: 5, timeout: testTimeout}
+	s := &bulkTransfer{w: arrived(append(chunk("12345"), chunk("")...)), left: 5, timeout: testTimeout}
 	if err := iotest.TestReader(s, []byte("12345")); err != nil {
 		t.Error(err)
 	}
@@ -335,8 +335,8 @@ func TestInstallSnapshot(t *testing.T) {
 			string(seen.Configuration) != "members" || string(seen.ID) != "a" {
 			t.Errorf("%d bytes arrived, %+v", len(got), seen)
 		}
-		if a.match.of("b") != 50 || !a.agreedSince().IsZero() {
-			t.Errorf("match index %d, lease from %v", a.match.of("b"), a.agreedSince())
+		if a.match.Of("b") != 50 || !a.match.AgreedSince().IsZero() {
+			t.Errorf("match index %d, lease from %v", a.match.Of("b"), a.match.AgreedSince())
 		}
 		time.Sleep(10 * travel)
 		if a.connections() != (connections{}) || b.connections() != (connections{}) {
@@ -351,7 +351,7 @@ func TestInstallOfWhatIsThere(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
 		asked := uint64(0)
-		b.restart(func(o *transportOptions) {
+		b.restart(func(o *Options) {
 			o.Have = func(index uint64) bool {
 				asked = index
 				return true
@@ -362,8 +362,8 @@ func TestInstallOfWhatIsThere(t *testing.T) {
 		if err != nil || !resp.Success || resp.Term != 2 || asked != 50 {
 			t.Errorf("%+v, %v, asked for %d", resp, err, asked)
 		}
-		if a.match.of("b") != 50 || !a.agreedSince().IsZero() {
-			t.Errorf("match index %d, lease from %v", a.match.of("b"), a.agreedSince())
+		if a.match.Of("b") != 50 || !a.match.AgreedSince().IsZero() {
+			t.Errorf("match index %d, lease from %v", a.match.Of("b"), a.match.AgreedSince())
 		}
 		if _, err := a.installs(strings.NewReader("cut"), len(data)); err == nil {
 			t.Error("a stream that was cut is agreed to")
@@ -402,7 +402,7 @@ func TestInstallThatFails(t *testing.T) {
 					c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) || resp.Success {
 					t.Errorf("%+v, %v", resp, err)
 				}
-				if a.match.of("b") != 0 {
+				if a.match.Of("b") != 0 {
 					t.Error("it counted")
 				}
 				b.wantLines()

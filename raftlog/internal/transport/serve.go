@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -24,9 +24,9 @@ import (
 //
 // A malformed request closes its own connection only, since the bytes after it cannot be trusted. It is logged once.
 type inbound struct {
-	t      *transport
+	t      *Transport
 	wire   *wire
-	peer   hello
+	peer   Hello
 	record *peerRecord
 	gone   chan struct{} // closed by end
 	once   sync.Once
@@ -53,14 +53,14 @@ type pending struct {
 	offset   int64
 }
 
-func newInbound(t *transport, w *wire) *inbound {
+func newInbound(t *Transport, w *wire) *inbound {
 	return &inbound{
 		t: t, wire: w, gone: make(chan struct{}), deadline: time.NewTimer(t.o.Timeout),
 		response: make(chan raft.RPCResponse), pending: make(chan pending, answersMax),
 	}
 }
 
-func (t *transport) accept() {
+func (t *Transport) accept() {
 	pause := acceptRetryMin
 	for {
 		conn, err := t.o.Listener.Accept()
@@ -83,11 +83,11 @@ func (t *transport) accept() {
 }
 
 // startServing starts a connection's life.
-func (t *transport) startServing(conn net.Conn) {
+func (t *Transport) startServing(conn net.Conn) {
 	if !t.register(conn, true) {
 		if t.ctx.Err() == nil {
 			t.refusals.note(t.o.Logger, conn.RemoteAddr().String(),
-				fmt.Errorf("%w: %d connections are open", errRefused, inboundMax))
+				fmt.Errorf("%w: %d connections are open", ErrRefused, inboundMax))
 		}
 		return
 	}
@@ -96,7 +96,7 @@ func (t *transport) startServing(conn net.Conn) {
 	}
 }
 
-func (t *transport) serve(conn net.Conn) {
+func (t *Transport) serve(conn net.Conn) {
 	defer t.release(conn, true)
 	c := newInbound(t, newWire(conn))
 	defer c.deadline.Stop()
@@ -245,7 +245,7 @@ func (c *inbound) check(k kind, f *fields, h *raft.RPCHeader) error {
 	h.ID, h.Addr = c.name, c.name // not the message's memory, which the next one overwrites
 	if c.t.o.Recheck != nil {
 		if err := c.t.o.Recheck(&c.peer, k == kindAppend || k == kindInstall); err != nil {
-			return fmt.Errorf("%w: %w", errRefused, err)
+			return fmt.Errorf("%w: %w", ErrRefused, err)
 		}
 	}
 	return nil
@@ -258,7 +258,7 @@ func (c *inbound) dispatch(k kind, f *fields, h *raft.RPCHeader, request any) er
 	}
 	p := pending{kind: k + kindAppended - kindAppend, response: make(chan raft.RPCResponse, 1)}
 	defer c.startDeadline().Stop()
-	if err := c.t.refuse(k, h, request); err != nil {
+	if err := c.t.refuse(h, request); err != nil {
 		p.response <- raft.RPCResponse{Error: err}
 	} else if _, err := c.forward(raft.RPC{Command: request, RespChan: p.response}, nil); err != nil {
 		return err
@@ -266,19 +266,25 @@ func (c *inbound) dispatch(k kind, f *fields, h *raft.RPCHeader, request any) er
 	return c.enqueue(p)
 }
 
-// refuse answers in raft's place where it cannot know what this node had (heal.go).
-func (t *transport) refuse(k kind, from *raft.RPCHeader, request any) error {
-	switch {
-	case k != kindTimeoutNow:
-	case t.o.MayTakeOver != nil:
-		return t.o.MayTakeOver(string(from.ID))
-	default:
+// refuse responds to a vote or a TimeoutNow in raft's place, which cannot know what this node's log once had.
+func (t *Transport) refuse(from *raft.RPCHeader, request any) error {
+	switch r := request.(type) {
+	case *raft.RequestVoteRequest:
+		return t.mayElect(string(from.ID), r.LastLogIndex, r.LastLogTerm)
+	case *raft.RequestPreVoteRequest:
+		return t.mayElect(string(from.ID), r.LastLogIndex, r.LastLogTerm)
+	}
+	if t.o.MayTakeOver == nil {
 		return t.mayCampaign()
 	}
-	if end, ok := endOf(request); ok && t.o.MayElect != nil {
-		return t.o.MayElect(string(from.ID), end)
+	return t.o.MayTakeOver(string(from.ID))
+}
+
+func (t *Transport) mayElect(candidate string, lastIndex, lastTerm uint64) error {
+	if t.o.MayElect == nil {
+		return nil
 	}
-	return nil
+	return t.o.MayElect(candidate, lastIndex, lastTerm)
 }
 
 func (c *inbound) enqueue(p pending) error {
@@ -292,7 +298,7 @@ func (c *inbound) enqueue(p pending) error {
 	}
 }
 
-// install hands raft a snapshot to read. Raft reads the stream from this connection, so nothing else is read until raft
+// install hands raft a snapshot to read. Raft reads it from this connection, so nothing else is read until raft
 // has answered; what it left unread is skipped.
 func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 	if err := c.check(kindInstall, f, &r.RPCHeader); err != nil {
@@ -300,7 +306,7 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 	}
 	c.leads = true
 	c.t.match.observe(r.Term)
-	data := &stream{w: c.wire, left: r.Size, timeout: c.t.o.Timeout}
+	data := &bulkTransfer{w: c.wire, left: r.Size, timeout: c.t.o.Timeout}
 	if c.t.o.Have != nil && c.t.o.Have(r.LastLogIndex) {
 		return c.skipSnapshot(r, data)
 	}
@@ -321,7 +327,7 @@ func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
 
 // skipSnapshot agrees to a snapshot of what this node has applied already, without raft, which would replace its log:
 // the leader does not know that an earlier one was installed, because that ended with this program starting over.
-func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *stream) error {
+func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *bulkTransfer) error {
 	if err := data.drain(); err != nil {
 		return err
 	}
@@ -378,7 +384,7 @@ func (c *inbound) answer(p pending) error {
 	if appended && p.last == 0 {
 		c.out = binary.LittleEndian.AppendUint64(c.out, uint64(time.Now().UnixMilli()))
 		if c.t.o.Shortage != nil {
-			c.out = binary.LittleEndian.AppendUint64(c.out, uint64(c.t.o.Shortage()))
+			c.out = binary.LittleEndian.AppendUint64(c.out, c.t.o.Shortage())
 		}
 	}
 	return c.wire.send(c.out, time.Now().Add(c.t.o.Timeout))

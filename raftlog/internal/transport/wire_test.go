@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"bytes"
@@ -284,7 +284,7 @@ func TestNoMessage(t *testing.T) {
 func TestCountOfEntries(t *testing.T) {
 	request := &raft.AppendEntriesRequest{RPCHeader: testHeader}
 	b := encodeAppend(nil, request, 0)
-	for _, count := range []uint32{1, entriesPerMessageMax, entriesPerMessageMax + 1, 1<<32 - 1} {
+	for _, count := range []uint32{1, EntriesPerMessageMax, EntriesPerMessageMax + 1, 1<<32 - 1} {
 		binary.LittleEndian.PutUint32(b[len(b)-4:], count)
 		f, got := fields{b: b[wireHeadBytes:]}, new(raft.AppendEntriesRequest)
 		decodeAppend(&f, got)
@@ -362,10 +362,10 @@ func TestAllocations(t *testing.T) {
 			decodeAppend(&fields{b: body}, &a)
 		})
 	}
-	if one, many := decode(1), decode(entriesPerMessageMax); one != many || many > 4 {
-		t.Errorf("%v allocations for an entry, %v for %d", one, many, entriesPerMessageMax)
+	if one, many := decode(1), decode(EntriesPerMessageMax); one != many || many > 4 {
+		t.Errorf("%v allocations for an entry, %v for %d", one, many, EntriesPerMessageMax)
 	}
-	request := &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, entriesPerMessageMax)}
+	request := &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, EntriesPerMessageMax)}
 	var b []byte
 	if n := testing.AllocsPerRun(100, func() { b = seal(encodeAppend(b, request, 0)) }); n != 0 {
 		t.Errorf("%v allocations to encode", n)
@@ -392,8 +392,8 @@ func TestTrimEntries(t *testing.T) {
 		want    int
 	}{
 		{nil, 0},
-		{entries(1, entriesPerMessageMax), entriesPerMessageMax},
-		{entries(1, entriesPerMessageMax+1), entriesPerMessageMax},
+		{entries(1, EntriesPerMessageMax), EntriesPerMessageMax},
+		{entries(1, EntriesPerMessageMax+1), EntriesPerMessageMax},
 		{sized(appendBytesMax/2, appendBytesMax/2, 1), 2},
 		{sized(appendBytesMax, 0, 1), 2},
 		{sized(2*appendBytesMax, 1), 1},

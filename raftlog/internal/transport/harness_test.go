@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -48,7 +48,7 @@ func onNet(t *testing.T, count int, fn func(t *testing.T, nodes ...*wireNode)) {
 
 // wireNode is a transport, a scripted raft and a scripted disk.
 type wireNode struct {
-	*transport
+	*Transport
 	t       *testing.T
 	network *simnet.Network
 	host    *simnet.Host
@@ -56,7 +56,7 @@ type wireNode struct {
 	disk    *scriptedDisk
 	lines   *logLines
 	gone    chan raft.ServerID // what OnPeerGone was told
-	opts    transportOptions
+	opts    Options
 }
 
 func newWireNode(t *testing.T, network *simnet.Network, id string, count int) *wireNode {
@@ -68,9 +68,9 @@ func newWireNode(t *testing.T, network *simnet.Network, id string, count int) *w
 	for i := range count {
 		voters = append(voters, raft.ServerID(rune('a'+i)))
 	}
-	n.opts = transportOptions{
-		Self: func() hello {
-			return hello{
+	n.opts = Options{
+		Self: func() Hello {
+			return Hello{
 				Cluster: [16]byte{7}, NodeID: id, RaftAddr: id + ":1",
 				HTTPAddr: id + ":2", Priority: 5, Version: 1<<16 | 3,
 			}
@@ -86,7 +86,7 @@ func newWireNode(t *testing.T, network *simnet.Network, id string, count int) *w
 }
 
 // boot starts the node's process, again if it was stopped; change may alter its options.
-func (n *wireNode) boot(change func(o *transportOptions)) {
+func (n *wireNode) boot(change func(o *Options)) {
 	n.t.Helper()
 	n.host = n.network.Boot(n.id)
 	ln, err := n.host.Listen(n.id + ":1")
@@ -98,11 +98,11 @@ func (n *wireNode) boot(change func(o *transportOptions)) {
 	if change != nil {
 		change(&o)
 	}
-	n.transport = newTransport(o)
+	n.Transport = New(o)
 }
 
 // restart is boot after stop.
-func (n *wireNode) restart(change func(o *transportOptions)) {
+func (n *wireNode) restart(change func(o *Options)) {
 	n.t.Helper()
 	n.stop()
 	n.disk.reopen()
@@ -156,7 +156,7 @@ func entries(from uint64, count int) []*raft.Log {
 // connections counts a transport's.
 type connections struct{ open, inbound, idle, pipelines int }
 
-func (t *transport) connections() connections {
+func (t *Transport) connections() connections {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := connections{open: len(t.open), inbound: t.inbound, pipelines: len(t.pipes)}
@@ -185,7 +185,7 @@ func (n *wireNode) appendTo(peer string, a *raft.AppendEntriesRequest) (*raft.Ap
 	return resp, err
 }
 
-// later runs f on a goroutine; ended tells whether it has returned, once all goroutines rest.
+// later runs f on a goroutine; ended reports whether it has returned, once all goroutines rest.
 func later(f func()) (ended func() bool) {
 	done := make(chan struct{})
 	go func() {

@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"bytes"
@@ -222,7 +222,7 @@ func TestAddressThatChangedHands(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp := new(raft.AppendEntriesResponse)
-		if err := a.AppendEntries("c", "b:1", a.beats(), resp); !errors.Is(err, errRefused) || resp.Success {
+		if err := a.AppendEntries("c", "b:1", a.beats(), resp); !errors.Is(err, ErrRefused) || resp.Success {
 			t.Errorf("b answered for c: %v", err)
 		}
 	})
@@ -242,7 +242,7 @@ func TestDeadlines(t *testing.T) {
 			"vote": {func() error {
 				return a.RequestVote("b", "b:1", &raft.RequestVoteRequest{RPCHeader: a.header()},
 					new(raft.RequestVoteResponse))
-			}, beatTimeoutMax + slackMax},
+			}, beatTimeoutMax + VoteSyncMax},
 			"pre-vote": {func() error {
 				return a.RequestPreVote("b", "b:1", &raft.RequestPreVoteRequest{RPCHeader: a.header()},
 					new(raft.RequestPreVoteResponse))
@@ -325,8 +325,8 @@ func TestPeerGone(t *testing.T) {
 func TestPeerGoneMayTakeLong(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
-		b.restart(func(o *transportOptions) {
-			o.OnPeerGone = func(raft.ServerID, bool) { b.injectTimeoutNow() }
+		b.restart(func(o *Options) {
+			o.OnPeerGone = func(raft.ServerID, bool) { b.InjectTimeoutNow() }
 		})
 		b.SetHeartbeatHandler(agree)
 		if _, err := a.appendTo("b", a.beats()); err != nil {
@@ -391,7 +391,7 @@ func (l *failingListener) Accept() (net.Conn, error) {
 func TestAcceptThatFails(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
-		b.restart(func(o *transportOptions) { o.Listener = &failingListener{o.Listener, 4} })
+		b.restart(func(o *Options) { o.Listener = &failingListener{o.Listener, 4} })
 		b.SetHeartbeatHandler(agree)
 		start := time.Now()
 		if _, err := a.appendTo("b", a.beats()); err != nil {
@@ -401,7 +401,7 @@ func TestAcceptThatFails(t *testing.T) {
 			t.Errorf("%v, the pauses alone take %v", took, want)
 		}
 		b.wantLines("too many open files", "too many open files", "too many open files", "too many open files")
-		b.restart(func(o *transportOptions) { o.Listener = &failingListener{o.Listener, 1 << 30} })
+		b.restart(func(o *Options) { o.Listener = &failingListener{o.Listener, 1 << 30} })
 		time.Sleep(time.Second) // and Close ends it
 	})
 }
@@ -410,12 +410,12 @@ func TestAcceptThatFails(t *testing.T) {
 func TestManyPeers(t *testing.T) {
 	b := peerTable{epoch: time.Now()}
 	var connected outbound
-	b.connected(hello{NodeID: "connected"})
-	for i := range 10 * peersKept {
+	b.connected(Hello{NodeID: "connected"})
+	for i := range 10 * PeersKept {
 		var c outbound
-		b.disconnected(b.connected(hello{NodeID: strings.Repeat("x", i+1)}), &c.gone)
+		b.disconnected(b.connected(Hello{NodeID: strings.Repeat("x", i+1)}), &c.gone)
 	}
-	if len(b.peers) != peersKept || b.peers["connected"] == nil {
+	if len(b.peers) != PeersKept || b.peers["connected"] == nil {
 		t.Errorf("%d peers, connected one kept: %v", len(b.peers), b.peers["connected"] != nil)
 	}
 	b.disconnected(b.peers["connected"], &connected.gone)
@@ -460,7 +460,7 @@ func TestRefusalsAreLoggedOnce(t *testing.T) {
 func TestGivenUpRequestsDoNotGather(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
-		a.restart(func(o *transportOptions) {
+		a.restart(func(o *Options) {
 			o.Member = func(raft.ServerID, raft.ServerAddress) bool { return true }
 		})
 		ended := later(func() { _, _ = a.appendTo("b", a.request(1)) })

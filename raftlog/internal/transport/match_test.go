@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"math/rand/v2"
@@ -12,7 +12,7 @@ import (
 
 // matchTable is a table with a local disk and voters that the test sets.
 type matchTable struct {
-	*matches
+	*Matches
 	disk   atomic.Uint64
 	list   []raft.ServerID
 	asked  int // how often the voters were
@@ -22,8 +22,8 @@ type matchTable struct {
 
 func newMatchTable(voters ...raft.ServerID) *matchTable {
 	m := &matchTable{list: voters, closed: make(chan struct{})}
-	m.matches = newMatches(&transportOptions{
-		Self:         func() hello { return hello{NodeID: "a"} },
+	m.Matches = newMatches(&Options{
+		Self:         func() Hello { return Hello{NodeID: "a"} },
 		LocalDurable: func() uint64 { return m.disk.Load() },
 		Voters: func() []raft.ServerID {
 			m.asked++
@@ -36,7 +36,7 @@ func newMatchTable(voters ...raft.ServerID) *matchTable {
 
 func (m *matchTable) holds(index uint64) {
 	m.disk.Store(index)
-	m.noteLocal()
+	m.NoteLocal()
 }
 
 func TestSafe(t *testing.T) {
@@ -66,9 +66,9 @@ func TestSafe(t *testing.T) {
 		for id, index := range c.held {
 			m.answered(id, 2, time.Now(), index)
 		}
-		if m.safe() != c.safe || m.everywhere() != c.everywhere {
+		if m.Safe() != c.safe || m.Everywhere() != c.everywhere {
 			t.Errorf("%v, here %d, %v: safe %d, everywhere %d, expected %d, %d",
-				c.voters, c.disk, c.held, m.safe(), m.everywhere(), c.safe, c.everywhere)
+				c.voters, c.disk, c.held, m.Safe(), m.Everywhere(), c.safe, c.everywhere)
 		}
 	}
 }
@@ -85,15 +85,15 @@ func TestSafeAgainstItsDefinition(t *testing.T) {
 		}
 		majority := uint64(0)
 		for index := range uint64(6) {
-			if 2*m.holders(index) > len(m.list) {
+			if 2*m.Holders(index) > len(m.list) {
 				majority = index
 			}
-			if (m.holders(index) == len(m.list)) != (index <= m.everywhere()) {
-				t.Fatalf("%d holders of %d, everywhere %d", m.holders(index), index, m.everywhere())
+			if (m.Holders(index) == len(m.list)) != (index <= m.Everywhere()) {
+				t.Fatalf("%d holders of %d, everywhere %d", m.Holders(index), index, m.Everywhere())
 			}
 		}
-		if want := max(m.disk.Load(), majority); m.safe() != want {
-			t.Fatalf("voters %v, here %d, %v: safe %d, expected %d", m.list, m.disk.Load(), m.peers, m.safe(), want)
+		if want := max(m.disk.Load(), majority); m.Safe() != want {
+			t.Fatalf("voters %v, here %d, %v: safe %d, expected %d", m.list, m.disk.Load(), m.peers, m.Safe(), want)
 		}
 	}
 }
@@ -103,28 +103,28 @@ func TestMatchOfAnOlderTerm(t *testing.T) {
 	m := newMatchTable("a", "b", "c")
 	m.answered("b", 2, time.Now(), 9)
 	m.answered("c", 2, time.Now(), 9)
-	if m.safe() != 9 {
-		t.Fatalf("safe %d", m.safe())
+	if m.Safe() != 9 {
+		t.Fatalf("safe %d", m.Safe())
 	}
 	m.observe(2)
 	m.observe(1)
-	if m.safe() != 9 {
+	if m.Safe() != 9 {
 		t.Error("the same term emptied the table")
 	}
 	m.observe(3)
-	if m.safe() != 0 || m.of("b") != 0 || m.everywhere() != 0 {
-		t.Errorf("safe %d, b holds %d in a new term", m.safe(), m.of("b"))
+	if m.Safe() != 0 || m.Of("b") != 0 || m.Everywhere() != 0 {
+		t.Errorf("safe %d, b holds %d in a new term", m.Safe(), m.Of("b"))
 	}
 	m.answered("b", 2, time.Now(), 9)
 	m.answered("c", 2, time.Now(), 9)
-	if m.safe() != 0 || !m.agreedSince().IsZero() {
-		t.Errorf("safe %d after answers of an older term", m.safe())
+	if m.Safe() != 0 || !m.AgreedSince().IsZero() {
+		t.Errorf("safe %d after answers of an older term", m.Safe())
 	}
 	m.answered("b", 3, time.Now(), 4)
 	m.answered("b", 3, time.Now(), 2) // late
 	m.answered("c", 4, time.Now(), 1)
-	if m.of("b") != 0 || m.of("c") != 1 {
-		t.Errorf("b holds %d, c %d", m.of("b"), m.of("c"))
+	if m.Of("b") != 0 || m.Of("c") != 1 {
+		t.Errorf("b holds %d, c %d", m.Of("b"), m.Of("c"))
 	}
 }
 
@@ -136,8 +136,8 @@ func TestSafeDoesNotGoBack(t *testing.T) {
 	m.list = append(m.list, "d")
 	m.holds(1)
 	m.answered("b", 2, time.Now(), 10)
-	if m.safe() != 9 {
-		t.Errorf("safe %d", m.safe())
+	if m.Safe() != 9 {
+		t.Errorf("safe %d", m.Safe())
 	}
 }
 
@@ -146,8 +146,8 @@ func TestVotersAreNotAskedOnAFollower(t *testing.T) {
 	m := newMatchTable("a")
 	m.observe(5)
 	m.holds(3)
-	if m.asked != 0 || m.steps != 1 || m.safe() != 3 {
-		t.Errorf("asked %d times, %d steps, safe %d", m.asked, m.steps, m.safe())
+	if m.asked != 0 || m.steps != 1 || m.Safe() != 3 {
+		t.Errorf("asked %d times, %d steps, safe %d", m.asked, m.steps, m.Safe())
 	}
 }
 
@@ -163,7 +163,7 @@ func TestProgressIsTold(t *testing.T) {
 		{func() { m.answered("b", 2, time.Now(), 5) }, 1},
 		{func() { m.answered("b", 1, time.Now(), 9) }, 1},
 		{func() { m.answered("c", 2, time.Now(), 3) }, 2},
-		{m.noteLocal, 3},
+		{m.NoteLocal, 3},
 	} {
 		if c.step(); m.steps != c.want {
 			t.Errorf("step %d: told %d times, expected %d", i, m.steps, c.want)
@@ -184,7 +184,7 @@ func TestWaitSafe(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := newMatchTable("a", "b", "c")
 			ended := later(func() {
-				if !m.waitSafe(10) {
+				if !m.WaitSafe(10) {
 					t.Errorf("%s: false", name)
 				}
 			})
@@ -194,21 +194,21 @@ func TestWaitSafe(t *testing.T) {
 				t.Errorf("%s: 10 is said to be safe, 9 is", name)
 			}
 			if step(m); !ended() {
-				t.Errorf("%s: it still waits, safe %d", name, m.safe())
+				t.Errorf("%s: it still waits, safe %d", name, m.Safe())
 			}
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
 		m := newMatchTable("a", "b", "c")
 		ended := later(func() {
-			if m.waitSafe(10) {
+			if m.WaitSafe(10) {
 				t.Error("true at the end")
 			}
 		})
 		if close(m.closed); !ended() {
 			t.Error("it outlives the transport")
 		}
-		if m.disk.Store(10); !m.waitSafe(10) {
+		if m.disk.Store(10); !m.WaitSafe(10) {
 			t.Error("what is safe needs no waiting")
 		}
 	})
@@ -238,13 +238,13 @@ func TestLeaseStart(t *testing.T) {
 			m.answered(id, 2, at(s), 0)
 			m.answered(id, 2, at(s-1), 0) // a late answer to an earlier question
 		}
-		got := m.agreedSince()
+		got := m.AgreedSince()
 		if c.want < 0 != got.IsZero() || c.want >= 0 && !got.Equal(at(c.want)) {
 			t.Errorf("%v, %v: got %v", c.voters, c.sent, got.Sub(base))
 		}
 	}
 	alone := newMatchTable("a")
-	if time.Since(alone.agreedSince()) > time.Minute {
+	if time.Since(alone.AgreedSince()) > time.Minute {
 		t.Error("a lonely voter needs nobody")
 	}
 }
@@ -256,11 +256,11 @@ func TestVoidLease(t *testing.T) {
 	m.answered("b", 2, time.Now(), 0)
 	m.voidLease()
 	m.answered("b", 2, time.Now(), 5)
-	if !m.leaseEnd().IsZero() {
+	if !m.LeaseEnd().IsZero() {
 		t.Error("the lease came back in the same term")
 	}
 	m.answered("b", 3, time.Now(), 0)
-	if m.leaseEnd().IsZero() {
+	if m.LeaseEnd().IsZero() {
 		t.Error("no lease in the next term")
 	}
 }
@@ -270,7 +270,63 @@ func TestLeaseCostsNothing(t *testing.T) {
 	m := newMatchTable("a", "b", "c")
 	m.lease = func(raft.ServerID) time.Duration { return time.Second }
 	m.answered("b", 2, time.Now(), 0)
-	if n := testing.AllocsPerRun(100, func() { _, _, _ = m.agreedSince(), m.leaseEnd(), m.safe() }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { _, _, _ = m.AgreedSince(), m.LeaseEnd(), m.Safe() }); n != 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// The end of the lease is that of the promise which completes a majority.
+func TestTheEndOfTheLease(t *testing.T) {
+	const ms = time.Millisecond
+	base := time.Now()
+	for _, c := range []struct {
+		lengths map[raft.ServerID]time.Duration
+		sent    map[raft.ServerID]time.Duration // after base
+		voters  []raft.ServerID
+		want    time.Duration // -1: none
+	}{
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 200 * ms},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			207 * ms,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 20 * ms},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			205 * ms,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "c": 20 * ms},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			27 * ms,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15},
+			map[raft.ServerID]time.Duration{"b": 5 * ms, "c": 7 * ms},
+			[]raft.ServerID{"a", "b", "c"},
+			-1,
+		},
+		{
+			map[raft.ServerID]time.Duration{"a": 1e15, "b": 200 * ms, "c": 200 * ms},
+			nil,
+			[]raft.ServerID{"a", "b", "c"},
+			-1,
+		},
+	} {
+		m := newMatchTable(c.voters...)
+		m.lease = func(id raft.ServerID) time.Duration { return c.lengths[id] }
+		for id, after := range c.sent {
+			m.answered(id, 2, base.Add(after), 0)
+		}
+		got := m.LeaseEnd()
+		if c.want < 0 != got.IsZero() || c.want >= 0 && !got.Equal(base.Add(c.want)) {
+			t.Errorf("%v %v: %v", c.lengths, c.sent, got.Sub(base))
+		}
+		if m.voidLease(); !m.LeaseEnd().IsZero() {
+			t.Error("a void lease has an end")
+		}
 	}
 }

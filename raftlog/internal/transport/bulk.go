@@ -1,4 +1,4 @@
-package raftlog
+package transport
 
 import (
 	"context"
@@ -6,22 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// Streams carry data that is too large for one message. A stream is a series of chunks, each with a crc like any
+// A bulk transfer carries data that is too large for one message. It is a series of chunks, each with a crc like any
 // message, ending in an empty chunk so that truncation is always detected. A sender that fails midway sends the reason.
-// There is no flow control beyond TCP's, because a stream has its own connection.
+// There is no flow control beyond TCP's, because a transfer has its own connection.
 //
-// Streams are used for raft's InstallSnapshot and for bulk pulls. With a pull, a node fetches another node's file (a
-// checkpoint or segment) by name, from any offset, so an interrupted pull can resume. A pull is a separate exchange:
+// Transfers serve raft's InstallSnapshot, and pulls. With a pull, a node fetches another node's file (a checkpoint or
+// segment) by name, from any offset, so an interrupted pull can resume. A pull is a separate exchange:
 //
-//	pull:    | offset 8 | name text                     answer: | error text | size of the whole 8 |, then the stream
+//	pull:    | offset 8 | name text          answer: | error text | size of the whole 8 |, then the transfer
 
-// sendStream sends size bytes of r. buf is memory for a chunk, given back. Every chunk has timeout to be taken.
-func sendStream(w *wire, buf []byte, r io.Reader, size int64, timeout time.Duration) ([]byte, error) {
+// sendBulk sends size bytes of r. buf is memory for a chunk, given back. Every chunk has timeout to be taken.
+func sendBulk(w *wire, buf []byte, r io.Reader, size int64, timeout time.Duration) ([]byte, error) {
 	for size > 0 {
 		n := int(min(size, pieceBytes))
 		buf = begin(buf, kindChunk)
@@ -41,8 +42,8 @@ func sendStream(w *wire, buf []byte, r io.Reader, size int64, timeout time.Durat
 	return buf, w.send(begin(buf, kindChunk), time.Now().Add(timeout))
 }
 
-// stream reads what sendStream sends: exactly left bytes, then io.EOF. Each chunk has timeout to arrive.
-type stream struct {
+// bulkTransfer reads what sendBulk sends: exactly left bytes, then io.EOF. Each chunk has timeout to arrive.
+type bulkTransfer struct {
 	w       *wire
 	left    int64
 	timeout time.Duration
@@ -50,7 +51,7 @@ type stream struct {
 	err     error // io.EOF: the end was seen
 }
 
-func (s *stream) Read(p []byte) (int, error) {
+func (s *bulkTransfer) Read(p []byte) (int, error) {
 	for len(s.chunk) == 0 {
 		if s.err == nil {
 			s.err = s.next()
@@ -65,7 +66,7 @@ func (s *stream) Read(p []byte) (int, error) {
 }
 
 // next receives a chunk that is not empty, or says why there is none.
-func (s *stream) next() error {
+func (s *bulkTransfer) next() error {
 	k, body, err := s.w.receiveBy(time.Now().Add(s.timeout), anyBody)
 	switch {
 	case errors.Is(err, io.EOF):
@@ -86,8 +87,8 @@ func (s *stream) next() error {
 	return io.EOF
 }
 
-// drain reads to the end, so that the next message can be read. An error that the stream itself brought is none.
-func (s *stream) drain() error {
+// drain reads to the end, so that the next message can be read. It ignores an error that the sender reported.
+func (s *bulkTransfer) drain() error {
 	for s.err == nil {
 		s.chunk = nil
 		s.err = s.next()
@@ -101,9 +102,9 @@ func (s *stream) drain() error {
 
 // pulled is a bulk pull under way. Close ends it, at any time.
 type pulled struct {
-	stream
+	bulkTransfer
 	c            *outbound
-	t            *transport
+	t            *Transport
 	stopWatching func() bool // takes the context's hand off the connection
 }
 
@@ -113,9 +114,9 @@ func (p *pulled) Close() error {
 	return nil
 }
 
-// pull opens the named thing of the node id at an offset. size is that of the whole; the reader gives what follows
+// Pull opens the named thing of the node id at an offset. size is that of the whole; the reader gives what follows
 // offset and then io.EOF, or an error if that is not all. The end of ctx ends the pull.
-func (t *transport) pull(
+func (t *Transport) Pull(
 	ctx context.Context, id raft.ServerID, addr, name string, offset int64,
 ) (io.ReadCloser, int64, error) {
 	if len(name) > textBytesMax {
@@ -132,7 +133,7 @@ func (t *transport) pull(
 		t.disconnect(c)
 		return nil, 0, fmt.Errorf("raftlog: pull %s from %s: %w", name, addr, err)
 	}
-	return &pulled{stream{w: c.wire, left: size - offset, timeout: t.o.Timeout}, c, t, forget}, size, nil
+	return &pulled{bulkTransfer{w: c.wire, left: size - offset, timeout: t.o.Timeout}, c, t, forget}, size, nil
 }
 
 func askPull(w *wire, name string, offset int64, deadline time.Time) (size int64, err error) {
@@ -154,14 +155,20 @@ func askPull(w *wire, name string, offset int64, deadline time.Time) (size int64
 // pullsBusy is in the answer to a pull that may be tried again.
 const pullsBusy = "pulls are under way, no more"
 
+// Declined reports whether a pull failed because the peer cannot give what was asked for, so that a retry is useless.
+func Declined(err error) bool {
+	var remote remoteError
+	return errors.As(err, &remote) && !strings.Contains(err.Error(), pullsBusy)
+}
+
 // servePull answers a pull, on the goroutine that answers this connection.
 func (c *inbound) servePull(name string, offset int64) error {
 	t := c.t
 	select {
-	case t.streams <- struct{}{}:
-		defer func() { <-t.streams }()
+	case t.pullSlots <- struct{}{}:
+		defer func() { <-t.pullSlots }()
 	default:
-		return c.answerPull(0, fmt.Errorf("%d %s", bulkStreamsMax, pullsBusy))
+		return c.answerPull(0, fmt.Errorf("%d %s", pullsMax, pullsBusy))
 	}
 	if t.o.Bulk == nil {
 		return c.answerPull(0, errors.New("nothing to pull here"))
@@ -177,7 +184,7 @@ func (c *inbound) servePull(name string, offset int64) error {
 	if err := c.answerPull(size, nil); err != nil {
 		return err
 	}
-	c.out, err = sendStream(c.wire, c.out, r, size-offset, t.o.Timeout)
+	c.out, err = sendBulk(c.wire, c.out, r, size-offset, t.o.Timeout)
 	return err
 }
 

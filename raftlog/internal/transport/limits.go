@@ -1,0 +1,44 @@
+package transport
+
+import (
+	"time"
+
+	"ayder/internal/record"
+)
+
+// Limits that a node shares with its transport.
+const (
+	EntriesPerMessageMax = 64              // entries in one AppendEntries
+	PeersKept            = 64              // nodes that are remembered; anybody can say hello under a new name
+	VoteSyncMax          = 2 * time.Second // for a voter to write its vote to disk
+)
+
+// Limits that only the transport knows.
+const (
+	appendBytesMax     = 4 << 20                       // entries of one AppendEntries; a larger entry travels alone
+	appendBodyMax      = record.FrameBytesMax + 64<<10 // body of an AppendEntries
+	smallBodyMax       = 16 << 10                      // body of a hello, a vote, an answer
+	installBodyMax     = 1 << 20                       // body of an InstallSnapshot: it carries a configuration
+	chunkBytes         = 256 << 10                     // of a bulk transfer, in one message, at most
+	pieceBytes         = 64 << 10                      // sent at a time: what a slow link must take within a timeout
+	textBytesMax       = 1 << 10                       // a node's id, an address, a name, an error
+	encodeBytesKept    = appendBytesMax + 1<<20        // an encode buffer that grew beyond it is not kept
+	receiveBufferBytes = 64 << 10                      // read ahead of one connection
+	answersMax         = 128                           // requests of one connection that were taken and not answered
+	inboundMax         = 256                           // connections that others opened
+	idlePerPeer        = 3                             // connections to one address kept for the next call
+	pullsMax           = 4                             // bulk pulls served at a time
+	refusalsKept       = 64                            // refusals remembered, so that one is logged once
+	refusalLogEvery    = 10 * time.Second              // the same one again
+	forwardTimeouts    = 2                             // call timeouts that a request waits for raft
+	overtakePause      = 10 * time.Millisecond         // before a heartbeat asks again whether it may overtake
+	announceEvery      = time.Second                   // what a follower knows already is said again after
+	retryPause         = 100 * time.Millisecond        // between attempts to send entries to a node that is away
+	beatTimeoutMax     = time.Second                   // an answer to a heartbeat or a pre-vote: later it is of no use
+	acceptRetryMin     = 5 * time.Millisecond          // after a failed accept; doubled each time
+	acceptRetryMax     = time.Second                   //
+	closeWait          = 5 * time.Second               // Close waits as long for answers that wait for the disk
+	helloTimeoutMax    = 5 * time.Second               // handshakes of a connection, its TLS included
+	rpcTimeoutDefault  = 10 * time.Second
+	inFlightDefault    = 4
+)

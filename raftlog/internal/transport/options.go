@@ -1,0 +1,90 @@
+package transport
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Options configure a Transport. All functions are called on goroutines of the transport or of raft.
+type Options struct {
+	Listener net.Listener // plain, or crypto/tls's
+	Dial     func(ctx context.Context, addr string) (net.Conn, error)
+	// Self is what this node says of itself now. Its NodeID never changes.
+	Self func() Hello
+	// Accept refuses a peer; nil accepts all. Concurrent calls happen. May block for a while (a handshake's deadline).
+	Accept func(peer Hello) error
+	// Recheck refuses a request of a peer that Accept took: this node may have joined another cluster since. entries:
+	// it brings some. Must not block. Nil: never.
+	Recheck func(peer *Hello, entries bool) error
+	// LocalDurable is the index up to which this node's disk holds the log. Must not block.
+	LocalDurable func() uint64
+	// WaitDurable waits until this node's disk holds index; false: it never will. It must end when the log is closed.
+	WaitDurable  func(index uint64) bool
+	ParallelSync bool // R2
+	// Voters of the latest configuration, this node included if it is one. Called often: cheap, and must not block. It
+	// is not called before a peer has answered this node's first AppendEntries, except by the methods of Matches.
+	Voters func() []raft.ServerID
+	// MayElect refuses a vote for a candidate whose log ends there, MayCampaign this node's own candidacy. Must not
+	// block. Nil: raft alone decides.
+	MayElect    func(candidate string, lastIndex, lastTerm uint64) error
+	MayCampaign func() error
+	// MayTakeOver refuses an order to stand for election that a node has given. Must not block. Nil: like MayCampaign.
+	MayTakeOver func(id string) error
+	// Lease is for how long a lease may count on what a voter, this node included, agreed to. Must not block. Nil: not
+	// at all.
+	Lease func(id raft.ServerID) time.Duration
+	// Member reports whether the latest configuration has a node at an address, with a vote or without. Must not block.
+	// Nil: what cannot be sent to a node is not sent again.
+	Member func(id raft.ServerID, addr raft.ServerAddress) bool
+	// Addresses are where a node may be besides the address that the configuration has for it, host:port, likeliest
+	// first; empty ones are passed over. Must not block. Nil: nobody knows better.
+	Addresses func(id raft.ServerID) []string
+	// MayOvertake reports whether a heartbeat may be handled while raft's goroutine is inside a leader's request. Must
+	// not block. Nil: the handler takes all heartbeats, whatever that goroutine does.
+	MayOvertake func(from raft.ServerID, term uint64) bool
+	// Leader is told at every heartbeat what the node that leads has said of itself. Must not block. May be nil.
+	Leader func(h *Hello)
+	// Clock is told what a peer's clock shows, in Unix milliseconds. Must not block. May be nil.
+	Clock func(id raft.ServerID, ms uint64)
+	// Shortage goes with answers to heartbeats, to the leader's OnShortage; OfferBytes with heartbeats, to the
+	// followers' OnOfferBytes. An older version says nothing, which counts as 0. None may block; each may be nil.
+	Shortage     func() uint64
+	OnShortage   func(id raft.ServerID, level uint64)
+	OfferBytes   func() int64
+	OnOfferBytes func(commit uint64, bytes int64)
+	// Committed is the commit index that others may be told. Must not block. Nil: heartbeats do not tell it.
+	Committed func() uint64
+	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
+	// offers a snapshot is always sent it.
+	Entry func(index uint64, l *raft.Log) error
+	// Have reports whether this node has applied index: a snapshot up to there is agreed to and not installed. Nil: never.
+	Have func(index uint64) bool
+	// OnPeerGone is told, once per connection, that one broke on which a node had sent AppendEntries. It may block
+	// until the node is stopped. closed: the peer's machine said so, as it does when a process ends; no firewall does.
+	// May be nil.
+	OnPeerGone func(id raft.ServerID, closed bool)
+	// OnProgress is told that Safe or Everywhere may have grown. Must not block. May be nil.
+	OnProgress func()
+	// Bulk opens what another node pulls, at an offset; size is that of the whole. Nil: nothing is served.
+	Bulk     func(peer Hello, name string, offset int64) (r io.ReadCloser, size int64, err error)
+	Timeout  time.Duration // of a call, and of each chunk of a transfer; 0: rpcTimeoutDefault
+	InFlight int           // requests of a pipeline under way; 0: inFlightDefault, 1: no pipelines
+	Logger   *slog.Logger  // nil: silent
+}
+
+func (o *Options) complete() {
+	if o.Timeout == 0 {
+		o.Timeout = rpcTimeoutDefault
+	}
+	if o.InFlight == 0 {
+		o.InFlight = inFlightDefault
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+}

@@ -1,0 +1,407 @@
+package transport
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// ErrStopped means that the transport was closed.
+var ErrStopped = errors.New("the node is stopping")
+
+// Transport implements raft.Transport, raft.WithPreVote and raft.WithClose.
+type Transport struct {
+	o         Options
+	match     *Matches
+	peerTable peerTable
+	refusals  refusalLog
+	consume   chan raft.RPC
+	inside    chan struct{}                  // a token, while raft handles a leader's request (forward.go)
+	beat      atomic.Pointer[func(raft.RPC)] // set by raft when it starts
+	pullSlots chan struct{}                  // one element per pull being served
+	ctx       context.Context                // ends with Close
+	cancel    context.CancelFunc
+
+	stored       atomic.Uint64 // the last index that this process has placed in the log
+	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
+	commitKnown  atomic.Bool   // since this start a heartbeat has told it, or came from a leader whose version does not
+
+	mu           sync.Mutex // never held while anything waits
+	closed       bool
+	running      sync.WaitGroup // started under mu while not closed
+	open         map[net.Conn]struct{}
+	inbound      int // of them
+	idle         map[raft.ServerAddress][]*outbound
+	pipes        map[*pipeline]struct{}
+	dialFailures map[raft.ServerID]int // how often a node was not found: which of its places is next
+}
+
+var (
+	_ raft.Transport   = (*Transport)(nil)
+	_ raft.WithPreVote = (*Transport)(nil)
+	_ raft.WithClose   = (*Transport)(nil)
+)
+
+// New returns a transport, which accepts connections at once.
+func New(o Options) *Transport {
+	o.complete()
+	t := &Transport{
+		o: o, consume: make(chan raft.RPC), inside: make(chan struct{}),
+		pullSlots: make(chan struct{}, pullsMax),
+		open:      make(map[net.Conn]struct{}), idle: make(map[raft.ServerAddress][]*outbound),
+		pipes: make(map[*pipeline]struct{}), dialFailures: make(map[raft.ServerID]int),
+	}
+	t.peerTable.epoch = time.Now()
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.match = newMatches(&t.o, t.ctx.Done())
+	t.start(t.accept)
+	return t
+}
+
+// start runs f on a goroutine that Close waits for; false: too late.
+func (t *Transport) start(f func()) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		return false
+	}
+	t.running.Go(f)
+	return true
+}
+
+// Close ends every connection, call and goroutine, and waits for the goroutines. One that waits for the disk in
+// WaitDurable ends with that wait; if this takes long, Close returns an error and leaves it behind.
+func (t *Transport) Close() error {
+	t.mu.Lock()
+	if t.closed {
+		t.mu.Unlock()
+		return nil
+	}
+	t.closed = true
+	for conn := range t.open {
+		closeNow(conn)
+	}
+	t.mu.Unlock()
+	t.cancel()
+	err := t.o.Listener.Close()
+	if errors.Is(err, net.ErrClosed) { // whoever made it was faster
+		err = nil
+	}
+	ended := make(chan struct{})
+	go func() {
+		t.running.Wait()
+		close(ended)
+	}()
+	late := time.NewTimer(closeWait)
+	defer late.Stop()
+	select {
+	case <-ended:
+		return err
+	case <-late.C:
+		return errors.Join(err, errors.New(
+			"raftlog: the transport closed while a response was still waiting for the disk"))
+	}
+}
+
+// observeCommit notes a leader's commit index.
+func (t *Transport) observeCommit(commit uint64) {
+	for {
+		old := t.leaderCommit.Load()
+		if commit <= old || t.leaderCommit.CompareAndSwap(old, commit) {
+			return
+		}
+	}
+}
+
+// LeaderCommit returns the highest commit index that a leader has reported. known is false until a heartbeat has come
+// since this start: until then the leader may be further ahead.
+func (t *Transport) LeaderCommit() (index uint64, known bool) {
+	known = t.commitKnown.Load() // first: a heartbeat sets it after the index
+	return t.leaderCommit.Load(), known
+}
+
+// Matches returns what this node knows of the voters' disks and promises.
+func (t *Transport) Matches() *Matches { return t.match }
+
+// Consumer implements raft.Transport.
+func (t *Transport) Consumer() <-chan raft.RPC { return t.consume }
+
+// LocalAddr implements raft.Transport: the address by which the configuration names this node.
+func (t *Transport) LocalAddr() raft.ServerAddress {
+	if addr := t.o.Self().RaftAddr; addr != "" {
+		return raft.ServerAddress(addr)
+	}
+	return raft.ServerAddress(t.o.Listener.Addr().String())
+}
+
+// EncodePeer implements raft.Transport.
+func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
+
+// DecodePeer implements raft.Transport.
+func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
+
+// SetHeartbeatHandler implements raft.Transport. Before it is called, heartbeats go raft's usual way.
+func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { t.beat.Store(&f) }
+
+// AppendEntries implements raft.Transport. It may shorten args.Entries; raft goes by what is left. What does not reach
+// a member is sent again: after an error raft would pause, for up to ten seconds, and a member that comes back would
+// wait as long for what it has missed.
+func (t *Transport) AppendEntries(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	for {
+		err := t.appendEntries(id, addr, args, resp)
+		var remote remoteError
+		if err == nil || errors.As(err, &remote) || isHeartbeat(args) || !t.shouldRetry(id, addr, args.Term) {
+			return err
+		}
+	}
+}
+
+// shouldRetry tells, after a pause, whether there is a reason to go on with a node that cannot be reached.
+func (t *Transport) shouldRetry(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
+	if t.o.Member == nil || !t.o.Member(id, addr) || t.match.Term() > term {
+		return false
+	}
+	select {
+	case <-time.After(retryPause):
+		return true
+	case <-t.ctx.Done():
+		return false
+	}
+}
+
+func (t *Transport) appendEntries(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	entries, err := trimEntries(args.Entries)
+	if err != nil {
+		return err
+	}
+	args.Entries = entries
+	timeout, beat := t.o.Timeout, isHeartbeat(args)
+	var pipelines map[*pipeline]int64
+	if beat {
+		timeout, pipelines = t.beatTimeout(), t.pipelinesTo(id)
+	}
+	t.match.observe(args.Term)
+	var sent time.Time
+	err = t.call(id, addr, timeout, exchange{
+		request: func(b []byte) []byte {
+			sent = time.Now()
+			b = encodeAppend(b, args, t.commitToSend(args))
+			if beat && t.o.Committed != nil {
+				b = binary.LittleEndian.AppendUint64(b, t.o.Committed())
+				if t.o.OfferBytes != nil {
+					b = binary.LittleEndian.AppendUint64(b, uint64(t.o.OfferBytes()))
+				}
+			}
+			return b
+		},
+		answer: kindAppended,
+		decode: func(f *fields) {
+			decodeAppended(f, resp)
+			if beat && len(f.b) >= 8 && t.o.Clock != nil {
+				t.o.Clock(id, f.u64())
+				if t.o.OnShortage != nil {
+					t.o.OnShortage(id, f.optional())
+				}
+			}
+		},
+	})
+	if beat && isTimeout(err) {
+		breakStuck(pipelines)
+	}
+	if err == nil {
+		t.acknowledged(id, args, resp, sent)
+	}
+	return err
+}
+
+// commitToSend is gate R2. After what the request brings its receiver may hold other entries, which raft there would
+// apply.
+func (t *Transport) commitToSend(a *raft.AppendEntriesRequest) uint64 {
+	last := a.PrevLogEntry
+	if n := len(a.Entries); n > 0 {
+		last = a.Entries[n-1].Index
+	}
+	commit := min(a.LeaderCommitIndex, last)
+	if !t.o.ParallelSync {
+		return commit
+	}
+	return min(commit, t.match.Safe())
+}
+
+// acknowledged notes what an answer says about its sender. A refusal says nothing: a follower that refused has not
+// promised to stay.
+func (t *Transport) acknowledged(
+	id raft.ServerID, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, sent time.Time,
+) {
+	if !r.Success || r.Term != a.Term {
+		return
+	}
+	index := uint64(0)
+	if n := len(a.Entries); n > 0 {
+		index = a.Entries[n-1].Index
+	}
+	t.match.answered(id, a.Term, sent, index)
+}
+
+func (t *Transport) mayCampaign() error {
+	if t.o.MayCampaign == nil {
+		return nil
+	}
+	return t.o.MayCampaign()
+}
+
+func (t *Transport) beatTimeout() time.Duration { return min(t.o.Timeout, beatTimeoutMax) }
+
+// RequestVote implements raft.Transport.
+func (t *Transport) RequestVote(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
+	if err := t.mayCampaign(); err != nil {
+		return err
+	}
+	return t.call(id, addr, t.beatTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
+		request: func(b []byte) []byte { return encodeVote(b, args) },
+		answer:  kindVoted,
+		decode:  func(f *fields) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
+	})
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t *Transport) RequestPreVote(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
+	if err := t.mayCampaign(); err != nil {
+		return err
+	}
+	return t.call(id, addr, t.beatTimeout(), exchange{
+		request: func(b []byte) []byte { return encodePreVote(b, args) },
+		answer:  kindPreVoted,
+		decode:  func(f *fields) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
+	})
+}
+
+// TimeoutNow implements raft.Transport. The lease is over before the peer can hear of it.
+func (t *Transport) TimeoutNow(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse,
+) error {
+	t.match.voidLease()
+	return t.call(id, addr, t.beatTimeout(), exchange{
+		request: func(b []byte) []byte { return encodeTimeoutNow(b, args) },
+		answer:  kindTimedOut,
+	})
+}
+
+// InstallSnapshot implements raft.Transport. There is no deadline for the whole: the data must flow, and while the peer
+// works on it, it says so. The answer makes no lease: the peer may give it without asking its raft (skipSnapshot).
+func (t *Transport) InstallSnapshot(
+	id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	t.match.observe(args.Term)
+	if t.entriesSuffice(id, addr, args) {
+		resp.Term, resp.Success = args.Term, true
+		return nil
+	}
+	c, err := t.dial(t.ctx, id, addr, time.Now().Add(t.o.Timeout))
+	if err != nil {
+		return err
+	}
+	defer t.disconnect(c)
+	if err := t.install(c, args, resp, data); err != nil {
+		return fmt.Errorf("raftlog: install a snapshot on %s at %s: %w", id, addr, err)
+	}
+	if resp.Success && resp.Term == args.Term {
+		t.match.answered(id, args.Term, time.Time{}, args.LastLogIndex)
+	}
+	return nil
+}
+
+// entriesSuffice reports whether a peer that raft wants to send a snapshot can do without it. The peer has restarted
+// with the files of the previous snapshot, but raft does not know that, and would keep offering the newest one while
+// writes continue. Entries are enough if the peer has or accepts the snapshot's last entry, or if its log ends within
+// this node's. Raft then tries the entry after the snapshot, learns where the peer's log ends, and continues from
+// there.
+func (t *Transport) entriesSuffice(id raft.ServerID, addr raft.ServerAddress, args *raft.InstallSnapshotRequest) bool {
+	var last, before, end raft.Log
+	if t.o.Entry == nil || args.LastLogIndex < 2 || t.o.Entry(args.LastLogIndex, &last) != nil ||
+		t.o.Entry(args.LastLogIndex-1, &before) != nil {
+		return false
+	}
+	follows := func(previous *raft.Log, entries ...*raft.Log) (*raft.AppendEntriesResponse, bool) {
+		r := new(raft.AppendEntriesResponse)
+		err := t.appendEntries(id, addr, &raft.AppendEntriesRequest{
+			RPCHeader: args.RPCHeader, Term: args.Term, PrevLogEntry: previous.Index,
+			PrevLogTerm: previous.Term, Entries: entries,
+		}, r)
+		return r, err == nil && r.Term == args.Term && r.Success
+	}
+	at, ok := follows(&before, &last)
+	if ok || at.Term != args.Term || t.o.Entry(at.LastLog, &end) != nil {
+		return ok
+	}
+	_, ok = follows(&end)
+	return ok
+}
+
+func (t *Transport) install(
+	c *outbound, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	c.out = encodeInstall(c.out, args)
+	err := c.wire.send(c.out, time.Now().Add(t.o.Timeout))
+	if err == nil {
+		c.out, err = sendBulk(c.wire, c.out, data, args.Size, t.o.Timeout)
+	}
+	if err != nil {
+		return err
+	}
+	for {
+		k, body, err := c.wire.receiveBy(time.Now().Add(t.o.Timeout), smallBodyMax)
+		if err != nil {
+			return err
+		}
+		c.record.touch()
+		if k != kindBusy {
+			return decodeAnswer(k, kindInstalled, body, func(f *fields) {
+				decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Success)
+			})
+		}
+	}
+}
+
+// SendTimeoutNow has a node stand for election at once, in agreement with this one, which leads.
+func (t *Transport) SendTimeoutNow(id raft.ServerID, addr raft.ServerAddress) error {
+	return t.TimeoutNow(id, addr, &raft.TimeoutNowRequest{RPCHeader: t.header()}, nil)
+}
+
+// header is what raft itself puts before its messages.
+func (t *Transport) header() raft.RPCHeader {
+	own := t.o.Self()
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(own.NodeID), Addr: []byte(own.RaftAddr)}
+}
+
+// InjectTimeoutNow makes this node stand for election at once, as if the leader had handed over to it. It returns when
+// raft has taken note, or the transport is closed.
+func (t *Transport) InjectTimeoutNow() {
+	answer := make(chan raft.RPCResponse, 1)
+	select {
+	case t.consume <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: t.header()}, RespChan: answer}:
+	case <-t.ctx.Done():
+		return
+	}
+	select {
+	case <-answer:
+	case <-t.ctx.Done():
+	}
+}

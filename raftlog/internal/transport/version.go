@@ -1,0 +1,24 @@
+package transport
+
+// The version of the protocol between nodes. Nodes with the same major version can form a cluster; a minor version only
+// adds things that older nodes can ignore. So a cluster is upgraded by restarting its nodes one at a time.
+// TestUpgradeNodeByNode in cmd/ayder upgrades from the last release and downgrades again.
+
+// The minor versions, by what each has added.
+const (
+	MinorHTTPS   = 1 + iota // the HTTPS address in the hello
+	MinorTimes              // heartbeat timeout and lease in the hello
+	MinorMembers            // the clock, and what the node knows of the members, in the hello
+	MinorPieces             // steps of pipelines that read nothing, and states with pending rows
+	MinorStreams            // Durable Streams
+	MinorKafka              // producers' sequences, null values, and the Kafka address in the hello
+	MinorQueues             // queue groups and delayed messages
+	minorEnd
+)
+
+// The version that this program speaks.
+const (
+	VersionMajor = 1
+	VersionMinor = minorEnd - 1
+	Version      = VersionMajor<<16 | VersionMinor
+)
