@@ -75,7 +75,7 @@ var arrows = map[string][]string{
 	"aof/internal/disk":   {"internal/uring"},
 	// Raft around the same log.
 	"raftlog":                    {"aof", "aof/repair", "raftlog/internal/transport", "internal/record"},
-	"raftlog/internal/transport": {"internal/record"},
+	"raftlog/internal/transport": {"internal/codec", "internal/record"},
 
 	"internal/record":     {},
 	"internal/codec":      {},

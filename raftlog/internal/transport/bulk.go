@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // A bulk transfer carries data that is too large for one message. It is a series of chunks, each with a crc like any
@@ -74,8 +76,7 @@ func (s *bulkTransfer) next() error {
 	case err != nil:
 		return err
 	case k == kindBroken:
-		f := fields{b: body}
-		return remoteError(f.text())
+		return remoteError(readText(new(codec.NewReader(body))))
 	case k != kindChunk || int64(len(body)) > s.left:
 		return fmt.Errorf("%w: kind %d with %d bytes in a stream that lacks %d", errMalformed, k, len(body), s.left)
 	case len(body) > 0:
@@ -145,9 +146,9 @@ func askPull(w *wire, name string, offset int64, deadline time.Time) (size int64
 	if err != nil {
 		return 0, err
 	}
-	err = decodeAnswer(k, kindPulled, body, func(f *fields) {
-		size = int64(f.u64())
-		f.short = f.short || size < offset
+	err = decodeAnswer(k, kindPulled, body, func(f *codec.Reader) {
+		size = int64(f.Uint64())
+		f.Require(size >= offset)
 	})
 	return size, err
 }

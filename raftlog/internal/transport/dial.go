@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // outbound is a connection that this node opened. It belongs to one call, pipeline, bulk transfer, or the pool.
@@ -152,7 +154,7 @@ func (t *Transport) disconnect(c *outbound) {
 type exchange struct {
 	request func(b []byte) []byte // makes the message
 	answer  kind
-	decode  func(*fields) // nil: the answer says nothing more
+	decode  func(*codec.Reader) // nil: the answer says nothing more
 }
 
 // call sends one request to the node id at addr and reads the response. An error from the peer's raft is a remoteError.

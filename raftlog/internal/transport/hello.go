@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // Hello is a node's description of itself.
@@ -117,41 +119,39 @@ func helloFlags(h *Hello) byte {
 }
 
 func decodeHello(body []byte) (Hello, error) {
-	f := fields{b: body}
-	if string(f.take(len(helloMagic))) != helloMagic {
+	f := new(codec.NewReader(body))
+	if string(f.Bytes(uint64(len(helloMagic)))) != helloMagic {
 		return Hello{}, fmt.Errorf("%w: not a hello", errMalformed)
 	}
 	var h Hello
-	h.Version = f.u32()
-	copy(h.Cluster[:], f.take(len(h.Cluster)))
-	copy(h.Incarnation[:], f.take(len(h.Incarnation)))
-	h.Founding = f.u8()&flagFounding != 0
-	h.Priority = int(int32(f.u32()))
-	h.NodeID = string(f.text())
-	h.RaftAddr = string(f.text())
-	h.HTTPAddr = string(f.text())
+	h.Version = f.Uint32()
+	copy(h.Cluster[:], f.Bytes(16))
+	copy(h.Incarnation[:], f.Bytes(16))
+	h.Founding = f.Uint8()&flagFounding != 0
+	h.Priority = int(int32(f.Uint32()))
+	h.NodeID = string(readText(f))
+	h.RaftAddr = string(readText(f))
+	h.HTTPAddr = string(readText(f))
 	if h.Minor() >= MinorHTTPS {
-		h.HTTPSAddr = string(f.text())
+		h.HTTPSAddr = string(readText(f))
 	}
 	if h.Minor() >= MinorTimes {
-		h.Times.HeartbeatTimeout = time.Duration(f.u32()) * time.Millisecond
-		h.Times.Lease = time.Duration(f.u32()) * time.Millisecond
+		h.Times.HeartbeatTimeout = time.Duration(f.Uint32()) * time.Millisecond
+		h.Times.Lease = time.Duration(f.Uint32()) * time.Millisecond
 	}
 	if h.Minor() >= MinorMembers {
-		h.ClockMs, h.Configuration = f.u64(), f.u64()
-		for count := f.u32(); count > 0 && !f.short; count-- {
-			m := Incarnation{ID: string(f.text())}
-			copy(m.Dir[:], f.take(len(m.Dir)))
+		h.ClockMs, h.Configuration = f.Uint64(), f.Uint64()
+		for count := f.Uint32(); count > 0 && !f.Failed(); count-- {
+			m := Incarnation{ID: string(readText(f))}
+			copy(m.Dir[:], f.Bytes(16))
 			h.Members = append(h.Members, m)
 		}
 	}
 	if h.Minor() >= MinorKafka {
-		h.KafkaAddr, h.KafkaTLSAddr = string(f.text()), string(f.text())
+		h.KafkaAddr, h.KafkaTLSAddr = string(readText(f)), string(readText(f))
 	}
-	if h.NodeID == "" {
-		f.short = true
-	}
-	return h, f.err(kindHello)
+	f.Require(h.NodeID != "")
+	return h, bodyError(f, kindHello)
 }
 
 // check keeps a hello that nobody could read from being sent.
@@ -208,8 +208,7 @@ func readHello(w *wire, deadline time.Time) (Hello, error) {
 	case kindHello:
 		return decodeHello(body)
 	case kindRefused:
-		f := fields{b: body}
-		return Hello{}, fmt.Errorf("%w by the peer: %s", ErrRefused, f.text())
+		return Hello{}, fmt.Errorf("%w by the peer: %s", ErrRefused, readText(new(codec.NewReader(body))))
 	}
 	return Hello{}, fmt.Errorf("%w: kind %d instead of a hello", errMalformed, k)
 }

@@ -22,11 +22,12 @@ var testHello = Hello{
 
 func TestNoHello(t *testing.T) {
 	_, f := opened(t, encodeHello(nil, &testHello))
+	good := f.Rest()
 	for name, body := range map[string][]byte{
 		"empty":       {},
-		"other magic": append([]byte("ayder-hb"), f.b[8:]...),
+		"other magic": append([]byte("ayder-hb"), good[8:]...),
 		"no node id":  encodeHello(nil, &Hello{Version: 1})[wireHeadBytes:],
-		"cut short":   f.b[:len(f.b)-1],
+		"cut short":   good[:len(good)-1],
 		"long name":   encodeHello(nil, &Hello{NodeID: strings.Repeat("x", textBytesMax+1)})[wireHeadBytes:],
 	} {
 		if h, err := decodeHello(body); !errors.Is(err, errMalformed) {
@@ -40,7 +41,7 @@ func TestHelloOfAnotherMinorVersion(t *testing.T) {
 	older := testHello
 	older.Version = 1 << 16
 	_, f := opened(t, encodeHello(nil, &older))
-	heard, err := decodeHello(f.b)
+	heard, err := decodeHello(f.Rest())
 	older.HTTPSAddr, older.Times, older.ClockMs, older.Configuration, older.Members = "", Times{}, 0, 0, nil
 	if err != nil || !reflect.DeepEqual(heard, older) {
 		t.Errorf("of an older node: %+v, %v", heard, err)
@@ -48,7 +49,7 @@ func TestHelloOfAnotherMinorVersion(t *testing.T) {
 	newer := testHello
 	newer.Version = 1<<16 | minorEnd
 	_, f = opened(t, append(encodeHello(nil, &newer), "and more"...))
-	if heard, err := decodeHello(f.b); err != nil || !reflect.DeepEqual(heard, newer) {
+	if heard, err := decodeHello(f.Rest()); err != nil || !reflect.DeepEqual(heard, newer) {
 		t.Errorf("of a newer node: %+v, %v", heard, err)
 	}
 }

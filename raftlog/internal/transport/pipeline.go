@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // A pipeline is a connection on which several AppendEntries are under way: raft's replication goroutine sends, a
@@ -229,7 +231,7 @@ func (p *pipeline) finish(f *appendFuture) bool {
 	k, body, err := p.c.wire.receiveAnswer(isLarge(f.request.Entries), time.Now().Add(p.t.o.Timeout), p.t.o.Timeout)
 	if err == nil {
 		p.c.record.touch()
-		err = decodeAnswer(k, kindAppended, body, func(fs *fields) { decodeAppended(fs, f.response) })
+		err = decodeAnswer(k, kindAppended, body, func(fs *codec.Reader) { decodeAppended(fs, f.response) })
 	}
 	if err != nil {
 		f.response.Success = false // raft looks at nothing else

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // inbound is a connection that another node opened. It has two goroutines:
@@ -158,13 +160,13 @@ func (c *inbound) read() error {
 			return err
 		}
 		c.record.touch()
-		if err := c.handle(k, &fields{b: body}); err != nil {
+		if err := c.handle(k, new(codec.NewReader(body))); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *inbound) handle(k kind, f *fields) error {
+func (c *inbound) handle(k kind, f *codec.Reader) error {
 	switch k {
 	case kindAppend, kindAnnounce, kindHeartbeat:
 		return c.appendEntries(k, f)
@@ -191,7 +193,7 @@ func (c *inbound) handle(k kind, f *fields) error {
 }
 
 // appendEntries hands the request to raft, and queues the answer.
-func (c *inbound) appendEntries(k kind, f *fields) error {
+func (c *inbound) appendEntries(k kind, f *codec.Reader) error {
 	a := new(raft.AppendEntriesRequest)
 	decodeAppend(f, a)
 	if err := c.check(k, f, &a.RPCHeader); err != nil {
@@ -204,10 +206,10 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 	c.t.match.observe(a.Term)
 	c.t.observeCommit(a.LeaderCommitIndex)
 	if k == kindHeartbeat {
-		commit := f.optional()
+		commit := readOptional(f)
 		c.t.observeCommit(commit)
 		if c.t.o.OnOfferBytes != nil {
-			c.t.o.OnOfferBytes(commit, int64(f.optional()))
+			c.t.o.OnOfferBytes(commit, int64(readOptional(f)))
 		}
 		c.t.commitKnown.Store(true)
 		if c.t.o.Leader != nil {
@@ -235,8 +237,8 @@ func (c *inbound) appendEntries(k kind, f *fields) error {
 // check refuses what does not decode and what claims to come from another node than the hello said. Raft tells leaders
 // and candidates apart by their addresses, but two nodes behind proxies may say the same one: here a node's address is
 // its id.
-func (c *inbound) check(k kind, f *fields, h *raft.RPCHeader) error {
-	if err := f.err(k); err != nil {
+func (c *inbound) check(k kind, f *codec.Reader, h *raft.RPCHeader) error {
+	if err := bodyError(f, k); err != nil {
 		return err
 	}
 	if string(h.ID) != c.peer.NodeID {
@@ -252,7 +254,7 @@ func (c *inbound) check(k kind, f *fields, h *raft.RPCHeader) error {
 }
 
 // dispatch hands a decoded request to raft.
-func (c *inbound) dispatch(k kind, f *fields, h *raft.RPCHeader, request any) error {
+func (c *inbound) dispatch(k kind, f *codec.Reader, h *raft.RPCHeader, request any) error {
 	if err := c.check(k, f, h); err != nil {
 		return err
 	}
@@ -300,7 +302,7 @@ func (c *inbound) enqueue(p pending) error {
 
 // install hands raft a snapshot to read. Raft reads it from this connection, so nothing else is read until raft
 // has answered; what it left unread is skipped.
-func (c *inbound) install(f *fields, r *raft.InstallSnapshotRequest) error {
+func (c *inbound) install(f *codec.Reader, r *raft.InstallSnapshotRequest) error {
 	if err := c.check(kindInstall, f, &r.RPCHeader); err != nil {
 		return err
 	}
@@ -339,12 +341,10 @@ func (c *inbound) skipSnapshot(r *raft.InstallSnapshotRequest, data *bulkTransfe
 }
 
 // pull queues a bulk pull: respond serves it, in its turn.
-func (c *inbound) pull(f *fields) error {
-	offset, name := int64(f.u64()), string(f.text())
-	if offset < 0 {
-		f.short = true
-	}
-	if err := f.err(kindPull); err != nil {
+func (c *inbound) pull(f *codec.Reader) error {
+	offset, name := int64(f.Uint64()), string(readText(f))
+	f.Require(offset >= 0)
+	if err := bodyError(f, kindPull); err != nil {
 		return err
 	}
 	return c.enqueue(pending{kind: kindPulled, name: name, offset: offset})

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // ErrStopped means that the transport was closed.
@@ -207,12 +209,12 @@ func (t *Transport) appendEntries(
 			return b
 		},
 		answer: kindAppended,
-		decode: func(f *fields) {
+		decode: func(f *codec.Reader) {
 			decodeAppended(f, resp)
-			if beat && len(f.b) >= 8 && t.o.Clock != nil {
-				t.o.Clock(id, f.u64())
+			if beat && f.Len() >= 8 && t.o.Clock != nil {
+				t.o.Clock(id, f.Uint64())
 				if t.o.OnShortage != nil {
-					t.o.OnShortage(id, f.optional())
+					t.o.OnShortage(id, readOptional(f))
 				}
 			}
 		},
@@ -274,7 +276,7 @@ func (t *Transport) RequestVote(
 	return t.call(id, addr, t.beatTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
 		request: func(b []byte) []byte { return encodeVote(b, args) },
 		answer:  kindVoted,
-		decode:  func(f *fields) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
+		decode:  func(f *codec.Reader) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
 	})
 }
 
@@ -288,7 +290,7 @@ func (t *Transport) RequestPreVote(
 	return t.call(id, addr, t.beatTimeout(), exchange{
 		request: func(b []byte) []byte { return encodePreVote(b, args) },
 		answer:  kindPreVoted,
-		decode:  func(f *fields) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
+		decode:  func(f *codec.Reader) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
 	})
 }
 
@@ -373,7 +375,7 @@ func (t *Transport) install(
 		}
 		c.record.touch()
 		if k != kindBusy {
-			return decodeAnswer(k, kindInstalled, body, func(f *fields) {
+			return decodeAnswer(k, kindInstalled, body, func(f *codec.Reader) {
 				decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Success)
 			})
 		}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // TestCalls sends every kind of request and expects the other side to see it whole, and its answer to come back whole.
@@ -187,8 +189,8 @@ func TestAnswersAreInOrder(t *testing.T) {
 			for range 2 {
 				k, body, err := w.receive(anyBody)
 				resp := new(raft.AppendEntriesResponse)
-				if err := errors.Join(err,
-					decodeAnswer(k, kindAppended, body, func(f *fields) { decodeAppended(f, resp) })); err != nil {
+				decode := func(f *codec.Reader) { decodeAppended(f, resp) }
+				if err := errors.Join(err, decodeAnswer(k, kindAppended, body, decode)); err != nil {
 					t.Error(err)
 					return
 				}

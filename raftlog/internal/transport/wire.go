@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"ayder/internal/codec"
 )
 
 // The wire format between nodes. A connection carries little-endian messages in both directions:
@@ -236,72 +238,16 @@ func appendError(b []byte, err error) []byte {
 	return appendText(b, s[:min(len(s), textBytesMax)])
 }
 
-// fields takes a body apart. Once something is missing or too long, short is set and all further fields are zero.
-type fields struct {
-	b     []byte
-	short bool
+// readText reads what appendText wrote. The result aliases the body.
+func readText(f *codec.Reader) []byte {
+	n := f.Uint16()
+	f.Require(n <= textBytesMax)
+	return f.Bytes(uint64(n))
 }
 
-func (f *fields) take(n int) []byte {
-	if f.short || n > len(f.b) {
-		f.short = true
-		return nil
-	}
-	v := f.b[:n:n]
-	f.b = f.b[n:]
-	return v
-}
-
-func (f *fields) u8() uint8 {
-	if v := f.take(1); v != nil {
-		return v[0]
-	}
-	return 0
-}
-
-func (f *fields) u16() uint16 {
-	if v := f.take(2); v != nil {
-		return binary.LittleEndian.Uint16(v)
-	}
-	return 0
-}
-
-func (f *fields) u32() uint32 {
-	if v := f.take(4); v != nil {
-		return binary.LittleEndian.Uint32(v)
-	}
-	return 0
-}
-
-func (f *fields) u64() uint64 {
-	if v := f.take(8); v != nil {
-		return binary.LittleEndian.Uint64(v)
-	}
-	return 0
-}
-
-// text aliases the body.
-func (f *fields) text() []byte {
-	n := int(f.u16())
-	if n > textBytesMax {
-		f.short = true
-	}
-	return f.take(n)
-}
-
-// bytes aliases the body.
-func (f *fields) bytes() []byte {
-	n := f.u32()
-	if uint64(n) > uint64(len(f.b)) {
-		f.short = true
-		return nil
-	}
-	return f.take(int(n))
-}
-
-// err is nil or says that the body of a kind is not one.
-func (f *fields) err(k kind) error {
-	if f.short {
+// bodyError returns nil unless reading a body of kind k has failed.
+func bodyError(f *codec.Reader, k kind) error {
+	if f.Failed() {
 		return fmt.Errorf("%w: body of kind %d", errMalformed, k)
 	}
 	return nil

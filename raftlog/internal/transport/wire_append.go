@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // AppendEntries on the wire. The request:
@@ -25,12 +27,12 @@ import (
 // A message with entries is decoded in place, with three allocations regardless of the number of entries: the request
 // and the two slices that raft needs. The entries' data aliases the message's buffer, which is not reused.
 
-// optional reads a number at the end of a message, 0 if the sender's version has none there.
-func (f *fields) optional() uint64 {
-	if len(f.b) < 8 {
+// readOptional reads a number at the end of a message, 0 if the sender's version has none there.
+func readOptional(f *codec.Reader) uint64 {
+	if f.Len() < 8 {
 		return 0
 	}
-	return f.u64()
+	return f.Uint64()
 }
 
 // isHeartbeat reports whether a request only says who leads (raft makes no other like it).
@@ -122,25 +124,25 @@ func encodeHeader(b []byte, h *raft.RPCHeader) []byte {
 }
 
 // decodeHeader's id and address alias the body.
-func decodeHeader(f *fields) raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(f.u32()), ID: f.text(), Addr: f.text()}
+func decodeHeader(f *codec.Reader) raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(f.Uint32()), ID: readText(f), Addr: readText(f)}
 }
 
 // decodeAppend's entries and header alias the body.
-func decodeAppend(f *fields, a *raft.AppendEntriesRequest) {
-	a.Term = f.u64()
-	a.PrevLogEntry = f.u64()
-	a.PrevLogTerm = f.u64()
-	a.LeaderCommitIndex = f.u64()
+func decodeAppend(f *codec.Reader, a *raft.AppendEntriesRequest) {
+	a.Term = f.Uint64()
+	a.PrevLogEntry = f.Uint64()
+	a.PrevLogTerm = f.Uint64()
+	a.LeaderCommitIndex = f.Uint64()
 	a.RPCHeader = decodeHeader(f)
-	if count := f.u32(); count > 0 {
+	if count := f.Uint32(); count > 0 {
 		a.Entries = decodeEntries(f, count)
 	}
 }
 
-func decodeEntries(f *fields, count uint32) []*raft.Log {
+func decodeEntries(f *codec.Reader, count uint32) []*raft.Log {
 	if count > EntriesPerMessageMax {
-		f.short = true
+		f.Fail()
 		return nil
 	}
 	logs, entries := make([]raft.Log, count), make([]*raft.Log, count)
@@ -148,25 +150,21 @@ func decodeEntries(f *fields, count uint32) []*raft.Log {
 		decodeEntry(f, &logs[i])
 		entries[i] = &logs[i]
 	}
-	if f.short {
+	if f.Failed() {
 		return nil
 	}
 	return entries
 }
 
-func decodeEntry(f *fields, l *raft.Log) {
-	l.Index = f.u64()
-	l.Term = f.u64()
-	l.AppendedAt = fromUnixNano(int64(f.u64()))
-	l.Type = raft.LogType(f.u8())
-	data, extensions := f.u32(), f.u32()
-	if uint64(data)+uint64(extensions) > uint64(len(f.b)) {
-		f.short = true
-		return
-	}
-	l.Data = f.take(int(data))
+func decodeEntry(f *codec.Reader, l *raft.Log) {
+	l.Index = f.Uint64()
+	l.Term = f.Uint64()
+	l.AppendedAt = fromUnixNano(int64(f.Uint64()))
+	l.Type = raft.LogType(f.Uint8())
+	data, extensions := f.Uint32(), f.Uint32()
+	l.Data = f.Bytes(uint64(data))
 	if extensions > 0 {
-		l.Extensions = f.take(int(extensions))
+		l.Extensions = f.Bytes(uint64(extensions))
 	}
 }
 
@@ -190,11 +188,11 @@ func encodeAppended(b []byte, r *raft.AppendEntriesResponse) []byte {
 	return append(b, flags)
 }
 
-func decodeAppended(f *fields, r *raft.AppendEntriesResponse) {
-	r.ProtocolVersion = raft.ProtocolVersion(f.u32())
-	r.Term = f.u64()
-	r.LastLog = f.u64()
-	flags := f.u8()
+func decodeAppended(f *codec.Reader, r *raft.AppendEntriesResponse) {
+	r.ProtocolVersion = raft.ProtocolVersion(f.Uint32())
+	r.Term = f.Uint64()
+	r.LastLog = f.Uint64()
+	flags := f.Uint8()
 	r.Success = flags&flagSuccess != 0
 	r.NoRetryBackoff = flags&flagNoRetryBackoff != 0
 }

@@ -15,6 +15,8 @@ import (
 	"unsafe"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // bytesConn is a connection on which everything has arrived already.
@@ -32,14 +34,14 @@ func (c *bytesConn) SetWriteDeadline(time.Time) error { return nil }
 // arrived is a wire that brings b and then ends.
 func arrived(b []byte) *wire { return newWire(&bytesConn{r: bytes.NewReader(b)}) }
 
-// opened is the body of a message.
-func opened(t testing.TB, message []byte) (kind, *fields) {
+// opened returns a reader of the body of a message.
+func opened(t testing.TB, message []byte) (kind, *codec.Reader) {
 	t.Helper()
 	k, body, err := arrived(seal(message)).receive(anyBody)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return k, &fields{b: body}
+	return k, new(codec.NewReader(body))
 }
 
 var testHeader = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("node-1"), Addr: []byte("[::1]:7001")}
@@ -74,9 +76,9 @@ func TestAppendRoundTrip(t *testing.T) {
 				l.Data = nil
 			}
 		}
-		if k != want || f.err(k) != nil || len(f.b) != 0 || !reflect.DeepEqual(got, request) {
+		if k != want || bodyError(f, k) != nil || f.Len() != 0 || !reflect.DeepEqual(got, request) {
 			t.Errorf("kind %d: got kind %d, %v, %d bytes left\n%+v\nexpected\n%+v",
-				want, k, f.err(k), len(f.b), got, request)
+				want, k, bodyError(f, k), f.Len(), got, request)
 		}
 	}
 }
@@ -95,7 +97,7 @@ func TestCommitIndexIsAnArgument(t *testing.T) {
 func rare() []struct {
 	message []byte
 	want    any
-	decode  func(k kind, f *fields) (any, error)
+	decode  func(k kind, f *codec.Reader) (any, error)
 } {
 	vote := &raft.RequestVoteRequest{
 		RPCHeader: testHeader, Term: 1, LastLogIndex: 2, LastLogTerm: 3, LeadershipTransfer: true,
@@ -111,45 +113,48 @@ func rare() []struct {
 	return []struct {
 		message []byte
 		want    any
-		decode  func(k kind, f *fields) (any, error)
+		decode  func(k kind, f *codec.Reader) (any, error)
 	}{
-		{encodeVote(nil, vote), vote, func(k kind, f *fields) (any, error) {
+		{encodeVote(nil, vote), vote, func(k kind, f *codec.Reader) (any, error) {
 			r := new(raft.RequestVoteRequest)
 			decodeVote(f, r)
-			return r, f.err(k)
+			return r, bodyError(f, k)
 		}},
-		{encodePreVote(nil, preVote), preVote, func(k kind, f *fields) (any, error) {
+		{encodePreVote(nil, preVote), preVote, func(k kind, f *codec.Reader) (any, error) {
 			r := new(raft.RequestPreVoteRequest)
 			decodePreVote(f, r)
-			return r, f.err(k)
+			return r, bodyError(f, k)
 		}},
-		{encodeTimeoutNow(nil, timeoutNow), timeoutNow, func(k kind, f *fields) (any, error) {
+		{encodeTimeoutNow(nil, timeoutNow), timeoutNow, func(k kind, f *codec.Reader) (any, error) {
 			r := new(raft.TimeoutNowRequest)
 			decodeTimeoutNow(f, r)
-			return r, f.err(k)
+			return r, bodyError(f, k)
 		}},
-		{encodeInstall(nil, install), install, func(k kind, f *fields) (any, error) {
+		{encodeInstall(nil, install), install, func(k kind, f *codec.Reader) (any, error) {
 			r := new(raft.InstallSnapshotRequest)
 			decodeInstall(f, r)
-			return r, f.err(k)
+			return r, bodyError(f, k)
 		}},
 		{
 			encodeAnswer(nil, kindAppended, raft.RPCResponse{Response: appended}), appended,
-			func(k kind, f *fields) (any, error) {
+			func(k kind, f *codec.Reader) (any, error) {
 				r := new(raft.AppendEntriesResponse)
-				err := decodeAnswer(k, kindAppended, f.b, func(f *fields) { decodeAppended(f, r) })
+				err := decodeAnswer(k, kindAppended, f.Rest(), func(f *codec.Reader) { decodeAppended(f, r) })
 				return r, err
 			},
 		},
-		{encodeAnswer(nil, kindVoted, raft.RPCResponse{Response: voted}), voted, func(k kind, f *fields) (any, error) {
-			r := new(raft.RequestVoteResponse)
-			err := decodeAnswer(k, kindVoted, f.b, func(f *fields) {
-				decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted)
-			})
-			return r, err
-		}},
-		{encodeHello(nil, &testHello), &testHello, func(_ kind, f *fields) (any, error) {
-			h, err := decodeHello(f.b)
+		{
+			encodeAnswer(nil, kindVoted, raft.RPCResponse{Response: voted}), voted,
+			func(k kind, f *codec.Reader) (any, error) {
+				r := new(raft.RequestVoteResponse)
+				err := decodeAnswer(k, kindVoted, f.Rest(), func(f *codec.Reader) {
+					decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted)
+				})
+				return r, err
+			},
+		},
+		{encodeHello(nil, &testHello), &testHello, func(_ kind, f *codec.Reader) (any, error) {
+			h, err := decodeHello(f.Rest())
 			return &h, err
 		}},
 	}
@@ -177,8 +182,8 @@ func TestMoreAtTheEnd(t *testing.T) {
 	_, f := opened(t, append(encodeAppend(nil, appendRequests()[kindAppend], 4), "something new"...))
 	got := new(raft.AppendEntriesRequest)
 	decodeAppend(f, got)
-	if f.short || len(got.Entries) != 3 {
-		t.Errorf("%d entries, short %v", len(got.Entries), f.short)
+	if f.Failed() || len(got.Entries) != 3 {
+		t.Errorf("%d entries, short %v", len(got.Entries), f.Failed())
 	}
 }
 
@@ -186,20 +191,22 @@ func TestMoreAtTheEnd(t *testing.T) {
 func TestLessAtTheEnd(t *testing.T) {
 	for _, c := range rare() {
 		k, f := opened(t, c.message)
-		for n := range f.b {
-			if got, err := c.decode(k, &fields{b: f.b[:n]}); !errors.Is(err, errMalformed) {
-				t.Errorf("kind %d, %d of %d bytes: %v, %+v", k, n, len(f.b), err, got)
+		body := f.Rest()
+		for n := range body {
+			if got, err := c.decode(k, new(codec.NewReader(body[:n]))); !errors.Is(err, errMalformed) {
+				t.Errorf("kind %d, %d of %d bytes: %v, %+v", k, n, len(body), err, got)
 			}
 		}
 	}
 	request := appendRequests()[kindAppend]
 	request.Entries[0].Data = request.Entries[0].Data[:50]
 	k, f := opened(t, encodeAppend(nil, request, 4))
-	for n := range f.b {
-		g, got := &fields{b: f.b[:n]}, new(raft.AppendEntriesRequest)
+	body := f.Rest()
+	for n := range body {
+		g, got := new(codec.NewReader(body[:n])), new(raft.AppendEntriesRequest)
 		decodeAppend(g, got)
-		if !errors.Is(g.err(k), errMalformed) || got.Entries != nil {
-			t.Errorf("%d of %d bytes: %+v", n, len(f.b), got)
+		if !errors.Is(bodyError(g, k), errMalformed) || got.Entries != nil {
+			t.Errorf("%d of %d bytes: %+v", n, len(body), got)
 		}
 	}
 }
@@ -218,7 +225,7 @@ func TestAnswersWithErrors(t *testing.T) {
 	} {
 		k, f := opened(t, encodeAnswer(nil, kindVoted, c.said))
 		var r raft.RequestVoteResponse
-		err := decodeAnswer(k, kindVoted, f.b, func(f *fields) {
+		err := decodeAnswer(k, kindVoted, f.Rest(), func(f *codec.Reader) {
 			decodeTermAnd(f, &r.ProtocolVersion, &r.Term, &r.Granted)
 		})
 		var remote remoteError
@@ -286,9 +293,9 @@ func TestCountOfEntries(t *testing.T) {
 	b := encodeAppend(nil, request, 0)
 	for _, count := range []uint32{1, EntriesPerMessageMax, EntriesPerMessageMax + 1, 1<<32 - 1} {
 		binary.LittleEndian.PutUint32(b[len(b)-4:], count)
-		f, got := fields{b: b[wireHeadBytes:]}, new(raft.AppendEntriesRequest)
-		decodeAppend(&f, got)
-		if !f.short || got.Entries != nil {
+		f, got := new(codec.NewReader(b[wireHeadBytes:])), new(raft.AppendEntriesRequest)
+		decodeAppend(f, got)
+		if !f.Failed() || got.Entries != nil {
 			t.Errorf("count %d of entries that are not there: %d entries", count, len(got.Entries))
 		}
 	}
@@ -296,8 +303,8 @@ func TestCountOfEntries(t *testing.T) {
 		entry := encodeEntry(nil, &raft.Log{Data: []byte("x")})
 		binary.LittleEndian.PutUint32(entry[25:], sizes[0])
 		binary.LittleEndian.PutUint32(entry[29:], sizes[1])
-		f := fields{b: entry}
-		if decodeEntry(&f, new(raft.Log)); !f.short {
+		f := new(codec.NewReader(entry))
+		if decodeEntry(f, new(raft.Log)); !f.Failed() {
 			t.Errorf("sizes %v of an entry of %d bytes", sizes, len(entry))
 		}
 	}
@@ -327,7 +334,7 @@ func TestEntriesLieInTheMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := new(raft.AppendEntriesRequest)
-		decodeAppend(&fields{b: body}, a)
+		decodeAppend(new(codec.NewReader(body)), a)
 		for _, l := range a.Entries {
 			if at := uintptr(unsafe.Pointer(&l.Data[0])) - uintptr(unsafe.Pointer(&body[0])); at >= uintptr(len(body)) {
 				t.Errorf("entry %d lies elsewhere", l.Index)
@@ -359,7 +366,7 @@ func TestAllocations(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			decodeAppend(&fields{b: body}, &a)
+			decodeAppend(new(codec.NewReader(body)), &a)
 		})
 	}
 	if one, many := decode(1), decode(EntriesPerMessageMax); one != many || many > 4 {
@@ -457,27 +464,29 @@ func resealed(b []byte) []byte {
 }
 
 func decodeAnything(t *testing.T, k kind, body []byte) {
-	for _, decode := range []func(f *fields){
-		func(f *fields) { decodeVote(f, new(raft.RequestVoteRequest)) },
-		func(f *fields) { decodePreVote(f, new(raft.RequestPreVoteRequest)) },
-		func(f *fields) { decodeTimeoutNow(f, new(raft.TimeoutNowRequest)) },
-		func(f *fields) { decodeInstall(f, new(raft.InstallSnapshotRequest)) },
-		func(f *fields) { _, _ = decodeHello(f.b) },
-		func(f *fields) {
-			_ = decodeAnswer(k, k, f.b, func(f *fields) { decodeAppended(f, new(raft.AppendEntriesResponse)) })
+	for _, decode := range []func(f *codec.Reader){
+		func(f *codec.Reader) { decodeVote(f, new(raft.RequestVoteRequest)) },
+		func(f *codec.Reader) { decodePreVote(f, new(raft.RequestPreVoteRequest)) },
+		func(f *codec.Reader) { decodeTimeoutNow(f, new(raft.TimeoutNowRequest)) },
+		func(f *codec.Reader) { decodeInstall(f, new(raft.InstallSnapshotRequest)) },
+		func(f *codec.Reader) { _, _ = decodeHello(f.Rest()) },
+		func(f *codec.Reader) {
+			_ = decodeAnswer(k, k, f.Rest(), func(f *codec.Reader) {
+				decodeAppended(f, new(raft.AppendEntriesResponse))
+			})
 		},
 	} {
-		decode(&fields{b: body})
+		decode(new(codec.NewReader(body)))
 	}
-	f, a := fields{b: body}, new(raft.AppendEntriesRequest)
-	decodeAppend(&f, a)
-	if f.short {
+	f, a := new(codec.NewReader(body)), new(raft.AppendEntriesRequest)
+	decodeAppend(f, a)
+	if f.Failed() {
 		return
 	}
 	_, g := opened(t, encodeAppend(nil, a, a.LeaderCommitIndex))
 	again := new(raft.AppendEntriesRequest)
 	decodeAppend(g, again)
-	if g.short || !reflect.DeepEqual(a, again) {
+	if g.Failed() || !reflect.DeepEqual(a, again) {
 		t.Errorf("sent on: %+v became %+v", a, again)
 	}
 }
@@ -496,6 +505,6 @@ func TestRandomBytes(t *testing.T) {
 			continue
 		}
 		k, f := opened(t, b)
-		decodeAnything(t, k, f.b)
+		decodeAnything(t, k, f.Rest())
 	}
 }

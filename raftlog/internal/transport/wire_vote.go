@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"ayder/internal/codec"
 )
 
 // Votes, TimeoutNow and InstallSnapshot on the wire, and the part common to all responses. These messages are rare, so
@@ -39,14 +41,14 @@ func encodeCandidacy(b []byte, term, lastIndex, lastTerm uint64, h *raft.RPCHead
 	return encodeHeader(b, h)
 }
 
-func decodeVote(f *fields, r *raft.RequestVoteRequest) {
-	r.Term, r.LastLogIndex, r.LastLogTerm = f.u64(), f.u64(), f.u64()
+func decodeVote(f *codec.Reader, r *raft.RequestVoteRequest) {
+	r.Term, r.LastLogIndex, r.LastLogTerm = f.Uint64(), f.Uint64(), f.Uint64()
 	r.RPCHeader = decodeHeader(f)
-	r.LeadershipTransfer = f.u8() != 0
+	r.LeadershipTransfer = f.Uint8() != 0
 }
 
-func decodePreVote(f *fields, r *raft.RequestPreVoteRequest) {
-	r.Term, r.LastLogIndex, r.LastLogTerm = f.u64(), f.u64(), f.u64()
+func decodePreVote(f *codec.Reader, r *raft.RequestPreVoteRequest) {
+	r.Term, r.LastLogIndex, r.LastLogTerm = f.Uint64(), f.Uint64(), f.Uint64()
 	r.RPCHeader = decodeHeader(f)
 }
 
@@ -54,7 +56,7 @@ func encodeTimeoutNow(b []byte, r *raft.TimeoutNowRequest) []byte {
 	return encodeHeader(begin(b, kindTimeoutNow), &r.RPCHeader)
 }
 
-func decodeTimeoutNow(f *fields, r *raft.TimeoutNowRequest) {
+func decodeTimeoutNow(f *codec.Reader, r *raft.TimeoutNowRequest) {
 	r.RPCHeader = decodeHeader(f)
 }
 
@@ -67,16 +69,14 @@ func encodeInstall(b []byte, r *raft.InstallSnapshotRequest) []byte {
 	return append(b, r.Configuration...)
 }
 
-func decodeInstall(f *fields, r *raft.InstallSnapshotRequest) {
-	r.Term, r.LastLogIndex, r.LastLogTerm = f.u64(), f.u64(), f.u64()
+func decodeInstall(f *codec.Reader, r *raft.InstallSnapshotRequest) {
+	r.Term, r.LastLogIndex, r.LastLogTerm = f.Uint64(), f.Uint64(), f.Uint64()
 	r.RPCHeader = decodeHeader(f)
-	r.SnapshotVersion = raft.SnapshotVersion(f.u32())
-	r.ConfigurationIndex = f.u64()
-	r.Size = int64(f.u64())
-	r.Configuration = bytes.Clone(f.bytes())
-	if r.Size < 0 {
-		f.short = true
-	}
+	r.SnapshotVersion = raft.SnapshotVersion(f.Uint32())
+	r.ConfigurationIndex = f.Uint64()
+	r.Size = int64(f.Uint64())
+	r.Configuration = bytes.Clone(f.Bytes(uint64(f.Uint32())))
+	f.Require(r.Size >= 0)
 }
 
 func boolByte(v bool) byte {
@@ -110,8 +110,8 @@ func encodeTermAnd(b []byte, version raft.ProtocolVersion, term uint64, yes bool
 }
 
 // decodeTermAnd reads what encodeTermAnd wrote.
-func decodeTermAnd(f *fields, version *raft.ProtocolVersion, term *uint64, yes *bool) {
-	*version, *term, *yes = raft.ProtocolVersion(f.u32()), f.u64(), f.u8() != 0
+func decodeTermAnd(f *codec.Reader, version *raft.ProtocolVersion, term *uint64, yes *bool) {
+	*version, *term, *yes = raft.ProtocolVersion(f.Uint32()), f.Uint64(), f.Uint8() != 0
 }
 
 // remoteError is what the peer's raft answered. The connection it came by is as good as before.
@@ -121,16 +121,16 @@ func (e remoteError) Error() string { return string(e) }
 
 // decodeAnswer takes an answer apart that should be of the kind want. decode is not called if the peer's raft failed
 // without saying more, nor if it may be nil.
-func decodeAnswer(k, want kind, body []byte, decode func(*fields)) error {
+func decodeAnswer(k, want kind, body []byte, decode func(*codec.Reader)) error {
 	if k != want {
 		return fmt.Errorf("%w: a response of kind %d instead of %d", errMalformed, k, want)
 	}
-	f := fields{b: body}
-	failed := string(f.text())
-	if decode != nil && (failed == "" || len(f.b) > 0) {
-		decode(&f)
+	f := new(codec.NewReader(body))
+	failed := string(readText(f))
+	if decode != nil && (failed == "" || f.Len() > 0) {
+		decode(f)
 	}
-	if err := f.err(k); err != nil {
+	if err := bodyError(f, k); err != nil {
 		return err
 	}
 	if failed != "" {
